@@ -1,14 +1,17 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: MIT
-"""pairs.py OLD NEW [ROUNDS] - two builds of raftfs, or two ways to start it, side by side.
+"""pairs.py OLD NEW [ROUNDS [FIGURE...]] - two builds of raftfs, or two ways to start it, side by side.
 
 OLD and NEW are raftfs programs, each with options of its own if they stand in the same quotes, such
 as "build/none/src/raftfs -key /etc/raftfs/key". Each gets a cluster of three nodes; both stay up, and
 are measured in turns, the first of a round second in the next one. So what the machine does meanwhile
 meets both. Printed for each figure: the median of each, and the median of the rounds' ratios NEW / OLD.
+A FIGURE, such as "64 writers", picks those that have it in their names.
 $BENCH is raftfs-bench (build/none/tests/bench/raftfs-bench).
 """
 import contextlib
+import ctypes
+import itertools
 import json
 import os
 import pathlib
@@ -54,12 +57,14 @@ class Cluster:
         self.follower = next(m for m in self.mounts if m.name != leader)
 
     def cpu_s(self) -> float:
-        """Processor time of all its nodes."""
-        ticks = 0
+        """Processor time of all its nodes. /proc counts in ticks, too coarse for a short round."""
+        total_s = 0.0
         for process in self.processes:
-            stat = pathlib.Path(f"/proc/{process.pid}/stat").read_text().rsplit(")", 1)[1].split()
-            ticks += int(stat[11]) + int(stat[12])
-        return ticks / os.sysconf("SC_CLK_TCK")
+            clock = ctypes.c_int()
+            if ctypes.CDLL(None).clock_getcpuclockid(process.pid, ctypes.byref(clock)) != 0:
+                raise ProcessLookupError(f"{process.args!r} has ended")
+            total_s += time.clock_gettime(clock.value)
+        return total_s
 
     def close(self) -> None:
         for process in self.processes:
@@ -69,15 +74,18 @@ class Cluster:
 
 
 BESIDE_READERS = "write beside 16 readers"
+ECHO = "echo in a shell"
 
 # Figure: operations, on the leader or a follower, further options.
 FIGURES: dict[str, tuple[str, int, bool, list[str]]] = {
     "write on the leader": ("put", 400, True, []),
+    ECHO: ("put", 400, True, []),
     "write of a new key": ("put", 400, True, ["--new"]),
     "write through a follower": ("put", 400, False, []),
     "read on a follower": ("get", 1000, False, []),
     "64 writers": ("put", 12000, True, ["-c", "64"]),
     "16 readers on a follower": ("get", 12000, False, ["-c", "16"]),
+    "128 KiB of a large file": ("file-write", 512, True, ["-b", "131072"]),
     BESIDE_READERS: ("put", 1000, True, []),
 }
 
@@ -95,31 +103,43 @@ def readers(mount: pathlib.Path) -> Iterator[None]:
         reading.wait()
 
 
+def bench(command: str, ops: int, options: list[str], mount: pathlib.Path) -> dict[str, float]:
+    result = json.loads(subprocess.check_output([BENCH, command, "-n", str(ops), "--json", *options,
+                                                 str(mount)]))
+    return {"p50_us": result["p50_us"], "p99_us": result["p99_us"], "per_s": result["ops_per_s"]}
+
+
+def echo(ops: int, mount: pathlib.Path) -> dict[str, float]:
+    """A shell that redirects closes the file twice, which a program does not."""
+    script = 'for ((i = 0; i <= $1; i++)); do echo $i >key; at+=(${EPOCHREALTIME/[.,]}); done; echo ${at[@]}'
+    told = subprocess.check_output(["bash", "-ec", script, "bash", str(ops)], cwd=mount)
+    took_us = sorted(b - a for a, b in itertools.pairwise(map(int, told.split())))
+    return {"p50_us": took_us[ops // 2], "p99_us": took_us[ops * 99 // 100],
+            "per_s": 1e6 / statistics.mean(took_us)}
+
+
 def measure(cluster: Cluster, figure: str) -> dict[str, float]:
     command, ops, leads, options = FIGURES[figure]
     target = cluster.leader if leads else cluster.follower
     before_s = cluster.cpu_s()
     with readers(target) if figure == BESIDE_READERS else contextlib.nullcontext():
-        told = subprocess.run([BENCH, command, "-n", str(ops), "--json", *options, str(target)],
-                              check=True, capture_output=True, text=True).stdout
-    cpu_us = (cluster.cpu_s() - before_s) * 1e6 / ops
-    result = json.loads(told)
-    return {"p50_us": result["p50_us"], "p99_us": result["p99_us"], "per_s": result["ops_per_s"],
-            "cpu_us": cpu_us}
+        result = echo(ops, target) if figure == ECHO else bench(command, ops, options, target)
+    return {**result, "cpu_us": (cluster.cpu_s() - before_s) * 1e6 / ops}
 
 
 def main() -> int:
-    if len(sys.argv) not in (3, 4):
-        print(__doc__, file=sys.stderr)
+    figures = [name for name in FIGURES if any(part in name for part in sys.argv[4:] or [""])]
+    if len(sys.argv) < 3 or not figures:
+        print(__doc__, "Figures:", *FIGURES, sep="\n", file=sys.stderr)
         return 2
-    rounds = int(sys.argv[3]) if len(sys.argv) == 4 else 9
+    rounds = int(sys.argv[3]) if len(sys.argv) > 3 else 9
     with tempfile.TemporaryDirectory(prefix="raftfs-pairs-") as work, contextlib.ExitStack() as end:
         clusters = []
         for name, program in zip(("old", "new"), sys.argv[1:3]):
             clusters.append(Cluster(program, pathlib.Path(work) / name))
             end.callback(clusters[-1].close)
         print(f"{'':26}{'':8}{'old':>10}{'new':>10}{'new/old':>9}")
-        for figure in FIGURES:
+        for figure in figures:
             taken: list[list[dict[str, float]]] = [[], []]
             for n in range(rounds):
                 for k in (0, 1) if n % 2 else (1, 0):
