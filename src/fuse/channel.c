@@ -9,6 +9,8 @@
 #include "base/clock.h"
 #include "fuse/mount_state.h"
 
+enum { TURN_REQUESTS = 16, TURN_REQUESTS_A_CHANGE = 8, TURN_MOST_REQUESTS = 256 };
+
 /*
  * The queue may never be found empty where there are more callers than one turn serves. It is first
  * in, first out, and a caller has one request in it, so what waited has been read after this many.
@@ -40,12 +42,18 @@ static void note_read(struct mount *m, int count, bool all)
         timers_all_read(&m->timers);
 }
 
+static bool turn_is_full(const struct mount *m, int count)
+{
+    return count >= TURN_MOST_REQUESTS ||
+           count >= TURN_REQUESTS + TURN_REQUESTS_A_CHANGE * (int)m->changing;
+}
+
 void channel_read(void *ctx)
 {
     struct mount *m = ctx;
     int count = 0, served = 1;
     m->tally.woken_us = clock_mono_us();
-    while (m->channel.open && served > 0 && count < CHANNEL_REQUESTS) {
+    while (m->channel.open && served > 0 && !turn_is_full(m, count)) {
         served = serve_one(m);
         count += served > 0;
     }

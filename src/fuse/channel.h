@@ -2,9 +2,11 @@
 /*
  * channel.h - the kernel's requests, as the loop reads them from /dev/fuse.
  *
- * A turn of the loop reads CHANNEL_REQUESTS at most: what readers ask must not keep a write from
- * leaving. Each is served within the call that reads it, or goes on when its answer comes; none
- * blocks the next.
+ * Each is served within the call that reads it, or goes on when its answer comes; none blocks the
+ * next. The changes of one turn of the loop share their messages and syncs, and leave at its end.
+ * So a turn ends when no request waits, and otherwise after a number of them that grows with the
+ * changes under way: readers keep a lone writer waiting only briefly, and many writers, each of
+ * which needs seven requests for one `echo`, do not pay for a sync every second write.
  *
  * Thread: the loop's.
  */
@@ -14,8 +16,6 @@
 #include <fuse_lowlevel.h>
 #include <stdbool.h>
 #include <uv.h>
-
-enum { CHANNEL_REQUESTS = 16 };
 
 struct mount;
 

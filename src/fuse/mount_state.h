@@ -59,6 +59,7 @@ struct mount {
     struct tally tally;
 
     uint32_t running;       /* requests not yet answered, changes not yet settled */
+    uint32_t changing;      /* requests that wait for the result of their change */
     uint32_t inode_counter; /* the low half of the last inode number given */
     struct handle *handles;
     struct map creations; /* pending ones, by parent (deferred.h) */

@@ -243,6 +243,7 @@ void request_number(struct request *r, request_fn *then)
 static void on_change(struct backend_change *change, int status, const struct store_result *result)
 {
     struct request *r = map_entry(change, struct request, change);
+    r->mount->changing--;
     r->wait = REQUEST_RUNS;
     if (status == 0)
         status = result->status;
@@ -284,6 +285,7 @@ void request_send(struct request *r, const struct command *command, request_chan
     }
     r->changed = changed;
     r->change = (struct backend_change){.command = encoded, .done = on_change};
+    r->mount->changing++;
     enter_wait(r, REQUEST_CHANGES);
     backend->change(backend->ctx, &r->change);
 }
