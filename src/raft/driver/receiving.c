@@ -40,10 +40,9 @@ static void on_forward(void *ctx, raft_id from, uint64_t seq, struct buf **paylo
     enum raft_driver_sent sent = RAFT_SENT_NOWHERE;
     if (runs(d) && raft_role(d->core) == RAFT_LEADER)
         sent = raft_driver_append(d, payloads, count);
-    raft_net_forward_reply(d->net, from, seq, count,
-                           sent == RAFT_SENT_APPENDED ? RAFT_FORWARD_APPENDED
-                           : sent == RAFT_SENT_FULL   ? RAFT_FORWARD_FULL
-                                                      : RAFT_FORWARD_REFUSED);
+    if (sent != RAFT_SENT_APPENDED)
+        raft_net_forward_reply(d->net, from, seq, count,
+                               sent == RAFT_SENT_FULL ? RAFT_FORWARD_FULL : RAFT_FORWARD_REFUSED);
     for (uint32_t i = 0; i < count; i++)
         buf_unref(payloads[i]);
 }
