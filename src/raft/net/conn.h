@@ -70,6 +70,7 @@ struct net_conn {
     size_t in_bytes;
     size_t in_capacity;
     uint64_t heard_ms; /* when bytes came last */
+    uint32_t reads;
 
     struct net_piece *out; /* a ring */
     uint32_t out_head;
