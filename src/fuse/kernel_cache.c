@@ -143,9 +143,8 @@ static void list_inode(const struct known_inode *inode,
 void kernel_cache_list(const struct kernel_cache *cache,
                        void (*each)(void *ctx, const struct store_touched *item), void *ctx)
 {
-    for (size_t b = 0; b < cache->inodes.bucket_count; b++)
-        for (struct map_link *link = cache->inodes.buckets[b]; link; link = link->next)
-            list_inode(map_entry(link, struct known_inode, link), each, ctx);
+    map_for_each (link, &cache->inodes)
+        list_inode(map_entry(link, struct known_inode, link), each, ctx);
 }
 
 void kernel_cache_init(struct kernel_cache *cache)

@@ -18,6 +18,7 @@ void map_init(struct map *map)
     map->bucket_count = FIRST_BUCKETS;
     map->buckets = memory_zalloc(FIRST_BUCKETS * sizeof(*map->buckets));
     map->count = 0;
+    map->first_bucket = 0;
 }
 
 void map_close(struct map *map)
@@ -29,9 +30,11 @@ void map_close(struct map *map)
 
 static void push(struct map *map, struct map_link *link)
 {
-    struct map_link **bucket = &map->buckets[bucket_of(map, link->key)];
-    link->next = *bucket;
-    *bucket = link;
+    size_t bucket = bucket_of(map, link->key);
+    link->next = map->buckets[bucket];
+    map->buckets[bucket] = link;
+    if (bucket < map->first_bucket)
+        map->first_bucket = bucket;
 }
 
 static void grow(struct map *map)
@@ -86,10 +89,21 @@ struct map_link *map_next(const struct map_link *link)
     return first_with(link->next, link->key);
 }
 
-struct map_link *map_any(const struct map *map)
+struct map_link *map_after(const struct map *map, const struct map_link *link)
 {
-    for (size_t i = 0; map->count && i < map->bucket_count; i++)
-        if (map->buckets[i])
-            return map->buckets[i];
+    if (link && link->next)
+        return link->next;
+    size_t bucket = link ? bucket_of(map, link->key) + 1 : map->first_bucket;
+    for (; map->count && bucket < map->bucket_count; bucket++)
+        if (map->buckets[bucket])
+            return map->buckets[bucket];
     return NULL;
+}
+
+struct map_link *map_any(struct map *map)
+{
+    struct map_link *link = map_after(map, NULL);
+    if (link)
+        map->first_bucket = bucket_of(map, link->key);
+    return link;
 }

@@ -20,11 +20,16 @@ struct map {
     struct map_link **buckets;
     size_t bucket_count; /* a power of two */
     size_t count;
+    size_t first_bucket; /* those before it are empty */
 };
 
 /* The object of type `type` whose member `member` is `link`; NULL for NULL. */
-#define map_entry(link, type, member) \
-    ((type *)((link) ? (char *)(link)-offsetof(type, member) : NULL))
+#define map_entry(link, type, member) ((type *)map_object(link, offsetof(type, member)))
+
+static inline void *map_object(const void *link, size_t offset)
+{
+    return link ? (char *)link - offset : NULL;
+}
 
 void map_init(struct map *map);
 void map_close(struct map *map);
@@ -36,7 +41,15 @@ void map_remove(struct map *map, struct map_link *link);
 struct map_link *map_find(const struct map *map, uint64_t key);
 struct map_link *map_next(const struct map_link *link);
 
-/* Any of all, or NULL: to empty a map. */
-struct map_link *map_any(const struct map *map);
+/* Any of all, or NULL. To empty a map by it takes one pass over the buckets. */
+struct map_link *map_any(struct map *map);
+
+/* The one behind `link` in the map's own order, or NULL; behind NULL comes the first. */
+struct map_link *map_after(const struct map *map, const struct map_link *link);
+
+/* All in turn. The body may remove the present one, and must change the map in no other way. */
+#define map_for_each(link, map)                                    \
+    for (struct map_link *link = map_after(map, NULL), *following; \
+         link && (following = map_after(map, link), 1); link = following)
 
 #endif

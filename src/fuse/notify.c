@@ -239,9 +239,8 @@ static void notify_open(struct mount *m)
     uint64_t *numbers = memory_alloc((maps[0]->count + maps[1]->count + 1) * sizeof(*numbers));
     size_t count = 0;
     for (int k = 0; k < 2; k++)
-        for (size_t b = 0; b < maps[k]->bucket_count; b++)
-            for (struct map_link *link = maps[k]->buckets[b]; link; link = link->next)
-                numbers[count++] = link->key;
+        map_for_each (link, maps[k])
+            numbers[count++] = link->key;
     pthread_mutex_unlock(&m->open_lock);
     for (size_t i = 0; i < count; i++)
         (void)fuse_lowlevel_notify_inval_inode(m->session, numbers[i], 0, 0);

@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: MIT */
+/* All of a map is reached, once, also while it is emptied and filled. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "fuse/map.h"
+
+/* So many that a search from the first bucket for each of them would not end within the test. */
+enum { MANY = 2 * 1000 * 1000 };
+
+static struct map_link links[MANY];
+
+static void fill(struct map *map)
+{
+    map_init(map);
+    for (uint64_t i = 0; i < MANY; i++)
+        map_insert(map, i / 2, &links[i]);
+}
+
+static void each_once(void **state)
+{
+    (void)state;
+    struct map map;
+    size_t reached = 0;
+    fill(&map);
+    map_for_each (link, &map) {
+        map_remove(&map, link);
+        reached++;
+    }
+    assert_int_equal(reached, MANY);
+    map_close(&map);
+}
+
+static void any_until_none_is_left(void **state)
+{
+    (void)state;
+    struct map map;
+    size_t reached = 0;
+    fill(&map);
+    struct map_link *first = map_any(&map);
+    for (struct map_link *link = first; link; link = map_any(&map)) {
+        map_remove(&map, link);
+        if (++reached == MANY / 2)
+            map_insert(&map, first->key, first);
+    }
+    assert_int_equal(reached, MANY + 1);
+    map_close(&map);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(each_once),
+        cmocka_unit_test(any_until_none_is_left),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
