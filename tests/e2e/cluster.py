@@ -27,6 +27,7 @@ import zlib
 RAFTFS = os.environ.get("RAFTFS", "build/none/src/raftfs")
 PLAIN = os.environ.get("RAFTFS_PLAIN", RAFTFS)
 PATIENCE_S = 60
+SOAK_S = int(os.environ.get("RAFTFS_SOAK_S", "0"))  # how much longer test_all_at_once goes on
 TAGS = itertools.count()
 KEPT_PORTS = []
 NODES = collections.Counter()  # by test

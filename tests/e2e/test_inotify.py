@@ -1,14 +1,17 @@
 # SPDX-License-Identifier: MIT
 """Who watches a directory on one node is told what the others change."""
+import contextlib
 import os
 import select
+import signal
 import subprocess
 
 import pytest
 
 import inotify
-from cluster import PATIENCE_S
+from cluster import PATIENCE_S, SOAK_S
 from inotify import Watcher
+from test_transfer import OFTEN, fill
 
 
 def exchange(one, other):
@@ -112,6 +115,108 @@ def test_directories_in_use_stay(three):
             os.close(inside)
 
 
+def test_every_name_of_a_file_and_the_directory_itself(three):
+    here, there = three.nodes[:2]
+    here.shell("mkdir dir")
+    with Watcher(here.path("dir")) as watcher:
+        there.shell("chmod 700 dir")
+        watcher.wait(("attrib dir", ""))
+        here.shell("echo 1 >dir/own; ln dir/own dir/second; mv dir/own dir/first")
+        watcher.wait(("moved_to", "first"))
+        there.shell("echo 2 >dir/first; mkdir dir/end")
+        told = watcher.wait(("create dir", "end"))
+    assert sorted(name for what, name, _ in told if what == "close_write") == ["first", "second"]
+
+
+def test_a_directory_whose_name_another_has_taken(three):
+    here, there = three.nodes[:2]
+    here.shell("mkdir dir")
+    with Watcher(here.path("dir")) as watcher:
+        there.shell("echo 1 >dir/key")
+        watcher.wait(("close_write", "key"))
+        here.shell("mv dir old; mkdir dir; echo 1 >dir/key")
+        there.shell("echo 2 >old/key")
+        watcher.wait(("close_write", "key"))
+
+
+@contextlib.contextmanager
+def told_afterwards(here, there, watcher):
+    """What is changed meanwhile is told only when all of it is done. `dir` is watched."""
+    there.shell("mkdir dir/first")
+    watcher.wait(("create dir", "first"))
+    (repeater,) = children(here.process.pid)
+    os.kill(repeater, signal.SIGSTOP)
+    try:
+        there.shell("rmdir dir/first")
+        yield
+        os.listdir(here.mount)
+    finally:
+        os.kill(repeater, signal.SIGCONT)
+
+
+@pytest.mark.parametrize("consistency", ["linearizable", "local"])
+def test_what_has_gone_before_it_is_told(cluster, consistency):
+    cluster.start(2, options=["-o", f"consistency={consistency}"])
+    here, there = cluster.nodes
+    here.shell("mkdir -p dir/sub trash stage; touch dir/a dir/b stage/new")
+    cluster.wait_equal()
+    with Watcher(here.path("dir")) as watcher:
+        with told_afterwards(here, there, watcher):
+            there.shell("touch dir/brief; rm dir/brief; mv dir/a .; mv dir/sub dir/old; rm -r a dir/old;"
+                        "mv dir/b trash; rm -r trash; mv stage/new dir; rmdir stage")
+            cluster.wait_equal()
+        watcher.wait(("create", "brief"), ("delete", "brief"), ("moved_from", "a"),
+                     ("moved_from dir", "sub"), ("delete", "b"), ("create", "new"))
+    assert os.listdir(here.path("dir")) == ["new"]
+    assert not any(os.path.lexists(here.path(gone)) for gone in ("a", "dir/old", "dir/brief"))
+
+
+def test_a_watched_directory_goes_with_its_parent(three):
+    here, there = three.nodes[:2]
+    here.shell("mkdir -p dir app/conf; touch app/conf/key")
+    with Watcher(here.path("dir"), here.path("app/conf")) as watcher:
+        with told_afterwards(here, there, watcher):
+            there.shell("rm -r app")
+        watcher.wait(("delete_self", ""))
+
+
+def test_more_changes_than_can_wait_are_summed_up(cluster):
+    cluster.start(2)
+    there, here = cluster.nodes
+    here.shell("mkdir dir; touch dir/unchanged dir/changed")
+    untold = {"changed", *(f"{i}.{k}" for i in range(10) for k in range(450))}
+    with Watcher(here.path("dir")) as watcher:
+        with told_afterwards(here, there, watcher):
+            there.shell("cd dir; echo >changed;"
+                        "for i in {0..9}; do for k in {0..449}; do echo >$i.$k; done & done; wait")
+        while untold:
+            assert watcher.take(PATIENCE_S), untold
+            written = {name for what, name in watcher.told() if what == "close_write"}
+            assert "unchanged" not in written
+            untold -= written
+            watcher.events.clear()
+
+
+def test_what_comes_with_a_snapshot(cluster):
+    cluster.add_namespaces(3)
+    cluster.start_all(OFTEN)
+    there = cluster.leader()
+    here = cluster.others(there)[0]
+    here.shell("mkdir changed emptied; touch changed/key emptied/key")
+    with Watcher(here.path("changed")) as changed, Watcher(here.path("emptied")) as emptied:
+        cluster.cut(here)
+        there.wait("its absence", lambda s: s["quorum"] == "yes 2/3")
+        there.shell("echo 2 >changed/key; rm emptied/key")
+        fill(there, without=here)
+        cluster.mend(here)
+        here.hear("receives the snapshot")
+        changed.wait(("close_write", "key"))
+        assert here.read("changed/key") == "2\n"
+        while not {("attrib dir", ""), ("delete", "key")} & set(emptied.told()):
+            assert emptied.take(PATIENCE_S), emptied.events
+
+
+STRESS_S = 5 + SOAK_S
 STRESS = """
 end=$((SECONDS + {seconds}))
 while [ $SECONDS -lt $end ]; do
@@ -137,11 +242,12 @@ def test_all_at_once(cluster, consistency):
     nodes[0].shell("mkdir d0 d1 d2")
     cluster.wait_equal()
     watchers = [Watcher(*(node.path(f"d{i}") for i in range(3))) for node in nodes]
-    workers = [subprocess.Popen(["bash", "-c", STRESS.format(seconds=5)], cwd=node.mount)
+    workers = [subprocess.Popen(["bash", "-c", STRESS.format(seconds=STRESS_S)], cwd=node.mount)
                for node in nodes for _ in range(2)]
     while any(worker.poll() is None for worker in workers):
         for watcher in watchers:
             watcher.take(0.1)
+            watcher.events.clear()
     nodes[0].shell("mkdir d0/end0")
     nodes[1].shell("mkdir d0/end1")
     cluster.wait_equal()

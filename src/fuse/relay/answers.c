@@ -77,16 +77,17 @@ static int look_at(struct request *r, const struct foreign *change)
     int status = store_lookup(r->mount->store, r->nodeid, r->name, strlen(r->name), &present);
     if (status == -EAGAIN)
         return status;
-    bool moves = change->kind == FOREIGN_MOVED || change->kind == FOREIGN_SWAPPED;
+    bool moves = foreign_moves(change);
     /* The kernel takes a directory that it is shown at its old name back there, with all. */
     bool taken_back = moves && present.ino == change->ino && S_ISDIR(present.mode);
     if (status == 0 && !taken_back && is_in_use(r->mount, &present))
         return AS_IT_IS;
     if (moves && is_place(&change->to, r))
         return change->replaced ? show(r, change->replaced, change->directory) : -ENOENT;
-    if (change->kind == FOREIGN_MADE)
-        return status == 0 && present.ino == change->ino ? -ENOENT : AS_IT_IS;
-    return show(r, change->ino, change->directory);
+    status = show(r, change->ino, change->directory);
+    if (status == 0 && change->kind == FOREIGN_MADE) /* it may have another name by now */
+        return S_ISDIR(r->attr.mode) && is_in_use(r->mount, &r->attr) ? AS_IT_IS : -ENOENT;
+    return status;
 }
 
 static int look_query(struct request *r)
@@ -160,8 +161,7 @@ void answers_look(struct request *r, request_fn *otherwise)
 static int made_query(struct request *r)
 {
     struct repeated now = repeated_now(r->mount);
-    int status = store_lookup(r->mount->store, r->nodeid, r->name, strlen(r->name), &r->attr);
-    return status == 0 && r->attr.ino != now.change.ino ? -ENOENT : status;
+    return show(r, now.change.ino, now.change.directory);
 }
 
 static int attr_query(struct request *r)

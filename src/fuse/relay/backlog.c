@@ -18,14 +18,9 @@ static uint32_t *latest(const struct backlog *b, const struct foreign *change)
     return &b->latest[key & (b->capacity - 1)];
 }
 
-static bool is_of_inode(const struct foreign *change)
-{
-    return change->kind == FOREIGN_WRITTEN || change->kind == FOREIGN_TOUCHED;
-}
-
 static bool waits_already(const struct backlog *b, const struct foreign *change)
 {
-    if (b->count == 0 || !is_of_inode(change))
+    if (b->count == 0 || !foreign_is_of_inode(change))
         return false;
     uint32_t place = *latest(b, change);
     const struct foreign *waiting = at(b, place);
@@ -38,7 +33,7 @@ static void put(struct backlog *b, const struct foreign *change)
 {
     uint32_t place = b->first + b->count++;
     *at(b, place) = *change;
-    if (is_of_inode(change))
+    if (foreign_is_of_inode(change))
         *latest(b, change) = place;
 }
 
@@ -54,17 +49,15 @@ static void grow(struct backlog *b)
     *b = larger;
 }
 
-void backlog_add(struct backlog *b, const struct foreign *change)
+bool backlog_add(struct backlog *b, const struct foreign *change, struct foreign *dropped)
 {
     if (waits_already(b, change))
-        return;
-    if (b->count == BACKLOG_MAX) {
-        b->first++;
-        b->count--;
-    } else if (b->count == b->capacity) {
+        return false;
+    bool drops = b->count == BACKLOG_MAX && backlog_take(b, dropped);
+    if (b->count == b->capacity)
         grow(b);
-    }
     put(b, change);
+    return drops;
 }
 
 bool backlog_take(struct backlog *b, struct foreign *change)

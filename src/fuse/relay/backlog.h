@@ -24,7 +24,8 @@ struct backlog {
     uint32_t capacity; /* at most BACKLOG_MAX; a power of two */
 };
 
-void backlog_add(struct backlog *backlog, const struct foreign *change);
+/* True: there was no room, and the oldest one is in *dropped. */
+bool backlog_add(struct backlog *backlog, const struct foreign *change, struct foreign *dropped);
 
 /* The oldest; false: there is none. */
 bool backlog_take(struct backlog *backlog, struct foreign *change);

@@ -2,6 +2,7 @@
 #include "fuse/relay/foreign.h"
 
 #include <string.h>
+#include <sys/stat.h>
 
 static void set_place(struct foreign_place *place, const struct store_touched *item)
 {
@@ -15,6 +16,16 @@ static bool is_at(const struct foreign_place *place, const struct store_touched 
     return place->dir == item->dir && strcmp(place->name, item->name) == 0;
 }
 
+/* Of what has got a name by items[at]: RENAME touches that inode, too, a few items away. */
+static bool is_directory(const struct store_touched *items, uint32_t count, uint32_t at)
+{
+    enum { NEAR = 8 };
+    for (uint32_t i = at > NEAR ? at - NEAR : 0; i < count && i < at + NEAR; i++)
+        if (items[i].name_bytes == 0 && items[i].attr.ino == items[at].ino)
+            return S_ISDIR(items[i].attr.mode);
+    return false;
+}
+
 /*
  * RENAME touches the names that go, and then those that come: one, or two that are exchanged. An
  * inode that is replaced may stand in between.
@@ -22,7 +33,7 @@ static bool is_at(const struct foreign_place *place, const struct store_touched 
 static struct foreign moved(const struct store_touched *items, uint32_t count, uint32_t *next)
 {
     const struct store_touched *came = &items[*next - 1];
-    struct foreign f = {.ino = came->ino};
+    struct foreign f = {.ino = came->ino, .directory = is_directory(items, count, *next - 1)};
     set_place(&f.to, came);
     for (const struct store_touched *item = came; item-- > items && !item->added;) {
         if (item->name_bytes == 0 || item->op != came->op)
@@ -43,10 +54,11 @@ static struct foreign moved(const struct store_touched *items, uint32_t count, u
     return f;
 }
 
-static struct foreign named(const struct store_touched *item)
+struct foreign foreign_name(const struct store_touched *item)
 {
     struct foreign f = {.kind = item->added ? FOREIGN_MADE : FOREIGN_REMOVED,
-                        .directory = item->op == COMMAND_RMDIR,
+                        .directory = item->op == COMMAND_MKDIR || item->op == COMMAND_RMDIR,
+                        .own = item->op == 0,
                         .ino = item->ino};
     set_place(&f.at, item);
     return f;
@@ -78,7 +90,7 @@ struct foreign foreign_change(const struct store_touched *items, uint32_t count,
     if (item->name_bytes && item->op == COMMAND_RENAME)
         return item->added ? moved(items, count, next) : (struct foreign){0};
     if (item->name_bytes)
-        return named(item);
+        return foreign_name(item);
     if (item->attr.ino == 0)
         return (struct foreign){0};
     return (struct foreign){.kind = kind_of_inode(item), .ino = item->ino};

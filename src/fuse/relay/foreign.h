@@ -30,7 +30,9 @@ struct foreign_place {
 
 struct foreign {
     enum foreign_kind kind;
-    bool directory; /* REMOVED: it was one */
+    bool directory; /* where a name changes: `ino` is one */
+    bool own;       /* MADE or REMOVED by a program on this node, which the kernel has told */
+    uint64_t after; /* the highest store_attr.version before it */
     uint64_t ino;
     uint64_t replaced;
     struct foreign_place at;
@@ -39,5 +41,18 @@ struct foreign {
 
 /* The change that items[*next] completes, or FOREIGN_NONE; moves *next behind it. */
 struct foreign foreign_change(const struct store_touched *items, uint32_t count, uint32_t *next);
+
+/* The name that an item adds or removes, whatever command that is a part of. */
+struct foreign foreign_name(const struct store_touched *item);
+
+static inline bool foreign_moves(const struct foreign *change)
+{
+    return change->kind == FOREIGN_MOVED || change->kind == FOREIGN_SWAPPED;
+}
+
+static inline bool foreign_is_of_inode(const struct foreign *change)
+{
+    return change->kind == FOREIGN_WRITTEN || change->kind == FOREIGN_TOUCHED;
+}
 
 #endif

@@ -10,10 +10,10 @@
  * wait for nobody, and change nothing.
  *
  * Nothing waits for the relay. The repeater may wait for the lock of a directory, which a local
- * change holds until a majority has it. Changes wait meanwhile, as many as backlog.h has room for.
- * While more of them come, telling takes a bounded share of the time. So does looking for watches,
- * which is done after a change only: where nothing is watched, a change costs its place in the
- * queue, and all together cost that share.
+ * change holds until a majority has it. Changes wait meanwhile, as many as backlog.h has room for;
+ * the others are summed up by file (listings.h). While more of them come, telling takes a bounded
+ * share of the time. So does looking for watches, which is done after a change only: where nothing
+ * is watched, a change costs its place in the queue, and all together cost that share.
  *
  * Threads: the relay's own; answers.c and what it shares under the lock are the loop's.
  */
@@ -29,6 +29,7 @@
 #include "fuse/relay/backlog.h"
 #include "fuse/relay/budget.h"
 #include "fuse/relay/foreign.h"
+#include "fuse/relay/listings.h"
 #include "fuse/relay/watches.h"
 
 struct mount;
@@ -49,7 +50,10 @@ struct relay {
     pthread_mutex_t lock; /* of what follows; held for microseconds */
     pthread_cond_t added;
     struct backlog queue;
-    bool sleeps; /* the thread is to be woken for a change */
+    uint64_t version;    /* the highest store_attr.version that was applied */
+    uint64_t lost_after; /* the queue lacks changes after this version; or LISTINGS_NONE_LOST */
+    bool watched;        /* something is, so listings need this node's own changes of names */
+    bool sleeps;         /* the thread is to be woken for a change */
     bool closing;
     struct repeated now;
     _Atomic(pid_t) repeater; /* 0: there is none */
@@ -57,9 +61,12 @@ struct relay {
     /* The thread's own. */
     int socket; /* to the repeater; -1: it is to be started */
     struct repeat_order *order;
-    struct backlog due;    /* somebody watches them */
+    struct backlog due;    /* watched, and still to be told */
     struct backlog missed; /* not known to be watched when they came */
+    uint64_t missed_after; /* as lost_after, of those */
     struct watches watches;
+    struct listings listings;
+    bool outdated;      /* they are, by changes that the queue lacked */
     uint64_t sorted_us; /* when changes were last taken from the queue */
     uint64_t looked_us;
     struct budget looking;

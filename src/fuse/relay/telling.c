@@ -142,9 +142,9 @@ static int set_order(struct relay *relay, enum repeat_call what, uint32_t mode,
     order->mode = mode;
     memcpy(order->name, change->at.name, sizeof(order->name));
     memcpy(order->to_name, change->to.name, sizeof(order->to_name));
-    int status = watches_path(&relay->watches, change->at.dir, order->dir);
+    int status = listings_path(&relay->listings, change->at.dir, order->dir);
     if (status == 0 && change->to.dir)
-        status = watches_path(&relay->watches, change->to.dir, order->to_dir);
+        status = listings_path(&relay->listings, change->to.dir, order->to_dir);
     return status;
 }
 
@@ -158,8 +158,8 @@ static void take_back_names(struct mount *m, const struct foreign *change)
                                                    strlen(places[i]->name));
 }
 
-static int repeat_once(struct mount *m, enum repeat_call what, uint32_t mode,
-                       const struct foreign *change)
+static int repeat(struct mount *m, enum repeat_call what, uint32_t mode,
+                  const struct foreign *change)
 {
     struct relay *relay = &m->relay;
     int status = start_repeater(m);
@@ -174,17 +174,6 @@ static int repeat_once(struct mount *m, enum repeat_call what, uint32_t mode,
     return status == 0 && !has_reached(relay) && what != REPEAT_CLOSE ? -EEXIST : status;
 }
 
-/* A directory above may have been moved since its path was looked up. */
-static int repeat(struct mount *m, enum repeat_call what, uint32_t mode,
-                  const struct foreign *change)
-{
-    int status = repeat_once(m, what, mode, change);
-    if (status != -ENOENT && status != -ENOTDIR)
-        return status;
-    watches_forget_paths(&m->relay.watches);
-    return repeat_once(m, what, mode, change);
-}
-
 /* Of what has this name now. */
 static void repeat_on_inode(struct mount *m, enum repeat_call what, uint32_t mode,
                             const struct foreign_place *place)
@@ -193,26 +182,61 @@ static void repeat_on_inode(struct mount *m, enum repeat_call what, uint32_t mod
     (void)repeat(m, what, mode, &change);
 }
 
-static void tell_made(struct mount *m, const struct foreign *change)
+/* Of an inode that has gone since, only its kind is known. */
+static struct store_attr attr_of(struct mount *m, const struct foreign *change)
 {
     struct store_attr attr;
-    if (store_getattr(m->store, change->ino, &attr) < 0)
-        return; /* it has gone already */
+    if (store_getattr(m->store, change->ino, &attr) == 0)
+        return attr;
+    return (struct store_attr){.mode = change->directory ? S_IFDIR : S_IFREG};
+}
+
+static void tell_made(struct mount *m, const struct foreign *change)
+{
+    struct store_attr attr = attr_of(m, change);
     if (repeat(m, REPEAT_MAKE, attr.mode, change) < 0)
         repeat_on_inode(m, REPEAT_TOUCH, attr.mode, &change->at);
-    if (S_ISREG(attr.mode))
+    if (S_ISREG(attr.mode) && attr.ino)
         repeat_on_inode(m, attr.size_bytes ? REPEAT_WRITE : REPEAT_CLOSE, attr.mode, &change->at);
 }
 
-static void tell_moved(struct mount *m, struct foreign *change)
+static bool is_gone(struct mount *m, uint64_t ino)
 {
     struct store_attr attr;
-    if (store_getattr(m->store, change->ino, &attr) < 0)
-        return;
-    change->directory = S_ISDIR(attr.mode);
+    int status = store_getattr(m->store, ino, &attr);
+    return status == -ESTALE || (status == 0 && attr.nlink == 0);
+}
+
+/* No call reaches into a directory that has gone, too. A notice still gives IN_DELETE_SELF. */
+static void tell_removed(struct mount *m, const struct foreign *change)
+{
+    const struct foreign_place *at = &change->at;
+    if (repeat(m, REPEAT_REMOVE, change->directory ? S_IFDIR : S_IFREG, change) < 0 &&
+        is_gone(m, at->dir) && is_gone(m, change->ino))
+        (void)fuse_lowlevel_notify_delete(m->session, at->dir, change->ino, at->name,
+                                          strlen(at->name));
+}
+
+/* If it cannot be repeated, as when one of its directories has gone, the other one still hears. */
+static void tell_moved(struct mount *m, const struct foreign *change)
+{
     enum repeat_call what = change->kind == FOREIGN_SWAPPED ? REPEAT_SWAP : REPEAT_MOVE;
-    if (repeat(m, what, attr.mode, change) < 0)
-        repeat_on_inode(m, REPEAT_TOUCH, attr.mode, &change->to);
+    if (repeat(m, what, 0, change) == 0)
+        return;
+    struct foreign half = {.directory = change->directory, .ino = change->ino};
+    if (is_gone(m, change->at.dir)) {
+        half.kind = FOREIGN_MADE;
+        half.at = change->to;
+        tell_made(m, &half);
+    } else if (is_gone(m, change->ino)) {
+        half.kind = FOREIGN_REMOVED;
+        half.at = change->at;
+        tell_removed(m, &half);
+    } else {
+        repeat_on_inode(m, REPEAT_TOUCH, 0, &change->to);
+        if (change->at.dir != change->to.dir)
+            repeat_on_inode(m, REPEAT_TOUCH, 0, &(struct foreign_place){change->at.dir, "."});
+    }
 }
 
 static void tell_inode(struct mount *m, const struct foreign *change)
@@ -223,14 +247,14 @@ static void tell_inode(struct mount *m, const struct foreign *change)
                         &change->at);
 }
 
-void telling_tell(struct mount *m, struct foreign *change)
+void telling_tell(struct mount *m, const struct foreign *change)
 {
     switch (change->kind) {
     case FOREIGN_MADE:
         tell_made(m, change);
         break;
     case FOREIGN_REMOVED:
-        (void)repeat(m, REPEAT_REMOVE, change->directory ? S_IFDIR : S_IFREG, change);
+        tell_removed(m, change);
         break;
     case FOREIGN_MOVED:
     case FOREIGN_SWAPPED:

@@ -13,7 +13,7 @@
 struct mount;
 struct relay;
 
-void telling_tell(struct mount *m, struct foreign *change);
+void telling_tell(struct mount *m, const struct foreign *change);
 
 /* Ends the repeater, if there is one. */
 void telling_end(struct relay *relay);

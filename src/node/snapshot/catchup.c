@@ -64,12 +64,12 @@ static void on_installed(void *ctx, uint64_t index, struct buf *config)
     node_adopt_config(n, config);
     node_hear_stored_starts(n);
     compaction_applied(n->compaction, index, 0);
-    if (n->mount)
+    if (n->mount) {
         mount_tree_replaced(n->mount);
-    if (n->mount)
         mount_unlocked(n->mount, STORE_ANY_INO);
-    if (n->mount)
+        mount_relay_missed(n->mount);
         mount_events_missed(n->mount);
+    }
     barriers_applied(n->barriers, index);
     changes_resend(n->changes);
     if (n->mending)

@@ -11,10 +11,11 @@
 
 enum { MANY = 100 * 1000 };
 
-static void add(struct backlog *backlog, enum foreign_kind kind, uint64_t ino)
+/* The inode of the change that has given way, or 0. */
+static uint64_t add(struct backlog *backlog, enum foreign_kind kind, uint64_t ino)
 {
-    struct foreign change = {.kind = kind, .ino = ino};
-    backlog_add(backlog, &change);
+    struct foreign change = {.kind = kind, .ino = ino}, dropped;
+    return backlog_add(backlog, &change, &dropped) ? dropped.ino : 0;
 }
 
 static void the_last_stay(void **state)
@@ -23,7 +24,8 @@ static void the_last_stay(void **state)
     struct backlog backlog = {0};
     struct foreign change;
     for (uint64_t ino = 1; ino <= MANY; ino++) {
-        add(&backlog, FOREIGN_MADE, ino);
+        assert_int_equal(add(&backlog, FOREIGN_MADE, ino),
+                         ino > BACKLOG_MAX ? ino - BACKLOG_MAX : 0);
         assert_in_range(backlog.capacity, backlog.count, BACKLOG_MAX);
     }
     assert_int_equal(backlog.count, BACKLOG_MAX);
