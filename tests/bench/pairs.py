@@ -127,6 +127,18 @@ def measure(cluster: Cluster, figure: str) -> dict[str, float]:
     return {**result, "cpu_us": (cluster.cpu_s() - before_s) * 1e6 / ops}
 
 
+def compare(clusters: list[Cluster], figure: str, rounds: int) -> None:
+    taken: list[list[dict[str, float]]] = [[], []]
+    for n in range(rounds):
+        for k in (0, 1) if n % 2 else (1, 0):
+            taken[k].append(measure(clusters[k], figure))
+    for unit in taken[0][0]:
+        old, new = ([m[unit] for m in side] for side in taken)
+        ratio = statistics.median(b / a for a, b in zip(old, new) if a)
+        print(f"{figure:26}{unit:8}{statistics.median(old):10.0f}{statistics.median(new):10.0f}"
+              f"{ratio:9.2f}", flush=True)
+
+
 def main() -> int:
     figures = [name for name in FIGURES if any(part in name for part in sys.argv[4:] or [""])]
     if len(sys.argv) < 3 or not figures:
@@ -140,15 +152,7 @@ def main() -> int:
             end.callback(clusters[-1].close)
         print(f"{'':26}{'':8}{'old':>10}{'new':>10}{'new/old':>9}")
         for figure in figures:
-            taken: list[list[dict[str, float]]] = [[], []]
-            for n in range(rounds):
-                for k in (0, 1) if n % 2 else (1, 0):
-                    taken[k].append(measure(clusters[k], figure))
-            for unit in taken[0][0]:
-                old, new = ([m[unit] for m in side] for side in taken)
-                ratio = statistics.median(b / a for a, b in zip(old, new) if a)
-                print(f"{figure:26}{unit:8}{statistics.median(old):10.0f}{statistics.median(new):10.0f}"
-                      f"{ratio:9.2f}", flush=True)
+            compare(clusters, figure, rounds)
     return 0
 
 
