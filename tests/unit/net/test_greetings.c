@@ -182,8 +182,8 @@ static void send_frame(int fd, enum wire_type type, const void *body, size_t byt
 static void wait_readable(int fd)
 {
     struct pollfd p = {.fd = fd, .events = POLLIN};
-    while (poll(&p, 1, 0) == 0)
-        uv_run(&loop, UV_RUN_ONCE);
+    while (poll(&p, 1, 1) == 0)
+        uv_run(&loop, UV_RUN_NOWAIT);
 }
 
 /* The next frame, which these tests expect in one piece; its body ends with a NUL. */
@@ -455,6 +455,23 @@ static int let_first_start_in(void)
     return listener;
 }
 
+/* No timeout is waited for: the net's only timer stands still meanwhile. */
+static void a_restarted_node_is_back_without_a_wait(void **state)
+{
+    (void)state;
+    char body[WIRE_MAX_GREETING_BYTES];
+    const struct raft_net_run second_start = {.start = 301, .level = 1, .build = "build"};
+    int listener = let_first_start_in();
+
+    uv_timer_stop(&net->tick);
+    int second = greet_as_start(1);
+    answer_search(listener, &second_start);
+    assert_int_equal(receive_frame(second, body).type, WIRE_WELCOME);
+    assert_int_equal(raft_net_peer_run(net, 2)->start, 301);
+    close(second);
+    close(listener);
+}
+
 static void a_second_start_is_refused_while_the_first_answers(void **state)
 {
     (void)state;
@@ -622,6 +639,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(joining_is_of_either_protocol, setup, teardown),
         cmocka_unit_test_setup_teardown(an_old_peer_is_greeted_again_in_its_protocol, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(a_restarted_node_is_back_without_a_wait, setup, teardown),
         cmocka_unit_test_setup_teardown(a_second_start_is_refused_while_the_first_answers, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(a_first_start_that_is_slow_keeps_the_second_out, setup,
