@@ -72,7 +72,7 @@ void mount_touched(struct mount *mount, const struct store_touched *items, uint3
 void mount_relay(struct mount *mount, const struct store_touched *items, uint32_t count);
 
 /* A snapshot has brought changes that mount_relay() was not told of. */
-void mount_relay_missed(struct mount *mount);
+void mount_relay_lost(struct mount *mount);
 
 /* The store's whole tree is another now: the kernel forgets all that it has cached. Likewise. */
 void mount_tree_replaced(struct mount *mount);

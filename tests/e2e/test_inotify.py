@@ -142,6 +142,7 @@ def test_a_directory_whose_name_another_has_taken(three):
 @contextlib.contextmanager
 def told_afterwards(here, there, watcher):
     """What is changed meanwhile is told only when all of it is done. `dir` is watched."""
+    wait_applied(there, here)
     there.shell("mkdir dir/first")
     watcher.wait(("create dir", "first"))
     (repeater,) = children(here.process.pid)
@@ -149,35 +150,70 @@ def told_afterwards(here, there, watcher):
     try:
         there.shell("rmdir dir/first")
         yield
-        os.listdir(here.mount)
+        wait_applied(here, there)
     finally:
         os.kill(repeater, signal.SIGCONT)
 
 
-@pytest.mark.parametrize("consistency", ["linearizable", "local"])
-def test_what_has_gone_before_it_is_told(cluster, consistency):
-    cluster.start(2, options=["-o", f"consistency={consistency}"])
-    here, there = cluster.nodes
+@pytest.fixture(params=["linearizable", "local"])
+def two(cluster, request):
+    cluster.start(2, options=["-o", f"consistency={request.param}"])
+    return cluster.nodes
+
+
+def wait_applied(here, there):
+    index = int(there.status()["applied_index"])
+    here.wait("the other's changes", lambda s: int(s["applied_index"]) >= index)
+
+
+def test_what_has_gone_before_it_is_told(two):
+    here, there = two
     here.shell("mkdir -p dir/sub trash stage; touch dir/a dir/b stage/new")
-    cluster.wait_equal()
     with Watcher(here.path("dir")) as watcher:
         with told_afterwards(here, there, watcher):
             there.shell("touch dir/brief; rm dir/brief; mv dir/a .; mv dir/sub dir/old; rm -r a dir/old;"
                         "mv dir/b trash; rm -r trash; mv stage/new dir; rmdir stage")
-            cluster.wait_equal()
         watcher.wait(("create", "brief"), ("delete", "brief"), ("moved_from", "a"),
                      ("moved_from dir", "sub"), ("delete", "b"), ("create", "new"))
     assert os.listdir(here.path("dir")) == ["new"]
     assert not any(os.path.lexists(here.path(gone)) for gone in ("a", "dir/old", "dir/brief"))
 
 
-def test_a_watched_directory_goes_with_its_parent(three):
-    here, there = three.nodes[:2]
-    here.shell("mkdir -p dir app/conf; touch app/conf/key")
-    with Watcher(here.path("dir"), here.path("app/conf")) as watcher:
+def test_what_is_watched_goes_out_of_reach(two):
+    """With its directory, or while what has taken its name is in use."""
+    here, there = two
+    here.shell("mkdir -p dir app/conf anew; touch app/conf/key; echo 1 >dir/file")
+    with contextlib.ExitStack() as end:
+        watcher, *gone = (end.enter_context(Watcher(here.path(path)))
+                          for path in ("dir", "app/conf", "app/conf/key", "anew", "dir/file"))
         with told_afterwards(here, there, watcher):
-            there.shell("rm -r app")
-        watcher.wait(("delete_self", ""))
+            there.shell("rm -r app anew; mkdir anew; echo 2 >new; mv new dir/file")
+            wait_applied(here, there)
+            here.shell("ls app anew")
+            end.enter_context(open(here.path("dir/file")))
+        while not {("close_write", "file"), ("moved_to", "file")} & set(watcher.told()):
+            assert watcher.take(PATIENCE_S), watcher.events
+        for each in gone:
+            each.wait(("delete_self", ""))
+
+
+def test_own_changes_overtake(two):
+    """What is told late undoes none of them, for a watcher or for the kernel."""
+    here, there = two
+    here.shell("mkdir -p dir/a/deep; touch dir/key")
+    with Watcher(here.path("dir")) as watcher:
+        try:
+            with told_afterwards(here, there, watcher):
+                there.shell("rm dir/key; mv dir/a dir/b; mkdir dir/end")
+                wait_applied(here, there)
+                assert here.shell("until [ ! -e dir/key -a ! -e dir/a ]; do :; done; touch dir/key &&"
+                                  "mv dir/b dir/c && mount -t tmpfs none dir/c/deep").returncode == 0
+            told = watcher.wait(("create dir", "end"))
+            assert [what for what, name, _ in told if name == "key"][-1] != "delete"
+            assert not os.path.exists(here.path("dir/b"))
+            assert os.path.ismount(here.path("dir/c/deep"))
+        finally:
+            here.shell("umount dir/c/deep")
 
 
 def test_more_changes_than_can_wait_are_summed_up(cluster):

@@ -48,8 +48,8 @@ static bool is_in_use(struct mount *m, const struct store_attr *attr)
 }
 
 /*
- * As far as it is known of one that is gone, and that nobody has open: the repeater's own, so that
- * it may remove it from a sticky directory.
+ * Attributes of an inode that is gone are made up. They name the repeater as its owner, so that it
+ * may remove it from a sticky directory.
  */
 static int show(struct request *r, uint64_t ino, bool directory)
 {
@@ -70,30 +70,47 @@ static bool is_place(const struct foreign_place *place, const struct request *r)
     return place->dir == r->nodeid && strcmp(place->name, r->name) == 0;
 }
 
-/* 0: r->attr is there; -ENOENT: nothing; AS_IT_IS. */
-static int look_at(struct request *r, const struct foreign *change)
+static int find(struct request *r, const struct foreign_place *place, struct store_attr *attr)
 {
-    struct store_attr present = {0};
-    int status = store_lookup(r->mount->store, r->nodeid, r->name, strlen(r->name), &present);
-    if (status == -EAGAIN)
-        return status;
-    bool moves = foreign_moves(change);
-    /* The kernel takes a directory that it is shown at its old name back there, with all. */
-    bool taken_back = moves && present.ino == change->ino && S_ISDIR(present.mode);
-    if (status == 0 && !taken_back && is_in_use(r->mount, &present))
-        return AS_IT_IS;
-    if (moves && is_place(&change->to, r))
-        return change->replaced ? show(r, change->replaced, change->directory) : -ENOENT;
-    status = show(r, change->ino, change->directory);
-    if (status == 0 && change->kind == FOREIGN_MADE) /* it may have another name by now */
-        return S_ISDIR(r->attr.mode) && is_in_use(r->mount, &r->attr) ? AS_IT_IS : -ENOENT;
-    return status;
+    return store_lookup(r->mount->store, place->dir, place->name, strlen(place->name), attr);
 }
 
+/*
+ * The kernel moves a directory that it knows, with mounts and working directories, to the name
+ * under which it is shown. So it is shown only if the call leaves it where the tree has it, `ends`.
+ */
+static int show_if_harmless(struct request *r, uint64_t ino, bool directory,
+                            const struct foreign_place *ends)
+{
+    struct store_attr there;
+    int status = store_getattr(r->mount->store, ino, &there);
+    if (status == 0 && S_ISDIR(there.mode) && there.nlink > 0 && is_in_use(r->mount, &there)) {
+        status = find(r, ends, &there);
+        if (status != -EAGAIN && (status < 0 || there.ino != ino))
+            return AS_IT_IS;
+    }
+    return status == -EAGAIN ? status : show(r, ino, directory);
+}
+
+/* 0: r->attr is there; -ENOENT: nothing; AS_IT_IS. */
 static int look_query(struct request *r)
 {
     struct repeated now = repeated_now(r->mount);
-    return look_at(r, &now.change);
+    const struct foreign *c = &now.change;
+    bool is_to = foreign_moves(c) && is_place(&c->to, r);
+    struct store_attr present = {0};
+    int status = find(r, is_to ? &c->to : &c->at, &present);
+    if (status == -EAGAIN)
+        return status;
+    if (is_to && !now.at_shown)
+        return AS_IT_IS;
+    bool moved_back = is_to && present.ino == c->ino && S_ISDIR(present.mode);
+    if (status == 0 && !moved_back && is_in_use(r->mount, &present))
+        return AS_IT_IS;
+    if (is_to)
+        return c->replaced ? show_if_harmless(r, c->replaced, c->directory, &c->at) : -ENOENT;
+    status = show_if_harmless(r, c->ino, c->directory, foreign_moves(c) ? &c->to : &c->at);
+    return status == 0 && c->kind == FOREIGN_MADE ? -ENOENT : status;
 }
 
 static void note_shown(struct request *r)
@@ -169,7 +186,7 @@ static int attr_query(struct request *r)
     return store_getattr(r->mount->store, r->ino, &r->attr);
 }
 
-/* Without -ESTALE, upon which a removed file would really be changed. */
+/* Never -ESTALE: the operation would then change the private copy of a removed file. */
 static void tell(struct request *r)
 {
     struct store_result result = {.attr = r->attr};

@@ -18,10 +18,10 @@ uint64_t budget_wait_us(struct budget *b)
     return b->left_us > 0 ? 0 : ((uint64_t)-b->left_us + 1) * b->share;
 }
 
-/* What has waited for another's lock is not owed for long. */
-void budget_spend(struct budget *b, uint64_t begun_us)
+/* The debt is bounded: a call that waited long for a lock must not stop the work for minutes. */
+void budget_spend(struct budget *b, uint64_t took_us)
 {
-    b->left_us -= (int64_t)(clock_mono_us() - begun_us);
+    b->left_us -= (int64_t)took_us;
     if (b->left_us < -BUDGET_SAVED_US)
         b->left_us = -BUDGET_SAVED_US;
 }

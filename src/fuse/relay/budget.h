@@ -18,7 +18,6 @@ void budget_init(struct budget *budget, uint64_t share);
 /* How long until something is left; 0: there is. */
 uint64_t budget_wait_us(struct budget *budget);
 
-/* The work has begun then, and is done. */
-void budget_spend(struct budget *budget, uint64_t begun_us);
+void budget_spend(struct budget *budget, uint64_t took_us);
 
 #endif

@@ -36,7 +36,7 @@ void listings_free(struct listings *l);
  */
 void listings_update(struct listings *l, const struct watches *watches, uint64_t lost_after);
 
-/* They have missed changes: the next update lists all anew. */
+/* Forgets all directories: the next update lists them anew. */
 void listings_forget(struct listings *l);
 
 /* In the order of the changes. Harmless if the listing has this one already. */

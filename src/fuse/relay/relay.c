@@ -59,7 +59,7 @@ void mount_relay(struct mount *m, const struct store_touched *items, uint32_t co
     pthread_mutex_unlock(&relay->lock);
 }
 
-void mount_relay_missed(struct mount *m)
+void mount_relay_lost(struct mount *m)
 {
     struct relay *relay = &m->relay;
     pthread_mutex_lock(&relay->lock);
@@ -121,10 +121,20 @@ static bool has_missed(const struct relay *relay)
     return relay->missed.count || relay->missed_after != LISTINGS_NONE_LOST;
 }
 
+/* By the wall clock, each moment without a processor would delay the next look 200 times as long.
+ */
+static uint64_t thread_cpu_us(void)
+{
+    struct timespec used;
+    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used);
+    return (uint64_t)used.tv_sec * 1000000 + (uint64_t)used.tv_nsec / 1000;
+}
+
 /* New watches count for what was changed since they were looked for last. */
 static void look_for_watches(struct relay *relay)
 {
     struct foreign change;
+    uint64_t begun_us = thread_cpu_us();
     relay->looked_us = clock_mono_us();
     watches_scan(&relay->watches);
     pthread_mutex_lock(&relay->lock);
@@ -133,7 +143,7 @@ static void look_for_watches(struct relay *relay)
     if (relay->outdated)
         listings_forget(&relay->listings);
     listings_update(&relay->listings, &relay->watches, relay->missed_after);
-    budget_spend(&relay->looking, relay->looked_us);
+    budget_spend(&relay->looking, thread_cpu_us() - begun_us);
     relay->outdated = false;
     relay->missed_after = LISTINGS_NONE_LOST;
     while (backlog_take(&relay->missed, &change))
@@ -152,7 +162,7 @@ static void tell_oldest(struct mount *m)
     } else if (backlog_take(&relay->due, &change)) {
         telling_tell(m, &change);
     }
-    budget_spend(&relay->telling, begun_us);
+    budget_spend(&relay->telling, clock_mono_us() - begun_us);
 }
 
 /* ---- The thread ---- */

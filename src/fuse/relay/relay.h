@@ -52,7 +52,7 @@ struct relay {
     struct backlog queue;
     uint64_t version;    /* the highest store_attr.version that was applied */
     uint64_t lost_after; /* the queue lacks changes after this version; or LISTINGS_NONE_LOST */
-    bool watched;        /* something is, so listings need this node's own changes of names */
+    bool watched;        /* there are watches: this node's own changes of names count, too */
     bool sleeps;         /* the thread is to be woken for a change */
     bool closing;
     struct repeated now;
@@ -63,10 +63,10 @@ struct relay {
     struct repeat_order *order;
     struct backlog due;    /* watched, and still to be told */
     struct backlog missed; /* not known to be watched when they came */
-    uint64_t missed_after; /* as lost_after, of those */
+    uint64_t missed_after; /* `missed` lacks changes after this version */
     struct watches watches;
     struct listings listings;
-    bool outdated;      /* they are, by changes that the queue lacked */
+    bool outdated;      /* the listings lack changes that were lost */
     uint64_t sorted_us; /* when changes were last taken from the queue */
     uint64_t looked_us;
     struct budget looking;

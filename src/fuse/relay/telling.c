@@ -101,7 +101,7 @@ static int greet(struct relay *relay)
     return -ENOTSUP;
 }
 
-/* Before it gets an order. */
+/* From here on its requests are known; it gets no order before. */
 static int adopt(struct relay *relay, pid_t child)
 {
     pthread_mutex_lock(&relay->lock);
@@ -148,14 +148,20 @@ static int set_order(struct relay *relay, enum repeat_call what, uint32_t mode,
     return status;
 }
 
-/* The kernel asks only for what it does not keep. */
-static void take_back_names(struct mount *m, const struct foreign *change)
+/* What has the name now; all 0: nothing. */
+static struct store_attr present_at(struct mount *m, const struct foreign_place *place)
 {
-    const struct foreign_place *places[] = {&change->at, &change->to};
-    for (int i = 0; i < 2; i++)
-        if (change->kind != FOREIGN_WRITTEN && change->kind != FOREIGN_MADE && places[i]->dir)
-            (void)fuse_lowlevel_notify_inval_entry(m->session, places[i]->dir, places[i]->name,
-                                                   strlen(places[i]->name));
+    struct store_attr attr;
+    int status = store_lookup(m->store, place->dir, place->name, strlen(place->name), &attr);
+    return status == 0 ? attr : (struct store_attr){0};
+}
+
+/* The kernel asks only for names that it does not keep. With a directory it would drop mounts. */
+static void take_back_name(struct mount *m, const struct foreign_place *place)
+{
+    if (place->dir && !S_ISDIR(present_at(m, place).mode))
+        (void)fuse_lowlevel_notify_inval_entry(m->session, place->dir, place->name,
+                                               strlen(place->name));
 }
 
 static int repeat(struct mount *m, enum repeat_call what, uint32_t mode,
@@ -168,13 +174,15 @@ static int repeat(struct mount *m, enum repeat_call what, uint32_t mode,
     if (status < 0)
         return status;
     set_now(relay, &(struct repeated){.change = *change});
-    if (m->notifier.caches_names)
-        take_back_names(m, change);
+    if (m->notifier.caches_names && (change->kind == FOREIGN_REMOVED || foreign_moves(change))) {
+        take_back_name(m, &change->at);
+        take_back_name(m, &change->to);
+    }
     status = call(relay);
     return status == 0 && !has_reached(relay) && what != REPEAT_CLOSE ? -EEXIST : status;
 }
 
-/* Of what has this name now. */
+/* The call is on the inode that has this name now. */
 static void repeat_on_inode(struct mount *m, enum repeat_call what, uint32_t mode,
                             const struct foreign_place *place)
 {
@@ -207,36 +215,68 @@ static bool is_gone(struct mount *m, uint64_t ino)
     return status == -ESTALE || (status == 0 && attr.nlink == 0);
 }
 
-/* No call reaches into a directory that has gone, too. A notice still gives IN_DELETE_SELF. */
-static void tell_removed(struct mount *m, const struct foreign *change)
+/*
+ * IN_DELETE_SELF for a watched inode whose removal cannot be repeated: its directory has gone, or
+ * its name is in use again. The notice for that needs a name which the kernel has, so the repeater
+ * is shown the inode under a spare one.
+ */
+static void tell_gone(struct mount *m, uint64_t ino, bool directory)
 {
-    const struct foreign_place *at = &change->at;
-    if (repeat(m, REPEAT_REMOVE, change->directory ? S_IFDIR : S_IFREG, change) < 0 &&
-        is_gone(m, at->dir) && is_gone(m, change->ino))
-        (void)fuse_lowlevel_notify_delete(m->session, at->dir, change->ino, at->name,
-                                          strlen(at->name));
+    const struct foreign spare = {.kind = FOREIGN_REMOVED,
+                                  .directory = directory,
+                                  .ino = ino,
+                                  .at = {STORE_ROOT_INO, REPEATER_HELLO}};
+    if (!watches_inode(&m->relay.watches, ino) || !is_gone(m, ino) || present_at(m, &spare.at).ino)
+        return;
+    (void)repeat(m, REPEAT_HELLO, 0, &spare);
+    (void)fuse_lowlevel_notify_delete(m->session, spare.at.dir, ino, spare.at.name,
+                                      strlen(spare.at.name));
 }
 
-/* If it cannot be repeated, as when one of its directories has gone, the other one still hears. */
-static void tell_moved(struct mount *m, const struct foreign *change)
+/*
+ * This node's own changes are told at once, and overtake those that wait. The last event of a name
+ * that is there must not be that it has gone.
+ */
+static void tell_if_back(struct mount *m, const struct foreign_place *place)
 {
-    enum repeat_call what = change->kind == FOREIGN_SWAPPED ? REPEAT_SWAP : REPEAT_MOVE;
-    if (repeat(m, what, 0, change) == 0)
-        return;
+    struct store_attr attr = present_at(m, place);
+    const struct foreign made = {
+        .kind = FOREIGN_MADE, .directory = S_ISDIR(attr.mode), .ino = attr.ino, .at = *place};
+    if (attr.ino)
+        (void)repeat(m, REPEAT_MAKE, attr.mode, &made);
+}
+
+static void tell_removed(struct mount *m, const struct foreign *change)
+{
+    if (repeat(m, REPEAT_REMOVE, change->directory ? S_IFDIR : S_IFREG, change) == 0)
+        tell_if_back(m, &change->at);
+    else
+        tell_gone(m, change->ino, change->directory);
+}
+
+/* A move that cannot be repeated: each of its directories that is left hears what comes nearest. */
+static void tell_halves(struct mount *m, const struct foreign *change)
+{
     struct foreign half = {.directory = change->directory, .ino = change->ino};
-    if (is_gone(m, change->at.dir)) {
-        half.kind = FOREIGN_MADE;
-        half.at = change->to;
-        tell_made(m, &half);
-    } else if (is_gone(m, change->ino)) {
+    tell_gone(m, change->replaced, change->directory);
+    if (is_gone(m, change->ino)) {
         half.kind = FOREIGN_REMOVED;
         half.at = change->at;
         tell_removed(m, &half);
-    } else {
-        repeat_on_inode(m, REPEAT_TOUCH, 0, &change->to);
-        if (change->at.dir != change->to.dir)
-            repeat_on_inode(m, REPEAT_TOUCH, 0, &(struct foreign_place){change->at.dir, "."});
+        return;
     }
+    half.kind = FOREIGN_MADE;
+    half.at = change->to;
+    tell_made(m, &half);
+    repeat_on_inode(m, REPEAT_TOUCH, 0, &(struct foreign_place){change->at.dir, "."});
+}
+
+static void tell_moved(struct mount *m, const struct foreign *change)
+{
+    if (repeat(m, change->kind == FOREIGN_SWAPPED ? REPEAT_SWAP : REPEAT_MOVE, 0, change) < 0)
+        tell_halves(m, change);
+    else if (change->kind == FOREIGN_MOVED)
+        tell_if_back(m, &change->at);
 }
 
 static void tell_inode(struct mount *m, const struct foreign *change)

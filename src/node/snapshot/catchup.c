@@ -67,7 +67,7 @@ static void on_installed(void *ctx, uint64_t index, struct buf *config)
     if (n->mount) {
         mount_tree_replaced(n->mount);
         mount_unlocked(n->mount, STORE_ANY_INO);
-        mount_relay_missed(n->mount);
+        mount_relay_lost(n->mount);
         mount_events_missed(n->mount);
     }
     barriers_applied(n->barriers, index);
