@@ -4,6 +4,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <linux/capability.h>
 #include <signal.h>
 #include <stdio.h>
@@ -14,7 +15,7 @@
 #include "base/memory.h"
 #include "store/apply/permit.h"
 
-enum { LINE_BYTES = 256, PATH_BYTES = 64 };
+enum { LINE_BYTES = 256, PATH_BYTES = 64, LOW_DESCRIPTORS = 32 };
 
 bool caller_init(struct command_caller *caller, fuse_req_t req)
 {
@@ -91,22 +92,27 @@ bool caller_is_dying(pid_t thread)
     return thread > 0 && (status_bits(thread, pending, 2) & (1u << (SIGKILL - 1)));
 }
 
-/* One descriptor, as /proc/PID/fdinfo/N shows it: "flags: OCTAL" and "ino: DECIMAL". */
-static bool descriptor_is_of(const char *path, uint64_t nodeid, bool to_write)
+/*
+ * The inode of a descriptor, from "ino: DECIMAL" and "flags: OCTAL" in its fdinfo. 0: it is closed,
+ * or cannot write though it should.
+ */
+static uint64_t inode_of(pid_t thread, long descriptor, bool to_write)
 {
-    char line[LINE_BYTES];
+    char path[PATH_BYTES], line[LINE_BYTES];
+    snprintf(path, sizeof(path), "/proc/%d/fdinfo/%ld", (int)thread, descriptor);
     FILE *file = fopen(path, "re");
     if (!file)
-        return false;
-    bool writes = false, same = false;
-    while (fgets(line, sizeof(line), file)) {
+        return 0;
+    bool writes = false;
+    uint64_t ino = 0;
+    while (ino == 0 && fgets(line, sizeof(line), file)) {
         if (strncmp(line, "flags:", 6) == 0)
             writes = (strtoull(line + 6, NULL, 8) & O_ACCMODE) != O_RDONLY;
         else if (strncmp(line, "ino:", 4) == 0)
-            same = strtoull(line + 4, NULL, 10) == nodeid;
+            ino = strtoull(line + 4, NULL, 10);
     }
     fclose(file);
-    return same && (writes || !to_write);
+    return writes || !to_write ? ino : 0;
 }
 
 /* A process that exits has given its memory back before it closes its files. */
@@ -116,10 +122,17 @@ static bool is_exiting(pid_t thread)
     return status_bits(thread, group, 1) != 0 && status_bits(thread, memory, 1) == 0;
 }
 
-/* 1, 0, or -EACCES: that cannot be told. */
-static int has_descriptor(pid_t thread, uint64_t nodeid, bool to_write)
+static bool is_among(uint64_t ino, const uint64_t *nodeids)
 {
-    char path[PATH_BYTES + NAME_MAX];
+    while (*nodeids && *nodeids != ino)
+        nodeids++;
+    return *nodeids != 0;
+}
+
+/* Among the `most` lowest ones. 1, 0, or -EACCES: that cannot be told. */
+static int has_descriptor(pid_t thread, const uint64_t *nodeids, bool to_write, unsigned most)
+{
+    char path[PATH_BYTES];
     if (thread <= 0)
         return -EACCES;
     snprintf(path, sizeof(path), "/proc/%d/fdinfo", (int)thread);
@@ -128,36 +141,34 @@ static int has_descriptor(pid_t thread, uint64_t nodeid, bool to_write)
         return is_exiting(thread) ? 0 : -EACCES;
     bool found = false;
     struct dirent *entry;
-    while (!found && (entry = readdir(dir))) {
+    while (!found && most > 0 && (entry = readdir(dir))) {
         if (entry->d_name[0] == '.')
             continue;
-        snprintf(path, sizeof(path), "/proc/%d/fdinfo/%s", (int)thread, entry->d_name);
-        found = descriptor_is_of(path, nodeid, to_write);
+        found = is_among(inode_of(thread, strtol(entry->d_name, NULL, 10), to_write), nodeids);
+        most--;
     }
     closedir(dir);
     return found;
 }
 
-bool caller_has_open(pid_t thread, uint64_t nodeid)
+bool caller_has_open(pid_t thread, const uint64_t *nodeids)
 {
-    return has_descriptor(thread, nodeid, false) == 1;
+    return has_descriptor(thread, nodeids, false, UINT_MAX) == 1;
 }
 
 bool caller_writes_to(pid_t thread, uint64_t nodeid)
 {
-    return has_descriptor(thread, nodeid, true) == 1;
+    return has_descriptor(thread, (const uint64_t[]){nodeid, 0}, true, UINT_MAX) == 1;
 }
 
 bool caller_writes_no_more(pid_t thread, uint64_t nodeid)
 {
-    return has_descriptor(thread, nodeid, true) == 0;
+    return has_descriptor(thread, (const uint64_t[]){nodeid, 0}, true, LOW_DESCRIPTORS) == 0;
 }
 
 bool caller_has_as_stdout(pid_t thread, uint64_t nodeid)
 {
-    char path[PATH_BYTES];
-    snprintf(path, sizeof(path), "/proc/%d/fdinfo/%d", (int)thread, STDOUT_FILENO);
-    return thread > 0 && descriptor_is_of(path, nodeid, true);
+    return thread > 0 && inode_of(thread, STDOUT_FILENO, true) == nodeid;
 }
 
 /* The thread is in fcntl(2) still: its system call's number, descriptor and command are there. */

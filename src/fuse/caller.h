@@ -45,11 +45,17 @@ int caller_access(fuse_req_t req, struct store *store, const struct store_attr *
  */
 bool caller_is_dying(pid_t thread);
 
-/* Whether the thread's process has a descriptor of this inode, or one that can write. */
-bool caller_has_open(pid_t thread, uint64_t nodeid);
+/*
+ * Whether the thread's process has a descriptor of one of these inodes, which end with 0, or one
+ * that can write to this inode. Not for the loop: it takes longer the more the process has open.
+ */
+bool caller_has_open(pid_t thread, const uint64_t *nodeids);
 bool caller_writes_to(pid_t thread, uint64_t nodeid);
 
-/* Whether it certainly has none that can write; to ask takes longer the more it has open. */
+/*
+ * Whether it certainly has none that can write among its lowest descriptors, to which shells
+ * redirect. To read all would make each close(2) as slow as the process has files open.
+ */
 bool caller_writes_no_more(pid_t thread, uint64_t nodeid);
 
 /* Whether its standard output is this inode, as in a shell that redirects it. Takes microseconds.

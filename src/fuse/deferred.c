@@ -546,10 +546,16 @@ bool deferred_hold_commit(struct request *r, request_fn *then)
     return true;
 }
 
+bool deferred_concerns_close(const struct handle *handle)
+{
+    const struct deferred *d = handle->deferred;
+    return d && (d->state == WAITING || d->state == COMMITTING);
+}
+
 bool deferred_hold_close(struct request *r, request_fn *then)
 {
     struct deferred *d = r->handle->deferred;
-    if (!d || d->state == KEPT || d->state == EMPTIED)
+    if (!deferred_concerns_close(r->handle))
         return false;
     hold(d, r, then);
     r->fail_with_commit = true;

@@ -77,6 +77,9 @@ bool deferred_hold_commit(struct request *r, request_fn *then);
  */
 bool deferred_hold_close(struct request *r, request_fn *then);
 
+/* Whether that would hold a request of this handle. */
+bool deferred_concerns_close(const struct handle *handle);
+
 /* RELEASE: closes the handle, now or once its change is committed. */
 void deferred_release(struct handle *handle);
 

@@ -391,24 +391,37 @@ void held_locks_end(struct mount *m, uint64_t lease)
     lock_resume(m, STORE_ANY_INO);
 }
 
-static bool has_open(const struct request *r, const struct handle *lost)
+static bool is_opened_anew(const struct request *r, const struct handle *lost)
 {
+    if (lost->inode->opens == 1)
+        return false;
     for (const struct handle *h = r->mount->handles; h; h = h->next)
         if (h->inode == lost->inode && !h->lost && h->opener == r->caller)
-            return false; /* it has opened the file anew */
-    return caller_has_open(r->caller, lost->lost);
-}
-
-bool held_locks_refuse(const struct request *r)
-{
-    if (r->mount->locks.lost_handles == 0)
-        return false;
-    if (r->handle && r->handle->lost)
-        return true;
-    for (const struct handle *h = r->mount->handles; h; h = h->next)
-        if (h->lost && has_open(r, h))
             return true;
     return false;
+}
+
+static int fence_query(struct request *r)
+{
+    if (!r->may_wait)
+        return -EAGAIN;
+    return caller_has_open(r->caller, r->lost) ? -EOWNERDEAD : 0;
+}
+
+void held_locks_fence(struct request *r, request_fn *then)
+{
+    uint32_t most = r->mount->locks.lost_handles, count = 0;
+    r->status = most && r->handle && r->handle->lost ? -EOWNERDEAD : 0;
+    if (most == 0 || r->status < 0) {
+        then(r);
+        return;
+    }
+    r->lost = memory_realloc(r->lost, (most + 1) * sizeof(*r->lost));
+    for (const struct handle *h = r->mount->handles; h && count < most; h = h->next)
+        if (h->lost && !is_opened_anew(r, h))
+            r->lost[count++] = h->lost;
+    r->lost[count] = 0;
+    request_ask(r, fence_query, then);
 }
 
 static void end_lease(struct mount *m)

@@ -120,8 +120,11 @@ void held_locks_release(struct handle *handle);
 /* That lease has ended. */
 void held_locks_end(struct mount *m, uint64_t lease);
 
-/* Whether the request may change nothing, by what its caller has lost. */
-bool held_locks_refuse(const struct request *r);
+/*
+ * Runs `then` with r->status negative if the request may change nothing, by what its caller has
+ * lost. At once, unless files with lost locks are open: then another thread looks into /proc.
+ */
+void held_locks_fence(struct request *r, void (*then)(struct request *r));
 
 /*
  * The mount goes. Nobody waits any more; when all changes are settled the lease is ended, once; and

@@ -212,13 +212,12 @@ static void ask_all(struct request *r)
         answered(r, status, &(struct store_result){0});
 }
 
-static void ask(struct request *r)
+static void ask_unless_fenced(struct request *r)
 {
     enum held_locks_unlock last = held_locks_last_unlock(r);
-    r->lease = held_locks_lease(&r->mount->locks);
     if (r->mount->locks.leaving) {
         give_up(r);
-    } else if (held_locks_refuse(r)) {
+    } else if (r->status < 0) {
         fail(r, -EIO);
     } else if (last == UNLOCK_FAILED) {
         fail(r, -EROFS);
@@ -227,6 +226,12 @@ static void ask(struct request *r)
     } else {
         ask_all(r);
     }
+}
+
+static void ask(struct request *r)
+{
+    r->lease = held_locks_lease(&r->mount->locks);
+    held_locks_fence(r, ask_unless_fenced);
 }
 
 static void begin(struct request *r)

@@ -262,9 +262,21 @@ uint32_t request_new_mode(const struct request *r)
     return r->mode | umask << COMMAND_UMASK_SHIFT;
 }
 
-void request_send(struct request *r, const struct command *command, request_changed_fn *changed)
+static void send_unless_fenced(struct request *r)
 {
     const struct backend *backend = r->mount->backend;
+    if (r->status < 0) {
+        buf_unref(r->change.command);
+        r->changed(r, -EIO, NULL);
+        return;
+    }
+    r->mount->changing++;
+    enter_wait(r, REQUEST_CHANGES);
+    backend->change(backend->ctx, &r->change);
+}
+
+void request_send(struct request *r, const struct command *command, request_changed_fn *changed)
+{
     if (r->repeats) {
         answers_change(r, command, changed);
         return;
@@ -272,8 +284,6 @@ void request_send(struct request *r, const struct command *command, request_chan
     struct command leased = *command;
     leased.lease = r->lease;
     int refusal = command_refusal(command->op, store_level(r->mount->store));
-    if (held_locks_refuse(r))
-        refusal = -EIO;
     struct buf *encoded = refusal ? NULL : command_encode(&leased);
     if (!encoded) {
         changed(r, refusal ? refusal : -EINVAL, NULL);
@@ -285,9 +295,10 @@ void request_send(struct request *r, const struct command *command, request_chan
     }
     r->changed = changed;
     r->change = (struct backend_change){.command = encoded, .done = on_change};
-    r->mount->changing++;
-    enter_wait(r, REQUEST_CHANGES);
-    backend->change(backend->ctx, &r->change);
+    if (r->lock.op) /* it has passed the fence, and no UNLOCK may overtake it */
+        send_unless_fenced(r);
+    else
+        held_locks_fence(r, send_unless_fenced);
 }
 
 /* To the groups of all that the kernel has checked; it has just looked at them. */
@@ -346,6 +357,7 @@ static void finish(struct request *r)
     buf_unref(r->sent);
     memory_free(r->out);
     memory_free(r->kept);
+    memory_free(r->lost);
     memory_free(r);
     mount_ran(m);
 }

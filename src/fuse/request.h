@@ -54,6 +54,7 @@ struct request {
     uint64_t just_looked; /* the nodeid of which the caller has just been told (walk.h) */
 
     uint64_t lease; /* of this node's locks, when it arrived (held_locks.h) */
+    uint64_t *lost; /* nodeids whose locks are lost, up to a 0 (held_locks_fence()) */
 
     /* The arguments, as far as the operation has them. */
     uint64_t nodeid; /* the parent's where there is a name */

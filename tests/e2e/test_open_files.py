@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Files that are removed while they are open, or were looked up a moment ago; and descriptors."""
 import os
+import re
 import resource
 
 import pytest
@@ -111,3 +112,23 @@ def test_who_has_a_large_removed_file_open_stops_nobody(patient):
             f.close()
     assert "big" not in os.listdir(leader.mount)
     patient.wait_equal()
+
+
+def test_closing_costs_the_same_however_much_is_open(cluster):
+    """Counted in the node's calls of read(2): it looks into /proc for the caller's descriptors."""
+    cluster.start(1)
+    node = cluster.nodes[0]
+
+    def reads():
+        with open(f"/proc/{node.process.pid}/io") as f:
+            return int(re.search(r"syscr: (\d+)", f.read())[1])
+
+    count = 500
+    before = reads()
+    held = [os.open(node.path(f"held{i}"), os.O_WRONLY | os.O_CREAT | os.O_TRUNC) for i in range(count)]
+    for i in range(count):
+        open(node.path(f"empty{i}"), "w").close()
+    for fd in held:
+        os.close(fd)
+    assert reads() - before < 2 * count * 100
+    assert len(os.listdir(node.mount)) == 2 * count
