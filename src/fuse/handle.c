@@ -90,13 +90,15 @@ static struct inode *inode_add(struct mount *m, uint64_t ino)
     return inode;
 }
 
-static struct inode *inode_open(struct mount *m, uint64_t ino)
+static void inode_open(struct handle *handle, uint64_t ino)
 {
+    struct mount *m = handle->mount;
     struct inode *inode = inode_find(m, ino);
     if (!inode)
         inode = inode_add(m, ino);
     inode->opens++;
-    return inode;
+    LIST_INSERT_HEAD(&inode->handles, handle, of_inode);
+    handle->inode = inode;
 }
 
 static void inode_free(struct inode *inode)
@@ -133,8 +135,10 @@ static void discard(struct mount *m, uint64_t ino)
     m->backend->change(m->backend->ctx, &d->change);
 }
 
-static void inode_close(struct inode *inode)
+static void inode_close(struct handle *handle)
 {
+    struct inode *inode = handle->inode;
+    LIST_REMOVE(handle, of_inode);
     if (--inode->opens > 0)
         return;
     if (inode->nameless)
@@ -290,8 +294,8 @@ void handle_make_alias(struct handle *handle, uint64_t ino)
     pthread_mutex_lock(&m->open_lock);
     map_insert(&m->aliases, old->link.key, &alias->link);
     pthread_mutex_unlock(&m->open_lock);
-    handle->inode = inode_open(m, ino);
-    inode_close(old);
+    inode_close(handle);
+    inode_open(handle, ino);
 }
 
 struct handle *handle_open(struct mount *m, uint64_t nodeid, int flags, pid_t opener)
@@ -300,8 +304,7 @@ struct handle *handle_open(struct mount *m, uint64_t nodeid, int flags, pid_t op
     handle->mount = m;
     handle->flags = flags;
     handle->opener = opener;
-    handle->inode =
-        inode_open(m, nodeid_is_in_snapshot(nodeid) ? nodeid : handle_resolve(m, nodeid));
+    inode_open(handle, nodeid_is_in_snapshot(nodeid) ? nodeid : handle_resolve(m, nodeid));
     handle->next = m->handles;
     if (m->handles)
         m->handles->prev = handle;
@@ -314,7 +317,7 @@ void handle_close(struct handle *handle)
     struct mount *m = handle->mount;
     assert(!handle->deferred);
     pins_drop(&m->pins, &handle->view);
-    inode_close(handle->inode);
+    inode_close(handle);
     if (handle->next)
         handle->next->prev = handle->prev;
     *(handle->prev ? &handle->prev->next : &m->handles) = handle->next;

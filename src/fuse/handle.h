@@ -27,6 +27,8 @@
 #ifndef RAFTFS_FUSE_HANDLE_H
 #define RAFTFS_FUSE_HANDLE_H
 
+#include <sys/queue.h>
+
 #include "fuse/map.h"
 #include "fuse/mount_state.h"
 #include "fuse/nodeid.h"
@@ -40,7 +42,8 @@ struct special_file;
 struct inode {
     struct map_link link; /* in mount->inodes, by number; one in a snapshot by its nodeid */
     struct mount *mount;
-    uint32_t opens;           /* 0: it is about to be released, or was only looked up */
+    uint32_t opens; /* 0: it is about to be released, or was only looked up */
+    LIST_HEAD(, handle) handles;
     bool kept;                /* by the store, since it was open when it left the tree */
     bool paged;               /* a descriptor reads it through the page cache */
     bool nameless;            /* made by O_TMPFILE: discarded when it is closed */
@@ -59,6 +62,7 @@ struct handle {
     int flags;    /* open(2)'s */
     pid_t opener; /* thread id */
     struct inode *inode;
+    LIST_ENTRY(handle) of_inode;
     bool pinned;                  /* reads show one version */
     bool flushed;                 /* by close(2): open(2) had given out the descriptor */
     struct view view;             /* pins.h */

@@ -393,10 +393,8 @@ void held_locks_end(struct mount *m, uint64_t lease)
 
 static bool is_opened_anew(const struct request *r, const struct handle *lost)
 {
-    if (lost->inode->opens == 1)
-        return false;
-    for (const struct handle *h = r->mount->handles; h; h = h->next)
-        if (h->inode == lost->inode && !h->lost && h->opener == r->caller)
+    for (const struct handle *h = LIST_FIRST(&lost->inode->handles); h; h = LIST_NEXT(h, of_inode))
+        if (!h->lost && h->opener == r->caller)
             return true;
     return false;
 }

@@ -142,9 +142,8 @@ static void read_anew(struct request *r, const struct store_attr *attr)
 {
     struct mount *m = r->mount;
     struct inode *inode = r->handle->inode;
-    for (struct handle *h = m->handles; h; h = h->next)
-        if (h->inode == inode)
-            pins_drop(&m->pins, &h->view);
+    for (struct handle *h = LIST_FIRST(&inode->handles); h; h = LIST_NEXT(h, of_inode))
+        pins_drop(&m->pins, &h->view);
     bool cached = inode->paged || m->notifier.caches_names;
     if (!cached || attr->ino == 0 || attr->version == inode->locked_version) {
         request_reply(r, 0);
