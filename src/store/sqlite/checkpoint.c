@@ -82,6 +82,13 @@ static void report_failure(struct checkpoint *c)
                      sqlite3_errmsg(c->sql.db));
 }
 
+/* The most that the database can grow by the next checkpoint. */
+static int64_t waiting_bytes(const struct checkpoint *c)
+{
+    int pages = c->pages - c->moved_pages;
+    return pages > 0 ? (int64_t)pages * VFS_PAGE_BYTES : 0;
+}
+
 /*
  * One checkpoint. 0 if all of the write-ahead log is in the database now, -EBUSY if somebody still
  * reads what stood there before, or another negative errno, reported.
@@ -290,14 +297,13 @@ int64_t checkpoint_room_bytes(struct checkpoint *c)
     struct stat log;
     if (fstatvfs(c->log_fd, &disk) != 0 || fstat(c->log_fd, &log) != 0)
         return INT64_MAX;
-    int pages = c->pages, waiting = pages - c->moved_pages;
-    int64_t made = (int64_t)log.st_blocks * 512 - (int64_t)pages * WAL_FRAME_BYTES;
+    int64_t made = (int64_t)log.st_blocks * 512 - (int64_t)c->pages * WAL_FRAME_BYTES;
     int64_t free_bytes = (int64_t)(disk.f_bavail * disk.f_frsize);
-    int64_t room = free_bytes + ballast_bytes(c->ballast) + (made > 0 ? made : 0) -
-                   (waiting > 0 ? (int64_t)waiting * VFS_PAGE_BYTES : 0) - KEPT_BYTES;
+    int64_t room = free_bytes + ballast_bytes(c->ballast) - waiting_bytes(c) - KEPT_BYTES;
     if (room < SHORT_BYTES || ballast_is_due(c->ballast, free_bytes))
         checkpoint_freed(c);
-    return room / 2;
+    /* Unused blocks of the log's file are of no use to the database. */
+    return made > room ? room : (room + (made > 0 ? made : 0)) / 2;
 }
 
 /* Under the lock: the log has started over. */
@@ -311,6 +317,8 @@ static void start_over(struct checkpoint *c)
 void checkpoint_grown(struct checkpoint *c, int pages)
 {
     bool started_over = pages < c->pages;
+    if (pages > c->pages && c->moved_pages == c->pages)
+        c->moved_pages = 0; /* it may have started over with a batch that is larger than it was */
     c->pages = pages;
     if (started_over) {
         c->moved_pages = 0;
