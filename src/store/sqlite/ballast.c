@@ -3,9 +3,9 @@
  * It gives little at a time, so that another program which waits for room gets as little as can be
  * of it. A file system with a journal has the room only once that is committed, hence the sync.
  *
- * A store that nothing is written to leaves up to CHECKPOINT_PAGES in its write-ahead log, and each
- * of them may need new room in the database. A checkpoint that cannot end frees nothing, so it must
- * not take what the log needs for removals.
+ * Each page in the write-ahead log may need new room in the database, and a checkpoint that cannot
+ * end frees nothing. So the ballast has room for all of them, for CHECKPOINT_PAGES at least, beside
+ * what the log needs for removals.
  */
 #include "store/sqlite/ballast.h"
 
@@ -24,7 +24,7 @@
 
 enum {
     LOG_BYTES = 4 * 1024 * 1024,
-    WHOLE_BYTES = CHECKPOINT_PAGES * VFS_PAGE_BYTES + LOG_BYTES,
+    LEAST_BYTES = CHECKPOINT_PAGES * VFS_PAGE_BYTES + LOG_BYTES,
     PIECE_BYTES = 1024 * 1024,
 };
 
@@ -47,16 +47,28 @@ bool ballast_is_due(const struct ballast *b, int64_t free_bytes)
     return missing > 0 && free_bytes / 2 >= missing;
 }
 
-void ballast_fill(struct ballast *b)
+/* Each piece is an extent of its own, since btrfs frees only whole extents. */
+static void fill(struct ballast *b)
 {
     struct statvfs disk;
+    if (b->bytes >= b->most_bytes || fstatvfs(b->fd, &disk) != 0 ||
+        !ballast_is_due(b, (int64_t)(disk.f_bavail * disk.f_frsize)))
+        return;
+    while (b->bytes < b->most_bytes && fallocate(b->fd, 0, b->bytes, PIECE_BYTES) == 0)
+        b->bytes += PIECE_BYTES;
+    if (b->bytes < b->most_bytes && errno == EOPNOTSUPP)
+        b->most_bytes = 0;
+}
+
+void ballast_cover(struct ballast *b, int64_t waiting_bytes)
+{
+    int64_t bytes = (waiting_bytes + PIECE_BYTES - 1) / PIECE_BYTES * PIECE_BYTES + LOG_BYTES;
     pthread_mutex_lock(&b->lock);
-    if (fstatvfs(b->fd, &disk) == 0 &&
-        ballast_is_due(b, (int64_t)(disk.f_bavail * disk.f_frsize))) {
-        if (fallocate(b->fd, 0, 0, b->most_bytes) == 0)
+    if (b->most_bytes > 0) {
+        b->most_bytes = bytes > LEAST_BYTES ? bytes : LEAST_BYTES;
+        if (b->bytes > b->most_bytes && ftruncate(b->fd, b->most_bytes) == 0)
             b->bytes = b->most_bytes;
-        else if (errno == EOPNOTSUPP)
-            b->most_bytes = 0;
+        fill(b);
     }
     pthread_mutex_unlock(&b->lock);
 }
@@ -70,9 +82,9 @@ struct ballast *ballast_open(const char *dir)
     pthread_mutex_init(&b->lock, NULL);
     b->fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
     if (b->fd >= 0 && fstat(b->fd, &st) == 0) {
-        b->most_bytes = WHOLE_BYTES;
+        b->most_bytes = LEAST_BYTES;
         b->bytes = (int64_t)st.st_blocks * 512 < st.st_size ? 0 : st.st_size; /* as a copy may be */
-        ballast_fill(b);
+        fill(b);
     }
     return b;
 }

@@ -20,7 +20,7 @@
 
 struct ballast;
 
-/* In this directory. Never NULL, and no error: it is tried again by ballast_fill(). */
+/* In this directory. Never NULL, and no error: it is tried again by ballast_cover(). */
 struct ballast *ballast_open(const char *dir);
 void ballast_close(struct ballast *ballast); /* or NULL; the file stays */
 
@@ -28,8 +28,8 @@ void ballast_close(struct ballast *ballast); /* or NULL; the file stays */
 int64_t ballast_bytes(const struct ballast *ballast);
 bool ballast_is_due(const struct ballast *ballast, int64_t free_bytes);
 
-/* Makes what is missing, if it is due. */
-void ballast_fill(struct ballast *ballast);
+/* So much waits for a checkpoint: the ballast shrinks to fit, or grows if that is due. */
+void ballast_cover(struct ballast *ballast, int64_t waiting_bytes);
 
 /*
  * Writes to the database, or to its write-ahead log, with the ballast's room if need be; of that,

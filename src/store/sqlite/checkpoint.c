@@ -105,6 +105,7 @@ static int run(struct checkpoint *c, int mode)
     }
     if (copied >= 0)
         c->moved_pages = copied;
+    ballast_cover(c->ballast, waiting_bytes(c));
     /* Both are -1 for a connection that knows of no write-ahead log: then nothing was done. */
     if (pages < 0 || copied != pages)
         return -EBUSY;
@@ -185,7 +186,7 @@ static void give_back(struct checkpoint *c)
     int status = first_round(c, CHECKPOINT_PAGES);
     if (status == 0 && wants_holes(c))
         status = holes_make(c->file_fd, &c->waited_for);
-    ballast_fill(c->ballast);
+    ballast_cover(c->ballast, waiting_bytes(c));
     pthread_mutex_lock(&c->lock);
     c->running = false;
     pthread_cond_broadcast(&c->changed);
@@ -326,6 +327,7 @@ void checkpoint_grown(struct checkpoint *c, int pages)
     }
     if (pages < CHECKPOINT_PAGES && !started_over)
         return;
+    ballast_cover(c->ballast, waiting_bytes(c));
     pthread_mutex_lock(&c->lock);
     if (started_over)
         start_over(c);
