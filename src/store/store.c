@@ -38,13 +38,16 @@ static int make_root(struct store *s)
 
 static int set_modes(struct store *s)
 {
-    static const char *const pragmas[] = {
+    char limit[64]; /* a write-ahead log that has grown beyond it gives that room back */
+    snprintf(limit, sizeof(limit), "PRAGMA journal_size_limit=%d",
+             checkpoint_max_pages(s->path) * VFS_PAGE_BYTES);
+    const char *const pragmas[] = {
         "PRAGMA journal_mode=WAL",
         "PRAGMA synchronous=NORMAL",
         "PRAGMA wal_autocheckpoint=0",
-        "PRAGMA cache_size=-8192",            /* KiB */
-        "PRAGMA secure_delete=OFF",           /* what is freed need not be written */
-        "PRAGMA journal_size_limit=67108864", /* an installation's gives its room back */
+        "PRAGMA cache_size=-8192",  /* KiB */
+        "PRAGMA secure_delete=OFF", /* what is freed need not be written */
+        limit,
         "PRAGMA temp_store=MEMORY",
         SCHEMA_MOST_PAGES,
     };

@@ -6,7 +6,7 @@
  * waiting for nobody. The second copies the rest, which is little, while the apply thread waits;
  * and it waits for the readers there are, for new ones read the database alone.
  *
- * If the log grows beyond CHECKPOINT_MAX_PAGES during the first round, the apply thread waits for
+ * If the log grows beyond checkpoint_max_pages() during the first round, the apply thread waits for
  * that, too, and it is done without any rest.
  *
  * When a round has left nothing, the database file alone shows the newest state, and stays as it is
@@ -26,6 +26,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/file.h"
 #include "base/memory.h"
 #include "base/report.h"
 #include "base/thread.h"
@@ -38,6 +39,7 @@
 
 enum {
     ROOM_PAGES = CHECKPOINT_PAGES, /* are made at a time */
+    SHARE_DIVISOR = 16,            /* the write-ahead log's part of a small disk */
     SECOND_WAIT_MS = 10,
     WAIT_MS = 10, /* before SQLite is asked anew */
     FREED_RETRY_MS = 100,
@@ -49,6 +51,7 @@ struct checkpoint {
     struct sql sql;
     int log_fd;  /* of SQLite's write-ahead log */
     int file_fd; /* of the database */
+    int max_pages;
     struct ballast *ballast;
     const _Atomic(uint64_t) *saved_index;
     const _Atomic(uint32_t) *level; /* the feature level */
@@ -246,6 +249,14 @@ static int open_connection(struct checkpoint *c, const char *path)
     return error;
 }
 
+int checkpoint_max_pages(const char *path)
+{
+    uint64_t pages = disk_room(path).total_bytes / SHARE_DIVISOR / VFS_PAGE_BYTES;
+    if (pages == 0 || pages > CHECKPOINT_MAX_PAGES)
+        return CHECKPOINT_MAX_PAGES;
+    return pages < CHECKPOINT_PAGES ? CHECKPOINT_PAGES : (int)pages;
+}
+
 int checkpoint_open(struct checkpoint **out, const char *path, struct ballast *ballast,
                     const _Atomic(uint64_t) *saved_index, const _Atomic(uint32_t) *level)
 {
@@ -255,6 +266,7 @@ int checkpoint_open(struct checkpoint **out, const char *path, struct ballast *b
         memory_free(c);
         return error;
     }
+    c->max_pages = checkpoint_max_pages(path);
     c->ballast = ballast;
     vfs_set_ballast(c->sql.db, ballast);
     c->saved_index = saved_index;
@@ -336,7 +348,7 @@ void checkpoint_grown(struct checkpoint *c, int pages)
         c->due_pages = pages;
         pthread_cond_broadcast(&c->changed);
     }
-    bool wait = pages >= CHECKPOINT_MAX_PAGES || (c->due && c->second);
+    bool wait = pages >= c->max_pages || (c->due && c->second);
     c->waited_for = wait;
     while (wait && (c->due || c->running))
         pthread_cond_wait(&c->changed, &c->lock);

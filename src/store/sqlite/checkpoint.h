@@ -22,6 +22,9 @@ enum {
     CHECKPOINT_MAX_PAGES = 16384, /* 64 MiB: the apply thread waits for it, so that it can end */
 };
 
+/* CHECKPOINT_MAX_PAGES, or fewer where that is too much of the disk that `path` is on. */
+int checkpoint_max_pages(const char *path);
+
 /*
  * `saved_index` and the feature level are what SQLite shows. The ballast is looked after from here.
  * 0 or a negative errno.
