@@ -1,9 +1,13 @@
 /* SPDX-License-Identifier: MIT */
 /* Opening and closing the store, and how it stands. */
 #include <errno.h>
+#include <fcntl.h>
+#include <linux/fs.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/level.h"
 #include "base/memory.h"
@@ -58,6 +62,20 @@ static int set_modes(struct store *s)
     }
     sqlite3_wal_hook(s->writer.db, count_wal_pages, s);
     return 0;
+}
+
+/*
+ * On btrfs, new files in the directory are overwritten in place (chattr +C). With copy-on-write,
+ * blocks that a file has already would be no room for it. Other file systems refuse the flag.
+ */
+static void overwrite_in_place(const char *dir)
+{
+    int flags = 0, fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0)
+        return;
+    if (ioctl(fd, FS_IOC_GETFLAGS, &flags) == 0)
+        ioctl(fd, FS_IOC_SETFLAGS, &(int){flags | FS_NOCOW_FL});
+    close(fd);
 }
 
 static int open_writer(struct store *s, char why[STORE_WHY_BYTES])
@@ -175,6 +193,7 @@ int store_open(const struct store_options *options, struct store **out, char why
     struct store *s = new_store();
     s->options = *options;
     snprintf(s->path, sizeof(s->path), "%s/store.db", options->dir);
+    overwrite_in_place(options->dir);
     error = open_writer(s, why);
     if (error == 0)
         error = open_rest(s, why);

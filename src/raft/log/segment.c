@@ -5,9 +5,11 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <linux/fs.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -65,9 +67,12 @@ static bool has_room(const char *dir, uint32_t bytes)
     return disk.total_bytes == 0 || disk.free_bytes > bytes + bytes / LEFT_DIVISOR;
 }
 
+/* Without copy-on-write (btrfs), or each write to the segment would need new room. */
 static int allocate(int fd, uint32_t bytes)
 {
-    int status;
+    int status, flags = 0;
+    if (ioctl(fd, FS_IOC_GETFLAGS, &flags) == 0)
+        ioctl(fd, FS_IOC_SETFLAGS, &(int){flags | FS_NOCOW_FL});
     do
         status = fallocate(fd, 0, 0, bytes) < 0 ? -errno : 0;
     while (status == -EINTR);
