@@ -3,10 +3,12 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/magic.h>
 #include <stdint.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 #include "base/memory.h"
@@ -56,6 +58,12 @@ static int64_t kept_bytes(int fd)
         return KEPT_BYTES;
     int64_t part = (int64_t)(disk.f_bavail * disk.f_frsize) / KEPT_DIVISOR;
     return part < KEPT_BYTES ? part : KEPT_BYTES;
+}
+
+bool holes_need_small_extents(int fd)
+{
+    struct statfs fs;
+    return fstatfs(fd, &fs) == 0 && (uint32_t)fs.f_type == BTRFS_SUPER_MAGIC;
 }
 
 bool holes_are_due(int fd)

@@ -23,6 +23,12 @@
 #include <stdatomic.h>
 #include <stdbool.h>
 
+/*
+ * btrfs frees an extent only when all of it is a hole. A trunk page stays in every 4 MiB of free
+ * pages, so extents must be much smaller than that.
+ */
+bool holes_need_small_extents(int fd);
+
 /* Whether it is worth the work; any time, since a wrong answer does no harm. */
 bool holes_are_due(int fd);
 

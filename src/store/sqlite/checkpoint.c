@@ -269,6 +269,8 @@ int checkpoint_open(struct checkpoint **out, const char *path, struct ballast *b
     c->max_pages = checkpoint_max_pages(path);
     c->ballast = ballast;
     vfs_set_ballast(c->sql.db, ballast);
+    if (holes_need_small_extents(c->file_fd))
+        vfs_set_small_extents(c->sql.db, c->file_fd);
     c->saved_index = saved_index;
     c->level = level;
     c->from_pages = CHECKPOINT_PAGES;

@@ -16,6 +16,7 @@
 #include "store/sqlite/vfs.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <pthread.h>
 #include <string.h>
 #include <xxhash.h>
@@ -36,7 +37,9 @@ struct vfs_file {
     bool blind;
     const atomic_bool *hurry; /* NULL: not paced */
     int unsynced_bytes;       /* while paced */
-    uint64_t reported_us;     /* that it cannot be read; 0: never */
+    int extent_fd;            /* of vfs_set_small_extents(); -1: none */
+    unsigned written_pages;
+    uint64_t reported_us; /* that it cannot be read; 0: never */
     uint64_t damage_reported_us;
     struct shm_link shm;
     struct wal_watch wal;
@@ -45,9 +48,9 @@ struct vfs_file {
 };
 
 /* Numbers of our own for xFileControl; SQLite leaves those above 100 to applications. */
-enum { CONTROL_BLIND = 7401, CONTROL_PACE, CONTROL_BALLAST };
+enum { CONTROL_BLIND = 7401, CONTROL_PACE, CONTROL_BALLAST, CONTROL_EXTENTS };
 
-enum { DATABASE_HEADER_BYTES = 100 };
+enum { DATABASE_HEADER_BYTES = 100, EXTENT_PAGES = 64 };
 
 static sqlite3_vfs *system_vfs;
 static _Atomic(uint64_t) read_failed_us;
@@ -166,6 +169,8 @@ static int file_write(sqlite3_file *file, const void *data, int bytes, sqlite3_i
     memcpy(page, data, VFS_PAGE_BYTES);
     seal_page(page, page_number(offset));
     int rc = ballast_write_page(f->ballast, sys, page, bytes, offset);
+    if (f->extent_fd >= 0 && ++f->written_pages % EXTENT_PAGES == 0)
+        sync_file_range(f->extent_fd, 0, 0, SYNC_FILE_RANGE_WRITE); /* the sync finds errors */
     return rc == SQLITE_OK && f->hurry ? keep_pace(f) : rc;
 }
 
@@ -224,6 +229,9 @@ static int file_control(sqlite3_file *file, int op, void *arg)
         return SQLITE_OK;
     case CONTROL_BALLAST:
         f->ballast = f->gather.ballast = arg;
+        return SQLITE_OK;
+    case CONTROL_EXTENTS:
+        f->extent_fd = *(int *)arg;
         return SQLITE_OK;
     default:
         return f->system->pMethods->xFileControl(f->system, op, arg);
@@ -370,7 +378,7 @@ static int vfs_open(sqlite3_vfs *vfs, const char *path, sqlite3_file *file, int 
     if (!(flags & (SQLITE_OPEN_MAIN_DB | SQLITE_OPEN_WAL)))
         return system_vfs->xOpen(system_vfs, path, file, flags, out_flags);
     struct vfs_file *f = (struct vfs_file *)file;
-    *f = (struct vfs_file){.path = path, .system = (sqlite3_file *)(f + 1)};
+    *f = (struct vfs_file){.path = path, .system = (sqlite3_file *)(f + 1), .extent_fd = -1};
     int rc = system_vfs->xOpen(system_vfs, path, f->system, flags, out_flags);
     if (f->system->pMethods)
         f->base.pMethods = flags & SQLITE_OPEN_WAL ? &wal_methods : &methods;
@@ -402,6 +410,11 @@ void vfs_set_ballast(sqlite3 *db, struct ballast *ballast)
 void vfs_set_pace(sqlite3 *db, const atomic_bool *hurry)
 {
     sqlite3_file_control(db, "main", CONTROL_PACE, (void *)hurry);
+}
+
+void vfs_set_small_extents(sqlite3 *db, int fd)
+{
+    sqlite3_file_control(db, "main", CONTROL_EXTENTS, &fd);
 }
 
 uint64_t vfs_read_failed_us(void)

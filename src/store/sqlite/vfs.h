@@ -41,6 +41,12 @@ void vfs_set_blind(sqlite3 *db, bool on);
  */
 void vfs_set_pace(sqlite3 *db, const atomic_bool *hurry);
 
+/*
+ * Write-back of the database begins after every 256 KiB, so that no more is allocated at once. `fd`
+ * is a descriptor of that file which outlives the connection.
+ */
+void vfs_set_small_extents(sqlite3 *db, int fd);
+
 /* What this connection writes finds room there (ballast.h). Once it has read. */
 void vfs_set_ballast(sqlite3 *db, struct ballast *ballast);
 
