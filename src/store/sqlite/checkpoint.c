@@ -43,8 +43,9 @@ enum {
     SECOND_WAIT_MS = 10,
     WAIT_MS = 10, /* before SQLite is asked anew */
     FREED_RETRY_MS = 100,
-    KEPT_BYTES = 4 * 1024 * 1024,   /* for what is no change, and for removals */
-    SHORT_BYTES = 16 * 1024 * 1024, /* of room: what is free goes back at once */
+    KEPT_BYTES = 4 * 1024 * 1024, /* for what is no change, and for removals */
+    /* With less room, free pages go back at once. More than the Raft log needs for its segments. */
+    SHORT_BYTES = 64 * 1024 * 1024,
 };
 
 struct checkpoint {
