@@ -12,7 +12,8 @@ cd "$(dirname "$0")/.."
 
 packages=(gcc meson ninja-build pkg-config python3 python3-pytest python3-pytest-xdist fuse3 iproute2
     libfuse3-dev libuv1-dev libsqlite3-dev libaio-dev libisal-dev libssl-dev libxxhash-dev
-    libcmocka-dev sqlite3 mmdebstrap clang-format clang-tidy flake8 shellcheck git rsync attr)
+    libcmocka-dev sqlite3 mmdebstrap clang-format clang-tidy flake8 shellcheck git rsync attr
+    e2fsprogs xfsprogs btrfs-progs)
 missing=()
 for package in "${packages[@]}"; do
     dpkg-query -W -f='${db:Status-Status}' "$package" 2>/dev/null | grep -qx installed ||

@@ -2,21 +2,43 @@
 """disks.py - small disks for nodes, to be filled."""
 import contextlib
 import os
+import shutil
+
+import pytest
 
 from cluster import run
 
 MIB = 1024 * 1024
 DISK_MIB = 112
 LEFT_MIB = 12  # less than the log's next segment takes, more than the store needs
+IMAGE_MIB = 300  # the least that mkfs.xfs accepts
+MKFS_OPTIONS = {"ext4": ["-b", "4096"], "xfs": [], "btrfs": []}  # blocks as on a large disk
+
+
+def mount_image(path, kind, mib):
+    """The image has no name once it is mounted, so it goes with the mount, as its loop device does."""
+    image = f"{path}.image"
+    if not shutil.which(f"mkfs.{kind}"):
+        pytest.skip(f"mkfs.{kind} is not installed")
+    with open(image, "wb") as f:
+        f.truncate(mib * MIB)
+    run(f"mkfs.{kind}", "-q", *MKFS_OPTIONS[kind], image)
+    mount = run("mount", "-t", kind, "-o", "loop", image, path, check=False)
+    os.unlink(image)
+    if mount.returncode != 0:
+        pytest.skip(f"no {kind} on a loop device here: {mount.stderr.strip()}")
 
 
 class SmallDisk:
-    """A file system of a node's own, in memory, for its data directory."""
+    """A file system of a node's own, in memory or in an image file, for its data directory."""
 
-    def __init__(self, node, mib):
+    def __init__(self, node, mib, kind):
         self.path = node.data
         os.makedirs(self.path, exist_ok=True)
-        run("mount", "-t", "tmpfs", "-o", f"size={mib}m", "tmpfs", self.path)
+        if kind == "tmpfs":
+            run("mount", "-t", "tmpfs", "-o", f"size={mib}m", "tmpfs", self.path)
+        else:
+            mount_image(self.path, kind, mib)
 
     def fill(self):
         s = os.statvfs(self.path)
@@ -26,11 +48,11 @@ class SmallDisk:
     def fill_whole(self):
         """To the last byte, as another program's file does that grows until it cannot."""
         with open(f"{self.path}/filler", "ab", buffering=0) as f:
-            for size in MIB, 4096, 1:
-                with contextlib.suppress(OSError):
+            for size in MIB, 4096:
+                with pytest.raises(OSError, match="No space left"):
                     while f.write(b"x" * size):
                         pass
-        assert os.statvfs(self.path).f_bavail == 0
+                os.fsync(f.fileno())  # frees what delayed allocation has reserved beyond its need
 
     def make_room(self):
         if os.path.exists(f"{self.path}/filler"):
@@ -41,12 +63,10 @@ class SmallDisk:
 
 
 @contextlib.contextmanager
-def small_disks(cluster, nodes, mib=DISK_MIB):
+def small_disks(cluster, nodes, mib=DISK_MIB, kind="tmpfs"):
     """These nodes, which have not been started yet, get small disks."""
-    disks = [SmallDisk(node, mib) for node in nodes]
-    try:
+    with contextlib.ExitStack() as stack:
+        disks = [stack.enter_context(contextlib.closing(SmallDisk(node, mib, kind)))
+                 for node in nodes]
+        stack.callback(cluster.close)
         yield disks
-    finally:
-        cluster.close()
-        for disk in disks:
-            disk.close()

@@ -2,16 +2,19 @@
 """test_space.py - trees that fill their own disks: removing files makes room, by itself and soon."""
 import errno
 import os
+import shutil
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 from cluster import PATIENCE_S, until_done
-from disks import MIB, small_disks
+from disks import IMAGE_MIB, MIB, MKFS_OPTIONS, small_disks
 
 DISK_MIB = 160
 PIECE_MIB = 16
 KEPT_MIB = 60
+WRITERS = 16
 
 
 @pytest.fixture
@@ -99,3 +102,60 @@ def test_twice_a_disk_goes_through_it(three):
         while used_mib(node) >= used + KEPT_MIB:  # what was removed is freed beside other work
             assert time.monotonic() < end, (node.name, used, used_mib(node))
             time.sleep(0.05)
+
+
+@pytest.fixture(params=MKFS_OPTIONS)
+def real(cluster, request):
+    """A node and its disk, with a file system that allocates late, ahead or by copying."""
+    node = cluster.add()
+    with small_disks(cluster, [node], IMAGE_MIB, request.param) as disks:
+        cluster.start_all(["-o", f"timeout={PATIENCE_S}"])
+        yield node, disks[0]
+
+
+def fill_key(node, key):
+    """Returns what was acknowledged before the disk was full."""
+    written = bytearray()
+    with pytest.raises(OSError, match="No space left"), open(node.path(key), "wb", 0) as f:
+        while True:
+            piece = os.urandom(MIB)
+            written += piece[:f.write(piece)]
+    return written
+
+
+def check_emptied(node, values):
+    """After a crash all values are there, and removing them gives room back to the disk."""
+    node.kill()
+    node.restart()
+    for key, value in values.items():
+        with open(node.path(key), "rb") as f:
+            assert f.read(len(value)) == value
+        os.unlink(node.path(key))
+    end = time.monotonic() + PATIENCE_S
+    while shutil.disk_usage(node.data).free < sum(map(len, values.values())) // 3:
+        assert time.monotonic() < end, shutil.disk_usage(node.data)
+        time.sleep(0.05)
+    write_soon(node, "again", "x" * MIB)
+
+
+def test_a_burst_fills_a_real_disk(real):
+    node, _ = real
+    keys = [f"k{i}" for i in range(WRITERS)]
+    for key in keys:
+        node.write(key, "")
+    with ThreadPoolExecutor(WRITERS) as pool:
+        values = dict(zip(keys, pool.map(lambda key: fill_key(node, key), keys)))
+    check_emptied(node, values)
+
+
+def test_another_program_fills_a_real_disk(real):
+    """While much waits for a checkpoint. Its file stays, so the tree alone has to make room."""
+    node, disk = real
+    values = {f"k{i}": os.urandom(MIB // 2).hex().encode() for i in range(64)}
+    for key, value in values.items():
+        write_soon(node, key, value.decode())
+    node.pause()
+    disk.fill_whole()
+    node.resume()
+    os.unlink(node.path(values.popitem()[0]))
+    check_emptied(node, values)
