@@ -25,6 +25,8 @@
 enum {
     LOG_BYTES = 4 * 1024 * 1024,
     LEAST_BYTES = CHECKPOINT_PAGES * VFS_PAGE_BYTES + LOG_BYTES,
+    /* More waits only during a snapshot. To cover it all would take the Raft log's room. */
+    COVERED_BYTES = CHECKPOINT_MAX_PAGES * VFS_PAGE_BYTES * 3 / 2,
     PIECE_BYTES = 1024 * 1024,
 };
 
@@ -62,6 +64,8 @@ static void fill(struct ballast *b)
 
 void ballast_cover(struct ballast *b, int64_t waiting_bytes)
 {
+    if (waiting_bytes > COVERED_BYTES)
+        waiting_bytes = COVERED_BYTES;
     int64_t bytes = (waiting_bytes + PIECE_BYTES - 1) / PIECE_BYTES * PIECE_BYTES + LOG_BYTES;
     pthread_mutex_lock(&b->lock);
     if (b->most_bytes > 0) {
