@@ -296,7 +296,8 @@ void snapshots_want(struct snapshots *s, uint64_t index)
     s->wanted_index = index > s->wanted_index ? index : s->wanted_index;
     if (s->newest.index >= index)
         s->damaged = true; /* or it would have been found */
-    pthread_cond_signal(&s->changed);
+    if (is_due(s)) /* each signal restarts the wait after a failure, and a member asks often */
+        pthread_cond_signal(&s->changed);
     pthread_mutex_unlock(&s->lock);
 }
 
