@@ -3,9 +3,13 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/fs.h>
+#include <linux/magic.h>
+#include <stdbool.h>
 #include <stdint.h>
+#include <sys/ioctl.h>
 #include <sys/resource.h>
-#include <sys/statvfs.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 #include "base/report.h"
@@ -23,14 +27,23 @@ int file_sync_dir(const char *path)
     return status;
 }
 
+void file_overwrite_in_place(int fd)
+{
+    int flags = 0;
+    if (ioctl(fd, FS_IOC_GETFLAGS, &flags) == 0)
+        ioctl(fd, FS_IOC_SETFLAGS, &(int){flags | FS_NOCOW_FL});
+}
+
 struct disk_room disk_room(const char *path)
 {
-    struct statvfs disk;
-    if (statvfs(path, &disk) < 0)
+    struct statfs disk;
+    if (statfs(path, &disk) < 0)
         return (struct disk_room){0};
-    fsblkcnt_t free_blocks = geteuid() == 0 ? disk.f_bfree : disk.f_bavail;
+    /* What btrfs has free beyond f_bavail is for metadata, not for root's files. */
+    bool has_reserve = geteuid() == 0 && (uint32_t)disk.f_type != BTRFS_SUPER_MAGIC;
+    uint64_t free_blocks = has_reserve ? disk.f_bfree : disk.f_bavail;
     return (struct disk_room){.total_bytes = (uint64_t)disk.f_blocks * disk.f_frsize,
-                              .free_bytes = (uint64_t)free_blocks * disk.f_frsize};
+                              .free_bytes = free_blocks * disk.f_frsize};
 }
 
 void file_raise_limit(void)

@@ -12,6 +12,12 @@
 int file_sync_dir(const char *path); /* any thread */
 
 /*
+ * Turns btrfs's copy-on-write off (chattr +C) for an empty file, or for new files in a directory:
+ * with it, blocks that a file has already are no room for writing to it. Does nothing elsewhere.
+ */
+void file_overwrite_in_place(int fd);
+
+/*
  * Lets this process have as many descriptors as the system allows: what a shell or systemd gives at
  * first is meant for programs that use select(2). Warns if that is too few. Once, at the start.
  */

@@ -2,13 +2,12 @@
 /* Opening and closing the store, and how it stands. */
 #include <errno.h>
 #include <fcntl.h>
-#include <linux/fs.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/file.h"
 #include "base/level.h"
 #include "base/memory.h"
 #include "store/inode_names.h"
@@ -64,17 +63,13 @@ static int set_modes(struct store *s)
     return 0;
 }
 
-/*
- * On btrfs, new files in the directory are overwritten in place (chattr +C). With copy-on-write,
- * blocks that a file has already would be no room for it. Other file systems refuse the flag.
- */
+/* SQLite makes its files itself; they take it over from their directory. */
 static void overwrite_in_place(const char *dir)
 {
-    int flags = 0, fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0)
         return;
-    if (ioctl(fd, FS_IOC_GETFLAGS, &flags) == 0)
-        ioctl(fd, FS_IOC_SETFLAGS, &(int){flags | FS_NOCOW_FL});
+    file_overwrite_in_place(fd);
     close(fd);
 }
 

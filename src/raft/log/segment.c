@@ -5,14 +5,10 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <linux/fs.h>
-#include <linux/magic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/ioctl.h>
 #include <sys/stat.h>
-#include <sys/vfs.h>
 #include <unistd.h>
 
 #include "base/file.h"
@@ -62,29 +58,17 @@ static void name_path(const char *dir, const char *name, const char *suffix,
     snprintf(path, SEGMENT_PATH_BYTES, "%s/%s%s", dir, name, suffix);
 }
 
-/* What btrfs has free beyond f_bavail is for metadata, not for root's files. */
-static struct disk_room room_for_data(const char *dir)
-{
-    struct statfs fs;
-    struct disk_room disk = disk_room(dir);
-    if (statfs(dir, &fs) == 0 && (uint32_t)fs.f_type == BTRFS_SUPER_MAGIC)
-        disk.free_bytes = (uint64_t)fs.f_bavail * (uint64_t)fs.f_frsize;
-    return disk;
-}
-
 /* A look at the free space, so that a full disk is not written to in vain again and again. */
 static bool has_room(const char *dir, uint32_t bytes)
 {
-    struct disk_room disk = room_for_data(dir);
+    struct disk_room disk = disk_room(dir);
     return disk.total_bytes == 0 || disk.free_bytes > bytes + bytes / LEFT_DIVISOR;
 }
 
-/* Without copy-on-write (btrfs), or each write to the segment would need new room. */
 static int allocate(int fd, uint32_t bytes)
 {
-    int status, flags = 0;
-    if (ioctl(fd, FS_IOC_GETFLAGS, &flags) == 0)
-        ioctl(fd, FS_IOC_SETFLAGS, &(int){flags | FS_NOCOW_FL});
+    int status;
+    file_overwrite_in_place(fd);
     do
         status = fallocate(fd, 0, 0, bytes) < 0 ? -errno : 0;
     while (status == -EINTR);
@@ -147,7 +131,7 @@ void raft_log_make_room(const char *dir)
 {
     static const char *const names[] = {SEGMENT_SPARE, SEGMENT_RESERVE};
     char path[SEGMENT_PATH_BYTES];
-    for (int i = 0; i < 2 && room_for_data(dir).free_bytes < START_BYTES; i++) {
+    for (int i = 0; i < 2 && disk_room(dir).free_bytes < START_BYTES; i++) {
         name_path(dir, names[i], "", path);
         if (unlink(path) == 0)
             return; /* one is enough, though XFS and btrfs show its room only later */
