@@ -9,5 +9,5 @@ node_lib = static_library('node',
   'requests/handover.c', 'requests/leases.c',
   'requests/members.c', 'requests/orders.c', 'requests/view.c', 'requests/wish.c',
   'snapshot/catchup.c', 'snapshot/compaction.c', 'snapshot/fetching.c', 'snapshot/intake.c',
-  'snapshot/serving.c', 'snapshot/snapshots.c',
+  'snapshot/rescue.c', 'snapshot/serving.c', 'snapshot/snapshots.c',
   include_directories: inc, dependencies: [uv, threads])

@@ -217,6 +217,7 @@ static void on_applied(void *ctx, uint64_t index, uint64_t log_bytes)
     n->event_index = index;
     barriers_applied(n->barriers, index);
     snapshots_applied(n->snapshots, index, log_bytes);
+    rescue_applied(&n->rescue);
     compaction_applied(n->compaction, index, log_bytes);
     if (!n->closing && raft_driver_commit_index(n->driver) > index)
         n->unsettled = true;

@@ -26,6 +26,7 @@
 #include "node/requests/view.h"
 #include "node/snapshot/compaction.h"
 #include "node/snapshot/fetching.h"
+#include "node/snapshot/rescue.h"
 #include "node/snapshot/serving.h"
 #include "node/snapshot/snapshots.h"
 #include "node/status_files.h"
@@ -78,6 +79,7 @@ struct node {
     struct members *members;
     struct snapshots *snapshots;
     struct compaction *compaction;
+    struct rescue rescue;
     struct serving *serving;
     struct fetching *fetching;
     struct mount *_Atomic mount;

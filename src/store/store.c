@@ -295,6 +295,11 @@ uint64_t store_durable_index(const struct store *s)
     return checkpoint_durable_index(s->checkpoint);
 }
 
+bool store_spare_room(struct store *s)
+{
+    return ballast_spare(s->ballast);
+}
+
 int64_t store_room_bytes(const struct store *s)
 {
     return checkpoint_room_bytes(s->checkpoint);

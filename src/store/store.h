@@ -254,6 +254,14 @@ int store_sync(struct store *store);
 /* How many bytes of changes there is room for on the disk; any thread, never waits for it. */
 int64_t store_room_bytes(const struct store *store);
 
+/*
+ * Gives a full disk a piece of the room that the store keeps (sqlite/ballast.h), for the last
+ * STORE_SPARE_BYTES of a snapshot that is to take its place. False: it can spare no more. Any
+ * thread that may wait.
+ */
+enum { STORE_SPARE_BYTES = 4 * 1024 * 1024 };
+bool store_spare_room(struct store *store);
+
 /* ---- Queries (any thread) ---- */
 
 /* -ENOENT, -ENOTDIR, -ESTALE (the parent is gone). "." and ".." are resolved too. */

@@ -159,3 +159,36 @@ def test_another_program_fills_a_real_disk(real):
     node.resume()
     os.unlink(node.path(values.popitem()[0]))
     check_emptied(node, values)
+
+
+@pytest.mark.parametrize("kind, mib", [("tmpfs", DISK_MIB), ("xfs", IMAGE_MIB)])
+def test_the_tree_outgrows_one_disk(cluster, kind, mib):
+    """That follower cannot store what comes before the removal, and comes back all the same."""
+    leader, _, small = [cluster.add() for _ in range(3)]
+    with small_disks(cluster, [small], mib, kind):
+        cluster.start_all()
+        leader.write(".leader", leader.name)
+        leader.write("kept", "x" * 2 * MIB)
+        with open(leader.path("big"), "wb", buffering=MIB) as f:
+            for _ in range(mib):
+                f.write(os.urandom(MIB))
+        small.hear("no room in")
+        os.unlink(leader.path("big"))
+        write_soon(small, "again", "x" * MIB)
+        assert small.read("kept") == "x" * 2 * MIB
+        cluster.wait_equal()
+
+
+def test_a_member_needs_a_snapshot_that_has_no_room(three):
+    """It gets one once files were removed."""
+    late = three.others(three.leader())[0]
+    late.stop()
+    write_until_full(three.leader(), "big")
+    late.restart()
+    end = time.monotonic() + PATIENCE_S
+    while not any("a snapshot cannot be taken" in line for node in three.nodes for line in node.lines):
+        assert time.monotonic() < end
+        time.sleep(0.05)
+    os.unlink(three.leader().path("big"))
+    write_soon(late, "again", "x" * MIB)
+    three.wait_equal()

@@ -128,6 +128,7 @@ void node_open_catchup(struct node *n)
     node_path(n, "snapshots", path);
     n->compaction = compaction_init(n->options->snapshot_entries, disk_room(path).total_bytes);
     compaction_applied(n->compaction, store_applied_index(n->store), 0);
+    rescue_init(&n->rescue, n->store, n->snapshots);
     n->serving = serving_init(&(struct serving_options){.dir = path,
                                                         .ctx = n,
                                                         .wake = on_wake,
@@ -162,6 +163,7 @@ uint64_t node_pump_catchup(struct node *n, uint64_t now_us)
     event_lines_snapshot(n, newest.index);
     snapshots_answer(n->snapshots);
     serving_pump(n->serving, n->driver);
+    rescue_pump(&n->rescue, n->driver, now_us);
     node_look_at_damage(n);
     if (n->mending)
         fetching_mend(n->fetching, n->driver, now_us);

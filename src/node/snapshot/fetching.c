@@ -404,8 +404,11 @@ void fetching_piece(struct fetching *f, raft_id from, const struct raft_net_snap
         take_first(f, piece);
     } else if (f->state == RECEIVING && good && piece->id == f->what.id &&
                piece->offset == f->offset) {
-        work(f, &(struct intake_job){
-                    .kind = INTAKE_WRITE, .offset = f->offset, .data = buf_ref(data)});
+        bool ends = f->what.bytes - f->offset <= STORE_SPARE_BYTES;
+        work(f, &(struct intake_job){.kind = INTAKE_WRITE,
+                                     .offset = f->offset,
+                                     .data = buf_ref(data),
+                                     .spares = ends ? f->options.store : NULL});
     } else {
         refused(f);
     }

@@ -70,7 +70,10 @@ static int write_piece(struct intake *in, const struct intake_job *job, uint64_t
 {
     if (!in->sink)
         return -EBADF;
-    int status = snapshot_sink_write(in->sink, job->offset, job->data->data, job->data->bytes);
+    int status;
+    do
+        status = snapshot_sink_write(in->sink, job->offset, job->data->data, job->data->bytes);
+    while (status == -ENOSPC && job->spares && store_spare_room(job->spares));
     *offset = snapshot_sink_offset(in->sink);
     return status;
 }

@@ -27,7 +27,8 @@ struct intake_job {
     uint64_t damaged_id; /* of LOOK: not this one */
     struct snapshot what;
     uint64_t offset;
-    struct buf *data; /* the reference passes over */
+    struct buf *data;     /* the reference passes over */
+    struct store *spares; /* of WRITE: gives room if the disk is full; or NULL */
 };
 
 struct intake_result {

@@ -109,6 +109,17 @@ void raft_driver_compact(struct raft_driver *d, uint64_t index)
     raft_log_compact(d->log, index);
 }
 
+void raft_driver_offer_snapshot(struct raft_driver *d, raft_id to, uint64_t index, uint64_t term)
+{
+    assert(raft_role(d->core) == RAFT_LEADER);
+    const struct raft_msg offer = {.kind = RAFT_MSG_SNAPSHOT,
+                                   .from = d->identity.id,
+                                   .to = to,
+                                   .term = raft_term(d->core),
+                                   .snapshot = {.index = index, .term = term}};
+    raft_net_send(d->net, &offer, NULL);
+}
+
 bool raft_driver_snapshot_ask(struct raft_driver *d, raft_id to,
                               const struct raft_net_snapshot_ask *ask)
 {

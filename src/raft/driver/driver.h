@@ -262,6 +262,13 @@ void raft_driver_log_took(const struct raft_driver *driver, struct histogram *ou
  */
 uint64_t raft_driver_least_match(struct raft_driver *driver, uint64_t contact_us, bool unheard);
 
+/*
+ * The leader tells a member to fetch a snapshot at or above this committed entry, as the core does
+ * where its log begins there (core/lagging.c). To be repeated for as long as it holds.
+ */
+void raft_driver_offer_snapshot(struct raft_driver *driver, raft_id to, uint64_t index,
+                                uint64_t term);
+
 /* As raft_net_snapshot_ask() and raft_net_snapshot_piece(). */
 bool raft_driver_snapshot_ask(struct raft_driver *driver, raft_id to,
                               const struct raft_net_snapshot_ask *ask);

@@ -115,13 +115,18 @@ static bool give(struct ballast *b, int64_t leave_bytes)
     return given;
 }
 
+bool ballast_spare(struct ballast *b)
+{
+    return give(b, LOG_BYTES);
+}
+
 int ballast_write_page(struct ballast *b, sqlite3_file *file, const void *data, int bytes,
                        int64_t offset)
 {
     int rc;
     do
         rc = file->pMethods->xWrite(file, data, bytes, offset);
-    while (rc == SQLITE_FULL && b && give(b, LOG_BYTES));
+    while (rc == SQLITE_FULL && b && ballast_spare(b));
     return rc;
 }
 

@@ -31,6 +31,9 @@ bool ballast_is_due(const struct ballast *ballast, int64_t free_bytes);
 /* So much waits for a checkpoint: the ballast shrinks to fit, or grows if that is due. */
 void ballast_cover(struct ballast *ballast, int64_t waiting_bytes);
 
+/* Gives the disk a piece. False: only the write-ahead log's part is left. */
+bool ballast_spare(struct ballast *ballast);
+
 /*
  * Writes to the database, or to its write-ahead log, with the ballast's room if need be; of that,
  * the database leaves the log its part. Without a ballast (NULL) as SQLite does. SQLite's result

@@ -1,0 +1,63 @@
+/* SPDX-License-Identifier: MIT */
+#include "node/snapshot/rescue.h"
+
+#include "base/memory.h"
+
+enum {
+    EVERY_US = 1000 * 1000,
+    SHRUNK_BYTES = 8 * 1024 * 1024, /* less is not worth a snapshot */
+    INODE_BYTES = 128,              /* about what an inode and its name take in one */
+};
+
+static uint64_t tree_bytes(struct store *store)
+{
+    struct store_totals totals;
+    store_totals(store, &totals);
+    return totals.bytes + totals.inodes * INODE_BYTES;
+}
+
+void rescue_init(struct rescue *r, struct store *store, struct snapshots *snapshots)
+{
+    *r = (struct rescue){.store = store,
+                         .snapshots = snapshots,
+                         .shrunk_index = store_applied_index(store),
+                         .peak_bytes = tree_bytes(store)};
+}
+
+void rescue_applied(struct rescue *r)
+{
+    uint64_t bytes = tree_bytes(r->store);
+    bool shrunk = bytes + SHRUNK_BYTES <= r->peak_bytes;
+    if (shrunk)
+        r->shrunk_index = store_applied_index(r->store);
+    if (shrunk || bytes > r->peak_bytes)
+        r->peak_bytes = bytes;
+}
+
+/* A snapshot takes its room twice: as a file, and in the write-ahead log while it is installed. */
+static void offer(struct rescue *r, struct raft_driver *driver,
+                  const struct raft_driver_member_status *m)
+{
+    uint64_t room_bytes = STORE_SPARE_BYTES + m->report.disk_free_bytes / 2;
+    struct snapshot newest = snapshots_newest(r->snapshots);
+    if (newest.index >= r->shrunk_index && newest.bytes <= room_bytes)
+        raft_driver_offer_snapshot(driver, m->member.id, newest.index, newest.term);
+    else if (newest.index < r->shrunk_index && tree_bytes(r->store) <= room_bytes)
+        snapshots_want(r->snapshots, r->shrunk_index);
+}
+
+void rescue_pump(struct rescue *r, struct raft_driver *driver, uint64_t now_us)
+{
+    if (now_us < r->next_us || !raft_driver_leads(driver))
+        return;
+    r->next_us = now_us + EVERY_US;
+    struct raft_driver_status *status = raft_driver_status(driver);
+    for (uint32_t i = 0; i < status->member_count; i++) {
+        const struct raft_driver_member_status *m = &status->members[i];
+        bool stands = m->up && m->disk.full && m->match == r->match[i];
+        if (stands && m->match < r->shrunk_index && m->member.id != status->leader)
+            offer(r, driver, m);
+        r->match[i] = m->match;
+    }
+    memory_free(status);
+}
