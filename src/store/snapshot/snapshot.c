@@ -22,22 +22,28 @@ enum {
 struct copying {
     struct store *store;
     const atomic_bool *cancel;
+    atomic_bool hurry; /* the copy does not rest (sqlite/pace.h) */
 };
-
-static const atomic_bool no_hurry;
 
 /*
  * Why the copy ends before its time: -ECANCELED, -EAGAIN because another state comes, or -ENOSPC:
  * what is left is for changes.
  */
-static int must_end(void *ctx)
+static int must_end(const struct copying *c)
 {
-    const struct copying *c = ctx;
     if (*c->cancel)
         return -ECANCELED;
     if (c->store->installing)
         return -EAGAIN;
     return store_room_bytes(c->store) < LEFT_BYTES ? -ENOSPC : 0;
+}
+
+/* No checkpoint ends before the copy does, and changes will wait for one that has much to move. */
+static int on_progress(void *ctx)
+{
+    struct copying *c = ctx;
+    c->hurry = checkpoint_is_overdue(c->store->checkpoint);
+    return must_end(c);
 }
 
 /* It has no reader yet and is nothing until it is renamed: no journal. */
@@ -47,8 +53,8 @@ static int copy(struct copying *c, struct sql *to, struct snapshot *out)
     int status = sql_exec(to, "PRAGMA journal_mode=OFF; PRAGMA synchronous=OFF");
     if (status < 0)
         return status;
-    vfs_set_pace(to->db, &no_hurry);
-    sqlite3_progress_handler(to->db, STEPS, must_end, c);
+    vfs_set_pace(to->db, &c->hurry);
+    sqlite3_progress_handler(to->db, STEPS, on_progress, c);
     status = schema_copy(to, c->store->path, out->id);
     int end = must_end(c);
     sqlite3_progress_handler(to->db, 0, NULL, NULL);

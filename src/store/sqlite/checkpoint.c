@@ -359,6 +359,11 @@ void checkpoint_grown(struct checkpoint *c, int pages)
     pthread_mutex_unlock(&c->lock);
 }
 
+bool checkpoint_is_overdue(const struct checkpoint *c)
+{
+    return c->pages >= c->max_pages;
+}
+
 void checkpoint_hold(struct checkpoint *c, bool held)
 {
     pthread_mutex_lock(&c->lock);

@@ -72,4 +72,7 @@ uint64_t checkpoint_durable_index(const struct checkpoint *c); /* any thread */
 /* A last checkpoint, and the end of the thread. */
 void checkpoint_close(struct checkpoint *c);
 
+/* The write-ahead log has grown beyond checkpoint_max_pages(). Any thread; never waits. */
+bool checkpoint_is_overdue(const struct checkpoint *checkpoint);
+
 #endif
