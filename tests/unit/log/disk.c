@@ -8,7 +8,7 @@
 #include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/statvfs.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 #include "base/memory.h"
@@ -16,7 +16,7 @@
 int __real_open64(const char *path, int flags, ...);
 int __real_fallocate64(int fd, int mode, off_t offset, off_t bytes);
 ssize_t __real_pwrite64(int fd, const void *data, size_t bytes, off_t offset);
-int __real_statvfs64(const char *path, struct statvfs *out);
+int __real_statfs64(const char *path, struct statfs *out);
 int __real_unlink(const char *path);
 int __real_rename(const char *from, const char *to);
 int __real_fsync(int fd);
@@ -25,7 +25,7 @@ int __real_fdatasync(int fd);
 int __wrap_open64(const char *path, int flags, ...);
 int __wrap_fallocate64(int fd, int mode, off_t offset, off_t bytes);
 ssize_t __wrap_pwrite64(int fd, const void *data, size_t bytes, off_t offset);
-int __wrap_statvfs64(const char *path, struct statvfs *out);
+int __wrap_statfs64(const char *path, struct statfs *out);
 int __wrap_unlink(const char *path);
 int __wrap_rename(const char *from, const char *to);
 int __wrap_fsync(int fd);
@@ -293,10 +293,10 @@ int __wrap_open64(const char *path, int flags, ...)
     return fd;
 }
 
-int __wrap_statvfs64(const char *path, struct statvfs *out)
+int __wrap_statfs64(const char *path, struct statfs *out)
 {
     bool room;
-    int status = __real_statvfs64(path, out);
+    int status = __real_statfs64(path, out);
     if (kind_now(&room) == DISK_PLAIN && !room)
         out->f_bfree = out->f_bavail = 0;
     return status;

@@ -2,7 +2,7 @@
 # part, the log's system calls go through disk.c.
 wrapped = []
 wrapped_direct = []
-foreach call : ['open64', 'fallocate64', 'pwrite64', 'statvfs64', 'unlink', 'rename', 'fsync',
+foreach call : ['open64', 'fallocate64', 'pwrite64', 'statfs64', 'unlink', 'rename', 'fsync',
                 'fdatasync']
   wrapped += '-Wl,--wrap=' + call
 endforeach
