@@ -45,6 +45,11 @@ static bool is_stalled(const struct raft_driver_member_status *m)
     return m->up && m->disk.stalled;
 }
 
+static bool needs_snapshot(const struct raft_driver_member_status *m)
+{
+    return m->up && m->needs_snapshot;
+}
+
 /* One that has not greeted yet, but is connected, is about to. */
 static bool is_outdated(const struct raft_driver_member_status *m)
 {
@@ -162,6 +167,27 @@ static bool member_down(const struct health_facts *f, struct text *t)
     return true;
 }
 
+static bool far_behind(const struct health_facts *f, struct text *t)
+{
+    if (f->needs_snapshot)
+        text_add(
+            t,
+            "far behind: this node waits for a snapshot. If that lasts, make room for %s and on "
+            "the leader, or remove files through the leader",
+            f->data_dir);
+    return f->needs_snapshot;
+}
+
+static bool member_far_behind(const struct health_facts *f, struct text *t)
+{
+    if (!f->snapshot_failed || !add_members(t, f->raft, needs_snapshot))
+        return false;
+    text_add(t,
+             ": far behind, and no snapshot can be taken for it: make room for %s, or remove files",
+             f->data_dir);
+    return true;
+}
+
 static bool member_disk_full(const struct health_facts *f, struct text *t)
 {
     if (!add_members(t, f->raft, is_full))
@@ -201,9 +227,9 @@ static bool left_open(const struct health_facts *f, struct text *t)
 
 /* The most urgent first. */
 static bool (*const faults[])(const struct health_facts *facts, struct text *text) = {
-    founded_by_mistake, cannot_join, no_quorum,        trees_differ,        own_disk,
-    own_store,          member_down, member_disk_full, member_disk_stalled, upgrade_not_over,
-    left_open,
+    founded_by_mistake,  cannot_join,      no_quorum,   trees_differ,      own_disk,
+    own_store,           far_behind,       member_down, member_far_behind, member_disk_full,
+    member_disk_stalled, upgrade_not_over, left_open,
 };
 
 void health_describe(const struct health_facts *facts, char out[HEALTH_BYTES])

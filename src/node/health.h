@@ -24,6 +24,8 @@ struct health_facts {
     const char *cannot_join;   /* why it is not let in yet; empty: it is a member */
     const char *open_key_file; /* that lets nodes without a key in; NULL: there is none such */
     bool mending;              /* the store, which is damaged */
+    bool needs_snapshot;       /* this node, to catch up */
+    bool snapshot_failed;      /* the last one that this node has tried to take */
     bool unreadable;           /* the disk has failed to read the store lately */
     const struct raft_member *other_tree; /* one whose replica differs from this node's; or NULL */
     uint64_t no_leader_ms;                /* for how long none has been known; 0: one is */

@@ -232,6 +232,7 @@ static int init_driver(struct node *n)
                                               .stamp = on_stamp,
                                               .read_done = on_read_done,
                                               .room_bytes = on_room_bytes,
+                                              .is_crowded = node_is_crowded,
                                               .frees_space = on_frees_space,
                                               .forward_done = on_forward_done,
                                               .change_done = on_change_done,

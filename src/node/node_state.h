@@ -200,6 +200,7 @@ void node_close_catchup(struct node *node);
 uint64_t node_pump_catchup(struct node *node, uint64_t now_us);
 
 /* raft_driver_callbacks.need_snapshot, snapshot_ask, snapshot_piece. */
+bool node_is_crowded(void *ctx);
 void node_on_need_snapshot(void *ctx, uint64_t index);
 void node_on_snapshot_ask(void *ctx, raft_id from, const struct raft_net_snapshot_ask *ask);
 void node_on_snapshot_piece(void *ctx, raft_id from, const struct raft_net_snapshot_piece *piece,

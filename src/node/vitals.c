@@ -90,17 +90,20 @@ void node_health(struct node *n, const struct raft_driver_status *raft, char out
     uint64_t now_us = clock_mono_us();
     if (n->dir.state == DATADIR_JOINING)
         joining_why(&n->joining, why);
-    health_describe(&(struct health_facts){.self = &n->dir.identity,
-                                           .raft = raft,
-                                           .data_dir = n->dir.path,
-                                           .claimed_at = n->claimed_at,
-                                           .cannot_join = why,
-                                           .open_key_file = keyring_left_open(n->options->keyring),
-                                           .mending = n->mending,
-                                           .unreadable = store_is_unreadable(now_us),
-                                           .other_tree = find_other_tree(n, raft),
-                                           .no_leader_ms = no_leader_ms(n, now_us)},
-                    out);
+    health_describe(
+        &(struct health_facts){.self = &n->dir.identity,
+                               .raft = raft,
+                               .data_dir = n->dir.path,
+                               .claimed_at = n->claimed_at,
+                               .cannot_join = why,
+                               .open_key_file = keyring_left_open(n->options->keyring),
+                               .mending = n->mending,
+                               .needs_snapshot = fetching_is_needed(n->fetching, now_us),
+                               .snapshot_failed = snapshots_have_failed(n->snapshots),
+                               .unreadable = store_is_unreadable(now_us),
+                               .other_tree = find_other_tree(n, raft),
+                               .no_leader_ms = no_leader_ms(n, now_us)},
+        out);
 }
 
 /* ---- The quorum ---- */

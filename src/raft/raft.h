@@ -283,7 +283,8 @@ struct raft_event {
         } installed;
         struct {
             bool full;
-            bool takes; /* though full, what another leader sends */
+            bool takes;   /* though full, what another leader sends */
+            bool crowded; /* the state is too large for a snapshot of it to find room */
         } disk;
     };
 };
@@ -454,6 +455,9 @@ struct raft_peer_status {
     bool snapshot;               /* it waits for one, since the log begins behind its next entry */
     struct raft_disk_state disk; /* of this node itself on any */
 };
+
+/* The leader: the least that a member holds which is catching up from the log. Else UINT64_MAX. */
+uint64_t raft_catching_up_index(const struct raft *r);
 
 /* What the leader knows of a member; zeroes on other nodes. */
 struct raft_peer_status raft_peer_status(const struct raft *r, raft_id id, uint64_t now_us);

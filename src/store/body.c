@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 #include "store/body.h"
 
+#include <errno.h>
+
 #define PIECE_ROWS "8" /* as garbage.c's: what a lone writer may have to wait for */
 
 /* Views are made anew around each change of a table's name, or SQLite would change them, too. */
@@ -27,6 +29,15 @@ static const char move[] =
 static const char end[] =
     "DROP VIEW chunk; DROP VIEW content; DROP VIEW body;"
     "DROP TABLE body_before; ALTER TABLE body_today RENAME TO body;" BODY_VIEWS;
+
+const void *body_data(struct sql *sql, sqlite3_stmt *row, int column, size_t *bytes)
+{
+    if (sqlite3_column_type(row, column) != SQLITE_BLOB)
+        sql->error = -EUCLEAN;
+    const void *data = sqlite3_column_blob(row, column);
+    *bytes = (size_t)sqlite3_column_bytes(row, column);
+    return data;
+}
 
 static bool finds(struct sql *sql, enum sql_statement which)
 {

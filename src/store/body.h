@@ -13,7 +13,7 @@
  * serves; at the end `body_today` becomes `body`. How far that is, is to be seen from the tables
  * alone: it goes on after a crash, in a copy, and after another release has had the store.
  *
- * Threads: the one that has the writer's transaction.
+ * Threads: the one that has the writer's transaction; body_data() any one within a transaction.
  */
 #ifndef RAFTFS_STORE_BODY_H
 #define RAFTFS_STORE_BODY_H
@@ -35,6 +35,9 @@
     " FROM body;"                                                                                \
     "CREATE VIEW chunk AS SELECT ino, 0 AS n, head AS data FROM inode WHERE length(head) > 0"    \
     " UNION ALL SELECT ino, n, data FROM content WHERE live;"
+
+/* A row's data and its length. What was shed (snapshot/shed.h) fails the transaction. */
+const void *body_data(struct sql *sql, sqlite3_stmt *row, int column, size_t *bytes);
 
 /* Moves a piece. False: all is in the table of today. */
 bool body_move_some(struct sql *sql);

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "store/body.h"
 #include "store/garbage.h"
 #include "store/orphans.h"
 #include "store/touched.h"
@@ -86,12 +87,13 @@ static void get_from_body(struct txn *t, struct chunk *chunk, uint64_t ino)
     sql_bind_u64(t->sql, s, 1, ino);
     sql_bind_u64(t->sql, s, 2, chunk->n);
     if (sql_step(t->sql, s)) {
-        size_t bytes = (size_t)sqlite3_column_bytes(s, 1);
+        size_t bytes;
+        const void *data = body_data(t->sql, s, 1, &bytes);
         chunk->in_body = true;
         chunk->hash = sql_u64(s, 0);
         chunk->bytes = bytes < STORE_CHUNK_BYTES ? bytes : STORE_CHUNK_BYTES;
         if (chunk->bytes)
-            memcpy(chunk->data, sqlite3_column_blob(s, 1), chunk->bytes);
+            memcpy(chunk->data, data, chunk->bytes);
     }
     sql_done(s);
 }

@@ -17,6 +17,7 @@
 #include "store/apply/expiry.h"
 #include "store/apply/locks.h"
 #include "store/apply/permit.h"
+#include "store/body.h"
 #include "store/content.h"
 #include "store/inode_names.h"
 #include "store/store_state.h"
@@ -239,9 +240,11 @@ static void read_content(struct sql *sql, const struct inode *inode, const struc
     sql_bind_u64(sql, q, 1, inode->attr.ino);
     sql_bind_u64(sql, q, 2, w->offset / STORE_CHUNK_BYTES);
     sql_bind_u64(sql, q, 3, (w->offset + w->bytes - 1) / STORE_CHUNK_BYTES);
-    while (sql_step(sql, q))
-        take_from(w, sql_u64(q, 0) * STORE_CHUNK_BYTES, sqlite3_column_blob(q, 1),
-                  (size_t)sqlite3_column_bytes(q, 1));
+    while (sql_step(sql, q)) {
+        size_t bytes;
+        const void *data = body_data(sql, q, 1, &bytes);
+        take_from(w, sql_u64(q, 0) * STORE_CHUNK_BYTES, data, bytes);
+    }
     sql_done(q);
 }
 

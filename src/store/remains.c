@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/memory.h"
+#include "store/body.h"
 
 /* ---- Which chunks are in the database ---- */
 
@@ -147,8 +148,11 @@ static void read_old(const struct remains *r, struct sql *sql, const struct piec
     sqlite3_stmt *s = sql_get(sql, SQL_BODY_LEFT);
     sql_bind_u64(sql, s, 1, r->ino);
     sql_bind_u64(sql, s, 2, p->n);
-    if (sql_step(sql, s))
-        copy_piece(r, p, sqlite3_column_blob(s, 0), (size_t)sqlite3_column_bytes(s, 0), out);
+    if (sql_step(sql, s)) {
+        size_t bytes;
+        const void *data = body_data(sql, s, 0, &bytes);
+        copy_piece(r, p, data, bytes, out);
+    }
     sql_done(s);
 }
 

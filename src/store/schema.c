@@ -106,7 +106,10 @@ int schema_claim(struct sql *sql, uint64_t incarnation)
     return run_both(sql, "BEGIN IMMEDIATE", text, meta.format < SCHEMA_FORMAT ? upgrade : "");
 }
 
-/* Whole tables, but for `progress`, are copied by SQLite without a look into their rows. */
+/*
+ * Whole tables, but for `progress`, are copied by SQLite without a look into their rows. Content
+ * that was shed (snapshot/shed.h) becomes NULL, which its table refuses.
+ */
 static const char copying[] =
     "UPDATE meta SET format=(SELECT format FROM store.meta);"
     "DELETE FROM progress;"
@@ -119,7 +122,7 @@ static const char copying[] =
     "INSERT INTO lease SELECT * FROM store.lease;"
     "INSERT INTO expiry SELECT * FROM store.expiry;"
     "INSERT INTO names SELECT 0, 0, x'' FROM store.names WHERE ino=0;"
-    "INSERT INTO body SELECT ino, n, hash, data FROM store.content WHERE live;";
+    "INSERT INTO body SELECT ino, n, hash, nullif(data, 0) FROM store.content WHERE live;";
 
 static int attach(struct sql *sql, const char *path)
 {

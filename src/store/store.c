@@ -300,9 +300,18 @@ bool store_spare_room(struct store *s)
     return ballast_spare(s->ballast);
 }
 
+uint64_t store_tree_bytes(struct store *s)
+{
+    enum { INODE_BYTES = 128 }; /* with its name */
+    struct store_totals totals;
+    store_totals(s, &totals);
+    return totals.bytes + totals.inodes * INODE_BYTES;
+}
+
 int64_t store_room_bytes(const struct store *s)
 {
-    return checkpoint_room_bytes(s->checkpoint);
+    int64_t room_bytes = checkpoint_room_bytes(s->checkpoint);
+    return s->shed ? 0 : room_bytes;
 }
 
 int store_sync(struct store *s)

@@ -251,6 +251,9 @@ uint64_t store_durable_index(const struct store *store);
  */
 int store_sync(struct store *store);
 
+/* About what a snapshot would take now. Any thread. */
+uint64_t store_tree_bytes(struct store *store);
+
 /* How many bytes of changes there is room for on the disk; any thread, never waits for it. */
 int64_t store_room_bytes(const struct store *store);
 

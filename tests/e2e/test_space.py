@@ -1,10 +1,11 @@
 # SPDX-License-Identifier: MIT
 """test_space.py - trees that fill their own disks: removing files makes room, by itself and soon."""
 import errno
+import glob
 import os
 import shutil
 import time
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 
 import pytest
 
@@ -161,21 +162,44 @@ def test_another_program_fills_a_real_disk(real):
     check_emptied(node, values)
 
 
-@pytest.mark.parametrize("kind, mib", [("tmpfs", DISK_MIB), ("xfs", IMAGE_MIB)])
-def test_the_tree_outgrows_one_disk(cluster, kind, mib):
+@pytest.mark.parametrize("kind, mib, kept_mib", [("tmpfs", DISK_MIB, 2), ("xfs", IMAGE_MIB, 2),
+                                                 *((kind, 400, 30) for kind in MKFS_OPTIONS)])
+def test_the_tree_outgrows_one_disk(cluster, kind, mib, kept_mib):
     """That follower cannot store what comes before the removal, and comes back all the same."""
     leader, _, small = [cluster.add() for _ in range(3)]
+    kept = os.urandom(kept_mib * MIB // 2).hex()
     with small_disks(cluster, [small], mib, kind):
         cluster.start_all()
         leader.write(".leader", leader.name)
-        leader.write("kept", "x" * 2 * MIB)
+        leader.write("kept", kept)
         with open(leader.path("big"), "wb", buffering=MIB) as f:
             for _ in range(mib):
                 f.write(os.urandom(MIB))
         small.hear("no room in")
         os.unlink(leader.path("big"))
         write_soon(small, "again", "x" * MIB)
-        assert small.read("kept") == "x" * 2 * MIB
+        assert small.read("kept") == kept
+        cluster.wait_equal()
+
+
+def test_a_slow_follower_is_not_left_behind(cluster):
+    """No snapshot of a full tree finds room, so the log has to keep what that follower lacks."""
+    leader, _, slow = nodes = [cluster.add() for _ in range(3)]
+    with small_disks(cluster, nodes, IMAGE_MIB):
+        cluster.start_all(["-o", f"timeout={PATIENCE_S}"])
+        leader.write(".leader", leader.name)
+        with ThreadPoolExecutor(1) as pool:
+            writing = pool.submit(write_until_full, leader, "big")
+            while not writing.done():
+                reached = slow.status()["applied_index"]
+                slow.pause()
+                wait([writing], timeout=0.5)
+                slow.resume()
+                while slow.status()["applied_index"] == reached and not writing.done():
+                    pass
+            writing.result()
+        os.unlink(slow.path("big"))
+        write_soon(slow, "again", "x" * MIB)
         cluster.wait_equal()
 
 
@@ -183,12 +207,18 @@ def test_a_member_needs_a_snapshot_that_has_no_room(three):
     """It gets one once files were removed."""
     late = three.others(three.leader())[0]
     late.stop()
+    first_segments = [min(glob.glob(f"{node.data}/log/0*")) for node in three.others(late)]
     write_until_full(three.leader(), "big")
-    late.restart()
     end = time.monotonic() + PATIENCE_S
+    while any(map(os.path.exists, first_segments)):
+        assert time.monotonic() < end
+        time.sleep(0.05)
+    late.restart()
     while not any("a snapshot cannot be taken" in line for node in three.nodes for line in node.lines):
         assert time.monotonic() < end
         time.sleep(0.05)
+    assert late.status()["health"].startswith("far behind")
+    assert three.leader().status()["health"] != "ok"
     os.unlink(three.leader().path("big"))
     write_soon(late, "again", "x" * MIB)
     three.wait_equal()

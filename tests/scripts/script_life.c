@@ -206,10 +206,12 @@ const char *script_do_release_disk(struct script *s, struct script_words w)
 const char *script_do_disk(struct script *s, struct script_words w)
 {
     struct script_node *n = script_running_at(s, w, 0);
-    bool full = script_word_is(w, 1, "full");
+    bool crowded = script_word_is(w, 1, "crowded"), full = crowded || script_word_is(w, 1, "full");
     if (!n || w.count != 2 || (!full && !script_word_is(w, 1, "has-room")))
-        return "disk ID full|has-room";
-    script_step(n, &(struct raft_event){.kind = RAFT_DISK, .disk = {.full = full}}, NULL);
+        return "disk ID full|crowded|has-room";
+    script_step(n,
+                &(struct raft_event){.kind = RAFT_DISK, .disk = {.full = full, .crowded = crowded}},
+                NULL);
     return NULL;
 }
 

@@ -132,7 +132,9 @@ void sim_fault_fill(struct sim_world *w, struct sim_slot *s, bool full)
     s->full = full;
     if (!s->node.up)
         return;
-    struct raft_event e = {.kind = RAFT_DISK, .now_us = sim_slot_now(w, s), .disk = {full}};
+    struct raft_event e = {.kind = RAFT_DISK,
+                           .now_us = sim_slot_now(w, s),
+                           .disk = {.full = full, .crowded = full && sim_chance(&w->rng, 500)}};
     sim_world_trace_event(w, s, &e);
     sim_node_step(&s->node, &e, NULL);
 }

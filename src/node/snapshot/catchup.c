@@ -16,6 +16,7 @@
 #include "base/memory.h"
 #include "base/report.h"
 #include "node/node_state.h"
+#include "store/snapshot/shed.h"
 
 static void on_snapshot_taken(void *ctx)
 {
@@ -87,7 +88,10 @@ bool node_mend_store(struct node *n)
     if (!can)
         return n->mending;
     barriers_damaged(n->barriers);
-    if (!n->mending)
+    if (!n->mending && store_has_shed(n->store))
+        report_warn("store.db drops the content of large files, to make room for a snapshot: it "
+                    "gets everything anew from the other members");
+    else if (!n->mending)
         report_warn("store.db is damaged: it gets everything anew from the other members");
     n->mending = true;
     return true;
@@ -96,7 +100,7 @@ bool node_mend_store(struct node *n)
 /* As long as the others are no majority, what this node still has is served. */
 void node_look_at_damage(struct node *n)
 {
-    if (atomic_exchange(&n->damage_met, false))
+    if (atomic_exchange(&n->damage_met, false) || (!n->mending && store_has_shed(n->store)))
         (void)node_mend_store(n);
 }
 
@@ -159,6 +163,7 @@ uint64_t node_pump_catchup(struct node *n, uint64_t now_us)
     struct compaction_needs needs = {.durable_index = store_durable_index(n->store),
                                      .snapshot_index = newest.index,
                                      .snapshot_bytes = newest.bytes,
+                                     .tree_bytes = store_tree_bytes(n->store),
                                      .needs_room = raft_driver_needs_room(n->driver)};
     event_lines_snapshot(n, newest.index);
     snapshots_answer(n->snapshots);
@@ -173,6 +178,15 @@ uint64_t node_pump_catchup(struct node *n, uint64_t now_us)
 }
 
 /* ---- What the driver says ---- */
+
+/* Beside the copies of a new snapshot, a disk holds an older one, both logs and the ballast. */
+bool node_is_crowded(void *ctx)
+{
+    enum { OTHER_BYTES = 256 * 1024 * 1024 };
+    struct node *n = ctx;
+    uint64_t needed_bytes = (SNAPSHOT_COPIES + 1) * store_tree_bytes(n->store) + OTHER_BYTES;
+    return disk_room(n->dir.path).total_bytes < needed_bytes;
+}
 
 void node_on_need_snapshot(void *ctx, uint64_t index)
 {

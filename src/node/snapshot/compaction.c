@@ -117,6 +117,8 @@ uint64_t compaction_pump(struct compaction *c, struct raft_driver *driver,
     uint64_t index = min_of(old, needs->durable_index);
     if (!too_large || log_bytes < needs->snapshot_bytes)
         index = min_of(index, allowed);
+    else if (log_bytes < c->share_bytes + needs->tree_bytes)
+        index = min_of(index, raft_driver_catching_up_index(driver));
     if (!too_large && !needs->needs_room)
         index = min_of(index, needs->snapshot_index);
     raft_driver_compact(driver, index);

@@ -13,7 +13,9 @@
  *         snapshots' worth: it may be restarting
  *
  * The last two only as long as the log has not more than its share, or than a snapshot takes, which
- * must travel while it grows: a member that never catches up must not fill the others' disks.
+ * must travel while it grows: a member that never catches up must not fill the others' disks. For
+ * one that makes progress the log may exceed its share by the size of the tree, since a snapshot
+ * would take that room, too.
  *
  * When the disk is full, or soon will be, only the newest two segments stay, and what a member
  * lacks.
@@ -41,7 +43,8 @@ struct compaction_needs {
     uint64_t durable_index;  /* the store has it on disk */
     uint64_t snapshot_index; /* of the newest */
     uint64_t snapshot_bytes;
-    bool needs_room; /* the disk is full, or soon will be */
+    bool needs_room;     /* the disk is full, or soon will be */
+    uint64_t tree_bytes; /* what a new snapshot would take */
 };
 
 /*

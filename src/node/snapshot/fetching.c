@@ -69,7 +69,7 @@ struct fetching *fetching_init(const struct fetching_options *options)
     struct fetching *f = memory_zalloc(sizeof(*f));
     f->options = *options;
     f->dir = memory_strdup(options->dir);
-    f->intake = intake_init(f->dir, options->wake, options->ctx);
+    f->intake = intake_init(options->store, f->dir, options->wake, options->ctx);
     pthread_mutex_init(&f->lock, NULL);
     return f;
 }
@@ -404,15 +404,20 @@ void fetching_piece(struct fetching *f, raft_id from, const struct raft_net_snap
         take_first(f, piece);
     } else if (f->state == RECEIVING && good && piece->id == f->what.id &&
                piece->offset == f->offset) {
-        bool ends = f->what.bytes - f->offset <= STORE_SPARE_BYTES;
         work(f, &(struct intake_job){.kind = INTAKE_WRITE,
+                                     .what = f->what,
                                      .offset = f->offset,
-                                     .data = buf_ref(data),
-                                     .spares = ends ? f->options.store : NULL});
+                                     .data = buf_ref(data)});
     } else {
         refused(f);
     }
     buf_unref(data);
+}
+
+bool fetching_is_needed(const struct fetching *f, uint64_t now_us)
+{
+    bool said = f->need_index && now_us < f->needed_us + NEED_HOLDS_US;
+    return f->state == INSTALLING || (said && would_help(f, f->need_index));
 }
 
 void fetching_peer_changed(struct fetching *f, raft_id peer)

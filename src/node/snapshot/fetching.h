@@ -72,6 +72,9 @@ void fetching_mend(struct fetching *fetching, struct raft_driver *driver, uint64
 void fetching_piece(struct fetching *fetching, raft_id from,
                     const struct raft_net_snapshot_piece *piece, struct buf *data);
 
+/* This node cannot catch up before one is installed. */
+bool fetching_is_needed(const struct fetching *fetching, uint64_t now_us);
+
 /* What has been asked of this member may be lost. */
 void fetching_peer_changed(struct fetching *fetching, raft_id peer);
 

@@ -5,12 +5,15 @@
 #include <errno.h>
 #include <pthread.h>
 
+#include "base/file.h"
 #include "base/memory.h"
 #include "base/thread.h"
+#include "store/snapshot/shed.h"
 #include "store/snapshot/snapshot_sink.h"
 #include "store/snapshot/snapshot_source.h"
 
 struct intake {
+    struct store *store;
     char *dir;
     void (*wake)(void *ctx);
     void *ctx;
@@ -33,6 +36,14 @@ static void close_sink(struct intake *in)
     in->sink = NULL;
 }
 
+/* A failure shows as the lack of room that remains. What the ballast can hold costs no content. */
+static void make_room(struct intake *in, const struct snapshot *what, uint64_t received_bytes)
+{
+    struct disk_room disk = disk_room(in->dir);
+    if (disk.total_bytes > 0 && what->bytes > STORE_SPARE_BYTES)
+        (void)store_shed(in->store, what->bytes, disk.free_bytes + received_bytes);
+}
+
 static int open_sink(struct intake *in, const struct snapshot *what, uint64_t *offset)
 {
     close_sink(in);
@@ -41,6 +52,7 @@ static int open_sink(struct intake *in, const struct snapshot *what, uint64_t *o
         in->sink = NULL;
     else
         *offset = snapshot_sink_offset(in->sink);
+    make_room(in, what, *offset);
     return status;
 }
 
@@ -58,8 +70,10 @@ static int look(struct intake *in, const struct intake_job *job, struct intake_r
 {
     close_sink(in);
     result->whole = find_whole(in, job, &result->snapshot);
-    if (result->whole)
+    if (result->whole) {
+        make_room(in, &result->snapshot, result->snapshot.bytes);
         return 0;
+    }
     int status = snapshot_sink_left(in->dir, &result->snapshot);
     if (status == 0 && result->snapshot.index < job->need_index)
         status = -ENOENT;
@@ -70,10 +84,13 @@ static int write_piece(struct intake *in, const struct intake_job *job, uint64_t
 {
     if (!in->sink)
         return -EBADF;
+    bool ends = job->what.bytes - job->offset <= STORE_SPARE_BYTES;
     int status;
     do
         status = snapshot_sink_write(in->sink, job->offset, job->data->data, job->data->bytes);
-    while (status == -ENOSPC && job->spares && store_spare_room(job->spares));
+    while (status == -ENOSPC && ends && store_spare_room(in->store));
+    if (status == -ENOSPC)
+        make_room(in, &job->what, job->offset);
     *offset = snapshot_sink_offset(in->sink);
     return status;
 }
@@ -142,9 +159,10 @@ static void *intake_thread(void *arg)
     return NULL;
 }
 
-struct intake *intake_init(const char *dir, void (*wake)(void *ctx), void *ctx)
+struct intake *intake_init(struct store *store, const char *dir, void (*wake)(void *ctx), void *ctx)
 {
     struct intake *in = memory_zalloc(sizeof(*in));
+    in->store = store;
     in->dir = memory_strdup(dir);
     in->wake = wake;
     in->ctx = ctx;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * intake.h - the disk's side of fetching.h: a thread that writes one incoming snapshot.
+ * intake.h - the disk's side of fetching.h: a thread that writes one incoming snapshot. On a full
+ * disk the store that it is to replace gives room (store/snapshot/shed.h).
  *
  * Threads: one job at a time; intake_start() and intake_done() are the loop's and never wait.
  */
@@ -27,8 +28,7 @@ struct intake_job {
     uint64_t damaged_id; /* of LOOK: not this one */
     struct snapshot what;
     uint64_t offset;
-    struct buf *data;     /* the reference passes over */
-    struct store *spares; /* of WRITE: gives room if the disk is full; or NULL */
+    struct buf *data; /* the reference passes over */
 };
 
 struct intake_result {
@@ -40,7 +40,8 @@ struct intake_result {
 };
 
 /* In the directory `dir`; wake() when a job is done, on the intake's thread. */
-struct intake *intake_init(const char *dir, void (*wake)(void *ctx), void *ctx);
+struct intake *intake_init(struct store *store, const char *dir, void (*wake)(void *ctx),
+                           void *ctx);
 
 /* Ends the job that runs, keeps what has come. */
 void intake_close(struct intake *intake);

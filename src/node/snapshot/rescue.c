@@ -6,27 +6,19 @@
 enum {
     EVERY_US = 1000 * 1000,
     SHRUNK_BYTES = 8 * 1024 * 1024, /* less is not worth a snapshot */
-    INODE_BYTES = 128,              /* about what an inode and its name take in one */
 };
-
-static uint64_t tree_bytes(struct store *store)
-{
-    struct store_totals totals;
-    store_totals(store, &totals);
-    return totals.bytes + totals.inodes * INODE_BYTES;
-}
 
 void rescue_init(struct rescue *r, struct store *store, struct snapshots *snapshots)
 {
     *r = (struct rescue){.store = store,
                          .snapshots = snapshots,
                          .shrunk_index = store_applied_index(store),
-                         .peak_bytes = tree_bytes(store)};
+                         .peak_bytes = store_tree_bytes(store)};
 }
 
 void rescue_applied(struct rescue *r)
 {
-    uint64_t bytes = tree_bytes(r->store);
+    uint64_t bytes = store_tree_bytes(r->store);
     bool shrunk = bytes + SHRUNK_BYTES <= r->peak_bytes;
     if (shrunk)
         r->shrunk_index = store_applied_index(r->store);
@@ -34,15 +26,14 @@ void rescue_applied(struct rescue *r)
         r->peak_bytes = bytes;
 }
 
-/* A snapshot takes its room twice: as a file, and in the write-ahead log while it is installed. */
 static void offer(struct rescue *r, struct raft_driver *driver,
                   const struct raft_driver_member_status *m)
 {
-    uint64_t room_bytes = STORE_SPARE_BYTES + m->report.disk_free_bytes / 2;
+    uint64_t room_bytes = m->report.disk_total_bytes / SNAPSHOT_COPIES;
     struct snapshot newest = snapshots_newest(r->snapshots);
     if (newest.index >= r->shrunk_index && newest.bytes <= room_bytes)
         raft_driver_offer_snapshot(driver, m->member.id, newest.index, newest.term);
-    else if (newest.index < r->shrunk_index && tree_bytes(r->store) <= room_bytes)
+    else if (newest.index < r->shrunk_index && store_tree_bytes(r->store) <= room_bytes)
         snapshots_want(r->snapshots, r->shrunk_index);
 }
 

@@ -5,7 +5,8 @@
  * A tree may outgrow one member's disk while a majority has room. That member takes no more
  * entries (core/disk.c), so it never reaches the removal that would empty its disk. The leader
  * therefore notes where the tree has shrunk. A full member that stands still before that entry is
- * offered a snapshot from behind it, if it has room for one; installing that frees the rest.
+ * offered a snapshot from behind it, if its disk is large enough for one. It makes room for that
+ * (store/snapshot/shed.h), and installing it frees the rest.
  *
  * Thread: the loop's.
  */

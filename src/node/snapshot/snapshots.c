@@ -355,6 +355,14 @@ struct snapshot snapshots_newest(struct snapshots *s)
     return newest;
 }
 
+bool snapshots_have_failed(struct snapshots *s)
+{
+    pthread_mutex_lock(&s->lock);
+    bool failed = s->told;
+    pthread_mutex_unlock(&s->lock);
+    return failed;
+}
+
 size_t snapshots_text(struct snapshots *s, char *out, size_t out_bytes)
 {
     char time[SNAPSHOT_TIME_BYTES];

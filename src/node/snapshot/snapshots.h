@@ -65,6 +65,9 @@ struct history *snapshots_history(const struct snapshots *snapshots);
 /* The newest one; index 0 if there is none. */
 struct snapshot snapshots_newest(struct snapshots *snapshots);
 
+/* The last one could not be taken. */
+bool snapshots_have_failed(struct snapshots *snapshots);
+
 /* The text of .raft/snapshot; bytes written. */
 size_t snapshots_text(struct snapshots *snapshots, char *out, size_t out_bytes);
 

@@ -58,6 +58,7 @@ struct raft {
     enum raft_amnesia amnesia; /* proven: this node is silent */
     bool disk_full;            /* this node's: a leader appends only what frees space */
     bool disk_packed;          /* and a follower takes only what frees space */
+    bool disk_crowded;         /* no snapshot would find room */
 
     struct logview log;
     uint64_t commit_index;

@@ -7,7 +7,8 @@
  *
  *  - a leader whose own disk is full, or that needs a full one for a majority of those that answer,
  *    takes only proposals that free space, so that its callers hear "no space" instead of waiting.
- *    If the others have room it hands over;
+ *    If the others have room it hands over. Where no snapshot would find room, a member that is
+ *    catching up goes first: no other log keeps what it lacks, so it would stay behind for good;
  *  - while it does so it says so in its appends, and then its followers use their reserve for
  *    whatever it sends;
  *  - a disk counts as full while there is some room still, so that followers with equal disks do
@@ -84,7 +85,8 @@ void disk_watch(struct raft *r)
     uint64_t timeout_us = patience_us(r);
     uint64_t told_us = timeout_us + 3 * r->options.heartbeat_us / 2; /* so are the others' states */
     bool others_work = is_still(r, told_us) && quorum_of(r, NOT_STALLED);
-    bool others_have_room = r->disk_full && quorum_of(r, WITH_ROOM);
+    bool needed = r->disk_crowded && raft_catching_up_index(r) != UINT64_MAX;
+    bool others_have_room = r->disk_full && !needed && quorum_of(r, WITH_ROOM);
     raft_id successor = others_work || others_have_room ? leader_best_successor(r, true) : 0;
     if (successor == 0)
         return;

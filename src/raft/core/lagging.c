@@ -16,7 +16,21 @@
  */
 #include "raft/core/core.h"
 
+enum { MOVES_TIMEOUTS = 4 }; /* election timeouts without progress: a member stands still */
+
 /* ---- Leader ---- */
+
+uint64_t raft_catching_up_index(const struct raft *r)
+{
+    uint64_t least = UINT64_MAX, moves_us = MOVES_TIMEOUTS * (uint64_t)r->options.election_us;
+    for (uint32_t i = 0; r->role == RAFT_LEADER && i < r->config.count; i++) {
+        const struct progress *p = &r->peers[i];
+        bool moves = p->state != PROGRESS_SNAPSHOT && r->now_us < p->progress_us + moves_us;
+        if (!peer_is_self(r, p->id) && moves && p->match < r->commit_index && p->match < least)
+            least = p->match;
+    }
+    return least;
+}
 
 static void tell(struct raft *r, const struct progress *p)
 {

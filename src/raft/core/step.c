@@ -251,6 +251,7 @@ static void handle(struct raft *r, const struct raft_event *e)
     case RAFT_DISK:
         r->disk_full = e->disk.full;
         r->disk_packed = e->disk.full && !e->disk.takes;
+        r->disk_crowded = e->disk.crowded;
         break;
     case RAFT_FORGOTTEN:
         amnesia_of_own(r);

@@ -59,7 +59,9 @@ void raft_driver_tell_disk(struct raft_driver *d)
     d->told_packed = d->packed;
     if (news)
         report_full(d);
-    raft_driver_step(d, &(struct raft_event){.kind = RAFT_DISK, .disk = {full, !d->packed}});
+    bool crowded = full && d->callbacks.is_crowded(d->callbacks.ctx);
+    raft_driver_step(d,
+                     &(struct raft_event){.kind = RAFT_DISK, .disk = {full, !d->packed, crowded}});
 }
 
 bool raft_driver_needs_room(const struct raft_driver *d)

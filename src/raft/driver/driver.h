@@ -49,6 +49,9 @@ struct raft_driver_callbacks {
     /* How many bytes of payloads the state machine has room for, beside what it has applied. */
     int64_t (*room_bytes)(void *ctx);
 
+    /* The state is too large for a snapshot of it to find room on a disk like this node's. */
+    bool (*is_crowded)(void *ctx);
+
     /* This command frees space: it may be appended when disks are full. */
     bool (*frees_space)(void *ctx, const struct buf *payload);
 
@@ -261,6 +264,7 @@ void raft_driver_log_took(const struct raft_driver *driver, struct histogram *ou
  * heard yet if `unheard` is set. Others: UINT64_MAX.
  */
 uint64_t raft_driver_least_match(struct raft_driver *driver, uint64_t contact_us, bool unheard);
+uint64_t raft_driver_catching_up_index(const struct raft_driver *driver); /* see raft.h */
 
 /*
  * The leader tells a member to fetch a snapshot at or above this committed entry, as the core does
@@ -287,6 +291,7 @@ struct raft_driver_member_status {
     bool up;                     /* connected and, as far as the leader knows, answering */
     uint64_t down_ms;            /* since when it is not */
     bool lost_data;              /* it is not, and has asked to start over */
+    bool needs_snapshot;         /* known to the leader only */
     struct raft_disk_state disk; /* on the leader, and of this node itself */
     struct raft_net_report report;
     int64_t report_ms; /* since it came; -1: none yet, and never from an older release */

@@ -49,6 +49,11 @@ uint64_t raft_driver_least_match(struct raft_driver *d, uint64_t contact_us, boo
     return least;
 }
 
+uint64_t raft_driver_catching_up_index(const struct raft_driver *d)
+{
+    return raft_catching_up_index(d->core);
+}
+
 static uint64_t since_ms(uint64_t at_us, uint64_t now_us)
 {
     return at_us < now_us ? (now_us - at_us) / 1000 : 0;
@@ -75,6 +80,7 @@ static void member_status(struct raft_driver *d, const struct raft_member *m, ui
         return;
     }
     out->match = peer.match;
+    out->needs_snapshot = peer.snapshot;
     if (!heard)
         return;
     if (heard->at_us)

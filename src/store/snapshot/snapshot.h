@@ -27,7 +27,8 @@
 #include "store/store.h"
 
 enum {
-    SNAPSHOT_KEPT = 2, /* the newest ones, in any case */
+    SNAPSHOT_KEPT = 2,   /* the newest ones, in any case */
+    SNAPSHOT_COPIES = 3, /* while one is installed: its file, the write-ahead log, store.db */
     SNAPSHOT_MOST_LISTED = 256,
     SNAPSHOT_NAME_BYTES = 96,
     SNAPSHOT_TIME_BYTES = 32,

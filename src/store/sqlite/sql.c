@@ -54,6 +54,7 @@ static const char *const texts[SQL_STATEMENTS] = {
     [SQL_INODE_UPDATE_HEAD] = "UPDATE inode SET " INODE_SETS ", head=?12 WHERE ino=?1",
     [SQL_INODE_DELETE] = "DELETE FROM inode WHERE ino=?1",
     [SQL_INODE_LIST] = "SELECT ino FROM inode ORDER BY ino",
+    [SQL_INODE_LARGEST] = "SELECT ino FROM inode WHERE size>4096 ORDER BY size DESC LIMIT ?1",
 
     [SQL_DENTRY_GET] = "SELECT ino, cookie FROM dentry WHERE parent=?1 AND name=?2",
     [SQL_DENTRY_PUT] = "INSERT INTO dentry(parent, name, ino, cookie) VALUES(?1,?2,?3,?4)",
@@ -140,6 +141,9 @@ static const char *const texts[SQL_STATEMENTS] = {
     [SQL_BODY_DELETE] = "DELETE FROM body WHERE ino=?1 AND n=?2",
     /* Garbage or not: for who has a removed file open. */
     [SQL_BODY_LEFT] = "SELECT data FROM body WHERE ino=?1 AND n=?2",
+    [SQL_BODY_NEXT] = "SELECT n, length(data) FROM body WHERE ino=?1 AND n>=?2 "
+                      "AND length(data)>1 ORDER BY n LIMIT 1",
+    [SQL_BODY_SHED] = "UPDATE body SET data=0 WHERE ino=?1 AND n=?2",
 
     [SQL_BODY_IS_OLD] = "SELECT 1 FROM sqlite_schema WHERE name='body' AND type='table' "
                         "AND sql LIKE '%WITHOUT ROWID'",
@@ -169,7 +173,7 @@ int sql_errno(int rc)
     default:
         if (rc == SQLITE_IOERR_SHMLOCK)
             return -EBUSY;
-        return rc == SQLITE_IOERR_DATA ? -EUCLEAN : -EIO;
+        return rc == SQLITE_IOERR_DATA || rc == SQLITE_CONSTRAINT_NOTNULL ? -EUCLEAN : -EIO;
     }
 }
 

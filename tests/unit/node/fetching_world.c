@@ -108,8 +108,9 @@ int store_install(struct store *s, const char *path, uint64_t *index, uint64_t *
     return 0;
 }
 
-struct intake *intake_init(const char *dir, void (*wake)(void *ctx), void *ctx)
+struct intake *intake_init(struct store *store, const char *dir, void (*wake)(void *ctx), void *ctx)
 {
+    (void)store;
     (void)dir;
     (void)wake;
     (void)ctx;

@@ -21,6 +21,8 @@ static struct {
     uint64_t log_bytes;
     uint64_t old_index;
     uint64_t snapshot_bytes;
+    uint64_t tree_bytes;
+    bool catches_up;
     uint64_t cut;
 } world;
 
@@ -37,6 +39,12 @@ uint64_t raft_driver_least_match(struct raft_driver *d, uint64_t contact_us, boo
     (void)d;
     bool counts = world.silent_us == UINT64_MAX ? unheard : world.silent_us <= contact_us;
     return counts ? world.match : UINT64_MAX;
+}
+
+uint64_t raft_driver_catching_up_index(const struct raft_driver *d)
+{
+    (void)d;
+    return world.catches_up ? world.match : UINT64_MAX;
 }
 
 uint64_t raft_driver_log_bytes(const struct raft_driver *d)
@@ -62,7 +70,8 @@ static uint64_t cut_after(uint64_t passed_us, uint64_t needless)
     world.now_us += passed_us;
     struct compaction_needs needs = {.durable_index = needless,
                                      .snapshot_index = needless,
-                                     .snapshot_bytes = world.snapshot_bytes};
+                                     .snapshot_bytes = world.snapshot_bytes,
+                                     .tree_bytes = world.tree_bytes};
     compaction_pump(compaction, NULL, &needs, world.now_us);
     return world.cut;
 }
@@ -96,7 +105,7 @@ static void it_looks_now_and_then(void **state)
     (void)state;
     assert_int_equal(cut_after(0, 200000), 100000 - 100);
     compaction_applied(compaction, 200000, 1000);
-    struct compaction_needs needs = {200000, 200000, 0, false};
+    struct compaction_needs needs = {200000, 200000, 0, false, 0};
     assert_int_equal(compaction_pump(compaction, NULL, &needs, world.now_us),
                      world.now_us + SECOND_US);
     assert_int_equal(world.cut, 100000 - 100);
@@ -123,6 +132,22 @@ static void a_member_that_answers_is_waited_for(void **state)
     world.snapshot_bytes = world.log_bytes + 1; /* that one is on its way, perhaps */
     assert_int_equal(cut_after(2 * SECOND_US, 200000), 7);
     world.log_bytes += 2; /* but not at any price */
+    assert_int_equal(cut_after(2 * SECOND_US, 200000), 100000 - 100);
+}
+
+static void one_that_catches_up_while_a_snapshot_would_take_more(void **state)
+{
+    (void)state;
+    const uint64_t gib = (uint64_t)1 << 30;
+    world.leads = world.catches_up = true;
+    world.match = 7;
+    world.tree_bytes = 2 * gib;
+    world.log_bytes = 3 * gib - 1;
+    assert_int_equal(cut_after(0, 200000), 7);
+    world.catches_up = false;
+    assert_int_equal(cut_after(2 * SECOND_US, 200000), 100000 - 100);
+    world.catches_up = true;
+    world.log_bytes++;
     assert_int_equal(cut_after(2 * SECOND_US, 200000), 100000 - 100);
 }
 
@@ -191,7 +216,7 @@ static void a_short_log_stays_whole(void **state)
     struct compaction *young = compaction_init(0, 0);
     compaction_applied(young, COMPACTION_KEPT_ENTRIES, 1000);
     world.cut = 99;
-    compaction_pump(young, NULL, &(struct compaction_needs){200000, 200000, 0, false},
+    compaction_pump(young, NULL, &(struct compaction_needs){200000, 200000, 0, false, 0},
                     world.now_us);
     assert_int_equal(world.cut, 0);
     compaction_close(young);
@@ -205,6 +230,7 @@ int main(void)
         TEST(it_looks_now_and_then),
         TEST(fewer_stay_where_they_are_large),
         TEST(a_member_that_answers_is_waited_for),
+        TEST(one_that_catches_up_while_a_snapshot_would_take_more),
         TEST(one_that_has_gone_silent_for_a_while),
         TEST(a_new_leader_waits_to_hear_from_all),
         TEST(beyond_its_share_it_waits_for_no_snapshot),

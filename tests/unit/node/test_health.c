@@ -50,9 +50,15 @@ static void the_most_urgent_fault_is_told(void **state)
     expect("node2 at h:2: an older release");
     raft.members[1].disk.full = true;
     expect("node2 at h:2: disk full");
+    raft.members[2].needs_snapshot = true;
+    expect("node2 at h:2: disk full");
+    facts.snapshot_failed = true;
+    expect("node3 at h:3: far behind, and no snapshot can be taken");
     raft.members[2].up = false;
     raft.members[2].down_ms = 130 * 1000;
     expect("node3 at h:3 cannot be reached for 2 min");
+    facts.needs_snapshot = true;
+    expect("far behind: this node waits");
     raft.members[0].disk.full = true;
     expect("disk full: make room for /d");
     raft.quorum = false;

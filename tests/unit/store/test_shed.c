@@ -1,0 +1,84 @@
+/* SPDX-License-Identifier: MIT */
+/* Content that makes way for a snapshot: only where that helps, and never read as something else.
+ */
+#include "replica.h"
+
+#include "store/snapshot/install.h"
+#include "store/snapshot/shed.h"
+
+enum { MIB = 1024 * 1024, BIG_MIB = 16 };
+
+static const atomic_bool never;
+static uint64_t big;
+
+static int setup(void **state)
+{
+    static const char piece[MIB / 2] = "big";
+    (void)state;
+    assert_int_equal(replica_setup(50, 100), 0);
+    assert_int_equal(apply_config("members", 1), 0);
+    assert_int_equal(do_put(STORE_ROOT_INO, "big", ""), 0);
+    big = ino_of(STORE_ROOT_INO, "big");
+    for (uint64_t i = 0; i < 2 * BIG_MIB; i++)
+        assert_int_equal(do_write(big, i * sizeof(piece), piece, sizeof(piece), 0), 0);
+    return 0;
+}
+
+static int read_big(void)
+{
+    char out[16];
+    size_t got;
+    struct store_attr attr;
+    return store_read(store, big, 0, sizeof(out), out, &got, &attr);
+}
+
+static void nothing_goes_without_need_or_in_vain(void **state)
+{
+    (void)state;
+    assert_int_equal(store_shed(store, MIB, 10 * MIB), 0);
+    assert_int_equal(store_shed(store, BIG_MIB / 2 * MIB, 0), 0);
+    open_ino = big;
+    assert_int_equal(store_shed(store, MIB, 0), 0);
+    open_ino = 0;
+    assert_false(store_has_shed(store));
+    assert_int_equal(read_big(), 0);
+}
+
+static void the_room_is_the_snapshots(void **state)
+{
+    (void)state;
+    uint64_t index, term;
+    assert_int_equal(store_shed(store, MIB, 0), 0);
+    assert_true(store_has_shed(store));
+    assert_int_equal(store_room_bytes(store), 0);
+    assert_string_equal(content_of(ino_of(STORE_ROOT_INO, "kept")), "before");
+    assert_int_equal(store_install(store, replica.file, &index, &term), 0);
+    assert_false(store_has_shed(store));
+    assert_true(store_room_bytes(store) > 0);
+    replica_check_new();
+}
+
+static void what_is_shed_is_damage_until_it_is_removed(void **state)
+{
+    (void)state;
+    struct snapshot taken;
+    assert_int_equal(store_shed(store, MIB, 0), 0);
+    assert_int_equal(read_big(), -EUCLEAN);
+    harness_reopen();
+    assert_int_equal(read_big(), -EUCLEAN);
+    assert_int_equal(snapshot_take(store, replica.dir, &never, &taken), -EUCLEAN);
+    assert_int_equal(do_unlink(STORE_ROOT_INO, "big", root_user), 0);
+    assert_int_equal(snapshot_take(store, replica.dir, &never, &taken), 0);
+    check_fingerprint();
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+#define T(name) cmocka_unit_test_setup_teardown(name, setup, replica_teardown)
+        T(nothing_goes_without_need_or_in_vain),
+        T(the_room_is_the_snapshots),
+        T(what_is_shed_is_damage_until_it_is_removed),
+    };
+    return cmocka_run_group_tests_name("shed", tests, NULL, NULL);
+}
