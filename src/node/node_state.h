@@ -82,6 +82,9 @@ struct node {
     struct rescue rescue;
     struct serving *serving;
     struct fetching *fetching;
+    atomic_bool catchup_news;  /* for one of the five parts above */
+    uint64_t catchup_us;       /* when they had their last turn, */
+    uint64_t catchup_again_us; /* and want the next */
     struct mount *_Atomic mount;
     uint64_t seen_term;
     raft_id seen_leader;

@@ -18,14 +18,14 @@
 #include "node/node_state.h"
 #include "store/snapshot/shed.h"
 
-static void on_snapshot_taken(void *ctx)
-{
-    node_wake(ctx);
-}
+enum { LOOK_US = 10 * 1000 };
 
+/* Any thread. */
 static void on_wake(void *ctx)
 {
-    node_wake(ctx);
+    struct node *n = ctx;
+    n->catchup_news = true;
+    node_wake(n);
 }
 
 static void on_missing(void *ctx, uint64_t min_index)
@@ -122,7 +122,7 @@ int node_open_snapshots(struct node *n)
                                                       .entries = n->options->snapshot_entries,
                                                       .keeping = n->options->keeping,
                                                       .ctx = n,
-                                                      .on_taken = on_snapshot_taken},
+                                                      .on_taken = on_wake},
                           n->why);
 }
 
@@ -157,7 +157,7 @@ void node_close_catchup(struct node *n)
     compaction_close(n->compaction);
 }
 
-uint64_t node_pump_catchup(struct node *n, uint64_t now_us)
+static uint64_t pump(struct node *n, uint64_t now_us)
 {
     struct snapshot newest = snapshots_newest(n->snapshots);
     struct compaction_needs needs = {.durable_index = store_durable_index(n->store),
@@ -169,12 +169,24 @@ uint64_t node_pump_catchup(struct node *n, uint64_t now_us)
     snapshots_answer(n->snapshots);
     serving_pump(n->serving, n->driver);
     rescue_pump(&n->rescue, n->driver, now_us);
-    node_look_at_damage(n);
     if (n->mending)
         fetching_mend(n->fetching, n->driver, now_us);
     uint64_t fetch_us = fetching_pump(n->fetching, n->driver, now_us);
     uint64_t compact_us = compaction_pump(n->compaction, n->driver, &needs, now_us);
     return fetch_us < compact_us ? fetch_us : compact_us;
+}
+
+/* A write is a dozen turns of the loop, and hardly any of them concerns snapshots. */
+uint64_t node_pump_catchup(struct node *n, uint64_t now_us)
+{
+    node_look_at_damage(n);
+    bool due = now_us >= n->catchup_again_us || now_us >= n->catchup_us + LOOK_US;
+    if (due || n->catchup_news || n->mending) {
+        n->catchup_news = false;
+        n->catchup_us = now_us;
+        n->catchup_again_us = pump(n, now_us);
+    }
+    return n->catchup_again_us;
 }
 
 /* ---- What the driver says ---- */
@@ -191,12 +203,14 @@ bool node_is_crowded(void *ctx)
 void node_on_need_snapshot(void *ctx, uint64_t index)
 {
     struct node *n = ctx;
+    n->catchup_news = true;
     fetching_need(n->fetching, index, clock_mono_us());
 }
 
 void node_on_snapshot_ask(void *ctx, raft_id from, const struct raft_net_snapshot_ask *ask)
 {
     struct node *n = ctx;
+    n->catchup_news = true;
     serving_ask(n->serving, from, ask);
 }
 
@@ -204,5 +218,6 @@ void node_on_snapshot_piece(void *ctx, raft_id from, const struct raft_net_snaps
                             struct buf *data)
 {
     struct node *n = ctx;
+    n->catchup_news = true;
     fetching_piece(n->fetching, from, piece, data);
 }
