@@ -127,7 +127,7 @@ static void on_turn_end(uv_prepare_t *prepare)
     if (n->closing)
         return;
     n->unsettled = false;
-    raft_driver_flush(n->driver, changes_pending(n->changes));
+    raft_driver_flush(n->driver, changes_pending(n->changes) || barriers_pending(n->barriers));
     if (n->unsettled) /* what was applied by that lets more go on */
         node_wake(n);
 }

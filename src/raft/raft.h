@@ -264,6 +264,7 @@ struct raft_event {
             uint32_t count; /* at most RAFT_MAX_PROPOSE; all are appended, or none */
             const uint32_t *bytes;
             bool reserve; /* frees space (a removal): accepted when disks are full, too */
+            raft_id from; /* the member that has forwarded them; 0: none */
         } propose;
         struct raft_change change;
         struct {
@@ -395,6 +396,7 @@ struct raft_options {
     /* How long a member that has asked such a leader may read by itself (grant.c); 0: not at all.
      */
     uint32_t grant_us;
+    uint32_t notice_us; /* how long the news of a commit may wait for the next append (notice.c) */
 };
 
 /* The bytes that a core with these options needs, aligned as max_align_t. */

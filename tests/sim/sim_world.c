@@ -242,6 +242,7 @@ static void slot_start(struct sim_world *w, struct sim_slot *s)
                                    .election_us = w->swarm.election_us,
                                    .lease_us = w->swarm.lease_us,
                                    .grant_us = w->swarm.grant_us,
+                                   .notice_us = w->swarm.heartbeat_us / 2,
                                    .lease = w->swarm.lease_us && sim_chance(&w->rng, 800),
                                    .term_run_capacity = 512,
                                    .entry_size_capacity = 4096};

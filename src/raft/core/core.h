@@ -79,6 +79,9 @@ struct raft {
     /* Leader. */
     struct progress peers[RAFT_MAX_MEMBERS]; /* by member of `config`; own slot unused */
     uint64_t heartbeat_at_us;
+    uint32_t first_slot;             /* of `peers`: is sent to first */
+    uint64_t committed_us;           /* when commit_index moved last */
+    uint64_t burst;                  /* proposals in a row without a pause (notice.c) */
     uint64_t round;                  /* the newest heartbeat round */
     uint64_t round_us[LEASE_ROUNDS]; /* when the newest ones began */
     bool word_given;                 /* a TIMEOUT_NOW has left in this term */
@@ -169,9 +172,19 @@ uint32_t grant_again(struct raft *r, struct progress *p);    /* the same, with a
 uint64_t grant_commit(const struct raft *r, uint64_t index); /* how much of it may be committed */
 uint64_t grant_next_end_us(const struct raft *r);            /* of those that are out; 0: none is */
 void grant_config_begins(struct raft *r); /* leader: another one is about to be in force */
+bool grant_is_wanted(const struct raft *r, const struct progress *p); /* it has asked lately */
 void grant_take(struct raft *r, uint64_t since_us, uint32_t grant_us);
 void grant_take_again(struct raft *r, uint64_t commit, uint32_t grant_us);
 bool grant_holds(const struct raft *r);
+
+/* ---- notice.c ---- */
+void notice_count_proposal(struct raft *r); /* before it is appended */
+void notice_awaited_by(struct raft *r, raft_id member,
+                       bool proposes);                        /* all that the log has now */
+struct progress *notice_nth_peer(struct raft *r, uint32_t n); /* in the order of sending */
+uint64_t notice_index(const struct raft *r, const struct progress *p); /* committed, and held */
+bool notice_is_due(const struct raft *r, const struct progress *p);
+uint64_t notice_next_us(const struct raft *r); /* UINT64_MAX: none waits */
 
 /* ---- disk.c ---- */
 struct raft_disk_state disk_state(const struct raft *r);

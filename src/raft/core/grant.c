@@ -69,10 +69,15 @@ uint32_t grant_give(struct raft *r, raft_id to)
     return slot < 0 ? 0 : give(r, &r->peers[slot], r->now_us);
 }
 
-uint32_t grant_again(struct raft *r, struct progress *p)
+bool grant_is_wanted(const struct raft *r, const struct progress *p)
 {
     uint64_t lately_us = LATELY * (uint64_t)r->options.grant_us;
-    return p->asked_us && r->now_us < p->asked_us + lately_us ? give(r, p, p->progress_us) : 0;
+    return p->asked_us && r->now_us < p->asked_us + lately_us;
+}
+
+uint32_t grant_again(struct raft *r, struct progress *p)
+{
+    return grant_is_wanted(r, p) ? give(r, p, p->progress_us) : 0;
 }
 
 uint64_t grant_commit(const struct raft *r, uint64_t index)

@@ -1,4 +1,4 @@
 raft_core = static_library('raft_core', 'amnesia.c', 'config.c', 'disk.c', 'effects.c', 'election.c', 'follower.c', 'grant.c',
-  'invariant.c', 'lagging.c', 'leader.c', 'lease.c', 'logview.c', 'membership.c', 'patience.c', 'progress.c', 'quorum.c', 'read.c',
+  'invariant.c', 'lagging.c', 'leader.c', 'lease.c', 'logview.c', 'membership.c', 'notice.c', 'patience.c', 'progress.c', 'quorum.c', 'read.c',
   'role.c', 'step.c',
   include_directories: inc)

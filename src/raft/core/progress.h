@@ -34,6 +34,7 @@ struct progress {
     enum progress_state state;
     uint64_t match;
     uint64_t commit_told;    /* the highest commit index it was sent */
+    uint64_t awaited_index;  /* callers there wait for the commit of this entry (notice.c) */
     uint64_t next;           /* the next index to send */
     bool probe_sent;         /* PROBE: wait for the answer, or until it is time to try again */
     uint32_t probe_tries;    /* unanswered ones in a row */

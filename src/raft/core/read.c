@@ -90,6 +90,7 @@ static bool is_pending(const struct raft *r, raft_id from, uint64_t token)
 void read_on_request(struct raft *r, const struct raft_msg *m)
 {
     int slot = membership_slot(r, m->from);
+    notice_awaited_by(r, m->from, false);
     if (r->role == RAFT_LEADER && slot >= 0)
         r->peers[slot].asked_us = m->read.takes_grant ? r->now_us : 0;
     if (r->role == RAFT_LEADER && is_pending(r, m->from, m->read.token))

@@ -290,7 +290,8 @@ void raft_driver_flush(struct raft_driver *d, bool awaited)
     raft_net_flush(d->net);
     if (d->core) {
         raft_log_push(d->log);
-        raft_driver_feed(d);
+        if (awaited || !raft_driver_gathers(d))
+            raft_driver_feed(d);
     }
 }
 

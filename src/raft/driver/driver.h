@@ -31,6 +31,7 @@ enum {
     RAFT_DRIVER_LEASE_US = 130 * 1000,
     /* From one commit to the end of the next open(2), and no more: a write may have to wait. */
     RAFT_DRIVER_GRANT_US = 1000,
+    RAFT_DRIVER_NOTICE_US = 1000,               /* libuv has no shorter timers */
     RAFT_DRIVER_APPLY_BYTES = 16 * 1024 * 1024, /* handed over, not applied yet */
 };
 
@@ -232,7 +233,7 @@ void raft_driver_set_cluster(struct raft_driver *driver, uint64_t cluster);
 
 /*
  * Sends what waits to be sent, begins to write the log, then hands over what is committed. Each
- * turn of the loop has to end so. `awaited`: callers on this node wait for changes.
+ * turn of the loop has to end so. `awaited`: callers on this node wait for entries to be applied.
  */
 void raft_driver_flush(struct raft_driver *driver, bool awaited);
 

@@ -58,6 +58,8 @@ static void on_closed(uv_handle_t *handle)
     struct net_conn *c = handle->data;
     struct raft_net *net = c->net;
     drop_pieces(c);
+    if (c->is_unflushed)
+        TAILQ_REMOVE(&net->unflushed, c, in_unflushed);
     if (c->prev)
         c->prev->next = c->next;
     else
@@ -329,6 +331,9 @@ static void push_piece(struct net_conn *c, struct buf *buf)
 void net_conn_send(struct net_conn *c, struct buf *head, struct buf *const *payloads,
                    uint32_t count)
 {
+    if (!c->is_unflushed)
+        TAILQ_INSERT_TAIL(&c->net->unflushed, c, in_unflushed);
+    c->is_unflushed = true;
     push_piece(c, head);
     for (uint32_t i = 0; i < count; i++)
         if (payloads[i] && payloads[i]->bytes)
@@ -459,4 +464,14 @@ void net_conn_flush(struct net_conn *c)
     }
     if (c->last && n == 0)
         net_conn_close(c, 0);
+}
+
+void raft_net_flush(struct raft_net *net)
+{
+    struct net_conn *c;
+    while ((c = TAILQ_FIRST(&net->unflushed))) {
+        TAILQ_REMOVE(&net->unflushed, c, in_unflushed);
+        c->is_unflushed = false;
+        net_conn_flush(c);
+    }
 }

@@ -14,6 +14,7 @@
 #ifndef RAFTFS_RAFT_NET_CONN_H
 #define RAFTFS_RAFT_NET_CONN_H
 
+#include <sys/queue.h>
 #include <uv.h>
 
 #include "raft/net/tls.h"
@@ -72,6 +73,8 @@ struct net_conn {
     uint64_t heard_ms; /* when bytes came last */
     uint32_t reads;
 
+    TAILQ_ENTRY(net_conn) in_unflushed;
+    bool is_unflushed;
     struct net_piece *out; /* a ring */
     uint32_t out_head;
     uint32_t out_count;

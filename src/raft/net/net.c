@@ -102,13 +102,6 @@ static void take_keys(struct raft_net *net)
 
 /* ---- Turns of the loop ---- */
 
-void raft_net_flush(struct raft_net *net)
-{
-    for (struct net_conn *c = net->conns; c; c = c->next)
-        if (c->out_count && !c->writing)
-            net_conn_flush(c);
-}
-
 static void on_before_poll(uv_prepare_t *handle)
 {
     raft_net_flush(handle->data);
@@ -158,6 +151,7 @@ int raft_net_init(struct raft_net **out, uv_loop_t *loop, const struct raft_net_
                   const struct raft_net_callbacks *callbacks, char why[RAFT_NET_WHY_BYTES])
 {
     struct raft_net *net = memory_zalloc(sizeof(*net));
+    TAILQ_INIT(&net->unflushed);
     net->loop = loop;
     net->identity = *identity;
     net->callbacks = *callbacks;

@@ -127,6 +127,7 @@ struct raft_net {
     uv_tcp_t listener;
     uv_timer_t tick;
     uv_prepare_t before_poll;
+    TAILQ_HEAD(, net_conn) unflushed; /* in the order in which they were sent to */
     struct net_conn *conns;
     uint32_t conn_count;
     struct net_peer *peers;
