@@ -1,3 +1,4 @@
+daemon_sources = []
 subdir('base')
 subdir('raft')
 subdir('store')
@@ -12,11 +13,20 @@ build_c = vcs_tag(input: 'build.c.in', output: 'build.c', replace_string: '@COMM
 
 subdir('ctl')
 
+# The daemon is optimized as a whole, which saves 3 % of a write's processor time. The libraries
+# are not, so that the many test programs link quickly.
+if get_option('b_sanitize') == 'none' and cc.has_link_argument('-flto=auto')
+  parts = {'sources': daemon_sources, 'c_args': ['-flto', '-fno-plt'], 'link_args': '-flto=auto'}
+else
+  parts = {'link_with': [node_lib, mount_lib, store_lib, raft_driver, raft_core, raft_log, raft_net,
+    base]}
+endif
+
 raftfs = executable('raftfs', 'absolute.c', 'background.c', 'main.c', 'options.c', 'privileges.c',
   build_c,
+  kwargs: parts,
   include_directories: inc,
-  link_with: [node_lib, mount_lib, store_lib, raft_driver, raft_core, raft_log, raft_net, base],
-  dependencies: [uv, sqlite, fuse, isal, ssl, xxhash, threads],
+  dependencies: [aio, uv, sqlite, fuse, isal, ssl, xxhash, threads],
   install: true)
 
 subdir('system')

@@ -11,6 +11,7 @@ compile_commands.json. Findings go to standard output, and the exit status is 1 
 """
 import concurrent.futures
 import fnmatch
+import json
 import os
 import pathlib
 import re
@@ -54,8 +55,18 @@ def passes(*argv: str | pathlib.Path) -> bool:
     return done.returncode == 0
 
 
+def each_file_once(build: pathlib.Path) -> pathlib.Path:
+    """A directory with one compile command a file: clang-tidy would read the file for each."""
+    commands = json.loads((build / "compile_commands.json").read_text())
+    once = build / "lint"
+    once.mkdir(exist_ok=True)
+    by_file = {command["file"]: command for command in commands}
+    (once / "compile_commands.json").write_text(json.dumps(list(by_file.values())))
+    return once
+
+
 def main() -> int:
-    build = pathlib.Path(sys.argv[1]).resolve()
+    build = each_file_once(pathlib.Path(sys.argv[1]).resolve())
     old = old_names()
     found = sources()
     new = {kind: [p for p in paths if p.name not in old] for kind, paths in found.items()}

@@ -1,4 +1,4 @@
-node_lib = static_library('node',
+sources = files(
   'applier.c', 'backend.c', 'event_lines.c', 'health.c', 'loop.c', 'metrics.c', 'node.c',
   'opening.c', 'reconcile.c', 'status.c', 'status_files.c', 'vitals.c',
   'identity/belonging.c', 'identity/datadir.c', 'identity/filing.c', 'identity/joining.c',
@@ -9,5 +9,7 @@ node_lib = static_library('node',
   'requests/handover.c', 'requests/leases.c',
   'requests/members.c', 'requests/orders.c', 'requests/view.c', 'requests/wish.c',
   'snapshot/catchup.c', 'snapshot/compaction.c', 'snapshot/fetching.c', 'snapshot/intake.c',
-  'snapshot/rescue.c', 'snapshot/serving.c', 'snapshot/snapshots.c',
+  'snapshot/rescue.c', 'snapshot/serving.c', 'snapshot/snapshots.c')
+daemon_sources += sources
+node_lib = static_library('node', sources,
   include_directories: inc, dependencies: [uv, threads])

@@ -1,4 +1,4 @@
-store_lib = static_library('store',
+sources = files(
   'batch.c', 'body.c', 'cache.c', 'content.c', 'garbage.c', 'holes.c', 'inode_names.c',
   'local_locks.c', 'orphans.c', 'paths.c', 'query.c', 'remains.c', 'schema.c', 'store.c',
   'touched.c', 'tree.c', 'unsaved.c', 'waiting.c', 'xattrs.c',
@@ -11,5 +11,7 @@ store_lib = static_library('store',
   'snapshot/shed.c', 'snapshot/snapshot.c', 'snapshot/snapshot_dir.c',
   'snapshot/snapshot_sink.c', 'snapshot/snapshot_source.c',
   'sqlite/ballast.c', 'sqlite/checkpoint.c', 'sqlite/gather.c', 'sqlite/pace.c', 'sqlite/readers.c',
-  'sqlite/shm.c', 'sqlite/sql.c', 'sqlite/vfs.c', 'sqlite/wal.c',
+  'sqlite/shm.c', 'sqlite/sql.c', 'sqlite/vfs.c', 'sqlite/wal.c')
+daemon_sources += sources
+store_lib = static_library('store', sources,
   include_directories: inc, dependencies: [sqlite, threads, xxhash])

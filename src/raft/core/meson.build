@@ -1,4 +1,6 @@
-raft_core = static_library('raft_core', 'amnesia.c', 'config.c', 'disk.c', 'effects.c', 'election.c', 'follower.c', 'grant.c',
-  'invariant.c', 'lagging.c', 'leader.c', 'lease.c', 'logview.c', 'membership.c', 'notice.c', 'patience.c', 'progress.c', 'quorum.c', 'read.c',
-  'role.c', 'step.c',
+sources = files('amnesia.c', 'config.c', 'disk.c', 'effects.c', 'election.c', 'follower.c',
+  'grant.c', 'invariant.c', 'lagging.c', 'leader.c', 'lease.c', 'logview.c', 'membership.c',
+  'notice.c', 'patience.c', 'progress.c', 'quorum.c', 'read.c', 'role.c', 'step.c')
+daemon_sources += sources
+raft_core = static_library('raft_core', sources,
   include_directories: inc)

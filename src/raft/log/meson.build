@@ -1,3 +1,5 @@
-raft_log = static_library('raft_log', 'direct.c', 'format.c', 'index.c', 'keeper.c', 'log.c', 'reader.c',
-  'recovery.c', 'replay.c', 'roll.c', 'segment.c', 'writer.c',
+sources = files('direct.c', 'format.c', 'index.c', 'keeper.c', 'log.c', 'reader.c', 'recovery.c',
+  'replay.c', 'roll.c', 'segment.c', 'writer.c')
+daemon_sources += sources
+raft_log = static_library('raft_log', sources,
   include_directories: inc, dependencies: [aio, threads])
