@@ -283,12 +283,7 @@ static void sleep_on(struct applier *a)
     uint64_t until_us = a->save_us ? a->save_us : UINT64_MAX;
     if (may_reclaim(a) && a->reclaim_us < until_us)
         until_us = a->reclaim_us;
-    struct timespec until = {.tv_sec = (time_t)(until_us / 1000000),
-                             .tv_nsec = (long)(until_us % 1000000) * 1000};
-    if (until_us == UINT64_MAX)
-        pthread_cond_wait(&a->added, &a->lock);
-    else
-        pthread_cond_timedwait(&a->added, &a->lock, &until);
+    thread_wait_until(&a->added, &a->lock, until_us);
 }
 
 static void *apply_thread(void *arg)
@@ -394,11 +389,7 @@ struct applier *applier_init(const struct applier_options *options)
     a->capacity = BATCH_ENTRIES;
     a->ring = memory_alloc(a->capacity * sizeof(*a->ring));
     pthread_mutex_init(&a->lock, NULL);
-    pthread_condattr_t attr;
-    pthread_condattr_init(&attr);
-    pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
-    pthread_cond_init(&a->added, &attr);
-    pthread_condattr_destroy(&attr);
+    pthread_cond_init(&a->added, NULL);
     thread_start(&a->thread, "apply", apply_thread, a);
     return a;
 }

@@ -192,22 +192,6 @@ static uint64_t idle_us(struct relay *relay)
     return us;
 }
 
-/* Under the lock. */
-static void wait_for(struct relay *relay, uint64_t us)
-{
-    struct timespec until;
-    if (us == FOREVER) {
-        pthread_cond_wait(&relay->added, &relay->lock);
-        return;
-    }
-    clock_gettime(CLOCK_MONOTONIC, &until);
-    until.tv_sec += (time_t)(us / 1000000);
-    until.tv_nsec += (long)(us % 1000000) * 1000;
-    until.tv_sec += until.tv_nsec / 1000000000;
-    until.tv_nsec %= 1000000000;
-    pthread_cond_clockwait(&relay->added, &relay->lock, CLOCK_MONOTONIC, &until);
-}
-
 /* Takes over what has been changed; false if the node leaves. */
 static bool wait_for_work(struct relay *relay, struct backlog *changes, uint64_t *lost_after)
 {
@@ -215,7 +199,7 @@ static bool wait_for_work(struct relay *relay, struct backlog *changes, uint64_t
     pthread_mutex_lock(&relay->lock);
     while (!relay->closing && (us = idle_us(relay)) > 0) {
         relay->sleeps = us == FOREVER || (us > SORTING_US && relay->watched);
-        wait_for(relay, us);
+        thread_wait_until(&relay->added, &relay->lock, us == FOREVER ? us : clock_mono_us() + us);
     }
     relay->sleeps = false;
     *changes = relay->queue;

@@ -5,11 +5,12 @@
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/memory.h"
 #include "base/report.h"
+#include "base/thread.h"
 
 enum { FIRST_ANSWER_S = 3 };
 
@@ -129,12 +130,10 @@ void joining_why(struct joining *j, char out[JOINING_WHY_BYTES])
 
 void joining_await_answer(struct joining *j)
 {
-    struct timespec until;
-    clock_gettime(CLOCK_REALTIME, &until);
-    until.tv_sec += FIRST_ANSWER_S;
+    uint64_t until_us = clock_mono_us() + FIRST_ANSWER_S * 1000000u;
     pthread_mutex_lock(&j->lock);
     while (j->status < 0)
-        if (pthread_cond_timedwait(&j->answered, &j->lock, &until) == ETIMEDOUT)
+        if (!thread_wait_until(&j->answered, &j->lock, until_us))
             break;
     if (j->status < 0)
         j->status = RAFT_JOIN_RETRY; /* from now on nobody waits */

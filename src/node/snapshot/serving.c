@@ -5,7 +5,6 @@
 #include <pthread.h>
 #include <string.h>
 #include <sys/resource.h>
-#include <time.h>
 
 #include "base/clock.h"
 #include "base/memory.h"
@@ -181,14 +180,8 @@ static struct slot *next_asked(struct serving *s)
 /* Waits for an ask; while snapshots are held open not for ever. */
 static void wait_for_ask(struct serving *s)
 {
-    struct timespec until;
-    if (!any_pinned(s)) {
-        pthread_cond_wait(&s->asked, &s->lock);
-        return;
-    }
-    clock_gettime(CLOCK_REALTIME, &until);
-    until.tv_sec += PINNED_US / (1000 * 1000);
-    if (pthread_cond_timedwait(&s->asked, &s->lock, &until) != ETIMEDOUT)
+    uint64_t until_us = any_pinned(s) ? clock_mono_us() + PINNED_US : UINT64_MAX;
+    if (thread_wait_until(&s->asked, &s->lock, until_us))
         return;
     pthread_mutex_unlock(&s->lock); /* closing a file that was removed takes its time */
     unpin_unused(s, clock_mono_us());

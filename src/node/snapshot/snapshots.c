@@ -7,7 +7,6 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/resource.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "base/clock.h"
@@ -194,13 +193,9 @@ static void take(struct snapshots *s)
 /* Waits for something to do; after a failure, or to watch, not for ever. */
 static void wait_for_work(struct snapshots *s)
 {
-    struct timespec until;
     bool watches = keeping_any(&s->options.keeping);
-    clock_gettime(CLOCK_MONOTONIC, &until);
-    until.tv_sec += s->failed ? RETRY_S : WATCH_S;
-    if (!s->failed && !watches)
-        pthread_cond_wait(&s->changed, &s->lock);
-    else if (pthread_cond_timedwait(&s->changed, &s->lock, &until) == ETIMEDOUT)
+    uint64_t until_us = clock_mono_us() + (s->failed ? RETRY_S : WATCH_S) * 1000000u;
+    if (!thread_wait_until(&s->changed, &s->lock, s->failed || watches ? until_us : UINT64_MAX))
         s->failed = false;
     if (watches)
         watch(s);
@@ -228,7 +223,6 @@ static void *snapshot_thread(void *arg)
 int snapshots_init(struct snapshots **out, const struct snapshots_options *options,
                    char why[STORE_WHY_BYTES])
 {
-    pthread_condattr_t monotonic;
     struct snapshot all[SNAPSHOT_MOST_LISTED];
     int count = snapshot_open_dir(options->dir, all, why);
     if (count < 0)
@@ -244,10 +238,7 @@ int snapshots_init(struct snapshots **out, const struct snapshots_options *optio
         s->newest = all[0];
     s->period = keeping_period(&options->keeping, s->newest.made_ns);
     pthread_mutex_init(&s->lock, NULL);
-    pthread_condattr_init(&monotonic);
-    pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
-    pthread_cond_init(&s->changed, &monotonic);
-    pthread_condattr_destroy(&monotonic);
+    pthread_cond_init(&s->changed, NULL);
     queue_init(&s->asked);
     queue_init(&s->taking);
     queue_init(&s->ended);

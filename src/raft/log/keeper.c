@@ -14,12 +14,13 @@
  * and at once when a segment was removed.
  */
 #include <errno.h>
-#include <time.h>
 
+#include "base/clock.h"
 #include "base/file.h"
+#include "base/thread.h"
 #include "raft/log/log_state.h"
 
-enum { RETRY_S = 1 };
+enum { RETRY_US = 1000 * 1000 };
 
 /* Under the lock, given up meanwhile. */
 static void remove_oldest(struct raft_log *log)
@@ -60,14 +61,6 @@ static bool is_closing(void *ctx)
     return closing;
 }
 
-static void wait_for_room(struct raft_log *log)
-{
-    struct timespec until;
-    clock_gettime(CLOCK_MONOTONIC, &until);
-    until.tv_sec += RETRY_S;
-    pthread_cond_timedwait(&log->keeper_wanted, &log->lock, &until);
-}
-
 /* Under the lock, given up meanwhile. */
 static void make(struct raft_log *log, bool reserve)
 {
@@ -81,7 +74,7 @@ static void make(struct raft_log *log, bool reserve)
         if (!log->full && (log->in_reserve || log->spare_wanted))
             tell_space(log, true);
         if (!log->keeper_closing)
-            wait_for_room(log);
+            thread_wait_until(&log->keeper_wanted, &log->lock, clock_mono_us() + RETRY_US);
         return;
     }
     if (reserve) {

@@ -107,11 +107,7 @@ int raft_log_open(const struct raft_log_options *options, struct raft_log **out,
     pthread_mutex_init(&log->lock, NULL);
     pthread_cond_init(&log->writer_wanted, NULL);
     pthread_cond_init(&log->read_asked, NULL);
-    pthread_condattr_t monotonic;
-    pthread_condattr_init(&monotonic);
-    pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
-    pthread_cond_init(&log->keeper_wanted, &monotonic);
-    pthread_condattr_destroy(&monotonic);
+    pthread_cond_init(&log->keeper_wanted, NULL);
     int status = open_segments(log, &torn, why);
     if (status < 0) {
         free_log(log);

@@ -196,14 +196,9 @@ static void give_back(struct checkpoint *c)
     pthread_cond_broadcast(&c->changed);
     if (status != -EBUSY && status != -EAGAIN)
         return;
-    struct timespec until;
-    clock_gettime(CLOCK_REALTIME, &until);
-    until.tv_nsec += FREED_RETRY_MS * 1000000;
-    until.tv_sec += until.tv_nsec / 1000000000;
-    until.tv_nsec %= 1000000000;
     c->freed = true;
     if (!c->due && !c->closing)
-        pthread_cond_timedwait(&c->changed, &c->lock, &until);
+        thread_wait_until(&c->changed, &c->lock, clock_mono_us() + FREED_RETRY_MS * 1000);
 }
 
 static void *checkpoint_main(void *arg)
