@@ -128,6 +128,16 @@ static bool trees_differ(const struct health_facts *f, struct text *t)
     return true;
 }
 
+static bool has_shed(const struct health_facts *f, struct text *t)
+{
+    if (f->has_shed)
+        text_add(t,
+                 "far behind: this node has dropped large files to make room for a snapshot. If "
+                 "that lasts, make room for %s",
+                 f->data_dir);
+    return f->has_shed;
+}
+
 static bool own_disk(const struct health_facts *f, struct text *t)
 {
     struct raft_disk_state disk = {0};
@@ -227,9 +237,9 @@ static bool left_open(const struct health_facts *f, struct text *t)
 
 /* The most urgent first. */
 static bool (*const faults[])(const struct health_facts *facts, struct text *text) = {
-    founded_by_mistake,  cannot_join,      no_quorum,   trees_differ,      own_disk,
-    own_store,           far_behind,       member_down, member_far_behind, member_disk_full,
-    member_disk_stalled, upgrade_not_over, left_open,
+    founded_by_mistake, cannot_join,         no_quorum,        trees_differ, has_shed,
+    own_disk,           own_store,           far_behind,       member_down,  member_far_behind,
+    member_disk_full,   member_disk_stalled, upgrade_not_over, left_open,
 };
 
 void health_describe(const struct health_facts *facts, char out[HEALTH_BYTES])

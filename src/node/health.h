@@ -24,6 +24,7 @@ struct health_facts {
     const char *cannot_join;   /* why it is not let in yet; empty: it is a member */
     const char *open_key_file; /* that lets nodes without a key in; NULL: there is none such */
     bool mending;              /* the store, which is damaged */
+    bool has_shed;             /* the store, to make room for a snapshot */
     bool needs_snapshot;       /* this node, to catch up */
     bool snapshot_failed;      /* the last one that this node has tried to take */
     bool unreadable;           /* the disk has failed to read the store lately */

@@ -93,6 +93,7 @@ struct node {
     bool told_trees;         /* that they differ */
     atomic_bool damage_met;  /* by a query; not looked at yet */
     bool mending;            /* the store, from another member's snapshot */
+    bool shed;               /* is why it is mended (store/snapshot/shed.h) */
     atomic_int fault;        /* enum node_fault */
     struct starts starts;
     uint64_t last_start; /* before this one, as the directory knows it */
@@ -202,7 +203,7 @@ void node_close_catchup(struct node *node);
 /* Goes on; returns when to call again. The loop's thread. */
 uint64_t node_pump_catchup(struct node *node, uint64_t now_us);
 
-/* raft_driver_callbacks.need_snapshot, snapshot_ask, snapshot_piece. */
+/* raft_driver_callbacks.is_crowded, need_snapshot, snapshot_ask, snapshot_piece. */
 bool node_is_crowded(void *ctx);
 void node_on_need_snapshot(void *ctx, uint64_t index);
 void node_on_snapshot_ask(void *ctx, raft_id from, const struct raft_net_snapshot_ask *ask);

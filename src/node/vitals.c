@@ -10,6 +10,7 @@
 #include "base/memory.h"
 #include "base/report.h"
 #include "node/node_state.h"
+#include "store/snapshot/shed.h"
 #include "store/sqlite/vfs.h"
 
 enum { UNREADABLE_US = 60 * 1000 * 1000, LOST_AFTER_US = 3 * 1000 * 1000 };
@@ -98,6 +99,7 @@ void node_health(struct node *n, const struct raft_driver_status *raft, char out
                                .cannot_join = why,
                                .open_key_file = keyring_left_open(n->options->keyring),
                                .mending = n->mending,
+                               .has_shed = n->shed || store_has_shed(n->store),
                                .needs_snapshot = fetching_is_needed(n->fetching, now_us),
                                .snapshot_failed = snapshots_have_failed(n->snapshots),
                                .unreadable = store_is_unreadable(now_us),

@@ -106,10 +106,7 @@ int schema_claim(struct sql *sql, uint64_t incarnation)
     return run_both(sql, "BEGIN IMMEDIATE", text, meta.format < SCHEMA_FORMAT ? upgrade : "");
 }
 
-/*
- * Whole tables, but for `progress`, are copied by SQLite without a look into their rows. Content
- * that was shed (snapshot/shed.h) becomes NULL, which its table refuses.
- */
+/* Whole tables, but for `progress`, are copied by SQLite without a look into their rows. */
 static const char copying[] =
     "UPDATE meta SET format=(SELECT format FROM store.meta);"
     "DELETE FROM progress;"
@@ -122,7 +119,7 @@ static const char copying[] =
     "INSERT INTO lease SELECT * FROM store.lease;"
     "INSERT INTO expiry SELECT * FROM store.expiry;"
     "INSERT INTO names SELECT 0, 0, x'' FROM store.names WHERE ino=0;"
-    "INSERT INTO body SELECT ino, n, hash, nullif(data, 0) FROM store.content WHERE live;";
+    "INSERT INTO body SELECT ino, n, hash, data FROM store.content WHERE live;";
 
 static int attach(struct sql *sql, const char *path)
 {
@@ -195,7 +192,7 @@ int schema_check(struct sql *sql, const char *path, uint64_t incarnation, char w
                  strerror(-status));
         return status;
     }
-    if (!schema_is_known(meta.format)) {
+    if (!schema_is_known(meta.format) && meta.format != SCHEMA_SHED_FORMAT) {
         snprintf(why, STORE_WHY_BYTES,
                  "%s has format %llu and this program knows format %d; run the %s raftfs", path,
                  (unsigned long long)meta.format, SCHEMA_LEVEL_FORMAT,

@@ -135,6 +135,7 @@ static int check_recovered(struct store *s, const struct store_state *state,
 static int open_rest(struct store *s, char why[STORE_WHY_BYTES])
 {
     struct store_state state = {0};
+    struct schema_meta meta = {0};
     s->ballast = ballast_open(s->options.dir);
     vfs_set_ballast(s->writer.db, s->ballast);
     sql_begin(&s->writer, false);
@@ -142,6 +143,9 @@ static int open_rest(struct store *s, char why[STORE_WHY_BYTES])
     s->level = tree_load_level(&s->writer);
     s->names = inode_names_state(&s->writer);
     int error = sql_end(&s->writer);
+    if (error == 0)
+        error = schema_read_meta(&s->writer, &meta);
+    s->shed = meta.format == SCHEMA_SHED_FORMAT;
     if (s->level > LEVEL_HIGHEST) {
         snprintf(why, STORE_WHY_BYTES,
                  "%s is of feature level %u and this program knows level %d; run the newer raftfs",

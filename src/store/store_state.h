@@ -60,7 +60,8 @@ struct store {
     pthread_cond_t copy_changed;
     bool copying;
     _Atomic(bool) installing;
-    _Atomic(bool) shed; /* content, to make room for that state (snapshot/shed.h) */
+    bool half_installed; /* that state shows, and is not synced yet */
+    _Atomic(bool) shed;  /* content, to make room for that state (snapshot/shed.h) */
 };
 
 /* The state as queries see it from now on. */

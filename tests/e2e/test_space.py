@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """test_space.py - trees that fill their own disks: removing files makes room, by itself and soon."""
 import errno
+import filecmp
 import glob
 import os
 import shutil
@@ -25,6 +26,12 @@ def three(cluster):
     with small_disks(cluster, nodes, DISK_MIB):
         cluster.start_all()
         yield cluster
+
+
+def write_mib(node, key, mib):
+    with open(node.path(key), "wb", buffering=MIB) as f:
+        for _ in range(mib):
+            f.write(os.urandom(MIB))
 
 
 def write_until_full(node, key):
@@ -91,9 +98,7 @@ def test_twice_a_disk_goes_through_it(three):
     before = [used_mib(node) for node in three.nodes]
     for i in range(2 * DISK_MIB // PIECE_MIB):
         node = three.nodes[i % 3]
-        with open(node.path("piece"), "wb", buffering=MIB) as f:
-            for _ in range(PIECE_MIB):
-                f.write(os.urandom(MIB))
+        write_mib(node, "piece", PIECE_MIB)
         os.unlink(node.path("piece"))
     for node, used in zip(three.nodes, before):
         for _ in range(2):
@@ -172,14 +177,70 @@ def test_the_tree_outgrows_one_disk(cluster, kind, mib, kept_mib):
         cluster.start_all()
         leader.write(".leader", leader.name)
         leader.write("kept", kept)
-        with open(leader.path("big"), "wb", buffering=MIB) as f:
-            for _ in range(mib):
-                f.write(os.urandom(MIB))
+        write_mib(leader, "big", mib)
         small.hear("no room in")
         os.unlink(leader.path("big"))
         write_soon(small, "again", "x" * MIB)
         assert small.read("kept") == kept
         cluster.wait_equal()
+
+
+def test_older_snapshots_make_way(cluster):
+    """The follower's disk has room for the new one only without them."""
+    leader, _, small = [cluster.add() for _ in range(3)]
+    with small_disks(cluster, [small], 2 * DISK_MIB):
+        cluster.start_all()
+        leader.write(".leader", leader.name)
+        write_mib(leader, "kept", 70)
+        cluster.wait_equal()
+        small.write(".raft/snapshot", "now")
+        write_mib(leader, "big", DISK_MIB)
+        write_mib(leader, "more", 30)
+        os.unlink(leader.path("big"))
+        small.hear("to make room for a newer snapshot")
+        write_soon(small, "again", "x")
+        cluster.wait_equal()
+        assert filecmp.cmp(leader.path("kept"), small.path(".raft/local/kept"), shallow=False)
+
+
+def test_a_new_member_has_room_for_the_tree_twice(cluster):
+    leader, new = cluster.add(), cluster.add()
+    with small_disks(cluster, [new], IMAGE_MIB):
+        leader.start()
+        write_mib(leader, "kept", IMAGE_MIB // 3)
+        leader.write(".raft/snapshot", "now")
+        new.start(leader.address)
+        new.hear("to make room for its content")
+        cluster.wait_whole()
+        assert filecmp.cmp(leader.path("kept"), new.path("kept"), shallow=False)
+
+
+def slow_down(node, work):
+    """While the work is done, the node stands still but for moments in which it makes progress."""
+    with ThreadPoolExecutor(1) as pool:
+        working = pool.submit(work)
+        while not working.done():
+            reached = node.status()["applied_index"]
+            node.pause()
+            wait([working], timeout=0.5)
+            node.resume()
+            while node.status()["applied_index"] == reached and not working.done():
+                pass
+        working.result()
+
+
+def test_a_small_leader_does_not_wait_for_a_slow_follower(cluster):
+    """The others have room for a snapshot, so it hands over and no write fails."""
+    small, other, slow = [cluster.add() for _ in range(3)]
+    with small_disks(cluster, [small], IMAGE_MIB):
+        cluster.start_all(["-o", f"timeout={PATIENCE_S}"])
+        small.write(".leader", small.name)
+        end = time.monotonic() + PATIENCE_S
+        while small.status_text().count("agrees=yes") < 3:  # that comes with the size of their disks
+            assert time.monotonic() < end
+            time.sleep(0.05)
+        slow_down(slow, lambda: write_mib(other, "big", DISK_MIB))
+        assert any(f"{other.name} leads" in line for line in other.lines)
 
 
 def test_a_slow_follower_is_not_left_behind(cluster):
@@ -188,16 +249,7 @@ def test_a_slow_follower_is_not_left_behind(cluster):
     with small_disks(cluster, nodes, IMAGE_MIB):
         cluster.start_all(["-o", f"timeout={PATIENCE_S}"])
         leader.write(".leader", leader.name)
-        with ThreadPoolExecutor(1) as pool:
-            writing = pool.submit(write_until_full, leader, "big")
-            while not writing.done():
-                reached = slow.status()["applied_index"]
-                slow.pause()
-                wait([writing], timeout=0.5)
-                slow.resume()
-                while slow.status()["applied_index"] == reached and not writing.done():
-                    pass
-            writing.result()
+        slow_down(slow, lambda: write_until_full(leader, "big"))
         os.unlink(slow.path("big"))
         write_soon(slow, "again", "x" * MIB)
         cluster.wait_equal()

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: MIT */
 #include "node/repair/offline.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "node/reconcile.h"
+#include "store/snapshot/shed.h"
 
 /* Nothing can be open on a node that does not run. */
 static bool is_open(void *ctx, uint64_t ino)
@@ -23,6 +25,14 @@ int offline_stand_alone(const struct datadir *dir, bool create, char why[NODE_WH
     int status = store_open(&options, &store, why);
     if (status < 0)
         return status;
+    if (store_has_shed(store)) {
+        snprintf(why, NODE_WHY_BYTES,
+                 "%s lacks the content of large files, since it was making room for a snapshot: "
+                 "recover another member, or --restore a snapshot",
+                 dir->path);
+        store_close(store);
+        return -EUCLEAN;
+    }
     reconcile_init(&standing, store, dir->path);
     if (create)
         status = raft_driver_make_log(standing.log_dir, dir->identity.id, why);

@@ -52,6 +52,7 @@ static void on_replaced(void *ctx)
 {
     struct node *n = ctx;
     starts_load(&n->starts, n->store);
+    snapshots_renew_if_gone(n->snapshots);
     applier_go_on(n->applier);
 }
 
@@ -75,7 +76,7 @@ static void on_installed(void *ctx, uint64_t index, struct buf *config)
     changes_resend(n->changes);
     if (n->mending)
         report_info("store.db is whole again");
-    n->mending = false;
+    n->mending = n->shed = false;
     n->damage_met = false;
     barriers_mended(n->barriers);
 }
@@ -88,7 +89,8 @@ bool node_mend_store(struct node *n)
     if (!can)
         return n->mending;
     barriers_damaged(n->barriers);
-    if (!n->mending && store_has_shed(n->store))
+    n->shed = n->shed || store_has_shed(n->store);
+    if (!n->mending && n->shed)
         report_warn("store.db drops the content of large files, to make room for a snapshot: it "
                     "gets everything anew from the other members");
     else if (!n->mending)
@@ -191,13 +193,25 @@ uint64_t node_pump_catchup(struct node *n, uint64_t now_us)
 
 /* ---- What the driver says ---- */
 
-/* Beside the copies of a new snapshot, a disk holds an older one, both logs and the ballast. */
+/*
+ * Beside the copies of a new snapshot, a disk holds an older one, the tree, both logs and the
+ * ballast. One of which nothing is known yet counts as this node's.
+ */
 bool node_is_crowded(void *ctx)
 {
     enum { OTHER_BYTES = 256 * 1024 * 1024 };
     struct node *n = ctx;
-    uint64_t needed_bytes = (SNAPSHOT_COPIES + 1) * store_tree_bytes(n->store) + OTHER_BYTES;
-    return disk_room(n->dir.path).total_bytes < needed_bytes;
+    uint64_t needed_bytes = (SNAPSHOT_COPIES + 2) * store_tree_bytes(n->store) + OTHER_BYTES;
+    uint64_t own_bytes = disk_room(n->dir.path).total_bytes;
+    struct raft_driver_status *status = raft_driver_status(n->driver);
+    bool crowded = false;
+    for (uint32_t i = 0; i < status->member_count; i++) {
+        const struct raft_driver_member_status *m = &status->members[i];
+        uint64_t bytes = m->report.disk_total_bytes ? m->report.disk_total_bytes : own_bytes;
+        crowded = crowded || (m->member.id != n->dir.identity.id && bytes < needed_bytes);
+    }
+    memory_free(status);
+    return crowded;
 }
 
 void node_on_need_snapshot(void *ctx, uint64_t index)

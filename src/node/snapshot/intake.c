@@ -4,11 +4,14 @@
 #include <assert.h>
 #include <errno.h>
 #include <pthread.h>
+#include <unistd.h>
 
 #include "base/file.h"
 #include "base/memory.h"
+#include "base/report.h"
 #include "base/thread.h"
 #include "store/snapshot/shed.h"
+#include "store/snapshot/snapshot_dir.h"
 #include "store/snapshot/snapshot_sink.h"
 #include "store/snapshot/snapshot_source.h"
 
@@ -36,12 +39,29 @@ static void close_sink(struct intake *in)
     in->sink = NULL;
 }
 
-/* A failure shows as the lack of room that remains. What the ballast can hold costs no content. */
+/*
+ * Content of the store goes first, since it comes back; then older snapshots, the oldest first.
+ * Nothing goes if all of it is not enough, or if the ballast is. A failure shows as lack of room.
+ */
 static void make_room(struct intake *in, const struct snapshot *what, uint64_t received_bytes)
 {
+    struct snapshot all[SNAPSHOT_MOST_LISTED];
+    char path[SNAPSHOT_PATH_BYTES];
     struct disk_room disk = disk_room(in->dir);
-    if (disk.total_bytes > 0 && what->bytes > STORE_SPARE_BYTES)
-        (void)store_shed(in->store, what->bytes, disk.free_bytes + received_bytes);
+    uint64_t free_bytes = disk.free_bytes + received_bytes;
+    if (disk.total_bytes == 0 || what->bytes <= STORE_SPARE_BYTES)
+        return;
+    int status = store_shed(in->store, what->bytes, free_bytes);
+    int count = status == -EFBIG ? snapshot_list(in->dir, all) : 0, kept = count;
+    while (status == -EFBIG && kept > 0 && all[kept - 1].index < what->index) {
+        free_bytes += all[--kept].bytes;
+        status = store_shed(in->store, what->bytes, free_bytes);
+    }
+    for (int i = kept; status == 0 && i < count; i++) {
+        snapshot_path(path, in->dir, all[i].name);
+        if (unlink(path) == 0)
+            report_info("%s is removed, to make room for a newer snapshot", path);
+    }
 }
 
 static int open_sink(struct intake *in, const struct snapshot *what, uint64_t *offset)

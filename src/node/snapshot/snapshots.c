@@ -300,6 +300,15 @@ void snapshots_renew(struct snapshots *s)
     pthread_mutex_unlock(&s->lock);
 }
 
+void snapshots_renew_if_gone(struct snapshots *s)
+{
+    char path[SNAPSHOT_PATH_BYTES];
+    struct snapshot newest = snapshots_newest(s);
+    snapshot_path(path, s->dir, newest.name);
+    if (access(path, F_OK) < 0)
+        snapshots_renew(s);
+}
+
 void snapshots_applied(struct snapshots *s, uint64_t index, uint64_t log_bytes)
 {
     pthread_mutex_lock(&s->lock);

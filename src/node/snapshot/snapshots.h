@@ -49,6 +49,9 @@ void snapshots_want(struct snapshots *snapshots, uint64_t index);
 /* The newest is damaged: takes another. */
 void snapshots_renew(struct snapshots *snapshots);
 
+/* The same if installing it has taken its room. Any thread that may wait. */
+void snapshots_renew_if_gone(struct snapshots *snapshots);
+
 /* Up to index is applied; those entries took log_bytes in the log. */
 void snapshots_applied(struct snapshots *snapshots, uint64_t index, uint64_t log_bytes);
 

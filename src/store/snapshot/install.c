@@ -16,6 +16,7 @@
 
 #include <errno.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/clock.h"
 #include "base/report.h"
@@ -184,6 +185,7 @@ static int replace(struct install *in, const char *path)
         status = copy(in);
         session_table_drop(&s->sessions);
         if (status == 0) {
+            s->half_installed = true;
             s->garbage = true; /* maybe */
             s->names = NAMES_NONE;
             batch_saved(s, &in->state);
@@ -198,6 +200,19 @@ static int replace(struct install *in, const char *path)
     return status;
 }
 
+/*
+ * The database is the state's third copy, and shrinks only when all of that is written. Where there
+ * is room for two, the snapshot's file goes: the write-ahead log is synced by then.
+ */
+static int sync_new_state(struct store *s, const char *path)
+{
+    int status = checkpoint_all(s->checkpoint);
+    if (status != -ENOSPC || unlink(path) < 0)
+        return status;
+    report_info("%s is removed, to make room for its content in store.db", path);
+    return checkpoint_all(s->checkpoint);
+}
+
 int store_install(struct store *s, const char *path, uint64_t *index, uint64_t *term)
 {
     struct install in = {.store = s};
@@ -205,7 +220,7 @@ int store_install(struct store *s, const char *path, uint64_t *index, uint64_t *
     pthread_mutex_lock(&s->writer_lock);
     (void)batch_save_locked(s); /* what cannot be saved is part of the new state */
     cache_end_epoch(s->cache);
-    int status = replace(&in, path);
+    int status = s->half_installed ? 0 : replace(&in, path);
     cache_forget(s->cache);
     cache_begin_epoch(s->cache, NULL, 0);
     if (status == 0)
@@ -214,7 +229,9 @@ int store_install(struct store *s, const char *path, uint64_t *index, uint64_t *
         s->names = inode_names_state(&s->writer);
     readers_let_go(s->readers);
     if (status == 0)
-        status = checkpoint_all(s->checkpoint);
+        status = sync_new_state(s, path);
+    if (status == 0 || status == -EUCLEAN)
+        s->half_installed = false;
     pthread_mutex_unlock(&s->writer_lock);
     store_end_installing(s);
     if (status < 0) {

@@ -1,14 +1,16 @@
 /* SPDX-License-Identifier: MIT */
 #include "store/snapshot/shed.h"
 
+#include <errno.h>
+
 #include "base/memory.h"
+#include "store/schema.h"
 #include "store/snapshot/snapshot.h"
 #include "store/store_state.h"
 
 enum {
     MOST_FILES = 256 * 1024,
     PIECE_ROWS = 64, /* in one transaction, for which a full disk has only the ballast */
-    BLOCK_BYTES = 512,
     SLACK_BYTES = 8 * 1024 * 1024,
     TAKEN_BYTES = 64 * 1024 * 1024, /* of new room, by the Raft log's segments and the ballast */
 };
@@ -19,33 +21,8 @@ struct choice {
     uint64_t inos[MOST_FILES];
 };
 
-/* The largest files that are not open, until they hold `wanted_bytes`. */
-static int choose(struct store *s, uint64_t wanted_bytes, struct choice *c)
-{
-    struct sql sql;
-    struct inode inode;
-    int error = sql_open(&sql, s->path, SQLITE_OPEN_READONLY);
-    if (error)
-        return error;
-    error = sql_exec(&sql, "PRAGMA temp_store=MEMORY");
-    sql_begin(&sql, false);
-    sqlite3_stmt *files = sql_get(&sql, SQL_INODE_LARGEST);
-    sql_bind_u64(&sql, files, 1, MOST_FILES);
-    while (c->bytes < wanted_bytes && sql_step(&sql, files)) {
-        uint64_t ino = sql_u64(files, 0);
-        if (s->options.is_open(s->options.ctx, ino) || !tree_read(&sql, ino, &inode))
-            continue;
-        c->inos[c->count++] = ino;
-        c->bytes += inode.attr.blocks * BLOCK_BYTES;
-    }
-    sql_done(files);
-    int end = sql_end(&sql);
-    sql_close(&sql);
-    return error ? error : end;
-}
-
-/* Sheds row *n of the file, or its next one that has data. The bytes; 0: there is none. */
-static uint64_t shed_row(struct sql *sql, uint64_t ino, uint64_t *n)
+/* Moves *n on to a row of the file that has data. Its bytes; 0: there is none. */
+static uint64_t find_row(struct sql *sql, uint64_t ino, uint64_t *n)
 {
     uint64_t bytes = 0;
     sqlite3_stmt *s = sql_get(sql, SQL_BODY_NEXT);
@@ -56,13 +33,53 @@ static uint64_t shed_row(struct sql *sql, uint64_t ino, uint64_t *n)
         bytes = sql_u64(s, 1);
     }
     sql_done(s);
+    return bytes;
+}
+
+/* The largest files that are not open, until they hold `wanted_bytes`. */
+static int choose(struct store *s, uint64_t wanted_bytes, struct choice *c)
+{
+    struct sql sql;
+    int error = sql_open(&sql, s->path, SQLITE_OPEN_READONLY);
+    if (error)
+        return error;
+    error = sql_exec(&sql, "PRAGMA temp_store=MEMORY");
+    sql_begin(&sql, false);
+    sqlite3_stmt *files = sql_get(&sql, SQL_INODE_LARGEST);
+    sql_bind_u64(&sql, files, 1, MOST_FILES);
+    while (c->bytes < wanted_bytes && sql_step(&sql, files)) {
+        uint64_t ino = sql_u64(files, 0);
+        if (s->options.is_open(s->options.ctx, ino))
+            continue;
+        c->inos[c->count++] = ino;
+        for (uint64_t n = 0, bytes; c->bytes < wanted_bytes && (bytes = find_row(&sql, ino, &n));
+             n++)
+            c->bytes += bytes;
+    }
+    sql_done(files);
+    int end = sql_end(&sql);
+    sql_close(&sql);
+    return error ? error : end;
+}
+
+/* The row that find_row() finds; returns its bytes. */
+static uint64_t shed_row(struct sql *sql, uint64_t ino, uint64_t *n)
+{
+    uint64_t bytes = find_row(sql, ino, n);
     if (bytes == 0)
         return 0;
-    s = sql_get(sql, SQL_BODY_SHED);
+    sqlite3_stmt *s = sql_get(sql, SQL_BODY_SHED);
     sql_bind_u64(sql, s, 1, ino);
     sql_bind_u64(sql, s, 2, (*n)++);
     sql_run(sql, s);
     return bytes;
+}
+
+static void put_format(struct sql *sql)
+{
+    sqlite3_stmt *s = sql_get(sql, SQL_LEVEL_PUT_FORMAT);
+    sql_bind_u64(sql, s, 1, SCHEMA_SHED_FORMAT);
+    sql_run(sql, s);
 }
 
 struct position {
@@ -77,6 +94,7 @@ static int shed_piece(struct store *s, const struct choice *c, struct position *
     int error = batch_save_locked(s);
     if (error == 0) {
         sql_begin(&s->writer, true);
+        put_format(&s->writer);
         for (int i = 0; i < PIECE_ROWS && at->file < c->count; i++) {
             uint64_t bytes = shed_row(&s->writer, c->inos[at->file], &at->n);
             at->shed_bytes += bytes;
@@ -90,27 +108,24 @@ static int shed_piece(struct store *s, const struct choice *c, struct position *
     return error ? error : store_save(s);
 }
 
-/*
- * The copy in store.db needs room only where it overwrites what was shed. Below feature level 1
- * free pages do not go back to the disk.
- */
+/* Below feature level 1 free pages do not go back to the disk. */
 int store_shed(struct store *s, uint64_t snapshot_bytes, uint64_t free_bytes)
 {
-    struct store_totals totals;
-    store_totals(s, &totals);
-    if (s->level < 1 || free_bytes >= (SNAPSHOT_COPIES - 1) * snapshot_bytes + SLACK_BYTES)
+    uint64_t needed_bytes = SNAPSHOT_COPIES * snapshot_bytes + SLACK_BYTES;
+    if (free_bytes >= needed_bytes)
         return 0;
-    uint64_t needed_bytes = SNAPSHOT_COPIES * snapshot_bytes + SLACK_BYTES - free_bytes;
-    if (totals.bytes < needed_bytes)
-        return 0;
+    uint64_t missing_bytes = needed_bytes - free_bytes, wanted_bytes = missing_bytes + TAKEN_BYTES;
+    if (s->level < 1 || store_tree_bytes(s) < missing_bytes)
+        return -EFBIG;
     struct position at = {0};
     struct choice *c = memory_zalloc(sizeof(*c));
-    int error = choose(s, needed_bytes + TAKEN_BYTES, c);
-    if (error == 0 && c->bytes >= needed_bytes) {
+    int error = choose(s, wanted_bytes, c);
+    if (error == 0 && c->bytes < missing_bytes)
+        error = -EFBIG;
+    if (error == 0)
         s->shed = true;
-        while (error == 0 && at.file < c->count && at.shed_bytes < needed_bytes + TAKEN_BYTES)
-            error = shed_piece(s, c, &at);
-    }
+    while (error == 0 && at.file < c->count && at.shed_bytes < wanted_bytes)
+        error = shed_piece(s, c, &at);
     memory_free(c);
     return error;
 }

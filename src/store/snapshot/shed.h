@@ -6,9 +6,10 @@
  * has no room for it while it holds the file. So it sheds content, of its largest files first. The
  * cluster loses nothing: a majority without this member has committed the snapshot's entry.
  *
- * A row of `body` that is shed keeps its hash, and has a number in place of its data. That is
- * damage like any other, also after a crash: what reads the row or copies it into a snapshot fails
- * with -EUCLEAN (body_data()). Names, attributes, small values and open files are left alone.
+ * Which files were removed is not known here, so those that are still in the tree may be shed, too.
+ * Names, attributes, small values and open files are left alone. A row of `body` that is shed has a
+ * number in place of its data, and reading it fails with -EUCLEAN (body_data()). The store's format
+ * says so until a snapshot is installed, also after a crash.
  */
 #ifndef RAFTFS_STORE_SNAPSHOT_SHED_H
 #define RAFTFS_STORE_SNAPSHOT_SHED_H
@@ -16,12 +17,13 @@
 #include "store/store.h"
 
 /*
- * Sheds content if `free_bytes` are too few for a snapshot of this size, and only if that makes
- * room enough; the disk gets it soon after. Any thread that may wait. 0 or a negative errno.
+ * Sheds content if `free_bytes` are too few for a snapshot of this size; the disk gets the room
+ * soon after. Any thread that may wait. 0; -EFBIG: that would not be enough, and nothing is shed;
+ * or another negative errno.
  */
 int store_shed(struct store *store, uint64_t snapshot_bytes, uint64_t free_bytes);
 
-/* From then until store_install(); the store has no room for changes meanwhile. Any thread. */
+/* From then until store_install(); there is no room for changes or snapshots.  Any thread. */
 bool store_has_shed(const struct store *store);
 
 #endif

@@ -58,6 +58,8 @@ static int copy(struct copying *c, struct sql *to, struct snapshot *out)
     status = schema_copy(to, c->store->path, out->id);
     int end = must_end(c);
     sqlite3_progress_handler(to->db, 0, NULL, NULL);
+    if (c->store->shed)
+        return -ENOSPC;
     if (status < 0)
         return end ? end : status;
     sql_begin(to, false);

@@ -28,7 +28,7 @@
 
 enum {
     SNAPSHOT_KEPT = 2,   /* the newest ones, in any case */
-    SNAPSHOT_COPIES = 3, /* while one is installed: its file, the write-ahead log, store.db */
+    SNAPSHOT_COPIES = 2, /* that installing one needs room for (install.c) */
     SNAPSHOT_MOST_LISTED = 256,
     SNAPSHOT_NAME_BYTES = 96,
     SNAPSHOT_TIME_BYTES = 32,

@@ -173,7 +173,7 @@ int sql_errno(int rc)
     default:
         if (rc == SQLITE_IOERR_SHMLOCK)
             return -EBUSY;
-        return rc == SQLITE_IOERR_DATA || rc == SQLITE_CONSTRAINT_NOTNULL ? -EUCLEAN : -EIO;
+        return rc == SQLITE_IOERR_DATA ? -EUCLEAN : -EIO;
     }
 }
 

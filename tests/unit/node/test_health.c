@@ -61,6 +61,8 @@ static void the_most_urgent_fault_is_told(void **state)
     expect("far behind: this node waits");
     raft.members[0].disk.full = true;
     expect("disk full: make room for /d");
+    facts.has_shed = facts.mending = true;
+    expect("has dropped large files");
     raft.quorum = false;
     facts.no_leader_ms = 7000;
     expect("no quorum for 7 s");

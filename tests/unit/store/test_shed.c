@@ -36,9 +36,9 @@ static void nothing_goes_without_need_or_in_vain(void **state)
 {
     (void)state;
     assert_int_equal(store_shed(store, MIB, 10 * MIB), 0);
-    assert_int_equal(store_shed(store, BIG_MIB / 2 * MIB, 0), 0);
+    assert_int_equal(store_shed(store, BIG_MIB / 2 * MIB, 0), -EFBIG);
     open_ino = big;
-    assert_int_equal(store_shed(store, MIB, 0), 0);
+    assert_int_equal(store_shed(store, MIB, 0), -EFBIG);
     open_ino = 0;
     assert_false(store_has_shed(store));
     assert_int_equal(read_big(), 0);
@@ -54,11 +54,12 @@ static void the_room_is_the_snapshots(void **state)
     assert_string_equal(content_of(ino_of(STORE_ROOT_INO, "kept")), "before");
     assert_int_equal(store_install(store, replica.file, &index, &term), 0);
     assert_false(store_has_shed(store));
+    harness_reopen();
     assert_true(store_room_bytes(store) > 0);
     replica_check_new();
 }
 
-static void what_is_shed_is_damage_until_it_is_removed(void **state)
+static void what_is_shed_is_not_read_copied_or_counted_again(void **state)
 {
     (void)state;
     struct snapshot taken;
@@ -66,10 +67,9 @@ static void what_is_shed_is_damage_until_it_is_removed(void **state)
     assert_int_equal(read_big(), -EUCLEAN);
     harness_reopen();
     assert_int_equal(read_big(), -EUCLEAN);
-    assert_int_equal(snapshot_take(store, replica.dir, &never, &taken), -EUCLEAN);
-    assert_int_equal(do_unlink(STORE_ROOT_INO, "big", root_user), 0);
-    assert_int_equal(snapshot_take(store, replica.dir, &never, &taken), 0);
-    check_fingerprint();
+    assert_true(store_has_shed(store));
+    assert_int_equal(snapshot_take(store, replica.dir, &never, &taken), -ENOSPC);
+    assert_int_equal(store_shed(store, MIB, 0), -EFBIG);
 }
 
 int main(void)
@@ -78,7 +78,7 @@ int main(void)
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, replica_teardown)
         T(nothing_goes_without_need_or_in_vain),
         T(the_room_is_the_snapshots),
-        T(what_is_shed_is_damage_until_it_is_removed),
+        T(what_is_shed_is_not_read_copied_or_counted_again),
     };
     return cmocka_run_group_tests_name("shed", tests, NULL, NULL);
 }
