@@ -373,10 +373,11 @@ static void close_requests(struct node *n)
     applier_close(n->applier);
     inbox_deliver(&n->inbox);
     applier_free(n->applier);
-    if (n->mount)
-        mount_free(n->mount); /* now that neither the loop nor the apply thread calls it */
-    n->mount = NULL;
     node_close_catchup(n);
+    inbox_deliver(&n->inbox); /* the intake thread asks the mount what is open, too */
+    if (n->mount)
+        mount_free(n->mount); /* now that no other thread calls it */
+    n->mount = NULL;
     members_close(n->members);
     barriers_close(n->barriers);
     leases_close(&n->leases);

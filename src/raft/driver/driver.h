@@ -50,7 +50,7 @@ struct raft_driver_callbacks {
     /* How many bytes of payloads the state machine has room for, beside what it has applied. */
     int64_t (*room_bytes)(void *ctx);
 
-    /* The state is too large for a snapshot of it to find room on each of the other members. */
+    /* Another member's disk is too small for a snapshot of the state. */
     bool (*is_crowded)(void *ctx);
 
     /* This command frees space: it may be appended when disks are full. */

@@ -23,7 +23,7 @@
  */
 int store_shed(struct store *store, uint64_t snapshot_bytes, uint64_t free_bytes);
 
-/* From then until store_install(); there is no room for changes or snapshots.  Any thread. */
+/* From then until store_install(); there is no room for changes or snapshots. Any thread. */
 bool store_has_shed(const struct store *store);
 
 #endif
