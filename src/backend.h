@@ -23,7 +23,7 @@
 #include "store/snapshot/history.h"
 #include "store/store.h"
 
-struct tally; /* fuse/tally.h */
+struct tally; /* fuse/request/tally.h */
 
 /* A singly linked hook by which the node queues a request; the mount leaves it alone. */
 struct backend_link {

@@ -9,7 +9,7 @@
  *     CAP_NET_BIND_SERVICE  to listen on a port below 1024
  *     CAP_SYS_RESOURCE      to use the blocks that a file system keeps for root, as ever
  *
- * The repeater (fuse/relay/repeater.h) keeps CAP_DAC_OVERRIDE alone, to repeat changes in
+ * The repeater (fuse/inotify/repeater.h) keeps CAP_DAC_OVERRIDE alone, to repeat changes in
  * everybody's directories.
  *
  * All else is dropped, for good, and so is what a program could win by being executed. An ordinary

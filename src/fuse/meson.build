@@ -1,9 +1,16 @@
-sources = files('caller.c', 'changed.c', 'channel.c', 'deferred.c', 'event_file.c', 'event_ring.c',
-  'handle.c', 'held_locks.c', 'kernel_cache.c', 'map.c', 'mount.c', 'mountpoint.c', 'notify.c',
-  'ops_change.c', 'ops_data.c', 'ops_dir.c', 'ops_lock.c', 'ops_look.c', 'ops_open.c',
-  'ops_xattr.c', 'pins.c', 'relay/answers.c', 'relay/backlog.c', 'relay/budget.c',
-  'relay/foreign.c', 'relay/listings.c', 'relay/relay.c', 'relay/repeater.c', 'relay/telling.c',
-  'relay/watches.c', 'request.c', 'revocation.c', 'special.c', 'tally.c', 'timer.c', 'walk.c')
+sources = files(
+  'channel.c', 'map.c', 'mount.c', 'mountpoint.c',
+  'cache/kernel_cache.c', 'cache/notify.c', 'cache/revocation.c',
+  'file/deferred.c', 'file/handle.c', 'file/pins.c',
+  'inotify/answers.c', 'inotify/backlog.c', 'inotify/budget.c', 'inotify/foreign.c',
+  'inotify/listings.c', 'inotify/relay.c', 'inotify/repeater.c', 'inotify/telling.c',
+  'inotify/watches.c',
+  'lock/held_locks.c',
+  'ops/changed.c', 'ops/ops_change.c', 'ops/ops_data.c', 'ops/ops_dir.c', 'ops/ops_lock.c',
+  'ops/ops_look.c', 'ops/ops_open.c', 'ops/ops_xattr.c',
+  'request/caller.c', 'request/request.c', 'request/tally.c', 'request/timer.c', 'request/walk.c',
+  'special/event_file.c', 'special/event_ring.c', 'special/special.c',
+)
 daemon_sources += sources
 mount_lib = static_library('mount', sources,
   include_directories: inc, dependencies: [fuse, uv, threads])

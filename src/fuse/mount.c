@@ -23,12 +23,12 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/report.h"
-#include "fuse/deferred.h"
-#include "fuse/handle.h"
+#include "fuse/file/deferred.h"
+#include "fuse/file/handle.h"
 #include "fuse/mount_state.h"
 #include "fuse/mountpoint.h"
-#include "fuse/ops.h"
-#include "fuse/special.h"
+#include "fuse/ops/ops.h"
+#include "fuse/special/special.h"
 
 enum {
     OPTIONS_BYTES = 4096,

@@ -53,7 +53,8 @@ int mount_open(const struct mount_options *options, struct mount **out, char why
 void mount_state_changed(struct mount *mount);
 
 /*
- * Something has happened: a line of .raft/events (fuse/event_ring.h), which passes over. The loop.
+ * Something has happened: a line of .raft/events (fuse/special/event_ring.h), which passes over.
+ * The loop.
  */
 void mount_event(struct mount *mount, struct event *event);
 

@@ -16,17 +16,17 @@
 
 #include "backend.h"
 #include "base/inbox.h"
+#include "fuse/cache/notify.h"
 #include "fuse/channel.h"
-#include "fuse/event_file.h"
-#include "fuse/held_locks.h"
+#include "fuse/file/pins.h"
+#include "fuse/inotify/relay.h"
+#include "fuse/lock/held_locks.h"
 #include "fuse/map.h"
 #include "fuse/mount.h"
-#include "fuse/notify.h"
-#include "fuse/pins.h"
-#include "fuse/relay/relay.h"
-#include "fuse/tally.h"
-#include "fuse/timer.h"
-#include "fuse/walk.h"
+#include "fuse/request/tally.h"
+#include "fuse/request/timer.h"
+#include "fuse/request/walk.h"
+#include "fuse/special/event_file.h"
 
 struct handle;
 struct request;

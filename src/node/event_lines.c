@@ -6,7 +6,7 @@
 
 #include "base/memory.h"
 #include "base/text.h"
-#include "fuse/event_ring.h"
+#include "fuse/special/event_ring.h"
 #include "node/node_state.h"
 
 enum { ESCAPED_BYTES = 4 }; /* of one byte, at most */

@@ -11,7 +11,7 @@
 
 #include "base/file.h"
 #include "base/histogram.h"
-#include "fuse/tally.h"
+#include "fuse/request/tally.h"
 #include "raft/driver/driver.h"
 #include "store/snapshot/snapshot.h"
 #include "store/store.h"

@@ -10,7 +10,7 @@
 
 #include "base/memory.h"
 #include "base/report.h"
-#include "fuse/tally.h"
+#include "fuse/request/tally.h"
 #include "node/alarm.h"
 #include "node/node_state.h"
 

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "fuse/relay/backlog.h"
+#include "fuse/inotify/backlog.h"
 
 enum { MANY = 100 * 1000 };
 

@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "fuse/event_ring.h"
+#include "fuse/special/event_ring.h"
 
 enum { ROOM_BYTES = 4096, ROUNDS = 20000 };
 

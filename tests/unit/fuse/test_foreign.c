@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "fuse/relay/foreign.h"
+#include "fuse/inotify/foreign.h"
 
 enum { DIR = 1, OTHER_DIR = 2, FILE_X = 10, FILE_Y = 11 };
 

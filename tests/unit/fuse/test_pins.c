@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "fuse/pins.h"
+#include "fuse/file/pins.h"
 
 static struct pins pins;
 

@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-#include "fuse/pins.h"
+#include "fuse/file/pins.h"
 #include "solo.h"
 
 /* Reads as it is told: "OFFSET BYTES" prints what is there; "-" reads on. */

@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "fuse/timer.h"
+#include "fuse/request/timer.h"
 
 static uv_loop_t loop;
 static struct timers timers;

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "fuse/walk.h"
+#include "fuse/request/walk.h"
 
 enum { THREAD = 4711, NODEID = 42 };
 

@@ -1,0 +1,325 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * notify.c - the thread that takes back what the kernel has cached.
+ *
+ *     it is applied and visible -> mount_touched() -> queue -> notifier -> /dev/fuse
+ *
+ * A notification waits in the kernel: one of an entry for its directory's lock, which a running
+ * mkdir holds until we answer it; one of pages for a running READ. So a thread of its own sends it
+ * and holds no lock meanwhile. Only unmounting waits for that thread. The queue is bounded: one
+ * that runs over becomes "everything".
+ *
+ * An answer computed before a change may reach the kernel after the change's notification, and
+ * would then stay for ever. So only those answers may be kept that the kernel itself orders:
+ *
+ *     entries     a first LOOKUP and READDIRPLUS hold the directory's lock until their answer is
+ *                 in the cache, and the notification takes it; a repeated LOOKUP confirms a name
+ *                 that the notification has unhashed
+ *     attributes  of GETATTR alone: the kernel drops an answer that was asked for before the last
+ *                 notification. Those of LOOKUP, SETATTR … are kept for no time
+ *     absence     is never kept, nor is CREATE's entry, which may come to nothing
+ *
+ * The root's attributes are kept in any mode: every path walk needs them, and they are the one
+ * thing that is shown as this replica has it. They are taken back by the thread that applies,
+ * before the changes are answered, so that their callers see them changed. This one notification
+ * waits for nothing: for attributes alone the kernel (fuse_reverse_inval_inode) takes the inode's
+ * spin lock, and shared the lock under which a superblock ends, when no request runs.
+ */
+#include "fuse/cache/notify.h"
+
+#include <limits.h>
+#include <linux/fuse.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/memory.h"
+#include "base/thread.h"
+#include "fuse/file/handle.h"
+#include "fuse/mount_state.h"
+#include "fuse/nodeid.h"
+
+enum {
+    QUEUE_MAX = 16 * 1024,
+    CACHE_SECONDS = 24 * 3600,
+};
+
+/* ---- What the kernel is told ---- */
+
+double notify_entry_timeout(const struct mount *m, uint64_t parent, const char *name)
+{
+    bool dots = strcmp(name, ".") == 0 || strcmp(name, "..") == 0;
+    return m->notifier.caches_names && !nodeid_is_local(parent) && !dots ? CACHE_SECONDS : 0;
+}
+
+double notify_told(struct mount *m, uint64_t parent, const char *name, uint64_t ino)
+{
+    struct notifier *n = &m->notifier;
+    if (notify_entry_timeout(m, parent, name) == 0)
+        return 0;
+    pthread_mutex_lock(&n->lock);
+    kernel_cache_add(&n->cache, ino, parent, name);
+    pthread_mutex_unlock(&n->lock);
+    return CACHE_SECONDS;
+}
+
+void notify_listed(struct mount *m, uint64_t dir, const char *entries, size_t bytes)
+{
+    char name[NAME_MAX + 1];
+    const char *end = entries + bytes;
+    while (m->notifier.caches_names && entries < end) {
+        const struct fuse_direntplus *entry = (const void *)entries;
+        memcpy(name, entry->dirent.name, entry->dirent.namelen);
+        name[entry->dirent.namelen] = '\0';
+        notify_told(m, dir, name, entry->entry_out.nodeid);
+        if (S_ISDIR(entry->entry_out.attr.mode))
+            handle_know_directory(m, entry->entry_out.nodeid);
+        entries += FUSE_DIRENTPLUS_SIZE(entry);
+    }
+}
+
+void notify_forgotten(struct mount *m, uint64_t nodeid, uint64_t lookups)
+{
+    struct notifier *n = &m->notifier;
+    if (!n->caches_names)
+        return;
+    pthread_mutex_lock(&n->lock);
+    kernel_cache_forget(&n->cache, nodeid, lookups);
+    pthread_mutex_unlock(&n->lock);
+}
+
+/* False if the kernel has just been told to forget attributes, which the store still shows. */
+static bool note_attributes(struct notifier *n, uint64_t nodeid, const struct store_attr *attr)
+{
+    pthread_mutex_lock(&n->lock);
+    kernel_cache_set_access(&n->cache, nodeid, attr);
+    bool lasting = n->revocations.queued == n->revocations.made;
+    pthread_mutex_unlock(&n->lock);
+    return lasting;
+}
+
+/* Not of what only this node has: a pending change, an alias, a private copy. */
+double notify_attr_timeout(struct mount *m, uint64_t nodeid, const struct store_attr *attr)
+{
+    bool caches_names = m->notifier.caches_names;
+    if (caches_names && !note_attributes(&m->notifier, nodeid, attr))
+        return 0;
+    if (nodeid == STORE_ROOT_INO)
+        return CACHE_SECONDS;
+    if (!caches_names || nodeid != attr->ino || attr->nlink == 0)
+        return 0;
+    const struct inode *inode = inode_find(m, nodeid);
+    return inode && inode->pending ? 0 : CACHE_SECONDS;
+}
+
+/* ---- What was touched (any thread) ---- */
+
+/* The lock keeps the session from being closed meanwhile. */
+void notify_take_back_attributes(struct mount *m, uint64_t ino)
+{
+    if (!m->notifier.closing)
+        (void)fuse_lowlevel_notify_inval_inode(m->session, ino, -1, 0);
+}
+
+static void take_back_root(struct mount *m)
+{
+    struct notifier *n = &m->notifier;
+    pthread_mutex_lock(&n->lock);
+    notify_take_back_attributes(m, STORE_ROOT_INO);
+    pthread_mutex_unlock(&n->lock);
+}
+
+static bool is_root(const struct store_touched *item)
+{
+    return item->ino == STORE_ROOT_INO && item->name_bytes == 0;
+}
+
+/* A new inode: the kernel has cached nothing of it. */
+static bool is_unknown(const struct store_touched *item)
+{
+    return item->name_bytes == 0 && item->added && !item->data;
+}
+
+/* Without cached names only the pages of open files matter. The root has none. */
+static bool matters(struct mount *m, const struct store_touched *item)
+{
+    if (is_root(item) || is_unknown(item))
+        return false;
+    if (m->notifier.caches_names)
+        return true;
+    if (!item->data || item->name_bytes)
+        return false;
+    pthread_mutex_lock(&m->open_lock);
+    struct inode *inode = inode_find(m, item->ino);
+    bool paged = inode && inode->paged;
+    pthread_mutex_unlock(&m->open_lock);
+    return paged;
+}
+
+static void append(struct notifier *n, const struct store_touched *item)
+{
+    if (n->count == n->capacity) {
+        n->capacity = n->capacity ? 2 * n->capacity : 64;
+        n->queue = memory_realloc(n->queue, n->capacity * sizeof(*n->queue));
+    }
+    n->queue[n->count++] = *item;
+}
+
+/* Under the lock. A name that does not fit stays known, so that "everything" takes it back. */
+static void enqueue(struct notifier *n, const struct store_touched *item)
+{
+    if (item->name_bytes && item->added) { /* its absence is not cached */
+        kernel_cache_follow(&n->cache, item);
+    } else if (n->count == QUEUE_MAX) {
+        n->everything = true;
+    } else if (!n->closing) {
+        append(n, item);
+        kernel_cache_follow(&n->cache, item);
+    }
+}
+
+/* Under the lock. */
+static bool has_work(const struct notifier *n)
+{
+    return n->count > 0 || n->everything || n->revocations.told < n->revocations.queued;
+}
+
+void mount_touched(struct mount *m, const struct store_touched *items, uint32_t count)
+{
+    struct notifier *n = &m->notifier;
+    bool root = false;
+    for (uint32_t i = 0; i < count; i++) {
+        root = root || is_root(&items[i]);
+        if (!matters(m, &items[i]))
+            continue;
+        pthread_mutex_lock(&n->lock);
+        enqueue(n, &items[i]);
+        pthread_mutex_unlock(&n->lock);
+    }
+    pthread_mutex_lock(&n->lock);
+    n->revocations.queued = n->revocations.made;
+    if (has_work(n))
+        pthread_cond_signal(&n->added);
+    pthread_mutex_unlock(&n->lock);
+    if (root)
+        take_back_root(m);
+}
+
+void mount_tree_replaced(struct mount *m)
+{
+    struct notifier *n = &m->notifier;
+    pthread_mutex_lock(&n->lock);
+    n->everything = true;
+    n->revocations.queued = ++n->revocations.made;
+    pthread_cond_signal(&n->added);
+    pthread_mutex_unlock(&n->lock);
+    take_back_root(m);
+}
+
+/* ---- The notifier (without a lock) ---- */
+
+/* What the kernel does not know (any more) is none to take back: -ENOENT. */
+static void notify(struct mount *m, const struct store_touched *item)
+{
+    struct fuse_session *se = m->session;
+    if (item->name_bytes)
+        (void)fuse_lowlevel_notify_inval_entry(se, item->dir, item->name, item->name_bytes);
+    else
+        (void)fuse_lowlevel_notify_inval_inode(se, item->ino, item->data ? 0 : -1, 0);
+}
+
+static void append_known(void *ctx, const struct store_touched *item)
+{
+    append(ctx, item);
+}
+
+static void notify_open(struct mount *m)
+{
+    pthread_mutex_lock(&m->open_lock);
+    const struct map *maps[] = {&m->inodes, &m->aliases};
+    uint64_t *numbers = memory_alloc((maps[0]->count + maps[1]->count + 1) * sizeof(*numbers));
+    size_t count = 0;
+    for (int k = 0; k < 2; k++)
+        map_for_each (link, maps[k])
+            numbers[count++] = link->key;
+    pthread_mutex_unlock(&m->open_lock);
+    for (size_t i = 0; i < count; i++)
+        (void)fuse_lowlevel_notify_inval_inode(m->session, numbers[i], 0, 0);
+    memory_free(numbers);
+}
+
+/* Under the lock, which it drops meanwhile: takes back what has come together. */
+static void work_off(struct mount *m)
+{
+    struct notifier *n = &m->notifier;
+    bool everything = n->everything;
+    if (everything)
+        kernel_cache_list(&n->cache, append_known, n);
+    struct store_touched *items = n->queue;
+    uint32_t count = n->count;
+    uint64_t revoked = n->revocations.queued;
+    n->queue = NULL;
+    n->count = n->capacity = 0;
+    n->everything = false;
+    pthread_mutex_unlock(&n->lock);
+    for (uint32_t i = 0; i < count && !n->closing; i++)
+        notify(m, &items[i]);
+    memory_free(items);
+    if (everything)
+        notify_open(m);
+    pthread_mutex_lock(&n->lock);
+    if (n->revocations.told < revoked)
+        n->revocations.told_us = clock_mono_us();
+    n->revocations.told = revoked;
+}
+
+static void *notifier_thread(void *arg)
+{
+    struct mount *m = arg;
+    struct notifier *n = &m->notifier;
+    pthread_mutex_lock(&n->lock);
+    while (!n->closing) {
+        if (has_work(n))
+            work_off(m);
+        else
+            pthread_cond_wait(&n->added, &n->lock);
+    }
+    pthread_mutex_unlock(&n->lock);
+    return NULL;
+}
+
+/* ---- Beginning and end ---- */
+
+void notify_init(struct mount *m, bool caches_names)
+{
+    struct notifier *n = &m->notifier;
+    n->caches_names = caches_names;
+    pthread_mutex_init(&n->lock, NULL);
+    pthread_cond_init(&n->added, NULL);
+    kernel_cache_init(&n->cache);
+}
+
+void notify_start(struct mount *m)
+{
+    thread_start(&m->notifier.thread, "notifier", notifier_thread, m);
+    m->notifier.started = true;
+}
+
+void notify_stop(struct mount *m)
+{
+    struct notifier *n = &m->notifier;
+    pthread_mutex_lock(&n->lock);
+    n->closing = true;
+    pthread_cond_signal(&n->added);
+    pthread_mutex_unlock(&n->lock);
+    if (n->started)
+        pthread_join(n->thread, NULL);
+}
+
+void notify_free(struct mount *m)
+{
+    struct notifier *n = &m->notifier;
+    kernel_cache_close(&n->cache);
+    memory_free(n->queue);
+    pthread_cond_destroy(&n->added);
+    pthread_mutex_destroy(&n->lock);
+}

@@ -1,0 +1,136 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/cache/revocation.h"
+
+#include <errno.h>
+#include <limits.h>
+
+#include "base/clock.h"
+#include "fuse/file/handle.h"
+#include "fuse/nodeid.h"
+#include "fuse/request/caller.h"
+#include "fuse/request/request.h"
+#include "store/apply/permit.h"
+
+/* A request may wait to be read, and its node have stood still. */
+enum { RECENT_US = 1000 * 1000 };
+
+/* ---- Counting (any thread) ---- */
+
+void mount_touching(struct mount *m, const struct store_touched *items, uint32_t count)
+{
+    struct notifier *n = &m->notifier;
+    if (!n->caches_names)
+        return;
+    pthread_mutex_lock(&n->lock);
+    for (uint32_t i = 0; i < count; i++) {
+        if (!kernel_cache_is_outdated(&n->cache, &items[i]))
+            continue;
+        n->revocations.made++;
+        notify_take_back_attributes(m, items[i].ino);
+    }
+    pthread_mutex_unlock(&n->lock);
+}
+
+bool revocation_is_recent(struct mount *m)
+{
+    struct notifier *n = &m->notifier;
+    const struct revocations *r = &n->revocations;
+    if (!n->caches_names)
+        return false;
+    pthread_mutex_lock(&n->lock);
+    bool recent = r->told < r->made || (r->made && clock_mono_us() < r->told_us + RECENT_US);
+    pthread_mutex_unlock(&n->lock);
+    return recent;
+}
+
+static uint64_t made_until_now(struct mount *m)
+{
+    pthread_mutex_lock(&m->notifier.lock);
+    uint64_t made = m->notifier.revocations.made;
+    pthread_mutex_unlock(&m->notifier.lock);
+    return m->notifier.caches_names ? made : 0;
+}
+
+/* ---- LOOKUP, GETATTR ---- */
+
+static int check_root(struct request *r)
+{
+    struct store_attr root;
+    if (fuse_req_ctx(r->fuse)->uid == 0)
+        return 0;
+    int status = store_getattr(r->mount->store, STORE_ROOT_INO, &root);
+    if (status == 0)
+        status = caller_access(r->fuse, r->mount->store, &root, PERMIT_EXECUTE);
+    r->forbidden = status == -EACCES;
+    return status == -EAGAIN ? status : 0;
+}
+
+int revocation_check_lookup(struct request *r)
+{
+    int status = r->nodeid == STORE_ROOT_INO ? check_root(r) : 0;
+    if (status || !S_ISDIR(r->attr.mode) || !revocation_is_recent(r->mount))
+        return status;
+    status = caller_access(r->fuse, r->store, &r->attr, PERMIT_EXECUTE);
+    r->dead_end = status == -EACCES;
+    return status == -EAGAIN ? status : 0;
+}
+
+/* Callers in other process namespaces cannot be told apart: they count as one. */
+static pid_t walker(const struct request *r)
+{
+    return r->caller > 0 ? r->caller : INT_MAX;
+}
+
+void revocation_looked_up(struct request *r)
+{
+    struct mount *m = r->mount;
+    walk_note(&m->looked, r->caller, r->attr.ino);
+    if (r->forbidden)
+        walk_note(&m->refused, r->caller, r->attr.ino);
+    if (r->dead_end)
+        walk_take(&m->anew, walker(r));
+}
+
+bool revocation_refuses(struct request *r)
+{
+    return walk_take(&r->mount->refused, r->caller) == r->nodeid;
+}
+
+void revocation_walks_anew(struct request *r)
+{
+    walk_note(&r->mount->anew, walker(r), r->nodeid);
+}
+
+/* ---- OPEN, OPENDIR, READ ---- */
+
+bool revocation_is_unchecked(struct request *r)
+{
+    uint64_t anew = walk_take(&r->mount->anew, walker(r));
+    bool checked = anew && (anew == r->nodeid || r->just_looked == r->nodeid);
+    return !checked && !nodeid_is_local(r->nodeid) && revocation_is_recent(r->mount);
+}
+
+void revocation_begin_open(struct request *r)
+{
+    r->handle->admission.revocations = made_until_now(r->mount);
+}
+
+void revocation_opened(struct request *r)
+{
+    uint32_t uid = fuse_req_ctx(r->fuse)->uid;
+    r->handle->admission.version = r->attr.version;
+    if (uid != 0 && uid != r->attr.uid)
+        r->handle->admission.at_us = clock_mono_us();
+}
+
+void revocation_check_read(struct request *r)
+{
+    struct admission *a = &r->handle->admission;
+    if (r->status < 0 || a->at_us == 0)
+        return;
+    if (r->attr.version != a->version && made_until_now(r->mount) != a->revocations &&
+        clock_mono_us() < a->at_us + RECENT_US)
+        r->status = -ESTALE;
+    else
+        a->at_us = 0;
+}

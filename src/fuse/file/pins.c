@@ -1,0 +1,99 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/file/pins.h"
+
+#include <assert.h>
+#include <string.h>
+
+#include "base/memory.h"
+
+struct pin {
+    struct map_link link; /* by inode number */
+    uint64_t version;
+    uint32_t refs;
+    size_t bytes;
+    uint8_t data[];
+};
+
+void pins_init(struct pins *pins)
+{
+    map_init(&pins->map);
+    pins->bytes = 0;
+}
+
+void pins_close(struct pins *pins)
+{
+    assert(pins->bytes == 0);
+    map_close(&pins->map);
+}
+
+static struct pin *find(struct pins *pins, uint64_t ino, uint64_t version)
+{
+    struct map_link *link = map_find(&pins->map, ino);
+    while (link && map_entry(link, struct pin, link)->version != version)
+        link = map_next(link);
+    return map_entry(link, struct pin, link);
+}
+
+static void unref(struct pins *pins, struct pin *pin)
+{
+    if (!pin || --pin->refs > 0)
+        return;
+    map_remove(&pins->map, &pin->link);
+    pins->bytes -= pin->bytes;
+    memory_free(pin);
+}
+
+/* The pin of this version, made from its whole content unless there is one; NULL: no room. */
+static struct pin *share(struct pins *pins, const struct store_attr *attr, const void *data)
+{
+    struct pin *pin = find(pins, attr->ino, attr->version);
+    if (!pin && data && pins->bytes + attr->size_bytes <= PINS_MAX_BYTES) {
+        pin = memory_alloc(sizeof(*pin) + attr->size_bytes);
+        pin->version = attr->version;
+        pin->refs = 0;
+        pin->bytes = attr->size_bytes;
+        memcpy(pin->data, data, pin->bytes);
+        pins->bytes += pin->bytes;
+        map_insert(&pins->map, attr->ino, &pin->link);
+    }
+    if (pin)
+        pin->refs++;
+    return pin;
+}
+
+void pins_drop(struct pins *pins, struct view *view)
+{
+    unref(pins, view->pin);
+    *view = (struct view){0};
+}
+
+bool pins_look_at(struct pins *pins, struct view *view, const struct store_attr *attr,
+                  const void *data)
+{
+    pins_drop(pins, view);
+    *view = (struct view){.active = true,
+                          .version = attr->version,
+                          .size_bytes = attr->size_bytes,
+                          .pin = share(pins, attr, data)};
+    return view->pin != NULL;
+}
+
+bool pins_read(struct pins *pins, struct view *view, uint64_t offset, size_t bytes, void *out,
+               size_t *got)
+{
+    if (view->active && offset >= view->size_bytes) {
+        pins_drop(pins, view); /* told end of file: from here on it reads what is there */
+        *got = 0;
+        return true;
+    }
+    if (!view->pin)
+        return false;
+    *got = view->pin->bytes - offset < bytes ? view->pin->bytes - offset : bytes;
+    memcpy(out, view->pin->data + offset, *got);
+    return true;
+}
+
+bool pins_shows(const struct view *view, const struct store_attr *attr)
+{
+    return !view->active || view->version == attr->version;
+}

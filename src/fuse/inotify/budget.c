@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/inotify/budget.h"
+
+#include "base/clock.h"
+
+void budget_init(struct budget *b, uint64_t share)
+{
+    *b = (struct budget){.share = share, .left_us = BUDGET_SAVED_US, .since_us = clock_mono_us()};
+}
+
+uint64_t budget_wait_us(struct budget *b)
+{
+    uint64_t earned_us = (clock_mono_us() - b->since_us) / b->share;
+    b->since_us += earned_us * b->share;
+    b->left_us += (int64_t)earned_us;
+    if (b->left_us > BUDGET_SAVED_US)
+        b->left_us = BUDGET_SAVED_US;
+    return b->left_us > 0 ? 0 : ((uint64_t)-b->left_us + 1) * b->share;
+}
+
+/* The debt is bounded: a call that waited long for a lock must not stop the work for minutes. */
+void budget_spend(struct budget *b, uint64_t took_us)
+{
+    b->left_us -= (int64_t)took_us;
+    if (b->left_us < -BUDGET_SAVED_US)
+        b->left_us = -BUDGET_SAVED_US;
+}

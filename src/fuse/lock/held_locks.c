@@ -1,0 +1,465 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/lock/held_locks.h"
+
+#include <errno.h>
+
+#include "base/memory.h"
+#include "base/report.h"
+#include "fuse/file/handle.h"
+#include "fuse/nodeid.h"
+#include "fuse/ops/ops.h"
+#include "fuse/request/caller.h"
+#include "fuse/request/request.h"
+#include "store/local_locks.h"
+
+/* UNLOCK, END_LEASE, or LOCK for what this node's table has: sent until it has landed. */
+struct delivery {
+    struct delivery *next; /* in held_locks.sent */
+    struct mount *mount;
+    struct command command;
+    struct backend_change change;
+    struct timer again;   /* runs: it did not get through */
+    uint32_t lost_leases; /* of the mount when it was begun */
+    struct request *request;
+};
+
+/* ---- Owners ---- */
+
+static struct lock_owner **find(struct inode *inode, uint64_t owner, bool whole)
+{
+    struct lock_owner **at = &inode->locks;
+    while (*at && ((*at)->owner != owner || (*at)->whole != whole))
+        at = &(*at)->next;
+    return at;
+}
+
+static struct lock_owner **find_of(const struct request *r)
+{
+    return find(r->handle->inode, r->lock.owner, r->lock.mode & COMMAND_LOCK_WHOLE);
+}
+
+static void remove_owner(struct mount *m, struct lock_owner **at)
+{
+    struct lock_owner *o = *at;
+    *at = o->next;
+    m->locks.holders -= o->replicated;
+    memory_free(o);
+}
+
+static void set_replicated(struct mount *m, struct lock_owner *o, uint64_t lease)
+{
+    m->locks.holders += !o->replicated;
+    o->replicated = true;
+    m->locks.lease = lease;
+}
+
+/* UNLOCK for all that the owner has of the inode. */
+static struct command unlock_all(const struct inode *inode, const struct lock_owner *o)
+{
+    return (struct command){.op = COMMAND_UNLOCK,
+                            .mode = o->whole ? COMMAND_LOCK_WHOLE : 0,
+                            .ino = inode->link.key,
+                            .owner = o->owner,
+                            .size = INT64_MAX};
+}
+
+/* ---- This node's table ---- */
+
+static bool is_decided_here(const struct mount *m, uint64_t ino)
+{
+    return nodeid_is_own(ino) || store_level(m->store) == 0;
+}
+
+static int apply_here(struct mount *m, const struct command *command, bool *fewer)
+{
+    if (!m->locks.local)
+        m->locks.local = local_locks_open();
+    return local_locks_apply(m->locks.local, command, fewer);
+}
+
+bool held_locks_decide(struct request *r, int *status)
+{
+    bool fewer;
+    struct store_lock other;
+    struct mount *m = r->mount;
+    if (is_decided_here(m, r->lock.ino)) {
+        *status = apply_here(m, &r->lock, &fewer);
+        struct lock_owner *o = *find_of(r);
+        o->local = o->local || *status == 0;
+        if (fewer)
+            lock_resume(m, r->lock.ino);
+        return true;
+    }
+    *status = -EAGAIN;
+    return m->locks.local && local_locks_find(m->locks.local, &r->lock, &other);
+}
+
+bool held_locks_find(const struct request *r, int *status, struct store_lock *found)
+{
+    struct mount *m = r->mount;
+    bool any = m->locks.local && local_locks_find(m->locks.local, &r->lock, found);
+    *status = any ? 0 : -ENOENT;
+    found->session = r->lock.session;
+    return any || is_decided_here(m, r->lock.ino);
+}
+
+/* ---- Sending until it lands ---- */
+
+static void send_again(struct delivery *d);
+
+static void free_delivery(struct delivery *d)
+{
+    struct delivery **at = &d->mount->locks.sent;
+    while (*at != d)
+        at = &(*at)->next;
+    *at = d->next;
+    timer_stop(&d->again);
+    memory_free(d);
+}
+
+/* Whether the table still has just what the cluster is asked for. */
+static bool is_held_here(const struct delivery *d)
+{
+    struct command held = d->command;
+    return local_locks_last(d->mount->locks.local, &held) && held.offset == d->command.offset &&
+           held.size == d->command.size;
+}
+
+static bool is_needless(const struct delivery *d)
+{
+    const struct held_locks *locks = &d->mount->locks;
+    bool lease_ended = locks->lost_leases != d->lost_leases; /* and took the locks along */
+    return locks->leaving || (d->command.op == COMMAND_UNLOCK && lease_ended) ||
+           (d->command.op == COMMAND_LOCK && !is_held_here(d));
+}
+
+/* If its owner is gone, UNLOCK is on its way behind it. */
+static void move_to_cluster(struct mount *m, const struct command *lock, uint64_t lease)
+{
+    bool fewer;
+    struct command unlock = *lock;
+    unlock.op = COMMAND_UNLOCK;
+    apply_here(m, &unlock, &fewer);
+    struct inode *inode = inode_find(m, lock->ino);
+    struct lock_owner *o =
+        inode ? *find(inode, lock->owner, lock->mode & COMMAND_LOCK_WHOLE) : NULL;
+    if (o)
+        set_replicated(m, o, lease);
+}
+
+static void on_delivered(struct backend_change *change, int status,
+                         const struct store_result *result)
+{
+    struct delivery *d = map_entry(change, struct delivery, change);
+    struct mount *m = d->mount;
+    uint64_t ino = d->command.op == COMMAND_END_LEASE ? STORE_ANY_INO : d->command.ino;
+    struct request *r = d->request;
+    d->request = NULL;
+    if (status == 0 && result->status == 0 && d->command.op == COMMAND_LOCK)
+        move_to_cluster(m, &d->command, result->offset);
+    if (status == 0 || is_needless(d))
+        free_delivery(d);
+    else
+        timer_start(&m->timers, &d->again, TIMER_1_S);
+    if (r)
+        request_reply(r, status == 0 ? result->status : 0);
+    lock_resume(m, ino);
+    mount_ran(m);
+}
+
+static void on_again(struct timer *timer)
+{
+    struct delivery *d = map_entry(timer, struct delivery, again);
+    if (is_needless(d))
+        free_delivery(d);
+    else
+        send_again(d);
+}
+
+static void send_again(struct delivery *d)
+{
+    const struct backend *backend = d->mount->backend;
+    d->mount->running++;
+    d->change =
+        (struct backend_change){.command = command_encode(&d->command), .done = on_delivered};
+    backend->change(backend->ctx, &d->change);
+}
+
+static void deliver(struct mount *m, const struct command *command, struct request *r)
+{
+    struct delivery *d = memory_zalloc(sizeof(*d));
+    d->mount = m;
+    d->command = *command;
+    d->again.expired = on_again;
+    d->lost_leases = m->locks.lost_leases;
+    d->request = r;
+    d->next = m->locks.sent;
+    m->locks.sent = d;
+    send_again(d);
+}
+
+/* `r` waits for it, or is NULL. */
+static void unlock(struct mount *m, const struct command *command, struct request *r)
+{
+    bool fewer = false;
+    int status = m->locks.local ? apply_here(m, command, &fewer) : 0;
+    if (!is_decided_here(m, command->ino)) {
+        deliver(m, command, r);
+        return;
+    }
+    if (r)
+        request_reply(r, status);
+    if (fewer)
+        lock_resume(m, command->ino);
+}
+
+/* All that the owner holds of the inode, or may hold. */
+static void give_up(struct mount *m, struct inode *inode, struct lock_owner **at, struct request *r)
+{
+    struct command all = unlock_all(inode, *at);
+    remove_owner(m, at);
+    unlock(m, &all, r);
+}
+
+/* ---- Locking ---- */
+
+/* Whether this command, should it land late, could end a lock that is taken now. */
+static bool could_end(const struct delivery *d, const struct command *lock)
+{
+    const struct command *c = &d->command;
+    return c->op == COMMAND_END_LEASE ||
+           (c->ino == lock->ino && c->owner == lock->owner && !(c->mode & COMMAND_LOCK_WAITS));
+}
+
+enum held_locks_unlock held_locks_last_unlock(const struct request *r)
+{
+    enum held_locks_unlock last = UNLOCK_LANDED;
+    for (const struct delivery *d = r->mount->locks.sent; d; d = d->next) {
+        if (!could_end(d, &r->lock))
+            continue;
+        if (timer_runs(&d->again))
+            return UNLOCK_FAILED;
+        last = UNLOCK_SENT;
+    }
+    return last;
+}
+
+bool held_locks_has_any(const struct request *r)
+{
+    const struct lock_owner *o = *find_of(r);
+    return o && (o->replicated || o->local);
+}
+
+void held_locks_expect(struct request *r)
+{
+    struct lock_owner **at = find_of(r);
+    if (!*at) {
+        *at = memory_zalloc(sizeof(**at));
+        (*at)->owner = r->lock.owner;
+        (*at)->whole = r->lock.mode & COMMAND_LOCK_WHOLE;
+    }
+    (*at)->handle = r->handle;
+    (*at)->nodeid = r->nodeid;
+}
+
+bool held_locks_grant(struct request *r, uint64_t lease)
+{
+    struct lock_owner *o = *find_of(r);
+    if (!o) {
+        struct command undo = r->lock;
+        undo.op = COMMAND_UNLOCK;
+        undo.mode &= COMMAND_LOCK_WHOLE;
+        unlock(r->mount, &undo, NULL);
+        return false;
+    }
+    set_replicated(r->mount, o, lease);
+    return true;
+}
+
+void held_locks_fail(struct request *r, bool unsure)
+{
+    struct lock_owner **at = find_of(r);
+    if (!*at || (*at)->replicated || (*at)->local)
+        return; /* what it holds besides stays */
+    if (unsure)
+        give_up(r->mount, r->handle->inode, at, NULL);
+    else
+        remove_owner(r->mount, at);
+}
+
+static void replicate(struct mount *m, const struct inode *inode, struct lock_owner *o)
+{
+    struct command lock = unlock_all(inode, o);
+    o->replicating = true;
+    for (bool more = true; more && local_locks_last(m->locks.local, &lock);) {
+        deliver(m, &lock, NULL);
+        more = lock.offset > 0;
+        lock.size = lock.offset - 1;
+    }
+}
+
+void held_locks_replicate(struct mount *m)
+{
+    if (!m->locks.local || store_level(m->store) == 0)
+        return;
+    for (struct handle *h = m->handles; h; h = h->next) {
+        bool shared = !nodeid_is_own(h->inode->link.key);
+        for (struct lock_owner *o = shared ? h->inode->locks : NULL; o; o = o->next)
+            if (o->local && !o->replicating)
+                replicate(m, h->inode, o);
+    }
+}
+
+/* ---- Unlocking ---- */
+
+void held_locks_unlock(struct request *r)
+{
+    struct lock_owner **at = find_of(r);
+    bool all = r->lock.offset == 0 && r->lock.size == INT64_MAX;
+    if (!*at) {
+        request_reply(r, 0);
+    } else if (all) {
+        give_up(r->mount, r->handle->inode, at, r);
+    } else {
+        unlock(r->mount, &r->lock, r);
+    }
+}
+
+void held_locks_withdraw(struct request *r)
+{
+    struct command withdraw = r->lock;
+    withdraw.op = COMMAND_UNLOCK;
+    if ((r->lock.mode & COMMAND_LOCK_WAITS) && !(r->lock.mode & COMMAND_LOCK_WHOLE))
+        unlock(r->mount, &withdraw, NULL);
+}
+
+bool held_locks_flush(struct request *r)
+{
+    struct lock_owner **at = find(r->handle->inode, r->fi.lock_owner, false);
+    if (!*at)
+        return false;
+    give_up(r->mount, r->handle->inode, at, r);
+    return true;
+}
+
+void held_locks_release(struct handle *handle)
+{
+    struct lock_owner **at = &handle->inode->locks;
+    while (*at) {
+        if ((*at)->handle == handle)
+            give_up(handle->mount, handle->inode, at, NULL);
+        else
+            at = &(*at)->next;
+    }
+    handle->mount->locks.lost_handles -= handle->lost != 0;
+    handle->lost = 0;
+}
+
+/* ---- Losing them ---- */
+
+static void lose(struct mount *m, struct inode *inode)
+{
+    bool fewer;
+    struct lock_owner **at = &inode->locks;
+    while (*at) {
+        struct lock_owner *o = *at;
+        if (!o->replicated) {
+            at = &o->next;
+            continue;
+        }
+        m->locks.lost_handles += o->handle->lost == 0;
+        o->handle->lost = o->nodeid;
+        struct command all = unlock_all(inode, o);
+        if (o->local)
+            apply_here(m, &all, &fewer);
+        remove_owner(m, at);
+    }
+}
+
+void held_locks_end(struct mount *m, uint64_t lease)
+{
+    if (lease == 0 || m->locks.lease != lease)
+        return;
+    uint32_t owners = m->locks.holders;
+    for (struct handle *h = m->handles; h; h = h->next)
+        lose(m, h->inode);
+    m->locks.lease = 0;
+    m->locks.lost_leases++;
+    if (owners)
+        report_warn("was cut off for too long: %u holders of locks have lost them, and get EIO",
+                    owners);
+    lock_resume(m, STORE_ANY_INO);
+}
+
+static bool is_opened_anew(const struct request *r, const struct handle *lost)
+{
+    for (const struct handle *h = LIST_FIRST(&lost->inode->handles); h; h = LIST_NEXT(h, of_inode))
+        if (!h->lost && h->opener == r->caller)
+            return true;
+    return false;
+}
+
+static int fence_query(struct request *r)
+{
+    if (!r->may_wait)
+        return -EAGAIN;
+    return caller_has_open(r->caller, r->lost) ? -EOWNERDEAD : 0;
+}
+
+void held_locks_fence(struct request *r, request_fn *then)
+{
+    uint32_t most = r->mount->locks.lost_handles, count = 0;
+    r->status = most && r->handle && r->handle->lost ? -EOWNERDEAD : 0;
+    if (most == 0 || r->status < 0) {
+        then(r);
+        return;
+    }
+    r->lost = memory_realloc(r->lost, (most + 1) * sizeof(*r->lost));
+    for (const struct handle *h = r->mount->handles; h && count < most; h = h->next)
+        if (h->lost && !is_opened_anew(r, h))
+            r->lost[count++] = h->lost;
+    r->lost[count] = 0;
+    request_ask(r, fence_query, then);
+}
+
+static void end_lease(struct mount *m)
+{
+    const struct backend *backend = m->backend;
+    struct command end = {
+        .op = COMMAND_END_LEASE, .owner = backend->session(backend->ctx), .ended = m->locks.lease};
+    if (held_locks_lease(&m->locks))
+        deliver(m, &end, NULL);
+}
+
+void mount_doubt_lease(struct mount *m)
+{
+    end_lease(m);
+    held_locks_end(m, held_locks_lease(&m->locks));
+}
+
+void mount_lease_ended(struct mount *m, uint64_t lease)
+{
+    held_locks_end(m, lease);
+}
+
+void held_locks_leave(struct mount *m)
+{
+    m->locks.leaving = true;
+    lock_resume(m, STORE_ANY_INO);
+}
+
+void held_locks_end_all(struct mount *m)
+{
+    end_lease(m);
+    m->locks.lease = 0;
+}
+
+void held_locks_free(struct mount *m)
+{
+    for (struct handle *h = m->handles; h; h = h->next)
+        while (h->inode->locks)
+            remove_owner(m, &h->inode->locks);
+    while (m->locks.sent)
+        free_delivery(m->locks.sent);
+    local_locks_close(m->locks.local);
+}

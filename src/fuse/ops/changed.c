@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/ops/changed.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+
+#include "base/memory.h"
+#include "fuse/request/request.h"
+
+enum { TEXT_BYTES = NAME_MAX + 128 };
+
+bool changed_is_name(const char *attribute)
+{
+    return strcmp(attribute, "user.raftfs.changed") == 0;
+}
+
+int changed_query(struct request *r)
+{
+    return store_writer(r->store, r->ino, &r->attr, &r->writer);
+}
+
+void changed_format(struct request *r)
+{
+    char time[64], node[NAME_MAX + 1] = "-";
+    struct stat stat;
+    struct tm utc;
+    const struct backend *backend = r->mount->backend;
+    attr_to_stat(&r->attr, &stat);
+    strftime(time, sizeof(time), "%Y-%m-%dT%H:%M:%S", gmtime_r(&stat.st_mtim.tv_sec, &utc));
+    backend->writer(backend->ctx, r->writer, node, sizeof(node));
+    r->out = memory_alloc(TEXT_BYTES);
+    r->out_bytes = (size_t)snprintf(r->out, TEXT_BYTES, "%" PRIu64 " %s.%09ldZ %s", r->attr.version,
+                                    time, stat.st_mtim.tv_nsec, node);
+}

@@ -1,0 +1,210 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * ops_dir.c - listing.
+ *
+ * OPENDIR is behind a barrier and waits for the files that this node is about to create
+ * there; READDIR then lists what the replica has. An offset is a place in this order, and stays one
+ * while entries come and go, since the store's cookies do:
+ *
+ *     1 "."   2 ".."   3.. special entries   FIRST_COOKIE + cookie: the store's
+ */
+#include <errno.h>
+#include <string.h>
+
+#include "base/memory.h"
+#include "fuse/file/deferred.h"
+#include "fuse/nodeid.h"
+#include "fuse/ops/ops.h"
+#include "fuse/request/caller.h"
+#include "fuse/request/request.h"
+#include "fuse/special/special.h"
+#include "store/apply/permit.h"
+
+enum {
+    DOT = 1,
+    DOT_DOT = 2,
+    FIRST_COOKIE = 1 << 10, /* more special entries than a directory has */
+    MAX_LISTING_BYTES = 1024 * 1024,
+};
+
+/* ---- Opening ---- */
+
+static int opendir_query(struct request *r)
+{
+    int status = store_getattr(r->store, nodeid_ino(r->nodeid), &r->attr);
+    if (status < 0)
+        return status;
+    if (!S_ISDIR(r->attr.mode))
+        return -ENOTDIR;
+    /* The kernel keeps the root's attributes. */
+    return r->nodeid == STORE_ROOT_INO || revocation_is_recent(r->mount)
+               ? caller_access(r->fuse, r->store, &r->attr, PERMIT_READ)
+               : 0;
+}
+
+static void reply_opendir(struct request *r)
+{
+    if (r->status == 0 && r->nodeid != STORE_ROOT_INO && revocation_is_unchecked(r))
+        r->status = -ESTALE;
+    if (r->status < 0)
+        request_reply(r, r->status);
+    else
+        request_reply_open(r);
+}
+
+static void opendir_ask(struct request *r)
+{
+    request_ask(r, opendir_query, reply_opendir);
+}
+
+static void opendir_start(struct request *r)
+{
+    if (nodeid_is_local(r->nodeid) || !deferred_hold_name(r, r->nodeid, "", opendir_start))
+        request_look(r, opendir_ask);
+}
+
+void op_opendir(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
+{
+    if (nodeid_is_special(nodeid)) {
+        fuse_reply_open(req, fi);
+        return;
+    }
+    struct request *r = request_new(req, nodeid);
+    r->fi = *fi;
+    opendir_start(r);
+}
+
+/* ---- Listing ---- */
+
+/* Lists an entry; false: there is no room. `offset` is where the listing goes on behind it. */
+static bool list(struct request *r, const char *name, const struct fuse_entry_param *entry,
+                 off_t offset)
+{
+    char *at = r->out + r->out_bytes;
+    size_t room = r->bytes - r->out_bytes;
+    size_t need = r->plus ? fuse_add_direntry_plus(r->fuse, at, room, name, entry, offset)
+                          : fuse_add_direntry(r->fuse, at, room, name, &entry->attr, offset);
+    if (need > room)
+        return false;
+    r->out_bytes += need;
+    return true;
+}
+
+/* "." and ".." only have a type and a number; the kernel takes no reference to them. */
+static bool list_dot(struct request *r, const char *name, uint64_t ino, off_t offset)
+{
+    struct fuse_entry_param entry = {.attr = {.st_ino = ino, .st_mode = S_IFDIR}};
+    return list(r, name, &entry, offset);
+}
+
+static bool list_special(struct request *r, off_t from)
+{
+    char name[NAME_MAX + 1];
+    struct fuse_entry_param entry;
+    for (off_t offset = from; offset < FIRST_COOKIE; offset++) {
+        unsigned k = (unsigned)(offset - DOT_DOT);
+        if (!special_entry(r->mount, r->nodeid, k, name, &entry))
+            return true;
+        if (!list(r, name, &entry, offset + 1))
+            return false;
+    }
+    return true;
+}
+
+/* What no replica has to be asked for; false: it is full. */
+static bool list_own(struct request *r)
+{
+    off_t offset = (off_t)r->offset;
+    if (offset < DOT && !list_dot(r, ".", r->nodeid, DOT))
+        return false;
+    if (offset < DOT_DOT && !list_dot(r, "..", r->ino, DOT_DOT))
+        return false;
+    bool has_special = nodeid_is_special(r->nodeid) || r->nodeid == STORE_ROOT_INO;
+    return !has_special || offset >= FIRST_COOKIE ||
+           list_special(r, offset < DOT_DOT ? DOT_DOT : offset);
+}
+
+static bool list_stored(void *ctx, const char *name, size_t name_bytes, uint64_t cookie,
+                        const struct store_attr *attr)
+{
+    struct request *r = ctx;
+    char text[NAME_MAX + 1];
+    struct fuse_entry_param entry;
+    memcpy(text, name, name_bytes);
+    text[name_bytes] = '\0';
+    attr_to_entry(attr, nodeid_tree(r->nodeid), &entry);
+    if (nodeid_is_in_snapshot(r->nodeid))
+        entry.ino = 0; /* the kernel takes no reference, and asks for attributes anyway */
+    entry.entry_timeout = notify_entry_timeout(r->mount, r->nodeid, text);
+    return list(r, text, &entry, FIRST_COOKIE + (off_t)cookie);
+}
+
+static int readdir_query(struct request *r)
+{
+    uint64_t cookie = r->offset > FIRST_COOKIE ? r->offset - FIRST_COOKIE : 0;
+    r->out_bytes = r->listed_bytes;
+    int status = store_readdir(r->store, nodeid_ino(r->nodeid), cookie, list_stored, r);
+    /* What fails behind these entries is asked for next. */
+    return status != -EAGAIN && r->out_bytes > 0 ? 0 : status;
+}
+
+static void reply_readdir(struct request *r)
+{
+    if (r->status == 0 && r->plus && !nodeid_is_own(r->nodeid))
+        notify_listed(r->mount, r->nodeid, r->out + r->listed_bytes,
+                      r->out_bytes - r->listed_bytes);
+    request_reply_data(r);
+}
+
+static void readdir_go_on(struct request *r)
+{
+    bool room = list_own(r);
+    r->listed_bytes = r->out_bytes;
+    r->status = 0;
+    if (room && !nodeid_is_special(r->nodeid))
+        request_ask(r, readdir_query, reply_readdir);
+    else
+        reply_readdir(r);
+}
+
+static int parent_query(struct request *r)
+{
+    uint64_t parent;
+    int status = store_parent(r->store, nodeid_ino(r->nodeid), &parent);
+    if (status == 0)
+        r->ino = parent | nodeid_tree(r->nodeid);
+    return status == -EAGAIN ? status : 0;
+}
+
+static void readdir_start(struct request *r)
+{
+    r->out = memory_alloc(r->bytes ? r->bytes : 1);
+    r->ino = STORE_ROOT_INO;
+    if (r->offset < DOT_DOT && !nodeid_is_special(r->nodeid))
+        request_ask(r, parent_query, readdir_go_on);
+    else
+        readdir_go_on(r);
+}
+
+static void read_directory(fuse_req_t req, uint64_t dir, size_t bytes, off_t offset, bool plus)
+{
+    struct request *r = request_new(req, dir);
+    r->bytes = bytes < MAX_LISTING_BYTES ? bytes : MAX_LISTING_BYTES;
+    r->offset = (uint64_t)offset;
+    r->plus = plus;
+    readdir_start(r);
+}
+
+void op_readdir(fuse_req_t req, fuse_ino_t nodeid, size_t bytes, off_t offset,
+                struct fuse_file_info *fi)
+{
+    (void)fi;
+    read_directory(req, nodeid, bytes, offset, false);
+}
+
+void op_readdirplus(fuse_req_t req, fuse_ino_t nodeid, size_t bytes, off_t offset,
+                    struct fuse_file_info *fi)
+{
+    (void)fi;
+    read_directory(req, nodeid, bytes, offset, true);
+}

@@ -1,0 +1,269 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * ops_look.c - names and attributes.
+ *
+ * LOOKUP and GETATTR wait for a barrier, so that they see every change that had returned, anywhere,
+ * before they were called. Exempt are what no node replicates, the local tree, and the root's own
+ * attributes: every path walk needs those, and the special files must answer without a quorum.
+ */
+#include <errno.h>
+#include <string.h>
+
+#include "base/memory.h"
+#include "fuse/file/deferred.h"
+#include "fuse/file/handle.h"
+#include "fuse/inotify/answers.h"
+#include "fuse/nodeid.h"
+#include "fuse/ops/ops.h"
+#include "fuse/request/caller.h"
+#include "fuse/request/request.h"
+#include "fuse/special/special.h"
+
+enum { BLOCK_BYTES = 4096 };
+
+/* ---- LOOKUP ---- */
+
+static void lookup_start(struct request *r);
+
+static int lookup_query(struct request *r)
+{
+    int status = store_lookup(r->store, nodeid_ino(r->nodeid), r->name, strlen(r->name), &r->attr);
+    if (status == 0 && nodeid_is_in_snapshot(r->nodeid) && !nodeid_fits_snapshot(r->attr.ino))
+        return -EOVERFLOW;
+    return status == 0 ? revocation_check_lookup(r) : status;
+}
+
+static void reply_lookup(struct request *r)
+{
+    bool local = nodeid_is_local(r->nodeid);
+    if (r->status == 0 && !local) {
+        handle_looked_up(r->mount, &r->attr, r->caller);
+        revocation_looked_up(r);
+    }
+    if (r->status < 0)
+        request_reply(r, r->status);
+    else if (local || !deferred_hold(r, DEFERRED_LOOK, r->attr.ino, lookup_start))
+        request_reply_entry(r, &r->attr);
+}
+
+static void lookup_ask(struct request *r)
+{
+    request_ask(r, lookup_query, reply_lookup);
+}
+
+static void reply_unreached(struct request *r)
+{
+    if (r->status == 0 && S_ISDIR(r->attr.mode))
+        request_reply_entry(r, &r->attr);
+    else
+        request_reply(r, -ETIMEDOUT);
+}
+
+/*
+ * If the LOOKUP of a directory fails, the kernel drops its name, what is mounted there, and the
+ * working directories beneath it. So it gets what this replica has; all that it can ask of the
+ * directory then waits for a quorum itself, and fails.
+ */
+static void lookup_unreached(struct request *r)
+{
+    request_ask(r, lookup_query, reply_unreached);
+}
+
+static void lookup_start(struct request *r)
+{
+    r->unreached = lookup_unreached;
+    if (nodeid_is_local(r->nodeid) || !deferred_hold_name(r, r->nodeid, r->name, lookup_start))
+        request_look(r, lookup_ask);
+}
+
+/* What is known of .raft/snapshots/TIME is in that snapshot. */
+static void lookup_snapshot(fuse_req_t req, const char *name)
+{
+    struct mount *m = fuse_req_userdata(req);
+    int tree = history_find(m->history, name);
+    if (tree < 0) {
+        fuse_reply_err(req, -tree);
+        return;
+    }
+    struct request *r = request_new(req, nodeid_snapshot_root((unsigned)tree));
+    request_set_name(r, ".");
+    lookup_start(r);
+}
+
+void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
+{
+    if (parent == NODEID_SNAPSHOTS) {
+        lookup_snapshot(req, name);
+        return;
+    }
+    struct fuse_entry_param entry;
+    int special = special_lookup(fuse_req_userdata(req), parent, name, &entry);
+    if (special == 0) {
+        fuse_reply_entry(req, &entry);
+    } else if (special < 0) {
+        fuse_reply_err(req, -special);
+    } else {
+        struct request *r = request_new(req, parent);
+        if (!request_set_name(r, name))
+            return;
+        if (r->repeats)
+            answers_look(r, lookup_start);
+        else
+            lookup_start(r);
+    }
+}
+
+/* ---- FORGET ---- */
+
+/* Inode numbers need no table; an alias lives as long as the kernel knows it. */
+static void forget(struct mount *m, uint64_t nodeid, uint64_t lookups)
+{
+    handle_forget(m, nodeid); /* an alias was told once, by CREATE */
+    notify_forgotten(m, nodeid, lookups);
+    if (nodeid_is_in_snapshot(nodeid))
+        history_told(m->history, nodeid_snapshot(nodeid), -(int64_t)lookups);
+}
+
+void op_forget(fuse_req_t req, fuse_ino_t nodeid, uint64_t lookups)
+{
+    forget(fuse_req_userdata(req), nodeid, lookups);
+    fuse_reply_none(req);
+}
+
+void op_forget_multi(fuse_req_t req, size_t count, struct fuse_forget_data *forgets)
+{
+    for (size_t i = 0; i < count; i++)
+        forget(fuse_req_userdata(req), forgets[i].ino, forgets[i].nlookup);
+    fuse_reply_none(req);
+}
+
+/* ---- GETATTR ---- */
+
+/*
+ * Whose the root is comes with the cluster's first command, and may come a moment after the mount:
+ * until then it is this node's user's, or the kernel would not let a founder in who is not root.
+ */
+static void own_new_root(const struct mount *m, struct store_attr *attr)
+{
+    if (attr->ino != STORE_ROOT_INO || attr->ctime_ns != 0)
+        return;
+    attr->uid = m->owner_uid;
+    attr->gid = m->owner_gid;
+}
+
+static int getattr_query(struct request *r)
+{
+    return store_getattr(r->store, r->ino, &r->attr);
+}
+
+/* /proc/PID/fdinfo takes a while. */
+static int truncated_query(struct request *r)
+{
+    if (!r->may_wait)
+        return -EAGAIN;
+    if (caller_writes_to(r->caller, r->nodeid))
+        r->attr.size_bytes = 0;
+    return 0;
+}
+
+static void reply_getattr(struct request *r)
+{
+    bool unsure = false;
+    if (r->status == 0) {
+        own_new_root(r->mount, &r->attr);
+        r->attr_timeout_s = notify_attr_timeout(r->mount, r->nodeid, &r->attr);
+    }
+    if (!nodeid_is_local(r->nodeid))
+        r->status = deferred_overlay(r, r->ino, r->status, &r->attr, &unsure);
+    if (!unsure) {
+        request_reply_attr(r);
+        return;
+    }
+    r->attr_timeout_s = 0;
+    request_ask(r, truncated_query, request_reply_attr);
+}
+
+static void getattr_ask(struct request *r)
+{
+    request_ask(r, getattr_query, reply_getattr);
+}
+
+static void getattr_behind_barrier(struct request *r)
+{
+    walk_note(&r->mount->looked, r->caller, r->nodeid);
+    getattr_ask(r);
+}
+
+static void getattr_start(struct request *r)
+{
+    bool unsure;
+    r->ino = handle_resolve(r->mount, r->nodeid);
+    if (r->nodeid == STORE_ROOT_INO || nodeid_is_local(r->nodeid))
+        getattr_ask(r);
+    else if (revocation_refuses(r))
+        request_reply(r, -EACCES);
+    else if (deferred_hold(r, DEFERRED_READ, r->ino, getattr_start))
+        return;
+    else if (deferred_overlay(r, r->ino, -ESTALE, &r->attr, &unsure) == 0)
+        request_reply_attr(r); /* only this node knows the inode yet */
+    else
+        request_look(r, getattr_behind_barrier);
+}
+
+void op_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
+{
+    (void)fi; /* fstat(2) carries none */
+    struct stat stat;
+    if (!nodeid_is_special(nodeid)) {
+        getattr_start(request_new(req, nodeid));
+        return;
+    }
+    int status = special_getattr(fuse_req_userdata(req), nodeid, &stat);
+    if (status < 0)
+        fuse_reply_err(req, -status);
+    else
+        fuse_reply_attr(req, &stat, 0);
+}
+
+/* ---- The rest: what never changes, and totals ---- */
+
+static int readlink_query(struct request *r)
+{
+    struct buf *target;
+    int status = store_readlink(r->store, nodeid_ino(r->nodeid), &target);
+    if (status < 0)
+        return status;
+    r->out = memory_zalloc(target->bytes + 1);
+    memcpy(r->out, target->data, target->bytes);
+    buf_unref(target);
+    return 0;
+}
+
+void op_readlink(fuse_req_t req, fuse_ino_t nodeid)
+{
+    if (nodeid_is_special(nodeid))
+        fuse_reply_err(req, EINVAL);
+    else
+        request_ask(request_new(req, nodeid), readlink_query, request_reply_link);
+}
+
+/* There is no quota: what is free is what a majority's disks have room for. */
+void op_statfs(fuse_req_t req, fuse_ino_t nodeid)
+{
+    (void)nodeid;
+    struct mount *m = fuse_req_userdata(req);
+    struct store_totals totals;
+    store_totals(m->store, &totals);
+    fsblkcnt_t used = (totals.bytes + BLOCK_BYTES - 1) / BLOCK_BYTES;
+    fsblkcnt_t free_blocks = m->backend->free_bytes(m->backend->ctx) / BLOCK_BYTES;
+    struct statvfs statvfs = {.f_bsize = BLOCK_BYTES,
+                              .f_frsize = BLOCK_BYTES,
+                              .f_blocks = used + free_blocks,
+                              .f_bfree = free_blocks,
+                              .f_bavail = free_blocks,
+                              .f_files = totals.inodes + UINT32_MAX,
+                              .f_ffree = UINT32_MAX,
+                              .f_favail = UINT32_MAX,
+                              .f_namemax = COMMAND_NAME_BYTES};
+    fuse_reply_statfs(req, &statvfs);
+}

@@ -1,0 +1,176 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * ops_xattr.c - extended attributes, access control lists among them.
+ *
+ * The kernel asks for a list before it checks a permission by it, so the root's is answered without
+ * a barrier, as its other attributes are. Never ENOSYS: the kernel would ask no more.
+ */
+#include <errno.h>
+#include <string.h>
+
+#include "base/memory.h"
+#include "fuse/file/deferred.h"
+#include "fuse/file/handle.h"
+#include "fuse/nodeid.h"
+#include "fuse/ops/changed.h"
+#include "fuse/ops/ops.h"
+#include "fuse/request/request.h"
+
+/* ---- Changes ---- */
+
+static struct command command_for_attribute(const struct request *r, enum command_op op)
+{
+    return (struct command){.op = op,
+                            .ino = r->ino,
+                            .attribute = r->name,
+                            .attribute_bytes = (uint32_t)strlen(r->name)};
+}
+
+static void set_send(struct request *r)
+{
+    r->ino = handle_resolve(r->mount, r->nodeid);
+    if (deferred_hold(r, DEFERRED_CHANGE, r->ino, set_send))
+        return;
+    struct command command = command_for_attribute(r, COMMAND_SETXATTR);
+    command.mode = r->flags;
+    command.data = r->data;
+    command.data_bytes = (uint32_t)r->bytes;
+    request_change(r, &command, request_reply_changed);
+}
+
+static void remove_send(struct request *r)
+{
+    r->ino = handle_resolve(r->mount, r->nodeid);
+    if (deferred_hold(r, DEFERRED_CHANGE, r->ino, remove_send))
+        return;
+    struct command command = command_for_attribute(r, COMMAND_REMOVEXATTR);
+    request_change(r, &command, request_reply_changed);
+}
+
+/* A request to change the attribute `name`; NULL if it was refused already. */
+static struct request *request_for_attribute(fuse_req_t req, uint64_t nodeid, const char *name)
+{
+    if (nodeid_is_special(nodeid) || nodeid_is_local(nodeid) || changed_is_name(name)) {
+        fuse_reply_err(req, nodeid_is_local(nodeid) ? EROFS : EPERM);
+        return NULL;
+    }
+    struct request *r = request_new(req, nodeid);
+    return request_set_name(r, name) ? r : NULL;
+}
+
+void op_setxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name, const char *value,
+                 size_t bytes, int flags)
+{
+    struct request *r = request_for_attribute(req, nodeid, name);
+    if (!r)
+        return;
+    r->data = value;
+    r->bytes = bytes;
+    r->flags = (uint32_t)flags;
+    set_send(r);
+}
+
+void op_removexattr(fuse_req_t req, fuse_ino_t nodeid, const char *name)
+{
+    struct request *r = request_for_attribute(req, nodeid, name);
+    if (r)
+        remove_send(r);
+}
+
+/* ---- Queries ---- */
+
+static int take_out(struct request *r, int status, struct buf *answer)
+{
+    if (status < 0)
+        return status;
+    r->out_bytes = answer->bytes;
+    r->out = memory_alloc(answer->bytes ? answer->bytes : 1);
+    memcpy(r->out, answer->data, answer->bytes);
+    buf_unref(answer);
+    return 0;
+}
+
+static int get_query(struct request *r)
+{
+    struct buf *value = NULL;
+    int status = store_getxattr(r->store, r->ino, r->name, &value);
+    return take_out(r, status, value);
+}
+
+/* The namespace `trusted` is for those who may administrate the machine. */
+static int list_query(struct request *r)
+{
+    struct buf *names = NULL;
+    bool trusted = fuse_req_ctx(r->fuse)->uid == 0;
+    int status = store_listxattr(r->store, r->ino, trusted, &names);
+    return take_out(r, status, names);
+}
+
+/* A file that is not there yet has none, nor has one that is not there any more. */
+static void reply_query(struct request *r)
+{
+    bool unsure;
+    if (r->status == -ESTALE && (store_is_orphan(r->mount->store, r->ino) ||
+                                 deferred_overlay(r, r->ino, -ESTALE, &r->attr, &unsure) == 0))
+        r->status = *r->name ? -ENODATA : 0;
+    else if (r->status == 0 && changed_is_name(r->name))
+        changed_format(r);
+    request_reply_attribute(r);
+}
+
+/*
+ * The kernel asks so before it changes content: in open(2) with O_TRUNC, once OPEN is answered, and
+ * before some writes. They fail if this does. So it never fails, and this replica's answer will do:
+ * applying the change takes capabilities away.
+ */
+static bool precedes_write(const struct request *r)
+{
+    return r->bytes == 0 && strcmp(r->name, "security.capability") == 0;
+}
+
+static int capability_query(struct request *r)
+{
+    int status = get_query(r);
+    return status == 0 || status == -EAGAIN ? status : -ENODATA;
+}
+
+static void query_ask(struct request *r)
+{
+    request_query_fn *get = precedes_write(r)          ? capability_query
+                            : changed_is_name(r->name) ? changed_query
+                                                       : get_query;
+    request_ask(r, *r->name ? get : list_query, reply_query);
+}
+
+static void query_start(struct request *r)
+{
+    r->ino = handle_resolve(r->mount, r->nodeid);
+    if (r->nodeid == STORE_ROOT_INO || precedes_write(r))
+        query_ask(r);
+    else if (nodeid_is_local(r->nodeid) || !deferred_hold(r, DEFERRED_READ, r->ino, query_start))
+        request_look(r, query_ask);
+}
+
+void op_getxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name, size_t bytes)
+{
+    if (nodeid_is_special(nodeid)) {
+        fuse_reply_err(req, ENODATA);
+        return;
+    }
+    struct request *r = request_new(req, nodeid);
+    r->bytes = bytes;
+    if (r->just_looked) /* a list that the check needs, which goes on with what comes next */
+        walk_note(&r->mount->looked, r->caller, r->just_looked);
+    if (request_set_name(r, name))
+        query_start(r);
+}
+
+void op_listxattr(fuse_req_t req, fuse_ino_t nodeid, size_t bytes)
+{
+    struct request *r = request_new(req, nodeid);
+    r->bytes = bytes;
+    if (nodeid_is_special(nodeid))
+        request_reply_attribute(r);
+    else
+        query_start(r);
+}

@@ -1,0 +1,185 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/request/caller.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <linux/capability.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/memory.h"
+#include "store/apply/permit.h"
+
+enum { LINE_BYTES = 256, PATH_BYTES = 64, LOW_DESCRIPTORS = 32 };
+
+bool caller_init(struct command_caller *caller, fuse_req_t req)
+{
+    const struct fuse_ctx *ctx = fuse_req_ctx(req);
+    *caller = (struct command_caller){.uid = ctx->uid, .gid = ctx->gid};
+    if (ctx->uid == 0)
+        return true; /* root needs no groups, and asking costs a file of /proc */
+    uint32_t groups[COMMAND_MAX_GROUPS];
+    int count = fuse_req_getgroups(req, COMMAND_MAX_GROUPS, groups);
+    if (ctx->pid == 0 || count <= 0)
+        return ctx->pid != 0 && count == 0;
+    if (count > COMMAND_MAX_GROUPS)
+        count = COMMAND_MAX_GROUPS;
+    uint32_t *copy = memory_alloc((size_t)count * sizeof(*copy));
+    memcpy(copy, groups, (size_t)count * sizeof(*copy));
+    caller->groups = copy;
+    caller->group_count = (uint16_t)count;
+    return true;
+}
+
+void caller_join(struct command_caller *caller, uint32_t gid)
+{
+    size_t count = caller->group_count;
+    uint32_t *groups = memory_realloc((void *)caller->groups, (count + 1) * sizeof(*groups));
+    groups[count] = gid;
+    caller->groups = groups;
+    caller->group_count++;
+}
+
+void caller_close(struct command_caller *caller)
+{
+    memory_free((void *)caller->groups);
+    caller->groups = NULL;
+    caller->group_count = 0;
+}
+
+/* The bits in the lines of /proc/TID/status that begin so, or'ed; 0 if there are none. */
+static uint64_t status_bits(pid_t thread, const char *const *names, int count)
+{
+    char path[PATH_BYTES], line[LINE_BYTES];
+    snprintf(path, sizeof(path), "/proc/%d/status", (int)thread);
+    FILE *file = fopen(path, "re");
+    uint64_t bits = 0;
+    while (file && fgets(line, sizeof(line), file))
+        for (int i = 0; i < count; i++)
+            if (strncmp(line, names[i], strlen(names[i])) == 0)
+                bits |= strtoull(line + strlen(names[i]), NULL, 16);
+    if (file)
+        fclose(file);
+    return bits;
+}
+
+int caller_access(fuse_req_t req, struct store *store, const struct store_attr *attr, unsigned want)
+{
+    static const char *const effective[] = {"CapEff:"};
+    const struct fuse_ctx *ctx = fuse_req_ctx(req);
+    unsigned everybody = attr->mode & attr->mode >> 3 & attr->mode >> 6;
+    bool free_to_all = (want & ~everybody) == 0 && !attr->has_xattrs;
+    if (free_to_all || ctx->uid == 0 || ctx->pid == 0)
+        return 0;
+    struct command_caller caller = {.uid = ctx->uid, .gid = ctx->gid};
+    if (ctx->uid != attr->uid)
+        caller_init(&caller, req);
+    int status = store_access(store, &caller, attr, want);
+    caller_close(&caller);
+    bool capable = status == -EACCES && (status_bits(ctx->pid, effective, 1) &
+                                         (1u << CAP_DAC_OVERRIDE | 1u << CAP_DAC_READ_SEARCH));
+    return capable ? 0 : status;
+}
+
+bool caller_is_dying(pid_t thread)
+{
+    static const char *const pending[] = {"SigPnd:", "ShdPnd:"};
+    return thread > 0 && (status_bits(thread, pending, 2) & (1u << (SIGKILL - 1)));
+}
+
+/*
+ * The inode of a descriptor, from "ino: DECIMAL" and "flags: OCTAL" in its fdinfo. 0: it is closed,
+ * or cannot write though it should.
+ */
+static uint64_t inode_of(pid_t thread, long descriptor, bool to_write)
+{
+    char path[PATH_BYTES], line[LINE_BYTES];
+    snprintf(path, sizeof(path), "/proc/%d/fdinfo/%ld", (int)thread, descriptor);
+    FILE *file = fopen(path, "re");
+    if (!file)
+        return 0;
+    bool writes = false;
+    uint64_t ino = 0;
+    while (ino == 0 && fgets(line, sizeof(line), file)) {
+        if (strncmp(line, "flags:", 6) == 0)
+            writes = (strtoull(line + 6, NULL, 8) & O_ACCMODE) != O_RDONLY;
+        else if (strncmp(line, "ino:", 4) == 0)
+            ino = strtoull(line + 4, NULL, 10);
+    }
+    fclose(file);
+    return writes || !to_write ? ino : 0;
+}
+
+/* A process that exits has given its memory back before it closes its files. */
+static bool is_exiting(pid_t thread)
+{
+    static const char *const group[] = {"Tgid:"}, *const memory[] = {"VmSize:"};
+    return status_bits(thread, group, 1) != 0 && status_bits(thread, memory, 1) == 0;
+}
+
+static bool is_among(uint64_t ino, const uint64_t *nodeids)
+{
+    while (*nodeids && *nodeids != ino)
+        nodeids++;
+    return *nodeids != 0;
+}
+
+/* Among the `most` lowest ones. 1, 0, or -EACCES: that cannot be told. */
+static int has_descriptor(pid_t thread, const uint64_t *nodeids, bool to_write, unsigned most)
+{
+    char path[PATH_BYTES];
+    if (thread <= 0)
+        return -EACCES;
+    snprintf(path, sizeof(path), "/proc/%d/fdinfo", (int)thread);
+    DIR *dir = opendir(path);
+    if (!dir)
+        return is_exiting(thread) ? 0 : -EACCES;
+    bool found = false;
+    struct dirent *entry;
+    while (!found && most > 0 && (entry = readdir(dir))) {
+        if (entry->d_name[0] == '.')
+            continue;
+        found = is_among(inode_of(thread, strtol(entry->d_name, NULL, 10), to_write), nodeids);
+        most--;
+    }
+    closedir(dir);
+    return found;
+}
+
+bool caller_has_open(pid_t thread, const uint64_t *nodeids)
+{
+    return has_descriptor(thread, nodeids, false, UINT_MAX) == 1;
+}
+
+bool caller_writes_to(pid_t thread, uint64_t nodeid)
+{
+    return has_descriptor(thread, (const uint64_t[]){nodeid, 0}, true, UINT_MAX) == 1;
+}
+
+bool caller_writes_no_more(pid_t thread, uint64_t nodeid)
+{
+    return has_descriptor(thread, (const uint64_t[]){nodeid, 0}, true, LOW_DESCRIPTORS) == 0;
+}
+
+bool caller_has_as_stdout(pid_t thread, uint64_t nodeid)
+{
+    return thread > 0 && inode_of(thread, STDOUT_FILENO, true) == nodeid;
+}
+
+/* The thread is in fcntl(2) still: its system call's number, descriptor and command are there. */
+bool caller_locks_open_file(pid_t thread)
+{
+    char path[PATH_BYTES];
+    unsigned long command = 0;
+    snprintf(path, sizeof(path), "/proc/%d/syscall", (int)thread);
+    FILE *file = fopen(path, "re");
+    bool read = file && fscanf(file, "%*s %*x %lx", &command) == 1;
+    if (file)
+        fclose(file);
+    return read && command == F_OFD_SETLKW;
+}

@@ -1,0 +1,524 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/request/request.h"
+
+#include <errno.h>
+#include <linux/fuse.h>
+#include <string.h>
+
+#include "base/memory.h"
+#include "fuse/file/handle.h"
+#include "fuse/inotify/answers.h"
+#include "fuse/nodeid.h"
+#include "fuse/ops/ops.h"
+#include "fuse/request/caller.h"
+#include "fuse/special/event_file.h"
+
+static void on_interrupt_timer(struct timer *timer);
+
+struct request *request_new(fuse_req_t fuse, uint64_t nodeid)
+{
+    struct mount *m = fuse_req_userdata(fuse);
+    struct request *r = memory_zalloc(sizeof(*r));
+    r->mount = m;
+    r->store = m->store;
+    r->fuse = fuse;
+    r->opcode = m->tally.opcode;
+    r->since_us = m->tally.woken_us;
+    r->caller = fuse_req_ctx(fuse)->pid;
+    r->repeats = answers_repeater(m, r->caller);
+    r->nodeid = nodeid;
+    r->lease = held_locks_lease(&m->locks);
+    r->interrupt.expired = on_interrupt_timer;
+    r->work.data = r;
+    r->just_looked = walk_take(&m->looked, r->caller);
+    m->running++;
+    return r;
+}
+
+static bool copy_name(struct request *r, char out[NAME_MAX + 1], const char *name)
+{
+    size_t n = strlen(name);
+    if (n > NAME_MAX) {
+        request_reply(r, -ENAMETOOLONG);
+        return false;
+    }
+    memcpy(out, name, n + 1);
+    return true;
+}
+
+bool request_set_name(struct request *r, const char *name)
+{
+    return copy_name(r, r->name, name);
+}
+
+bool request_set_new_name(struct request *r, const char *name)
+{
+    return copy_name(r, r->new_name, name);
+}
+
+void request_keep_data(struct request *r)
+{
+    if (!r->data || r->kept)
+        return;
+    r->kept = memory_alloc(r->bytes ? r->bytes : 1);
+    memcpy(r->kept, r->data, r->bytes);
+    r->data = r->kept;
+}
+
+/* ---- Interrupts ---- */
+
+/* Inside libfuse's lock of this request: the timer does the rest. */
+static void on_interrupt(fuse_req_t fuse, void *data)
+{
+    (void)fuse;
+    struct request *r = data;
+    timer_start(&r->mount->timers, &r->interrupt, TIMER_NOW);
+}
+
+/* Of a request that waits; it may be gone afterwards. */
+static void cancel(struct request *r)
+{
+    const struct backend *backend = r->mount->backend;
+    if (r->wait == REQUEST_LOOKS)
+        backend->cancel_barrier(backend->ctx, &r->barrier);
+    else if (r->wait == REQUEST_CHANGES)
+        backend->cancel_change(backend->ctx, &r->change);
+    else if (r->wait == REQUEST_ORDERS)
+        backend->cancel_order(backend->ctx, &r->order);
+}
+
+static void on_interrupt_timer(struct timer *timer)
+{
+    struct request *r = map_entry(timer, struct request, interrupt);
+    timer_start(&r->mount->timers, &r->interrupt, TIMER_20_MS);
+    r->interrupted = true;
+    if (r->wait == REQUEST_WAITS)
+        lock_interrupt(r);
+    else if (r->wait == REQUEST_READS)
+        event_file_interrupt(r);
+    else if (r->wait != REQUEST_RUNS && caller_is_dying(r->caller))
+        cancel(r);
+}
+
+static void enter_wait(struct request *r, enum request_wait wait)
+{
+    if (!r->watched) {
+        r->watched = true;
+        fuse_req_interrupt_func(r->fuse, on_interrupt, r);
+    }
+    r->wait = wait;
+}
+
+void request_wait_for_events(struct request *r)
+{
+    enter_wait(r, REQUEST_READS);
+}
+
+/* ---- Asking the node ---- */
+
+static void on_barrier(struct backend_barrier *barrier, int status)
+{
+    struct request *r = map_entry(barrier, struct request, barrier);
+    request_fn *unreached = r->unreached;
+    r->wait = REQUEST_RUNS;
+    r->unreached = NULL;
+    if (status == -ETIMEDOUT && unreached)
+        unreached(r);
+    else if (status < 0)
+        request_reply(r, status);
+    else
+        r->then(r);
+}
+
+static void ask_barrier(struct request *r, struct backend_barrier barrier, request_fn *then)
+{
+    const struct backend *backend = r->mount->backend;
+    r->then = then;
+    r->barrier = barrier;
+    r->barrier.done = on_barrier;
+    enter_wait(r, REQUEST_LOOKS);
+    backend->barrier(backend->ctx, &r->barrier);
+}
+
+void request_look(struct request *r, request_fn *then)
+{
+    const struct backend *backend = r->mount->backend;
+    if (nodeid_is_local(r->nodeid) || r->repeats || backend->is_current(backend->ctx))
+        then(r);
+    else
+        ask_barrier(r, (struct backend_barrier){0}, then);
+}
+
+/* ---- Asking the store ---- */
+
+static void ask_again(struct request *r)
+{
+    request_ask(r, r->query, r->answered);
+}
+
+static void take_answer(struct request *r)
+{
+    bool failed = r->status == -EUCLEAN || r->status == -EIO;
+    if (failed && !r->asked_again && !nodeid_is_local(r->nodeid)) {
+        r->asked_again = true;
+        ask_barrier(r, (struct backend_barrier){.need_mended = true}, ask_again);
+        return;
+    }
+    r->answered(r);
+}
+
+static void ask_snapshot(struct request *r)
+{
+    struct history *history = r->mount->history;
+    unsigned tree = nodeid_snapshot(r->nodeid);
+    r->status = history_begin(history, tree, r->held, &r->store);
+    if (r->status < 0)
+        return;
+    r->status = r->query(r);
+    history_end(history, tree);
+}
+
+static void ask_and_wait(uv_work_t *work)
+{
+    struct request *r = work->data;
+    if (nodeid_is_in_snapshot(r->nodeid))
+        ask_snapshot(r);
+    else
+        r->status = r->query(r);
+}
+
+static void on_asked(uv_work_t *work, int status)
+{
+    (void)status;
+    struct request *r = work->data;
+    r->may_wait = false;
+    take_answer(r);
+}
+
+/* Not only by this request, which may be to open it. */
+static bool is_open(const struct request *r)
+{
+    const struct inode *inode = inode_find(r->mount, r->nodeid);
+    return inode && inode->opens > (r->opcode == FUSE_OPEN ? 1 : 0);
+}
+
+void request_ask(struct request *r, request_query_fn *query, request_fn *then)
+{
+    bool in_snapshot = nodeid_is_in_snapshot(r->nodeid);
+    r->query = query;
+    r->answered = then;
+    r->held = in_snapshot && is_open(r);
+    r->status = in_snapshot ? -EAGAIN : query(r);
+    if (r->status != -EAGAIN) {
+        take_answer(r);
+        return;
+    }
+    r->may_wait = true;
+    uv_queue_work(r->mount->loop, &r->work, ask_and_wait, on_asked);
+}
+
+/* ---- Changes and orders ---- */
+
+static void take_number(struct request *r)
+{
+    struct mount *m = r->mount;
+    uint32_t counter = m->inode_counter < UINT32_MAX ? ++m->inode_counter : 0;
+    r->ino = m->backend->session(m->backend->ctx) << 32 | counter;
+    if (counter == 0)
+        request_reply(r, -ENOSPC); /* four thousand million files since this node was started */
+    else
+        r->numbered(r);
+}
+
+void request_number(struct request *r, request_fn *then)
+{
+    const struct backend *backend = r->mount->backend;
+    r->numbered = then;
+    if (backend->session(backend->ctx) == 0 && !r->repeats)
+        ask_barrier(r, (struct backend_barrier){.need_session = true}, take_number);
+    else
+        take_number(r);
+}
+
+static void on_change(struct backend_change *change, int status, const struct store_result *result)
+{
+    struct request *r = map_entry(change, struct request, change);
+    r->mount->changing--;
+    r->wait = REQUEST_RUNS;
+    if (status == 0)
+        status = result->status;
+    if (status == -EOWNERDEAD) {
+        held_locks_end(r->mount, r->lease);
+        status = r->lock.op ? status : -EIO;
+    }
+    r->changed(r, status, result);
+}
+
+uint32_t request_new_mode(const struct request *r)
+{
+    uint32_t umask = fuse_req_ctx(r->fuse)->umask & 0777;
+    if (store_level(r->mount->store) == 0)
+        return r->mode & 07777 & ~umask;
+    return r->mode | umask << COMMAND_UMASK_SHIFT;
+}
+
+static void send_unless_fenced(struct request *r)
+{
+    const struct backend *backend = r->mount->backend;
+    if (r->status < 0) {
+        buf_unref(r->change.command);
+        r->changed(r, -EIO, NULL);
+        return;
+    }
+    r->mount->changing++;
+    enter_wait(r, REQUEST_CHANGES);
+    backend->change(backend->ctx, &r->change);
+}
+
+void request_send(struct request *r, const struct command *command, request_changed_fn *changed)
+{
+    if (r->repeats) {
+        answers_change(r, command, changed);
+        return;
+    }
+    struct command leased = *command;
+    leased.lease = r->lease;
+    int refusal = command_refusal(command->op, store_level(r->mount->store));
+    struct buf *encoded = refusal ? NULL : command_encode(&leased);
+    if (!encoded) {
+        changed(r, refusal ? refusal : -EINVAL, NULL);
+        return;
+    }
+    if (r->keep_sent) {
+        buf_unref(r->sent);
+        r->sent = buf_ref(encoded);
+    }
+    r->changed = changed;
+    r->change = (struct backend_change){.command = encoded, .done = on_change};
+    if (r->lock.op) /* it has passed the fence, and no UNLOCK may overtake it */
+        send_unless_fenced(r);
+    else
+        held_locks_fence(r, send_unless_fenced);
+}
+
+/* To the groups of all that the kernel has checked; it has just looked at them. */
+static void join_groups(struct request *r, const struct command *command,
+                        struct command_caller *caller)
+{
+    const uint64_t checked[] = {command->parent, command->new_parent, command->ino};
+    struct store_attr attr;
+    for (size_t i = 0; i < sizeof(checked) / sizeof(checked[0]); i++)
+        if (checked[i] && store_getattr(r->mount->store, checked[i], &attr) == 0)
+            caller_join(caller, attr.gid);
+}
+
+void request_change(struct request *r, struct command *command, request_changed_fn *changed)
+{
+    struct command_caller caller;
+    if (!caller_init(&caller, r->fuse))
+        join_groups(r, command, &caller);
+    command->caller = caller;
+    request_send(r, command, changed);
+    caller_close(&caller);
+}
+
+static void on_order(struct backend_order *order, int status)
+{
+    struct request *r = map_entry(order, struct request, order);
+    r->wait = REQUEST_RUNS;
+    if (status < 0 || order->kind == BACKEND_ORDER_REMOVE)
+        request_reply(r, status);
+    else
+        request_reply_written(r);
+}
+
+void request_order(struct request *r)
+{
+    const struct backend *backend = r->mount->backend;
+    r->order.done = on_order;
+    enter_wait(r, REQUEST_ORDERS);
+    backend->order(backend->ctx, &r->order);
+}
+
+/* ---- The end of a request ---- */
+
+/* No interrupt comes any more once this returns. */
+static void begin_end(struct request *r)
+{
+    if (r->watched)
+        fuse_req_interrupt_func(r->fuse, NULL, NULL);
+    timer_stop(&r->interrupt);
+}
+
+static void finish(struct request *r)
+{
+    struct mount *m = r->mount;
+    tally_add(&m->tally, r->opcode, r->since_us);
+    buf_unref(r->sent);
+    memory_free(r->out);
+    memory_free(r->kept);
+    memory_free(r->lost);
+    memory_free(r);
+    mount_ran(m);
+}
+
+void request_reply(struct request *r, int status)
+{
+    if (status == -ESTALE && handle_is_removed_directory(r->mount, r->nodeid))
+        status = -ENOENT;
+    if (status == -ESTALE)
+        revocation_walks_anew(r);
+    begin_end(r);
+    tally_status(&r->mount->tally, status);
+    fuse_reply_err(r->fuse, -status);
+    finish(r);
+}
+
+void request_reply_entry(struct request *r, const struct store_attr *attr)
+{
+    struct fuse_entry_param entry;
+    attr_to_entry(attr, nodeid_tree(r->nodeid), &entry);
+    double timeout_s = notify_told(r->mount, r->nodeid, r->name, attr->ino);
+    entry.entry_timeout = r->repeats ? 0 : timeout_s;
+    if (S_ISDIR(attr->mode))
+        handle_know_directory(r->mount, entry.ino);
+    begin_end(r);
+    bool taken = fuse_reply_entry(r->fuse, &entry) == 0;
+    if (taken && nodeid_is_in_snapshot(entry.ino))
+        history_told(r->mount->history, nodeid_snapshot(entry.ino), 1);
+    finish(r);
+}
+
+void request_reply_changed(struct request *r, int status, const struct store_result *result)
+{
+    (void)result;
+    request_reply(r, status);
+}
+
+/* False: r->status was an error, and is the reply. */
+static bool begin_answer(struct request *r)
+{
+    if (r->status < 0) {
+        request_reply(r, r->status);
+        return false;
+    }
+    begin_end(r);
+    return true;
+}
+
+void request_reply_attr(struct request *r)
+{
+    struct fuse_entry_param entry;
+    attr_to_entry(&r->attr, nodeid_tree(r->nodeid), &entry);
+    if (!begin_answer(r))
+        return;
+    fuse_reply_attr(r->fuse, &entry.attr, r->attr_timeout_s);
+    finish(r);
+}
+
+void request_reply_data(struct request *r)
+{
+    if (!begin_answer(r))
+        return;
+    fuse_reply_buf(r->fuse, r->out, r->out_bytes);
+    finish(r);
+}
+
+void request_reply_written(struct request *r)
+{
+    begin_end(r);
+    fuse_reply_write(r->fuse, r->bytes);
+    finish(r);
+}
+
+void request_reply_lock(struct request *r)
+{
+    if (!begin_answer(r))
+        return;
+    fuse_reply_lock(r->fuse, &r->found);
+    finish(r);
+}
+
+void request_reply_link(struct request *r)
+{
+    if (!begin_answer(r))
+        return;
+    fuse_reply_readlink(r->fuse, r->out);
+    finish(r);
+}
+
+void request_reply_offset(struct request *r)
+{
+    if (!begin_answer(r))
+        return;
+    fuse_reply_lseek(r->fuse, (off_t)r->offset);
+    finish(r);
+}
+
+void request_reply_attribute(struct request *r)
+{
+    if (!begin_answer(r))
+        return;
+    if (r->bytes == 0)
+        fuse_reply_xattr(r->fuse, r->out_bytes);
+    else if (r->out_bytes > r->bytes)
+        fuse_reply_err(r->fuse, ERANGE);
+    else
+        fuse_reply_buf(r->fuse, r->out, r->out_bytes);
+    finish(r);
+}
+
+bool request_reply_open(struct request *r)
+{
+    begin_end(r);
+    bool taken = fuse_reply_open(r->fuse, &r->fi) == 0;
+    finish(r);
+    return taken;
+}
+
+bool request_reply_create(struct request *r, const struct store_attr *attr)
+{
+    struct fuse_entry_param entry;
+    attr_to_entry(attr, 0, &entry);
+    begin_end(r);
+    bool taken = fuse_reply_create(r->fuse, &entry, &r->fi) == 0;
+    finish(r);
+    return taken;
+}
+
+/* ---- Attributes as FUSE has them ---- */
+
+static struct timespec to_timespec(int64_t ns)
+{
+    int64_t s = ns / 1000000000, rest = ns % 1000000000;
+    if (rest < 0) { /* before 1970 */
+        s--;
+        rest += 1000000000;
+    }
+    return (struct timespec){.tv_sec = (time_t)s, .tv_nsec = (long)rest};
+}
+
+void attr_to_stat(const struct store_attr *attr, struct stat *stat)
+{
+    *stat = (struct stat){
+        .st_ino = attr->ino,
+        .st_mode = attr->mode,
+        .st_nlink = attr->nlink,
+        .st_uid = attr->uid,
+        .st_gid = attr->gid,
+        .st_size = (off_t)attr->size_bytes,
+        .st_rdev = attr->rdev,
+        .st_blksize = STORE_CHUNK_BYTES,
+        .st_blocks = (blkcnt_t)attr->blocks,
+        .st_atim = to_timespec(attr->atime_ns),
+        .st_mtim = to_timespec(attr->mtime_ns),
+        .st_ctim = to_timespec(attr->ctime_ns),
+    };
+}
+
+void attr_to_entry(const struct store_attr *attr, uint64_t tree, struct fuse_entry_param *entry)
+{
+    *entry = (struct fuse_entry_param){.ino = attr->ino | tree};
+    attr_to_stat(attr, &entry->attr);
+    entry->attr.st_ino = entry->ino;
+}

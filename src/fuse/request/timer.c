@@ -1,0 +1,136 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/request/timer.h"
+
+#include "base/clock.h"
+
+enum { LATE_US = 5 * 1000 }; /* the loop was away: it looks sooner even on busy machines */
+
+static const uint64_t delay_us[TIMER_DELAYS] = {0, 10 * 1000, 20 * 1000, 1000 * 1000};
+
+static void append(struct timer *head, struct timer *timer)
+{
+    timer->prev = head->prev;
+    timer->next = head;
+    head->prev->next = timer;
+    head->prev = timer;
+}
+
+static void init_ring(struct timer *head)
+{
+    head->prev = head->next = head;
+}
+
+/* The timer that is due first; NULL if none runs. */
+static struct timer *earliest(struct timers *timers)
+{
+    struct timer *first = NULL;
+    for (int i = 0; i < TIMER_DELAYS; i++) {
+        struct timer *timer = timers->queues[i].next;
+        if (timer != &timers->queues[i] && (!first || timer->due_us < first->due_us))
+            first = timer;
+    }
+    return first;
+}
+
+static void on_alarm(uv_timer_t *alarm);
+
+static void set_alarm(struct timers *timers, uint64_t due_us, uint64_t least_ms)
+{
+    uint64_t now_us = clock_mono_us();
+    uint64_t in_ms = due_us > now_us ? (due_us - now_us + 999) / 1000 : 0;
+    timers->alarm_us = due_us;
+    uv_timer_start(&timers->alarm, on_alarm, in_ms > least_ms ? in_ms : least_ms, 0);
+}
+
+/* Most timers are stopped long before they are due, so the alarm is only ever set earlier. */
+static void start(struct timers *timers, struct timer *timer)
+{
+    timer->due_us = clock_mono_us() + delay_us[timer->delay];
+    append(&timers->queues[timer->delay], timer);
+    if (timer->due_us < timers->alarm_us && !timers->closed)
+        set_alarm(timers, timer->due_us, 0);
+}
+
+static void expire(struct timers *timers, struct timer *timer, uint64_t now_us)
+{
+    timer_stop(timer);
+    if (timer->behind_requests && !timer->started_over && now_us > timer->due_us + LATE_US) {
+        timer->started_over = true;
+        start(timers, timer);
+    } else if (timer->behind_requests) {
+        append(&timers->overdue, timer);
+    } else {
+        timer->expired(timer);
+    }
+}
+
+/*
+ * Those that are started meanwhile have the next turn, or TIMER_NOW could go on for ever: libuv
+ * calls an alarm of 0 ms that is set here again within the same turn.
+ */
+static void on_alarm(uv_timer_t *alarm)
+{
+    struct timers *timers = alarm->data;
+    uint64_t now_us = clock_mono_us();
+    struct timer *timer;
+    timers->alarm_us = 0;
+    while ((timer = earliest(timers)) && timer->due_us < now_us)
+        expire(timers, timer, now_us);
+    if (timers_are_overdue(timers))
+        timers->read_requests(timers->ctx);
+    timers->alarm_us = UINT64_MAX;
+    timer = earliest(timers);
+    if (timer && !timers->closed)
+        set_alarm(timers, timer->due_us, 1);
+}
+
+bool timers_are_overdue(const struct timers *timers)
+{
+    return timers->overdue.next != &timers->overdue;
+}
+
+void timers_all_read(struct timers *timers)
+{
+    while (timers_are_overdue(timers)) {
+        struct timer *timer = timers->overdue.next;
+        timer_stop(timer);
+        timer->expired(timer);
+    }
+}
+
+void timers_init(struct timers *timers, uv_loop_t *loop, void (*read_requests)(void *ctx),
+                 void *ctx)
+{
+    uv_timer_init(loop, &timers->alarm);
+    timers->alarm.data = timers;
+    timers->alarm_us = UINT64_MAX;
+    timers->read_requests = read_requests;
+    timers->ctx = ctx;
+    timers->closed = false;
+    for (int i = 0; i < TIMER_DELAYS; i++)
+        init_ring(&timers->queues[i]);
+    init_ring(&timers->overdue);
+}
+
+void timers_close(struct timers *timers)
+{
+    timers->closed = true;
+    uv_close((uv_handle_t *)&timers->alarm, NULL);
+}
+
+void timer_start(struct timers *timers, struct timer *timer, enum timer_delay delay)
+{
+    timer_stop(timer);
+    timer->delay = delay;
+    timer->started_over = false;
+    start(timers, timer);
+}
+
+void timer_stop(struct timer *timer)
+{
+    if (!timer->prev)
+        return;
+    timer->prev->next = timer->next;
+    timer->next->prev = timer->prev;
+    timer->prev = timer->next = NULL;
+}

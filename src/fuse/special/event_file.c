@@ -1,0 +1,341 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/special/event_file.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/memory.h"
+#include "fuse/file/handle.h"
+#include "fuse/mount_state.h"
+#include "fuse/request/caller.h"
+#include "fuse/request/request.h"
+#include "fuse/special/special.h"
+#include "store/apply/permit.h"
+
+enum {
+    RING_BYTES = 4 * 1024 * 1024,
+    TAKEN_BYTES = 64 * 1024, /* by one READ; more than any event has */
+    COMPACTED_BYTES = 40,
+};
+
+/* ---- Opening, and having the store tell events ---- */
+
+static struct event_reader *new_reader(struct mount *m, uint64_t nodeid)
+{
+    const struct event_ring *ring = &m->events.ring;
+    struct event_reader *reader = memory_zalloc(sizeof(*reader));
+    uint64_t from = special_events_from(nodeid);
+    if (from == SPECIAL_EVENTS_NOW) {
+        reader->place = ring->next;
+    } else if (from >= ring->from) {
+        reader->from = from;
+        reader->place = event_ring_find(ring, from);
+    }
+    return reader; /* at place 0 if what it wants is gone */
+}
+
+static void reply_opened(struct request *r)
+{
+    struct handle *handle = r->handle;
+    handle->events = new_reader(r->mount, r->nodeid);
+    r->fi.fh = (uint64_t)(uintptr_t)handle;
+    r->fi.direct_io = true;
+    r->fi.nonseekable = true;
+    r->fi.noflush = true;
+    if (!request_reply_open(r))
+        special_close(handle);
+}
+
+static int tell_query(struct request *r)
+{
+    return store_tell_events(r->mount->store, &r->offset);
+}
+
+/* An OPEN or a READ may have to wait until many names are read: a signal ends that. */
+static void told(struct request *r)
+{
+    struct events *events = &r->mount->events;
+    bool opens = !r->handle->events, more = r->status == 0 && r->offset == 0;
+    if (more && (events->ended || fuse_req_interrupted(r->fuse)))
+        r->status = -EINTR;
+    if (r->status < 0) {
+        if (opens)
+            special_close(r->handle);
+        request_reply(r, r->status);
+    } else if (more) {
+        request_ask(r, tell_query, told);
+    } else {
+        event_ring_miss(&events->ring, r->offset);
+        if (opens)
+            reply_opened(r);
+        else
+            event_file_read(r);
+    }
+}
+
+void event_file_open(fuse_req_t req, uint64_t nodeid, struct fuse_file_info *fi)
+{
+    struct request *r = request_new(req, nodeid);
+    r->opcode = 0; /* not to be counted */
+    r->fi = *fi;
+    int status = special_open(r->mount, nodeid, fi->flags, &r->handle);
+    if (status < 0) {
+        request_reply(r, status);
+        return;
+    }
+    r->mount->events.readers++;
+    request_ask(r, tell_query, told);
+}
+
+void event_file_release(struct handle *handle)
+{
+    struct events *events = &handle->mount->events;
+    events->readers--;
+    events->left = events->ring.next;
+    if (handle->events)
+        memory_free(handle->events->rest);
+    memory_free(handle->events);
+}
+
+/* ---- What a READ takes out of the ring ---- */
+
+static void take(struct request *r, const struct event *event)
+{
+    memcpy(r->out + r->taken_bytes, event, event_bytes(event));
+    r->taken_bytes += event_bytes(event);
+}
+
+static void take_compacted(struct request *r, uint64_t from)
+{
+    char line[COMPACTED_BYTES];
+    int bytes = snprintf(line, sizeof(line), "compacted %ju\n", (uintmax_t)from);
+    struct event *event = event_new(from, 0, (uint32_t)bytes);
+    memcpy(event_line(event), line, (size_t)bytes);
+    take(r, event);
+    memory_free(event);
+}
+
+/* Copies events to r->out, r->taken_bytes of them. */
+static void take_events(struct request *r)
+{
+    const struct event_ring *ring = &r->mount->events.ring;
+    struct event_reader *reader = r->handle->events;
+    const struct event *event;
+    r->out = memory_alloc(TAKEN_BYTES);
+    r->out_bytes = r->taken_bytes = r->offset = 0;
+    if (reader->place < ring->first) {
+        reader->place = ring->first;
+        take_compacted(r, ring->from);
+    }
+    while ((event = event_ring_at(ring, reader->place)) &&
+           r->taken_bytes + event_bytes(event) <= TAKEN_BYTES) {
+        if (event->index >= reader->from)
+            take(r, event);
+        reader->place++;
+    }
+}
+
+/* ---- What of it the caller may see ---- */
+
+/* 0, -EACCES, or another errno: it cannot be told. The kernel has checked nothing of this. */
+static int check_dirs(struct store *store, const struct command_caller *caller,
+                      const struct event *event)
+{
+    int status = 0;
+    struct store_attr attr;
+    for (uint32_t i = 0; i < event->dir_count && status == 0; i++) {
+        status = store_getattr(store, event->dirs[i], &attr);
+        if (status == 0)
+            status = store_access(store, caller, &attr, PERMIT_READ | PERMIT_EXECUTE);
+    }
+    return status == -ESTALE ? -EACCES : status;
+}
+
+/*
+ * Leaves in r->out the lines alone, r->out_bytes of them. They take less room than the events, so
+ * none is overwritten before it was looked at. After an error it goes on where it was.
+ */
+static int keep_lines(struct request *r, const struct command_caller *caller)
+{
+    while (r->offset < r->taken_bytes) {
+        struct event *event = (struct event *)(r->out + r->offset);
+        size_t bytes = event_bytes(event), line_bytes = event->line_bytes;
+        int status = caller->uid ? check_dirs(r->mount->store, caller, event) : 0;
+        if (status < 0 && status != -EACCES)
+            return status;
+        if (status == 0) {
+            memmove(r->out + r->out_bytes, event_line(event), line_bytes);
+            r->out_bytes += line_bytes;
+        }
+        r->offset += bytes;
+    }
+    return 0;
+}
+
+static int show_query(struct request *r)
+{
+    struct command_caller caller;
+    if (fuse_req_ctx(r->fuse)->uid != 0 && !r->may_wait)
+        return -EAGAIN;
+    caller_init(&caller, r->fuse);
+    int status = keep_lines(r, &caller);
+    caller_close(&caller);
+    return status;
+}
+
+/* ---- READ ---- */
+
+static void keep_rest(struct event_reader *reader, const char *text, size_t bytes)
+{
+    size_t left = reader->rest_bytes - reader->rest_start; /* another READ's of the same time */
+    char *rest = memory_alloc(left + bytes);
+    if (left)
+        memcpy(rest, reader->rest + reader->rest_start, left);
+    memcpy(rest + left, text, bytes);
+    memory_free(reader->rest);
+    reader->rest = rest;
+    reader->rest_bytes = left + bytes;
+    reader->rest_start = 0;
+}
+
+static void reply_rest(struct request *r)
+{
+    struct event_reader *reader = r->handle->events;
+    size_t left = reader->rest_bytes - reader->rest_start;
+    r->out_bytes = left < r->bytes ? left : r->bytes;
+    r->out = memory_alloc(r->out_bytes);
+    memcpy(r->out, reader->rest + reader->rest_start, r->out_bytes);
+    reader->rest_start += r->out_bytes;
+    request_reply_data(r);
+}
+
+static void shown(struct request *r)
+{
+    if (r->status < 0) {
+        r->handle->events->place = 0; /* what was taken is missing: the next READ says so */
+        request_reply(r, r->status);
+    } else if (r->out_bytes == 0) {
+        event_file_read(r); /* there may be more */
+    } else {
+        if (r->out_bytes > r->bytes) {
+            keep_rest(r->handle->events, r->out + r->bytes, r->out_bytes - r->bytes);
+            r->out_bytes = r->bytes;
+        }
+        request_reply_data(r);
+    }
+}
+
+static void wait_for_more(struct request *r)
+{
+    struct events *events = &r->mount->events;
+    if (events->ended) {
+        request_reply_data(r); /* nothing: the end of the file */
+    } else if (!store_events_from(r->mount->store)) {
+        request_ask(r, tell_query, told);
+    } else if (r->fi.flags & O_NONBLOCK) {
+        request_reply(r, -EAGAIN);
+    } else {
+        r->next_held = events->waiting;
+        events->waiting = r;
+        request_wait_for_events(r);
+    }
+}
+
+static bool has_more(const struct mount *m, const struct event_reader *reader)
+{
+    return reader->rest_start < reader->rest_bytes || reader->place < m->events.ring.next;
+}
+
+void event_file_read(struct request *r)
+{
+    const struct event_reader *reader = r->handle->events;
+    r->opcode = 0; /* the time that it waits for something to happen says nothing */
+    memory_free(r->out);
+    r->out = NULL;
+    r->out_bytes = 0;
+    if (reader->rest_start < reader->rest_bytes) {
+        reply_rest(r);
+        return;
+    }
+    if (!has_more(r->mount, reader)) {
+        wait_for_more(r);
+        return;
+    }
+    take_events(r);
+    request_ask(r, show_query, shown);
+}
+
+bool event_file_is_ready(const struct mount *m, const struct event_reader *reader)
+{
+    return has_more(m, reader) || !store_events_from(m->store);
+}
+
+void event_file_interrupt(struct request *r)
+{
+    struct request **at = &r->mount->events.waiting;
+    while (*at != r)
+        at = &(*at)->next_held;
+    *at = r->next_held;
+    request_reply(r, -EINTR);
+}
+
+/* ---- Events ---- */
+
+static void read_on(struct mount *m)
+{
+    struct request *waiting = m->events.waiting;
+    m->events.waiting = NULL;
+    while (waiting) {
+        struct request *r = waiting;
+        waiting = r->next_held;
+        r->wait = REQUEST_RUNS;
+        event_file_read(r);
+    }
+}
+
+static void on_wake(struct timer *timer)
+{
+    struct mount *m = map_entry(timer, struct mount, events.wake);
+    read_on(m);
+    special_wake_event_pollers(m);
+}
+
+static void wake_soon(struct mount *m)
+{
+    if (!timer_runs(&m->events.wake))
+        timer_start(&m->timers, &m->events.wake, TIMER_10_MS);
+}
+
+/* The store's tree may have been replaced while the last events of the old one are on their way. */
+void mount_event(struct mount *m, struct event *event)
+{
+    event_ring_miss(&m->events.ring, store_events_from(m->store));
+    event_ring_add(&m->events.ring, event);
+    wake_soon(m);
+    if (m->events.readers == 0 && m->events.left < m->events.ring.first)
+        store_end_events(m->store);
+}
+
+void mount_events_missed(struct mount *m)
+{
+    wake_soon(m);
+}
+
+void event_file_leave(struct mount *m)
+{
+    m->events.ended = true;
+    read_on(m);
+}
+
+void event_file_init(struct mount *m)
+{
+    event_ring_init(&m->events.ring, RING_BYTES);
+    m->events.wake.expired = on_wake;
+}
+
+void event_file_close(struct mount *m)
+{
+    event_ring_close(&m->events.ring);
+}
