@@ -16,10 +16,10 @@
  *                              caller whom the kernel has checked (store/apply/apply_names.c);
  *                              the operations whose rows say so (store/apply/operations.c);
  *                              directories hand their default lists down (store/apply/acl.h);
- *                              holes are counted (store/content.c)
- *                              locks, and a lease in commands (store/apply/locks.h);
+ *                              holes are counted (store/tables/content.c)
+ *                              locks, and a lease in commands (store/locks/locks.h);
  *                              files that expire (store/apply/expiry.h);
- *                              who has changed a file last (store/tree.h)
+ *                              who has changed a file last (store/tables/tree.h)
  *
  * The level is part of the replicated configuration (struct raft_config). It starts at 0, and the
  * leader raises it, for good, once every member has greeted with a release that understands the

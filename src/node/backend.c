@@ -10,7 +10,7 @@
 #include "node/metrics.h"
 #include "node/node_state.h"
 #include "node/status.h"
-#include "store/tree.h"
+#include "store/tables/tree.h"
 
 /* A leader with a lease, or who has its grant, knows what is newest. */
 static bool backend_is_current(void *ctx)

@@ -40,10 +40,10 @@
 #include "base/level.h"
 #include "store/apply/apply.h"
 #include "store/apply/operations.h"
-#include "store/body.h"
-#include "store/garbage.h"
-#include "store/inode_names.h"
 #include "store/store_state.h"
+#include "store/tables/body.h"
+#include "store/tables/garbage.h"
+#include "store/tables/inode_names.h"
 #include "store/waiting.h"
 
 enum {

@@ -15,14 +15,14 @@
 #include <sys/stat.h>
 
 #include "store/apply/expiry.h"
-#include "store/apply/locks.h"
 #include "store/apply/permit.h"
-#include "store/body.h"
-#include "store/content.h"
-#include "store/inode_names.h"
+#include "store/locks/locks.h"
 #include "store/store_state.h"
+#include "store/tables/body.h"
+#include "store/tables/content.h"
+#include "store/tables/inode_names.h"
+#include "store/tables/xattrs.h"
 #include "store/waiting.h"
-#include "store/xattrs.h"
 
 /* What was so when a query began. */
 struct look {

@@ -10,10 +10,10 @@
 #include "base/file.h"
 #include "base/level.h"
 #include "base/memory.h"
-#include "store/inode_names.h"
-#include "store/schema.h"
 #include "store/sqlite/vfs.h"
 #include "store/store_state.h"
+#include "store/tables/inode_names.h"
+#include "store/tables/schema.h"
 
 /* ---- Open and close ---- */
 

@@ -7,15 +7,15 @@
 #include <stdatomic.h>
 
 #include "store/apply/session_table.h"
-#include "store/cache.h"
-#include "store/orphans.h"
-#include "store/paths.h"
+#include "store/cache/cache.h"
+#include "store/cache/touched.h"
+#include "store/cache/unsaved.h"
+#include "store/orphans/orphans.h"
 #include "store/sqlite/ballast.h"
 #include "store/sqlite/checkpoint.h"
 #include "store/sqlite/readers.h"
-#include "store/touched.h"
-#include "store/tree.h"
-#include "store/unsaved.h"
+#include "store/tables/paths.h"
+#include "store/tables/tree.h"
 
 enum { STORE_MARKS = 1024 };
 

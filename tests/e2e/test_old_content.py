@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Content that the last release has stored moves to the table of this one (store/body.h)."""
+"""Content that the last release has stored moves to the table of this one (store/tables/body.h)."""
 import contextlib
 import os
 import sqlite3

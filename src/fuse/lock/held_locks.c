@@ -10,7 +10,7 @@
 #include "fuse/ops/ops.h"
 #include "fuse/request/caller.h"
 #include "fuse/request/request.h"
-#include "store/local_locks.h"
+#include "store/locks/local_locks.h"
 
 /* UNLOCK, END_LEASE, or LOCK for what this node's table has: sent until it has landed. */
 struct delivery {

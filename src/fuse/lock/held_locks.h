@@ -2,7 +2,7 @@
 /*
  * held_locks.h - the locks that this mount's callers hold, and what becomes of them.
  *
- * The cluster decides who holds what (store/apply/locks.h). Kept here is who may hold something: an
+ * The cluster decides who holds what (store/locks/locks.h). Kept here is who may hold something: an
  * entry for each owner and inode, made before LOCK is sent and removed when UNLOCK is. So close(2)
  * costs nothing where nothing is held, and no lock is forgotten that was granted as its caller
  * died.
@@ -19,9 +19,9 @@
  * names the lease, and is refused where it is applied.
  *
  * Before feature level 1 nothing of this is replicated, and a table of this node decides
- * (store/local_locks.h), as it always does for special files. Once the level rises, each lock of
- * that table is taken in the cluster, too, and only then leaves the table; until then it is in the
- * way of this node's callers, who ask both. One that another node has as well stays until it is
+ * (store/locks/local_locks.h), as it always does for special files. Once the level rises, each lock
+ * of that table is taken in the cluster, too, and only then leaves the table; until then it is in
+ * the way of this node's callers, who ask both. One that another node has as well stays until it is
  * given up.
  *
  * Thread: the loop's.

@@ -4,9 +4,9 @@
 #include <errno.h>
 
 #include "store/apply/events.h"
-#include "store/apply/lock_leases.h"
 #include "store/apply/operations.h"
 #include "store/apply/session.h"
+#include "store/locks/lock_leases.h"
 
 /*
  * A stamp is the leader's clock in microseconds, and below them the entry's index. So the stamps of

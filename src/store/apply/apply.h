@@ -13,7 +13,7 @@
 #define RAFTFS_STORE_APPLY_APPLY_H
 
 #include "store/apply/command.h"
-#include "store/tree.h"
+#include "store/tables/tree.h"
 
 /* Applies one command; what it came to is in `result`. The transaction's errors stay in t->sql. */
 void apply_command(struct txn *t, const struct command *command, struct store_result *result);

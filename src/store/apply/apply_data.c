@@ -10,7 +10,7 @@
 
 #include "store/apply/apply.h"
 #include "store/apply/permit.h"
-#include "store/content.h"
+#include "store/tables/content.h"
 
 /* The data has changed: mtime, which differs from the one before, ctime, version. */
 static void touch_data(struct txn *t, struct inode *inode)

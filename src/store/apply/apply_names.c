@@ -15,9 +15,9 @@
 #include "store/apply/expiry.h"
 #include "store/apply/nameless.h"
 #include "store/apply/permit.h"
-#include "store/content.h"
-#include "store/inode_names.h"
-#include "store/orphans.h"
+#include "store/orphans/orphans.h"
+#include "store/tables/content.h"
+#include "store/tables/inode_names.h"
 
 static struct name name_of(const struct command *c)
 {

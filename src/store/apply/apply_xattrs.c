@@ -15,7 +15,7 @@
 #include "store/apply/apply.h"
 #include "store/apply/expiry.h"
 #include "store/apply/permit.h"
-#include "store/xattrs.h"
+#include "store/tables/xattrs.h"
 
 #define CAPABILITY "security.capability"
 

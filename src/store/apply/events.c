@@ -6,7 +6,7 @@
 
 #include "base/memory.h"
 #include "store/apply/session_table.h"
-#include "store/paths.h"
+#include "store/tables/paths.h"
 
 enum { MOST_NAMES = 16 }; /* of one inode, that are told: it may have thousands */
 

@@ -12,7 +12,7 @@
 #define RAFTFS_STORE_APPLY_EVENTS_H
 
 #include "store/apply/command.h"
-#include "store/tree.h"
+#include "store/tables/tree.h"
 
 /* The events of a command that was applied and did not fail, in result->events. */
 void events_note(struct txn *t, const struct command *command, struct store_result *result);

@@ -7,9 +7,9 @@
 #include <sys/stat.h>
 
 #include "store/apply/apply.h"
-#include "store/apply/lock_leases.h"
-#include "store/inode_names.h"
-#include "store/xattrs.h"
+#include "store/locks/lock_leases.h"
+#include "store/tables/inode_names.h"
+#include "store/tables/xattrs.h"
 
 enum {
     TTL_TEXT_BYTES = 64,

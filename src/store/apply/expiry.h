@@ -23,7 +23,7 @@
 #define RAFTFS_STORE_APPLY_EXPIRY_H
 
 #include "store/apply/command.h"
-#include "store/tree.h"
+#include "store/tables/tree.h"
 
 #define EXPIRY_SPACE "user.raftfs."
 #define EXPIRY_TTL   EXPIRY_SPACE "ttl"

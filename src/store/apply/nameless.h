@@ -14,7 +14,7 @@
 #define RAFTFS_STORE_APPLY_NAMELESS_H
 
 #include "store/apply/command.h"
-#include "store/tree.h"
+#include "store/tables/tree.h"
 
 /* The rules of NAMELESS and DISCARD. */
 int nameless_create(struct txn *t, const struct command *c, struct store_result *r);

@@ -6,9 +6,9 @@
 
 #include "store/apply/apply.h"
 #include "store/apply/expiry.h"
-#include "store/apply/lock_leases.h"
-#include "store/apply/locks.h"
 #include "store/apply/nameless.h"
+#include "store/locks/lock_leases.h"
+#include "store/locks/locks.h"
 
 static const struct operation operations[] = {
     /* Has no rule among the others: it opens what they need (session.h). */

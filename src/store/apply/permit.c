@@ -5,7 +5,7 @@
 #include <sys/stat.h>
 
 #include "store/apply/acl.h"
-#include "store/xattrs.h"
+#include "store/tables/xattrs.h"
 
 bool permit_in_group(const struct command_caller *caller, uint32_t gid)
 {

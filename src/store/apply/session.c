@@ -9,8 +9,8 @@
 
 #include <errno.h>
 
-#include "store/apply/lock_leases.h"
 #include "store/apply/nameless.h"
+#include "store/locks/lock_leases.h"
 
 static uint64_t session_hash(const struct session *session)
 {

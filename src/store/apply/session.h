@@ -10,7 +10,7 @@
 
 #include "store/apply/command.h"
 #include "store/apply/session_table.h"
-#include "store/tree.h"
+#include "store/tables/tree.h"
 
 /* COMMAND_SESSION: opens the session and ends those of earlier boots. A negative errno or 0. */
 int session_open(struct txn *t, const struct command *command, struct store_result *result);

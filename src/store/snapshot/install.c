@@ -20,12 +20,12 @@
 
 #include "base/clock.h"
 #include "base/report.h"
-#include "store/inode_names.h"
-#include "store/schema.h"
 #include "store/snapshot/snapshot_dir.h"
 #include "store/sqlite/pace.h"
 #include "store/sqlite/vfs.h"
 #include "store/store_state.h"
+#include "store/tables/inode_names.h"
+#include "store/tables/schema.h"
 
 enum { PIECE_PAGES = PACE_PIECE_BYTES / VFS_PAGE_BYTES };
 

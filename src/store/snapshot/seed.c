@@ -14,11 +14,11 @@
 
 #include "base/file.h"
 #include "store/apply/session.h"
-#include "store/inode_names.h"
-#include "store/schema.h"
 #include "store/snapshot/install.h"
 #include "store/snapshot/snapshot_dir.h"
 #include "store/sqlite/vfs.h"
+#include "store/tables/inode_names.h"
+#include "store/tables/schema.h"
 
 static int copy(struct sql *to, const char *path)
 {

@@ -4,9 +4,9 @@
 #include <errno.h>
 
 #include "base/memory.h"
-#include "store/schema.h"
 #include "store/snapshot/snapshot.h"
 #include "store/store_state.h"
+#include "store/tables/schema.h"
 
 enum {
     MOST_FILES = 256 * 1024,

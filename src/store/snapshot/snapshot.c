@@ -9,10 +9,10 @@
 
 #include "base/clock.h"
 #include "base/file.h"
-#include "store/schema.h"
 #include "store/snapshot/snapshot_dir.h"
 #include "store/sqlite/vfs.h"
 #include "store/store_state.h"
+#include "store/tables/schema.h"
 
 enum {
     STEPS = 256, /* of SQLite's machine, a few rows, between two looks at what has come */

@@ -14,7 +14,7 @@
 #include "base/file.h"
 #include "base/level.h"
 #include "base/report.h"
-#include "store/schema.h"
+#include "store/tables/schema.h"
 
 enum { NS_A_SECOND = 1000000000 };
 

@@ -7,7 +7,7 @@
 
 #include "store/snapshot/snapshot.h"
 #include "store/sqlite/sql.h"
-#include "store/tree.h"
+#include "store/tables/tree.h"
 
 enum { SNAPSHOT_PATH_BYTES = 4096 };
 

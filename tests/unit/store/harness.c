@@ -8,7 +8,7 @@
 #include "store/apply/operations.h"
 #include "store/snapshot/keeping.h"
 #include "store/snapshot/snapshot_dir.h"
-#include "store/tree.h"
+#include "store/tables/tree.h"
 
 #ifdef __SANITIZE_THREAD__
 /*

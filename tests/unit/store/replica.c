@@ -5,8 +5,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "store/body.h"
 #include "store/sqlite/sql.h"
+#include "store/tables/body.h"
 
 #define ROOT STORE_ROOT_INO
 

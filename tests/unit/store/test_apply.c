@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "base/level.h"
-#include "store/tree.h"
+#include "store/tables/tree.h"
 
 #define ROOT STORE_ROOT_INO
 

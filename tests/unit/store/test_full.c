@@ -13,7 +13,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "store/unsaved.h"
+#include "store/cache/unsaved.h"
 
 #define ROOT STORE_ROOT_INO
 

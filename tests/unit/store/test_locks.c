@@ -4,7 +4,7 @@
 
 #include <stdlib.h>
 
-#include "store/tree.h"
+#include "store/tables/tree.h"
 
 enum { BYTES = 12, OWNERS = 4, STEPS = 4000, FILE_INO = 4711 };
 

@@ -10,7 +10,7 @@
 
 #include "store/sqlite/sql.h"
 #include "store/sqlite/vfs.h"
-#include "store/tree.h"
+#include "store/tables/tree.h"
 
 #define ROOT STORE_ROOT_INO
 

@@ -13,10 +13,10 @@
 
 #include <cmocka.h>
 
-#include "store/schema.h"
 #include "store/sqlite/shm.h"
 #include "store/sqlite/sql.h"
 #include "store/sqlite/vfs.h"
+#include "store/tables/schema.h"
 
 enum {
     REGION_BYTES = 32768,

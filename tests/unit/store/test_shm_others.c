@@ -19,10 +19,10 @@
 
 #include <cmocka.h>
 
-#include "store/schema.h"
 #include "store/sqlite/sql.h"
 #include "store/sqlite/vfs.h"
 #include "store/store.h"
+#include "store/tables/schema.h"
 
 enum { ROWS = 500, INCARNATION = 5 };
 

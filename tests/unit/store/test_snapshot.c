@@ -12,8 +12,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "store/schema.h"
 #include "store/snapshot/snapshot.h"
+#include "store/tables/schema.h"
 
 #define ROOT STORE_ROOT_INO
 

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "store/touched.h"
+#include "store/cache/touched.h"
 
 static const struct inode first = {.attr = {.ino = 7, .size_bytes = 0}},
                           then = {.attr = {.ino = 7, .size_bytes = 5}};

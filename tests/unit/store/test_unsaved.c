@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /* unsaved.c by itself: what it holds, how much, and what its filter knows. */
-#include "store/unsaved.h"
+#include "store/cache/unsaved.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

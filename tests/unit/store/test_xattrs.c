@@ -7,7 +7,7 @@
 
 #include "store/apply/acl.h"
 #include "store/apply/permit.h"
-#include "store/xattrs.h"
+#include "store/tables/xattrs.h"
 
 #define ROOT STORE_ROOT_INO
 

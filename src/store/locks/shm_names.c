@@ -1,0 +1,89 @@
+/* SPDX-License-Identifier: MIT */
+#include "store/locks/shm_names.h"
+
+#include <string.h>
+
+static const char ending[] = "-shm";
+enum { ENDING_BYTES = sizeof(ending) - 1 };
+
+static bool is_shm_name(struct name name)
+{
+    return name.bytes > ENDING_BYTES &&
+           memcmp(name.text + name.bytes - ENDING_BYTES, ending, ENDING_BYTES) == 0;
+}
+
+/* A number for the name, below 2^63. */
+static uint64_t name_hash(uint64_t parent, struct name name)
+{
+    return tree_row_hash(TREE_ROW_LOCK, &parent, 1, name.text, name.bytes) >> 1;
+}
+
+/* The database is made before its -shm file. */
+static void add_database(struct txn *t, uint64_t parent, struct name name, uint64_t ino)
+{
+    struct dentry dentry;
+    struct name database = {.text = name.text, .bytes = (uint8_t)(name.bytes - ENDING_BYTES)};
+    struct lock_row row = {
+        .kind = LOCK_SHM_DATABASE, .owner = ino, .first = name_hash(parent, name)};
+    if (!tree_find(t, parent, database, &dentry))
+        return;
+    row.ino = dentry.ino;
+    lock_table_add(t, &row);
+}
+
+/* It may have another name by now. */
+static void remove_database(struct txn *t, uint64_t parent, struct name name, uint64_t ino)
+{
+    struct lock_row row;
+    bool found = false;
+    sqlite3_stmt *s = lock_table_list_owner(t->sql, 0, ino, LOCK_SHM_DATABASE);
+    while (!found && lock_table_next(t->sql, s, &row))
+        found = row.first == name_hash(parent, name);
+    sql_done(s);
+    if (found)
+        lock_table_remove(t, &row);
+}
+
+void shm_names_note(struct txn *t, uint64_t parent, struct name name, uint64_t ino, bool added)
+{
+    if (t->level < 1 || !is_shm_name(name))
+        return;
+    struct lock_row row = {.ino = ino, .kind = LOCK_SHM_NAME, .first = name_hash(parent, name)};
+    if (added) {
+        lock_table_add(t, &row);
+        add_database(t, parent, name, ino);
+    } else {
+        lock_table_remove(t, &row);
+        remove_database(t, parent, name, ino);
+    }
+}
+
+void shm_names_note_all(struct txn *t)
+{
+    sqlite3_stmt *s = sql_get(t->sql, SQL_DENTRY_SHM);
+    while (sql_step(t->sql, s)) {
+        struct name name = {.text = sqlite3_column_blob(s, 1),
+                            .bytes = (uint8_t)sqlite3_column_bytes(s, 1)};
+        shm_names_note(t, sql_u64(s, 0), name, sql_u64(s, 2), true);
+    }
+    sql_done(s);
+}
+
+bool shm_names_has(struct sql *sql, uint64_t ino)
+{
+    struct lock_row row;
+    sqlite3_stmt *s = lock_table_list(sql, ino, LOCK_SHM_NAME, 0, INT64_MAX);
+    bool any = lock_table_next(sql, s, &row);
+    sql_done(s);
+    return any;
+}
+
+bool shm_names_find_user(struct sql *sql, const struct lock_row *wanted, struct lock_row *held)
+{
+    sqlite3_stmt *s = sql_get(sql, SQL_LOCK_SHM_USER);
+    sql_bind_u64(sql, s, 1, wanted->ino);
+    sql_bind_u64(sql, s, 2, wanted->session);
+    bool any = lock_table_next(sql, s, held);
+    sql_done(s);
+    return any;
+}

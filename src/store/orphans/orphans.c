@@ -1,0 +1,377 @@
+/* SPDX-License-Identifier: MIT */
+#include "store/orphans/orphans.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <pthread.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/memory.h"
+#include "store/apply/permit.h"
+#include "store/orphans/remains.h"
+#include "store/tables/content.h"
+#include "store/waiting.h"
+
+enum { BUCKETS = 1024 };
+
+struct orphan {
+    struct orphan *next;    /* in its bucket */
+    unsigned users;         /* the table, and each thread that is at its content */
+    bool needs_rows;        /* a part of its content is in the database */
+    struct store_attr attr; /* changed under both locks */
+
+    pthread_mutex_t content_lock; /* taken before the table's */
+    struct remains content;
+};
+
+struct orphans {
+    pthread_mutex_t lock;
+    int dir_fd;
+    struct orphan *buckets[BUCKETS]; /* by inode number */
+};
+
+/* ---- The directory of private files ---- */
+
+static int empty_dir(int dir_fd)
+{
+    int fd = dup(dir_fd);
+    DIR *d = fd < 0 ? NULL : fdopendir(fd);
+    if (!d) {
+        int error = -errno;
+        if (fd >= 0)
+            close(fd);
+        return error;
+    }
+    for (struct dirent *e; (e = readdir(d));)
+        if (e->d_name[0] != '.')
+            unlinkat(dir_fd, e->d_name, 0);
+    closedir(d);
+    return 0;
+}
+
+int orphans_open(struct orphans **out, const char *dir)
+{
+    if (mkdir(dir, 0700) != 0 && errno != EEXIST)
+        return -errno;
+    int dir_fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (dir_fd < 0)
+        return -errno;
+    int error = empty_dir(dir_fd);
+    if (error) {
+        close(dir_fd);
+        return error;
+    }
+    struct orphans *o = memory_zalloc(sizeof(*o));
+    pthread_mutex_init(&o->lock, NULL);
+    o->dir_fd = dir_fd;
+    *out = o;
+    return 0;
+}
+
+/* ---- The table ---- */
+
+/* Under the lock: where the orphan hangs; *result is NULL if there is no such one. */
+static struct orphan **find(struct orphans *o, uint64_t ino)
+{
+    struct orphan **at = &o->buckets[ino % BUCKETS];
+    while (*at && (*at)->attr.ino != ino)
+        at = &(*at)->next;
+    return at;
+}
+
+/* NULL: there is none. Otherwise it stays until it is given back. */
+static struct orphan *take(struct orphans *o, uint64_t ino)
+{
+    if (!o)
+        return NULL;
+    pthread_mutex_lock(&o->lock);
+    struct orphan *orphan = *find(o, ino);
+    if (orphan)
+        orphan->users++;
+    pthread_mutex_unlock(&o->lock);
+    return orphan;
+}
+
+static void give_back(struct orphans *o, struct orphan *orphan)
+{
+    pthread_mutex_lock(&o->lock);
+    bool last = --orphan->users == 0;
+    pthread_mutex_unlock(&o->lock);
+    if (!last)
+        return;
+    remains_free(&orphan->content);
+    pthread_mutex_destroy(&orphan->content_lock);
+    memory_free(orphan);
+}
+
+void orphans_release(struct orphans *o, uint64_t ino)
+{
+    pthread_mutex_lock(&o->lock);
+    struct orphan **at = find(o, ino);
+    struct orphan *orphan = *at;
+    if (orphan)
+        *at = orphan->next;
+    pthread_mutex_unlock(&o->lock);
+    if (orphan)
+        give_back(o, orphan);
+}
+
+void orphans_close(struct orphans *o)
+{
+    if (!o)
+        return;
+    for (unsigned i = 0; i < BUCKETS; i++)
+        while (o->buckets[i])
+            orphans_release(o, o->buckets[i]->attr.ino);
+    close(o->dir_fd);
+    pthread_mutex_destroy(&o->lock);
+    memory_free(o);
+}
+
+bool orphans_need_rows(struct orphans *o, uint64_t ino)
+{
+    if (!o)
+        return false; /* a store that is being restored */
+    pthread_mutex_lock(&o->lock);
+    const struct orphan *orphan = *find(o, ino);
+    bool needs = orphan && orphan->needs_rows;
+    pthread_mutex_unlock(&o->lock);
+    return needs;
+}
+
+bool orphans_getattr(struct orphans *o, uint64_t ino, struct store_attr *attr)
+{
+    if (!o)
+        return false;
+    pthread_mutex_lock(&o->lock);
+    const struct orphan *orphan = *find(o, ino);
+    if (orphan)
+        *attr = orphan->attr;
+    pthread_mutex_unlock(&o->lock);
+    return orphan != NULL;
+}
+
+/* ---- New ones ---- */
+
+static struct orphan *make(struct orphans *o, struct sql *sql, const struct inode *inode,
+                           int64_t ctime_ns)
+{
+    struct orphan *orphan = memory_zalloc(sizeof(*orphan));
+    orphan->users = 1;
+    orphan->attr = inode->attr;
+    orphan->attr.nlink = 0;
+    orphan->attr.ctime_ns = ctime_ns;
+    orphan->needs_rows = inode->attr.size_bytes > TREE_HEAD_BYTES;
+    pthread_mutex_init(&orphan->content_lock, NULL);
+    remains_init(&orphan->content, o->dir_fd, sql, inode);
+    return orphan;
+}
+
+static void add(struct orphans *o, struct orphan *orphan)
+{
+    uint64_t ino = orphan->attr.ino;
+    orphans_release(o, ino); /* the batch was rolled back and is applied again */
+    pthread_mutex_lock(&o->lock);
+    orphan->next = o->buckets[ino % BUCKETS];
+    o->buckets[ino % BUCKETS] = orphan;
+    pthread_mutex_unlock(&o->lock);
+}
+
+void orphans_add(struct orphans *o, struct sql *sql, const struct inode *inode, int64_t ctime_ns)
+{
+    add(o, make(o, sql, inode, ctime_ns));
+}
+
+/* Each chunk under the lock for itself: who reads it meanwhile waits for one. */
+static int move(struct orphans *o, struct orphan *orphan, struct sql *sql)
+{
+    int status = 0;
+    for (uint64_t n = 0; n < orphan->content.chunks && status == 0; n++) {
+        pthread_mutex_lock(&orphan->content_lock);
+        status = remains_move(&orphan->content, sql, n);
+        pthread_mutex_unlock(&orphan->content_lock);
+    }
+    pthread_mutex_lock(&o->lock);
+    orphan->needs_rows = false;
+    pthread_mutex_unlock(&o->lock);
+    return status;
+}
+
+void orphans_add_moved(struct orphans *o, struct sql *sql, const struct inode *inode,
+                       int64_t ctime_ns)
+{
+    struct orphan *orphan = make(o, sql, inode, ctime_ns);
+    if (!orphan->needs_rows || move(o, orphan, sql) == 0)
+        add(o, orphan);
+    else
+        give_back(o, orphan);
+}
+
+/* Any one that needs rows, taken. */
+static struct orphan *take_unmoved(struct orphans *o)
+{
+    struct orphan *found = NULL;
+    pthread_mutex_lock(&o->lock);
+    for (unsigned i = 0; i < BUCKETS && !found; i++)
+        for (found = o->buckets[i]; found && !found->needs_rows;)
+            found = found->next;
+    if (found)
+        found->users++;
+    pthread_mutex_unlock(&o->lock);
+    return found;
+}
+
+void orphans_move_all(struct orphans *o, struct sql *sql)
+{
+    struct orphan *orphan;
+    while ((orphan = take_unmoved(o))) {
+        if (move(o, orphan, sql) < 0)
+            orphans_release(o, orphan->attr.ino);
+        give_back(o, orphan);
+    }
+}
+
+/* ---- Content and attributes ---- */
+
+static int begin(struct orphans *o, uint64_t ino, struct orphan **orphan)
+{
+    if (!waiting_is_allowed())
+        return -EAGAIN;
+    *orphan = take(o, ino);
+    if (!*orphan)
+        return -ESTALE;
+    pthread_mutex_lock(&(*orphan)->content_lock);
+    return 0;
+}
+
+/* With what the attributes are now. */
+static void end(struct orphans *o, struct orphan *orphan, const struct store_attr *attr)
+{
+    pthread_mutex_lock(&o->lock);
+    orphan->attr = *attr;
+    pthread_mutex_unlock(&o->lock);
+    pthread_mutex_unlock(&orphan->content_lock);
+    give_back(o, orphan);
+}
+
+int orphans_read(struct orphans *o, struct sql *sql, uint64_t ino, uint64_t offset, size_t bytes,
+                 void *out, size_t *got, struct store_attr *attr)
+{
+    struct orphan *orphan;
+    *got = 0;
+    int status = begin(o, ino, &orphan);
+    if (status < 0)
+        return status;
+    *attr = orphan->attr;
+    uint64_t left = attr->size_bytes > offset ? attr->size_bytes - offset : 0;
+    size_t n = left < bytes ? (size_t)left : bytes;
+    status = S_ISDIR(attr->mode) ? -EISDIR : remains_read(&orphan->content, sql, offset, n, out);
+    if (status == 0)
+        *got = n;
+    end(o, orphan, attr);
+    return status;
+}
+
+static void touch(struct store_attr *attr, uint64_t size_bytes)
+{
+    attr->size_bytes = size_bytes;
+    attr->mtime_ns = attr->ctime_ns = (int64_t)clock_real_ns();
+    attr->version++;
+}
+
+int orphans_write(struct orphans *o, struct sql *sql, uint64_t ino, uint64_t offset, bool append,
+                  const void *data, size_t bytes, struct store_attr *attr)
+{
+    struct orphan *orphan;
+    int status = begin(o, ino, &orphan);
+    if (status < 0)
+        return status;
+    *attr = orphan->attr;
+    uint64_t at = append ? attr->size_bytes : offset;
+    status = -EFBIG;
+    if (at <= STORE_MAX_FILE_BYTES && bytes <= STORE_MAX_FILE_BYTES - at)
+        status = remains_write(&orphan->content, sql, at, data, bytes);
+    if (status == 0)
+        touch(attr, at + bytes > attr->size_bytes ? at + bytes : attr->size_bytes);
+    end(o, orphan, attr);
+    return status;
+}
+
+static int allocate(struct orphan *orphan, struct sql *sql, const struct command *c,
+                    struct store_attr *attr)
+{
+    uint64_t end = c->offset + c->size;
+    uint64_t kept = end < attr->size_bytes ? end : attr->size_bytes;
+    int status = content_check_range(c->mode, c->offset, c->size);
+    if (status == 0 && (c->mode & (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE)) &&
+        c->offset < kept)
+        status = remains_clear(&orphan->content, sql, c->offset, kept);
+    bool grows = !(c->mode & FALLOC_FL_KEEP_SIZE) && end > attr->size_bytes;
+    if (status == 0)
+        touch(attr, grows ? end : attr->size_bytes);
+    return status;
+}
+
+int orphans_fallocate(struct orphans *o, struct sql *sql, const struct command *c,
+                      struct store_attr *attr)
+{
+    struct orphan *orphan;
+    int status = begin(o, c->ino, &orphan);
+    if (status < 0)
+        return status;
+    *attr = orphan->attr;
+    status = allocate(orphan, sql, c, attr);
+    end(o, orphan, attr);
+    return status;
+}
+
+static int set_size(struct orphan *orphan, struct store_attr *attr, uint64_t size_bytes)
+{
+    if (S_ISDIR(attr->mode))
+        return -EISDIR;
+    if (size_bytes > STORE_MAX_FILE_BYTES)
+        return -EFBIG;
+    int status = remains_cut(&orphan->content, size_bytes);
+    if (status == 0)
+        touch(attr, size_bytes);
+    return status;
+}
+
+/* Only this node sees an orphan, so the caller's rights are those of its handle. */
+static int set_attr(struct orphan *orphan, const struct command *c, struct store_attr *a)
+{
+    if (!permit_is_owner(&c->caller, a) &&
+        (c->set & (COMMAND_SET_MODE | COMMAND_SET_UID | COMMAND_SET_GID)))
+        return -EPERM;
+    int status = c->set & COMMAND_SET_SIZE ? set_size(orphan, a, c->size) : 0;
+    if (status < 0)
+        return status;
+    if (c->set & COMMAND_SET_MODE)
+        a->mode = (a->mode & S_IFMT) | (c->mode & 07777);
+    if (c->set & COMMAND_SET_UID)
+        a->uid = c->uid;
+    if (c->set & COMMAND_SET_GID)
+        a->gid = c->gid;
+    int64_t now_ns = (int64_t)clock_real_ns();
+    if (c->set & (COMMAND_SET_ATIME | COMMAND_SET_ATIME_NOW))
+        a->atime_ns = c->set & COMMAND_SET_ATIME ? c->atime_ns : now_ns;
+    if (c->set & (COMMAND_SET_MTIME | COMMAND_SET_MTIME_NOW))
+        a->mtime_ns = c->set & COMMAND_SET_MTIME ? c->mtime_ns : now_ns;
+    a->ctime_ns = now_ns;
+    return 0;
+}
+
+int orphans_setattr(struct orphans *o, const struct command *c, struct store_attr *attr)
+{
+    struct orphan *orphan;
+    int status = begin(o, c->ino, &orphan);
+    if (status < 0)
+        return status;
+    *attr = orphan->attr;
+    status = set_attr(orphan, c, attr);
+    end(o, orphan, attr);
+    return status;
+}

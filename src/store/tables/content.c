@@ -1,0 +1,364 @@
+/* SPDX-License-Identifier: MIT */
+#include "store/tables/content.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "store/cache/touched.h"
+#include "store/orphans/orphans.h"
+#include "store/tables/body.h"
+#include "store/tables/garbage.h"
+
+enum {
+    FEW_ROWS = 16, /* are deleted at once */
+    PAGE_BYTES = 4096,
+    CHUNK_PAGES = STORE_CHUNK_BYTES / PAGE_BYTES,
+    BLOCKS_A_PAGE = PAGE_BYTES / 512,
+};
+
+/* A chunk as it is in the store: `bytes` of it are there. */
+struct chunk {
+    uint64_t n;
+    bool in_body;
+    uint64_t hash; /* in the body */
+    size_t bytes;
+    uint8_t data[STORE_CHUNK_BYTES];
+};
+
+static uint64_t chunks_of(uint64_t size_bytes)
+{
+    return (size_bytes + STORE_CHUNK_BYTES - 1) / STORE_CHUNK_BYTES;
+}
+
+static void touch(struct txn *t, const struct inode *inode)
+{
+    if (t->touched)
+        touched_inode(t->touched, inode->attr.ino, NULL, true);
+}
+
+uint64_t content_hash(uint64_t ino, uint64_t n, const void *data, size_t bytes)
+{
+    const uint64_t fields[] = {ino, n};
+    return tree_row_hash(TREE_ROW_CHUNK, fields, 2, data, bytes);
+}
+
+/* ---- Holes ---- */
+
+void content_count_blocks(struct inode *inode)
+{
+    uint64_t pages = (inode->attr.size_bytes + PAGE_BYTES - 1) / PAGE_BYTES;
+    uint64_t holes = inode->holes * CHUNK_PAGES;
+    inode->attr.blocks = pages > holes ? (pages - holes) * BLOCKS_A_PAGE : 0;
+}
+
+/*
+ * Chunks without content have come or gone. Before feature level 1 nobody counted them, so a file
+ * of that time may have more than it knows.
+ */
+static void count_holes(const struct txn *t, struct inode *inode, uint64_t come, uint64_t gone)
+{
+    if (t->level < 1 || !S_ISREG(inode->attr.mode))
+        return;
+    inode->holes += come;
+    inode->holes -= gone < inode->holes ? gone : inode->holes;
+}
+
+static void set_size(const struct txn *t, struct inode *inode, uint64_t size_bytes)
+{
+    uint64_t before = chunks_of(inode->attr.size_bytes), after = chunks_of(size_bytes);
+    inode->attr.size_bytes = size_bytes;
+    if (after > before)
+        count_holes(t, inode, after - before, 0);
+}
+
+/* ---- Rows ---- */
+
+static bool has_body(const struct inode *inode, uint64_t from)
+{
+    return inode->attr.size_bytes > TREE_HEAD_BYTES &&
+           from * STORE_CHUNK_BYTES < inode->attr.size_bytes;
+}
+
+static void get_from_body(struct txn *t, struct chunk *chunk, uint64_t ino)
+{
+    sqlite3_stmt *s = sql_get(t->sql, SQL_BODY_GET);
+    sql_bind_u64(t->sql, s, 1, ino);
+    sql_bind_u64(t->sql, s, 2, chunk->n);
+    if (sql_step(t->sql, s)) {
+        size_t bytes;
+        const void *data = body_data(t->sql, s, 1, &bytes);
+        chunk->in_body = true;
+        chunk->hash = sql_u64(s, 0);
+        chunk->bytes = bytes < STORE_CHUNK_BYTES ? bytes : STORE_CHUNK_BYTES;
+        if (chunk->bytes)
+            memcpy(chunk->data, data, chunk->bytes);
+    }
+    sql_done(s);
+}
+
+static void get_chunk(struct txn *t, struct chunk *chunk, const struct inode *inode, uint64_t n)
+{
+    chunk->n = n;
+    chunk->in_body = false;
+    chunk->hash = 0;
+    chunk->bytes = 0;
+    if (n == 0 && inode->head_bytes) {
+        chunk->bytes = inode->head_bytes;
+        memcpy(chunk->data, inode->head, chunk->bytes);
+    } else if (has_body(inode, n)) {
+        get_from_body(t, chunk, inode->attr.ino);
+    }
+}
+
+static void delete_row(struct txn *t, uint64_t ino, uint64_t n)
+{
+    sqlite3_stmt *s = sql_get(t->sql, SQL_BODY_DELETE);
+    sql_bind_u64(t->sql, s, 1, ino);
+    sql_bind_u64(t->sql, s, 2, n);
+    sql_run(t->sql, s);
+}
+
+/* The rows of an inode that are no garbage, in order of their numbers. */
+struct rows {
+    struct sql *sql;
+    uint64_t ino;
+    sqlite3_stmt *s;
+    struct garbage_walk garbage;
+};
+
+static void rows_begin(struct rows *rows, struct sql *sql, uint64_t ino, uint64_t first)
+{
+    *rows = (struct rows){.sql = sql, .ino = ino};
+    garbage_walk_begin(&rows->garbage, sql, ino);
+    rows->s = sql_get(sql, SQL_BODY_HASHES);
+    sql_bind_u64(sql, rows->s, 1, ino);
+    sql_bind_u64(sql, rows->s, 2, first);
+}
+
+/* False: there is none up to the last of these. */
+static bool rows_next(struct rows *rows, uint64_t last, uint64_t *n, uint64_t *hash)
+{
+    while (sql_step(rows->sql, rows->s) && sql_u64(rows->s, 0) == rows->ino) {
+        *n = sql_u64(rows->s, 1);
+        *hash = sql_u64(rows->s, 2);
+        if (*n > last)
+            return false;
+        if (!garbage_walk_has(&rows->garbage, *n))
+            return true;
+    }
+    return false;
+}
+
+static void rows_end(struct rows *rows)
+{
+    sql_done(rows->s);
+    garbage_walk_end(&rows->garbage);
+}
+
+/*
+ * Chunks from the first to the last of these go; returns how many there were. A few rows are
+ * deleted at once, unless this node has the removed file open.
+ */
+static uint64_t drop_rows(struct txn *t, uint64_t ino, uint64_t first, uint64_t last)
+{
+    uint64_t few[FEW_ROWS], count = 0, n, hash;
+    struct rows rows;
+    rows_begin(&rows, t->sql, ino, first);
+    while (rows_next(&rows, last, &n, &hash)) {
+        if (count < FEW_ROWS)
+            few[count] = n;
+        t->state.fingerprint -= hash;
+        count++;
+    }
+    rows_end(&rows);
+    if (count > FEW_ROWS || (count > 0 && orphans_need_rows(t->orphans, ino)))
+        garbage_add(t, ino, first, last);
+    else
+        for (uint64_t i = 0; i < count; i++)
+            delete_row(t, ino, few[i]);
+    return count;
+}
+
+/* ---- Chunks ---- */
+
+static void put_in_body(struct txn *t, const struct chunk *chunk, uint64_t ino)
+{
+    uint64_t hash = content_hash(ino, chunk->n, chunk->data, chunk->bytes);
+    if (!chunk->in_body)
+        garbage_take_out(t->sql, ino, chunk->n);
+    sqlite3_stmt *s = sql_get(t->sql, chunk->in_body ? SQL_BODY_UPDATE : SQL_BODY_PUT);
+    sql_bind_u64(t->sql, s, 1, ino);
+    sql_bind_u64(t->sql, s, 2, chunk->n);
+    sql_bind_u64(t->sql, s, 3, hash);
+    sql_bind_blob(t->sql, s, 4, chunk->data, chunk->bytes);
+    sql_run(t->sql, s);
+    t->state.fingerprint += hash - chunk->hash;
+}
+
+/* The first one goes into the head, or out of it, by its size. */
+static void put_chunk(struct txn *t, const struct chunk *chunk, struct inode *inode)
+{
+    bool fits = chunk->n == 0 && chunk->bytes <= TREE_HEAD_BYTES;
+    if (chunk->n == 0)
+        inode->head_bytes = fits ? (uint16_t)chunk->bytes : 0;
+    if (!fits) {
+        put_in_body(t, chunk, inode->attr.ino);
+        return;
+    }
+    memcpy(inode->head, chunk->data, chunk->bytes);
+    if (chunk->in_body) {
+        t->state.fingerprint -= chunk->hash;
+        delete_row(t, inode->attr.ino, 0);
+    }
+}
+
+/* Chunks from the first to the last of these go; the head is chunk 0's. */
+static void drop_chunks(struct txn *t, struct inode *inode, uint64_t first, uint64_t last)
+{
+    uint64_t dropped = has_body(inode, first) ? drop_rows(t, inode->attr.ino, first, last) : 0;
+    if (first == 0 && inode->head_bytes) {
+        inode->head_bytes = 0;
+        dropped++;
+    }
+    count_holes(t, inode, dropped, 0);
+}
+
+/* ---- Changes ---- */
+
+static void write_piece(struct txn *t, struct inode *inode, uint64_t offset, const uint8_t *data,
+                        size_t bytes)
+{
+    struct chunk chunk;
+    size_t at = (size_t)(offset % STORE_CHUNK_BYTES);
+    get_chunk(t, &chunk, inode, offset / STORE_CHUNK_BYTES);
+    bool is_new = chunk.bytes == 0;
+    if (chunk.bytes < at)
+        memset(chunk.data + chunk.bytes, 0, at - chunk.bytes);
+    memcpy(chunk.data + at, data, bytes);
+    if (chunk.bytes < at + bytes)
+        chunk.bytes = at + bytes;
+    put_chunk(t, &chunk, inode);
+    if (inode->attr.size_bytes < offset + bytes)
+        set_size(t, inode, offset + bytes);
+    if (is_new)
+        count_holes(t, inode, 0, 1);
+}
+
+void content_write(struct txn *t, struct inode *inode, uint64_t offset, const void *data,
+                   size_t bytes)
+{
+    const uint8_t *from = data;
+    touch(t, inode);
+    while (bytes > 0) {
+        size_t room = STORE_CHUNK_BYTES - (size_t)(offset % STORE_CHUNK_BYTES);
+        size_t n = room < bytes ? room : bytes;
+        write_piece(t, inode, offset, from, n);
+        from += n;
+        offset += n;
+        bytes -= n;
+    }
+    content_count_blocks(inode);
+}
+
+/* What chunk n holds from `from` to `to` becomes zeroes; at its end, the chunk becomes shorter. */
+static void clear_piece(struct txn *t, struct inode *inode, uint64_t n, size_t from, size_t to)
+{
+    struct chunk chunk;
+    get_chunk(t, &chunk, inode, n);
+    if (chunk.bytes <= from)
+        return;
+    if (from == 0 && to >= chunk.bytes) {
+        drop_chunks(t, inode, n, n);
+        return;
+    }
+    if (to < chunk.bytes)
+        memset(chunk.data + from, 0, to - from);
+    else
+        chunk.bytes = from;
+    put_chunk(t, &chunk, inode);
+}
+
+void content_punch(struct txn *t, struct inode *inode, uint64_t from, uint64_t to)
+{
+    uint64_t first = chunks_of(from), end = to / STORE_CHUNK_BYTES; /* whole ones */
+    if (to >= inode->attr.size_bytes) {
+        to = inode->attr.size_bytes;
+        end = chunks_of(to);
+    }
+    if (from >= to)
+        return;
+    touch(t, inode);
+    if (first < end)
+        drop_chunks(t, inode, first, end - 1);
+    size_t from_at = (size_t)(from % STORE_CHUNK_BYTES), to_at = (size_t)(to % STORE_CHUNK_BYTES);
+    if (first > end) { /* within one */
+        clear_piece(t, inode, end, from_at, to_at);
+    } else {
+        if (from_at)
+            clear_piece(t, inode, first - 1, from_at, STORE_CHUNK_BYTES);
+        if (to_at && end * STORE_CHUNK_BYTES < to)
+            clear_piece(t, inode, end, 0, to_at);
+    }
+    content_count_blocks(inode);
+}
+
+/*
+ * Nothing is set aside for what will be written. To move content would mean to write all that lies
+ * behind it anew.
+ */
+int content_check_range(uint32_t mode, uint64_t offset, uint64_t size_bytes)
+{
+    if (mode & ~(uint32_t)(FALLOC_FL_KEEP_SIZE | FALLOC_FL_ZERO_RANGE) &&
+        mode != (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE))
+        return -EOPNOTSUPP;
+    bool fits = offset <= STORE_MAX_FILE_BYTES && size_bytes <= STORE_MAX_FILE_BYTES - offset;
+    return fits ? 0 : -EFBIG;
+}
+
+void content_resize(struct txn *t, struct inode *inode, uint64_t size_bytes)
+{
+    /* What lies behind the new end must not show again when the file grows, so it is cut off. */
+    if (size_bytes < inode->attr.size_bytes) {
+        uint64_t kept = chunks_of(size_bytes), chunks = chunks_of(inode->attr.size_bytes);
+        content_punch(t, inode, size_bytes, inode->attr.size_bytes);
+        count_holes(t, inode, 0, chunks - kept);
+    }
+    set_size(t, inode, size_bytes);
+    content_count_blocks(inode);
+}
+
+/* ---- Looking ---- */
+
+/* The first chunk from n on that is there; with `hole`, that is not. */
+static uint64_t seek_chunk(struct sql *sql, const struct inode *inode, uint64_t n, bool hole)
+{
+    uint64_t found, hash, end = chunks_of(inode->attr.size_bytes);
+    if (n == 0 && inode->head_bytes) {
+        if (!hole)
+            return 0;
+        n = 1;
+    }
+    if (!has_body(inode, n))
+        return hole ? n : end;
+    struct rows rows;
+    rows_begin(&rows, sql, inode->attr.ino, n);
+    bool any = rows_next(&rows, end - 1, &found, &hash);
+    while (hole && any && found == n) {
+        n++;
+        any = rows_next(&rows, end - 1, &found, &hash);
+    }
+    rows_end(&rows);
+    if (hole)
+        return n;
+    return any ? found : end;
+}
+
+uint64_t content_seek(struct sql *sql, const struct inode *inode, uint64_t offset, bool hole)
+{
+    uint64_t at = seek_chunk(sql, inode, offset / STORE_CHUNK_BYTES, hole) * STORE_CHUNK_BYTES;
+    if (at < offset)
+        return offset;
+    return at < inode->attr.size_bytes ? at : inode->attr.size_bytes;
+}

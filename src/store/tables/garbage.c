@@ -1,0 +1,171 @@
+/* SPDX-License-Identifier: MIT */
+#include "store/tables/garbage.h"
+
+enum { PIECE_ROWS = 8 }; /* what a lone writer may have to wait for: half a MiB */
+
+struct range {
+    uint64_t ino;
+    uint64_t first;
+    uint64_t last;
+};
+
+/* ---- The table ---- */
+
+static bool read_range(struct sql *sql, sqlite3_stmt *s, struct range *out)
+{
+    bool found = sql_step(sql, s);
+    if (found)
+        *out = (struct range){.ino = sql_u64(s, 0), .first = sql_u64(s, 1), .last = sql_u64(s, 2)};
+    sql_done(s);
+    return found;
+}
+
+/* The range that row n is in. */
+static bool find(struct sql *sql, uint64_t ino, uint64_t n, struct range *out)
+{
+    sqlite3_stmt *s = sql_get(sql, SQL_GARBAGE_AT);
+    sql_bind_u64(sql, s, 1, ino);
+    sql_bind_u64(sql, s, 2, n);
+    return read_range(sql, s, out) && out->last >= n;
+}
+
+static void put(struct sql *sql, uint64_t ino, uint64_t first, uint64_t last)
+{
+    sqlite3_stmt *s = sql_get(sql, SQL_GARBAGE_PUT);
+    sql_bind_u64(sql, s, 1, ino);
+    sql_bind_u64(sql, s, 2, first);
+    sql_bind_u64(sql, s, 3, last);
+    sql_run(sql, s);
+}
+
+static void drop(struct sql *sql, uint64_t ino, uint64_t first)
+{
+    sqlite3_stmt *s = sql_get(sql, SQL_GARBAGE_DELETE);
+    sql_bind_u64(sql, s, 1, ino);
+    sql_bind_u64(sql, s, 2, first);
+    sql_run(sql, s);
+}
+
+/* One range takes the place of all that it meets. */
+void garbage_add(struct txn *t, uint64_t ino, uint64_t first, uint64_t last)
+{
+    struct range met;
+    if (find(t->sql, ino, first, &met))
+        first = met.first;
+    if (find(t->sql, ino, last, &met))
+        last = met.last;
+    sqlite3_stmt *s = sql_get(t->sql, SQL_GARBAGE_DELETE_WITHIN);
+    sql_bind_u64(t->sql, s, 1, ino);
+    sql_bind_u64(t->sql, s, 2, first);
+    sql_bind_u64(t->sql, s, 3, last);
+    sql_run(t->sql, s);
+    put(t->sql, ino, first, last);
+    t->garbage = true;
+}
+
+void garbage_take_out(struct sql *sql, uint64_t ino, uint64_t n)
+{
+    struct range range;
+    if (!find(sql, ino, n, &range))
+        return;
+    drop(sql, ino, range.first);
+    if (range.first < n)
+        put(sql, ino, range.first, n - 1);
+    if (n < range.last)
+        put(sql, ino, n + 1, range.last);
+}
+
+/* ---- Walking ---- */
+
+static void next(struct garbage_walk *w)
+{
+    w->any = sql_step(w->sql, w->ranges);
+    if (w->any) {
+        w->first = sql_u64(w->ranges, 0);
+        w->last = sql_u64(w->ranges, 1);
+    }
+}
+
+void garbage_walk_begin(struct garbage_walk *w, struct sql *sql, uint64_t ino)
+{
+    *w = (struct garbage_walk){.sql = sql, .ranges = sql_get(sql, SQL_GARBAGE_LIST)};
+    sql_bind_u64(sql, w->ranges, 1, ino);
+    next(w);
+}
+
+bool garbage_walk_has(struct garbage_walk *w, uint64_t n)
+{
+    while (w->any && w->last < n)
+        next(w);
+    return w->any && w->first <= n;
+}
+
+void garbage_walk_end(struct garbage_walk *w)
+{
+    sql_done(w->ranges);
+}
+
+/* ---- Freeing ---- */
+
+/* The first range that no orphan needs. */
+static bool find_free(struct sql *sql, struct orphans *orphans, struct range *out)
+{
+    bool found = false;
+    sqlite3_stmt *s = sql_get(sql, SQL_GARBAGE_ANY);
+    while (!found && sql_step(sql, s)) {
+        *out = (struct range){.ino = sql_u64(s, 0), .first = sql_u64(s, 1), .last = sql_u64(s, 2)};
+        found = !orphans_need_rows(orphans, out->ino);
+    }
+    sql_done(s);
+    return found;
+}
+
+/* Counts the range's rows, up to `most`; *last is where those end. */
+static unsigned count_rows(struct sql *sql, const struct range *range, unsigned most,
+                           uint64_t *last)
+{
+    sqlite3_stmt *s = sql_get(sql, SQL_GARBAGE_ROWS);
+    unsigned rows = 0;
+    *last = range->last;
+    sql_bind_u64(sql, s, 1, range->ino);
+    sql_bind_u64(sql, s, 2, range->first);
+    while (rows < most && sql_step(sql, s) && sql_u64(s, 0) == range->ino &&
+           sql_u64(s, 1) <= range->last) {
+        *last = sql_u64(s, 1);
+        rows++;
+    }
+    sql_done(s);
+    if (rows < most)
+        *last = range->last;
+    return rows;
+}
+
+/* Frees up to `most` rows of the range; returns how many. */
+static unsigned free_rows(struct sql *sql, const struct range *range, unsigned most)
+{
+    uint64_t last;
+    unsigned rows = count_rows(sql, range, most, &last);
+    sqlite3_stmt *s = sql_get(sql, SQL_GARBAGE_FREE);
+    sql_bind_u64(sql, s, 1, range->ino);
+    sql_bind_u64(sql, s, 2, range->first);
+    sql_bind_u64(sql, s, 3, last);
+    sql_run(sql, s);
+    drop(sql, range->ino, range->first);
+    if (last < range->last)
+        put(sql, range->ino, last + 1, range->last);
+    return rows;
+}
+
+enum garbage_left garbage_free_some(struct sql *sql, struct orphans *orphans)
+{
+    struct range range;
+    unsigned rows = 0, ranges = 0;
+    while (rows + ranges < PIECE_ROWS && find_free(sql, orphans, &range)) {
+        rows += free_rows(sql, &range, PIECE_ROWS - rows);
+        ranges++;
+    }
+    if (ranges)
+        return GARBAGE_MORE;
+    bool any = read_range(sql, sql_get(sql, SQL_GARBAGE_ANY), &range);
+    return any ? GARBAGE_NEEDED : GARBAGE_NONE;
+}

@@ -1,0 +1,343 @@
+/* SPDX-License-Identifier: MIT */
+#include "store/tables/tree.h"
+
+#include <assert.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <xxhash.h>
+
+#include "base/bytes.h"
+#include "store/apply/expiry.h"
+#include "store/cache/touched.h"
+#include "store/locks/shm_names.h"
+#include "store/tables/content.h"
+#include "store/tables/inode_names.h"
+#include "store/tables/paths.h"
+#include "store/tables/schema.h"
+#include "store/tables/xattrs.h"
+
+enum { ROW_FIELDS = 12, INODE_FIELDS = 11, HEAD_PARAMETER = 12, HEAD_COLUMN = 10 };
+
+uint64_t tree_row_hash(enum tree_row kind, const uint64_t *fields, size_t count, const void *tail,
+                       size_t tail_bytes)
+{
+    uint8_t fixed[8 * (ROW_FIELDS + 1)];
+    struct bytes_writer w = bytes_writer(fixed, sizeof(fixed));
+    bytes_put_u64(&w, kind);
+    for (size_t i = 0; i < count; i++)
+        bytes_put_u64(&w, fields[i]);
+    assert(!w.bad);
+    uint64_t hash = XXH3_64bits(fixed, bytes_written(&w));
+    return tail_bytes ? XXH3_64bits_withSeed(tail, tail_bytes, hash) : hash;
+}
+
+/* ---- State ---- */
+
+void tree_load_state(struct sql *sql, struct store_state *state)
+{
+    sqlite3_stmt *s = sql_get(sql, SQL_STATE_GET);
+    if (sql_step(sql, s))
+        *state = (struct store_state){.applied_index = sql_u64(s, 0),
+                                      .applied_term = sql_u64(s, 1),
+                                      .last_stamp = sql_u64(s, 2),
+                                      .next_cookie = sql_u64(s, 3),
+                                      .next_session = sql_u64(s, 4),
+                                      .keys = sql_u64(s, 5),
+                                      .bytes = sql_u64(s, 6),
+                                      .inodes = sql_u64(s, 7),
+                                      .fingerprint = sql_u64(s, 8)};
+    sql_done(s);
+}
+
+void tree_save_state(struct txn *t)
+{
+    const struct store_state *state = &t->state;
+    const uint64_t row[] = {state->applied_index, state->applied_term, state->last_stamp,
+                            state->next_cookie,   state->next_session, state->keys,
+                            state->bytes,         state->inodes,       state->fingerprint};
+    sqlite3_stmt *s = sql_get(t->sql, SQL_STATE_PUT);
+    for (int i = 0; i < (int)(sizeof(row) / sizeof(row[0])); i++)
+        sql_bind_u64(t->sql, s, i + 1, row[i]);
+    sql_run(t->sql, s);
+}
+
+uint32_t tree_load_level(struct sql *sql)
+{
+    sqlite3_stmt *s = sql_get(sql, SQL_LEVEL_GET);
+    uint32_t level = sql_step(sql, s) ? (uint32_t)sql_u64(s, 0) : 0;
+    sql_done(s);
+    return level;
+}
+
+void tree_raise_level(struct txn *t, uint32_t level)
+{
+    uint32_t before = t->level;
+    if (level <= before)
+        return;
+    t->level = level;
+    sqlite3_stmt *s = sql_get(t->sql, SQL_LEVEL_PUT);
+    sql_bind_u64(t->sql, s, 1, level);
+    sql_run(t->sql, s);
+    s = sql_get(t->sql, SQL_LEVEL_PUT_FORMAT);
+    sql_bind_u64(t->sql, s, 1, SCHEMA_LEVEL_FORMAT);
+    sql_run(t->sql, s);
+    if (before == 0)
+        shm_names_note_all(t);
+}
+
+/* ---- What is touched ---- */
+
+static void touch_inode(struct txn *t, uint64_t ino, const struct inode *inode, bool data)
+{
+    if (t->touched)
+        touched_inode(t->touched, ino, inode, data);
+}
+
+/* Nobody sees the names in directory 0 (nameless.h). */
+static void touch_name(struct txn *t, uint64_t dir, struct name name, uint64_t ino, bool added)
+{
+    if (t->touched && dir)
+        touched_name(t->touched, dir, name.text, name.bytes, ino, added);
+}
+
+/* ---- Inodes ---- */
+
+/*
+ * What is particular to a type of inode shares a column, and what few have stands above the mode,
+ * so that a plain file has the row that the first release gave it.
+ */
+enum { MODE_BITS = 16 };
+
+/* A file has both in its column: it has no more than 2^24 chunks. */
+enum { HOLE_BITS = 25 };
+
+uint64_t tree_writer(uint64_t incarnation)
+{
+    return incarnation >> HOLE_BITS;
+}
+
+void tree_note_writer(const struct txn *t, struct inode *inode)
+{
+    if (t->level >= 1)
+        inode->writer = tree_writer(t->node);
+}
+
+static uint64_t mode_column(const struct inode *inode)
+{
+    return inode->attr.mode | (uint64_t)inode->attr.has_xattrs << MODE_BITS;
+}
+
+static uint64_t dotdot_column(const struct inode *inode)
+{
+    switch (inode->attr.mode & S_IFMT) {
+    case S_IFDIR:
+        return inode->dotdot;
+    case S_IFREG:
+        return inode->holes | inode->writer << HOLE_BITS;
+    default:
+        return inode->attr.rdev;
+    }
+}
+
+static void read_dotdot_column(uint64_t column, struct inode *inode)
+{
+    inode->dotdot = 0;
+    inode->holes = 0;
+    inode->writer = 0;
+    switch (inode->attr.mode & S_IFMT) {
+    case S_IFDIR:
+        inode->dotdot = column;
+        break;
+    case S_IFREG:
+        inode->holes = column & ((1 << HOLE_BITS) - 1);
+        inode->writer = column >> HOLE_BITS;
+        break;
+    default:
+        inode->attr.rdev = (uint32_t)column;
+    }
+}
+
+void tree_read_inode(sqlite3_stmt *s, int column, uint64_t ino, struct inode *inode)
+{
+    uint64_t mode = sql_u64(s, column);
+    inode->attr = (struct store_attr){.ino = ino,
+                                      .mode = mode & ((1 << MODE_BITS) - 1),
+                                      .has_xattrs = (uint32_t)(mode >> MODE_BITS),
+                                      .uid = (uint32_t)sql_u64(s, column + 1),
+                                      .gid = (uint32_t)sql_u64(s, column + 2),
+                                      .nlink = (uint32_t)sql_u64(s, column + 3),
+                                      .size_bytes = sql_u64(s, column + 4),
+                                      .atime_ns = (int64_t)sql_u64(s, column + 5),
+                                      .mtime_ns = (int64_t)sql_u64(s, column + 6),
+                                      .ctime_ns = (int64_t)sql_u64(s, column + 7),
+                                      .version = sql_u64(s, column + 8)};
+    read_dotdot_column(sql_u64(s, column + 9), inode);
+    content_count_blocks(inode);
+    inode->head_bytes = 0;
+}
+
+void tree_read_head(sqlite3_stmt *s, int column, struct inode *inode)
+{
+    size_t bytes = (size_t)sqlite3_column_bytes(s, column);
+    inode->head_bytes = (uint16_t)(bytes < TREE_HEAD_BYTES ? bytes : TREE_HEAD_BYTES);
+    if (bytes)
+        memcpy(inode->head, sqlite3_column_blob(s, column), inode->head_bytes);
+}
+
+bool tree_read(struct sql *sql, uint64_t ino, struct inode *inode)
+{
+    sqlite3_stmt *s = sql_get(sql, SQL_INODE_GET);
+    sql_bind_u64(sql, s, 1, ino);
+    bool found = sql_step(sql, s);
+    if (found) {
+        tree_read_inode(s, 0, ino, inode);
+        tree_read_head(s, HEAD_COLUMN, inode);
+    }
+    sql_done(s);
+    return found;
+}
+
+bool tree_get(struct txn *t, uint64_t ino, struct inode *inode)
+{
+    return tree_read(t->sql, ino, inode);
+}
+
+static void inode_fields(const struct inode *inode, uint64_t fields[INODE_FIELDS])
+{
+    const struct store_attr *a = &inode->attr;
+    const uint64_t row[INODE_FIELDS] = {a->ino,
+                                        mode_column(inode),
+                                        a->uid,
+                                        a->gid,
+                                        a->nlink,
+                                        a->size_bytes,
+                                        (uint64_t)a->atime_ns,
+                                        (uint64_t)a->mtime_ns,
+                                        (uint64_t)a->ctime_ns,
+                                        a->version,
+                                        dotdot_column(inode)};
+    memcpy(fields, row, sizeof(row));
+}
+
+/* Counts the inode in the totals and the fingerprint; `sign` is 1 or -1. */
+static void count_inode(struct txn *t, const struct inode *inode, int sign)
+{
+    uint64_t fields[INODE_FIELDS];
+    inode_fields(inode, fields);
+    uint64_t by = (uint64_t)sign;
+    t->state.fingerprint += by * tree_row_hash(TREE_ROW_INODE, fields, INODE_FIELDS, NULL, 0);
+    if (inode->head_bytes)
+        t->state.fingerprint +=
+            by * content_hash(inode->attr.ino, 0, inode->head, inode->head_bytes);
+    t->state.inodes += by;
+    if (!S_ISDIR(inode->attr.mode)) {
+        t->state.keys += by;
+        t->state.bytes += by * inode->attr.size_bytes;
+    }
+}
+
+static void put_inode(struct txn *t, enum sql_statement how, const struct inode *inode)
+{
+    uint64_t fields[INODE_FIELDS];
+    inode_fields(inode, fields);
+    sqlite3_stmt *s = sql_get(t->sql, how);
+    for (int i = 0; i < INODE_FIELDS; i++)
+        sql_bind_u64(t->sql, s, i + 1, fields[i]);
+    if (how != SQL_INODE_UPDATE)
+        sql_bind_blob(t->sql, s, HEAD_PARAMETER, inode->head, inode->head_bytes);
+    sql_run(t->sql, s);
+}
+
+void tree_add(struct txn *t, const struct inode *inode)
+{
+    put_inode(t, SQL_INODE_ADD, inode);
+    count_inode(t, inode, 1);
+    if (t->touched)
+        touched_new_inode(t->touched, inode);
+}
+
+void tree_update(struct txn *t, const struct inode *before, const struct inode *after)
+{
+    bool same = before->head_bytes == after->head_bytes &&
+                memcmp(before->head, after->head, after->head_bytes) == 0;
+    put_inode(t, same ? SQL_INODE_UPDATE : SQL_INODE_UPDATE_HEAD, after);
+    count_inode(t, before, -1);
+    count_inode(t, after, 1);
+    if (after->attr.has_xattrs)
+        expiry_note_change(t, after);
+    touch_inode(t, after->attr.ino, after, false);
+}
+
+void tree_remove(struct txn *t, const struct inode *inode)
+{
+    struct inode gone = *inode;
+    if (!S_ISDIR(inode->attr.mode))
+        content_resize(t, &gone, 0);
+    if (inode->attr.has_xattrs) {
+        expiry_forget(t, inode->attr.ino);
+        xattrs_remove_all(t, inode->attr.ino);
+    }
+    sqlite3_stmt *s = sql_get(t->sql, SQL_INODE_DELETE);
+    sql_bind_u64(t->sql, s, 1, inode->attr.ino);
+    sql_run(t->sql, s);
+    count_inode(t, inode, -1);
+    touch_inode(t, inode->attr.ino, NULL, false);
+}
+
+/* ---- Names ---- */
+
+static uint64_t dentry_hash(uint64_t parent, struct name name, const struct dentry *dentry)
+{
+    const uint64_t fields[] = {parent, dentry->ino, dentry->cookie};
+    return tree_row_hash(TREE_ROW_DENTRY, fields, 3, name.text, name.bytes);
+}
+
+bool tree_find(struct txn *t, uint64_t parent, struct name name, struct dentry *dentry)
+{
+    sqlite3_stmt *s = sql_get(t->sql, SQL_DENTRY_GET);
+    sql_bind_u64(t->sql, s, 1, parent);
+    sql_bind_blob(t->sql, s, 2, name.text, name.bytes);
+    bool found = sql_step(t->sql, s);
+    if (found)
+        *dentry = (struct dentry){.ino = sql_u64(s, 0), .cookie = sql_u64(s, 1)};
+    sql_done(s);
+    return found;
+}
+
+void tree_link(struct txn *t, uint64_t parent, struct name name, uint64_t ino)
+{
+    struct dentry dentry = {.ino = ino, .cookie = t->state.next_cookie++};
+    sqlite3_stmt *s = sql_get(t->sql, SQL_DENTRY_PUT);
+    sql_bind_u64(t->sql, s, 1, parent);
+    sql_bind_blob(t->sql, s, 2, name.text, name.bytes);
+    sql_bind_u64(t->sql, s, 3, ino);
+    sql_bind_u64(t->sql, s, 4, dentry.cookie);
+    sql_run(t->sql, s);
+    t->state.fingerprint += dentry_hash(parent, name, &dentry);
+    shm_names_note(t, parent, name, ino, true);
+    inode_names_note(t, parent, name, ino, true);
+    paths_note(t, parent, name, ino, true);
+    touch_name(t, parent, name, ino, true);
+}
+
+void tree_unlink(struct txn *t, uint64_t parent, struct name name, const struct dentry *dentry)
+{
+    sqlite3_stmt *s = sql_get(t->sql, SQL_DENTRY_DELETE);
+    sql_bind_u64(t->sql, s, 1, parent);
+    sql_bind_blob(t->sql, s, 2, name.text, name.bytes);
+    sql_run(t->sql, s);
+    t->state.fingerprint -= dentry_hash(parent, name, dentry);
+    shm_names_note(t, parent, name, dentry->ino, false);
+    inode_names_note(t, parent, name, dentry->ino, false);
+    paths_note(t, parent, name, dentry->ino, false);
+    touch_name(t, parent, name, dentry->ino, false);
+}
+
+bool tree_is_empty(struct txn *t, uint64_t dir)
+{
+    sqlite3_stmt *s = sql_get(t->sql, SQL_DENTRY_ANY);
+    sql_bind_u64(t->sql, s, 1, dir);
+    bool any = sql_step(t->sql, s);
+    sql_done(s);
+    return !any;
+}

@@ -1,0 +1,118 @@
+/* SPDX-License-Identifier: MIT */
+#include "store/tables/xattrs.h"
+
+#include <errno.h>
+#include <string.h>
+#include <xxhash.h>
+
+struct name xattrs_name(const char *text)
+{
+    return (struct name){.text = text, .bytes = (uint8_t)strlen(text)};
+}
+
+static uint64_t row_hash(uint64_t ino, struct name name, uint64_t value_hash)
+{
+    const uint64_t fields[] = {ino, value_hash};
+    return tree_row_hash(TREE_ROW_XATTR, fields, 2, name.text, name.bytes);
+}
+
+static sqlite3_stmt *get(struct sql *sql, enum sql_statement which, uint64_t ino, struct name name)
+{
+    sqlite3_stmt *s = sql_get(sql, which);
+    sql_bind_u64(sql, s, 1, ino);
+    sql_bind_blob(sql, s, 2, name.text, name.bytes);
+    return s;
+}
+
+ssize_t xattrs_get(struct sql *sql, uint64_t ino, struct name name, void *value, size_t room)
+{
+    sqlite3_stmt *s = get(sql, SQL_XATTR_GET, ino, name);
+    ssize_t bytes = -ENODATA;
+    if (sql_step(sql, s)) {
+        bytes = sqlite3_column_bytes(s, 1);
+        if (bytes > 0 && (size_t)bytes <= room)
+            memcpy(value, sqlite3_column_blob(s, 1), (size_t)bytes);
+    }
+    sql_done(s);
+    return bytes;
+}
+
+void xattrs_list(struct sql *sql, uint64_t ino,
+                 void (*each)(void *ctx, struct name name, size_t value_bytes), void *ctx)
+{
+    sqlite3_stmt *s = sql_get(sql, SQL_XATTR_LIST);
+    sql_bind_u64(sql, s, 1, ino);
+    while (sql_step(sql, s)) {
+        struct name name = {.text = sqlite3_column_blob(s, 0),
+                            .bytes = (uint8_t)sqlite3_column_bytes(s, 0)};
+        each(ctx, name, sql_u64(s, 1));
+    }
+    sql_done(s);
+}
+
+/* ---- Changes ---- */
+
+static bool find(struct txn *t, uint64_t ino, struct name name, uint64_t *value_hash)
+{
+    sqlite3_stmt *s = get(t->sql, SQL_XATTR_GET, ino, name);
+    bool found = sql_step(t->sql, s);
+    if (found)
+        *value_hash = sql_u64(s, 0);
+    sql_done(s);
+    return found;
+}
+
+static bool take_out(struct txn *t, uint64_t ino, struct name name)
+{
+    uint64_t hash;
+    if (!find(t, ino, name, &hash))
+        return false;
+    t->state.fingerprint -= row_hash(ino, name, hash);
+    sql_run(t->sql, get(t->sql, SQL_XATTR_DELETE, ino, name));
+    return true;
+}
+
+void xattrs_put(struct txn *t, struct inode *inode, struct name name, const void *value,
+                size_t bytes)
+{
+    uint64_t hash = XXH3_64bits(value, bytes);
+    take_out(t, inode->attr.ino, name);
+    sqlite3_stmt *s = get(t->sql, SQL_XATTR_PUT, inode->attr.ino, name);
+    sql_bind_u64(t->sql, s, 3, hash);
+    sql_bind_blob(t->sql, s, 4, value, bytes);
+    sql_run(t->sql, s);
+    t->state.fingerprint += row_hash(inode->attr.ino, name, hash);
+    inode->attr.has_xattrs = true;
+}
+
+static bool has_any(struct txn *t, uint64_t ino)
+{
+    sqlite3_stmt *s = sql_get(t->sql, SQL_XATTR_LIST);
+    sql_bind_u64(t->sql, s, 1, ino);
+    bool any = sql_step(t->sql, s);
+    sql_done(s);
+    return any;
+}
+
+bool xattrs_remove(struct txn *t, struct inode *inode, struct name name)
+{
+    if (!inode->attr.has_xattrs || !take_out(t, inode->attr.ino, name))
+        return false;
+    inode->attr.has_xattrs = has_any(t, inode->attr.ino);
+    return true;
+}
+
+void xattrs_remove_all(struct txn *t, uint64_t ino)
+{
+    sqlite3_stmt *s = sql_get(t->sql, SQL_XATTR_HASHES);
+    sql_bind_u64(t->sql, s, 1, ino);
+    while (sql_step(t->sql, s)) {
+        struct name name = {.text = sqlite3_column_blob(s, 0),
+                            .bytes = (uint8_t)sqlite3_column_bytes(s, 0)};
+        t->state.fingerprint -= row_hash(ino, name, sql_u64(s, 1));
+    }
+    sql_done(s);
+    s = sql_get(t->sql, SQL_XATTR_DELETE_ALL);
+    sql_bind_u64(t->sql, s, 1, ino);
+    sql_run(t->sql, s);
+}

@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * xattrs.h - extended attributes, a row each.
+ *
+ * An inode that has some says so itself (store_attr.has_xattrs), so nobody looks for those of any
+ * other. The caller keeps that in step, and adds or updates the inode.
+ *
+ * Threads: any that has a transaction; to change, the one that applies.
+ */
+#ifndef RAFTFS_STORE_XATTRS_H
+#define RAFTFS_STORE_XATTRS_H
+
+#include <sys/types.h>
+
+#include "store/tables/tree.h"
+
+/* As Linux has them, but for the last, which is what all of one inode may take. */
+enum {
+    XATTRS_VALUE_BYTES = 65536,
+    XATTRS_NAMES_BYTES = 65536, /* in a list of all */
+    XATTRS_BYTES = 1024 * 1024,
+};
+
+struct name xattrs_name(const char *text);
+
+/* The value's size, or -ENODATA. What does not fit into `room` bytes is left out. */
+ssize_t xattrs_get(struct sql *sql, uint64_t ino, struct name name, void *value, size_t room);
+
+/* Calls `each` for each, in order of their names. */
+void xattrs_list(struct sql *sql, uint64_t ino,
+                 void (*each)(void *ctx, struct name name, size_t value_bytes), void *ctx);
+
+void xattrs_put(struct txn *t, struct inode *inode, struct name name, const void *value,
+                size_t bytes);
+bool xattrs_remove(struct txn *t, struct inode *inode, struct name name); /* false: is not there */
+void xattrs_remove_all(struct txn *t, uint64_t ino);
+
+#endif
