@@ -7,9 +7,9 @@
 #include "base/clock.h"
 #include "base/file.h"
 #include "base/memory.h"
-#include "node/metrics.h"
 #include "node/node_state.h"
-#include "node/status.h"
+#include "node/status/metrics.h"
+#include "node/status/status.h"
 #include "store/tables/tree.h"
 
 /* A leader with a lease, or who has its grant, knows what is newest. */

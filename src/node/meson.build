@@ -1,15 +1,16 @@
 sources = files(
-  'applier.c', 'backend.c', 'event_lines.c', 'health.c', 'loop.c', 'metrics.c', 'node.c',
-  'opening.c', 'reconcile.c', 'status.c', 'status_files.c', 'vitals.c',
+  'applier.c', 'backend.c', 'loop.c', 'node.c', 'opening.c', 'reconcile.c',
   'identity/belonging.c', 'identity/datadir.c', 'identity/filing.c', 'identity/joining.c',
-  'identity/past.c',
-  'identity/renamed.c', 'identity/starts.c',
+  'identity/past.c', 'identity/renamed.c', 'identity/starts.c',
   'repair/damage.c', 'repair/offline.c', 'repair/recover.c', 'repair/restore.c',
-  'requests/ages.c', 'requests/barriers.c', 'requests/changes.c', 'requests/contact.c', 'requests/expiring.c',
-  'requests/handover.c', 'requests/leases.c',
-  'requests/members.c', 'requests/orders.c', 'requests/view.c', 'requests/wish.c',
+  'requests/ages.c', 'requests/barriers.c', 'requests/changes.c', 'requests/contact.c',
+  'requests/expiring.c', 'requests/handover.c', 'requests/leases.c', 'requests/members.c',
+  'requests/orders.c', 'requests/view.c', 'requests/wish.c',
   'snapshot/catchup.c', 'snapshot/compaction.c', 'snapshot/fetching.c', 'snapshot/intake.c',
-  'snapshot/rescue.c', 'snapshot/serving.c', 'snapshot/snapshots.c')
+  'snapshot/rescue.c', 'snapshot/serving.c', 'snapshot/snapshots.c',
+  'status/event_lines.c', 'status/health.c', 'status/metrics.c', 'status/status.c',
+  'status/status_files.c', 'status/vitals.c',
+)
 daemon_sources += sources
 node_lib = static_library('node', sources,
   include_directories: inc, dependencies: [uv, threads])

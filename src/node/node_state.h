@@ -11,8 +11,6 @@
 #include "base/inbox.h"
 #include "fuse/mount.h"
 #include "node/applier.h"
-#include "node/event_lines.h"
-#include "node/health.h"
 #include "node/identity/filing.h"
 #include "node/identity/joining.h"
 #include "node/identity/starts.h"
@@ -29,7 +27,9 @@
 #include "node/snapshot/rescue.h"
 #include "node/snapshot/serving.h"
 #include "node/snapshot/snapshots.h"
-#include "node/status_files.h"
+#include "node/status/event_lines.h"
+#include "node/status/health.h"
+#include "node/status/status_files.h"
 
 enum { NODE_PATH_BYTES = 4096 };
 

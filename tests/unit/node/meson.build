@@ -9,7 +9,7 @@ node_tests = {
   'contact': ['requests/contact'],
   'datadir': ['identity/datadir'],
   'fetching': ['snapshot/fetching'],
-  'health': ['health'],
+  'health': ['status/health'],
 }
 foreach name, units : node_tests
   sources = []

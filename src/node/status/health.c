@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "node/health.h"
+#include "node/status/health.h"
 
 #include <string.h>
 

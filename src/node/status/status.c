@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "node/status.h"
+#include "node/status/status.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "node/metrics.h"
+#include "node/status/metrics.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -8,7 +8,7 @@
 #include "base/build.h"
 #include "base/report.h"
 #include "base/text.h"
-#include "node/status.h"
+#include "node/status/status.h"
 
 enum { LABELS_BYTES = 128 };
 

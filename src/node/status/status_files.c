@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "node/status_files.h"
+#include "node/status/status_files.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "node/event_lines.h"
+#include "node/status/event_lines.h"
 
 #include <stdio.h>
 #include <string.h>
