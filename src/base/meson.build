@@ -1,5 +1,5 @@
-sources = files('buf.c', 'crc32c.c', 'file.c', 'inbox.c', 'memory.c', 'report.c', 'service.c',
-  'text.c', 'thread.c')
+sources = files('buf.c', 'crc32c.c', 'file.c', 'inbox.c', 'map.c', 'memory.c', 'report.c',
+  'service.c', 'text.c', 'thread.c')
 daemon_sources += sources
 base = static_library('base', sources,
   include_directories: inc, dependencies: [isal, uv])

@@ -1,5 +1,5 @@
 sources = files(
-  'channel.c', 'map.c', 'mount.c', 'mountpoint.c',
+  'channel.c', 'mount.c', 'mountpoint.c',
   'cache/kernel_cache.c', 'cache/notify.c', 'cache/revocation.c',
   'file/deferred.c', 'file/handle.c', 'file/pins.c',
   'inotify/answers.c', 'inotify/backlog.c', 'inotify/budget.c', 'inotify/foreign.c',

@@ -16,12 +16,12 @@
 
 #include "backend.h"
 #include "base/inbox.h"
+#include "base/map.h"
 #include "fuse/cache/notify.h"
 #include "fuse/channel.h"
 #include "fuse/file/pins.h"
 #include "fuse/inotify/relay.h"
 #include "fuse/lock/held_locks.h"
-#include "fuse/map.h"
 #include "fuse/mount.h"
 #include "fuse/request/tally.h"
 #include "fuse/request/timer.h"

@@ -12,7 +12,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "fuse/map.h"
+#include "base/map.h"
 #include "store/store.h"
 
 /* By what the kernel checks permissions. */

@@ -29,9 +29,9 @@
 
 #include <sys/queue.h>
 
+#include "base/map.h"
 #include "fuse/cache/revocation.h"
 #include "fuse/file/pins.h"
-#include "fuse/map.h"
 #include "fuse/mount_state.h"
 #include "fuse/nodeid.h"
 #include "fuse/request/timer.h"

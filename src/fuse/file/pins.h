@@ -17,7 +17,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "fuse/map.h"
+#include "base/map.h"
 #include "store/store.h"
 
 enum {

@@ -13,7 +13,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "fuse/map.h"
+#include "base/map.h"
 
 struct watches {
     uint64_t device;   /* the mount's, as fdinfo has it */

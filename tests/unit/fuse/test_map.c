@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "fuse/map.h"
+#include "base/map.h"
 
 /* So many that a search from the first bucket for each of them would not end within the test. */
 enum { MANY = 2 * 1000 * 1000 };

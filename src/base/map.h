@@ -5,8 +5,8 @@
  * Chained buckets that double as the map fills. Several objects may have the same number; walk them
  * with map_next(). No lock of its own, and objects are neither allocated nor freed here.
  */
-#ifndef RAFTFS_FUSE_MAP_H
-#define RAFTFS_FUSE_MAP_H
+#ifndef RAFTFS_BASE_MAP_H
+#define RAFTFS_BASE_MAP_H
 
 #include <stddef.h>
 #include <stdint.h>

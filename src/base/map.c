@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "fuse/map.h"
+#include "base/map.h"
 
 #include <assert.h>
 
