@@ -9,7 +9,7 @@
  *
  *     level  understood from   adds
  *     0      commit 7478b5e    store format 3, log format 2, protocol 5
- *     1      the next release  store format 4: an older release does not open it;
+ *     1      commit 0730486    store format 4: an older release does not open it;
  *                              an unknown command stops a node, and is never skipped;
  *                              stamps follow the leader's clock (store/apply/apply.c);
  *                              CREATE leaves another user's file in a sticky directory to a
@@ -20,6 +20,7 @@
  *                              locks, and a lease in commands (store/locks/locks.h);
  *                              files that expire (store/apply/expiry.h);
  *                              who has changed a file last (store/tables/tree.h)
+ *     2      version 0.2.0     rewrites (store/apply/rewrites.h)
  *
  * The level is part of the replicated configuration (struct raft_config). It starts at 0, and the
  * leader raises it, for good, once every member has greeted with a release that understands the
@@ -31,7 +32,7 @@
 #define RAFTFS_BASE_LEVEL_H
 
 enum {
-    LEVEL_HIGHEST = 1, /* that this program understands */
+    LEVEL_HIGHEST = 2, /* that this program understands */
 };
 
 #endif
