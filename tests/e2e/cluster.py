@@ -27,6 +27,7 @@ import zlib
 RAFTFS = os.environ.get("RAFTFS", "build/none/src/raftfs")
 PLAIN = os.environ.get("RAFTFS_PLAIN", RAFTFS)
 PATIENCE_S = 60
+LEVEL_HIGHEST = 2  # as in src/base/level.h
 SOAK_S = int(os.environ.get("RAFTFS_SOAK_S", "0"))  # how much longer test_all_at_once goes on
 TAGS = itertools.count()
 KEPT_PORTS = []
@@ -228,6 +229,9 @@ class Node:
     def wait_quorum(self, members):
         return self.wait(f"a quorum of all {members}",
                          lambda s: s["quorum"] == f"yes {members}/{members}" and s["leader"] != "-")
+
+    def wait_level(self, level=LEVEL_HIGHEST):
+        return self.wait(f"feature level {level}", lambda s: s["feature_level"] == str(level))
 
     def open_root(self):
         """

@@ -28,7 +28,7 @@ def test_a_data_directory_goes_on(cluster, commit):
     assert without_numbers(describe(then)) == without_numbers(expected["snapshot"])
     assert os.listxattr(f"{then}/hole") == []
     node.write("k", "v")
-    node.wait("the new feature level", lambda s: s["feature_level"] == "1")
+    node.wait_level()
     node.kill()
     node.restart()
     cluster.add().start(join=node.address)

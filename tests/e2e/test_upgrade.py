@@ -104,7 +104,7 @@ def test_every_mount_is_written_and_read_meanwhile(cluster, old):
             writers.wait_progress()
         use_what_is_new(cluster)
         for node in cluster.nodes:
-            node.wait("the new feature level", lambda s: s["feature_level"] == "1")
+            node.wait_level()
         writers.wait_progress()
 
     # There is no way back now, and nothing is lost by trying.
@@ -151,7 +151,7 @@ def test_a_member_that_is_away_holds_back_the_level_and_nothing_else(cluster, ol
     assert status["feature_level"] == "0"
     assert node.shell(f"rm .raft/members/{away.name}").returncode == 0
     for node in cluster.nodes:
-        node.wait("the new feature level", lambda s: s["feature_level"] == "1")
+        node.wait_level()
         assert node.status()["health"] == "ok"
     cluster.wait_equal()
 
@@ -205,7 +205,7 @@ def test_locks_pass_over_with_their_holders(cluster, old):
         fcntl.flock(here, fcntl.LOCK_EX)
         fcntl.lockf(here, fcntl.LOCK_SH, 5, 10)
         run_instead(kept, RAFTFS)
-        while new.status()["feature_level"] != "1":
+        while new.status()["feature_level"] == "0":
             assert not is_free(also_here)
         assert not is_free(also_here)
         with opened(kept.path("f")) as there:

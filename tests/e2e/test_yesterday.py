@@ -280,7 +280,7 @@ def changed(path):
 def test_who_changed_it_last(three):
     one, two, other = three.nodes
     for node in three.nodes:
-        node.wait("the feature level", lambda s: s["feature_level"] == "1")
+        node.wait_level()
     two.write("f", "x")
     first = changed(one.path("f"))
     assert first[2] == "node2" and first[0] <= int(one.status()["applied_index"])
