@@ -206,7 +206,7 @@ static void take_sealed(struct net_conn *c, const void *sealed, size_t bytes)
         n = room ? tls_read(c->tls, c->in + c->in_bytes, room) : UV_ENOBUFS;
         if (n < 0)
             break;
-        if (!was_open && tls_is_open(c->tls))
+        if (!was_open)
             memcpy(c->key_id, tls_key_id(c->tls), sizeof(c->key_id));
         c->in_bytes += (size_t)n;
         if (n > 0 && !c->held_for)
@@ -240,6 +240,7 @@ static void begin_dialled(struct net_conn *c)
 {
     const struct keys *keys = &c->net->keys;
     const struct key *key = &keys->list[c->nth_key < keys->count ? c->nth_key : 0];
+    memcpy(c->key_id, key->id, sizeof(c->key_id));
     if (key_is_none(key))
         return;
     c->tls = tls_dial(key);

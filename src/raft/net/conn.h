@@ -63,7 +63,7 @@ struct net_conn {
     char remote[64];      /* for messages */
 
     struct tls *tls;              /* NULL: in clear */
-    uint8_t key_id[KEY_ID_BYTES]; /* of the key that is spoken; all 0: none */
+    uint8_t key_id[KEY_ID_BYTES]; /* of its key, once chosen; all 0: none, or not yet */
     unsigned nth_key;             /* with which this node dials, from 0 */
     bool is_begun;                /* its first bytes have told whether it is TLS */
 

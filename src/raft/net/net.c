@@ -79,6 +79,18 @@ static void report_tick(struct raft_net *net, uint64_t now_ms)
 /* ---- Keys ---- */
 
 /*
+ * A connection chooses its key, or `none`, early in the handshake and is never asked again. One
+ * that has not chosen yet is checked against the keys of that moment.
+ */
+static bool has_chosen_key(const struct net_conn *c)
+{
+    static const uint8_t none[KEY_ID_BYTES];
+    if (c->role->dials)
+        return c->in != NULL; /* net_conn_start() has run */
+    return c->greeted || memcmp(c->key_id, none, KEY_ID_BYTES) != 0;
+}
+
+/*
  * Connections under a key that is not there any more end. What this node dialled with another one
  * than the first is dialled anew: a mistake in a new key shows while the old one still works.
  */
@@ -86,7 +98,8 @@ static void hang_up_on_old_keys(struct raft_net *net)
 {
     for (struct net_conn *c = net->conns; c; c = c->next) {
         bool is_first = memcmp(c->key_id, net->keys.list[0].id, KEY_ID_BYTES) == 0;
-        if (c->greeted && (c->role->dials ? !is_first : !keys_find(&net->keys, c->key_id)))
+        bool removed = has_chosen_key(c) && !keys_find(&net->keys, c->key_id);
+        if (removed || (c->greeted && c->role->dials && !is_first))
             net_conn_close(c, UV_ECANCELED);
     }
 }
