@@ -37,6 +37,11 @@ static void on_damaged_query(void *ctx)
     node_wake(n);
 }
 
+static void on_wal_corruption(void *ctx)
+{
+    node_ends(ctx, FAULT_DAMAGED);
+}
+
 static void on_touching(void *ctx, const struct store_touched *items, uint32_t count)
 {
     struct node *n = ctx;
@@ -63,6 +68,7 @@ static int open_store(struct node *n, bool create)
                                     .ctx = n,
                                     .is_open = is_open,
                                     .on_damage = on_damaged_query,
+                                    .on_wal_corruption = on_wal_corruption,
                                     .touching = on_touching,
                                     .touched = on_touched};
     return store_open(&options, &n->store, n->why);

@@ -161,7 +161,8 @@ static int open_rest(struct store *s, char why[STORE_WHY_BYTES])
         error = readers_open(&s->readers, s->path);
     }
     if (error == 0)
-        error = checkpoint_open(&s->checkpoint, s->path, s->ballast, &s->saved_index, &s->level);
+        error = checkpoint_open(&s->checkpoint, s->path, &s->options, s->ballast, &s->saved_index,
+                                &s->level);
     char dir[4096];
     snprintf(dir, sizeof(dir), "%s/orphans", s->options.dir);
     if (error == 0)
@@ -188,6 +189,13 @@ int store_open(const struct store_options *options, struct store **out, char why
     if (error) {
         snprintf(why, STORE_WHY_BYTES, "SQLite refuses the checksumming VFS; check libsqlite3");
         return error;
+    }
+    char marker[4096];
+    snprintf(marker, sizeof(marker), "%s/" STORE_CORRUPT_MARKER, options->dir);
+    if (access(marker, F_OK) == 0) {
+        snprintf(why, STORE_WHY_BYTES, "%s/store.db is corrupt: a checkpoint skipped changes",
+                 options->dir);
+        return -EUCLEAN;
     }
     struct store *s = new_store();
     s->options = *options;

@@ -68,6 +68,9 @@ struct store_touched {
     uint32_t op;            /* the command_op, unless a program on this node has asked for it */
 };
 
+/* While this file is in its directory, the store does not open. */
+#define STORE_CORRUPT_MARKER "store.db-corrupt"
+
 struct store_options {
     const char *dir;      /* DIR/store.db, and DIR/orphans for files unlinked while open */
     uint64_t incarnation; /* the data directory's; must match the database's */
@@ -81,6 +84,9 @@ struct store_options {
     /* A query or a snapshot has met damage (-EUCLEAN), on its thread; NULL: not called.
      */
     void (*on_damage)(void *ctx);
+
+    /* No checkpoint is safe, so neither is installing a snapshot: close the store. Any thread. */
+    void (*on_wal_corruption)(void *ctx);
     /*
      * What a batch has touched: before any query sees it, when nothing of the store may be asked
      * or waited for; and once all queries do. The applying thread. NULL: not called.

@@ -16,6 +16,7 @@
 #include "base/clock.h"
 #include "base/file.h"
 #include "base/memory.h"
+#include "store/store.h"
 
 enum { FORMAT = 1, PATH_BYTES = DATADIR_PATH_BYTES, TEXT_BYTES = 1024 + DATADIR_PEERS_BYTES };
 
@@ -25,7 +26,8 @@ static const char *const state_names[] = {[DATADIR_FOUNDING] = "founding",
                                           [DATADIR_REMOVED] = "removed"};
 
 /* What is one incarnation's, and of no use to another. */
-static const char *const parts[] = {"log", "store.db", "store.db-wal", "store.db-shm"};
+static const char *const parts[] = {"log", "store.db", "store.db-wal", "store.db-shm",
+                                    STORE_CORRUPT_MARKER};
 
 static void path_in(const struct datadir *dir, const char *name, char out[PATH_BYTES])
 {

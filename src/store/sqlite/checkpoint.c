@@ -35,6 +35,7 @@
 #include "store/sqlite/sql.h"
 #include "store/sqlite/vfs.h"
 #include "store/sqlite/wal.h"
+#include "store/store.h"
 #include "store/tables/holes.h"
 
 enum {
@@ -53,6 +54,8 @@ struct checkpoint {
     int log_fd;  /* of SQLite's write-ahead log */
     int file_fd; /* of the database */
     int max_pages;
+    const struct store_options *options;
+    bool corrupt; /* the WAL index; owned with the connection */
     struct ballast *ballast;
     const _Atomic(uint64_t) *saved_index;
     const _Atomic(uint32_t) *level; /* the feature level */
@@ -94,6 +97,26 @@ static int64_t waiting_bytes(const struct checkpoint *c)
 }
 
 /*
+ * Transactions have read outdated pages, and later checkpoints would skip frames. Every checksum is
+ * right all the same, so the verdict is recorded for the next start.
+ */
+static int report_corruption(struct checkpoint *c, int pages, int copied)
+{
+    char path[4096];
+    c->corrupt = true;
+    snprintf(path, sizeof(path), "%s/" STORE_CORRUPT_MARKER, c->options->dir);
+    int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+    if (fd >= 0)
+        close(fd);
+    (void)file_sync_dir(c->options->dir);
+    report_error("store.db: corrupt WAL index: %d of %d frames are marked as checkpointed", copied,
+                 pages);
+    if (c->options->on_wal_corruption)
+        c->options->on_wal_corruption(c->options->ctx);
+    return -EUCLEAN;
+}
+
+/*
  * One checkpoint. 0 if all of the write-ahead log is in the database now, -EBUSY if somebody still
  * reads what stood there before, or another negative errno, reported.
  */
@@ -102,11 +125,15 @@ static int run(struct checkpoint *c, int mode)
     uint64_t saved_index = atomic_load(c->saved_index);
     int pages = 0;
     int copied = 0;
+    if (c->corrupt)
+        return -EUCLEAN;
     int rc = sqlite3_wal_checkpoint_v2(c->sql.db, "main", mode, &pages, &copied);
     if (rc != SQLITE_OK && (rc & 0xff) != SQLITE_BUSY) {
         report_failure(c);
         return sql_errno(rc);
     }
+    if (copied > pages)
+        return report_corruption(c, pages, copied);
     if (copied >= 0)
         c->moved_pages = copied;
     ballast_cover(c->ballast, waiting_bytes(c));
@@ -253,8 +280,9 @@ int checkpoint_max_pages(const char *path)
     return pages < CHECKPOINT_PAGES ? CHECKPOINT_PAGES : (int)pages;
 }
 
-int checkpoint_open(struct checkpoint **out, const char *path, struct ballast *ballast,
-                    const _Atomic(uint64_t) *saved_index, const _Atomic(uint32_t) *level)
+int checkpoint_open(struct checkpoint **out, const char *path, const struct store_options *options,
+                    struct ballast *ballast, const _Atomic(uint64_t) *saved_index,
+                    const _Atomic(uint32_t) *level)
 {
     struct checkpoint *c = memory_zalloc(sizeof(*c));
     int error = open_connection(c, path);
@@ -263,6 +291,7 @@ int checkpoint_open(struct checkpoint **out, const char *path, struct ballast *b
         return error;
     }
     c->max_pages = checkpoint_max_pages(path);
+    c->options = options;
     c->ballast = ballast;
     vfs_set_ballast(c->sql.db, ballast);
     if (holes_need_small_extents(c->file_fd))

@@ -16,6 +16,7 @@
 
 struct ballast;
 struct checkpoint;
+struct store_options;
 
 enum {
     CHECKPOINT_PAGES = 2048,      /* 8 MiB: a checkpoint is due */
@@ -29,8 +30,9 @@ int checkpoint_max_pages(const char *path);
  * `saved_index` and the feature level are what SQLite shows. The ballast is looked after from here.
  * 0 or a negative errno.
  */
-int checkpoint_open(struct checkpoint **out, const char *path, struct ballast *ballast,
-                    const _Atomic(uint64_t) *saved_index, const _Atomic(uint32_t) *level);
+int checkpoint_open(struct checkpoint **out, const char *path, const struct store_options *options,
+                    struct ballast *ballast, const _Atomic(uint64_t) *saved_index,
+                    const _Atomic(uint32_t) *level);
 
 /*
  * That the write-ahead log can grow to so many pages though the disk is full. Where a file system

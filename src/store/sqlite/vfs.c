@@ -42,6 +42,7 @@ struct vfs_file {
     uint64_t reported_us; /* that it cannot be read; 0: never */
     uint64_t damage_reported_us;
     struct shm_link shm;
+    bool resets_wal; /* and holds the checkpoint lock for that */
     struct wal_watch wal;
     struct ballast *ballast; /* of the database's; NULL: none */
     struct gather gather;    /* of the write-ahead log's */
@@ -257,9 +258,24 @@ static int file_shm_map(sqlite3_file *file, int region, int bytes, int extend, v
     return shm_map(&f->shm, f->path, region, bytes, out);
 }
 
+/*
+ * Before SQLite 3.51.3 a checkpoint does not notice that a writer resets the WAL after its header
+ * was read. It then marks new frames as copied, and they are lost (sqlite.org/wal.html, "The
+ * WAL-Reset Bug"). So a reset, the only request of a writer for all reader slots but the first,
+ * takes the checkpoint lock as well. If that is busy the writer appends, as it does for a reader.
+ */
 static int file_shm_lock(sqlite3_file *file, int offset, int n, int flags)
 {
-    return shm_lock(&((struct vfs_file *)file)->shm, offset, n, flags);
+    enum { CHECKPOINT_SLOT = 1, RESET_SLOT = 4, RESET_SLOTS = 4 }; /* sqlite.org/walformat.html */
+    struct vfs_file *f = (struct vfs_file *)file;
+    bool checkpoints = f->shm.exclusive & 1u << CHECKPOINT_SLOT && !f->resets_wal;
+    if (offset != RESET_SLOT || n != RESET_SLOTS || checkpoints)
+        return shm_lock(&f->shm, offset, n, flags);
+    int rc = shm_lock(&f->shm, CHECKPOINT_SLOT, 1, flags);
+    if (rc == SQLITE_OK && (rc = shm_lock(&f->shm, offset, n, flags)) != SQLITE_OK)
+        shm_lock(&f->shm, CHECKPOINT_SLOT, 1, SQLITE_SHM_UNLOCK | SQLITE_SHM_EXCLUSIVE);
+    f->resets_wal = rc == SQLITE_OK && flags & SQLITE_SHM_LOCK;
+    return rc;
 }
 
 static void file_shm_barrier(sqlite3_file *file)

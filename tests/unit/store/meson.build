@@ -5,7 +5,7 @@ foreach name : ['command', 'gather', 'shm', 'shm-others', 'touched', 'unsaved']
   test('store-' + name, exe, suite: 'unit')
 endforeach
 
-foreach name : ['acl', 'apply', 'batch', 'body', 'cache', 'cache-races', 'content', 'events', 'expiry', 'full', 'garbage', 'garbage-whenever', 'history', 'install', 'keeping', 'links', 'locks', 'open', 'orphans', 'rot', 'saved-later', 'session', 'shed', 'snapshot', 'transfer', 'unsavable', 'unsaved-races', 'vfs', 'waiting', 'xattrs']
+foreach name : ['acl', 'apply', 'batch', 'body', 'cache', 'cache-races', 'content', 'events', 'expiry', 'full', 'garbage', 'garbage-whenever', 'history', 'install', 'keeping', 'links', 'locks', 'open', 'orphans', 'rot', 'saved-later', 'session', 'shed', 'snapshot', 'transfer', 'unsavable', 'unsaved-races', 'vfs', 'waiting', 'wal-reset', 'xattrs']
   exe = executable('test-store-' + name, 'test_' + name.underscorify() + '.c', 'cold.c', 'harness.c', 'lone.c', 'replica.c',
     include_directories: inc, link_with: [store_lib, base],
     dependencies: [cmocka, isal, sqlite, xxhash, threads])
