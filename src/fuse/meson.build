@@ -9,6 +9,7 @@ sources = files(
   'ops/changed.c', 'ops/ops_change.c', 'ops/ops_data.c', 'ops/ops_dir.c', 'ops/ops_lock.c',
   'ops/ops_look.c', 'ops/ops_open.c', 'ops/ops_xattr.c',
   'request/caller.c', 'request/request.c', 'request/tally.c', 'request/timer.c', 'request/walk.c',
+  'request/watchdog.c',
   'special/event_file.c', 'special/event_ring.c', 'special/special.c',
 )
 daemon_sources += sources

@@ -277,6 +277,7 @@ static struct mount *new_mount(const struct mount_options *options)
     notify_init(m, options->cache_names);
     event_file_init(m);
     relay_init(m);
+    watchdog_init(&m->watchdog);
     map_init(&m->inodes);
     map_init(&m->directories);
     map_init(&m->aliases);

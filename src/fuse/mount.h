@@ -85,6 +85,15 @@ void mount_unlocked(struct mount *mount, uint64_t ino);
 void mount_lease_ended(struct mount *mount, uint64_t lease);
 void mount_doubt_lease(struct mount *mount);
 
+/* What is stuck at now_us (fuse/request/watchdog.h); all 0 if nothing is. The loop. */
+struct mount_stuck {
+    uint32_t requests;
+    const char *operation; /* of the oldest of them, */
+    uint64_t request_ms;   /* and its age */
+    uint64_t notifier_ms;  /* how long its current invalidation has been blocked */
+};
+struct mount_stuck mount_stuck(struct mount *mount, uint64_t now_us);
+
 /* Whether a handle is open on the inode, or soon may be (store_options.is_open). Any thread. */
 bool mount_is_open(struct mount *mount, uint64_t ino);
 

@@ -26,6 +26,7 @@
 #include "fuse/request/tally.h"
 #include "fuse/request/timer.h"
 #include "fuse/request/walk.h"
+#include "fuse/request/watchdog.h"
 #include "fuse/special/event_file.h"
 
 struct handle;
@@ -57,6 +58,7 @@ struct mount {
     struct notifier notifier;
     struct relay relay;
     struct tally tally;
+    struct watchdog watchdog;
 
     uint32_t running;       /* requests not yet answered, changes not yet settled */
     uint32_t changing;      /* requests that wait for the result of their change */

@@ -1,6 +1,11 @@
 # SPDX-License-Identifier: MIT
 """The health: line of .status says what a person should look at; the log says when the quorum goes."""
+import concurrent.futures
+import fcntl
+import subprocess
+
 from cluster import free_port
+from faults import FaultyDisk
 
 
 def wait_health(node, *words):
@@ -52,3 +57,33 @@ def test_a_node_that_joins_without_a_quorum_says_what_is_missing(cluster):
     second.restart()
     cluster.wait_whole()
     wait_health(node, "ok")
+
+
+def test_a_stuck_request_is_reported_but_no_waiter(cluster):
+    """A reader of events and a waiter for a lock wait as long, and leave the node healthy."""
+    node = cluster.add()
+    disk = FaultyDisk(node, "store.db")
+    node.start(options=["-o", "timeout=1"])
+    node.wait_quorum(1)
+    value = "v7" * 20000
+    node.write("cold", value)
+    node.stop()
+    node.restart()
+    node.wait_quorum(1)
+    node.write("lock", "")
+    with open(node.path("lock")) as held, concurrent.futures.ThreadPoolExecutor() as pool:
+        fcntl.flock(held, fcntl.LOCK_EX)
+        waiters = [subprocess.Popen(argv, cwd=node.mount, stdout=subprocess.DEVNULL)
+                   for argv in (["cat", ".raft/events"], ["flock", "lock", "true"])]
+        try:
+            with disk.stall("stall-read"):
+                cold = pool.submit(node.read, "cold")
+                disk.wait_stalled()
+                wait_health(node, "requests stuck: ", " s. Check the disk")
+            assert cold.result() == value
+            node.wait("health: ok", lambda s: s["health"] == "ok")
+            assert [waiter.poll() for waiter in waiters] == [None, None]
+        finally:
+            for waiter in waiters:
+                waiter.kill()
+                waiter.wait()

@@ -221,10 +221,12 @@ void mount_tree_replaced(struct mount *m)
 static void notify(struct mount *m, const struct store_touched *item)
 {
     struct fuse_session *se = m->session;
+    watchdog_notify_begin(&m->watchdog);
     if (item->name_bytes)
         (void)fuse_lowlevel_notify_inval_entry(se, item->dir, item->name, item->name_bytes);
     else
         (void)fuse_lowlevel_notify_inval_inode(se, item->ino, item->data ? 0 : -1, 0);
+    watchdog_notify_end(&m->watchdog);
 }
 
 static void append_known(void *ctx, const struct store_touched *item)
@@ -243,7 +245,7 @@ static void notify_open(struct mount *m)
             numbers[count++] = link->key;
     pthread_mutex_unlock(&m->open_lock);
     for (size_t i = 0; i < count; i++)
-        (void)fuse_lowlevel_notify_inval_inode(m->session, numbers[i], 0, 0);
+        notify(m, &(struct store_touched){.ino = numbers[i], .data = true});
     memory_free(numbers);
 }
 

@@ -31,6 +31,7 @@ struct request *request_new(fuse_req_t fuse, uint64_t nodeid)
     r->interrupt.expired = on_interrupt_timer;
     r->work.data = r;
     r->just_looked = walk_take(&m->looked, r->caller);
+    watchdog_add(&m->watchdog, r);
     m->running++;
     return r;
 }
@@ -353,6 +354,7 @@ static void begin_end(struct request *r)
 static void finish(struct request *r)
 {
     struct mount *m = r->mount;
+    watchdog_remove(&m->watchdog, r);
     tally_add(&m->tally, r->opcode, r->since_us);
     buf_unref(r->sent);
     memory_free(r->out);

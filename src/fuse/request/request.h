@@ -119,6 +119,7 @@ struct request {
     bool interrupted; /* by any signal */
     enum request_wait wait;
     struct timer interrupt;
+    TAILQ_ENTRY(request) in_watchdog;
 };
 
 struct request *request_new(fuse_req_t fuse, uint64_t nodeid);

@@ -163,6 +163,28 @@ static bool own_store(const struct health_facts *f, struct text *t)
     return f->mending || f->unreadable;
 }
 
+static bool requests_stuck(const struct health_facts *f, struct text *t)
+{
+    if (f->stuck.requests == 0)
+        return false;
+    text_add(t, "requests stuck: %u unanswered, the oldest (%s) for ", f->stuck.requests,
+             f->stuck.operation);
+    add_time(t, f->stuck.request_ms);
+    text_add(t, ". Check the disk of %s; if it responds, restart this node", f->data_dir);
+    return true;
+}
+
+static bool notifier_stuck(const struct health_facts *f, struct text *t)
+{
+    if (f->stuck.notifier_ms == 0)
+        return false;
+    text_add(t, "cache invalidation stuck: blocked in the kernel for ");
+    add_time(t, f->stuck.notifier_ms);
+    text_add(t, ", so cached data may be stale. Look for processes in state D on this mount; if "
+                "it lasts, restart this node");
+    return true;
+}
+
 static bool member_down(const struct health_facts *f, struct text *t)
 {
     uint64_t longest_ms = 0;
@@ -237,9 +259,10 @@ static bool left_open(const struct health_facts *f, struct text *t)
 
 /* The most urgent first. */
 static bool (*const faults[])(const struct health_facts *facts, struct text *text) = {
-    founded_by_mistake, cannot_join,         no_quorum,        trees_differ, has_shed,
-    own_disk,           own_store,           far_behind,       member_down,  member_far_behind,
-    member_disk_full,   member_disk_stalled, upgrade_not_over, left_open,
+    founded_by_mistake, cannot_join,       no_quorum,        trees_differ,        has_shed,
+    own_disk,           own_store,         requests_stuck,   notifier_stuck,      far_behind,
+    member_down,        member_far_behind, member_disk_full, member_disk_stalled, upgrade_not_over,
+    left_open,
 };
 
 void health_describe(const struct health_facts *facts, char out[HEALTH_BYTES])

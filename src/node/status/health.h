@@ -12,6 +12,7 @@
 
 #include <stddef.h>
 
+#include "fuse/mount.h"
 #include "raft/driver/driver.h"
 
 enum { HEALTH_BYTES = 1024 };
@@ -30,6 +31,7 @@ struct health_facts {
     bool unreadable;           /* the disk has failed to read the store lately */
     const struct raft_member *other_tree; /* one whose replica differs from this node's; or NULL */
     uint64_t no_leader_ms;                /* for how long none has been known; 0: one is */
+    struct mount_stuck stuck;
 };
 
 /* One line without a newline. */

@@ -89,6 +89,8 @@ void node_health(struct node *n, const struct raft_driver_status *raft, char out
 {
     char why[JOINING_WHY_BYTES] = "";
     uint64_t now_us = clock_mono_us();
+    struct mount *mount = n->mount;
+    struct mount_stuck stuck = mount ? mount_stuck(mount, now_us) : (struct mount_stuck){0};
     if (n->dir.state == DATADIR_JOINING)
         joining_why(&n->joining, why);
     health_describe(
@@ -104,7 +106,8 @@ void node_health(struct node *n, const struct raft_driver_status *raft, char out
                                .snapshot_failed = snapshots_have_failed(n->snapshots),
                                .unreadable = store_is_unreadable(now_us),
                                .other_tree = find_other_tree(n, raft),
-                               .no_leader_ms = no_leader_ms(n, now_us)},
+                               .no_leader_ms = no_leader_ms(n, now_us),
+                               .stuck = stuck},
         out);
 }
 

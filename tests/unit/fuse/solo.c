@@ -522,6 +522,7 @@ void solo_mount(struct solo *s, const char *fuse_options)
     char why[MOUNT_WHY_BYTES];
     struct mount_options options = {.mountpoint = s->mount,
                                     .fuse_options = fuse_options,
+                                    .cache_names = s->cache_names,
                                     .backend = &s->inside->backend,
                                     .loop = &s->inside->loop,
                                     .inbox = &s->inside->inbox,

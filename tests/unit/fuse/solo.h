@@ -36,6 +36,7 @@ struct solo {
     char mount[80]; /* the mount point */
     struct mount *_Atomic fs;
     struct store *store;
+    bool cache_names;         /* for the next solo_mount() */
     char out[SOLO_OUT_BYTES]; /* what the last script printed, standard error included */
     struct solo_inside *inside;
 };

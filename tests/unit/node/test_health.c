@@ -59,6 +59,12 @@ static void the_most_urgent_fault_is_told(void **state)
     expect("node3 at h:3 cannot be reached for 2 min");
     facts.needs_snapshot = true;
     expect("far behind: this node waits");
+    facts.stuck.notifier_ms = 31 * 1000;
+    expect("cache invalidation stuck: blocked in the kernel for 31 s");
+    facts.stuck.requests = 3;
+    facts.stuck.operation = "read";
+    facts.stuck.request_ms = 180 * 1000;
+    expect("requests stuck: 3 unanswered, the oldest (read) for 3 min");
     raft.members[0].disk.full = true;
     expect("disk full: make room for /d");
     facts.has_shed = facts.mending = true;

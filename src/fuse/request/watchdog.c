@@ -1,0 +1,79 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/request/watchdog.h"
+
+#include <linux/fuse.h>
+
+#include "base/clock.h"
+#include "fuse/request/request.h"
+
+enum {
+    /* Another request's change, a barrier, its own change: two timeouts each (contact.h). */
+    STUCK_TIMEOUTS = 6,
+    STUCK_LEAST_MS = 10 * 1000, /* a short timeout does not make the disk faster */
+};
+
+void watchdog_init(struct watchdog *w)
+{
+    TAILQ_INIT(&w->live);
+    w->notify_since_us = 0;
+}
+
+void watchdog_add(struct watchdog *w, struct request *r)
+{
+    TAILQ_INSERT_TAIL(&w->live, r, in_watchdog);
+}
+
+void watchdog_remove(struct watchdog *w, struct request *r)
+{
+    TAILQ_REMOVE(&w->live, r, in_watchdog);
+}
+
+void watchdog_notify_begin(struct watchdog *w)
+{
+    w->notify_since_us = clock_mono_us();
+}
+
+void watchdog_notify_end(struct watchdog *w)
+{
+    w->notify_since_us = 0;
+}
+
+/*
+ * By kind, not by state: a request that has waited an hour for its lock is as old afterwards. Those
+ * that wait for events have set their opcode to 0 (event_file.c).
+ */
+static bool has_no_deadline(const struct request *r)
+{
+    return r->opcode == FUSE_SETLKW || r->opcode == 0 ||
+           (r->wait == REQUEST_ORDERS && r->order.kind == BACKEND_ORDER_SNAPSHOT);
+}
+
+static const char *operation_name(uint32_t opcode)
+{
+    const char *name = tally_operation_name(opcode == FUSE_RENAME2 ? FUSE_RENAME : opcode);
+    return name ? name : "other";
+}
+
+/* The age of what began at since_us if that makes it stuck, else 0. */
+static uint64_t stuck_ms(const struct mount *m, uint64_t since_us, uint64_t now_us)
+{
+    uint64_t age_ms = since_us && now_us > since_us ? (now_us - since_us) / 1000 : 0;
+    bool stuck =
+        age_ms >= STUCK_LEAST_MS && age_ms >= (uint64_t)STUCK_TIMEOUTS * m->backend->timeout_ms;
+    return stuck ? age_ms : 0;
+}
+
+struct mount_stuck mount_stuck(struct mount *m, uint64_t now_us)
+{
+    struct mount_stuck stuck = {.notifier_ms = stuck_ms(m, m->watchdog.notify_since_us, now_us)};
+    for (struct request *r = TAILQ_FIRST(&m->watchdog.live); r; r = TAILQ_NEXT(r, in_watchdog)) {
+        uint64_t age_ms = stuck_ms(m, r->since_us, now_us);
+        if (age_ms == 0)
+            break;
+        if (has_no_deadline(r) || stuck.requests++ > 0)
+            continue;
+        stuck.operation = operation_name(r->opcode);
+        stuck.request_ms = age_ms;
+    }
+    return stuck;
+}
