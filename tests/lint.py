@@ -1,61 +1,74 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: MIT
-"""lint.py BUILD - clang-format on all C, and linters on the files that are new.
+"""lint.py BUILD [FILE...] - runs clang-format on all C, and the linters on new files.
 
-The first release is older than the linters, and its files are left as they are: tests/lint.old has
-their names. It has no paths, so that a file which moves stays an old one; one that gets another
-name is given it there, too. History, which a checkout may lack, is not asked.
+The linters are clang-tidy, shellcheck, flake8 and, for Python tools, mypy. A tool is any Python
+file but a test (test_*.py, conftest.py) and the support code of tests/e2e.
 
-BUILD is a directory of meson's in which everything is built: clang-tidy needs its
-compile_commands.json. Findings go to standard output, and the exit status is 1 if there are any.
+The first release is older than the linters, and its files are left as they are. tests/lint.old
+lists their paths, because a checkout may lack the history. When such a file moves, change its line
+there. A line whose file is gone is ignored.
+
+BUILD is a meson build directory. Nothing in it needs to be built: clang-tidy only reads its
+compile_commands.json. With FILEs (or directories), only those are checked; a header is checked
+through the new C files that include it. Findings go to standard output, and the exit status is 1 if
+there are any.
 """
+import argparse
 import concurrent.futures
 import fnmatch
 import json
 import os
-import pathlib
 import re
 import subprocess
 import sys
+from pathlib import Path
 
-TOP = pathlib.Path(__file__).resolve().parents[1]
+TOP = Path(__file__).resolve().parents[1]
 SUFFIXES = {".c": "c", ".h": "c", ".py": "python", ".sh": "shell", ".bash": "shell"}
 
+Command = list[str | Path]
 
-def language(path: pathlib.Path) -> str | None:
+
+def language(path: Path) -> str | None:
     """By its name or, for a program without a suffix, by its first line."""
     if path.suffix:
         return SUFFIXES.get(path.suffix)
     with open(path, "rb") as f:
         program = re.match(rb"#!.*\b(python|(?:ba|da)?sh)", f.readline())
-    return program and ("python" if program[1] == b"python" else "shell")
+    if not program:
+        return None
+    return "python" if program[1] == b"python" else "shell"
 
 
-def sources() -> dict[str, list[pathlib.Path]]:
-    """All files by language, but for what git ignores."""
+def sources() -> dict[Path, str]:
+    """The language of each source file that git does not ignore, by its path from the top."""
     ignored = [".git", *(line.strip("/") for line in (TOP / ".gitignore").read_text().split())]
-    found: dict[str, list[pathlib.Path]] = {"c": [], "python": [], "shell": []}
+    found = {}
     for folder, folders, names in os.walk(TOP):
         folders[:] = [f for f in folders if not any(fnmatch.fnmatch(f, i) for i in ignored)]
-        for path in (pathlib.Path(folder, name) for name in sorted(names)):
+        for path in (Path(folder, name) for name in sorted(names)):
             if path.is_file() and (kind := language(path)):
-                found[kind].append(path.relative_to(TOP))
+                found[path.relative_to(TOP)] = kind
     return found
 
 
-def old_names() -> set[str]:
+def old_paths() -> set[Path]:
     lines = (TOP / "tests/lint.old").read_text().splitlines()
-    return {name for line in lines if not line.startswith("#") for name in line.split()}
+    return {Path(line) for line in lines if line and not line.startswith("#")}
 
 
-def passes(*argv: str | pathlib.Path) -> bool:
-    done = subprocess.run(argv, cwd=TOP, capture_output=True, text=True)
-    if done.returncode:
-        print(done.stdout or done.stderr, end="", flush=True)
-    return done.returncode == 0
+def is_tool(path: Path) -> bool:
+    return not (path.match("test_*.py") or path.name == "conftest.py"
+                or path.is_relative_to("tests/e2e"))
 
 
-def each_file_once(build: pathlib.Path) -> pathlib.Path:
+def includes_any(path: Path, headers: list[Path]) -> bool:
+    included = re.findall(r'^#include "(.*)"', (TOP / path).read_text(), re.MULTILINE)
+    return any(header.match(name) for name in included for header in headers)
+
+
+def each_file_once(build: Path) -> Path:
     """A directory with one compile command a file: clang-tidy would read the file for each."""
     commands = json.loads((build / "compile_commands.json").read_text())
     once = build / "lint"
@@ -65,21 +78,72 @@ def each_file_once(build: pathlib.Path) -> pathlib.Path:
     return once
 
 
+def clang_tidy(build: Path, new: list[Path], chosen: list[Path]) -> list[Command]:
+    """One command a file, the largest first, so that all processors finish together."""
+    database = each_file_once(build)
+    reported = "|".join(re.escape(str(p)) for p in new if p.suffix == ".h")
+    headers = [p for p in chosen if p.suffix == ".h"]
+    files = [p for p in new if p.suffix == ".c" and (p in chosen or includes_any(p, headers))]
+    files.sort(key=lambda p: (TOP / p).stat().st_size, reverse=True)
+    return [["clang-tidy", "--quiet", "-p", database, f"--header-filter=/({reported})$", path]
+            for path in files]
+
+
+def mypy(build: Path, tools: list[Path]) -> list[Command]:
+    """One command a directory: tools import their neighbours, and module names repeat."""
+    return [["mypy", "--disallow-untyped-defs", "--follow-imports=silent", "--scripts-are-modules",
+             "--ignore-missing-imports", "--cache-dir", build / "lint/mypy" / folder,
+             *(p for p in tools if p.parent == folder)]
+            for folder in sorted({p.parent for p in tools})]
+
+
+def commands_for(build: Path, found: dict[Path, str], chosen: list[Path]) -> list[Command]:
+    old = old_paths()
+
+    def new(kind: str) -> list[Path]:
+        return [p for p in chosen if found[p] == kind and p not in old]
+
+    over_all: list[tuple[Command, list[Path]]] = [
+        (["clang-format", "--dry-run", "-Werror"], [p for p in chosen if found[p] == "c"]),
+        (["shellcheck"], new("shell")),
+        (["flake8"], new("python")),
+    ]
+    return [*([*program, *files] for program, files in over_all if files),
+            *mypy(build, [p for p in new("python") if is_tool(p)]),
+            *clang_tidy(build, [p for p in found if p not in old], new("c"))]
+
+
+def passes(argv: Command) -> bool:
+    try:
+        done = subprocess.run(argv, cwd=TOP, capture_output=True, text=True, errors="replace")
+    except FileNotFoundError:
+        print(f"lint.py: {argv[0]} is not installed: apt-get install {argv[0]}", flush=True)
+        return False
+    if done.returncode:
+        print(done.stdout or done.stderr or f"{argv[0]} exited {done.returncode}", flush=True)
+    return done.returncode == 0
+
+
 def main() -> int:
-    build = each_file_once(pathlib.Path(sys.argv[1]).resolve())
-    old = old_names()
+    parser = argparse.ArgumentParser(description="Checks formatting and runs the linters.")
+    parser.add_argument("build", type=Path, help="a meson build directory, such as build/none")
+    parser.add_argument("files", type=Path, nargs="*", default=[TOP],
+                        help="files or directories to check (default: all)")
+    args = parser.parse_args()
+    if not (args.build / "compile_commands.json").exists():
+        parser.error(f"{args.build} is not a build directory: run meson setup build/none, "
+                     "and give that as the first argument")
+    if absent := [str(path) for path in args.files if not path.exists()]:
+        parser.error(f"no such file: {', '.join(absent)}")
     found = sources()
-    new = {kind: [p for p in paths if p.name not in old] for kind, paths in found.items()}
-    headers = "|".join(re.escape(str(p)) for p in new["c"] if p.suffix == ".h")
-    runs: list[list[str | pathlib.Path]] = [["clang-format", "--dry-run", "-Werror", *found["c"]]]
-    runs += [["clang-tidy", "--quiet", "-p", build, f"--header-filter=/({headers})$", path]
-             for path in new["c"] if path.suffix == ".c"]
-    runs += [["shellcheck", *new["shell"]]] if new["shell"] else []
-    runs += [["flake8", *new["python"]]] if new["python"] else []
+    wanted = [path.resolve() for path in args.files]
+    chosen = [p for p in found if any((TOP / p).is_relative_to(w) for w in wanted)]
+    commands = commands_for(args.build.resolve(), found, chosen)
     with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
-        clean = all(list(pool.map(lambda argv: passes(*argv), runs)))
-    print(f"{sum(map(len, new.values()))} new files of {sum(map(len, found.values()))} are linted")
-    return 0 if clean else 1
+        failed = list(pool.map(passes, commands)).count(False)
+    print(f"lint.py: {len(chosen)} source files, {len(set(chosen) - old_paths())} of them new: "
+          f"{failed} of {len(commands)} checks failed")
+    return 1 if failed else 0
 
 
 if __name__ == "__main__":

@@ -38,7 +38,7 @@ class Cluster:
     def __init__(self, program: str, top: pathlib.Path) -> None:
         self.mounts = [top / f"node{i}" for i in range(1, NODES + 1)]
         self.processes: list[subprocess.Popen[str]] = []
-        first = None
+        first = ""
         for mount in self.mounts:
             mount.mkdir(parents=True)
             address = free_address()
