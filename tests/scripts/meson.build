@@ -19,6 +19,6 @@ if not sanitized
       '--out', meson.current_build_dir() / 'mutants',
       '--cc', ' '.join(cc.cmd_array()),
       script_lib, sim_node, raft_core, base],
-    suite: 'unit', timeout: 600)
+    suite: ['unit', 'slow'], timeout: 600)
 endif
 endif

@@ -55,22 +55,35 @@ def mutate(text, mutant):
     return pattern.sub(lambda _: '\n'.join(mutant.new), text)
 
 
+def compile_file(args, source, directory):
+    output = directory / f'{source.stem}.o'
+    subprocess.run([*args.cc.split(), '-std=gnu17', '-D_GNU_SOURCE', '-O2', '-w',
+                    f'-I{args.include}', '-c', '-o', str(output), str(source)], check=True)
+    return output
+
+
+def compile_unchanged(args, pool):
+    """The object file of each source, by the name that mutants.txt has for it."""
+    files = [*sorted(path.name for path in args.core.glob('*.c')),
+             *(f'../net/{rule}' for rule in NET_RULES)]
+    args.out.mkdir(parents=True, exist_ok=True)
+    return dict(zip(files, pool.map(lambda f: compile_file(args, args.core / f, args.out), files)))
+
+
 def build(args, name, mutant):
+    """Only the mutated file is compiled again."""
     directory = args.out / name
     shutil.rmtree(directory, ignore_errors=True)
-    shutil.copytree(args.core, directory / 'raft' / 'core')
-    sources = directory / 'raft' / 'core'
-    rules = directory / 'raft' / 'net'
-    rules.mkdir()
-    for rule in NET_RULES:
-        shutil.copy(args.core.parent / 'net' / rule, rules)
+    directory.mkdir()
+    objects = dict(args.objects)
     if mutant:
-        path = sources / mutant.file
-        path.write_text(mutate(path.read_text(), mutant))
+        if mutant.file not in objects:
+            sys.exit(f'mutant {name}: {mutant.file} is not a C file of the core')
+        source = directory / pathlib.Path(mutant.file).name
+        source.write_text(mutate((args.core / mutant.file).read_text(), mutant))
+        objects[mutant.file] = compile_file(args, source, directory)
     binary = directory / 'raft-sim'
-    subprocess.run([*args.cc.split(), '-std=gnu17', '-D_GNU_SOURCE', '-O2', '-w',
-                    f'-I{directory}', f'-I{args.include}', '-o', str(binary),
-                    *map(str, sorted([*sources.glob('*.c'), *rules.glob('*.c')])),
+    subprocess.run([*args.cc.split(), '-o', str(binary), *map(str, objects.values()),
                     '-Wl,--start-group', *args.libraries, '-Wl,--end-group', '-lpthread'],
                    check=True)
     return binary
@@ -106,6 +119,7 @@ def main():
     wanted = {args.only: mutants[args.only]} if args.only else {'unchanged': None, **mutants}
     missed = []
     with concurrent.futures.ThreadPoolExecutor(max_workers=2) as pool:
+        args.objects = compile_unchanged(args, pool)
         hunts = {name: pool.submit(hunt, args, name, m) for name, m in wanted.items()}
         for name, future in hunts.items():
             words = future.result()

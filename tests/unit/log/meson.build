@@ -10,17 +10,19 @@ foreach call : ['io_submit', 'io_getevents', 'statx']
   wrapped_direct += '-Wl,--wrap=' + call
 endforeach
 
+fixture = static_library('fixture', 'fixture.c', include_directories: inc, dependencies: cmocka)
+
 log_tests = {
-  'compact': [['fixture.c'], [], 120],
-  'crash': [['fixture.c', 'disk.c'], wrapped, 240],
-  'direct': [['fixture.c'], wrapped_direct, 120],
+  'compact': [[], [], 120],
+  'crash': [['disk.c'], wrapped, 240],
+  'direct': [[], wrapped_direct, 120],
   'index': [[], [], 60],
-  'log': [['fixture.c'], [], 120],
-  'recover': [['fixture.c'], [], 240],
-  'space': [['fixture.c', 'disk.c'], wrapped, 120],
+  'log': [[], [], 120],
+  'recover': [[], [], 240],
+  'space': [['disk.c'], wrapped, 120],
 }
 foreach name, how : log_tests
   exe = executable('test-log-' + name, 'test_' + name + '.c', how[0], link_args: how[1],
-    include_directories: inc, link_with: [raft_log, base], dependencies: [cmocka, isal, threads])
+    include_directories: inc, link_with: [fixture, raft_log, base], dependencies: [cmocka, isal, threads])
   test('log-' + name, exe, suite: 'unit', timeout: how[2])
 endforeach

@@ -32,15 +32,15 @@ foreach name : ['entry_cache', 'outbox']
   test('raft-' + name, exe, suite: 'unit')
 endforeach
 
-exe = executable('test-node-serving', 'test_serving.c', '../store/harness.c',
+exe = executable('test-node-serving', 'test_serving.c',
   meson.project_source_root() / 'src/node/snapshot/serving.c',
-  include_directories: inc, link_with: [store_lib, base],
+  include_directories: inc, link_with: [store_harness, store_lib, base],
   dependencies: [cmocka, uv, isal, sqlite, xxhash, threads])
 test('node-serving', exe, suite: 'unit')
 
-exe = executable('test-node-expiring', 'test_expiring.c', '../store/harness.c',
+exe = executable('test-node-expiring', 'test_expiring.c',
   meson.project_source_root() / 'src/node/requests/ages.c',
   meson.project_source_root() / 'src/node/requests/expiring.c',
-  include_directories: inc, link_with: [store_lib, base],
+  include_directories: inc, link_with: [store_harness, store_lib, base],
   dependencies: [cmocka, uv, isal, sqlite, xxhash, threads])
 test('node-expiring', exe, suite: 'unit', timeout: 120)

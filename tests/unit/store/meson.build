@@ -1,3 +1,9 @@
+# Linked whole: cold.c replaces preadv2(2), which no test calls by name.
+store_harness = static_library('harness', 'harness.c', 'replica.c',
+  include_directories: inc, dependencies: [cmocka, sqlite])
+store_cold = static_library('cold', 'cold.c', 'lone.c',
+  include_directories: inc, dependencies: [cmocka, sqlite])
+
 foreach name : ['command', 'gather', 'shm', 'shm-others', 'touched', 'unsaved']
   exe = executable('test-store-' + name, 'test_' + name.underscorify() + '.c',
     include_directories: inc, link_with: [store_lib, base],
@@ -6,18 +12,19 @@ foreach name : ['command', 'gather', 'shm', 'shm-others', 'touched', 'unsaved']
 endforeach
 
 foreach name : ['acl', 'apply', 'batch', 'body', 'cache', 'cache-races', 'content', 'events', 'expiry', 'full', 'garbage', 'garbage-whenever', 'history', 'install', 'keeping', 'links', 'locks', 'open', 'orphans', 'rot', 'saved-later', 'session', 'shed', 'snapshot', 'transfer', 'unsavable', 'unsaved-races', 'vfs', 'waiting', 'wal-reset', 'xattrs']
-  exe = executable('test-store-' + name, 'test_' + name.underscorify() + '.c', 'cold.c', 'harness.c', 'lone.c', 'replica.c',
-    include_directories: inc, link_with: [store_lib, base],
+  exe = executable('test-store-' + name, 'test_' + name.underscorify() + '.c',
+    include_directories: inc, link_whole: [store_cold, store_harness], link_with: [store_lib, base],
     dependencies: [cmocka, isal, sqlite, xxhash, threads])
-  test('store-' + name, exe, suite: 'unit', timeout: 120)
+  test('store-' + name, exe, timeout: 120,
+    suite: name in ['events', 'locks', 'snapshot'] ? ['unit', 'slow'] : 'unit')
   if name in ['apply', 'cache-races', 'content', 'events', 'expiry', 'full', 'links', 'locks', 'session', 'xattrs']
     test('store-' + name + '-unsaved', exe, suite: 'unit', timeout: 120,
       env: {'RAFTFS_TEST_UNSAVED': '1'})
   endif
 endforeach
 
-exe = executable('test-store-crash', 'test_crash.c', 'disk.c', 'harness.c', 'replica.c',
-  include_directories: inc, link_with: [store_lib, base],
+exe = executable('test-store-crash', 'test_crash.c', 'disk.c',
+  include_directories: inc, link_whole: store_harness, link_with: [store_lib, base],
   dependencies: [cmocka, isal, sqlite, xxhash, threads, cc.find_library('dl', required: false)])
 # The longest of all begins first.
-test('store-crash', exe, suite: 'unit', timeout: 120, priority: 1)
+test('store-crash', exe, suite: ['unit', 'slow'], timeout: 120, priority: 1)
