@@ -1,43 +1,53 @@
+#!/usr/bin/env python3
 # SPDX-License-Identifier: MIT
-"""released.py - the raftfs of an earlier release, built from this repository's history.
+"""released.py - the daemons of earlier releases, built from this repository's history.
 
-It stands in build/released/COMMIT and is built once: an upgrade is tried from the very program that
-its users run.
+An upgrade is tested from the very program that its users run. Each is built once, in
+build/released/COMMIT, by the first test that needs it. Run as a program, this builds them all.
 """
 import fcntl
+import functools
 import os
 import pathlib
 import subprocess
 
-COMMIT = "7478b5e"  # store format 3, log format 2, protocol 5
+FIRST = "7478b5e"  # store format 3, log format 2, protocol 5
+SECOND = "0730486"  # store format 4, protocol 6
+LEVELS = {FIRST: 0, SECOND: 1}  # the highest feature level of each release, oldest first
 REPOSITORY = pathlib.Path(__file__).resolve().parents[2]
 
 
 def run(*argv, **options):
     done = subprocess.run(argv, cwd=REPOSITORY, capture_output=True, **options)
-    assert done.returncode == 0, f"{argv}: {done.stderr.decode()[-2000:]}"
+    assert done.returncode == 0, f"{argv}: {(done.stdout + done.stderr)[-2000:].decode(errors='replace')}"
     return done.stdout
 
 
-def extract(source):
-    found = subprocess.run(["git", "rev-parse", "--verify", "--quiet", f"{COMMIT}^{{commit}}"],
+def extract(commit, source):
+    found = subprocess.run(["git", "rev-parse", "--verify", "--quiet", f"{commit}^{{commit}}"],
                            cwd=REPOSITORY, capture_output=True)
     assert found.returncode == 0, (
-        f"the release {COMMIT} is not in the git history of {REPOSITORY}: fetch all of it "
+        f"the release {commit} is not in the git history of {REPOSITORY}: fetch all of it "
         f"(git fetch --unshallow). {found.stderr.decode()}")
     os.makedirs(source, exist_ok=True)
-    run("tar", "-x", "-C", str(source), input=run("git", "archive", COMMIT))
+    run("tar", "-x", "-C", str(source), input=run("git", "archive", commit))
 
 
-def released():
+@functools.cache
+def released(commit):
     """The path of its daemon."""
-    top = REPOSITORY / "build/released" / COMMIT
+    top = REPOSITORY / "build/released" / commit
     os.makedirs(top, exist_ok=True)
     with open(top / "lock", "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not (top / "build/build.ninja").exists():
-            extract(top / "source")
+            extract(commit, top / "source")
             run("meson", "setup", "-Dwerror=false", "-Dbuildtype=debugoptimized",
                 str(top / "build"), str(top / "source"))
         run("ninja", "-C", str(top / "build"), "src/raftfs")
     return str(top / "build/src/raftfs")
+
+
+if __name__ == "__main__":
+    for release in LEVELS:
+        print(released(release))

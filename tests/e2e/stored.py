@@ -6,8 +6,11 @@ tests/e2e/stored/COMMIT.tar.xz holds one that its founder's process left by kill
 `expected.json` what its mount showed last and when the snapshot was taken. A release's directory
 is made once, by its own program, and never again:
 
-    tests/e2e/stored.py        # as root; for the commit of released.py
+    tests/e2e/stored.py COMMIT        # as root; one of the commits in released.py
 """
+import argparse
+import contextlib
+import fcntl
 import glob
 import hashlib
 import json
@@ -15,6 +18,8 @@ import os
 import pathlib
 import shutil
 import sqlite3
+import stat
+import struct
 import tarfile
 import tempfile
 
@@ -34,8 +39,12 @@ def look(path):
         with open(path, "rb") as f:
             content = hashlib.sha256(f.read()).hexdigest()
     s = os.lstat(path)
+    if stat.S_ISCHR(s.st_mode):
+        content = s.st_rdev
+    attributes = [[name, os.getxattr(path, name, follow_symlinks=False).hex()]
+                  for name in sorted(os.listxattr(path, follow_symlinks=False))]
     return [s.st_ino, s.st_mode, s.st_uid, s.st_gid, s.st_nlink, s.st_size, s.st_mtime_ns,
-            s.st_ctime_ns, content]
+            s.st_ctime_ns, content, *attributes]
 
 
 def describe(root):
@@ -79,6 +88,36 @@ def fill(root):
     os.rmdir(f"{root}/gone")
 
 
+def fill_level_1(root):
+    """What a user may have from feature level 1 on."""
+    os.link(f"{root}/etc/app/head", f"{root}/second name")
+    os.mkfifo(f"{root}/fifo")
+    os.mknod(f"{root}/device", stat.S_IFCHR | 0o600, os.makedev(1, 3))
+    os.setxattr(f"{root}/etc/app/head", "user.short", b"value")
+    os.setxattr(f"{root}/etc/app/head", "user.long", bytes(range(256)) * 8)
+    os.mkdir(f"{root}/shared")
+    # u::rwx, u:1000:rw-, g::r-x, m::rwx, o::---
+    entries = (1, 7, -1), (2, 6, 1000), (4, 5, -1), (16, 7, -1), (32, 0, -1)
+    acl = struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *entry) for entry in entries)
+    os.setxattr(f"{root}/shared", "system.posix_acl_default", acl)
+    os.setxattr(f"{root}/shared", "user.raftfs.ttl", b"800000h")
+    with open(f"{root}/shared/inherits", "w") as f:
+        f.write("an ACL and a TTL\n")
+
+
+def hold_level_1(root):
+    """What a node holds only while it runs. Returns the open files."""
+    names = "locked", "ephemeral", "orphan"
+    locked, ephemeral, orphan = files = [open(f"{root}/{name}", "wb", buffering=0) for name in names]
+    for f in files:
+        f.write(b"x" * 2000)
+    fcntl.flock(locked, fcntl.LOCK_EX)
+    fcntl.lockf(locked, fcntl.LOCK_EX, 5, 10)
+    os.setxattr(ephemeral.name, "user.raftfs.lease", b"")
+    os.unlink(orphan.name)
+    return files
+
+
 def go_on(root):
     """Changes behind the snapshot."""
     os.rename(f"{root}/etc/app/body", f"{root}/etc/app/conf.d/moved")
@@ -99,22 +138,31 @@ def has_garbage(data):
             return db.execute("SELECT count(*) FROM garbage").fetchone()[0] > 0
 
 
-def make(top, program):
+def make(top, commit):
+    level = released.LEVELS[commit]
     cluster = Cluster(top)
     node = cluster.add("node1")
-    node.program = program
+    node.program = released.released(commit)
     node.start()
     fill(node.mount)
+    if level >= 1:
+        node.wait_level(level)
+        fill_level_1(node.mount)
     expected = {"snapshot": describe(node.mount)}
     assert node.shell("echo > .raft/snapshot").returncode == 0
     node.kill()
     node.restart()
     go_on(node.mount)
+    held = hold_level_1(node.mount) if level >= 1 else []
     expected["data"] = describe(node.mount)
+    expected["data"].pop("ephemeral", None)
     del expected["data"]["large"]
     os.unlink(node.path("large"))  # its content is garbage, which is freed soon
     expected["data"]["."] = look(node.mount)
     node.kill()
+    for f in held:
+        with contextlib.suppress(OSError):  # the mount is dead
+            f.close()
     cluster.close()
     assert has_garbage(node.data), "all garbage was freed before the end: try again"
     os.rename(node.data, f"{top}/data")
@@ -123,10 +171,13 @@ def make(top, program):
 
 
 def main():
+    parser = argparse.ArgumentParser(description="Makes a release's data directory for the tests.")
+    parser.add_argument("commit", choices=released.LEVELS)
+    commit = parser.parse_args().commit
     with tempfile.TemporaryDirectory() as top:
-        make(top, released.released())
+        make(top, commit)
         os.makedirs(STORED, exist_ok=True)
-        path = STORED / f"{released.COMMIT}.tar.xz"
+        path = STORED / f"{commit}.tar.xz"
         with tarfile.open(path, "w:xz", preset=9) as tar:
             tar.add(f"{top}/data", "data")
             tar.add(f"{top}/expected.json", "expected.json")

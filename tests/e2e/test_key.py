@@ -9,7 +9,7 @@ import subprocess
 import pytest
 
 from cluster import PATIENCE_S, RAFTFS, Node, free_port
-from released import released
+from released import FIRST, released
 from test_bad_input import fails
 from writers import Writers
 
@@ -127,7 +127,7 @@ def test_from_none_to_a_key_under_load(cluster):
 def test_the_last_release_is_let_in_while_none_stands(cluster):
     key = new_key()
     for _ in range(3):
-        cluster.add().program = released()
+        cluster.add().program = released(FIRST)
     cluster.start_all()
     with Writers(cluster, nodes=cluster.nodes[:1]) as writers:
         for lines, node in zip([("none", key), (key, "none")], cluster.nodes[1:]):

@@ -8,7 +8,7 @@ import time
 import pytest
 
 from cluster import PATIENCE_S, RAFTFS, until_done
-from released import released
+from released import FIRST, released
 from test_transfer import OFTEN, fill
 
 MIB = 1024 * 1024
@@ -16,7 +16,7 @@ MIB = 1024 * 1024
 
 @pytest.fixture(scope="module")
 def old():
-    return released()
+    return released(FIRST)
 
 
 def value(i):

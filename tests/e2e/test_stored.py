@@ -1,16 +1,16 @@
 # SPDX-License-Identifier: MIT
 """What an earlier release stored opens whole."""
+import fcntl
 import glob
 import os
 import subprocess
+import time
 
 import pytest
 
-from cluster import RAFTFS
-from stored import STORED, describe, unpack
-
-COMMITS = [path.name.split(".")[0] for path in STORED.glob("*.tar.xz")]
-assert COMMITS
+from cluster import PATIENCE_S, RAFTFS
+from released import LEVELS
+from stored import describe, look, unpack
 
 
 def without_numbers(tree):
@@ -18,11 +18,27 @@ def without_numbers(tree):
     return {path: shown[1:] for path, shown in tree.items()}
 
 
-@pytest.mark.parametrize("commit", COMMITS)
+def wait_released(node):
+    """What the killed node held: the restart frees its locks and deletes its ephemeral file."""
+    with open(node.path("locked"), "r+") as f:
+        fcntl.flock(f, fcntl.LOCK_EX)
+        fcntl.lockf(f, fcntl.LOCK_EX)
+    end = time.monotonic() + PATIENCE_S
+    while os.path.exists(node.path("ephemeral")):
+        assert time.monotonic() < end
+        time.sleep(0.01)
+
+
+@pytest.mark.parametrize("commit", LEVELS)
 def test_a_data_directory_goes_on(cluster, commit):
     node = cluster.add("node1")
     node.data, expected = unpack(commit, cluster.top)
     node.start()
+    if LEVELS[commit] >= 1:
+        wait_released(node)
+        root = look(node.mount)
+        assert root[:5] == expected["data"]["."][:5]
+        expected["data"]["."] = root  # the deletion changed its times
     assert describe(node.mount) == expected["data"]
     (then,) = glob.glob(f"{node.mount}/.raft/snapshots/*")
     assert without_numbers(describe(then)) == without_numbers(expected["snapshot"])
@@ -41,7 +57,7 @@ def test_a_data_directory_goes_on(cluster, commit):
         assert found == expected["data"]
 
 
-@pytest.mark.parametrize("commit", COMMITS)
+@pytest.mark.parametrize("commit", LEVELS)
 def test_a_snapshot_is_restored(cluster, commit):
     data, expected = unpack(commit, cluster.top)
     (snapshot,) = glob.glob(f"{data}/snapshots/*.db")

@@ -1,24 +1,30 @@
 # SPDX-License-Identifier: MIT
-"""A cluster of the last release becomes one of this, a node at a time, while it serves."""
+"""A cluster of any earlier release becomes one of this, a node at a time, while it serves."""
 import errno
 import fcntl
 import os
 import struct
+import subprocess
 import time
 from functools import partial
 
 import pytest
 
-from cluster import PATIENCE_S, RAFTFS
-from released import released
+from cluster import PATIENCE_S, RAFTFS, until_done
+from released import FIRST, LEVELS, SECOND, released
 from stored import fill, go_on
-from test_locks import holder, is_free, opened, wait_free
+from test_locks import COUNT, finish, holder, is_free, opened, python, wait_free
 from writers import MOUNT_GONE, Writer, Writers
 
 
-@pytest.fixture(scope="module")
-def old():
-    return released()
+@pytest.fixture(params=LEVELS)
+def release(request):
+    return request.param
+
+
+@pytest.fixture
+def old(release):
+    return released(release)
 
 
 class ReadingWriter(Writer):
@@ -55,6 +61,8 @@ def start_old(cluster, old, count, options=()):
     for _ in range(count):
         cluster.add().program = old
     cluster.start_all(options)
+    for node in cluster.nodes:  # the first release shows no level
+        node.wait("the release's level", lambda s: s.get("feature_level") != "0")
 
 
 def run_instead(node, program):
@@ -125,7 +133,7 @@ def test_every_mount_is_written_and_read_meanwhile(cluster, old):
     assert late.reap() == 1
 
 
-def test_a_member_that_is_away_holds_back_the_level_and_nothing_else(cluster, old):
+def test_a_member_that_is_away_holds_back_the_level_and_nothing_else(cluster, release, old):
     start_old(cluster, old, 2)
     away = cluster.add()
     away.program = old
@@ -148,11 +156,11 @@ def test_a_member_that_is_away_holds_back_the_level_and_nothing_else(cluster, ol
             go_on(root)
             cluster.wait_equal()
     status = node.wait("word of who is away", lambda s: away.name in s["health"])
-    assert status["feature_level"] == "0"
+    assert status["feature_level"] == str(LEVELS[release])
     assert node.shell(f"rm .raft/members/{away.name}").returncode == 0
     for node in cluster.nodes:
         node.wait_level()
-        assert node.status()["health"] == "ok"
+        node.wait("health", lambda s: s["health"] == "ok")
     cluster.wait_equal()
 
 
@@ -188,9 +196,9 @@ def in_the_way(fd):
     return None if kind == fcntl.F_UNLCK else pid
 
 
-def test_locks_pass_over_with_their_holders(cluster, old):
+def test_locks_pass_over_with_their_holders(cluster):
     """First they exclude on their node, as they did; in the end everywhere, and never less."""
-    start_old(cluster, old, 2)
+    start_old(cluster, released(FIRST), 2)
     new, kept = cluster.nodes
     run_instead(new, RAFTFS)
     cluster.wait_whole()
@@ -216,3 +224,109 @@ def test_locks_pass_over_with_their_holders(cluster, old):
             fcntl.lockf(here, fcntl.LOCK_UN)
             assert is_free(there) and is_free(there, fcntl.lockf)
     cluster.wait_equal()
+
+
+def overwrite(writer, nodes):
+    """The ways in which programs replace a value; every node reads each result."""
+    source = f"{writer.mount}.source"
+    with open(source, "w") as f:
+        f.write(f"copied by {writer.name}\n" * 20000)
+    lines = "".join(f"{writer.name} line {i}\n" for i in range(25))
+    for script, value in [
+        (f"echo {writer.name} > value", f"{writer.name}\n"),
+        (f"printf %s '{lines}' > value", lines),
+        (f"cp {source} value", f"copied by {writer.name}\n" * 20000),
+        (": > value", ""),
+        ("echo renamed > value.new && mv value.new value", "renamed\n"),
+        ("rm value && (set -C && echo created > value)", "created\n"),
+    ]:
+        done = writer.shell(script)
+        assert done.returncode == 0, (writer.name, script, done.stderr)
+        for reader in nodes:
+            assert reader.read("value") == value, (writer.name, script, reader.name)
+
+
+def update_in_place(writer, nodes):
+    with opened(writer.path("value"), os.O_RDWR | os.O_TRUNC) as fd:
+        os.write(fd, b"one two\n")
+        os.write(fd, b"three\n")
+        assert os.pread(fd, 100, 0) == b"one two\nthree\n"
+    with opened(writer.path("value"), os.O_RDWR) as fd:
+        os.pwrite(fd, b"TWO", 4)
+        assert os.pread(fd, 100, 0) == b"one TWO\nthree\n"
+    for reader in nodes:
+        assert reader.read("value") == "one TWO\nthree\n"
+
+
+def append_at_once(nodes):
+    nodes[0].write("log", "")
+    script = 'for i in $(seq 20); do echo "$0 $i" >> "$1" || exit; done'
+    for process in [subprocess.Popen(["bash", "-c", script, n.name, n.path("log")]) for n in nodes]:
+        assert process.wait(PATIENCE_S) == 0
+    expected = sorted(f"{node.name} {i}" for node in nodes for i in range(1, 21))
+    for reader in nodes:
+        assert sorted(reader.read("log").splitlines()) == expected
+
+
+def count_under_locks(nodes):
+    for how in "flock", "lockf":
+        nodes[0].write("counter", "0\n")
+        for process in [python(COUNT, node.path("counter"), how, 10) for node in nodes]:
+            finish(process)
+        for reader in nodes:
+            assert reader.read("counter") == f"{10 * len(nodes)}\n"
+
+
+def do_ordinary_work(cluster):
+    for writer in cluster.nodes:
+        overwrite(writer, cluster.nodes)
+        update_in_place(writer, cluster.nodes)
+    append_at_once(cluster.nodes)
+    count_under_locks(cluster.nodes)
+    cluster.wait_equal()
+
+
+def test_old_and_new_nodes_share_ordinary_work_at_level_1(cluster):
+    """Whichever release leads. Level 2 comes with the last node, also to files that are open."""
+    start_old(cluster, released(SECOND), 3)
+    first, second, last = cluster.nodes
+    for node in first, second:
+        run_instead(node, RAFTFS)
+        cluster.wait_whole()
+        for leader in node, last:
+            until_done(partial(leader.write, ".leader", leader.name))
+            cluster.wait_whole()
+            do_ordinary_work(cluster)
+        assert [n.status()["feature_level"] for n in cluster.nodes] == ["1"] * 3
+    with opened(first.path("open"), os.O_WRONLY | os.O_CREAT | os.O_TRUNC) as fd:
+        os.write(fd, b"before\n")
+        with opened(first.path("locked")) as locked:
+            fcntl.flock(locked, fcntl.LOCK_EX)
+            run_instead(last, RAFTFS)
+            for node in cluster.nodes:
+                node.wait_level()
+            with opened(last.path("locked")) as wanted:
+                assert not is_free(wanted)
+        os.write(fd, b"after\n")
+    assert last.read("open") == "before\nafter\n"
+    do_ordinary_work(cluster)
+
+
+def test_three_releases_in_one_cluster_raise_the_level_step_by_step(cluster):
+    start_old(cluster, released(FIRST), 3)
+    first, second, third = cluster.nodes
+    fill(first.path("tree"))
+    run_instead(first, RAFTFS)
+    run_instead(second, released(SECOND))
+    cluster.wait_whole()
+    go_on(second.path("tree"))
+    cluster.wait_equal()
+    assert first.status()["feature_level"] == "0"
+    run_instead(third, RAFTFS)
+    for node in cluster.nodes:
+        node.wait_level(1)
+    do_ordinary_work(cluster)
+    run_instead(second, RAFTFS)
+    for node in cluster.nodes:
+        node.wait_level()
+    do_ordinary_work(cluster)
