@@ -27,9 +27,10 @@ trap 'umount -l "$root"; rmdir "$root"' EXIT
 mount -t tmpfs -o size=2G,mode=755 tmpfs "$root"
 
 # shellcheck disable=SC2016 # apt-get fills it in
-mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' | grep -m 1 '/debian/$') ||
-    die "apt knows no Debian mirror here"
-mmdebstrap --variant=essential --include="$packages" trixie "$root" "$mirror" >$build/root.log 2>&1 ||
+sources=$(apt-get indextargets --no-release-info --format '$(REPO_URI)' 'Created-By: Packages')
+mirror=$(grep -m 1 '/debian/$' <<<"$sources") || die "apt knows no Debian mirror here"
+mmdebstrap --variant=essential --include="$packages" --aptopt='Acquire::Retries "5"' \
+    trixie "$root" "$mirror" >$build/root.log 2>&1 ||
     die "no Debian 13 root can be made from $mirror: $(tail -n 5 $build/root.log)"
 
 mkdir "$root/raftfs"

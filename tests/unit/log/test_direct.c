@@ -124,23 +124,22 @@ static void write_until_direct(struct fixture *f, uint32_t bytes)
 }
 
 /* A file system without O_DIRECT has nothing to test. */
-static bool is_possible(struct fixture *f)
+static void open_or_skip(struct fixture *f)
 {
     fixture_open(f, true);
     uint64_t id = submit_until_taken(f, 1);
-    if (id)
-        assert_int_equal(reap(f), id);
-    else
-        print_message("left out: %s has no O_DIRECT\n", f->dir);
-    return id > 0;
+    if (!id) {
+        print_message("%s has no O_DIRECT\n", f->dir);
+        skip();
+    }
+    assert_int_equal(reap(f), id);
 }
 
 static void what_the_kernel_wrote_is_recovered(void **state)
 {
     struct fixture *f = *state;
     f->segment_bytes = 64 * 1024;
-    if (!is_possible(f))
-        return;
+    open_or_skip(f);
     for (uint32_t i = 0; i < 500; i++)
         write_one(f, i % 3000);
     assert_true(kernel.taken > 400);
@@ -151,8 +150,7 @@ static void the_writer_thread_goes_on_behind_it_and_before_it(void **state)
 {
     struct fixture *f = *state;
     f->segment_bytes = 1024 * 1024;
-    if (!is_possible(f))
-        return;
+    open_or_skip(f);
     for (uint32_t i = 0; i < 30; i++) {
         write_until_direct(f, i % 2 ? 100 : 128 * 1024);
         unsigned taken = kernel.taken;
@@ -167,8 +165,7 @@ static void the_writer_thread_goes_on_behind_it_and_before_it(void **state)
 static void what_is_submitted_meanwhile_goes_into_the_next_batch(void **state)
 {
     struct fixture *f = *state;
-    if (!is_possible(f))
-        return;
+    open_or_skip(f);
     uint64_t first = submit_until_taken(f, 10);
     unsigned taken = kernel.taken;
     submit(f, 20);
@@ -185,8 +182,7 @@ static void what_is_submitted_meanwhile_goes_into_the_next_batch(void **state)
 static void what_the_kernel_does_not_take_is_left_to_the_writer(void **state)
 {
     struct fixture *f = *state;
-    if (!is_possible(f))
-        return;
+    open_or_skip(f);
     kernel.refuses = true;
     uint64_t id = submit(f, 100);
     raft_log_push(f->log);
@@ -199,8 +195,7 @@ static void what_the_kernel_does_not_take_is_left_to_the_writer(void **state)
 static void what_comes_back_with_an_error_is_done_over_by_the_writer(void **state)
 {
     struct fixture *f = *state;
-    if (!is_possible(f))
-        return;
+    open_or_skip(f);
     kernel.fails = true;
     uint64_t id = submit_until_taken(f, 100);
     assert_int_equal(reap(f), 0);
@@ -243,8 +238,7 @@ static void so_it_is_where_the_file_system_does_not_say(void **state)
 static void closing_waits_for_it(void **state)
 {
     struct fixture *f = *state;
-    if (!is_possible(f))
-        return;
+    open_or_skip(f);
     for (int i = 0; i < 50; i++) {
         submit(f, 100);
         raft_log_push(f->log);
