@@ -9,7 +9,8 @@
  * Requests are embedded in the caller's own request object, so nothing is allocated here. `done`
  * runs exactly once, perhaps before the asking call returns, and may free the object.
  *
- * Thread: the loop's, for all of it.
+ * Thread: the loop's, for all of it. What is submitted from any callback of the loop, a `done`
+ * included, is sent before the loop sleeps.
  */
 #ifndef RAFTFS_BACKEND_H
 #define RAFTFS_BACKEND_H

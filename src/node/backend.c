@@ -27,12 +27,14 @@ static void backend_barrier(void *ctx, struct backend_barrier *barrier)
     struct node *n = ctx;
     if (barrier->need_mended)
         node_look_at_damage(n);
+    node_rerun(n);
     barriers_submit(n->barriers, barrier);
 }
 
 static void backend_change(void *ctx, struct backend_change *change)
 {
     struct node *n = ctx;
+    node_rerun(n);
     changes_submit(n->changes, change);
 }
 
@@ -56,6 +58,7 @@ static void backend_order(void *ctx, struct backend_order *order)
 {
     struct node *n = ctx;
     struct orders *orders = orders_for(n, order);
+    node_rerun(n);
     if (!orders) {
         snapshots_order(n->snapshots, order);
         return;
@@ -76,12 +79,14 @@ static void backend_cancel_barrier(void *ctx, struct backend_barrier *barrier)
 static void backend_cancel_change(void *ctx, struct backend_change *change)
 {
     struct node *n = ctx;
+    node_rerun(n); /* it frees a slot of the window */
     changes_cancel(n->changes, change);
 }
 
 static void backend_cancel_order(void *ctx, struct backend_order *order)
 {
     struct node *n = ctx;
+    node_rerun(n); /* the next order's turn may have come */
     if (orders_for(n, order))
         orders_cancel(order);
     else

@@ -13,17 +13,27 @@
  * So what comes together leaves in one message and one write. Nothing here waits for a disk or for
  * a lock under which others do: other threads do that, and put what it came to into the inbox.
  *
+ * The loop never sleeps on runnable work. These two steps run completions, which may submit more,
+ * and so may any other callback of the loop. Every submission and every completion therefore calls
+ * node_rerun(), which starts an idle handle: while that is active libuv polls without sleeping.
+ * Only the start of another pass of both steps stops it. Independently of that, the last callback
+ * before the poll asks each queue whether it has runnable work: see on_before_sleep().
+ *
  * No deadline is for a moment that this node has missed. A process that was stopped finds its
  * timers run out before it reads what waits in its sockets, so deadlines have their turn when that
  * has been read.
  */
 #include "base/clock.h"
+#include "base/report.h"
 #include "base/service.h"
 #include "base/thread.h"
 #include "node/alarm.h"
 #include "node/node_state.h"
 
-enum { HAND_OVER_MS = 1500 };
+enum {
+    HAND_OVER_MS = 1500,
+    TURN_PASSES = 3, /* then the loop polls, so that a chain of completions starves no event */
+};
 
 /* ---- The end ---- */
 
@@ -34,12 +44,15 @@ static void on_driver_closed(void *ctx)
     uv_close((uv_handle_t *)&n->watchdog, NULL);
     uv_close((uv_handle_t *)&n->status_files.timer, NULL);
     uv_close((uv_handle_t *)&n->turn_end, NULL);
+    uv_close((uv_handle_t *)&n->before_sleep, NULL);
+    uv_close((uv_handle_t *)&n->rerun, NULL);
     uv_stop(&n->loop); /* the inbox stays, for the apply thread */
 }
 
 static void close_driver(struct node *n)
 {
     n->closing = true;
+    uv_idle_stop(&n->rerun);
     raft_driver_close(n->driver, on_driver_closed, n);
 }
 
@@ -84,11 +97,13 @@ static uint64_t earlier(uint64_t a_us, uint64_t b_us)
 static void settle(struct node *n, uint64_t now_us)
 {
     raft_driver_applied(n->driver, store_applied_index(n->store));
-    uint64_t again_us = UINT64_MAX;
-    if (node_counts_start(n, now_us, &again_us))
-        again_us = changes_pump(n->changes, n->driver, now_us);
-    again_us = earlier(again_us, leases_pump(&n->leases, n->driver, &n->contact, n->mount, now_us));
+    /* These two call changes_submit() themselves, so they come before changes_pump(). */
+    uint64_t again_us = leases_pump(&n->leases, n->driver, &n->contact, n->mount, now_us);
     again_us = earlier(again_us, expiring_pump(&n->expiring, raft_driver_leads(n->driver), now_us));
+    uint64_t changes_us = UINT64_MAX;
+    if (node_counts_start(n, now_us, &changes_us))
+        changes_us = changes_pump(n->changes, n->driver, now_us);
+    again_us = earlier(again_us, changes_us);
     again_us = earlier(again_us, barriers_pump(n->barriers, n->driver, now_us));
     again_us = earlier(again_us, handover_pump(&n->handover, n->driver, &n->view, now_us));
     again_us = earlier(again_us, members_pump(n->members, n->driver, &n->view, now_us));
@@ -112,6 +127,30 @@ static void look_at_deadlines(struct node *n, uint64_t now_us)
     }
 }
 
+static void on_rerun(uv_idle_t *idle)
+{
+    (void)idle; /* being active is all that it is for */
+}
+
+void node_rerun(struct node *n)
+{
+    if (n->running && !n->closing)
+        uv_idle_start(&n->rerun, on_rerun);
+}
+
+static bool will_rerun(const struct node *n)
+{
+    return uv_is_active((const uv_handle_t *)&n->rerun);
+}
+
+static void run_pass(struct node *n)
+{
+    uv_idle_stop(&n->rerun);
+    settle(n, n->pass_us);
+    if (!n->closing)
+        raft_driver_flush(n->driver, changes_pending(n->changes) || barriers_pending(n->barriers));
+}
+
 static void on_turn_end(uv_prepare_t *prepare)
 {
     struct node *n = prepare->data;
@@ -120,16 +159,41 @@ static void on_turn_end(uv_prepare_t *prepare)
             raft_driver_flush(n->driver, false);
         return;
     }
-    uint64_t now_us = clock_mono_us();
-    contact_look(&n->contact, now_us);
-    look_at_deadlines(n, now_us);
-    settle(n, now_us);
-    if (n->closing)
+    n->pass_us = clock_mono_us();
+    contact_look(&n->contact, n->pass_us);
+    look_at_deadlines(n, n->pass_us);
+    run_pass(n);
+    for (int i = 1; i < TURN_PASSES && will_rerun(n) && !n->closing; i++) {
+        n->pass_us = clock_mono_us();
+        run_pass(n);
+    }
+}
+
+/* What a pass at the time of the last one would still send on; NULL: nothing. */
+static const char *runnable_work(struct node *n)
+{
+    if (changes_runnable(n->changes, n->pass_us))
+        return "a change";
+    if (barriers_runnable(n->barriers, n->driver, n->pass_us))
+        return "a barrier";
+    return raft_driver_runnable(n->driver) ? "log entries" : NULL;
+}
+
+/*
+ * Finding work here means that a call of node_rerun() is missing. That is no reason to stop a node,
+ * but the end-to-end tests fail on this line of the log, in every build.
+ */
+static void on_before_sleep(uv_prepare_t *prepare)
+{
+    struct node *n = prepare->data;
+    const char *work = n->running && !n->closing && !will_rerun(n) ? runnable_work(n) : NULL;
+    if (!work)
         return;
-    n->unsettled = false;
-    raft_driver_flush(n->driver, changes_pending(n->changes) || barriers_pending(n->barriers));
-    if (n->unsettled) /* what was applied by that lets more go on */
-        node_wake(n);
+    if (report_is_due(&n->lost_wakeup_us))
+        report_warn("assertion failed: the event loop was about to sleep with %s ready to process. "
+                    "Nothing was lost; please report this bug",
+                    work);
+    node_rerun(n);
 }
 
 /* ---- The thread ---- */
@@ -166,6 +230,10 @@ void node_init_loop(struct node *n)
         uv_timer_start(&n->watchdog, on_watchdog, 0, alive_ms);
     uv_timer_init(&n->loop, &n->status_files.timer);
     n->status_files.timer.data = n;
+    uv_idle_init(&n->loop, &n->rerun);
+    uv_prepare_init(&n->loop, &n->before_sleep);
+    n->before_sleep.data = n;
+    uv_prepare_start(&n->before_sleep, on_before_sleep); /* started first, so it runs last */
     uv_prepare_init(&n->loop, &n->turn_end);
     n->turn_end.data = n;
     uv_prepare_start(&n->turn_end, on_turn_end);

@@ -46,6 +46,7 @@ static void on_read_done(void *ctx, uint64_t token, uint64_t index, bool ok)
     struct node *n = ctx;
     barriers_read_done(n->barriers, token, index, ok);
     view_read_done(&n->view, token, index, ok);
+    node_rerun(n);
 }
 
 static bool on_frees_space(void *ctx, const struct buf *payload)
@@ -59,12 +60,14 @@ static void on_forward_done(void *ctx, uint64_t seq, uint32_t count,
 {
     struct node *n = ctx;
     changes_forwarded(n->changes, seq, count, status, clock_mono_us());
+    node_rerun(n);
 }
 
 static void on_change_done(void *ctx, uint64_t seq, enum raft_refusal refusal)
 {
     struct node *n = ctx;
     members_change_done(n->members, seq, refusal, clock_mono_us());
+    node_rerun(n);
 }
 
 static bool note_fault(struct node *n, enum node_fault fault)
@@ -121,13 +124,14 @@ static void resend(struct node *n)
     barriers_resend(n->barriers);
 }
 
-/* Those who poll, or look again and again. */
+/* Those who poll, or look again and again, and the requests that wait for a leader. */
 static void tell_of_change(struct node *n)
 {
     struct mount *mount = n->mount;
     if (mount)
         mount_state_changed(mount);
     status_files_changed(n);
+    node_rerun(n);
 }
 
 static void on_peer_changed(void *ctx, raft_id peer)
@@ -182,17 +186,13 @@ static void tell_of_locks(struct node *n, const struct store_result *result)
 static void on_result(void *ctx, const struct store_result *result)
 {
     struct node *n = ctx;
-    bool had_session = changes_session(n->changes) != 0;
     if (result->incarnation && result->status == 0)
         node_hear_start(n, result->incarnation, result->boot);
-    bool moved = changes_applied(n->changes, result);
+    bool opened = changes_applied(n->changes, result);
     tell_of_locks(n, result);
     event_lines_command(n, result->events);
-    if (!moved)
-        return;
-    if (!had_session && changes_session(n->changes))
+    if (opened)
         barriers_session_open(n->barriers);
-    n->unsettled = true;
 }
 
 static void on_unknown(void *ctx, uint64_t index)
@@ -219,8 +219,7 @@ static void on_applied(void *ctx, uint64_t index, uint64_t log_bytes)
     snapshots_applied(n->snapshots, index, log_bytes);
     rescue_applied(&n->rescue);
     compaction_applied(n->compaction, index, log_bytes);
-    if (!n->closing && raft_driver_commit_index(n->driver) > index)
-        n->unsettled = true;
+    node_rerun(n);
 }
 
 /* ---- Up and down ---- */

@@ -59,12 +59,15 @@ struct node {
     pthread_t loop_thread;
     struct inbox inbox;
     uv_prepare_t turn_end;
+    uv_prepare_t before_sleep;
+    uv_idle_t rerun;         /* active: another pass is due (node_rerun()) */
+    uint64_t pass_us;        /* when the last pass began */
+    uint64_t lost_wakeup_us; /* when one was last reported */
     uv_timer_t housekeeping;
     uv_timer_t watchdog; /* service.h */
     struct status_files status_files;
     enum node_deadlines deadlines;
-    bool running;   /* settle() is called */
-    bool unsettled; /* something has moved since then */
+    bool running; /* settle() is called */
 
     struct raft_driver *driver;
     struct store *store;
@@ -220,6 +223,12 @@ void node_stop_loop(struct node *node);
 
 /* Closes what it holds still, the driver too, if the thread did not. */
 void node_close_loop(struct node *node);
+
+/*
+ * Something was submitted or has completed: the loop runs another pass before it sleeps. Costs no
+ * system call. The loop's thread, from any callback.
+ */
+void node_rerun(struct node *node);
 
 /* Has the loop look what can move. Any thread. */
 void node_wake(struct node *node);

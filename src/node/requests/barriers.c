@@ -145,6 +145,12 @@ uint64_t barriers_pump(struct barriers *b, struct raft_driver *driver, uint64_t 
     return wanted && held ? b->hold_until_us : UINT64_MAX;
 }
 
+bool barriers_runnable(struct barriers *b, struct raft_driver *driver, uint64_t now_us)
+{
+    return !queue_empty(&b->asked) && round_of(b, 0) && b->hold_until_us <= now_us &&
+           raft_driver_leader(driver) != 0;
+}
+
 /* The round is free again; those who wait in it asked before all others. */
 static void take_back(struct barriers *b, struct round *round)
 {

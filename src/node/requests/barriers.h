@@ -33,6 +33,9 @@ void barriers_cancel(struct backend_barrier *barrier);
  */
 uint64_t barriers_pump(struct barriers *barriers, struct raft_driver *driver, uint64_t now_us);
 
+/* Whether barriers_pump() would ask on behalf of a barrier. */
+bool barriers_runnable(struct barriers *barriers, struct raft_driver *driver, uint64_t now_us);
+
 /* Another leader or term, or the leader's connection came or went: questions may be lost. */
 void barriers_resend(struct barriers *barriers);
 void barriers_read_done(struct barriers *barriers, uint64_t token, uint64_t index, bool ok);

@@ -139,9 +139,14 @@ void changes_cancel(struct changes *c, struct backend_change *change)
 
 /* ---- Sending ---- */
 
+static bool can_seal(struct changes *c)
+{
+    return !queue_empty(&c->asked) && c->next - c->lowest < WINDOW;
+}
+
 static void seal_asked(struct changes *c)
 {
-    while (!queue_empty(&c->asked) && c->next - c->lowest < WINDOW) {
+    while (can_seal(c)) {
         struct backend_link *link = queue_pop(&c->asked);
         struct backend_change *change = queue_entry(link, struct backend_change, link);
         change->seq = c->next++;
@@ -262,6 +267,11 @@ uint64_t changes_pump(struct changes *c, struct raft_driver *driver, uint64_t no
     return raft_driver_leader(driver) ? again_us : UINT64_MAX;
 }
 
+bool changes_runnable(struct changes *c, uint64_t now_us)
+{
+    return c->session && (can_seal(c) || (c->send_from < c->next && c->hold_until_us <= now_us));
+}
+
 void changes_resend(struct changes *c)
 {
     for (uint64_t seq = c->lowest; seq < c->next; seq++) {
@@ -305,16 +315,14 @@ bool changes_applied(struct changes *c, const struct store_result *result)
     struct backend_change *change = NULL;
     if (result->seq >= c->lowest && result->seq < c->next)
         change = *slot(c, result->seq);
-    bool room_needed = !queue_empty(&c->asked);
-    if (change)
-        forget(c, result->seq);
     if (change) {
+        forget(c, result->seq);
         uint64_t now_us = clock_mono_us();
         contact_progress(c->contact, now_us);
         histogram_add(&c->took, now_us - change->asked_us);
         finish(change, 0, result);
     }
-    return room_needed;
+    return false;
 }
 
 /* The oldest change still awaited: sealed ones are older than those that are not. */

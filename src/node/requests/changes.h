@@ -40,6 +40,9 @@ void changes_refuse(struct changes *changes);
 /* Sends what can be sent; returns the time at which to call again, or UINT64_MAX. */
 uint64_t changes_pump(struct changes *changes, struct raft_driver *driver, uint64_t now_us);
 
+/* Whether changes_pump() would seal or send a change. */
+bool changes_runnable(struct changes *changes, uint64_t now_us);
+
 /* Another leader or term, or the leader's connection came or went: copies may be lost. */
 void changes_resend(struct changes *changes);
 
@@ -50,7 +53,7 @@ void changes_forwarded(struct changes *changes, uint64_t seq, uint32_t count,
 /* Fails what is overdue. */
 void changes_expire(struct changes *changes, uint64_t now_us);
 
-/* A command was applied. True if the session was opened by it, or room came free that is needed. */
+/* A command was applied. True if the session was opened by it. */
 bool changes_applied(struct changes *changes, const struct store_result *result);
 
 bool changes_pending(struct changes *changes);

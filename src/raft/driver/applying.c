@@ -53,15 +53,23 @@ bool raft_driver_gathers(const struct raft_driver *d)
            uv_now(d->loop) < d->handed_ms + GATHER_MS;
 }
 
+static bool can_feed(const struct raft_driver *d)
+{
+    return d->handed_index < raft_commit_index(d->core) && !d->apply_fetching && !d->apply_paused &&
+           d->handed_index - d->applied_index < RAFT_DRIVER_APPLY_BYTES / 1024;
+}
+
+bool raft_driver_runnable(const struct raft_driver *d)
+{
+    return d->core && !d->closing &&
+           (d->pushed_write != d->last_write || (can_feed(d) && !raft_driver_gathers(d)));
+}
+
 void raft_driver_feed(struct raft_driver *d)
 {
     struct raft_entry entries[RAFT_MAX_APPEND_ENTRIES];
-    uint64_t commit = raft_commit_index(d->core);
-    while (d->handed_index < commit && !d->apply_fetching && !d->apply_paused) {
-        uint64_t first = d->handed_index + 1;
-        uint64_t backlog = d->handed_index - d->applied_index;
-        if (backlog >= RAFT_DRIVER_APPLY_BYTES / 1024)
-            return;
+    while (can_feed(d)) {
+        uint64_t first = d->handed_index + 1, commit = raft_commit_index(d->core);
         uint32_t count = commit - d->handed_index < RAFT_MAX_APPEND_ENTRIES
                              ? (uint32_t)(commit - d->handed_index)
                              : RAFT_MAX_APPEND_ENTRIES;

@@ -285,10 +285,10 @@ void raft_driver_flush(struct raft_driver *d, bool awaited)
         raft_driver_watch_level(d);
         if (awaited && raft_role(d->core) == RAFT_LEADER && d->last_write == d->pushed_write)
             raft_driver_feed(d);
-        d->pushed_write = d->last_write;
     }
     raft_net_flush(d->net);
     if (d->core) {
+        d->pushed_write = d->last_write;
         raft_log_push(d->log);
         if (awaited || !raft_driver_gathers(d))
             raft_driver_feed(d);

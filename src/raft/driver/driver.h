@@ -237,6 +237,9 @@ void raft_driver_set_cluster(struct raft_driver *driver, uint64_t cluster);
  */
 void raft_driver_flush(struct raft_driver *driver, bool awaited);
 
+/* Whether raft_driver_flush() would begin a write of the log, or hand entries over. */
+bool raft_driver_runnable(const struct raft_driver *driver);
+
 /* The state machine has applied up to here. */
 void raft_driver_applied(struct raft_driver *driver, uint64_t index);
 

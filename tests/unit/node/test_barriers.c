@@ -290,9 +290,30 @@ static void with_local_consistency_nobody_is_asked(void **state)
     assert_int_equal(driver.reads, 0);
 }
 
+static void a_barrier_is_runnable_until_a_leader_is_asked(void **state)
+{
+    (void)state;
+    struct request r;
+    uint64_t now_us = clock_mono_us();
+    assert_false(barriers_runnable(barriers, NULL, now_us));
+    ask(&r, false);
+    driver.leader = 0;
+    assert_false(barriers_runnable(barriers, NULL, now_us));
+    driver.leader = 1;
+    assert_true(barriers_runnable(barriers, NULL, now_us));
+    pump();
+    assert_false(barriers_runnable(barriers, NULL, now_us));
+    barriers_resend(barriers);
+    assert_true(barriers_runnable(barriers, NULL, now_us));
+    barriers_cancel(&r.barrier);
+    assert_false(barriers_runnable(barriers, NULL, now_us));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(a_barrier_is_runnable_until_a_leader_is_asked, setup,
+                                        teardown),
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
         T(all_who_wait_share_one_read_index),
         T(no_two_lives_use_the_same_token),

@@ -367,9 +367,32 @@ static void more_than_a_window_waits_its_turn(void **state)
     memory_free(r);
 }
 
+static void a_change_is_runnable_until_it_is_sent_or_held(void **state)
+{
+    (void)state;
+    struct request r;
+    uint64_t now_us = clock_mono_us();
+    open_session();
+    assert_false(changes_runnable(changes, now_us));
+    ask_to_write(&r);
+    assert_true(changes_runnable(changes, now_us));
+    changes_pump(changes, NULL, now_us);
+    assert_false(changes_runnable(changes, now_us));
+    changes_resend(changes);
+    assert_true(changes_runnable(changes, now_us));
+    driver.answer = RAFT_SENT_NOWHERE;
+    uint64_t again_us = changes_pump(changes, NULL, now_us);
+    assert_false(changes_runnable(changes, now_us));
+    assert_true(changes_runnable(changes, again_us));
+    changes_cancel(changes, &r.change);
+    assert_false(changes_runnable(changes, again_us));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(a_change_is_runnable_until_it_is_sent_or_held, setup,
+                                        teardown),
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
         T(nothing_is_sent_before_the_session_is_open),
         T(a_session_is_asked_for_once_unless_that_is_lost),
