@@ -212,9 +212,14 @@ void op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t n
 
 /* ---- Attributes ---- */
 
+/* Clamped to what the store can hold, the years 1677 to 2262, as on a local filesystem. */
 static int64_t to_ns(struct timespec t)
 {
-    return (int64_t)t.tv_sec * 1000000000 + t.tv_nsec;
+    int64_t ns;
+    if (__builtin_mul_overflow(t.tv_sec, 1000000000, &ns) ||
+        __builtin_add_overflow(ns, t.tv_nsec, &ns))
+        return t.tv_sec < 0 ? INT64_MIN : INT64_MAX;
+    return ns;
 }
 
 static uint32_t to_set_bits(uint32_t to_set)
