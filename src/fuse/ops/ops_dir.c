@@ -2,9 +2,10 @@
 /*
  * ops_dir.c - listing.
  *
- * OPENDIR is behind a barrier and waits for the files that this node is about to create
- * there; READDIR then lists what the replica has. An offset is a place in this order, and stays one
- * while entries come and go, since the store's cookies do:
+ * A listing starts with the READDIR at offset 0, which may come long after OPENDIR, or again after
+ * rewinddir(3). It passes a barrier and waits for the files that this node is about to create
+ * there; later READDIRs list what the replica has. An offset is a place in this order, and stays
+ * one while entries come and go, since the store's cookies do:
  *
  *     1 "."   2 ".."   3.. special entries   FIRST_COOKIE + cookie: the store's
  */
@@ -57,12 +58,6 @@ static void opendir_ask(struct request *r)
     request_ask(r, opendir_query, reply_opendir);
 }
 
-static void opendir_start(struct request *r)
-{
-    if (nodeid_is_local(r->nodeid) || !deferred_hold_name(r, r->nodeid, "", opendir_start))
-        request_look(r, opendir_ask);
-}
-
 void op_opendir(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
     if (nodeid_is_special(nodeid)) {
@@ -71,7 +66,7 @@ void op_opendir(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
     }
     struct request *r = request_new(req, nodeid);
     r->fi = *fi;
-    opendir_start(r);
+    request_look(r, opendir_ask);
 }
 
 /* ---- Listing ---- */
@@ -176,7 +171,7 @@ static int parent_query(struct request *r)
     return status == -EAGAIN ? status : 0;
 }
 
-static void readdir_start(struct request *r)
+static void readdir_ask(struct request *r)
 {
     r->out = memory_alloc(r->bytes ? r->bytes : 1);
     r->ino = STORE_ROOT_INO;
@@ -184,6 +179,14 @@ static void readdir_start(struct request *r)
         request_ask(r, parent_query, readdir_go_on);
     else
         readdir_go_on(r);
+}
+
+static void readdir_start(struct request *r)
+{
+    if (r->offset > 0 || nodeid_is_special(r->nodeid) || nodeid_is_local(r->nodeid))
+        readdir_ask(r);
+    else if (!deferred_hold_name(r, r->nodeid, "", readdir_start))
+        request_look(r, readdir_ask);
 }
 
 static void read_directory(fuse_req_t req, uint64_t dir, size_t bytes, off_t offset, bool plus)

@@ -2,8 +2,9 @@
 /*
  * ops_xattr.c - extended attributes, access control lists among them.
  *
- * The kernel asks for a list before it checks a permission by it, so the root's is answered without
- * a barrier, as its other attributes are. Never ENOSYS: the kernel would ask no more.
+ * Queries pass a barrier, with two exceptions for the root, through which the special files must be
+ * reachable without a quorum: see is_for_path_walk() and op_listxattr(). Never ENOSYS: the kernel
+ * would ask no more.
  */
 #include <errno.h>
 #include <string.h>
@@ -142,10 +143,17 @@ static void query_ask(struct request *r)
     request_ask(r, *r->name ? get : list_query, reply_query);
 }
 
+/* The kernel reads the root's ACL, and a security module its label, to permit any path walk. */
+static bool is_for_path_walk(const struct request *r)
+{
+    return r->nodeid == STORE_ROOT_INO && (strncmp(r->name, "system.", strlen("system.")) == 0 ||
+                                           strncmp(r->name, "security.", strlen("security.")) == 0);
+}
+
 static void query_start(struct request *r)
 {
     r->ino = handle_resolve(r->mount, r->nodeid);
-    if (r->nodeid == STORE_ROOT_INO || precedes_write(r))
+    if (is_for_path_walk(r) || precedes_write(r))
         query_ask(r);
     else if (nodeid_is_local(r->nodeid) || !deferred_hold(r, DEFERRED_READ, r->ino, query_start))
         request_look(r, query_ask);
@@ -169,6 +177,8 @@ void op_listxattr(fuse_req_t req, fuse_ino_t nodeid, size_t bytes)
 {
     struct request *r = request_new(req, nodeid);
     r->bytes = bytes;
+    if (nodeid == STORE_ROOT_INO) /* `ls -l` of the mount point works without a quorum */
+        r->unreached = query_ask;
     if (nodeid_is_special(nodeid))
         request_reply_attribute(r);
     else
