@@ -20,7 +20,8 @@
  *                              locks, and a lease in commands (store/locks/locks.h);
  *                              files that expire (store/apply/expiry.h);
  *                              who has changed a file last (store/tables/tree.h)
- *     2      version 0.2.0     rewrites (store/apply/rewrites.h)
+ *     2      version 0.2.0     rewrites (store/apply/rewrites.h);
+ *                              the caller's capabilities in commands (store/apply/permit.h)
  *
  * The level is part of the replicated configuration (struct raft_config). It starts at 0, and the
  * leader raises it, for good, once every member has greeted with a release that understands the

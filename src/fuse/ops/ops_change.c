@@ -14,8 +14,10 @@
 #include "fuse/file/handle.h"
 #include "fuse/nodeid.h"
 #include "fuse/ops/ops.h"
+#include "fuse/request/caller.h"
 #include "fuse/request/request.h"
 #include "fuse/special/special.h"
+#include "store/apply/permit.h"
 
 /* A request to change `name` in `parent`; NULL if it was refused already. */
 static struct request *request_for_name(fuse_req_t req, uint64_t parent, const char *name)
@@ -278,8 +280,13 @@ static void attributes_set(struct request *r, int status, const struct store_res
 static bool kills_suid(const struct request *r)
 {
     uint32_t had = r->attr.mode & 07777, mode = r->stat.st_mode & 07777, taken = had & ~mode;
-    return r->attr.uid != fuse_req_ctx(r->fuse)->uid && S_ISREG(r->attr.mode) && taken &&
-           (mode | taken) == had && !(taken & 01777);
+    if (!S_ISREG(r->attr.mode) || !taken || (mode | taken) != had || (taken & 01777))
+        return false;
+    struct command_caller caller;
+    caller_init(&caller, r->fuse);
+    bool may_chmod = permit_is_owner(&caller, &r->attr);
+    caller_close(&caller);
+    return !may_chmod;
 }
 
 static int getattr_query(struct request *r)

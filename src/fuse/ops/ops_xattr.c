@@ -7,6 +7,7 @@
  * would ask no more.
  */
 #include <errno.h>
+#include <linux/capability.h>
 #include <string.h>
 
 #include "base/memory.h"
@@ -15,6 +16,7 @@
 #include "fuse/nodeid.h"
 #include "fuse/ops/changed.h"
 #include "fuse/ops/ops.h"
+#include "fuse/request/caller.h"
 #include "fuse/request/request.h"
 
 /* ---- Changes ---- */
@@ -102,7 +104,7 @@ static int get_query(struct request *r)
 static int list_query(struct request *r)
 {
     struct buf *names = NULL;
-    bool trusted = fuse_req_ctx(r->fuse)->uid == 0;
+    bool trusted = caller_is_privileged(r->fuse, CAP_SYS_ADMIN);
     int status = store_listxattr(r->store, r->ino, trusted, &names);
     return take_out(r, status, names);
 }

@@ -10,19 +10,87 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "base/memory.h"
+#include "fuse/mount_state.h"
 #include "store/apply/permit.h"
 
 enum { LINE_BYTES = 256, PATH_BYTES = 64, LOW_DESCRIPTORS = 32 };
 
-bool caller_init(struct command_caller *caller, fuse_req_t req)
+/* ---- Capabilities ---- */
+
+/* The first 32, in the thread's own user namespace; 0 if they cannot be read. */
+static uint32_t effective_capabilities(pid_t thread)
+{
+    struct __user_cap_header_struct header = {_LINUX_CAPABILITY_VERSION_3, thread};
+    struct __user_cap_data_struct data[_LINUX_CAPABILITY_U32S_3] = {0};
+    return thread > 0 && syscall(SYS_capget, &header, data) == 0 ? data[0].effective : 0;
+}
+
+/* The first lines of a uid_map or gid_map: inner id, outer id, count. Zeros where it has none. */
+struct id_map {
+    uint32_t lines[COMMAND_ID_RANGES][3];
+};
+
+static struct id_map read_id_map(pid_t thread, const char *name)
+{
+    char path[PATH_BYTES];
+    struct id_map map = {0};
+    snprintf(path, sizeof(path), "/proc/%d/%s", (int)thread, name);
+    FILE *file = fopen(path, "re");
+    if (!file)
+        return map;
+    for (int i = 0; i < COMMAND_ID_RANGES; i++)
+        if (fscanf(file, "%u %u %u", &map.lines[i][0], &map.lines[i][1], &map.lines[i][2]) != 3)
+            break;
+    fclose(file);
+    return map;
+}
+
+/*
+ * The ids, as the mount has them, that are mapped in the thread's user namespace. For a namespace
+ * below the daemon's, /proc gives just those as the outer ids. For the daemon's own it gives the
+ * parent's, so that one is recognized by its map. Ids beyond the first ranges count as unmapped.
+ */
+static struct command_ids mapped_ids(pid_t thread, const char *name)
+{
+    struct id_map map = read_id_map(thread, name), own = read_id_map(getpid(), name);
+    struct command_ids ids = {0};
+    if (map.lines[0][2] && memcmp(&map, &own, sizeof(map)) == 0) {
+        ids.ranges[0].count = UINT32_MAX;
+        return ids;
+    }
+    for (int i = 0; i < COMMAND_ID_RANGES; i++) {
+        ids.ranges[i].first = map.lines[i][1];
+        ids.ranges[i].count = map.lines[i][2];
+    }
+    return ids;
+}
+
+static void add_capabilities(struct command_caller *caller, pid_t thread)
+{
+    caller->capabilities = effective_capabilities(thread) & PERMIT_CAPABILITIES;
+    if (caller->capabilities == 0)
+        return;
+    caller->mapped_uids = mapped_ids(thread, "uid_map");
+    caller->mapped_gids = mapped_ids(thread, "gid_map");
+}
+
+bool caller_is_privileged(fuse_req_t req, int capability)
 {
     const struct fuse_ctx *ctx = fuse_req_ctx(req);
-    *caller = (struct command_caller){.uid = ctx->uid, .gid = ctx->gid};
-    if (ctx->uid == 0)
-        return true; /* root needs no groups, and asking costs a file of /proc */
+    return ctx->uid == 0 || ((effective_capabilities(ctx->pid) & 1u << capability) &&
+                             mapped_ids(ctx->pid, "uid_map").ranges[0].count == UINT32_MAX);
+}
+
+/* ---- Credentials ---- */
+
+/* False: they cannot be read. */
+static bool add_groups(struct command_caller *caller, fuse_req_t req)
+{
+    const struct fuse_ctx *ctx = fuse_req_ctx(req);
     uint32_t groups[COMMAND_MAX_GROUPS];
     int count = fuse_req_getgroups(req, COMMAND_MAX_GROUPS, groups);
     if (ctx->pid == 0 || count <= 0)
@@ -34,6 +102,18 @@ bool caller_init(struct command_caller *caller, fuse_req_t req)
     caller->groups = copy;
     caller->group_count = (uint16_t)count;
     return true;
+}
+
+bool caller_init(struct command_caller *caller, fuse_req_t req)
+{
+    const struct fuse_ctx *ctx = fuse_req_ctx(req);
+    const struct mount *m = fuse_req_userdata(req);
+    *caller = (struct command_caller){.uid = ctx->uid, .gid = ctx->gid};
+    if (ctx->uid == 0)
+        return true; /* root needs no groups, and asking costs a file of /proc */
+    if (store_level(m->store) >= 2)
+        add_capabilities(caller, ctx->pid);
+    return add_groups(caller, req);
 }
 
 void caller_join(struct command_caller *caller, uint32_t gid)
@@ -70,7 +150,6 @@ static uint64_t status_bits(pid_t thread, const char *const *names, int count)
 
 int caller_access(fuse_req_t req, struct store *store, const struct store_attr *attr, unsigned want)
 {
-    static const char *const effective[] = {"CapEff:"};
     const struct fuse_ctx *ctx = fuse_req_ctx(req);
     unsigned everybody = attr->mode & attr->mode >> 3 & attr->mode >> 6;
     bool free_to_all = (want & ~everybody) == 0 && !attr->has_xattrs;
@@ -78,12 +157,14 @@ int caller_access(fuse_req_t req, struct store *store, const struct store_attr *
         return 0;
     struct command_caller caller = {.uid = ctx->uid, .gid = ctx->gid};
     if (ctx->uid != attr->uid)
-        caller_init(&caller, req);
+        add_groups(&caller, req);
     int status = store_access(store, &caller, attr, want);
+    if (status == -EACCES)
+        add_capabilities(&caller, ctx->pid);
+    if (caller.capabilities)
+        status = store_access(store, &caller, attr, want);
     caller_close(&caller);
-    bool capable = status == -EACCES && (status_bits(ctx->pid, effective, 1) &
-                                         (1u << CAP_DAC_OVERRIDE | 1u << CAP_DAC_READ_SEARCH));
-    return capable ? 0 : status;
+    return status;
 }
 
 bool caller_is_dying(pid_t thread)

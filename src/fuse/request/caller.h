@@ -18,10 +18,16 @@
 #include "store/store.h"
 
 /*
- * Credentials for a command; give the groups back with caller_close(). False: its supplementary
- * groups cannot be read.
+ * Credentials for a command, with capabilities from feature level 2 on; give the groups back with
+ * caller_close(). False: its supplementary groups cannot be read.
  */
 bool caller_init(struct command_caller *caller, fuse_req_t req);
+
+/*
+ * Whether the caller is root, or has this capability (CAP_...) outside any user namespace. Costs
+ * root nothing, and a caller without the capability one system call.
+ */
+bool caller_is_privileged(fuse_req_t req, int capability);
 
 /*
  * Makes it a member: where groups cannot be read, the kernel's check has to do, which has found
@@ -32,7 +38,7 @@ void caller_close(struct command_caller *caller);
 
 /*
  * Whether the caller may do `want` (permit_want) with what has these attributes: 0 or -EACCES, as
- * the kernel would find, root's capabilities included; 0 if that cannot be told. A query:
+ * the kernel would find, capabilities included; 0 if that cannot be told. A query:
  * -EAGAIN on a thread that never waits.
  */
 int caller_access(fuse_req_t req, struct store *store, const struct store_attr *attr,

@@ -29,10 +29,15 @@ static void touch_data(struct txn *t, struct inode *inode)
  */
 static void kill_suid(const struct txn *t, const struct command *c, struct store_attr *attr)
 {
-    bool outsider = t->level >= 1 && c->caller.uid != 0 && !permit_in_group(&c->caller, attr->gid);
+    bool outsider = t->level >= 1 && !permit_keeps_sgid(&c->caller, attr);
     attr->mode &= ~(uint32_t)S_ISUID;
     if ((attr->mode & S_IXGRP) || outsider)
         attr->mode &= ~(uint32_t)S_ISGID;
+}
+
+static bool write_kills_suid(const struct command *c)
+{
+    return (c->flags & COMMAND_KILL_SUID) && !permit_keeps_suid(&c->caller);
 }
 
 int apply_data(struct txn *t, const struct inode *inode, const struct command *c,
@@ -46,7 +51,7 @@ int apply_data(struct txn *t, const struct inode *inode, const struct command *c
     struct inode after = *inode;
     content_resize(t, &after, end);
     content_write(t, &after, offset, c->data, c->data_bytes);
-    if (c->flags & COMMAND_KILL_SUID)
+    if (write_kills_suid(c))
         kill_suid(t, c, &after.attr);
     touch_data(t, &after);
     tree_update(t, inode, &after);
@@ -82,7 +87,7 @@ int apply_fallocate(struct txn *t, const struct command *c, struct store_result 
         content_punch(t, &after, c->offset, end);
     if (!(c->mode & FALLOC_FL_KEEP_SIZE) && end > after.attr.size_bytes)
         content_resize(t, &after, end);
-    if (c->flags & COMMAND_KILL_SUID)
+    if (write_kills_suid(c))
         kill_suid(t, c, &after.attr);
     touch_data(t, &after);
     tree_update(t, &before, &after);
@@ -102,22 +107,6 @@ static int check_size(struct txn *t, const struct command *c, const struct store
         return -EFBIG;
     return c->flags & COMMAND_CHECK_WRITE ? permit_by_acl(t->sql, &c->caller, attr, PERMIT_WRITE)
                                           : 0;
-}
-
-static int check_owner(const struct command *c, const struct store_attr *attr)
-{
-    const struct command_caller *who = &c->caller;
-    if (who->uid == 0)
-        return 0;
-    bool owns = permit_is_owner(who, attr);
-    if ((c->set & COMMAND_SET_MODE) && !owns)
-        return -EPERM;
-    if ((c->set & COMMAND_SET_UID) && (!owns || c->uid != attr->uid))
-        return -EPERM;
-    if ((c->set & COMMAND_SET_GID) &&
-        (!owns || (c->gid != attr->gid && !permit_in_group(who, c->gid))))
-        return -EPERM;
-    return 0;
 }
 
 static int check_times(struct txn *t, const struct command *c, const struct store_attr *attr)
@@ -151,7 +140,7 @@ static void set_mode(struct txn *t, const struct command *c, struct inode *inode
 {
     struct store_attr *attr = &inode->attr;
     attr->mode = (attr->mode & S_IFMT) | (c->mode & 07777);
-    if (c->caller.uid != 0 && !permit_in_group(&c->caller, attr->gid))
+    if (!permit_keeps_sgid(&c->caller, attr))
         attr->mode &= ~(uint32_t)S_ISGID;
     apply_follow_mode(t, inode);
 }
@@ -179,7 +168,7 @@ int apply_setattr(struct txn *t, const struct command *c, struct store_result *r
         return 0; /* it was written to since; a late truncation must not destroy that */
     int error = check_size(t, c, &before.attr);
     if (error == 0)
-        error = check_owner(c, &before.attr);
+        error = permit_setattr(c, &before.attr);
     if (error == 0)
         error = check_times(t, c, &before.attr);
     if (error)
@@ -188,7 +177,7 @@ int apply_setattr(struct txn *t, const struct command *c, struct store_result *r
     struct inode after = before;
     if (c->set & COMMAND_SET_SIZE) {
         content_resize(t, &after, c->size);
-        if (c->flags & COMMAND_KILL_SUID)
+        if (write_kills_suid(c))
             kill_suid(t, c, &after.attr);
         touch_data(t, &after);
     }

@@ -67,8 +67,8 @@ struct inode apply_new_inode(struct txn *t, const struct command *c, const struc
         inode.attr.nlink = 2;
         inode.attr.mode |= inherits ? S_ISGID : 0;
         inode.dotdot = dir->attr.ino;
-    } else if (S_ISREG(mode) && (mode & S_ISGID) && (mode & S_IXGRP) && c->caller.uid != 0 &&
-               !permit_in_group(&c->caller, inode.attr.gid)) {
+    } else if (S_ISREG(mode) && (mode & S_ISGID) && (mode & S_IXGRP) && inherits &&
+               !permit_keeps_sgid(&c->caller, &dir->attr)) {
         inode.attr.mode &= ~(uint32_t)S_ISGID;
     }
     if (t->level >= 1) {

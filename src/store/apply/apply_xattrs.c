@@ -85,8 +85,7 @@ void apply_follow_mode(struct txn *t, struct inode *inode)
 static void set_access(struct txn *t, const struct command *c, struct inode *inode,
                        const struct acl *acl)
 {
-    bool outsider = c->caller.uid != 0 && !permit_in_group(&c->caller, inode->attr.gid);
-    if (outsider)
+    if (!permit_keeps_sgid(&c->caller, &inode->attr))
         inode->attr.mode &= ~(uint32_t)S_ISGID;
     if (acl_to_mode(acl, &inode->attr.mode))
         xattrs_remove(t, inode, xattrs_name(ACL_ACCESS));

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * The bytes of a command. Behind the header come the caller's credentials, the lease if there is
- * one, and then the operation's own fields, as its row lists them (operations.c): numbers as wide
- * as they are in memory, a name as u8 length and its bytes, data as u32 length and its bytes.
- * Decoding accepts exactly what encoding makes: a trailing byte, an unknown flag or a name with a
- * slash in it is no command.
+ * one, its capabilities if it has any, and then the operation's own fields, as its row lists them
+ * (operations.c): numbers as wide as they are in memory, a name as u8 length and its bytes, data as
+ * u32 length and its bytes. Decoding accepts exactly what encoding makes: a trailing byte, an
+ * unknown flag or a name with a slash in it is no command.
  */
 #include "store/apply/command.h"
 
@@ -12,6 +12,7 @@
 
 #include "base/bytes.h"
 #include "store/apply/operations.h"
+#include "store/apply/permit.h"
 
 enum {
     AT_OP = 1,
@@ -19,7 +20,8 @@ enum {
     AT_SESSION = 12,
     AT_SEQ = 20,
     AT_LOWEST_AWAITED = 28,
-    KNOWN_FLAGS = (COMMAND_LEASED << 1) - 1,
+    CAPABILITIES_BYTES = 4 + 16 * COMMAND_ID_RANGES,
+    KNOWN_FLAGS = (COMMAND_CAPABLE << 1) - 1,
     KNOWN_SET = (COMMAND_SET_MTIME_NOW << 1) - 1,
 };
 
@@ -168,10 +170,35 @@ static void get_caller(struct bytes_reader *r, struct command_caller *caller,
         groups[i] = bytes_get_u32(r);
 }
 
+static void put_capabilities(struct bytes_writer *w, const struct command_caller *caller)
+{
+    bytes_put_u32(w, caller->capabilities);
+    for (int i = 0; i < COMMAND_ID_RANGES; i++) {
+        bytes_put_u32(w, caller->mapped_uids.ranges[i].first);
+        bytes_put_u32(w, caller->mapped_uids.ranges[i].count);
+        bytes_put_u32(w, caller->mapped_gids.ranges[i].first);
+        bytes_put_u32(w, caller->mapped_gids.ranges[i].count);
+    }
+}
+
+static void get_capabilities(struct bytes_reader *r, struct command_caller *caller)
+{
+    caller->capabilities = bytes_get_u32(r);
+    if (caller->capabilities == 0 || (caller->capabilities & ~(uint32_t)PERMIT_CAPABILITIES))
+        r->bad = true;
+    for (int i = 0; i < COMMAND_ID_RANGES; i++) {
+        caller->mapped_uids.ranges[i].first = bytes_get_u32(r);
+        caller->mapped_uids.ranges[i].count = bytes_get_u32(r);
+        caller->mapped_gids.ranges[i].first = bytes_get_u32(r);
+        caller->mapped_gids.ranges[i].count = bytes_get_u32(r);
+    }
+}
+
 struct buf *command_encode(const struct command *c)
 {
     size_t most = COMMAND_HEADER_BYTES + 128 + 4u * c->caller.group_count + c->name_bytes +
-                  c->new_name_bytes + c->attribute_bytes + c->data_bytes;
+                  c->new_name_bytes + c->attribute_bytes + c->data_bytes +
+                  (c->caller.capabilities ? CAPABILITIES_BYTES : 0);
     const struct operation *op = operation_find(c->op);
     if (!op || most > COMMAND_MAX_BYTES)
         return NULL;
@@ -179,7 +206,9 @@ struct buf *command_encode(const struct command *c)
     struct bytes_writer w = bytes_writer(b->data, most);
     bytes_put_u8(&w, COMMAND_VERSION);
     bytes_put_u8(&w, (uint8_t)c->op);
-    bytes_put_u16(&w, c->lease ? c->flags | COMMAND_LEASED : c->flags & ~COMMAND_LEASED);
+    bytes_put_u16(&w, (c->flags & ~(COMMAND_LEASED | COMMAND_CAPABLE)) |
+                          (c->lease ? COMMAND_LEASED : 0) |
+                          (c->caller.capabilities ? COMMAND_CAPABLE : 0));
     bytes_put_u64(&w, c->time_ns);
     bytes_put_u64(&w, c->session);
     bytes_put_u64(&w, c->seq);
@@ -187,6 +216,8 @@ struct buf *command_encode(const struct command *c)
     put_caller(&w, &c->caller);
     if (c->lease)
         bytes_put_u64(&w, c->lease);
+    if (c->caller.capabilities)
+        put_capabilities(&w, &c->caller);
     for (const uint8_t *f = op->fields; *f; f++)
         put_field(&w, c, &fields[*f]);
     if (w.bad) {
@@ -213,6 +244,8 @@ bool command_decode(struct command *c, uint32_t groups[COMMAND_MAX_GROUPS], cons
     get_caller(&r, &c->caller, groups);
     if (c->flags & COMMAND_LEASED && (c->lease = bytes_get_u64(&r)) == 0)
         return false;
+    if (c->flags & COMMAND_CAPABLE)
+        get_capabilities(&r, &c->caller);
     const struct operation *op = operation_find(c->op);
     if (!op)
         return false;

@@ -30,6 +30,7 @@ enum {
     COMMAND_TARGET_BYTES = 4095,  /* of a symlink */
     COMMAND_DATA_BYTES = 1048576, /* of one write */
     COMMAND_MAX_GROUPS = 1024,
+    COMMAND_ID_RANGES = 5,
     COMMAND_MAX_BYTES = 1100 * 1024,
 };
 
@@ -66,6 +67,7 @@ enum command_flags {
     COMMAND_EXCHANGE = 1 << 6,    /* RENAME */
     COMMAND_CHECK_WRITE = 1 << 7, /* SETATTR(size): by path, so the caller needs w */
     COMMAND_LEASED = 1 << 8,      /* has a lease; set by command_encode() */
+    COMMAND_CAPABLE = 1 << 9,     /* has the caller's capabilities; likewise */
 };
 
 /*
@@ -93,12 +95,23 @@ enum command_lock {
     COMMAND_LOCK_WAITS = 1 << 2, /* LOCK: the owner waits for it; UNLOCK: it does no more */
 };
 
+/* User or group ids. Unused ranges are empty, and come last. */
+struct command_ids {
+    struct {
+        uint32_t first;
+        uint32_t count;
+    } ranges[COMMAND_ID_RANGES];
+};
+
 /* Who asks; checked again when the command is applied. uid 0 may do anything. */
 struct command_caller {
     uint32_t uid;
     uint32_t gid;
     uint16_t group_count;
-    const uint32_t *groups; /* supplementary */
+    const uint32_t *groups;         /* supplementary */
+    uint32_t capabilities;          /* of PERMIT_CAPABILITIES; none before feature level 2 */
+    struct command_ids mapped_uids; /* in its user namespace; only with capabilities */
+    struct command_ids mapped_gids;
 };
 
 /*

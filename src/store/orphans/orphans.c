@@ -343,8 +343,7 @@ static int set_size(struct orphan *orphan, struct store_attr *attr, uint64_t siz
 /* Only this node sees an orphan, so the caller's rights are those of its handle. */
 static int set_attr(struct orphan *orphan, const struct command *c, struct store_attr *a)
 {
-    if (!permit_is_owner(&c->caller, a) &&
-        (c->set & (COMMAND_SET_MODE | COMMAND_SET_UID | COMMAND_SET_GID)))
+    if (permit_setattr(c, a) < 0)
         return -EPERM;
     int status = c->set & COMMAND_SET_SIZE ? set_size(orphan, a, c->size) : 0;
     if (status < 0)
