@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /* main.c - command line -> configuration -> node. */
+#include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -17,6 +19,7 @@
 #include "options.h"
 #include "privileges.h"
 #include "raft/net/keyring.h"
+#include "unit_conf.h"
 
 static void on_serving(void *ctx)
 {
@@ -51,6 +54,17 @@ static int run(struct options *options, char why[NODE_WHY_BYTES])
     return status < 0 ? fail(why, OPTIONS_FAILED) : 0;
 }
 
+static int run_offline(struct options *options, char why[NODE_WHY_BYTES])
+{
+    signal(SIGPIPE, SIG_IGN);
+    if (keyring_open(&options->node.keyring, options->key_file, why) < 0)
+        return fail(why, OPTIONS_FAILED);
+    int status = options->recover ? node_recover(&options->node, options->force, why)
+                                  : node_restore(options->restore, &options->node, why);
+    keyring_close(options->node.keyring);
+    return status < 0 ? fail(why, OPTIONS_FAILED) : 0;
+}
+
 int main(int argc, char **argv)
 {
     struct options options;
@@ -59,14 +73,11 @@ int main(int argc, char **argv)
         return privileges_drop(privileges_of_repeater) < 0 ? 1 : repeater_main(argv[1]);
     memory_init();
     umask(S_IRWXG | S_IRWXO); /* what it stores is its own */
+    const char *unit_conf = getenv("RAFTFS_UNIT_CONF");
+    if (unit_conf && !unit_conf_is_valid(unit_conf))
+        return OPTIONS_USAGE;
     int status = options_parse(&options, argc, argv);
     if (status != OPTIONS_RUN)
         return status == OPTIONS_DONE ? 0 : status;
-    if (options.recover)
-        status = node_recover(options.node.data_dir, options.node.name, why);
-    else if (options.restore)
-        status = node_restore(options.restore, &options.node, why);
-    else
-        return run(&options, why);
-    return status < 0 ? fail(why, OPTIONS_FAILED) : 0;
+    return options.recover || options.restore ? run_offline(&options, why) : run(&options, why);
 }

@@ -23,7 +23,7 @@ else
 endif
 
 raftfs = executable('raftfs', 'absolute.c', 'background.c', 'main.c', 'options.c', 'privileges.c',
-  build_c,
+  'unit_conf.c', build_c,
   kwargs: parts,
   include_directories: inc,
   dependencies: [aio, uv, sqlite, fuse, isal, ssl, xxhash, threads],

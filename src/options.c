@@ -31,7 +31,7 @@ static const char usage[] =
     "usage: raftfs [options] MOUNTPOINT\n"
     "       raftfs [options] -nomount\n"
     "       raftfs --new-key > FILE\n"
-    "       raftfs --recover -data DIR\n"
+    "       raftfs --recover [--force] -data DIR\n"
     "       raftfs --restore FILE -data DIR [-id NAME] [-addr HOST:PORT]\n"
     "\n"
     "Mounts a directory whose files are replicated by Raft to every node of a cluster.\n"
@@ -54,6 +54,7 @@ static const char usage[] =
     "  -f                  stay in the foreground\n"
     "  --recover           the majority is lost for ever: make this node, which must not run, a\n"
     "                      cluster of its own; what only the others had is gone\n"
+    "  --force             with --recover: proceed even if the other members have a leader\n"
     "  --restore FILE      make an empty data directory the first of a new cluster that has what\n"
     "                      the snapshot FILE holds\n"
     "  -o timeout=SECONDS  how long an operation waits for a quorum (default 5)\n"
@@ -368,6 +369,7 @@ enum {
     OPTION_NONVOTER,
     OPTION_NOMOUNT,
     OPTION_RECOVER,
+    OPTION_FORCE,
     OPTION_RESTORE,
     OPTION_HELP,
     OPTION_VERSION
@@ -384,6 +386,7 @@ static const struct option long_options[] = {
     {"nonvoter", no_argument, NULL, OPTION_NONVOTER},
     {"nomount", no_argument, NULL, OPTION_NOMOUNT},
     {"recover", no_argument, NULL, OPTION_RECOVER},
+    {"force", no_argument, NULL, OPTION_FORCE},
     {"restore", required_argument, NULL, OPTION_RESTORE},
     {"help", no_argument, NULL, OPTION_HELP},
     {"version", no_argument, NULL, OPTION_VERSION},
@@ -416,6 +419,9 @@ static int one_option(struct options *o, int option)
         return OPTIONS_RUN;
     case OPTION_RECOVER:
         o->recover = true;
+        return OPTIONS_RUN;
+    case OPTION_FORCE:
+        o->force = true;
         return OPTIONS_RUN;
     case OPTION_RESTORE:
         o->restore = optarg;
@@ -506,6 +512,8 @@ int options_parse(struct options *o, int argc, char **argv)
         return status;
     if (o->restore && o->node.name[0] == '\0' && (status = set_host_name(o)) != OPTIONS_RUN)
         return status;
+    if (o->force && !o->recover)
+        return fail(OPTIONS_USAGE, "--force applies only to --recover");
     if (o->recover || o->restore)
         return set_offline(o, optind < argc);
     if (o->no_mount && optind < argc)

@@ -15,6 +15,7 @@ struct options {
     bool foreground;
     bool no_mount;       /* node.mountpoint is NULL */
     bool recover;        /* then only data_dir and perhaps the name are set */
+    bool force;          /* recover without asking the other members */
     const char *restore; /* a snapshot file, or NULL; then there is no mount point */
 };
 

@@ -8,6 +8,7 @@
  */
 #include "fuse/mountpoint.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <spawn.h>
 #include <stdbool.h>
@@ -20,6 +21,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/report.h"
 #include "fuse/mount.h"
 
 enum { MAX_STACKED = 16, LINE_BYTES = 8192, PATH_BYTES = 4096 };
@@ -131,6 +133,23 @@ static int detach_dead(const char *mountpoint, char why[MOUNT_WHY_BYTES])
                 "fusermount3 -uz on it, or umount -l as root");
 }
 
+/* Often they were written while the node was down, by a program that took them for replicated. */
+static void warn_of_hidden_files(const char *mountpoint)
+{
+    DIR *dir = opendir(mountpoint);
+    if (!dir)
+        return;
+    const struct dirent *entry;
+    do
+        entry = readdir(dir);
+    while (entry && (strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0));
+    if (entry)
+        report_warn("mount point %s is not empty: the mount hides its files, such as '%s', and "
+                    "they are not replicated. Stop this node and move them elsewhere",
+                    mountpoint, entry->d_name);
+    closedir(dir);
+}
+
 int mount_prepare(const char *mountpoint, char why[MOUNT_WHY_BYTES])
 {
     struct stat stat_now;
@@ -148,6 +167,7 @@ int mount_prepare(const char *mountpoint, char why[MOUNT_WHY_BYTES])
     if (is_raftfs(mountpoint))
         return fail(-EBUSY, why, mountpoint,
                     "has a raftfs mounted already: choose another, or umount that one first");
+    warn_of_hidden_files(mountpoint);
     return 0;
 }
 

@@ -96,6 +96,7 @@ static uint64_t earlier(uint64_t a_us, uint64_t b_us)
 /* Sends on whatever can move now. */
 static void settle(struct node *n, uint64_t now_us)
 {
+    node_handle_missing_file(n);
     raft_driver_applied(n->driver, store_applied_index(n->store));
     /* These two call changes_submit() themselves, so they come before changes_pump(). */
     uint64_t again_us = leases_pump(&n->leases, n->driver, &n->contact, n->mount, now_us);

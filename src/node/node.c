@@ -23,6 +23,7 @@
 #include "base/file.h"
 #include "base/memory.h"
 #include "base/report.h"
+#include "node/identity/keyed.h"
 #include "node/identity/renamed.h"
 #include "node/node_state.h"
 #include "node/repair/damage.h"
@@ -313,6 +314,7 @@ static void reread_keys(struct node *n)
         report_error("SIGHUP changes nothing: %s", why);
         return;
     }
+    keyed_record(n->dir.path, n->options->keyring);
     keyring_describe(n->options->keyring, access);
     report_info("has read its keys again, and lets in %s", access);
 }
@@ -333,19 +335,42 @@ static void serve(struct node *n, void (*on_serving)(void *ctx), void *ctx)
     report_info("serves %s", mountpoint ? mountpoint : "the others, and mounts nothing");
     keyring_describe(n->options->keyring, access);
     report_info("lets in %s", access);
-    while (sigwait(&signals, &signal) == 0 && signal == SIGHUP)
-        reread_keys(n);
+    while (signal != SIGTERM && signal != SIGINT) {
+        signal = sigtimedwait(&signals, NULL, &(struct timespec){.tv_sec = 1});
+        if (signal == SIGHUP)
+            reread_keys(n);
+        else if (signal < 0)
+            node_check_directory(n);
+    }
     report_info("stops");
+}
+
+/* A first start without -join has bootstrapped a cluster, which a later -join does not undo. */
+static void check_join_option(struct node *n)
+{
+    const struct node_options *o = n->options;
+    if (!o->join || n->dir.state != DATADIR_MEMBER || strcmp(o->join, o->advertise) == 0)
+        return;
+    struct raft_driver_status *raft = raft_driver_status(n->driver);
+    n->join_ignored = raft->member_count == 1;
+    memory_free(raft);
+    if (n->join_ignored)
+        report_warn(
+            "-join is ignored: %s already holds a cluster with this node as its only member",
+            n->dir.path);
 }
 
 /* From the loop's thread on up: everything that may run only while it does. */
 static int run_threads(struct node *n, void (*on_serving)(void *ctx), void *ctx)
 {
     struct backend backend = node_backend(n);
+    keyed_record(n->dir.path, n->options->keyring);
+    node_check_directory(n);
     node_adopt_stored_config(n);
     bool asks =
         joining_start(&n->joining, n->driver, &n->dir, n->options->join, !n->options->nonvoter);
     bool joins = n->dir.state == DATADIR_JOINING;
+    check_join_option(n);
     if (!n->options->mountpoint)
         status_files_start(n);
     node_start_loop(n);

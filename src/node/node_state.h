@@ -31,7 +31,7 @@
 #include "node/status/health.h"
 #include "node/status/status_files.h"
 
-enum { NODE_PATH_BYTES = 4096 };
+enum { NODE_PATH_BYTES = 4096, NODE_WATCHED_FILES = 2 };
 
 /* Why this life of the node ends. */
 enum node_fault {
@@ -54,6 +54,15 @@ struct node {
     struct filing filing;
     bool claimed;                        /* a cluster that we are not in calls us its member */
     char claimed_at[RAFT_ADDRESS_BYTES]; /* where it is */
+    bool join_ignored; /* it was started with -join as its cluster's only member */
+    char former_member_at[RAFT_ADDRESS_BYTES]; /* one of the cluster from before --recover */
+    uint64_t former_member_us;                 /* when it last dialled; 0: never */
+
+    /* directory_check.c */
+    uint64_t watched_inodes[NODE_WATCHED_FILES]; /* the main thread's */
+    const char *_Atomic missing_file;            /* NULL: none */
+    bool directory_lost;                         /* the loop has acted on that */
+    atomic_bool key_dropped;                     /* the directory ran with -key, and now does not */
 
     uv_loop_t loop;
     pthread_t loop_thread;
@@ -135,6 +144,14 @@ void node_fail(struct node *node, const char *format, ...) __attribute__((format
 
 /* Ends this life of the node, for that reason; false: another one was there first. Any thread. */
 bool node_ends(struct node *node, enum node_fault fault);
+
+/* ---- directory_check.c ---- */
+
+/* The main thread, once a second. May wait for the disk. */
+void node_check_directory(struct node *node);
+
+/* Acts on what that found. The loop's thread. */
+void node_handle_missing_file(struct node *node);
 
 /* ---- past.c ---- */
 

@@ -54,6 +54,7 @@ def hear(notified, ends, word):
 def start(name):
     unit = settings(UNIT)
     variables = settings(unit["EnvironmentFile"].replace("%i", name))
+    variables.update([unit["Environment"].replace("%i", name).split("=", 1)])
     command = argv(unit["ExecStart"].replace("%i", name), variables)
     os.makedirs(RUN, exist_ok=True)
     address = f"{RUN}/{name}.notify"

@@ -14,6 +14,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/memory.h"
 #include "base/report.h"
 #include "base/text.h"
@@ -173,6 +174,9 @@ enum raft_net_claim node_on_claim(void *ctx, uint64_t cluster, raft_id from, con
         claim = RAFT_CLAIM_NOTED;
         if (!n->claimed)
             stop_taking_changes(n, from_name, from_address);
+    } else if (!joins && expected_id == self->id) {
+        snprintf(n->former_member_at, sizeof(n->former_member_at), "%s", from_address);
+        n->former_member_us = clock_mono_us();
     }
     if (claim == RAFT_CLAIM_ADOPTED)
         raft_driver_set_cluster(n->driver, cluster);

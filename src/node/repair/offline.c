@@ -5,6 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/report.h"
+#include "base/text.h"
 #include "node/reconcile.h"
 #include "store/snapshot/shed.h"
 
@@ -50,4 +52,39 @@ int offline_save(const struct datadir *dir, char why[NODE_WHY_BYTES])
         snprintf(why, NODE_WHY_BYTES, "%s/identity cannot be written: %s", dir->path,
                  strerror(-status));
     return status;
+}
+
+static void add_option(struct text *t, const char *option, const char *value)
+{
+    static const char plain[] =
+        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-:+,@";
+    if (value[strspn(value, plain)] == '\0') {
+        text_add(t, " %s %s", option, value);
+        return;
+    }
+    text_add(t, " %s '", option);
+    for (; *value; value++)
+        text_add(t, *value == '\'' ? "%c\\''" : "%c", *value);
+    text_add(t, "'");
+}
+
+void offline_report_next_steps(const struct datadir *dir, const char *listen, const char *key_file)
+{
+    char own[NODE_WHY_BYTES], others[NODE_WHY_BYTES];
+    struct text t = {.out = own, .bytes = sizeof(own)};
+    struct text u = {.out = others, .bytes = sizeof(others)};
+    add_option(&t, "-id", dir->identity.name);
+    add_option(&t, "-addr", listen);
+    if (strcmp(listen, dir->identity.address) != 0)
+        add_option(&t, "-advertise", dir->identity.address);
+    add_option(&t, "-data", dir->path);
+    add_option(&u, "-join", dir->identity.address);
+    if (key_file) {
+        add_option(&t, "-key", key_file);
+        add_option(&u, "-key", key_file);
+    }
+    report_info("start this node with:%s", own);
+    report_info("start the other nodes with empty -data directories and:%s", others);
+    if (!key_file)
+        report_info("these options admit anyone; if the cluster had a key, add -key FILE to both");
 }

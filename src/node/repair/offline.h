@@ -12,6 +12,12 @@
  */
 int offline_stand_alone(const struct datadir *dir, bool create, char why[NODE_WHY_BYTES]);
 
+/*
+ * Logs the options with which to start this node and its future members, quoted for a shell.
+ * `listen` is its -addr; `key_file` may be NULL.
+ */
+void offline_report_next_steps(const struct datadir *dir, const char *listen, const char *key_file);
+
 /* datadir_save(), with a line in `why` when it fails. */
 int offline_save(const struct datadir *dir, char why[NODE_WHY_BYTES]);
 

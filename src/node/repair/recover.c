@@ -3,12 +3,35 @@
 
 #include <errno.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "base/report.h"
 #include "node/identity/datadir.h"
+#include "node/identity/keyed.h"
 #include "node/repair/offline.h"
+#include "node/repair/probe.h"
 
-static int recover(struct datadir *dir, char why[NODE_WHY_BYTES])
+static int check_majority_is_lost(const struct datadir *dir, const char *key_file,
+                                  char why[NODE_WHY_BYTES])
+{
+    char reason[NODE_WHY_BYTES];
+    struct keyring *keyring;
+    if (dir->peers[0] == '\0')
+        return 0;
+    int status = keyring_open(&keyring, key_file, reason);
+    if (status == 0) {
+        status = probe_for_leader(dir, keyring, reason);
+        keyring_close(keyring);
+    }
+    if (status < 0)
+        snprintf(why, NODE_WHY_BYTES,
+                 "node %s was not recovered: %.800s. With --force it becomes a separate cluster "
+                 "regardless",
+                 dir->identity.name, reason);
+    return status;
+}
+
+static int recover(struct datadir *dir, const char *key_file, bool force, char why[NODE_WHY_BYTES])
 {
     if (dir->state != DATADIR_MEMBER) {
         snprintf(why, NODE_WHY_BYTES,
@@ -16,7 +39,9 @@ static int recover(struct datadir *dir, char why[NODE_WHY_BYTES])
                  dir->identity.name, dir->path);
         return -EINVAL;
     }
-    int status = offline_stand_alone(dir, false, why);
+    int status = force ? 0 : check_majority_is_lost(dir, key_file, why);
+    if (status == 0)
+        status = offline_stand_alone(dir, false, why);
     if (status < 0)
         return status;
     dir->identity.cluster = datadir_draw();
@@ -24,19 +49,25 @@ static int recover(struct datadir *dir, char why[NODE_WHY_BYTES])
     return dir->identity.cluster ? offline_save(dir, why) : -EIO;
 }
 
-int node_recover(const char *data_dir, const char *name, char why[NODE_WHY_BYTES])
+int node_recover(const struct node_options *o, bool force, char why[NODE_WHY_BYTES])
 {
     struct datadir dir;
-    int status = datadir_open_existing(&dir, data_dir, name, why);
+    char recorded[PATH_MAX];
+    int status = datadir_open_existing(&dir, o->data_dir, o->name, why);
     if (status < 0)
         return status;
-    status = recover(&dir, why);
-    if (status == 0)
-        report_warn("node %s is a cluster of its own now. What the lost members had acknowledged "
-                    "without it is gone. Start it with -id %s -addr %s -data %s, and the others "
-                    "with empty -data directories and -join %s",
-                    dir.identity.name, dir.identity.name, dir.identity.address, data_dir,
-                    dir.identity.address);
+    const char *key_file = keyring_path(o->keyring);
+    if (!key_file && keyed_lookup(dir.path, recorded))
+        key_file = recorded;
+    status = recover(&dir, key_file, force, why);
+    if (status == 0) {
+        /* The directory records only the advertised address. */
+        bool given = strcmp(o->advertise, dir.identity.address) == 0;
+        report_warn("node %s is now a cluster of its own; any write that only the lost members "
+                    "acknowledged is gone",
+                    dir.identity.name);
+        offline_report_next_steps(&dir, given ? o->address : dir.identity.address, key_file);
+    }
     datadir_close(&dir);
     return status;
 }

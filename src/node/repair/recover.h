@@ -12,7 +12,10 @@
 
 #include "node/node.h"
 
-/* `name` may be empty: whosever directory it is. 0, or a negative errno with a line in `why`. */
-int node_recover(const char *data_dir, const char *name, char why[NODE_WHY_BYTES]);
+/*
+ * options->name may be empty: whichever node owns the directory. Unless forced, -EBUSY if the other
+ * members have a leader (probe.h). 0, or a negative errno with a line in `why`.
+ */
+int node_recover(const struct node_options *options, bool force, char why[NODE_WHY_BYTES]);
 
 #endif

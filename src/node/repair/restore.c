@@ -5,6 +5,7 @@
 
 #include "base/report.h"
 #include "node/identity/datadir.h"
+#include "node/identity/keyed.h"
 #include "node/repair/offline.h"
 #include "store/snapshot/install.h"
 
@@ -27,12 +28,12 @@ int node_restore(const char *snapshot_path, const struct node_options *o, char w
     if (status < 0)
         return status;
     status = restore(&dir, snapshot_path, why);
-    if (status == 0)
-        report_warn("%s is the directory of node %s now, a cluster of its own with what %s holds. "
-                    "Start it with -id %s -addr %s -data %s, and others with empty -data "
-                    "directories and -join %s",
-                    o->data_dir, o->name, snapshot_path, o->name, o->address, o->data_dir,
-                    o->address);
+    if (status == 0) {
+        keyed_record(dir.path, o->keyring);
+        report_info("restored %s into %s: node %s is the only member of a new cluster",
+                    snapshot_path, o->data_dir, o->name);
+        offline_report_next_steps(&dir, o->address, keyring_path(o->keyring));
+    }
     datadir_close(&dir);
     return status;
 }

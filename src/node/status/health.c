@@ -257,12 +257,54 @@ static bool left_open(const struct health_facts *f, struct text *t)
     return true;
 }
 
+static bool directory_lost(const struct health_facts *f, struct text *t)
+{
+    if (f->directory_lost)
+        text_add(t,
+                 "data directory lost: %s was deleted, moved or replaced, so changes are refused. "
+                 "Copy the files out of the mount before stopping this node",
+                 f->data_dir);
+    return f->directory_lost;
+}
+
+static bool key_dropped(const struct health_facts *f, struct text *t)
+{
+    if (f->key_dropped)
+        text_add(t,
+                 "running without its key: anyone who reaches this node's port is admitted. "
+                 "Restart it with -key FILE; or, if that is intended, rm %s/keyed",
+                 f->data_dir);
+    return f->key_dropped;
+}
+
+static bool former_member(const struct health_facts *f, struct text *t)
+{
+    if (f->former_member_at)
+        text_add(t,
+                 "two clusters: the node at %s still runs the cluster from before --recover, and "
+                 "writes there are not seen here. Stop it, then start it with an empty -data "
+                 "directory and -join %s",
+                 f->former_member_at, f->self->address);
+    return f->former_member_at;
+}
+
+static bool ignored_join(const struct health_facts *f, struct text *t)
+{
+    if (f->ignored_join)
+        text_add(t,
+                 "-join %s is ignored: %s already holds a cluster with this node as its only "
+                 "member. To join, restart with an empty -data directory; to stay alone, without "
+                 "-join",
+                 f->ignored_join, f->data_dir);
+    return f->ignored_join;
+}
+
 /* The most urgent first. */
 static bool (*const faults[])(const struct health_facts *facts, struct text *text) = {
-    founded_by_mistake, cannot_join,       no_quorum,        trees_differ,        has_shed,
-    own_disk,           own_store,         requests_stuck,   notifier_stuck,      far_behind,
-    member_down,        member_far_behind, member_disk_full, member_disk_stalled, upgrade_not_over,
-    left_open,
+    directory_lost,    founded_by_mistake, key_dropped,         former_member,    ignored_join,
+    cannot_join,       no_quorum,          trees_differ,        has_shed,         own_disk,
+    own_store,         requests_stuck,     notifier_stuck,      far_behind,       member_down,
+    member_far_behind, member_disk_full,   member_disk_stalled, upgrade_not_over, left_open,
 };
 
 void health_describe(const struct health_facts *facts, char out[HEALTH_BYTES])

@@ -13,7 +13,12 @@
 #include "store/snapshot/shed.h"
 #include "store/sqlite/vfs.h"
 
-enum { UNREADABLE_US = 60 * 1000 * 1000, LOST_AFTER_US = 3 * 1000 * 1000 };
+enum {
+    UNREADABLE_US = 60 * 1000 * 1000,
+    LOST_AFTER_US = 3 * 1000 * 1000,
+    FORMER_MEMBER_US = 10 * 1000 * 1000,
+    /* it redials twice a second */
+};
 
 struct raft_driver_status *node_raft_status(struct node *n)
 {
@@ -85,6 +90,12 @@ static bool store_is_unreadable(uint64_t now_us)
     return failed_us && now_us < failed_us + UNREADABLE_US;
 }
 
+static const char *former_member_at(const struct node *n, uint64_t now_us)
+{
+    bool recent = n->former_member_us && now_us < n->former_member_us + FORMER_MEMBER_US;
+    return recent ? n->former_member_at : NULL;
+}
+
 void node_health(struct node *n, const struct raft_driver_status *raft, char out[HEALTH_BYTES])
 {
     char why[JOINING_WHY_BYTES] = "";
@@ -94,20 +105,25 @@ void node_health(struct node *n, const struct raft_driver_status *raft, char out
     if (n->dir.state == DATADIR_JOINING)
         joining_why(&n->joining, why);
     health_describe(
-        &(struct health_facts){.self = &n->dir.identity,
-                               .raft = raft,
-                               .data_dir = n->dir.path,
-                               .claimed_at = n->claimed_at,
-                               .cannot_join = why,
-                               .open_key_file = keyring_left_open(n->options->keyring),
-                               .mending = n->mending,
-                               .has_shed = n->shed || store_has_shed(n->store),
-                               .needs_snapshot = fetching_is_needed(n->fetching, now_us),
-                               .snapshot_failed = snapshots_have_failed(n->snapshots),
-                               .unreadable = store_is_unreadable(now_us),
-                               .other_tree = find_other_tree(n, raft),
-                               .no_leader_ms = no_leader_ms(n, now_us),
-                               .stuck = stuck},
+        &(struct health_facts){
+            .self = &n->dir.identity,
+            .raft = raft,
+            .data_dir = n->dir.path,
+            .claimed_at = n->claimed_at,
+            .cannot_join = why,
+            .open_key_file = keyring_left_open(n->options->keyring),
+            .ignored_join = n->join_ignored && raft->member_count == 1 ? n->options->join : NULL,
+            .former_member_at = former_member_at(n, now_us),
+            .key_dropped = n->key_dropped,
+            .directory_lost = n->directory_lost,
+            .mending = n->mending,
+            .has_shed = n->shed || store_has_shed(n->store),
+            .needs_snapshot = fetching_is_needed(n->fetching, now_us),
+            .snapshot_failed = snapshots_have_failed(n->snapshots),
+            .unreadable = store_is_unreadable(now_us),
+            .other_tree = find_other_tree(n, raft),
+            .no_leader_ms = no_leader_ms(n, now_us),
+            .stuck = stuck},
         out);
 }
 

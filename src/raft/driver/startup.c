@@ -58,9 +58,11 @@ static int catch_up(const struct raft_log_recovered *log, struct raft_driver_sta
 static int start_over(struct raft_log *log, struct raft_log_recovered *recovered,
                       const struct raft_driver_start *start, char why[RAFT_DRIVER_WHY_BYTES])
 {
-    report_warn("log: the state machine is at entry %ju, which the log, that ends at %ju, does not "
-                "hold: the log starts over behind it",
-                (uintmax_t)start->applied_index, (uintmax_t)recovered->last_index);
+    if (recovered->last_index > 0) /* a new log, as after --restore, loses nothing */
+        report_warn(
+            "log: the state machine is at entry %ju, which the log, that ends at %ju, does not "
+            "hold: the log starts over behind it",
+            (uintmax_t)start->applied_index, (uintmax_t)recovered->last_index);
     int status = start->sync(start->ctx);
     if (status < 0) {
         snprintf(why, RAFT_DRIVER_WHY_BYTES,

@@ -45,7 +45,9 @@ static void on_refused(void *owner, const char *why)
 static void on_unreachable(void *owner, const char *what)
 {
     struct raft_net *net = owner;
-    struct raft_net_join_reply reply = {.status = RAFT_JOIN_RETRY};
+    struct raft_net_join_reply reply = {.status = RAFT_JOIN_RETRY,
+                                        .wrong_key = net->join.question.failure == UV_EACCES,
+                                        .redirected = net->join.redirected};
     snprintf(reply.why, sizeof(reply.why), "%s cannot be reached: %s", net->join.question.address,
              what);
     tell(net, &reply);
@@ -67,7 +69,8 @@ static const struct net_question_role joining = {.type = WIRE_JOIN,
 /* The leader that was named, else the next of the given addresses. */
 static void choose(struct net_join *j, char address[RAFT_ADDRESS_BYTES])
 {
-    if (j->redirect[0]) {
+    j->redirected = j->redirect[0] != '\0';
+    if (j->redirected) {
         memcpy(address, j->redirect, sizeof(j->redirect));
         j->redirect[0] = '\0';
         return;

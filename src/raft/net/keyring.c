@@ -138,6 +138,11 @@ void keyring_describe(struct keyring *ring, char out[KEYRING_TEXT_BYTES])
     explicit_bzero(&keys, sizeof(keys));
 }
 
+const char *keyring_path(const struct keyring *ring)
+{
+    return ring->path;
+}
+
 const char *keyring_left_open(struct keyring *ring)
 {
     pthread_mutex_lock(&ring->lock);

@@ -32,6 +32,9 @@ uint64_t keyring_version(const struct keyring *ring);
 /* Who is let in, in words, and the ids of the keys: this node speaks with the first. */
 void keyring_describe(struct keyring *ring, char out[KEYRING_TEXT_BYTES]);
 
+/* NULL: there is no file. */
+const char *keyring_path(const struct keyring *ring);
+
 /* The file in which `none` stands, so that others need no key; NULL: there is none such. */
 const char *keyring_left_open(struct keyring *ring);
 

@@ -175,7 +175,7 @@ int raft_net_init(struct raft_net **out, uv_loop_t *loop, const struct raft_net_
     take_keys(net);
     init_handles(net);
     const char *listen = identity->listen[0] ? identity->listen : identity->address;
-    int rc = listen_on(net, listen);
+    int rc = identity->dials_only ? 0 : listen_on(net, listen);
     if (rc < 0) {
         snprintf(why, RAFT_NET_WHY_BYTES, "cannot listen on %s: %s%s", listen, uv_strerror(rc),
                  rc == UV_EADDRINUSE ? "; stop what listens there, or choose another -addr" : "");

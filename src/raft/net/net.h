@@ -46,6 +46,7 @@ struct raft_net_identity {
     char name[RAFT_NAME_BYTES];
     char address[RAFT_ADDRESS_BYTES]; /* where peers reach this node */
     char listen[RAFT_ADDRESS_BYTES];  /* where it listens; empty: at `address` */
+    bool dials_only;                  /* it does not listen */
     uint64_t start;                   /* numbers the starts of this node */
     const char *build;                /* what others are told of its release; NULL: the version */
     struct keyring *keyring;          /* outlives the net; NULL: everybody is let in */
@@ -83,6 +84,9 @@ struct raft_net_join_reply {
     uint64_t cluster;
     char leader_address[RAFT_ADDRESS_BYTES];
     char why[RAFT_NET_WHY_BYTES];
+    /* Filled in by the asking node's net, where no answer came: */
+    bool wrong_key;  /* a node is there, but shares no key with this one */
+    bool redirected; /* the address was named by a redirect */
 };
 
 /* A member asks whoever listens at an address to introduce itself: it is to be added as `name`. */

@@ -93,6 +93,7 @@ struct net_join {
     char *addresses;
     const char *at;                    /* the one that is asked next */
     char redirect[RAFT_ADDRESS_BYTES]; /* asked instead, if not empty */
+    bool redirected;                   /* the current question goes there */
     uint64_t asked_ms;
     struct raft_net_join join;
     struct net_question question;

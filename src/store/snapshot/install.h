@@ -21,6 +21,13 @@
 int store_install(struct store *store, const char *snapshot_path, uint64_t *index, uint64_t *term);
 
 /*
+ * The old cluster went on after the snapshot, and its clients may remember those indexes. A
+ * restored store skips them, so that they are seen as compacted, not as future ones (etcd's
+ * --bump-revision).
+ */
+enum { STORE_RESTORE_INDEX_GAP = 1000 * 1000 * 1000 };
+
+/*
  * Makes DIR/store.db out of a snapshot, for the first node of a new cluster: the tree is the
  * snapshot's, sessions and configuration are nobody's any more. A store that is there already is
  * left alone (-EEXIST). Crash safe: the file appears whole, or not at all. 0 or a negative errno

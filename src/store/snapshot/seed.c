@@ -71,6 +71,7 @@ static int adopt(const char *made, uint64_t incarnation)
         session_table_begin(&sessions, &sql);
         session_end_all(&t);
         sql_run(&sql, sql_get(&sql, SQL_CONFIG_DELETE));
+        t.state.applied_index += STORE_RESTORE_INDEX_GAP;
         tree_save_state(&t);
         status = sql_end(&sql);
     }

@@ -380,7 +380,7 @@ static void check_restored(unsigned step, enum disk_crash crash)
         assert_int_equal(store_restore(replica.file, image, INCARNATION, why), 0);
     }
     replica_open(image);
-    assert_int_equal(store_applied_index(store), replica.snapshot.index);
+    assert_int_equal(store_applied_index(store), replica.snapshot.index + STORE_RESTORE_INDEX_GAP);
     assert_int_equal(fingerprint(), restored_fingerprint);
     check_fingerprint();
     store_close(store);

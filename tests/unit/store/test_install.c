@@ -342,7 +342,7 @@ static void a_new_cluster_starts_from_a_snapshot(void **state)
     char before[sizeof(top)];
     memcpy(before, top, sizeof(top));
     replica_open(fresh);
-    assert_int_equal(store_applied_index(store), replica.snapshot.index);
+    assert_int_equal(store_applied_index(store), replica.snapshot.index + STORE_RESTORE_INDEX_GAP);
     assert_string_equal(content_of(replica.kept_ino), "after");
     check_fingerprint();
     assert_null(store_config(store, &index));
