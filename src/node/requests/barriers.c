@@ -133,8 +133,7 @@ uint64_t barriers_pump(struct barriers *b, struct raft_driver *driver, uint64_t 
         return UINT64_MAX;
     struct round *round = round_of(b, 0);
     bool wanted = !queue_empty(&b->asked) || should_probe(b, now_us);
-    bool held = b->hold_until_us > now_us;
-    if (wanted && round && !held) {
+    if (wanted && round && b->hold_until_us <= now_us) {
         uint64_t token = b->next_token++;
         b->probed_us = now_us;
         round->token = token;
@@ -142,7 +141,7 @@ uint64_t barriers_pump(struct barriers *b, struct raft_driver *driver, uint64_t 
         if (!raft_driver_read(driver, token))
             barriers_read_done(b, token, 0, false);
     }
-    return wanted && held ? b->hold_until_us : UINT64_MAX;
+    return wanted && b->hold_until_us > now_us ? b->hold_until_us : UINT64_MAX;
 }
 
 bool barriers_runnable(struct barriers *b, struct raft_driver *driver, uint64_t now_us)

@@ -79,6 +79,7 @@ static void on_installed(void *ctx, uint64_t index, struct buf *config)
     n->mending = n->shed = false;
     n->damage_met = false;
     barriers_mended(n->barriers);
+    node_rerun(n);
 }
 
 bool node_mend_store(struct node *n)
