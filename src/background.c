@@ -25,7 +25,7 @@ static void wait_for_child(int fd, pid_t child)
     while (waitpid(child, &status, 0) < 0 && errno == EINTR)
         ;
     if (WIFSIGNALED(status))
-        report_error("ended by signal %d (%s) before it served", WTERMSIG(status),
+        report_error("killed by signal %d (%s) during startup", WTERMSIG(status),
                      strsignal(WTERMSIG(status)));
     _exit(WIFEXITED(status) && WEXITSTATUS(status) ? WEXITSTATUS(status) : 1);
 }
@@ -62,7 +62,7 @@ void background_serving(void)
             close(null);
     }
     if (write(parent_pipe, "", 1) < 0)
-        report_warn("whoever started this node has gone");
+        report_warn("the process that started this node has exited");
     close(parent_pipe);
     parent_pipe = -1;
 }

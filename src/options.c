@@ -34,52 +34,49 @@ static const char usage[] =
     "       raftfs --recover [--force] -data DIR\n"
     "       raftfs --restore FILE -data DIR [-id NAME] [-addr HOST:PORT]\n"
     "\n"
-    "Mounts a directory whose files are replicated by Raft to every node of a cluster.\n"
+    "Runs one node of a cluster and mounts its Raft-replicated filesystem. See raftfs(8).\n"
     "\n"
     "  -id NAME            this node's name (default: the host name)\n"
-    "  -addr HOST:PORT     where this node listens for its peers (default 127.0.0.1:8001)\n"
+    "  -addr HOST:PORT     listen address for peers (default 127.0.0.1:8001)\n"
     "  -advertise HOST:PORT\n"
-    "                      the address that others use to reach it (default: -addr, or if that is\n"
-    "                      a wildcard such as 0.0.0.0:8001, this host's first address)\n"
-    "  -join HOST:PORT[,…] join the cluster of any of these; without it, and with an empty\n"
-    "                      data directory, start a new cluster of one\n"
-    "  -data DIR           this node's durable state (default: /var/lib/raftfs/NAME as root, else\n"
+    "                      address that peers connect to (default: -addr or, if that is a\n"
+    "                      wildcard such as 0.0.0.0:8001, this host's first address)\n"
+    "  -join HOST:PORT[,…] join the cluster through any of these members; without it, a node\n"
+    "                      with an empty data directory bootstraps a new cluster\n"
+    "  -data DIR           data directory (default: /var/lib/raftfs/NAME as root, else\n"
     "                      $XDG_STATE_HOME/raftfs/NAME, else ~/.local/state/raftfs/NAME)\n"
-    "  -key FILE           the keys of the cluster, the same file on each node: only who has one\n"
-    "                      of them is let in, and all is encrypted. Read again on SIGHUP. Without\n"
-    "                      it, anyone who reaches -addr can join and read everything\n"
-    "  --new-key           print a new key, for that file\n"
-    "  -nonvoter           join as a replica that never votes\n"
-    "  -nomount            vote and store, and mount nothing: for a small third machine\n"
+    "  -key FILE           peers must authenticate with one of these keys; traffic is\n"
+    "                      encrypted (TLS 1.3). Same file on every node; reloaded on SIGHUP.\n"
+    "                      Without it, anyone who reaches -addr can join and read everything\n"
+    "  --new-key           print a new key for that file\n"
+    "  -nonvoter           join as a replica that does not vote\n"
+    "  -nomount            vote and store data without mounting: a tie-breaker node\n"
     "  -f                  stay in the foreground\n"
-    "  --recover           the majority is lost for ever: make this node, which must not run, a\n"
-    "                      cluster of its own; what only the others had is gone\n"
+    "  --recover           after permanent loss of the majority, make this stopped node a\n"
+    "                      cluster of one; writes that it had not received are lost\n"
     "  --force             with --recover: proceed even if the other members have a leader\n"
-    "  --restore FILE      make an empty data directory the first of a new cluster that has what\n"
-    "                      the snapshot FILE holds\n"
+    "  --restore FILE      create a new cluster from the snapshot FILE, in an empty DIR\n"
     "  -o timeout=SECONDS  how long an operation waits for a quorum (default 5)\n"
     "  -o lock_lease=SECONDS\n"
-    "                      how long a node that is not heard of keeps its file locks (default "
-    "10);\n"
-    "                      the same on each node\n"
+    "                      how long an unreachable node keeps its locks and ephemeral files\n"
+    "                      (default 10); use the same value on every node\n"
     "  -o consistency=linearizable|local\n"
-    "                      what a plain read promises (default linearizable)\n"
-    "  -o lease=on|off     whether this node, when it leads, answers reads without asking the\n"
-    "                      others, or, when it follows, without asking again for a moment;\n"
-    "                      safe if clocks run alike within a quarter (default on). Off where\n"
-    "                      virtual machines are paused while they run (live migration): their\n"
-    "                      clocks stand still, and reads could be stale for 130 ms afterwards\n"
-    "  -o snapshot=ENTRIES how many changes until the next snapshot (default 10000; 0: only when\n"
-    "                      .raft/snapshot is written)\n"
-    "  -o keep=24h+7d+4w   keep snapshots, to read in .raft/snapshots: the first of each of the\n"
-    "                      last 24 hours, 7 days and 4 weeks in which something has changed. Each\n"
-    "                      takes as much of the disk as the files; the oldest go before it is\n"
-    "                      full (default: the newest two stay)\n"
+    "                      local: read this node's replica, which may be stale\n"
+    "                      (default linearizable)\n"
+    "  -o lease=on|off     serve reads under a lease, without a round trip; safe if clock\n"
+    "                      rates differ by at most 25% (default on). Turn it off in virtual\n"
+    "                      machines that get paused (live migration): their clocks stop, so\n"
+    "                      reads could be stale for 130 ms afterwards\n"
+    "  -o snapshot=ENTRIES changes between snapshots (default 10000; 0: only on request)\n"
+    "  -o keep=24h+7d+4w   snapshot retention: keep the first snapshot of each of the last 24\n"
+    "                      hours, 7 days and 4 weeks with changes, in .raft/snapshots. Each is\n"
+    "                      a full copy; the oldest are deleted before the disk fills\n"
+    "                      (default: keep the newest two)\n"
     "  -o special=visible|hidden\n"
-    "                      whether a listing shows .status and .leader (default hidden)\n"
+    "                      whether listings show .status and .leader (default hidden)\n"
     "  -o id=… addr=… advertise=… join=… data=… key=…\n"
-    "                      the same as the options above, for fstab; join= may be repeated\n"
-    "  -o …                FUSE's own mount options (allow_other, ro, fsname=…)\n"
+    "                      the options above in fstab form; join= may be repeated\n"
+    "  -o …                FUSE mount options (allow_other, ro, fsname=…)\n"
     "  --help, --version\n";
 
 static char fuse_options[FUSE_OPTIONS_BYTES];
@@ -106,7 +103,7 @@ static int set_key_file(struct options *o, const char *path)
 {
     char here[PATH_MAX] = "";
     if (*path == '\0')
-        return fail(OPTIONS_USAGE, "-key '': give the file that has the cluster's keys");
+        return fail(OPTIONS_USAGE, "-key '': give the cluster's key file");
     if (*path != '/' && !getcwd(here, sizeof(here)))
         return fail(OPTIONS_FAILED, "-key %s: %s", path, strerror(errno));
     if (snprintf(key_path, sizeof(key_path), "%s%s%s", here, *here ? "/" : "", path) >= PATH_BYTES)
@@ -130,7 +127,8 @@ static int print_new_key(void)
     keep_from_others(STDOUT_FILENO);
     int status = key_new(text);
     if (status < 0 || printf("%s\n", text) < 0 || fflush(stdout) != 0)
-        return fail(OPTIONS_FAILED, "no key was made: %s", strerror(status < 0 ? -status : errno));
+        return fail(OPTIONS_FAILED, "cannot generate a key: %s",
+                    strerror(status < 0 ? -status : errno));
     return OPTIONS_DONE;
 }
 
@@ -164,8 +162,8 @@ static int set_keeping(struct options *o, const char *value)
 {
     if (!keeping_parse(&o->node.keeping, value))
         return fail(OPTIONS_USAGE,
-                    "-o keep=%s: say of how many hours, days and weeks to keep snapshots, as "
-                    "24h+7d+4w; %d in all at most",
+                    "-o keep=%s: give the number of hourly, daily and weekly snapshots to keep, "
+                    "such as 24h+7d+4w; at most %d in total",
                     value, KEEPING_MOST);
     return OPTIONS_RUN;
 }
@@ -266,8 +264,8 @@ static int complete_address(struct options *o)
     raft_net_advertised(given, usable);
     if (o->node.advertise[0] && strcmp(usable, given) != 0)
         return fail(OPTIONS_USAGE,
-                    "-advertise %s: others cannot reach that; give an address of this host, such "
-                    "as %s",
+                    "-advertise %s: peers cannot connect to a wildcard address; give an address of "
+                    "this host, such as %s",
                     given, usable);
     memcpy(o->node.advertise, usable, sizeof(usable));
     return OPTIONS_RUN;
@@ -283,7 +281,7 @@ static int set_join(struct options *o, const char *addresses)
         char after = at[skip + bytes + rest];
         if ((after != '\0' && after != ',') || !raft_net_is_address(at + skip, bytes))
             return fail(OPTIONS_USAGE,
-                        "-join '%s': give HOST:PORT of a member, or several with commas",
+                        "-join '%s': give HOST:PORT of a member, or several separated by commas",
                         addresses);
         if (used + bytes + 2 > sizeof(join_list))
             return fail(OPTIONS_USAGE, "-join: too many addresses");
@@ -305,17 +303,17 @@ static int default_data(char out[PATH_BYTES], const char *name)
     else if (home && *home == '/')
         snprintf(out, PATH_BYTES, "%s/.local/state/raftfs/%s", home, name);
     else
-        return fail(OPTIONS_USAGE,
-                    "HOME is not set: say with -data where to keep this node's state");
+        return fail(OPTIONS_USAGE, "HOME is not set: give this node's data directory with -data");
     return OPTIONS_RUN;
 }
 
 static int bad_path(const char *what, const char *path, int status)
 {
-    const char *advice = status == -ENOENT     ? ": make it with mkdir -p"
-                         : status == -ENOTCONN ? ": it lies in what a daemon that died has left "
-                                                 "mounted; run umount -l on that"
-                                               : "";
+    const char *advice =
+        status == -ENOENT ? ": make it with mkdir -p"
+        : status == -ENOTCONN
+            ? ": it is inside a mount left by a dead daemon; run umount -l on that mount"
+            : "";
     return fail(OPTIONS_FAILED, "%s %s: %s%s", what, path, strerror(-status), advice);
 }
 
@@ -330,7 +328,7 @@ static int set_data(struct options *o)
         data = by_default;
     }
     if (*data == '\0')
-        return fail(OPTIONS_USAGE, "-data is a directory, not ''");
+        return fail(OPTIONS_USAGE, "-data must be a directory, not ''");
     int status = absolute_path(data, data_path);
     if (status < 0)
         return bad_path("-data", data, status);
@@ -342,14 +340,14 @@ static int set_data(struct options *o)
 static int set_mountpoint(struct options *o, const char *mountpoint)
 {
     if (*mountpoint == '\0')
-        return fail(OPTIONS_USAGE, "the mount point is a directory, not ''");
+        return fail(OPTIONS_USAGE, "the mount point must be a directory, not ''");
     int status = absolute_path(mountpoint, mount_path);
     if (status < 0)
         return bad_path("the mount point", mountpoint, status);
     size_t n = strlen(mount_path);
     if (strncmp(data_path, mount_path, n) == 0 && (data_path[n] == '/' || data_path[n] == '\0'))
         return fail(OPTIONS_FAILED,
-                    "-data %s lies beneath the mount point %s, which would hide it: choose a "
+                    "-data %s is inside the mount point %s, which would hide it: choose a "
                     "directory outside",
                     data_path, mount_path);
     o->node.mountpoint = mount_path;
@@ -468,8 +466,8 @@ static int set_offline(struct options *o, bool has_mountpoint)
 {
     const char *data = o->node.data_dir;
     if (!data || has_mountpoint || (o->recover && o->restore))
-        return fail(OPTIONS_USAGE, "--recover, or --restore, needs -data DIR, and no mount point: "
-                                   "it mounts nothing; start the node afterwards");
+        return fail(OPTIONS_USAGE, "use either --recover or --restore, with -data DIR and no mount "
+                                   "point: they mount nothing, so start the node afterwards");
     int status = absolute_path(data, data_path);
     if (status < 0)
         return bad_path("-data", data, status);
@@ -520,7 +518,7 @@ int options_parse(struct options *o, int argc, char **argv)
         return fail(OPTIONS_USAGE, "-nomount and a mount point: choose one");
     if (!o->no_mount && optind != argc - 1)
         return fail(OPTIONS_USAGE, argc == optind
-                                       ? "say where to mount: raftfs [options] MOUNTPOINT"
+                                       ? "missing mount point: raftfs [options] MOUNTPOINT"
                                        : "more than one mount point");
     if (o->node.name[0] == '\0' && (status = set_host_name(o)) != OPTIONS_RUN)
         return status;

@@ -54,7 +54,7 @@ void file_raise_limit(void)
     limit.rlim_cur = limit.rlim_max;
     if (setrlimit(RLIMIT_NOFILE, &limit) < 0 || limit.rlim_max >= ENOUGH_DESCRIPTORS)
         return;
-    report_warn("this process may have only %ju files open: raise that to %d (ulimit -Hn, or "
-                "LimitNOFILE= of systemd)",
-                (uintmax_t)limit.rlim_max, ENOUGH_DESCRIPTORS);
+    report_warn(
+        "the open file limit is only %ju: raise it to %d (ulimit -Hn, or LimitNOFILE= in systemd)",
+        (uintmax_t)limit.rlim_max, ENOUGH_DESCRIPTORS);
 }

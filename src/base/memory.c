@@ -18,7 +18,8 @@ void memory_init(void)
 static void *present(void *p, size_t bytes)
 {
     if (!p && bytes)
-        report_fatal("out of memory asking for %zu bytes: give the machine more, then restart",
+        report_fatal("out of memory allocating %zu bytes: raise the memory limit or stop other "
+                     "processes, then restart",
                      bytes);
     return p;
 }

@@ -30,10 +30,10 @@ static int open_snapshot(const struct ctl *ctl)
     close(fd);
     const char *path = facts_get(&facts, "file");
     if (*path == '\0')
-        return ctl_fail(-1, "this node has nothing to copy yet: see status");
+        return ctl_fail(-1, "this node has no snapshot yet: see raftfsctl status");
     int snapshot = open(path, O_RDONLY | O_CLOEXEC);
     if (snapshot < 0)
-        ctl_fail(-1, "%s: %s; run this as the user, and on the machine, of this node", path,
+        ctl_fail(-1, "%s: %s; run this on the node's machine, as the user who runs the node", path,
                  strerror(errno));
     return snapshot;
 }
@@ -104,7 +104,8 @@ static void catch_up(const struct ctl *ctl)
     DIR *root = opendir(ctl->mount);
     errno = 0;
     if (!root || (!readdir(root) && errno))
-        fprintf(stderr, "raftfsctl: no quorum answers: the backup has what this node has\n");
+        fprintf(stderr,
+                "raftfsctl: no quorum: the backup holds this node's replica, which may be stale\n");
     if (root)
         closedir(root);
 }
@@ -114,7 +115,9 @@ int ctl_backup(const struct ctl *ctl)
     const char *path = ctl->args[0];
     bool to_stdout = strcmp(path, "-") == 0;
     if (to_stdout && isatty(STDOUT_FILENO))
-        return ctl_fail(CTL_USAGE, "a backup is no text: name a file, or redirect the output");
+        return ctl_fail(
+            CTL_USAGE,
+            "not writing a binary backup to a terminal: name a file, or redirect the output");
     catch_up(ctl);
     int status = ctl_order(ctl, ".raft/snapshot", "now", "take a snapshot");
     if (status != CTL_DONE)

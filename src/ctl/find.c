@@ -77,13 +77,13 @@ static int check(const struct ctl *ctl)
         bool silent = was_left_behind(fd);
         close(fd);
         return silent ? ctl_fail(CTL_NO_MOUNT,
-                                 "the raftfs of %s has ended, or its disk stands still", ctl->mount)
+                                 "the daemon of %s has exited, or its disk is stalled", ctl->mount)
                       : CTL_DONE;
     }
     if (errno == ENOENT || errno == ENOTDIR)
         return ctl_fail(CTL_NO_MOUNT, "no raftfs is mounted at %s", ctl->mount);
     if (errno == ENOTCONN)
-        return ctl_fail(CTL_NO_MOUNT, "the raftfs of %s has ended: start it again", ctl->mount);
+        return ctl_fail(CTL_NO_MOUNT, "the daemon of %s has exited: start it again", ctl->mount);
     return ctl_fail(CTL_NO_MOUNT, "%s: %s", ctl->mount, strerror(errno));
 }
 
@@ -96,11 +96,11 @@ int ctl_find_mount(struct ctl *ctl)
     }
     find_all(&found, ctl->near);
     if (found.count == 0)
-        return ctl_fail(CTL_NO_MOUNT,
-                        "no raftfs is mounted here; a node without a mount shows its status with "
-                        "-m and its data directory");
+        return ctl_fail(
+            CTL_NO_MOUNT,
+            "no raftfs is mounted here; for a -nomount node, give its data directory with -m");
     if (found.count > 1 && !found.here[0])
-        return ctl_fail(CTL_NO_MOUNT, "several raftfs are mounted here, say which:%s", found.list);
+        return ctl_fail(CTL_NO_MOUNT, "several raftfs are mounted here; choose one:%s", found.list);
     snprintf(ctl->mount, sizeof(ctl->mount), "%s", found.here[0] ? found.here : found.last);
     return check(ctl);
 }

@@ -39,7 +39,7 @@ static int wait_for_lock(int fd, const char *path)
 {
     if (flock(fd, LOCK_EX | LOCK_NB) == 0)
         return 0;
-    ctl_progress("wait for the lock %s …", path);
+    ctl_progress("waiting for the lock %s …", path);
     int status = flock(fd, LOCK_EX);
     ctl_progress("%s", "");
     return status;
@@ -52,7 +52,7 @@ int ctl_lock(const struct ctl *ctl)
     if (*command && strcmp(*command, "--") == 0)
         command++;
     if (!*command)
-        return ctl_fail(CTL_USAGE, "say what to run: raftfsctl lock FILE -- COMMAND");
+        return ctl_fail(CTL_USAGE, "missing command: raftfsctl lock FILE -- COMMAND");
     path_of(ctl, ctl->args[0], path);
     if (!is_in_mount(ctl, path))
         return ctl_fail(CTL_FAILED, "%s: there is no such directory in the raftfs at %s", path,

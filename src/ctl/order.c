@@ -13,15 +13,14 @@ static int refuse(const char *name, const char *what, int error)
     switch (error) {
     case EACCES:
     case EPERM:
-        return ctl_fail(CTL_FAILED, "%s: only the user who runs this node may do that, and root",
+        return ctl_fail(CTL_FAILED, "%s: only root and the user who runs this node may do this",
                         what);
     case ETIMEDOUT:
-        return ctl_fail(CTL_NO_QUORUM, "%s: not done in time, and may still happen: see status",
-                        what);
+        return ctl_fail(CTL_NO_QUORUM,
+                        "%s: timed out, but may still take effect: see raftfsctl status", what);
     case EINVAL:
         if (strcmp(name, ".leader") == 0)
-            return ctl_fail(CTL_FAILED, "%s: no member that votes has this name: see members",
-                            what);
+            return ctl_fail(CTL_FAILED, "%s: no voter has this name: see raftfsctl members", what);
         break;
     case EINTR:
         return ctl_fail(CTL_FAILED, "%s: interrupted", what);
@@ -44,7 +43,7 @@ int ctl_order(const struct ctl *ctl, const char *name, const char *order, const 
 int ctl_lead(const struct ctl *ctl)
 {
     char what[300];
-    snprintf(what, sizeof(what), "let %.255s lead", ctl->args[0]);
+    snprintf(what, sizeof(what), "transfer leadership to %.255s", ctl->args[0]);
     return ctl_order(ctl, ".leader", ctl->args[0], what);
 }
 

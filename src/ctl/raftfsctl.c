@@ -14,30 +14,29 @@
 static const char usage[] =
     "usage: raftfsctl [-m DIR] [-o json] [-t SECONDS] COMMAND\n"
     "\n"
-    "  status              how the cluster is: its health and its nodes\n"
-    "  members             the nodes: name, address, and whether they vote\n"
-    "  watch               status again, whenever something changes\n"
+    "  status              show the cluster's health and its nodes\n"
+    "  members             list the members: name, address, voter or nonvoter\n"
+    "  watch               print the status whenever it changes\n"
     "  watch PATH [--exec COMMAND]\n"
-    "                      the changes of a file or beneath a directory, on all nodes, as they\n"
-    "                      happen; or run COMMAND once at the start, and again after them\n"
-    "  wait                return once a quorum answers\n"
-    "  lead NAME           let this node lead\n"
+    "                      print changes to a file or directory tree, made on any node; or\n"
+    "                      run COMMAND once at the start and again after changes\n"
+    "  wait                wait until there is a quorum\n"
+    "  lead NAME           transfer leadership to the node NAME\n"
     "  snapshot            take a snapshot of this node now\n"
-    "  backup FILE         take one, and copy it to FILE (-: standard output)\n"
-    "  verify              compare what all nodes hold, by fingerprints\n"
+    "  backup FILE         take a snapshot and copy it to FILE (-: standard output)\n"
+    "  verify              compare the fingerprints of all replicas\n"
     "  lock FILE -- COMMAND…\n"
-    "                      run a command while it has the lock FILE, on this node\n"
+    "                      run a command here while holding a cluster-wide lock on FILE\n"
     "\n"
-    "  -m DIR              where the raftfs is mounted (default: the one that the working\n"
-    "                      directory is in, or the only one)\n"
-    "  -t SECONDS          how long wait and verify take at most (default: for ever, 15)\n"
-    "  -o json             for status, members and watch: JSON instead of a table\n"
+    "  -m DIR              the mount point (default: the mount that contains the working\n"
+    "                      directory, or the only one)\n"
+    "  -t SECONDS          time limit for wait (default: none) and verify (default: 15)\n"
+    "  -o json             print JSON instead of a table (status, members, watch)\n"
     "  --help, --version\n"
     "\n"
-    "Exit status: 0 done, 1 failed or refused, 2 wrong usage, 3 no raftfs is mounted, or several\n"
-    "are, 4 no quorum answered in time, 5 status: not healthy; verify: the nodes differ. lock "
-    "ends\n"
-    "as COMMAND does.\n";
+    "Exit status: 0 success, 1 failed or refused, 2 usage error, 3 no mount or several mounts,\n"
+    "4 timed out without a quorum, 5 unhealthy (status) or replicas differ (verify).\n"
+    "lock exits with the status of COMMAND.\n";
 
 enum { ANY = -1, PERHAPS_ONE = -2 };
 
@@ -128,7 +127,7 @@ static int parse(struct ctl *ctl, char **argv, bool anywhere)
         else if (option == 'o' && strcmp(optarg, "json") == 0)
             ctl->json = true;
         else if (option == 'o')
-            status = ctl_fail(CTL_USAGE, "-o %s: only json is known", optarg);
+            status = ctl_fail(CTL_USAGE, "-o %s: the only format is json", optarg);
         else if (option == 'x')
             ctl->exec = optarg;
         else if (option == 'h')
@@ -151,11 +150,11 @@ static int run(struct ctl *ctl, const struct command *command)
     else if (command->words == PERHAPS_ONE)
         least = 0, most = 1;
     if (words < least)
-        return ctl_fail(CTL_USAGE, "%s: say what", command->name);
+        return ctl_fail(CTL_USAGE, "%s: missing argument", command->name);
     if (words > most)
-        return ctl_fail(CTL_USAGE, "%s: '%s' is one word too many", command->name, ctl->args[most]);
+        return ctl_fail(CTL_USAGE, "%s: unexpected argument '%s'", command->name, ctl->args[most]);
     if (ctl->exec && command->run != ctl_watch)
-        return ctl_fail(CTL_USAGE, "--exec is for watch");
+        return ctl_fail(CTL_USAGE, "--exec applies only to watch");
     bool about_path = command->run == ctl_lock || command->run == ctl_watch;
     if (about_path && ctl->args[0] && ctl->args[0][0] == '/')
         ctl->near = ctl->args[0];
@@ -169,7 +168,7 @@ int main(int argc, char **argv)
     (void)argc;
     int status = parse(&ctl, argv, false);
     if (status == CTL_DONE && !ctl.args[0])
-        return ctl_fail(CTL_USAGE, "say what to do, such as raftfsctl status");
+        return ctl_fail(CTL_USAGE, "missing command; try raftfsctl status");
     if (status != CTL_DONE)
         return status < 0 ? CTL_DONE : status;
     const struct command *command = find_command(ctl.args[0]);

@@ -50,7 +50,7 @@ static int check_dirs(const char *path, size_t mount_bytes)
     for (char *end = dir + strlen(dir); end && end >= dir + mount_bytes; end = strrchr(dir, '/')) {
         *end = '\0';
         if (stat(dir, &st) == 0 && S_ISDIR(st.st_mode) && access(dir, R_OK | X_OK) != 0)
-            return ctl_fail(CTL_FAILED, "%s: to watch what is in it, one must be able to list it",
+            return ctl_fail(CTL_FAILED, "%s: watching requires permission to list this directory",
                             dir);
     }
     return CTL_DONE;
@@ -70,7 +70,7 @@ static int path_in_mount(const struct ctl *ctl, char out[PATH_MAX])
     if (!ctl_is_beneath(out, mount))
         return ctl_fail(CTL_FAILED, "%s is not in the raftfs at %s", name, ctl->mount);
     if (access(out, F_OK) != 0)
-        ctl_fail(CTL_DONE, "%s is not there yet", out);
+        ctl_fail(CTL_DONE, "%s does not exist yet", out);
     int status = check_dirs(out, strlen(mount));
     size_t bytes = strlen(out + strlen(mount));
     memmove(out, out + strlen(mount), bytes + 1);
@@ -130,9 +130,9 @@ static void run(const char *command)
     if (status == -1)
         ctl_fail(CTL_FAILED, "%s: %s", command, strerror(errno));
     else if (WIFSIGNALED(status))
-        ctl_fail(CTL_FAILED, "%s: ended by signal %d", command, WTERMSIG(status));
+        ctl_fail(CTL_FAILED, "%s: killed by signal %d", command, WTERMSIG(status));
     else if (WEXITSTATUS(status))
-        ctl_fail(CTL_FAILED, "%s: ended with status %d", command, WEXITSTATUS(status));
+        ctl_fail(CTL_FAILED, "%s: exited with status %d", command, WEXITSTATUS(status));
 }
 
 /* Prints the lines that are wanted, or runs the command after them; returns the bytes used. */
@@ -173,7 +173,7 @@ static int watch_tree(const struct ctl *ctl, const char *path)
         if (fflush(stdout) != 0)
             return CTL_FAILED;
     }
-    return ctl_fail(CTL_FAILED, "the raftfs of %s has ended", ctl->mount);
+    return ctl_fail(CTL_FAILED, "the daemon of %s has exited", ctl->mount);
 }
 
 int ctl_watch(const struct ctl *ctl)
@@ -182,7 +182,7 @@ int ctl_watch(const struct ctl *ctl)
     if (!ctl->args[0] && !ctl->exec)
         return ctl_watch_status(ctl);
     if (ctl->json)
-        return ctl_fail(CTL_USAGE, "watch: changes of the tree have no JSON");
+        return ctl_fail(CTL_USAGE, "watch PATH does not support -o json");
     int status = path_in_mount(ctl, path);
     return status == CTL_DONE ? watch_tree(ctl, path) : status;
 }

@@ -101,10 +101,9 @@ static struct batch *take_batch(struct applier *a)
 static void report_failure(struct applier *a, int status)
 {
     if (report_is_due(&a->reported_us))
-        report_error(
-            "store.db: changes cannot be written: %s. Reads show what was there, or fail; this "
-            "goes on by itself once there is room",
-            strerror(-status));
+        report_error("store.db: changes cannot be written: %s. Reads fail or return older data; "
+                     "the node resumes when there is free space",
+                     strerror(-status));
 }
 
 static bool is_closing(struct applier *a)
@@ -127,8 +126,8 @@ static int apply(struct applier *a, struct batch *b)
         if (status == -EUCLEAN || status == -EPROTO)
             break;
         if (status != -ENOSPC && status != -EIO && status != -EMFILE && status != -ENFILE)
-            report_fatal("store.db: entry %ju cannot be applied: %s. Set the data directory aside "
-                         "and start this node again with -join",
+            report_fatal("store.db: entry %ju cannot be applied: %s. Move the data directory away "
+                         "and restart this node with -join",
                          (uintmax_t)entries[0].index, strerror(-status));
         report_failure(a, status);
         if (is_closing(a)) {
@@ -225,8 +224,7 @@ static bool run_piece(struct applier *a)
     if (status == -EUCLEAN)
         damaged(a);
     else if (status < 0 && status != -EBUSY && report_is_due(&a->reported_us))
-        report_error("store.db: what was removed cannot be freed: %s. This is tried again; see to "
-                     "this node's disk",
+        report_error("store.db: cannot free deleted content: %s. Retrying; check this node's disk",
                      strerror(-status));
     uint64_t now_us = clock_mono_us();
     a->reclaim_us = now_us + rest_after_piece_us(status, now_us - since_us);

@@ -89,7 +89,8 @@ bool node_ends(struct node *n, enum node_fault fault)
 static void end_damaged(void *ctx)
 {
     if (node_ends(ctx, FAULT_DAMAGED))
-        report_error("what the disk of this node holds is damaged: it stops, to start over");
+        report_error(
+            "corrupt data on this node's disk: restarting to resynchronize from the other members");
 }
 
 static void on_report(void *ctx, struct raft_net_report *report)
@@ -150,7 +151,7 @@ static void tell_leader(struct node *n, const struct raft_driver_status *status)
         const struct raft_member *member = &status->members[i].member;
         if (member->id != status->leader)
             continue;
-        report_info("%s leads, in term %ju", member->name, (uintmax_t)status->term);
+        report_info("%s is the leader in term %ju", member->name, (uintmax_t)status->term);
         event_lines_leader(n, member->name);
     }
 }
@@ -198,11 +199,10 @@ static void on_result(void *ctx, const struct store_result *result)
 
 static void on_unknown(void *ctx, uint64_t index)
 {
-    node_fail(
-        ctx,
-        "the log has something, at entry %ju or soon after, that raftfs %s does not know: run "
-        "the release that the other members run. Nothing is lost",
-        (uintmax_t)index, build_text);
+    node_fail(ctx,
+              "the log has a command, at entry %ju or soon after, that raftfs %s does not know: "
+              "run the release that the other members run. No data is lost",
+              (uintmax_t)index, build_text);
 }
 
 static void on_damage(void *ctx)
@@ -311,12 +311,12 @@ static void reread_keys(struct node *n)
 {
     char why[KEYRING_WHY_BYTES], access[KEYRING_TEXT_BYTES];
     if (keyring_reread(n->options->keyring, why) < 0) {
-        report_error("SIGHUP changes nothing: %s", why);
+        report_error("keys not reloaded on SIGHUP: %s", why);
         return;
     }
     keyed_record(n->dir.path, n->options->keyring);
     keyring_describe(n->options->keyring, access);
-    report_info("has read its keys again, and lets in %s", access);
+    report_info("keys reloaded; access: %s", access);
 }
 
 static void serve(struct node *n, void (*on_serving)(void *ctx), void *ctx)
@@ -332,9 +332,9 @@ static void serve(struct node *n, void (*on_serving)(void *ctx), void *ctx)
         on_serving(ctx);
     n->served = true;
     const char *mountpoint = n->options->mountpoint;
-    report_info("serves %s", mountpoint ? mountpoint : "the others, and mounts nothing");
+    report_info("serves %s", mountpoint ? mountpoint : "the other members, without a mount");
     keyring_describe(n->options->keyring, access);
-    report_info("lets in %s", access);
+    report_info("access: %s", access);
     while (signal != SIGTERM && signal != SIGINT) {
         signal = sigtimedwait(&signals, NULL, &(struct timespec){.tv_sec = 1});
         if (signal == SIGHUP)
@@ -342,7 +342,7 @@ static void serve(struct node *n, void (*on_serving)(void *ctx), void *ctx)
         else if (signal < 0)
             node_check_directory(n);
     }
-    report_info("stops");
+    report_info("stopping");
 }
 
 /* A first start without -join has bootstrapped a cluster, which a later -join does not undo. */

@@ -102,8 +102,8 @@ static int make_directory(struct node *n)
     node_path(n, "log", path);
     if (founding && n->options->nonvoter) {
         snprintf(n->why, NODE_WHY_BYTES,
-                 "a new cluster's first node votes: name a member with -join, or leave -nonvoter "
-                 "out");
+                 "the first node of a new cluster must be a voter: name a member with -join, or "
+                 "omit -nonvoter");
         return -EINVAL;
     }
     int status = founding ? listen_for_claims(n) : 0;
@@ -151,8 +151,8 @@ int node_open_directory(struct node *n)
 
 /* ---- Another start of this node ---- */
 
-#define RUNS_ELSEWHERE                                                                           \
-    "%s, on another copy of %s: if this one is to go on, stop that one first; to add a member, " \
+#define RUNS_ELSEWHERE                                                                    \
+    "%s, on another copy of %s: to run this copy, stop that one first; to add a member, " \
     "start it with an -id and an empty -data directory of its own, and -join"
 
 struct search {
@@ -173,8 +173,8 @@ static void on_found(void *ctx, uint64_t start)
 static int refuse_silent(struct node *n, const char *address)
 {
     snprintf(n->why, NODE_WHY_BYTES,
-             "%s ran at %s last, where somebody takes connections and does not answer: it may have "
-             "been stopped there, and go on with another copy of %s. End what runs there, then "
+             "%s last ran at %s, which accepts connections but does not respond: it may be "
+             "suspended there and resume with another copy of %s. Terminate that process, then "
              "start this one again",
              n->dir.identity.name, address, n->dir.path);
     return -EBUSY;
@@ -194,7 +194,7 @@ int node_find_twin(struct node *n)
         return refuse_silent(n, address);
     if (search.start == 0 || search.start == n->dir.start)
         return 0;
-    snprintf(why, sizeof(why), "%s runs already, at %s", n->dir.identity.name, address);
+    snprintf(why, sizeof(why), "%s is already running at %s", n->dir.identity.name, address);
     snprintf(n->why, NODE_WHY_BYTES, RUNS_ELSEWHERE, why, n->dir.path);
     return -EBUSY;
 }

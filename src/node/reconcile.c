@@ -31,7 +31,7 @@ static int catch_up(void *ctx, uint64_t base_index, struct raft_driver_start *st
         return status;
     snprintf(path, sizeof(path), "%s/%s", dir, snapshot_source_info(source)->name);
     snapshot_source_close(source);
-    report_warn("store.db stands before the log's first entry: %s takes its place", path);
+    report_warn("store.db ends before the log's first entry: replacing it with %s", path);
     status = store_install(s->store, path, &index, &term);
     if (status == 0)
         look(s, start);

@@ -148,7 +148,7 @@ static int open_rest(struct store *s, char why[STORE_WHY_BYTES])
     s->shed = meta.format == SCHEMA_SHED_FORMAT;
     if (s->level > LEVEL_HIGHEST) {
         snprintf(why, STORE_WHY_BYTES,
-                 "%s is of feature level %u and this program knows level %d; run the newer raftfs",
+                 "%s has feature level %u, but this raftfs supports level %d; run the newer raftfs",
                  s->path, s->level, LEVEL_HIGHEST);
         return -EPROTO;
     }

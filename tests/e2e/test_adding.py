@@ -76,19 +76,19 @@ def test_who_cannot_be_added_is_not(cluster):
     refused(errno.EINVAL, "node3", "voter", "needs an address")
     refused(errno.EINVAL, "node 3", new.address, "needs an address")
     refused(errno.EINVAL, "x" * 64, new.address, "needs an address")
-    refused(errno.EADDRINUSE, "node3", two.address, "here is node2, not node3")
+    refused(errno.EADDRINUSE, "node3", two.address, "that address is node2, not node3")
     waits_for_nobody(new)
-    refused(errno.EADDRINUSE, "other", new.address, "here is node3, not other")
+    refused(errno.EADDRINUSE, "other", new.address, "that address is node3, not other")
     new.stop()
     new.data += ".founder"
     new.start()
-    refused(errno.EADDRINUSE, "node3", new.address, "belongs to another cluster already")
+    refused(errno.EADDRINUSE, "node3", new.address, "already belongs to another cluster")
     fails_with(errno.EEXIST, os.open, member(one, "node2"), os.O_CREAT | os.O_EXCL | os.O_WRONLY)
     with socket.socket() as silent:  # takes connections, and says nothing
         silent.bind(("127.0.0.1", 0))
         silent.listen()
         address = f"127.0.0.1:{silent.getsockname()[1]}"
-        refused(errno.EHOSTUNREACH, "node4", address, "node4 stays as it is")
+        refused(errno.EHOSTUNREACH, "node4", address, "cannot change .raft/members/node4")
     two.kill()
     new.stop()
     new.data += ".empty"

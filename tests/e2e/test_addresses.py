@@ -90,4 +90,4 @@ def test_a_second_machine_that_forgot_its_address(cluster):
 
 def test_what_nobody_can_reach_is_not_advertised(top):
     told = run(RAFTFS, "-advertise", "0.0.0.0:8001", "-data", f"{top}/data", top, check=False)
-    assert told.returncode == 2 and "others cannot reach that" in told.stderr
+    assert told.returncode == 2 and "cannot connect to a wildcard" in told.stderr

@@ -18,7 +18,7 @@ def fails(argv, status, *words, lines=1):
     for word in words:
         assert word in r.stderr, r.stderr
     # With -f the log goes there, too: a lone node may have been elected meanwhile.
-    said = [line for line in r.stderr.splitlines() if " leads, in term " not in line]
+    said = [line for line in r.stderr.splitlines() if " is the leader in term " not in line]
     assert len(said) == lines, r.stderr
     return r.stderr
 

@@ -58,7 +58,7 @@ def found_unheard(victim, others):
     victim.write("mine", "x")
     for other in others:
         other.resume()
-    victim.hear("takes no more changes")
+    victim.hear("now refuses changes")
 
 
 def it_stops_taking_changes_when_it_hears_later(three, victim):
@@ -74,7 +74,7 @@ def it_stops_taking_changes_when_it_hears_later(three, victim):
     assert victim.read("mine") == "x"
     status = victim.status()
     assert (status["quorum"], status["leader"], victim.leader()) == ("no 1/1", "-", "")
-    assert "founded by mistake" in status["health"]
+    assert "bootstrapped by mistake" in status["health"]
     assert any(f"-join {o.address}" in status["health"] for o in others)
     # Whoever wants to join it is told where to go.
     late = Node(three.top, "late", f"127.0.0.1:{free_port()}")
@@ -121,10 +121,10 @@ def test_it_is_told_while_it_starts(three):
     with socket.create_server(("127.0.0.1", port)) as server:
         threading.Thread(target=hang_up_late, args=(server,), daemon=True).start()
         lost.spawn()
-        while not lost.hear_either("serves", "does not answer"):  # late, on a busy machine
+        while not lost.hear_either("serves", "does not respond"):  # late, on a busy machine
             assert lost.reap() == 1
             lost.respawn()
-        lost.hear("takes no more changes")
+        lost.hear("now refuses changes")
 
 
 def test_the_others_moved_meanwhile(three):
@@ -138,11 +138,11 @@ def test_the_others_moved_meanwhile(three):
     for node in (first, second):
         node.address = f"127.0.0.1:{free_port()}"
     first.spawn()
-    lost.hear("takes no more changes")
+    lost.hear("now refuses changes")
     second.spawn(join=first.address)
     for node in (first, second):
         node.hear("serves")
         node.wait("a quorum", lambda s: s["quorum"] == "yes 2/3")
     assert second.read("k") == "v"
-    assert "founded by mistake" in lost.status()["health"]
+    assert "bootstrapped by mistake" in lost.status()["health"]
     assert not any("member.node2" in key for key in lost.status()), lost.status()

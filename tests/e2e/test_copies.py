@@ -19,9 +19,9 @@ def copy_of(node, top, netns=None, address=None):
 def is_told(copy, original):
     """It ends, never serves, and says why in one line with what to do."""
     assert copy.reap() == 1
-    lines = [line for line in copy.lines if "runs already" in line]
+    lines = [line for line in copy.lines if "is already running" in line]
     assert len(lines) == 1, copy.lines
-    assert f"{original.name} runs already, at {original.address}" in lines[0]
+    assert f"{original.name} is already running at {original.address}" in lines[0]
     assert copy.data in lines[0] and "-join" in lines[0]
 
 
@@ -68,7 +68,7 @@ def test_the_only_node_stands_still(cluster):
     copy = copy_of(original, cluster.top)
     copy.spawn()
     assert copy.reap() == 1
-    assert any(f"ran at {original.address} last" in line and "End what runs there" in line
+    assert any(f"last ran at {original.address}" in line and "Terminate that" in line
                for line in copy.lines), copy.lines
     original.resume()
     original.write("k", "w")
@@ -103,7 +103,7 @@ def test_members_refuse_what_cannot_see_its_original(cluster, damaged):
         damage(copy)
     copy.spawn(join=cluster.nodes[0].address)
     assert copy.reap() == 1
-    assert any("runs already, at" in line for line in copy.lines), copy.lines
+    assert any("is already running at" in line for line in copy.lines), copy.lines
     assert entries(original) == before
     original.write("k", "w")
     cluster.wait_whole()
@@ -125,7 +125,7 @@ def test_both_start_with_the_cluster(three):
         time.sleep(0.01)
     loser = original if original.process.poll() is not None else copy
     assert loser.reap() == 1
-    assert any("runs already, at" in line for line in loser.lines), loser.lines
+    assert any("is already running at" in line for line in loser.lines), loser.lines
     three.nodes.remove(loser)
     for node in three.nodes:
         node.hear("serves")
@@ -151,7 +151,7 @@ def test_a_moment_of_silence_costs_nobody_its_place(cluster, who):
     time.sleep(1)
     copy.resume()
     assert original.reap() == 1
-    assert any(f"runs already, at {copy.address}" in line for line in original.lines)
+    assert any(f"is already running at {copy.address}" in line for line in original.lines)
     until_done(lambda: copy.write("k", "v"))
     assert cluster.others(original)[0].read("k") == "v"
     copy.stop()
@@ -190,7 +190,7 @@ def test_who_moved_while_its_machine_is_gone_is_back(cluster, who, count):
     copy.write("k", "v")
     original.resume()
     assert original.reap() == 1
-    assert any(f"runs already, at {copy.address}" in line for line in original.lines)
+    assert any(f"is already running at {copy.address}" in line for line in original.lines)
     acknowledged += numbers.stdout.readlines()
     numbers.wait(PATIENCE_S)
     assert others[0].read("k") == "v"

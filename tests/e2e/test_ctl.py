@@ -49,7 +49,7 @@ def test_the_whole_cluster(three):
     done("lead", other.name, node=leader)
     assert other.leader() == other.name
     r = ctl("lead", "nobody", node=leader)
-    assert r.returncode == 1 and "no member that votes has this name" in r.stderr, r
+    assert r.returncode == 1 and "no voter has this name" in r.stderr, r
 
     other.kill()
     leader.wait("a member that is down", lambda s: s["health"] != "ok")
@@ -166,11 +166,11 @@ def test_watching(cluster):
 
 @pytest.mark.needs_no_mount
 @pytest.mark.parametrize("args, why", [
-    ([], "say what to do"),
+    ([], "missing command"),
     (["stat"], "unknown command stat"),
-    (["lead"], "lead: say what"),
-    (["status", "now"], "'now' is one word too many"),
-    (["-o", "xml", "status"], "only json is known"),
+    (["lead"], "lead: missing argument"),
+    (["status", "now"], "unexpected argument 'now'"),
+    (["-o", "xml", "status"], "the only format is json"),
     (["status", "-x"], "unknown option -x"),
     (["wait", "-t", "soon"], "give seconds"),
     (["status", "-m"], "-m needs a value"),
@@ -246,7 +246,7 @@ def test_a_command_after_changes(cluster):
         node.write("conf", "new\n")
         assert runs.stdout.readline() == "new\n"
     with watch("-m", node.mount, "./later/key") as lines:
-        assert lines.stdout.readline() == f"raftfsctl: {node.path('later/key')} is not there yet\n"
+        assert lines.stdout.readline() == f"raftfsctl: {node.path('later/key')} does not exist yet\n"
     with watch("-m", node.mount, "--exec", "echo begun; exec sleep 1000") as runs:
         assert runs.stdout.readline() == "begun\n"
         os.killpg(runs.pid, signal.SIGINT)  # as a terminal does

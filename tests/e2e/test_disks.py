@@ -132,10 +132,10 @@ def test_a_follower_is_full(one_small):
     term = leader.status()["term"]
     disk.fill()
     for i in range(64):
-        if any("no room in" in line for line in full.lines):
+        if any("no space in" in line for line in full.lines):
             break
         (leader, other)[i % 2].write("big", "x" * MIB)
-    full.hear("Make room; it goes on by itself")
+    full.hear("Free up space; the node then resumes")
     for i in range(24):  # it has room for some of them still
         (leader, other)[i % 2].write("big", "y" * MIB)
     for node in leader, other:
@@ -154,7 +154,7 @@ def test_a_follower_is_full(one_small):
     assert (leader.status()["term"], leader.leader()) == (term, leader.name)
 
     disk.make_room()
-    full.hear("there is room again")
+    full.hear("space is available again")
     cluster.wait_equal()
     assert full.read("new") == f"{other.name}\n"
     assert not os.path.exists(full.path("kept"))

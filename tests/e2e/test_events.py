@@ -185,7 +185,7 @@ def test_only_paths_that_one_could_list(three):
     r = subprocess.run([shutil.copy(CTL, three.top), "-m", one.mount, "watch", "secret/deep"],
                        stderr=subprocess.PIPE, text=True, timeout=PATIENCE_S,
                        user=NOBODY, group=NOBODY, extra_groups=[])
-    assert r.returncode == 1 and "/secret: to watch what is in it" in r.stderr
+    assert r.returncode == 1 and "/secret: watching requires" in r.stderr
 
 
 def test_reading_waits_as_a_pipe_does(cluster):

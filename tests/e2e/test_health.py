@@ -20,10 +20,10 @@ def test_a_member_dies_and_then_the_quorum(three):
     for node in (two, last):
         wait_health(node, f"{one.name} at {one.address} cannot be reached for")
     two.kill()
-    wait_health(last, "no quorum for", one.address, two.address, "start what is stopped")
+    wait_health(last, "no quorum for", one.address, two.address, "start the stopped members")
     last.hear("no quorum for")
     two.restart()
-    last.hear("the quorum is back")
+    last.hear("quorum restored")
     one.restart()
     for node in three.nodes:
         wait_health(node, "ok")

@@ -245,7 +245,7 @@ def test_what_comes_with_a_snapshot(cluster):
         there.shell("echo 2 >changed/key; rm emptied/key")
         fill(there, without=here)
         cluster.mend(here)
-        here.hear("receives the snapshot")
+        here.hear("receiving the snapshot")
         changed.wait(("close_write", "key"))
         assert here.read("changed/key") == "2\n"
         while not {("attrib dir", ""), ("delete", "key")} & set(emptied.told()):

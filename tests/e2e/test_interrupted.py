@@ -60,7 +60,7 @@ def test_replacing(three, victim):
     comes_out_right(three)
 
 
-@pytest.mark.parametrize("moment", ["asks the other members", "set aside in", "serves"])
+@pytest.mark.parametrize("moment", ["asking the other members", "quarantined in", "serves"])
 def test_starting_over(three, moment):
     three.nodes[0].write("k", "v")
     node = three.others(three.leader())[0]

@@ -38,7 +38,7 @@ def hang_up(node, says):
 
 def set_keys(node, *lines):
     put_keys(node, *lines)
-    hang_up(node, "has read its keys again")
+    hang_up(node, "keys reloaded")
 
 
 def start(cluster, *lines, count=3):
@@ -115,7 +115,7 @@ def test_from_none_to_a_key_under_load(cluster):
         for lines in [(key, "none"), (key,)]:
             for node in cluster.nodes:
                 writers.wait_progress()
-                node.wait("a warning", lambda s: "`none` stands" in s["health"])
+                node.wait("a warning", lambda s: "lists `none`" in s["health"])
                 set_keys(node, *lines)
         writers.wait_progress()
     cluster.wait_whole()
@@ -176,9 +176,9 @@ def test_a_bad_file_changes_nothing(cluster):
     before = node.status()["access"]
     for lines in [("typo",), ()]:
         put_keys(node, *lines)
-        hang_up(node, "SIGHUP changes nothing")
+        hang_up(node, "keys not reloaded")
     os.unlink(f"{node.data}.key")
-    hang_up(node, "SIGHUP changes nothing")
+    hang_up(node, "keys not reloaded")
     assert node.status()["access"] == before
     cluster.nodes[1].kill()
     cluster.nodes[1].restart()
@@ -187,7 +187,7 @@ def test_a_bad_file_changes_nothing(cluster):
 
 def test_sighup_without_a_key(cluster):
     cluster.start(1)
-    hang_up(cluster.nodes[0], "SIGHUP changes nothing")
+    hang_up(cluster.nodes[0], "keys not reloaded")
     cluster.nodes[0].write("k", "v")
 
 

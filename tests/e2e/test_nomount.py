@@ -48,7 +48,7 @@ def test_its_status(cluster):
         assert f'node="{node.name}"}} 1\n' in f.read()
     node.kill()
     os.utime(status, (0, 0))  # as if that had been long ago
-    assert ask().returncode == 3 and "has ended" in ask().stderr
+    assert ask().returncode == 3 and "has exited" in ask().stderr
     node.respawn()
     node.hear("serves")
     node.stop()

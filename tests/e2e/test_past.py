@@ -55,8 +55,8 @@ def test_it_starts_over_from_the_others(three, who):
     write_keys(node, 200)
     put_back(node)
     node.restart()
-    node.hear("was put back to an earlier state")
-    node.hear("set aside in")
+    node.hear("was rolled back to an earlier state")
+    node.hear("quarantined in")
     hear_serves_again(node)
     three.wait_whole()
     write_until_done(node, "k0", "v0")  # under a session of its own, not answered from the past
@@ -77,8 +77,8 @@ def test_it_is_told_while_it_starts(three):
     put_back(node)
     with socket.create_server(("127.0.0.1", port)):
         node.respawn()
-        node.hear("another member knows a later start of it")
-        node.hear("set aside in")
+        node.hear("another member has seen a later run")
+        node.hear("quarantined in")
     node.hear("serves")
     three.wait_whole()
     three.wait_equal()
@@ -96,10 +96,10 @@ def test_what_only_it_and_one_that_is_down_had_stays(three):
     put_back(node)
     behind.restart()
     node.restart()
-    node.hear("waits until a majority agrees")
+    node.hear("waiting for a majority")
     assert behind.status()["quorum"].startswith("no")
     other.restart()
-    node.hear("set aside in")
+    node.hear("quarantined in")
     hear_serves_again(node)
     three.wait_whole()
     three.wait_equal()
@@ -115,12 +115,12 @@ def test_one_of_two(cluster):
     write_keys(node, 50)  # so the cluster knows this start of it
     put_back(node)
     node.respawn()
-    node.hear("waits until a majority agrees")
+    node.hear("waiting for a majority")
     told = [line for line in node.lines if "raftfs --recover -data DIR there" in line]
     assert told and "an empty -data directory and -join" in told[0]
     health = other.wait("no quorum", lambda s: "has lost data" in s["health"])["health"]
     assert f"{node.name} at {node.address} has lost data" in health
-    assert f"stop this node, raftfs --recover -data {other.data}, start it again" in health
+    assert f"stop this node, run raftfs --recover -data {other.data}, restart it" in health
     assert health.endswith(f"with an empty -data directory and -join {other.address}")
 
     other.stop()

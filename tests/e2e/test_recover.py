@@ -79,7 +79,7 @@ def test_a_running_node_is_left_alone(three):
 def test_what_is_no_survivor_is_refused(top):
     node = Cluster(top).add()
     r = recover(node)
-    assert r.returncode == 1 and "no node's data directory" in r.stderr
+    assert r.returncode == 1 and "not a raftfs data directory" in r.stderr
     assert not os.path.exists(node.data)
     for argv in ["--recover"], ["--recover", "-data", node.data, node.mount]:
         r = subprocess.run([RAFTFS, *argv], capture_output=True, text=True)

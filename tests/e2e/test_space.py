@@ -178,7 +178,7 @@ def test_the_tree_outgrows_one_disk(cluster, kind, mib, kept_mib):
         leader.write(".leader", leader.name)
         leader.write("kept", kept)
         write_mib(leader, "big", mib)
-        small.hear("no room in")
+        small.hear("no space in")
         os.unlink(leader.path("big"))
         write_soon(small, "again", "x" * MIB)
         assert small.read("kept") == kept
@@ -197,7 +197,7 @@ def test_older_snapshots_make_way(cluster):
         write_mib(leader, "big", DISK_MIB)
         write_mib(leader, "more", 30)
         os.unlink(leader.path("big"))
-        small.hear("to make room for a newer snapshot")
+        small.hear("to free space for a newer snapshot")
         write_soon(small, "again", "x")
         cluster.wait_equal()
         assert filecmp.cmp(leader.path("kept"), small.path(".raft/local/kept"), shallow=False)
@@ -210,7 +210,7 @@ def test_a_new_member_has_room_for_the_tree_twice(cluster):
         write_mib(leader, "kept", IMAGE_MIB // 3)
         leader.write(".raft/snapshot", "now")
         new.start(leader.address)
-        new.hear("to make room for its content")
+        new.hear("to free space for its content")
         cluster.wait_whole()
         assert filecmp.cmp(leader.path("kept"), new.path("kept"), shallow=False)
 
@@ -240,7 +240,7 @@ def test_a_small_leader_does_not_wait_for_a_slow_follower(cluster):
             assert time.monotonic() < end
             time.sleep(0.05)
         slow_down(slow, lambda: write_mib(other, "big", DISK_MIB))
-        assert any(f"{other.name} leads" in line for line in other.lines)
+        assert any(f"{other.name} is the leader" in line for line in other.lines)
 
 
 def test_a_slow_follower_is_not_left_behind(cluster):

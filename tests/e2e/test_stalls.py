@@ -30,9 +30,9 @@ def test_the_leaders_disk_stalls(cluster):
             for node in others:
                 node.wait("another leader", lambda s: s["leader"] not in ("-", old.name))
             writers.wait_progress(20)
-            old.hear("stands still")
+            old.hear("disk stalled")
             assert cluster.leader() is not old
-        old.hear("moves again")
+        old.hear("is responding again")
 
 
 def test_a_followers_disk_stalls(cluster):
@@ -46,10 +46,10 @@ def test_a_followers_disk_stalls(cluster):
         with disks[slow.name].stall():
             disks[slow.name].wait_stalled()
             writers.wait_progress(20)
-            slow.hear("stands still")
+            slow.hear("disk stalled")
             writers.wait_progress(20)
             assert slow.leader() == leader.name
-        slow.hear("moves again")
+        slow.hear("is responding again")
     assert cluster.leader() is leader
     assert leader.status()["term"] == term
 
@@ -64,7 +64,7 @@ def test_a_sync_fails(cluster, role):
         writers.wait_progress()
         disks[victim.name].fail_once()
         assert victim.reap() == 1
-        assert any("a sync fails in" in line and "mend it and start this node again" in line
+        assert any("sync failed in" in line and "repair the disk and restart" in line
                    for line in victim.lines), victim.lines
         writers.wait_progress()
         victim.restart()

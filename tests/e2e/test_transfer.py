@@ -65,7 +65,7 @@ def wait_received(node, enough):
 
 def starts(node):
     """From where on and from whom the node says that it receives: (index, name, byte), …"""
-    said = [re.search(r"receives the snapshot of entry (\d+) from (.+), from byte (\d+) ", line)
+    said = [re.search(r"receiving the snapshot of entry (\d+) from (.+), from byte (\d+) ", line)
             for line in node.lines]
     return [(int(m[1]), m[2], int(m[3])) for m in said if m]
 
@@ -222,7 +222,7 @@ def begins_to_install(node):
     node.hear("serves")
     while time.monotonic() < end:
         with node.heard:
-            if any("takes the store's place" in line for line in node.lines):
+            if any("replaces the store" in line for line in node.lines):
                 return True
             node.heard.wait(0.02)
         if int(node.status()["applied_index"]) >= LEFT_BEHIND:

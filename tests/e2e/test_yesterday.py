@@ -248,7 +248,7 @@ def test_kept_ones_go_before_the_disk_is_full(cluster):
         disk = os.statvfs(node.data)
         with open(f"{node.data}/filler", "wb") as f:
             os.posix_fallocate(f.fileno(), 0, disk.f_bavail * disk.f_frsize - 44 * MIB)
-        node.hear("is removed early")
+        node.hear("early because the disk")
         eventually(lambda: os.statvfs(node.data).f_bavail * disk.f_frsize > 56 * MIB)
         left = counts(node)
         assert 0 < len(left) < 8 and left == list(range(8))[-len(left):]

@@ -99,10 +99,11 @@ bool node_on_invite(void *ctx, const struct raft_net_invitation *invitation,
     bool free = n->dir.state == DATADIR_JOINING && (identity->cluster == 0 || same);
     bool named = strcmp(identity->name, invitation->name) == 0;
     if (!named)
-        snprintf(why, RAFT_NET_WHY_BYTES, "here is %s, not %s", identity->name, invitation->name);
+        snprintf(why, RAFT_NET_WHY_BYTES, "the node at that address is %s, not %s", identity->name,
+                 invitation->name);
     else if (!free)
         snprintf(why, RAFT_NET_WHY_BYTES,
-                 "%s belongs to %s already: start it with an empty -data directory and -join",
+                 "%s already belongs to %s: start it with an empty -data directory and -join",
                  identity->name, same ? "this cluster" : "another cluster");
     *self = (struct raft_net_join){.id = identity->id, .voter = !n->options->nonvoter};
     memcpy(self->name, identity->name, sizeof(self->name));
@@ -144,15 +145,15 @@ static void stop_taking_changes(struct node *n, const char *from_name, const cha
     n->claimed = true;
     snprintf(n->claimed_at, sizeof(n->claimed_at), "%s", from_address);
     snprintf(n->why, NODE_WHY_BYTES,
-             "%s at %s says that %s is a member of its cluster: to go on in it, start this "
-             "node with %s-join %s",
+             "%s at %s says that %s is a member of its cluster: to rejoin it, start this node with "
+             "%s-join %s",
              from_name, from_address, n->dir.identity.name,
              n->dir.state == DATADIR_FOUNDING ? "" : "an empty -data directory and ", from_address);
     if (!n->changes)
         return;
     changes_refuse(n->changes);
     raft_driver_admit_nobody(n->driver, from_address);
-    report_error("%s. This node takes no more changes", n->why); /* once it is so */
+    report_error("%s. This node now refuses changes", n->why); /* once it is so */
 }
 
 /*
@@ -194,8 +195,8 @@ void node_on_removed(void *ctx, const char *by_name)
         n->dir.state = DATADIR_REMOVED;
         node_file_identity(n); /* if that fails, it will be told again */
         snprintf(n->why, NODE_WHY_BYTES,
-                 "was removed from its cluster, says %s: to bring it back, start it with an empty "
-                 "-data directory and -join",
+                 "this node was removed from its cluster, according to %s: to rejoin, start it "
+                 "with an empty -data directory and -join",
                  by_name);
     }
     if (!first)

@@ -109,13 +109,13 @@ static int load(struct datadir *dir, char why[DATADIR_WHY_BYTES])
         snprintf(why, DATADIR_WHY_BYTES, "%s cannot be read: %s", path, strerror(-status));
     } else if (sscanf(text, "raftfs %u\n", &format) == 1 && format > FORMAT) {
         snprintf(why, DATADIR_WHY_BYTES,
-                 "%s is of format %u, this program knows %d: use a newer raftfs", path, format,
+                 "%s has format %u, but this raftfs supports %d: use a newer raftfs", path, format,
                  FORMAT);
         status = -EPROTO;
     } else if (!parse(dir, text)) {
         snprintf(why, DATADIR_WHY_BYTES,
-                 "%s does not say whose directory this is: restore it, or choose an empty -data "
-                 "directory and -join",
+                 "%s is not a valid identity file: restore it, or choose an empty -data directory "
+                 "and -join",
                  path);
         status = -EUCLEAN;
     }
@@ -240,8 +240,8 @@ static int check_owner(const struct datadir *dir, const char *name, char why[DAT
     }
     if (dir->state == DATADIR_REMOVED) {
         snprintf(why, DATADIR_WHY_BYTES,
-                 "node %s was removed from its cluster: to bring it back, start it with an empty "
-                 "-data directory and -join (%s is kept as it is)",
+                 "node %s was removed from its cluster: to rejoin, start it with an empty -data "
+                 "directory and -join (%s is kept as it is)",
                  name, dir->path);
         return -ENOTCONN;
     }
@@ -256,11 +256,10 @@ static int check_empty(const struct datadir *dir, char why[DATADIR_WHY_BYTES])
         path_in(dir, parts[i], path);
         if (access(path, F_OK) < 0)
             continue;
-        snprintf(
-            why, DATADIR_WHY_BYTES,
-            "%s has a %s but no identity, so it is not known whose it is: put the file identity "
-            "back, or choose an empty -data directory and -join",
-            dir->path, parts[i]);
+        snprintf(why, DATADIR_WHY_BYTES,
+                 "%s has a %s but no identity, so its node is unknown: restore the file named "
+                 "identity, or choose an empty -data directory and -join",
+                 dir->path, parts[i]);
         return -EUCLEAN;
     }
     return 0;
@@ -299,7 +298,7 @@ int datadir_open_existing(struct datadir *dir, const char *path, const char *nam
     path_in(dir, "identity", identity);
     int status = access(identity, F_OK) < 0 ? -errno : 0;
     if (status < 0)
-        snprintf(why, DATADIR_WHY_BYTES, "%s is no node's data directory: %s", path,
+        snprintf(why, DATADIR_WHY_BYTES, "%s is not a raftfs data directory: %s", path,
                  strerror(-status));
     if (status == 0)
         status = lock(dir, why);

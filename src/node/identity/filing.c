@@ -24,19 +24,19 @@ static void note_count(struct node *n)
     if (f->counted)
         n->dir.boot = f->copy.boot;
     else if (!f->told)
-        report_warn("%s/identity cannot be written: %s. This node takes no changes until it can; "
-                    "it tries on",
-                    n->dir.path, strerror(-f->status));
+        report_warn(
+            "%s/identity cannot be written: %s. Retrying; this node accepts no changes until then",
+            n->dir.path, strerror(-f->status));
     f->told = !f->counted;
 }
 
 static void note_joined(struct node *n)
 {
     if (n->filing.status < 0)
-        report_fatal("%s/identity cannot be written: %s. Make room or mend the disk, then start "
-                     "this node again",
+        report_fatal("%s/identity cannot be written: %s. Free up space or repair the disk, then "
+                     "restart this node",
                      n->dir.path, strerror(-n->filing.status));
-    report_info("is a member now");
+    report_info("this node is a member now");
 }
 
 static void begin(struct node *n, bool counts);

@@ -17,7 +17,9 @@ enum { FIRST_ANSWER_S = 3 };
 /* What to do, unless a member has answered: then it has said that. */
 static const char *how_to_join(bool heard)
 {
-    return heard ? "" : ". Start a member there, or start this node with -join HOST:PORT of one";
+    return heard ? ""
+                 : ". Start a member there, or start this node with -join HOST:PORT of a running "
+                   "member";
 }
 
 void joining_init(struct joining *j)
@@ -41,7 +43,7 @@ static bool is_refusal(int status)
 static void report(struct joining *j, const struct raft_net_join_reply *reply)
 {
     if (report_is_due(&j->reported_us))
-        report_warn("cannot join yet: %s; it goes on asking%s", reply->why,
+        report_warn("cannot join yet: %s; retrying%s", reply->why,
                     how_to_join(reply->cluster != 0));
 }
 
@@ -104,7 +106,7 @@ bool joining_start(struct joining *j, struct raft_driver *driver, const struct d
     memory_free(status);
     if (lost) {
         snprintf(j->why, sizeof(j->why),
-                 "it knows no member to ask: start it with -join HOST:PORT of one");
+                 "no member is known: start this node with -join HOST:PORT of a running member");
         report_warn("cannot join: %s", j->why);
     }
     if (known || addresses[0] == '\0')
@@ -122,9 +124,9 @@ void joining_why(struct joining *j, char out[JOINING_WHY_BYTES])
 {
     pthread_mutex_lock(&j->lock);
     if (j->status == RAFT_JOIN_RETRY && j->why[0])
-        snprintf(out, JOINING_WHY_BYTES, "%s; it goes on asking%s", j->why, how_to_join(j->heard));
+        snprintf(out, JOINING_WHY_BYTES, "%s; retrying%s", j->why, how_to_join(j->heard));
     else
-        snprintf(out, JOINING_WHY_BYTES, "%s", j->why[0] ? j->why : "it is being let in");
+        snprintf(out, JOINING_WHY_BYTES, "%s", j->why[0] ? j->why : "waiting to be admitted");
     pthread_mutex_unlock(&j->lock);
 }
 

@@ -44,8 +44,8 @@ bool node_is_known_start(void *ctx, uint64_t start)
 static void went_back(struct node *n, const char *what)
 {
     if (node_ends(n, FAULT_WENT_BACK))
-        report_error("%s was put back to an earlier state (%s), so it lacks what this node had "
-                     "acknowledged since: it starts over, with what the other members have",
+        report_error("%s was rolled back to an earlier state (%s) and lacks entries that this node "
+                     "acknowledged: resynchronizing from the other members",
                      n->dir.path, what);
 }
 
@@ -53,7 +53,7 @@ void node_hear_start(struct node *n, uint64_t incarnation, uint64_t start)
 {
     starts_note(&n->starts, incarnation, start);
     if (incarnation == n->dir.identity.id && !node_is_known_start(n, start))
-        went_back(n, "the cluster knows a later start of it");
+        went_back(n, "the cluster has seen a later run of this node");
 }
 
 void node_hear_stored_starts(struct node *n)
@@ -66,17 +66,16 @@ void node_hear_stored_starts(struct node *n)
 void node_on_amnesia(void *ctx, enum raft_amnesia whose, uint64_t index)
 {
     struct node *n = ctx;
-    char what[64] = "another member knows a later start of it";
+    char what[64] = "another member has seen a later run of this node";
     if (index)
         snprintf(what, sizeof(what), "its log should reach entry %ju", (uintmax_t)index);
     if (whose == RAFT_AMNESIA_OWN) {
         went_back(n, what);
         return;
     }
-    node_fail(
-        n,
-        "the other members have lost writes: entry %ju, which was committed, is in %s but not "
-        "in the leader's log. This node keeps everything and stops. Either stop the others "
-        "and --recover it, or give it an empty -data directory and -join them",
-        (uintmax_t)index, n->dir.path);
+    node_fail(n,
+              "the other members have lost writes: committed entry %ju is in %s but not in the "
+              "leader's log. This node keeps its data and exits. Either stop the others and "
+              "--recover this node, or start it with an empty -data directory and -join them",
+              (uintmax_t)index, n->dir.path);
 }

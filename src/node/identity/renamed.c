@@ -38,8 +38,7 @@ int renamed_check(const char *data_dir, const char *name, char why[NODE_WHY_BYTE
         return 0;
     snprintf(why, NODE_WHY_BYTES,
              "this host is called %s, which has no data directory in %s, but %s has one. If the "
-             "host was renamed, start this node with -id %s; if it is to be another node, with -id "
-             "%s",
+             "host was renamed, start this node with -id %s; to create another node, with -id %s",
              name, parent, other, other, name);
     return -EEXIST;
 }

@@ -16,9 +16,9 @@ enum {
     ADDRESSES_BYTES = 2 * DATADIR_PEERS_BYTES,
 };
 
-#define IF_ALONE                                                                                  \
-    "If there is only one, stop that one, run raftfs --recover -data DIR there, start it again, " \
-    "and then this node with an empty -data directory and -join"
+#define IF_ALONE                                                                              \
+    "If there is only one other, stop it, run raftfs --recover -data DIR there, restart it, " \
+    "then start this node with an empty -data directory and -join"
 
 struct question {
     uv_loop_t loop;
@@ -37,14 +37,14 @@ static void on_join(void *ctx, const struct raft_net_join *join, struct raft_net
 {
     (void)ctx, (void)join;
     *reply = (struct raft_net_join_reply){.status = RAFT_JOIN_RETRY};
-    snprintf(reply->why, sizeof(reply->why), "this node is being mended");
+    snprintf(reply->why, sizeof(reply->why), "this node is being repaired");
 }
 
 static bool on_invite(void *ctx, const struct raft_net_invitation *invitation,
                       struct raft_net_join *self, char why[RAFT_NET_WHY_BYTES])
 {
     (void)ctx, (void)invitation, (void)self;
-    snprintf(why, RAFT_NET_WHY_BYTES, "this node is a member, and is being mended");
+    snprintf(why, RAFT_NET_WHY_BYTES, "this node is already a member and is being repaired");
     return false;
 }
 
@@ -104,8 +104,8 @@ static void on_look(uv_timer_t *timer)
     if (is_stopped())
         q->answered = q->stopped = true;
     if (!q->answered && report_is_due(&q->reported_us))
-        report_warn("waits until a majority agrees without this node: %s. Start the other "
-                    "members. " IF_ALONE,
+        report_warn("waiting for a majority of the other members to readmit this node: %s. Start "
+                    "the other members. " IF_ALONE,
                     q->reply.why);
 }
 
@@ -153,7 +153,7 @@ static int ask(struct question *q, const char *addresses, const struct raft_net_
     "--help)"
 #define ASK_AGAIN                                                           \
     ": start this node again when a majority of the others runs. " IF_ALONE \
-    ". If they are lost for ever, " RESTORE
+    ". If they are permanently lost, " RESTORE
 
 static int refuse(const struct datadir *dir, char why[NODE_WHY_BYTES], const char *reason,
                   const char *advice)
@@ -168,11 +168,11 @@ static int start_over(struct datadir *dir, uint64_t incarnation, char why[NODE_W
     char aside[DATADIR_PATH_BYTES];
     int status = datadir_start_over(dir, incarnation, aside);
     if (status < 0)
-        snprintf(why, NODE_WHY_BYTES, "log and store in %s cannot be set aside: %s", dir->path,
+        snprintf(why, NODE_WHY_BYTES, "cannot quarantine the log and store in %s: %s", dir->path,
                  strerror(-status));
     else
-        report_warn("log and store were set aside in %s; this node gets everything anew from the "
-                    "other members. Remove that directory when you need it no more",
+        report_warn("log and store were quarantined in %s; resynchronizing from the other members. "
+                    "Delete that directory when you no longer need it",
                     aside);
     return status;
 }
@@ -181,14 +181,14 @@ int damage_start_over(struct datadir *dir, const struct node_options *o, bool wa
                       char why[NODE_WHY_BYTES])
 {
     struct question q = {.waits = waits,
-                         .reply = {.status = RAFT_JOIN_RETRY, .why = "none has answered"}};
+                         .reply = {.status = RAFT_JOIN_RETRY, .why = "no member has responded"}};
     struct raft_net_join join = {.id = datadir_draw(), .voter = !o->nonvoter};
     char addresses[ADDRESSES_BYTES], reason[RAFT_NET_WHY_BYTES + 64];
     bool both = o->join && *dir->peers;
     snprintf(addresses, sizeof(addresses), "%s%s%s", dir->peers, both ? "," : "",
              o->join ? o->join : "");
     if (addresses[0] == '\0')
-        return refuse(dir, why, "there is no other member to get everything from", ": " RESTORE);
+        return refuse(dir, why, "there is no other member to resynchronize from", ": " RESTORE);
     if (dir->state == DATADIR_MEMBER) {
         join.replaces = dir->identity.id;
         join.cluster = dir->identity.cluster;
@@ -200,7 +200,7 @@ int damage_start_over(struct datadir *dir, const struct node_options *o, bool wa
     memcpy(self.name, join.name, sizeof(self.name));
     memcpy(self.address, join.address, sizeof(self.address));
     memcpy(self.listen, o->address, sizeof(self.listen));
-    report_warn("asks the other members (%s) to let this node start over", addresses);
+    report_warn("asking the other members (%s) to readmit this node with empty data", addresses);
     int status = ask(&q, addresses, &join, &self, why);
     if (status < 0)
         return status;
@@ -208,7 +208,7 @@ int damage_start_over(struct datadir *dir, const struct node_options *o, bool wa
         return -EINTR;
     if (q.reply.status == RAFT_JOIN_OK)
         return start_over(dir, join.id, why);
-    snprintf(reason, sizeof(reason), "the other members do not let it start over (%s)",
+    snprintf(reason, sizeof(reason), "the other members did not readmit this node (%s)",
              q.reply.why);
     bool undecided = q.reply.status == RAFT_JOIN_RETRY || q.reply.status == RAFT_JOIN_PENDING;
     return refuse(dir, why, reason, undecided ? ASK_AGAIN : "");

@@ -29,8 +29,8 @@ int offline_stand_alone(const struct datadir *dir, bool create, char why[NODE_WH
         return status;
     if (store_has_shed(store)) {
         snprintf(why, NODE_WHY_BYTES,
-                 "%s lacks the content of large files, since it was making room for a snapshot: "
-                 "recover another member, or --restore a snapshot",
+                 "%s lacks the content of large files, which was evicted to free space for a "
+                 "snapshot: recover another member, or --restore a snapshot",
                  dir->path);
         store_close(store);
         return -EUCLEAN;

@@ -158,7 +158,7 @@ static bool introduce(struct members *m, struct raft_driver *driver, struct raft
     if (!m->invited) {
         m->invited = m->inviting = true;
         m->guest = (struct raft_net_introduction){.status = RAFT_INVITE_UNREACHABLE};
-        snprintf(m->guest.why, sizeof(m->guest.why), "%s does not answer", change->address);
+        snprintf(m->guest.why, sizeof(m->guest.why), "%s does not respond", change->address);
         raft_driver_invite(driver, change->name, change->address, on_introduction, m);
     }
     change->member = m->guest.join.id;
@@ -236,11 +236,11 @@ static const char *explain(const struct members *m, int status)
         return "write an address, voter or nonvoter, or both; a new member needs an address, and a "
                "name of letters, digits, '.', '_' and '-'";
     case -EBUSY:
-        return "the voters that answer would be no majority afterwards";
+        return "the reachable voters would no longer be a majority";
     case -ENOSPC:
-        return "the cluster has as many members, or voters, as it can have";
+        return "the cluster already has the maximum number of members or voters";
     case -ETIMEDOUT:
-        return "the leader has not done it in time, and still may";
+        return "timed out; the leader may still make the change";
     case -EHOSTUNREACH:
     case -EADDRINUSE:
         return m->guest.why;
@@ -263,7 +263,7 @@ static bool answer(struct members *m, const struct raft_driver_status *status,
             break;
         queue_remove(link);
         if (state < 0)
-            report_warn(".raft/members/%s stays as it is: %s", order->name, explain(m, state));
+            report_warn("cannot change .raft/members/%s: %s", order->name, explain(m, state));
         work_on(m, NULL);
         order->done(order, state);
     }

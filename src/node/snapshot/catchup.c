@@ -75,7 +75,7 @@ static void on_installed(void *ctx, uint64_t index, struct buf *config)
     barriers_applied(n->barriers, index);
     changes_resend(n->changes);
     if (n->mending)
-        report_info("store.db is whole again");
+        report_info("store.db is repaired");
     n->mending = n->shed = false;
     n->damage_met = false;
     barriers_mended(n->barriers);
@@ -92,10 +92,10 @@ bool node_mend_store(struct node *n)
     barriers_damaged(n->barriers);
     n->shed = n->shed || store_has_shed(n->store);
     if (!n->mending && n->shed)
-        report_warn("store.db drops the content of large files, to make room for a snapshot: it "
-                    "gets everything anew from the other members");
+        report_warn("store.db: evicting the content of large files to free space for a snapshot, "
+                    "which will restore it");
     else if (!n->mending)
-        report_warn("store.db is damaged: it gets everything anew from the other members");
+        report_warn("store.db is corrupt: resynchronizing from the other members");
     n->mending = true;
     return true;
 }
@@ -110,8 +110,8 @@ void node_look_at_damage(struct node *n)
 static void on_unknown(void *ctx, uint64_t index)
 {
     node_fail(ctx,
-              "the snapshot of entry %ju, which this node needs, is of a newer release than raftfs "
-              "%s: run the release that the other members run",
+              "the snapshot of entry %ju, which this node needs, is from a newer release than "
+              "raftfs %s: run the release that the other members run",
               (uintmax_t)index, build_text);
 }
 

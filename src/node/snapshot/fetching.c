@@ -117,7 +117,7 @@ static void go_idle(struct fetching *f)
 static void failed(struct fetching *f, const char *what, int status, uint64_t now_us)
 {
     if (report_is_due(&f->reported_us))
-        report_error("%s: %s: %s. Make room or mend the disk; this goes on by itself", f->dir, what,
+        report_error("%s: %s: %s. Free up space or repair the disk; retrying", f->dir, what,
                      strerror(-status));
     pause_for(f, now_us, FAILED_PAUSE_US);
 }
@@ -179,7 +179,7 @@ static void run_install(struct fetching *f)
 static void begin_installing(struct fetching *f, struct raft_driver *driver,
                              const struct snapshot *whole)
 {
-    report_info("the snapshot of entry %" PRIu64 " takes the store's place", whole->index);
+    report_info("the snapshot of entry %" PRIu64 " replaces the store", whole->index);
     f->state = INSTALLING;
     f->what = *whole;
     f->asked = 0;
@@ -198,7 +198,7 @@ static void looked(struct fetching *f, struct raft_driver *driver, const struct 
         receive(f, &r->snapshot, r->offset, now_us);
     } else {
         if (r->status != -ENOENT)
-            failed(f, "what was received of a snapshot cannot be read", r->status, now_us);
+            failed(f, "a partly received snapshot cannot be read", r->status, now_us);
         f->state = ASKING;
         f->turn = f->refusals = 0;
     }
@@ -244,7 +244,7 @@ static void finished(struct fetching *f, struct raft_driver *driver, const struc
         f->state = ENDED;
         f->options.on_unknown(f->options.ctx, f->what.index);
     } else {
-        failed(f, "a received snapshot cannot be kept", r->status, now_us);
+        failed(f, "a received snapshot cannot be saved", r->status, now_us);
         go_idle(f);
     }
 }
@@ -319,7 +319,7 @@ static void tell(struct fetching *f, const struct raft_driver_status *status, ra
     for (uint32_t i = 0; i < status->member_count; i++)
         if (status->members[i].member.id == from)
             name = status->members[i].member.name;
-    report_info("receives the snapshot of entry %" PRIu64 " from %s, from byte %" PRIu64
+    report_info("receiving the snapshot of entry %" PRIu64 " from %s, from byte %" PRIu64
                 " of %" PRIu64 " on",
                 f->what.index, name, f->offset, f->what.bytes);
     f->told = from;

@@ -60,7 +60,7 @@ static void make_room(struct intake *in, const struct snapshot *what, uint64_t r
     for (int i = kept; status == 0 && i < count; i++) {
         snapshot_path(path, in->dir, all[i].name);
         if (unlink(path) == 0)
-            report_info("%s is removed, to make room for a newer snapshot", path);
+            report_info("deleted %s to free space for a newer snapshot", path);
     }
 }
 

@@ -110,8 +110,8 @@ static void remove_oldest(const struct snapshots *s, const struct snapshot *olde
     snapshot_time(oldest, time);
     snapshot_path(path, s->dir, oldest->name);
     unlink(path);
-    report_info("the snapshot of %s is removed early, since the disk of %s has little room: free "
-                "some, or keep fewer (-o keep)",
+    report_info("deleted the snapshot of %s early because the disk of %s is nearly full: free up "
+                "space, or keep fewer (-o keep)",
                 time, s->dir);
 }
 
@@ -178,8 +178,8 @@ static void take(struct snapshots *s)
     s->begins = s->begins && status < 0;
     s->failed = status < 0;
     if (s->failed && !s->told && status != -ECANCELED)
-        report_error("a snapshot cannot be taken in %s: %s. Make room or mend the disk; this node "
-                     "goes on without it",
+        report_error("a snapshot cannot be taken in %s: %s. Free up space or repair the disk; this "
+                     "node continues without it",
                      s->dir, strerror(-status));
     s->told = s->failed;
     if (status == 0 && taken.index >= s->newest.index) { /* else one was received meanwhile */

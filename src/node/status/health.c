@@ -77,8 +77,8 @@ static bool founded_by_mistake(const struct health_facts *f, struct text *t)
     if (!*f->claimed_at)
         return false;
     text_add(t,
-             "founded by mistake: the cluster of %s has this node as a member. It takes no changes "
-             "here; start it with an empty -data directory and -join %s",
+             "bootstrapped by mistake: the cluster of %s has this node as a member. This node "
+             "refuses changes; restart it with an empty -data directory and -join %s",
              f->claimed_at, f->claimed_at);
     return true;
 }
@@ -96,7 +96,7 @@ static bool no_quorum(const struct health_facts *f, struct text *t)
     if (f->raft->quorum)
         return false;
     if (f->raft->member_count == 0) {
-        text_add(t, "not a member yet: waiting to hear from the cluster who its members are");
+        text_add(t, "not a member yet: waiting for the cluster's configuration");
         return true;
     }
     text_add(t, "no quorum for ");
@@ -104,15 +104,16 @@ static bool no_quorum(const struct health_facts *f, struct text *t)
     text_add(t, ": nothing can be written. ");
     if (add_members(t, f->raft, has_lost_data))
         text_add(t,
-                 " has lost data and starts over once a majority runs without it: start what is "
-                 "stopped. If there is no other member than these two, stop this node, raftfs "
-                 "--recover -data %s, start it again, and then the other one with an empty -data "
+                 " has lost data and can resynchronize only when a majority runs without it: start "
+                 "the stopped members. If the cluster has only these two, stop this node, run "
+                 "raftfs --recover -data %s, restart it, then start the other with an empty -data "
                  "directory and -join %s",
                  f->data_dir, f->self->address);
     else if (add_members(t, f->raft, is_down))
-        text_add(t, " cannot be reached: start what is stopped, check the network");
+        text_add(t,
+                 " cannot be reached: start the stopped members, check the network and firewall");
     else
-        text_add(t, "The members are choosing a leader");
+        text_add(t, "An election is in progress");
     return true;
 }
 
@@ -121,9 +122,9 @@ static bool trees_differ(const struct health_facts *f, struct text *t)
     if (!f->other_tree)
         return false;
     text_add(t,
-             "this node and %s at %s hold different trees: one of them is wrong. See in .status "
-             "with which the other members agree (fingerprint, at one applied_index); start the "
-             "other one anew with an empty -data directory and -join",
+             "this node and %s at %s hold different trees: one of them is wrong. Compare the "
+             "members' fingerprints with raftfsctl verify; restart the node that differs from the "
+             "majority with an empty -data directory and -join",
              f->other_tree->name, f->other_tree->address);
     return true;
 }
@@ -132,8 +133,8 @@ static bool has_shed(const struct health_facts *f, struct text *t)
 {
     if (f->has_shed)
         text_add(t,
-                 "far behind: this node has dropped large files to make room for a snapshot. If "
-                 "that lasts, make room for %s",
+                 "far behind: this node has evicted large files to free space for a snapshot. If "
+                 "this persists, free up space for %s",
                  f->data_dir);
     return f->has_shed;
 }
@@ -145,9 +146,9 @@ static bool own_disk(const struct health_facts *f, struct text *t)
         if (f->raft->members[i].member.id == f->self->id)
             disk = f->raft->members[i].disk;
     if (disk.full)
-        text_add(t, "disk full: make room for %s", f->data_dir);
+        text_add(t, "disk full: free up space for %s", f->data_dir);
     else if (disk.stalled)
-        text_add(t, "disk stands still: a write in %s does not end; check the disk", f->data_dir);
+        text_add(t, "disk stalled: a write in %s has not completed; check the disk", f->data_dir);
     return disk.full || disk.stalled;
 }
 
@@ -155,8 +156,8 @@ static bool own_store(const struct health_facts *f, struct text *t)
 {
     if (f->mending)
         text_add(t,
-                 "%s/store.db is damaged: it gets everything anew from the other members, by "
-                 "itself. Check this node's disk",
+                 "%s/store.db is corrupt: resynchronizing from the other members. Check this "
+                 "node's disk",
                  f->data_dir);
     else if (f->unreadable)
         text_add(t, "%s cannot be read: check this node's disk", f->data_dir);
@@ -195,18 +196,17 @@ static bool member_down(const struct health_facts *f, struct text *t)
         return false;
     text_add(t, " cannot be reached for ");
     add_time(t, longest_ms);
-    text_add(t, ": start it; or, if it is gone for good, rm .raft/members/NAME");
+    text_add(t, ": start it or, if it is permanently lost, rm .raft/members/NAME");
     return true;
 }
 
 static bool far_behind(const struct health_facts *f, struct text *t)
 {
     if (f->needs_snapshot)
-        text_add(
-            t,
-            "far behind: this node waits for a snapshot. If that lasts, make room for %s and on "
-            "the leader, or remove files through the leader",
-            f->data_dir);
+        text_add(t,
+                 "far behind: this node is waiting for a snapshot. If this persists, free up space "
+                 "for %s and on the leader, or delete files through the leader",
+                 f->data_dir);
     return f->needs_snapshot;
 }
 
@@ -214,9 +214,10 @@ static bool member_far_behind(const struct health_facts *f, struct text *t)
 {
     if (!f->snapshot_failed || !add_members(t, f->raft, needs_snapshot))
         return false;
-    text_add(t,
-             ": far behind, and no snapshot can be taken for it: make room for %s, or remove files",
-             f->data_dir);
+    text_add(
+        t,
+        ": far behind, and no snapshot can be taken for it: free up space for %s, or delete files",
+        f->data_dir);
     return true;
 }
 
@@ -224,7 +225,7 @@ static bool member_disk_full(const struct health_facts *f, struct text *t)
 {
     if (!add_members(t, f->raft, is_full))
         return false;
-    text_add(t, ": disk full, make room there");
+    text_add(t, ": disk full, free up space there");
     return true;
 }
 
@@ -232,7 +233,7 @@ static bool member_disk_stalled(const struct health_facts *f, struct text *t)
 {
     if (!add_members(t, f->raft, is_stalled))
         return false;
-    text_add(t, ": disk stands still, check it there");
+    text_add(t, ": disk stalled, check it there");
     return true;
 }
 
@@ -241,7 +242,7 @@ static bool upgrade_not_over(const struct health_facts *f, struct text *t)
 {
     if (f->raft->level >= LEVEL_HIGHEST || !add_members(t, f->raft, is_outdated))
         return false;
-    text_add(t, ": an older release of raftfs, upgrade it");
+    text_add(t, ": runs an older release of raftfs, upgrade it");
     return true;
 }
 
@@ -249,11 +250,10 @@ static bool left_open(const struct health_facts *f, struct text *t)
 {
     if (!f->open_key_file)
         return false;
-    text_add(
-        t,
-        "anyone who reaches this node's port is in, since `none` stands in %s: when all members "
-        "have a key, take it out on each, and send SIGHUP",
-        f->open_key_file);
+    text_add(t,
+             "anyone who reaches this node's port is admitted, because %s lists `none`: once all "
+             "members have a key, delete that line on each and send SIGHUP",
+             f->open_key_file);
     return true;
 }
 

@@ -59,18 +59,18 @@ static void add_consensus(struct page *p, const struct metrics_source *s)
     const struct raft_driver_status *raft = s->raft;
     const struct number numbers[] = {
         {"healthy", "gauge", "Whether the health line of .status says ok.", s->healthy},
-        {"quorum", "gauge", "Whether a majority of the voters is there.", raft->quorum},
+        {"quorum", "gauge", "Whether a majority of the voters is reachable.", raft->quorum},
         {"term", "gauge", "The Raft term.", raft->term},
-        {"elections_total", "counter", "Leaders that took office.", raft->elections},
-        {"first_index", "gauge", "The oldest entry that the log still has.", raft->base_index + 1},
-        {"last_index", "gauge", "The last entry of the log.", raft->last_index},
-        {"commit_index", "gauge", "The last entry that a majority has.", raft->commit_index},
-        {"applied_index", "gauge", "The last entry that the tree has.", s->store->applied_index},
-        {"snapshot_index", "gauge", "The last entry of the newest snapshot.", s->snapshot->index},
-        {"feature_level", "gauge", "What all members understand.", raft->level},
-        {"refused_connections_total", "counter", "Connections of nodes that were not let in.",
-         raft->refusals},
-        {"bad_inputs_total", "counter", "Connections closed because of what came over them.",
+        {"elections_total", "counter", "Leader changes seen by this node.", raft->elections},
+        {"first_index", "gauge", "Index of the oldest entry in the log.", raft->base_index + 1},
+        {"last_index", "gauge", "Index of the last entry in the log.", raft->last_index},
+        {"commit_index", "gauge", "Index of the last committed entry.", raft->commit_index},
+        {"applied_index", "gauge", "Index of the last applied entry.", s->store->applied_index},
+        {"snapshot_index", "gauge", "Index of the newest snapshot.", s->snapshot->index},
+        {"feature_level", "gauge", "Feature level of the cluster.", raft->level},
+        {"refused_connections_total", "counter",
+         "Connections refused because the peer was not admitted.", raft->refusals},
+        {"bad_inputs_total", "counter", "Connections closed because of malformed input.",
          raft->bad_inputs},
     };
     add_numbers(p, numbers, sizeof(numbers) / sizeof(numbers[0]));
@@ -80,17 +80,19 @@ static void add_space(struct page *p, const struct metrics_source *s)
 {
     struct raft_disk_state disk = own_disk(s);
     const struct number numbers[] = {
-        {"keys", "gauge", "Files and symbolic links of the tree.", s->store->keys},
-        {"content_bytes", "gauge", "Their content.", s->store->bytes},
-        {"log_bytes", "gauge", "What the Raft log takes on disk.", s->log_bytes},
+        {"keys", "gauge", "Files and symbolic links in the tree.", s->store->keys},
+        {"content_bytes", "gauge", "Total size of the files in the tree.", s->store->bytes},
+        {"log_bytes", "gauge", "Disk space used by the Raft log.", s->log_bytes},
         {"snapshot_bytes", "gauge", "The size of the newest snapshot.", s->snapshot->bytes},
-        {"writable_bytes", "gauge", "What can still be written, as df shows it.",
+        {"writable_bytes", "gauge", "Space available for writing, as df reports it.",
          s->writable_bytes},
         {"disk_free_bytes", "gauge", "Free space on the disk of the data directory.",
          s->disk.free_bytes},
-        {"disk_size_bytes", "gauge", "The size of that disk.", s->disk.total_bytes},
-        {"disk_full", "gauge", "Whether that disk has no room for changes.", disk.full},
-        {"disk_stalled", "gauge", "Whether a write to that disk does not end.", disk.stalled},
+        {"disk_size_bytes", "gauge", "Size of the disk of the data directory.",
+         s->disk.total_bytes},
+        {"disk_full", "gauge", "Whether the disk of the data directory is full.", disk.full},
+        {"disk_stalled", "gauge", "Whether a write to the data directory is stalled.",
+         disk.stalled},
     };
     add_numbers(p, numbers, sizeof(numbers) / sizeof(numbers[0]));
 }
@@ -100,11 +102,11 @@ static void add_space(struct page *p, const struct metrics_source *s)
 static void add_node(struct page *p, const struct metrics_source *s)
 {
     static const char *const roles[] = {"leader", "follower", "candidate", "learner"};
-    begin(p, "info", "gauge", "The build that runs.");
+    begin(p, "info", "gauge", "Version of the running daemon.");
     add_labelled(p, "info", "version", build_text, 1);
-    begin(p, "uptime_seconds", "gauge", "How long the node has run.");
+    begin(p, "uptime_seconds", "gauge", "Time since the node started.");
     text_add(&p->text, "raftfs_uptime_seconds{%s} %.3f\n", p->labels, (double)s->uptime_ms / 1000);
-    begin(p, "role", "gauge", "1 for the role that the node has; a learner does not vote.");
+    begin(p, "role", "gauge", "1 for the node's current role; a learner does not vote.");
     for (size_t i = 0; i < sizeof(roles) / sizeof(roles[0]); i++)
         add_labelled(p, "role", "role", roles[i], strcmp(roles[i], status_role(s->raft)) == 0);
 }
@@ -124,7 +126,7 @@ static uint64_t lag(const struct raft_driver_status *raft,
 static void add_members(struct page *p, const struct raft_driver_status *raft)
 {
     const struct raft_driver_member_status *end = raft->members + raft->member_count, *m;
-    begin(p, "member_up", "gauge", "Whether a member answers, as this node sees it.");
+    begin(p, "member_up", "gauge", "Whether a member is reachable from this node.");
     for (m = raft->members; m < end; m++)
         if (is_shown(m))
             add_labelled(p, "member_up", "member", m->member.name, m->up);
@@ -134,7 +136,8 @@ static void add_members(struct page *p, const struct raft_driver_status *raft)
             add_labelled(p, "member_voter", "member", m->member.name, m->member.voter);
     if (raft->role != RAFT_LEADER)
         return; /* others do not know */
-    begin(p, "member_lag_entries", "gauge", "Entries that a member lacks. Only the leader has it.");
+    begin(p, "member_lag_entries", "gauge",
+          "Replication lag of a member, in entries. Only the leader reports it.");
     for (m = raft->members; m < end; m++)
         if (is_shown(m))
             add_labelled(p, "member_lag_entries", "member", m->member.name, lag(raft, m));
@@ -145,7 +148,7 @@ static void add_members(struct page *p, const struct raft_driver_status *raft)
 static void add_counters(struct page *p, const struct tally *fuse)
 {
     struct report_counts said = report_counts();
-    begin(p, "messages_total", "counter", "Lines on what went wrong in the log of the daemon.");
+    begin(p, "messages_total", "counter", "Warnings and errors that the daemon has logged.");
     add_labelled(p, "messages_total", "priority", "warning", said.warnings);
     add_labelled(p, "messages_total", "priority", "error", said.errors);
     begin(p, "fuse_failures_total", "counter",
@@ -185,12 +188,12 @@ static bool is_empty(const struct histogram *h)
 static void add_histograms(struct page *p, const struct metrics_source *s)
 {
     begin(p, "change_duration_seconds", "histogram",
-          "Changes of this node, until a majority had them on disk and they were applied.");
+          "Latency of changes made on this node, until committed and applied.");
     add_histogram(p, "change_duration_seconds", "", s->changes_took);
     begin(p, "log_sync_duration_seconds", "histogram",
-          "Writes to the Raft log, until they were on disk.");
+          "Latency of Raft log writes, until durable.");
     add_histogram(p, "log_sync_duration_seconds", "", s->log_took);
-    begin(p, "fuse_duration_seconds", "histogram", "File operations on this mount.");
+    begin(p, "fuse_duration_seconds", "histogram", "Latency of file operations on this mount.");
     for (uint32_t opcode = 0; opcode < TALLY_OPCODES; opcode++) {
         char label[64];
         if (is_empty(&s->fuse->took[opcode]))

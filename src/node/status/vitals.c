@@ -76,7 +76,7 @@ void node_compare_trees(struct node *n, struct raft_net_report *report)
     struct raft_driver_status *raft = raft_driver_status(n->driver);
     const struct raft_member *other = find_other_tree(n, raft);
     if (other)
-        report_error("this node and %s at %s hold different trees: .status says what to do",
+        report_error("this node and %s at %s hold different trees: see health: in .status",
                      other->name, other->address);
     n->told_trees = other != NULL;
     memory_free(raft);
@@ -149,7 +149,7 @@ uint64_t node_watch_quorum(struct node *n, uint64_t now_us)
     if (since_us == 0 && n->lost_since_us == 0)
         return UINT64_MAX;
     if (since_us == 0) {
-        report_info("the quorum is back, after %ju s",
+        report_info("quorum restored after %ju s",
                     (uintmax_t)(now_us - n->lost_since_us) / 1000000);
         n->lost_since_us = 0;
     } else if (n->lost_since_us == 0) {

@@ -56,8 +56,8 @@ static enum raft_net_join_status refuse_removed(const struct raft_net_join *join
                                                 struct raft_net_join_reply *reply)
 {
     snprintf(reply->why, sizeof(reply->why),
-             "%s was removed from its cluster: to bring it back, start it with an empty -data "
-             "directory and -join",
+             "%s was removed from its cluster: to rejoin, start it with an empty -data directory "
+             "and -join",
              join->name);
     return RAFT_JOIN_REFUSED;
 }
@@ -151,7 +151,7 @@ void raft_driver_on_join(void *ctx, const struct raft_net_join *join,
     if (d->joins_belong_at[0]) {
         reply->status = RAFT_JOIN_REFUSED;
         snprintf(reply->why, sizeof(reply->why),
-                 "%s was started as a cluster of its own by mistake: join %s instead",
+                 "%s bootstrapped a cluster of its own by mistake: join %s instead",
                  d->identity.name, d->joins_belong_at);
     } else if (leader == d->identity.id) {
         reply->status = admit(d, join, reply);

@@ -105,8 +105,8 @@ void raft_driver_installed(struct raft_driver *d, uint64_t index, uint64_t term,
     struct raft_config *config = memory_zalloc(sizeof(*config));
     /* None before the first: a restored cluster's is the entry behind what was restored. */
     if (encoded && !raft_config_decode(config, encoded->data, encoded->bytes))
-        report_fatal("store.db: the configuration of the snapshot of entry %ju cannot be read. Set "
-                     "the data directory aside and start this node again with -join",
+        report_fatal("store.db: the configuration of the snapshot of entry %ju cannot be read. "
+                     "Move the data directory away and restart this node with -join",
                      (uintmax_t)index);
     d->handed_index = d->applied_index = index;
     d->apply_paused = false;

@@ -37,12 +37,12 @@ void raft_driver_on_space(void *ctx, bool full)
 static void report_full(struct raft_driver *d)
 {
     if (d->told_full)
-        report_warn("log: no room in %s for what comes next: this node falls behind, and if a "
-                    "majority is full, changes are refused but for removals. Make room; it goes on "
-                    "by itself",
-                    raft_log_dir(d->log));
+        report_warn(
+            "disk full: no space in %s for the next log segment. This node will fall behind; if a "
+            "majority is full, only deletes succeed. Free up space; the node then resumes",
+            raft_log_dir(d->log));
     else
-        report_info("log: there is room again in %s", raft_log_dir(d->log));
+        report_info("disk space is available again in %s", raft_log_dir(d->log));
 }
 
 static bool is_full(struct raft_driver *d)
@@ -93,11 +93,9 @@ static void report_still(struct raft_driver *d, uint64_t now_us)
     struct disk_watch *w = &d->disk;
     w->told = true;
     w->reported_us = now_us;
-    report_warn(
-        "log: a write in %s has not ended for %ju s: its disk stands still, and this node "
-        "neither votes nor acknowledges meanwhile, nor leads if others can. Check the disk; "
-        "it goes on by itself",
-        raft_log_dir(d->log), (uintmax_t)(now_us - w->since_us) / 1000000);
+    report_warn("disk stalled: write in %s pending for %ju s. Until it completes, this node cannot "
+                "vote or acknowledge entries, and transfers leadership if possible. Check the disk",
+                raft_log_dir(d->log), (uintmax_t)(now_us - w->since_us) / 1000000);
 }
 
 void raft_driver_watch_disk(struct raft_driver *d, uint64_t now_us)
@@ -106,7 +104,7 @@ void raft_driver_watch_disk(struct raft_driver *d, uint64_t now_us)
     bool waits = d->durable_write < d->last_write;
     if (!waits || !w->waits || d->durable_write > w->durable_write) {
         if (w->told)
-            report_info("log: the disk of %s moves again", raft_log_dir(d->log));
+            report_info("the disk of %s is responding again", raft_log_dir(d->log));
         w->told = false;
         w->since_us = now_us;
         w->overdue_us = 0;

@@ -49,8 +49,8 @@ static void send_now(struct raft_driver *d, const struct raft_msg *msg)
 static void lead_no_more(struct raft_driver *d, const struct fetch *f)
 {
     if (report_is_due(&d->unreadable_us))
-        report_error("log: entry %ju, which a member needs, cannot be read back: %s. Leadership is "
-                     "handed over; mend the disk",
+        report_error("log: entry %ju, which a member needs, cannot be read back: %s. Transferring "
+                     "leadership; repair the disk",
                      (uintmax_t)f->first, strerror(-f->status));
     raft_driver_hand_over(d);
 }

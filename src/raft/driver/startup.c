@@ -50,7 +50,7 @@ static int catch_up(const struct raft_log_recovered *log, struct raft_driver_sta
         status = -ENOENT;
     snprintf(
         why, RAFT_DRIVER_WHY_BYTES,
-        "%s begins behind entry %ju but store.db ends at %ju, and no snapshot bridges that: %s",
+        "%s begins after entry %ju but store.db ends at %ju, and no snapshot covers the gap: %s",
         start->log_dir, (uintmax_t)log->base_index, (uintmax_t)stood_at, strerror(-status));
     return status == -ENOENT ? -EUCLEAN : status; /* else there may be one, and the disk is full */
 }
@@ -59,14 +59,13 @@ static int start_over(struct raft_log *log, struct raft_log_recovered *recovered
                       const struct raft_driver_start *start, char why[RAFT_DRIVER_WHY_BYTES])
 {
     if (recovered->last_index > 0) /* a new log, as after --restore, loses nothing */
-        report_warn(
-            "log: the state machine is at entry %ju, which the log, that ends at %ju, does not "
-            "hold: the log starts over behind it",
-            (uintmax_t)start->applied_index, (uintmax_t)recovered->last_index);
+        report_warn("log: store.db is at entry %ju, which is not in the log (last entry %ju): "
+                    "resetting the log to continue from there",
+                    (uintmax_t)start->applied_index, (uintmax_t)recovered->last_index);
     int status = start->sync(start->ctx);
     if (status < 0) {
         snprintf(why, RAFT_DRIVER_WHY_BYTES,
-                 "%s cannot be started over, since store.db cannot be synced: %s", start->log_dir,
+                 "%s cannot be reset because store.db cannot be synced: %s", start->log_dir,
                  strerror(-status));
         return status;
     }

@@ -68,7 +68,7 @@ static void make(struct raft_log *log, bool reserve)
     int status = segment_make(log->dir, reserve ? SEGMENT_RESERVE : SEGMENT_SPARE,
                               log->options.segment_bytes, is_closing, log);
     if (status < 0 && status != -ECANCELED)
-        log_report_failure(log, &log->keeper_reported_us, "a segment cannot be made", status);
+        log_report_failure(log, &log->keeper_reported_us, "a segment cannot be created", status);
     pthread_mutex_lock(&log->lock);
     if (status < 0) {
         if (!log->full && (log->in_reserve || log->spare_wanted))

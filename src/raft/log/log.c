@@ -30,7 +30,7 @@ static int open_segments(struct raft_log *log, bool *torn, char why[RAFT_LOG_WHY
     uint32_t count;
     if (log->options.create && mkdir(log->dir, 0700) < 0 && errno != EEXIST) {
         int error = errno;
-        snprintf(why, RAFT_LOG_WHY_BYTES, "%s cannot be made: %s", log->dir, strerror(error));
+        snprintf(why, RAFT_LOG_WHY_BYTES, "%s cannot be created: %s", log->dir, strerror(error));
         return -error;
     }
     int status = segment_list(log->dir, &numbers, &count);
@@ -41,16 +41,15 @@ static int open_segments(struct raft_log *log, bool *torn, char why[RAFT_LOG_WHY
         status = count ? -EEXIST : log_begin_segment(log, LOG_ROOM_MADE);
         log->oldest_file = 1;
         if (status < 0)
-            snprintf(why, RAFT_LOG_WHY_BYTES, "no log can be made in %s: %s", log->dir,
+            snprintf(why, RAFT_LOG_WHY_BYTES, "cannot create a log in %s: %s", log->dir,
                      strerror(-status));
     } else if (status < 0 && status != -ENOENT) {
         snprintf(why, RAFT_LOG_WHY_BYTES, "%s cannot be read: %s", log->dir, strerror(-status));
     } else if (count == 0) {
-        snprintf(
-            why, RAFT_LOG_WHY_BYTES,
-            "%s holds no log: put it back, or set the data directory aside and start this node "
-            "again with -join",
-            log->dir);
+        snprintf(why, RAFT_LOG_WHY_BYTES,
+                 "%s holds no log: restore it, or move the data directory away and restart this "
+                 "node with -join",
+                 log->dir);
         status = -EUCLEAN;
     } else {
         status = log_replay(log, numbers, count, torn, why);

@@ -135,13 +135,13 @@ static int check_header(const struct replay *p, struct format_header *h)
     int status = format_header_decode(h, p->image);
     if (status == -EPROTO)
         snprintf(p->why, RAFT_LOG_WHY_BYTES,
-                 "%s/%08" PRIu64 ".seg is of a newer format: use a newer raftfs", log->dir,
+                 "%s/%08" PRIu64 ".seg has a newer format: use a newer raftfs", log->dir,
                  p->number);
     else if (status < 0 || h->number != p->number)
-        return corrupt(p, p->number, 0, "its header is damaged");
+        return corrupt(p, p->number, 0, "its header is invalid");
     else if (h->incarnation != log->options.incarnation) {
         snprintf(p->why, RAFT_LOG_WHY_BYTES,
-                 "%s/%08" PRIu64 ".seg belongs to another data directory: put the right one back",
+                 "%s/%08" PRIu64 ".seg belongs to another data directory: restore the right file",
                  log->dir, p->number);
         status = -ESTALE;
     } else if (!p->first && (h->first_batch != log->next_batch || h->chain != log->chain))
@@ -199,9 +199,10 @@ static int replay_segment(struct replay *p)
         return status;
     struct recover_result r = recover_scan(p->image, log->options.segment_bytes, &h, on_record, p);
     if (r.end == RECOVER_CORRUPT || p->bad || (r.end == RECOVER_TORN && !p->last))
-        return corrupt(p, p->number, r.end_offset, p->bad ? p->bad : "a batch is damaged");
+        return corrupt(p, p->number, r.end_offset, p->bad ? p->bad : "a batch is invalid");
     if (p->last && p->baseless)
-        return corrupt(p, p->number, r.end_offset, "what lies before its last truncation is gone");
+        return corrupt(p, p->number, r.end_offset,
+                       "the entries before its last truncation are missing");
     log->next_batch = r.next_batch;
     log->chain = r.chain;
     log->offset = r.end_offset;
@@ -226,8 +227,9 @@ static int settle(struct replay *p)
     if (status == 0)
         status = file_sync_dir(log->dir);
     if (status < 0)
-        snprintf(p->why, RAFT_LOG_WHY_BYTES, "%s/%08" PRIu64 ".seg cannot be settled: %s", log->dir,
-                 p->number, strerror(-status));
+        snprintf(p->why, RAFT_LOG_WHY_BYTES,
+                 "%s/%08" PRIu64 ".seg cannot be rewritten and synced: %s", log->dir, p->number,
+                 strerror(-status));
     return status;
 }
 

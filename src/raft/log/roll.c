@@ -101,8 +101,8 @@ void log_want_spare(struct raft_log *log)
 
 void log_sync_failed(const struct raft_log *log, int status)
 {
-    report_fatal("log: a sync fails in %s: %s. What the disk holds is unknown: mend it and start "
-                 "this node again",
+    report_fatal("log: sync failed in %s: %s. The state on disk is unknown: repair the disk and "
+                 "restart this node",
                  log->dir, strerror(-status));
 }
 

@@ -23,8 +23,8 @@ void log_report_failure(const struct raft_log *log, uint64_t *reported_us, const
                         int status)
 {
     if (report_is_due(reported_us))
-        report_error("log: %s in %s: %s. Make room or mend the disk; this node goes on by itself",
-                     what, log->dir, strerror(-status));
+        report_error("log: %s in %s: %s. Free up space or repair the disk; retrying", what,
+                     log->dir, strerror(-status));
 }
 
 void log_pause_before_retry(void)
@@ -46,7 +46,7 @@ static bool write_batch(struct raft_log *log, uint32_t sectors)
     int status;
     while ((status = segment_write(log->fd, log->batch, sectors * FORMAT_SECTOR_BYTES,
                                    log->offset)) < 0) {
-        log_report_failure(log, &log->reported_us, "a write fails", status);
+        log_report_failure(log, &log->reported_us, "a write failed", status);
         if (closing(log))
             return false;
         log_pause_before_retry();
@@ -73,7 +73,7 @@ static bool make_room(struct raft_log *log, uint32_t sectors)
             return room == LOG_ROOM_HERE;
         int status = log_begin_segment(log, room);
         if (status < 0)
-            log_report_failure(log, &log->reported_us, "a segment cannot be begun", status);
+            log_report_failure(log, &log->reported_us, "a segment cannot be started", status);
     }
 }
 

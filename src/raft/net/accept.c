@@ -52,10 +52,11 @@ static bool refuse_twin(struct net_conn *c, raft_id id)
     struct raft_net *net = c->net;
     const struct net_peer *peer = net_peer_find(net, id);
     char why[RAFT_NET_WHY_BYTES];
-    snprintf(why, sizeof(why), "%s runs already, at %s", peer ? peer->name : net->identity.name,
+    snprintf(why, sizeof(why), "%s is already running at %s",
+             peer ? peer->name : net->identity.name,
              peer ? peer->search.question.address : net->identity.address);
     if (net_may_report(net, &net->bad_reported_ms))
-        report_warn("a connection from %s is refused: %s, and this is another start of it",
+        report_warn("a connection from %s is refused: %s, and this is a duplicate instance",
                     c->remote, why);
     return answer_denied(c, WIRE_BY_TWIN, why);
 }
@@ -81,7 +82,7 @@ bool net_is_outdated(const struct raft_net *net, const struct raft_net_run *run,
     if (run->level >= net->level)
         return false;
     snprintf(why, RAFT_NET_WHY_BYTES,
-             "it runs raftfs %s, which is too old for this cluster by now: upgrade it to %s",
+             "it runs raftfs %s, which is too old for this cluster: upgrade it to %s",
              run->build[0] ? run->build : "0.1.0", net->run.build);
     return true;
 }
@@ -146,9 +147,9 @@ static bool on_hello(struct net_conn *c, const uint8_t *body, size_t bytes)
     if (!understands(c, h.version))
         return refuse_protocol(c);
     if (hear_claim(net, &h) == RAFT_CLAIM_NOTED)
-        return answer_refused(c, "it was started as a cluster of its own");
+        return answer_refused(c, "it bootstrapped a cluster of its own");
     if (net->identity.cluster == 0)
-        return answer_refused(c, "it is no member before it has joined, or started over");
+        return answer_refused(c, "it is not a member until it has joined or resynchronized");
     if (h.cluster != net->identity.cluster)
         return refuse(c,
                       "%s belongs to cluster %016llx and this node to %016llx; one of them "
@@ -157,8 +158,8 @@ static bool on_hello(struct net_conn *c, const uint8_t *body, size_t bytes)
                       (unsigned long long)net->identity.cluster);
     if (h.expected != net->identity.id || h.from == net->identity.id)
         return refuse(c,
-                      "it looks for %s as %016llx, and here is %s as %016llx; a wiped node "
-                      "joins again with -join",
+                      "it expects %s with incarnation %016llx, but found %s with %016llx; a wiped "
+                      "node must rejoin with -join",
                       h.expected_name, (unsigned long long)h.expected, net->identity.name,
                       (unsigned long long)net->identity.id);
     if (net->callbacks.is_removed(net->callbacks.ctx, h.from, h.config_index)) {
@@ -172,12 +173,12 @@ static bool on_hello(struct net_conn *c, const uint8_t *body, size_t bytes)
     if (twin != NET_NO_TWIN)
         return twin == NET_TWIN_SOUGHT || refuse_twin(c, h.from);
     if (!net->callbacks.on_known_start(net->callbacks.ctx, h.known_start))
-        return answer_refused(c, "its data directory was put back to an earlier state");
+        return answer_refused(c, "its data directory was rolled back to an earlier state");
     struct net_peer *peer = net_peer_find(net, h.from);
     if (!peer)
         peer = net_peer_add(net, h.from, h.name, h.address);
     if (!peer)
-        return refuse(c, "this node knows too many peers; restart it when the others are in order");
+        return refuse(c, "this node has too many peers; restart it once the others are healthy");
     peer->config_index = h.config_index;
     peer->has_greeted = true;
     peer->run = h.run;
@@ -191,8 +192,8 @@ static bool refuse_address(struct net_conn *c, const struct raft_net_join *join)
 {
     const char *colon = strrchr(c->remote, ':');
     return refuse(c,
-                  "%s would be looked for at %s, which is another host to each member: start it "
-                  "with an address that they can reach, such as -addr %.*s%s",
+                  "%s advertises %s, which members on other hosts cannot reach: start it with a "
+                  "reachable address, such as -addr %.*s%s",
                   join->name, join->address, colon ? (int)(colon - c->remote) : 0, c->remote,
                   strrchr(join->address, ':'));
 }
@@ -209,8 +210,8 @@ static bool answer_join(struct net_conn *c, const struct raft_net_join_reply *re
 static bool answer_stray(struct net_conn *c)
 {
     struct raft_net_join_reply reply = {.status = RAFT_JOIN_RETRY};
-    snprintf(reply.why, sizeof(reply.why), "%s at %s is of another cluster", c->net->identity.name,
-             c->net->identity.address);
+    snprintf(reply.why, sizeof(reply.why), "%s at %s belongs to another cluster",
+             c->net->identity.name, c->net->identity.address);
     return answer_join(c, &reply);
 }
 
@@ -257,7 +258,7 @@ static bool on_invite(struct net_conn *c, const uint8_t *body, size_t bytes)
         return true;
     }
     if (invitation.member)
-        return answer_refused(c, "here is another node");
+        return answer_refused(c, "a different node has this address");
     if (!net->callbacks.on_invite(net->callbacks.ctx, &invitation, &self, why))
         return refuse(c, "%s", why);
     uint8_t out[WIRE_MAX_GREETING_BYTES];
@@ -274,8 +275,8 @@ static bool refuse_keyless(struct net_conn *c, const uint8_t *body, size_t bytes
     if (version == 0)
         return false;
     c->protocol = version;
-    net_refuse_stranger(c, "it has no key: if it is to be let in, start it with -key and the file "
-                           "of this node");
+    net_refuse_stranger(c,
+                        "it has no key: to admit it, start it with -key and this node's key file");
     return answer_denied(c, WIRE_BY_KEY, "its cluster has a key: start this node with -key FILE");
 }
 

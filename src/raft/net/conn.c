@@ -103,7 +103,7 @@ void net_conn_tick(struct net_conn *c, uint64_t now_ms)
     if (c->deadline_ms && now_ms >= c->deadline_ms)
         net_conn_close(c, UV_ETIMEDOUT);
     else if (c->in_bytes && now_ms >= c->heard_ms + NET_STALL_MS)
-        refuse_input(c, "a frame that does not go on");
+        refuse_input(c, "an incomplete frame");
     else if (c->in_bytes == 0 && c->in_capacity > IN_BYTES)
         resize_in(c, IN_BYTES); /* not after each large frame: the next one would grow it again */
 }
@@ -153,11 +153,11 @@ static bool handle_frame(struct net_conn *c, size_t at, const struct wire_header
 {
     const uint8_t *body = c->in + at + WIRE_HEADER_BYTES;
     if (!wire_check(header, body)) {
-        refuse_input(c, "a frame whose checksum is wrong");
+        refuse_input(c, "a frame with a bad checksum");
         return false;
     }
     if (!c->role->on_frame(c, header, body)) {
-        refuse_input(c, "a frame that makes no sense");
+        refuse_input(c, "a malformed frame");
         return false;
     }
     return !c->closing && !c->last && !c->held_for;
@@ -186,7 +186,7 @@ static void take_frames(struct net_conn *c)
 static void on_tls_failed(struct net_conn *c)
 {
     if (tls_is_open(c->tls)) {
-        refuse_input(c, "a damaged record");
+        refuse_input(c, "a corrupt TLS record");
         return;
     }
     if (!c->role->dials)

@@ -49,14 +49,14 @@ static int read_file(const char *path, int fd, struct keys *keys, char why[KEYRI
     if (fstat(fd, &st) < 0)
         return fail(-errno, path, strerror(errno), why);
     if (S_ISREG(st.st_mode) && st.st_mode & S_IRWXO)
-        return fail(-EPERM, path, "everybody on this host may read or write it: chmod 600 it", why);
+        return fail(-EPERM, path, "it is world-readable or world-writable: chmod 600 it", why);
     char *text = memory_alloc(FILE_BYTES);
     ssize_t bytes = read_all(fd, text);
     int status = 0;
     if (bytes < 0)
         status = fail((int)bytes, path, strerror((int)-bytes), why);
     else if (bytes == FILE_BYTES)
-        status = fail(-EFBIG, path, "it is too large to be one", why);
+        status = fail(-EFBIG, path, "it is too large for a key file", why);
     else if (!keys_parse(keys, text, (size_t)bytes, reason))
         status = fail(-EINVAL, path, reason, why);
     explicit_bzero(text, FILE_BYTES);

@@ -99,7 +99,7 @@ static bool add_line(struct keys *keys, const char *line, size_t bytes, unsigned
         return true;
     if (!parse_key(&key, line, bytes)) {
         snprintf(why, KEYS_WHY_BYTES,
-                 "line %u is no key: it has to be the %d digits that raftfs --new-key prints, or "
+                 "line %u is not a key: it must be the %d digits that raftfs --new-key prints, or "
                  "the word none",
                  number, 2 * KEY_SECRET_BYTES);
         return false;
@@ -107,8 +107,7 @@ static bool add_line(struct keys *keys, const char *line, size_t bytes, unsigned
     if (keys_find(keys, key.id))
         return true;
     if (keys->count == KEYS_MAX) {
-        snprintf(why, KEYS_WHY_BYTES, "it has more than %d keys: remove those of the past",
-                 KEYS_MAX);
+        snprintf(why, KEYS_WHY_BYTES, "it has more than %d keys: remove the old ones", KEYS_MAX);
         return false;
     }
     keys->list[keys->count++] = key;

@@ -26,9 +26,9 @@ void net_count_bad_input(struct raft_net *net, const char *remote, const char *w
 {
     net->bad_inputs++;
     if (net_may_report(net, &net->bad_reported_ms))
-        report_warn("%s sent %s: its connection is closed. If that is no member, keep it off this "
-                    "port",
-                    remote, what);
+        report_warn(
+            "%s sent %s: connection closed. If it is not a member, block its access to this port",
+            remote, what);
 }
 
 void net_remote_text(const uv_tcp_t *tcp, char *out, size_t bytes)
@@ -178,7 +178,9 @@ int raft_net_init(struct raft_net **out, uv_loop_t *loop, const struct raft_net_
     int rc = identity->dials_only ? 0 : listen_on(net, listen);
     if (rc < 0) {
         snprintf(why, RAFT_NET_WHY_BYTES, "cannot listen on %s: %s%s", listen, uv_strerror(rc),
-                 rc == UV_EADDRINUSE ? "; stop what listens there, or choose another -addr" : "");
+                 rc == UV_EADDRINUSE
+                     ? "; stop the process that listens there, or choose another -addr"
+                     : "");
         raft_net_close(net, on_unopened, NULL);
         return rc;
     }

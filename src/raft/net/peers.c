@@ -55,10 +55,9 @@ static void hang_up(struct net_peer *peer)
 
 static void report_refused_key(const struct net_peer *peer, bool next_key)
 {
-    report_warn(next_key
-                    ? "member %s at %s lacks the first key of this node's -key file: give it the "
-                      "same one. Until then it is spoken to with another key"
-                    : "member %s at %s refuses this node: " NET_OTHER_KEY,
+    report_warn(next_key ? "member %s at %s lacks the first key of this node's -key file: give it "
+                           "the same file. Until then another key is used with it"
+                         : "member %s at %s refuses this node: " NET_OTHER_KEY,
                 peer->name, route_address(&peer->route));
 }
 
@@ -148,7 +147,7 @@ static bool on_welcome(struct net_conn *c, const uint8_t *body, uint32_t bytes)
         return false;
     if (net_is_outdated(c->net, &run, why)) {
         if (net_may_report(c->net, &peer->reported_ms))
-            report_warn("member %s at %s is not let in: %s", peer->name,
+            report_warn("member %s at %s is not admitted: %s", peer->name,
                         route_address(&peer->route), why);
         net_conn_close(c, 0);
         return true;

@@ -46,7 +46,7 @@ static bool on_frame(struct net_conn *c, const struct wire_header *header, const
     } else if (denied) {
         q->role->on_refused(q->owner, denial.why);
     } else if (!q->role->on_answer(q->owner, body, header->body_bytes)) {
-        q->role->on_unreachable(q->owner, "its answer made no sense");
+        q->role->on_unreachable(q->owner, "its response was malformed");
     }
     net_conn_close(c, 0);
     return true;
@@ -59,7 +59,7 @@ static void on_broken(struct net_conn *c, int status)
     if (!q || c->net->closing)
         return;
     if (status == 0) {
-        q->role->on_unreachable(q->owner, "its answer made no sense");
+        q->role->on_unreachable(q->owner, "its response was malformed");
         return;
     }
     q->failure = status;

@@ -154,7 +154,7 @@ static struct tls *new_tls(void)
     static pthread_once_t once = PTHREAD_ONCE_INIT;
     pthread_once(&once, make_context);
     struct tls *t = memory_zalloc(sizeof(*t));
-    t->refusal = "it does not speak TLS as nodes do";
+    t->refusal = "its TLS handshake is not that of a raftfs node";
     t->ssl = SSL_new(context);
     BIO *bio = BIO_new(memory_bio);
     if (!t->ssl || !bio)

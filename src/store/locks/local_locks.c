@@ -18,7 +18,7 @@ struct local_locks *local_locks_open(void)
     struct local_locks *l = memory_zalloc(sizeof(*l));
     if (sql_open(&l->sql, ":memory:", SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE) != 0 ||
         schema_create(&l->sql, 0) != 0)
-        report_fatal("SQLite refuses a database in memory; check libsqlite3");
+        report_fatal("SQLite cannot open an in-memory database; check libsqlite3");
     return l;
 }
 

@@ -209,7 +209,7 @@ static int sync_new_state(struct store *s, const char *path)
     int status = checkpoint_all(s->checkpoint);
     if (status != -ENOSPC || unlink(path) < 0)
         return status;
-    report_info("%s is removed, to make room for its content in store.db", path);
+    report_info("deleted %s to free space for its content in store.db", path);
     return checkpoint_all(s->checkpoint);
 }
 

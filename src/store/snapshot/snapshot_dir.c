@@ -91,7 +91,7 @@ int snapshot_list(const char *dir, struct snapshot out[SNAPSHOT_MOST_LISTED])
             error = status;
         else if (status != -ENOENT && /* pushed out by a newer one meanwhile */
                  report_is_due(&reported_us))
-            report_warn("%s cannot be read as a snapshot: %s; it is left alone, remove it", path,
+            report_warn("%s cannot be read as a snapshot: %s; ignoring it; delete it", path,
                         strerror(-status));
     }
     closedir(d);

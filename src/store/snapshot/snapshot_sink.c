@@ -171,7 +171,7 @@ static int check(const struct snapshot_sink *sink)
                         found.bytes != w->bytes))
         status = -EUCLEAN;
     if (status == -EUCLEAN)
-        report_error("%s is not the snapshot that was announced; it is fetched again", path);
+        report_error("%s is not the snapshot that was announced; fetching it again", path);
     return status < 0 ? status : snapshot_set_time(sink->dir, sink->fd, found.changed_ns);
 }
 

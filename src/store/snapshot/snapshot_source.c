@@ -76,10 +76,9 @@ int snapshot_source_read(struct snapshot_source *source, uint64_t offset, uint32
         uint64_t number = (offset + at) / VFS_PAGE_BYTES + 1;
         if (vfs_page_is_good(page + at, number))
             continue;
-        report_error(
-            "snapshot %s: page %ju does not match its checksum, the disk has changed it: it "
-            "is not sent. The next snapshot takes its place",
-            source->info.name, (uintmax_t)number);
+        report_error("snapshot %s: page %ju does not match its checksum (disk corruption), so it "
+                     "is not sent. The next snapshot will replace it",
+                     source->info.name, (uintmax_t)number);
         return -EUCLEAN;
     }
     return 0;

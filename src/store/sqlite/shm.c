@@ -99,7 +99,7 @@ static int make(const char *path, int region_bytes, struct shm **out)
     snprintf(s->file, file_bytes, "%s-shm", path);
     int status = keep_others_out(s, region_bytes);
     if (status < 0 && status != -EAGAIN && report_is_due(&reported_us))
-        report_error("%s: cannot be made and locked: %s; check this node's disk", s->file,
+        report_error("%s: cannot be created and locked: %s; check this node's disk", s->file,
                      strerror(-status));
     if (status < 0) {
         free_shm(s);

@@ -169,7 +169,8 @@ int sql_errno(int rc)
     case SQLITE_NOTADB:
         return -EUCLEAN;
     case SQLITE_NOMEM:
-        report_fatal("out of memory in the store; give this node more, or fewer neighbours");
+        report_fatal("SQLite ran out of memory; raise the memory limit or stop other processes, "
+                     "then restart");
     default:
         if (rc == SQLITE_IOERR_SHMLOCK)
             return -EBUSY;

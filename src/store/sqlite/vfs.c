@@ -122,7 +122,7 @@ static int read_page(struct vfs_file *f, uint8_t page[VFS_PAGE_BYTES], sqlite3_i
     if (rc != SQLITE_OK || vfs_page_is_good(page, page_number(offset)))
         return result_of_read(f, rc);
     if (waiting_is_allowed() && report_is_due(&f->damage_reported_us))
-        report_error("%s: page %lld does not match its checksum; the disk has changed it", f->path,
+        report_error("%s: page %lld does not match its checksum (disk corruption)", f->path,
                      (long long)page_number(offset));
     return SQLITE_IOERR_DATA;
 }

@@ -184,25 +184,25 @@ int schema_check(struct sql *sql, const char *path, uint64_t incarnation, char w
     int status = schema_read_meta(sql, &meta);
     if (status == -EBUSY) {
         snprintf(why, STORE_WHY_BYTES,
-                 "%s is open in another process, such as sqlite3: end that one first", path);
+                 "%s is open in another process, such as sqlite3: close it there first", path);
         return status;
     }
     if (status < 0) {
-        snprintf(why, STORE_WHY_BYTES, "%s cannot be read as a store of raftfs (%s)", path,
+        snprintf(why, STORE_WHY_BYTES, "%s cannot be read as a raftfs store (%s)", path,
                  strerror(-status));
         return status;
     }
     if (!schema_is_known(meta.format) && meta.format != SCHEMA_SHED_FORMAT) {
         snprintf(why, STORE_WHY_BYTES,
-                 "%s has format %llu and this program knows format %d; run the %s raftfs", path,
+                 "%s has format %llu but this raftfs supports format %d; run the %s raftfs", path,
                  (unsigned long long)meta.format, SCHEMA_LEVEL_FORMAT,
                  meta.format > SCHEMA_FORMAT ? "newer" : "older");
         return -EPROTO;
     }
     if (meta.incarnation != incarnation && meta.incarnation != 0) {
         snprintf(why, STORE_WHY_BYTES,
-                 "%s belongs to another data directory (incarnation %016llx, not %016llx); put the "
-                 "right file back",
+                 "%s belongs to another data directory (incarnation %016llx, not %016llx); restore "
+                 "the right file",
                  path, (unsigned long long)meta.incarnation, (unsigned long long)incarnation);
         return -ESTALE;
     }

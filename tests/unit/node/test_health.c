@@ -47,7 +47,7 @@ static void the_most_urgent_fault_is_told(void **state)
     expect("ok");
     raft.level = 0;
     raft.members[1].level = 0;
-    expect("node2 at h:2: an older release");
+    expect("node2 at h:2: runs an older release");
     raft.members[1].disk.full = true;
     expect("node2 at h:2: disk full");
     raft.members[2].needs_snapshot = true;
@@ -58,7 +58,7 @@ static void the_most_urgent_fault_is_told(void **state)
     raft.members[2].down_ms = 130 * 1000;
     expect("node3 at h:3 cannot be reached for 2 min");
     facts.needs_snapshot = true;
-    expect("far behind: this node waits");
+    expect("far behind: this node is waiting");
     facts.stuck.notifier_ms = 31 * 1000;
     expect("cache invalidation stuck: blocked in the kernel for 31 s");
     facts.stuck.requests = 3;
@@ -66,13 +66,13 @@ static void the_most_urgent_fault_is_told(void **state)
     facts.stuck.request_ms = 180 * 1000;
     expect("requests stuck: 3 unanswered, the oldest (read) for 3 min");
     raft.members[0].disk.full = true;
-    expect("disk full: make room for /d");
+    expect("disk full: free up space for /d");
     facts.has_shed = facts.mending = true;
-    expect("has dropped large files");
+    expect("has evicted large files");
     raft.quorum = false;
     facts.no_leader_ms = 7000;
     expect("no quorum for 7 s");
-    expect("node3 at h:3 cannot be reached: start what is stopped");
+    expect("node3 at h:3 cannot be reached: start the stopped members");
     facts.claimed_at = "h:9";
     expect("-join h:9");
 }
@@ -83,7 +83,7 @@ static void who_waits_to_start_over_is_told_how_to(void **state)
     (void)state;
     raft.quorum = false;
     raft.members[1].lost_data = true;
-    expect("choosing a leader");
+    expect("election is in progress");
     raft.members[1].up = false;
     expect("node2 at h:2 has lost data");
     expect("raftfs --recover -data /d");
