@@ -291,7 +291,8 @@ decide() {
 
 issues() {
     local said
-    said=$(cat "$work"/node?.log | grep -vE 'serves|is a member|stopping|is the leader|snapshot' |
+    said=$(cut -d' ' -f2- "$work"/node?.log |
+        grep -vE 'serves|is a member|stopping|is the leader|snapshot' |
         sed "s|$work/||g" | sort | uniq -c | sort -rn | head -n 10 || true)
     if [ -n "${writer_errors:-}" ]; then
         echo "- The writer that went on during the failover met errors: $writer_errors."

@@ -42,6 +42,7 @@ static int run(struct options *options, char why[NODE_WHY_BYTES])
         keyring_open(&options->node.keyring, options->key_file, why) < 0)
         return fail(why, OPTIONS_FAILED);
     report_set_node(options->node.name);
+    report_set_debug(options->debug_log);
     file_raise_limit();
     int status = options->foreground ? 0 : background_start();
     if (status == 0)

@@ -72,6 +72,8 @@ static const char usage[] =
     "                      hours, 7 days and 4 weeks with changes, in .raft/snapshots. Each is\n"
     "                      a full copy; the oldest are deleted before the disk fills\n"
     "                      (default: keep the newest two)\n"
+    "  -o log=info|debug   debug also logs role changes, connections and slow requests\n"
+    "                      (default info); SIGUSR1 toggles it while the node runs\n"
     "  -o special=visible|hidden\n"
     "                      whether listings show .status and .leader (default hidden)\n"
     "  -o id=… addr=… advertise=… join=… data=… key=…\n"
@@ -220,6 +222,8 @@ static int mount_option(struct options *o, char *option)
         return set_choice(&unused, "spin", option + 5, "on", "off"); /* of earlier releases */
     if (strncmp(option, "special=", 8) == 0)
         return set_choice(&o->node.special_hidden, "special", option + 8, "visible", "hidden");
+    if (strncmp(option, "log=", 4) == 0)
+        return set_choice(&o->debug_log, "log", option + 4, "info", "debug");
     if (is_for_others(option))
         return OPTIONS_RUN;
     return named_option(o, option);

@@ -12,6 +12,7 @@ enum { OPTIONS_RUN = 0, OPTIONS_FAILED = 1, OPTIONS_USAGE = 2, OPTIONS_DONE = 3 
 struct options {
     struct node_options node; /* paths are absolute; its strings live as long as this */
     const char *key_file;     /* absolute; NULL: no key */
+    bool debug_log;
     bool foreground;
     bool no_mount;       /* node.mountpoint is NULL */
     bool recover;        /* then only data_dir and perhaps the name are set */

@@ -8,6 +8,7 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <syslog.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/clock.h"
@@ -16,6 +17,7 @@ enum { LINE_BYTES = 1024, REPORT_EVERY_US = 60 * 1000 * 1000 };
 
 static char node_name[80];
 static bool syslog_open;
+static atomic_bool debugging;
 static atomic_uint_fast64_t warnings;
 static atomic_uint_fast64_t errors;
 
@@ -42,19 +44,57 @@ static bool stderr_is_journal(void)
     return strcmp(journal, own) == 0;
 }
 
+/* RFC 3339 in UTC, so that the logs of several nodes can be merged with sort(1). */
+static void format_time(char *out, size_t out_bytes)
+{
+    struct timespec now;
+    struct tm utc;
+    clock_gettime(CLOCK_REALTIME, &now);
+    size_t n = strftime(out, out_bytes, "%Y-%m-%dT%H:%M:%S", gmtime_r(&now.tv_sec, &utc));
+    snprintf(out + n, out_bytes - n, ".%03ldZ ", now.tv_nsec / 1000000);
+}
+
 /* One write(2) a line, so that lines of several threads and nodes never mix. */
 static void say(int priority, const char *format, va_list args)
 {
-    char text[LINE_BYTES], line[LINE_BYTES + 128], mark[8] = "";
+    static const char *const levels[] = {[LOG_CRIT] = "fatal: ",
+                                         [LOG_ERR] = "error: ",
+                                         [LOG_WARNING] = "warning: ",
+                                         [LOG_INFO] = "info: ",
+                                         [LOG_DEBUG] = "debug: "};
+    char text[LINE_BYTES], line[LINE_BYTES + 160], mark[40];
     vsnprintf(text, sizeof(text), format, args);
-    if (stderr_is_journal())
+    bool journal = stderr_is_journal();
+    if (journal)
         snprintf(mark, sizeof(mark), "<%d>", priority);
-    int n = snprintf(line, sizeof(line), "%sraftfs%s: %s%s\n", mark, node_name,
-                     priority == LOG_WARNING ? "warning: " : "", text);
+    else
+        format_time(mark, sizeof(mark));
+    const char *level = journal && priority != LOG_WARNING ? "" : levels[priority];
+    int n = snprintf(line, sizeof(line), "%sraftfs%s: %s%s\n", mark, node_name, level, text);
     if (write(STDERR_FILENO, line, (size_t)n) < 0)
         return; /* standard error is gone, too */
     if (syslog_open)
-        syslog(priority, "%s: %s", node_name, text);
+        syslog(priority, "%s: %s%s", node_name, levels[priority], text);
+}
+
+void report_set_debug(bool on)
+{
+    debugging = on;
+}
+
+bool report_debugging(void)
+{
+    return debugging;
+}
+
+void report_debug(const char *format, ...)
+{
+    if (!debugging)
+        return;
+    va_list args;
+    va_start(args, format);
+    say(LOG_DEBUG, format, args);
+    va_end(args);
 }
 
 void report_info(const char *format, ...)

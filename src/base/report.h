@@ -3,8 +3,8 @@
  * report.h - what the daemon says to its operator.
  *
  * One line per event on standard error, and to syslog once the daemon has gone to the background.
- * Where standard error is systemd's journal, each line begins with its priority. A line says which
- * object, what happened and what to do. Any thread.
+ * Where standard error is systemd's journal, each line begins with its priority; elsewhere it has a
+ * timestamp and a level. A line says which object, what happened and what to do. Any thread.
  */
 #ifndef RAFTFS_BASE_REPORT_H
 #define RAFTFS_BASE_REPORT_H
@@ -18,6 +18,11 @@ void report_set_node(const char *name);
 /* From now on also to syslog(3): standard error is about to become /dev/null. */
 void report_to_syslog(void);
 
+/* Debug lines are dropped unless this is on. */
+void report_set_debug(bool on);
+bool report_debugging(void);
+
+void report_debug(const char *format, ...) __attribute__((format(printf, 1, 2)));
 void report_info(const char *format, ...) __attribute__((format(printf, 1, 2)));
 void report_warn(const char *format, ...) __attribute__((format(printf, 1, 2)));
 void report_error(const char *format, ...) __attribute__((format(printf, 1, 2)));

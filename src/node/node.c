@@ -319,6 +319,13 @@ static void reread_keys(struct node *n)
     report_info("keys reloaded; access: %s", access);
 }
 
+static void toggle_debug_log(void)
+{
+    bool on = !report_debugging();
+    report_set_debug(on);
+    report_info("debug logging is %s", on ? "on" : "off");
+}
+
 static void serve(struct node *n, void (*on_serving)(void *ctx), void *ctx)
 {
     char access[KEYRING_TEXT_BYTES];
@@ -326,6 +333,7 @@ static void serve(struct node *n, void (*on_serving)(void *ctx), void *ctx)
     int signal = 0;
     sigemptyset(&signals);
     sigaddset(&signals, SIGHUP);
+    sigaddset(&signals, SIGUSR1);
     sigaddset(&signals, SIGTERM);
     sigaddset(&signals, SIGINT);
     if (!n->served)
@@ -339,6 +347,8 @@ static void serve(struct node *n, void (*on_serving)(void *ctx), void *ctx)
         signal = sigtimedwait(&signals, NULL, &(struct timespec){.tv_sec = 1});
         if (signal == SIGHUP)
             reread_keys(n);
+        else if (signal == SIGUSR1)
+            toggle_debug_log();
         else if (signal < 0)
             node_check_directory(n);
     }
@@ -466,6 +476,7 @@ int node_run(const struct node_options *options, void (*on_serving)(void *ctx), 
     sigset_t signals;
     sigemptyset(&signals);
     sigaddset(&signals, SIGHUP);
+    sigaddset(&signals, SIGUSR1);
     sigaddset(&signals, SIGTERM);
     sigaddset(&signals, SIGINT);
     pthread_sigmask(SIG_BLOCK, &signals, NULL);

@@ -36,6 +36,7 @@ def fails(argv, status, *words, lines=1):
     (["-o", "timeout=soon"], "timeout"),
     (["-o", "consistency=maybe"], "consistency"),
     (["-o", "spin=maybe"], "spin"),
+    (["-o", "log=loud"], "info or debug"),
     (["-o", "nonsense"], "nonsense"),
     (["-o", "allow_other,special"], "special"),
     (["-o", "max_read=many"], "max_read=many"),

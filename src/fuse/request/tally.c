@@ -6,6 +6,9 @@
 #include <stddef.h>
 
 #include "base/clock.h"
+#include "base/report.h"
+
+enum { SLOW_US = 100 * 1000 };
 
 static const char *const operations[TALLY_OPCODES] = {
     [FUSE_LOOKUP] = "lookup",
@@ -56,8 +59,12 @@ void tally_add(struct tally *t, uint32_t opcode, uint64_t since_us)
 {
     if (opcode == FUSE_RENAME2)
         opcode = FUSE_RENAME;
-    if (tally_operation_name(opcode))
-        histogram_add(&t->took[opcode], clock_mono_us() - since_us);
+    if (!tally_operation_name(opcode))
+        return;
+    uint64_t took_us = clock_mono_us() - since_us;
+    histogram_add(&t->took[opcode], took_us);
+    if (took_us >= SLOW_US)
+        report_debug("slow request: %s took %ju ms", operations[opcode], (uintmax_t)took_us / 1000);
 }
 
 void tally_status(struct tally *t, int status)

@@ -188,7 +188,13 @@ void raft_driver_step_with(struct raft_driver *d, struct raft_event *event,
                            struct payload_source source)
 {
     event->now_us = clock_boot_us();
+    struct role_before before = {0};
+    if (report_debugging() && event->kind != RAFT_START)
+        before = (struct role_before){true, raft_role(d->core), raft_term(d->core),
+                                      raft_leader(d->core)};
     raft_step(d->core, event, d->out);
+    if (before.known && d->out->changed)
+        raft_driver_log_role(d, event, &before);
     if (event->kind == RAFT_PERSISTED)
         d->durable_write = event->persisted.write_id;
     write_log(d, source);

@@ -160,6 +160,18 @@ enum { RAFT_DRIVER_FULL_US = 250 * 1000 }; /* how often a full disk is looked at
 void raft_driver_on_space(void *ctx, bool full);
 /* Steps what on_space() said, if it is news. */
 void raft_driver_tell_disk(struct raft_driver *driver);
+/* For the debug log: what a step may change. */
+struct role_before {
+    bool known; /* false: debug logging is off */
+    enum raft_role role;
+    uint64_t term;
+    raft_id leader;
+};
+
+/* role_log.c: logs how the step for `event` changed role, term or leader, and why. */
+void raft_driver_log_role(const struct raft_driver *driver, const struct raft_event *event,
+                          const struct role_before *before);
+
 /* Part of each step: measures the room, and reports a write that does not end, once a minute. */
 void raft_driver_watch_disk(struct raft_driver *driver, uint64_t now_us);
 

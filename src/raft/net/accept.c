@@ -114,6 +114,8 @@ static void welcome(struct net_conn *c, struct net_peer *peer, enum wire_lane la
 {
     if (peer->accepted[lane])
         net_conn_close(peer->accepted[lane], 0); /* its end was lost on the way here */
+    if (lane == WIRE_CONTROL)
+        report_debug("accepted a connection from %s at %s", peer->name, c->remote);
     peer->accepted[lane] = c;
     c->peer = peer;
     c->lane = lane;

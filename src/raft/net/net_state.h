@@ -79,6 +79,7 @@ struct net_peer {
     bool is_old;      /* it refused a newer greeting: the next one is of the oldest protocol */
     unsigned nth_key; /* with which it is dialled, from 0 */
     unsigned probes;  /* dials that need not wait, left since it was up */
+    int logged_error; /* of the last failed dial; the debug log omits repeats */
     uint64_t dialled_ms;
     uint64_t reported_ms;
 

@@ -61,6 +61,18 @@ static void report_refused_key(const struct net_peer *peer, bool next_key)
                 peer->name, route_address(&peer->route));
 }
 
+static void log_broken(struct net_peer *peer, int status)
+{
+    const char *address = route_address(&peer->route);
+    if (peer->up) {
+        report_debug("disconnected from %s at %s: %s", peer->name, address,
+                     status < 0 ? uv_strerror(status) : "closed by this node");
+    } else if (status < 0 && status != peer->logged_error && report_debugging()) {
+        peer->logged_error = status;
+        report_debug("cannot connect to %s at %s: %s", peer->name, address, uv_strerror(status));
+    }
+}
+
 /*
  * That a connection broke says little: a middlebox, a proxy or an overflowing queue does that too,
  * and a leader is not to be replaced for it. That nobody listens at its address any more says that
@@ -72,6 +84,7 @@ static void on_broken(struct net_conn *c, int status)
     struct net_peer *peer = c->peer;
     struct raft_net *net = peer->net;
     bool was_up = peer->up;
+    log_broken(peer, status);
     bool next_key = status < 0 && net_conn_next_key(c, status, &peer->nth_key);
     if (was_up)
         peer->probes = LOST_PROBES;
@@ -157,6 +170,8 @@ static bool on_welcome(struct net_conn *c, const uint8_t *body, uint32_t bytes)
     for (int lane = 0; lane < WIRE_LANES; lane++)
         if (!peer->dialled[lane] || !peer->dialled[lane]->greeted)
             return true;
+    report_debug("connected to %s at %s", peer->name, route_address(&peer->route));
+    peer->logged_error = 0;
     peer->up = true;
     peer->told_lost = false;
     peer->nth_key = 0; /* that is tried first the next time */

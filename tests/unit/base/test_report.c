@@ -28,6 +28,7 @@ static void reported(bool journal, char out[256])
              (uintmax_t)stat.st_ino + !journal);
     setenv("JOURNAL_STREAM", stream, 1);
     dup2(fileno(file), STDERR_FILENO);
+    report_debug("connected");
     report_info("serves");
     report_warn("a disk is %s", "full");
     report_error("a disk is broken");
@@ -49,11 +50,28 @@ static void the_journal_is_told_priorities(void **state)
                               "<4>raftfs: warning: a disk is full\n"
                               "<3>raftfs: a disk is broken\n");
     reported(false, text);
-    assert_string_equal(text, "raftfs: serves\n"
-                              "raftfs: warning: a disk is full\n"
-                              "raftfs: a disk is broken\n");
+    for (char *at = text; *at; at++)
+        if (*at >= '0' && *at <= '9')
+            *at = '0';
+    assert_string_equal(text, "0000-00-00T00:00:00.000Z raftfs: info: serves\n"
+                              "0000-00-00T00:00:00.000Z raftfs: warning: a disk is full\n"
+                              "0000-00-00T00:00:00.000Z raftfs: error: a disk is broken\n");
     assert_int_equal(report_counts().warnings, before.warnings + 2);
     assert_int_equal(report_counts().errors, before.errors + 2);
+}
+
+static void debug_lines_appear_only_when_enabled(void **state)
+{
+    (void)state;
+    char text[256];
+    report_set_debug(true);
+    reported(true, text);
+    assert_non_null(strstr(text, "<7>raftfs: connected\n"));
+    reported(false, text);
+    assert_non_null(strstr(text, "Z raftfs: debug: connected\n"));
+    report_set_debug(false);
+    reported(false, text);
+    assert_null(strstr(text, "connected"));
 }
 
 static void a_fault_is_reported_once_a_minute(void **state)
@@ -87,6 +105,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_journal_is_told_priorities),
+        cmocka_unit_test(debug_lines_appear_only_when_enabled),
         cmocka_unit_test(a_fault_is_reported_once_a_minute),
         cmocka_unit_test(a_bucket_counts_up_to_its_limit),
     };

@@ -1,0 +1,78 @@
+# SPDX-License-Identifier: MIT
+"""The daemon's log: timestamps, levels, and the debug level."""
+import datetime
+import os
+import re
+import signal
+
+import pytest
+
+from cluster import until_done
+
+LINE = re.compile(r"(\S+Z) raftfs node1: (info|warning|error): \S.*")
+DEBUG = ["-o", "log=debug"]
+
+
+def toggle_debug(node, state):
+    node.process.send_signal(signal.SIGUSR1)
+    node.hear(f"info: debug logging is {state}")
+
+
+def test_each_line_has_utc_time_and_level(cluster):
+    node = cluster.add()
+    node.environment["TZ"] = "XXX-9"
+    node.start()
+    node.process.send_signal(signal.SIGHUP)  # an error, since it has no key file
+    node.hear("error: keys not reloaded")
+    node.stop()
+    now = datetime.datetime.now(datetime.timezone.utc)
+    for line in node.lines[:-1]:
+        match = LINE.fullmatch(line)
+        assert match, line
+        assert abs(now - datetime.datetime.fromisoformat(match[1])) < datetime.timedelta(hours=1)
+
+
+def test_sigusr1_toggles_debug_lines(cluster):
+    cluster.start(2)
+    one, two = cluster.nodes
+    assert not any("debug" in line for line in one.lines), one.lines
+    toggle_debug(one, "on")
+    two.kill()
+    one.hear(f"debug: disconnected from node2 at {two.address}")
+    one.hear(f"debug: cannot connect to node2 at {two.address}: connection refused")
+    two.restart()
+    one.hear(f"debug: connected to node2 at {two.address}")
+    one.hear("debug: accepted a connection from node2")
+    cluster.wait_whole()
+    toggle_debug(one, "off")
+    until_done(lambda: os.listdir(one.mount))  # a debug line that was being written is out now
+    one.process.send_signal(signal.SIGHUP)
+    one.hear("keys not reloaded")
+    seen = len(one.lines)
+    two.kill()
+    one.wait("no quorum", lambda s: s["quorum"].startswith("no"))
+    one.stop()
+    assert not any("debug:" in line for line in one.lines[seen:]), one.lines
+
+
+def test_role_changes_name_their_cause(cluster):
+    cluster.start(2, DEBUG)
+    cluster.nodes[0].hear("candidate -> leader in term")
+    cluster.nodes[0].hear(": won the election")
+    old = cluster.leader()
+    new, = cluster.others(old)
+    until_done(lambda: old.write(".leader", new.name))
+    new.hear(f"leadership transfer from {old.name}")
+    new.hear(f"won the election with the vote from {old.name}")
+    old.hear("leader -> follower")
+
+
+def test_a_leader_without_a_majority_and_slow_requests(cluster):
+    cluster.start(2, [*DEBUG, "-o", "timeout=1"])
+    leader = cluster.leader()
+    follower, = cluster.others(leader)
+    follower.pause()
+    with pytest.raises(OSError):
+        os.mkdir(leader.path("d"))
+    leader.hear("debug: slow request: ")
+    leader.hear("leader unknown: no response from a majority")
