@@ -74,7 +74,7 @@ enum backend_order_kind {
     BACKEND_ORDER_ADD,          /* add the member `name` as `text` says, which has an address */
 };
 
-enum { BACKEND_TEXT_BYTES = 256 };
+enum { BACKEND_TEXT_BYTES = 256, BACKEND_WHY_BYTES = 256 };
 
 /*
  * done(0): it is done. -EINVAL: it makes no sense, as leadership for a member that is none.
@@ -89,7 +89,8 @@ struct backend_order {
     enum backend_order_kind kind;
     char name[NAME_MAX + 1];
     char text[BACKEND_TEXT_BYTES]; /* words, "ADDRESS voter|nonvoter" or some of them */
-    int status;                    /* what it came to, on its way */
+    char *why;  /* NULL, or BACKEND_WHY_BYTES for the reason of a refused member change */
+    int status; /* what it came to, on its way */
     void (*done)(struct backend_order *order, int status);
 };
 

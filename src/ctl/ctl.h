@@ -8,6 +8,7 @@
  *     show.c        status, members, watch, wait
  *     watch.c       watch PATH
  *     order.c       lead, snapshot
+ *     members.c     members add, remove, promote, demote
  *     backup.c      backup
  *     verify.c      verify
  *     locked.c      lock
@@ -47,6 +48,10 @@ ctl_command_fn ctl_status, ctl_members, ctl_watch, ctl_wait, ctl_lead, ctl_snaps
     ctl_verify, ctl_lock;
 
 int ctl_watch_status(const struct ctl *ctl);
+int ctl_list_members(const struct ctl *ctl);
+
+/* Checks the arguments of `members`, which needs no mount. */
+int ctl_check_members(const struct ctl *ctl);
 
 /* Says why on standard error, and returns `status`. */
 int ctl_fail(int status, const char *format, ...) __attribute__((format(printf, 2, 3)));
@@ -62,6 +67,9 @@ int ctl_open(const struct ctl *ctl, const char *name, int flags);
 
 /* Writes an order to a special file. `what` says what was to be done, for the message. */
 int ctl_order(const struct ctl *ctl, const char *name, const char *order, const char *what);
+
+/* Says why writing to the special file `name` failed with `error`; returns the exit status. */
+int ctl_refused(const char *name, const char *what, int error);
 
 /*
  * What is being done, on a line of its own that the next call replaces and "" removes. Only where

@@ -8,7 +8,7 @@
 
 #include "ctl/ctl.h"
 
-static int refuse(const char *name, const char *what, int error)
+int ctl_refused(const char *name, const char *what, int error)
 {
     switch (error) {
     case EACCES:
@@ -37,7 +37,7 @@ int ctl_order(const struct ctl *ctl, const char *name, const char *order, const 
     if (fd >= 0)
         close(fd);
     ctl_progress("%s", "");
-    return error ? refuse(name, what, error) : CTL_DONE;
+    return error ? ctl_refused(name, what, error) : CTL_DONE;
 }
 
 int ctl_lead(const struct ctl *ctl)

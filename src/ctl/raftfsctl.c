@@ -16,6 +16,10 @@ static const char usage[] =
     "\n"
     "  status              show the cluster's health and its nodes\n"
     "  members             list the members: name, address, voter or nonvoter\n"
+    "  members add NAME HOST:PORT [voter|nonvoter]\n"
+    "                      add the node that is waiting to join at that address\n"
+    "  members remove|promote|demote NAME\n"
+    "                      remove a member, make it a voter, or make it a nonvoter\n"
     "  watch               print the status whenever it changes\n"
     "  watch PATH [--exec COMMAND]\n"
     "                      print changes to a file or directory tree, made on any node; or\n"
@@ -38,16 +42,22 @@ static const char usage[] =
     "4 timed out without a quorum, 5 unhealthy (status) or replicas differ (verify).\n"
     "lock exits with the status of COMMAND.\n";
 
-enum { ANY = -1, PERHAPS_ONE = -2 };
+enum { ANY = -1, PERHAPS_ONE = -2, UP_TO_FOUR = -3 };
 
 static const struct command {
     const char *name;
     int words; /* that it takes */
     ctl_command_fn *run;
 } commands[] = {
-    {"status", 0, ctl_status}, {"members", 0, ctl_members}, {"watch", PERHAPS_ONE, ctl_watch},
-    {"wait", 0, ctl_wait},     {"lead", 1, ctl_lead},       {"snapshot", 0, ctl_snapshot},
-    {"backup", 1, ctl_backup}, {"verify", 0, ctl_verify},   {"lock", ANY, ctl_lock},
+    {"status", 0, ctl_status},
+    {"members", UP_TO_FOUR, ctl_members},
+    {"watch", PERHAPS_ONE, ctl_watch},
+    {"wait", 0, ctl_wait},
+    {"lead", 1, ctl_lead},
+    {"snapshot", 0, ctl_snapshot},
+    {"backup", 1, ctl_backup},
+    {"verify", 0, ctl_verify},
+    {"lock", ANY, ctl_lock},
 };
 
 static bool progress_shown;
@@ -149,6 +159,8 @@ static int run(struct ctl *ctl, const struct command *command)
         least = 1, most = words;
     else if (command->words == PERHAPS_ONE)
         least = 0, most = 1;
+    else if (command->words == UP_TO_FOUR)
+        least = 0, most = 4;
     if (words < least)
         return ctl_fail(CTL_USAGE, "%s: missing argument", command->name);
     if (words > most)
@@ -158,7 +170,9 @@ static int run(struct ctl *ctl, const struct command *command)
     bool about_path = command->run == ctl_lock || command->run == ctl_watch;
     if (about_path && ctl->args[0] && ctl->args[0][0] == '/')
         ctl->near = ctl->args[0];
-    int status = ctl_find_mount(ctl);
+    int status = command->run == ctl_members ? ctl_check_members(ctl) : CTL_DONE;
+    if (status == CTL_DONE)
+        status = ctl_find_mount(ctl);
     return status == CTL_DONE ? command->run(ctl) : status;
 }
 

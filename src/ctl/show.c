@@ -164,7 +164,7 @@ int ctl_status(const struct ctl *ctl)
     return strcmp(facts_get(&facts, "health"), "ok") == 0 ? CTL_DONE : CTL_UNHEALTHY;
 }
 
-int ctl_members(const struct ctl *ctl)
+int ctl_list_members(const struct ctl *ctl)
 {
     static struct facts facts;
     struct facts_member m;

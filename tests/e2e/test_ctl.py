@@ -10,7 +10,7 @@ import subprocess
 
 import pytest
 
-from cluster import PATIENCE_S, RAFTFS
+from cluster import PATIENCE_S, RAFTFS, free_port
 
 CTL = os.path.abspath(f"{os.path.dirname(RAFTFS)}/ctl/raftfsctl")
 COMPLETION = os.path.abspath(f"{__file__}/../../../src/system/completion")
@@ -56,6 +56,51 @@ def test_the_whole_cluster(three):
     r = ctl("status", node=leader)
     row = next(line for line in r.stdout.splitlines() if line.startswith(other.name)).split()
     assert r.returncode == 5 and row[3] == "no", r
+
+
+def roles(node):
+    return {line.split()[0]: line.split()[2] for line in done("members", node=node).splitlines()}
+
+
+def test_changing_members(cluster):
+    cluster.start(1, ["-o", "timeout=60"])
+    one, new = cluster.nodes[0], cluster.add()
+    new.start(join=f"127.0.0.1:{free_port()}")  # nobody is there, so it waits to be added
+    done("members", "add", new.name, new.address, "nonvoter", node=one)
+    assert roles(one) == {"node1": "voter", "node2": "nonvoter"}
+    done("members", "promote", new.name, node=one)
+    assert roles(one) == {"node1": "voter", "node2": "voter"}
+    done("members", "demote", new.name, node=one)
+    assert roles(one) == {"node1": "voter", "node2": "nonvoter"}
+    done("members", "remove", new.name, node=one)
+    assert roles(one) == {"node1": "voter"}
+    assert new.reap() == 1
+
+
+def test_refused_member_changes_say_why(cluster):
+    cluster.start(1, ["-o", "timeout=2"])
+    one, other = cluster.nodes[0], cluster.add()
+    one.write("key", "value")
+
+    def refused(reason, *args, status=1):
+        r = ctl("members", *args, node=one)
+        assert r.returncode == status and reason in r.stderr, r
+        assert len(r.stderr.splitlines()) == 1 and r.stdout == "", r
+        assert done("members", node=one) == f"node1 {one.address} voter\n"
+
+    refused(f"add node2: {other.address} ", "add", "node2", other.address)  # nobody listens
+    refused("it is already a member", "add", "node1", other.address)
+    refused("a name of letters", "add", "node 2", other.address)
+    for action in "remove", "promote", "demote":
+        refused(f"{action} node2: no member has this name", action, "node2")
+    for action in "remove", "demote":
+        refused("would no longer be a majority", action, "node1")
+    refused("is not a node name", "remove", "../../key", status=2)
+    assert one.read("key") == "value"
+    other.start()
+    other.wait_quorum(1)
+    refused("node2 already belongs to another cluster", "add", "node2", other.address)
+    refused("the node at that address is node2, not node3", "add", "node3", other.address)
 
 
 def test_fingerprints_of_all(three):
@@ -171,6 +216,12 @@ def test_watching(cluster):
     (["lead"], "lead: missing argument"),
     (["status", "now"], "unexpected argument 'now'"),
     (["-o", "xml", "status"], "the only format is json"),
+    (["members", "delete", "node1"], "use add, remove, promote or demote"),
+    (["members", "add", "node4"], "members add NAME HOST:PORT"),
+    (["members", "add", "node4", "voter"], "give HOST:PORT"),
+    (["members", "add", "node4", "host:1", "leader"], "give voter or nonvoter"),
+    (["members", "remove", "node1", "node2"], "members remove NAME"),
+    (["members", "remove", ""], "not a node name"),
     (["status", "-x"], "unknown option -x"),
     (["wait", "-t", "soon"], "give seconds"),
     (["status", "-m"], "-m needs a value"),
@@ -200,6 +251,9 @@ def test_completion_in_bash(cluster):
     path = os.path.dirname(CTL)
     assert complete("raftfsctl st", path) == ["status"]
     assert complete(f"raftfsctl -m {node.mount} lead ", path) == [node.name]
+    assert complete("raftfsctl members pro", path) == ["promote"]
+    assert complete(f"raftfsctl -m {node.mount} members remove ", path) == [node.name]
+    assert complete("raftfsctl members add node4 host:8004 non", path) == ["nonvoter"]
     assert complete("raftfsctl status -o ", path) == ["json"]
     listed = {w for w in complete("raftfsctl ", path) if not w.startswith("-")}
     usage = done("--help").splitlines()

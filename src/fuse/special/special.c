@@ -40,7 +40,8 @@ struct special_file {
     struct special_file *next;
     struct mount *mount;
     uint64_t nodeid;
-    char new_member[NAME_MAX + 1]; /* that is to be made, or empty */
+    char new_member[NAME_MAX + 1];   /* that is to be made, or empty */
+    char refusal[BACKEND_WHY_BYTES]; /* why the last write was refused, or empty */
     uint64_t seen; /* the state counter at the last read of offset 0; 0: not read yet */
     struct fuse_pollhandle *poll;
     size_t text_bytes;
@@ -226,7 +227,9 @@ static void format(struct special_file *file)
 {
     struct mount *m = file->mount;
     const struct backend *backend = m->backend;
-    if (file->nodeid == NODEID(STATUS)) {
+    if (file->refusal[0]) {
+        file->text_bytes = (size_t)snprintf(file->text, TEXT_BYTES, "error: %s\n", file->refusal);
+    } else if (file->nodeid == NODEID(STATUS)) {
         file->text_bytes = backend->status_text(backend->ctx, file->text, TEXT_BYTES);
     } else if (file->nodeid == NODEID(LEADER)) {
         file->text_bytes = backend->leader_text(backend->ctx, file->text, TEXT_BYTES);
@@ -358,7 +361,10 @@ static int read_order(const struct request *r, const struct special_file *file,
 
 void special_write(struct request *r)
 {
-    int status = read_order(r, r->handle->special, &r->order);
+    struct special_file *file = r->handle->special;
+    int status = read_order(r, file, &r->order);
+    file->refusal[0] = '\0';
+    r->order.why = file->refusal; /* the write keeps the file open */
     if (status < 0)
         request_reply(r, status);
     else

@@ -264,6 +264,8 @@ static bool answer(struct members *m, const struct raft_driver_status *status,
         queue_remove(link);
         if (state < 0)
             report_warn("cannot change .raft/members/%s: %s", order->name, explain(m, state));
+        if (state < 0 && order->why)
+            snprintf(order->why, BACKEND_WHY_BYTES, "%s", explain(m, state));
         work_on(m, NULL);
         order->done(order, state);
     }

@@ -10,12 +10,13 @@ _raftfsctl_members() {
 
 _raftfsctl() {
     local word=${COMP_WORDS[COMP_CWORD]} before=${COMP_WORDS[COMP_CWORD - 1]} mount='' command='' i
+    local args=()
     for ((i = 1; i < COMP_CWORD; i++)); do
         case ${COMP_WORDS[i]} in
         -m) mount=${COMP_WORDS[++i]} ;;
         -o | -t) ((++i)) ;;
         -*) ;;
-        *) command=${command:-${COMP_WORDS[i]}} ;;
+        *) if [ -z "$command" ]; then command=${COMP_WORDS[i]}; else args+=("${COMP_WORDS[i]}"); fi ;;
         esac
     done
     COMPREPLY=()
@@ -26,6 +27,13 @@ _raftfsctl() {
     -t:*) return ;;
     *:) words='status members watch wait lead snapshot backup verify lock -m -o -t --help --version' ;;
     *:lead) words=$(_raftfsctl_members "$mount") ;;
+    *:members)
+        case ${#args[@]}:${args[0]-} in
+        0:) words='add remove promote demote -m -o' ;;
+        1:remove | 1:promote | 1:demote) words=$(_raftfsctl_members "$mount") ;;
+        *:add) [[ $before != *[0-9] || ${#args[@]} -lt 3 ]] || words='voter nonvoter' ;;
+        esac
+        ;;
     *:backup) mapfile -t COMPREPLY < <(compgen -f -- "$word") && return ;;
     *:watch) mapfile -t COMPREPLY < <(compgen -f -W '--exec -m' -- "$word") && return ;;
     *) words='-m -o -t' ;;
