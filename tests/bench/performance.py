@@ -19,31 +19,42 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 
 HEAD = """# Performance
 
-What raftfs does beside its peers and beside what this machine can do at best, and what an operation
-costs as keys, values, members and writers grow. All of it is measured by `tests/bench/publish.sh`, which
-wrote this page; the figures it was made of lie in [performance/](performance/) as lines of JSON.
+This page compares raftfs with similar systems and with the limits of the machine, and shows how the cost of
+an operation scales with keys, values, members and writers. `tests/bench/publish.sh` took the measurements
+and generated the page; the raw data is in [performance/](performance/), as JSON lines.
 
 {machines}
 
-All nodes and all clients share that machine, so only ratios carry over to another. Clients run in a
-closed loop: each does one operation after the other, as a shell or a program that uses files does. A
-percentile is of single operations; a figure that was measured in several rounds is their median. Times
-are in microseconds unless a unit is given."""
+All nodes and clients share one machine, so only the ratios carry over to other hardware. Clients run in a
+closed loop: each performs one operation at a time, as a shell script would. Percentiles are of single
+operations, and a figure measured in several rounds is the median of the rounds. Times are in microseconds
+unless a unit is given."""
 
 HOW = """## How to repeat it
 
-    tests/bench/publish.sh                 # everything, and this page: half an hour on a quiet machine
-    tests/bench/publish.sh writers         # one part, and the page made anew
-    tests/bench/publish.sh page            # the page alone
+    tests/bench/publish.sh                 # measure everything: half an hour on a quiet machine
+    tests/bench/publish.sh writers         # measure one part and regenerate this page
+    tests/bench/publish.sh page            # only regenerate this page
 
-The parts are {parts}. They need root, /dev/fuse and Debian's packages of the peers: each says which are
-missing. `raftfs-bench --help` is the tool that takes each figure."""
+The parts are {parts}. They need root, /dev/fuse and the Debian packages of the other systems. Each builds
+what it needs, runs in a temporary directory, cleans up, and names any missing packages. The underlying
+scripts also run on their own:
+
+    tests/bench/compare.sh                 # against etcd, libraft, bindfs, ext4 and the machine's limits
+    tests/bench/scale.sh                   # scaling with keys, values, members and writers
+    tests/bench/snapshots.sh               # the effect of snapshots on writers
+    examples/poc-report.sh                 # the proof-of-concept report
+    tests/bench/pairs.py OLD NEW           # two builds of raftfs, alternately
+    tests/bench/watching.py RAFTFS         # inotify latency, and its cost to writers
+
+All measurements are taken by `raftfs-bench` (see its `--help`), which can measure any directory, etcd, and
+the limits of disk, network and FUSE, and prints text or JSON."""
 
 PARTS = {
-    "side-by-side": "beside peers, in turn", "killed": "failover by kill -9",
-    "pulled": "failover by a cut network", "ten-thousand": "restart, memory, idling",
-    "busy": "false elections", "writers": "1 to 1,000", "members": "1 to 7",
-    "values": "16 B to 1 MiB", "keys": "1,000 to 1,000,000", "snapshots": "what they cost",
+    "side-by-side": "comparison with other systems", "killed": "failover after kill -9",
+    "pulled": "failover after a partition", "ten-thousand": "restart, memory, idle CPU",
+    "busy": "spurious elections", "writers": "1 to 1,000", "members": "1 to 7",
+    "values": "16 B to 1 MiB", "keys": "1,000 to 1,000,000", "snapshots": "their cost",
     "report": "docs/report/",
 }
 
@@ -71,6 +82,11 @@ def times(a, b):
     return "-" if not a or not b else f"{a / b:.2g}" if a / b < 10 else f"{a / b:,.0f}"
 
 
+def as_long(a, b):
+    """Completes "takes ..."."""
+    return "about as long" if times(a, b) == "1" else f"{times(a, b)} times as long"
+
+
 def plot_rows(before, rows, after):
     """A function of plots.sh, with a file of the rows among its arguments."""
     with tempfile.NamedTemporaryFile("w", suffix=".tsv") as data:
@@ -94,9 +110,9 @@ def machines(f):
     texts = []
     for (date, commit), (m, parts) in sorted(by_tree.items()):
         which = "Measured" if len(by_tree) == 1 else f"Measured ({', '.join(parts)})"
-        texts.append(f"{which} on {date}, raftfs {m['raftfs']} of commit {commit}: {m['cores']} cores "
+        texts.append(f"{which} on {date}, raftfs {m['raftfs']}, commit {commit}: {m['cores']} cores "
                      f"of {m['cpu']}, {m['memory_bytes'] / 1e9:.0f} GB of memory, Linux {m['linux']}, "
-                     f"disk {m['disk']}. Peers: {m['peers']}.")
+                     f"disk {m['disk']}. Compared with {m['peers']}.")
     return "\n\n".join(texts)
 
 
@@ -108,33 +124,33 @@ PEERS = (
 )
 
 PEER_FIGURES = (
-    ("overwrite, p50, us", "put", "p50_us"), ("the same, p99", "put", "p99_us"),
-    ("its CPU, all nodes, us", "put", "cpu_us_per_op"),
-    ("a new key, p50, us", "put-new", "p50_us"), ("its CPU", "put-new", "cpu_us_per_op"),
+    ("overwrite, p50, us", "put", "p50_us"), ("overwrite, p99, us", "put", "p99_us"),
+    ("overwrite, CPU of all nodes, us", "put", "cpu_us_per_op"),
+    ("new key, p50, us", "put-new", "p50_us"), ("new key, CPU, us", "put-new", "cpu_us_per_op"),
     ("overwrite through a follower, p50, us", "put-follower", "p50_us"),
-    ("its CPU", "put-follower", "cpu_us_per_op"),
+    ("overwrite through a follower, CPU, us", "put-follower", "cpu_us_per_op"),
     ("64 writers, writes/s", "put-64", "ops_per_s"),
-    ("CPU for one of their writes, us", "put-64", "cpu_us_per_op"),
+    ("64 writers, CPU per write, us", "put-64", "cpu_us_per_op"),
     ("linearizable read on a follower, p50, us", "get-follower", "p50_us"),
-    ("its CPU", "get-follower", "cpu_us_per_op"),
+    ("linearizable read on a follower, CPU, us", "get-follower", "cpu_us_per_op"),
     ("replication lag, mean, us", "lag", "mean_us"),
     ("64 MiB file in 128 KiB writes, MiB/s", "file", "mib_per_s"),
     ("kill -9 of the leader to the next write, s", "failover", "seconds"),
     ("restart with 10,000 keys, s", "restart", "seconds"),
-    ("resident memory then, largest node, MB", "idle", "rss_mb"),
-    ("idle CPU then, busiest node, %", "idle", "cpu_percent"),
+    ("resident memory with 10,000 keys, largest node, MB", "idle", "rss_mb"),
+    ("idle CPU with 10,000 keys, busiest node, %", "idle", "cpu_percent"),
 )
 
 LIMITS = (
     ("fdatasync of 4 KiB, one writer", "fdatasync-1", "a write on one disk"),
     ("the same, three at once", "fdatasync-3", "three nodes on one disk"),
-    ("a round trip of 64 B over loopback TCP", "tcp", "a message and its answer"),
+    ("a round trip of 64 B over loopback TCP", "tcp", "a request and its reply"),
     ("open, write, close on an empty FUSE filesystem", "fuse", "any filesystem in user space"),
-    ("the same without FLUSH", "fuse-noflush", "one without locks"),
-    ("open, write, close, asked as often as raftfs", "fuse-uncached",
-     "one that shows what others change: LOOKUP, GETATTR, OPEN, GETXATTR, WRITE, FLUSH"),
+    ("the same without FLUSH", "fuse-noflush", "a FUSE filesystem without locks"),
+    ("open, write, close, with the same FUSE requests as raftfs", "fuse-uncached",
+     "a filesystem that shows remote changes: LOOKUP, GETATTR, OPEN, GETXATTR, WRITE, FLUSH"),
     ("the same, each WRITE a libraft put", "fuse-libraft-put", "such a mount on a Raft cluster"),
-    ("open, read, close, asked as often as raftfs", "fuse-get", "a read that asks no other node"),
+    ("open, read, close, with the same FUSE requests as raftfs", "fuse-get", "a read without a round trip"),
     ("stat of a cached path on ext4", "ext4-stat", "the kernel alone"),
 )
 
@@ -157,11 +173,11 @@ def plot_peers(f, folder):
         return ""
     plot_rows(["plot_bars", f"{folder}/peers.svg", "One client, p50", "microseconds"], rows,
               ["raftfs", "etcd"])
-    return "\n\n![One client of raftfs and of etcd](performance/peers.svg)"
+    return "\n\n![Latency of one client, raftfs and etcd](performance/peers.svg)"
 
 
 def limits(f):
-    return table(["limit of this machine", "p50, us", "bounds"],
+    return table(["limit of this machine", "p50, us", "lower bound for"],
                  [[what, number(f.get(name, "p50_us")), of] for what, name, of in LIMITS],
                  ["---", "---:", "---"])
 
@@ -185,9 +201,9 @@ def floor(f, judged):
     limits_us = [bar.limit for bar in judged[:2]]
     if None in (floor_us, put, *limits_us):
         return ""
-    return f""" Such an empty filesystem that has libraft put each write takes {number(floor_us)} us: raftfs
-takes {times(put, floor_us)} times as long, and the first two bars below ask for
-{times(limits_us[0], floor_us)} and {times(limits_us[1], floor_us)} times as long."""
+    return f""" An empty filesystem that turns each write into a libraft put takes {number(floor_us)} us; raftfs
+takes {as_long(put, floor_us)}. The first two targets below correspond to
+{times(limits_us[0], floor_us)} and {times(limits_us[1], floor_us)} times that figure."""
 
 
 def parts_of_a_write(f, judged):
@@ -195,9 +211,9 @@ def parts_of_a_write(f, judged):
     if None in (put, libraft, fuse):
         return ""
     return f"""
-Where a write's time goes: libraft, which replicates to disks but has no filesystem above it, takes
-{number(libraft)} us for a put, and an empty filesystem that is asked as often {number(fuse)} us. raftfs, which does both, takes
-{number(put)} us: {times(put, libraft + fuse)} times their sum.{floor(f, judged)}
+A write consists of replication and FUSE overhead. libraft, which replicates to disk but has no filesystem,
+takes {number(libraft)} us for a put. An empty filesystem that handles the same FUSE requests takes {number(fuse)} us. raftfs does
+both in {number(put)} us, {as_long(put, libraft + fuse)} as the two together.{floor(f, judged)}
 """
 
 
@@ -210,36 +226,36 @@ def of_events(f):
     if not count("raftfs-failover") or not count("raftfs-pulled"):
         return ""
     minutes = f.get("busy-minutes")
-    busy = "" if minutes is None else f" False elections are those of {number(minutes)} minutes in " \
-        "which 64 writers write through all mounts and a process burns on each core."
-    return f"\n\nA leader was killed {count('raftfs-failover')} times (slowest " \
-           f"{slowest('raftfs-failover')}) and cut off from its network {count('raftfs-pulled')} " \
-           f"times (slowest {slowest('raftfs-pulled')}), etcd's was killed " \
+    busy = "" if minutes is None else f" False elections were counted over {number(minutes)} minutes, " \
+        "with 64 writers on all mounts and a busy loop on each core."
+    return f"\n\nThe raftfs leader was killed {count('raftfs-failover')} times (slowest " \
+           f"{slowest('raftfs-failover')}) and partitioned {count('raftfs-pulled')} " \
+           f"times (slowest {slowest('raftfs-pulled')}); the etcd leader was killed " \
            f"{count('etcd-failover')} times.{busy}"
 
 
 def beside(f, folder):
     judged = figures.bars(f)
     passed = sum(bar.passed() for bar in judged)
-    rows = table(["figure", "measured", "beside", "ratio", "bar", ""], map(bar_row, judged),
+    rows = table(["figure", "measured", "reference", "ratio", "target", ""], map(bar_row, judged),
                  ["---", "---:", "---:", "---:", "---", "---"])
-    return f"""## Beside others
+    return f"""## Comparison with other systems
 
-Everything in turn on one machine, rounds: {len(f.rounds.get("raftfs-put", []))}. Clients talk to the leader except where it says
-follower; values have 16 bytes. etcd is driven through its gRPC interface by a client in C that costs
-next to nothing, each client on a connection of its own; libraft by a small server of our own. For a
-filesystem a write is open, write, close, and a read open, read, close; bindfs and ext4 need an fsync as
-well for what a raftfs write promises without. A restart ends when the mount serves, etcd's when it
-answers a read of its own state; etcd's failover is seen by etcdctl, whose start is in it.
+The systems ran in turn on one machine (rounds: {len(f.rounds.get("raftfs-put", []))}). Clients use the leader unless a row says
+follower, and values are 16 bytes. etcd is driven through gRPC by a C client with negligible overhead, one
+connection per client; libraft by a small server written for this benchmark. On a filesystem, a write is
+open, write, close, and a read is open, read, close; bindfs and ext4 also need an fsync to be as durable as
+raftfs. A restart is complete when the mount serves requests, or when etcd answers a local read. etcd's
+failover is measured with etcdctl and includes that program's startup.
 
 {peers(f)}{plot_peers(f, folder)}
 
 {limits(f)}
 {parts_of_a_write(f, judged)}
-### Bars
+### Targets
 
-What raftfs has set itself: {passed} of {len(judged)} are met. The ratio is the figure to the peer's, and
-the bar what it may be; a bar with a unit is fixed.
+Of the project's performance targets, {passed} of {len(judged)} are met. The ratio is raftfs's figure divided by the
+reference. A target with a unit is absolute; the others limit the ratio.
 
 {rows}{of_events(f)}"""
 
@@ -274,20 +290,20 @@ def by_keys(f, folder):
          list(zip(sizes, put, new, get, stat)),
          {2: "overwrite", 3: "new key", 4: "read on a follower", 5: "stat on a follower"})
     few = "" if sizes[-1] >= 1000000 else \
-        f"\nMaking keys was ended at {whole(sizes[-1])}, by its time limit or as asked.\n"
+        f"\nKey creation stopped at {whole(sizes[-1])}, at its time limit or the requested count.\n"
     head = ["keys", "overwrite", "p99", "new key", "read", "stat", "CPU", "disk, kB", "memory, MB",
             "list, s", "snapshot, s", "restart, s"]
     return f"""{table(head, rows)}
 
 ![An operation as keys grow](performance/keys.svg)
 {few}
-What bounds it: from {whole(sizes[0])} to {whole(sizes[-1])} keys, {times(sizes[-1], sizes[0])} times as
-many, an overwrite takes {times(put[-1], put[0])} times as long, a new key {times(new[-1], new[0])} times,
-a read {times(get[-1], get[0])} times. Each walks SQLite's trees, whose depth is the logarithm of the
-keys; random keys in a state larger than SQLite's cache add the reading of pages again. Memory grew
-{times(rss[-1], rss[0])} times: the state itself is on disk, what is in memory are that cache and one of
-names and attributes, both of a fixed size. A listing and a snapshot go through every key; a restart goes through none, it opens the database where it was and
-applies what the log has behind it."""
+From {whole(sizes[0])} to {whole(sizes[-1])} keys ({times(sizes[-1], sizes[0])} times as
+many), an overwrite takes {as_long(put[-1], put[0])}, creating a key {as_long(new[-1], new[0])}, and
+a read {as_long(get[-1], get[0])}. Each operation walks SQLite's B-trees, whose depth is logarithmic in the
+number of keys; once the state outgrows SQLite's cache, random access also rereads pages. Memory grew by a
+factor of {times(rss[-1], rss[0])}: the state is on disk, and memory holds only SQLite's cache and a cache of
+names and attributes, both of fixed size. A listing and a snapshot visit every key. A restart visits none: it
+opens the database and replays the rest of the log."""
 
 
 def by_values(f, folder):
@@ -309,11 +325,11 @@ def by_values(f, folder):
 
 ![An operation as values grow](performance/values.svg)
 
-What bounds it: a small value costs what any write costs, its round trips and its fdatasync; a large one
-its bytes. On this machine three logs and three databases go to one disk, and both write a value in full:
-of {whole(sizes[-1])} bytes {times(disk[-1], sizes[-1])} times as many are written, and the overwrite
-takes {times(put[-1], put[0])} times as long as of {whole(sizes[0])} bytes ({times(ext4[-1], ext4[0])}
-times on ext4 alone). A value of 1 MiB is two commands: one write(2) takes up to 1,044,480 bytes."""
+The cost of a small value is dominated by round trips and fdatasync, that of a large one by its size. Here
+three logs and three databases share one disk, and each stores the whole value. Overwriting
+{whole(sizes[-1])} bytes therefore writes {times(disk[-1], sizes[-1])} times that much to disk, and
+takes {as_long(put[-1], put[0])} as overwriting {whole(sizes[0])} bytes (on plain ext4,
+{as_long(ext4[-1], ext4[0])}). A 1 MiB value takes two commands, because one carries at most 1,044,480 bytes."""
 
 
 def by_members(f, folder):
@@ -333,11 +349,11 @@ def by_members(f, folder):
 
 ![A write as members grow](performance/members.svg)
 
-What bounds it: one member has no network in its way. From two on a write waits for one round trip and for
-the slowest disk of the fastest majority, so on machines of their own more members cost the leader a
-message each and little else. Here all of them share {cores(f)} cores and one disk: with {sizes[-1]} members
+A single member needs no network. With two or more, a write waits for one round trip and for the slowest
+disk of the fastest majority, so on separate machines each further member costs the leader little more than
+one message. Here all members share {cores(f)} cores and one disk: with {sizes[-1]} members
 a write uses {times(cpu[-1], cpu[0])} times the CPU that it uses with {sizes[0]}, takes
-{times(put[-1], put[0])} times as long, and 64 writers get {times(rate[-1], rate[0])} times the throughput."""
+{as_long(put[-1], put[0])}, and 64 writers get {times(rate[-1], rate[0])} times the throughput."""
 
 
 def cores(f):
@@ -346,11 +362,11 @@ def cores(f):
 
 def what_is_full(f, sizes, rate, busy):
     best = max(range(len(sizes)), key=lambda i: rate[i])
-    text = f"most, {whole(rate[best])} writes/s, came with {whole(sizes[best])} writers, and then " \
+    text = f"peak, {whole(rate[best])} writes/s, was reached with {whole(sizes[best])} writers, when " \
            f"{digits(busy[best])} of {cores(f)} cores were busy (nodes and clients together). "
     if busy[best] >= 0.85 * float(cores(f)):
-        return text + "The cores are what is full."
-    return text + "The cores are not full then: writers wait for the disk and for each other."
+        return text + "CPU is the bottleneck."
+    return text + "CPU is not the bottleneck: writers wait for the disk and for each other."
 
 
 def by_writers(f, folder):
@@ -376,35 +392,36 @@ def by_writers(f, folder):
 
 ![Latency as writers grow](performance/latency.svg)
 
-What bounds it: a writer alone waits for its own fdatasyncs and round trips, one after the other. What
-arrives during one sync shares the next (group commit), so that from {whole(sizes[0])} to
-{whole(sizes[-1])} writers the disk writes {digits(disk[0], 1000, 1)} and {digits(disk[-1], 1000, 1)} kB
-for a write. The {what_is_full(f, sizes, rate, busy)} Beyond the most, further writers only wait."""
+A single writer waits for each fdatasync and round trip in turn. Writes that arrive during one sync share
+the next (group commit). Disk traffic per write was {digits(disk[0], 1000, 1)} kB with the fewest writers and
+{digits(disk[-1], 1000, 1)} kB with the most. The {what_is_full(f, sizes, rate, busy)} Beyond the peak, more
+writers only add latency."""
 
 
 SCALE = """## Keys
 
-A state of so many keys, in eight directories, 16 bytes each. Overwrites, reads and stats are of random
-keys by one client, reads and stats linearizable and on a follower. "CPU" adds up all nodes; "disk" is what reached it, for one overwrite; memory is the largest node's; "list" reads every name.
+The keys are spread over eight directories and have 16-byte values. One client overwrites, reads and stats
+random keys; reads and stats are linearizable and run on a follower. "CPU" is the sum over all nodes and
+"disk" the bytes written, both per overwrite. "memory" is that of the largest node, and "list" reads every name.
 
 {keys}
 
 ## Values
 
-One client overwrites and reads one key; the rate is eight clients'. Beside it the same write with fsync
-on the local ext4.
+One client overwrites and reads one key; throughput is measured with eight. The last column is the same write
+with fsync on the local ext4.
 
 {values}
 
 ## Members
 
-All voters. One writer, and 64 on distinct keys, through the leader's mount.
+All members vote. One writer, or 64 on distinct keys, write through the leader's mount.
 
 {members}
 
 ## Writers
 
-Each on a key of its own, through the leader's mount.
+Each writer has its own key and writes through the leader's mount.
 
 {writers}"""
 

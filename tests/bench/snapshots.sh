@@ -57,12 +57,12 @@ with_and_without() {
     snapshots_forever &
     other_pid[snapshots]=$!
     disown
-    latency during "snapshots without a pause" $seconds
+    latency during "back-to-back snapshots" $seconds
     kill "${other_pid[snapshots]}"
     end_of "${other_pid[snapshots]}"
     unset "other_pid[snapshots]"
     taken=$(sort -u "$work/taken" | wc -l)
-    latency after "none again" $seconds
+    latency after "no snapshot, afterwards" $seconds
 }
 
 catching_up() {
@@ -131,15 +131,15 @@ memory
 tee "$out/snapshots.md" <<MD
 ## Snapshots
 
-Four writers that overwrite random ones of $keys keys, through the leader; times in microseconds.
+Four writers overwrite random keys out of $keys, through the leader. Times are in microseconds.
 
 | | writes/s | p50 | p99 | max |
 | --- | ---: | ---: | ---: | ---: |
 $rows
-A snapshot of it is $(mb "$snapshot_bytes") MB; $taken were taken in those $seconds s. The node that caught up had
-missed $writes writes and was level after $caught_up_s s, $by.
+A snapshot of this state is $(mb "$snapshot_bytes") MB; $taken were taken in $seconds s. The lagging node had
+missed $writes writes and caught up in $caught_up_s s, $by.
 
-Resident memory: $empty MB of empty nodes; $resident MB with a state of $gib GiB in values of 64 KiB, and
-at most $peaks MB while it was written at $fill_rate MiB/s; at most $fetched MB until a fourth node (the last
-figure) had fetched it.
+Resident memory per node was $empty MB when empty, and $resident MB with $gib GiB of 64 KiB values. It
+peaked at $peaks MB while that state was written at $fill_rate MiB/s, and at $fetched MB while a fourth node (the last
+figure) fetched it.
 MD

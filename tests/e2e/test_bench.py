@@ -249,11 +249,11 @@ def test_the_page_is_made_of_what_was_measured(top, no_plots):
     assert "2 cores of abacus" in text and "16 of 17 are met" in text
     assert "| overwrite 16 B, one client, leader, p50 | 450 us | etcd's put: 1000 | 0.45 |" in text
     assert "| ≤ 0.45 | pass |" in text and "| ≤ 1 | pass |" in text
-    assert "raftfs takes 0.45 times as long, and the first two bars below ask for 0.45 and 1 times " \
-        "as long" in " ".join(text.split())
+    assert "raftfs takes 0.45 times as long. The first two targets below correspond to 0.45 and 1 " \
+        "times that figure" in " ".join(text.split())
     rows = [line.split("|")[1].strip() for line in text.split("## Writers")[1].splitlines()
             if line.startswith("|")][2:]
     assert rows == ["1", "8", "64"]  # by number, however they were measured
-    assert "most, 2,000 writes/s, came with 64 writers" in " ".join(text.split())
-    assert "The cores are not full then" in " ".join(text.split())
+    assert "peak, 2,000 writes/s, was reached with 64 writers" in " ".join(text.split())
+    assert "CPU is not the bottleneck" in " ".join(text.split())
     assert "with 7 members a write uses 7 times the CPU" in " ".join(text.split())
