@@ -12,7 +12,7 @@ import pytest
 
 from test_manual import SOURCE, run_on_machine
 
-# Three nodes, as README starts them.
+# Three nodes on one machine.
 LOCAL = """
 mkdir -p mnt/node1 mnt/node2 mnt/node3
 raftfs -id node1 -addr 127.0.0.1:8001 mnt/node1
@@ -24,22 +24,31 @@ raftfsctl -m mnt/node3 wait
 # Machines of one network. Each node but the first has its own mounts.
 NETWORK = """
 for k in 1 2 3 4; do ip address add 10.0.0.$k/24 dev lo; done
-echo 10.0.0.4 host >>/etc/hosts
 mkdir -p /mnt/raft
-ln -s /mnt/raft mnt
 raftfs() {
     case " $* " in
     *" -id node1 "* | *" --"*) command raftfs "$@" ;;
     *) unshare --mount sh -c 'umount --lazy /mnt/raft; exec raftfs "$@"' sh "$@" ;;
     esac
 }
+await() { until grep -q "$1" "${2:-/mnt/raft}/.status"; do sleep 0.1; done; }
+stop_node1() { umount /mnt/raft && flock /var/lib/raftfs/node1/lock true; }
 """
-FOUND = "raftfs -id node1 -addr 10.0.0.1:8001 /mnt/raft\n"
-JOIN = """
-raftfs -id node2 -addr 10.0.0.2:8001 -join 10.0.0.1:8001 /mnt/raft
-raftfs -id node3 -addr 10.0.0.3:8001 -join 10.0.0.1:8001 /mnt/raft
+ONE = NETWORK + """
+raftfs --new-key >/etc/raftfs/key
+raftfs -key /etc/raftfs/key -id node1 -addr 10.0.0.1:8001 /mnt/raft
 raftfsctl wait
 """
+THREE = ONE + """
+for k in 2 3; do
+    /run/bin/raftfs -f -key /etc/raftfs/key -id node$k -addr 10.0.0.$k:8001 -join 10.0.0.1:8001 \\
+        -nomount &
+    pid[k]=$!
+done
+await "quorum: yes 3/3"
+await "health: ok"
+"""
+IN_MOUNT = ONE + "cd /mnt/raft\n"
 
 SCRIPTS = {
     "README.md": {
@@ -57,75 +66,115 @@ SCRIPTS = {
             printf '#!/bin/sh\\necho installed\\n' >/run/bin/dpkg-query
             chmod +x /run/bin/dpkg-query
             BLOCK 0
-            examples/quickstart.sh down
-            mkdir -p mnt/node1 mnt/node2 mnt/node3
-            BLOCK 1
+            grep serves quickstart/node3.log
+            """,
+        "Start a cluster": """
+            BLOCK 0
             echo value >mnt/node1/key
+            until grep "quorum: yes 3/3" mnt/node1/.status; do sleep 0.1; done
             grep value mnt/node3/key
-            """,
-        "What it promises": """
-            mkdir -p mnt/node1
-            BLOCK 0
             grep "access: nodes with a key" mnt/node1/.status
-            """,
-        "Running it": LOCAL + """
-            cd mnt/node1
-            ln -s .. mnt
-            BLOCK 0
+            BLOCK 1
+            test -s backup.db
             """,
     },
     "docs/running.md": {
         "Starting nodes": NETWORK + """
+            BLOCK 0
+            BLOCK 1
+            await "quorum: yes 3/3"
+            """,
+        "A tie-breaker node": ONE + """
             raftfsctl() { until command raftfsctl "$@"; do sleep 0.1; done; } # until all is well
             BLOCK 0
-            BLOCK 1
-            grep "quorum: yes 3/3" /mnt/raft/.status
+            await "quorum: yes 2/2"
             """,
-        "A key for the cluster": NETWORK + "BLOCK 0",
-        "Looking after it": NETWORK + FOUND + JOIN + """
+        "Administration": THREE + """
             BLOCK 0
-            raftfs -id node4 -addr host:8004 -join host:1 -nomount
             BLOCK 1
             """,
-        "Watching": NETWORK + FOUND + """
+        "Changing members": THREE + """
+            raftfs -key /etc/raftfs/key -id node4 -addr 10.0.0.4:8001 -join 10.0.0.4:1 -nomount
+            BLOCK 0
+            BLOCK 1
+            test "$(ls /mnt/raft/.raft/members | xargs)" = "node1 node2"
+            """,
+        "Replacing or moving a node": THREE + """
+            kill -9 "${pid[3]}"
+            wait "${pid[3]}" || rm -r /var/lib/raftfs/node3
+            await "node3 at .* cannot be reached"
+            BLOCK 0
+            await "health: ok"
+            await "quorum: yes 3/3"
+            BLOCK 1
+            await "member.node4: 10.0.0.4:8001 voter"
+            await "quorum: yes 3/3"
+            """,
+        "Monitoring": ONE + """
             mkdir -p /var/lib/prometheus/node-exporter
             BLOCK 0
             grep raftfs_info /var/lib/prometheus/node-exporter/raftfs.prom
             """,
-        "Files that expire": NETWORK + FOUND + """
-            cd /mnt/raft
-            echo value >key
+        "Backup and restore": ONE + """
+            echo value >/mnt/raft/key
             BLOCK 0
-            BLOCK 1
-            getfattr -n user.raftfs.ttl key
-            ls services/web | grep "$(hostname)"
-            """,
-        "Bringing back what was there before": NETWORK + FOUND + """
-            mkdir mnt/etc
-            echo value >mnt/etc/app.conf
-            echo >mnt/.raft/snapshot
-            touch -d 2026-12-18T09:00:00Z /var/lib/raftfs/node1/snapshots/*.db
-            echo later >mnt/key
-            echo >mnt/.raft/snapshot
-            BLOCK 0
-            """,
-        "Snapshots, backup and restore": NETWORK + FOUND + """
-            ln -s /var/lib/raftfs/node1 DIR
-            echo value >mnt/key
-            raftfsctl backup backup.db
-            cp backup.db DIR/snapshots/3-10012.db
-            BLOCK 0
-            umount /mnt/raft
-            flock DIR/lock true # until it has ended
+            echo later >/mnt/raft/key
+            stop_node1
             BLOCK 1
             BLOCK 2
+            await "quorum: yes 2/2"
+            grep value /mnt/raft/key
+            """,
+        "Snapshots": ONE + """
+            echo value >/mnt/raft/key
+            raftfsctl backup backup.db
+            {
+            BLOCK 0
+            } | grep "key|value"
+            """,
+    },
+    "docs/troubleshooting.md": {
+        "Recovering from a lost majority": THREE + """
+            echo value >/mnt/raft/key
+            kill -9 "${pid[@]}"
+            await "quorum: no"
+            BLOCK 0
+            stop_node1
+            BLOCK 1
+            await "quorum: yes 1/1"
+            grep value /mnt/raft/key
+            """,
+    },
+    "docs/recipes.md": {
+        "Compare-and-set": IN_MOUNT + """
+            BLOCK 0
+            grep -x 5433 port
+            BLOCK 1
+            grep "$(hostname)" owner
+            """,
+        "Files that expire": IN_MOUNT + """
+            BLOCK 0
+            getfattr -n user.raftfs.ttl key
+            """,
+        "Service discovery": IN_MOUNT + """
+            BLOCK 0
+            getfattr -n user.raftfs.lease "services/web/$(hostname)"
+            """,
+        "Undoing a mistake": IN_MOUNT + """
+            mkdir etc
+            echo value >etc/app.conf
+            echo >.raft/snapshot
+            touch -d 2026-12-18T09:00:00Z /var/lib/raftfs/node1/snapshots/*.db
+            echo later >key
+            echo >.raft/snapshot
+            BLOCK 0
             """,
     },
 }
 
 # What tests/package.sh does, and what takes long, or is this.
 ELSEWHERE = {
-    "README.md": ["Test", "Measure"],
+    "README.md": ["Test", "Install"],
     "docs/running.md": ["Installing"],
     "docs/performance.md": ["How to repeat it"],
 }
