@@ -279,7 +279,7 @@ def test_changes_of_a_path(three):
     with watch(one.path("conf d")) as lines:
         while not select.select([lines.stdout], [], [], 0.1)[0]:
             one.shell("echo v > 'conf d/probe'")
-        two.shell("echo v > other; echo v > 'conf d/sites/a'; rm other; mv 'conf d' gone")
+        two.shell("echo v > other; : > 'conf d/sites/a'; rm other; mv 'conf d' gone")
         seen = [""]
         while not seen[-1].startswith("moved_from"):
             seen.append(lines.stdout.readline().split(" ", 1)[1])

@@ -174,7 +174,8 @@ def test_only_paths_that_one_could_list(three):
     os.chmod(three.top, 0o755)
     one.shell("mkdir -m 700 secret; mkdir -p -m 755 open secret/deep; chmod 755 .")
     with reading(one, user=NOBODY) as reader, reading(one) as roots:
-        one.shell("echo v > secret/key; echo v > secret/deep/key; echo v > open/key")
+        # One event each: a write that comes late after its open(2) would be a second one.
+        one.shell(": > secret/key; : > secret/deep/key; : > open/key")
         assert reader.events(1) == ["create node1 /open/key"]
         assert roots.events(3)[0] == "create node1 /secret/key"
         one.shell("chmod 711 secret; echo w > secret/deep/key; chmod 755 secret; echo v > secret/x")

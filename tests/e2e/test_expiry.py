@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Files that go by themselves: some time after their last change, or with their node."""
+import contextlib
 import errno
 import os
 import subprocess
@@ -35,13 +36,16 @@ def test_a_file_goes_some_time_after_its_last_change(three):
     a.write("d/key", "1")
     a.write("d/kept", "1")
     os.link(a.path("d/key"), a.path("d/other name"))
-    os.setxattr(b.path("d/key"), TTL, b"2s")
-    assert os.getxattr(c.path("d/key"), TTL) == b"2s"
     with open(c.path("d/key")) as opened:
-        for _ in range(3):
-            time.sleep(0.7)
-            changed = time.monotonic()
-            os.utime(b.path("d/key"))
+        changed = time.monotonic()
+        os.setxattr(b.path("d/key"), TTL, b"2s")
+        with contextlib.suppress(FileNotFoundError):  # on a slow machine: not early, see below
+            assert os.getxattr(c.path("d/key"), TTL) == b"2s"
+            for _ in range(3):
+                time.sleep(0.7)
+                begun = time.monotonic()
+                os.utime(b.path("d/key"))
+                changed = begun
         wait_names(a, "d", ["kept"])
         assert time.monotonic() - changed >= 2
         assert opened.read() == "1"

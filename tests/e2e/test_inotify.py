@@ -299,7 +299,7 @@ def children(pid):
     with open(f"/proc/{pid}/task/{pid}/children") as f:
         main = f.read().split()
     for task in os.listdir(f"/proc/{pid}/task"):
-        with open(f"/proc/{pid}/task/{task}/children") as f:
+        with contextlib.suppress(FileNotFoundError), open(f"/proc/{pid}/task/{task}/children") as f:
             main += f.read().split()
     return {int(child) for child in main}
 
@@ -311,7 +311,7 @@ def test_a_killed_daemon_leaves_nothing(three):
                               cwd=there.mount, stderr=subprocess.DEVNULL)
     try:
         with Watcher(here.path("dir")) as watcher:
-            watcher.wait(("create", "9"))
+            watcher.wait(("close_write", "9"))  # its creation may have come before the watch
             (repeater,) = children(here.process.pid)
             pidfd = os.pidfd_open(repeater)
             here.kill()

@@ -156,8 +156,8 @@ def test_a_wait_ends_with_the_lock_or_a_signal(three):
             def on_alarm(*_):
                 raise InterruptedError
             before = signal.signal(signal.SIGALRM, on_alarm)
-            signal.setitimer(signal.ITIMER_REAL, 0.2)
             with pytest.raises(InterruptedError):
+                signal.setitimer(signal.ITIMER_REAL, 0.2)
                 fcntl.flock(fd, fcntl.LOCK_EX)
             signal.signal(signal.SIGALRM, before)
         assert waits.poll() is None

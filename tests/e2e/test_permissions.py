@@ -150,8 +150,8 @@ def test_a_file_opened_just_before_it_was_closed_shows_nothing_newer(cluster):
         os.chmod(a.path("dir"), 0o755)
         a.write("dir/file", "public")
         cluster.wait_equal()
-        user.say("open")
         begun = time.monotonic()
+        user.say("open")
         assert user.hear() == "open"
         os.chmod(a.path("dir"), 0o700)
         a.write("dir/file", "secret")

@@ -75,6 +75,9 @@ def test_own_changes_at_once(three):
 
 def test_changes_of_others_soon(three):
     a, b, c = three.nodes
+    os.utime(a.mount)  # what an earlier test changed may not be shown yet
+    for node in b, c:
+        node.wait("the root's new time", lambda _: look(node).st_ctime_ns == look(a).st_ctime_ns)
     for k in range(ROUNDS):
         before = [look(n) for n in (b, c)]
         os.mkdir(a.path(f"d{k}"))

@@ -53,7 +53,7 @@ class Reader(threading.Thread):
     """Reads the key on a node all the time, until it is the new value."""
 
     def __init__(self, node, key):
-        super().__init__()
+        super().__init__(daemon=True)
         self.node, self.key, self.seen = node, key, set()
         self.start()
 

@@ -205,6 +205,9 @@ def counts(node):
 
 
 def test_many_are_kept_and_thinned_out(cluster):
+    left_s = -time.time() % HOUR_S
+    if left_s < PATIENCE_S:  # which snapshots are kept changes on the hour
+        time.sleep(left_s)
     cluster.start(1, ["-o", "keep=40h"])
     (node,) = cluster.nodes
     for i in range(50):

@@ -15,6 +15,7 @@ static struct timers timers;
 static bool reads_all; /* in the call that asks for it */
 static unsigned asked;
 static unsigned expired;
+static struct timer *last_expired;
 
 static void read_requests(void *ctx)
 {
@@ -27,6 +28,7 @@ static void read_requests(void *ctx)
 static void on_expired(struct timer *timer)
 {
     assert_false(timer_runs(timer));
+    last_expired = timer;
     expired++;
 }
 
@@ -64,15 +66,15 @@ static void they_expire_in_the_order_of_their_deadlines(void **state)
 {
     (void)state;
     struct timer second = {.expired = on_expired}, first = second, stopped = second;
-    timer_start(&timers, &second, TIMER_20_MS);
-    timer_start(&timers, &first, TIMER_10_MS);
+    do { /* again if this process was held up in between */
+        timer_start(&timers, &second, TIMER_20_MS);
+        timer_start(&timers, &first, TIMER_10_MS);
+    } while (first.due_us >= second.due_us);
     timer_start(&timers, &stopped, TIMER_NOW);
     timer_stop(&stopped);
     timer_stop(&stopped);
-    turn_until(&expired, 1);
-    assert_false(timer_runs(&first));
-    assert_true(timer_runs(&second));
-    turn_until(&expired, 2);
+    turn_until(&expired, 2); /* a late loop finds both due */
+    assert_ptr_equal(last_expired, &second);
     assert_int_equal(asked, 0);
 }
 
