@@ -25,14 +25,14 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.member }} lacks {{ $value }} changes"
+          summary: "{{ $labels.member }} is {{ $value }} entries behind"
 
       - alert: RaftfsNodeGone
         expr: raftfs_info offset 10m unless on (cluster, node) raftfs_info
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.node }} tells nothing any more: is it mounted?"
+          summary: "{{ $labels.node }} has stopped reporting: is it mounted?"
 
       - alert: RaftfsDiskStalled
         expr: raftfs_disk_stalled == 1
@@ -40,14 +40,14 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: A write to the disk of {{ $labels.node }} does not end
+          summary: The disk of {{ $labels.node }} is stalled
 
       - alert: RaftfsDiskFull
         expr: raftfs_disk_full == 1
         labels:
           severity: critical
         annotations:
-          summary: The disk of {{ $labels.node }} has no room for changes
+          summary: The disk of {{ $labels.node }} is full
 
       - alert: RaftfsDiskFillsUp
         expr: raftfs_disk_free_bytes / raftfs_disk_size_bytes < 0.1
@@ -63,14 +63,14 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: One write in a hundred takes the disk of {{ $labels.node }} {{ $value | humanizeDuration }}
+          summary: The p99 log write latency of {{ $labels.node }} is {{ $value | humanizeDuration }}
 
       - alert: RaftfsManyElections
         expr: max by (cluster) (increase(raftfs_elections_total[15m])) > 5
         labels:
           severity: warning
         annotations:
-          summary: Leaders of cluster {{ $labels.cluster }} do not last; look at its network and disks
+          summary: Cluster {{ $labels.cluster }} changes leaders often; check its network and disks
 
       - alert: RaftfsFailures
         expr: increase(raftfs_fuse_failures_total[5m]) > 0
@@ -85,4 +85,4 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.node }} has something to look at: see the health line of its .status"
+          summary: "{{ $labels.node }} is unhealthy: see the health line of its .status"

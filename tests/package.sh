@@ -84,6 +84,7 @@ raftfs --new-key >/etc/raftfs/key
 for k in 1 2 3; do /root/systemctl.py start raftfs@node$k; done
 echo value >/mnt/node1/key
 grep -qx value /mnt/node3/key
+ls /usr/share/doc/raftfs/{README.md,docs/{running.md,troubleshooting.md,performance/peers.svg}}
 
 echo "raftfs /mnt/node4 raftfs _netdev,id=node4,addr=127.0.0.1:8004,join=127.0.0.1:8001,key=/etc/raftfs/key" >>/etc/fstab
 mkdir /mnt/node4
