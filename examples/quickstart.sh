@@ -124,14 +124,14 @@ up() {
     wait_for 20 "the return of $leader" sees_quorum "${leader#node}" 3
     run "cat $leader/test-key"
 
-    say "The cluster is up. Go on with"
+    say "The cluster is up. Try"
     cat <<TEXT
     cd $dir
     echo hello > node1/greeting; cat node3/greeting
     watch -n 0.2 cat node2/.status
-stop it with
+Stop it with
     ${RAFTFS_QUICKSTART:+RAFTFS_QUICKSTART=$dir }$top/examples/quickstart.sh down
-and see what the nodes say in $dir/node1.log, node2.log, node3.log.
+The logs are $dir/node1.log, node2.log and node3.log.
 TEXT
 }
 

@@ -32,6 +32,11 @@ def test_each_line_has_utc_time_and_level(cluster):
         assert abs(now - datetime.datetime.fromisoformat(match[1])) < datetime.timedelta(hours=1)
 
 
+def test_a_joining_node_lists_itself(cluster):
+    cluster.start(2)
+    cluster.nodes[1].hear("the members are now node1, node2")
+
+
 def test_sigusr1_toggles_debug_lines(cluster):
     cluster.start(2)
     one, two = cluster.nodes

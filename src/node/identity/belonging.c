@@ -61,7 +61,7 @@ void node_adopt_config(struct node *n, const struct buf *encoded)
             n->dir.state = DATADIR_MEMBER;
         if (joins && !n->closing)
             raft_driver_join_stop(n->driver);
-        if (changed)
+        if (joins || changed)
             report_members(config);
         if (joins || changed)
             node_file_identity(n);

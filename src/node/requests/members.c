@@ -233,8 +233,8 @@ static const char *explain(const struct members *m, int status)
 {
     switch (status) {
     case -EINVAL:
-        return "write an address, voter or nonvoter, or both; a new member needs an address, and a "
-               "name of letters, digits, '.', '_' and '-'";
+        return "invalid name, address or role: give HOST:PORT, voter or nonvoter, or both; a new "
+               "member needs an address, and a name of letters, digits, '.', '_' and '-'";
     case -EBUSY:
         return "the reachable voters would no longer be a majority";
     case -ENOSPC:

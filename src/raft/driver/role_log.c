@@ -18,7 +18,7 @@ static const char *const role_names[] = {[RAFT_FOLLOWER] = "follower",
 static const char *name_of(const struct raft_driver *d, raft_id id)
 {
     const struct raft_member *member = raft_config_find(raft_config(d->core, NULL), id);
-    return member ? member->name : "an unknown node";
+    return member ? member->name : "(name unknown)";
 }
 
 static const char *message_cause(const struct raft_msg *msg, enum raft_role role)
