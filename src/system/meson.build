@@ -11,7 +11,7 @@ install_data('completion/_raftfsctl',
   install_dir: get_option('datadir') / 'zsh/vendor-completions')
 install_man('../../docs/man/raftfs.8', '../../docs/man/raftfsctl.1', '../../docs/man/raftfs-files.7')
 docdir = get_option('datadir') / 'doc/raftfs'
-install_data('../../README.md', install_dir: docdir)
+install_data('../../README.md', '../../CONTRIBUTING.md', install_dir: docdir)
 install_subdir('../../docs', install_dir: docdir)
 foreach alias : ['mount.raftfs.8', 'mount.fuse.raftfs.8']
   install_symlink(alias, pointing_to: 'raftfs.8', install_dir: get_option('mandir') / 'man8')
