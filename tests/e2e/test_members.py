@@ -59,6 +59,20 @@ def test_a_node_removes_itself(three):
     hears_that_it_is_out(gone)
 
 
+def test_a_dead_nonvoter_is_not_promoted(cluster):
+    voter, nonvoter = cluster.add(), cluster.add()
+    voter.start(options=["-o", "timeout=1"])
+    nonvoter.start(join=voter.address, options=["-nonvoter"])
+    until_done(lambda: nonvoter.write("k", "v"))
+    nonvoter.pause()  # its connections stay, as when its machine dies
+    fails_with(errno.ETIMEDOUT, order, voter, nonvoter.name, "voter")
+    assert voter.status()["quorum"] == "yes 1/1"
+    until_done(lambda: voter.write("k", "still writable"))
+    nonvoter.resume()
+    until_done(lambda: order(voter, nonvoter.name, "voter"))
+    cluster.wait_whole()
+
+
 def test_roles_change(three):
     leader = three.leader()
     asked, changed = three.others(leader)

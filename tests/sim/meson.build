@@ -19,6 +19,10 @@ sanitize = get_option('b_sanitize')
 sanitized = sanitize != 'none'
 test('sim-seeds', raft_sim, args: ['--seeds', sanitized ? '1-1000' : '1-10000'],
   suite: 'sim', timeout: 600)
+# Seeds that once failed: a dead learner was promoted; a learner had a very long log to copy.
+foreach seed : ['7412', '5006348']
+  test('sim-seed-' + seed, raft_sim, args: ['--seed', seed], suite: 'sim')
+endforeach
 test('sim-slow', raft_sim, args: ['--slow', sanitized ? '1-5' : '1-50'],
   suite: 'sim', timeout: 600)
 test('sim-replay', raft_sim, args: ['--same', sanitized ? '1-50' : '1-200'],

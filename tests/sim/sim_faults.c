@@ -316,7 +316,7 @@ static void change_member(struct sim_world *w, struct sim_slot *leader,
     uint64_t dice = sim_below(&w->rng, 10);
     if ((wiped || dice < 4) && can_spare(w, config, m.id)) {
         sim_change(w, leader, RAFT_CHANGE_REMOVE, &m);
-    } else if (dice < 6 && keeps_its_disk(&(struct lasting){.world = w}, m.id)) {
+    } else if (dice < 6 && !wiped) {
         sim_change(w, leader, RAFT_CHANGE_PROMOTE, &m);
     } else if (dice < 8 && can_spare(w, config, m.id)) {
         sim_change(w, leader, RAFT_CHANGE_DEMOTE, &m);

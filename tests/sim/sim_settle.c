@@ -32,9 +32,19 @@ enum {
 /* NULL if the cluster is as it should be, else what is missing. */
 typedef const char *(*sim_goal)(struct sim_world *w);
 
+/* The leader may hold far more than was committed when the phase began, and all must be copied. */
+static uint32_t busy_timeouts(const struct sim_world *w)
+{
+    uint64_t longest = 0;
+    for (uint32_t i = 0; i < w->swarm.slots; i++)
+        if (w->slots[i].role == RAFT_LEADER && w->slots[i].node.log.last > longest)
+            longest = w->slots[i].node.log.last;
+    return BUSY_TIMEOUTS * (uint32_t)(longest > BUSY_ENTRIES ? longest / BUSY_ENTRIES : 1);
+}
+
 static bool sooner_or_later(struct sim_world *w, sim_goal goal)
 {
-    uint32_t timeouts = w->busy ? BUSY_TIMEOUTS : TIMEOUTS;
+    uint32_t timeouts = w->busy ? busy_timeouts(w) : TIMEOUTS;
     uint64_t deadline_us = w->now_us + timeouts * 2 * (uint64_t)w->swarm.election_us;
     uint64_t last_step = w->steps + MAX_STEPS;
     const char *missing;

@@ -12,7 +12,8 @@
  *
  * A wiped node comes back under its old name with another id, and replaces what it was: it comes in
  * as a learner, and when it has caught up a joint configuration exchanges the two. So there is
- * never a voter more, which could not be lost, nor one less, which might be needed.
+ * never a voter more, which could not be lost, nor one less, which might be needed. Only a full
+ * configuration has no slot for that: there the old voter is removed first.
  */
 #include <string.h>
 
@@ -150,10 +151,13 @@ static bool replace_member(struct raft_config *c, const struct raft_member *m, r
     if (waiting)
         erase(c, waiting);
     old = find(c, replaces);
-    if (!old->voter)
+    if (!old->voter) {
         erase(c, old);
-    if (c->count == RAFT_MAX_MEMBERS)
-        return false;
+    } else if (c->count == RAFT_MAX_MEMBERS) {
+        erase(c, old);
+        new.promote = true;
+        new.replaces = 0;
+    }
     c->members[c->count++] = new;
     return true;
 }
@@ -286,13 +290,21 @@ static bool leave_joint(struct raft_config *c)
     return true;
 }
 
+/*
+ * It must have stored the configuration that asks for this: recent contact says nothing of a node
+ * that died, or lost its log, just before the request.
+ */
+static bool is_ready_to_vote(const struct raft *r, const struct progress *p)
+{
+    return p->caught_up && p->match >= r->config_index && answers(r, p->id);
+}
+
 static bool promote_one(struct raft *r, struct raft_config *c)
 {
     if (count_voters(c) >= RAFT_MAX_VOTERS)
         return false;
     for (uint32_t i = 0; i < c->count; i++) {
-        if (c->members[i].promote && !c->members[i].voter && r->peers[i].caught_up &&
-            answers(r, c->members[i].id)) {
+        if (c->members[i].promote && !c->members[i].voter && is_ready_to_vote(r, &r->peers[i])) {
             c->members[i].voter = true;
             c->members[i].promote = false;
             return true;
@@ -323,7 +335,7 @@ static bool exchange_one(struct raft *r, struct raft_config *c)
 {
     for (uint32_t i = 0; i < c->count; i++) {
         raft_id id = c->members[i].id;
-        if (c->members[i].replaces == 0 || !r->peers[i].caught_up || !answers(r, id))
+        if (c->members[i].replaces == 0 || !is_ready_to_vote(r, &r->peers[i]))
             continue;
         exchange(c, id);
         return true;

@@ -2,6 +2,8 @@
 /* A member that comes back under another id takes the place of what it was. */
 #include "rig.h"
 
+#include <stdio.h>
+
 static void change(struct rig *g, enum raft_change_kind kind, raft_id id, raft_id replaces)
 {
     struct raft_event e = {.kind = RAFT_CHANGE, .change = {.kind = kind, .replaces = replaces}};
@@ -79,6 +81,31 @@ static void a_voter_is_replaced_in_one_joint_step(void **state)
     change(&g, RAFT_CHANGE_REPLACE, 4, 3); /* asked again */
     assert_int_equal(g.out->refusal, RAFT_ACCEPTED);
     assert_int_equal(g.out->write.id, 0);
+    rig_stop(&g);
+}
+
+static void a_voter_is_replaced_in_a_full_configuration(void **state)
+{
+    (void)state;
+    struct rig g;
+    rig_start(&g, 0, 10, "vvv");
+    rig_lead(&g);
+    for (raft_id id = 100; raft_config(g.core, NULL)->count < RAFT_MAX_MEMBERS; id++) {
+        struct raft_event e = {.kind = RAFT_CHANGE, .change = {.kind = RAFT_CHANGE_ADD}};
+        e.change.member = (struct raft_member){.id = id, .address = "host:9"};
+        snprintf(e.change.member.name, sizeof(e.change.member.name), "n%d", (int)id);
+        rig_step(&g, e);
+        assert_int_equal(g.out->refusal, RAFT_ACCEPTED);
+        commit(&g);
+    }
+    change(&g, RAFT_CHANGE_REPLACE, 4, 3);
+    assert_int_equal(g.out->refusal, RAFT_ACCEPTED);
+    commit(&g);
+    catch_up(&g, 4);
+    const struct raft_config *c = raft_config(g.core, NULL);
+    assert_int_equal(c->count, RAFT_MAX_MEMBERS);
+    assert_null(raft_config_find(c, 3));
+    assert_true(raft_config_find(c, 4)->voter);
     rig_stop(&g);
 }
 
@@ -219,6 +246,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_voter_is_replaced_in_one_joint_step),
+        cmocka_unit_test(a_voter_is_replaced_in_a_full_configuration),
         cmocka_unit_test(a_learner_is_replaced_at_once),
         cmocka_unit_test(wiped_again_on_the_way_back),
         cmocka_unit_test(what_is_removed_meanwhile),
