@@ -12,6 +12,7 @@
 #include "fuse/mount.h"
 #include "node/applier.h"
 #include "node/identity/filing.h"
+#include "node/identity/gaps.h"
 #include "node/identity/joining.h"
 #include "node/identity/starts.h"
 #include "node/node.h"
@@ -109,6 +110,7 @@ struct node {
     atomic_int fault;        /* enum node_fault */
     struct starts starts;
     uint64_t last_start; /* before this one, as the directory knows it */
+    struct gaps gaps;    /* including the one before this start; constant once loaded */
     bool served;
 
     struct raft_config config; /* the one applied last; what follows is event_lines.c's, too */

@@ -135,6 +135,31 @@ def test_one_of_two(cluster):
     assert all(has_keys(n, 51) for n in cluster.nodes)
 
 
+@pytest.mark.parametrize("starts", [1, 3])
+def test_the_only_voter_hears_of_it_late(cluster, starts):
+    """It leads at once, and has taken writes by the time that its nonvoter connects."""
+    voter, nonvoter = cluster.add(), cluster.add()
+    voter.start()
+    nonvoter.start(join=voter.address, options=["-nonvoter"])
+    write_until_done(nonvoter, "k", "older")
+    copy_of(voter)
+    write_until_done(voter, "k", "old")
+    assert until_done(lambda: nonvoter.read("k")) == "old"
+    nonvoter.stop()
+    put_back(voter)
+    for i in range(starts):
+        if i:
+            voter.stop()
+        voter.restart()
+        write_until_done(voter, "k", "new")
+    nonvoter.restart()
+    voter.hear("knows a later start")
+    voter.hear("waits until a majority agrees")
+    assert not os.path.ismount(voter.mount)
+    assert not os.path.exists(f"{voter.data}/corrupt-1")
+    assert nonvoter.read(".raft/local/k") == "old"
+
+
 def test_the_one_that_has_what_the_others_lost_keeps_it(three):
     node, *others = three.nodes
     copy_of(*others)  # at one moment: neither copy knows a later start of the other

@@ -13,6 +13,8 @@ static void write_copy(uv_work_t *work)
 {
     struct node *n = work->data;
     struct filing *f = &n->filing;
+    if (f->counts)
+        gaps_save(&n->gaps, f->copy.path);
     f->status = f->counts ? datadir_count_start(&f->copy) : datadir_save(&f->copy);
 }
 

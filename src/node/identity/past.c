@@ -7,7 +7,8 @@
  * Two things prove that: what the core sees (core/amnesia.c), and a start of this node that the
  * cluster's sessions know and DIR/identity does not. The others say with their greeting which start
  * they know, so it is heard before anything else. A start is put on file only once the cluster has
- * a leader, that is, behind these greetings: otherwise a second start would hide the proof.
+ * a leader, that is, behind these greetings: otherwise a second start would hide the proof. The
+ * only voter leads without any handshake, so the proof may come later: gaps.h keeps it valid.
  *
  * Such a node starts over (damage.h). One whose committed entries the leader lacks does not: it may
  * be the last to have them.
@@ -26,6 +27,8 @@ void node_load_starts(struct node *n)
     /* An identity alone that was put back is no loss: the store knows better. */
     uint64_t stored = starts_last(&n->starts, n->dir.identity.id);
     n->last_start = stored > n->dir.boot ? stored : n->dir.boot;
+    gaps_load(&n->gaps, n->dir.path, n->dir.identity.id);
+    gaps_add(&n->gaps, n->last_start, n->dir.start);
 }
 
 uint64_t node_known_start(void *ctx, raft_id peer)
@@ -38,6 +41,8 @@ uint64_t node_known_start(void *ctx, raft_id peer)
 bool node_is_known_start(void *ctx, uint64_t start)
 {
     struct node *n = ctx;
+    if (gaps_contain(&n->gaps, start))
+        return false;
     return start <= n->last_start || start == n->dir.start || changes_session(n->changes) != 0;
 }
 
