@@ -61,6 +61,9 @@ void mount_event(struct mount *mount, struct event *event);
 /* The store tells no events any more: the next READ starts them again. Likewise. */
 void mount_events_missed(struct mount *mount);
 
+/* Invalidates .raft/snapshots/NAME, so that the kernel forgets its inodes. Any thread. */
+void mount_snapshot_removed(struct mount *mount, const char *name);
+
 /*
  * What a batch has touched (store_options): before queries see it the kernel forgets permissions
  * that are others then, and afterwards all of it. Any thread, which waits for nothing.

@@ -312,3 +312,19 @@ def test_keep_says_what_it_wants(cluster):
         r = subprocess.run([node.program, "-o", f"keep={bad}", node.mount], capture_output=True,
                            text=True, check=False)
         assert r.returncode == 2 and f"-o keep={bad}: " in r.stderr and "24h+7d+4w" in r.stderr, r
+
+
+def test_reading_from_more_snapshots_than_there_are_tree_numbers(cluster):
+    """The kernel keeps the inodes of a removed snapshot, and so its number, unless it is told."""
+    cluster.start(1)
+    node = cluster.nodes[0]
+    previous = None
+    for i in range(300):
+        node.write("k", str(i))
+        take(node)
+        if previous:
+            assert node.read(f"{TOP}/{previous}/k") == str(i - 1)
+        # Names are seconds: these would repeat, which also makes the kernel forget.
+        second = 1_000_000_000 + i
+        os.utime(newest(node)["file"], (second, second))
+        previous = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(second))

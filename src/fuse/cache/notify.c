@@ -204,6 +204,17 @@ void mount_touched(struct mount *m, const struct store_touched *items, uint32_t 
         take_back_root(m);
 }
 
+void mount_snapshot_removed(struct mount *m, const char *name)
+{
+    struct notifier *n = &m->notifier;
+    struct store_touched item = {.dir = NODEID_SNAPSHOTS, .name_bytes = (uint8_t)strlen(name)};
+    memcpy(item.name, name, item.name_bytes);
+    pthread_mutex_lock(&n->lock);
+    append(n, &item);
+    pthread_cond_signal(&n->added);
+    pthread_mutex_unlock(&n->lock);
+}
+
 void mount_tree_replaced(struct mount *m)
 {
     struct notifier *n = &m->notifier;

@@ -28,6 +28,15 @@ static void on_wake(void *ctx)
     node_wake(n);
 }
 
+/* The snapshot thread. */
+static void on_removed(void *ctx, const char *name)
+{
+    struct node *n = ctx;
+    struct mount *mount = n->mount;
+    if (mount)
+        mount_snapshot_removed(mount, name);
+}
+
 static void on_missing(void *ctx, uint64_t min_index)
 {
     struct node *n = ctx;
@@ -125,6 +134,7 @@ int node_open_snapshots(struct node *n)
                                                       .entries = n->options->snapshot_entries,
                                                       .keeping = n->options->keeping,
                                                       .ctx = n,
+                                                      .on_removed = on_removed,
                                                       .on_taken = on_wake},
                           n->why);
 }

@@ -126,6 +126,9 @@ static int look_over(const struct snapshots *s, bool again, bool short_of_room)
     if (short_of_room && count > SNAPSHOT_KEPT)
         remove_oldest(s, &all[--count]);
     history_set(s->history, all, count);
+    char name[SNAPSHOT_TIME_BYTES];
+    while (history_next_removed(s->history, name))
+        s->options.on_removed(s->options.ctx, name);
     return count;
 }
 

@@ -28,6 +28,7 @@ struct snapshots_options {
     uint64_t entries; /* one is taken after that many; 0: only when ordered */
     struct keeping keeping;
     void *ctx;
+    void (*on_removed)(void *ctx, const char *name); /* see history_next_removed() */
     void (*on_taken)(void *ctx); /* snapshots_answer() is to be called; on the snapshot thread */
 };
 

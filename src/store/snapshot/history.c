@@ -12,6 +12,7 @@ struct tree {
     struct snapshot snapshot; /* index 0: there never was one */
     char name[SNAPSHOT_TIME_BYTES];
     bool gone;
+    bool invalidated;    /* history_next_removed() has given it */
     int64_t told;        /* times that the kernel has not forgotten */
     uint32_t files;      /* open ones */
     uint32_t queries;    /* running */
@@ -209,6 +210,21 @@ void history_told(struct history *h, unsigned tree, int64_t times)
     pthread_mutex_lock(&h->lock);
     h->trees[tree].told += times;
     pthread_mutex_unlock(&h->lock);
+}
+
+bool history_next_removed(struct history *h, char name[SNAPSHOT_TIME_BYTES])
+{
+    bool found = false;
+    pthread_mutex_lock(&h->lock);
+    for (struct tree *t = h->trees; t < h->trees + HISTORY_TREES && !found; t++) {
+        found = t->gone && t->told > 0 && !t->invalidated;
+        if (found) {
+            t->invalidated = true;
+            memcpy(name, t->name, SNAPSHOT_TIME_BYTES);
+        }
+    }
+    pthread_mutex_unlock(&h->lock);
+    return found;
 }
 
 int history_find(struct history *h, const char *name)

@@ -28,6 +28,12 @@ void history_close(struct history *history); /* nobody asks any more */
 /* These snapshots are there, newest first, and no others. Waits for the disk. */
 void history_set(struct history *history, const struct snapshot *all, int count);
 
+/*
+ * Gives the name of a removed tree that the kernel still knows, once; false: there is none. Its
+ * number stays in use until the kernel is told to forget that name.
+ */
+bool history_next_removed(struct history *history, char name[SNAPSHOT_TIME_BYTES]);
+
 /* The name (snapshot_time()) and number of the k-th tree; false: there are no more. */
 bool history_entry(struct history *history, unsigned k, char name[SNAPSHOT_TIME_BYTES],
                    unsigned *tree);
