@@ -129,6 +129,7 @@ int node_open_directory(struct node *n)
     const struct node_options *o = n->options;
     node_path(n, "log", log);
     raft_log_make_room(log);
+    snapshot_set_own_cluster(n->dir.identity.cluster);
     bool unmade = n->dir.state == DATADIR_FOUNDING ||
                   (n->dir.state == DATADIR_JOINING && n->dir.identity.cluster == 0);
     int status = unmade ? make_directory(n) : open_store(n, false);

@@ -208,6 +208,53 @@ def test_mounting_over_files_warns(cluster):
                for line in node.lines), node.lines
 
 
+# ---- Snapshots ----------------------------------------------------------------------------------
+
+def compact_log(node):
+    """Afterwards a new member needs a snapshot."""
+    for i in range(60):
+        node.write("filler", str(i))
+    return take_snapshot(node)
+
+
+def test_a_snapshot_of_another_cluster_is_not_sent(cluster):
+    other, node, joiner = cluster.add(), cluster.add(), cluster.add()
+    other.start()
+    for i in range(300):
+        other.write("whose", f"the other cluster's {i}")
+    backup = take_snapshot(other)
+    node.start(options=["-o", "snapshot=5"])
+    node.write("whose", "ours")
+    compact_log(node)
+    node.stop()
+    stray = shutil.copy(backup, f"{node.data}/snapshots/backup.db")
+    node.restart()
+    joiner.start(join=node.address)
+    joiner.wait_quorum(2)
+    assert joiner.read("whose") == "ours"
+    node.hear("backup.db is ignored")
+    compact_log(node)
+    assert os.path.exists(stray)
+
+
+def test_snapshots_from_before_recover_stay_usable(cluster):
+    node, joiner = cluster.add(), cluster.add()
+    node.start(options=["-o", "snapshot=5"])
+    compact_log(node)
+    node.stop()
+    node.start(options=["-o", "snapshot=0"])
+    times = set(os.listdir(node.path(".raft/snapshots")))
+    node.stop()
+    assert recover(node).returncode == 0
+    node.restart()
+    assert times and set(os.listdir(node.path(".raft/snapshots"))) == times
+    assert node.read(f".raft/snapshots/{max(times)}/k") == "v"
+    joiner.start(join=node.address)
+    joiner.wait_quorum(2)
+    assert joiner.read("k") == "v"
+    assert not any("ignored" in line for line in node.lines + joiner.lines)
+
+
 # ---- --restore ----------------------------------------------------------------------------------
 
 def test_an_index_from_before_a_restore_is_compacted(cluster, top):

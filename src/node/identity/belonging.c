@@ -136,6 +136,7 @@ static bool adopt_cluster(struct node *n, uint64_t cluster)
     bool saved = datadir_save(&n->dir) == 0;
     if (!saved)
         n->dir.identity.cluster = 0;
+    snapshot_set_own_cluster(n->dir.identity.cluster);
     return saved;
 }
 

@@ -10,6 +10,7 @@
 #include "node/identity/keyed.h"
 #include "node/repair/offline.h"
 #include "node/repair/probe.h"
+#include "store/snapshot/snapshot.h"
 
 static int check_majority_is_lost(const struct datadir *dir, const char *key_file,
                                   char why[NODE_WHY_BYTES])
@@ -39,11 +40,15 @@ static int recover(struct datadir *dir, const char *key_file, bool force, char w
                  dir->identity.name, dir->path);
         return -EINVAL;
     }
+    char snapshots[DATADIR_PATH_BYTES];
+    snprintf(snapshots, sizeof(snapshots), "%s/snapshots", dir->path);
+    snapshot_set_own_cluster(dir->identity.cluster);
     int status = force ? 0 : check_majority_is_lost(dir, key_file, why);
     if (status == 0)
         status = offline_stand_alone(dir, false, why);
     if (status < 0)
         return status;
+    snapshot_erase_cluster(snapshots);
     dir->identity.cluster = datadir_draw();
     dir->peers[0] = '\0';
     return dir->identity.cluster ? offline_save(dir, why) : -EIO;

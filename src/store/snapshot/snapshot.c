@@ -55,7 +55,7 @@ static int copy(struct copying *c, struct sql *to, struct snapshot *out)
         return status;
     vfs_set_pace(to->db, &c->hurry);
     sqlite3_progress_handler(to->db, STEPS, on_progress, c);
-    status = schema_copy(to, c->store->path, out->id);
+    status = schema_copy(to, c->store->path, out->id, snapshot_own_cluster());
     int end = must_end(c);
     sqlite3_progress_handler(to->db, 0, NULL, NULL);
     if (c->store->shed)

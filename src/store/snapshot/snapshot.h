@@ -13,6 +13,10 @@
  * checksums of vfs.h. It belongs to no data directory (incarnation 0) and has a random id of its
  * own: two nodes that copy the same state make two different files.
  *
+ * It records its cluster's ID. A file of another cluster in the directory is never listed, and so
+ * never sent, installed or deleted. One without an ID, of an earlier release or from before
+ * --recover, is taken for this cluster's.
+ *
  * A copy must not make writers wait for the disk: it goes at the pace of pace.h. It starts over if
  * a whole other state is installed meanwhile.
  *
@@ -37,14 +41,25 @@ enum {
 #define SNAPSHOT_NEW "new"
 
 struct snapshot {
-    uint64_t id;   /* random; 0: made by a program that gave none */
-    uint64_t term; /* of the entry applied last */
+    uint64_t id;      /* random; 0: made by a program that gave none */
+    uint64_t cluster; /* 0: not recorded */
+    uint64_t term;    /* of the entry applied last */
     uint64_t index;
     uint64_t bytes;
     int64_t made_ns;    /* the file's mtime, since the epoch */
     int64_t changed_ns; /* the time of the last change in it */
     char name[SNAPSHOT_NAME_BYTES];
 };
+
+/* The cluster of this process's node; 0 until it has joined one. Any thread. */
+void snapshot_set_own_cluster(uint64_t cluster);
+uint64_t snapshot_own_cluster(void);
+
+/*
+ * Erases the own cluster's ID from its snapshots in `dir`, before that ID changes. Nothing else may
+ * be using them. A failure is logged, and leaves that file to --restore.
+ */
+void snapshot_erase_cluster(const char *dir);
 
 /*
  * Makes `dir` and removes what was left half made. The whole ones go into `out`, newest first;

@@ -3,6 +3,7 @@
 
 #include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -17,6 +18,18 @@
 #include "store/tables/schema.h"
 
 enum { NS_A_SECOND = 1000000000 };
+
+static _Atomic(uint64_t) own_cluster;
+
+void snapshot_set_own_cluster(uint64_t cluster)
+{
+    own_cluster = cluster;
+}
+
+uint64_t snapshot_own_cluster(void)
+{
+    return own_cluster;
+}
 
 void snapshot_path(char path[SNAPSHOT_PATH_BYTES], const char *dir, const char *name)
 {
@@ -35,6 +48,7 @@ static int read_rows(struct sql *sql, struct snapshot *out)
         return -EPROTO;
     tree_load_state(sql, &state);
     out->id = meta.snapshot_id;
+    out->cluster = meta.snapshot_cluster;
     out->term = state.applied_term;
     out->index = state.applied_index;
     out->changed_ns = (int64_t)state.last_stamp;
@@ -72,6 +86,20 @@ static int newest_first(const void *a, const void *b)
     return (x->index < y->index) - (x->index > y->index);
 }
 
+/* A node that is joining cannot tell yet. */
+static bool is_own(const char *path, const struct snapshot *s)
+{
+    static _Thread_local uint64_t reported_us;
+    uint64_t own = own_cluster;
+    if (s->cluster == 0 || s->cluster == own)
+        return true;
+    if (own && report_is_due(&reported_us))
+        report_warn("%s is ignored: it is a snapshot of cluster %016" PRIx64 ", not %016" PRIx64
+                    ". Move it elsewhere; raftfs --restore starts a new cluster from it",
+                    path, s->cluster, own);
+    return false;
+}
+
 int snapshot_list(const char *dir, struct snapshot out[SNAPSHOT_MOST_LISTED])
 {
     static _Thread_local uint64_t reported_us;
@@ -86,7 +114,7 @@ int snapshot_list(const char *dir, struct snapshot out[SNAPSHOT_MOST_LISTED])
         snapshot_path(path, dir, e->d_name);
         int status = snapshot_look(path, &out[count]);
         if (status == 0)
-            count++;
+            count += is_own(path, &out[count]);
         else if (status == -EMFILE || status == -ENFILE) /* which says nothing of the file */
             error = status;
         else if (status != -ENOENT && /* pushed out by a newer one meanwhile */
@@ -114,6 +142,34 @@ int snapshot_open_dir(const char *dir, struct snapshot out[SNAPSHOT_MOST_LISTED]
                  strerror(-status));
     }
     return status;
+}
+
+/* The mtime is the snapshot's time, and stays. */
+static int erase_cluster(const char *path, int64_t made_ns)
+{
+    struct sql sql;
+    int status = sql_open(&sql, path, SQLITE_OPEN_READWRITE);
+    if (status < 0)
+        return status;
+    status = sql_exec(&sql, "UPDATE snapshot SET cluster=0");
+    sql_close(&sql);
+    struct timespec time = {.tv_sec = made_ns / NS_A_SECOND, .tv_nsec = made_ns % NS_A_SECOND};
+    const struct timespec times[] = {time, time};
+    return utimensat(AT_FDCWD, path, times, 0) < 0 ? -errno : status;
+}
+
+void snapshot_erase_cluster(const char *dir)
+{
+    struct snapshot all[SNAPSHOT_MOST_LISTED];
+    char path[SNAPSHOT_PATH_BYTES];
+    int count = snapshot_list(dir, all);
+    for (int i = 0; i < count; i++) {
+        snapshot_path(path, dir, all[i].name);
+        int status = all[i].cluster ? erase_cluster(path, all[i].made_ns) : 0;
+        if (status < 0)
+            report_warn("cannot update %s: %s; only --restore can use it from now on", path,
+                        strerror(-status));
+    }
 }
 
 /* ---- Time ---- */

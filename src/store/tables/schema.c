@@ -133,12 +133,13 @@ static int attach(struct sql *sql, const char *path)
     return rc == SQLITE_DONE ? 0 : sql_error_of(sql, rc);
 }
 
-int schema_copy(struct sql *to, const char *path, uint64_t id)
+int schema_copy(struct sql *to, const char *path, uint64_t id, uint64_t cluster)
 {
-    char snapshot[128];
+    char snapshot[256];
     snprintf(snapshot, sizeof(snapshot),
-             "CREATE TABLE snapshot(id INTEGER NOT NULL); INSERT INTO snapshot VALUES(%lld)",
-             (long long)id);
+             "CREATE TABLE snapshot(id INTEGER NOT NULL, cluster INTEGER NOT NULL);"
+             "INSERT INTO snapshot VALUES(%lld, %lld)",
+             (long long)id, (long long)cluster);
     int status = schema_create(to, 0);
     if (status == 0)
         status = attach(to, path);
@@ -168,8 +169,10 @@ int schema_read_meta(struct sql *sql, struct schema_meta *meta)
         return (rc & 0xff) == SQLITE_ERROR || rc == SQLITE_DONE ? -EUCLEAN : sql_error_of(sql, rc);
     meta->format = numbers[0];
     meta->incarnation = numbers[1];
-    /* Only a snapshot has the table: that there is none is no error. */
+    /* Only a snapshot has the table, and only a recent one that column: neither is an error. */
     rc = read_row(sql, "SELECT id FROM snapshot", &meta->snapshot_id, 1);
+    if (rc == 0)
+        rc = read_row(sql, "SELECT cluster FROM snapshot", &meta->snapshot_cluster, 1);
     return rc == 0 || (rc & 0xff) == SQLITE_ERROR || rc == SQLITE_DONE ? 0 : sql_error_of(sql, rc);
 }
 

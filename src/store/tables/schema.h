@@ -55,7 +55,8 @@ int schema_create(struct sql *sql, uint64_t incarnation);
 struct schema_meta {
     uint64_t format;
     uint64_t incarnation;
-    uint64_t snapshot_id; /* 0: no snapshot */
+    uint64_t snapshot_id;      /* 0: no snapshot */
+    uint64_t snapshot_cluster; /* 0: not recorded */
 };
 
 /* 0 or a negative errno: -EUCLEAN, if it is no store at all. */
@@ -80,6 +81,6 @@ int schema_claim(struct sql *sql, uint64_t incarnation);
  * Makes the empty database `to` a snapshot with this id: what the store at `path` shows now, row by
  * row, so that it holds neither free pages nor garbage. 0 or a negative errno.
  */
-int schema_copy(struct sql *to, const char *path, uint64_t id);
+int schema_copy(struct sql *to, const char *path, uint64_t id, uint64_t cluster);
 
 #endif

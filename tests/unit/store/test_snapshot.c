@@ -206,7 +206,7 @@ static void applying_waits_for_no_copy(void **state)
     snprintf(to, sizeof(to), "%s/copy.db", dir);
     assert_int_equal(sql_open(&sql, to, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE), 0);
     sqlite3_progress_handler(sql.db, 100, apply_one, &applied);
-    assert_int_equal(schema_copy(&sql, from, 1), 0);
+    assert_int_equal(schema_copy(&sql, from, 1, 0), 0);
     sql_close(&sql);
     assert_true(applied > 50);
 }
