@@ -153,8 +153,8 @@ def test_the_only_voter_hears_of_it_late(cluster, starts):
         voter.restart()
         write_until_done(voter, "k", "new")
     nonvoter.restart()
-    voter.hear("knows a later start")
-    voter.hear("waits until a majority agrees")
+    voter.hear("has seen a later run")
+    voter.hear("waiting for a majority")
     assert not os.path.ismount(voter.mount)
     assert not os.path.exists(f"{voter.data}/corrupt-1")
     assert nonvoter.read(".raft/local/k") == "old"
@@ -162,7 +162,15 @@ def test_the_only_voter_hears_of_it_late(cluster, starts):
 
 def test_the_one_that_has_what_the_others_lost_keeps_it(three):
     node, *others = three.nodes
-    copy_of(*others)  # at one moment: neither copy knows a later start of the other
+    # Copied while they run: a later start of theirs would prove the rollback, and stop them.
+    for other in others:
+        write_until_done(other, other.name, "its start is on disk")
+    for other in others:
+        other.pause()
+    for other in others:
+        shutil.copytree(other.data, f"{other.data}.copy")
+    for other in others:
+        other.resume()
     three.wait_whole()
     write_keys(node, 20)
     three.wait_equal()
