@@ -14,6 +14,7 @@
 
 #include "absolute.h"
 #include "base/build.h"
+#include "base/duration.h"
 #include "raft/net/net.h"
 
 enum {
@@ -138,12 +139,11 @@ static int print_new_key(void)
 
 static int set_seconds(uint32_t *out_ms, const char *option, const char *value, double least)
 {
-    char *end;
-    errno = 0;
-    double seconds = strtod(value, &end);
-    if (*value == '\0' || *end != '\0' || errno || !(seconds >= least && seconds <= MOST_SECONDS))
-        return fail(OPTIONS_USAGE, "-o %s=%s: give seconds from %g to %d", option, value, least,
-                    MOST_SECONDS);
+    double seconds;
+    if (!duration_parse_option(value, &seconds) || !(seconds >= least && seconds <= MOST_SECONDS))
+        return fail(OPTIONS_USAGE,
+                    "-o %s=%s: give seconds from %g to %d, or a duration such as 1m30s", option,
+                    value, least, MOST_SECONDS);
     *out_ms = (uint32_t)(seconds * 1000);
     return OPTIONS_RUN;
 }
@@ -200,6 +200,17 @@ static bool is_for_others(const char *option)
     return strncmp(option, "x-", 2) == 0 || strncmp(option, "comment=", 8) == 0;
 }
 
+/* Generic options of mount(8) that libfuse rejects. Reading never updates an access time here. */
+static bool is_about_atime(const char *option)
+{
+    static const char *const words[] = {"relatime", "strictatime", "diratime", "lazytime"};
+    const char *word = strncmp(option, "no", 2) == 0 ? option + 2 : option;
+    for (size_t i = 0; i < sizeof(words) / sizeof(words[0]); i++)
+        if (strcmp(word, words[i]) == 0)
+            return true;
+    return false;
+}
+
 static int named_option(struct options *o, char *option);
 
 static int mount_option(struct options *o, char *option)
@@ -224,7 +235,11 @@ static int mount_option(struct options *o, char *option)
         return set_choice(&o->node.special_hidden, "special", option + 8, "visible", "hidden");
     if (strncmp(option, "log=", 4) == 0)
         return set_choice(&o->debug_log, "log", option + 4, "info", "debug");
-    if (is_for_others(option))
+    if (strcmp(option, "nonvoter") == 0) {
+        o->node.nonvoter = true;
+        return OPTIONS_RUN;
+    }
+    if (is_for_others(option) || is_about_atime(option))
         return OPTIONS_RUN;
     return named_option(o, option);
 }
@@ -251,8 +266,16 @@ static int set_name(struct options *o, const char *name)
     return OPTIONS_RUN;
 }
 
+static int reject_url(const char *option, const char *value)
+{
+    return fail(OPTIONS_USAGE, "%s '%s': give HOST:PORT, not a URL; nodes do not speak HTTP",
+                option, value);
+}
+
 static int set_address(char out[RAFT_ADDRESS_BYTES], const char *option, const char *address)
 {
+    if (strstr(address, "://"))
+        return reject_url(option, address);
     if (!raft_net_is_address(address, strlen(address)))
         return fail(OPTIONS_USAGE, "%s '%s': give HOST:PORT, such as 127.0.0.1:8001", option,
                     address);
@@ -279,6 +302,8 @@ static int complete_address(struct options *o)
 static int set_join(struct options *o, const char *addresses)
 {
     size_t used = strlen(join_list);
+    if (strstr(addresses, "://"))
+        return reject_url("-join", addresses);
     for (const char *at = addresses; at; at = strchr(at, ',') ? strchr(at, ',') + 1 : NULL) {
         size_t skip = strspn(at, " \t"), bytes = strcspn(at + skip, ", \t");
         size_t rest = strspn(at + skip + bytes, " \t");

@@ -54,6 +54,18 @@ static void format_time(char *out, size_t out_bytes)
     snprintf(out + n, out_bytes - n, ".%03ldZ ", now.tv_nsec / 1000000);
 }
 
+/* Paths and peers' texts must not forge a line or drive a terminal. `out` is 4 times as large. */
+static void escape_controls(const char *text, char *out)
+{
+    for (const unsigned char *at = (const unsigned char *)text; *at; at++) {
+        if (*at < ' ' || *at == 0x7f)
+            out += sprintf(out, "\\%03o", *at);
+        else
+            *out++ = (char)*at;
+    }
+    *out = '\0';
+}
+
 /* One write(2) a line, so that lines of several threads and nodes never mix. */
 static void say(int priority, const char *format, va_list args)
 {
@@ -62,8 +74,9 @@ static void say(int priority, const char *format, va_list args)
                                          [LOG_WARNING] = "warning: ",
                                          [LOG_INFO] = "info: ",
                                          [LOG_DEBUG] = "debug: "};
-    char text[LINE_BYTES], line[LINE_BYTES + 160], mark[40];
-    vsnprintf(text, sizeof(text), format, args);
+    char raw[LINE_BYTES], text[4 * LINE_BYTES], line[sizeof(text) + 160], mark[40];
+    vsnprintf(raw, sizeof(raw), format, args);
+    escape_controls(raw, text);
     bool journal = stderr_is_journal();
     if (journal)
         snprintf(mark, sizeof(mark), "<%d>", priority);

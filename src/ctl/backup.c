@@ -75,6 +75,28 @@ static int sync_parent(const char *path)
     return error;
 }
 
+/* A FIFO, a device, or a name such as /dev/stdout: renaming a file over it would destroy it. */
+static bool is_stream(const char *path)
+{
+    struct stat st;
+    if (stat(path, &st) < 0)
+        return false;
+    if (!S_ISREG(st.st_mode))
+        return true;
+    return strncmp(path, "/dev/", 5) == 0 && lstat(path, &st) == 0 && S_ISLNK(st.st_mode);
+}
+
+static int stream(int snapshot, const char *path)
+{
+    int fd = open(path, O_WRONLY | O_TRUNC | O_NOCTTY | O_CLOEXEC);
+    if (fd < 0)
+        return errno;
+    int error = copy(snapshot, fd);
+    if (!error && fsync(fd) < 0 && errno != EINVAL) /* a pipe has nothing to sync */
+        error = errno;
+    return close(fd) < 0 && !error ? errno : error;
+}
+
 static int store(int snapshot, const char *path)
 {
     char temporary[CTL_PATH_BYTES + 8];
@@ -125,7 +147,9 @@ int ctl_backup(const struct ctl *ctl)
     int snapshot = open_snapshot(ctl);
     if (snapshot < 0)
         return CTL_FAILED;
-    int error = to_stdout ? copy(snapshot, STDOUT_FILENO) : store(snapshot, path);
+    int error = to_stdout         ? copy(snapshot, STDOUT_FILENO)
+                : is_stream(path) ? stream(snapshot, path)
+                                  : store(snapshot, path);
     close(snapshot);
     return error ? ctl_fail(CTL_FAILED, "%s: %s", path, strerror(error)) : CTL_DONE;
 }

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/build.h"
+#include "base/duration.h"
 #include "ctl/ctl.h"
 
 static const char usage[] =
@@ -106,11 +107,9 @@ static int count(char **args)
 
 static int set_patience(struct ctl *ctl, const char *value)
 {
-    char *end;
-    errno = 0;
-    ctl->patience_s = strtod(value, &end);
-    if (*value == '\0' || *end != '\0' || errno || !(ctl->patience_s >= 0 && ctl->patience_s < 1e6))
-        return ctl_fail(CTL_USAGE, "-t %s: give seconds", value);
+    if (!duration_parse_option(value, &ctl->patience_s) ||
+        !(ctl->patience_s >= 0 && ctl->patience_s < 1e6))
+        return ctl_fail(CTL_USAGE, "-t %s: give seconds, or a duration such as 5min", value);
     return CTL_DONE;
 }
 

@@ -338,6 +338,16 @@ static bool copy_text(const struct request *r, char *out, size_t out_bytes)
     return true;
 }
 
+/* NAME, or NAME HOST:PORT as .leader shows it. The name alone identifies the member. */
+static bool read_leader(const char *text, char name[NAME_MAX + 1])
+{
+    text += strspn(text, " \t");
+    size_t bytes = strcspn(text, " \t");
+    const char *address = text + bytes + strspn(text + bytes, " \t");
+    snprintf(name, NAME_MAX + 1, "%.*s", (int)bytes, text);
+    return bytes <= NAME_MAX && (!*address || (strchr(address, ':') && !strpbrk(address, " \t\n")));
+}
+
 /* Makes the order that is written; 0 or a negative errno. */
 static int read_order(const struct request *r, const struct special_file *file,
                       struct backend_order *order)
@@ -349,7 +359,7 @@ static int read_order(const struct request *r, const struct special_file *file,
         return 0;
     if (nodeid == NODEID(LEADER)) {
         order->kind = BACKEND_ORDER_TRANSFER;
-        return copy_text(r, order->name, sizeof(order->name)) ? 0 : -EINVAL;
+        return copy_text(r, text, sizeof(text)) && read_leader(text, order->name) ? 0 : -EINVAL;
     }
     order->kind = file->new_member[0] ? BACKEND_ORDER_ADD : BACKEND_ORDER_MEMBER;
     if (file->new_member[0])

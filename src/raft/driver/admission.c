@@ -133,6 +133,19 @@ static enum raft_net_join_status admit(struct raft_driver *d, const struct raft_
     return RAFT_JOIN_PENDING;
 }
 
+/* The joiner shows this until it is a member. Refusals replace it. */
+static void describe_wait(const struct raft_driver *d, const struct raft_net_join *join,
+                          struct raft_net_join_reply *reply)
+{
+    if (raft_net_is_up(d->net, join->id))
+        snprintf(reply->why, sizeof(reply->why), "it is catching up with the leader");
+    else
+        snprintf(reply->why, sizeof(reply->why),
+                 "waiting for the leader to connect to %s. If this lasts, check the firewall, "
+                 "and -advertise",
+                 join->address);
+}
+
 void raft_driver_on_join(void *ctx, const struct raft_net_join *join,
                          struct raft_net_join_reply *reply)
 {
@@ -154,6 +167,7 @@ void raft_driver_on_join(void *ctx, const struct raft_net_join *join,
                  "%s bootstrapped a cluster of its own by mistake: join %s instead",
                  d->identity.name, d->joins_belong_at);
     } else if (leader == d->identity.id) {
+        describe_wait(d, join, reply);
         reply->status = admit(d, join, reply);
     } else if (leader && m) {
         reply->status = RAFT_JOIN_REDIRECT;

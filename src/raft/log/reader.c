@@ -121,8 +121,7 @@ static void serve(struct reading *r, const struct raft_log_read *read)
     if (count > 0)
         status = 0; /* what follows is asked for again, and fails then */
     if (status == -EUCLEAN)
-        report_error("log: entry %ju in %s fails its checksum: set the data directory aside and "
-                     "start this node again with -join",
+        report_error("log: entry %ju in %s fails its checksum; check this node's disk",
                      (uintmax_t)read->first, r->log->dir);
     if (status < 0 && status != -EUCLEAN && status != -ESTALE) {
         log_report_failure(r->log, &r->reported_us, "an entry cannot be read", status);

@@ -47,6 +47,14 @@ bool net_is_loopback(const char *address)
     return strncasecmp(address, "localhost:", strlen("localhost:")) == 0;
 }
 
+bool net_is_bound_to_loopback(const uv_tcp_t *tcp)
+{
+    struct sockaddr_storage at;
+    int bytes = sizeof(at);
+    return uv_tcp_getsockname(tcp, (struct sockaddr *)&at, &bytes) == 0 &&
+           is_loopback((struct sockaddr *)&at);
+}
+
 /* An address in numbers, without its port. */
 static bool host_text(const struct sockaddr *address, char out[NI_MAXHOST])
 {

@@ -32,7 +32,7 @@ bool raft_net_is_address(const char *address, size_t bytes)
         port = port * 10 + (colon[1 + i] - '0');
     }
     for (const char *c = address; c < colon; c++)
-        if (isspace((unsigned char)*c) || *c == ',')
+        if (isspace((unsigned char)*c) || *c == ',' || *c == '/')
             return false;
     return digits > 0 && port > 0 && port <= 65535;
 }

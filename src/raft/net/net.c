@@ -143,6 +143,10 @@ static void on_tick(uv_timer_t *timer)
 static int listen_on(struct raft_net *net, const char *address)
 {
     int rc = net_bind(&net->listener, address);
+    if (rc == 0 && !net_is_loopback(address) && net_is_bound_to_loopback(&net->listener))
+        report_warn("%s resolves to a loopback address, so other hosts cannot connect. Correct "
+                    "/etc/hosts, or give an IP address with -addr",
+                    address);
     return rc ? rc : uv_listen((uv_stream_t *)&net->listener, 128, net_on_connection);
 }
 

@@ -214,6 +214,7 @@ void net_peers_free(struct raft_net *net);
 /* The host of this HOST:PORT means every address of its host, or its host alone. */
 bool net_is_wildcard(const char *address);
 bool net_is_loopback(const char *address);
+bool net_is_bound_to_loopback(const uv_tcp_t *tcp);
 
 /* The other end of the connection is on this host. */
 bool net_conn_is_local(const struct net_conn *c);

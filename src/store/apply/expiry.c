@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/duration.h"
 #include "store/apply/apply.h"
 #include "store/locks/lock_leases.h"
 #include "store/tables/inode_names.h"
@@ -139,6 +140,16 @@ uint64_t expiry_parse_ttl(const char *text, size_t bytes)
     return at == end && number * unit <= EXPIRY_LONGEST_S ? number * unit : 0;
 }
 
+/* Feature level 1 knows only the spellings above. */
+static uint64_t parse_ttl(const struct txn *t, const char *text, size_t bytes)
+{
+    uint64_t ms;
+    if (t->level < 2)
+        return expiry_parse_ttl(text, bytes);
+    bool valid = duration_parse(text, bytes, &ms) && ms <= (uint64_t)EXPIRY_LONGEST_S * 1000;
+    return valid ? (ms + 999) / 1000 : 0;
+}
+
 static struct name name_of(const struct command *c)
 {
     return (struct name){.text = c->attribute, .bytes = (uint8_t)c->attribute_bytes};
@@ -152,7 +163,7 @@ static bool is_named(struct name name, const char *text)
 int expiry_check(struct txn *t, const struct command *c, const struct inode *inode)
 {
     if (is_named(name_of(c), EXPIRY_TTL)) {
-        if (c->data_bytes > TTL_TEXT_BYTES || expiry_parse_ttl(c->data, c->data_bytes) == 0)
+        if (c->data_bytes > TTL_TEXT_BYTES || parse_ttl(t, c->data, c->data_bytes) == 0)
             return -EINVAL;
     } else if (!is_named(name_of(c), EXPIRY_LEASE)) {
         return -EOPNOTSUPP;
@@ -183,8 +194,7 @@ static uint64_t ttl_of(struct txn *t, const struct inode *inode)
     ssize_t bytes = -ENODATA;
     if (inode->attr.has_xattrs)
         bytes = xattrs_get(t->sql, inode->attr.ino, xattrs_name(EXPIRY_TTL), text, sizeof(text));
-    return bytes > 0 && bytes <= TTL_TEXT_BYTES ? round_up(expiry_parse_ttl(text, (size_t)bytes))
-                                                : 0;
+    return bytes > 0 && bytes <= TTL_TEXT_BYTES ? round_up(parse_ttl(t, text, (size_t)bytes)) : 0;
 }
 
 void expiry_follow(struct txn *t, const struct inode *inode, bool takes)

@@ -92,6 +92,25 @@ static const char *advice(int status)
     return status == -EPROTO ? "; its format is of another version of raftfs: use that one" : "";
 }
 
+/* Why the file is of another kind, or NULL. Its page checksums would suggest a bad disk. */
+static const char *wrong_file_type(const char *path)
+{
+    static const char sqlite[16] = "SQLite format 3";
+    static const char *const compressed[] = {"\x1f\x8b", "\xfd\x37zXZ", "\x28\xb5\x2f\xfd", "BZh"};
+    char header[sizeof(sqlite)] = "";
+    FILE *file = fopen(path, "re");
+    if (!file)
+        return NULL;
+    bool unreadable = fread(header, 1, sizeof(header), file) == 0 && ferror(file);
+    fclose(file);
+    if (unreadable || memcmp(header, sqlite, sizeof(sqlite)) == 0)
+        return NULL;
+    for (size_t i = 0; i < sizeof(compressed) / sizeof(compressed[0]); i++)
+        if (memcmp(header, compressed[i], strlen(compressed[i])) == 0)
+            return "it is compressed; decompress it first";
+    return "it is not an SQLite file; give a snapshot, as written by raftfsctl backup";
+}
+
 int store_restore(const char *path, const char *dir, uint64_t incarnation,
                   char why[STORE_WHY_BYTES])
 {
@@ -103,6 +122,11 @@ int store_restore(const char *path, const char *dir, uint64_t incarnation,
         snprintf(why, STORE_WHY_BYTES, "%s is there already; restore into an empty directory",
                  final);
         return -EEXIST;
+    }
+    const char *wrong = wrong_file_type(path);
+    if (wrong) {
+        snprintf(why, STORE_WHY_BYTES, "%s cannot be restored: %s", path, wrong);
+        return -EUCLEAN;
     }
     int status = vfs_register();
     if (status == 0)

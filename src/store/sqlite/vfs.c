@@ -330,9 +330,8 @@ static int wal_read(sqlite3_file *file, void *out, int bytes, sqlite3_int64 offs
         return result_of_read(f, f->system->pMethods->xRead(f->system, out, bytes, offset));
     rc = wal_read_page(f->system, frame, out);
     if (rc == SQLITE_IOERR_DATA && waiting_is_allowed() && report_is_due(&f->damage_reported_us))
-        report_error("%s: frame %lld does not match its checksum; the disk has changed it. Stop "
-                     "this node, move its data directory away and let it join again",
-                     f->path, (long long)frame + 1);
+        report_error("%s: frame %lld does not match its checksum; check this node's disk", f->path,
+                     (long long)frame + 1);
     return result_of_read(f, rc);
 }
 

@@ -146,6 +146,22 @@ static void nonsense_is_refused_and_changes_nothing(void **state)
     assert_int_equal(find(&found, 1), 1);
 }
 
+static void longer_spellings_wait_for_level_2(void **state)
+{
+    (void)state;
+    struct store_expired found;
+    do_put(ROOT, "f", "");
+    uint64_t ino = result.attr.ino;
+    assert_int_equal(store_level(store), 1);
+    assert_int_equal(set(ino, TTL, "0.5min"), -EINVAL);
+    assert_int_equal(apply_config("members", 2), 0);
+    assert_int_equal(set(ino, TTL, "0min"), -EINVAL);
+    assert_int_equal(set(ino, TTL, "5300 weeks"), -EINVAL);
+    assert_int_equal(find(&found, 1), 0);
+    assert_int_equal(set(ino, TTL, "0.5min"), 0);
+    assert_int_equal(find(&found, 1), 1);
+}
+
 static void who_may_not_remove_a_file_lets_none_expire(void **state)
 {
     (void)state;
@@ -480,6 +496,7 @@ int main(void)
         TEST(a_file_goes_with_the_node_that_made_it),
         TEST(many_files_of_a_node_go_in_parts),
         TEST(who_sets_a_lease_holds_it),
+        TEST(longer_spellings_wait_for_level_2),
         TEST(before_level_1_there_is_none),
     };
     return cmocka_run_group_tests_name("expiry", tests, NULL, NULL);
