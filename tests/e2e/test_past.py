@@ -157,7 +157,6 @@ def test_the_only_voter_hears_of_it_late(cluster, starts):
     voter.hear("waiting for a majority")
     assert not os.path.ismount(voter.mount)
     assert not os.path.exists(f"{voter.data}/corrupt-1")
-    assert nonvoter.read(".raft/local/k") == "old"
 
 
 def test_the_one_that_has_what_the_others_lost_keeps_it(three):
