@@ -124,7 +124,7 @@ static int check_recovered(struct store *s, const struct store_state *state,
     sql_close(&sql);
     if (error || alone.applied_index <= state->applied_index)
         return 0;
-    snprintf(why, STORE_WHY_BYTES, "%s-wal is damaged: a frame does not match its checksum",
+    snprintf(why, STORE_WHY_BYTES, "%s-wal is corrupt: a frame does not match its checksum",
              s->path);
     return -EUCLEAN;
 }

@@ -127,5 +127,5 @@ def test_damage_and_other_directories_are_refused(cluster):
         f.write(b"?")
     other.data = f"{cluster.top}/fresh"
     r = restore(other, path)
-    assert r.returncode == 1 and "damaged" in r.stderr, r
+    assert r.returncode == 1 and "it is corrupt" in r.stderr, r
     assert os.listdir(other.data) == ["lock"]

@@ -88,8 +88,10 @@ static int put_in_place(const char *made, const char *dir, const char *final)
 static const char *advice(int status)
 {
     if (status == -EUCLEAN)
-        return "; it is damaged, or no snapshot: take another one";
-    return status == -EPROTO ? "; its format is of another version of raftfs: use that one" : "";
+        return "; it is corrupt or not a snapshot: use another one";
+    return status == -EPROTO
+               ? "; it was written by another version of raftfs: restore it with that version"
+               : "";
 }
 
 /* Why the file is of another kind, or NULL. Its page checksums would suggest a bad disk. */
@@ -119,8 +121,7 @@ int store_restore(const char *path, const char *dir, uint64_t incarnation,
     snapshot_path(made, dir, "store.db.restoring");
     snapshot_path(final, dir, "store.db");
     if (access(final, F_OK) == 0) {
-        snprintf(why, STORE_WHY_BYTES, "%s is there already; restore into an empty directory",
-                 final);
+        snprintf(why, STORE_WHY_BYTES, "%s already exists; restore into an empty directory", final);
         return -EEXIST;
     }
     const char *wrong = wrong_file_type(path);
