@@ -10,6 +10,8 @@ import os
 import stat
 import struct
 
+import pytest
+
 USER, OTHER, UNMAPPED = 65533, 1234, 4321
 CAPABILITIES = {"chown": 0, "dac_override": 1, "dac_read_search": 2, "fowner": 3, "fsetid": 4,
                 "sys_admin": 21, "mknod": 27}
@@ -151,20 +153,37 @@ def compare(node, local, label, capabilities, uid=OTHER, gid=OTHER, in_namespace
     return allowed
 
 
+def allowed_locally(local):
+    """The operations that succeed in a local directory without any capability."""
+    for name in OPERATIONS:
+        make_tree(f"{local}/none {name}", OTHER, OTHER)
+    return {name for name, operation in OPERATIONS.items()
+            if attempt(f"{local}/none {name}", operation, [], False) == "ok"}
+
+
 def start(cluster):
     cluster.start(1)
     cluster.nodes[0].wait("feature level 2", lambda s: int(s["feature_level"]) >= 2)
     return cluster.nodes[0]
 
 
-def test_each_capability(cluster, top):
-    node = start(cluster)
-    ordinary = compare(node, top, "none", [])
-    gained = {name: compare(node, top, name, [name]) - ordinary for name in CAPABILITIES}
-    assert {"chown", "give away", "chown unlinked"} <= gained["chown"]
-    assert {"create", "overwrite", "unlink", "truncate against acl"} <= gained["dac_override"]
-    assert {"chmod", "utime", "unlink sticky", "set acl"} <= gained["fowner"]
-    assert gained["dac_read_search"] == {"read", "list"}
+GAINED = {"chown": {"chown", "give away", "chown unlinked"},
+          "dac_override": {"create", "overwrite", "unlink", "truncate against acl"},
+          "dac_read_search": {"read", "list"},
+          "fowner": {"chmod", "utime", "unlink sticky", "set acl"}}
+
+
+def test_without_capabilities(cluster, top):
+    assert not compare(start(cluster), top, "none", []) & set.union(*GAINED.values())
+
+
+@pytest.mark.parametrize("name", CAPABILITIES)
+def test_each_capability(cluster, top, name):
+    """One test each: together they are ten thousand commits in a row, too long on a slow disk."""
+    allowed = compare(start(cluster), top, name, [name])
+    assert allowed >= GAINED.get(name, set())
+    if name == "dac_read_search":
+        assert allowed - allowed_locally(top) == GAINED[name]
 
 
 def test_in_a_user_namespace_they_reach_mapped_ids_only(cluster, top):
