@@ -21,6 +21,7 @@
  *                              files that expire (store/apply/expiry.h);
  *                              who has changed a file last (store/tables/tree.h)
  *     2      version 0.2.0     rewrites (store/apply/rewrites.h);
+ *                              RENEW (store/apply/expiry.h);
  *                              the caller's capabilities in commands (store/apply/permit.h)
  *
  * The level is part of the replicated configuration (struct raft_config). It starts at 0, and the
@@ -33,6 +34,7 @@
 #define RAFTFS_BASE_LEVEL_H
 
 enum {
+    LEVEL_REWRITES = 2,
     LEVEL_HIGHEST = 2, /* that this program understands */
 };
 

@@ -98,9 +98,10 @@ static void settle(struct node *n, uint64_t now_us)
 {
     node_handle_missing_file(n);
     raft_driver_applied(n->driver, store_applied_index(n->store));
-    /* These two call changes_submit() themselves, so they come before changes_pump(). */
+    /* These three call changes_submit() themselves, so they come before changes_pump(). */
     uint64_t again_us = leases_pump(&n->leases, n->driver, &n->contact, n->mount, now_us);
     again_us = earlier(again_us, expiring_pump(&n->expiring, raft_driver_leads(n->driver), now_us));
+    again_us = earlier(again_us, overdue_pump(&n->overdue, raft_driver_leads(n->driver), now_us));
     uint64_t changes_us = UINT64_MAX;
     if (node_counts_start(n, now_us, &changes_us))
         changes_us = changes_pump(n->changes, n->driver, now_us);

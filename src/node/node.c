@@ -266,6 +266,7 @@ static void init_requests(struct node *n)
     n->changes = changes_init(&n->contact, n->dir.identity.id, n->dir.start);
     leases_init(&n->leases, n->options->lock_lease_ms * 1000ull, n->store, n->changes, &n->loop,
                 n->dir.identity.id);
+    overdue_init(&n->overdue, n->store, n->changes, &n->loop);
     expiring_init(&n->expiring, n->store, n->changes, &n->loop);
     n->barriers = barriers_init(&n->contact, n->options->local_reads);
     n->applier = applier_init(&(struct applier_options){.store = n->store,
@@ -415,6 +416,7 @@ static void close_requests(struct node *n)
     members_close(n->members);
     barriers_close(n->barriers);
     leases_close(&n->leases);
+    overdue_close(&n->overdue);
     expiring_close(&n->expiring);
     changes_close(n->changes);
 }

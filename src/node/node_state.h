@@ -22,6 +22,7 @@
 #include "node/requests/handover.h"
 #include "node/requests/leases.h"
 #include "node/requests/members.h"
+#include "node/requests/overdue.h"
 #include "node/requests/view.h"
 #include "node/snapshot/compaction.h"
 #include "node/snapshot/fetching.h"
@@ -86,6 +87,7 @@ struct node {
     struct barriers *barriers;
     struct leases leases;
     struct expiring expiring;
+    struct overdue overdue;
     struct applier *applier;
     struct view view;
     struct handover handover;

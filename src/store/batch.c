@@ -119,6 +119,7 @@ static void prepare(struct store *s)
                           .orphans = s->orphans,
                           .has_paths = s->paths.kept,
                           .is_open = s->options.is_open,
+                          .has_readers = s->options.has_readers,
                           .is_open_ctx = s->options.ctx};
     s->txn_open = true;
     session_table_begin(&s->sessions, &s->writer);
@@ -235,6 +236,7 @@ static void show(struct store *s)
     store_publish(s, &s->txn.state);
     cache_begin_epoch(s->cache, t->items + t->shown, t->count - t->shown);
     t->shown = t->count;
+    t->ends_shown = t->end_count;
 }
 
 /* Without the lock, which whoever is told may want to have taken by a query. */
@@ -242,6 +244,8 @@ static void tell(struct store *s)
 {
     if (s->touched.shown && s->options.touched)
         s->options.touched(s->options.ctx, s->touched.items, s->touched.shown);
+    for (uint32_t i = 0; i < s->touched.ends_shown && s->options.rewrite_ended; i++)
+        s->options.rewrite_ended(s->options.ctx, &s->touched.ends[i]);
 }
 
 /* ---- A batch ---- */

@@ -14,11 +14,12 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "store/apply/acl.h"
 #include "store/apply/expiry.h"
 #include "store/apply/permit.h"
+#include "store/apply/rewrites.h"
 #include "store/locks/locks.h"
 #include "store/store_state.h"
-#include "store/tables/body.h"
 #include "store/tables/content.h"
 #include "store/tables/inode_names.h"
 #include "store/tables/xattrs.h"
@@ -213,41 +214,6 @@ int store_getattr(struct store *s, uint64_t ino, struct store_attr *attr)
     return orphans_getattr(s->orphans, ino, attr) ? 0 : -ESTALE;
 }
 
-/* A place in the content, of which a piece is wanted. */
-struct wanted {
-    uint64_t offset;
-    size_t bytes;
-    uint8_t *out;
-};
-
-static void take_from(const struct wanted *w, uint64_t start, const uint8_t *data, size_t bytes)
-{
-    uint64_t stop = start + bytes;
-    uint64_t from = start > w->offset ? start : w->offset;
-    uint64_t to = stop < w->offset + w->bytes ? stop : w->offset + w->bytes;
-    if (from < to)
-        memcpy(w->out + (from - w->offset), data + (from - start), (size_t)(to - from));
-}
-
-/* What no chunk holds is zero. SQLite is not asked for what is small. */
-static void read_content(struct sql *sql, const struct inode *inode, const struct wanted *w)
-{
-    memset(w->out, 0, w->bytes);
-    take_from(w, 0, inode->head, inode->head_bytes);
-    if (inode->attr.size_bytes <= TREE_HEAD_BYTES)
-        return; /* there is no more */
-    sqlite3_stmt *q = sql_get(sql, SQL_BODY_LIST);
-    sql_bind_u64(sql, q, 1, inode->attr.ino);
-    sql_bind_u64(sql, q, 2, w->offset / STORE_CHUNK_BYTES);
-    sql_bind_u64(sql, q, 3, (w->offset + w->bytes - 1) / STORE_CHUNK_BYTES);
-    while (sql_step(sql, q)) {
-        size_t bytes;
-        const void *data = body_data(sql, q, 1, &bytes);
-        take_from(w, sql_u64(q, 0) * STORE_CHUNK_BYTES, data, bytes);
-    }
-    sql_done(q);
-}
-
 static int read_file(struct sql *sql, const struct inode *inode, uint64_t offset, size_t bytes,
                      void *out, size_t *got)
 {
@@ -260,7 +226,7 @@ static int read_file(struct sql *sql, const struct inode *inode, uint64_t offset
         return 0;
     uint64_t left = attr->size_bytes - offset;
     *got = left < bytes ? (size_t)left : bytes;
-    read_content(sql, inode, &(struct wanted){.offset = offset, .bytes = *got, .out = out});
+    content_read(sql, inode, offset, *got, out);
     return 0;
 }
 
@@ -383,7 +349,11 @@ int store_getxattr(struct store *s, uint64_t ino, const char *name, struct buf *
     struct sql *sql = begin_xattrs(s, ino, &status);
     if (!sql)
         return status ? status : -ENODATA;
-    status = end(s, sql, get_value(sql, ino, name, value));
+    status = get_value(sql, ino, name, value);
+    if (status == -ENODATA && strcmp(name, ACL_ACCESS) == 0 &&
+        (*value = orphans_acl(s->orphans, ino)))
+        status = 0;
+    status = end(s, sql, status);
     if (status) {
         buf_unref(*value);
         *value = NULL;
@@ -452,6 +422,14 @@ int store_find_expired(struct store *s, const struct store_ages *ages, struct st
     return end(s, sql, 0);
 }
 
+int store_find_overdue(struct store *s, uint64_t index, struct store_claim *found, uint32_t room)
+{
+    int error;
+    struct sql *sql =
+        atomic_load(&s->saved_index) >= index ? begin(s, &error) : begin_saved(s, &error);
+    return sql ? end(s, sql, (int)rewrites_find_overdue(sql, index, found, room)) : error;
+}
+
 int store_access(struct store *s, const struct command_caller *caller,
                  const struct store_attr *attr, unsigned want)
 {
@@ -468,9 +446,20 @@ static int read_target(struct sql *sql, const struct inode *inode, struct buf **
     if (!S_ISLNK(inode->attr.mode))
         return -EINVAL;
     *target = buf_new((uint32_t)inode->attr.size_bytes);
-    read_content(sql, inode,
-                 &(struct wanted){.bytes = inode->attr.size_bytes, .out = (*target)->data});
+    content_read(sql, inode, 0, inode->attr.size_bytes, (*target)->data);
     return 0;
+}
+
+static int read_orphan_target(struct store *s, struct sql *sql, uint64_t ino, struct buf **target)
+{
+    struct store_attr attr;
+    size_t got;
+    if (!orphans_getattr(s->orphans, ino, &attr))
+        return -ESTALE;
+    if (!S_ISLNK(attr.mode))
+        return -EINVAL;
+    *target = buf_new((uint32_t)attr.size_bytes);
+    return orphans_read(s->orphans, sql, ino, 0, (*target)->bytes, (*target)->data, &got, &attr);
 }
 
 int store_readlink(struct store *s, uint64_t ino, struct buf **target)
@@ -483,8 +472,9 @@ int store_readlink(struct store *s, uint64_t ino, struct buf **target)
     struct sql *sql = begin_saved(s, &error);
     if (!sql)
         return error;
-    int status =
-        end(s, sql, tree_read(sql, ino, &inode) ? read_target(sql, &inode, target) : -ESTALE);
+    int status = end(s, sql,
+                     tree_read(sql, ino, &inode) ? read_target(sql, &inode, target)
+                                                 : read_orphan_target(s, sql, ino, target));
     if (status) {
         buf_unref(*target);
         *target = NULL;

@@ -19,6 +19,7 @@
 #ifndef RAFTFS_STORE_H
 #define RAFTFS_STORE_H
 
+#include <errno.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -29,13 +30,17 @@
 enum {
     STORE_ROOT_INO = 1,
     STORE_WHY_BYTES = 512,
-    STORE_CHUNK_BYTES = 64 * 1024, /* a file's content is kept in rows of this size */
-    STORE_MAX_RESULTS = 16384,     /* remembered a session, for retried commands */
+    STORE_CHUNK_BYTES = 64 * 1024,   /* a file's content is kept in rows of this size */
+    STORE_VALUE_BYTES = 1024 * 1024, /* the largest value that is read and rewritten whole */
+    STORE_MAX_RESULTS = 16384,       /* remembered a session, for retried commands */
     STORE_MARK_ENTRIES = 64,
     STORE_MAX_LINKS = 65000, /* names of one inode */
 };
 
 #define STORE_MAX_FILE_BYTES ((uint64_t)1 << 40)
+
+/* The result of a command whose claim has to wait for its turn (apply/rewrites.h). */
+#define REWRITES_QUEUED (-EINPROGRESS)
 
 struct store;
 
@@ -52,7 +57,8 @@ struct store_attr {
     uint64_t version; /* of the data: the index of the entry that changed it last */
     uint64_t blocks;  /* of 512 bytes, as st_blocks: what is stored, without holes */
     uint32_t rdev;    /* of a device, as st_rdev */
-    uint32_t has_xattrs;
+    uint16_t has_xattrs;
+    uint16_t rewriting; /* the mark: the content is part of a value (apply/rewrites.h) */
 };
 
 /* An inode, or a name, that a batch has touched. */
@@ -65,11 +71,20 @@ struct store_touched {
     char name[COMMAND_NAME_BYTES + 1];
     struct store_attr attr; /* of the inode itself, after this touch; ino 0: gone */
     uint64_t content;       /* the store's own (cache.h) */
+    uint64_t emptied;       /* the version at which the batch last truncated it to 0; or 0 */
     uint32_t op;            /* the command_op, unless a program on this node has asked for it */
 };
 
 /* While this file is in its directory, the store does not open. */
 #define STORE_CORRUPT_MARKER "store.db-corrupt"
+
+/* The first claim on a file has ended, or the file was removed while marked (apply/rewrites.h). */
+struct store_rewrite_end {
+    struct store_attr attr; /* as of the end; if `removed`, only `ino` counts */
+    bool removed;
+    struct buf *value;     /* as of the end, if it had readers and is small enough; else NULL */
+    uint64_t next_session; /* whose turn it is now; 0: no other claim waits */
+};
 
 struct store_options {
     const char *dir;      /* DIR/store.db, and DIR/orphans for files unlinked while open */
@@ -93,6 +108,10 @@ struct store_options {
      */
     void (*touching)(void *ctx, const struct store_touched *items, uint32_t count);
     void (*touched)(void *ctx, const struct store_touched *items, uint32_t count);
+    /* Whether readers may be waiting for the inode's rewrite; asked as it ends. NULL: none are. */
+    bool (*has_readers)(void *ctx, uint64_t ino);
+    /* Once queries see that end. The applying thread; the value is borrowed. NULL: not called. */
+    void (*rewrite_ended)(void *ctx, const struct store_rewrite_end *end);
 };
 
 /*
@@ -292,7 +311,7 @@ int store_read(struct store *store, uint64_t ino, uint64_t offset, size_t bytes,
 
 /*
  * An extended attribute's value, or the names of all, each with its terminating NUL, as a new
- * buffer; `trusted`: those of that namespace, too. -ENODATA. A removed file has none left.
+ * buffer; `trusted`: those of that namespace, too. -ENODATA. A removed file keeps only its ACL.
  */
 int store_getxattr(struct store *store, uint64_t ino, const char *name, struct buf **value);
 int store_listxattr(struct store *store, uint64_t ino, bool trusted, struct buf **names);
@@ -339,6 +358,18 @@ struct store_expired {
 };
 int store_find_expired(struct store *store, const struct store_ages *ages,
                        struct store_expired *found, uint32_t room, uint32_t *count);
+
+/*
+ * Finds claims that have been first in their queue (apply/rewrites.h) since `index` or before.
+ * Their number, at most `room`, or a negative errno.
+ */
+struct store_claim {
+    uint64_t ino;
+    uint64_t session;
+    uint64_t number;
+};
+int store_find_overdue(struct store *store, uint64_t index, struct store_claim *found,
+                       uint32_t room);
 
 /*
  * 0 or -EACCES: whether the caller may do `want` (permit.h) with what has these attributes, by its
@@ -397,7 +428,7 @@ bool store_fingerprint_at(struct store *store, uint64_t index, uint64_t *fingerp
 bool store_is_orphan(struct store *store, uint64_t ino);
 
 /* As write(2), fallocate(2), truncate(2) and fchmod(2) would, for this node alone. -ESTALE: there
- * is no such orphan. */
+ * is no such orphan, or its content is to change and it has expired. */
 int store_orphan_write(struct store *store, uint64_t ino, uint64_t offset, bool append,
                        const void *data, size_t bytes, struct store_attr *attr);
 int store_orphan_fallocate(struct store *store, const struct command *fallocate,

@@ -5,6 +5,7 @@
 
 #include "store/apply/events.h"
 #include "store/apply/operations.h"
+#include "store/apply/rewrites.h"
 #include "store/apply/session.h"
 #include "store/locks/lock_leases.h"
 
@@ -66,6 +67,8 @@ void apply_command(struct txn *t, const struct command *c, struct store_result *
     }
     if (!session_admit(t, c, r))
         return;
+    if (c->ends_claim)
+        rewrites_end(t, c->ends_ino, c->session, c->ends_claim);
     r->status = lock_leases_allow(t, c) ? apply_op(t, c, r) : -EOWNERDEAD;
     session_record(t, r);
     if (t->told && r->status == 0)

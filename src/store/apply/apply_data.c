@@ -10,6 +10,7 @@
 
 #include "store/apply/apply.h"
 #include "store/apply/permit.h"
+#include "store/apply/rewrites.h"
 #include "store/tables/content.h"
 
 /* The data has changed: mtime, which differs from the one before, ctime, version. */
@@ -49,12 +50,17 @@ int apply_data(struct txn *t, const struct inode *inode, const struct command *c
         return -EFBIG;
 
     struct inode after = *inode;
+    int error = rewrites_claim(t, c, &after);
+    if (error)
+        return error;
     content_resize(t, &after, end);
     content_write(t, &after, offset, c->data, c->data_bytes);
     if (write_kills_suid(c))
         kill_suid(t, c, &after.attr);
     touch_data(t, &after);
     tree_update(t, inode, &after);
+    if (c->flags & COMMAND_TRUNCATE)
+        tree_note_emptied(t, &after);
     r->attr = after.attr;
     r->offset = offset;
     return 0;
@@ -171,10 +177,12 @@ int apply_setattr(struct txn *t, const struct command *c, struct store_result *r
         error = permit_setattr(c, &before.attr);
     if (error == 0)
         error = check_times(t, c, &before.attr);
+    struct inode after = before;
+    if (error == 0 && (c->set & COMMAND_SET_SIZE))
+        error = rewrites_claim(t, c, &after);
     if (error)
         return error;
 
-    struct inode after = before;
     if (c->set & COMMAND_SET_SIZE) {
         content_resize(t, &after, c->size);
         if (write_kills_suid(c))
@@ -187,6 +195,8 @@ int apply_setattr(struct txn *t, const struct command *c, struct store_result *r
         set_mode(t, c, &after);
     set_times(t, c, &after.attr);
     tree_update(t, &before, &after);
+    if ((c->set & COMMAND_SET_SIZE) && c->size == 0)
+        tree_note_emptied(t, &after);
     r->attr = after.attr;
     return 0;
 }

@@ -15,6 +15,7 @@
 #include "store/apply/expiry.h"
 #include "store/apply/nameless.h"
 #include "store/apply/permit.h"
+#include "store/apply/rewrites.h"
 #include "store/orphans/orphans.h"
 #include "store/tables/content.h"
 #include "store/tables/inode_names.h"
@@ -146,6 +147,9 @@ int apply_create(struct txn *t, const struct command *c, struct store_result *r)
     if (offset > STORE_MAX_FILE_BYTES || c->data_bytes > STORE_MAX_FILE_BYTES - offset)
         return -EFBIG;
     struct inode inode = apply_new_inode(t, c, &dir, S_IFREG | (c->mode & 07777));
+    error = rewrites_claim(t, c, &inode);
+    if (error)
+        return error;
     if (c->data_bytes)
         content_write(t, &inode, offset, c->data, c->data_bytes);
     r->offset = offset;
@@ -229,6 +233,8 @@ int apply_link(struct txn *t, const struct command *c, struct store_result *r)
 void apply_drop_inode(struct txn *t, struct inode *inode)
 {
     uint64_t ino = inode->attr.ino;
+    if (inode->attr.rewriting)
+        rewrites_note_removal(t, inode);
     if (t->is_open && t->is_open(t->is_open_ctx, ino)) {
         orphans_add(t->orphans, t->sql, inode, t->stamp);
         if (!t->is_open(t->is_open_ctx, ino))
@@ -334,6 +340,7 @@ void apply_remove_inode(struct txn *t, struct inode *inode)
         touch_dir(t, &dir, 0);
         events_note_expired(t, parent, name);
     }
+    orphans_note_expired(t->orphans, inode->attr.ino);
 }
 
 int apply_may_remove(struct txn *t, const struct command_caller *caller, const struct inode *inode)

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The bytes of a command. Behind the header come the caller's credentials, the lease if there is
- * one, its capabilities if it has any, and then the operation's own fields, as its row lists them
- * (operations.c): numbers as wide as they are in memory, a name as u8 length and its bytes, data as
- * u32 length and its bytes. Decoding accepts exactly what encoding makes: a trailing byte, an
- * unknown flag or a name with a slash in it is no command.
+ * The bytes of a command. Behind the header come the caller's credentials, the optional parts that
+ * the flags announce (lease, capabilities, claim, end of a rewrite), and then the operation's own
+ * fields, as its row lists them (operations.c): numbers as wide as they are in memory, a name as u8
+ * length and its bytes, data as u32 length and its bytes. Decoding accepts exactly what encoding
+ * makes: a trailing byte, an unknown flag or a name with a slash in it is no command.
  */
 #include "store/apply/command.h"
 
@@ -21,7 +21,8 @@ enum {
     AT_SEQ = 20,
     AT_LOWEST_AWAITED = 28,
     CAPABILITIES_BYTES = 4 + 16 * COMMAND_ID_RANGES,
-    KNOWN_FLAGS = (COMMAND_CAPABLE << 1) - 1,
+    KNOWN_FLAGS = (COMMAND_ENDS << 1) - 1,
+    OPTIONAL_PARTS = COMMAND_LEASED | COMMAND_CAPABLE | COMMAND_CLAIMS | COMMAND_ENDS,
     KNOWN_SET = (COMMAND_SET_MTIME_NOW << 1) - 1,
 };
 
@@ -194,6 +195,12 @@ static void get_capabilities(struct bytes_reader *r, struct command_caller *call
     }
 }
 
+static uint16_t optional_parts(const struct command *c)
+{
+    return (c->lease ? COMMAND_LEASED : 0) | (c->caller.capabilities ? COMMAND_CAPABLE : 0) |
+           (c->claim ? COMMAND_CLAIMS : 0) | (c->ends_claim ? COMMAND_ENDS : 0);
+}
+
 struct buf *command_encode(const struct command *c)
 {
     size_t most = COMMAND_HEADER_BYTES + 128 + 4u * c->caller.group_count + c->name_bytes +
@@ -206,9 +213,7 @@ struct buf *command_encode(const struct command *c)
     struct bytes_writer w = bytes_writer(b->data, most);
     bytes_put_u8(&w, COMMAND_VERSION);
     bytes_put_u8(&w, (uint8_t)c->op);
-    bytes_put_u16(&w, (c->flags & ~(COMMAND_LEASED | COMMAND_CAPABLE)) |
-                          (c->lease ? COMMAND_LEASED : 0) |
-                          (c->caller.capabilities ? COMMAND_CAPABLE : 0));
+    bytes_put_u16(&w, (c->flags & ~OPTIONAL_PARTS) | optional_parts(c));
     bytes_put_u64(&w, c->time_ns);
     bytes_put_u64(&w, c->session);
     bytes_put_u64(&w, c->seq);
@@ -218,6 +223,12 @@ struct buf *command_encode(const struct command *c)
         bytes_put_u64(&w, c->lease);
     if (c->caller.capabilities)
         put_capabilities(&w, &c->caller);
+    if (c->claim)
+        bytes_put_u64(&w, c->claim);
+    if (c->ends_claim) {
+        bytes_put_u64(&w, c->ends_ino);
+        bytes_put_u64(&w, c->ends_claim);
+    }
     for (const uint8_t *f = op->fields; *f; f++)
         put_field(&w, c, &fields[*f]);
     if (w.bad) {
@@ -242,17 +253,24 @@ bool command_decode(struct command *c, uint32_t groups[COMMAND_MAX_GROUPS], cons
     c->seq = bytes_get_u64(&r);
     c->lowest_awaited = bytes_get_u64(&r);
     get_caller(&r, &c->caller, groups);
-    if (c->flags & COMMAND_LEASED && (c->lease = bytes_get_u64(&r)) == 0)
-        return false;
+    if (c->flags & COMMAND_LEASED)
+        c->lease = bytes_get_u64(&r);
     if (c->flags & COMMAND_CAPABLE)
         get_capabilities(&r, &c->caller);
+    if (c->flags & COMMAND_CLAIMS)
+        c->claim = bytes_get_u64(&r);
+    if (c->flags & COMMAND_ENDS) {
+        c->ends_ino = bytes_get_u64(&r);
+        c->ends_claim = bytes_get_u64(&r);
+    }
     const struct operation *op = operation_find(c->op);
-    if (!op)
+    if (!op || (c->flags & OPTIONAL_PARTS) != optional_parts(c))
         return false;
     for (const uint8_t *f = op->fields; *f; f++)
         get_field(&r, c, &fields[*f]);
     /* They are row ids and the like, where SQLite's integers have a sign. */
-    if ((c->seq | c->ino | c->parent | c->new_parent | c->session | c->offset) > INT64_MAX)
+    if ((c->seq | c->ino | c->parent | c->new_parent | c->session | c->offset | c->ends_ino) >
+        INT64_MAX)
         return false;
     return !r.bad && bytes_left(&r) == 0 && (c->flags & ~(unsigned)KNOWN_FLAGS) == 0 &&
            (c->set & ~(unsigned)KNOWN_SET) == 0;

@@ -54,7 +54,9 @@ enum command_op {
     COMMAND_LOCK, /* locks.h has all three */
     COMMAND_UNLOCK,
     COMMAND_END_LEASE,
-    COMMAND_EXPIRE, /* expiry.h */
+    COMMAND_EXPIRE, /* expiry.h has both */
+    COMMAND_RENEW,
+    COMMAND_END_REWRITE, /* rewrites.h */
 };
 
 enum command_flags {
@@ -68,6 +70,8 @@ enum command_flags {
     COMMAND_CHECK_WRITE = 1 << 7, /* SETATTR(size): by path, so the caller needs w */
     COMMAND_LEASED = 1 << 8,      /* has a lease; set by command_encode() */
     COMMAND_CAPABLE = 1 << 9,     /* has the caller's capabilities; likewise */
+    COMMAND_CLAIMS = 1 << 10,     /* has a claim; likewise */
+    COMMAND_ENDS = 1 << 11,       /* carries the end of a rewrite; likewise */
 };
 
 /*
@@ -128,6 +132,11 @@ struct command {
     struct command_caller caller;
     uint64_t lease; /* of the session's locks, under which the change arrived; 0: it held none */
 
+    /* rewrites.h; all 0 before feature level 2. */
+    uint64_t claim;      /* CREATE, WRITE, SETATTR(size): it starts a rewrite under this number */
+    uint64_t ends_ino;   /* the session's claim on this inode ends first, */
+    uint64_t ends_claim; /* unless its number is higher than this */
+
     uint64_t incarnation;
     uint64_t boot;
 
@@ -153,9 +162,9 @@ struct command {
     const char *attribute; /* the whole name, with its namespace; not NUL-terminated */
     uint32_t attribute_bytes;
 
-    uint64_t owner; /* of a lock, as the kernel names it; END_LEASE: whose lease, a session */
+    uint64_t owner; /* of a lock, as the kernel names it; END_LEASE, END_REWRITE: a session */
     uint32_t pid;   /* its process */
-    uint64_t ended; /* the lease that ends */
+    uint64_t ended; /* the lease, or the claim, that ends */
 
     uint64_t offset; /* LOCK, UNLOCK: the first byte, and `size` is the last */
     const void *data;

@@ -147,6 +147,8 @@ void events_note(struct txn *t, const struct command *c, struct store_result *r)
     case COMMAND_LOCK:
     case COMMAND_UNLOCK:
     case COMMAND_EXPIRE:
+    case COMMAND_RENEW:
+    case COMMAND_END_REWRITE:
         break;
     }
 }

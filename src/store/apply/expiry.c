@@ -95,6 +95,16 @@ void expiry_note_change(struct txn *t, const struct inode *inode)
     put(t, &row);
 }
 
+int expiry_renew(struct txn *t, const struct command *c, struct store_result *r)
+{
+    struct inode inode;
+    if (!tree_get(t, c->ino, &inode))
+        return -ESTALE;
+    expiry_note_change(t, &inode);
+    r->attr = inode.attr;
+    return 0;
+}
+
 /* ---- Attributes ---- */
 
 static bool is_blank(char c)

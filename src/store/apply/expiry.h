@@ -31,8 +31,12 @@
 
 #define EXPIRY_LONGEST_S ((uint64_t)100 * 365 * 24 * 3600)
 
-/* The rule of EXPIRE: see apply.h. */
+/*
+ * The rules (apply.h) of EXPIRE, and of RENEW, which restarts a file's ttl and changes nothing
+ * else. An open(2) whose truncation is deferred sends it.
+ */
 int expiry_expire(struct txn *t, const struct command *c, struct store_result *r);
+int expiry_renew(struct txn *t, const struct command *c, struct store_result *r);
 
 /* A ttl as people write it, in seconds; 0: it makes no sense. */
 uint64_t expiry_parse_ttl(const char *text, size_t bytes);

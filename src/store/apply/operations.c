@@ -7,6 +7,7 @@
 #include "store/apply/apply.h"
 #include "store/apply/expiry.h"
 #include "store/apply/nameless.h"
+#include "store/apply/rewrites.h"
 #include "store/locks/lock_leases.h"
 #include "store/locks/locks.h"
 
@@ -118,6 +119,19 @@ static const struct operation operations[] = {
                         .level = 1,
                         .refused_before = EOPNOTSUPP,
                         .frees_space = true},
+
+    [COMMAND_RENEW] = {.fields = {FIELD_INO},
+                       .apply = expiry_renew,
+                       .work = WORK_LITTLE,
+                       .level = 2,
+                       .refused_before = EOPNOTSUPP},
+
+    [COMMAND_END_REWRITE] = {.fields = {FIELD_INO, FIELD_OWNER, FIELD_ENDED},
+                             .apply = rewrites_apply_end,
+                             .work = WORK_LITTLE,
+                             .level = 2,
+                             .refused_before = EOPNOTSUPP,
+                             .frees_space = true},
 };
 
 const struct operation *operation_find(unsigned op)

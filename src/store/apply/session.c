@@ -10,6 +10,7 @@
 #include <errno.h>
 
 #include "store/apply/nameless.h"
+#include "store/apply/rewrites.h"
 #include "store/locks/lock_leases.h"
 
 static uint64_t session_hash(const struct session *session)
@@ -40,6 +41,7 @@ static void forget_results(struct txn *t, struct session *session, uint64_t belo
 
 static void end_session(struct txn *t, struct session *session)
 {
+    rewrites_end_session(t, session->id);
     nameless_end_all(t, session->id);
     lock_leases_end_session(t, session->id);
     forget_results(t, session, INT64_MAX);

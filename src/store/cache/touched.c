@@ -10,7 +10,9 @@ enum { FIRST_CAPACITY = 64, LOOK_BACK = 4 };
 
 void touched_clear(struct touched *t)
 {
-    t->count = t->shown = 0;
+    for (uint32_t i = 0; i < t->end_count; i++)
+        buf_unref(t->ends[i].value);
+    t->count = t->shown = t->end_count = t->ends_shown = 0;
 }
 
 static struct store_touched *add(struct touched *t)
@@ -31,19 +33,50 @@ static void set_inode(const struct touched *t, struct store_touched *item,
 }
 
 /* One command touches an inode's content and its attributes: that is one item. */
-void touched_inode(struct touched *t, uint64_t ino, const struct inode *inode, bool data)
+static struct store_touched *touch(struct touched *t, uint64_t ino, const struct inode *inode,
+                                   bool data)
 {
     for (uint32_t i = 1; i <= LOOK_BACK && i <= t->count - t->shown; i++) {
         struct store_touched *item = &t->items[t->count - i];
-        if (item->ino == ino && item->name_bytes == 0 && item->op == t->op) {
-            item->data = item->data || data;
-            set_inode(t, item, inode);
-            return;
-        }
+        if (item->ino != ino || item->name_bytes)
+            continue;
+        if (item->op != t->op)
+            break; /* an item before this one would be overridden by it */
+        item->data = item->data || data;
+        set_inode(t, item, inode);
+        return item;
     }
     struct store_touched *item = add(t);
     *item = (struct store_touched){.ino = ino, .data = data, .op = t->op};
     set_inode(t, item, inode);
+    return item;
+}
+
+void touched_inode(struct touched *t, uint64_t ino, const struct inode *inode, bool data)
+{
+    touch(t, ino, inode, data);
+}
+
+void touched_emptied(struct touched *t, const struct inode *inode)
+{
+    touch(t, inode->attr.ino, inode, true)->emptied = inode->attr.version;
+}
+
+/* Whichever command the end rides on. */
+void touched_mark_cleared(struct touched *t, const struct inode *inode)
+{
+    struct store_touched *item = add(t);
+    *item = (struct store_touched){.ino = inode->attr.ino, .op = COMMAND_END_REWRITE};
+    set_inode(t, item, inode);
+}
+
+void touched_rewrite_end(struct touched *t, const struct store_rewrite_end *end)
+{
+    if (t->end_count == t->end_capacity) {
+        t->end_capacity = t->end_capacity ? 2 * t->end_capacity : FIRST_CAPACITY;
+        t->ends = memory_realloc(t->ends, t->end_capacity * sizeof(*t->ends));
+    }
+    t->ends[t->end_count++] = *end;
 }
 
 void touched_new_inode(struct touched *t, const struct inode *inode)
@@ -69,6 +102,8 @@ void touched_name(struct touched *t, uint64_t dir, const char *name, uint8_t nam
 
 void touched_free(struct touched *t)
 {
+    touched_clear(t);
     memory_free(t->items);
+    memory_free(t->ends);
     *t = (struct touched){0};
 }

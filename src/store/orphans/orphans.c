@@ -5,20 +5,24 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
+#include <stdatomic.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/map.h"
 #include "base/memory.h"
+#include "store/apply/acl.h"
 #include "store/apply/permit.h"
 #include "store/orphans/remains.h"
 #include "store/tables/content.h"
+#include "store/tables/xattrs.h"
 #include "store/waiting.h"
 
-enum { BUCKETS = 1024 };
-
 struct orphan {
-    struct orphan *next;    /* in its bucket */
+    struct map_link link; /* by inode number */
+    struct buf *acl;
+    atomic_bool expired;
     unsigned users;         /* the table, and each thread that is at its content */
     bool needs_rows;        /* a part of its content is in the database */
     struct store_attr attr; /* changed under both locks */
@@ -30,7 +34,7 @@ struct orphan {
 struct orphans {
     pthread_mutex_t lock;
     int dir_fd;
-    struct orphan *buckets[BUCKETS]; /* by inode number */
+    struct map table;
 };
 
 /* ---- The directory of private files ---- */
@@ -67,19 +71,17 @@ int orphans_open(struct orphans **out, const char *dir)
     struct orphans *o = memory_zalloc(sizeof(*o));
     pthread_mutex_init(&o->lock, NULL);
     o->dir_fd = dir_fd;
+    map_init(&o->table);
     *out = o;
     return 0;
 }
 
 /* ---- The table ---- */
 
-/* Under the lock: where the orphan hangs; *result is NULL if there is no such one. */
-static struct orphan **find(struct orphans *o, uint64_t ino)
+/* Under the lock. */
+static struct orphan *find(struct orphans *o, uint64_t ino)
 {
-    struct orphan **at = &o->buckets[ino % BUCKETS];
-    while (*at && (*at)->attr.ino != ino)
-        at = &(*at)->next;
-    return at;
+    return map_entry(map_find(&o->table, ino), struct orphan, link);
 }
 
 /* NULL: there is none. Otherwise it stays until it is given back. */
@@ -88,7 +90,7 @@ static struct orphan *take(struct orphans *o, uint64_t ino)
     if (!o)
         return NULL;
     pthread_mutex_lock(&o->lock);
-    struct orphan *orphan = *find(o, ino);
+    struct orphan *orphan = find(o, ino);
     if (orphan)
         orphan->users++;
     pthread_mutex_unlock(&o->lock);
@@ -103,6 +105,7 @@ static void give_back(struct orphans *o, struct orphan *orphan)
     if (!last)
         return;
     remains_free(&orphan->content);
+    buf_unref(orphan->acl);
     pthread_mutex_destroy(&orphan->content_lock);
     memory_free(orphan);
 }
@@ -110,10 +113,9 @@ static void give_back(struct orphans *o, struct orphan *orphan)
 void orphans_release(struct orphans *o, uint64_t ino)
 {
     pthread_mutex_lock(&o->lock);
-    struct orphan **at = find(o, ino);
-    struct orphan *orphan = *at;
+    struct orphan *orphan = find(o, ino);
     if (orphan)
-        *at = orphan->next;
+        map_remove(&o->table, &orphan->link);
     pthread_mutex_unlock(&o->lock);
     if (orphan)
         give_back(o, orphan);
@@ -123,9 +125,9 @@ void orphans_close(struct orphans *o)
 {
     if (!o)
         return;
-    for (unsigned i = 0; i < BUCKETS; i++)
-        while (o->buckets[i])
-            orphans_release(o, o->buckets[i]->attr.ino);
+    for (struct map_link *link; (link = map_any(&o->table));)
+        orphans_release(o, link->key);
+    map_close(&o->table);
     close(o->dir_fd);
     pthread_mutex_destroy(&o->lock);
     memory_free(o);
@@ -136,7 +138,7 @@ bool orphans_need_rows(struct orphans *o, uint64_t ino)
     if (!o)
         return false; /* a store that is being restored */
     pthread_mutex_lock(&o->lock);
-    const struct orphan *orphan = *find(o, ino);
+    const struct orphan *orphan = find(o, ino);
     bool needs = orphan && orphan->needs_rows;
     pthread_mutex_unlock(&o->lock);
     return needs;
@@ -147,14 +149,40 @@ bool orphans_getattr(struct orphans *o, uint64_t ino, struct store_attr *attr)
     if (!o)
         return false;
     pthread_mutex_lock(&o->lock);
-    const struct orphan *orphan = *find(o, ino);
+    const struct orphan *orphan = find(o, ino);
     if (orphan)
         *attr = orphan->attr;
     pthread_mutex_unlock(&o->lock);
     return orphan != NULL;
 }
 
+struct buf *orphans_acl(struct orphans *o, uint64_t ino)
+{
+    struct orphan *orphan = take(o, ino);
+    if (!orphan)
+        return NULL;
+    struct buf *acl = orphan->acl ? buf_ref(orphan->acl) : NULL;
+    give_back(o, orphan);
+    return acl;
+}
+
+void orphans_note_expired(struct orphans *o, uint64_t ino)
+{
+    struct orphan *orphan = take(o, ino);
+    if (!orphan)
+        return;
+    orphan->expired = true;
+    give_back(o, orphan);
+}
+
 /* ---- New ones ---- */
+
+static struct buf *read_acl(struct sql *sql, uint64_t ino)
+{
+    uint8_t bytes[XATTRS_VALUE_BYTES];
+    ssize_t got = xattrs_get(sql, ino, xattrs_name(ACL_ACCESS), bytes, sizeof(bytes));
+    return got < 0 ? NULL : buf_copy(bytes, (uint32_t)got);
+}
 
 static struct orphan *make(struct orphans *o, struct sql *sql, const struct inode *inode,
                            int64_t ctime_ns)
@@ -163,6 +191,8 @@ static struct orphan *make(struct orphans *o, struct sql *sql, const struct inod
     orphan->users = 1;
     orphan->attr = inode->attr;
     orphan->attr.nlink = 0;
+    orphan->attr.rewriting = false;
+    orphan->acl = inode->attr.has_xattrs ? read_acl(sql, inode->attr.ino) : NULL;
     orphan->attr.ctime_ns = ctime_ns;
     orphan->needs_rows = inode->attr.size_bytes > TREE_HEAD_BYTES;
     pthread_mutex_init(&orphan->content_lock, NULL);
@@ -175,8 +205,7 @@ static void add(struct orphans *o, struct orphan *orphan)
     uint64_t ino = orphan->attr.ino;
     orphans_release(o, ino); /* the batch was rolled back and is applied again */
     pthread_mutex_lock(&o->lock);
-    orphan->next = o->buckets[ino % BUCKETS];
-    o->buckets[ino % BUCKETS] = orphan;
+    map_insert(&o->table, ino, &orphan->link);
     pthread_mutex_unlock(&o->lock);
 }
 
@@ -210,28 +239,31 @@ void orphans_add_moved(struct orphans *o, struct sql *sql, const struct inode *i
         give_back(o, orphan);
 }
 
-/* Any one that needs rows, taken. */
-static struct orphan *take_unmoved(struct orphans *o)
+/* The numbers of those that need rows, up to a 0. */
+static uint64_t *list_unmoved(struct orphans *o)
 {
-    struct orphan *found = NULL;
+    size_t count = 0;
     pthread_mutex_lock(&o->lock);
-    for (unsigned i = 0; i < BUCKETS && !found; i++)
-        for (found = o->buckets[i]; found && !found->needs_rows;)
-            found = found->next;
-    if (found)
-        found->users++;
+    uint64_t *numbers = memory_zalloc((o->table.count + 1) * sizeof(*numbers));
+    map_for_each (link, &o->table)
+        if (map_entry(link, struct orphan, link)->needs_rows)
+            numbers[count++] = link->key;
     pthread_mutex_unlock(&o->lock);
-    return found;
+    return numbers;
 }
 
 void orphans_move_all(struct orphans *o, struct sql *sql)
 {
-    struct orphan *orphan;
-    while ((orphan = take_unmoved(o))) {
+    uint64_t *numbers = list_unmoved(o);
+    for (const uint64_t *ino = numbers; *ino; ino++) {
+        struct orphan *orphan = take(o, *ino);
+        if (!orphan)
+            continue;
         if (move(o, orphan, sql) < 0)
-            orphans_release(o, orphan->attr.ino);
+            orphans_release(o, *ino);
         give_back(o, orphan);
     }
+    memory_free(numbers);
 }
 
 /* ---- Content and attributes ---- */
@@ -291,8 +323,11 @@ int orphans_write(struct orphans *o, struct sql *sql, uint64_t ino, uint64_t off
         return status;
     *attr = orphan->attr;
     uint64_t at = append ? attr->size_bytes : offset;
-    status = -EFBIG;
-    if (at <= STORE_MAX_FILE_BYTES && bytes <= STORE_MAX_FILE_BYTES - at)
+    if (orphan->expired)
+        status = -ESTALE;
+    else if (at > STORE_MAX_FILE_BYTES || bytes > STORE_MAX_FILE_BYTES - at)
+        status = -EFBIG;
+    else
         status = remains_write(&orphan->content, sql, at, data, bytes);
     if (status == 0)
         touch(attr, at + bytes > attr->size_bytes ? at + bytes : attr->size_bytes);
@@ -323,7 +358,7 @@ int orphans_fallocate(struct orphans *o, struct sql *sql, const struct command *
     if (status < 0)
         return status;
     *attr = orphan->attr;
-    status = allocate(orphan, sql, c, attr);
+    status = orphan->expired ? -ESTALE : allocate(orphan, sql, c, attr);
     end(o, orphan, attr);
     return status;
 }
@@ -332,6 +367,8 @@ static int set_size(struct orphan *orphan, struct store_attr *attr, uint64_t siz
 {
     if (S_ISDIR(attr->mode))
         return -EISDIR;
+    if (orphan->expired)
+        return -ESTALE;
     if (size_bytes > STORE_MAX_FILE_BYTES)
         return -EFBIG;
     int status = remains_cut(&orphan->content, size_bytes);

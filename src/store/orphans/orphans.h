@@ -39,6 +39,15 @@ void orphans_add_moved(struct orphans *o, struct sql *sql, const struct inode *i
                        int64_t ctime_ns);
 void orphans_move_all(struct orphans *o, struct sql *sql);
 
+/*
+ * The file has expired rather than been removed. If it is an orphan, its content cannot be changed
+ * (-ESTALE): its writer believes that it keeps the key alive.
+ */
+void orphans_note_expired(struct orphans *o, uint64_t ino);
+
+/* The orphan's ACL as a new reference, or NULL. Without it the mode would permit other things. */
+struct buf *orphans_acl(struct orphans *o, uint64_t ino);
+
 /* Whether an orphan needs the rows of this inode number. */
 bool orphans_need_rows(struct orphans *o, uint64_t ino);
 

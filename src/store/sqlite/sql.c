@@ -118,6 +118,15 @@ static const char *const texts[SQL_STATEMENTS] = {
     [SQL_LEASE_PUT] = "REPLACE INTO lease(session, node, number) VALUES(?1,?2,?3)",
     [SQL_LEASE_DELETE] = "DELETE FROM lease WHERE session=?1",
 
+    [SQL_REWRITE_LIST] =
+        "SELECT place, session, number, since FROM rewrite WHERE ino=?1 ORDER BY place",
+    [SQL_REWRITE_PUT] =
+        "REPLACE INTO rewrite(ino, place, session, number, since) VALUES(?1,?2,?3,?4,?5)",
+    [SQL_REWRITE_DELETE] = "DELETE FROM rewrite WHERE ino=?1 AND place=?2",
+    [SQL_REWRITE_OF_SESSION] =
+        "SELECT ino FROM rewrite WHERE session=?1 AND ino>?2 ORDER BY ino LIMIT 1",
+    [SQL_REWRITE_OVERDUE] = "SELECT ino, session, number FROM rewrite WHERE since BETWEEN 1 AND ?1",
+
     [SQL_EXPIRY_GET] = "SELECT ttl, changed, session, lease FROM expiry WHERE ino=?1",
     [SQL_EXPIRY_PUT] = "INSERT INTO expiry(ino, ttl, changed, session, lease) "
                        "VALUES(?1,?2,?3,?4,?5)",

@@ -362,3 +362,42 @@ uint64_t content_seek(struct sql *sql, const struct inode *inode, uint64_t offse
         return offset;
     return at < inode->attr.size_bytes ? at : inode->attr.size_bytes;
 }
+
+/* ---- Reading ---- */
+
+/* A place in the content, of which a piece is wanted. */
+struct wanted {
+    uint64_t offset;
+    size_t bytes;
+    uint8_t *out;
+};
+
+static void take_from(const struct wanted *w, uint64_t start, const uint8_t *data, size_t bytes)
+{
+    uint64_t stop = start + bytes;
+    uint64_t from = start > w->offset ? start : w->offset;
+    uint64_t to = stop < w->offset + w->bytes ? stop : w->offset + w->bytes;
+    if (from < to)
+        memcpy(w->out + (from - w->offset), data + (from - start), (size_t)(to - from));
+}
+
+/* What no chunk holds is zero. SQLite is not asked for what is small. */
+void content_read(struct sql *sql, const struct inode *inode, uint64_t offset, size_t bytes,
+                  void *out)
+{
+    const struct wanted *w = &(struct wanted){.offset = offset, .bytes = bytes, .out = out};
+    memset(w->out, 0, w->bytes);
+    take_from(w, 0, inode->head, inode->head_bytes);
+    if (inode->attr.size_bytes <= TREE_HEAD_BYTES)
+        return; /* there is no more */
+    sqlite3_stmt *q = sql_get(sql, SQL_BODY_LIST);
+    sql_bind_u64(sql, q, 1, inode->attr.ino);
+    sql_bind_u64(sql, q, 2, w->offset / STORE_CHUNK_BYTES);
+    sql_bind_u64(sql, q, 3, (w->offset + w->bytes - 1) / STORE_CHUNK_BYTES);
+    while (sql_step(sql, q)) {
+        size_t row_bytes;
+        const void *data = body_data(sql, q, 1, &row_bytes);
+        take_from(w, sql_u64(q, 0) * STORE_CHUNK_BYTES, data, row_bytes);
+    }
+    sql_done(q);
+}

@@ -15,6 +15,8 @@
  *     lock      who holds or awaits which bytes of which file (apply/lock_table.h)
  *     lease     under which number a session holds its locks
  *     expiry    files that go by themselves (apply/expiry.h)
+ *     rewrite   claims on files that are being rewritten (apply/rewrites.h); the mark is bit 17
+ *               of `mode`
  *     names     from an inode to its names, where files expire (inode_names.h)
  *     dentry    (parent, name) -> inode; `cookie` orders a directory for readdir and never changes
  *     snapshot  only in a snapshot: its id

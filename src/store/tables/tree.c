@@ -106,7 +106,7 @@ static void touch_name(struct txn *t, uint64_t dir, struct name name, uint64_t i
  * What is particular to a type of inode shares a column, and what few have stands above the mode,
  * so that a plain file has the row that the first release gave it.
  */
-enum { MODE_BITS = 16 };
+enum { MODE_BITS = 16, XATTRS_BIT = 16, MARK_BIT = 17 };
 
 /* A file has both in its column: it has no more than 2^24 chunks. */
 enum { HOLE_BITS = 25 };
@@ -124,7 +124,8 @@ void tree_note_writer(const struct txn *t, struct inode *inode)
 
 static uint64_t mode_column(const struct inode *inode)
 {
-    return inode->attr.mode | (uint64_t)inode->attr.has_xattrs << MODE_BITS;
+    return inode->attr.mode | (uint64_t)inode->attr.has_xattrs << XATTRS_BIT |
+           (uint64_t)inode->attr.rewriting << MARK_BIT;
 }
 
 static uint64_t dotdot_column(const struct inode *inode)
@@ -162,7 +163,8 @@ void tree_read_inode(sqlite3_stmt *s, int column, uint64_t ino, struct inode *in
     uint64_t mode = sql_u64(s, column);
     inode->attr = (struct store_attr){.ino = ino,
                                       .mode = mode & ((1 << MODE_BITS) - 1),
-                                      .has_xattrs = (uint32_t)(mode >> MODE_BITS),
+                                      .has_xattrs = mode >> XATTRS_BIT & 1,
+                                      .rewriting = mode >> MARK_BIT & 1,
                                       .uid = (uint32_t)sql_u64(s, column + 1),
                                       .gid = (uint32_t)sql_u64(s, column + 2),
                                       .nlink = (uint32_t)sql_u64(s, column + 3),
@@ -266,6 +268,22 @@ void tree_update(struct txn *t, const struct inode *before, const struct inode *
     if (after->attr.has_xattrs)
         expiry_note_change(t, after);
     touch_inode(t, after->attr.ino, after, false);
+}
+
+void tree_clear_mark(struct txn *t, struct inode *inode)
+{
+    count_inode(t, inode, -1);
+    inode->attr.rewriting = false;
+    put_inode(t, SQL_INODE_UPDATE, inode);
+    count_inode(t, inode, 1);
+    if (t->touched)
+        touched_mark_cleared(t->touched, inode);
+}
+
+void tree_note_emptied(struct txn *t, const struct inode *inode)
+{
+    if (t->touched)
+        touched_emptied(t->touched, inode);
 }
 
 void tree_remove(struct txn *t, const struct inode *inode)

@@ -41,8 +41,9 @@ struct txn {
     struct store_state state;
     struct session_table *sessions;
     struct orphans *orphans;
-    struct touched *touched;                  /* NULL: not recorded */
-    bool (*is_open)(void *ctx, uint64_t ino); /* store_options.is_open */
+    struct touched *touched;                      /* NULL: not recorded */
+    bool (*is_open)(void *ctx, uint64_t ino);     /* store_options.is_open */
+    bool (*has_readers)(void *ctx, uint64_t ino); /* likewise, and with the same context */
     void *is_open_ctx;
     struct store_result *told; /* gets the entry's events; NULL: nobody asks for them */
     uint64_t index;            /* of the entry being applied */
@@ -92,6 +93,7 @@ enum tree_row {
     TREE_ROW_LOCK,
     TREE_ROW_LEASE,
     TREE_ROW_EXPIRY,
+    TREE_ROW_REWRITE,
 };
 uint64_t tree_row_hash(enum tree_row kind, const uint64_t *fields, size_t count, const void *tail,
                        size_t tail_bytes);
@@ -117,6 +119,12 @@ bool tree_get(struct txn *t, uint64_t ino, struct inode *inode);
 void tree_add(struct txn *t, const struct inode *inode);
 void tree_update(struct txn *t, const struct inode *before, const struct inode *after);
 void tree_remove(struct txn *t, const struct inode *inode); /* with all that is its own */
+
+/* Takes the mark of a rewrite off the inode. That is no change of the file: no ttl restarts. */
+void tree_clear_mark(struct txn *t, struct inode *inode);
+
+/* The entry has truncated the file to 0 (store_touched.emptied); after tree_update(). */
+void tree_note_emptied(struct txn *t, const struct inode *inode);
 
 bool tree_find(struct txn *t, uint64_t parent, struct name name, struct dentry *dentry);
 void tree_link(struct txn *t, uint64_t parent, struct name name, uint64_t ino);

@@ -1,0 +1,60 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * overdue.h - the leader ends rewrites that their own node has failed to end
+ * (store/apply/rewrites.h) because it died, stalled or was partitioned.
+ *
+ * The leader samples its applied index at each *tick*. A claim is overdue if it was first in its
+ * queue OVERDUE_TICKS ticks ago, a little longer than its node lets a rewrite last. Only ticks of
+ * the current leadership count, and a stalled leader misses its ticks. So time without a leader
+ * never ends a rewrite.
+ *
+ * Thread: the loop's, except for the query.
+ */
+#ifndef RAFTFS_NODE_REQUESTS_OVERDUE_H
+#define RAFTFS_NODE_REQUESTS_OVERDUE_H
+
+#include <uv.h>
+
+#include "node/requests/changes.h"
+#include "store/store.h"
+
+enum { OVERDUE_TICK_MS = 125, OVERDUE_TICKS = 17, OVERDUE_AT_ONCE = 256 };
+
+struct overdue_end {
+    struct backend_change change;
+    struct overdue *overdue;
+};
+
+/* All zero except for what overdue_init() sets. */
+struct overdue {
+    struct store *store;
+    struct changes *changes;
+    uv_loop_t *loop;
+    uint64_t ended; /* claims, since the node started */
+    bool closing;
+
+    uint64_t tick_us;                /* when the next tick is due */
+    uint64_t ticks;                  /* of this leadership */
+    uint64_t samples[OVERDUE_TICKS]; /* by tick, modulo their number */
+    uint64_t clear_index;            /* no claim is left from this index or before */
+
+    uv_work_t query;
+    bool asking; /* the query owns the next three */
+    uint64_t asked_index;
+    int found_count; /* or a negative errno */
+    struct store_claim found[OVERDUE_AT_ONCE];
+
+    uint32_t pending; /* of `ends` */
+    struct overdue_end ends[OVERDUE_AT_ONCE];
+};
+
+void overdue_init(struct overdue *overdue, struct store *store, struct changes *changes,
+                  uv_loop_t *loop);
+
+/* Before `changes` is closed. The memory is needed until the loop is closed, too. */
+void overdue_close(struct overdue *overdue);
+
+/* Once per loop iteration; returns when to call again. */
+uint64_t overdue_pump(struct overdue *overdue, bool leads, uint64_t now_us);
+
+#endif

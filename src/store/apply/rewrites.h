@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * rewrites.h - the replicated side of rewrites: which files hold a partly written value, and which
+ * node may rewrite a file next. fuse/file/rewrite.h says what a rewrite is.
+ *
+ * A command that starts a rewrite carries a *claim*, a number that only grows within its session.
+ * The claims on one file form a queue, with at most one claim per session:
+ *
+ *     first in the queue   the command is applied, and the inode gets the *mark* (attr.rewriting)
+ *     any other place      the command fails with REWRITES_QUEUED; the claim keeps its place
+ *
+ * An *end* removes a session's claim. If that was the first, the mark is cleared and the next claim
+ * has its turn: its node repeats the command. Without the queue, a node whose end rides on its next
+ * claim would keep the file for ever. An end is END_REWRITE, or rides on any other command of the
+ * session and is applied before it. It names a number and leaves higher ones alone, so a late end
+ * cannot cut a later rewrite short. Claims also end with their session.
+ *
+ * The mark restricts no command without a claim, and no query: waiting for it is the mount's job.
+ * It is a bit of the inode's row, so that a query sees content and mark of the same moment.
+ *
+ * Feature level 2. Thread: the one that applies, except rewrites_find_overdue().
+ */
+#ifndef RAFTFS_STORE_APPLY_REWRITES_H
+#define RAFTFS_STORE_APPLY_REWRITES_H
+
+#include "store/apply/command.h"
+#include "store/tables/tree.h"
+
+/*
+ * The last check of a rule that is about to empty or write `inode`. Queues the command's claim, if
+ * it has one. 0: go on, and store `inode`, which may have got the mark. Otherwise REWRITES_QUEUED.
+ */
+int rewrites_claim(struct txn *t, const struct command *c, struct inode *inode);
+
+/* Ends the session's claim on `ino`, unless its number is above `number`. */
+void rewrites_end(struct txn *t, uint64_t ino, uint64_t session, uint64_t number);
+void rewrites_end_session(struct txn *t, uint64_t session);
+
+/* The rule of END_REWRITE: see apply.h. */
+int rewrites_apply_end(struct txn *t, const struct command *c, struct store_result *r);
+
+/* The marked inode is about to leave the tree: its readers need not wait any more. */
+void rewrites_note_removal(struct txn *t, const struct inode *inode);
+
+/* For store_find_overdue(). */
+uint32_t rewrites_find_overdue(struct sql *sql, uint64_t index, struct store_claim *found,
+                               uint32_t room);
+
+#endif
