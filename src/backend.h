@@ -102,6 +102,9 @@ struct backend {
     /* Whether a barrier that needs neither session nor mending would be passed at once. */
     bool (*is_current)(void *ctx);
 
+    /* Whether a leader is known. */
+    bool (*has_leader)(void *ctx);
+
     void (*barrier)(void *ctx, struct backend_barrier *barrier);
     void (*change)(void *ctx, struct backend_change *change);
     void (*order)(void *ctx, struct backend_order *order);

@@ -1,17 +1,18 @@
 sources = files(
-  'channel.c', 'mount.c', 'mountpoint.c',
+  'channel.c', 'guard.c', 'mount.c', 'mountpoint.c',
   'cache/kernel_cache.c', 'cache/notify.c', 'cache/revocation.c',
-  'file/deferred.c', 'file/handle.c', 'file/pins.c',
+  'file/deferred.c', 'file/ending.c', 'file/entry.c', 'file/handle.c', 'file/holder.c',
+  'file/inode.c', 'file/kept.c', 'file/pins.c', 'file/readers.c', 'file/rewrite.c',
   'inotify/answers.c', 'inotify/backlog.c', 'inotify/budget.c', 'inotify/foreign.c',
   'inotify/listings.c', 'inotify/relay.c', 'inotify/repeater.c', 'inotify/telling.c',
   'inotify/watches.c',
-  'lock/held_locks.c',
+  'lock/held_locks.c', 'lock/lock_waiters.c',
   'ops/changed.c', 'ops/ops_change.c', 'ops/ops_data.c', 'ops/ops_dir.c', 'ops/ops_lock.c',
-  'ops/ops_look.c', 'ops/ops_open.c', 'ops/ops_xattr.c',
-  'request/caller.c', 'request/request.c', 'request/tally.c', 'request/timer.c', 'request/walk.c',
-  'request/watchdog.c',
+  'ops/ops_look.c', 'ops/ops_open.c', 'ops/ops_xattr.c', 'ops/propose.c',
+  'request/caller.c', 'request/process.c', 'request/request.c', 'request/tally.c',
+  'request/timer.c', 'request/waiter.c', 'request/walk.c', 'request/watchdog.c',
   'special/event_file.c', 'special/event_ring.c', 'special/special.c',
 )
 daemon_sources += sources
 mount_lib = static_library('mount', sources,
-  include_directories: inc, dependencies: [fuse, uv, threads])
+  include_directories: inc, dependencies: [fuse, uv, threads, xxhash])

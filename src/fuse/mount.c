@@ -25,6 +25,8 @@
 #include "base/report.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/handle.h"
+#include "fuse/file/kept.h"
+#include "fuse/guard.h"
 #include "fuse/mount_state.h"
 #include "fuse/mountpoint.h"
 #include "fuse/ops/ops.h"
@@ -103,17 +105,24 @@ static const struct fuse_lowlevel_ops operations = {
  *     PARALLEL_DIROPS      or it has one lookup at a time in a directory, each a round trip
  *     HANDLE_KILLPRIV_V2   or it asks for security.capability before each write, and takes setuid
  *                          and setgid away itself, by a chmod in the writer's name
- *     DIRECT_IO_ALLOW_MMAP or small files cannot be mapped MAP_SHARED
+ *     DIRECT_IO_ALLOW_MMAP or a file that is read by direct I/O cannot be mapped MAP_SHARED
  *
  * Nor does it know FUSE_TMPFILE, which has the form of CREATE, with a name that no file has: "/".
+ * And it does not pass on these bits of INIT, nor that a WRITE is to clear setuid and setgid.
  */
 static ssize_t pass_read(int fd, void *out, size_t bytes, void *userdata)
 {
-    (void)userdata;
+    struct mount *m = userdata;
     ssize_t got = read(fd, out, bytes);
     struct fuse_in_header *in = out;
     if (got >= (ssize_t)sizeof(*in) && in->opcode == FUSE_TMPFILE)
         in->opcode = FUSE_CREATE;
+    const struct fuse_write_in *write = (const void *)(in + 1);
+    if (got >= (ssize_t)(sizeof(*in) + sizeof(*write)) && in->opcode == FUSE_WRITE)
+        m->write_kills_suid = write->write_flags & FUSE_WRITE_KILL_SUIDGID;
+    const struct fuse_init_in *init = (const void *)(in + 1);
+    if (got >= (ssize_t)(sizeof(*in) + sizeof(*init)) && in->opcode == FUSE_INIT)
+        m->maps_direct = (init->flags & FUSE_INIT_EXT) && (init->flags2 & DIRECT_IO_ALLOW_MMAP);
     return got;
 }
 
@@ -137,6 +146,12 @@ void mount_session_gone(struct mount *m)
 {
     if (!atomic_exchange(&m->gone, true) && m->on_unmounted)
         m->on_unmounted(m->ctx);
+}
+
+void mount_touching(struct mount *m, const struct store_touched *items, uint32_t count)
+{
+    inode_note_changes(m, items, count);
+    revocation_note_changes(m, items, count);
 }
 
 /* ---- The session ---- */
@@ -279,7 +294,8 @@ static struct mount *new_mount(const struct mount_options *options)
     relay_init(m);
     watchdog_init(&m->watchdog);
     map_init(&m->inodes);
-    map_init(&m->directories);
+    map_init(&m->kept);
+    TAILQ_INIT(&m->endings);
     map_init(&m->aliases);
     map_init(&m->creations);
     m->state_counter = 1;
@@ -294,7 +310,9 @@ static void close_handles(struct mount *m)
         else
             deferred_abandon(m->handles);
     }
-    handle_forget_all(m);
+    kept_release_all(m);
+    for (struct map_link *alias; (alias = map_any(&m->aliases));)
+        inode_remove_alias(m, alias->key);
 }
 
 void mount_free(struct mount *m)
@@ -305,7 +323,7 @@ void mount_free(struct mount *m)
         fuse_session_destroy(m->session);
     map_close(&m->creations);
     map_close(&m->aliases);
-    map_close(&m->directories);
+    map_close(&m->kept);
     map_close(&m->inodes);
     relay_free(m);
     notify_free(m);
@@ -365,6 +383,7 @@ int mount_open(const struct mount_options *options, struct mount **out, char why
     int status = fuse_session_custom_io(m->session, &custom_io, fuse_session_fd(m->session));
     if (!begin(m))
         status = -EPROTO;
+    m->guard = guard_start(m->mountpoint);
     notify_start(m);
     *out = m;
     if (status == 0) {
@@ -386,13 +405,15 @@ static void detach(struct mount *m)
 }
 
 /*
- * Commits what is pending, also by a request that ran until now, then ends all locks; with nothing
- * left it is the end.
+ * Commits what is pending, also by a request that ran until now, then ends all rewrites and all
+ * locks; with nothing left it is the end.
  */
 static void leave(struct mount *m)
 {
     m->running++;
     deferred_commit_all(m);
+    if (m->running == 1)
+        rewrite_end_all(m);
     if (m->running == 1)
         held_locks_end_all(m);
     m->running--;
@@ -403,13 +424,6 @@ static void leave(struct mount *m)
     sem_post(&m->ended);
 }
 
-void mount_ran(struct mount *m)
-{
-    m->running--;
-    if (m->leaving && m->running == 0)
-        leave(m);
-}
-
 static void end_serving(struct inbox_item *item)
 {
     struct mount *m = map_entry(item, struct mount, end);
@@ -417,6 +431,7 @@ static void end_serving(struct inbox_item *item)
     held_locks_leave(m);
     event_file_leave(m);
     m->leaving = true;
+    m->on_drained = leave;
     leave(m);
 }
 
@@ -431,4 +446,5 @@ void mount_close(struct mount *m)
     while (sem_wait(&m->ended) != 0)
         continue; /* a signal */
     close_session(m);
+    guard_stop(m->guard);
 }

@@ -13,6 +13,7 @@
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <sys/queue.h>
 
 #include "backend.h"
 #include "base/inbox.h"
@@ -33,13 +34,12 @@ struct handle;
 struct request;
 struct special_file;
 
-enum { MOUNT_LOOKED_UP = 256 };
+enum { MOUNT_ACTIVITY_SLOTS = 4096 };
 
-/* A file that the kernel was told of and may be about to open. */
-struct looked_up {
-    uint64_t ino;
-    uint64_t at_us;
-    pid_t caller; /* 0: several */
+/* The requests of one thread. */
+struct request_activity {
+    uint32_t outstanding;
+    uint32_t finished; /* wraps around */
 };
 
 struct mount {
@@ -49,9 +49,11 @@ struct mount {
     struct store *store;
     struct history *history;
     bool special_hidden;
+    bool maps_direct; /* the kernel maps files MAP_SHARED that are read by direct I/O (Linux 6.6) */
     uint32_t owner_uid; /* of the special files */
     uint32_t owner_gid;
     int64_t mounted_ns;
+    bool write_kills_suid; /* of the WRITE that is being read: its caller lacks CAP_FSETID */
     struct channel channel;
     struct timers timers;
     struct pins pins;
@@ -64,19 +66,22 @@ struct mount {
     uint32_t changing;      /* requests that wait for the result of their change */
     uint32_t inode_counter; /* the low half of the last inode number given */
     struct handle *handles;
-    struct map creations; /* pending ones, by parent (deferred.h) */
+    struct map creations;          /* pending ones, by parent (deferred.h) */
+    struct map kept;               /* removed inodes, by number (kept.h) */
+    LIST_HEAD(, handle) rewriters; /* that have a turn (rewrite.h) */
+    uint64_t claim_counter;        /* the number of the last claim */
+    TAILQ_HEAD(, ending) endings;  /* that linger (ending.h) */
     struct held_locks locks;
+    struct request_activity activity[MOUNT_ACTIVITY_SLOTS]; /* by thread id */
 
     /* revocation.h: by thread, the nodeid that */
     struct walk looked;  /* it was told of last */
     struct walk anew;    /* was stale, so that it walks the path anew */
     struct walk refused; /* it has found in a root that it may not search */
 
-    pthread_mutex_t open_lock; /* for other threads; held for microseconds (handle.h) */
-    struct looked_up looked_up[MOUNT_LOOKED_UP]; /* by inode number */
-    struct map inodes;                           /* open ones, by number */
-    struct map directories;                      /* that the kernel knows, by number */
-    struct map aliases;                          /* by the number that the kernel uses */
+    pthread_mutex_t open_lock; /* for other threads; held for microseconds (inode.h) */
+    struct map inodes;         /* in use, by number */
+    struct map aliases;        /* by the number that the kernel uses */
 
     uint64_t state_counter; /* grows when .status or .leader change (special.h) */
     struct special_file *special_files;
@@ -84,12 +89,14 @@ struct mount {
 
     struct fuse_session *session; /* from here on: mount.c's own */
     char *mountpoint;
-    unsigned max_read;       /* 0: as much as the kernel likes */
-    bool ready;              /* INIT is being answered */
-    bool answered;           /* INIT was answered */
-    atomic_bool gone;        /* the mount was taken away, or is being so; any thread */
-    bool leaving;            /* once nothing runs any more */
-    struct inbox_item begin; /* from the thread that opens, which waits, */
+    struct guard *guard;
+    unsigned max_read;                   /* 0: as much as the kernel likes */
+    bool ready;                          /* INIT is being answered */
+    bool answered;                       /* INIT was answered */
+    atomic_bool gone;                    /* the mount was taken away, or is being so; any thread */
+    bool leaving;                        /* once nothing runs any more */
+    void (*on_drained)(struct mount *m); /* then */
+    struct inbox_item begin;             /* from the thread that opens, which waits, */
     sem_t begun;
     struct inbox_item end; /* and from the one that closes */
     sem_t ended;
@@ -103,6 +110,10 @@ struct mount {
 void mount_session_gone(struct mount *m);
 
 /* One of those that were running does not any more. */
-void mount_ran(struct mount *m);
+static inline void mount_ran(struct mount *m)
+{
+    if (--m->running == 0 && m->leaving)
+        m->on_drained(m);
+}
 
 #endif

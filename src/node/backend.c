@@ -22,6 +22,12 @@ static bool backend_is_current(void *ctx)
             index <= store_applied_index(n->store));
 }
 
+static bool backend_has_leader(void *ctx)
+{
+    struct node *n = ctx;
+    return raft_driver_leader(n->driver) != 0;
+}
+
 static void backend_barrier(void *ctx, struct backend_barrier *barrier)
 {
     struct node *n = ctx;
@@ -216,6 +222,7 @@ static size_t backend_metrics_text(void *ctx, const struct tally *tally, char *o
                                     .writable_bytes = backend_free_bytes(n),
                                     .changes_took = changes_took(n->changes),
                                     .log_took = &log_took,
+                                    .overdue_rewrites = n->overdue.ended,
                                     .fuse = tally};
     size_t used = metrics_format(&source, out, out_bytes);
     memory_free(raft);
@@ -227,6 +234,7 @@ struct backend node_backend(struct node *n)
     return (struct backend){.ctx = n,
                             .store = n->store,
                             .is_current = backend_is_current,
+                            .has_leader = backend_has_leader,
                             .barrier = backend_barrier,
                             .change = backend_change,
                             .order = backend_order,

@@ -29,6 +29,21 @@ static bool is_open(void *ctx, uint64_t ino)
     return mount && mount_is_open(mount, ino);
 }
 
+static bool has_readers(void *ctx, uint64_t ino)
+{
+    struct node *n = ctx;
+    struct mount *mount = n->mount;
+    return mount && mount_has_readers(mount, ino);
+}
+
+static void on_rewrite_ended(void *ctx, const struct store_rewrite_end *end)
+{
+    struct node *n = ctx;
+    struct mount *mount = n->mount;
+    if (mount)
+        mount_rewrite_ended(mount, end);
+}
+
 /* A query's thread says so, perhaps again and again. */
 static void on_damaged_query(void *ctx)
 {
@@ -67,6 +82,8 @@ static int open_store(struct node *n, bool create)
                                     .create = create,
                                     .ctx = n,
                                     .is_open = is_open,
+                                    .has_readers = has_readers,
+                                    .rewrite_ended = on_rewrite_ended,
                                     .on_damage = on_damaged_query,
                                     .on_wal_corruption = on_wal_corruption,
                                     .touching = on_touching,

@@ -286,6 +286,18 @@ int store_apply(struct store *s, const struct store_entry *entries, uint32_t cou
 
 /* ---- Entries that are saved later ---- */
 
+/* The end of a rewrite removes a file that has lost its name meanwhile. */
+static bool may_remove_by_end(struct store *s, const struct command *c)
+{
+    struct store_attr attr;
+    uint64_t epoch = cache_epoch(s->cache);
+    const uint64_t ended[] = {c->ends_ino, c->op == COMMAND_END_REWRITE ? c->ino : 0};
+    for (int i = 0; i < 2; i++)
+        if (ended[i] && !(cache_find(s->cache, epoch, ended[i], &attr) && attr.nlink > 0))
+            return true;
+    return false;
+}
+
 /*
  * Whether it is little work, and likely to read nothing from the disk: to cut a large file means to
  * read the hashes of all its rows. Of a name that is made nothing is known, but it is hardly ever
@@ -296,6 +308,8 @@ static bool is_little(struct store *s, const struct command *c)
     struct store_attr attr;
     uint64_t epoch = cache_epoch(s->cache);
     enum operation_work work = operation_find(c->op)->work;
+    if (may_remove_by_end(s, c))
+        return false;
     if (c->data_bytes && c->offset > LITTLE_FILE_BYTES)
         return false; /* the row is filled up to there */
     if (work == WORK_BY_INODE)

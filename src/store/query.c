@@ -361,6 +361,15 @@ int store_getxattr(struct store *s, uint64_t ino, const char *name, struct buf *
     return status;
 }
 
+int store_has_ttl(struct store *s, uint64_t ino, bool *has)
+{
+    struct buf *ttl;
+    int status = store_getxattr(s, ino, EXPIRY_TTL, &ttl);
+    buf_unref(ttl);
+    *has = status == 0;
+    return status == -ENODATA ? 0 : status;
+}
+
 static struct buf *get_names(struct sql *sql, uint64_t ino, bool trusted)
 {
     struct names names;
@@ -578,6 +587,12 @@ bool store_is_orphan(struct store *s, uint64_t ino)
     return orphans_getattr(s->orphans, ino, &attr);
 }
 
+bool store_is_removed_directory(struct store *s, uint64_t ino)
+{
+    struct store_attr attr;
+    return orphans_getattr(s->orphans, ino, &attr) && S_ISDIR(attr.mode);
+}
+
 int store_orphan_write(struct store *s, uint64_t ino, uint64_t offset, bool append,
                        const void *data, size_t bytes, struct store_attr *attr)
 {
@@ -599,6 +614,11 @@ int store_orphan_fallocate(struct store *s, const struct command *fallocate,
 int store_orphan_setattr(struct store *s, const struct command *setattr, struct store_attr *attr)
 {
     return orphans_setattr(s->orphans, setattr, attr);
+}
+
+void store_orphan_mark(struct store *s, uint64_t ino, bool marked)
+{
+    orphans_mark(s->orphans, ino, marked);
 }
 
 int store_orphan_release(struct store *s, uint64_t ino)

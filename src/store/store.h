@@ -316,6 +316,9 @@ int store_read(struct store *store, uint64_t ino, uint64_t offset, size_t bytes,
 int store_getxattr(struct store *store, uint64_t ino, const char *name, struct buf **value);
 int store_listxattr(struct store *store, uint64_t ino, bool trusted, struct buf **names);
 
+/* Whether the file expires some time after its last change (apply/expiry.h). */
+int store_has_ttl(struct store *store, uint64_t ino, bool *has);
+
 /*
  * Who changed a file's content last, which was at attr->version: the upper bits of the node's
  * incarnation (tree_writer()), or 0 if that is not known. -ENODATA: it is no file.
@@ -426,6 +429,7 @@ bool store_fingerprint_at(struct store *store, uint64_t index, uint64_t *fingerp
 
 /* nlink alone does not tell: a file that never had a name (nameless.h) is in the tree. */
 bool store_is_orphan(struct store *store, uint64_t ino);
+bool store_is_removed_directory(struct store *store, uint64_t ino); /* an orphan that is one */
 
 /* As write(2), fallocate(2), truncate(2) and fchmod(2) would, for this node alone. -ESTALE: there
  * is no such orphan, or its content is to change and it has expired. */
@@ -435,6 +439,9 @@ int store_orphan_fallocate(struct store *store, const struct command *fallocate,
                            struct store_attr *attr);
 int store_orphan_setattr(struct store *store, const struct command *setattr,
                          struct store_attr *attr);
+
+/* Sets or clears the mark of a rewrite, which store_read() then reports. Never waits. */
+void store_orphan_mark(struct store *store, uint64_t ino, bool marked);
 
 /*
  * The last local handle is closed: its content goes. No-op for an inode that is no orphan. 0, or

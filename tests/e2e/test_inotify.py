@@ -296,12 +296,19 @@ def test_all_at_once(cluster, consistency):
 
 
 def children(pid):
+    """Except the shell that guards the FUSE connection."""
     with open(f"/proc/{pid}/task/{pid}/children") as f:
         main = f.read().split()
     for task in os.listdir(f"/proc/{pid}/task"):
         with contextlib.suppress(FileNotFoundError), open(f"/proc/{pid}/task/{task}/children") as f:
             main += f.read().split()
-    return {int(child) for child in main}
+    return {int(child) for child in main if not is_guard(child)}
+
+
+def is_guard(pid):
+    with contextlib.suppress(FileNotFoundError, ProcessLookupError), open(f"/proc/{pid}/cmdline") as f:
+        return f.read().startswith("fuse-guard")
+    return False
 
 
 def test_a_killed_daemon_leaves_nothing(three):

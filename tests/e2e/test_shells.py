@@ -59,18 +59,19 @@ def entries_of(three, node, script):
     three.wait_equal()
     before = int(node.status()["applied_index"])
     assert node.shell(script).returncode == 0
-    return int(node.status()["applied_index"]) - before
+    three.nodes[0].read("fresh")  # waits for the end of the rewrite
+    return int(three.nodes[0].status()["applied_index"]) - before
 
 
-def test_one_echo_is_one_entry(three):
+def test_one_echo_is_one_entry_and_its_end(three):
     node = three.nodes[1]
     late = 0
-    while entries_of(three, node, "echo new > fresh") != 1:  # no write within 20 ms of the open
+    while entries_of(three, node, "echo new > fresh") != 2:  # no write within 20 ms of the open
         os.unlink(node.path("fresh"))
         late += 1
         assert late < 10
-    for script in "echo again > fresh", "echo more >> fresh":
-        assert entries_of(three, node, script) == 1, script
+    for script, entries in ("echo again > fresh", 2), ("echo more >> fresh", 1):
+        assert entries_of(three, node, script) == entries, script
     assert node.read("fresh") == "again\nmore\n"
 
 
@@ -106,13 +107,14 @@ os.write(fd, b"new")
 
 def test_a_child_that_ends_empties_nothing(three):
     """What a program opens is open in its children, too, which close it before it has written."""
-    node = three.nodes[0]
+    node, other = three.nodes[:2]
     for _ in range(5):
         node.write("key", "old")
-        index = int(node.status()["last_index"])
+        assert other.read("key") == "old"  # after the end of that rewrite
+        index = int(other.status()["applied_index"])
         subprocess.run([sys.executable, "-c", BEARS, node.path("key")], check=True)
-        assert node.read("key") == "new"
-        assert int(node.status()["last_index"]) == index + 1
+        assert other.read("key") == "new"
+        assert int(other.status()["applied_index"]) == index + 2  # the write, and its end
 
 
 def test_scripts_that_people_write(three):

@@ -98,6 +98,8 @@ def test_nobody_sees_the_empty_value(three, key):
         three.nodes[0].write(key, before)
     in_time = late = 0
     while in_time < 4:
+        for node in three.nodes:
+            read_or_none(node, key)  # waits for the end of the last rewrite
         three.wait_equal()
         index = int(three.leader().status()["applied_index"])
         seen = stop_between(three, key)
@@ -107,7 +109,7 @@ def test_nobody_sees_the_empty_value(three, key):
         else:
             in_time += 1
             assert seen <= {before, "new\n"}
-            assert int(three.leader().status()["applied_index"]) == index + 1
+            assert int(three.leader().status()["applied_index"]) == index + 2  # with its end
         if before:
             three.nodes[0].write(key, before)
         else:

@@ -2,21 +2,27 @@
 #include "fuse/cache/kernel_cache.h"
 
 #include <string.h>
+#include <sys/queue.h>
 #include <sys/stat.h>
+#include <xxhash.h>
 
 #include "base/memory.h"
+#include "fuse/nodeid.h"
 
 struct known_name {
-    struct known_name *next;
+    struct map_link link;
+    struct known_inode *inode;
+    LIST_ENTRY(known_name) of_inode;
     uint64_t dir;
     char text[];
 };
 
 struct known_inode {
-    struct map_link link; /* by number */
+    struct map_link link; /* by nodeid */
     uint64_t lookups;     /* to be forgotten */
-    struct known_name *names;
+    LIST_HEAD(, known_name) names;
     struct kernel_access access;
+    bool is_dir;
 };
 
 static struct known_inode *find(const struct kernel_cache *cache, uint64_t ino)
@@ -26,49 +32,107 @@ static struct known_inode *find(const struct kernel_cache *cache, uint64_t ino)
 
 /* ---- Names ---- */
 
-/* Where the name is linked, or would be. */
-static struct known_name **find_name(struct known_inode *inode, uint64_t dir, const char *text)
+static uint64_t hash_name(struct kernel_name name)
 {
-    struct known_name **at = &inode->names;
-    while (*at && ((*at)->dir != dir || strcmp((*at)->text, text) != 0))
-        at = &(*at)->next;
-    return at;
+    return XXH3_64bits_withSeed(name.text, strlen(name.text), name.dir);
 }
 
-static void add_name(struct known_inode *inode, uint64_t dir, const char *text)
+static struct known_name *find_name(const struct kernel_cache *cache, struct kernel_name name)
 {
-    struct known_name **at = find_name(inode, dir, text);
-    size_t bytes = strlen(text) + 1;
-    if (*at)
-        return;
-    *at = memory_zalloc(sizeof(**at) + bytes);
-    (*at)->dir = dir;
-    memcpy((*at)->text, text, bytes);
+    for (struct map_link *l = map_find(&cache->names, hash_name(name)); l; l = map_next(l)) {
+        struct known_name *known = map_entry(l, struct known_name, link);
+        if (known->dir == name.dir && strcmp(known->text, name.text) == 0)
+            return known;
+    }
+    return NULL;
 }
 
-static void remove_name(struct known_name **at)
+/* Returns the inode that it stood for; NULL for NULL. */
+static struct known_inode *remove_name(struct kernel_cache *cache, struct known_name *name)
 {
-    struct known_name *name = *at;
     if (!name)
-        return;
-    *at = name->next;
+        return NULL;
+    struct known_inode *inode = name->inode;
+    map_remove(&cache->names, &name->link);
+    LIST_REMOVE(name, of_inode);
     memory_free(name);
+    return inode;
 }
 
-void kernel_cache_add(struct kernel_cache *cache, uint64_t ino, uint64_t dir, const char *name)
+static void remove_names(struct kernel_cache *cache, struct known_inode *inode)
 {
-    struct known_inode *inode = find(cache, ino);
+    struct known_name *next;
+    for (struct known_name *name = LIST_FIRST(&inode->names); name; name = next) {
+        next = LIST_NEXT(name, of_inode);
+        remove_name(cache, name);
+    }
+}
+
+static void bind_name(struct kernel_cache *cache, struct known_inode *inode,
+                      struct kernel_name name)
+{
+    struct known_name *known = find_name(cache, name);
+    size_t bytes = strlen(name.text) + 1;
+    if (known && known->inode == inode)
+        return;
+    remove_name(cache, known);
+    if (inode->is_dir) /* the kernel moves a directory's only name */
+        remove_names(cache, inode);
+    known = memory_zalloc(sizeof(*known) + bytes);
+    known->inode = inode;
+    known->dir = name.dir;
+    memcpy(known->text, name.text, bytes);
+    map_insert(&cache->names, hash_name(name), &known->link);
+    LIST_INSERT_HEAD(&inode->names, known, of_inode);
+}
+
+void kernel_cache_unlink(struct kernel_cache *cache, struct kernel_name name)
+{
+    remove_name(cache, find_name(cache, name));
+}
+
+void kernel_cache_rename(struct kernel_cache *cache, struct kernel_name from, struct kernel_name to,
+                         bool exchange)
+{
+    struct known_inode *moved = remove_name(cache, find_name(cache, from));
+    struct known_inode *replaced = remove_name(cache, find_name(cache, to));
+    if (moved)
+        bind_name(cache, moved, to);
+    if (replaced && exchange)
+        bind_name(cache, replaced, from);
+}
+
+void kernel_cache_take_names(struct kernel_cache *cache, uint64_t nodeid,
+                             void (*each)(void *ctx, struct kernel_name name), void *ctx)
+{
+    struct known_inode *inode = find(cache, nodeid);
+    if (!inode || inode->is_dir)
+        return;
+    for (struct known_name *name = LIST_FIRST(&inode->names); name;
+         name = LIST_NEXT(name, of_inode))
+        each(ctx, (struct kernel_name){name->dir, name->text});
+    remove_names(cache, inode);
+}
+
+/* ---- Inodes ---- */
+
+void kernel_cache_add(struct kernel_cache *cache, uint64_t nodeid, bool is_dir,
+                      struct kernel_name name)
+{
+    struct known_inode *inode = find(cache, nodeid);
     if (!inode) {
         inode = memory_zalloc(sizeof(*inode));
-        map_insert(&cache->inodes, ino, &inode->link);
+        inode->is_dir = is_dir;
+        map_insert(&cache->inodes, nodeid, &inode->link);
     }
     inode->lookups++;
-    add_name(inode, dir, name);
+    if (name.text)
+        bind_name(cache, inode, name);
 }
 
-void kernel_cache_forget(struct kernel_cache *cache, uint64_t ino, uint64_t lookups)
+void kernel_cache_forget(struct kernel_cache *cache, uint64_t nodeid, uint64_t lookups)
 {
-    struct known_inode *inode = find(cache, ino);
+    struct known_inode *inode = find(cache, nodeid);
     if (!inode)
         return;
     if (inode->lookups > lookups) {
@@ -76,18 +140,13 @@ void kernel_cache_forget(struct kernel_cache *cache, uint64_t ino, uint64_t look
         return;
     }
     map_remove(&cache->inodes, &inode->link);
-    while (inode->names)
-        remove_name(&inode->names);
+    remove_names(cache, inode);
     memory_free(inode);
 }
 
-void kernel_cache_follow(struct kernel_cache *cache, const struct store_touched *change)
+bool kernel_cache_has(const struct kernel_cache *cache, uint64_t nodeid)
 {
-    struct known_inode *inode = change->name_bytes ? find(cache, change->ino) : NULL;
-    if (inode && change->added)
-        add_name(inode, change->dir, change->name);
-    else if (inode)
-        remove_name(find_name(inode, change->dir, change->name));
+    return find(cache, nodeid);
 }
 
 /* ---- Permissions ---- */
@@ -115,7 +174,7 @@ void kernel_cache_set_access(struct kernel_cache *cache, uint64_t ino,
 bool kernel_cache_is_outdated(struct kernel_cache *cache, const struct store_touched *change)
 {
     struct kernel_access *known = find_access(cache, change->ino);
-    if (!known || !known->mode)
+    if (!known || !known->mode || change->op == COMMAND_END_REWRITE)
         return false;
     if (change->name_bytes)
         return change->added && S_ISDIR(known->mode);
@@ -132,7 +191,8 @@ bool kernel_cache_is_outdated(struct kernel_cache *cache, const struct store_tou
 static void list_inode(const struct known_inode *inode,
                        void (*each)(void *ctx, const struct store_touched *item), void *ctx)
 {
-    for (const struct known_name *name = inode->names; name; name = name->next) {
+    for (const struct known_name *name = LIST_FIRST(&inode->names); name;
+         name = LIST_NEXT(name, of_inode)) {
         struct store_touched item = {.dir = name->dir, .name_bytes = (uint8_t)strlen(name->text)};
         memcpy(item.name, name->text, item.name_bytes);
         each(ctx, &item);
@@ -144,12 +204,14 @@ void kernel_cache_list(const struct kernel_cache *cache,
                        void (*each)(void *ctx, const struct store_touched *item), void *ctx)
 {
     map_for_each (link, &cache->inodes)
-        list_inode(map_entry(link, struct known_inode, link), each, ctx);
+        if (!nodeid_is_local(link->key))
+            list_inode(map_entry(link, struct known_inode, link), each, ctx);
 }
 
 void kernel_cache_init(struct kernel_cache *cache)
 {
     map_init(&cache->inodes);
+    map_init(&cache->names);
 }
 
 void kernel_cache_close(struct kernel_cache *cache)
@@ -157,5 +219,6 @@ void kernel_cache_close(struct kernel_cache *cache)
     struct map_link *link;
     while ((link = map_any(&cache->inodes)))
         kernel_cache_forget(cache, link->key, UINT64_MAX);
+    map_close(&cache->names);
     map_close(&cache->inodes);
 }

@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * kernel_cache.h - which names and permissions the kernel may have cached.
+ * kernel_cache.h - which inodes, names and permissions the kernel may have cached.
  *
- * Each reply that gives the kernel a name adds it, FORGET removes the inode. So a change can be
- * compared with what the kernel goes by, and all of it can be taken back when the whole tree was
- * replaced. No lock of its own: the notifier's guards it.
+ * Each reply that gives the kernel an inode counts it and binds its name; FORGET removes the inode.
+ * Names follow what the kernel does to its own cache, not what happens in the tree. So the names of
+ * a removed inode can be invalidated without hitting its successor, a change can be compared with
+ * what the kernel goes by, and all of it can be invalidated when the whole tree was replaced.
+ *
+ * No lock of its own: the notifier's guards it.
  */
 #ifndef RAFTFS_FUSE_KERNEL_CACHE_H
 #define RAFTFS_FUSE_KERNEL_CACHE_H
@@ -24,19 +27,33 @@ struct kernel_access {
 };
 
 struct kernel_cache {
-    struct map inodes;
+    struct map inodes;         /* by nodeid */
+    struct map names;          /* by a hash of directory and name */
     struct kernel_access root; /* which is never looked up or forgotten */
+};
+
+struct kernel_name {
+    uint64_t dir;
+    const char *text;
 };
 
 void kernel_cache_init(struct kernel_cache *cache);
 void kernel_cache_close(struct kernel_cache *cache);
 
-/* The kernel is told of the inode, under this name, once more. */
-void kernel_cache_add(struct kernel_cache *cache, uint64_t ino, uint64_t dir, const char *name);
-void kernel_cache_forget(struct kernel_cache *cache, uint64_t ino, uint64_t lookups);
+/* The kernel is given the inode once more, under `name` unless its text is NULL. */
+void kernel_cache_add(struct kernel_cache *cache, uint64_t nodeid, bool is_dir,
+                      struct kernel_name name);
+void kernel_cache_forget(struct kernel_cache *cache, uint64_t nodeid, uint64_t lookups);
+bool kernel_cache_has(const struct kernel_cache *cache, uint64_t nodeid);
 
-/* If the change made or removed a name, the inode has it, or has it no more. */
-void kernel_cache_follow(struct kernel_cache *cache, const struct store_touched *change);
+/* The kernel drops the name; or moves it, or exchanges two. */
+void kernel_cache_unlink(struct kernel_cache *cache, struct kernel_name name);
+void kernel_cache_rename(struct kernel_cache *cache, struct kernel_name from, struct kernel_name to,
+                         bool exchange);
+
+/* Removes the names of the inode, unless it is a directory, and passes each to `each`. */
+void kernel_cache_take_names(struct kernel_cache *cache, uint64_t nodeid,
+                             void (*each)(void *ctx, struct kernel_name name), void *ctx);
 
 /* The kernel is told of the inode's attributes. */
 void kernel_cache_set_access(struct kernel_cache *cache, uint64_t ino,
@@ -48,7 +65,7 @@ void kernel_cache_set_access(struct kernel_cache *cache, uint64_t ino,
  */
 bool kernel_cache_is_outdated(struct kernel_cache *cache, const struct store_touched *change);
 
-/* All names and inodes, as if each had been touched. */
+/* All names and inodes of the replicated tree, as if each had been touched. */
 void kernel_cache_list(const struct kernel_cache *cache,
                        void (*each)(void *ctx, const struct store_touched *item), void *ctx);
 

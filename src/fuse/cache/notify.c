@@ -9,6 +9,9 @@
  * and holds no lock meanwhile. Only unmounting waits for that thread. The queue is bounded: one
  * that runs over becomes "everything".
  *
+ * No other thread sends one that can wait. On the loop or on libuv's pool it would occupy what the
+ * READ needs for its answer. guard.h says what happens if the daemon is killed meanwhile.
+ *
  * An answer computed before a change may reach the kernel after the change's notification, and
  * would then stay for ever. So only those answers may be kept that the kernel itself orders:
  *
@@ -28,63 +31,92 @@
 #include "fuse/cache/notify.h"
 
 #include <limits.h>
-#include <linux/fuse.h>
 #include <string.h>
 
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/thread.h"
-#include "fuse/file/handle.h"
+#include "fuse/file/inode.h"
 #include "fuse/mount_state.h"
 #include "fuse/nodeid.h"
+#include "fuse/request/request.h"
 
 enum {
     QUEUE_MAX = 16 * 1024,
     CACHE_SECONDS = 24 * 3600,
 };
 
+/* One notification that is not caused by a batch. */
+struct notify_job {
+    struct inbox_item item; /* back to the loop, with a request */
+    STAILQ_ENTRY(notify_job) link;
+    struct request *request;
+    uint64_t nodeid; /* the directory's, with a name */
+    char name[];
+};
+
 /* ---- What the kernel is told ---- */
+
+static bool is_dots(const char *name)
+{
+    return strcmp(name, ".") == 0 || strcmp(name, "..") == 0;
+}
 
 double notify_entry_timeout(const struct mount *m, uint64_t parent, const char *name)
 {
-    bool dots = strcmp(name, ".") == 0 || strcmp(name, "..") == 0;
-    return m->notifier.caches_names && !nodeid_is_local(parent) && !dots ? CACHE_SECONDS : 0;
+    return m->notifier.caches_names && !nodeid_is_local(parent) && !is_dots(name) ? CACHE_SECONDS
+                                                                                  : 0;
 }
 
-double notify_told(struct mount *m, uint64_t parent, const char *name, uint64_t ino)
+bool notify_told(struct mount *m, uint64_t parent, const char *name, uint64_t nodeid, bool is_dir,
+                 bool unless_doomed)
 {
     struct notifier *n = &m->notifier;
-    if (notify_entry_timeout(m, parent, name) == 0)
-        return 0;
+    uint64_t ino = nodeid_ino(nodeid);
+    bool named = *name && !is_dots(name);
     pthread_mutex_lock(&n->lock);
-    kernel_cache_add(&n->cache, ino, parent, name);
+    bool told = !unless_doomed || n->doomed[ino % NOTIFY_DOOMED] != ino;
+    if (told)
+        kernel_cache_add(&n->cache, nodeid, is_dir,
+                         (struct kernel_name){parent, named ? name : NULL});
     pthread_mutex_unlock(&n->lock);
-    return CACHE_SECONDS;
-}
-
-void notify_listed(struct mount *m, uint64_t dir, const char *entries, size_t bytes)
-{
-    char name[NAME_MAX + 1];
-    const char *end = entries + bytes;
-    while (m->notifier.caches_names && entries < end) {
-        const struct fuse_direntplus *entry = (const void *)entries;
-        memcpy(name, entry->dirent.name, entry->dirent.namelen);
-        name[entry->dirent.namelen] = '\0';
-        notify_told(m, dir, name, entry->entry_out.nodeid);
-        if (S_ISDIR(entry->entry_out.attr.mode))
-            handle_know_directory(m, entry->entry_out.nodeid);
-        entries += FUSE_DIRENTPLUS_SIZE(entry);
-    }
+    return told;
 }
 
 void notify_forgotten(struct mount *m, uint64_t nodeid, uint64_t lookups)
 {
     struct notifier *n = &m->notifier;
-    if (!n->caches_names)
-        return;
     pthread_mutex_lock(&n->lock);
     kernel_cache_forget(&n->cache, nodeid, lookups);
     pthread_mutex_unlock(&n->lock);
+}
+
+void notify_unlinked(struct mount *m, struct kernel_name name)
+{
+    struct notifier *n = &m->notifier;
+    pthread_mutex_lock(&n->lock);
+    kernel_cache_unlink(&n->cache, name);
+    pthread_mutex_unlock(&n->lock);
+}
+
+void notify_renamed(struct mount *m, struct kernel_name from, struct kernel_name to, bool exchange)
+{
+    struct notifier *n = &m->notifier;
+    pthread_mutex_lock(&n->lock);
+    kernel_cache_rename(&n->cache, from, to, exchange);
+    pthread_mutex_unlock(&n->lock);
+}
+
+bool notify_holds(struct mount *m, uint64_t ino)
+{
+    struct notifier *n = &m->notifier;
+    pthread_mutex_lock(&n->lock);
+    bool holds =
+        kernel_cache_has(&n->cache, ino) || kernel_cache_has(&n->cache, NODEID_LOCAL | ino);
+    if (!holds)
+        n->doomed[ino % NOTIFY_DOOMED] = ino;
+    pthread_mutex_unlock(&n->lock);
+    return holds;
 }
 
 /* False if the kernel has just been told to forget attributes, which the store still shows. */
@@ -142,10 +174,10 @@ static bool is_unknown(const struct store_touched *item)
 /* Without cached names only the pages of open files matter. The root has none. */
 static bool matters(struct mount *m, const struct store_touched *item)
 {
-    if (is_root(item) || is_unknown(item))
+    if (is_root(item) || is_unknown(item) || item->op == COMMAND_END_REWRITE)
         return false;
     if (m->notifier.caches_names)
-        return true;
+        return item->name_bytes == 0 || !item->added; /* absence is not cached */
     if (!item->data || item->name_bytes)
         return false;
     pthread_mutex_lock(&m->open_lock);
@@ -164,17 +196,13 @@ static void append(struct notifier *n, const struct store_touched *item)
     n->queue[n->count++] = *item;
 }
 
-/* Under the lock. A name that does not fit stays known, so that "everything" takes it back. */
+/* Under the lock. */
 static void enqueue(struct notifier *n, const struct store_touched *item)
 {
-    if (item->name_bytes && item->added) { /* its absence is not cached */
-        kernel_cache_follow(&n->cache, item);
-    } else if (n->count == QUEUE_MAX) {
+    if (n->count == QUEUE_MAX)
         n->everything = true;
-    } else if (!n->closing) {
+    else if (!n->closing)
         append(n, item);
-        kernel_cache_follow(&n->cache, item);
-    }
 }
 
 /* Under the lock. */
@@ -226,6 +254,58 @@ void mount_tree_replaced(struct mount *m)
     take_back_root(m);
 }
 
+/* ---- Jobs ---- */
+
+/* Under the lock. */
+static struct notify_job *add_job(struct notifier *n, struct notify_jobs *jobs, uint64_t nodeid,
+                                  const char *name)
+{
+    size_t bytes = strlen(name) + 1;
+    struct notify_job *job = memory_zalloc(sizeof(*job) + bytes);
+    job->nodeid = nodeid;
+    memcpy(job->name, name, bytes);
+    STAILQ_INSERT_TAIL(jobs, job, link);
+    pthread_cond_signal(&n->added);
+    return job;
+}
+
+static void add_name_job(void *ctx, struct kernel_name name)
+{
+    struct notifier *n = ctx;
+    add_job(n, &n->dropped, name.dir, name.text);
+}
+
+void notify_drop_names(struct mount *m, uint64_t ino)
+{
+    struct notifier *n = &m->notifier;
+    pthread_mutex_lock(&n->lock);
+    if (!n->closing) {
+        kernel_cache_take_names(&n->cache, ino, add_name_job, n);
+        kernel_cache_take_names(&n->cache, NODEID_LOCAL | ino, add_name_job, n);
+    }
+    pthread_mutex_unlock(&n->lock);
+}
+
+static void on_pages_dropped(struct inbox_item *item)
+{
+    struct request *r = ((struct notify_job *)item)->request;
+    memory_free(item);
+    r->then(r);
+}
+
+void notify_drop_pages(struct request *r, request_fn *then)
+{
+    struct notifier *n = &r->mount->notifier;
+    r->then = then;
+    pthread_mutex_lock(&n->lock);
+    bool closing = n->closing;
+    if (!closing)
+        add_job(n, &n->awaited, r->nodeid, "")->request = r;
+    pthread_mutex_unlock(&n->lock);
+    if (closing)
+        then(r);
+}
+
 /* ---- The notifier (without a lock) ---- */
 
 /* What the kernel does not know (any more) is none to take back: -ENOENT. */
@@ -238,6 +318,31 @@ static void notify(struct mount *m, const struct store_touched *item)
     else
         (void)fuse_lowlevel_notify_inval_inode(se, item->ino, item->data ? 0 : -1, 0);
     watchdog_notify_end(&m->watchdog);
+}
+
+/* Under the lock, which it drops meanwhile. False: there was none. */
+static bool run_job(struct mount *m, struct notify_jobs *jobs)
+{
+    struct notifier *n = &m->notifier;
+    struct notify_job *job = STAILQ_FIRST(jobs);
+    if (!job)
+        return false;
+    STAILQ_REMOVE_HEAD(jobs, link);
+    pthread_mutex_unlock(&n->lock);
+    struct store_touched item = {.ino = job->nodeid,
+                                 .data = true,
+                                 .dir = job->nodeid,
+                                 .name_bytes = (uint8_t)strlen(job->name)};
+    memcpy(item.name, job->name, item.name_bytes);
+    if (!n->closing)
+        notify(m, &item);
+    job->item.deliver = on_pages_dropped;
+    if (job->request)
+        inbox_put(m->inbox, &job->item);
+    else
+        memory_free(job);
+    pthread_mutex_lock(&n->lock);
+    return true;
 }
 
 static void append_known(void *ctx, const struct store_touched *item)
@@ -265,7 +370,7 @@ static void work_off(struct mount *m)
 {
     struct notifier *n = &m->notifier;
     bool everything = n->everything;
-    if (everything)
+    if (everything && n->caches_names)
         kernel_cache_list(&n->cache, append_known, n);
     struct store_touched *items = n->queue;
     uint32_t count = n->count;
@@ -290,10 +395,15 @@ static void *notifier_thread(void *arg)
     struct mount *m = arg;
     struct notifier *n = &m->notifier;
     pthread_mutex_lock(&n->lock);
-    while (!n->closing) {
-        if (has_work(n))
+    for (;;) {
+        /* One of each in turn, so that none starves. */
+        bool worked = run_job(m, &n->awaited);
+        worked = run_job(m, &n->dropped) || worked;
+        if (has_work(n) && !n->closing)
             work_off(m);
-        else
+        else if (!worked && n->closing)
+            break;
+        else if (!worked)
             pthread_cond_wait(&n->added, &n->lock);
     }
     pthread_mutex_unlock(&n->lock);
@@ -308,6 +418,8 @@ void notify_init(struct mount *m, bool caches_names)
     n->caches_names = caches_names;
     pthread_mutex_init(&n->lock, NULL);
     pthread_cond_init(&n->added, NULL);
+    STAILQ_INIT(&n->awaited);
+    STAILQ_INIT(&n->dropped);
     kernel_cache_init(&n->cache);
 }
 

@@ -4,7 +4,8 @@
  *
  * With consistency=local the kernel keeps names and attributes for CACHE_SECONDS, which is for
  * ever; as a change is applied here, wherever it was made, they are taken back. In any mode the
- * root's attributes are, and the page cache of open files. notify.c says why no answer can come too
+ * root's attributes are, the page cache of open files, and the names of removed files
+ * (file/kept.h). notify.c says why no answer can come too
  * late.
  */
 #ifndef RAFTFS_FUSE_NOTIFY_H
@@ -13,12 +14,18 @@
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdbool.h>
+#include <sys/queue.h>
 
 #include "fuse/cache/kernel_cache.h"
 #include "fuse/cache/revocation.h"
 #include "store/store.h"
 
 struct mount;
+struct request;
+
+enum { NOTIFY_DOOMED = 1024 };
+
+STAILQ_HEAD(notify_jobs, notify_job);
 
 struct notifier {
     bool caches_names; /* consistency=local */
@@ -29,7 +36,10 @@ struct notifier {
     struct store_touched *queue;
     uint32_t count;
     uint32_t capacity;
-    bool everything; /* the tree was replaced, or the queue ran over */
+    bool everything;                /* the tree was replaced, or the queue ran over */
+    struct notify_jobs awaited;     /* pages, for which a request waits */
+    struct notify_jobs dropped;     /* names of removed files */
+    uint64_t doomed[NOTIFY_DOOMED]; /* inodes that leave the tree without being kept, by number */
     atomic_bool closing;
     struct kernel_cache cache;
     struct revocations revocations;
@@ -48,13 +58,26 @@ void notify_free(struct mount *m);
 /* How long the kernel may keep an entry. Any thread. */
 double notify_entry_timeout(const struct mount *m, uint64_t parent, const char *name);
 
-/* The same; and the kernel is told of the entry, once more. */
-double notify_told(struct mount *m, uint64_t parent, const char *name, uint64_t ino);
-
-/* It is told of all entries of a READDIRPLUS. */
-void notify_listed(struct mount *m, uint64_t dir, const char *entries, size_t bytes);
-
+/*
+ * The kernel is about to be given the inode under this name. With `unless_doomed`, false if
+ * notify_holds() has denied that it holds it: then nothing is noted, and it must not be given.
+ */
+bool notify_told(struct mount *m, uint64_t parent, const char *name, uint64_t nodeid, bool is_dir,
+                 bool unless_doomed);
 void notify_forgotten(struct mount *m, uint64_t nodeid, uint64_t lookups);
+
+/* An answer makes the kernel drop or move a name. */
+void notify_unlinked(struct mount *m, struct kernel_name name);
+void notify_renamed(struct mount *m, struct kernel_name from, struct kernel_name to, bool exchange);
+
+/* Whether the kernel holds an inode that leaves the tree. If not, it is *doomed*. Any thread. */
+bool notify_holds(struct mount *m, uint64_t ino);
+
+/* Invalidates the names under which the kernel knows a removed file. */
+void notify_drop_names(struct mount *m, uint64_t ino);
+
+/* Invalidates the attributes and pages of r->nodeid; then `then` runs on the loop. */
+void notify_drop_pages(struct request *r, void (*then)(struct request *r));
 
 /* How long it may keep the attributes that GETATTR is about to answer with. */
 double notify_attr_timeout(struct mount *m, uint64_t nodeid, const struct store_attr *attr);

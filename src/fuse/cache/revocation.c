@@ -2,7 +2,6 @@
 #include "fuse/cache/revocation.h"
 
 #include <errno.h>
-#include <limits.h>
 
 #include "base/clock.h"
 #include "fuse/file/handle.h"
@@ -16,7 +15,7 @@ enum { RECENT_US = 1000 * 1000 };
 
 /* ---- Counting (any thread) ---- */
 
-void mount_touching(struct mount *m, const struct store_touched *items, uint32_t count)
+void revocation_note_changes(struct mount *m, const struct store_touched *items, uint32_t count)
 {
     struct notifier *n = &m->notifier;
     if (!n->caches_names)
@@ -75,12 +74,6 @@ int revocation_check_lookup(struct request *r)
     return status == -EAGAIN ? status : 0;
 }
 
-/* Callers in other process namespaces cannot be told apart: they count as one. */
-static pid_t walker(const struct request *r)
-{
-    return r->caller > 0 ? r->caller : INT_MAX;
-}
-
 void revocation_looked_up(struct request *r)
 {
     struct mount *m = r->mount;
@@ -88,7 +81,7 @@ void revocation_looked_up(struct request *r)
     if (r->forbidden)
         walk_note(&m->refused, r->caller, r->attr.ino);
     if (r->dead_end)
-        walk_take(&m->anew, walker(r));
+        walk_take(&m->anew, request_walker(r));
 }
 
 bool revocation_refuses(struct request *r)
@@ -96,16 +89,15 @@ bool revocation_refuses(struct request *r)
     return walk_take(&r->mount->refused, r->caller) == r->nodeid;
 }
 
-void revocation_walks_anew(struct request *r)
-{
-    walk_note(&r->mount->anew, walker(r), r->nodeid);
-}
-
 /* ---- OPEN, OPENDIR, READ ---- */
 
-bool revocation_is_unchecked(struct request *r)
+uint64_t revocation_take_stale(struct request *r)
 {
-    uint64_t anew = walk_take(&r->mount->anew, walker(r));
+    return walk_take(&r->mount->anew, request_walker(r));
+}
+
+bool revocation_is_unchecked(struct request *r, uint64_t anew)
+{
     bool checked = anew && (anew == r->nodeid || r->just_looked == r->nodeid);
     return !checked && !nodeid_is_local(r->nodeid) && revocation_is_recent(r->mount);
 }

@@ -29,6 +29,7 @@
 
 struct mount;
 struct request;
+struct store_touched;
 
 /* How many changes have forbidden something; under the notifier's lock. */
 struct revocations {
@@ -45,6 +46,9 @@ struct admission {
     uint64_t version;     /* of the data */
 };
 
+/* A batch is about to be visible. The applying thread. */
+void revocation_note_changes(struct mount *m, const struct store_touched *items, uint32_t count);
+
 /* Whether a request may have come by what is forbidden now. Any thread. */
 bool revocation_is_recent(struct mount *m);
 
@@ -59,13 +63,16 @@ void revocation_looked_up(struct request *r);
 /* Whether the caller's last LOOKUP should have failed, and this request does instead. */
 bool revocation_refuses(struct request *r);
 
-/* The request fails with ESTALE, upon which the kernel walks the path anew. */
-void revocation_walks_anew(struct request *r);
-
 /* ---- OPEN, OPENDIR, READ ---- */
 
-/* Whether OPEN or OPENDIR has to fail with ESTALE. */
-bool revocation_is_unchecked(struct request *r);
+/*
+ * The nodeid for which the caller was last told ESTALE, or 0; forgets it. The kernel walks a path
+ * again only once, so a second ESTALE would reach the program.
+ */
+uint64_t revocation_take_stale(struct request *r);
+
+/* Whether OPEN or OPENDIR has to fail with ESTALE; `anew` is from revocation_take_stale(). */
+bool revocation_is_unchecked(struct request *r, uint64_t anew);
 
 /* OPEN asks for the attributes, and has got them. */
 void revocation_begin_open(struct request *r);

@@ -2,191 +2,148 @@
 /*
  * deferred.c - the life of a pending truncation or creation.
  *
- *     open ──> WAITING ── the handle's first WRITE carries it ──> COMMITTING ── applied ──> gone
- *                 │                                                │   ^  ^
- *                 └── alone: fsync, FLUSH, RELEASE, a deadline,    │   │  │
- *                     SETATTR, a WRITE of another handle ──────────┼───┘  │
- *                                                                  v      │
- *                                    RELEASE: gone <── KEPT <── failed    │
- *                                                       └── the handle's next WRITE, fsync;
- *                                                           for a creation, any change
+ *     open ──> WAITING ── the handle's first WRITE carries it, ──> COMMITTING ── applied ──> gone
+ *                         or it is committed alone                  │      ^
+ *                                                                 failed   │
+ *                                                                   v      │
+ *                                             RELEASE: gone <──── KEPT ────┘ the next WRITE, fsync
  *
- * Deadlines: a creation is committed alone 20 ms after the open, a truncation after 1 s; both only
- * once the requests that came before have been read (timer.h), or a node that was stopped would
- * show an empty file while the write waits.
+ * It is committed alone by fsync, a lock call, the last close, a holder's read, any other change of
+ * the inode by this node, and a deadline: 20 ms for a creation, for which lookups of its name wait,
+ * and 1 s for a truncation, which stays hidden from other processes. Deadlines expire only once the
+ * requests that came before have been read (timer.h), or a node that was stopped would show an
+ * empty file while the write waits.
  *
- * Committed alone, a truncation carries the version that was met at open and does nothing if that
- * has changed, so that it never destroys a later write. Then it was *overtaken*, and is KEPT:
- * `echo` that was stalled must replace the other value, not mix with it. For the same reason a file
- * that was truncated before its write came is EMPTIED: the handle's first write empties it once
- * more. Unless it appends, or begins elsewhere than at 0, or comes after an fsync or another change
- * by this node: those take what is there into account.
+ * A truncation takes effect at some moment between its open and its close. If another one has
+ * emptied the file since the open, that moment was just before: it is *overtaken*, and dropped.
+ * Otherwise `exec 3> f` would destroy a later value a second after it was written. Other changes
+ * overtake nothing: `: > log` empties the log beside an appender. Only if close(2) has returned
+ * already, because the last one could not be recognized, must it yield to every later change.
  *
  * A creation says the number that the kernel was told. If another node has made the name meanwhile,
  * the command acts on that file, and our number becomes an alias of it.
- *
- * A LOOKUP or OPEN of a file whose truncation is pending waits for 10 to 20 ms, and then sees what
- * was there before: the truncation stays *hidden*. FLUSH commits if its caller has no other
- * descriptor that writes to the file. Where /proc does not tell, RELEASE commits, but close(2) does
- * not wait for that, and the next LOOKUP may be read first: that is what looks wait for.
  *
  * A commit that failed (EROFS, EINTR: nothing happened; ETIMEDOUT: unknown; or refused when it was
  * applied) leaves the change KEPT: no timer runs, no request waits, the handle's next write carries
  * it again, and close drops it. Carrying it again after ETIMEDOUT is safe, because what timed out
  * never lands after a later change of this node.
  *
- * An inode may have several pending truncations (the second open came when the first was hidden).
- * Each is carried by its own handle's write. A local file system would empty the file twice first
- * and could then mix the two values; here `echo` in two shells is two commands, each whole. A
- * pending creation's inode has nothing else. A change that is COMMITTING is freed by nothing but
- * its completion.
+ * An inode may have several pending truncations, each carried by its own handle's write. A pending
+ * creation's inode has nothing else. A change that is COMMITTING is freed only by its completion.
  */
 #include "fuse/file/deferred.h"
 
 #include <assert.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <string.h>
 
 #include "base/memory.h"
-#include "fuse/nodeid.h"
+#include "fuse/file/ending.h"
+#include "fuse/file/holder.h"
 #include "fuse/request/caller.h"
 #include "store/apply/permit.h"
 
-enum state { WAITING, COMMITTING, KEPT, EMPTIED };
+enum state { WAITING, COMMITTING, KEPT };
 
 struct deferred {
     struct handle *handle;
-    struct deferred *next;    /* on the same inode */
-    struct map_link creation; /* in mount->creations, by parent */
-    bool is_creation;
+    struct deferred *next; /* on the same inode */
     enum state state;
-    bool released;  /* the handle is closed: every look waits for the commit */
-    bool unwritten; /* committed because no write came */
-    bool overtaken; /* committed alone, it did nothing */
-    struct timer look;
+    bool released; /* the handle is closed: every request waits for the commit */
     struct timer deadline;
-    struct request *held;
+    struct waiters held;
     uint64_t lease; /* of this node's locks, when the file was opened */
-
-    uint64_t version;       /* a truncation's */
-    struct store_attr attr; /* the rest a creation's */
-    uint32_t mode;
     struct command_caller caller;
-    char name[NAME_MAX + 1];
-    uint16_t command_flags;
+    uint64_t version; /* a truncation's: what its open found */
 
-    struct backend_change change; /* when committed alone */
-    uv_work_t work;               /* then, if the file has left the tree */
+    bool is_creation;
+    struct map_link creation; /* in mount->creations, by parent */
+    struct store_attr attr;
+    uint32_t mode;
+    char name[NAME_MAX + 1];
+
+    /* When it is committed alone. */
+    struct backend_change change;
+    bool claims;
+    uint64_t if_version;
+    struct ending *ending;
+    struct waiter turn;
+    uv_work_t work; /* if the file has left the tree */
     int orphan_status;
 };
 
-static void on_look_timer(struct timer *timer);
-static void on_deadline_timer(struct timer *timer);
+static void on_deadline(struct timer *timer);
+static void on_turn(struct waiter *waiter, int status);
 
-/* ---- The lists ---- */
+/* ---- Beginning and end ---- */
 
-static struct deferred *add(struct handle *handle)
+static struct deferred *add(struct handle *handle, const struct command_caller *caller,
+                            enum timer_delay deadline)
 {
     struct deferred *d = memory_zalloc(sizeof(*d));
     d->handle = handle;
+    d->caller = *caller;
     d->lease = held_locks_lease(&handle->mount->locks);
-    d->look.expired = on_look_timer;
-    d->deadline.expired = on_deadline_timer;
-    d->look.behind_requests = d->deadline.behind_requests = true;
+    d->turn.resume = on_turn;
+    TAILQ_INIT(&d->held);
+    d->deadline = (struct timer){.expired = on_deadline, .behind_requests = true};
+    timer_start(&handle->mount->timers, &d->deadline, deadline);
     d->next = handle->inode->pending;
     handle->inode->pending = d;
     handle->deferred = d;
     return d;
 }
 
-static void stop_timers(struct deferred *d)
+static void unlink_from_inode(struct deferred *d)
 {
-    timer_stop(&d->look);
-    timer_stop(&d->deadline);
-}
-
-/* Its requests have been taken off. */
-static void remove_and_free(struct deferred *d)
-{
-    assert(!d->held);
     struct deferred **at = &d->handle->inode->pending;
     while (*at != d)
         at = &(*at)->next;
     *at = d->next;
+}
+
+static void remove_and_free(struct deferred *d)
+{
+    assert(TAILQ_EMPTY(&d->held));
+    unlink_from_inode(d);
     d->handle->deferred = NULL;
-    stop_timers(d);
+    timer_stop(&d->deadline);
     if (d->is_creation)
         map_remove(&d->handle->mount->creations, &d->creation);
     caller_close(&d->caller);
     memory_free(d);
 }
 
-static void hold(struct deferred *d, struct request *r, request_fn *again)
+static void close_handle(struct handle *handle)
 {
-    request_keep_data(r);
-    r->then = again;
-    r->commit_status = 0;
-    r->next_held = d->held;
-    d->held = r;
+    rewrite_end(handle);
+    handle_close(handle);
 }
 
-/* All of them: what they waited for has come. */
-static struct request *take_held(struct deferred *d)
+void deferred_truncation(struct handle *handle, uint64_t version,
+                         const struct command_caller *caller)
 {
-    struct request *held = d->held;
-    d->held = NULL;
-    for (struct request *r = held; r; r = r->next_held)
-        r->waited = false;
-    return held;
+    add(handle, caller, TIMER_1_S)->version = version;
+    rewrite_note_base(handle, version);
 }
 
-/* Those who have been here for a whole turn of the timer; the others have by the next one. */
-static struct request *take_waited(struct deferred *d)
+void deferred_creation(struct handle *handle, uint64_t parent, const char *name, uint32_t mode,
+                       const struct command_caller *caller, const struct store_attr *attr)
 {
-    struct request *taken = NULL;
-    for (struct request **at = &d->held; *at;) {
-        struct request *r = *at;
-        if (r->waited) {
-            *at = r->next_held;
-            r->next_held = taken;
-            taken = r;
-        } else {
-            r->waited = true;
-            at = &r->next_held;
-        }
-    }
-    return taken;
-}
-
-/* Lets requests go on. */
-static void resume(struct request *held)
-{
-    while (held) {
-        struct request *r = held;
-        held = r->next_held;
-        if (r->fail_with_commit && r->commit_status < 0)
-            request_reply(r, r->commit_status);
-        else
-            r->then(r);
-    }
+    struct deferred *d = add(handle, caller, TIMER_20_MS);
+    d->is_creation = true;
+    d->attr = *attr;
+    d->mode = mode;
+    memcpy(d->name, name, strlen(name) + 1);
+    map_insert(&handle->mount->creations, parent, &d->creation);
 }
 
 /* ---- Commits ---- */
 
-static void begin_commit(struct deferred *d, bool unwritten)
-{
-    assert(d->state != COMMITTING);
-    d->state = COMMITTING;
-    d->unwritten = unwritten;
-    timer_stop(&d->deadline);
-    d->handle->mount->running++;
-}
-
 static struct command creation_command(const struct deferred *d)
 {
     return (struct command){.op = COMMAND_CREATE,
-                            .flags = d->command_flags,
+                            .flags = d->handle->flags & O_TRUNC ? COMMAND_TRUNCATE : 0,
                             .caller = d->caller,
                             .parent = d->creation.key,
                             .name = d->name,
@@ -202,75 +159,87 @@ static struct command truncation_command(const struct deferred *d)
                             .caller = d->caller,
                             .ino = handle_ino(d->handle),
                             .set = COMMAND_SET_SIZE,
-                            .if_version = d->version};
+                            .if_version = d->if_version};
 }
 
-/* Whether another node had made the file that was to be created. */
-static bool is_found(const struct deferred *d, const struct store_result *result)
+/* With local reads the open has passed no barrier, so what looks later may have been earlier. */
+static bool is_overtaken(const struct deferred *d)
 {
-    return d->is_creation && result->attr.ino != d->attr.ino;
+    return !d->is_creation && !d->handle->mount->notifier.caches_names &&
+           d->handle->inode->emptied_version > d->version;
 }
 
-/* Whether the first write, which has not come yet, is to replace what is there then. */
-static bool empties_for_write(const struct deferred *d)
+static void begin_commit(struct deferred *d)
 {
-    bool truncates = !d->is_creation || (d->command_flags & COMMAND_TRUNCATE);
-    return truncates && d->unwritten && !d->released;
+    assert(d->state != COMMITTING);
+    d->state = COMMITTING;
+    timer_stop(&d->deadline);
+    d->handle->mount->running++;
 }
 
-/* A commit is over, alone or carried: who waits goes on, and a released handle is closed. */
-static void finish_commit(struct deferred *d, int status, const struct store_result *result)
+/* Alone or carried. A write whose claim was queued carries the change again later. */
+static void finish_commit(struct deferred *d, int status)
 {
     struct handle *handle = d->handle;
     struct mount *m = handle->mount;
-    assert(d->state == COMMITTING);
-    struct request *held = take_held(d);
-    for (struct request *r = held; r; r = r->next_held)
-        r->commit_status = status;
+    struct waiters held;
     bool released = d->released;
-    uint64_t alias_of = 0;
-    if (status == 0 && is_found(d, result))
-        alias_of = result->attr.ino;
-    bool emptied = status == 0 && !d->overtaken && empties_for_write(d);
-    if ((status == 0 && !d->overtaken) || released) {
+    assert(d->state == COMMITTING);
+    waiters_move(&d->held, &held);
+    if (status == 0 || released)
         remove_and_free(d);
-    } else {
+    else
         d->state = KEPT;
-        d->overtaken = false;
-        stop_timers(d);
-    }
-    if (alias_of)
-        handle_make_alias(handle, alias_of);
-    if (emptied)
-        add(handle)->state = EMPTIED;
     if (released)
-        handle_close(handle);
-    resume(held);
+        close_handle(handle);
+    waiters_resume(&held, status == REWRITES_QUEUED ? 0 : status);
     mount_ran(m);
+}
+
+/* Whether another node had made the file that was to be created. */
+static bool is_found(const struct deferred *d, int status, const struct store_result *result)
+{
+    return d->is_creation && (status == 0 || status == REWRITES_QUEUED) && result->attr.ino &&
+           result->attr.ino != d->attr.ino;
+}
+
+/* What is left to do, if anything, is a truncation of the file that was found. */
+void deferred_follow(struct handle *handle, int status, const struct store_result *result)
+{
+    struct deferred *d = handle->deferred;
+    if (!is_found(d, status, result))
+        return;
+    map_remove(&handle->mount->creations, &d->creation);
+    d->is_creation = false;
+    d->version = result->attr.version;
+    unlink_from_inode(d);
+    rewrite_move(handle, result->attr.ino);
+    rewrite_note_base(handle, d->version);
+    d->next = handle->inode->pending;
+    handle->inode->pending = d;
 }
 
 /* ---- Alone ---- */
 
-/* If the loop cannot tell, the next write is checked where it is applied. */
-static bool may_write(const struct deferred *d, const struct store_attr *attr)
-{
-    return store_access(d->handle->mount->store, &d->caller, attr, PERMIT_WRITE) == 0;
-}
-
 static void finish_alone(struct deferred *d, int status, const struct store_result *result)
 {
-    if (status == 0 && is_found(d, result)) /* nothing was written, so nothing was checked yet */
-        status = may_write(d, &result->attr) ? 0 : -EACCES;
-    d->overtaken = status == 0 && !d->is_creation && result && result->attr.size_bytes > 0;
-    finish_commit(d, status, result);
+    bool yielded = result && d->if_version && result->attr.size_bytes > 0;
+    rewrite_emptied(d->handle, d->claims, status, yielded ? NULL : result);
+    if (status != REWRITES_QUEUED) {
+        finish_commit(d, status);
+        return;
+    }
+    struct waiters held; /* lookups of a creation's name need not wait for a truncation */
+    waiters_move(&d->held, &held);
+    rewrite_await_turn(d->handle, &d->turn);
+    waiters_resume(&held, 0);
 }
 
 static void truncate_orphan(uv_work_t *work)
 {
-    struct store_attr attr;
     struct deferred *d = work->data;
     struct command command = truncation_command(d);
-    d->orphan_status = store_orphan_setattr(d->handle->mount->store, &command, &attr);
+    d->orphan_status = store_orphan_setattr(d->handle->mount->store, &command, &d->attr);
 }
 
 static void on_orphan_truncated(uv_work_t *work, int status)
@@ -279,211 +248,156 @@ static void on_orphan_truncated(uv_work_t *work, int status)
     struct deferred *d = work->data;
     if (d->orphan_status == 0)
         d->handle->inode->orphan = true;
-    finish_alone(d, d->orphan_status, NULL);
+    finish_alone(d, d->orphan_status, &(struct store_result){.attr = d->attr});
 }
 
 static void on_alone(struct backend_change *change, int status, const struct store_result *result)
 {
     struct deferred *d = map_entry(change, struct deferred, change);
+    struct mount *m = d->handle->mount;
+    ending_arrive(d->ending, status);
     if (status == 0)
         status = result->status;
     if (status == -EOWNERDEAD) {
-        held_locks_end(d->handle->mount, d->lease);
+        held_locks_end(m, d->lease);
         status = -EIO;
     }
+    /* Without O_TRUNC nothing was checked yet. If the loop cannot tell, the next write is. */
+    if (is_found(d, status, result) && !(d->handle->flags & O_TRUNC) &&
+        store_access(m->store, &d->caller, &result->attr, PERMIT_WRITE) != 0)
+        status = -EACCES;
+    deferred_follow(d->handle, status, result);
     if (status != -ESTALE || d->is_creation) {
         finish_alone(d, status, result);
         return;
     }
     /* The file has left the tree while it was open: its private copy is truncated instead. */
+    if (d->claims)
+        rewrite_mark_orphan(d->handle);
     d->work.data = d;
-    uv_queue_work(d->handle->mount->loop, &d->work, truncate_orphan, on_orphan_truncated);
+    uv_queue_work(m->loop, &d->work, truncate_orphan, on_orphan_truncated);
 }
 
-static void commit_alone(struct deferred *d, bool unwritten)
+static void send_alone(struct deferred *d)
 {
-    const struct backend *backend = d->handle->mount->backend;
-    struct command command = d->is_creation ? creation_command(d) : truncation_command(d);
-    command.lease = d->lease;
-    struct buf *encoded = command_encode(&command);
-    begin_commit(d, unwritten);
-    if (!encoded) {
-        finish_commit(d, -EINVAL, NULL);
+    struct mount *m = d->handle->mount;
+    if (is_overtaken(d)) {
+        finish_commit(d, 0);
         return;
     }
-    d->change = (struct backend_change){.command = encoded, .done = on_alone};
-    backend->change(backend->ctx, &d->change);
+    struct command command = d->is_creation ? creation_command(d) : truncation_command(d);
+    command.lease = d->lease;
+    rewrite_empty(d->handle, &command);
+    d->claims = command.claim;
+    d->ending = ending_board(m, &command);
+    d->change = (struct backend_change){.command = command_encode(&command), .done = on_alone};
+    if (d->change.command)
+        m->backend->change(m->backend->ctx, &d->change);
+    else
+        on_alone(&d->change, -EINVAL, NULL);
 }
 
-/* ---- Deadlines ---- */
-
-static void on_look_timer(struct timer *timer)
+static void on_turn(struct waiter *waiter, int status)
 {
-    struct deferred *d = map_entry(timer, struct deferred, look);
-    if (d->released)
-        return; /* they wait for the commit */
-    struct request *held = take_waited(d);
-    if (d->held)
-        timer_start(&d->handle->mount->timers, &d->look, TIMER_10_MS);
-    resume(held);
+    (void)status;
+    send_alone(map_entry(waiter, struct deferred, turn));
 }
 
-static void on_deadline_timer(struct timer *timer)
+/* If it ends at once, the requests that it holds have gone on afterwards. */
+static void commit_alone(struct deferred *d)
 {
-    struct deferred *d = map_entry(timer, struct deferred, deadline);
-    if (d->state == WAITING)
-        commit_alone(d, true);
+    if (d->state == COMMITTING)
+        return;
+    begin_commit(d);
+    send_alone(d);
 }
 
-/* ---- Opening ---- */
-
-void deferred_truncation(struct handle *handle, uint64_t version, uint32_t uid)
+static void on_deadline(struct timer *timer)
 {
-    struct mount *m = handle->mount;
-    struct deferred *d = add(handle);
-    d->version = version;
-    d->caller.uid = uid;
-    timer_start(&m->timers, &d->deadline, TIMER_1_S);
-}
-
-void deferred_creation(struct handle *handle, uint64_t parent, const char *name, int flags,
-                       uint32_t mode, const struct command_caller *caller,
-                       const struct store_attr *attr)
-{
-    struct mount *m = handle->mount;
-    struct deferred *d = add(handle);
-    d->is_creation = true;
-    timer_start(&m->timers, &d->deadline, TIMER_20_MS);
-    d->attr = *attr;
-    d->mode = mode;
-    d->caller = *caller;
-    d->command_flags = flags & O_TRUNC ? COMMAND_TRUNCATE : 0;
-    memcpy(d->name, name, strlen(name) + 1);
-    map_insert(&m->creations, parent, &d->creation);
+    commit_alone(map_entry(timer, struct deferred, deadline));
 }
 
 /* ---- Waiting ---- */
 
-static bool must_wait(const struct deferred *d, enum deferred_need need, bool waited)
+/* `needs_it`: the request fails if the commit does. */
+static void hold(struct deferred *d, struct request *r, bool needs_it, request_fn *again)
 {
-    if (d->state == EMPTIED)
-        return false;
+    request_park(r, &d->held, again);
+    r->fails_with_wait = needs_it;
+}
+
+static bool must_wait(const struct deferred *d, enum deferred_need need)
+{
     if (d->state == KEPT)
         return need == DEFERRED_CHANGE && d->is_creation;
-    if (d->released || need == DEFERRED_CHANGE)
-        return true;
-    return need == DEFERRED_LOOK && (d->is_creation || !waited);
+    return d->released || need == DEFERRED_CHANGE || (need == DEFERRED_LOOK && d->is_creation);
 }
 
-static void hold_for(struct deferred *d, struct request *r, enum deferred_need need,
-                     request_fn *again)
+static struct deferred *find_awaited(const struct inode *inode, enum deferred_need need)
 {
-    /* A change of what is not there cannot go on. */
-    r->fail_with_commit = d->is_creation && need == DEFERRED_CHANGE;
-    r->waited = false;
-    if (need == DEFERRED_LOOK && !d->is_creation && !timer_runs(&d->look))
-        timer_start(&r->mount->timers, &d->look, TIMER_10_MS);
-    hold(d, r, again);
-}
-
-/* If it fails at once, the requests that it holds have been answered afterwards. */
-static void commit_now(struct deferred *d)
-{
-    if (d->state != COMMITTING)
-        commit_alone(d, false);
-}
-
-/* Another change by this node: later writes take what is there into account. */
-static void end_emptied(struct inode *inode)
-{
-    struct deferred *next;
-    for (struct deferred *d = inode->pending; d; d = next) {
-        next = d->next;
-        if (d->state == EMPTIED)
-            remove_and_free(d);
-    }
+    struct deferred *d = inode->pending;
+    while (d && !must_wait(d, need))
+        d = d->next;
+    return d;
 }
 
 bool deferred_hold(struct request *r, enum deferred_need need, uint64_t ino, request_fn *again)
 {
-    struct inode *inode = r->repeats ? NULL : inode_find(r->mount, ino);
-    struct deferred *d = inode ? inode->pending : NULL;
-    while (d && !must_wait(d, need, r->waited))
-        d = d->next;
-    if (!d && inode && need == DEFERRED_CHANGE)
-        end_emptied(inode);
+    const struct inode *inode = r->repeats ? NULL : inode_find(r->mount, ino);
+    if (!inode || !find_awaited(inode, DEFERRED_CHANGE))
+        return false;
+    if (need == DEFERRED_CONTENT && holder_ask(r, inode, again))
+        return true;
+    if (need == DEFERRED_CONTENT && r->holder == HOLDER_YES)
+        need = DEFERRED_CHANGE;
+    struct deferred *d = find_awaited(inode, need);
     if (!d)
         return false;
-    hold_for(d, r, need, again);
+    hold(d, r, d->is_creation && need == DEFERRED_CHANGE, again);
     if (need == DEFERRED_CHANGE)
-        commit_now(d);
+        commit_alone(d);
     return true;
 }
 
 bool deferred_hold_name(struct request *r, uint64_t parent, const char *name, request_fn *again)
 {
-    struct mount *m = r->mount;
-    struct deferred *found = NULL;
-    struct map_link *link = r->repeats ? NULL : map_find(&m->creations, parent);
-    for (; link && !found; link = map_next(link)) {
+    struct map_link *link = r->repeats ? NULL : map_find(&r->mount->creations, parent);
+    for (; link; link = map_next(link)) {
         struct deferred *d = map_entry(link, struct deferred, creation);
-        if ((*name == '\0' || strcmp(d->name, name) == 0) && must_wait(d, DEFERRED_LOOK, r->waited))
-            found = d;
+        if ((*name == '\0' || strcmp(d->name, name) == 0) && must_wait(d, DEFERRED_LOOK)) {
+            hold(d, r, false, again);
+            return true;
+        }
     }
-    if (found)
-        hold_for(found, r, DEFERRED_LOOK, again);
-    return found;
+    return false;
 }
 
-int deferred_overlay(struct request *r, uint64_t ino, int status, struct store_attr *attr,
-                     bool *unsure)
+bool deferred_shows(struct mount *m, uint64_t ino, struct store_attr *attr)
 {
-    struct mount *m = r->mount;
-    bool truncated = false, mine = false;
-    struct inode *inode = inode_find(m, ino);
-    for (struct deferred *d = inode ? inode->pending : NULL; d; d = d->next) {
-        if (d->is_creation && status == -ESTALE) {
-            *attr = d->attr;
-            status = 0;
-        }
-        bool hidden = !d->is_creation && d->state != EMPTIED;
-        truncated = truncated || hidden;
-        mine = mine || (hidden && d->handle->opener == r->caller);
-    }
-    if (status == 0 && mine)
-        attr->size_bytes = 0;
-    *unsure = status == 0 && truncated && !mine;
-    return status;
+    const struct inode *inode = inode_find(m, ino);
+    if (!inode || !inode->pending || !inode->pending->is_creation)
+        return false;
+    *attr = inode->pending->attr;
+    return true;
 }
 
 /* ---- A write ---- */
 
 /*
- * Whether a write of this handle must wait for a pending change. One that empties the file itself
- * does not wait for another handle's truncation: with `echo` in two shells at once, committing that
- * one first would show readers the empty file.
+ * Whether a write of this handle must wait for a pending change. A rewrite does not wait for
+ * another handle's truncation: committed first, that would only empty the file once more.
  */
 static bool is_in_the_way(const struct handle *handle, const struct deferred *d)
 {
-    const struct deferred *own = handle->deferred;
-    if (d == own)
+    if (d == handle->deferred)
         return d->state == COMMITTING;
-    bool empties = own && !own->is_creation && own->state != COMMITTING;
-    return !(empties && !d->is_creation) && must_wait(d, DEFERRED_CHANGE, false);
-}
-
-/* What a write of this handle must wait for, or NULL. */
-static struct deferred *in_the_way(struct handle *handle)
-{
-    struct deferred *d = handle->inode->pending;
-    while (d && !is_in_the_way(handle, d))
-        d = d->next;
-    return d;
+    bool empties = handle->deferred || handle->rewriter.has_turn;
+    return !(empties && !d->is_creation) && must_wait(d, DEFERRED_CHANGE);
 }
 
 static void carry(struct deferred *d, struct command *command)
 {
-    begin_commit(d, false);
+    begin_commit(d);
     if (!d->is_creation) {
         command->flags |= COMMAND_TRUNCATE;
         return;
@@ -496,98 +410,76 @@ static void carry(struct deferred *d, struct command *command)
     command->data_bytes = write.data_bytes;
 }
 
-/* Which writes end what the file was emptied for. */
-static void note_write(struct handle *handle, const struct command *command)
-{
-    struct deferred *own = handle->deferred;
-    bool begins = command->offset == 0 && !(command->flags & COMMAND_APPEND);
-    if (own && own->state == EMPTIED && !begins)
-        remove_and_free(own);
-    if (!handle->deferred)
-        end_emptied(handle->inode);
-}
-
 bool deferred_hold_write(struct request *r, struct command *command, request_fn *again)
 {
     struct handle *handle = r->handle;
-    note_write(handle, command);
-    struct deferred *d = in_the_way(handle);
-    r->carries = !d && handle->deferred;
+    struct deferred *d = handle->inode->pending, *own = handle->deferred;
+    while (d && !is_in_the_way(handle, d))
+        d = d->next;
+    if (d) {
+        /* Its own change it can carry, if that fails. */
+        hold(d, r, d->is_creation && d != own, again);
+        commit_alone(d);
+        return true;
+    }
+    bool starts_value = command->offset == 0 && !(command->flags & COMMAND_APPEND);
+    if (own && !starts_value && is_overtaken(own))
+        remove_and_free(own);
+    r->carries = handle->deferred;
     if (r->carries)
         carry(handle->deferred, command);
-    if (!d)
-        return false;
-    hold_for(d, r, DEFERRED_CHANGE, again);
-    if (d == handle->deferred)
-        r->fail_with_commit = false; /* it will carry what could not be committed */
-    commit_now(d);
-    return true;
+    return false;
 }
 
-void deferred_written(struct handle *handle, int status, const struct store_result *result)
+void deferred_written(struct handle *handle, int status)
 {
-    finish_commit(handle->deferred, status, result);
+    finish_commit(handle->deferred, status);
 }
 
 /* ---- fsync, close ---- */
 
-bool deferred_hold_commit(struct request *r, request_fn *then)
+bool deferred_hold_commit(struct request *r, request_fn *again)
 {
     struct deferred *d = r->handle->deferred;
-    if (d && d->state == EMPTIED) { /* what the others write from now on, they write to this file */
-        remove_and_free(d);
-        d = NULL;
-    }
     if (!d)
         return false;
-    hold(d, r, then);
-    r->fail_with_commit = true;
-    commit_now(d);
+    hold(d, r, true, again);
+    commit_alone(d);
     return true;
 }
 
 bool deferred_concerns_close(const struct handle *handle)
 {
-    const struct deferred *d = handle->deferred;
-    return d && (d->state == WAITING || d->state == COMMITTING);
-}
-
-bool deferred_hold_close(struct request *r, request_fn *then)
-{
-    struct deferred *d = r->handle->deferred;
-    if (!deferred_concerns_close(r->handle))
-        return false;
-    hold(d, r, then);
-    r->fail_with_commit = true;
-    if (d->state == WAITING)
-        commit_alone(d, true);
-    return true;
-}
-
-/* Closes the handle, unless a commit is on its way that will. */
-static void close_handle(struct handle *handle, bool commit)
-{
-    struct deferred *d = handle->deferred;
-    if (d && (d->state == COMMITTING || (d->state == WAITING && commit))) {
-        d->released = true;
-        commit_now(d);
-        return;
-    }
-    struct request *held = d ? take_held(d) : NULL;
-    if (d)
-        remove_and_free(d);
-    handle_close(handle);
-    resume(held);
+    return handle->deferred && handle->deferred->state != KEPT;
 }
 
 void deferred_release(struct handle *handle)
 {
-    close_handle(handle, true);
+    struct deferred *d = handle->deferred;
+    if (!deferred_concerns_close(handle)) {
+        deferred_abandon(handle);
+        return;
+    }
+    d->released = true;
+    if (d->state == WAITING)
+        d->if_version = d->version;
+    commit_alone(d);
 }
 
 void deferred_abandon(struct handle *handle)
 {
-    close_handle(handle, false);
+    struct deferred *d = handle->deferred;
+    struct waiters held = TAILQ_HEAD_INITIALIZER(held);
+    if (d && d->state == COMMITTING) {
+        d->released = true;
+        return;
+    }
+    if (d) {
+        waiters_move(&d->held, &held);
+        remove_and_free(d);
+    }
+    close_handle(handle);
+    waiters_resume(&held, 0);
 }
 
 /* Some change that waits for its write, or NULL. */
@@ -603,5 +495,5 @@ void deferred_commit_all(struct mount *m)
 {
     struct deferred *d;
     while ((d = any_waiting(m)))
-        commit_alone(d, false);
+        commit_alone(d);
 }

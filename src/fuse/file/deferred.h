@@ -3,9 +3,9 @@
  * deferred.h - truncations and creations that wait for the first write of their handle.
  *
  * `echo value > key` is open(O_TRUNC or O_CREAT), and then a write. Replicated as they come, they
- * would show everybody an empty file in between. So the open replicates nothing: the handle keeps
- * the change, and its first write carries it in the same command. deferred.c says when it is
- * committed without a write, and who waits for that.
+ * would be two commands, and a failure of the second would leave the file empty. So the open
+ * replicates nothing: the handle keeps the change, and its first write carries it in the same
+ * command. deferred.c says when it is committed without a write.
  *
  * Every operation passes deferred_hold() before it looks at an inode or changes it, and
  * deferred_hold_name() before it looks at a name. True means that the request is held: it goes on
@@ -21,24 +21,24 @@
 
 /* What a request is about to do with an inode. */
 enum deferred_need {
-    DEFERRED_READ,   /* GETATTR, READ: of what is there now */
-    DEFERRED_LOOK,   /* LOOKUP, OPEN: as one who was not there before */
-    DEFERRED_CHANGE, /* SETATTR, a WRITE of another handle: behind what is pending */
+    DEFERRED_ATTRIBUTES, /* GETATTR, GETXATTR, a READ for the page cache */
+    DEFERRED_CONTENT,    /* READ, LSEEK: a holder (holder.h) must find the file emptied */
+    DEFERRED_LOOK,       /* LOOKUP, OPEN: the file must exist */
+    DEFERRED_CHANGE,     /* SETATTR, a WRITE of another handle: after what is pending */
 };
 
 /* ---- Opening ---- */
 
-/* The handle was opened O_WRONLY|O_TRUNC by `uid`, on an inode whose data has this version. */
-void deferred_truncation(struct handle *handle, uint64_t version, uint32_t uid);
+/* The handle was opened with O_TRUNC, on this version. Takes the caller's groups over. */
+void deferred_truncation(struct handle *handle, uint64_t version,
+                         const struct command_caller *caller);
 
 /*
- * The handle was opened to create `name` in `parent`, and is that of the number attr->ino. `flags`
- * are open(2)'s, `mode` is the command's; `attr` is shown until it is there. Takes the caller's
- * groups over.
+ * The handle was opened to create `name` in `parent`, and is that of the number attr->ino. `mode`
+ * is the command's; `attr` is shown until it is there. Takes the caller's groups over.
  */
-void deferred_creation(struct handle *handle, uint64_t parent, const char *name, int flags,
-                       uint32_t mode, const struct command_caller *caller,
-                       const struct store_attr *attr);
+void deferred_creation(struct handle *handle, uint64_t parent, const char *name, uint32_t mode,
+                       const struct command_caller *caller, const struct store_attr *attr);
 
 /* ---- Waiting ---- */
 
@@ -47,43 +47,37 @@ bool deferred_hold(struct request *r, enum deferred_need need, uint64_t ino, req
 /* For a creation of `name` in `parent`; with "", of any name there. */
 bool deferred_hold_name(struct request *r, uint64_t parent, const char *name, request_fn *again);
 
-/*
- * What GETATTR shows: an inode that is not there yet (status is -ESTALE) as it will be; an empty
- * file to those who have truncated it, whom lseek(SEEK_END) would otherwise send behind a hole. To
- * others a pending truncation stays hidden. *unsure: only caller_writes_to() tells which of them
- * the caller is.
- */
-int deferred_overlay(struct request *r, uint64_t ino, int status, struct store_attr *attr,
-                     bool *unsure);
+/* Whether the inode is still to be created; then *attr is what it will look like. */
+bool deferred_shows(struct mount *m, uint64_t ino, struct store_attr *attr);
 
 /* ---- A write ---- */
 
 /*
  * The handle is about to write. Unless held, *command (a complete COMMAND_WRITE) becomes one that
- * also does what is pending; then r->carries is set, the command's pointers stay valid until
- * deferred_written(), and that must follow.
+ * also does what is pending; then r->carries is set, and the command's pointers stay valid until
+ * deferred_written().
  */
 bool deferred_hold_write(struct request *r, struct command *command, request_fn *again);
-void deferred_written(struct handle *handle, int status, const struct store_result *result);
+
+/*
+ * The result of a carrying write comes in two steps, around rewrite_written(). The first moves the
+ * handle if another node had created the file; the second resumes the requests that were held.
+ */
+void deferred_follow(struct handle *handle, int status, const struct store_result *result);
+void deferred_written(struct handle *handle, int status);
 
 /* ---- fsync, close ---- */
 
-/* True if the request is held until the commit; it fails with that, or goes on at `then`. */
-bool deferred_hold_commit(struct request *r, request_fn *then);
+/* Commits the handle's change, also one that failed before. The request fails if that does. */
+bool deferred_hold_commit(struct request *r, request_fn *again);
 
-/*
- * FLUSH by a caller who has no other descriptor: the same for what was never written. What has
- * failed already is not tried again.
- */
-bool deferred_hold_close(struct request *r, request_fn *then);
-
-/* Whether that would hold a request of this handle. */
+/* Whether the last close(2) has anything to commit. What has failed is not tried again. */
 bool deferred_concerns_close(const struct handle *handle);
 
-/* RELEASE: closes the handle, now or once its change is committed. */
+/* RELEASE: ends the handle's rewrite and closes it, now or once its change is committed. */
 void deferred_release(struct handle *handle);
 
-/* The open has failed, or was never answered: closes the handle; nothing was asked for. */
+/* The open has failed, or was never answered: the same, but nothing is committed. */
 void deferred_abandon(struct handle *handle);
 
 /* The mount goes: commits whatever is pending; it counts as running until then. */

@@ -18,6 +18,7 @@ void pins_init(struct pins *pins)
 {
     map_init(&pins->map);
     pins->bytes = 0;
+    LIST_INIT(&pins->views);
 }
 
 void pins_close(struct pins *pins)
@@ -63,32 +64,58 @@ static struct pin *share(struct pins *pins, const struct store_attr *attr, const
 
 void pins_drop(struct pins *pins, struct view *view)
 {
+    if (view->active)
+        LIST_REMOVE(view, link);
     unref(pins, view->pin);
     *view = (struct view){0};
 }
 
-bool pins_look_at(struct pins *pins, struct view *view, const struct store_attr *attr,
-                  const void *data)
+void pins_drop_all_of(struct pins *pins, struct process process)
+{
+    struct view *next;
+    for (struct view *view = LIST_FIRST(&pins->views); view; view = next) {
+        next = LIST_NEXT(view, link);
+        if (process_is_same(&view->reader, &process))
+            pins_drop(pins, view);
+    }
+}
+
+static void note_read(struct view *view, uint64_t offset, size_t bytes)
+{
+    view->read_start = offset;
+    view->read_end = view->size_bytes - offset < bytes ? view->size_bytes : offset + bytes;
+}
+
+bool pins_look_at(struct pins *pins, struct view *view, struct process reader,
+                  const struct store_attr *attr, size_t bytes, const void *data)
 {
     pins_drop(pins, view);
     *view = (struct view){.active = true,
+                          .reader = reader,
                           .version = attr->version,
                           .size_bytes = attr->size_bytes,
                           .pin = share(pins, attr, data)};
+    note_read(view, 0, bytes);
+    LIST_INSERT_HEAD(&pins->views, view, link);
     return view->pin != NULL;
 }
 
 bool pins_read(struct pins *pins, struct view *view, uint64_t offset, size_t bytes, void *out,
                size_t *got)
 {
-    if (view->active && offset >= view->size_bytes) {
+    if (offset <= view->read_start || offset > view->read_end) {
+        pins_drop(pins, view);
+        return false;
+    }
+    if (offset == view->size_bytes) {
         pins_drop(pins, view); /* told end of file: from here on it reads what is there */
         *got = 0;
         return true;
     }
+    note_read(view, offset, bytes);
     if (!view->pin)
         return false;
-    *got = view->pin->bytes - offset < bytes ? view->pin->bytes - offset : bytes;
+    *got = view->read_end - offset;
     memcpy(out, view->pin->data + offset, *got);
     return true;
 }

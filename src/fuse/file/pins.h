@@ -1,12 +1,19 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * pins.h - versions of small values, kept in memory for those who are reading them.
+ * pins.h - versions of small values, kept in memory for the descriptors that are reading them.
  *
- * `cat` reads until it is told end of file, in several read(2) calls, and must never print the head
- * of one value and the tail of the next. So a descriptor that reads at offset 0 pins what it finds
- * there, and goes on reading that until it has been told end of file. Descriptors that meet the
- * same version share one pin. All pins together hold at most PINS_MAX_BYTES; beyond that a view has
- * no copy, and a reader whose value changes half way gets ESTALE instead of a mixture.
+ * `cat` reads until end of file, in several read(2) calls, and must never print the head of one
+ * value and the tail of the next. So a read-only descriptor that reads at offset 0 gets a *view* of
+ * that version. The view serves each read that starts after the previous one's start and no later
+ * than its end (bash's `read` seeks back), until it has reported end of file.
+ *
+ * Any other read drops the view. So does a lock that its process takes, on any file, and a change
+ * of this file by that process. SQLite reads a database's header, locks another file, and then
+ * expects the pages that other processes have written since.
+ *
+ * Views of one version share a *pin*, its copy. All pins together hold at most PINS_MAX_BYTES;
+ * beyond that a view has no copy, and a reader whose value changes half way gets ESTALE instead of
+ * a mixture.
  *
  * Thread: the loop's.
  */
@@ -16,51 +23,60 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/queue.h>
 
 #include "base/map.h"
+#include "fuse/request/process.h"
 #include "store/store.h"
 
 enum {
-    PINS_VALUE_BYTES = 1024 * 1024, /* the largest value that is read in one version */
+    PINS_VALUE_BYTES = STORE_VALUE_BYTES,
     PINS_MAX_BYTES = 64 * 1024 * 1024,
 };
 
 struct pin;
 
+/* All zero: the descriptor has none. */
+struct view {
+    bool active;
+    LIST_ENTRY(view) link; /* in pins->views */
+    struct process reader;
+    uint64_t version;
+    uint64_t size_bytes;
+    uint64_t read_start; /* of the previous read */
+    uint64_t read_end;
+    struct pin *pin; /* NULL: there was no room */
+};
+
 struct pins {
     struct map map; /* by inode number */
     size_t bytes;
-};
-
-/* What a descriptor is looking at. All zero: nothing. */
-struct view {
-    bool active;
-    uint64_t version;
-    uint64_t size_bytes;
-    struct pin *pin; /* NULL: there was no room */
+    LIST_HEAD(, view) views;
 };
 
 void pins_init(struct pins *pins);
 void pins_close(struct pins *pins);
 
 /*
- * Offset 0 was read: what was met there is looked at from now on. `data` is the whole of it, or
- * NULL. False if it is not pinned.
+ * `reader` has read `bytes` at offset 0 of this version. `data` is the whole of it, or NULL. False
+ * if the view has no copy.
  */
-bool pins_look_at(struct pins *pins, struct view *view, const struct store_attr *attr,
-                  const void *data);
+bool pins_look_at(struct pins *pins, struct view *view, struct process reader,
+                  const struct store_attr *attr, size_t bytes, const void *data);
 
 /*
- * Goes on reading what the view shows, at an offset that is not 0: bytes into `out`, their number
- * in *got. False: the store is to be asked, and its answer counts if pins_shows() it.
+ * Serves a read from the view: bytes into `out`, their number in *got. False: the store is to be
+ * asked, and its answer counts if pins_shows() it.
  */
 bool pins_read(struct pins *pins, struct view *view, uint64_t offset, size_t bytes, void *out,
                size_t *got);
 
-/* Whether this is what the view shows, or it shows nothing in particular. */
+/* Whether this is the view's version, or there is no view. */
 bool pins_shows(const struct view *view, const struct store_attr *attr);
 
-/* It looks at nothing any more. */
 void pins_drop(struct pins *pins, struct view *view);
+
+/* Drops the views of a process that has taken a lock. */
+void pins_drop_all_of(struct pins *pins, struct process process);
 
 #endif

@@ -17,15 +17,11 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "fuse/file/entry.h"
 #include "fuse/file/handle.h"
 #include "fuse/inotify/repeater.h"
 
 enum { AS_IT_IS = 1 };
-
-bool answers_repeater(struct mount *m, pid_t thread)
-{
-    return thread > 0 && thread == atomic_load(&m->relay.repeater);
-}
 
 static struct repeated repeated_now(struct mount *m)
 {
@@ -39,10 +35,12 @@ static struct repeated repeated_now(struct mount *m)
 
 static bool is_in_use(struct mount *m, const struct store_attr *attr)
 {
+    pthread_mutex_lock(&m->notifier.lock);
+    bool used = S_ISDIR(attr->mode) && kernel_cache_has(&m->notifier.cache, attr->ino);
+    pthread_mutex_unlock(&m->notifier.lock);
     pthread_mutex_lock(&m->open_lock);
-    struct inode *inode = inode_find(m, attr->ino);
-    bool used = S_ISDIR(attr->mode) ? map_find(&m->directories, attr->ino) != NULL
-                                    : inode && inode->opens > 0;
+    const struct inode *inode = inode_find(m, attr->ino);
+    used = used || (inode && inode->opens > 0);
     pthread_mutex_unlock(&m->open_lock);
     return used;
 }
@@ -133,7 +131,7 @@ static void reply_look(struct request *r)
     if (r->status == 0 || r->status == -ENOENT)
         note_shown(r);
     if (r->status == 0)
-        request_reply_entry(r, &r->attr);
+        entry_reply(r, &r->attr);
     else
         request_reply(r, r->status);
 }

@@ -9,9 +9,6 @@
 
 #include "fuse/request/request.h"
 
-/* Whether the thread is the repeater. Also for those whose requests are none of request.h. */
-bool answers_repeater(struct mount *m, pid_t thread);
-
 /* LOOKUP of r->name: answers if it is the name that changes, or goes on at `otherwise`. */
 void answers_look(struct request *r, request_fn *otherwise);
 

@@ -73,6 +73,11 @@ struct relay {
     struct budget telling;
 };
 
+static inline bool relay_is_repeater(struct relay *relay, pid_t thread)
+{
+    return thread > 0 && thread == atomic_load(&relay->repeater);
+}
+
 void relay_init(struct mount *m);
 
 /* Once the mount is there; it does without a relay where /proc does not show it. */

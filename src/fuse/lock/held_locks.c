@@ -6,8 +6,8 @@
 #include "base/memory.h"
 #include "base/report.h"
 #include "fuse/file/handle.h"
+#include "fuse/lock/lock_waiters.h"
 #include "fuse/nodeid.h"
-#include "fuse/ops/ops.h"
 #include "fuse/request/caller.h"
 #include "fuse/request/request.h"
 #include "store/locks/local_locks.h"
@@ -87,7 +87,7 @@ bool held_locks_decide(struct request *r, int *status)
         struct lock_owner *o = *find_of(r);
         o->local = o->local || *status == 0;
         if (fewer)
-            lock_resume(m, r->lock.ino);
+            lock_waiters_resume(m, r->lock.ino);
         return true;
     }
     *status = -EAGAIN;
@@ -163,7 +163,7 @@ static void on_delivered(struct backend_change *change, int status,
         timer_start(&m->timers, &d->again, TIMER_1_S);
     if (r)
         request_reply(r, status == 0 ? result->status : 0);
-    lock_resume(m, ino);
+    lock_waiters_resume(m, ino);
     mount_ran(m);
 }
 
@@ -210,7 +210,7 @@ static void unlock(struct mount *m, const struct command *command, struct reques
     if (r)
         request_reply(r, status);
     if (fewer)
-        lock_resume(m, command->ino);
+        lock_waiters_resume(m, command->ino);
 }
 
 /* All that the owner holds of the inode, or may hold. */
@@ -388,7 +388,7 @@ void held_locks_end(struct mount *m, uint64_t lease)
     if (owners)
         report_warn("was cut off for too long: %u holders of locks have lost them, and get EIO",
                     owners);
-    lock_resume(m, STORE_ANY_INO);
+    lock_waiters_resume(m, STORE_ANY_INO);
 }
 
 static bool is_opened_anew(const struct request *r, const struct handle *lost)
@@ -437,6 +437,13 @@ void mount_doubt_lease(struct mount *m)
     held_locks_end(m, held_locks_lease(&m->locks));
 }
 
+void mount_unlocked(struct mount *m, uint64_t ino)
+{
+    if (ino == STORE_ANY_INO)
+        held_locks_replicate(m);
+    lock_waiters_resume(m, ino);
+}
+
 void mount_lease_ended(struct mount *m, uint64_t lease)
 {
     held_locks_end(m, lease);
@@ -445,7 +452,7 @@ void mount_lease_ended(struct mount *m, uint64_t lease)
 void held_locks_leave(struct mount *m)
 {
     m->locks.leaving = true;
-    lock_resume(m, STORE_ANY_INO);
+    lock_waiters_resume(m, STORE_ANY_INO);
 }
 
 void held_locks_end_all(struct mount *m)

@@ -59,7 +59,7 @@ struct held_locks {
     uint32_t holders;          /* owners that hold something under it */
     uint32_t lost_handles;     /* that are open still */
     uint32_t lost_leases;      /* since the mount began */
-    struct request *waiting;   /* ops_lock.c's */
+    struct request *waiting;   /* lock_waiters.c's */
     struct delivery *sent;     /* what has not landed yet */
     struct local_locks *local; /* NULL: it was never needed */
     bool leaving;

@@ -11,9 +11,6 @@
 #include <fuse_lowlevel.h>
 #include <stdint.h>
 
-struct mount;
-struct request;
-
 /* ops_look.c: names and attributes */
 void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name);
 void op_forget(fuse_req_t req, fuse_ino_t nodeid, uint64_t lookups);
@@ -39,13 +36,11 @@ void op_fsync(fuse_req_t req, fuse_ino_t nodeid, int datasync, struct fuse_file_
 void op_poll(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi,
              struct fuse_pollhandle *ph);
 
-/* ops_lock.c: locks. Those who wait ask again when the file, or any, has fewer of them. */
+/* ops_lock.c: locks. */
 void op_getlk(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi, struct flock *lock);
 void op_setlk(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi, struct flock *lock,
               int sleep);
 void op_flock(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi, int op);
-void lock_resume(struct mount *m, uint64_t ino);
-void lock_interrupt(struct request *r);
 
 /* ops_data.c: content */
 void op_read(fuse_req_t req, fuse_ino_t nodeid, size_t bytes, off_t offset,

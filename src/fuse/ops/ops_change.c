@@ -11,9 +11,11 @@
 #include <string.h>
 
 #include "fuse/file/deferred.h"
+#include "fuse/file/entry.h"
 #include "fuse/file/handle.h"
 #include "fuse/nodeid.h"
 #include "fuse/ops/ops.h"
+#include "fuse/ops/propose.h"
 #include "fuse/request/caller.h"
 #include "fuse/request/request.h"
 #include "fuse/special/special.h"
@@ -44,14 +46,14 @@ static void made(struct request *r, int status, const struct store_result *resul
     if (status < 0)
         request_reply(r, status);
     else
-        request_reply_entry(r, &result->attr);
+        entry_reply(r, &result->attr);
 }
 
 static void send_new(struct request *r, struct command *command)
 {
     command->ino = r->ino;
     command->mode = request_new_mode(r);
-    request_change(r, command, made);
+    propose_as_caller(r, command, made);
 }
 
 static void mknod_send(struct request *r)
@@ -115,12 +117,12 @@ void op_symlink(fuse_req_t req, const char *target, fuse_ino_t parent, const cha
 /* r->ino is what the kernel calls the file, which a creation that is waited for may change. */
 static void link_send(struct request *r)
 {
-    uint64_t ino = handle_resolve(r->mount, r->ino);
+    uint64_t ino = inode_resolve(r->mount, r->ino);
     if (deferred_hold(r, DEFERRED_CHANGE, ino, link_send))
         return;
     struct command command = command_for_name(r, COMMAND_LINK);
     command.ino = ino;
-    request_change(r, &command, made);
+    propose_as_caller(r, &command, made);
 }
 
 /* Between two trees there are no links. */
@@ -146,6 +148,14 @@ static void unlink_special(fuse_req_t req, uint64_t dir, const char *name)
         request_reply(r, nodeid_refusal(dir, name));
 }
 
+static void unlinked(struct request *r, int status, const struct store_result *result)
+{
+    (void)result;
+    if (status == 0)
+        notify_unlinked(r->mount, (struct kernel_name){r->nodeid, r->name});
+    request_reply(r, status);
+}
+
 void op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     if (nodeid_is_special(parent)) {
@@ -155,9 +165,8 @@ void op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
     struct request *r = request_for_name(req, parent, name);
     if (!r)
         return;
-    handle_not_to_be_opened(r->mount, r->caller);
     struct command command = command_for_name(r, COMMAND_UNLINK);
-    request_change(r, &command, request_reply_changed);
+    propose_as_caller(r, &command, unlinked);
 }
 
 void op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
@@ -166,13 +175,16 @@ void op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
     if (!r)
         return;
     struct command command = command_for_name(r, COMMAND_RMDIR);
-    request_change(r, &command, request_reply_changed);
+    propose_as_caller(r, &command, unlinked);
 }
 
 static void renamed(struct request *r, int status, const struct store_result *result)
 {
     (void)result;
-    if (status == -ESTALE && handle_is_removed_directory(r->mount, r->ino))
+    if (status == 0)
+        notify_renamed(r->mount, (struct kernel_name){r->nodeid, r->name},
+                       (struct kernel_name){r->ino, r->new_name}, r->flags & RENAME_EXCHANGE);
+    if (status == -ESTALE && store_is_removed_directory(r->mount->store, r->ino))
         status = -ENOENT;
     request_reply(r, status);
 }
@@ -201,15 +213,15 @@ void op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t n
     struct request *r = request_new(req, parent);
     if (!request_set_name(r, name) || !request_set_new_name(r, new_name))
         return;
-    handle_not_to_be_opened(r->mount, r->caller);
     r->ino = new_parent;
+    r->flags = flags;
     struct command command = command_for_name(r, COMMAND_RENAME);
     command.flags = (flags & RENAME_NOREPLACE ? COMMAND_NOREPLACE : 0) |
                     (flags & RENAME_EXCHANGE ? COMMAND_EXCHANGE : 0);
     command.new_parent = new_parent;
     command.new_name = r->new_name;
     command.new_name_bytes = (uint8_t)strlen(r->new_name);
-    request_change(r, &command, renamed);
+    propose_as_caller(r, &command, renamed);
 }
 
 /* ---- Attributes ---- */
@@ -261,16 +273,63 @@ static int setattr_orphan_query(struct request *r)
     return store_orphan_setattr(r->mount->store, &command, &r->attr);
 }
 
+/*
+ * Whether the caller may have come to a removed file by a name that the kernel still has. Then
+ * ESTALE makes it walk the path again. By a descriptor or a bind mount it means that very file.
+ */
+static bool may_be_misled(struct request *r)
+{
+    return !inode_find(r->mount, r->ino) && !store_is_removed_directory(r->mount->store, r->ino) &&
+           !revocation_take_stale(r);
+}
+
+static void reply_setattr(struct request *r)
+{
+    if (r->status == 0 && (r->flags & FUSE_SET_ATTR_SIZE))
+        handle_note_change(r->mount, r->ino, (struct process){.thread = r->caller});
+    request_reply_attr(r);
+}
+
 static void attributes_set(struct request *r, int status, const struct store_result *result)
 {
-    if (status == -ESTALE) {
-        request_ask(r, setattr_orphan_query, request_reply_attr);
+    if (status == -ESTALE && !may_be_misled(r)) {
+        request_ask(r, setattr_orphan_query, reply_setattr);
         return;
     }
     r->status = status;
     if (status == 0)
         r->attr = result->attr;
-    request_reply_attr(r);
+    reply_setattr(r);
+}
+
+static void setattr_start(struct request *r);
+
+static void orphan_emptied(struct request *r)
+{
+    rewrite_emptied(r->handle, r->claims, r->status, &(struct store_result){.attr = r->attr});
+    reply_setattr(r);
+}
+
+static void emptied(struct request *r, int status, const struct store_result *result)
+{
+    if (status == -ESTALE) {
+        if (r->claims)
+            rewrite_mark_orphan(r->handle);
+        request_ask(r, setattr_orphan_query, orphan_emptied);
+        return;
+    }
+    rewrite_emptied(r->handle, r->claims, status, result);
+    if (status == REWRITES_QUEUED)
+        propose_later(r, setattr_start);
+    else
+        attributes_set(r, status, result);
+}
+
+/* ftruncate(2) to 0 before the first write. */
+static bool starts_rewrite(const struct request *r)
+{
+    return r->handle && r->stat.st_size == 0 && !r->handle->rewriter.written &&
+           !(r->handle->flags & O_APPEND);
 }
 
 /*
@@ -310,21 +369,29 @@ static void setattr_send(struct request *r)
                               .size = (uint64_t)r->stat.st_size,
                               .atime_ns = to_ns(r->stat.st_atim),
                               .mtime_ns = to_ns(r->stat.st_mtim)};
-    request_change(r, &command, attributes_set);
+    if (sets_size && starts_rewrite(r)) {
+        rewrite_begin(r->handle);
+        rewrite_empty(r->handle, &command);
+        propose_as_caller(r, &command, emptied);
+        return;
+    }
+    if (sets_size)
+        rewrite_note_plain_change(r->mount, r->ino, r->handle);
+    propose_as_caller(r, &command, attributes_set);
 }
 
 static void chmod_by_user(struct request *r)
 {
     struct command write = {.op = COMMAND_WRITE, .flags = COMMAND_KILL_SUID, .ino = r->ino};
     if (r->status == 0 && kills_suid(r))
-        request_change(r, &write, attributes_set);
+        propose_as_caller(r, &write, attributes_set);
     else
         setattr_send(r);
 }
 
 static void setattr_start(struct request *r)
 {
-    r->ino = handle_resolve(r->mount, r->nodeid);
+    r->ino = inode_resolve(r->mount, r->nodeid);
     if (deferred_hold(r, DEFERRED_CHANGE, r->ino, setattr_start))
         return;
     if (fuse_req_ctx(r->fuse)->uid != 0 && to_set_bits(r->flags) == COMMAND_SET_MODE)

@@ -5,17 +5,21 @@
  * READ needs no barrier: what may be seen was settled by OPEN. One WRITE is one command, with
  * whatever its handle has pending; it returns when that is applied here, because write(2) is the
  * call whose error a shell reports. A file that has left the tree is written to its private copy.
+ * file/handle.h says which of them wait for a rewrite.
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "base/memory.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/handle.h"
 #include "fuse/file/pins.h"
+#include "fuse/file/readers.h"
 #include "fuse/nodeid.h"
 #include "fuse/ops/ops.h"
+#include "fuse/ops/propose.h"
 #include "fuse/request/request.h"
 #include "fuse/special/event_file.h"
 #include "fuse/special/special.h"
@@ -27,82 +31,90 @@ static int read_query(struct request *r)
     return store_read(r->store, r->ino, r->offset, r->bytes, r->out, &r->out_bytes, &r->attr);
 }
 
-/* Without a lock owner it is the page cache that reads (mmap, sendfile): it wants no version. */
-static bool shows_one_version(const struct request *r)
-{
-    return r->handle->pinned && r->fi.lock_owner != 0;
-}
-
 /* All of a value of which one read(2) holds a part only. */
 static int read_whole_query(struct request *r)
 {
     return store_read(r->store, r->ino, 0, PINS_VALUE_BYTES, r->out, &r->out_bytes, &r->attr);
 }
 
-static void read_whole(struct request *r)
+static struct process process_of(const struct request *r)
 {
-    struct pins *pins = &r->mount->pins;
-    if (r->status == 0 && r->out_bytes == r->attr.size_bytes)
-        pins_look_at(pins, &r->handle->view, &r->attr, r->out);
-    else
-        pins_drop(pins, &r->handle->view); /* it has outgrown views meanwhile */
-    if (r->out_bytes > r->bytes)
-        r->out_bytes = r->bytes;
-    request_reply_data(r);
+    return (struct process){.thread = r->caller, .files = r->fi.lock_owner};
 }
 
-static void read_page(struct request *r)
+static void reply_read(struct request *r)
 {
     revocation_check_read(r);
-    request_reply_data(r);
-}
-
-static void read_first(struct request *r)
-{
-    revocation_check_read(r);
-    struct view *view = &r->handle->view;
-    bool part = r->out_bytes < r->attr.size_bytes;
-    bool viewed =
-        r->status == 0 && r->attr.size_bytes > 0 && r->attr.size_bytes <= PINS_VALUE_BYTES;
-    if (viewed && !pins_look_at(&r->mount->pins, view, &r->attr, part ? NULL : r->out) && part) {
-        r->out = memory_realloc(r->out, PINS_VALUE_BYTES);
-        request_ask(r, read_whole_query, read_whole);
-        return;
-    }
-    request_reply_data(r);
-}
-
-static void read_next(struct request *r)
-{
-    revocation_check_read(r);
-    if (r->status == 0 && !pins_shows(&r->handle->view, &r->attr))
+    if (r->status == 0 && !pins_shows(&r->handle->view, &r->attr) && r->fi.lock_owner)
         r->status = -ESTALE;
     request_reply_data(r);
 }
 
-static void read_content(struct request *r)
+static void read_start(struct request *r);
+static void read_first(struct request *r);
+
+static void await_value(struct request *r)
 {
-    struct pins *pins = &r->mount->pins;
-    struct view *view = &r->handle->view;
-    r->ino = handle_ino(r->handle);
-    r->out = memory_alloc(r->bytes ? r->bytes : 1);
-    if (!shows_one_version(r)) {
-        handle_set_paged(r->handle); /* before it is read, so that a change takes the pages back */
-        request_ask(r, read_query, read_page);
-    } else if (r->offset == 0) {
-        pins_drop(pins, view);
-        request_ask(r, read_query, read_first);
-    } else if (pins_read(pins, view, r->offset, r->bytes, r->out, &r->out_bytes)) {
-        request_reply_data(r);
-    } else {
-        request_ask(r, read_query, read_next);
-    }
+    readers_await(r, read_start, read_first);
 }
 
+/* False: the view needs all of the value, and that is being read. */
+static bool take_view(struct request *r, const void *data, size_t bytes)
+{
+    uint64_t size = r->attr.size_bytes;
+    if (handle_writes(r->handle) || size == 0 || size > PINS_VALUE_BYTES)
+        return true;
+    if (pins_look_at(&r->mount->pins, &r->handle->view, process_of(r), &r->attr, r->bytes,
+                     bytes == size ? data : NULL) ||
+        bytes == size)
+        return true;
+    pins_drop(&r->mount->pins, &r->handle->view);
+    r->out = memory_realloc(r->out, r->bytes > PINS_VALUE_BYTES ? r->bytes : PINS_VALUE_BYTES);
+    request_ask(r, read_whole_query, await_value);
+    return false;
+}
+
+static void read_first(struct request *r)
+{
+    const void *data = r->value ? (const void *)r->value->data : r->out;
+    size_t bytes = r->value ? r->value->bytes : r->out_bytes;
+    revocation_check_read(r);
+    if (r->status == 0 && !take_view(r, data, bytes))
+        return;
+    r->out_bytes = bytes < r->bytes ? bytes : r->bytes;
+    if (r->value)
+        memcpy(r->out, data, r->out_bytes);
+    request_reply_data(r);
+}
+
+/* Without a lock owner it is the page cache that reads, for mmap(2) or sendfile(2). */
 static void read_start(struct request *r)
 {
-    if (!deferred_hold(r, DEFERRED_READ, handle_ino(r->handle), read_start))
-        read_content(r);
+    struct handle *handle = r->handle;
+    bool direct = r->fi.lock_owner != 0;
+    r->ino = handle_ino(handle);
+    if (!nodeid_is_local(r->nodeid) &&
+        deferred_hold(r, direct ? DEFERRED_CONTENT : DEFERRED_ATTRIBUTES, r->ino, read_start))
+        return;
+    if (!direct)
+        handle->inode->paged = true; /* before it is read, so that a change invalidates the pages */
+    if (!direct || r->offset > 0) {
+        request_ask(r, read_query, reply_read);
+        return;
+    }
+    r->cleanup = readers_leave;
+    readers_enter(r);
+    request_ask(r, read_query, await_value);
+}
+
+static void read_content(struct request *r)
+{
+    r->out = memory_alloc(r->bytes ? r->bytes : 1);
+    if (r->fi.lock_owner &&
+        pins_read(&r->mount->pins, &r->handle->view, r->offset, r->bytes, r->out, &r->out_bytes))
+        request_reply_data(r);
+    else
+        read_start(r);
 }
 
 static void read_special(fuse_req_t req, size_t bytes, off_t offset, struct handle *handle)
@@ -130,10 +142,8 @@ void op_read(fuse_req_t req, fuse_ino_t nodeid, size_t bytes, off_t offset,
     r->offset = (uint64_t)offset;
     if (handle->events)
         event_file_read(r);
-    else if (nodeid_is_local(nodeid))
-        read_content(r);
     else
-        read_start(r);
+        read_content(r);
 }
 
 /* ---- WRITE ---- */
@@ -160,11 +170,23 @@ static int write_orphan_query(struct request *r)
                               write.data, write.data_bytes, &r->attr);
 }
 
+static void write_start(struct request *r);
+
 static void reply_write(struct request *r, int status, const struct store_result *result)
 {
+    struct handle *handle = r->handle;
     if (r->carries)
-        deferred_written(r->handle, status, result);
-    if (status < 0)
+        deferred_follow(handle, status, result);
+    bool again = !r->fi.writepage && rewrite_written(handle, r->claims, status, result);
+    if (r->carries)
+        deferred_written(handle, status);
+    if (status == 0 && !r->fi.writepage)
+        handle_note_change(r->mount, handle_ino(handle), process_of(r));
+    if (status == REWRITES_QUEUED)
+        propose_later(r, write_start);
+    else if (again)
+        write_start(r);
+    else if (status < 0)
         request_reply(r, status);
     else
         request_reply_written(r);
@@ -174,11 +196,13 @@ static void orphan_written(struct request *r)
 {
     if (r->status == 0)
         r->handle->inode->orphan = true;
-    reply_write(r, r->status, NULL);
+    reply_write(r, r->status, &(struct store_result){.attr = r->attr});
 }
 
 static void write_orphan(struct request *r)
 {
+    if (r->claims)
+        rewrite_mark_orphan(r->handle);
     r->asked_again = true; /* what failed half way may have been appended */
     request_ask(r, write_orphan_query, orphan_written);
 }
@@ -195,20 +219,32 @@ static void write_start(struct request *r)
 {
     const struct fuse_ctx *ctx = fuse_req_ctx(r->fuse);
     struct command command = {.op = COMMAND_WRITE,
-                              .flags = (ctx->uid ? COMMAND_KILL_SUID : 0) |
-                                       (r->fi.flags & O_APPEND ? COMMAND_APPEND : 0),
+                              .flags = (uint16_t)r->flags,
                               .caller = {.uid = ctx->uid, .gid = ctx->gid},
                               .ino = handle_ino(r->handle),
                               .offset = r->offset,
                               .data = r->data,
                               .data_bytes = (uint32_t)r->bytes};
-    if (deferred_hold_write(r, &command, write_start))
+    r->carries = false;
+    if (r->fi.writepage) {
+        rewrite_note_plain_change(r->mount, command.ino, r->handle);
+    } else if (!r->looked && rewrite_needs_barrier(r->handle)) {
+        r->looked = true;
+        r->unreached = write_start; /* which can say that nothing happened */
+        request_look(r, write_start);
         return;
+    } else if (deferred_hold_write(r, &command, write_start)) {
+        return;
+    } else {
+        rewrite_write(r, &command);
+    }
     if (r->handle->inode->orphan) {
+        buf_unref(r->sent);
         r->sent = command_encode(&command);
+        r->claims = command.claim;
         write_orphan(r);
     } else {
-        request_send(r, &command, written);
+        propose(r, &command, written);
     }
 }
 
@@ -222,10 +258,14 @@ void op_write(fuse_req_t req, fuse_ino_t nodeid, const char *data, size_t bytes,
     struct request *r = request_new(req, nodeid);
     r->handle = handle_of(fi);
     r->fi = *fi; /* its flags are the descriptor's of now: fcntl(2) may have set O_APPEND */
+    bool kills_suid = fuse_req_ctx(req)->uid && r->mount->write_kills_suid;
+    r->flags = (kills_suid ? COMMAND_KILL_SUID : 0) | (fi->flags & O_APPEND ? COMMAND_APPEND : 0);
     r->data = data;
     r->bytes = bytes;
     r->offset = (uint64_t)offset;
     r->keep_sent = true;
+    if (r->handle->rewriter.is_rewrite) /* it may have to wait, or be sent again */
+        request_keep_data(r);
     if (r->handle->special)
         special_write(r);
     else
@@ -234,8 +274,10 @@ void op_write(fuse_req_t req, fuse_ino_t nodeid, const char *data, size_t bytes,
 
 /* ---- FALLOCATE, LSEEK ---- */
 
-static void reply_status(struct request *r)
+static void reply_fallocate(struct request *r)
 {
+    if (r->status == 0)
+        handle_note_change(r->mount, handle_ino(r->handle), process_of(r));
     request_reply(r, r->status);
 }
 
@@ -251,10 +293,11 @@ static int fallocate_orphan_query(struct request *r)
 static void allocated(struct request *r, int status, const struct store_result *result)
 {
     (void)result;
+    r->status = status;
     if (status == -ESTALE)
-        request_ask(r, fallocate_orphan_query, reply_status);
+        request_ask(r, fallocate_orphan_query, reply_fallocate);
     else
-        request_reply(r, status);
+        reply_fallocate(r);
 }
 
 static void fallocate_start(struct request *r)
@@ -265,8 +308,10 @@ static void fallocate_start(struct request *r)
                               .mode = r->mode,
                               .offset = r->offset,
                               .size = r->bytes};
-    if (!deferred_hold(r, DEFERRED_CHANGE, command.ino, fallocate_start))
-        request_change(r, &command, allocated);
+    if (deferred_hold(r, DEFERRED_CHANGE, command.ino, fallocate_start))
+        return;
+    rewrite_note_plain_change(r->mount, command.ino, r->handle);
+    propose_as_caller(r, &command, allocated);
 }
 
 void op_fallocate(fuse_req_t req, fuse_ino_t nodeid, int mode, off_t offset, off_t bytes,
@@ -294,7 +339,7 @@ static int seek_query(struct request *r)
 static void seek_start(struct request *r)
 {
     r->ino = handle_ino(r->handle);
-    if (nodeid_is_local(r->nodeid) || !deferred_hold(r, DEFERRED_READ, r->ino, seek_start))
+    if (nodeid_is_local(r->nodeid) || !deferred_hold(r, DEFERRED_CONTENT, r->ino, seek_start))
         request_ask(r, seek_query, request_reply_offset);
 }
 

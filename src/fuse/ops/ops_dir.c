@@ -14,6 +14,7 @@
 
 #include "base/memory.h"
 #include "fuse/file/deferred.h"
+#include "fuse/file/entry.h"
 #include "fuse/nodeid.h"
 #include "fuse/ops/ops.h"
 #include "fuse/request/caller.h"
@@ -45,7 +46,8 @@ static int opendir_query(struct request *r)
 
 static void reply_opendir(struct request *r)
 {
-    if (r->status == 0 && r->nodeid != STORE_ROOT_INO && revocation_is_unchecked(r))
+    if (r->status == 0 && r->nodeid != STORE_ROOT_INO &&
+        revocation_is_unchecked(r, revocation_take_stale(r)))
         r->status = -ESTALE;
     if (r->status < 0)
         request_reply(r, r->status);
@@ -146,8 +148,8 @@ static int readdir_query(struct request *r)
 static void reply_readdir(struct request *r)
 {
     if (r->status == 0 && r->plus && !nodeid_is_own(r->nodeid))
-        notify_listed(r->mount, r->nodeid, r->out + r->listed_bytes,
-                      r->out_bytes - r->listed_bytes);
+        entry_note_listing(r->mount, r->nodeid, r->out + r->listed_bytes,
+                           r->out_bytes - r->listed_bytes);
     request_reply_data(r);
 }
 

@@ -2,7 +2,7 @@
 /*
  * ops_lock.c - fcntl(2)'s locks and flock(2)'s.
  *
- *     asked -> [what the handle has pending is committed] -> LOCK is applied
+ *     asked -> [its deferred change is committed, its rewrite ends] -> LOCK is applied
  *           -> held: what the kernel has cached of the file goes, then the caller goes on
  *           -> not held: EAGAIN, or it waits until the file has fewer locks, and asks again
  *
@@ -11,7 +11,7 @@
  * signal handlers run before it learns so.
  *
  * Who has a lock reads what was written under it before: LOCK is applied here behind all that, so
- * only copies have to go, those that descriptors look at (pins.h) and the kernel's pages.
+ * only copies have to go, the views of the caller's process (pins.h) and the kernel's pages.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -20,27 +20,13 @@
 #include "fuse/file/deferred.h"
 #include "fuse/file/handle.h"
 #include "fuse/lock/held_locks.h"
+#include "fuse/lock/lock_waiters.h"
 #include "fuse/ops/ops.h"
+#include "fuse/ops/propose.h"
 #include "fuse/request/caller.h"
 #include "fuse/request/request.h"
 
 /* ---- Waiting ---- */
-
-static void wait_for_others(struct request *r)
-{
-    r->next_held = r->mount->locks.waiting;
-    r->mount->locks.waiting = r;
-    r->wait = REQUEST_WAITS;
-}
-
-static void stop_waiting(struct request *r)
-{
-    struct request **at = &r->mount->locks.waiting;
-    while (*at != r)
-        at = &(*at)->next_held;
-    *at = r->next_held;
-    r->wait = REQUEST_RUNS;
-}
 
 static void give_up(struct request *r)
 {
@@ -49,108 +35,43 @@ static void give_up(struct request *r)
     request_reply(r, -EINTR);
 }
 
-void lock_interrupt(struct request *r)
+static void interrupt(struct request *r)
 {
-    stop_waiting(r);
+    lock_waiters_remove(r);
     give_up(r);
 }
 
 static void ask(struct request *r);
 
-/* Takes those that wait for this file's locks off the list, the oldest first. */
-static struct request *take_waiting(struct mount *m, uint64_t ino)
+static void wait_for_others(struct request *r)
 {
-    struct request *taken = NULL;
-    for (struct request **at = &m->locks.waiting; *at;) {
-        struct request *r = *at;
-        if (ino != STORE_ANY_INO && r->lock.ino != ino) {
-            at = &r->next_held;
-            continue;
-        }
-        *at = r->next_held;
-        r->next_held = taken;
-        taken = r;
-    }
-    return taken;
-}
-
-/*
- * Whether `r` is refused for certain while `first`, which asks before it, has or wants its lock. So
- * that each UNLOCK lets one of many equal requests ask, and not all of them.
- */
-static bool is_in_vain(const struct request *r, const struct request *first)
-{
-    const struct command *a = &first->lock, *b = &r->lock;
-    return a->ino == b->ino && (a->mode & b->mode & COMMAND_LOCK_EXCLUSIVE) &&
-           (a->mode & COMMAND_LOCK_WHOLE) == (b->mode & COMMAND_LOCK_WHOLE) &&
-           b->offset <= a->offset && a->size <= b->size && !held_locks_has_any(r);
-}
-
-/* `all`: one that has asked meanwhile has failed, so those behind it are to ask, too. */
-static void resume(struct mount *m, uint64_t ino, bool all)
-{
-    struct request *first = NULL, *asking = NULL, **last = &asking, *next;
-    for (struct request *r = take_waiting(m, ino); r; r = next) {
-        next = r->next_held;
-        if (!all && first && is_in_vain(r, first)) {
-            wait_for_others(r);
-            continue;
-        }
-        if (!first || first->lock.ino != r->lock.ino)
-            first = r;
-        r->wait = REQUEST_RUNS;
-        r->next_held = NULL;
-        *last = r;
-        last = &r->next_held;
-    }
-    for (; asking; asking = next) {
-        next = asking->next_held;
-        ask(asking);
-    }
-}
-
-void lock_resume(struct mount *m, uint64_t ino)
-{
-    resume(m, ino, false);
-}
-
-void mount_unlocked(struct mount *m, uint64_t ino)
-{
-    if (ino == STORE_ANY_INO)
-        held_locks_replicate(m);
-    lock_resume(m, ino);
+    r->then = ask;
+    r->on_signal = interrupt;
+    lock_waiters_add(r);
 }
 
 /* ---- LOCK ---- */
 
-/* The kernel waits for pages that are being read, by requests that the loop answers. */
-static void forget_pages(uv_work_t *work)
+static void on_pages_dropped(struct request *r)
 {
-    struct request *r = work->data;
-    fuse_lowlevel_notify_inval_inode(r->mount->session, r->nodeid, 0, 0);
-}
-
-static void on_forgotten(uv_work_t *work, int status)
-{
-    (void)status;
-    struct request *r = work->data;
     r->handle->inode->locked_version = r->attr.version;
     request_reply(r, 0);
 }
 
-static void read_anew(struct request *r, const struct store_attr *attr)
+/* `attr` is the file's; it has no number if this node has decided alone. */
+static void granted(struct request *r, const struct store_attr *attr)
 {
     struct mount *m = r->mount;
     struct inode *inode = r->handle->inode;
-    for (struct handle *h = LIST_FIRST(&inode->handles); h; h = LIST_NEXT(h, of_inode))
-        pins_drop(&m->pins, &h->view);
+    pins_drop(&m->pins, &r->handle->view);
+    pins_drop_all_of(&m->pins, (struct process){.thread = r->caller});
     bool cached = inode->paged || m->notifier.caches_names;
     if (!cached || attr->ino == 0 || attr->version == inode->locked_version) {
         request_reply(r, 0);
         return;
     }
     r->attr = *attr;
-    uv_queue_work(m->loop, &r->work, forget_pages, on_forgotten);
+    notify_drop_pages(r, on_pages_dropped);
 }
 
 static void refused(struct request *r, const struct store_result *result)
@@ -180,7 +101,7 @@ static void fail(struct request *r, int status)
     m->running++;
     held_locks_fail(r, status == -ETIMEDOUT || status == -EINTR);
     request_reply(r, status);
-    resume(m, ino, true);
+    lock_waiters_resume_all(m, ino);
     mount_ran(m);
 }
 
@@ -189,7 +110,7 @@ static void answered(struct request *r, int status, const struct store_result *r
     if (status == -EDEADLK && is_of_open_file(r))
         status = -EAGAIN;
     if (status == 0 && held_locks_grant(r, result->offset)) {
-        read_anew(r, &result->attr);
+        granted(r, &result->attr);
     } else if (status == -EAGAIN && result) {
         refused(r, result);
     } else if (status == -EOWNERDEAD) {
@@ -204,9 +125,9 @@ static void ask_all(struct request *r)
     int status;
     held_locks_expect(r);
     if (!held_locks_decide(r, &status))
-        request_send(r, &r->lock, answered);
+        propose(r, &r->lock, answered);
     else if (status == 0)
-        request_reply(r, 0);
+        granted(r, &(struct store_attr){0});
     else
         answered(r, status, &(struct store_result){0});
 }
@@ -235,6 +156,9 @@ static void ask(struct request *r)
 
 static void begin(struct request *r)
 {
+    if (deferred_hold_commit(r, begin))
+        return;
+    rewrite_end(r->handle);
     r->lock.ino = r->handle->inode->link.key;
     if (r->lock.op == COMMAND_UNLOCK)
         held_locks_unlock(r);
@@ -306,8 +230,7 @@ static void begin_lock(struct request *r, bool unlock, bool waits)
         r->lock.op = COMMAND_UNLOCK;
     else if (waits)
         r->lock.mode |= COMMAND_LOCK_WAITS;
-    if (!deferred_hold_commit(r, begin))
-        begin(r);
+    begin(r);
 }
 
 void op_getlk(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi, struct flock *lock)

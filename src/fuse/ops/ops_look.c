@@ -11,11 +11,12 @@
 
 #include "base/memory.h"
 #include "fuse/file/deferred.h"
+#include "fuse/file/entry.h"
 #include "fuse/file/handle.h"
+#include "fuse/file/holder.h"
 #include "fuse/inotify/answers.h"
 #include "fuse/nodeid.h"
 #include "fuse/ops/ops.h"
-#include "fuse/request/caller.h"
 #include "fuse/request/request.h"
 #include "fuse/special/special.h"
 
@@ -36,14 +37,14 @@ static int lookup_query(struct request *r)
 static void reply_lookup(struct request *r)
 {
     bool local = nodeid_is_local(r->nodeid);
-    if (r->status == 0 && !local) {
-        handle_looked_up(r->mount, &r->attr, r->caller);
+    if (r->status == 0 && !local)
         revocation_looked_up(r);
-    }
+    if (r->status == -ENOENT)
+        notify_unlinked(r->mount, (struct kernel_name){r->nodeid, r->name});
     if (r->status < 0)
         request_reply(r, r->status);
     else if (local || !deferred_hold(r, DEFERRED_LOOK, r->attr.ino, lookup_start))
-        request_reply_entry(r, &r->attr);
+        entry_reply_lookup(r, lookup_start);
 }
 
 static void lookup_ask(struct request *r)
@@ -54,7 +55,7 @@ static void lookup_ask(struct request *r)
 static void reply_unreached(struct request *r)
 {
     if (r->status == 0 && S_ISDIR(r->attr.mode))
-        request_reply_entry(r, &r->attr);
+        entry_reply(r, &r->attr);
     else
         request_reply(r, -ETIMEDOUT);
 }
@@ -115,25 +116,16 @@ void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 
 /* ---- FORGET ---- */
 
-/* Inode numbers need no table; an alias lives as long as the kernel knows it. */
-static void forget(struct mount *m, uint64_t nodeid, uint64_t lookups)
-{
-    handle_forget(m, nodeid); /* an alias was told once, by CREATE */
-    notify_forgotten(m, nodeid, lookups);
-    if (nodeid_is_in_snapshot(nodeid))
-        history_told(m->history, nodeid_snapshot(nodeid), -(int64_t)lookups);
-}
-
 void op_forget(fuse_req_t req, fuse_ino_t nodeid, uint64_t lookups)
 {
-    forget(fuse_req_userdata(req), nodeid, lookups);
+    entry_forget(fuse_req_userdata(req), nodeid, lookups);
     fuse_reply_none(req);
 }
 
 void op_forget_multi(fuse_req_t req, size_t count, struct fuse_forget_data *forgets)
 {
     for (size_t i = 0; i < count; i++)
-        forget(fuse_req_userdata(req), forgets[i].ino, forgets[i].nlookup);
+        entry_forget(fuse_req_userdata(req), forgets[i].ino, forgets[i].nlookup);
     fuse_reply_none(req);
 }
 
@@ -156,31 +148,28 @@ static int getattr_query(struct request *r)
     return store_getattr(r->store, r->ino, &r->attr);
 }
 
-/* /proc/PID/fdinfo takes a while. */
-static int truncated_query(struct request *r)
+/* A deferred truncation shows only to its holders, whom lseek(SEEK_END) would send past a hole. */
+static void reply_attributes(struct request *r)
 {
-    if (!r->may_wait)
-        return -EAGAIN;
-    if (caller_writes_to(r->caller, r->nodeid))
+    const struct inode *inode = nodeid_is_local(r->nodeid) ? NULL : inode_find(r->mount, r->ino);
+    bool hidden = inode && inode->pending && r->attr.size_bytes > 0;
+    r->status = 0;
+    if (hidden && holder_ask(r, inode, reply_attributes))
+        return;
+    if (hidden && r->holder == HOLDER_YES)
         r->attr.size_bytes = 0;
-    return 0;
+    request_reply_attr(r);
 }
 
 static void reply_getattr(struct request *r)
 {
-    bool unsure = false;
-    if (r->status == 0) {
-        own_new_root(r->mount, &r->attr);
-        r->attr_timeout_s = notify_attr_timeout(r->mount, r->nodeid, &r->attr);
-    }
-    if (!nodeid_is_local(r->nodeid))
-        r->status = deferred_overlay(r, r->ino, r->status, &r->attr, &unsure);
-    if (!unsure) {
-        request_reply_attr(r);
+    if (r->status < 0) {
+        request_reply(r, r->status);
         return;
     }
-    r->attr_timeout_s = 0;
-    request_ask(r, truncated_query, request_reply_attr);
+    own_new_root(r->mount, &r->attr);
+    r->attr_timeout_s = notify_attr_timeout(r->mount, r->nodeid, &r->attr);
+    reply_attributes(r);
 }
 
 static void getattr_ask(struct request *r)
@@ -196,15 +185,14 @@ static void getattr_behind_barrier(struct request *r)
 
 static void getattr_start(struct request *r)
 {
-    bool unsure;
-    r->ino = handle_resolve(r->mount, r->nodeid);
+    r->ino = inode_resolve(r->mount, r->nodeid);
     if (r->nodeid == STORE_ROOT_INO || nodeid_is_local(r->nodeid))
         getattr_ask(r);
     else if (revocation_refuses(r))
         request_reply(r, -EACCES);
-    else if (deferred_hold(r, DEFERRED_READ, r->ino, getattr_start))
+    else if (deferred_hold(r, DEFERRED_ATTRIBUTES, r->ino, getattr_start))
         return;
-    else if (deferred_overlay(r, r->ino, -ESTALE, &r->attr, &unsure) == 0)
+    else if (deferred_shows(r->mount, r->ino, &r->attr))
         request_reply_attr(r); /* only this node knows the inode yet */
     else
         request_look(r, getattr_behind_barrier);
@@ -212,10 +200,11 @@ static void getattr_start(struct request *r)
 
 void op_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
-    (void)fi; /* fstat(2) carries none */
     struct stat stat;
     if (!nodeid_is_special(nodeid)) {
-        getattr_start(request_new(req, nodeid));
+        struct request *r = request_new(req, nodeid);
+        r->handle = fi ? handle_of(fi) : NULL; /* lseek(2) gives one, fstat(2) does not */
+        getattr_start(r);
         return;
     }
     int status = special_getattr(fuse_req_userdata(req), nodeid, &stat);

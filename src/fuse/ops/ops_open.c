@@ -8,9 +8,7 @@
  *     O_EXCL, or O_RDWR with either  at once
  *     anything else                  nothing to replicate
  *
- * Small values are read and written by direct I/O: the kernel's page cache fetches sizes and pages
- * separately, so it cannot show one version. O_RDWR descriptors and large files use the page cache,
- * because MAP_SHARED needs it.
+ * file/handle.h describes the life of an open file.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -19,10 +17,14 @@
 
 #include "base/clock.h"
 #include "fuse/file/deferred.h"
+#include "fuse/file/entry.h"
 #include "fuse/file/handle.h"
+#include "fuse/file/holder.h"
+#include "fuse/file/readers.h"
 #include "fuse/lock/held_locks.h"
 #include "fuse/nodeid.h"
 #include "fuse/ops/ops.h"
+#include "fuse/ops/propose.h"
 #include "fuse/request/caller.h"
 #include "fuse/request/request.h"
 #include "fuse/special/event_file.h"
@@ -45,90 +47,178 @@ static unsigned wanted_access(int flags)
     return (reads ? PERMIT_READ : 0) | (writes ? PERMIT_WRITE : 0);
 }
 
-static void prepare(struct request *r, uint64_t size_bytes)
+/*
+ * The page cache fetches sizes and pages separately and splits writes at page boundaries, so it
+ * cannot show one version, nor append atomically. But before Linux 6.6 MAP_SHARED needs it: there
+ * it serves the descriptors that programs such as SQLite and LMDB map.
+ */
+static bool needs_page_cache(const struct request *r, uint64_t size_bytes)
 {
-    bool small = size_bytes <= PINS_VALUE_BYTES && (r->fi.flags & O_ACCMODE) != O_RDWR;
-    r->fi.fh = (uint64_t)(uintptr_t)r->handle;
-    r->fi.direct_io = small;
-    r->handle->pinned = small;
-    if (!small)
-        handle_set_paged(r->handle);
+    const struct handle *handle = r->handle;
+    if (r->mount->maps_direct || !handle_reads(handle) || (handle->flags & O_APPEND))
+        return false;
+    return handle_writes(handle) || size_bytes > STORE_VALUE_BYTES;
 }
 
-static void fail_open(struct request *r, int status)
+static void abandon(struct request *r)
 {
+    readers_leave(r);
     deferred_abandon(r->handle);
-    request_reply(r, status);
+}
+
+/* Counted before anything is asked, so that an unlink in between keeps the content. */
+static void open_handle(struct request *r, uint64_t nodeid)
+{
+    r->handle = handle_open(r->mount, nodeid, r->fi.flags, r->caller);
+    r->cleanup = abandon;
+}
+
+/* The handle is the kernel's from here on. */
+static struct handle *hand_over(struct request *r, uint64_t size_bytes)
+{
+    struct handle *handle = r->handle;
+    readers_leave(r);
+    r->cleanup = NULL;
+    r->fi.fh = (uint64_t)(uintptr_t)handle;
+    r->fi.direct_io = !needs_page_cache(r, size_bytes);
+    if (!r->fi.direct_io)
+        handle->inode->paged = true;
+    if (r->fi.flags & O_TRUNC)
+        handle_note_change(r->mount, handle_ino(handle), (struct process){.thread = r->caller});
+    handle->opened = true;
+    return handle;
+}
+
+/* Without its groups: the kernel has checked the permission. */
+static void defer_truncation(struct request *r, uint64_t version)
+{
+    const struct fuse_ctx *ctx = fuse_req_ctx(r->fuse);
+    struct command_caller caller = {.uid = ctx->uid, .gid = ctx->gid};
+    if (r->attr.mode & (S_ISUID | S_ISGID)) /* whether it keeps these is decided by them */
+        caller_init(&caller, r->fuse);
+    deferred_truncation(r->handle, version, &caller);
 }
 
 /* ---- OPEN ---- */
 
+static void open_start(struct request *r);
+
 static void reply_open(struct request *r, const struct store_attr *attr)
 {
-    struct handle *handle = r->handle;
-    prepare(r, attr->size_bytes);
+    struct handle *handle = hand_over(r, attr->size_bytes);
     if (!request_reply_open(r))
         deferred_abandon(handle); /* the caller died: no RELEASE will come */
 }
 
-static void open_truncated(struct request *r, int status, const struct store_result *result)
+static void truncate_now(struct request *r);
+
+static void truncated(struct request *r, int status, const struct store_result *result)
 {
-    if (status < 0)
-        fail_open(r, status);
+    rewrite_emptied(r->handle, r->claims, status, result);
+    if (status == REWRITES_QUEUED)
+        propose_later(r, truncate_now);
+    else if (status == -ESTALE && store_is_orphan(r->mount->store, r->ino))
+        open_start(r); /* removed meanwhile */
+    else if (status < 0)
+        request_reply(r, status);
     else
         reply_open(r, &result->attr);
 }
 
-static void truncate_now(struct request *r, const struct store_attr *attr)
+static void truncate_now(struct request *r)
 {
-    uint32_t uid = fuse_req_ctx(r->fuse)->uid;
     struct command command = {.op = COMMAND_SETATTR,
-                              .flags = uid ? COMMAND_KILL_SUID : 0,
-                              .ino = attr->ino,
+                              .flags = fuse_req_ctx(r->fuse)->uid ? COMMAND_KILL_SUID : 0,
+                              .ino = r->ino,
                               .set = COMMAND_SET_SIZE};
-    request_change(r, &command, open_truncated);
+    rewrite_empty(r->handle, &command);
+    propose_as_caller(r, &command, truncated);
+}
+
+static void truncate_later(struct request *r)
+{
+    defer_truncation(r, r->attr.version);
+    reply_open(r, &r->attr);
+}
+
+static void renewed(struct request *r, int status, const struct store_result *result)
+{
+    (void)result;
+    if (status < 0)
+        request_reply(r, status);
+    else
+        truncate_later(r);
 }
 
 static int open_query(struct request *r)
 {
     int status = store_getattr(r->store, r->ino, &r->attr);
+    if (status == 0 && r->attr.has_xattrs && (r->fi.flags & O_TRUNC))
+        status = store_has_ttl(r->store, r->ino, &r->has_ttl);
     if (status < 0 || !revocation_is_recent(r->mount))
         return status;
     return caller_access(r->fuse, r->store, &r->attr, wanted_access(r->fi.flags));
 }
 
+static void open_for_truncation(struct request *r)
+{
+    const struct command renew = {.op = COMMAND_RENEW, .ino = r->ino};
+    if (!is_write_only(r->fi.flags) && !r->handle->inode->orphan)
+        truncate_now(r);
+    else if (r->has_ttl && command_refusal(renew.op, store_level(r->mount->store)) == 0)
+        propose(r, &renew, renewed); /* or it could expire before its truncation is committed */
+    else
+        truncate_later(r);
+}
+
+/*
+ * A file that was removed since the kernel found it is not what a writer wants. ESTALE makes the
+ * kernel walk the path again. If that leads to a removed file again, as a bind mount does, it is
+ * opened.
+ */
 static void opened(struct request *r)
 {
-    if (r->status == 0 && revocation_is_unchecked(r))
+    struct handle *handle = r->handle;
+    if (r->status == 0 && !r->stale)
+        r->stale = revocation_take_stale(r);
+    bool removed = r->status == 0 && r->attr.nlink == 0 && store_is_orphan(r->mount->store, r->ino);
+    bool misled = removed && handle_writes(handle) && !r->repeats && !r->stale;
+    if (r->status == 0 && (misled || revocation_is_unchecked(r, r->stale)))
         r->status = -ESTALE;
     if (r->status < 0) {
-        fail_open(r, r->status); /* ESTALE, on which the kernel walks the path again */
+        request_reply(r, r->status);
         return;
     }
-    if (r->attr.nlink == 0 && store_is_orphan(r->mount->store, r->ino))
-        r->handle->inode->orphan = true;
+    handle->inode->orphan = handle->inode->orphan || removed;
     revocation_opened(r);
-    bool truncate = r->fi.flags & O_TRUNC;
-    if (truncate && !is_write_only(r->fi.flags)) {
-        truncate_now(r, &r->attr);
-        return;
-    }
-    if (truncate)
-        deferred_truncation(r->handle, r->attr.version, fuse_req_ctx(r->fuse)->uid);
-    reply_open(r, &r->attr);
+    if (r->fi.flags & O_TRUNC)
+        open_for_truncation(r);
+    else
+        reply_open(r, &r->attr);
+}
+
+static void open_ask(struct request *r);
+
+static void await_value(struct request *r)
+{
+    readers_await(r, open_ask, opened);
 }
 
 static void open_ask(struct request *r)
 {
     r->ino = handle_ino(r->handle);
+    if (handle_reads(r->handle) && !(r->fi.flags & O_TRUNC))
+        readers_enter(r);
     revocation_begin_open(r);
-    request_ask(r, open_query, opened);
+    request_ask(r, open_query, await_value);
 }
 
 static void open_start(struct request *r)
 {
     bool change = (r->fi.flags & O_TRUNC) && !is_write_only(r->fi.flags);
     enum deferred_need need = change ? DEFERRED_CHANGE : DEFERRED_LOOK;
+    if (rewrite_by_flags(r->fi.flags, false) && rewrite_hold_open(r, open_start))
+        return;
     if (nodeid_is_local(r->nodeid) || !deferred_hold(r, need, handle_ino(r->handle), open_start))
         request_look(r, open_ask);
 }
@@ -164,8 +254,7 @@ void op_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
     }
     struct request *r = request_new(req, nodeid);
     r->fi = *fi;
-    /* Counted before anything is asked, so that an unlink in between keeps the content. */
-    r->handle = handle_open(r->mount, nodeid, fi->flags, r->caller);
+    open_handle(r, nodeid);
     open_start(r);
 }
 
@@ -173,10 +262,16 @@ void op_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 
 static void reply_create(struct request *r, const struct store_attr *attr)
 {
-    struct handle *handle = r->handle;
-    prepare(r, attr->size_bytes);
-    if (!request_reply_create(r, attr))
+    struct handle *handle = hand_over(r, attr->size_bytes);
+    if (!entry_reply_create(r, attr))
         deferred_abandon(handle);
+}
+
+static void open_new(struct request *r)
+{
+    open_handle(r, r->ino);
+    if (rewrite_by_flags(r->fi.flags, true))
+        rewrite_begin(r->handle);
 }
 
 /* What a new file will look like; the group is that of a setgid directory. */
@@ -210,9 +305,8 @@ static void create_later(struct request *r)
     struct store_attr attr = attr_of_new(r, &r->attr);
     if (!caller_init(&caller, r->fuse))
         caller_join(&caller, r->attr.gid);
-    r->handle = handle_open(r->mount, r->ino, r->fi.flags, r->caller);
-    deferred_creation(r->handle, r->nodeid, r->name, r->fi.flags, request_new_mode(r), &caller,
-                      &attr);
+    open_new(r);
+    deferred_creation(r->handle, r->nodeid, r->name, request_new_mode(r), &caller, &attr);
     reply_create(r, &attr);
 }
 
@@ -231,20 +325,24 @@ static bool may_open_found(struct request *r, const struct store_attr *attr)
     return caller.uid == attr->uid && permit_access(&caller, attr, wanted_access(r->fi.flags)) == 0;
 }
 
+/* CREATE must not wait: if another node is rewriting what it found, the truncation is deferred. */
 static void created(struct request *r, int status, const struct store_result *result)
 {
-    bool found = status == 0 && result->attr.ino != r->ino;
-    if (found && !may_open_found(r, &result->attr))
-        status = -ESTALE; /* the kernel walks the path again, and checks */
-    if (status < 0) {
-        fail_open(r, status);
-        return;
+    bool queued = status == REWRITES_QUEUED;
+    bool found = (status == 0 || queued) && result->attr.ino != r->ino;
+    if (found && result->attr.ino)
+        rewrite_move(r->handle, result->attr.ino);
+    rewrite_emptied(r->handle, r->claims, status, result);
+    if (found && !may_open_found(r, &result->attr)) {
+        request_reply(r, -ESTALE); /* the kernel walks the path again, and checks */
+    } else if (status < 0 && !queued) {
+        request_reply(r, status);
+    } else {
+        r->attr = result->attr;
+        if (queued)
+            defer_truncation(r, r->attr.version);
+        reply_create(r, &r->attr);
     }
-    if (found) {
-        handle_close(r->handle);
-        r->handle = handle_open(r->mount, result->attr.ino, r->fi.flags, r->caller);
-    }
-    reply_create(r, &result->attr);
 }
 
 /* O_TMPFILE: see mount.c. */
@@ -263,8 +361,8 @@ static void create_nameless(struct request *r)
 {
     struct command command = {
         .op = COMMAND_NAMELESS, .parent = r->nodeid, .ino = r->ino, .mode = request_new_mode(r)};
-    r->handle = handle_open(r->mount, r->ino, r->fi.flags, r->caller);
-    request_change(r, &command, nameless_created);
+    open_handle(r, r->ino);
+    propose_as_caller(r, &command, nameless_created);
 }
 
 static void create_now(struct request *r)
@@ -277,8 +375,9 @@ static void create_now(struct request *r)
                               .name_bytes = (uint8_t)strlen(r->name),
                               .ino = r->ino,
                               .mode = request_new_mode(r)};
-    r->handle = handle_open(r->mount, r->ino, r->fi.flags, r->caller);
-    request_change(r, &command, created);
+    open_new(r);
+    rewrite_empty(r->handle, &command);
+    propose_as_caller(r, &command, created);
 }
 
 static void create_special(fuse_req_t req, uint64_t parent, const char *name,
@@ -331,26 +430,24 @@ static void end_locks(struct request *r)
         request_reply(r, 0);
 }
 
-/* The loop reads one descriptor itself: by way of a thread `echo` takes 7 % longer. */
-static int closed_query(struct request *r)
+/*
+ * If /proc does not tell, a rewrite is committed: its mark hides the empty file from readers until
+ * the first write. Any other change is left to RELEASE.
+ */
+static void commit_if_closed(struct request *r)
 {
-    if (!r->may_wait)
-        return caller_has_as_stdout(r->caller, r->nodeid) ? 0 : -EAGAIN;
-    r->closed = caller_writes_no_more(r->caller, r->nodeid);
-    return 0;
-}
-
-static void commit_pending(struct request *r)
-{
-    if (!r->closed || !deferred_hold_close(r, end_locks))
+    const struct handle *handle = r->handle;
+    bool closed =
+        r->holder == HOLDER_NO || (r->holder == HOLDER_UNKNOWN && handle->rewriter.is_rewrite &&
+                                   rewrite_is_enabled(r->mount));
+    if (!closed || !deferred_concerns_close(handle) || !deferred_hold_commit(r, commit_if_closed))
         end_locks(r);
 }
 
 /*
- * close(2) commits what is pending, so that an empty file is there on every node when it returns.
- * But a shell that redirects has two descriptors, and closes one before anything is written: it
- * counts once the caller has no other that writes. Nor does a child count that closes what it has
- * inherited, since its parent may be about to write.
+ * The last close(2) commits what is pending, so that an empty file is there on every node when it
+ * returns. But FLUSH comes with every close: a shell that redirects has two descriptors, and closes
+ * one before anything is written, and so does a child that has inherited one.
  *
  * close(2) also ends fcntl(2)'s locks. Never ENOSYS: the kernel would ask no more.
  */
@@ -365,8 +462,8 @@ void op_flush(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
     struct request *r = request_new(req, nodeid);
     r->handle = handle;
     r->fi = *fi;
-    if (deferred_concerns_close(handle) && handle->opener == r->caller)
-        request_ask(r, closed_query, commit_pending);
+    if (deferred_concerns_close(handle))
+        holder_ask_after_close(r, commit_if_closed);
     else
         end_locks(r);
 }
@@ -389,19 +486,21 @@ void op_release(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
     fuse_reply_err(req, 0);
 }
 
-static void synced(struct request *r)
+/* Whatever was acknowledged is durable on a majority; only what is pending remains. */
+static void fsync_start(struct request *r)
 {
+    if (deferred_hold_commit(r, fsync_start))
+        return;
+    rewrite_end(r->handle);
     request_reply(r, 0);
 }
 
-/* Whatever was acknowledged is durable on a majority; only what is pending remains. */
 void op_fsync(fuse_req_t req, fuse_ino_t nodeid, int datasync, struct fuse_file_info *fi)
 {
     (void)datasync;
     struct request *r = request_new(req, nodeid);
     r->handle = handle_of(fi);
-    if (!deferred_hold_commit(r, synced))
-        synced(r);
+    fsync_start(r);
 }
 
 /* Never ENOSYS: it would end polling of the special files too. */

@@ -16,6 +16,7 @@
 #include "fuse/nodeid.h"
 #include "fuse/ops/changed.h"
 #include "fuse/ops/ops.h"
+#include "fuse/ops/propose.h"
 #include "fuse/request/caller.h"
 #include "fuse/request/request.h"
 
@@ -31,23 +32,23 @@ static struct command command_for_attribute(const struct request *r, enum comman
 
 static void set_send(struct request *r)
 {
-    r->ino = handle_resolve(r->mount, r->nodeid);
+    r->ino = inode_resolve(r->mount, r->nodeid);
     if (deferred_hold(r, DEFERRED_CHANGE, r->ino, set_send))
         return;
     struct command command = command_for_attribute(r, COMMAND_SETXATTR);
     command.mode = r->flags;
     command.data = r->data;
     command.data_bytes = (uint32_t)r->bytes;
-    request_change(r, &command, request_reply_changed);
+    propose_as_caller(r, &command, request_reply_changed);
 }
 
 static void remove_send(struct request *r)
 {
-    r->ino = handle_resolve(r->mount, r->nodeid);
+    r->ino = inode_resolve(r->mount, r->nodeid);
     if (deferred_hold(r, DEFERRED_CHANGE, r->ino, remove_send))
         return;
     struct command command = command_for_attribute(r, COMMAND_REMOVEXATTR);
-    request_change(r, &command, request_reply_changed);
+    propose_as_caller(r, &command, request_reply_changed);
 }
 
 /* A request to change the attribute `name`; NULL if it was refused already. */
@@ -112,9 +113,8 @@ static int list_query(struct request *r)
 /* A file that is not there yet has none, nor has one that is not there any more. */
 static void reply_query(struct request *r)
 {
-    bool unsure;
-    if (r->status == -ESTALE && (store_is_orphan(r->mount->store, r->ino) ||
-                                 deferred_overlay(r, r->ino, -ESTALE, &r->attr, &unsure) == 0))
+    if (r->status == -ESTALE &&
+        (store_is_orphan(r->mount->store, r->ino) || deferred_shows(r->mount, r->ino, &r->attr)))
         r->status = *r->name ? -ENODATA : 0;
     else if (r->status == 0 && changed_is_name(r->name))
         changed_format(r);
@@ -154,10 +154,11 @@ static bool is_for_path_walk(const struct request *r)
 
 static void query_start(struct request *r)
 {
-    r->ino = handle_resolve(r->mount, r->nodeid);
+    r->ino = inode_resolve(r->mount, r->nodeid);
     if (is_for_path_walk(r) || precedes_write(r))
         query_ask(r);
-    else if (nodeid_is_local(r->nodeid) || !deferred_hold(r, DEFERRED_READ, r->ino, query_start))
+    else if (nodeid_is_local(r->nodeid) ||
+             !deferred_hold(r, DEFERRED_ATTRIBUTES, r->ino, query_start))
         request_look(r, query_ask);
 }
 

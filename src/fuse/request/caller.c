@@ -15,9 +15,10 @@
 
 #include "base/memory.h"
 #include "fuse/mount_state.h"
+#include "fuse/request/process.h"
 #include "store/apply/permit.h"
 
-enum { LINE_BYTES = 256, PATH_BYTES = 64, LOW_DESCRIPTORS = 32 };
+enum { LINE_BYTES = 256, PATH_BYTES = 64 };
 
 /* ---- Capabilities ---- */
 
@@ -132,22 +133,6 @@ void caller_close(struct command_caller *caller)
     caller->group_count = 0;
 }
 
-/* The bits in the lines of /proc/TID/status that begin so, or'ed; 0 if there are none. */
-static uint64_t status_bits(pid_t thread, const char *const *names, int count)
-{
-    char path[PATH_BYTES], line[LINE_BYTES];
-    snprintf(path, sizeof(path), "/proc/%d/status", (int)thread);
-    FILE *file = fopen(path, "re");
-    uint64_t bits = 0;
-    while (file && fgets(line, sizeof(line), file))
-        for (int i = 0; i < count; i++)
-            if (strncmp(line, names[i], strlen(names[i])) == 0)
-                bits |= strtoull(line + strlen(names[i]), NULL, 16);
-    if (file)
-        fclose(file);
-    return bits;
-}
-
 int caller_access(fuse_req_t req, struct store *store, const struct store_attr *attr, unsigned want)
 {
     const struct fuse_ctx *ctx = fuse_req_ctx(req);
@@ -169,49 +154,50 @@ int caller_access(fuse_req_t req, struct store *store, const struct store_attr *
 
 bool caller_is_dying(pid_t thread)
 {
-    static const char *const pending[] = {"SigPnd:", "ShdPnd:"};
-    return thread > 0 && (status_bits(thread, pending, 2) & (1u << (SIGKILL - 1)));
+    const uint64_t kill_bit = 1u << (SIGKILL - 1);
+    return thread > 0 && ((process_status(thread, "SigPnd:", 16) & kill_bit) ||
+                          (process_status(thread, "ShdPnd:", 16) & kill_bit));
 }
 
-/*
- * The inode of a descriptor, from "ino: DECIMAL" and "flags: OCTAL" in its fdinfo. 0: it is closed,
- * or cannot write though it should.
- */
-static uint64_t inode_of(pid_t thread, long descriptor, bool to_write)
+/* ---- Descriptors ---- */
+
+/* What /proc/TID/fdinfo says of one. */
+struct descriptor {
+    uint64_t ino; /* 0: it is closed */
+    int flags;
+    uint64_t position;
+};
+
+static struct descriptor read_descriptor(pid_t thread, long number)
 {
     char path[PATH_BYTES], line[LINE_BYTES];
-    snprintf(path, sizeof(path), "/proc/%d/fdinfo/%ld", (int)thread, descriptor);
+    struct descriptor d = {0};
+    snprintf(path, sizeof(path), "/proc/%d/fdinfo/%ld", (int)thread, number);
     FILE *file = fopen(path, "re");
-    if (!file)
-        return 0;
-    bool writes = false;
-    uint64_t ino = 0;
-    while (ino == 0 && fgets(line, sizeof(line), file)) {
-        if (strncmp(line, "flags:", 6) == 0)
-            writes = (strtoull(line + 6, NULL, 8) & O_ACCMODE) != O_RDONLY;
+    while (file && d.ino == 0 && fgets(line, sizeof(line), file)) {
+        if (strncmp(line, "pos:", 4) == 0)
+            d.position = strtoull(line + 4, NULL, 10);
+        else if (strncmp(line, "flags:", 6) == 0)
+            d.flags = (int)strtol(line + 6, NULL, 8);
         else if (strncmp(line, "ino:", 4) == 0)
-            ino = strtoull(line + 4, NULL, 10);
+            d.ino = strtoull(line + 4, NULL, 10);
     }
-    fclose(file);
-    return writes || !to_write ? ino : 0;
+    if (file)
+        fclose(file);
+    return d;
 }
 
 /* A process that exits has given its memory back before it closes its files. */
 static bool is_exiting(pid_t thread)
 {
-    static const char *const group[] = {"Tgid:"}, *const memory[] = {"VmSize:"};
-    return status_bits(thread, group, 1) != 0 && status_bits(thread, memory, 1) == 0;
+    return process_status(thread, "Tgid:", 10) != 0 && process_status(thread, "VmSize:", 10) == 0;
 }
 
-static bool is_among(uint64_t ino, const uint64_t *nodeids)
-{
-    while (*nodeids && *nodeids != ino)
-        nodeids++;
-    return *nodeids != 0;
-}
+typedef bool match_fn(const struct descriptor *d, const void *wanted);
 
-/* Among the `most` lowest ones. 1, 0, or -EACCES: that cannot be told. */
-static int has_descriptor(pid_t thread, const uint64_t *nodeids, bool to_write, unsigned most)
+/* Whether more than `beyond` of the `among` lowest ones match: 1, 0, or -EACCES. */
+static int find_descriptors(pid_t thread, match_fn *matches, const void *wanted, unsigned beyond,
+                            unsigned among)
 {
     char path[PATH_BYTES];
     if (thread <= 0)
@@ -220,36 +206,48 @@ static int has_descriptor(pid_t thread, const uint64_t *nodeids, bool to_write, 
     DIR *dir = opendir(path);
     if (!dir)
         return is_exiting(thread) ? 0 : -EACCES;
-    bool found = false;
+    unsigned found = 0;
     struct dirent *entry;
-    while (!found && most > 0 && (entry = readdir(dir))) {
+    while (found <= beyond && among > 0 && (entry = readdir(dir))) {
         if (entry->d_name[0] == '.')
             continue;
-        found = is_among(inode_of(thread, strtol(entry->d_name, NULL, 10), to_write), nodeids);
-        most--;
+        struct descriptor d = read_descriptor(thread, strtol(entry->d_name, NULL, 10));
+        found += matches(&d, wanted);
+        among--;
     }
     closedir(dir);
-    return found;
+    return found > beyond;
+}
+
+static bool is_among(const struct descriptor *d, const void *wanted)
+{
+    const uint64_t *nodeids = wanted;
+    while (*nodeids && *nodeids != d->ino)
+        nodeids++;
+    return *nodeids != 0;
+}
+
+static bool is_like(const struct descriptor *d, const void *wanted)
+{
+    const struct caller_descriptor *like = wanted;
+    return d->ino == like->nodeid && ((d->flags ^ like->flags) & (O_ACCMODE | O_APPEND)) == 0 &&
+           (!like->at_start || d->position == 0);
 }
 
 bool caller_has_open(pid_t thread, const uint64_t *nodeids)
 {
-    return has_descriptor(thread, nodeids, false, UINT_MAX) == 1;
+    return find_descriptors(thread, is_among, nodeids, 0, UINT_MAX) == 1;
 }
 
-bool caller_writes_to(pid_t thread, uint64_t nodeid)
+int caller_has_descriptor(pid_t thread, const struct caller_descriptor *like)
 {
-    return has_descriptor(thread, (const uint64_t[]){nodeid, 0}, true, UINT_MAX) == 1;
+    return find_descriptors(thread, is_like, like, like->lookalikes, like->among);
 }
 
-bool caller_writes_no_more(pid_t thread, uint64_t nodeid)
+bool caller_has_as(pid_t thread, int number, const struct caller_descriptor *like)
 {
-    return has_descriptor(thread, (const uint64_t[]){nodeid, 0}, true, LOW_DESCRIPTORS) == 0;
-}
-
-bool caller_has_as_stdout(pid_t thread, uint64_t nodeid)
-{
-    return thread > 0 && inode_of(thread, STDOUT_FILENO, true) == nodeid;
+    struct descriptor d = thread > 0 ? read_descriptor(thread, number) : (struct descriptor){0};
+    return is_like(&d, like);
 }
 
 /* The thread is in fcntl(2) still: its system call's number, descriptor and command are there. */

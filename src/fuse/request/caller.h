@@ -52,21 +52,25 @@ int caller_access(fuse_req_t req, struct store *store, const struct store_attr *
 bool caller_is_dying(pid_t thread);
 
 /*
- * Whether the thread's process has a descriptor of one of these inodes, which end with 0, or one
- * that can write to this inode. Not for the loop: it takes longer the more the process has open.
+ * Whether the thread's process has a descriptor of one of these inodes, which end with 0. Not for
+ * the loop: it takes longer the more the process has open.
  */
 bool caller_has_open(pid_t thread, const uint64_t *nodeids);
-bool caller_writes_to(pid_t thread, uint64_t nodeid);
 
-/*
- * Whether it certainly has none that can write among its lowest descriptors, to which shells
- * redirect. To read all would make each close(2) as slow as the process has files open.
- */
-bool caller_writes_no_more(pid_t thread, uint64_t nodeid);
+/* A descriptor as far as /proc shows it. */
+struct caller_descriptor {
+    uint64_t nodeid;
+    int flags;           /* access mode and O_APPEND count */
+    bool at_start;       /* its position must be 0 */
+    unsigned lookalikes; /* so many that match are known to be others */
+    unsigned among;      /* only so many of the lowest descriptors are searched */
+};
 
-/* Whether its standard output is this inode, as in a shell that redirects it. Takes microseconds.
- */
-bool caller_has_as_stdout(pid_t thread, uint64_t nodeid);
+/* Whether the process has such a one: 1, 0, or -EACCES if that cannot be told. Not for the loop. */
+int caller_has_descriptor(pid_t thread, const struct caller_descriptor *like);
+
+/* Whether the descriptor with this number is such a one. Takes microseconds. */
+bool caller_has_as(pid_t thread, int number, const struct caller_descriptor *like);
 
 /* Whether the lock for which the thread waits is to be an open file's (F_OFD_SETLKW). */
 bool caller_locks_open_file(pid_t thread);

@@ -6,12 +6,9 @@
 #include <string.h>
 
 #include "base/memory.h"
-#include "fuse/file/handle.h"
-#include "fuse/inotify/answers.h"
+#include "fuse/file/inode.h"
 #include "fuse/nodeid.h"
-#include "fuse/ops/ops.h"
 #include "fuse/request/caller.h"
-#include "fuse/special/event_file.h"
 
 static void on_interrupt_timer(struct timer *timer);
 
@@ -25,13 +22,14 @@ struct request *request_new(fuse_req_t fuse, uint64_t nodeid)
     r->opcode = m->tally.opcode;
     r->since_us = m->tally.woken_us;
     r->caller = fuse_req_ctx(fuse)->pid;
-    r->repeats = answers_repeater(m, r->caller);
+    r->repeats = relay_is_repeater(&m->relay, r->caller);
     r->nodeid = nodeid;
     r->lease = held_locks_lease(&m->locks);
     r->interrupt.expired = on_interrupt_timer;
     r->work.data = r;
     r->just_looked = walk_take(&m->looked, r->caller);
     watchdog_add(&m->watchdog, r);
+    request_activity_of(m, r->caller)->outstanding++;
     m->running++;
     return r;
 }
@@ -86,6 +84,8 @@ static void cancel(struct request *r)
         backend->cancel_change(backend->ctx, &r->change);
     else if (r->wait == REQUEST_ORDERS)
         backend->cancel_order(backend->ctx, &r->order);
+    else if (r->wait == REQUEST_PARKED)
+        request_reply(r, -EINTR);
 }
 
 static void on_interrupt_timer(struct timer *timer)
@@ -94,14 +94,12 @@ static void on_interrupt_timer(struct timer *timer)
     timer_start(&r->mount->timers, &r->interrupt, TIMER_20_MS);
     r->interrupted = true;
     if (r->wait == REQUEST_WAITS)
-        lock_interrupt(r);
-    else if (r->wait == REQUEST_READS)
-        event_file_interrupt(r);
+        r->on_signal(r);
     else if (r->wait != REQUEST_RUNS && caller_is_dying(r->caller))
         cancel(r);
 }
 
-static void enter_wait(struct request *r, enum request_wait wait)
+void request_wait(struct request *r, enum request_wait wait)
 {
     if (!r->watched) {
         r->watched = true;
@@ -110,9 +108,38 @@ static void enter_wait(struct request *r, enum request_wait wait)
     r->wait = wait;
 }
 
-void request_wait_for_events(struct request *r)
+/* ---- Waiting on the loop ---- */
+
+static void on_resumed(struct waiter *waiter, int status)
 {
-    enter_wait(r, REQUEST_READS);
+    struct request *r = map_entry(waiter, struct request, waiter);
+    r->wait = REQUEST_RUNS;
+    r->wait_status = status;
+    if (status < 0 && r->fails_with_wait)
+        request_reply(r, status);
+    else
+        r->then(r);
+}
+
+void request_prepare_park(struct request *r, request_fn *then)
+{
+    request_keep_data(r);
+    r->then = then;
+    r->fails_with_wait = false;
+    r->waiter.resume = on_resumed;
+    request_wait(r, REQUEST_PARKED);
+}
+
+void request_park(struct request *r, struct waiters *queue, request_fn *then)
+{
+    request_prepare_park(r, then);
+    waiters_add(queue, &r->waiter);
+}
+
+void request_delay(struct request *r, request_fn *then)
+{
+    request_prepare_park(r, then);
+    waiter_poll(&r->waiter, &r->mount->timers, TIMER_150_US);
 }
 
 /* ---- Asking the node ---- */
@@ -137,7 +164,7 @@ static void ask_barrier(struct request *r, struct backend_barrier barrier, reque
     r->then = then;
     r->barrier = barrier;
     r->barrier.done = on_barrier;
-    enter_wait(r, REQUEST_LOOKS);
+    request_wait(r, REQUEST_LOOKS);
     backend->barrier(backend->ctx, &r->barrier);
 }
 
@@ -241,86 +268,12 @@ void request_number(struct request *r, request_fn *then)
         take_number(r);
 }
 
-static void on_change(struct backend_change *change, int status, const struct store_result *result)
-{
-    struct request *r = map_entry(change, struct request, change);
-    r->mount->changing--;
-    r->wait = REQUEST_RUNS;
-    if (status == 0)
-        status = result->status;
-    if (status == -EOWNERDEAD) {
-        held_locks_end(r->mount, r->lease);
-        status = r->lock.op ? status : -EIO;
-    }
-    r->changed(r, status, result);
-}
-
 uint32_t request_new_mode(const struct request *r)
 {
     uint32_t umask = fuse_req_ctx(r->fuse)->umask & 0777;
     if (store_level(r->mount->store) == 0)
         return r->mode & 07777 & ~umask;
     return r->mode | umask << COMMAND_UMASK_SHIFT;
-}
-
-static void send_unless_fenced(struct request *r)
-{
-    const struct backend *backend = r->mount->backend;
-    if (r->status < 0) {
-        buf_unref(r->change.command);
-        r->changed(r, -EIO, NULL);
-        return;
-    }
-    r->mount->changing++;
-    enter_wait(r, REQUEST_CHANGES);
-    backend->change(backend->ctx, &r->change);
-}
-
-void request_send(struct request *r, const struct command *command, request_changed_fn *changed)
-{
-    if (r->repeats) {
-        answers_change(r, command, changed);
-        return;
-    }
-    struct command leased = *command;
-    leased.lease = r->lease;
-    int refusal = command_refusal(command->op, store_level(r->mount->store));
-    struct buf *encoded = refusal ? NULL : command_encode(&leased);
-    if (!encoded) {
-        changed(r, refusal ? refusal : -EINVAL, NULL);
-        return;
-    }
-    if (r->keep_sent) {
-        buf_unref(r->sent);
-        r->sent = buf_ref(encoded);
-    }
-    r->changed = changed;
-    r->change = (struct backend_change){.command = encoded, .done = on_change};
-    if (r->lock.op) /* it has passed the fence, and no UNLOCK may overtake it */
-        send_unless_fenced(r);
-    else
-        held_locks_fence(r, send_unless_fenced);
-}
-
-/* To the groups of all that the kernel has checked; it has just looked at them. */
-static void join_groups(struct request *r, const struct command *command,
-                        struct command_caller *caller)
-{
-    const uint64_t checked[] = {command->parent, command->new_parent, command->ino};
-    struct store_attr attr;
-    for (size_t i = 0; i < sizeof(checked) / sizeof(checked[0]); i++)
-        if (checked[i] && store_getattr(r->mount->store, checked[i], &attr) == 0)
-            caller_join(caller, attr.gid);
-}
-
-void request_change(struct request *r, struct command *command, request_changed_fn *changed)
-{
-    struct command_caller caller;
-    if (!caller_init(&caller, r->fuse))
-        join_groups(r, command, &caller);
-    command->caller = caller;
-    request_send(r, command, changed);
-    caller_close(&caller);
 }
 
 static void on_order(struct backend_order *order, int status)
@@ -337,7 +290,7 @@ void request_order(struct request *r)
 {
     const struct backend *backend = r->mount->backend;
     r->order.done = on_order;
-    enter_wait(r, REQUEST_ORDERS);
+    request_wait(r, REQUEST_ORDERS);
     backend->order(backend->ctx, &r->order);
 }
 
@@ -349,14 +302,21 @@ static void begin_end(struct request *r)
     if (r->watched)
         fuse_req_interrupt_func(r->fuse, NULL, NULL);
     timer_stop(&r->interrupt);
+    waiter_remove(&r->waiter);
 }
 
 static void finish(struct request *r)
 {
     struct mount *m = r->mount;
+    struct request_activity *activity = request_activity_of(m, r->caller);
+    activity->outstanding--;
+    activity->finished++;
+    if (r->cleanup)
+        r->cleanup(r);
     watchdog_remove(&m->watchdog, r);
     tally_add(&m->tally, r->opcode, r->since_us);
     buf_unref(r->sent);
+    buf_unref(r->value);
     memory_free(r->out);
     memory_free(r->kept);
     memory_free(r->lost);
@@ -366,29 +326,22 @@ static void finish(struct request *r)
 
 void request_reply(struct request *r, int status)
 {
-    if (status == -ESTALE && handle_is_removed_directory(r->mount, r->nodeid))
+    if (status == -ESTALE && store_is_removed_directory(r->mount->store, r->nodeid))
         status = -ENOENT;
     if (status == -ESTALE)
-        revocation_walks_anew(r);
+        walk_note(&r->mount->anew, request_walker(r), r->nodeid);
     begin_end(r);
     tally_status(&r->mount->tally, status);
     fuse_reply_err(r->fuse, -status);
     finish(r);
 }
 
-void request_reply_entry(struct request *r, const struct store_attr *attr)
+bool request_reply_entry(struct request *r, const struct fuse_entry_param *entry)
 {
-    struct fuse_entry_param entry;
-    attr_to_entry(attr, nodeid_tree(r->nodeid), &entry);
-    double timeout_s = notify_told(r->mount, r->nodeid, r->name, attr->ino);
-    entry.entry_timeout = r->repeats ? 0 : timeout_s;
-    if (S_ISDIR(attr->mode))
-        handle_know_directory(r->mount, entry.ino);
     begin_end(r);
-    bool taken = fuse_reply_entry(r->fuse, &entry) == 0;
-    if (taken && nodeid_is_in_snapshot(entry.ino))
-        history_told(r->mount->history, nodeid_snapshot(entry.ino), 1);
+    bool taken = fuse_reply_entry(r->fuse, entry) == 0;
     finish(r);
+    return taken;
 }
 
 void request_reply_changed(struct request *r, int status, const struct store_result *result)

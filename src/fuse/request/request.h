@@ -4,11 +4,12 @@
  *
  * An operation is a chain of short functions. Each ends in a reply, or names the next function and
  * when it runs: once this replica is current (request_look), once the store has answered
- * (request_ask), once a change is applied (request_change). No thread waits in between. What
+ * (request_ask), once a change is applied (ops/propose.h), once something else on the loop has
+ * happened (request_park). No thread waits in between. What
  * libfuse passes to an operation is valid only until that returns, so it is copied.
  *
  *     request_new -> [deferred_hold] -> request_look -> request_ask -> request_reply_...
- *                 -> [deferred_hold] -> request_change -> the result -> request_reply_...
+ *                 -> [deferred_hold] -> propose -> the result -> request_reply_...
  *
  * Interrupts: libfuse says that the caller was sent a signal. Only a fatal one ends the request; so
  * a timer looks at the caller, at first at once and then every 20 ms, as long as the request waits
@@ -25,8 +26,11 @@
 #include <uv.h>
 
 #include "fuse/mount_state.h"
+#include "fuse/request/caller.h"
+#include "fuse/request/waiter.h"
 #include "store/apply/command.h"
 
+struct ending;
 struct handle;
 struct request;
 
@@ -39,9 +43,12 @@ enum request_wait {
     REQUEST_LOOKS,
     REQUEST_CHANGES,
     REQUEST_ORDERS,
-    REQUEST_WAITS, /* for a lock */
-    REQUEST_READS, /* what is still to happen */
+    REQUEST_PARKED, /* for a commit or a rewrite */
+    REQUEST_WAITS,  /* for a lock or an event: any signal ends that */
 };
+
+/* Whether the caller has the descriptor of a deferred change or a rewrite (file/holder.h). */
+enum request_holder { HOLDER_UNKNOWN, HOLDER_NO, HOLDER_YES };
 
 struct request {
     struct mount *mount;
@@ -82,9 +89,13 @@ struct request {
     uint64_t writer;        /* store_writer()'s */
     char *out;              /* content, a listing or a target; freed with the request */
     size_t out_bytes;
-    bool forbidden; /* the caller may not have come here */
-    bool dead_end;  /* the caller may go no further */
-    bool closed;    /* it has no descriptor left that writes to the file */
+    bool forbidden;    /* the caller may not have come here */
+    bool dead_end;     /* the caller may go no further */
+    uint64_t stale;    /* revocation_take_stale()'s */
+    bool has_ttl;      /* the file that is opened */
+    struct buf *value; /* the content as of a rewrite's end (file/readers.h) */
+    enum request_holder holder;
+    struct caller_descriptor descriptor; /* that makes it one */
 
     uint64_t ino; /* the store's number, or the one given to what is made */
     bool keep_sent;
@@ -96,17 +107,30 @@ struct request {
     bool may_wait;        /* the query runs on a thread that may wait */
     bool held;            /* the query is about a file that is open */
     uv_work_t work;
-    request_fn *then;            /* the barrier is passed, or deferred.c lets it go */
+    request_fn *then;            /* the barrier is passed, or it is resumed */
     request_fn *unreached;       /* no quorum answers the barrier; NULL: it fails */
     request_fn *numbered;        /* r->ino is a new number */
     request_changed_fn *changed; /* the change is applied, or has failed */
 
-    /* deferred.c and ops_lock.c keep those that wait in lists. */
-    struct request *next_held;
-    bool waited;           /* for a turn of the timer, so it need not wait for a truncation */
-    bool fail_with_commit; /* if the change fails that it waits for */
-    int commit_status;     /* what that came to */
+    request_fn *on_signal; /* ends REQUEST_WAITS */
+    request_fn *cleanup;   /* runs when it is answered, however; NULL: nothing does */
+
+    struct request *next_held; /* among those that wait for locks, or for events */
+    struct waiter waiter;      /* while it is parked */
+    int wait_status;           /* with which it was resumed */
+    bool fails_with_wait;      /* if that is an error, it is the reply */
+
+    struct {
+        bool counted;
+        request_fn *again;
+        request_fn *then;
+    } reader; /* file/readers.c's */
+
+    bool queued;           /* behind other rewrites, each of which has a deadline of its own */
+    bool looked;           /* a WRITE that has passed a barrier */
     bool carries;          /* a WRITE that also does what its handle had pending */
+    bool claims;           /* its command starts a rewrite */
+    struct ending *ending; /* rides on its command */
 
     union {
         struct backend_barrier barrier;
@@ -145,13 +169,6 @@ void request_ask(struct request *r, request_query_fn *query, request_fn *then);
 /* `then` runs once this node has a session, with r->ino a number for a new inode. */
 void request_number(struct request *r, request_fn *then);
 
-/* Replicates `command`; `changed` gets what it came to (0 or a negative errno; the result or NULL).
- */
-void request_send(struct request *r, const struct command *command, request_changed_fn *changed);
-
-/* The same after filling the caller's credentials in. */
-void request_change(struct request *r, struct command *command, request_changed_fn *changed);
-
 /* r->mode for a command that makes an inode, with the caller's umask (COMMAND_UMASK_SHIFT). */
 uint32_t request_new_mode(const struct request *r);
 
@@ -159,16 +176,34 @@ uint32_t request_new_mode(const struct request *r);
  */
 void request_order(struct request *r);
 
-/* The request waits in the queue of event_file.c. */
-void request_wait_for_events(struct request *r);
+/* The request waits from now on, and hears of signals. */
+void request_wait(struct request *r, enum request_wait wait);
+
+/* `then` runs once the request is resumed (waiter.h). A fatal signal fails it with EINTR. */
+void request_park(struct request *r, struct waiters *queue, request_fn *then);
+void request_prepare_park(struct request *r, request_fn *then); /* the caller queues r->waiter */
+void request_delay(struct request *r, request_fn *then);        /* for a moment */
+
+/* ---- The caller ---- */
+
+/* Threads that share a slot seem busier than they are. */
+static inline struct request_activity *request_activity_of(struct mount *m, pid_t thread)
+{
+    return &m->activity[thread % MOUNT_ACTIVITY_SLOTS];
+}
+
+/* For walk.h. Callers in other PID namespaces cannot be told apart: they count as one. */
+static inline pid_t request_walker(const struct request *r)
+{
+    return r->caller > 0 ? r->caller : INT_MAX;
+}
 
 /* ---- The end of a request ---- */
 
 /* status: 0 or a negative errno. */
 void request_reply(struct request *r, int status);
 void request_reply_changed(struct request *r, int status, const struct store_result *result);
-void request_reply_entry(struct request *r, const struct store_attr *attr); /* of r->name */
-void request_reply_written(struct request *r);                              /* r->bytes */
+void request_reply_written(struct request *r); /* r->bytes */
 
 /* What the store has answered, or r->status if that is an error. */
 void request_reply_attr(struct request *r);      /* r->attr */
@@ -178,7 +213,8 @@ void request_reply_link(struct request *r);      /* r->out, a string */
 void request_reply_offset(struct request *r);    /* r->offset */
 void request_reply_attribute(struct request *r); /* r->out if r->bytes hold it; 0: its size */
 
-/* False if the caller is gone: then no RELEASE will come. */
+/* False if the caller is gone: then no RELEASE, or no FORGET, will come. See file/entry.h. */
+bool request_reply_entry(struct request *r, const struct fuse_entry_param *entry);
 bool request_reply_open(struct request *r);
 bool request_reply_create(struct request *r, const struct store_attr *attr);
 

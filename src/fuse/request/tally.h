@@ -23,6 +23,7 @@ struct tally {
     uint32_t opcode; /* of the request that is being read */
     struct histogram took[TALLY_OPCODES];
     uint64_t failures[TALLY_FAILURES];
+    uint64_t rewrite_timeouts; /* rewrites that this mount has ended by time (file/rewrite.h) */
 };
 
 void tally_add(struct tally *tally, uint32_t opcode, uint64_t since_us);

@@ -1,11 +1,18 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/request/timer.h"
 
+#include <errno.h>
+#include <string.h>
+#include <sys/timerfd.h>
+#include <unistd.h>
+
 #include "base/clock.h"
+#include "base/report.h"
 
 enum { LATE_US = 5 * 1000 }; /* the loop was away: it looks sooner even on busy machines */
 
-static const uint64_t delay_us[TIMER_DELAYS] = {0, 10 * 1000, 20 * 1000, 1000 * 1000};
+static const uint64_t delay_us[TIMER_DELAYS] = {0,         150,        10 * 1000,  20 * 1000,
+                                                50 * 1000, 250 * 1000, 1000 * 1000};
 
 static void append(struct timer *head, struct timer *timer)
 {
@@ -32,14 +39,15 @@ static struct timer *earliest(struct timers *timers)
     return first;
 }
 
-static void on_alarm(uv_timer_t *alarm);
-
-static void set_alarm(struct timers *timers, uint64_t due_us, uint64_t least_ms)
+/* UINT64_MAX: never. Setting it also clears an expiry. */
+static void set_alarm(struct timers *timers, uint64_t due_us)
 {
-    uint64_t now_us = clock_mono_us();
-    uint64_t in_ms = due_us > now_us ? (due_us - now_us + 999) / 1000 : 0;
+    struct itimerspec when = {0};
+    if (due_us != UINT64_MAX)
+        when.it_value = (struct timespec){.tv_sec = (time_t)(due_us / 1000000),
+                                          .tv_nsec = (long)(due_us % 1000000 * 1000)};
     timers->alarm_us = due_us;
-    uv_timer_start(&timers->alarm, on_alarm, in_ms > least_ms ? in_ms : least_ms, 0);
+    timerfd_settime(timers->alarm_fd, TFD_TIMER_ABSTIME, &when, NULL);
 }
 
 /* Most timers are stopped long before they are due, so the alarm is only ever set earlier. */
@@ -48,7 +56,7 @@ static void start(struct timers *timers, struct timer *timer)
     timer->due_us = clock_mono_us() + delay_us[timer->delay];
     append(&timers->queues[timer->delay], timer);
     if (timer->due_us < timers->alarm_us && !timers->closed)
-        set_alarm(timers, timer->due_us, 0);
+        set_alarm(timers, timer->due_us);
 }
 
 static void expire(struct timers *timers, struct timer *timer, uint64_t now_us)
@@ -64,12 +72,11 @@ static void expire(struct timers *timers, struct timer *timer, uint64_t now_us)
     }
 }
 
-/*
- * Those that are started meanwhile have the next turn, or TIMER_NOW could go on for ever: libuv
- * calls an alarm of 0 ms that is set here again within the same turn.
- */
-static void on_alarm(uv_timer_t *alarm)
+/* Those that are started meanwhile have the next turn, or TIMER_NOW could go on for ever. */
+static void on_alarm(uv_poll_t *alarm, int status, int events)
 {
+    (void)status;
+    (void)events;
     struct timers *timers = alarm->data;
     uint64_t now_us = clock_mono_us();
     struct timer *timer;
@@ -78,10 +85,9 @@ static void on_alarm(uv_timer_t *alarm)
         expire(timers, timer, now_us);
     if (timers_are_overdue(timers))
         timers->read_requests(timers->ctx);
-    timers->alarm_us = UINT64_MAX;
     timer = earliest(timers);
-    if (timer && !timers->closed)
-        set_alarm(timers, timer->due_us, 1);
+    if (!timers->closed)
+        set_alarm(timers, timer ? timer->due_us : UINT64_MAX);
 }
 
 bool timers_are_overdue(const struct timers *timers)
@@ -101,7 +107,11 @@ void timers_all_read(struct timers *timers)
 void timers_init(struct timers *timers, uv_loop_t *loop, void (*read_requests)(void *ctx),
                  void *ctx)
 {
-    uv_timer_init(loop, &timers->alarm);
+    timers->alarm_fd = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC | TFD_NONBLOCK);
+    if (timers->alarm_fd < 0)
+        report_fatal("cannot create a timer: %s; raise the limit of open files", strerror(errno));
+    uv_poll_init(loop, &timers->alarm, timers->alarm_fd);
+    uv_poll_start(&timers->alarm, UV_READABLE, on_alarm);
     timers->alarm.data = timers;
     timers->alarm_us = UINT64_MAX;
     timers->read_requests = read_requests;
@@ -116,6 +126,7 @@ void timers_close(struct timers *timers)
 {
     timers->closed = true;
     uv_close((uv_handle_t *)&timers->alarm, NULL);
+    close(timers->alarm_fd);
 }
 
 void timer_start(struct timers *timers, struct timer *timer, enum timer_delay delay)

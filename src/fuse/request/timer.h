@@ -21,7 +21,16 @@
 
 #include <uv.h>
 
-enum timer_delay { TIMER_NOW, TIMER_10_MS, TIMER_20_MS, TIMER_1_S, TIMER_DELAYS };
+enum timer_delay {
+    TIMER_NOW,
+    TIMER_150_US,
+    TIMER_10_MS,
+    TIMER_20_MS,
+    TIMER_50_MS,
+    TIMER_250_MS,
+    TIMER_1_S,
+    TIMER_DELAYS
+};
 
 struct timer {
     struct timer *prev; /* NULL: not running */
@@ -34,7 +43,8 @@ struct timer {
 };
 
 struct timers {
-    uv_timer_t alarm;
+    int alarm_fd; /* a timerfd: libuv's timers count whole milliseconds */
+    uv_poll_t alarm;
     uint64_t alarm_us;                 /* when it goes off; UINT64_MAX: not at all */
     struct timer queues[TIMER_DELAYS]; /* ring heads */
     struct timer overdue;              /* likewise: those that wait until requests have been read */

@@ -3,8 +3,9 @@
  * watchdog.h - finds stuck requests and a stuck notifier, for the `health:` line (mount_stuck()).
  *
  * A request is *stuck* once it is older than its deadlines can explain. Requests that have no
- * deadline by design never are: those that wait for a lock, for an event or for a snapshot to be
- * taken. The notifier is stuck once one invalidation has been blocked in the kernel for as long.
+ * deadline by design never are: those that wait for a lock, for other rewrites, for an event or for
+ * a snapshot to be taken. The notifier is stuck once one invalidation has been blocked in the
+ * kernel for as long.
  *
  * There is no timer: live requests are listed in arrival order, and examined on demand.
  *

@@ -227,6 +227,15 @@ static void shown(struct request *r)
     }
 }
 
+static void interrupt(struct request *r)
+{
+    struct request **at = &r->mount->events.waiting;
+    while (*at != r)
+        at = &(*at)->next_held;
+    *at = r->next_held;
+    request_reply(r, -EINTR);
+}
+
 static void wait_for_more(struct request *r)
 {
     struct events *events = &r->mount->events;
@@ -239,7 +248,8 @@ static void wait_for_more(struct request *r)
     } else {
         r->next_held = events->waiting;
         events->waiting = r;
-        request_wait_for_events(r);
+        r->on_signal = interrupt;
+        request_wait(r, REQUEST_WAITS);
     }
 }
 
@@ -270,15 +280,6 @@ void event_file_read(struct request *r)
 bool event_file_is_ready(const struct mount *m, const struct event_reader *reader)
 {
     return has_more(m, reader) || !store_events_from(m->store);
-}
-
-void event_file_interrupt(struct request *r)
-{
-    struct request **at = &r->mount->events.waiting;
-    while (*at != r)
-        at = &(*at)->next_held;
-    *at = r->next_held;
-    request_reply(r, -EINTR);
 }
 
 /* ---- Events ---- */

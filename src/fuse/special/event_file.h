@@ -64,9 +64,6 @@ void event_file_read(struct request *r);
 /* Whether a READ need not wait; it may then find that its caller may see nothing of it. */
 bool event_file_is_ready(const struct mount *m, const struct event_reader *reader);
 
-/* The caller was sent a signal. */
-void event_file_interrupt(struct request *r);
-
 /* The mount ends: READs that wait get the end of the file. */
 void event_file_leave(struct mount *m);
 

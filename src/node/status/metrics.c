@@ -145,8 +145,14 @@ static void add_members(struct page *p, const struct raft_driver_status *raft)
 
 /* ---- What happened ---- */
 
-static void add_counters(struct page *p, const struct tally *fuse)
+static void add_counters(struct page *p, const struct metrics_source *s)
 {
+    const struct tally *fuse = s->fuse;
+    const struct number timeouts = {
+        "rewrite_timeouts_total", "counter",
+        "Rewrites that this node ended by time, so that readers may have seen part of a value.",
+        fuse->rewrite_timeouts + s->overdue_rewrites};
+    add_numbers(p, &timeouts, 1);
     struct report_counts said = report_counts();
     begin(p, "messages_total", "counter", "Warnings and errors that the daemon has logged.");
     add_labelled(p, "messages_total", "priority", "warning", said.warnings);
@@ -212,7 +218,7 @@ size_t metrics_format(const struct metrics_source *s, char *out, size_t out_byte
     add_consensus(&p, s);
     add_members(&p, s->raft);
     add_space(&p, s);
-    add_counters(&p, s->fuse);
+    add_counters(&p, s);
     add_histograms(&p, s);
     return p.text.used;
 }

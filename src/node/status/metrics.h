@@ -29,6 +29,7 @@ struct metrics_source {
     uint64_t writable_bytes; /* as `df` shows it */
     const struct histogram *changes_took;
     const struct histogram *log_took;
+    uint64_t overdue_rewrites; /* ended by this node as the leader */
     const struct tally *fuse;
 };
 

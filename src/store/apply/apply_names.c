@@ -209,6 +209,8 @@ int apply_link(struct txn *t, const struct command *c, struct store_result *r)
         return error;
     if (S_ISDIR(before.attr.mode))
         return -EPERM;
+    if (before.attr.nlink == 0 && !nameless_is(t, c->ino))
+        return -ESTALE;
     if (before.attr.nlink >= STORE_MAX_LINKS)
         return -EMLINK;
     struct inode after = before;
@@ -248,7 +250,8 @@ static void remove_name(struct txn *t, uint64_t parent, struct name name,
                         const struct dentry *dentry, struct inode *victim)
 {
     tree_unlink(t, parent, name, dentry);
-    if (S_ISDIR(victim->attr.mode) || victim->attr.nlink == 1) {
+    /* A marked file goes when its rewrite ends (rewrites.h). */
+    if (S_ISDIR(victim->attr.mode) || (victim->attr.nlink == 1 && !victim->attr.rewriting)) {
         apply_drop_inode(t, victim);
         victim->attr.nlink = 0;
         return;
@@ -329,6 +332,10 @@ void apply_remove_inode(struct txn *t, struct inode *inode)
     struct dentry dentry;
     char text[COMMAND_NAME_BYTES];
     uint64_t parent;
+    if (inode->attr.rewriting) { /* an expired file does not wait for that */
+        rewrites_note_removal(t, inode);
+        tree_clear_mark(t, inode);
+    }
     if (inode->attr.nlink == 0) {
         nameless_end(t, inode->attr.ino);
         apply_drop_inode(t, inode);

@@ -43,6 +43,13 @@ void nameless_end(struct txn *t, uint64_t ino)
         tree_unlink(t, NOWHERE, name_of(ino, text), &dentry);
 }
 
+bool nameless_is(struct txn *t, uint64_t ino)
+{
+    struct dentry dentry;
+    char text[NUMBER_BYTES];
+    return tree_find(t, NOWHERE, name_of(ino, text), &dentry);
+}
+
 static void discard(struct txn *t, struct inode *inode)
 {
     nameless_end(t, inode->attr.ino);

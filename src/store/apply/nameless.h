@@ -26,4 +26,7 @@ void nameless_end(struct txn *t, uint64_t ino);
 /* The session ends, and its files with it. */
 void nameless_end_all(struct txn *t, uint64_t session);
 
+/* Whether it is such a file. One that was removed during a rewrite has no name either. */
+bool nameless_is(struct txn *t, uint64_t ino);
+
 #endif

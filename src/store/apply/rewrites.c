@@ -2,6 +2,8 @@
 #include "store/apply/rewrites.h"
 
 #include "base/level.h"
+#include "store/apply/apply.h"
+#include "store/apply/nameless.h"
 #include "store/cache/touched.h"
 #include "store/tables/content.h"
 
@@ -118,18 +120,19 @@ void rewrites_end(struct txn *t, uint64_t ino, uint64_t session, uint64_t number
         put_claim(t, &queue.first_other, &next);
 
     struct inode inode;
-    struct store_rewrite_end end = {.attr.ino = ino, .next_session = next.session};
     bool exists = tree_get(t, ino, &inode);
+    struct store_rewrite_end end = {
+        .attr.ino = ino, .removed = !exists, .next_session = next.session};
     if (exists && inode.attr.rewriting)
         tree_clear_mark(t, &inode);
-    if (!t->touched)
-        return;
-    if (exists) {
+    if (exists && t->touched) {
         end.attr = inode.attr;
         end.value = copy_for_readers(t, &inode);
     }
-    end.removed = !exists;
-    touched_rewrite_end(t->touched, &end);
+    if (t->touched)
+        touched_rewrite_end(t->touched, &end);
+    if (exists && inode.attr.nlink == 0 && !nameless_is(t, ino))
+        apply_drop_inode(t, &inode);
 }
 
 int rewrites_apply_end(struct txn *t, const struct command *c, struct store_result *r)

@@ -18,6 +18,9 @@
  * The mark restricts no command without a claim, and no query: waiting for it is the mount's job.
  * It is a bit of the inode's row, so that a query sees content and mark of the same moment.
  *
+ * A marked file that loses its last name stays in the tree, with nlink 0, until the end. Otherwise
+ * the rest of the value would go to its writer's orphan, and readers elsewhere would keep a part.
+ *
  * Feature level 2. Thread: the one that applies, except rewrites_find_overdue().
  */
 #ifndef RAFTFS_STORE_APPLY_REWRITES_H
@@ -39,7 +42,7 @@ void rewrites_end_session(struct txn *t, uint64_t session);
 /* The rule of END_REWRITE: see apply.h. */
 int rewrites_apply_end(struct txn *t, const struct command *c, struct store_result *r);
 
-/* The marked inode is about to leave the tree: its readers need not wait any more. */
+/* The marked inode expires or is discarded: its readers need not wait any more. */
 void rewrites_note_removal(struct txn *t, const struct inode *inode);
 
 /* For store_find_overdue(). */

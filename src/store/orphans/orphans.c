@@ -23,6 +23,7 @@ struct orphan {
     struct map_link link; /* by inode number */
     struct buf *acl;
     atomic_bool expired;
+    atomic_bool marked;
     unsigned users;         /* the table, and each thread that is at its content */
     bool needs_rows;        /* a part of its content is in the database */
     struct store_attr attr; /* changed under both locks */
@@ -175,6 +176,15 @@ void orphans_note_expired(struct orphans *o, uint64_t ino)
     give_back(o, orphan);
 }
 
+void orphans_mark(struct orphans *o, uint64_t ino, bool marked)
+{
+    pthread_mutex_lock(&o->lock);
+    struct orphan *orphan = find(o, ino);
+    if (orphan)
+        orphan->marked = marked;
+    pthread_mutex_unlock(&o->lock);
+}
+
 /* ---- New ones ---- */
 
 static struct buf *read_acl(struct sql *sql, uint64_t ino)
@@ -284,6 +294,7 @@ static void end(struct orphans *o, struct orphan *orphan, const struct store_att
 {
     pthread_mutex_lock(&o->lock);
     orphan->attr = *attr;
+    orphan->attr.rewriting = false;
     pthread_mutex_unlock(&o->lock);
     pthread_mutex_unlock(&orphan->content_lock);
     give_back(o, orphan);
@@ -298,6 +309,7 @@ int orphans_read(struct orphans *o, struct sql *sql, uint64_t ino, uint64_t offs
     if (status < 0)
         return status;
     *attr = orphan->attr;
+    attr->rewriting = orphan->marked;
     uint64_t left = attr->size_bytes > offset ? attr->size_bytes - offset : 0;
     size_t n = left < bytes ? (size_t)left : bytes;
     status = S_ISDIR(attr->mode) ? -EISDIR : remains_read(&orphan->content, sql, offset, n, out);

@@ -62,6 +62,7 @@ int orphans_write(struct orphans *o, struct sql *sql, uint64_t ino, uint64_t off
 int orphans_fallocate(struct orphans *o, struct sql *sql, const struct command *c,
                       struct store_attr *attr);
 int orphans_setattr(struct orphans *o, const struct command *c, struct store_attr *attr);
+void orphans_mark(struct orphans *o, uint64_t ino, bool marked);
 void orphans_release(struct orphans *o, uint64_t ino);
 
 #endif

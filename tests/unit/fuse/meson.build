@@ -1,5 +1,5 @@
 # The mount over a store that this process changes by itself: no Raft, but a real kernel.
-foreach name : ['cache', 'deferred', 'loop', 'read', 'special', 'watchdog']
+foreach name : ['cache', 'deferred', 'loop', 'read', 'rewrite', 'special', 'watchdog']
   exe = executable('test-fuse-' + name, 'test_' + name + '.c', 'solo.c', 'solo_child.c',
     include_directories: inc, link_with: [mount_lib, store_lib, base],
     link_args: name == 'loop' ? '-Wl,--wrap=store_read' : [],

@@ -41,6 +41,7 @@ struct solo_inside {
     bool looks_held;
     unsigned may_pass; /* nevertheless */
     atomic_bool current;
+    atomic_bool leaderless;
     int change_status;
     int barrier_status;
     unsigned barriers_asked;
@@ -190,6 +191,11 @@ static void add_job(struct solo_inside *in, struct job job)
 static bool on_is_current(void *ctx)
 {
     return ((struct solo_inside *)ctx)->current;
+}
+
+static bool on_has_leader(void *ctx)
+{
+    return !((struct solo_inside *)ctx)->leaderless;
 }
 
 /* Under the lock. */
@@ -406,6 +412,21 @@ static bool is_open(void *ctx, uint64_t ino)
     return fs && mount_is_open(fs, ino);
 }
 
+static bool has_readers(void *ctx, uint64_t ino)
+{
+    struct solo *s = ctx;
+    struct mount *fs = s->fs;
+    return fs && mount_has_readers(fs, ino);
+}
+
+static void on_rewrite_ended(void *ctx, const struct store_rewrite_end *end)
+{
+    struct solo *s = ctx;
+    struct mount *fs = s->fs;
+    if (fs)
+        mount_rewrite_ended(fs, end);
+}
+
 static void on_touching(void *ctx, const struct store_touched *items, uint32_t count)
 {
     struct solo *s = ctx;
@@ -447,6 +468,8 @@ static void open_store(struct solo *s)
                                     .create = true,
                                     .ctx = s,
                                     .is_open = is_open,
+                                    .has_readers = has_readers,
+                                    .rewrite_ended = on_rewrite_ended,
                                     .touching = on_touching,
                                     .touched = on_touched};
     if (store_open(&options, &s->store, why) < 0)
@@ -579,6 +602,7 @@ int solo_setup(void **state)
     in->backend = (struct backend){.ctx = in,
                                    .store = s->store,
                                    .is_current = on_is_current,
+                                   .has_leader = on_has_leader,
                                    .barrier = on_barrier,
                                    .change = on_change,
                                    .order = on_order,
@@ -659,6 +683,29 @@ void solo_let_pass(struct solo *s, unsigned count)
 void solo_be_current(struct solo *s, bool current)
 {
     s->inside->current = current;
+}
+
+static void lengthen_timeout(struct solo *s)
+{
+    s->inside->backend.timeout_ms = UINT32_MAX;
+}
+
+void solo_be_leaderless(struct solo *s, bool leaderless)
+{
+    solo_on_loop(s, lengthen_timeout);
+    s->inside->leaderless = leaderless;
+}
+
+void solo_raise_level(struct solo *s, uint32_t level)
+{
+    struct store_result result;
+    struct store_entry entry = {.index = ++s->inside->index,
+                                .term = 1,
+                                .kind = STORE_ENTRY_CONFIG,
+                                .data = "members",
+                                .bytes = 7,
+                                .level = level};
+    assert_int_equal(store_apply(s->store, &entry, 1, &result), 0);
 }
 
 static unsigned looking(const struct solo_inside *in)

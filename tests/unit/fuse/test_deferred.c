@@ -82,7 +82,6 @@ static void emptying_is_seen_by_the_next_command(void **state)
     assert_int_equal(solo_bash(s, "echo value > f; : > f; cat f"), 0);
     assert_int_equal(solo_count(s), 2);
     assert_int_equal(solo_nth(s, 1).op, COMMAND_SETATTR);
-    assert_int_not_equal(solo_nth(s, 1).if_version, 0);
 }
 
 static void creating_an_empty_file_is_seen_by_the_next_command(void **state)
@@ -167,19 +166,43 @@ static void fsync_commits_what_is_pending(void **state)
     assert_int_equal(solo_count(s), 1);
 }
 
-static void closing_truncates_only_what_was_met(void **state)
+static void closing_empties_the_file_beside_an_appender(void **state)
+{
+    NEEDS_MOUNT(s);
+    struct store_attr attr;
+    put(s, "f", "value");
+    assert_int_equal(store_lookup(s->store, STORE_ROOT_INO, "f", 1, &attr), 0);
+    struct command append = {.op = COMMAND_WRITE,
+                             .flags = COMMAND_APPEND,
+                             .ino = attr.ino,
+                             .data = "+",
+                             .data_bytes = 1};
+    const char *scripts[] = {": > f", "exec >> f; : > f", "exec 3>> f; (exec > f)"};
+    for (size_t i = 0; i < sizeof(scripts) / sizeof(scripts[0]); i++) {
+        solo_forget(s);
+        solo_hold(s, true);
+        struct solo_child *child = solo_start(s, "bash", scripts[i]);
+        solo_await_waiting(s, 1);
+        assert_int_equal(solo_elsewhere(s, &append).status, 0);
+        solo_hold(s, false);
+        assert_int_equal(solo_wait(child), 0);
+        assert_int_equal(solo_count(s), 1);
+        assert_string_equal(solo_value(s, "f"), "");
+    }
+}
+
+/* On a local disk the truncation would have come first. */
+static void closing_leaves_a_value_that_was_written_since_the_open(void **state)
 {
     NEEDS_MOUNT(s);
     put(s, "f", "value");
-    solo_hold(s, true);
-    struct solo_child *child = solo_start(s, "bash", ": > f");
-    solo_await_waiting(s, 1);
+    struct solo_child *child = solo_start(s, "bash", "exec 3> f; echo open; read; exec 3>&-");
+    assert_string_equal(solo_hear(child), "open");
     solo_write_elsewhere(s, "f", "a later one");
-    solo_hold(s, false);
+    solo_say(child, "");
     assert_int_equal(solo_wait(child), 0);
     assert_int_equal(solo_bash(s, "cat f"), 0);
     assert_string_equal(s->out, "a later one");
-    assert_int_equal(solo_count(s), 1);
 }
 
 /* A write that was held up for a second, behind the inode's lock say, is still a whole value. */
@@ -187,15 +210,16 @@ static void an_overtaken_truncation_is_kept_for_its_write(void **state)
 {
     NEEDS_MOUNT(s);
     put(s, "f", "value");
-    struct solo_child *child = solo_start(s, "bash", "exec 3> f; echo open; read; echo x >&3");
+    struct solo_child *child =
+        solo_start(s, "bash", "exec 3> f; echo open; read; echo $(<f); read; echo x >&3");
     assert_string_equal(solo_hear(child), "open");
     solo_write_elsewhere(s, "f", "a longer one");
-    solo_await_count(s, 1);
-    assert_string_equal(solo_value(s, "f"), "a longer one");
+    solo_say(child, "read"); /* a holder's read settles the truncation, as its deadline would */
+    assert_string_equal(solo_hear(child), "a longer one");
     solo_say(child, "");
     assert_int_equal(solo_wait(child), 0);
     assert_string_equal(solo_value(s, "f"), "x\n");
-    expect(s, 1, COMMAND_WRITE, COMMAND_TRUNCATE);
+    expect(s, solo_count(s) - 1, COMMAND_WRITE, COMMAND_TRUNCATE);
 }
 
 /* Another node writes a value after the file was emptied for this write, or created for it. */
@@ -496,7 +520,8 @@ int main(void)
         ON_A_MOUNT(a_truncation_left_unwritten_is_committed_alone),
         ON_A_MOUNT(a_truncation_stays_hidden_from_others),
         ON_A_MOUNT(fsync_commits_what_is_pending),
-        ON_A_MOUNT(closing_truncates_only_what_was_met),
+        ON_A_MOUNT(closing_empties_the_file_beside_an_appender),
+        ON_A_MOUNT(closing_leaves_a_value_that_was_written_since_the_open),
         ON_A_MOUNT(an_overtaken_truncation_is_kept_for_its_write),
         ON_A_MOUNT(the_first_write_replaces_however_late),
         ON_A_MOUNT(writers_of_parts_replace_nothing),

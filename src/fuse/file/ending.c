@@ -1,0 +1,88 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/file/ending.h"
+
+#include "base/memory.h"
+#include "fuse/file/inode.h"
+
+struct ending {
+    TAILQ_ENTRY(ending) link; /* in mount->endings, while it lingers */
+    struct inode *inode;
+    uint64_t claim;
+    struct timer linger;
+    struct backend_change change;
+};
+
+static void finish(struct ending *e)
+{
+    struct mount *m = e->inode->mount;
+    inode_put(e->inode);
+    memory_free(e);
+    mount_ran(m);
+}
+
+static void on_sent(struct backend_change *change, int status, const struct store_result *result)
+{
+    (void)status;
+    (void)result;
+    finish(map_entry(change, struct ending, change));
+}
+
+static void send_alone(struct ending *e)
+{
+    const struct backend *backend = e->inode->mount->backend;
+    struct command end = {.op = COMMAND_END_REWRITE,
+                          .ino = e->inode->link.key,
+                          .owner = backend->session(backend->ctx),
+                          .ended = e->claim};
+    e->change = (struct backend_change){.command = command_encode(&end), .done = on_sent};
+    backend->change(backend->ctx, &e->change);
+}
+
+static void stop_lingering(struct ending *e)
+{
+    TAILQ_REMOVE(&e->inode->mount->endings, e, link);
+    timer_stop(&e->linger);
+    e->inode->ending = NULL;
+}
+
+static void on_linger(struct timer *timer)
+{
+    struct ending *e = map_entry(timer, struct ending, linger);
+    stop_lingering(e);
+    send_alone(e);
+}
+
+void ending_begin(struct inode *inode)
+{
+    struct mount *m = inode->mount;
+    if (!inode->ending) {
+        struct ending *e = memory_zalloc(sizeof(*e));
+        e->inode = inode_get(m, inode->link.key);
+        e->linger.expired = on_linger;
+        TAILQ_INSERT_TAIL(&m->endings, e, link);
+        timer_start(&m->timers, &e->linger, TIMER_150_US);
+        inode->ending = e;
+        m->running++;
+    }
+    inode->ending->claim = m->claim_counter;
+}
+
+struct ending *ending_board(struct mount *m, struct command *command)
+{
+    if (TAILQ_EMPTY(&m->endings))
+        return NULL;
+    const struct inode *own = inode_find(m, command->ino);
+    struct ending *e = own && own->ending ? own->ending : TAILQ_FIRST(&m->endings);
+    stop_lingering(e);
+    command->ends_ino = e->inode->link.key;
+    command->ends_claim = e->claim;
+    return e;
+}
+
+void ending_arrive(struct ending *e, int status)
+{
+    if (e && status == 0)
+        finish(e);
+    else if (e)
+        send_alone(e);
+}

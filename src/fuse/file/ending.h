@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * ending.h - getting the end of a rewrite into the log (store/apply/rewrites.h).
+ *
+ * A command of its own would double the cost of `echo v > key`. So an end lingers for a moment, and
+ * *rides* on the next command of this node, whatever that is. It is sent alone if none comes, or if
+ * its carrier fails, as a write does on full disks. If that fails too, the leader ends the claim.
+ *
+ * Thread: the loop's.
+ */
+#ifndef RAFTFS_FUSE_ENDING_H
+#define RAFTFS_FUSE_ENDING_H
+
+#include "store/apply/command.h"
+
+struct ending;
+struct inode;
+struct mount;
+
+/* Ends the claims that this node has made on the inode until now. */
+void ending_begin(struct inode *inode);
+
+/*
+ * Puts a lingering end into a command that is about to be encoded; NULL if there is none. One of
+ * the command's own inode goes first: it must not land after a new claim.
+ */
+struct ending *ending_board(struct mount *m, struct command *command);
+
+/* What became of its carrier: 0 if it was applied, whatever the result. NULL is allowed. */
+void ending_arrive(struct ending *ending, int status);
+
+#endif

@@ -1,0 +1,81 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/file/entry.h"
+
+#include <linux/fuse.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "fuse/file/inode.h"
+#include "fuse/file/kept.h"
+#include "fuse/nodeid.h"
+
+/* A removal that takes longer to become visible has failed, or is a snapshot's. */
+enum { REMOVAL_US = 1000 * 1000 };
+
+static bool note(struct mount *m, uint64_t dir, const char *name, uint64_t nodeid, uint32_t mode,
+                 bool unless_doomed)
+{
+    if (nodeid_is_in_snapshot(nodeid))
+        return true;
+    if (!notify_told(m, dir, name, nodeid, S_ISDIR(mode), unless_doomed))
+        return false;
+    kept_named(m, nodeid_ino(nodeid));
+    return true;
+}
+
+static bool try_reply(struct request *r, const struct store_attr *attr, bool unless_doomed)
+{
+    struct mount *m = r->mount;
+    struct fuse_entry_param entry;
+    attr_to_entry(attr, nodeid_tree(r->nodeid), &entry);
+    if (!note(m, r->nodeid, r->name, entry.ino, attr->mode, unless_doomed))
+        return false;
+    entry.entry_timeout = r->repeats ? 0 : notify_entry_timeout(m, r->nodeid, r->name);
+    if (request_reply_entry(r, &entry) && nodeid_is_in_snapshot(entry.ino))
+        history_told(m->history, nodeid_snapshot(entry.ino), 1);
+    return true;
+}
+
+void entry_reply(struct request *r, const struct store_attr *attr)
+{
+    try_reply(r, attr, false);
+}
+
+void entry_reply_lookup(struct request *r, request_fn *again)
+{
+    if (try_reply(r, &r->attr, true))
+        return;
+    if (clock_mono_us() < r->since_us + REMOVAL_US)
+        request_delay(r, again);
+    else
+        entry_reply(r, &r->attr);
+}
+
+bool entry_reply_create(struct request *r, const struct store_attr *attr)
+{
+    note(r->mount, r->nodeid, r->name, attr->ino, attr->mode, false);
+    return request_reply_create(r, attr);
+}
+
+void entry_note_listing(struct mount *m, uint64_t dir, const char *entries, size_t bytes)
+{
+    char name[NAME_MAX + 1];
+    for (const char *end = entries + bytes; entries < end;) {
+        const struct fuse_direntplus *entry = (const void *)entries;
+        memcpy(name, entry->dirent.name, entry->dirent.namelen);
+        name[entry->dirent.namelen] = '\0';
+        note(m, dir, name, entry->entry_out.nodeid, entry->entry_out.attr.mode, false);
+        entries += FUSE_DIRENTPLUS_SIZE(entry);
+    }
+}
+
+void entry_forget(struct mount *m, uint64_t nodeid, uint64_t lookups)
+{
+    if (nodeid_is_in_snapshot(nodeid)) {
+        history_told(m->history, nodeid_snapshot(nodeid), -(int64_t)lookups);
+        return;
+    }
+    inode_remove_alias(m, nodeid); /* an alias was told once, by CREATE */
+    notify_forgotten(m, nodeid, lookups);
+    kept_unused(m, nodeid_ino(nodeid));
+}

@@ -1,0 +1,105 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/file/holder.h"
+
+#include <errno.h>
+#include <unistd.h>
+
+#include "fuse/file/handle.h"
+#include "fuse/request/caller.h"
+
+/* Shells redirect to low descriptors. To search all would make close(2) cost what is open. */
+enum { LOW_DESCRIPTORS = 32 };
+
+static bool is_held(const struct handle *h)
+{
+    return h->deferred || h->rewriter.has_turn;
+}
+
+static bool looks_alike(const struct handle *a, const struct handle *b)
+{
+    return a != b && a->opened && ((a->flags ^ b->flags) & (O_ACCMODE | O_APPEND)) == 0;
+}
+
+static enum request_holder to_holder(int found, enum request_holder otherwise)
+{
+    return found < 0 ? otherwise : found ? HOLDER_YES : HOLDER_NO;
+}
+
+/* ---- Any request ---- */
+
+/* The caller's descriptors that /proc cannot tell from those of `held`. */
+static unsigned count_lookalikes(const struct request *r, const struct handle *held)
+{
+    unsigned count = 0;
+    for (struct handle *h = LIST_FIRST(&held->inode->handles); h; h = LIST_NEXT(h, of_inode))
+        count += looks_alike(h, held) && !is_held(h) && (h == r->handle || h->opener == r->caller);
+    return count;
+}
+
+static int holder_query(struct request *r)
+{
+    if (!r->may_wait)
+        return -EAGAIN;
+    r->holder = to_holder(caller_has_descriptor(r->caller, &r->descriptor), r->holder);
+    return 0;
+}
+
+bool holder_ask(struct request *r, const struct inode *inode, request_fn *again)
+{
+    const struct handle *held = NULL;
+    bool opener = false;
+    if (r->holder != HOLDER_UNKNOWN)
+        return false;
+    for (struct handle *h = LIST_FIRST(&inode->handles); h; h = LIST_NEXT(h, of_inode)) {
+        if (!is_held(h))
+            continue;
+        bool own = r->caller && h->opener == r->caller;
+        if (h == r->handle || (own && !h->flushed)) {
+            r->holder = HOLDER_YES;
+            return false;
+        }
+        held = h->opened && !opener ? h : held;
+        opener = opener || own;
+    }
+    r->holder = opener ? HOLDER_YES : HOLDER_NO; /* unless /proc knows better */
+    if (!held || !r->caller)
+        return false;
+    r->descriptor = (struct caller_descriptor){.nodeid = held->nodeid,
+                                               .flags = held->flags,
+                                               .lookalikes = count_lookalikes(r, held),
+                                               .among = UINT_MAX};
+    request_ask(r, holder_query, again);
+    return true;
+}
+
+/* ---- FLUSH ---- */
+
+/* The loop itself looks at standard output: by way of a thread, `echo` takes 7 % longer. */
+static int remaining_query(struct request *r)
+{
+    int found = 0;
+    if (!r->may_wait && !caller_has_as(r->caller, STDOUT_FILENO, &r->descriptor))
+        return -EAGAIN;
+    found = r->may_wait ? caller_has_descriptor(r->caller, &r->descriptor) : 1;
+    if (found == 0 && r->handle->opener != r->caller)
+        found = caller_has_descriptor(r->handle->opener, &r->descriptor) == 1;
+    r->holder = to_holder(found, HOLDER_UNKNOWN);
+    return 0;
+}
+
+void holder_ask_after_close(struct request *r, request_fn *then)
+{
+    const struct handle *handle = r->handle;
+    for (struct handle *h = LIST_FIRST(&handle->inode->handles); h; h = LIST_NEXT(h, of_inode)) {
+        if (looks_alike(h, handle) && !h->flushed && r->caller && h->opener == r->caller) {
+            r->holder = HOLDER_NO; /* /proc would take that one for this */
+            then(r);
+            return;
+        }
+    }
+    r->descriptor = (struct caller_descriptor){.nodeid = handle->nodeid,
+                                               .flags = handle->flags,
+                                               .at_start = true,
+                                               .among = LOW_DESCRIPTORS};
+    request_ask(r, remaining_query, then);
+}

@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * holder.h - whether a process has a descriptor of a handle.
+ *
+ * A *holder* is a process that has a descriptor with a deferred change or a rewrite. It sees its
+ * own truncation, and never waits for its own rewrite: `{ echo a; cat f; } > f`. FUSE does not say
+ * who has inherited or duplicated a descriptor, so this is read from /proc, off the loop. There a
+ * descriptor is recognized by its inode and its open mode. Where /proc is closed to the daemon,
+ * only the thread that opened the file counts.
+ *
+ * Thread: the loop's.
+ */
+#ifndef RAFTFS_FUSE_HOLDER_H
+#define RAFTFS_FUSE_HOLDER_H
+
+#include "fuse/file/inode.h"
+#include "fuse/request/request.h"
+
+/*
+ * Makes r->holder known. True: that takes a while, and the request goes on at `again`, without its
+ * r->status.
+ */
+bool holder_ask(struct request *r, const struct inode *inode, request_fn *again);
+
+/*
+ * FLUSH of a handle that was never written: `then` runs with r->holder saying whether the caller,
+ * or the process that opened the file, still has a descriptor of it. It may stay unknown.
+ */
+void holder_ask_after_close(struct request *r, request_fn *then);
+
+#endif

@@ -1,0 +1,102 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/file/inode.h"
+
+#include <assert.h>
+
+#include "base/memory.h"
+#include "fuse/file/kept.h"
+#include "fuse/nodeid.h"
+
+struct alias {
+    struct map_link link; /* in mount->aliases, by nodeid */
+    uint64_t ino;
+};
+
+/* ---- Inodes ---- */
+
+static struct inode *add(struct mount *m, uint64_t ino)
+{
+    struct inode *inode = memory_zalloc(sizeof(*inode));
+    inode->mount = m;
+    TAILQ_INIT(&inode->openers);
+    TAILQ_INIT(&inode->claims);
+    TAILQ_INIT(&inode->readers);
+    pthread_mutex_lock(&m->open_lock);
+    map_insert(&m->inodes, ino, &inode->link);
+    pthread_mutex_unlock(&m->open_lock);
+    if (nodeid_is_in_snapshot(ino))
+        history_hold(m->history, nodeid_snapshot(ino));
+    return inode;
+}
+
+struct inode *inode_get(struct mount *m, uint64_t ino)
+{
+    struct inode *inode = inode_find(m, ino);
+    if (!inode)
+        inode = add(m, ino);
+    inode->refs++;
+    return inode;
+}
+
+void inode_put(struct inode *inode)
+{
+    struct mount *m = inode->mount;
+    uint64_t ino = inode->link.key;
+    if (--inode->refs > 0)
+        return;
+    assert(!inode->pending && !inode->ending && LIST_EMPTY(&inode->rewriters));
+    assert(TAILQ_EMPTY(&inode->openers) && TAILQ_EMPTY(&inode->claims) && !inode->reader_count);
+    pthread_mutex_lock(&m->open_lock);
+    map_remove(&m->inodes, &inode->link);
+    pthread_mutex_unlock(&m->open_lock);
+    memory_free(inode);
+    kept_unused(m, ino);
+}
+
+void inode_note_changes(struct mount *m, const struct store_touched *items, uint32_t count)
+{
+    pthread_mutex_lock(&m->open_lock);
+    for (const struct store_touched *item = items; item < items + count; item++) {
+        struct inode *inode = item->data ? inode_find(m, item->ino) : NULL;
+        if (inode && item->attr.ino)
+            inode->changed_version = item->attr.version;
+        if (inode && item->emptied)
+            inode->emptied_version = item->emptied;
+    }
+    pthread_mutex_unlock(&m->open_lock);
+}
+
+/* ---- Aliases ---- */
+
+static struct alias *find_alias(struct mount *m, uint64_t nodeid)
+{
+    return map_entry(map_find(&m->aliases, nodeid), struct alias, link);
+}
+
+uint64_t inode_resolve(struct mount *m, uint64_t nodeid)
+{
+    uint64_t ino = nodeid_ino(nodeid);
+    struct alias *alias = find_alias(m, ino);
+    return alias ? alias->ino : ino;
+}
+
+void inode_add_alias(struct mount *m, uint64_t nodeid, uint64_t ino)
+{
+    assert(!find_alias(m, nodeid));
+    struct alias *alias = memory_alloc(sizeof(*alias));
+    alias->ino = ino;
+    pthread_mutex_lock(&m->open_lock);
+    map_insert(&m->aliases, nodeid, &alias->link);
+    pthread_mutex_unlock(&m->open_lock);
+}
+
+void inode_remove_alias(struct mount *m, uint64_t nodeid)
+{
+    struct alias *alias = find_alias(m, nodeid);
+    if (!alias)
+        return;
+    pthread_mutex_lock(&m->open_lock);
+    map_remove(&m->aliases, &alias->link);
+    pthread_mutex_unlock(&m->open_lock);
+    memory_free(alias);
+}

@@ -1,0 +1,78 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * inode.h - the files that are in use on this node, and aliases.
+ *
+ * An inode lives while it has references: one for each handle, and one for each end of a rewrite
+ * that has not landed. An *alias* is a nodeid that the kernel got for a file which was to be
+ * created, but which another node created first: it stands for that file until FORGET.
+ *
+ * Thread: the loop's. Other threads look the tables up, and use the atomic fields, under
+ * mount->open_lock, under which the loop changes the tables.
+ */
+#ifndef RAFTFS_FUSE_INODE_H
+#define RAFTFS_FUSE_INODE_H
+
+#include <stdatomic.h>
+#include <sys/queue.h>
+
+#include "fuse/mount_state.h"
+#include "fuse/request/waiter.h"
+
+struct inode {
+    struct map_link link; /* in mount->inodes, by number; one in a snapshot by its nodeid */
+    struct mount *mount;
+    uint32_t refs;
+    atomic_uint opens;
+    LIST_HEAD(, handle) handles;
+    bool nameless;            /* made by O_TMPFILE: discarded when it is closed */
+    bool orphan;              /* it has left the tree, and its private copy answers */
+    struct lock_owner *locks; /* who may hold some (held_locks.h) */
+
+    atomic_bool paged;       /* the kernel may have pages of it */
+    uint64_t locked_version; /* it had none older than this when a lock was last granted */
+
+    /* The last version since it was opened at which the content was changed, and emptied. */
+    _Atomic(uint64_t) changed_version;
+    _Atomic(uint64_t) emptied_version;
+
+    struct deferred *pending; /* deferred.h */
+
+    /* rewrite.h */
+    LIST_HEAD(, handle) rewriters; /* which have this node's turn */
+    struct waiters openers;        /* OPENs that wait for it */
+    struct waiters claims;         /* commands that wait for the cluster's turn */
+    bool claimed;                  /* the store may have a claim that this node has to end */
+    bool marked;                   /* and has granted it */
+    bool orphan_marked;
+    uint32_t turns;             /* how often the store has given this node its turn */
+    uint32_t plain_changes;     /* of the content, by this node, outside of rewrites */
+    uint64_t rewritten_version; /* of the last change within a rewrite */
+    struct ending *ending;      /* ending.h: one that waits for a ride */
+
+    /* readers.h */
+    atomic_uint reader_count;
+    struct waiters readers;
+    struct store_rewrite_end end; /* the last one, while it has readers */
+    uint64_t whole_version;       /* left by this node's last rewrite, though it may be marked */
+};
+
+/* The inode of that number, or NULL. */
+static inline struct inode *inode_find(struct mount *m, uint64_t ino)
+{
+    return map_entry(map_find(&m->inodes, ino), struct inode, link);
+}
+
+/* A new reference; the inode is made if need be. */
+struct inode *inode_get(struct mount *m, uint64_t ino);
+void inode_put(struct inode *inode);
+
+/* Updates the versions of those that a batch has changed. The applying thread. */
+void inode_note_changes(struct mount *m, const struct store_touched *items, uint32_t count);
+
+/* The store's number behind a nodeid. */
+uint64_t inode_resolve(struct mount *m, uint64_t nodeid);
+
+void inode_add_alias(struct mount *m, uint64_t nodeid, uint64_t ino);
+void inode_remove_alias(struct mount *m, uint64_t nodeid); /* if it is one */
+
+#endif

@@ -1,0 +1,126 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/file/kept.h"
+
+#include "base/memory.h"
+#include "fuse/file/inode.h"
+#include "fuse/nodeid.h"
+
+struct kept {
+    struct inbox_item item; /* on its way to the loop */
+    struct map_link link;   /* in mount->kept, by number */
+    struct mount *mount;
+    uint64_t ino;
+    struct timer invalidation;
+    uv_work_t release;
+};
+
+static struct kept *find(struct mount *m, uint64_t ino)
+{
+    return map_entry(map_find(&m->kept, ino), struct kept, link);
+}
+
+static struct kept *new_kept(struct mount *m, uint64_t ino)
+{
+    struct kept *k = memory_zalloc(sizeof(*k));
+    k->mount = m;
+    k->ino = ino;
+    k->release.data = k;
+    return k;
+}
+
+/* ---- Releasing, which may wait for a disk ---- */
+
+static void release(uv_work_t *work)
+{
+    struct kept *k = work->data;
+    if (nodeid_is_in_snapshot(k->ino))
+        history_release(k->mount->history, nodeid_snapshot(k->ino));
+    else
+        store_orphan_release(k->mount->store, k->ino);
+}
+
+static void on_released(uv_work_t *work, int status)
+{
+    (void)status;
+    struct kept *k = work->data;
+    struct mount *m = k->mount;
+    memory_free(k);
+    mount_ran(m);
+}
+
+static void start_release(struct kept *k)
+{
+    struct mount *m = k->mount;
+    if (!m->channel.open) { /* the loop may have ended */
+        release(&k->release);
+        memory_free(k);
+        return;
+    }
+    m->running++;
+    uv_queue_work(m->loop, &k->release, release, on_released);
+}
+
+static void remove_and_release(struct kept *k)
+{
+    map_remove(&k->mount->kept, &k->link);
+    timer_stop(&k->invalidation);
+    start_release(k);
+}
+
+void kept_unused(struct mount *m, uint64_t ino)
+{
+    struct kept *k = find(m, ino);
+    if (nodeid_is_in_snapshot(ino))
+        start_release(new_kept(m, ino));
+    else if (k && !inode_find(m, ino) && !notify_holds(m, ino))
+        remove_and_release(k);
+}
+
+void kept_release_all(struct mount *m)
+{
+    for (struct map_link *link; (link = map_any(&m->kept));)
+        remove_and_release(map_entry(link, struct kept, link));
+}
+
+/* ---- Keeping ---- */
+
+static void invalidate(struct timer *timer)
+{
+    struct kept *k = map_entry(timer, struct kept, invalidation);
+    notify_drop_names(k->mount, k->ino);
+}
+
+void kept_named(struct mount *m, uint64_t ino)
+{
+    struct kept *k = find(m, ino);
+    if (k && !timer_runs(&k->invalidation))
+        timer_start(&m->timers, &k->invalidation, TIMER_1_S);
+}
+
+static void on_kept(struct inbox_item *item)
+{
+    struct kept *k = (struct kept *)item;
+    struct mount *m = k->mount;
+    uint64_t ino = k->ino;
+    if (find(m, ino)) {
+        memory_free(k);
+        return;
+    }
+    k->invalidation.expired = invalidate;
+    map_insert(&m->kept, ino, &k->link);
+    kept_named(m, ino);
+    kept_unused(m, ino); /* it may be by now */
+}
+
+bool mount_is_open(struct mount *m, uint64_t ino)
+{
+    pthread_mutex_lock(&m->open_lock);
+    bool open = inode_find(m, ino);
+    pthread_mutex_unlock(&m->open_lock);
+    if (!open && !notify_holds(m, ino))
+        return false;
+    struct kept *k = new_kept(m, ino);
+    k->item.deliver = on_kept;
+    inbox_put(m->inbox, &k->item);
+    return true;
+}

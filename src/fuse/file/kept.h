@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * kept.h - removed inodes that this node keeps for its kernel.
+ *
+ * The kernel may use an inode from the reply that names it until FORGET: through a descriptor, a
+ * working directory or a bind mount, or between two requests of one path walk. So when an inode
+ * leaves the tree while it is open or known to the kernel (mount_is_open()), the store keeps it as
+ * an orphan, and it is released when it is neither.
+ *
+ * The kernel forgets an inode only when no cached name leads to it, and it does not know that
+ * another node has removed the name. So a second after the removal its names are invalidated, which
+ * frees the space of a file that is not in use. Directories take no space, and keep their names.
+ *
+ * Thread: the loop's, except mount_is_open().
+ */
+#ifndef RAFTFS_FUSE_KEPT_H
+#define RAFTFS_FUSE_KEPT_H
+
+#include <stdint.h>
+
+struct mount;
+
+/* The kernel has been given a name of the inode. */
+void kept_named(struct mount *m, uint64_t ino);
+
+/* The inode was closed or forgotten. For a nodeid in a snapshot: it was closed. */
+void kept_unused(struct mount *m, uint64_t ino);
+
+/* At the end, when every handle is closed. */
+void kept_release_all(struct mount *m);
+
+#endif

@@ -1,0 +1,430 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/file/rewrite.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <string.h>
+
+#include "base/level.h"
+#include "base/memory.h"
+#include "fuse/file/ending.h"
+#include "fuse/file/handle.h"
+#include "fuse/file/holder.h"
+#include "fuse/file/readers.h"
+
+/* Time is counted in ticks, so that a daemon that was stopped or starved blames no writer. */
+enum { TICK_MS = 50, IDLE_MS = 250, LONGEST_MS = 2000 };
+
+/* The store has ended a rewrite: on its way to the loop. */
+struct news {
+    struct inbox_item item;
+    struct mount *mount;
+    struct store_rewrite_end end;
+};
+
+#define for_each_rewriter(h, inode) \
+    for (struct handle *h = LIST_FIRST(&(inode)->rewriters); h; h = LIST_NEXT(h, rewriter.of_inode))
+
+bool rewrite_by_flags(int flags, bool created)
+{
+    bool exclusive = created && (flags & O_EXCL) && (flags & O_ACCMODE) == O_WRONLY;
+    return !(flags & O_APPEND) && ((flags & O_TRUNC) || exclusive);
+}
+
+bool rewrite_is_enabled(const struct mount *m)
+{
+    return store_level(m->store) >= LEVEL_REWRITES;
+}
+
+/* ---- This node's turn ---- */
+
+static void on_tick(struct timer *timer);
+
+static void take_turn(struct handle *handle)
+{
+    struct mount *m = handle->mount;
+    struct rewriter *w = &handle->rewriter;
+    w->idle_ms = w->age_ms = w->leaderless_ms = 0;
+    if (w->has_turn)
+        return;
+    w->has_turn = true;
+    LIST_INSERT_HEAD(&handle->inode->rewriters, handle, rewriter.of_inode);
+    LIST_INSERT_HEAD(&m->rewriters, handle, rewriter.of_mount);
+    w->tick.expired = on_tick;
+    timer_start(&m->timers, &w->tick, TIMER_50_MS);
+}
+
+/* The claim ends when no value is being written under it. */
+static void end_unused_claim(struct inode *inode)
+{
+    for_each_rewriter(h, inode) if (h->rewriter.has_claim || h->rewriter.claiming) return;
+    if (inode->orphan_marked)
+        store_orphan_mark(inode->mount->store, inode->link.key, false);
+    inode->orphan_marked = false;
+    if (!inode->claimed)
+        return;
+    inode->claimed = inode->marked = false;
+    inode->whole_version = inode->rewritten_version;
+    ending_begin(inode);
+    readers_wake(inode);
+}
+
+static void pass_turn(struct inode *inode)
+{
+    struct waiter *next = TAILQ_FIRST(&inode->openers);
+    if (inode->mount->leaving) {
+        waiters_resume(&inode->openers, 0);
+    } else if (next && LIST_EMPTY(&inode->rewriters)) {
+        rewrite_begin(map_entry(next, struct request, waiter)->handle);
+        waiter_resume(next, 0);
+    }
+}
+
+static void give_up_turn(struct handle *handle)
+{
+    struct rewriter *w = &handle->rewriter;
+    if (!w->has_turn)
+        return;
+    w->has_turn = w->has_claim = w->displaced = false;
+    LIST_REMOVE(handle, rewriter.of_inode);
+    LIST_REMOVE(handle, rewriter.of_mount);
+    timer_stop(&w->tick);
+    end_unused_claim(handle->inode);
+    pass_turn(handle->inode);
+}
+
+void rewrite_begin(struct handle *handle)
+{
+    handle->rewriter.is_rewrite = true;
+    handle->rewriter.thread = handle->opener;
+    if (rewrite_is_enabled(handle->mount))
+        take_turn(handle);
+}
+
+bool rewrite_hold_open(struct request *r, request_fn *again)
+{
+    struct inode *inode = r->handle->inode;
+    if (r->handle->rewriter.is_rewrite)
+        return false;
+    if (!LIST_EMPTY(&inode->rewriters) && !r->mount->leaving) {
+        if (holder_ask(r, inode, again))
+            return true;
+        if (r->holder == HOLDER_NO) {
+            r->queued = true;
+            request_park(r, &inode->openers, again);
+            return true;
+        }
+    }
+    rewrite_begin(r->handle);
+    return false;
+}
+
+void rewrite_move(struct handle *handle, uint64_t ino)
+{
+    bool had_turn = handle->rewriter.has_turn;
+    give_up_turn(handle);
+    handle_move(handle, ino);
+    handle->rewriter.turns = handle->inode->turns - 1; /* a turn may have been missed: ask again */
+    if (had_turn)
+        take_turn(handle);
+}
+
+/* ---- Ending ---- */
+
+static void drop_copy(struct rewriter *w)
+{
+    memory_free(w->copy);
+    w->copy = NULL;
+    w->copy_bytes = w->copy_capacity = 0;
+}
+
+void rewrite_end(struct handle *handle)
+{
+    handle->rewriter.is_rewrite = false;
+    drop_copy(&handle->rewriter);
+    if (!handle->rewriter.claiming) /* else its result does that */
+        give_up_turn(handle);
+}
+
+void rewrite_end_all(struct mount *m)
+{
+    struct handle *next;
+    for (struct handle *h = LIST_FIRST(&m->rewriters); h; h = next) {
+        next = LIST_NEXT(h, rewriter.of_mount);
+        rewrite_end(h);
+    }
+}
+
+static bool is_idle(struct handle *handle)
+{
+    struct rewriter *w = &handle->rewriter;
+    const struct request_activity *now = request_activity_of(handle->mount, w->thread);
+    bool idle = now->outstanding == 0 && now->finished == w->activity;
+    w->activity = now->finished;
+    return idle;
+}
+
+/* Without a leader it does not age; but then it must not keep this node's openers for ever. */
+static bool is_ageing(struct handle *handle)
+{
+    const struct backend *backend = handle->mount->backend;
+    struct rewriter *w = &handle->rewriter;
+    if (backend->has_leader(backend->ctx))
+        return true;
+    w->leaderless_ms += TICK_MS;
+    return w->leaderless_ms > backend->timeout_ms;
+}
+
+static void on_tick(struct timer *timer)
+{
+    struct handle *handle = map_entry(timer, struct handle, rewriter.tick);
+    struct mount *m = handle->mount;
+    struct rewriter *w = &handle->rewriter;
+    timer_start(&m->timers, &w->tick, TIMER_50_MS);
+    if (w->claiming || !handle->opened || !TAILQ_EMPTY(&handle->inode->claims))
+        return;
+    w->idle_ms = is_idle(handle) ? w->idle_ms + TICK_MS : 0;
+    w->age_ms += is_ageing(handle) ? TICK_MS : 0;
+    if (w->idle_ms < IDLE_MS && w->age_ms < LONGEST_MS && !m->leaving)
+        return;
+    m->tally.rewrite_timeouts += w->has_claim || w->displaced;
+    if (w->written)
+        rewrite_end(handle);
+    else
+        give_up_turn(handle);
+}
+
+/* ---- Claims ---- */
+
+static void claim(struct handle *handle, struct command *command, bool displaces)
+{
+    struct rewriter *w = &handle->rewriter;
+    if (!w->has_turn)
+        take_turn(handle);
+    w->claiming++;
+    w->turns = handle->inode->turns;
+    w->displaces = displaces;
+    command->claim = ++handle->mount->claim_counter;
+}
+
+void rewrite_mark_orphan(struct handle *handle)
+{
+    handle->inode->orphan_marked = true;
+    store_orphan_mark(handle->mount->store, handle_ino(handle), true);
+}
+
+/* One thread with two descriptors does not race itself: it gets what a local disk would give. */
+static void displace_others(struct handle *handle)
+{
+    pid_t thread = handle->rewriter.thread;
+    for_each_rewriter(h, handle->inode)
+    {
+        struct rewriter *w = &h->rewriter;
+        w->displaced = h != handle && w->written && (w->thread != thread || !thread);
+        w->has_claim = h == handle;
+    }
+}
+
+static bool has_other_value(const struct handle *handle)
+{
+    for_each_rewriter(h,
+                      handle->inode) if (h != handle && h->rewriter.written &&
+                                         h->rewriter.thread != handle->rewriter.thread) return true;
+    return false;
+}
+
+static void note_claimed(struct handle *handle, int status, const struct store_result *result)
+{
+    struct inode *inode = handle->inode;
+    struct rewriter *w = &handle->rewriter;
+    bool granted = status == 0 && result;
+    assert(w->claiming && w->has_turn);
+    w->claiming--;
+    if (granted || status == REWRITES_QUEUED || status == -ETIMEDOUT || status == -EINTR)
+        inode->claimed = w->has_claim = true;
+    if (granted && w->displaces)
+        displace_others(handle);
+    if (granted && !w->written)
+        take_turn(handle); /* its time starts afresh */
+    if (granted || status == REWRITES_QUEUED)
+        inode->marked = granted;
+    if (!w->is_rewrite && !w->claiming)
+        give_up_turn(handle);
+    end_unused_claim(inode);
+    readers_wake(inode); /* holders among them */
+}
+
+void rewrite_await_turn(struct handle *handle, struct waiter *waiter)
+{
+    struct inode *inode = handle->inode;
+    waiters_add(&inode->claims, waiter);
+    waiter_poll(waiter, &handle->mount->timers, TIMER_250_MS);
+    if (inode->turns != handle->rewriter.turns) /* announced before the result came */
+        waiter_resume(waiter, 0);
+}
+
+static void on_news(struct inbox_item *item)
+{
+    struct news *news = (struct news *)item;
+    struct mount *m = news->mount;
+    const struct store_rewrite_end *end = &news->end;
+    if (inode_find(m, end->attr.ino)) {
+        struct inode *inode = inode_get(m, end->attr.ino);
+        readers_note_end(inode, end);
+        if (end->removed || end->next_session == m->backend->session(m->backend->ctx)) {
+            inode->turns++;
+            waiters_resume(&inode->claims, 0);
+        }
+        inode_put(inode);
+    }
+    buf_unref(end->value);
+    memory_free(news);
+}
+
+void mount_rewrite_ended(struct mount *m, const struct store_rewrite_end *end)
+{
+    if (!end->next_session && !end->removed && !mount_has_readers(m, end->attr.ino))
+        return;
+    struct news *news = memory_alloc(sizeof(*news));
+    *news = (struct news){.item.deliver = on_news, .mount = m, .end = *end};
+    buf_ref(end->value);
+    inbox_put(m->inbox, &news->item);
+}
+
+/* ---- Emptying ---- */
+
+void rewrite_note_base(struct handle *handle, uint64_t version)
+{
+    handle->rewriter.base_version = version;
+    handle->rewriter.base_plain_changes = handle->inode->plain_changes;
+    handle->rewriter.copy_lost = false;
+}
+
+/* A replayed result has the attributes of now, which may be those of another rewrite. */
+static void note_version(struct handle *handle, const struct store_result *result)
+{
+    if (result && !result->replayed && handle->rewriter.has_turn)
+        handle->inode->rewritten_version = result->attr.version;
+}
+
+void rewrite_empty(struct handle *handle, struct command *command)
+{
+    if (handle->rewriter.is_rewrite && rewrite_is_enabled(handle->mount))
+        claim(handle, command, false);
+}
+
+void rewrite_emptied(struct handle *handle, bool claimed, int status,
+                     const struct store_result *result)
+{
+    if (status == 0 && result) {
+        rewrite_note_base(handle, result->attr.version);
+        handle->rewriter.cut_another = has_other_value(handle);
+        note_version(handle, result);
+    }
+    if (claimed)
+        note_claimed(handle, status, result);
+}
+
+/* ---- Writing ---- */
+
+void rewrite_note_plain_change(struct mount *m, uint64_t ino, struct handle *handle)
+{
+    struct inode *inode = inode_find(m, ino);
+    if (inode)
+        inode->plain_changes++;
+    if (handle)
+        handle->rewriter.copy_lost = true;
+}
+
+static bool has_mark(const struct handle *handle)
+{
+    return handle->rewriter.has_claim && handle->inode->marked;
+}
+
+static bool may_replace(const struct handle *handle)
+{
+    const struct rewriter *w = &handle->rewriter;
+    return w->is_rewrite && !w->written && w->base_plain_changes == handle->inode->plain_changes;
+}
+
+bool rewrite_needs_barrier(const struct handle *handle)
+{
+    return may_replace(handle) && !handle->deferred && !has_mark(handle);
+}
+
+/* An unchanged file is emptied too, unless it is marked: another value may be on its way. */
+static bool replaces(const struct handle *handle)
+{
+    const struct inode *inode = handle->inode;
+    uint64_t base = handle->rewriter.base_version;
+    return may_replace(handle) && (handle->rewriter.cut_another || inode->emptied_version > base ||
+                                   (inode->changed_version <= base && !has_mark(handle)));
+}
+
+static void add_to_copy(struct rewriter *w, const struct command *write)
+{
+    uint64_t end = write->offset + write->data_bytes;
+    w->copy_lost = w->copy_lost || end > STORE_VALUE_BYTES;
+    if (w->copy_lost || end == 0)
+        return;
+    if (end > w->copy_capacity) {
+        w->copy_capacity = end > 2 * w->copy_capacity ? end : 2 * w->copy_capacity;
+        w->copy = memory_realloc(w->copy, w->copy_capacity);
+    }
+    if (write->offset > w->copy_bytes)
+        memset(w->copy + w->copy_bytes, 0, write->offset - w->copy_bytes);
+    memcpy(w->copy + write->offset, write->data, write->data_bytes);
+    w->copy_bytes = end > w->copy_bytes ? end : w->copy_bytes;
+}
+
+void rewrite_write(struct request *r, struct command *command)
+{
+    struct handle *handle = r->handle;
+    struct rewriter *w = &handle->rewriter;
+    if (command->flags & COMMAND_APPEND)
+        rewrite_end(handle); /* fcntl(2) has set O_APPEND */
+    if (!w->is_rewrite) {
+        rewrite_note_plain_change(r->mount, handle_ino(handle), NULL);
+        return;
+    }
+    if (command->op == COMMAND_WRITE && command->offset == 0 && replaces(handle))
+        command->flags |= COMMAND_TRUNCATE;
+    if (!rewrite_is_enabled(r->mount))
+        return;
+    w->thread = r->caller;
+    if (!w->written) {
+        w->copy_bytes = 0;
+        w->copy_lost = w->copy_lost && !(command->flags & COMMAND_TRUNCATE);
+    }
+    add_to_copy(w, command);
+    if (w->displaced && !w->copy_lost) {
+        command->flags |= COMMAND_TRUNCATE;
+        command->offset = 0;
+        command->data = w->copy;
+        command->data_bytes = (uint32_t)w->copy_bytes;
+    }
+    if (!w->written || w->displaced)
+        claim(handle, command, command->flags & COMMAND_TRUNCATE);
+}
+
+bool rewrite_written(struct handle *handle, bool claimed, int status,
+                     const struct store_result *result)
+{
+    struct rewriter *w = &handle->rewriter;
+    /* Displaced while it was in flight, it may have landed in the other value. */
+    bool again = status == 0 && !claimed && w->displaced && !w->copy_lost;
+    if (status == 0)
+        note_version(handle, result);
+    if (claimed)
+        note_claimed(handle, status, result);
+    if (status == 0) {
+        w->written = true;
+        w->displaced = again;
+        w->idle_ms = 0;
+    } else if (status != REWRITES_QUEUED && w->written) {
+        w->copy_lost = true;
+    }
+    if (status == 0 && (!w->has_turn || result->attr.size_bytes > STORE_VALUE_BYTES))
+        rewrite_end(handle);
+    return again && w->is_rewrite;
+}

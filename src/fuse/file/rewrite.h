@@ -1,0 +1,132 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * rewrite.h - a value is what a program writes between open and close.
+ *
+ * A *rewrite* is a handle without O_APPEND that was opened with O_TRUNC or O_WRONLY|O_CREAT|O_EXCL,
+ * or truncated to 0 before its first write. Each of its writes is a command of its own, but readers
+ * (readers.h) and other rewrites wait until it ends. Rewrites take turns at two levels:
+ *
+ *     this node's turn     is taken in OPEN, which waits in a queue. A later request could not: it
+ *                          holds the inode's lock, which the running rewrite needs
+ *     the cluster's turn   is taken by the *claim* of the command that empties the file, and afresh
+ *                          by that of the first write (store/apply/rewrites.h). If the store queues
+ *                          the claim, the command is repeated when its turn comes
+ *
+ * A rewrite ends with its last close. It ends early at fsync, at a lock call and beyond
+ * STORE_VALUE_BYTES, and *by time*: when its writer has been idle for IDLE_MS, or after LONGEST_MS.
+ * The handle is an ordinary stream from then on, unless it has not written yet: then it only loses
+ * its turn, and takes it again with its first write.
+ *
+ * Two rules keep values from mixing where turns cannot:
+ *
+ * - *Replacing.* If a rewrite has emptied the file, lost its turn, and another has put a value
+ * there, its first write at offset 0 empties the file again. It does not if the others have only
+ * written parts, or if this node has: then the file is shared by ranges.
+ * - *Restoring.* A rewrite that cannot wait shares this node's turn: one that starts with
+ * ftruncate, with a late first write, or in a process that holds the running one. Its first write
+ * *displaces* the others. Each keeps a copy of what it has written, and its next write restores
+ * that. So the file always holds the start of one value, and the last writer's value stays.
+ *
+ * Before feature level 2 there are no turns, and only the first of these rules applies.
+ *
+ * Thread: the loop's.
+ */
+#ifndef RAFTFS_FUSE_REWRITE_H
+#define RAFTFS_FUSE_REWRITE_H
+
+#include <sys/queue.h>
+
+#include "fuse/request/request.h"
+
+/* A handle's part. */
+struct rewriter {
+    bool is_rewrite; /* and has not ended for good */
+    bool written;
+    bool has_turn;  /* this node's */
+    bool has_claim; /* the store's claim, granted or queued, is for this handle's value */
+    bool displaced;
+    LIST_ENTRY(handle) of_inode; /* with the turn */
+    LIST_ENTRY(handle) of_mount;
+
+    /* The claiming command that is in flight. */
+    uint32_t claiming;
+    uint32_t turns; /* the inode's, when it was sent */
+    bool displaces;
+
+    /* When the handle emptied the file. */
+    uint64_t base_version;
+    uint32_t base_plain_changes;
+    bool cut_another; /* which shares its turn, and goes on writing the rest of its value */
+
+    uint8_t *copy;
+    size_t copy_bytes;
+    size_t copy_capacity;
+    bool copy_lost; /* the value is not just what its writes say */
+
+    struct timer tick;
+    pid_t thread;      /* the writer */
+    uint32_t activity; /* of that thread, at the last tick */
+    uint32_t idle_ms;
+    uint32_t age_ms;
+    uint32_t leaderless_ms;
+};
+
+/* ---- Opening ---- */
+
+/* Whether a handle with these open(2) flags is a rewrite; `created`: by CREATE. */
+bool rewrite_by_flags(int flags, bool created);
+
+/* Whether the cluster's feature level has marks, so that readers wait. */
+bool rewrite_is_enabled(const struct mount *m);
+
+/* OPEN of a rewrite. True: it waits for this node's turn, and goes on at `again`. */
+bool rewrite_hold_open(struct request *r, request_fn *again);
+
+/* The handle is a rewrite from now on, and takes or shares this node's turn. */
+void rewrite_begin(struct handle *handle);
+
+/* The handle has emptied the file, or found it emptied by another, at this version. */
+void rewrite_note_base(struct handle *handle, uint64_t version);
+
+/* handle_move(), with the rewrite. */
+void rewrite_move(struct handle *handle, uint64_t ino);
+
+/* ---- Changing ---- */
+
+/* `command` empties or creates the handle's file. Adds a claim if the handle is a rewrite. */
+void rewrite_empty(struct handle *handle, struct command *command);
+
+/* Whether rewrite_write() must see all that other nodes have written. */
+bool rewrite_needs_barrier(const struct handle *handle);
+
+/* r->handle is about to write `command`, which may gain a claim, a truncation and earlier data. */
+void rewrite_write(struct request *r, struct command *command);
+
+/*
+ * Must follow rewrite_empty(), and rewrite_write(): what the command came to. `claimed`: it had a
+ * claim. After REWRITES_QUEUED, and after a write for
+ * which this returns true, the change is to be made again.
+ */
+void rewrite_emptied(struct handle *handle, bool claimed, int status,
+                     const struct store_result *result);
+bool rewrite_written(struct handle *handle, bool claimed, int status,
+                     const struct store_result *result);
+
+/* The handle's claiming command goes to an orphan instead, which only this node's readers see. */
+void rewrite_mark_orphan(struct handle *handle);
+
+/* After REWRITES_QUEUED: resumes `waiter` when it is time to try again, perhaps at once. */
+void rewrite_await_turn(struct handle *handle, struct waiter *waiter);
+
+/* This node changes the content other than by a rewrite's write. `handle` may be NULL. */
+void rewrite_note_plain_change(struct mount *m, uint64_t ino, struct handle *handle);
+
+/* ---- Ending ---- */
+
+/* The handle is closed, or an ordinary stream from now on. */
+void rewrite_end(struct handle *handle);
+
+/* The mount goes. */
+void rewrite_end_all(struct mount *m);
+
+#endif

@@ -1,0 +1,165 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/guard.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <semaphore.h>
+#include <signal.h>
+#include <spawn.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/mount.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "base/memory.h"
+#include "base/report.h"
+#include "base/thread.h"
+#include "fuse/mountpoint.h"
+
+struct guard {
+    pid_t shell;
+    int pipe; /* the write end */
+    pthread_t thread;
+    int status; /* whether the thread has a table of its own */
+    sem_t started;
+    sem_t stopped;
+};
+
+/* ---- The abort file ---- */
+
+/* A container rarely has fusectl mounted, but root can make an instance that is mounted nowhere. */
+static int open_fusectl(void)
+{
+    int root = -1, context = fsopen("fusectl", FSOPEN_CLOEXEC);
+    if (context >= 0 && fsconfig(context, FSCONFIG_CMD_CREATE, NULL, NULL, 0) == 0)
+        root = fsmount(context, FSMOUNT_CLOEXEC, 0);
+    if (context >= 0)
+        close(context);
+    return root >= 0 ? root : open("/sys/fs/fuse/connections", O_PATH | O_DIRECTORY | O_CLOEXEC);
+}
+
+/* The descriptor stays bound to this connection, though its number may be reused. */
+static int open_abort_file(const char *mountpoint)
+{
+    char path[32];
+    unsigned major, minor;
+    int status = mountpoint_device(mountpoint, &major, &minor);
+    if (status < 0)
+        return status;
+    int root = open_fusectl();
+    if (root < 0)
+        return -errno;
+    snprintf(path, sizeof(path), "%u/abort", major << 20 | minor); /* the kernel's own dev_t */
+    int fd = openat(root, path, O_WRONLY | O_CLOEXEC);
+    status = fd < 0 ? -errno : fd;
+    close(root);
+    return status;
+}
+
+/* ---- The shell ---- */
+
+static int spawn_shell(pid_t *shell, int input, int abort_file)
+{
+    /* It survives the signals that a terminal or a service manager sends to the whole group. */
+    char name[] = "fuse-guard", option[] = "-c", script[] = "trap '' HUP INT TERM; read _; echo 1";
+    char *argv[] = {name, option, script, NULL}, *environment[] = {NULL};
+    posix_spawn_file_actions_t actions;
+    posix_spawn_file_actions_init(&actions);
+    posix_spawn_file_actions_adddup2(&actions, input, STDIN_FILENO);
+    posix_spawn_file_actions_adddup2(&actions, abort_file, STDOUT_FILENO);
+    posix_spawn_file_actions_addopen(&actions, STDERR_FILENO, "/dev/null", O_WRONLY, 0);
+    posix_spawn_file_actions_addclosefrom_np(&actions, STDERR_FILENO + 1);
+    int status = posix_spawn(shell, "/bin/sh", &actions, NULL, argv, environment);
+    posix_spawn_file_actions_destroy(&actions);
+    return -status;
+}
+
+static int start_shell(struct guard *g, const char *mountpoint)
+{
+    int ends[2], abort_file = open_abort_file(mountpoint);
+    if (abort_file < 0)
+        return abort_file;
+    int status = pipe2(ends, O_CLOEXEC) < 0 ? -errno : 0;
+    if (status == 0) {
+        status = spawn_shell(&g->shell, ends[0], abort_file);
+        g->pipe = ends[1];
+        close(ends[0]);
+    }
+    close(abort_file);
+    return status;
+}
+
+static void end_shell(struct guard *g)
+{
+    kill(g->shell, SIGKILL);
+    while (waitpid(g->shell, NULL, 0) < 0 && errno == EINTR)
+        continue;
+}
+
+/* ---- The thread ---- */
+
+static void wait_for(sem_t *event)
+{
+    while (sem_wait(event) != 0)
+        continue; /* a signal */
+}
+
+static void *hold_pipe(void *arg)
+{
+    struct guard *g = arg;
+    unsigned kept = (unsigned)g->pipe;
+    g->status = close_range(kept + 1, ~0u, CLOSE_RANGE_UNSHARE) < 0 ? -errno : 0;
+    if (g->status == 0)
+        close_range(STDERR_FILENO + 1, kept - 1, 0);
+    sem_post(&g->started);
+    wait_for(&g->stopped);
+    return NULL;
+}
+
+static int start_thread(struct guard *g)
+{
+    sem_init(&g->started, 0, 0);
+    sem_init(&g->stopped, 0, 0);
+    thread_start(&g->thread, "guard", hold_pipe, g);
+    wait_for(&g->started);
+    return g->status;
+}
+
+/* ---- The whole ---- */
+
+void guard_stop(struct guard *g)
+{
+    if (!g)
+        return;
+    if (g->shell) {
+        end_shell(g);
+        sem_post(&g->stopped);
+        pthread_join(g->thread, NULL);
+        sem_destroy(&g->started);
+        sem_destroy(&g->stopped);
+    }
+    memory_free(g);
+}
+
+struct guard *guard_start(const char *mountpoint)
+{
+    struct guard *g = memory_zalloc(sizeof(*g));
+    g->pipe = -1;
+    int status = start_shell(g, mountpoint);
+    if (status == 0)
+        status = start_thread(g);
+    int shared_end = g->pipe;
+    if (status < 0) {
+        guard_stop(g); /* before the pipe closes, which would abort the connection */
+        g = NULL;
+        report_warn(
+            "cannot guard the FUSE connection of %s: %s. If this daemon is killed, programs "
+            "that use the mount may hang until `umount -f`. Mount fusectl on "
+            "/sys/fs/fuse/connections and restart",
+            mountpoint, strerror(-status));
+    }
+    if (shared_end >= 0)
+        close(shared_end);
+    return g;
+}

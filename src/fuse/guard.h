@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * guard.h - a process that aborts the FUSE connection when the daemon dies.
+ *
+ * An invalidation (cache/notify.h) can wait in the kernel, unkillably, for a lock that an
+ * unanswered request holds. If the daemon is killed just then, the notifier thread stays and keeps
+ * /dev/fuse open. So the kernel never fails that request, and neither the thread nor the caller
+ * ever ends. Nothing within the dying process can break this cycle.
+ *
+ * The guard is a shell that holds the connection's `abort` file of fusectl, and writes to it when a
+ * pipe closes. The pipe's other end belongs to a thread with a descriptor table of its own, because
+ * the blocked notifier keeps the shared table open.
+ *
+ * Thread: the one that opens and closes the mount.
+ */
+#ifndef RAFTFS_FUSE_GUARD_H
+#define RAFTFS_FUSE_GUARD_H
+
+struct guard;
+
+/* Once the mount is there. NULL, after a warning, if it cannot be guarded. */
+struct guard *guard_start(const char *mountpoint);
+
+/* Once the connection is closed. NULL is allowed. */
+void guard_stop(struct guard *guard);
+
+#endif

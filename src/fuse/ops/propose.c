@@ -1,0 +1,95 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/ops/propose.h"
+
+#include <errno.h>
+
+#include "fuse/file/ending.h"
+#include "fuse/file/rewrite.h"
+#include "fuse/inotify/answers.h"
+#include "fuse/request/caller.h"
+
+static void on_change(struct backend_change *change, int status, const struct store_result *result)
+{
+    struct request *r = map_entry(change, struct request, change);
+    r->mount->changing--;
+    r->wait = REQUEST_RUNS;
+    ending_arrive(r->ending, status);
+    if (status == 0)
+        status = result->status;
+    if (status == -EOWNERDEAD) {
+        held_locks_end(r->mount, r->lease);
+        status = r->lock.op ? status : -EIO;
+    }
+    r->changed(r, status, result);
+}
+
+static void send_unless_fenced(struct request *r)
+{
+    const struct backend *backend = r->mount->backend;
+    if (r->status < 0) {
+        buf_unref(r->change.command);
+        ending_arrive(r->ending, -EIO);
+        r->changed(r, -EIO, NULL);
+        return;
+    }
+    r->mount->changing++;
+    request_wait(r, REQUEST_CHANGES);
+    backend->change(backend->ctx, &r->change);
+}
+
+void propose(struct request *r, const struct command *command, request_changed_fn *changed)
+{
+    if (r->repeats) {
+        answers_change(r, command, changed);
+        return;
+    }
+    struct command leased = *command;
+    leased.lease = r->lease;
+    int refusal = command_refusal(command->op, store_level(r->mount->store));
+    r->claims = command->claim;
+    r->ending = ending_board(r->mount, &leased);
+    struct buf *encoded = refusal ? NULL : command_encode(&leased);
+    if (!encoded) {
+        ending_arrive(r->ending, -EINVAL);
+        changed(r, refusal ? refusal : -EINVAL, NULL);
+        return;
+    }
+    if (r->keep_sent) {
+        buf_unref(r->sent);
+        r->sent = buf_ref(encoded);
+    }
+    r->changed = changed;
+    r->change = (struct backend_change){.command = encoded, .done = on_change};
+    if (r->lock.op) /* it has passed the fence, and no UNLOCK may overtake it */
+        send_unless_fenced(r);
+    else
+        held_locks_fence(r, send_unless_fenced);
+}
+
+/* To the groups of all that the kernel has checked; it has just looked at them. */
+static void join_groups(struct request *r, const struct command *command,
+                        struct command_caller *caller)
+{
+    const uint64_t checked[] = {command->parent, command->new_parent, command->ino};
+    struct store_attr attr;
+    for (size_t i = 0; i < sizeof(checked) / sizeof(checked[0]); i++)
+        if (checked[i] && store_getattr(r->mount->store, checked[i], &attr) == 0)
+            caller_join(caller, attr.gid);
+}
+
+void propose_as_caller(struct request *r, struct command *command, request_changed_fn *changed)
+{
+    struct command_caller caller;
+    if (!caller_init(&caller, r->fuse))
+        join_groups(r, command, &caller);
+    command->caller = caller;
+    propose(r, command, changed);
+    caller_close(&caller);
+}
+
+void propose_later(struct request *r, request_fn *again)
+{
+    r->queued = true;
+    request_prepare_park(r, again);
+    rewrite_await_turn(r->handle, &r->waiter);
+}

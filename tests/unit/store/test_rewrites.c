@@ -1,0 +1,249 @@
+/* SPDX-License-Identifier: MIT */
+/* Claims, marks and ends of rewrites; and RENEW. */
+#include "harness.h"
+
+#include <stdlib.h>
+
+#include "base/level.h"
+#include "store/apply/expiry.h"
+
+enum { NODES = 4, STEPS = 3000 };
+
+static uint64_t sessions[NODES], seqs[NODES], file;
+
+static void open_session(int node, uint64_t boot)
+{
+    struct command open = {
+        .op = COMMAND_SESSION, .incarnation = INCARNATION + 1 + (uint64_t)node, .boot = boot};
+    assert_int_equal(apply_as_is(&open), 0);
+    sessions[node] = result.session;
+    seqs[node] = 0;
+}
+
+static int setup(void **state)
+{
+    if (harness_setup(state) || apply_config("members", LEVEL_REWRITES))
+        return -1;
+    for (int node = 0; node < NODES; node++)
+        open_session(node, 1);
+    do_put(STORE_ROOT_INO, "f", "old");
+    file = ino_of(STORE_ROOT_INO, "f");
+    return 0;
+}
+
+static int run(int node, struct command c)
+{
+    c.session = sessions[node];
+    c.seq = c.lowest_awaited = ++seqs[node];
+    return apply_as_is(&c);
+}
+
+static struct command first_write(uint64_t claim, const char *text)
+{
+    return (struct command){.op = COMMAND_WRITE,
+                            .flags = COMMAND_TRUNCATE,
+                            .claim = claim,
+                            .ino = file,
+                            .data = text,
+                            .data_bytes = (uint32_t)strlen(text)};
+}
+
+static void end(int node, uint64_t claim)
+{
+    struct command c = {
+        .op = COMMAND_END_REWRITE, .ino = file, .owner = sessions[node], .ended = claim};
+    assert_int_equal(apply(c), 0);
+}
+
+static bool is_marked(void)
+{
+    return attr_of(file).rewriting;
+}
+
+static int count_first(uint64_t since)
+{
+    struct store_claim found[NODES];
+    assert_int_equal(store_save(store), 0);
+    return store_find_overdue(store, since, found, NODES);
+}
+
+static void a_claim_marks_and_an_end_changes_nothing_else(void **state)
+{
+    (void)state;
+    assert_int_equal(run(0, first_write(1, "one")), 0);
+    struct store_attr marked = attr_of(file);
+    assert_true(marked.rewriting);
+    assert_int_equal(do_write(file, 3, "+", 1, COMMAND_APPEND), 0); /* needs no claim */
+    marked = attr_of(file);
+    harness_reopen();
+    assert_true(is_marked());
+    check_fingerprint();
+    end(0, 1);
+    struct store_attr ended = attr_of(file);
+    marked.rewriting = false;
+    assert_memory_equal(&ended, &marked, sizeof(ended));
+    assert_string_equal(content_of(file), "one+");
+    check_fingerprint();
+}
+
+static void an_end_that_rides_on_the_next_claim_gives_others_their_turn(void **state)
+{
+    (void)state;
+    struct command next = first_write(2, "again");
+    next.ends_ino = file;
+    next.ends_claim = 1;
+    assert_int_equal(run(0, first_write(1, "one")), 0);
+    assert_int_equal(run(1, first_write(1, "two")), REWRITES_QUEUED);
+    assert_int_equal(run(0, next), REWRITES_QUEUED);
+    assert_false(is_marked());
+    assert_string_equal(content_of(file), "one");
+    assert_int_equal(run(1, first_write(2, "two")), 0);
+}
+
+static void a_late_end_leaves_a_later_rewrite_alone(void **state)
+{
+    (void)state;
+    assert_int_equal(run(0, first_write(1, "one")), 0);
+    assert_int_equal(run(0, first_write(2, "two")), 0);
+    end(0, 1);
+    end(1, 2);
+    assert_true(is_marked());
+}
+
+static void a_command_that_fails_claims_nothing(void **state)
+{
+    (void)state;
+    struct command huge = first_write(1, "x");
+    huge.offset = STORE_MAX_FILE_BYTES;
+    assert_int_equal(run(0, huge), -EFBIG);
+    assert_false(is_marked());
+    assert_int_equal(count_first(INT64_MAX), 0);
+}
+
+static void a_claim_is_overdue_from_when_it_came_first(void **state)
+{
+    (void)state;
+    assert_int_equal(run(0, first_write(1, "one")), 0);
+    uint64_t granted = store_applied_index(store);
+    assert_int_equal(run(1, first_write(1, "two")), REWRITES_QUEUED);
+    assert_int_equal(count_first(granted - 1), 0);
+    assert_int_equal(count_first(granted + 1), 1);
+    end(0, 1);
+    assert_int_equal(count_first(granted + 1), 0);
+    assert_int_equal(count_first(granted + 2), 1);
+}
+
+static void a_removed_file_goes_when_its_rewrite_ends(void **state)
+{
+    (void)state;
+    struct command link = {
+        .op = COMMAND_LINK, .ino = file, .parent = STORE_ROOT_INO, .name = "g", .name_bytes = 1};
+    open_ino = file;
+    assert_int_equal(run(0, first_write(1, "one")), 0);
+    assert_int_equal(run(1, first_write(1, "two")), REWRITES_QUEUED);
+    assert_int_equal(do_unlink(STORE_ROOT_INO, "f", root_user), 0);
+    assert_int_equal(attr_of(file).nlink, 0);
+    assert_int_equal(apply(link), -ESTALE);
+    assert_int_equal(do_write(file, 3, "+", 1, 0), 0);
+    end(0, 1);
+    assert_true(store_is_orphan(store, file));
+    assert_string_equal(content_of(file), "one+");
+    assert_int_equal(run(1, first_write(2, "two")), -ESTALE);
+    end(1, 2);
+    assert_int_equal(count_first(INT64_MAX), 0);
+    check_fingerprint();
+}
+
+/* Random claims, ends and restarts, against a plain queue. */
+static void claims_are_served_in_order(void **state)
+{
+    (void)state;
+    int queue[NODES], count = 0;
+    bool marked = false;
+    unsigned seed = 1;
+    for (uint64_t step = 1; step <= STEPS; step++) {
+        int node = rand_r(&seed) % NODES, action = rand_r(&seed) % 10, at = 0;
+        while (at < count && queue[at] != node)
+            at++;
+        if (action < 6) {
+            queue[at] = node;
+            count += at == count;
+            assert_int_equal(run(node, first_write(step, "v")), at ? REWRITES_QUEUED : 0);
+            marked = marked || at == 0;
+        } else {
+            if (action == 9)
+                open_session(node, step + 1);
+            else
+                end(node, step);
+            marked = marked && at > 0;
+            count -= at < count;
+            memmove(queue + at, queue + at + 1,
+                    (size_t)(at < count ? count - at : 0) * sizeof(int));
+        }
+        assert_int_equal(is_marked(), marked);
+        if (step % 100 == 0)
+            check_fingerprint();
+    }
+}
+
+static void set_ttl(void)
+{
+    struct command ttl = {.op = COMMAND_SETXATTR,
+                          .ino = file,
+                          .attribute = EXPIRY_TTL,
+                          .attribute_bytes = strlen(EXPIRY_TTL),
+                          .data = "5s",
+                          .data_bytes = 2};
+    assert_int_equal(apply(ttl), 0);
+}
+
+static void expire(uint64_t changed)
+{
+    apply((struct command){.op = COMMAND_EXPIRE, .ino = file, .if_version = changed});
+}
+
+static void renewing_restarts_the_ttl_and_an_end_does_not(void **state)
+{
+    (void)state;
+    set_ttl();
+    uint64_t changed = store_applied_index(store);
+    assert_int_equal(apply((struct command){.op = COMMAND_RENEW, .ino = file}), 0);
+    expire(changed);
+    assert_int_equal(ino_of(STORE_ROOT_INO, "f"), file);
+    assert_int_equal(run(0, first_write(1, "one")), 0);
+    changed = store_applied_index(store);
+    end(0, 1);
+    expire(changed);
+    assert_int_equal(ino_of(STORE_ROOT_INO, "f"), 0);
+    assert_int_equal(apply((struct command){.op = COMMAND_RENEW, .ino = file}), -ESTALE);
+}
+
+static void a_file_that_has_expired_can_be_read_but_not_written(void **state)
+{
+    (void)state;
+    struct store_attr attr;
+    struct command empty = {.op = COMMAND_SETATTR, .ino = file, .set = COMMAND_SET_SIZE};
+    open_ino = file;
+    set_ttl();
+    expire(store_applied_index(store));
+    assert_int_equal(store_orphan_write(store, file, 0, false, "x", 1, &attr), -ESTALE);
+    assert_int_equal(store_orphan_setattr(store, &empty, &attr), -ESTALE);
+    assert_string_equal(content_of(file), "old");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+#define T(name) cmocka_unit_test_setup_teardown(name, setup, harness_teardown)
+        T(a_claim_marks_and_an_end_changes_nothing_else),
+        T(an_end_that_rides_on_the_next_claim_gives_others_their_turn),
+        T(a_late_end_leaves_a_later_rewrite_alone),
+        T(a_command_that_fails_claims_nothing),
+        T(a_claim_is_overdue_from_when_it_came_first),
+        T(a_removed_file_goes_when_its_rewrite_ends),
+        T(claims_are_served_in_order),
+        T(renewing_restarts_the_ttl_and_an_end_does_not),
+        T(a_file_that_has_expired_can_be_read_but_not_written),
+    };
+    return cmocka_run_group_tests_name("rewrites", tests, NULL, NULL);
+}
