@@ -222,6 +222,7 @@ static void displace_others(struct handle *handle)
         struct rewriter *w = &h->rewriter;
         w->displaced = h != handle && w->written && (w->thread != thread || !thread);
         w->has_claim = h == handle;
+        w->meets_value = true;
     }
 }
 
@@ -318,7 +319,7 @@ void rewrite_emptied(struct handle *handle, bool claimed, int status,
 {
     if (status == 0 && result) {
         rewrite_note_base(handle, result->attr.version);
-        handle->rewriter.cut_another = has_other_value(handle);
+        handle->rewriter.meets_value = has_other_value(handle);
         note_version(handle, result);
     }
     if (claimed)
@@ -357,7 +358,7 @@ static bool replaces(const struct handle *handle)
 {
     const struct inode *inode = handle->inode;
     uint64_t base = handle->rewriter.base_version;
-    return may_replace(handle) && (handle->rewriter.cut_another || inode->emptied_version > base ||
+    return may_replace(handle) && (handle->rewriter.meets_value || inode->emptied_version > base ||
                                    (inode->changed_version <= base && !has_mark(handle)));
 }
 
@@ -403,8 +404,9 @@ void rewrite_write(struct request *r, struct command *command)
         command->data = w->copy;
         command->data_bytes = (uint32_t)w->copy_bytes;
     }
+    bool into_empty = command->offset == 0 && handle->inode->changed_version <= w->base_version;
     if (!w->written || w->displaced)
-        claim(handle, command, command->flags & COMMAND_TRUNCATE);
+        claim(handle, command, (command->flags & COMMAND_TRUNCATE) || into_empty);
 }
 
 bool rewrite_written(struct handle *handle, bool claimed, int status,

@@ -261,8 +261,7 @@ static void a_holder_sees_its_own_rewrite(void **state)
 {
     NEEDS_MOUNT(s);
     prepare(s);
-    assert_int_equal(
-        solo_bash(s, "{ cat f; printf a >&3; cat f; printf b$(<f) >&3; } 3> f"), 0);
+    assert_int_equal(solo_bash(s, "{ cat f; printf a >&3; cat f; printf b$(<f) >&3; } 3> f"), 0);
     assert_string_equal(s->out, "a");
     expect_at_rest(s, "aba");
 }
@@ -358,6 +357,11 @@ static void rewrites_that_cannot_wait_do_not_mix(void **state)
     assert_string_equal(solo_hear(reader), "a1 a2 a3");
     ask(b, "write(f, b'B'), close(f)");
     expect_at_rest(s, "bB");
+    ask(a, "ftruncate(f := open('f', O_WRONLY), 0)"); /* both before either writes */
+    ask(b, "ftruncate(f := open('f', O_WRONLY), 0)");
+    ask(a, "write(f, b'a long value'), close(f)");
+    ask(b, "write(f, b'short'), close(f)");
+    expect_at_rest(s, "short");
     end(a);
     end(b);
     end(reader);
