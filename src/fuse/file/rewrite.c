@@ -22,8 +22,10 @@ struct news {
     struct store_rewrite_end end;
 };
 
-#define for_each_rewriter(h, inode) \
-    for (struct handle *h = LIST_FIRST(&(inode)->rewriters); h; h = LIST_NEXT(h, rewriter.of_inode))
+static struct handle *next_rewriter(const struct handle *handle)
+{
+    return LIST_NEXT(handle, rewriter.of_inode);
+}
 
 bool rewrite_by_flags(int flags, bool created)
 {
@@ -57,7 +59,9 @@ static void take_turn(struct handle *handle)
 /* The claim ends when no value is being written under it. */
 static void end_unused_claim(struct inode *inode)
 {
-    for_each_rewriter(h, inode) if (h->rewriter.has_claim || h->rewriter.claiming) return;
+    for (struct handle *h = LIST_FIRST(&inode->rewriters); h; h = next_rewriter(h))
+        if (h->rewriter.has_claim || h->rewriter.claiming)
+            return;
     if (inode->orphan_marked)
         store_orphan_mark(inode->mount->store, inode->link.key, false);
     inode->orphan_marked = false;
@@ -217,8 +221,7 @@ void rewrite_mark_orphan(struct handle *handle)
 static void displace_others(struct handle *handle)
 {
     pid_t thread = handle->rewriter.thread;
-    for_each_rewriter(h, handle->inode)
-    {
+    for (struct handle *h = LIST_FIRST(&handle->inode->rewriters); h; h = next_rewriter(h)) {
         struct rewriter *w = &h->rewriter;
         w->displaced = h != handle && w->written && (w->thread != thread || !thread);
         w->has_claim = h == handle;
