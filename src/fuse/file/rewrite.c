@@ -231,9 +231,9 @@ static void displace_others(struct handle *handle)
 
 static bool has_other_value(const struct handle *handle)
 {
-    for_each_rewriter(h,
-                      handle->inode) if (h != handle && h->rewriter.written &&
-                                         h->rewriter.thread != handle->rewriter.thread) return true;
+    for (struct handle *h = LIST_FIRST(&handle->inode->rewriters); h; h = next_rewriter(h))
+        if (h != handle && h->rewriter.written && h->rewriter.thread != handle->rewriter.thread)
+            return true;
     return false;
 }
 
