@@ -75,11 +75,18 @@ class Cluster:
 
 BESIDE_READERS = "write beside 16 readers"
 ECHO = "echo in a shell"
+ECHO_CAT = "echo, cat on a follower"
+ECHO_READ = "echo, read on a follower"
+
+# What a shell does after each echo; $2 is a follower's mount. `read` starts no process.
+AFTER_ECHO = {ECHO: ":", ECHO_CAT: 'cat "$2/key" >/dev/null', ECHO_READ: 'read -r v <"$2/key"; ((v == i))'}
 
 # Figure: operations, on the leader or a follower, further options.
 FIGURES: dict[str, tuple[str, int, bool, list[str]]] = {
     "write on the leader": ("put", 400, True, []),
     ECHO: ("put", 400, True, []),
+    ECHO_CAT: ("put", 200, True, []),
+    ECHO_READ: ("put", 400, True, []),
     "write of a new key": ("put", 400, True, ["--new"]),
     "write through a follower": ("put", 400, False, []),
     "read on a follower": ("get", 1000, False, []),
@@ -109,10 +116,12 @@ def bench(command: str, ops: int, options: list[str], mount: pathlib.Path) -> di
     return {"p50_us": result["p50_us"], "p99_us": result["p99_us"], "per_s": result["ops_per_s"]}
 
 
-def echo(ops: int, mount: pathlib.Path) -> dict[str, float]:
+def echo(ops: int, cluster: Cluster, then: str) -> dict[str, float]:
     """A shell that redirects closes the file twice, which a program does not."""
-    script = 'for ((i = 0; i <= $1; i++)); do echo $i >key; at+=(${EPOCHREALTIME/[.,]}); done; echo ${at[@]}'
-    told = subprocess.check_output(["bash", "-ec", script, "bash", str(ops)], cwd=mount)
+    script = ("for ((i = 0; i <= $1; i++)); do echo $i >key; " + then +
+              "; at+=(${EPOCHREALTIME/[.,]}); done; echo ${at[@]}")
+    told = subprocess.check_output(["bash", "-ec", script, "bash", str(ops), cluster.follower],
+                                   cwd=cluster.leader)
     took_us = sorted(b - a for a, b in itertools.pairwise(map(int, told.split())))
     return {"p50_us": took_us[ops // 2], "p99_us": took_us[ops * 99 // 100],
             "per_s": 1e6 / statistics.mean(took_us)}
@@ -123,7 +132,8 @@ def measure(cluster: Cluster, figure: str) -> dict[str, float]:
     target = cluster.leader if leads else cluster.follower
     before_s = cluster.cpu_s()
     with readers(target) if figure == BESIDE_READERS else contextlib.nullcontext():
-        result = echo(ops, target) if figure == ECHO else bench(command, ops, options, target)
+        result = (echo(ops, cluster, AFTER_ECHO[figure]) if figure in AFTER_ECHO
+                  else bench(command, ops, options, target))
     return {**result, "cpu_us": (cluster.cpu_s() - before_s) * 1e6 / ops}
 
 
