@@ -107,13 +107,14 @@ def write_unaligned(path, fill):
         os.close(fd)
 
 
-def commands_of(node, change):
-    """How many log entries it takes: the fewest of some tries, for others write to the log too."""
+def commands_of(reader, change):
+    """How many log entries a rewrite takes besides its end: the fewest of some tries."""
     counts = []
     for _ in range(10):
-        before = int(node.status()["last_index"])
+        before = int(reader.status()["applied_index"])
         change()
-        counts.append(int(node.status()["last_index"]) - before)
+        reader.read("key")  # waits for the end
+        counts.append(int(reader.status()["applied_index"]) - before - 1)
         if counts[-1] <= 1:
             break
     return min(counts)
@@ -123,7 +124,7 @@ def test_a_large_write_is_one_command(two):
     writer, = two.others(two.leader())
     reader = two.leader()
     path = writer.path("key")
-    assert commands_of(writer, lambda: write_unaligned(path, ord("0"))) == 1
+    assert commands_of(reader, lambda: write_unaligned(path, ord("0"))) == 1
     stop = threading.Event()
 
     def read():
