@@ -100,7 +100,8 @@ struct mount_stuck mount_stuck(struct mount *mount, uint64_t now_us);
 /* Whether the inode is open, or the kernel holds it (store_options.is_open). Any thread. */
 bool mount_is_open(struct mount *mount, uint64_t ino);
 
-/* store_options.has_readers and .rewrite_ended. Any thread. */
+/* store_options.has_descriptor, .has_readers and .rewrite_ended. Any thread. */
+bool mount_has_descriptor(struct mount *mount, uint64_t ino);
 bool mount_has_readers(struct mount *mount, uint64_t ino);
 void mount_rewrite_ended(struct mount *mount, const struct store_rewrite_end *end);
 

@@ -29,6 +29,13 @@ static bool is_open(void *ctx, uint64_t ino)
     return mount && mount_is_open(mount, ino);
 }
 
+static bool has_descriptor(void *ctx, uint64_t ino)
+{
+    struct node *n = ctx;
+    struct mount *mount = n->mount;
+    return mount && mount_has_descriptor(mount, ino);
+}
+
 static bool has_readers(void *ctx, uint64_t ino)
 {
     struct node *n = ctx;
@@ -82,6 +89,7 @@ static int open_store(struct node *n, bool create)
                                     .create = create,
                                     .ctx = n,
                                     .is_open = is_open,
+                                    .has_descriptor = has_descriptor,
                                     .has_readers = has_readers,
                                     .rewrite_ended = on_rewrite_ended,
                                     .on_damage = on_damaged_query,

@@ -96,6 +96,11 @@ struct store_options {
      * the answer was yes, store_orphan_release() must follow, when it is closed.
      */
     bool (*is_open)(void *ctx, uint64_t ino);
+    /*
+     * Whether a descriptor has it open, and not just the kernel's cache: only then is it worth the
+     * disk space that a large file takes while a snapshot is installed. NULL: as is_open.
+     */
+    bool (*has_descriptor)(void *ctx, uint64_t ino);
     /* A query or a snapshot has met damage (-EUCLEAN), on its thread; NULL: not called.
      */
     void (*on_damage)(void *ctx);

@@ -64,6 +64,12 @@ struct store {
     _Atomic(bool) shed;  /* content, to make room for that state (snapshot/shed.h) */
 };
 
+static inline bool store_has_descriptor(const struct store *s, uint64_t ino)
+{
+    return (s->options.has_descriptor ? s->options.has_descriptor
+                                      : s->options.is_open)(s->options.ctx, ino);
+}
+
 /* The state as queries see it from now on. */
 void store_publish(struct store *store, const struct store_state *state);
 

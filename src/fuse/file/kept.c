@@ -112,12 +112,17 @@ static void on_kept(struct inbox_item *item)
     kept_unused(m, ino); /* it may be by now */
 }
 
-bool mount_is_open(struct mount *m, uint64_t ino)
+bool mount_has_descriptor(struct mount *m, uint64_t ino)
 {
     pthread_mutex_lock(&m->open_lock);
     bool open = inode_find(m, ino);
     pthread_mutex_unlock(&m->open_lock);
-    if (!open && !notify_holds(m, ino))
+    return open;
+}
+
+bool mount_is_open(struct mount *m, uint64_t ino)
+{
+    if (!mount_has_descriptor(m, ino) && !notify_holds(m, ino))
         return false;
     struct kept *k = new_kept(m, ino);
     k->item.deliver = on_kept;

@@ -11,7 +11,7 @@
  * another node has removed the name. So a second after the removal its names are invalidated, which
  * frees the space of a file that is not in use. Directories take no space, and keep their names.
  *
- * Thread: the loop's, except mount_is_open().
+ * Thread: the loop's, except mount_is_open() and mount_has_descriptor().
  */
 #ifndef RAFTFS_FUSE_KEPT_H
 #define RAFTFS_FUSE_KEPT_H

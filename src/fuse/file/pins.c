@@ -119,8 +119,3 @@ bool pins_read(struct pins *pins, struct view *view, uint64_t offset, size_t byt
     memcpy(out, view->pin->data + offset, *got);
     return true;
 }
-
-bool pins_shows(const struct view *view, const struct store_attr *attr)
-{
-    return !view->active || view->version == attr->version;
-}

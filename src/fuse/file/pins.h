@@ -66,13 +66,10 @@ bool pins_look_at(struct pins *pins, struct view *view, struct process reader,
 
 /*
  * Serves a read from the view: bytes into `out`, their number in *got. False: the store is to be
- * asked, and its answer counts if pins_shows() it.
+ * asked, and if the view is still active, only its version will do.
  */
 bool pins_read(struct pins *pins, struct view *view, uint64_t offset, size_t bytes, void *out,
                size_t *got);
-
-/* Whether this is the view's version, or there is no view. */
-bool pins_shows(const struct view *view, const struct store_attr *attr);
 
 void pins_drop(struct pins *pins, struct view *view);
 

@@ -45,7 +45,7 @@ static struct process process_of(const struct request *r)
 static void reply_read(struct request *r)
 {
     revocation_check_read(r);
-    if (r->status == 0 && !pins_shows(&r->handle->view, &r->attr) && r->fi.lock_owner)
+    if (r->status == 0 && r->view_version && r->view_version != r->attr.version)
         r->status = -ESTALE;
     request_reply_data(r);
 }
@@ -109,12 +109,15 @@ static void read_start(struct request *r)
 
 static void read_content(struct request *r)
 {
+    struct view *view = &r->handle->view;
+    bool direct = r->fi.lock_owner != 0;
     r->out = memory_alloc(r->bytes ? r->bytes : 1);
-    if (r->fi.lock_owner &&
-        pins_read(&r->mount->pins, &r->handle->view, r->offset, r->bytes, r->out, &r->out_bytes))
+    if (direct && pins_read(&r->mount->pins, view, r->offset, r->bytes, r->out, &r->out_bytes)) {
         request_reply_data(r);
-    else
-        read_start(r);
+        return;
+    }
+    r->view_version = direct ? view->version : 0;
+    read_start(r);
 }
 
 static void read_special(fuse_req_t req, size_t bytes, off_t offset, struct handle *handle)

@@ -89,11 +89,12 @@ struct request {
     uint64_t writer;        /* store_writer()'s */
     char *out;              /* content, a listing or a target; freed with the request */
     size_t out_bytes;
-    bool forbidden;    /* the caller may not have come here */
-    bool dead_end;     /* the caller may go no further */
-    uint64_t stale;    /* revocation_take_stale()'s */
-    bool has_ttl;      /* the file that is opened */
-    struct buf *value; /* the content as of a rewrite's end (file/readers.h) */
+    bool forbidden;        /* the caller may not have come here */
+    bool dead_end;         /* the caller may go no further */
+    uint64_t stale;        /* revocation_take_stale()'s */
+    uint64_t view_version; /* the only one that a READ may return; 0: any (file/pins.h) */
+    bool has_ttl;          /* the file that is opened */
+    struct buf *value;     /* the content as of a rewrite's end (file/readers.h) */
     enum request_holder holder;
     struct caller_descriptor descriptor; /* that makes it one */
 

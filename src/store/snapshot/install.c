@@ -51,6 +51,8 @@ static void keep(struct install *in, uint64_t ino)
     if (!s->options.is_open(s->options.ctx, ino) || orphans_getattr(s->orphans, ino, &attr) ||
         !tree_read(&in->old, ino, &inode))
         return;
+    if (inode.attr.size_bytes > STORE_VALUE_BYTES && !store_has_descriptor(s, ino))
+        return;
     orphans_add_moved(s->orphans, &in->old, &inode, (int64_t)in->state.last_stamp);
     if (!s->options.is_open(s->options.ctx, ino)) /* closed meanwhile */
         orphans_release(s->orphans, ino);

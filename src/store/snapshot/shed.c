@@ -49,7 +49,7 @@ static int choose(struct store *s, uint64_t wanted_bytes, struct choice *c)
     sql_bind_u64(&sql, files, 1, MOST_FILES);
     while (c->bytes < wanted_bytes && sql_step(&sql, files)) {
         uint64_t ino = sql_u64(files, 0);
-        if (s->options.is_open(s->options.ctx, ino))
+        if (store_has_descriptor(s, ino))
             continue;
         c->inos[c->count++] = ino;
         for (uint64_t n = 0, bytes; c->bytes < wanted_bytes && (bytes = find_row(&sql, ino, &n));

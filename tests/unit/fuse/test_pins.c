@@ -119,13 +119,11 @@ static void a_version_without_a_copy_is_never_mixed(void **state)
         assert_int_equal(look_at(&views[i], &attr, data), i < VIEWS);
     }
     assert_int_equal(pins.bytes, PINS_MAX_BYTES);
-    struct store_attr same = attr_of(VIEWS + 2, 1, sizeof(data)), other = attr_of(VIEWS + 2, 2, 13);
     assert_false(pins_read(&pins, &views[VIEWS], 4, sizeof(out), out, &got));
-    assert_true(pins_shows(&views[VIEWS], &same));
-    assert_false(pins_shows(&views[VIEWS], &other));
+    assert_int_equal(views[VIEWS].version, 1); /* which the store's answer must have */
     for (int i = 0; i <= VIEWS; i++)
         pins_drop(&pins, &views[i]);
-    assert_true(pins_shows(&views[VIEWS], &other));
+    assert_int_equal(views[VIEWS].version, 0);
 }
 
 int main(void)
