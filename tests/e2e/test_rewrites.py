@@ -1,0 +1,169 @@
+# SPDX-License-Identifier: MIT
+"""A value is what a program writes between open and close.
+
+RAFTFS_REWRITES is the number of rewrites by each kind of writer (default 32; try 1000).
+"""
+import errno
+import os
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from cluster import PATIENCE_S, until_done
+from processes import iterations, processes
+
+REWRITES = int(os.environ.get("RAFTFS_REWRITES", "32"))
+MOST_PER_BATCH = 20  # by each of two writers
+
+
+def rewrite_timeouts(cluster):
+    return sum(int(line.split()[-1]) for node in cluster.nodes
+               for line in node.read(".raft/metrics").splitlines()
+               if line.startswith("raftfs_rewrite_timeouts_total"))
+
+
+def write_with_python(share, source):
+    lines = open(source).readlines()
+    for _ in iterations(share):
+        with open("key", "w") as f:
+            f.writelines(lines)
+
+
+def write_like_go(share, source):
+    """os.Create and io.Copy."""
+    value = open(source, "rb").read()
+    for _ in iterations(share):
+        fd = os.open("key", os.O_RDWR | os.O_CREAT | os.O_TRUNC)
+        for offset in range(0, len(value), 32768):
+            os.write(fd, value[offset:offset + 32768])
+        os.close(fd)
+
+
+def read_values(share, sources):
+    """The sizes of those that were not whole."""
+    values = [open(source, "rb").read() for source in sources]
+    wrong = []
+    for _ in iterations(share):
+        with open("key", "rb", buffering=0) as f:
+            value = b"".join(iter(lambda: f.read(65536), b""))
+        if value not in values:
+            wrong.append(len(value))
+    return wrong
+
+
+WRITERS = {
+    "bash": lambda group, node, *a: group.bash(node, a[0], 'v=$(<"$1"); echo "$v" > key', a[1]),
+    "cp": lambda group, node, *a: group.bash(node, a[0], 'cp "$1" key', a[1]),
+    "python": lambda group, node, *a: group.python(node, write_with_python, *a),
+    "O_RDWR": lambda group, node, *a: group.python(node, write_like_go, *a),
+}
+
+
+def run_batch(cluster, writer, writer_nodes, lines, share):
+    """The sizes of the values read that were not whole. Lines have 50 and 30 bytes."""
+    sources = [f"{cluster.top}/long", f"{cluster.top}/short"]
+    values = ["".join(f"{name}{i:0{width}}\n" for i in range(lines))
+              for name, width in (("a", 48), ("b", 28))]
+    for source, value in zip(sources, values):
+        with open(source, "w") as f:
+            f.write(value)
+    with processes(cluster, 2 * PATIENCE_S) as group:
+        cluster.nodes[0].write("key", values[0])
+        for node in cluster.nodes:
+            group.python(node, read_values, share, sources)
+        for node, source in zip(writer_nodes, sources):
+            WRITERS[writer](group, node, share, source)
+        wrong = [size for sizes in group.finish()[:len(cluster.nodes)] for size in sizes]
+        final = cluster.nodes[2].read("key")
+    return wrong + [len(final)] * (final not in values)
+
+
+@pytest.mark.parametrize("writer", WRITERS)
+def test_readers_get_whole_values_and_nobody_starves(cluster, writer):
+    cluster.start(3, ["-o", f"timeout={PATIENCE_S}"])
+    a, b, c = cluster.nodes
+    sizes = (2, 5, 25, 200) if writer == "bash" else (2, 200, 3000, 10000)
+    share = min(MOST_PER_BATCH, max(1, REWRITES // (2 * len(sizes))))
+    batches = max(len(sizes), -(-REWRITES // (2 * share)))
+    checked = 0
+    for batch in range(batches):
+        lines = sizes[batch % len(sizes)]
+        nodes = ((a, b), (c, c), (b, c))[batch % 3]
+        before = rewrite_timeouts(cluster)
+        wrong = run_batch(cluster, writer, nodes, lines, share)
+        # On a slow machine a rewrite may end by time; the contract then promises no whole value.
+        if rewrite_timeouts(cluster) == before:
+            assert not wrong, f"partial or mixed values of {lines} lines"
+            checked += 1
+    print(f"{checked} of {batches} batches had no rewrite that ended by time")
+    assert checked
+
+
+def write_lines_for_ever():
+    """Reports each line whose write has returned."""
+    fd = os.open("log", os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
+    try:
+        for i in range(10 ** 9):
+            os.write(fd, b"%d\n" % i)
+            print(i, flush=True)
+            time.sleep(0.01)
+    except OSError:
+        os._exit(0)
+
+
+def test_the_output_of_a_program_can_be_followed_and_survives_its_node(three):
+    node, other, _ = three.nodes
+    with processes(three) as group:
+        writer = group.python(node, write_lines_for_ever)
+        assert writer.stdout.readline() == "0\n"
+        tail = group.start(other, "tail", "-n", "+1", "-s", "0.05", "-f", "log")
+        for i in range(20):
+            assert tail.stdout.readline() == f"{i}\n"
+        assert writer.poll() is None
+        other.wait("the metric's growth", lambda _: rewrite_timeouts(three) > 0)
+        node.kill()
+        returned = "0\n" + writer.stdout.read()
+        assert until_done(lambda: other.read("log")).startswith(returned)
+
+
+def append_lines(share):
+    fd = os.open("log", os.O_WRONLY | os.O_APPEND)
+    for i in iterations(share):
+        os.write(fd, b"line %d\n" % i)
+
+
+def test_a_log_is_emptied_beside_an_appender(three):
+    a, b, _ = three.nodes
+    a.write("log", "")
+    with processes(three) as group:
+        group.python(b, append_lines, 1)
+        group.wait_done()
+        for attempt in range(20):
+            done = a.shell("echo before >> log && : > log && cat log")
+            assert done.returncode == 0 and "before" not in done.stdout, attempt
+        group.stop()
+
+
+def test_a_slow_writer_that_opened_within_the_ttl_keeps_the_key(three):
+    a, b, _ = three.nodes
+    ttl_s = 3
+
+    def overwrite_late(number):
+        """Expiry is checked once a second, so the keys are spread over a second."""
+        key = f"key{number}"
+        time.sleep(number / 8)
+        a.write(key, "old")
+        os.setxattr(a.path(key), "user.raftfs.ttl", b"%ds" % ttl_s)
+        time.sleep(ttl_s - 0.1)
+        start = time.monotonic()
+        done = a.shell(f"{{ sleep 1.2; echo new; }} > {key}")
+        try:
+            value = b.read(key)
+        except OSError as e:
+            value = errno.errorcode[e.errno]
+        if time.monotonic() - start < ttl_s:  # otherwise it may have expired anew
+            assert (done.stderr, value) == ("", "new\n")
+
+    with ThreadPoolExecutor(8) as pool:
+        list(pool.map(overwrite_late, range(8)))

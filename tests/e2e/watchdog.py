@@ -1,0 +1,91 @@
+# SPDX-License-Identifier: MIT
+"""watchdog.py - turns a request that never returns into a failure, and cleans up after it.
+
+A process that waits for a FUSE reply cannot be killed. Aborting the mount's connection in fusectl
+fails its request instead. Only connections that are mounted on the cluster's mount points are
+aborted.
+"""
+import contextlib
+import glob
+import os
+import subprocess
+import tempfile
+import threading
+from collections.abc import Iterator
+
+from cluster import Cluster
+
+FUSECTL = "/sys/fs/fuse/connections"
+
+
+class Hang(AssertionError):
+    pass
+
+
+def connections(cluster: Cluster) -> dict[str, str]:
+    """Connection numbers by mount point. Sends no request to the mounts."""
+    points = {node.mount for node in cluster.nodes}
+    with open("/proc/self/mountinfo") as f:
+        mounts = [line.split() for line in f]
+    return {m[4]: m[2].partition(":")[2] for m in mounts
+            if m[4] in points and m[m.index("-") + 1].startswith("fuse")}
+
+
+@contextlib.contextmanager
+def fusectl() -> Iterator[str]:
+    if os.path.ismount(FUSECTL):
+        yield FUSECTL
+        return
+    path = tempfile.mkdtemp(prefix="raftfs-fusectl-")
+    try:
+        subprocess.run(["mount", "-t", "fusectl", "fusectl", path], check=True)
+        try:
+            yield path
+        finally:
+            subprocess.run(["umount", path], check=True)
+    finally:
+        os.rmdir(path)
+
+
+def blocked_threads(pid: int) -> list[str]:
+    """The kernel functions in which its threads sleep uninterruptibly."""
+    found = []
+    for task in glob.glob(f"/proc/{pid}/task/*"):
+        with contextlib.suppress(OSError), open(f"{task}/stat") as stat, open(f"{task}/wchan") as wchan:
+            if stat.read().rpartition(")")[2].split()[0] == "D":
+                found.append(wchan.read())
+    return found
+
+
+def abort_mounts(cluster: Cluster) -> list[str]:
+    """Returns what was stuck, one line for each mount and daemon."""
+    report = [f"{node.name}: threads in state D: {blocked}" for node in cluster.nodes
+              if (process := node.process) and (blocked := blocked_threads(process.pid))]
+    with fusectl() as top:
+        for point, number in connections(cluster).items():
+            with contextlib.suppress(FileNotFoundError):  # unmounted meanwhile
+                with open(f"{top}/{number}/waiting") as f:
+                    report.append(f"{os.path.basename(point)}: {f.read().strip()} requests unanswered")
+                with open(f"{top}/{number}/abort", "w") as f:
+                    f.write("1")
+    return report
+
+
+@contextlib.contextmanager
+def watchdog(cluster: Cluster, seconds: float, what: str) -> Iterator[None]:
+    """Raises Hang if the block takes longer; the cluster's mounts are then unusable."""
+    report: list[str] = []
+
+    def expire() -> None:
+        report.append(f"{what} did not return within {seconds:.0f} s")
+        report.extend(abort_mounts(cluster))
+
+    timer = threading.Timer(seconds, expire)
+    timer.start()
+    try:
+        yield
+    finally:
+        timer.cancel()
+        timer.join()
+        if report:
+            raise Hang("; ".join(report))
