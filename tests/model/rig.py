@@ -1,0 +1,89 @@
+# SPDX-License-Identifier: MIT
+"""rig.py - the system under test: three mounted nodes and a pool of worker processes."""
+import collections
+import contextlib
+import itertools
+import os
+import shutil
+import tempfile
+import time
+from collections.abc import Callable
+
+from cluster import Cluster, until_done
+from watchdog import abort_mounts, watchdog
+from workers import Worker
+
+NODES = 3
+
+
+class Rig:
+    def __init__(self, options: str, patience: float) -> None:
+        self.local = "consistency=local" in options
+        self.patience = patience
+        self.top = tempfile.mkdtemp(prefix="raftfs-model-")
+        self.cluster = Cluster(self.top)
+        self.pool: list[Worker] = []
+        self.numbers = itertools.count()
+        self.counts: collections.Counter[str] = collections.Counter()  # for the summary
+        try:
+            self.cluster.start(NODES, ["-o", options])
+        except BaseException:
+            self.discard()
+            raise
+
+    def workers(self, count: int) -> list[Worker]:
+        self.pool += [Worker() for _ in range(count - len(self.pool))]
+        return self.pool[:count]
+
+    def guard(self, what: str, extra: float = 0) -> contextlib.AbstractContextManager[None]:
+        """Every call on a mount is made under this."""
+        return watchdog(self.cluster, self.patience + extra, what)
+
+    def eventually(self, condition: Callable[[], bool]) -> bool:
+        """For what the contract promises only 'a moment later'. No event announces it."""
+        end = time.monotonic() + self.patience / 3
+        while not condition():
+            if time.monotonic() > end:
+                return False
+            time.sleep(0.005)
+        return True
+
+    def new_directory(self) -> list[str]:
+        """An empty directory, by its path on each node."""
+        name = f"run{next(self.numbers)}"
+        paths = [node.path(name) for node in self.cluster.nodes]
+        with self.guard("mkdir"):
+            until_done(lambda: os.makedirs(paths[0], exist_ok=True))
+            assert self.eventually(lambda: all(map(os.path.isdir, paths)))
+        return paths
+
+    def rewrite_timeouts(self) -> int:
+        """How many rewrites have ended by time, on all nodes together."""
+        total = 0
+        for node in self.cluster.nodes:
+            with open(node.path(".raft/metrics")) as f:
+                total += sum(int(line.split()[-1]) for line in f
+                             if line.startswith("raftfs_rewrite_timeouts_total"))
+        return total
+
+    def close(self) -> None:
+        """Fails unless the replicas are equal and every node exits cleanly."""
+        try:
+            with self.guard("stopping the cluster", self.patience):
+                self.cluster.wait_equal()
+                self.cluster.close()
+        finally:
+            self.discard()
+
+    def discard(self) -> None:
+        """Works in any state."""
+        abort_mounts(self.cluster)
+        for worker in self.pool:
+            worker.close()
+        for node in self.cluster.nodes:
+            if node.process:
+                node.process.kill()
+                node.process.wait()
+                node.process = None
+        self.cluster.close()
+        shutil.rmtree(self.top)

@@ -1,0 +1,128 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: MIT
+"""The model test: seeded workloads on three real mounts, checked against docs/consistency.md.
+
+Phases:
+  turns       processes take turns; each result is compared with a model and a local file system
+  concurrent  processes run at once; their histories are checked afterwards
+  faults      the same while nodes are killed and paused
+
+A request that does not return is a failure. Needs root and /dev/fuse. RAFTFS names the daemon.
+"""
+import argparse
+import collections
+import itertools
+import os
+import pathlib
+import random
+import signal
+import sys
+import time
+from collections.abc import Callable, Iterable
+
+sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
+
+import cluster  # noqa: E402
+import concurrent_phase  # noqa: E402
+import sequential_phase  # noqa: E402
+from rig import Rig  # noqa: E402
+
+# Without injected faults no error is allowed, so a slow machine must not cause a timeout.
+CALM = "timeout=60,lock_lease=60"
+PHASES: dict[str, tuple[Callable[[Rig, int], None], str]] = {
+    "turns": (sequential_phase.run_seed, CALM),
+    "concurrent": (concurrent_phase.run_seed, CALM),
+    "faults": (concurrent_phase.run_seed_with_faults, "timeout=2,lock_lease=3,snapshot=300"),
+}
+
+
+def parse_arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__,
+                                     formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--seed", type=int, help="the first seed (default: random)")
+    parser.add_argument("--count", type=int, default=1, help="seeds per phase (default: 1)")
+    parser.add_argument("--seconds", type=float, help="instead of --count: run for this long in all")
+    parser.add_argument("--phase", nargs="+", choices=PHASES, default=list(PHASES))
+    parser.add_argument("--workload", choices=sorted(set(concurrent_phase.WORKLOAD_NAMES)),
+                        help="in the concurrent phases, use only the seeds of this workload")
+    parser.add_argument("--local", action="store_true", help="mount with -o consistency=local")
+    parser.add_argument("--replay", type=argparse.FileType(), metavar="FILE",
+                        help="run a reproducer that the phase 'turns' has printed")
+    parser.add_argument("--keep-going", action="store_true", help="continue after a failure")
+    parser.add_argument("--patience", type=float, default=cluster.PATIENCE_S, metavar="SECONDS",
+                        help="when a request counts as hung (default: %(default)s)")
+    args = parser.parse_args()
+    if os.geteuid() != 0 or not os.path.exists("/dev/fuse"):
+        parser.error("mounting needs root and /dev/fuse")
+    if not os.access(cluster.RAFTFS, os.X_OK):
+        parser.error(f"{cluster.RAFTFS} is not executable; build it, or set RAFTFS to the daemon")
+    if args.count < 1 or (args.seconds is not None and args.seconds <= 0):
+        parser.error("--count and --seconds must be positive")
+    return args
+
+
+def run_phase(phase: str, seeds: Iterable[int], args: argparse.Namespace) -> int:
+    """Returns the number of failures. After each, the cluster is replaced."""
+    run_seed, options = PHASES[phase]
+    options += ",consistency=local" if args.local else ""
+    counts: collections.Counter[str] = collections.Counter()
+    rig = None
+    try:
+        for seed in seeds:
+            rig = rig or Rig(options, args.patience)
+            rig.counts = counts
+            counts["seeds"] += 1
+            try:
+                if args.replay:
+                    sequential_phase.replay(rig, args.replay.read())
+                else:
+                    run_seed(rig, seed)
+            except (AssertionError, OSError) as e:
+                counts["failed"] += 1
+                print(f"FAILED: --phase {phase} --seed {seed}{' --local' * args.local}\n  {e}")
+                for node in rig.cluster.nodes:
+                    if node.process and node.process.poll():
+                        print(f"  {node.name} exited:", *node.lines[-40:], sep="\n    ")
+                sys.stdout.flush()
+                rig.discard()
+                rig = None
+                if not args.keep_going:
+                    break
+    except BaseException:
+        if rig:
+            rig.discard()
+        raise
+    if rig:
+        rig.close()
+    print(f"{phase}: {', '.join(f'{n} {what}' for what, n in counts.items())}", flush=True)
+    return counts["failed"]
+
+
+def seeds_for(phase: str, first: int, args: argparse.Namespace) -> Iterable[int]:
+    names = concurrent_phase.WORKLOAD_NAMES
+    seeds = (seed for seed in itertools.count(first)
+             if phase == "turns" or args.workload in (None, names[seed % len(names)]))
+    if not args.seconds:
+        return itertools.islice(seeds, args.count)
+    end = time.monotonic() + args.seconds / len(args.phase)
+    return itertools.takewhile(lambda _: time.monotonic() < end, seeds)
+
+
+def main() -> int:
+    args = parse_arguments()
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # unmount on the way out
+    cluster.PATIENCE_S = 3 * args.patience  # the watchdog must expire first: it can clean up
+    if args.replay:
+        return run_phase("turns", [0], args)
+    first = random.randrange(10 ** 6) if args.seed is None else args.seed
+    print(f"first seed: {first}", flush=True)
+    failures = 0
+    for phase in args.phase:
+        failures += run_phase(phase, seeds_for(phase, first, args), args)
+        if failures and not args.keep_going:
+            break
+    return 1 if failures else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
