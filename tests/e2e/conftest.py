@@ -8,9 +8,9 @@ import tempfile
 
 import pytest
 
-from cluster import RAFTFS, SOAK_S, Cluster, Timeout
+from cluster import PATIENCE_S, RAFTFS, SOAK_S, Cluster, Timeout
 
-MOST_S = 300 + SOAK_S  # for one test: a hundred times of what most take
+MOST_S = 5 * PATIENCE_S + SOAK_S  # for one test: a hundred times of what most take
 
 
 def missing():

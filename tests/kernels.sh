@@ -1,0 +1,126 @@
+#!/usr/bin/env bash
+# SPDX-License-Identifier: MIT
+# kernels.sh [6.1] [6.12] [-- COMMAND...] - runs the file tests on Debian 12's kernels, under QEMU.
+#
+# FUSE's caching differs between kernel versions, and CI has only one. The guest sees this machine's
+# root directory read-only, under a writable overlay, so it runs the programs and the build that are
+# here. It has no network. Kernels are unpacked into build/kernels, and not installed.
+#
+# COMMAND runs in the top directory of the source; the default is the model test and the tests of
+# files. Environment:
+#   RAFTFS       the daemon (default: build/none/src/raftfs)
+#   MODEL_S      how long the model test runs (default: 300)
+#   QEMU_ACCEL   kvm is much faster, where it works (default: tcg)
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+declare -A metapackages=([6.1]=linux-image-amd64 [6.12]=linux-image-6.12-amd64)
+modules=(virtio_pci virtio_blk 9pnet_virtio 9p crc32c_generic ext4 overlay fuse)
+file_tests=(tests/e2e/test_{rewrites,coherence,hangs,open_files,reading,shells,posix,locks}.py)
+patience_s=300
+
+die() { echo "kernels.sh: $*" >&2; exit 2; }
+
+# unpack VERSION: leaves the newest kernel of that series in $root, and its name in $release.
+unpack() {
+    local package
+    package=$(apt-cache depends "${metapackages[$1]}" | awk '/Depends: linux-image/ { print $2 }') || true
+    [ -n "$package" ] || die "apt does not know ${metapackages[$1]}; run apt-get update on Debian 12"
+    release=${package#linux-image-}
+    root=$PWD/build/kernels/$release
+    [ ! -f "$root/lib/modules/$release/modules.dep" ] || return 0
+    mkdir -p "$root"
+    (cd "$root" && apt-get download -qq -o APT::Sandbox::User=root "$package")
+    dpkg-deb -x "$root/$package"_*.deb "$root"
+    rm "$root/$package"_*.deb
+    depmod -b "$root" "$release"
+}
+
+# make_initrd: of $release, in $work. Its init runs $job and prints the exit status.
+make_initrd() {
+    local tree=$work/initrd module number=100
+    rm -rf "$tree"
+    mkdir -p "$tree"/{bin,modules,dev,host,disk,new}
+    cp /bin/busybox "$tree/bin/"
+    while read -r module; do
+        number=$((number + 1))
+        xz -dcf "$module" >"$tree/modules/$number.ko"
+    done < <(modprobe -d "$root" -S "$release" --show-depends -a "${modules[@]}" |
+        awk '$1 == "insmod" && !seen[$2]++ { print $2 }')
+    printf '%s\n' "cd ${PWD@Q}" "export RAFTFS=${RAFTFS@Q} RAFTFS_PATIENCE_S=$patience_s" \
+        "export PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root TMPDIR=/var/tmp" "$job" >"$tree/job"
+    cat >"$tree/init" <<'INIT'
+#!/bin/busybox sh
+/bin/busybox --install -s /bin
+set -e
+mount -t devtmpfs dev /dev
+for module in /modules/*; do insmod "$module" 2>/dev/null || true; done # some need a CPU feature
+mount -t 9p -o ro,trans=virtio,version=9p2000.L,cache=loose,msize=512000 host /host
+mount -t ext4 /dev/vda /disk
+mkdir /disk/upper /disk/work && mkdir -m 1777 /disk/tmp
+mount -t overlay -o lowerdir=/host,upperdir=/disk/upper,workdir=/disk/work root /new
+mount --bind /disk/tmp /new/var/tmp
+mount -t proc proc /new/proc
+mount -t sysfs sys /new/sys
+mount -t devtmpfs dev /new/dev
+mount -t tmpfs run /new/run
+ln -s /proc/self/fd /new/dev/fd
+chmod 666 /new/dev/fuse
+ip link set lo up
+cp /job /bin/busybox /new/run/
+exec switch_root /new /bin/bash -c 'bash /run/job </dev/null 2>&1 | cat
+    echo "guest exit status: ${PIPESTATUS[0]}"; /run/busybox poweroff -f'
+INIT
+    chmod +x "$tree/init"
+    (cd "$tree" && find . | cpio --quiet -o -H newc) >"$work/initrd.cpio"
+}
+
+# boot LOG: succeeds if the job did.
+boot() {
+    rm -f "$work/disk"
+    truncate -s 8G "$work/disk"
+    mkfs.ext4 -q "$work/disk"
+    qemu-system-x86_64 -accel "${QEMU_ACCEL:-tcg}" -cpu max -smp 2 -m 3G -nodefaults -no-reboot \
+        -display none -serial stdio -nic none \
+        -kernel "$root/boot/vmlinuz-$release" -initrd "$work/initrd.cpio" \
+        -append "console=ttyS0 quiet panic=-1 mitigations=off" \
+        -drive "file=$work/disk,format=raw,if=virtio,cache=unsafe" \
+        -virtfs local,path=/,mount_tag=host,security_model=none,readonly=on,multidevs=remap \
+        </dev/null | tee "$1"
+    grep -q '^guest exit status: 0' "$1"
+}
+
+versions=()
+while [ $# -gt 0 ] && [ "$1" != -- ]; do
+    [ -n "${metapackages[$1]:-}" ] || die "usage: kernels.sh [6.1] [6.12] [-- COMMAND...]"
+    versions+=("$1")
+    shift
+done
+[ ${#versions[@]} -gt 0 ] || versions=(6.1 6.12)
+if [ $# -gt 1 ]; then
+    shift
+    job=${*@Q}
+else
+    job="status=0
+        /usr/bin/python3 tests/model/run.py --seconds ${MODEL_S:-300} --keep-going || status=1
+        /usr/bin/python3 -m pytest -q --tb=short ${file_tests[*]} || status=1
+        exit \$status"
+fi
+
+for package in qemu-system-x86 busybox-static cpio kmod xz-utils e2fsprogs; do
+    dpkg-query -W -f='${db:Status-Status}' "$package" 2>/dev/null | grep -qx installed ||
+        die "install this Debian package first: $package"
+done
+RAFTFS=$(realpath -m "${RAFTFS:-build/none/src/raftfs}")
+[ -x "$RAFTFS" ] || die "$RAFTFS is not executable; build it, or set RAFTFS to the daemon"
+
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+failed=()
+for version in "${versions[@]}"; do
+    unpack "$version"
+    echo "== Linux $release"
+    make_initrd
+    boot "build/kernels/$version.log" || failed+=("$version")
+done
+[ ${#failed[@]} = 0 ] || { echo "kernels.sh: failed on ${failed[*]}; see build/kernels/*.log" >&2; exit 1; }
