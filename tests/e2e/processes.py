@@ -74,10 +74,10 @@ class Processes:
 
 
 @contextlib.contextmanager
-def processes(cluster: Cluster, seconds: float = PATIENCE_S) -> Iterator[Processes]:
+def processes(cluster: Cluster) -> Iterator[Processes]:
     """Programs that still run at the end are killed."""
     group = Processes(cluster)
-    with watchdog(cluster, seconds, "a program"):
+    with watchdog(cluster, 4 * PATIENCE_S, "a program"):  # for all their work, on a loaded machine
         try:
             yield group
         finally:

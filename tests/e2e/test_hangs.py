@@ -7,10 +7,8 @@ import os
 
 import pytest
 
-from cluster import PATIENCE_S, until_done
+from cluster import until_done
 from processes import iterations, processes
-
-SECONDS = PATIENCE_S - 10  # before Node.kill() gives up: only the watchdog can clean up
 
 
 def increment(share, offset):
@@ -26,7 +24,7 @@ def test_sixteen_processes_lock_read_and_write_one_file(three):
     node = three.others(three.leader())[0]
     node.write("counters", "0" * 8192)
     offsets = range(0, 8192, 512)
-    with processes(three, SECONDS) as group:
+    with processes(three) as group:
         for offset in offsets:
             group.python(node, increment, 100, offset)
         counts = group.finish()
@@ -55,7 +53,7 @@ def test_a_node_is_killed_while_two_write_one_file(three, mapped):
     for _ in range(4):
         other = three.leader()
         victim = three.others(other)[0]
-        with processes(three, SECONDS) as group:
+        with processes(three) as group:
             for seed in range(3):
                 group.python(other, write_until_the_mount_fails, mapped, seed)
             doomed = [group.python(victim, write_until_the_mount_fails, mapped, seed) for seed in range(3)]

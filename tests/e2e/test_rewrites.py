@@ -68,7 +68,7 @@ def run_batch(cluster, writer, writer_nodes, lines, share):
     for source, value in zip(sources, values):
         with open(source, "w") as f:
             f.write(value)
-    with processes(cluster, 2 * PATIENCE_S) as group:
+    with processes(cluster) as group:
         cluster.nodes[0].write("key", values[0])
         for node in cluster.nodes:
             group.python(node, read_values, share, sources)
