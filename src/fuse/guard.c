@@ -111,7 +111,7 @@ static void *hold_pipe(void *arg)
     unsigned kept = (unsigned)g->pipe;
     g->status = close_range(kept + 1, ~0u, CLOSE_RANGE_UNSHARE) < 0 ? -errno : 0;
     if (g->status == 0)
-        close_range(STDERR_FILENO + 1, kept - 1, 0);
+        close_range(0, kept - 1, 0); /* a daemon in the background closes its output, too */
     sem_post(&g->started);
     wait_for(&g->stopped);
     return NULL;

@@ -82,6 +82,7 @@ static const struct fuse_lowlevel_ops operations = {
     .flock = op_flock,
     .read = op_read,
     .write = op_write,
+    .copy_file_range = op_copy_file_range,
     .mknod = op_mknod,
     .mkdir = op_mkdir,
     .symlink = op_symlink,

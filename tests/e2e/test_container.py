@@ -26,3 +26,21 @@ def test_the_host_sees_its_mount():
         contain -sys_admin -id node2 -addr 127.0.0.1:8002 -join 127.0.0.1:8001 -nomount
         until raftfsctl members | grep node2; do sleep 0.1; done
     """)
+
+
+def test_callers_outside_its_pid_namespace():
+    """They have no thread id there, and must be told apart all the same."""
+    run_on_machine("""
+        mkdir /mnt/raft
+        unshare --pid --fork --kill-child raftfs -f -id node1 -addr 127.0.0.1:8001 /mnt/raft &
+        until grep -qs 'feature_level: 2' /mnt/raft/.status; do sleep 0.1; done
+        cd /mnt/raft
+        seq 3 >v
+        { read -r a; (seq 11 15 >v); flock other true; read -r b; read -r c; } <v
+        [ "$a $b $c" = "1 2 3" ] || exit 1
+        sh -c 'echo out; echo error-long-long >&2; echo out2' >two 2>two
+        [ "$(cat two)" = "$(printf 'erroout2\\ng-long')" ] || exit 2
+        echo value >key
+        : >key
+        [ ! -s key ] || exit 3
+    """)

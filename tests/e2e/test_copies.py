@@ -37,7 +37,7 @@ def test_the_original_is_not_harmed(three, who, joins):
     copy = copy_of(original, three.top)
     original.restart()
     three.wait_whole()
-    original.write("k", "v")
+    os.mkdir(original.path("d"))  # one entry, which no end of a rewrite follows
     before = entries(original)
     copy.spawn(join=three.others(original)[0].address if joins else None)
     is_told(copy, original)
@@ -96,7 +96,7 @@ def test_members_refuse_what_cannot_see_its_original(cluster, damaged):
     copy = copy_of(original, cluster.top, spare.netns, spare.address)
     original.restart()
     cluster.wait_whole()
-    original.write("k", "v")
+    os.mkdir(original.path("d"))  # one entry, which no end of a rewrite follows
     before = entries(original)
     run("ip", "-n", spare.netns, "route", "add", "blackhole", original.address.split(":")[0])
     if damaged:

@@ -154,7 +154,7 @@ def test_a_slow_reader_holds_nobody_up(cluster):
     fd = os.open(node.path(".raft/events"), os.O_RDONLY)
     root = os.open(node.path(directory), os.O_RDONLY)
     for i in range(800):
-        os.close(os.open("f", os.O_WRONLY | os.O_CREAT | os.O_EXCL, dir_fd=root))
+        os.mknod("f", dir_fd=root)  # no rewrite, whose end would take an index
         os.unlink("f", dir_fd=root)
     os.close(root)
     os.mkdir(node.path("last"))

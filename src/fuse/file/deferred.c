@@ -348,7 +348,9 @@ bool deferred_hold(struct request *r, enum deferred_need need, uint64_t ino, req
         return false;
     if (need == DEFERRED_CONTENT && holder_ask(r, inode, again))
         return true;
-    if (need == DEFERRED_CONTENT && r->holder == HOLDER_YES)
+    /* The opener's other threads race with it like other processes: they must see no empty value.
+     */
+    if (need == DEFERRED_CONTENT && r->holder == HOLDER_YES && !r->sibling)
         need = DEFERRED_CHANGE;
     struct deferred *d = find_awaited(inode, need);
     if (!d)

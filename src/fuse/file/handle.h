@@ -5,7 +5,8 @@
  * A *handle* is one open(2), shared by all descriptors that were duplicated or inherited from it.
  * FUSE carries its address in fi->fh. It is counted on its inode (inode.h) before the store is
  * asked anything, so that the content outlives an unlink (kept.h). Every read(2) and write(2) comes
- * here, whatever the file's size and the open mode: only mappings use the kernel's page cache.
+ * here, whatever the file's size and the open mode: only mappings, sendfile(2) and splice(2) use
+ * the kernel's page cache.
  *
  *     OPEN, CREATE   A reader waits while another process rewrites the file (readers.h). A
  *                    rewriter waits for this node's other rewriters (rewrite.h). A truncation or
@@ -51,6 +52,7 @@ struct handle {
     LIST_ENTRY(handle) of_inode;
     bool opened;                  /* OPEN or CREATE is answered */
     bool flushed;                 /* one of its descriptors was closed */
+    bool copied;                  /* from, by copy_file_range(2) */
     struct view view;             /* pins.h */
     struct rewriter rewriter;     /* rewrite.h */
     uint64_t lost;                /* its lock was: the file's nodeid; or 0 (held_locks.h) */

@@ -2,6 +2,7 @@
 #include "fuse/file/holder.h"
 
 #include <errno.h>
+#include <linux/fuse.h>
 #include <unistd.h>
 
 #include "fuse/file/handle.h"
@@ -41,6 +42,9 @@ static int holder_query(struct request *r)
     if (!r->may_wait)
         return -EAGAIN;
     r->holder = to_holder(caller_has_descriptor(r->caller, &r->descriptor), r->holder);
+    r->sibling = r->holder == HOLDER_YES && r->opener != r->caller &&
+                 process_is_same(&(struct process){.thread = r->caller},
+                                 &(struct process){.thread = r->opener});
     return 0;
 }
 
@@ -54,7 +58,10 @@ bool holder_ask(struct request *r, const struct inode *inode, request_fn *again)
         if (!is_held(h))
             continue;
         bool own = r->caller && h->opener == r->caller;
-        if (h == r->handle || (own && !h->flushed)) {
+        bool writer = r->fi.lock_owner && r->fi.lock_owner == h->rewriter.files;
+        /* An unknown caller's OPEN passes: its READ tells who it is. */
+        bool unknown = !r->caller && r->opcode == FUSE_OPEN && !(r->fi.flags & O_TRUNC);
+        if (h == r->handle || (own && !h->flushed) || (!r->caller && writer) || unknown) {
             r->holder = HOLDER_YES;
             return false;
         }
@@ -64,6 +71,7 @@ bool holder_ask(struct request *r, const struct inode *inode, request_fn *again)
     r->holder = opener ? HOLDER_YES : HOLDER_NO; /* unless /proc knows better */
     if (!held || !r->caller)
         return false;
+    r->opener = held->opener;
     r->descriptor = (struct caller_descriptor){.nodeid = held->nodeid,
                                                .flags = held->flags,
                                                .lookalikes = count_lookalikes(r, held),

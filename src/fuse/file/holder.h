@@ -6,7 +6,8 @@
  * own truncation, and never waits for its own rewrite: `{ echo a; cat f; } > f`. FUSE does not say
  * who has inherited or duplicated a descriptor, so this is read from /proc, off the loop. There a
  * descriptor is recognized by its inode and its open mode. Where /proc is closed to the daemon,
- * only the thread that opened the file counts.
+ * only the thread that opened the file counts; for callers in another PID namespace, only the
+ * process that wrote last.
  *
  * Thread: the loop's.
  */

@@ -163,7 +163,8 @@ static bool is_idle(struct handle *handle)
 {
     struct rewriter *w = &handle->rewriter;
     const struct request_activity *now = request_activity_of(handle->mount, w->thread);
-    bool idle = now->outstanding == 0 && now->finished == w->activity;
+    bool idle =
+        !w->writing && (!w->thread || (now->outstanding == 0 && now->finished == w->activity));
     w->activity = now->finished;
     return idle;
 }
@@ -217,13 +218,17 @@ void rewrite_mark_orphan(struct handle *handle)
     store_orphan_mark(handle->mount->store, handle_ino(handle), true);
 }
 
+static bool is_same_writer(const struct rewriter *a, const struct rewriter *b)
+{
+    return a->thread == b->thread && (a->thread || a->files == b->files);
+}
+
 /* One thread with two descriptors does not race itself: it gets what a local disk would give. */
 static void displace_others(struct handle *handle)
 {
-    pid_t thread = handle->rewriter.thread;
     for (struct handle *h = LIST_FIRST(&handle->inode->rewriters); h; h = next_rewriter(h)) {
         struct rewriter *w = &h->rewriter;
-        w->displaced = h != handle && w->written && (w->thread != thread || !thread);
+        w->displaced = h != handle && w->written && !is_same_writer(w, &handle->rewriter);
         w->has_claim = h == handle;
         w->meets_value = true;
     }
@@ -232,7 +237,7 @@ static void displace_others(struct handle *handle)
 static bool has_other_value(const struct handle *handle)
 {
     for (struct handle *h = LIST_FIRST(&handle->inode->rewriters); h; h = next_rewriter(h))
-        if (h != handle && h->rewriter.written && h->rewriter.thread != handle->rewriter.thread)
+        if (h != handle && h->rewriter.written && !is_same_writer(&h->rewriter, &handle->rewriter))
             return true;
     return false;
 }
@@ -396,6 +401,8 @@ void rewrite_write(struct request *r, struct command *command)
     if (!rewrite_is_enabled(r->mount))
         return;
     w->thread = r->caller;
+    w->files = r->fi.lock_owner;
+    w->writing = true;
     if (!w->written) {
         w->copy_bytes = 0;
         w->copy_lost = w->copy_lost && !(command->flags & COMMAND_TRUNCATE);
@@ -418,6 +425,7 @@ bool rewrite_written(struct handle *handle, bool claimed, int status,
     struct rewriter *w = &handle->rewriter;
     /* Displaced while it was in flight, it may have landed in the other value. */
     bool again = status == 0 && !claimed && w->displaced && !w->copy_lost;
+    w->writing = false;
     if (status == 0)
         note_version(handle, result);
     if (claimed)

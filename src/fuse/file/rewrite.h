@@ -64,7 +64,9 @@ struct rewriter {
     bool copy_lost; /* the value is not just what its writes say */
 
     struct timer tick;
-    pid_t thread;      /* the writer */
+    pid_t thread;   /* the writer */
+    uint64_t files; /* its descriptor table, which tells writers apart that have no thread id */
+    bool writing;
     uint32_t activity; /* of that thread, at the last tick */
     uint32_t idle_ms;
     uint32_t age_ms;

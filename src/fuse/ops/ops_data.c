@@ -9,6 +9,7 @@
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/fuse.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -42,12 +43,18 @@ static struct process process_of(const struct request *r)
     return (struct process){.thread = r->caller, .files = r->fi.lock_owner};
 }
 
+/* For mmap(2) or sendfile(2). */
+static bool is_for_page_cache(const struct request *r)
+{
+    return r->opcode == FUSE_READ && r->fi.lock_owner == 0;
+}
+
 static void reply_read(struct request *r)
 {
     revocation_check_read(r);
     if (r->status == 0 && r->view_version && r->view_version != r->attr.version)
         r->status = -ESTALE;
-    request_reply_data(r);
+    r->on_read(r);
 }
 
 static void read_start(struct request *r);
@@ -84,14 +91,13 @@ static void read_first(struct request *r)
     r->out_bytes = bytes < r->bytes ? bytes : r->bytes;
     if (r->value)
         memcpy(r->out, data, r->out_bytes);
-    request_reply_data(r);
+    r->on_read(r);
 }
 
-/* Without a lock owner it is the page cache that reads, for mmap(2) or sendfile(2). */
 static void read_start(struct request *r)
 {
     struct handle *handle = r->handle;
-    bool direct = r->fi.lock_owner != 0;
+    bool direct = !is_for_page_cache(r);
     r->ino = handle_ino(handle);
     if (!nodeid_is_local(r->nodeid) &&
         deferred_hold(r, direct ? DEFERRED_CONTENT : DEFERRED_ATTRIBUTES, r->ino, read_start))
@@ -110,10 +116,10 @@ static void read_start(struct request *r)
 static void read_content(struct request *r)
 {
     struct view *view = &r->handle->view;
-    bool direct = r->fi.lock_owner != 0;
+    bool direct = !is_for_page_cache(r);
     r->out = memory_alloc(r->bytes ? r->bytes : 1);
     if (direct && pins_read(&r->mount->pins, view, r->offset, r->bytes, r->out, &r->out_bytes)) {
-        request_reply_data(r);
+        r->on_read(r);
         return;
     }
     r->view_version = direct ? view->version : 0;
@@ -143,6 +149,7 @@ void op_read(fuse_req_t req, fuse_ino_t nodeid, size_t bytes, off_t offset,
     r->fi = *fi;
     r->bytes = bytes;
     r->offset = (uint64_t)offset;
+    r->on_read = request_reply_data;
     if (handle->events)
         event_file_read(r);
     else
@@ -273,6 +280,67 @@ void op_write(fuse_req_t req, fuse_ino_t nodeid, const char *data, size_t bytes,
         special_write(r);
     else
         write_start(r);
+}
+
+/* ---- COPY_FILE_RANGE ---- */
+
+/* The request is a WRITE from here on. */
+static void write_copy(struct request *r)
+{
+    readers_leave(r);
+    r->handle = r->target;
+    r->nodeid = r->target->nodeid;
+    r->offset = r->target_offset;
+    r->data = r->kept = r->out;
+    r->bytes = r->out_bytes;
+    r->out = NULL;
+    r->flags = fuse_req_ctx(r->fuse)->uid ? COMMAND_KILL_SUID : 0;
+    r->keep_sent = true;
+    if (r->bytes)
+        write_start(r);
+    else
+        request_reply_written(r);
+}
+
+/*
+ * The kernel limits a copy to the size that it last saw. If the file has changed since it was
+ * opened, a short first copy may be all that the program will get. EINVAL makes cp, cat and the
+ * libraries of Go and Rust use read(2) instead.
+ */
+static void copy_what_was_read(struct request *r)
+{
+    struct handle *source = r->handle;
+    bool cut_short = r->offset == 0 && source->view.active && source->view.size_bytes > r->bytes &&
+                     source->view.version != source->admission.version && !source->copied;
+    source->copied = true;
+    if (r->status < 0 || cut_short)
+        request_reply(r, r->status < 0 ? r->status : -EINVAL);
+    else
+        write_copy(r);
+}
+
+/*
+ * cp and cat copy so within a filesystem. What a view can serve is read as by READ, or it would not
+ * be a whole value. For all else EOPNOTSUPP makes the kernel copy through its page cache.
+ */
+void op_copy_file_range(fuse_req_t req, fuse_ino_t from, off_t from_offset,
+                        struct fuse_file_info *from_fi, fuse_ino_t to, off_t to_offset,
+                        struct fuse_file_info *to_fi, size_t bytes, int flags)
+{
+    struct handle *source = handle_of(from_fi);
+    bool ordinary = !nodeid_is_own(from) && !nodeid_is_own(to) && !flags;
+    if (!ordinary || handle_writes(source) || (from_offset > 0 && !source->view.active)) {
+        fuse_reply_err(req, EOPNOTSUPP);
+        return;
+    }
+    struct request *r = request_new(req, from);
+    r->handle = source;
+    r->offset = (uint64_t)from_offset;
+    r->bytes = bytes < COMMAND_DATA_BYTES ? bytes : COMMAND_DATA_BYTES;
+    r->target = handle_of(to_fi);
+    r->target_offset = (uint64_t)to_offset;
+    r->on_read = copy_what_was_read;
+    read_content(r);
 }
 
 /* ---- FALLOCATE, LSEEK ---- */

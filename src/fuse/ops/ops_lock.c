@@ -64,7 +64,12 @@ static void granted(struct request *r, const struct store_attr *attr)
     struct mount *m = r->mount;
     struct inode *inode = r->handle->inode;
     pins_drop(&m->pins, &r->handle->view);
-    pins_drop_all_of(&m->pins, (struct process){.thread = r->caller});
+    /* Without a thread id only the owner of a POSIX lock tells the process. */
+    pins_drop_all_of(&m->pins,
+                     (struct process){.thread = r->caller, .files = r->caller ? 0 : r->lock.owner});
+    if (!r->caller && (r->lock.mode & COMMAND_LOCK_WHOLE))
+        for (struct handle *h = LIST_FIRST(&inode->handles); h; h = LIST_NEXT(h, of_inode))
+            pins_drop(&m->pins, &h->view);
     bool cached = inode->paged || m->notifier.caches_names;
     if (!cached || attr->ino == 0 || attr->version == inode->locked_version) {
         request_reply(r, 0);

@@ -32,9 +32,9 @@ bool process_is_same(struct process *a, struct process *b)
 {
     if (a->files && b->files)
         return a->files == b->files;
-    if (a->thread == b->thread)
-        return true;
     if (a->thread == 0 || b->thread == 0)
         return false;
+    if (a->thread == b->thread)
+        return true;
     return id_of(a) == id_of(b) || id_of(a) < 0 || id_of(b) < 0;
 }

@@ -18,7 +18,7 @@ struct process {
     pid_t id;       /* 0: not read yet; -1: cannot be read */
 };
 
-/* True also if it cannot be told. */
+/* True if a thread has exited; false if one has no id and `files` does not tell. */
 bool process_is_same(struct process *a, struct process *b);
 
 /* The number in the line of /proc/THREAD/status that starts with `key`; 0 if there is none. */

@@ -74,6 +74,8 @@ struct request {
     uint32_t flags;
     uint64_t offset;
     size_t bytes;
+    struct handle *target; /* COPY_FILE_RANGE's; `handle` is its source until that is read */
+    uint64_t target_offset;
     bool plus;           /* READDIR with attributes */
     size_t listed_bytes; /* by it, before the names that the store has */
     size_t taken_bytes;  /* of events (event_file.c) */
@@ -96,6 +98,8 @@ struct request {
     bool has_ttl;          /* the file that is opened */
     struct buf *value;     /* the content as of a rewrite's end (file/readers.h) */
     enum request_holder holder;
+    pid_t opener; /* the thread that opened that descriptor, */
+    bool sibling; /* and whether the caller is another thread of its process */
     struct caller_descriptor descriptor; /* that makes it one */
 
     uint64_t ino; /* the store's number, or the one given to what is made */
@@ -113,6 +117,7 @@ struct request {
     request_fn *numbered;        /* r->ino is a new number */
     request_changed_fn *changed; /* the change is applied, or has failed */
 
+    request_fn *on_read;   /* r->out has the content */
     request_fn *on_signal; /* ends REQUEST_WAITS */
     request_fn *cleanup;   /* runs when it is answered, however; NULL: nothing does */
 

@@ -266,6 +266,43 @@ static void a_holder_sees_its_own_rewrite(void **state)
     expect_at_rest(s, "aba");
 }
 
+static void the_openers_other_threads_see_no_empty_value(void **state)
+{
+    NEEDS_MOUNT(s);
+    prepare(s);
+    solo_hold(s, true); /* so the truncation cannot be committed, and a read must not need that */
+    struct solo_child *child =
+        solo_start(s, "python3",
+                   "import os, threading\n"
+                   "f = os.open('f', os.O_WRONLY | os.O_TRUNC)\n"
+                   "threading.Thread(target=lambda: print(open('f').read(), flush=True)).start()\n"
+                   "input()\n");
+    assert_string_equal(solo_hear(child), "old");
+    solo_hold(s, false);
+    solo_say(child, "");
+    end(child);
+}
+
+static void a_copy_within_the_mount_is_a_whole_value(void **state)
+{
+    NEEDS_MOUNT(s);
+    prepare(s);
+    struct solo_child *child = start(s);
+    ask(child, "(f := open('f', O_RDONLY)), (g := open('g', O_WRONLY | O_CREAT))");
+    assert_int_equal(begin_elsewhere(s, "a part"), 0);
+    solo_say(child, "copy_file_range(f, g, 1 << 30)");
+    await(s, count_parked, 1);
+    append_elsewhere(s, " and the rest");
+    end_elsewhere(s);
+    assert_string_equal(solo_hear(child), "Invalid argument"); /* the kernel knew of 3 bytes */
+    assert_string_equal(ask(child, "fstat(f).st_size, copy_file_range(f, g, 6)"), "(19, 6)");
+    solo_write_elsewhere(s, "f", "A VALUE THAT IS LONGER THAN THAT");
+    assert_string_equal(ask(child, "fstat(f).st_size, copy_file_range(f, g, 99)"), "(32, 13)");
+    assert_string_equal(ask(child, "copy_file_range(f, g, 99)"), "0");
+    assert_string_equal(solo_value(s, "g"), "a part and the rest");
+    end(child);
+}
+
 /* ---- Rewriters ---- */
 
 static void rewriters_of_one_node_take_turns_in_order(void **state)
@@ -467,6 +504,8 @@ int main(void)
         ON_A_MOUNT(waiting_ends_with_the_quorum_and_with_the_caller),
         ON_A_MOUNT(every_kind_of_rewrite_keeps_readers_waiting),
         ON_A_MOUNT(a_holder_sees_its_own_rewrite),
+        ON_A_MOUNT(the_openers_other_threads_see_no_empty_value),
+        ON_A_MOUNT(a_copy_within_the_mount_is_a_whole_value),
         ON_A_MOUNT(rewriters_of_one_node_take_turns_in_order),
         ON_A_MOUNT(rewriters_wait_for_another_node_and_are_not_overtaken),
         ON_A_MOUNT(a_creation_that_finds_a_rewrite_waits_in_its_write),
