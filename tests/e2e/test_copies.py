@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """A copied data directory that runs beside its original: one of the two runs, and all else goes on."""
+import os
 import shutil
 import subprocess
 import time

@@ -90,11 +90,17 @@ void handle_move(struct handle *handle, uint64_t ino)
     attach(handle, ino);
 }
 
-void handle_note_change(struct mount *m, uint64_t ino, struct process process)
+static bool sees_change(struct process *reader, struct process *writer, bool rewrite)
+{
+    return rewrite ? writer->thread && reader->thread == writer->thread
+                   : process_is_same(reader, writer);
+}
+
+void handle_note_change(struct mount *m, uint64_t ino, struct process process, bool rewrite)
 {
     const struct inode *inode = inode_find(m, ino);
     for (struct handle *h = inode ? LIST_FIRST(&inode->handles) : NULL; h;
          h = LIST_NEXT(h, of_inode))
-        if (h->view.active && process_is_same(&h->view.reader, &process))
+        if (h->view.active && sees_change(&h->view.reader, &process, rewrite))
             pins_drop(&m->pins, &h->view);
 }

@@ -70,8 +70,11 @@ void handle_close(struct handle *handle);
 /* The file that it was to create exists already, as `ino`. Use rewrite_move(). */
 void handle_move(struct handle *handle, uint64_t ino);
 
-/* The process has changed the file: from now on its reads see the replica. */
-void handle_note_change(struct mount *m, uint64_t ino, struct process process);
+/*
+ * The process has changed the file: from now on its reads see the replica. After a rewrite only the
+ * same thread's do: another one that is half way through the old value would get a mixture.
+ */
+void handle_note_change(struct mount *m, uint64_t ino, struct process process, bool rewrite);
 
 static inline struct handle *handle_of(const struct fuse_file_info *fi)
 {

@@ -286,7 +286,8 @@ static bool may_be_misled(struct request *r)
 static void reply_setattr(struct request *r)
 {
     if (r->status == 0 && (r->flags & FUSE_SET_ATTR_SIZE))
-        handle_note_change(r->mount, r->ino, (struct process){.thread = r->caller});
+        handle_note_change(r->mount, r->ino, (struct process){.thread = r->caller},
+                           r->stat.st_size == 0);
     request_reply_attr(r);
 }
 

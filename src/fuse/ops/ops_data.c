@@ -185,13 +185,14 @@ static void write_start(struct request *r);
 static void reply_write(struct request *r, int status, const struct store_result *result)
 {
     struct handle *handle = r->handle;
+    bool rewrite = handle->rewriter.is_rewrite || (handle->flags & (O_TRUNC | O_APPEND)) == O_TRUNC;
     if (r->carries)
         deferred_follow(handle, status, result);
     bool again = !r->fi.writepage && rewrite_written(handle, r->claims, status, result);
     if (r->carries)
         deferred_written(handle, status);
     if (status == 0 && !r->fi.writepage)
-        handle_note_change(r->mount, handle_ino(handle), process_of(r));
+        handle_note_change(r->mount, handle_ino(handle), process_of(r), rewrite);
     if (status == REWRITES_QUEUED)
         propose_later(r, write_start);
     else if (again)
@@ -348,7 +349,7 @@ void op_copy_file_range(fuse_req_t req, fuse_ino_t from, off_t from_offset,
 static void reply_fallocate(struct request *r)
 {
     if (r->status == 0)
-        handle_note_change(r->mount, handle_ino(r->handle), process_of(r));
+        handle_note_change(r->mount, handle_ino(r->handle), process_of(r), false);
     request_reply(r, r->status);
 }
 

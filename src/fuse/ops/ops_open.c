@@ -84,7 +84,8 @@ static struct handle *hand_over(struct request *r, uint64_t size_bytes)
     if (!r->fi.direct_io)
         handle->inode->paged = true;
     if (r->fi.flags & O_TRUNC)
-        handle_note_change(r->mount, handle_ino(handle), (struct process){.thread = r->caller});
+        handle_note_change(r->mount, handle_ino(handle), (struct process){.thread = r->caller},
+                           true);
     handle->opened = true;
     return handle;
 }

@@ -43,7 +43,6 @@ static const char *const operations[TALLY_OPCODES] = {
     [FUSE_READDIRPLUS] = "readdirplus",
     [FUSE_LSEEK] = "lseek",
     [FUSE_COPY_FILE_RANGE] = "copy_file_range",
-    [FUSE_COPY_FILE_RANGE] = "copy_file_range",
 };
 
 static const struct {
