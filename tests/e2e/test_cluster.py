@@ -129,7 +129,7 @@ def test_options_with_two_dashes_and_a_mount_point_behind_a_symlink(cluster):
     assert sorted(os.listdir(node.mount)) == [".leader", ".status", "k"] and node.read(".raft/local/k") == "v"
     # The same directory by another name: it is in use, and its own data may not lie beneath it.
     for data, word in ((f"{cluster.top}/other", "mounted already"),
-                       (f"{node.mount}/data", "beneath")):
+                       (f"{node.mount}/data", "inside the mount point")):
         r = subprocess.run([RAFTFS, "-f", "-data", data, f"{cluster.top}/link"],
                            capture_output=True, text=True, timeout=PATIENCE_S)
         assert r.returncode == 1 and word in r.stderr and r.stderr.count("\n") == 1, r
