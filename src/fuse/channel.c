@@ -26,6 +26,7 @@ static int serve_one(struct mount *m)
     if (n <= 0)
         return -1;
     m->tally.opcode = ((const struct fuse_in_header *)m->channel.buf.mem)->opcode;
+    m->channel.requests++;
     fuse_session_process_buf(m->session, &m->channel.buf);
     return 1;
 }

@@ -23,6 +23,7 @@ struct channel {
     uv_poll_t poll;
     struct fuse_buf buf;
     uint32_t read_since_due; /* requests, since a timer waits for those before it */
+    uint64_t requests;       /* read until now */
     bool open;
 };
 

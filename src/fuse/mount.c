@@ -296,7 +296,7 @@ static struct mount *new_mount(const struct mount_options *options)
     watchdog_init(&m->watchdog);
     map_init(&m->inodes);
     map_init(&m->kept);
-    TAILQ_INIT(&m->endings);
+    TAILQ_INIT(&m->endings.lingering);
     map_init(&m->aliases);
     map_init(&m->creations);
     m->state_counter = 1;

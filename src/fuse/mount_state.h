@@ -20,6 +20,7 @@
 #include "base/map.h"
 #include "fuse/cache/notify.h"
 #include "fuse/channel.h"
+#include "fuse/file/ending.h"
 #include "fuse/file/pins.h"
 #include "fuse/inotify/relay.h"
 #include "fuse/lock/held_locks.h"
@@ -70,7 +71,7 @@ struct mount {
     struct map kept;               /* removed inodes, by number (kept.h) */
     LIST_HEAD(, handle) rewriters; /* that have a turn (rewrite.h) */
     uint64_t claim_counter;        /* the number of the last claim */
-    TAILQ_HEAD(, ending) endings;  /* that linger (ending.h) */
+    struct endings endings;
     struct held_locks locks;
     struct request_activity activity[MOUNT_ACTIVITY_SLOTS]; /* by thread id */
 

@@ -1,14 +1,17 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/file/ending.h"
 
+#include "base/clock.h"
 #include "base/memory.h"
 #include "fuse/file/inode.h"
+
+enum { LONGEST_LINGER_US = 4000 };
 
 struct ending {
     TAILQ_ENTRY(ending) link; /* in mount->endings, while it lingers */
     struct inode *inode;
     uint64_t claim;
-    struct timer linger;
+    uint64_t since_us;
     struct backend_change change;
 };
 
@@ -40,16 +43,32 @@ static void send_alone(struct ending *e)
 
 static void stop_lingering(struct ending *e)
 {
-    TAILQ_REMOVE(&e->inode->mount->endings, e, link);
-    timer_stop(&e->linger);
+    TAILQ_REMOVE(&e->inode->mount->endings.lingering, e, link);
     e->inode->ending = NULL;
 }
 
-static void on_linger(struct timer *timer)
+static void on_timer(struct timer *timer);
+
+static void start_timer(struct mount *m)
 {
-    struct ending *e = map_entry(timer, struct ending, linger);
-    stop_lingering(e);
-    send_alone(e);
+    m->endings.requests = m->channel.requests;
+    m->endings.timer.expired = on_timer;
+    timer_start(&m->timers, &m->endings.timer, TIMER_150_US);
+}
+
+static void on_timer(struct timer *timer)
+{
+    struct mount *m = map_entry(timer, struct mount, endings.timer);
+    bool quiet = m->endings.requests == m->channel.requests;
+    uint64_t now_us = clock_mono_us();
+    struct ending *e;
+    while ((e = TAILQ_FIRST(&m->endings.lingering)) &&
+           (quiet || now_us >= e->since_us + LONGEST_LINGER_US)) {
+        stop_lingering(e);
+        send_alone(e);
+    }
+    if (e)
+        start_timer(m);
 }
 
 void ending_begin(struct inode *inode)
@@ -58,9 +77,10 @@ void ending_begin(struct inode *inode)
     if (!inode->ending) {
         struct ending *e = memory_zalloc(sizeof(*e));
         e->inode = inode_get(m, inode->link.key);
-        e->linger.expired = on_linger;
-        TAILQ_INSERT_TAIL(&m->endings, e, link);
-        timer_start(&m->timers, &e->linger, TIMER_150_US);
+        e->since_us = clock_mono_us();
+        TAILQ_INSERT_TAIL(&m->endings.lingering, e, link);
+        if (!timer_runs(&m->endings.timer))
+            start_timer(m);
         inode->ending = e;
         m->running++;
     }
@@ -69,10 +89,10 @@ void ending_begin(struct inode *inode)
 
 struct ending *ending_board(struct mount *m, struct command *command)
 {
-    if (TAILQ_EMPTY(&m->endings))
+    if (TAILQ_EMPTY(&m->endings.lingering))
         return NULL;
     const struct inode *own = inode_find(m, command->ino);
-    struct ending *e = own && own->ending ? own->ending : TAILQ_FIRST(&m->endings);
+    struct ending *e = own && own->ending ? own->ending : TAILQ_FIRST(&m->endings.lingering);
     stop_lingering(e);
     command->ends_ino = e->inode->link.key;
     command->ends_claim = e->claim;

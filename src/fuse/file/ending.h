@@ -2,20 +2,32 @@
 /*
  * ending.h - getting the end of a rewrite into the log (store/apply/rewrites.h).
  *
- * A command of its own would double the cost of `echo v > key`. So an end lingers for a moment, and
- * *rides* on the next command of this node, whatever that is. It is sent alone if none comes, or if
- * its carrier fails, as a write does on full disks. If that fails too, the leader ends the claim.
+ * A command of its own would double the cost of `echo v > key`. So an end lingers, and *rides* on
+ * the next command of this node, whatever that is. Requests that arrive may lead to one, so it is
+ * sent alone once the mount has been quiet for a moment, or after a few milliseconds. It is also
+ * sent alone if its carrier fails, as a write does on full disks. If that fails too, the leader
+ * ends the claim.
  *
  * Thread: the loop's.
  */
 #ifndef RAFTFS_FUSE_ENDING_H
 #define RAFTFS_FUSE_ENDING_H
 
+#include <sys/queue.h>
+
+#include "fuse/request/timer.h"
 #include "store/apply/command.h"
 
 struct ending;
 struct inode;
 struct mount;
+
+/* A mount's. */
+struct endings {
+    TAILQ_HEAD(, ending) lingering; /* oldest first */
+    struct timer timer;
+    uint64_t requests; /* that the channel had read when the timer was started */
+};
 
 /* Ends the claims that this node has made on the inode until now. */
 void ending_begin(struct inode *inode);
