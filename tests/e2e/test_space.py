@@ -239,8 +239,15 @@ def test_a_small_leader_does_not_wait_for_a_slow_follower(cluster):
         while small.status_text().count("agrees=yes") < 3:  # that comes with the size of their disks
             assert time.monotonic() < end
             time.sleep(0.05)
-        slow_down(slow, lambda: write_mib(other, "big", DISK_MIB))
-        assert any(f"{other.name} is the leader" in line for line in other.lines)
+
+        def write_past_the_transfer():
+            """When the small disk is full depends on how soon its log is compacted."""
+            with open(other.path("big"), "wb", buffering=0) as f:
+                while f.tell() < DISK_MIB * MIB or other.leader() in ("", small.name):
+                    assert f.tell() < (IMAGE_MIB + DISK_MIB) * MIB, "a full leader still leads"
+                    f.write(os.urandom(MIB))
+
+        slow_down(slow, write_past_the_transfer)
 
 
 def test_a_slow_follower_is_not_left_behind(cluster):

@@ -230,7 +230,6 @@ static void displace_others(struct handle *handle)
         struct rewriter *w = &h->rewriter;
         w->displaced = h != handle && w->written && !is_same_writer(w, &handle->rewriter);
         w->has_claim = h == handle;
-        w->meets_value = true;
     }
 }
 
@@ -327,7 +326,7 @@ void rewrite_emptied(struct handle *handle, bool claimed, int status,
 {
     if (status == 0 && result) {
         rewrite_note_base(handle, result->attr.version);
-        handle->rewriter.meets_value = has_other_value(handle);
+        handle->rewriter.cut_another = has_other_value(handle);
         note_version(handle, result);
     }
     if (claimed)
@@ -345,11 +344,6 @@ void rewrite_note_plain_change(struct mount *m, uint64_t ino, struct handle *han
         handle->rewriter.copy_lost = true;
 }
 
-static bool has_mark(const struct handle *handle)
-{
-    return handle->rewriter.has_claim && handle->inode->marked;
-}
-
 static bool may_replace(const struct handle *handle)
 {
     const struct rewriter *w = &handle->rewriter;
@@ -358,16 +352,16 @@ static bool may_replace(const struct handle *handle)
 
 bool rewrite_needs_barrier(const struct handle *handle)
 {
-    return may_replace(handle) && !handle->deferred && !has_mark(handle);
+    return may_replace(handle) && !handle->deferred;
 }
 
-/* An unchanged file is emptied too, unless it is marked: another value may be on its way. */
+/* An unchanged file is emptied too: the claim may lapse, and another value land, before this does. */
 static bool replaces(const struct handle *handle)
 {
     const struct inode *inode = handle->inode;
     uint64_t base = handle->rewriter.base_version;
-    return may_replace(handle) && (handle->rewriter.meets_value || inode->emptied_version > base ||
-                                   (inode->changed_version <= base && !has_mark(handle)));
+    return may_replace(handle) && (handle->rewriter.cut_another || inode->emptied_version > base ||
+                                   inode->changed_version <= base);
 }
 
 static void add_to_copy(struct rewriter *w, const struct command *write)
@@ -414,9 +408,8 @@ void rewrite_write(struct request *r, struct command *command)
         command->data = w->copy;
         command->data_bytes = (uint32_t)w->copy_bytes;
     }
-    bool into_empty = command->offset == 0 && handle->inode->changed_version <= w->base_version;
     if (!w->written || w->displaced)
-        claim(handle, command, (command->flags & COMMAND_TRUNCATE) || into_empty);
+        claim(handle, command, command->flags & COMMAND_TRUNCATE);
 }
 
 bool rewrite_written(struct handle *handle, bool claimed, int status,

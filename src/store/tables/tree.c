@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: MIT */
 #include "store/tables/tree.h"
 
+#include <endian.h>
 #include <assert.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <xxhash.h>
 
-#include "base/bytes.h"
 #include "store/apply/expiry.h"
 #include "store/cache/touched.h"
 #include "store/locks/shm_names.h"
@@ -21,13 +21,12 @@ enum { ROW_FIELDS = 12, INODE_FIELDS = 11, HEAD_PARAMETER = 12, HEAD_COLUMN = 10
 uint64_t tree_row_hash(enum tree_row kind, const uint64_t *fields, size_t count, const void *tail,
                        size_t tail_bytes)
 {
-    uint8_t fixed[8 * (ROW_FIELDS + 1)];
-    struct bytes_writer w = bytes_writer(fixed, sizeof(fixed));
-    bytes_put_u64(&w, kind);
+    uint64_t fixed[ROW_FIELDS + 1];
+    assert(count <= ROW_FIELDS);
+    fixed[0] = htole64(kind);
     for (size_t i = 0; i < count; i++)
-        bytes_put_u64(&w, fields[i]);
-    assert(!w.bad);
-    uint64_t hash = XXH3_64bits(fixed, bytes_written(&w));
+        fixed[i + 1] = htole64(fields[i]);
+    uint64_t hash = XXH3_64bits(fixed, (count + 1) * sizeof(fixed[0]));
     return tail_bytes ? XXH3_64bits_withSeed(tail, tail_bytes, hash) : hash;
 }
 

@@ -480,6 +480,27 @@ static void a_late_first_write_replaces_a_value_but_not_ranges(void **state)
     end(writer);
 }
 
+/* The leader ends the claim while the first write is on its way, and another node writes. */
+static void a_first_write_that_is_delayed_does_not_mix(void **state)
+{
+    NEEDS_MOUNT(s);
+    prepare(s);
+    struct solo_child *writer = start(s);
+    struct command overdue = {
+        .op = COMMAND_END_REWRITE, .ino = attr_of(s).ino, .owner = 1, .ended = INT64_MAX};
+    ask(writer, "(f := open('f', O_RDWR | O_TRUNC))");
+    solo_hold(s, true);
+    solo_say(writer, "write(f, b'mine')");
+    solo_await_waiting(s, 1);
+    assert_int_equal(solo_elsewhere(s, &overdue).status, 0);
+    assert_int_equal(begin_elsewhere(s, "their longer value"), 0);
+    end_elsewhere(s);
+    solo_hold(s, false);
+    assert_string_equal(solo_hear(writer), "4");
+    end(writer);
+    expect_at_rest(s, "mine");
+}
+
 static void unmounting_ends_rewrites(void **state)
 {
     NEEDS_MOUNT(s);
@@ -514,6 +535,7 @@ int main(void)
         ON_A_MOUNT(a_rewrite_becomes_a_stream),
         ON_A_MOUNT(an_idle_writer_and_a_slow_one_end_by_time),
         ON_A_MOUNT(a_late_first_write_replaces_a_value_but_not_ranges),
+        ON_A_MOUNT(a_first_write_that_is_delayed_does_not_mix),
         ON_A_MOUNT(unmounting_ends_rewrites),
     };
     return cmocka_run_group_tests_name("rewrite", tests, NULL, NULL);
