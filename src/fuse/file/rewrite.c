@@ -355,7 +355,8 @@ bool rewrite_needs_barrier(const struct handle *handle)
     return may_replace(handle) && !handle->deferred;
 }
 
-/* An unchanged file is emptied too: the claim may lapse, and another value land, before this does. */
+/* An unchanged file is emptied too: the claim may lapse, and another value land, before this does.
+ */
 static bool replaces(const struct handle *handle)
 {
     const struct inode *inode = handle->inode;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 #include "store/tables/tree.h"
 
-#include <endian.h>
 #include <assert.h>
+#include <endian.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <xxhash.h>
