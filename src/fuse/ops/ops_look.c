@@ -148,7 +148,7 @@ static int getattr_query(struct request *r)
     return store_getattr(r->store, r->ino, &r->attr);
 }
 
-/* A deferred truncation shows only to its holders, whom lseek(SEEK_END) would send past a hole. */
+/* A deferred truncation shows only to its holders: lseek(SEEK_END) would leave a hole otherwise. */
 static void reply_attributes(struct request *r)
 {
     const struct inode *inode = nodeid_is_local(r->nodeid) ? NULL : inode_find(r->mount, r->ino);
