@@ -22,6 +22,7 @@
  *                              who has changed a file last (store/tables/tree.h)
  *     2      version 0.2.0     rewrites (store/apply/rewrites.h);
  *                              RENEW (store/apply/expiry.h);
+ *                              CREATE may find the inode that it names (store/apply/apply.c);
  *                              the caller's capabilities in commands (store/apply/permit.h)
  *
  * The level is part of the replicated configuration (struct raft_config). It starts at 0, and the

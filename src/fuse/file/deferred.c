@@ -25,8 +25,8 @@
  *
  * A commit that failed (EROFS, EINTR: nothing happened; ETIMEDOUT: unknown; or refused when it was
  * applied) leaves the change KEPT: no timer runs, no request waits, the handle's next write carries
- * it again, and close drops it. Carrying it again after ETIMEDOUT is safe, because what timed out
- * never lands after a later change of this node.
+ * it again, and close drops it, unless no request has reported the failure. Carrying it again after
+ * ETIMEDOUT is safe, because what timed out never lands after a later change of this node.
  *
  * An inode may have several pending truncations, each carried by its own handle's write. A pending
  * creation's inode has nothing else. A change that is COMMITTING is freed only by its completion.
@@ -49,7 +49,8 @@ struct deferred {
     struct handle *handle;
     struct deferred *next; /* on the same inode */
     enum state state;
-    bool released; /* the handle is closed: every request waits for the commit */
+    bool released;   /* the handle is closed: every request waits for the commit */
+    bool unreported; /* the deadline began its last commit, whose result no request takes */
     struct timer deadline;
     struct waiters held;
     uint64_t lease; /* of this node's locks, when the file was opened */
@@ -173,6 +174,7 @@ static void begin_commit(struct deferred *d)
 {
     assert(d->state != COMMITTING);
     d->state = COMMITTING;
+    d->unreported = false;
     timer_stop(&d->deadline);
     d->handle->mount->running++;
 }
@@ -314,7 +316,10 @@ static void commit_alone(struct deferred *d)
 
 static void on_deadline(struct timer *timer)
 {
-    commit_alone(map_entry(timer, struct deferred, deadline));
+    struct deferred *d = map_entry(timer, struct deferred, deadline);
+    begin_commit(d);
+    d->unreported = true;
+    send_alone(d);
 }
 
 /* ---- Waiting ---- */
@@ -324,6 +329,7 @@ static void hold(struct deferred *d, struct request *r, bool needs_it, request_f
 {
     request_park(r, &d->held, again);
     r->fails_with_wait = needs_it;
+    d->unreported = d->unreported && !needs_it;
 }
 
 static bool must_wait(const struct deferred *d, enum deferred_need need)
@@ -452,7 +458,7 @@ bool deferred_hold_commit(struct request *r, request_fn *again)
 
 bool deferred_concerns_close(const struct handle *handle)
 {
-    return handle->deferred && handle->deferred->state != KEPT;
+    return handle->deferred && (handle->deferred->state != KEPT || handle->deferred->unreported);
 }
 
 void deferred_release(struct handle *handle)
@@ -463,7 +469,7 @@ void deferred_release(struct handle *handle)
         return;
     }
     d->released = true;
-    if (d->state == WAITING)
+    if (d->state != COMMITTING)
         d->if_version = d->version;
     commit_alone(d);
 }

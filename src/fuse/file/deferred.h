@@ -71,7 +71,7 @@ void deferred_written(struct handle *handle, int status);
 /* Commits the handle's change, also one that failed before. The request fails if that does. */
 bool deferred_hold_commit(struct request *r, request_fn *again);
 
-/* Whether the last close(2) has anything to commit. What has failed is not tried again. */
+/* Whether the last close(2) has anything to commit. A failure that was reported is final. */
 bool deferred_concerns_close(const struct handle *handle);
 
 /* RELEASE: ends the handle's rewrite and closes it, now or once its change is committed. */

@@ -66,7 +66,8 @@ static void check(struct request *r)
         r->reader.then(r);
     } else if (inode->whole_version == r->attr.version || (own && r->holder == HOLDER_YES)) {
         r->reader.then(r);
-    } else if (ended || end->removed || inode->whole_version > r->attr.version) {
+    } else if (ended || (end->removed && !inode->orphan_marked) ||
+               inode->whole_version > r->attr.version) {
         r->reader.again(r);
     } else if (!own || r->holder != HOLDER_UNKNOWN) {
         request_park(r, &inode->readers, on_woken);

@@ -350,19 +350,29 @@ static bool may_replace(const struct handle *handle)
     return w->is_rewrite && !w->written && w->base_plain_changes == handle->inode->plain_changes;
 }
 
-bool rewrite_needs_barrier(const struct handle *handle)
+/* Its truncation was meant to go with its first write, and still does unless others have written.
+ */
+static bool was_deferred(const struct handle *handle)
 {
-    return may_replace(handle) && !handle->deferred;
+    return (handle->flags & (O_ACCMODE | O_TRUNC)) == (O_WRONLY | O_TRUNC);
 }
 
-/* An unchanged file is emptied too: the claim may lapse, and another value land, before this does.
- */
+bool rewrite_needs_barrier(const struct handle *handle)
+{
+    return may_replace(handle) && was_deferred(handle) && !handle->deferred;
+}
+
+static bool meets_other_value(const struct handle *handle)
+{
+    const struct rewriter *w = &handle->rewriter;
+    return may_replace(handle) &&
+           (w->cut_another || handle->inode->emptied_version > w->base_version);
+}
+
 static bool replaces(const struct handle *handle)
 {
-    const struct inode *inode = handle->inode;
-    uint64_t base = handle->rewriter.base_version;
-    return may_replace(handle) && (handle->rewriter.cut_another || inode->emptied_version > base ||
-                                   inode->changed_version <= base);
+    bool unchanged = handle->inode->changed_version <= handle->rewriter.base_version;
+    return meets_other_value(handle) || (may_replace(handle) && was_deferred(handle) && unchanged);
 }
 
 static void add_to_copy(struct rewriter *w, const struct command *write)
@@ -398,6 +408,8 @@ void rewrite_write(struct request *r, struct command *command)
     w->thread = r->caller;
     w->files = r->fi.lock_owner;
     w->writing = true;
+    w->expects_empty = command->op == COMMAND_WRITE && command->offset == 0 &&
+                       !(command->flags & COMMAND_TRUNCATE);
     if (!w->written) {
         w->copy_bytes = 0;
         w->copy_lost = w->copy_lost && !(command->flags & COMMAND_TRUNCATE);
@@ -417,8 +429,12 @@ bool rewrite_written(struct handle *handle, bool claimed, int status,
                      const struct store_result *result)
 {
     struct rewriter *w = &handle->rewriter;
-    /* Displaced while it was in flight, it may have landed in the other value. */
-    bool again = status == 0 && !claimed && w->displaced && !w->copy_lost;
+    /*
+     * Another value may have landed while it was in flight: a sharer's, or after the leader has
+     * ended the claim. The mark still hides the mixture, and restoring removes it.
+     */
+    bool mixed = claimed ? w->expects_empty && meets_other_value(handle) : w->displaced;
+    bool again = status == 0 && mixed && !w->copy_lost;
     w->writing = false;
     if (status == 0)
         note_version(handle, result);

@@ -67,7 +67,8 @@ struct rewriter {
     pid_t thread;   /* the writer */
     uint64_t files; /* its descriptor table, which tells writers apart that have no thread id */
     bool writing;
-    uint32_t activity; /* of that thread, at the last tick */
+    bool expects_empty; /* that write is at offset 0, and does not empty the file */
+    uint32_t activity;  /* of that thread, at the last tick */
     uint32_t idle_ms;
     uint32_t age_ms;
     uint32_t leaderless_ms;

@@ -305,9 +305,17 @@ static void attributes_set(struct request *r, int status, const struct store_res
 
 static void setattr_start(struct request *r);
 
+/* A truncation that has failed makes no rewrite, whose first write could empty the file. */
+static void note_emptied(struct request *r, int status, const struct store_result *result)
+{
+    rewrite_emptied(r->handle, r->claims, status, result);
+    if (status < 0 && status != REWRITES_QUEUED && r->begins_rewrite)
+        rewrite_end(r->handle);
+}
+
 static void orphan_emptied(struct request *r)
 {
-    rewrite_emptied(r->handle, r->claims, r->status, &(struct store_result){.attr = r->attr});
+    note_emptied(r, r->status, &(struct store_result){.attr = r->attr});
     reply_setattr(r);
 }
 
@@ -316,10 +324,11 @@ static void emptied(struct request *r, int status, const struct store_result *re
     if (status == -ESTALE) {
         if (r->claims)
             rewrite_mark_orphan(r->handle);
+        r->asked_again = true; /* a second try could fail without orphan_emptied() */
         request_ask(r, setattr_orphan_query, orphan_emptied);
         return;
     }
-    rewrite_emptied(r->handle, r->claims, status, result);
+    note_emptied(r, status, result);
     if (status == REWRITES_QUEUED)
         propose_later(r, setattr_start);
     else
@@ -371,6 +380,7 @@ static void setattr_send(struct request *r)
                               .atime_ns = to_ns(r->stat.st_atim),
                               .mtime_ns = to_ns(r->stat.st_mtim)};
     if (sets_size && starts_rewrite(r)) {
+        r->begins_rewrite = r->begins_rewrite || !r->handle->rewriter.is_rewrite;
         rewrite_begin(r->handle);
         rewrite_empty(r->handle, &command);
         propose_as_caller(r, &command, emptied);

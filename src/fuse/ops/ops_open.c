@@ -334,7 +334,7 @@ static void created(struct request *r, int status, const struct store_result *re
     if (found && result->attr.ino)
         rewrite_move(r->handle, result->attr.ino);
     rewrite_emptied(r->handle, r->claims, status, result);
-    if (found && !may_open_found(r, &result->attr)) {
+    if (found && (!result->attr.ino || !may_open_found(r, &result->attr))) {
         request_reply(r, -ESTALE); /* the kernel walks the path again, and checks */
     } else if (status < 0 && !queued) {
         request_reply(r, status);

@@ -133,6 +133,7 @@ struct request {
     } reader; /* file/readers.c's */
 
     bool queued;           /* behind other rewrites, each of which has a deadline of its own */
+    bool begins_rewrite;   /* a SETATTR that has made its handle one */
     bool looked;           /* a WRITE that has passed a barrier */
     bool carries;          /* a WRITE that also does what its handle had pending */
     bool claims;           /* its command starts a rewrite */

@@ -49,10 +49,20 @@ static bool ino_is_fresh(struct txn *t, const struct command *c)
     return c->ino >> 32 == c->session && !tree_get(t, c->ino, &taken);
 }
 
+/* A deferred creation is sent again after a timeout, though it may have landed. */
+static bool creates_again(struct txn *t, const struct command *c)
+{
+    struct dentry dentry;
+    return t->level >= 2 && c->op == COMMAND_CREATE && c->ino >> 32 == c->session &&
+           tree_find(t, c->parent, (struct name){c->name, c->name_bytes}, &dentry) &&
+           dentry.ino == c->ino;
+}
+
 static int apply_op(struct txn *t, const struct command *c, struct store_result *r)
 {
     const struct operation *op = operation_find(c->op);
-    return op->makes_inode && !ino_is_fresh(t, c) ? -EINVAL : op->apply(t, c, r);
+    return op->makes_inode && !ino_is_fresh(t, c) && !creates_again(t, c) ? -EINVAL
+                                                                          : op->apply(t, c, r);
 }
 
 void apply_command(struct txn *t, const struct command *c, struct store_result *r)

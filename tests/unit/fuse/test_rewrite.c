@@ -501,6 +501,51 @@ static void a_first_write_that_is_delayed_does_not_mix(void **state)
     expect_at_rest(s, "mine");
 }
 
+static void a_first_write_leaves_a_concurrent_write_of_another_range(void **state)
+{
+    NEEDS_MOUNT(s);
+    prepare(s);
+    struct solo_child *writer = start(s);
+    ask(writer, "(f := open('f', O_RDWR | O_TRUNC))");
+    solo_hold(s, true);
+    solo_say(writer, "write(f, b'AA')");
+    solo_await_waiting(s, 1);
+    append_elsewhere(s, "..BB");
+    solo_hold(s, false);
+    assert_string_equal(solo_hear(writer), "2");
+    end(writer);
+    expect_at_rest(s, "AABB");
+}
+
+static void a_truncation_that_has_failed_empties_nothing_later(void **state)
+{
+    NEEDS_MOUNT(s);
+    prepare(s);
+    struct solo_child *writer = start(s);
+    ask(writer, "(f := open('f', O_RDWR))");
+    solo_write_elsewhere(s, "f", "value");
+    solo_fail_changes(s, -EROFS);
+    assert_string_equal(ask(writer, "ftruncate(f, 0)"), "Read-only file system");
+    solo_fail_changes(s, 0);
+    assert_string_equal(ask(writer, "write(f, b'V')"), "1");
+    end(writer);
+    expect_at_rest(s, "Value");
+}
+
+static void close_commits_what_the_deadline_could_not(void **state)
+{
+    NEEDS_MOUNT(s);
+    prepare(s);
+    struct solo_child *writer = start(s);
+    solo_fail_changes(s, -EROFS);
+    ask(writer, "(f := open('f', O_WRONLY | O_TRUNC))");
+    solo_await_count(s, 1);
+    solo_fail_changes(s, 0);
+    assert_string_equal(ask(writer, "close(f)"), "None");
+    assert_string_equal(solo_value(s, "f"), "");
+    end(writer);
+}
+
 static void unmounting_ends_rewrites(void **state)
 {
     NEEDS_MOUNT(s);
@@ -536,6 +581,9 @@ int main(void)
         ON_A_MOUNT(an_idle_writer_and_a_slow_one_end_by_time),
         ON_A_MOUNT(a_late_first_write_replaces_a_value_but_not_ranges),
         ON_A_MOUNT(a_first_write_that_is_delayed_does_not_mix),
+        ON_A_MOUNT(a_first_write_leaves_a_concurrent_write_of_another_range),
+        ON_A_MOUNT(a_truncation_that_has_failed_empties_nothing_later),
+        ON_A_MOUNT(close_commits_what_the_deadline_could_not),
         ON_A_MOUNT(unmounting_ends_rewrites),
     };
     return cmocka_run_group_tests_name("rewrite", tests, NULL, NULL);

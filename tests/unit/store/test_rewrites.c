@@ -186,6 +186,24 @@ static void claims_are_served_in_order(void **state)
     }
 }
 
+static void a_creation_that_has_landed_can_be_sent_again(void **state)
+{
+    (void)state;
+    struct command create = first_write(1, "one");
+    create.op = COMMAND_CREATE;
+    create.flags |= COMMAND_WITH_DATA;
+    create.parent = STORE_ROOT_INO;
+    create.name = "g";
+    create.name_bytes = 1;
+    create.ino = sessions[0] << 32 | 1;
+    assert_int_equal(run(0, create), 0);
+    create.data = "two";
+    assert_int_equal(run(0, create), 0);
+    assert_string_equal(content_of(create.ino), "two");
+    create.name = "h";
+    assert_int_equal(run(0, create), -EINVAL);
+}
+
 static void set_ttl(void)
 {
     struct command ttl = {.op = COMMAND_SETXATTR,
@@ -242,6 +260,7 @@ int main(void)
         T(a_claim_is_overdue_from_when_it_came_first),
         T(a_removed_file_goes_when_its_rewrite_ends),
         T(claims_are_served_in_order),
+        T(a_creation_that_has_landed_can_be_sent_again),
         T(renewing_restarts_the_ttl_and_an_end_does_not),
         T(a_file_that_has_expired_can_be_read_but_not_written),
     };
