@@ -4,11 +4,13 @@ import concurrent.futures
 import ctypes
 import mmap
 import os
+import re
 import threading
 import time
 
 import pytest
 
+KERNEL = [int(number) for number in re.findall(r"\d+", os.uname().release)[:2]]
 WRITE_BYTES = 1044480  # one write(2) of it is one command, wherever the buffer lies
 
 
@@ -90,7 +92,10 @@ def test_the_page_cache_reads_beside_a_version_that_is_kept(two):
             look(fd)
             got = way(fd, n)
             assert len(got) == n and set(got) <= set(b"AB"), way
-            assert head + read_on(fd) == b"A" * n
+            if way is by_mmap or KERNEL >= [6, 5]:
+                assert head + read_on(fd) == b"A" * n
+            else:  # these kernels splice by direct reads, and one at offset 0 starts a new version
+                assert got == b"B" * n
             assert os.pread(fd, n, 0) == b"B" * n
             os.close(fd)
 
