@@ -168,9 +168,13 @@ static void the_kernel_knows_what_is_in_memory(void **state)
     status = NEVER_WAITING(ask_all(ino));
     assert_int_equal(status, can_tell || fs.f_type == TMPFS_MAGIC ? 0 : -EAGAIN);
     if (can_tell) {
-        reopen();
-        push_out(fd);
-        status = NEVER_WAITING(ask_all(ino));
+        /* A read that must not wait starts readahead, which may end before it looks again. */
+        status = 0;
+        for (int evictions = 0; evictions < 100 && status == 0; evictions++) {
+            reopen();
+            push_out(fd);
+            status = NEVER_WAITING(ask_all(ino));
+        }
         assert_int_equal(status, -EAGAIN);
     }
     close(fd);
