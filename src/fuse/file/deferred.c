@@ -12,7 +12,8 @@
  * the inode by this node, and a deadline: 20 ms for a creation, for which lookups of its name wait,
  * and 1 s for a truncation, which stays hidden from other processes. Deadlines expire only once the
  * requests that came before have been read (timer.h), or a node that was stopped would show an
- * empty file while the write waits.
+ * empty file while the write waits. For the same reason a truncation's deadline is put off while
+ * the node has no leader, or another rewrite's write holds the inode's lock.
  *
  * A truncation takes effect at some moment between its open and its close. If another one has
  * emptied the file since the open, that moment was just before: it is *overtaken*, and dropped.
@@ -51,6 +52,7 @@ struct deferred {
     enum state state;
     bool released;   /* the handle is closed: every request waits for the commit */
     bool unreported; /* the deadline began its last commit, whose result no request takes */
+    bool delayed;    /* at the last deadline, its write could not have come */
     struct timer deadline;
     struct waiters held;
     uint64_t lease; /* of this node's locks, when the file was opened */
@@ -314,9 +316,29 @@ static void commit_alone(struct deferred *d)
     send_alone(d);
 }
 
+/*
+ * Whether the handle's write may have been called, and cannot reach us: the kernel sends one WRITE
+ * of an inode at a time, and asks questions first that wait for a leader.
+ */
+static bool is_write_delayed(const struct deferred *d)
+{
+    const struct backend *backend = d->handle->mount->backend;
+    const struct inode *inode = d->handle->inode;
+    for (struct handle *h = LIST_FIRST(&inode->handles); h; h = LIST_NEXT(h, of_inode))
+        if (h->rewriter.writing || (h->deferred && h->deferred->state == COMMITTING))
+            return true;
+    return !TAILQ_EMPTY(&inode->claims) || !backend->has_leader(backend->ctx);
+}
+
 static void on_deadline(struct timer *timer)
 {
     struct deferred *d = map_entry(timer, struct deferred, deadline);
+    bool was_delayed = d->delayed;
+    d->delayed = !d->is_creation && is_write_delayed(d);
+    if (d->delayed || was_delayed) { /* the delay may have ended just now */
+        timer_start(&d->handle->mount->timers, &d->deadline, TIMER_1_S);
+        return;
+    }
     begin_commit(d);
     d->unreported = true;
     send_alone(d);

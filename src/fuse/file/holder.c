@@ -89,8 +89,13 @@ static int remaining_query(struct request *r)
     if (!r->may_wait && !caller_has_as(r->caller, STDOUT_FILENO, &r->descriptor))
         return -EAGAIN;
     found = r->may_wait ? caller_has_descriptor(r->caller, &r->descriptor) : 1;
-    if (found == 0 && r->handle->opener != r->caller)
+    if (found == 0 && r->handle->opener != r->caller) {
+        /* A child closes what it has inherited, whatever number that has in its parent. */
+        if (!process_is_same(&(struct process){.thread = r->caller},
+                             &(struct process){.thread = r->handle->opener}))
+            r->descriptor.among = UINT_MAX;
         found = caller_has_descriptor(r->handle->opener, &r->descriptor) == 1;
+    }
     r->holder = to_holder(found, HOLDER_UNKNOWN);
     return 0;
 }

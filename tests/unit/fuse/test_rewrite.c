@@ -537,12 +537,42 @@ static void close_commits_what_the_deadline_could_not(void **state)
     NEEDS_MOUNT(s);
     prepare(s);
     struct solo_child *writer = start(s);
+    solo_be_leaderless(s, false);
     solo_fail_changes(s, -EROFS);
     ask(writer, "(f := open('f', O_WRONLY | O_TRUNC))");
     solo_await_count(s, 1);
     solo_fail_changes(s, 0);
     assert_string_equal(ask(writer, "close(f)"), "None");
     assert_string_equal(solo_value(s, "f"), "");
+    end(writer);
+}
+
+/* A program with many descriptors starts another between its open and its write. */
+static void the_close_of_a_child_empties_nothing(void **state)
+{
+    NEEDS_MOUNT(s);
+    prepare(s);
+    struct solo_child *writer = start(s);
+    ask(writer, "len([dup(0) for _ in range(100)])");
+    ask(writer, "(f := open('f', O_WRONLY | O_TRUNC))");
+    assert_string_equal(ask(writer, "subprocess.call(['true'])"), "0");
+    assert_string_equal(solo_value(s, "f"), "old");
+    ask(writer, "write(f, b'new'), close(f)");
+    expect_at_rest(s, "new");
+    end(writer);
+}
+
+static void a_truncation_outlasts_its_deadline_without_a_leader(void **state)
+{
+    NEEDS_MOUNT(s);
+    prepare(s);
+    struct solo_child *writer = start(s);
+    ask(writer, "(f := open('f', O_WRONLY | O_TRUNC)), __import__('time').sleep(1.5)");
+    assert_string_equal(solo_value(s, "f"), "old");
+    solo_be_leaderless(s, false);
+    solo_await_count(s, 1);
+    ask(writer, "close(f)");
+    expect_at_rest(s, "");
     end(writer);
 }
 
@@ -584,6 +614,8 @@ int main(void)
         ON_A_MOUNT(a_first_write_leaves_a_concurrent_write_of_another_range),
         ON_A_MOUNT(a_truncation_that_has_failed_empties_nothing_later),
         ON_A_MOUNT(close_commits_what_the_deadline_could_not),
+        ON_A_MOUNT(the_close_of_a_child_empties_nothing),
+        ON_A_MOUNT(a_truncation_outlasts_its_deadline_without_a_leader),
         ON_A_MOUNT(unmounting_ends_rewrites),
     };
     return cmocka_run_group_tests_name("rewrite", tests, NULL, NULL);
