@@ -144,8 +144,13 @@ def test_what_another_node_keeps_replacing_stays_readable(three, kind):
             os.close(held)
 
 
-def disk_bytes(node):
-    return os.stat(f"{node.data}/store.db").st_blocks * 512
+def disk_bytes(node, name="store.db"):
+    return os.stat(f"{node.data}/{name}").st_blocks * 512
+
+
+def stored_bytes(node):
+    """With what no checkpoint has moved into the database yet."""
+    return disk_bytes(node) + disk_bytes(node, "store.db-wal")
 
 
 @pytest.mark.parametrize("options", ["consistency=linearizable", "consistency=local"])
@@ -158,7 +163,7 @@ def test_deleting_frees_space_though_every_kernel_has_seen_the_file(cluster, opt
     a.write("small", "value")
     for node in cluster.nodes:
         node.wait("the files' arrival",
-                  lambda _: os.path.exists(node.path("small")) and disk_bytes(node) > 24 * MIB)
+                  lambda _: os.path.exists(node.path("small")) and stored_bytes(node) > 24 * MIB)
         for name in ("removed", "replaced"):
             with open(node.path(name), "rb") as f:
                 assert len(f.read(100)) == 100

@@ -14,6 +14,7 @@ from linearizable import Op, violation, violation_by_trial
 KEYS = 3
 CLIENTS_A_NODE = 2
 FAULTS = 12
+DONE_A_FAULT = 100  # operations that must succeed before the next one
 FAULT_S = 0.7  # how long one lasts: longer than an election
 NOTHING_HAPPENED = {errno.EROFS, errno.EINTR}
 MOUNT_GONE = {errno.ENOTCONN, errno.ECONNABORTED}
@@ -198,6 +199,9 @@ def test_histories_are_linearizable(cluster, seed):
         dice.choice([kill, kill, pause, cut, cut_two, kill_all])(cluster, victim, dice)
         cluster.wait_whole()
         new_keys(fault)  # so that unknown outcomes do not pile up on one key
+        start = len(history)
+        cluster.nodes[0].wait("the clients' progress", lambda _, start=start: sum(
+            op.ret is not None for _, op in history[start:]) >= DONE_A_FAULT)
     stop.set()
     for client in clients:
         client.join()
