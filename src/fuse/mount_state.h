@@ -77,7 +77,7 @@ struct mount {
 
     /* revocation.h: by thread, the nodeid that */
     struct walk looked;  /* it was told of last */
-    struct walk anew;    /* was stale, so that it walks the path anew */
+    struct walk retried; /* was stale, so that it walks the path again */
     struct walk refused; /* it has found in a root that it may not search */
 
     pthread_mutex_t open_lock; /* for other threads; held for microseconds (inode.h) */

@@ -81,7 +81,7 @@ void revocation_looked_up(struct request *r)
     if (r->forbidden)
         walk_note(&m->refused, r->caller, r->attr.ino);
     if (r->dead_end)
-        walk_take(&m->anew, request_walker(r));
+        walk_take(&m->retried, request_walker(r));
 }
 
 bool revocation_refuses(struct request *r)
@@ -93,12 +93,12 @@ bool revocation_refuses(struct request *r)
 
 uint64_t revocation_take_stale(struct request *r)
 {
-    return walk_take(&r->mount->anew, request_walker(r));
+    return walk_take(&r->mount->retried, request_walker(r));
 }
 
-bool revocation_is_unchecked(struct request *r, uint64_t anew)
+bool revocation_is_unchecked(struct request *r, uint64_t retried)
 {
-    bool checked = anew && (anew == r->nodeid || r->just_looked == r->nodeid);
+    bool checked = retried && (retried == r->nodeid || r->just_looked == r->nodeid);
     return !checked && !nodeid_is_local(r->nodeid) && revocation_is_recent(r->mount);
 }
 

@@ -71,8 +71,8 @@ bool revocation_refuses(struct request *r);
  */
 uint64_t revocation_take_stale(struct request *r);
 
-/* Whether OPEN or OPENDIR has to fail with ESTALE; `anew` is from revocation_take_stale(). */
-bool revocation_is_unchecked(struct request *r, uint64_t anew);
+/* Whether OPEN or OPENDIR has to fail with ESTALE; `retried` is from revocation_take_stale(). */
+bool revocation_is_unchecked(struct request *r, uint64_t retried);
 
 /* OPEN asks for the attributes, and has got them. */
 void revocation_begin_open(struct request *r);

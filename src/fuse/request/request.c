@@ -329,7 +329,7 @@ void request_reply(struct request *r, int status)
     if (status == -ESTALE && store_is_removed_directory(r->mount->store, r->nodeid))
         status = -ENOENT;
     if (status == -ESTALE)
-        walk_note(&r->mount->anew, request_walker(r), r->nodeid);
+        walk_note(&r->mount->retried, request_walker(r), r->nodeid);
     begin_end(r);
     tally_status(&r->mount->tally, status);
     fuse_reply_err(r->fuse, -status);

@@ -22,14 +22,14 @@ struct health_facts {
     const struct raft_driver_status *raft;
     const char *data_dir;
     const char *claimed_at;       /* founded by mistake: where its cluster is; empty: it was not */
-    const char *cannot_join;      /* why it is not let in yet; empty: it is a member */
+    const char *cannot_join;      /* why joining fails; empty for a member */
     const char *open_key_file;    /* that lets nodes without a key in; NULL: there is none such */
     const char *ignored_join;     /* -join of a node that is its cluster's only member; or NULL */
     const char *former_member_at; /* a running member from before --recover; or NULL */
     bool key_dropped;             /* the directory has run with -key, and now runs without */
     bool directory_lost;          /* it was deleted, moved or replaced */
     bool mending;                 /* the store, which is damaged */
-    bool has_shed;                /* the store, to make room for a snapshot */
+    bool has_shed;                /* the store dropped its data to fit a snapshot */
     bool needs_snapshot;          /* this node, to catch up */
     bool snapshot_failed;         /* the last one that this node has tried to take */
     bool unreadable;              /* the disk has failed to read the store lately */

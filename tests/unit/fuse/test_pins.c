@@ -93,7 +93,7 @@ static void views_of_one_version_share_it(void **state)
     (void)state;
     struct view a = {0}, b = {0}, c = {0};
     struct store_attr old = attr_of(2, 1, 3), new = attr_of(2, 2, 4);
-    assert_false(look_at(&a, &old, NULL)); /* nobody has it */
+    assert_false(look_at(&a, &old, NULL)); /* no other view pins this version */
     assert_true(look_at(&a, &old, "old"));
     assert_true(look_at(&b, &old, NULL));
     assert_true(look_at(&c, &new, "new!"));

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Rewrites: who waits for whom, step by step. No rewrite ends by time unless a test lets it, so a
+ * Rewrites: which request waits, step by step. No rewrite ends by time unless a test lets it, so a
  * request that waits when it should not never returns.
  */
 #include <errno.h>
