@@ -5,10 +5,14 @@
 #include <linux/fuse.h>
 #include <unistd.h>
 
+#include "fuse/file/deferred.h"
 #include "fuse/file/handle.h"
 #include "fuse/request/caller.h"
 
-/* Shells redirect to low descriptors. To search all would make close(2) cost what is open. */
+/*
+ * After closing a new file, only low descriptors are searched, which shells redirect to: to search
+ * all would make close(2) cost what is open. A truncation is worth that cost: a value is at stake.
+ */
 enum { LOW_DESCRIPTORS = 32 };
 
 static bool is_held(const struct handle *h)
@@ -110,9 +114,10 @@ void holder_ask_after_close(struct request *r, request_fn *then)
             return;
         }
     }
+    bool creates = deferred_shows(r->mount, handle_ino(handle), &(struct store_attr){0});
     r->descriptor = (struct caller_descriptor){.nodeid = handle->nodeid,
                                                .flags = handle->flags,
                                                .at_start = true,
-                                               .among = LOW_DESCRIPTORS};
+                                               .among = creates ? LOW_DESCRIPTORS : UINT_MAX};
     request_ask(r, remaining_query, then);
 }

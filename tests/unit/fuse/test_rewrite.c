@@ -547,8 +547,8 @@ static void close_commits_what_the_deadline_could_not(void **state)
     end(writer);
 }
 
-/* A program with many descriptors starts another between its open and its write. */
-static void the_close_of_a_child_empties_nothing(void **state)
+/* A program with many descriptors closes copies of one between its open and its write. */
+static void closing_a_copy_empties_nothing(void **state)
 {
     NEEDS_MOUNT(s);
     prepare(s);
@@ -556,6 +556,8 @@ static void the_close_of_a_child_empties_nothing(void **state)
     ask(writer, "len([dup(0) for _ in range(100)])");
     ask(writer, "(f := open('f', O_WRONLY | O_TRUNC))");
     assert_string_equal(ask(writer, "subprocess.call(['true'])"), "0");
+    assert_string_equal(solo_value(s, "f"), "old");
+    assert_string_equal(ask(writer, "close(dup(f))"), "None");
     assert_string_equal(solo_value(s, "f"), "old");
     ask(writer, "write(f, b'new'), close(f)");
     expect_at_rest(s, "new");
@@ -614,7 +616,7 @@ int main(void)
         ON_A_MOUNT(a_first_write_leaves_a_concurrent_write_of_another_range),
         ON_A_MOUNT(a_truncation_that_has_failed_empties_nothing_later),
         ON_A_MOUNT(close_commits_what_the_deadline_could_not),
-        ON_A_MOUNT(the_close_of_a_child_empties_nothing),
+        ON_A_MOUNT(closing_a_copy_empties_nothing),
         ON_A_MOUNT(a_truncation_outlasts_its_deadline_without_a_leader),
         ON_A_MOUNT(unmounting_ends_rewrites),
     };
