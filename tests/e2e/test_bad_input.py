@@ -5,22 +5,11 @@ import random
 import shutil
 import socket
 import sqlite3
-import subprocess
 
 import pytest
 
 from cluster import PATIENCE_S, RAFTFS, Node, free_port
-
-
-def fails(argv, status, *words, lines=1):
-    r = subprocess.run(argv, capture_output=True, text=True, timeout=PATIENCE_S)
-    assert r.returncode == status, (argv, r)
-    for word in words:
-        assert word in r.stderr, r.stderr
-    # With -f the log goes there, too: a lone node may have been elected meanwhile.
-    said = [line for line in r.stderr.splitlines() if " is the leader in term " not in line]
-    assert len(said) == lines, r.stderr
-    return r.stderr
+from commands import fails
 
 
 @pytest.mark.needs_no_mount

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
 """A node in a container, which has processes, mounts and capabilities of its own."""
-from test_manual import run_on_machine
+from machine import run_on_machine
 
 
 def test_the_host_sees_its_mount():

@@ -11,8 +11,8 @@ import subprocess
 import pytest
 
 from cluster import PATIENCE_S, RAFTFS, free_port
+from commands import CTL
 
-CTL = os.path.abspath(f"{os.path.dirname(RAFTFS)}/ctl/raftfsctl")
 COMPLETION = os.path.abspath(f"{__file__}/../../../src/system/completion")
 
 

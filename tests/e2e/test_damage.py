@@ -8,21 +8,9 @@ import shutil
 import pytest
 
 from cluster import Cluster, until_done
+from corruption import damage_log, flip, incarnation
 from orders import fails_with
 from writers import Writers
-
-
-def flip(path, offset):
-    with open(path, "r+b") as f:
-        f.seek(offset)
-        byte = f.read(1)[0]
-        f.seek(offset)
-        f.write(bytes([byte ^ 0x40]))
-
-
-def damage_log(node):
-    """In its first record, which no torn write can explain."""
-    flip(sorted(glob.glob(f"{node.data}/log/*.seg"))[0], 4096 + 64)
 
 
 def lose_log(node):
@@ -47,11 +35,6 @@ def fill(cluster):
 def has_everything(node):
     for i in range(60):
         assert until_done(lambda i=i: node.read(f"k{i}")) == f"v{i}" * 100
-
-
-def incarnation(node, of="identity"):
-    with open(f"{node.data}/{of}") as f:
-        return next(line for line in f if line.startswith("incarnation"))
 
 
 @pytest.mark.parametrize("damage", [damage_log, lose_log, damage_store, lose_store])

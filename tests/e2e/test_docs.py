@@ -10,7 +10,8 @@ import re
 
 import pytest
 
-from test_manual import SOURCE, run_on_machine
+from commands import SOURCE
+from machine import run_on_machine
 
 # Three nodes on one machine.
 LOCAL = """

@@ -13,8 +13,8 @@ import time
 import pytest
 
 from cluster import PATIENCE_S
-from test_ctl import CTL
-from test_transfer import OFTEN, fill
+from commands import CTL
+from snapshots import OFTEN, fill
 
 NOBODY = 65534
 

@@ -9,9 +9,8 @@ import subprocess
 import pytest
 
 from cluster import PATIENCE_S
-from test_ctl import CTL
-from test_expiry import wait_names
-from test_manual import SOURCE
+from commands import CTL, SOURCE
+from listings import wait_names
 
 
 @pytest.fixture

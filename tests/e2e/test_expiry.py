@@ -8,21 +8,11 @@ import time
 
 import pytest
 
-from cluster import PATIENCE_S, until_done, write_until_done
+from cluster import PATIENCE_S, write_until_done
+from listings import names, wait_names
 
 TTL = "user.raftfs.ttl"
 LEASE = "user.raftfs.lease"
-
-
-def names(node, path):
-    return sorted(until_done(lambda: os.listdir(node.path(path))))
-
-
-def wait_names(node, path, expected):
-    end = time.monotonic() + PATIENCE_S
-    while names(node, path) != expected:
-        assert time.monotonic() < end, (names(node, path), expected)
-        time.sleep(0.02)
 
 
 def make_directory(node, path, attribute, value):

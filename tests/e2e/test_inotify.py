@@ -11,7 +11,7 @@ import pytest
 import inotify
 from cluster import PATIENCE_S, SOAK_S
 from inotify import Watcher
-from test_transfer import OFTEN, fill
+from snapshots import OFTEN, fill
 
 
 def exchange(one, other):

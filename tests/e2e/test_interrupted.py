@@ -7,8 +7,8 @@ import os
 import pytest
 
 from cluster import until_done
+from corruption import damage_log
 from orders import hears_that_it_is_out, member
-from test_damage import damage_log
 
 
 def names(cluster):

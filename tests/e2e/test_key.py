@@ -9,8 +9,8 @@ import subprocess
 import pytest
 
 from cluster import PATIENCE_S, RAFTFS, Node, free_port
+from commands import fails
 from released import FIRST, released
-from test_bad_input import fails
 from writers import Writers
 
 

@@ -8,28 +8,15 @@ import signal
 import sqlite3
 import struct
 import subprocess
-import sys
 import time
 
 import pytest
 
-from cluster import PATIENCE_S, until_done
+from cluster import until_done
+from locking import COUNT, finish, holder, is_free, opened, python, wait_free
 
 LEASE = ("-o", "lock_lease=3")
 ROUNDS = 30
-
-# Raises the number in a file, a byte range or the whole of which is locked meanwhile.
-COUNT = """
-import fcntl, os, sys
-path, how, rounds = sys.argv[1], sys.argv[2], int(sys.argv[3])
-lock = fcntl.flock if how == "flock" else fcntl.lockf
-fd = os.open(path, os.O_RDWR)
-for _ in range(rounds):
-    lock(fd, fcntl.LOCK_EX)
-    value = int(os.pread(fd, 100, 0))
-    os.pwrite(fd, b"%d\\n" % (value + 1), 0)
-    lock(fd, fcntl.LOCK_UN)
-"""
 
 # Inserts rows, each in a transaction of its own; prints those that succeeded.
 INSERT = """
@@ -39,62 +26,6 @@ for i in range(int(sys.argv[3])):
     db.execute("INSERT INTO t VALUES(?, ?)", (sys.argv[2], i))
     print(i)
 """
-
-# Locks, says so, then waits for a line before it ends.
-HOLD = """
-import fcntl, os, sys
-fd = os.open(sys.argv[1], os.O_RDWR)
-(fcntl.flock if sys.argv[2] == "flock" else fcntl.lockf)(fd, fcntl.LOCK_EX)
-print("locked", flush=True)
-sys.stdin.readline()
-"""
-
-
-def python(script, *args, **options):
-    return subprocess.Popen([sys.executable, "-c", script, *map(str, args)], text=True,
-                            stdout=subprocess.PIPE, **options)
-
-
-def finish(process):
-    out, _ = process.communicate(timeout=2 * PATIENCE_S)
-    assert process.returncode == 0
-    return out
-
-
-@contextlib.contextmanager
-def holder(path, how="flock"):
-    process = python(HOLD, path, how, stdin=subprocess.PIPE)
-    try:
-        assert process.stdout.readline() == "locked\n"
-        yield process
-    finally:
-        process.kill()
-        process.communicate()
-
-
-@contextlib.contextmanager
-def opened(path, flags=os.O_RDWR | os.O_CREAT):
-    fd = os.open(path, flags, 0o666)
-    try:
-        yield fd
-    finally:
-        os.close(fd)
-
-
-def is_free(fd, lock=fcntl.flock, how=fcntl.LOCK_EX):
-    try:
-        lock(fd, how | fcntl.LOCK_NB)
-    except BlockingIOError:
-        return False
-    lock(fd, fcntl.LOCK_UN)
-    return True
-
-
-def wait_free(fd, lock=fcntl.flock):
-    end = time.monotonic() + PATIENCE_S
-    while not until_done(lambda: is_free(fd, lock)):
-        assert time.monotonic() < end
-        time.sleep(0.05)
 
 
 @pytest.mark.parametrize("how", ["flock", "lockf"])

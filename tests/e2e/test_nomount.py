@@ -3,8 +3,8 @@
 import os
 import subprocess
 
-from test_ctl import CTL
-from test_manual import run_on_machine
+from commands import CTL
+from machine import run_on_machine
 
 
 def add_unmounted(cluster, join=None):

@@ -9,7 +9,7 @@ import pytest
 
 from cluster import PATIENCE_S, RAFTFS, until_done
 from released import FIRST, released
-from test_transfer import OFTEN, fill
+from snapshots import OFTEN, fill
 
 MIB = 1024 * 1024
 

@@ -5,39 +5,11 @@ import sqlite3
 import threading
 
 from cluster import PATIENCE_S
-
-WRITERS = 16
+from snapshots import files, newest, put_many
 
 # As README shows it.
 KEYS_AND_VALUES = """SELECT CAST(name AS TEXT), CAST(data AS TEXT)
                      FROM dentry JOIN chunk USING (ino) WHERE parent = 1 AND n = 0"""
-
-
-def put_many(node, count, pad=""):
-    """Keys k0, k1, … with values v0, v1, …, several at a time."""
-    failed = []
-
-    def put(first):
-        try:
-            for i in range(first, count, WRITERS):
-                node.write(f"k{i}", f"v{i}{pad}")
-        except OSError as e:
-            failed.append(e)
-
-    threads = [threading.Thread(target=put, args=(i,)) for i in range(WRITERS)]
-    for t in threads:
-        t.start()
-    for t in threads:
-        t.join()
-    assert not failed, failed
-
-
-def files(node):
-    return sorted(os.listdir(f"{node.data}/snapshots"))
-
-
-def newest(node):
-    return dict(line.split(": ", 1) for line in node.read(".raft/snapshot").splitlines())
 
 
 def content(path):

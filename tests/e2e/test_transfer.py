@@ -10,38 +10,8 @@ import time
 import pytest
 
 from cluster import PATIENCE_S
-from test_snapshots import newest, put_many
+from snapshots import LEFT_BEHIND, OFTEN, fill, newest
 from writers import Writer, Writers
-
-# A snapshot after so many entries, and as many kept behind it; ten times as many for one that has
-# just gone silent.
-OFTEN = ["-o", "snapshot=200"]
-LEFT_BEHIND = 2500
-
-
-def fill(leader, pad=1000, without=None):
-    """More than a log keeps, until the leader has cut its own, though a member is not there."""
-    put_many(leader, LEFT_BEHIND, pad="x" * pad)
-    leader.write(".raft/snapshot", "\n")
-    if without:  # a leader waits a while for one who may be back at once
-        leader.wait(f"silence of {without.name}", lambda s: silent_ms(s, without) > 4200)
-    end = time.monotonic() + PATIENCE_S
-    while first_index(leader) <= (match(leader.status(), without) if without else 0) + 1:
-        assert time.monotonic() < end, leader.status()
-        leader.write("after", "x" * 500000)  # only what a checkpoint has synced is cut
-
-
-def first_index(node):
-    """The oldest entry that its log still has."""
-    return int(re.search(r"^raftfs_first_index{.*} (\d+)$", node.read(".raft/metrics"), re.M)[1])
-
-
-def match(status, node):
-    return int(re.search(r"match=(\d+)", status[f"member.{node.name}"])[1])
-
-
-def silent_ms(status, node):
-    return int(re.search(r"contact_ms=(-?\d+)", status[f"member.{node.name}"])[1])
 
 
 def filled(node):

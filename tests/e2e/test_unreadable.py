@@ -5,9 +5,10 @@ import errno
 import os
 
 import pytest
+
+from corruption import incarnation
 from faults import FaultyDisk
 from orders import fails_with
-from test_damage import incarnation
 
 VALUE = "v7" * 20000
 

@@ -11,9 +11,9 @@ from functools import partial
 import pytest
 
 from cluster import PATIENCE_S, RAFTFS, until_done
+from locking import COUNT, finish, holder, is_free, opened, python, wait_free
 from released import FIRST, LEVELS, SECOND, released
 from stored import fill, go_on
-from test_locks import COUNT, finish, holder, is_free, opened, python, wait_free
 from writers import MOUNT_GONE, Writer, Writers
 
 

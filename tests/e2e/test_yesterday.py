@@ -13,7 +13,7 @@ import pytest
 
 from cluster import PATIENCE_S, run
 from disks import MIB, small_disks
-from test_snapshots import files, newest
+from snapshots import files, newest
 
 TOP = ".raft/snapshots"
 HOUR_S = 3600
