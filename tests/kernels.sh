@@ -16,7 +16,8 @@ cd "$(dirname "$0")/.."
 
 declare -A metapackages=([6.1]=linux-image-amd64 [6.12]=linux-image-6.12-amd64)
 modules=(virtio_pci virtio_blk 9pnet_virtio 9p crc32c_generic ext4 overlay fuse)
-file_tests=(tests/e2e/test_{rewrites,coherence,hangs,open_files,reading,shells,posix,locks}.py)
+file_tests=(tests/e2e/files/test_{rewrites,hangs,open_files,shells,posix}.py
+    tests/e2e/consistency/test_{coherence,reading}.py tests/e2e/locks/test_locks.py)
 patience_s=300
 
 die() { echo "kernels.sh: $*" >&2; exit 2; }

@@ -64,7 +64,7 @@ run build 'cd / && lintian --allow-root --fail-on error --info /*.changes'
 
 say "Installing"
 root use
-cp "$out"/raftfs_*.deb tests/e2e/systemctl.py "$top/use/root/"
+cp "$out"/raftfs_*.deb tests/e2e/support/systemctl.py "$top/use/root/"
 run use 'apt-get update -q
     apt-get install -y -q --no-install-recommends /root/raftfs_*.deb python3 systemd' \
     >"$out/install.log" 2>&1 || die "$(tail -n 5 "$out/install.log")"

@@ -13,7 +13,7 @@ packages=(gcc meson ninja-build pkg-config python3 python3-pytest python3-pytest
     libfuse3-dev libuv1-dev libsqlite3-dev libaio-dev libisal-dev libssl-dev libxxhash-dev
     libcmocka-dev sqlite3 mmdebstrap clang-format clang-tidy flake8 mypy shellcheck git rsync attr
     e2fsprogs xfsprogs btrfs-progs)
-quick_e2e=(tests/e2e/test_{cluster,posix,shells}.py)
+quick_e2e=(tests/e2e/replication/test_cluster.py tests/e2e/files/test_{posix,shells}.py)
 results=$PWD/build/results
 at_once=$((2 * $(nproc))) # tests: they wait for disks and for each other more than they compute
 apt_get=(apt-get -q -o Acquire::Retries=5 -o DPkg::Lock::Timeout=300)
@@ -151,7 +151,7 @@ run_sim() {
 }
 
 build_e2e() {
-    build none && build address,undefined && /usr/bin/python3 tests/e2e/released.py
+    build none && build address,undefined && /usr/bin/python3 tests/e2e/support/released.py
 }
 
 run_e2e() {

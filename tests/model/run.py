@@ -20,7 +20,7 @@ import sys
 import time
 from collections.abc import Callable, Iterable
 
-sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
+sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "e2e/support"))
 
 import cluster  # noqa: E402
 import concurrent_phase  # noqa: E402

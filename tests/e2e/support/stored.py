@@ -2,11 +2,11 @@
 # SPDX-License-Identifier: MIT
 """stored.py - data directories as earlier releases left them, for this one to open.
 
-tests/e2e/stored/COMMIT.tar.xz holds one that its founder's process left by kill -9: `data`, and in
+tests/e2e/support/stored/COMMIT.tar.xz holds one that its founder's process left by kill -9: `data`, and in
 `expected.json` what its mount showed last and when the snapshot was taken. A release's directory
 is made once, by its own program, and never again:
 
-    tests/e2e/stored.py COMMIT        # as root; one of the commits in released.py
+    tests/e2e/support/stored.py COMMIT        # as root; one of the commits in released.py
 """
 import argparse
 import contextlib

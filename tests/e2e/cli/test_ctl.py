@@ -13,7 +13,7 @@ import pytest
 from cluster import PATIENCE_S, RAFTFS, free_port
 from commands import CTL
 
-COMPLETION = os.path.abspath(f"{__file__}/../../../src/system/completion")
+COMPLETION = os.path.abspath(f"{__file__}/../../../../src/system/completion")
 
 
 def ctl(*args, node=None, **options):

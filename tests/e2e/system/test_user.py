@@ -84,7 +84,7 @@ def test_a_user_has_a_node_of_their_own(user):
 
 
 def test_they_are_told_what_other_nodes_change(user, top):
-    shutil.copy(f"{os.path.dirname(__file__)}/inotify.py", f"{top}/inotify.py")
+    shutil.copy(f"{os.path.dirname(__file__)}/../support/inotify.py", f"{top}/inotify.py")
     r = user("""
         set -e
         start n1

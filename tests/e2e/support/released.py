@@ -14,7 +14,7 @@ import subprocess
 FIRST = "7478b5e"  # store format 3, log format 2, protocol 5
 SECOND = "0730486"  # store format 4, protocol 6
 LEVELS = {FIRST: 0, SECOND: 1}  # the highest feature level of each release, oldest first
-REPOSITORY = pathlib.Path(__file__).resolve().parents[2]
+REPOSITORY = pathlib.Path(__file__).resolve().parents[3]
 
 
 def run(*argv, **options):

@@ -5,7 +5,7 @@ import subprocess
 
 from cluster import PATIENCE_S, RAFTFS
 
-SOURCE = os.path.abspath(f"{os.path.dirname(__file__)}/../..")
+SOURCE = os.path.abspath(f"{os.path.dirname(__file__)}/../../..")
 CTL = os.path.abspath(f"{os.path.dirname(RAFTFS)}/ctl/raftfsctl")
 
 

@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-RUN = pathlib.Path(__file__).resolve().parents[1] / "model/run.py"
+RUN = pathlib.Path(__file__).resolve().parents[2] / "model/run.py"
 
 
 @pytest.mark.parametrize("phase, consistency, first, count", [

@@ -8,7 +8,7 @@ import pytest
 
 pytestmark = pytest.mark.needs_no_mount
 
-COUNT = pathlib.Path(__file__).resolve().parents[1] / "count.py"
+COUNT = pathlib.Path(__file__).resolve().parents[2] / "count.py"
 
 CMOCKA = r"""
 #include <setjmp.h>

@@ -12,7 +12,7 @@ import pytest
 from cluster import RAFTFS, Cluster, run
 from orders import fails_with
 
-UNIT = f"{os.path.dirname(__file__)}/../../src/system/raftfs@.service.in"
+UNIT = f"{os.path.dirname(__file__)}/../../../src/system/raftfs@.service.in"
 
 
 def key_options(path):

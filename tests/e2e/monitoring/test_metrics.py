@@ -9,7 +9,7 @@ import subprocess
 
 import pytest
 
-EXAMPLES = os.path.abspath(f"{os.path.dirname(__file__)}/../../examples")
+EXAMPLES = os.path.abspath(f"{os.path.dirname(__file__)}/../../../examples")
 SAMPLE = re.compile(r'(raftfs_\w+)\{((?:\w+="[^"]*",?)*)\} (\S+)')
 
 

@@ -172,7 +172,7 @@ def write_figures(path, **changed):
         f.write('{"name":"false-elections","value":0}\n')
 
 
-BENCH_SCRIPTS = os.path.join(os.path.dirname(__file__), "../bench")
+BENCH_SCRIPTS = os.path.join(os.path.dirname(__file__), "../../bench")
 
 
 def run_script(name, *argv, **options):
