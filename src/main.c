@@ -13,6 +13,7 @@
 #include "base/service.h"
 #include "fuse/inotify/repeater.h"
 #include "fuse/mount.h"
+#include "host.h"
 #include "node/node.h"
 #include "node/repair/recover.h"
 #include "node/repair/restore.h"
@@ -34,16 +35,30 @@ static int fail(const char *why, int status)
     return status;
 }
 
+/* The mount point first: it needs protection most while the node cannot start. */
+static int prepare_paths(const struct options *options, char why[NODE_WHY_BYTES])
+{
+    const char *mountpoint = options->node.mountpoint;
+    int status = mountpoint ? mount_prepare(mountpoint, why) : 0;
+    if (status < 0)
+        return status;
+    if (mountpoint && options->protect)
+        host_protect_mountpoint(mountpoint);
+    return host_check_data_disk(options->node.data_dir, why, NODE_WHY_BYTES);
+}
+
 static int run(struct options *options, char why[NODE_WHY_BYTES])
 {
     if (mount_check_options(options->node.fuse_options, why) < 0)
         return fail(why, OPTIONS_USAGE);
-    if ((options->node.mountpoint && mount_prepare(options->node.mountpoint, why) < 0) ||
+    if (prepare_paths(options, why) < 0 ||
         keyring_open(&options->node.keyring, options->key_file, why) < 0)
         return fail(why, OPTIONS_FAILED);
     report_set_node(options->node.name);
     report_set_debug(options->debug_log);
     file_raise_limit();
+    if (options->node.mountpoint)
+        host_check_sandbox();
     int status = options->foreground ? 0 : background_start();
     if (status == 0)
         status = privileges_drop(privileges_of_daemon);
@@ -58,7 +73,8 @@ static int run(struct options *options, char why[NODE_WHY_BYTES])
 static int run_offline(struct options *options, char why[NODE_WHY_BYTES])
 {
     signal(SIGPIPE, SIG_IGN);
-    if (keyring_open(&options->node.keyring, options->key_file, why) < 0)
+    if (host_check_data_disk(options->node.data_dir, why, NODE_WHY_BYTES) < 0 ||
+        keyring_open(&options->node.keyring, options->key_file, why) < 0)
         return fail(why, OPTIONS_FAILED);
     int status = options->recover ? node_recover(&options->node, options->force, why)
                                   : node_restore(options->restore, &options->node, why);

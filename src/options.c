@@ -75,6 +75,8 @@ static const char usage[] =
     "                      (default: keep the newest two)\n"
     "  -o log=info|debug   debug also logs role changes, connections and slow requests\n"
     "                      (default info); SIGUSR1 toggles it while the node runs\n"
+    "  -o protect=on|off   make the mount point immutable (chattr +i), so that writes fail\n"
+    "                      while the node is down (default off; on under the systemd unit)\n"
     "  -o special=visible|hidden\n"
     "                      whether listings show .status and .leader (default hidden)\n"
     "  -o id=… addr=… advertise=… join=… data=… key=…\n"
@@ -233,6 +235,8 @@ static int mount_option(struct options *o, char *option)
         return set_choice(&unused, "spin", option + 5, "on", "off"); /* of earlier releases */
     if (strncmp(option, "special=", 8) == 0)
         return set_choice(&o->node.special_hidden, "special", option + 8, "visible", "hidden");
+    if (strncmp(option, "protect=", 8) == 0)
+        return set_choice(&o->protect, "protect", option + 8, "off", "on");
     if (strncmp(option, "log=", 4) == 0)
         return set_choice(&o->debug_log, "log", option + 4, "info", "debug");
     if (strcmp(option, "nonvoter") == 0) {

@@ -14,6 +14,7 @@ struct options {
     const char *key_file;     /* absolute; NULL: no key */
     bool debug_log;
     bool foreground;
+    bool protect;        /* make the directory beneath the mount immutable */
     bool no_mount;       /* node.mountpoint is NULL */
     bool recover;        /* then only data_dir and perhaps the name are set */
     bool force;          /* recover without asking the other members */

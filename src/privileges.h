@@ -18,6 +18,7 @@
 #ifndef RAFTFS_PRIVILEGES_H
 #define RAFTFS_PRIVILEGES_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 extern const uint64_t privileges_of_daemon;
@@ -25,5 +26,8 @@ extern const uint64_t privileges_of_repeater;
 
 /* Before the first thread is made. 0 or a negative errno. */
 int privileges_drop(uint64_t kept);
+
+/* Whether this process has that CAP_… in effect. */
+bool privileges_have(int capability);
 
 #endif

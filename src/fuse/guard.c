@@ -12,8 +12,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/degraded.h"
 #include "base/memory.h"
-#include "base/report.h"
 #include "base/thread.h"
 #include "fuse/mountpoint.h"
 
@@ -153,11 +153,14 @@ struct guard *guard_start(const char *mountpoint)
     if (status < 0) {
         guard_stop(g); /* before the pipe closes, which would abort the connection */
         g = NULL;
-        report_warn(
-            "cannot guard the FUSE connection of %s: %s. If this daemon is killed, programs "
-            "that use the mount may hang until `umount -f`. Mount fusectl on "
-            "/sys/fs/fuse/connections and restart",
+        degraded_set(
+            FEATURE_CONNECTION_GUARD,
+            "cannot start it for %s: %s. If this daemon is killed, programs "
+            "that use the mount may hang until `umount -f`. Check that /bin/sh exists, mount "
+            "fusectl on /sys/fs/fuse/connections and restart",
             mountpoint, strerror(-status));
+    } else {
+        degraded_clear(FEATURE_CONNECTION_GUARD);
     }
     if (shared_end >= 0)
         close(shared_end);

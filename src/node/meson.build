@@ -1,7 +1,7 @@
 sources = files(
   'applier.c', 'backend.c', 'loop.c', 'node.c', 'opening.c', 'reconcile.c',
   'identity/belonging.c', 'identity/datadir.c', 'identity/filing.c', 'identity/joining.c',
-  'identity/directory_check.c', 'identity/gaps.c', 'identity/keyed.c',
+  'identity/directory_check.c', 'identity/directory_lock.c', 'identity/gaps.c', 'identity/keyed.c',
   'identity/past.c', 'identity/renamed.c', 'identity/starts.c',
   'repair/damage.c', 'repair/offline.c', 'repair/probe.c', 'repair/recover.c', 'repair/restore.c',
   'requests/ages.c', 'requests/barriers.c', 'requests/changes.c', 'requests/contact.c',

@@ -23,6 +23,7 @@
 #include "base/file.h"
 #include "base/memory.h"
 #include "base/report.h"
+#include "node/identity/directory_lock.h"
 #include "node/identity/keyed.h"
 #include "node/identity/renamed.h"
 #include "node/node_state.h"
@@ -353,6 +354,8 @@ static void serve(struct node *n, void (*on_serving)(void *ctx), void *ctx)
         else if (signal < 0)
             node_check_directory(n);
     }
+    if (n->fault != FAULT_DAMAGED && n->fault != FAULT_WENT_BACK) /* these restart in place */
+        directory_lock_announce_exit(n->dir.path);
     report_info("stopping");
 }
 

@@ -12,6 +12,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/degraded.h"
 #include "fuse/inotify/repeater.h"
 #include "fuse/mount_state.h"
 
@@ -95,10 +96,7 @@ static int greet(struct relay *relay)
     int status = call(relay);
     if (has_reached(relay))
         return 0;
-    pthread_mutex_lock(&relay->lock);
-    relay->closing = relay->closing || status != -EPIPE;
-    pthread_mutex_unlock(&relay->lock);
-    return -ENOTSUP;
+    return status < 0 && status != -ENOENT ? status : -ENOTSUP;
 }
 
 /* From here on its requests are known; it gets no order before. */
@@ -111,6 +109,24 @@ static int adopt(struct relay *relay, pid_t child)
     return closing ? -ESHUTDOWN : 0;
 }
 
+/* Only a helper that can never work ends the relay; else the next change tries again. */
+static int note_start(struct relay *relay, int status)
+{
+    pthread_mutex_lock(&relay->lock);
+    bool was_closing = relay->closing;
+    relay->closing = was_closing || status == -ENOTSUP || status == -ENOSYS;
+    pthread_mutex_unlock(&relay->lock);
+    if (status == 0)
+        degraded_clear(FEATURE_REMOTE_INOTIFY);
+    else if (!was_closing && status != -EPIPE)
+        degraded_set(
+            FEATURE_REMOTE_INOTIFY,
+            "its helper process failed: %s. The daemon must be able to run /proc/self/exe, "
+            "call openat2 and reach its mount point",
+            strerror(-status));
+    return status;
+}
+
 static int start_repeater(struct mount *m)
 {
     struct relay *relay = &m->relay;
@@ -119,7 +135,7 @@ static int start_repeater(struct mount *m)
     if (relay->socket >= 0)
         return 0;
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) < 0)
-        return -errno;
+        return note_start(relay, -errno);
     int status = spawn_repeater(m, ends[1], &child);
     close(ends[1]);
     relay->socket = ends[0];
@@ -129,7 +145,7 @@ static int start_repeater(struct mount *m)
         status = greet(relay);
     if (status < 0)
         telling_end(relay);
-    return status;
+    return note_start(relay, status);
 }
 
 /* ---- Telling ---- */

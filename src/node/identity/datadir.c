@@ -8,7 +8,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/file.h>
 #include <sys/random.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -16,6 +15,7 @@
 #include "base/clock.h"
 #include "base/file.h"
 #include "base/memory.h"
+#include "node/identity/directory_lock.h"
 #include "store/store.h"
 
 enum { FORMAT = 1, PATH_BYTES = DATADIR_PATH_BYTES, TEXT_BYTES = 1024 + DATADIR_PEERS_BYTES };
@@ -149,7 +149,15 @@ static int lock(struct datadir *dir, char why[DATADIR_WHY_BYTES])
                  strerror(-status));
         return status;
     }
-    if (flock(dir->lock_fd, LOCK_EX | LOCK_NB) < 0) {
+    status = directory_lock_take(dir->lock_fd, dir->path);
+    if (status == -ETIMEDOUT) {
+        snprintf(why, DATADIR_WHY_BYTES,
+                 "the data directory %s is in use by another raftfs, which is still shutting down: "
+                 "read its log, check the disk, and try again",
+                 dir->path);
+        return -EBUSY;
+    }
+    if (status < 0) {
         snprintf(why, DATADIR_WHY_BYTES,
                  "the data directory %s is in use by another raftfs: stop that one, or give this "
                  "node a directory of its own with -data",

@@ -299,12 +299,20 @@ static bool ignored_join(const struct health_facts *f, struct text *t)
     return f->ignored_join;
 }
 
+static bool feature_off(const struct health_facts *f, struct text *t)
+{
+    if (f->degraded)
+        text_add(t, "%s", f->degraded);
+    return f->degraded;
+}
+
 /* The most urgent first. */
 static bool (*const faults[])(const struct health_facts *facts, struct text *text) = {
     directory_lost,    founded_by_mistake, key_dropped,         former_member,    ignored_join,
     cannot_join,       no_quorum,          trees_differ,        has_shed,         own_disk,
     own_store,         requests_stuck,     notifier_stuck,      far_behind,       member_down,
     member_far_behind, member_disk_full,   member_disk_stalled, upgrade_not_over, left_open,
+    feature_off,
 };
 
 void health_describe(const struct health_facts *facts, char out[HEALTH_BYTES])

@@ -36,6 +36,7 @@ struct health_facts {
     const struct raft_member *other_tree; /* one whose replica differs from this node's; or NULL */
     uint64_t no_leader_ms;                /* for how long none has been known; 0: one is */
     struct mount_stuck stuck;
+    const char *degraded; /* the line of base/degraded.h; or NULL */
 };
 
 /* One line without a newline. */

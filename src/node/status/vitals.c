@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/degraded.h"
 #include "base/memory.h"
 #include "base/report.h"
 #include "node/node_state.h"
@@ -98,7 +99,7 @@ static const char *former_member_at(const struct node *n, uint64_t now_us)
 
 void node_health(struct node *n, const struct raft_driver_status *raft, char out[HEALTH_BYTES])
 {
-    char why[JOINING_WHY_BYTES] = "";
+    char why[JOINING_WHY_BYTES] = "", degraded[DEGRADED_BYTES];
     uint64_t now_us = clock_mono_us();
     struct mount *mount = n->mount;
     struct mount_stuck stuck = mount ? mount_stuck(mount, now_us) : (struct mount_stuck){0};
@@ -123,6 +124,7 @@ void node_health(struct node *n, const struct raft_driver_status *raft, char out
             .unreadable = store_is_unreadable(now_us),
             .other_tree = find_other_tree(n, raft),
             .no_leader_ms = no_leader_ms(n, now_us),
+            .degraded = degraded_describe(degraded) ? degraded : NULL,
             .stuck = stuck},
         out);
 }

@@ -33,6 +33,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/degraded.h"
 #include "raft/log/log_state.h"
 
 enum {
@@ -44,8 +45,17 @@ enum {
 void log_direct_init(struct raft_log *log)
 {
     struct log_direct *d = &log->direct;
-    if (!log->options.direct || io_setup(1, &d->aio) < 0)
+    if (!log->options.direct)
         return;
+    int status = io_setup(1, &d->aio);
+    if (status < 0) {
+        degraded_set(FEATURE_DIRECT_LOG_WRITES,
+                     "io_setup failed: %s. Writes are as durable, but slower. Raise fs.aio-max-nr "
+                     "or allow that system call, and restart",
+                     strerror(-status));
+        return;
+    }
+    degraded_clear(FEATURE_DIRECT_LOG_WRITES);
     d->event_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
     log_direct_begin_segment(log);
 }

@@ -18,6 +18,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "base/degraded.h"
 #include "base/memory.h"
 #include "store/sqlite/checkpoint.h"
 #include "store/sqlite/vfs.h"
@@ -58,8 +59,12 @@ static void fill(struct ballast *b)
         return;
     while (b->bytes < b->most_bytes && fallocate(b->fd, 0, b->bytes, PIECE_BYTES) == 0)
         b->bytes += PIECE_BYTES;
-    if (b->bytes < b->most_bytes && errno == EOPNOTSUPP)
+    if (b->bytes < b->most_bytes && errno == EOPNOTSUPP) {
         b->most_bytes = 0;
+        degraded_set(FEATURE_BALLAST,
+                     "the data directory's filesystem lacks fallocate, so deletes can fail once "
+                     "the disk is full. Move the directory to ext4, XFS or btrfs");
+    }
 }
 
 void ballast_cover(struct ballast *b, int64_t waiting_bytes)

@@ -7,7 +7,7 @@ node_tests = {
   'changes': ['requests/changes', 'requests/contact'],
   'compaction': ['snapshot/compaction'],
   'contact': ['requests/contact'],
-  'datadir': ['identity/datadir'],
+  'datadir': ['identity/datadir', 'identity/directory_lock'],
   'fetching': ['snapshot/fetching'],
   'health': ['status/health'],
 }

@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: MIT */
+#include "node/identity/directory_lock.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdbool.h>
+#include <sys/file.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/report.h"
+
+enum {
+    ANNOUNCEMENT_WAIT_US = 3 * 1000 * 1000,
+    EXIT_WAIT_US = 60 * 1000 * 1000,
+    POLL_US = 10 * 1000,
+};
+
+static bool is_exit_announced(const char *path)
+{
+    struct flock lock = {.l_type = F_WRLCK};
+    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0)
+        return false;
+    bool announced = fcntl(fd, F_OFD_GETLK, &lock) == 0 && lock.l_type != F_UNLCK;
+    close(fd);
+    return announced;
+}
+
+int directory_lock_take(int lock_fd, const char *path)
+{
+    uint64_t start_us = clock_mono_us();
+    bool exiting = false;
+    while (flock(lock_fd, LOCK_EX | LOCK_NB) < 0) {
+        if (!exiting && is_exit_announced(path)) {
+            exiting = true;
+            report_info("waiting for the previous daemon of %s to exit", path);
+        }
+        if (clock_mono_us() - start_us > (exiting ? EXIT_WAIT_US : ANNOUNCEMENT_WAIT_US))
+            return exiting ? -ETIMEDOUT : -EBUSY;
+        usleep(POLL_US);
+    }
+    return 0;
+}
+
+void directory_lock_announce_exit(const char *path)
+{
+    struct flock lock = {.l_type = F_RDLCK};
+    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd >= 0 && fcntl(fd, F_OFD_SETLK, &lock) < 0)
+        close(fd);
+}

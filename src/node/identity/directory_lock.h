@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * directory_lock.h - takes DIR/lock, waiting for a daemon that is shutting down.
+ *
+ * umount(8) and kill(1) return before the daemon has exited, so `umount X && mount X` finds the
+ * directory still locked. A daemon that shuts down announces it with a read lock on DIR itself,
+ * which needs no disk write and ends with the process. The next one waits briefly for that
+ * announcement, and much longer once it is there.
+ */
+#ifndef RAFTFS_NODE_IDENTITY_DIRECTORY_LOCK_H
+#define RAFTFS_NODE_IDENTITY_DIRECTORY_LOCK_H
+
+/*
+ * Locks `lock_fd`, the lock file of the directory `path`. 0; -EBUSY if another process uses the
+ * directory; -ETIMEDOUT if that one is shutting down but has not finished.
+ */
+int directory_lock_take(int lock_fd, const char *path);
+
+/* Holds until the process exits. */
+void directory_lock_announce_exit(const char *path);
+
+#endif

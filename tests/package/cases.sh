@@ -1,0 +1,236 @@
+#!/usr/bin/env bash
+# SPDX-License-Identifier: MIT
+# cases.sh first_boot|second_boot - uses the installed package under a real systemd.
+#
+# boot.sh runs this inside its container; it rewrites /etc, so never run it on a real machine. Each
+# case starts from the state that the one before left: three nodes under the unit.
+set -Eeuo pipefail
+trap 'echo "FAILED: line $LINENO: $BASH_COMMAND" >&2' ERR
+[ "$(systemd-detect-virt --container)" = systemd-nspawn ]
+
+# `! COMMAND` would not trigger `set -e`.
+fails() { if "$@"; then return 1; fi; }
+
+await() {
+    local end=$((SECONDS + 50))
+    until "$@"; do
+        [ $SECONDS -lt $end ] || { echo "timed out: $*" >&2 && return 1; }
+        sleep 0.1
+    done
+}
+
+has() { [ "$(systemctl show --property "$2" --value "$1")" = "$3" ]; }
+logged() { [[ $(journalctl --boot --unit "$1") == *"$2"* ]]; }
+status_has() { grep -qs "^$2" "/mnt/$1/.status"; }
+
+await_healthy() {
+    for node in node1 node2 node3; do
+        await status_has $node 'quorum: yes 3/3'
+        await status_has $node 'health: ok'
+    done
+}
+
+# ---- First boot ----
+
+three_nodes_start() {
+    raftfs --new-key >/etc/raftfs/key
+    local options=('' '' '-join 127.0.0.1:8001 -data /data/node2' '-join 127.0.0.1:8001')
+    for k in 1 2 3; do
+        mkdir -p /mnt/node$k
+        printf 'MOUNTPOINT=/mnt/node%s\nOPTIONS=-addr 127.0.0.1:800%s -key /etc/raftfs/key %s\n' \
+            $k $k "${options[k]}" >/etc/raftfs/node$k.conf
+        systemctl enable --now raftfs@node$k
+    done
+    echo value >/mnt/node1/key
+    grep -qx value /mnt/node3/key
+    await_healthy
+    ls /usr/share/doc/raftfs/{README.md,docs/{running.md,troubleshooting.md,performance/peers.svg}}
+}
+
+another_users_watcher_sees_remote_changes() {
+    mkdir -m 777 /mnt/node1/watched
+    PYTHONPATH=/opt setpriv --reuid nobody --regid nogroup --clear-groups python3 -c '
+import inotify, os
+with inotify.Watcher("/mnt/node1/watched") as watcher:
+    with open("/mnt/node2/watched/a", "w") as f:
+        f.write("value")
+    watcher.wait(("create", "a"), ("close_write", "a"))
+    os.rename("/mnt/node2/watched/a", "/mnt/node2/watched/b")
+    watcher.wait(("moved_from", "a"), ("moved_to", "b"))'
+    await_healthy
+}
+
+a_stricter_sandbox_is_reported() {
+    mkdir /etc/systemd/system/raftfs@node3.service.d
+    printf '[Service]\nRestrictSUIDSGID=yes\n' >/etc/systemd/system/raftfs@node3.service.d/strict.conf
+    systemctl daemon-reload
+    systemctl restart raftfs@node3
+    await status_has node3 'health: degraded: inotify across nodes is off: openat2'
+    await logged raftfs@node3 'inotify across nodes is off'
+    systemctl revert raftfs@node3
+    systemctl restart raftfs@node3
+    await_healthy
+}
+
+a_mistyped_name_fails() {
+    fails systemctl start raftfs@typo
+    has raftfs@typo ActiveState inactive # and is not restarted for ever
+    await logged raftfs@typo /etc/raftfs/typo.conf
+}
+
+a_skipped_setting_fails() {
+    echo 'export OPTIONS=-nomount' >/etc/raftfs/exported.conf
+    fails systemctl start raftfs@exported
+    has raftfs@exported ActiveState failed
+    [ ! -e /var/lib/raftfs/exported ]
+    systemctl reset-failed raftfs@exported
+}
+
+writes_fail_while_a_node_is_down() {
+    systemctl stop raftfs@node3
+    has raftfs@node3 Result success
+    fails mountpoint -q /mnt/node3
+    fails touch /mnt/node3/lost
+    systemctl start raftfs@node3
+    grep -qx value /mnt/node3/key
+}
+
+reload_rereads_the_keys() {
+    systemctl reload raftfs@node1
+    await logged raftfs@node1 'keys reloaded'
+}
+
+a_killed_node_is_restarted() {
+    systemctl kill --kill-whom=main --signal KILL raftfs@node3
+    await has raftfs@node3 NRestarts 1
+    await_healthy
+}
+
+# The drop-in is the one in the manual.
+a_service_follows_its_mount() {
+    mkdir /etc/systemd/system/app.service.d
+    sed -n '/^    \[Unit\]/,/^[^ ]/s/^    //p' /usr/share/doc/raftfs/docs/running.md |
+        sed 's,node1,node3,; s,/mnt/raft,/mnt/node3,' >/etc/systemd/system/app.service.d/raftfs.conf
+    cat >/etc/systemd/system/app.service <<'UNIT'
+[Service]
+ExecStart=/bin/sh -c 'cat /mnt/node3/key >/run/app.read && exec sleep infinity'
+ExecStop=-/bin/cp /mnt/node3/.status /srv/app.stopped
+[Install]
+WantedBy=multi-user.target
+UNIT
+    systemctl stop raftfs@node3
+    systemctl enable --now app
+    await grep -qsx value /run/app.read
+    rm /run/app.read
+    systemctl restart raftfs@node3
+    await grep -qsx value /run/app.read
+    rm /run/app.read
+    systemctl kill --kill-whom=main --signal KILL raftfs@node3
+    await grep -qsx value /run/app.read
+    systemctl stop raftfs@node3
+    fails systemctl is-active --quiet app
+    systemctl start app
+}
+
+fstab_mounts_again_at_once() {
+    local node4=id=node4,addr=127.0.0.1:8004,join=127.0.0.1:8001,key=/etc/raftfs/key,nonvoter
+    mkdir /mnt/node4
+    echo "raftfs /mnt/node4 raftfs _netdev,nofail,$node4" >>/etc/fstab
+    systemctl daemon-reload
+    mount /mnt/node4
+    for _ in 1 2 3; do
+        umount /mnt/node4
+        mount /mnt/node4
+        grep -qx value /mnt/node4/key
+    done
+    for _ in 1 2 3; do
+        systemctl restart mnt-node4.mount
+        grep -qx value /mnt/node4/key
+    done
+    await status_has node4 'health: ok'
+}
+
+an_upgrade_restarts_no_node() {
+    local pid
+    pid=$(systemctl show --property MainPID --value raftfs@node1)
+    dpkg -i /root/raftfs_*.deb
+    has raftfs@node1 MainPID "$pid"
+    for k in 1 2 3; do systemctl restart raftfs@node$k; done
+    echo "before the reboot" >/mnt/node2/key
+}
+
+# From the next boot on, node1's default data directory and node2's -data are on disks that appear
+# only when /run/disks-ready does.
+data_moves_to_late_disks() {
+    systemctl is-active --quiet app
+    rm /srv/app.stopped
+    systemctl stop raftfs@node1 raftfs@node2
+    mv /var/lib/raftfs/node1 /srv/disk1
+    mv /data /srv/disk2
+    mkdir /var/lib/raftfs/node1 /data
+    cat >/etc/systemd/system/late-disks.service <<'UNIT'
+[Unit]
+DefaultDependencies=no
+[Service]
+Type=oneshot
+RemainAfterExit=yes
+ExecStart=/bin/sh -c 'until [ -e /run/disks-ready ]; do sleep 0.1; done'
+UNIT
+    cat >>/etc/fstab <<'FSTAB'
+/srv/disk1 /var/lib/raftfs/node1 none bind,nofail,x-systemd.requires=late-disks.service
+/srv/disk2 /data none bind,nofail,x-systemd.requires=late-disks.service
+FSTAB
+}
+
+first_boot=(three_nodes_start another_users_watcher_sees_remote_changes a_stricter_sandbox_is_reported
+    a_mistyped_name_fails a_skipped_setting_fails writes_fail_while_a_node_is_down
+    reload_rereads_the_keys a_killed_node_is_restarted a_service_follows_its_mount
+    fstab_mounts_again_at_once an_upgrade_restarts_no_node data_moves_to_late_disks)
+
+# ---- Second boot: of the voters, only node3 has its data ----
+
+logins_work_without_a_quorum() {
+    await has raftfs@node3 SubState start-post
+    await has systemd-user-sessions ActiveState active
+    [ ! -e /run/nologin ]
+    has raftfs@node3 SubState start-post
+    [ ! -e /run/app.read ]
+}
+
+the_service_stopped_before_its_mount() {
+    grep -q '^health: ' /srv/app.stopped
+}
+
+nodes_wait_for_their_disks() {
+    await logged raftfs@node2 '/data, which is in /etc/fstab but not mounted'
+    has raftfs@node1 ExecMainPID 0
+    [ -z "$(find /data /var/lib/raftfs/node1 -mindepth 1)" ]
+    fails touch /mnt/node1/lost # protected since the last boot
+    touch /run/disks-ready
+    await_healthy
+    await grep -qsx "before the reboot" /run/app.read
+    await grep -qsx "before the reboot" /mnt/node4/key
+}
+
+data_survives_a_purge() {
+    umount /mnt/node4
+    systemctl stop raftfs@node{1,2,3}
+    apt-get purge -y -q raftfs
+    [ ! -e /usr/bin/raftfs ]
+    ls /var/lib/raftfs/node3/store.db /etc/raftfs/key /etc/raftfs/node1.conf
+    dpkg -i /root/raftfs_*.deb
+    systemctl start raftfs@node{1,2,3}
+    grep -qx "before the reboot" /mnt/node2/key
+}
+
+second_boot=(logins_work_without_a_quorum the_service_stopped_before_its_mount
+    nodes_wait_for_their_disks data_survives_a_purge)
+
+case $1 in
+first_boot) cases=("${first_boot[@]}") && systemctl is-system-running --wait ;;
+second_boot) cases=("${second_boot[@]}") ;;
+esac
+for name in "${cases[@]}"; do
+    "$name"
+    echo "ok: $name"
+done
