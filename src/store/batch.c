@@ -117,6 +117,7 @@ static void prepare(struct store *s)
                           .names = s->names,
                           .sessions = &s->sessions,
                           .orphans = s->orphans,
+                          .scrub_cursor = s->scrub_cursor,
                           .has_paths = s->paths.kept,
                           .is_open = s->options.is_open,
                           .has_readers = s->options.has_readers,

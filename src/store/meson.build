@@ -1,5 +1,5 @@
 sources = files(
-  'batch.c', 'query.c', 'store.c', 'waiting.c',
+  'batch.c', 'query.c', 'scrub.c', 'store.c', 'waiting.c',
   'apply/acl.c', 'apply/apply.c', 'apply/apply_data.c', 'apply/apply_names.c',
   'apply/apply_xattrs.c', 'apply/command.c', 'apply/events.c', 'apply/expiry.c', 'apply/nameless.c',
   'apply/operations.c', 'apply/permit.c', 'apply/rewrites.c',

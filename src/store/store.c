@@ -10,6 +10,7 @@
 #include "base/file.h"
 #include "base/level.h"
 #include "base/memory.h"
+#include "store/scrub.h"
 #include "store/sqlite/vfs.h"
 #include "store/store_state.h"
 #include "store/tables/inode_names.h"
@@ -222,6 +223,7 @@ int store_open_snapshot(const char *path, struct store **out)
 
 void store_close(struct store *s)
 {
+    store_scrub_cancel(s);
     (void)batch_save(s); /* what cannot be is in the Raft log still */
     readers_close(s->readers);
     checkpoint_close(s->checkpoint);

@@ -55,6 +55,9 @@ struct store {
     _Atomic(uint64_t) events_from; /* 0: nobody has asked for events, or not all names are known */
     atomic_bool events_unwanted;   /* by now */
 
+    struct scrub *scrub;                /* scrub.c's; NULL: none is in progress */
+    const struct row_key *scrub_cursor; /* under writer_lock; NULL also after an installation */
+
     /* A copy is made, or a whole other state is put in: never both. */
     pthread_mutex_t copy_lock;
     pthread_cond_t copy_changed;

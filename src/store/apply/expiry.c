@@ -35,6 +35,23 @@ static uint64_t row_hash(const struct row *row)
     return tree_row_hash(TREE_ROW_EXPIRY, fields, 5, NULL, 0);
 }
 
+static void count_row(struct txn *t, const struct row *row, int sign)
+{
+    tree_count_row(t, (struct row_key){.order = ORDER_EXPIRY, .id = row->ino},
+                   (uint64_t)sign * row_hash(row));
+}
+
+struct scrubbed_row expiry_scrub_row(struct sql *sql, sqlite3_stmt *s)
+{
+    (void)sql;
+    struct row row = {.ino = sql_u64(s, 0),
+                      .ttl_s = sql_u64(s, 2),
+                      .changed = sql_u64(s, 3),
+                      .session = sql_u64(s, 4),
+                      .lease = sql_u64(s, 5)};
+    return (struct scrubbed_row){.hash = row_hash(&row)};
+}
+
 /* False: the inode has none, and *row says so. */
 static bool get(struct txn *t, uint64_t ino, struct row *row)
 {
@@ -61,7 +78,7 @@ static void put(struct txn *t, const struct row *row)
     sql_bind_u64(t->sql, s, 4, row->session);
     sql_bind_u64(t->sql, s, 5, row->lease);
     sql_run(t->sql, s);
-    t->state.fingerprint += row_hash(row);
+    count_row(t, row, 1);
     inode_names_want(t); /* with which it goes */
 }
 
@@ -73,7 +90,7 @@ void expiry_forget(struct txn *t, uint64_t ino)
     sqlite3_stmt *s = sql_get(t->sql, SQL_EXPIRY_DELETE);
     sql_bind_u64(t->sql, s, 1, ino);
     sql_run(t->sql, s);
-    t->state.fingerprint -= row_hash(&row);
+    count_row(t, &row, -1);
 }
 
 /* The caller's node holds the file. */

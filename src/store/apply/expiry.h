@@ -58,6 +58,8 @@ void expiry_forget(struct txn *t, uint64_t ino);
 enum { EXPIRY_AT_ONCE = 64 };
 bool expiry_end_lease(struct txn *t, uint64_t session, uint64_t lease);
 
+tree_scrub_fn expiry_scrub_row;
+
 /* For store_find_expired(). */
 uint32_t expiry_find(struct sql *sql, const struct store_ages *ages, struct store_expired *found,
                      uint32_t room);

@@ -30,6 +30,20 @@ static uint64_t claim_hash(const struct claim *c)
     return tree_row_hash(TREE_ROW_REWRITE, fields, 5, NULL, 0);
 }
 
+uint64_t rewrites_scrub(struct sql *sql)
+{
+    uint64_t sum = 0;
+    sqlite3_stmt *s = sql_get(sql, SQL_SCRUB_REWRITES);
+    while (sql_step(sql, s))
+        sum += claim_hash(&(struct claim){.ino = sql_u64(s, 0),
+                                          .place = sql_u64(s, 1),
+                                          .session = sql_u64(s, 2),
+                                          .number = sql_u64(s, 3),
+                                          .since = sql_u64(s, 4)});
+    sql_done(s);
+    return sum;
+}
+
 static struct queue read_queue(struct txn *t, uint64_t ino, uint64_t session)
 {
     struct queue queue = {0};

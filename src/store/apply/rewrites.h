@@ -49,4 +49,7 @@ void rewrites_note_removal(struct txn *t, const struct inode *inode);
 uint32_t rewrites_find_overdue(struct sql *sql, uint64_t index, struct store_claim *found,
                                uint32_t room);
 
+/* The sum of the hashes of all claims (scrub.h). */
+uint64_t rewrites_scrub(struct sql *sql);
+
 #endif

@@ -26,6 +26,25 @@ static uint64_t result_hash(const struct session *session, const struct session_
     return tree_row_hash(TREE_ROW_RESULT, fields, 5, NULL, 0);
 }
 
+/* Not through a session_table, which asserts that the rows are sound. */
+uint64_t session_scrub(struct sql *sql)
+{
+    uint64_t sum = 0;
+    sqlite3_stmt *s = sql_get(sql, SQL_SESSION_LIST);
+    while (sql_step(sql, s)) {
+        struct session session = session_table_read_session(s);
+        sum += session_hash(&session);
+    }
+    sql_done(s);
+    s = sql_get(sql, SQL_RESULT_LIST);
+    while (sql_step(sql, s)) {
+        struct session_result result = session_table_read_result(s);
+        sum += result_hash(&(struct session){.id = sql_u64(s, 0)}, &result);
+    }
+    sql_done(s);
+    return sum;
+}
+
 /* From the mark on no two numbers share a place, so one round sees them all. */
 static void forget_results(struct txn *t, struct session *session, uint64_t below)
 {

@@ -175,15 +175,29 @@ void session_result_forget(struct session_table *t, struct session_result *resul
 
 /* ---- Rows ---- */
 
+struct session session_table_read_session(sqlite3_stmt *s)
+{
+    return (struct session){.id = sql_u64(s, 0),
+                            .incarnation = sql_u64(s, 1),
+                            .boot = sql_u64(s, 2),
+                            .lowest = sql_u64(s, 3),
+                            .slot = (uint32_t)sql_u64(s, 4)};
+}
+
+struct session_result session_table_read_result(sqlite3_stmt *s)
+{
+    return (struct session_result){.seq = sql_u64(s, 1),
+                                   .status = (int32_t)(int64_t)sql_u64(s, 2),
+                                   .ino = sql_u64(s, 3),
+                                   .offset = sql_u64(s, 4),
+                                   .slot = (uint32_t)sql_u64(s, 5)};
+}
+
 static void fill_sessions(struct session_table *t, struct sql *sql)
 {
     sqlite3_stmt *s = sql_get(sql, SQL_SESSION_LIST);
     while (sql_step(sql, s)) {
-        struct session session = {.id = sql_u64(s, 0),
-                                  .incarnation = sql_u64(s, 1),
-                                  .boot = sql_u64(s, 2),
-                                  .lowest = sql_u64(s, 3),
-                                  .slot = (uint32_t)sql_u64(s, 4)};
+        struct session session = session_table_read_session(s);
         append(t, &session);
         use_slot(t, session.slot);
     }
@@ -194,11 +208,7 @@ static void fill_results(struct session_table *t, struct sql *sql)
 {
     sqlite3_stmt *s = sql_get(sql, SQL_RESULT_LIST);
     while (sql_step(sql, s)) {
-        struct session_result result = {.seq = sql_u64(s, 1),
-                                        .status = (int32_t)(int64_t)sql_u64(s, 2),
-                                        .ino = sql_u64(s, 3),
-                                        .offset = sql_u64(s, 4),
-                                        .slot = (uint32_t)sql_u64(s, 5)};
+        struct session_result result = session_table_read_result(s);
         place(session_table_find(t, sql_u64(s, 0)), &result);
         use_slot(t, result.slot);
     }

@@ -76,4 +76,8 @@ void session_result_add(struct session_table *table, struct session *session,
                         const struct session_result *result);
 void session_result_forget(struct session_table *table, struct session_result *result);
 
+/* The current row of SQL_SESSION_LIST, without results, and of SQL_RESULT_LIST. */
+struct session session_table_read_session(sqlite3_stmt *row);
+struct session_result session_table_read_result(sqlite3_stmt *row);
+
 #endif

@@ -17,6 +17,17 @@ static uint64_t lease_hash(const struct lease *l)
     return tree_row_hash(TREE_ROW_LEASE, fields, 3, NULL, 0);
 }
 
+uint64_t lock_leases_scrub(struct sql *sql)
+{
+    uint64_t sum = 0;
+    sqlite3_stmt *s = sql_get(sql, SQL_SCRUB_LEASES);
+    while (sql_step(sql, s))
+        sum += lease_hash(&(struct lease){
+            .session = sql_u64(s, 0), .node = sql_u64(s, 1), .number = sql_u64(s, 2)});
+    sql_done(s);
+    return sum;
+}
+
 static struct lease get_lease(struct txn *t, uint64_t session)
 {
     struct lease l = {.session = session};

@@ -29,4 +29,7 @@ int lock_leases_end(struct txn *t, const struct command *c, struct store_result 
 /* The session ends, and all that it holds goes. */
 void lock_leases_end_session(struct txn *t, uint64_t session);
 
+/* The sum of the hashes of all leases (scrub.h). */
+uint64_t lock_leases_scrub(struct sql *sql);
+
 #endif

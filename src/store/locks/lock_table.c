@@ -8,6 +8,17 @@ static uint64_t row_hash(const struct lock_row *l)
     return tree_row_hash(TREE_ROW_LOCK, fields, 8, NULL, 0);
 }
 
+uint64_t lock_table_scrub(struct sql *sql)
+{
+    uint64_t sum = 0;
+    struct lock_row row;
+    sqlite3_stmt *s = sql_get(sql, SQL_SCRUB_LOCKS);
+    while (lock_table_next(sql, s, &row))
+        sum += row_hash(&row);
+    sql_done(s);
+    return sum;
+}
+
 static void bind_key(struct sql *sql, sqlite3_stmt *s, const struct lock_row *l)
 {
     sql_bind_u64(sql, s, 1, l->ino);

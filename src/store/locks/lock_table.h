@@ -55,4 +55,7 @@ bool lock_table_find_session(struct sql *sql, uint64_t session, struct lock_row 
 enum { LOCK_TABLE_PER_FILE = 1024, LOCK_TABLE_PER_OWNER = 4096 };
 bool lock_table_is_full(struct sql *sql, const struct lock_row *like);
 
+/* The sum of the hashes of all rows (scrub.h). */
+uint64_t lock_table_scrub(struct sql *sql);
+
 #endif

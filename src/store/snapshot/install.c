@@ -190,6 +190,7 @@ static int replace(struct install *in, const char *path)
             s->half_installed = true;
             s->garbage = true; /* maybe */
             s->names = NAMES_NONE;
+            s->scrub_cursor = NULL;
             batch_saved(s, &in->state);
             s->level = in->level;
             store_forget_marks(s);

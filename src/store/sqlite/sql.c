@@ -19,6 +19,8 @@
     "mode=?2, uid=?3, gid=?4, nlink=?5, size=?6, atime=?7, mtime=?8, ctime=?9, version=?10, " \
     "dotdot=?11"
 
+#define SKIPPING " LIMIT -1 OFFSET ?3"
+
 #define NAMES_LEFT                                                   \
     "(parent, name) > (SELECT parent, name FROM names WHERE ino=0) " \
     "ORDER BY parent, name "
@@ -157,6 +159,25 @@ static const char *const texts[SQL_STATEMENTS] = {
     [SQL_BODY_IS_OLD] = "SELECT 1 FROM sqlite_schema WHERE name='body' AND type='table' "
                         "AND sql LIKE '%WITHOUT ROWID'",
     [SQL_BODY_IS_MOVED] = "SELECT 1 FROM sqlite_schema WHERE name='body_before'",
+
+    [SQL_HAS_TABLE] = "SELECT 1 FROM sqlite_schema WHERE name=CAST(?1 AS TEXT)",
+    [SQL_SCRUB_INODES] = "SELECT ino, 0, " INODE_COLUMNS ", head FROM inode WHERE ino>=?1 "
+                         "ORDER BY ino" SKIPPING,
+    [SQL_SCRUB_DENTRY_NAMES] = "SELECT parent, name, name, ino, cookie FROM dentry "
+                               "WHERE (parent, name) >= (?1, ?2) ORDER BY parent, name" SKIPPING,
+    [SQL_SCRUB_DENTRY_COOKIES] =
+        "SELECT parent, cookie, name, ino, cookie "
+        "FROM dentry INDEXED BY dentry_order "
+        "WHERE (parent, cookie) >= (?1, ?2) ORDER BY parent, cookie" SKIPPING,
+    [SQL_SCRUB_XATTRS] = "SELECT ino, name, hash, value FROM xattr WHERE (ino, name) >= (?1, ?2) "
+                         "ORDER BY ino, name" SKIPPING,
+    [SQL_SCRUB_EXPIRY] = "SELECT ino, 0, ttl, changed, session, lease FROM expiry WHERE ino>=?1 "
+                         "ORDER BY ino" SKIPPING,
+    [SQL_SCRUB_BODY] = "SELECT ino, n, hash FROM body WHERE (ino, n) >= (?1, ?2) "
+                       "ORDER BY ino, n" SKIPPING,
+    [SQL_SCRUB_LOCKS] = "SELECT " LOCK_COLUMNS " FROM lock",
+    [SQL_SCRUB_LEASES] = "SELECT session, node, number FROM lease",
+    [SQL_SCRUB_REWRITES] = "SELECT ino, place, session, number, since FROM rewrite",
 
     [SQL_GARBAGE_ANY] = "SELECT ino, first, last FROM garbage ORDER BY ino, first",
     [SQL_GARBAGE_AT] = "SELECT ino, first, last FROM garbage WHERE ino=?1 AND first<=?2 "

@@ -8,6 +8,7 @@
 
 #include "store/cache/touched.h"
 #include "store/orphans/orphans.h"
+#include "store/scrub.h"
 #include "store/tables/body.h"
 #include "store/tables/garbage.h"
 
@@ -112,6 +113,30 @@ static void get_chunk(struct txn *t, struct chunk *chunk, const struct inode *in
     }
 }
 
+static void count_row(struct txn *t, uint64_t ino, uint64_t n, uint64_t change)
+{
+    tree_count_row(t, (struct row_key){.order = ORDER_BODY, .id = ino, .number = n}, change);
+}
+
+/* Apply trusts the stored hash, in the row and in the index, so both are checked. */
+struct scrubbed_row content_scrub_row(struct sql *sql, sqlite3_stmt *row)
+{
+    uint64_t ino = sql_u64(row, 0), n = sql_u64(row, 1);
+    struct scrubbed_row out = {0};
+    sqlite3_stmt *s = sql_get(sql, SQL_BODY_GET);
+    sql_bind_u64(sql, s, 1, ino);
+    sql_bind_u64(sql, s, 2, n);
+    if (sql_step(sql, s)) { /* or it is garbage */
+        const void *data = body_data(sql, s, 1, &out.content_bytes);
+        uint64_t hash = content_hash(ino, n, data, out.content_bytes);
+        if (hash != sql_u64(row, 2) || hash != sql_u64(s, 0))
+            sql->error = sql->error ? sql->error : SCRUB_MISMATCH;
+        out.hash = hash;
+    }
+    sql_done(s);
+    return out;
+}
+
 static void delete_row(struct txn *t, uint64_t ino, uint64_t n)
 {
     sqlite3_stmt *s = sql_get(t->sql, SQL_BODY_DELETE);
@@ -169,7 +194,7 @@ static uint64_t drop_rows(struct txn *t, uint64_t ino, uint64_t first, uint64_t 
     while (rows_next(&rows, last, &n, &hash)) {
         if (count < FEW_ROWS)
             few[count] = n;
-        t->state.fingerprint -= hash;
+        count_row(t, ino, n, -hash);
         count++;
     }
     rows_end(&rows);
@@ -194,7 +219,7 @@ static void put_in_body(struct txn *t, const struct chunk *chunk, uint64_t ino)
     sql_bind_u64(t->sql, s, 3, hash);
     sql_bind_blob(t->sql, s, 4, chunk->data, chunk->bytes);
     sql_run(t->sql, s);
-    t->state.fingerprint += hash - chunk->hash;
+    count_row(t, ino, chunk->n, hash - chunk->hash);
 }
 
 /* The first one goes into the head, or out of it, by its size. */
@@ -209,7 +234,7 @@ static void put_chunk(struct txn *t, const struct chunk *chunk, struct inode *in
     }
     memcpy(inode->head, chunk->data, chunk->bytes);
     if (chunk->in_body) {
-        t->state.fingerprint -= chunk->hash;
+        count_row(t, inode->attr.ino, 0, -chunk->hash);
         delete_row(t, inode->attr.ino, 0);
     }
 }

@@ -37,6 +37,7 @@ void content_count_blocks(struct inode *inode);
 
 /* What a chunk counts for in the fingerprint. */
 uint64_t content_hash(uint64_t ino, uint64_t n, const void *data, size_t bytes);
+tree_scrub_fn content_scrub_row;
 
 /* Copies a range that is not empty and lies within the file. For queries, too. */
 void content_read(struct sql *sql, const struct inode *inode, uint64_t offset, size_t bytes,

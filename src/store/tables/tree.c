@@ -30,6 +30,32 @@ uint64_t tree_row_hash(enum tree_row kind, const uint64_t *fields, size_t count,
     return tail_bytes ? XXH3_64bits_withSeed(tail, tail_bytes, hash) : hash;
 }
 
+bool row_key_is_before(const struct row_key *a, const struct row_key *b)
+{
+    if (a->order != b->order)
+        return a->order < b->order;
+    if (a->id != b->id)
+        return a->id < b->id;
+    if (a->number != b->number)
+        return a->number < b->number;
+    size_t common = a->name.bytes < b->name.bytes ? a->name.bytes : b->name.bytes;
+    int sign = common ? memcmp(a->name.text, b->name.text, common) : 0;
+    return sign ? sign < 0 : a->name.bytes < b->name.bytes;
+}
+
+void tree_count_row(struct txn *t, struct row_key key, uint64_t change)
+{
+    t->state.fingerprint += change;
+    if (t->scrub_cursor && row_key_is_before(&key, t->scrub_cursor))
+        t->state.scrubbed += change;
+}
+
+struct name tree_name_column(sqlite3_stmt *row, int column)
+{
+    const char *text = sqlite3_column_blob(row, column);
+    return (struct name){.text = text, .bytes = (uint8_t)sqlite3_column_bytes(row, column)};
+}
+
 /* ---- State ---- */
 
 void tree_load_state(struct sql *sql, struct store_state *state)
@@ -220,16 +246,33 @@ static void inode_fields(const struct inode *inode, uint64_t fields[INODE_FIELDS
     memcpy(fields, row, sizeof(row));
 }
 
-/* Counts the inode in the totals and the fingerprint; `sign` is 1 or -1. */
-static void count_inode(struct txn *t, const struct inode *inode, int sign)
+/* With its inline data. */
+static uint64_t inode_hash(const struct inode *inode)
 {
     uint64_t fields[INODE_FIELDS];
     inode_fields(inode, fields);
-    uint64_t by = (uint64_t)sign;
-    t->state.fingerprint += by * tree_row_hash(TREE_ROW_INODE, fields, INODE_FIELDS, NULL, 0);
+    uint64_t hash = tree_row_hash(TREE_ROW_INODE, fields, INODE_FIELDS, NULL, 0);
     if (inode->head_bytes)
-        t->state.fingerprint +=
-            by * content_hash(inode->attr.ino, 0, inode->head, inode->head_bytes);
+        hash += content_hash(inode->attr.ino, 0, inode->head, inode->head_bytes);
+    return hash;
+}
+
+struct scrubbed_row tree_scrub_inode(struct sql *sql, sqlite3_stmt *row)
+{
+    enum { KEY_COLUMNS = 2 };
+    (void)sql;
+    struct inode inode;
+    tree_read_inode(row, KEY_COLUMNS, sql_u64(row, 0), &inode);
+    tree_read_head(row, KEY_COLUMNS + HEAD_COLUMN, &inode);
+    return (struct scrubbed_row){inode_hash(&inode), inode.head_bytes};
+}
+
+/* Counts the inode in the totals and the fingerprint; `sign` is 1 or -1. */
+static void count_inode(struct txn *t, const struct inode *inode, int sign)
+{
+    uint64_t by = (uint64_t)sign;
+    tree_count_row(t, (struct row_key){.order = ORDER_INODE, .id = inode->attr.ino},
+                   by * inode_hash(inode));
     t->state.inodes += by;
     if (!S_ISDIR(inode->attr.mode)) {
         t->state.keys += by;
@@ -309,6 +352,42 @@ static uint64_t dentry_hash(uint64_t parent, struct name name, const struct dent
     return tree_row_hash(TREE_ROW_DENTRY, fields, 3, name.text, name.bytes);
 }
 
+/*
+ * Lookups read the table and listings its index, so a scrub checks both. A dentry's hash h counts
+ * as 2h in one and as -h in the other: the sum is h only if both have the same row.
+ */
+static const uint64_t by_name_weight = 2, by_cookie_weight = (uint64_t)-1;
+
+static void count_dentry(struct txn *t, uint64_t parent, struct name name,
+                         const struct dentry *dentry, int sign)
+{
+    uint64_t change = (uint64_t)sign * dentry_hash(parent, name, dentry);
+    struct row_key by_name = {.order = ORDER_DENTRY_NAME, .id = parent, .name = name};
+    struct row_key by_cookie = {
+        .order = ORDER_DENTRY_COOKIE, .id = parent, .number = dentry->cookie};
+    tree_count_row(t, by_name, by_name_weight * change);
+    tree_count_row(t, by_cookie, by_cookie_weight * change);
+}
+
+static struct scrubbed_row scrub_dentry(sqlite3_stmt *row, uint64_t weight)
+{
+    struct dentry dentry = {.ino = sql_u64(row, 3), .cookie = sql_u64(row, 4)};
+    uint64_t hash = dentry_hash(sql_u64(row, 0), tree_name_column(row, 2), &dentry);
+    return (struct scrubbed_row){.hash = weight * hash};
+}
+
+struct scrubbed_row tree_scrub_dentry_by_name(struct sql *sql, sqlite3_stmt *row)
+{
+    (void)sql;
+    return scrub_dentry(row, by_name_weight);
+}
+
+struct scrubbed_row tree_scrub_dentry_by_cookie(struct sql *sql, sqlite3_stmt *row)
+{
+    (void)sql;
+    return scrub_dentry(row, by_cookie_weight);
+}
+
 bool tree_find(struct txn *t, uint64_t parent, struct name name, struct dentry *dentry)
 {
     sqlite3_stmt *s = sql_get(t->sql, SQL_DENTRY_GET);
@@ -330,7 +409,7 @@ void tree_link(struct txn *t, uint64_t parent, struct name name, uint64_t ino)
     sql_bind_u64(t->sql, s, 3, ino);
     sql_bind_u64(t->sql, s, 4, dentry.cookie);
     sql_run(t->sql, s);
-    t->state.fingerprint += dentry_hash(parent, name, &dentry);
+    count_dentry(t, parent, name, &dentry, 1);
     shm_names_note(t, parent, name, ino, true);
     inode_names_note(t, parent, name, ino, true);
     paths_note(t, parent, name, ino, true);
@@ -343,7 +422,7 @@ void tree_unlink(struct txn *t, uint64_t parent, struct name name, const struct 
     sql_bind_u64(t->sql, s, 1, parent);
     sql_bind_blob(t->sql, s, 2, name.text, name.bytes);
     sql_run(t->sql, s);
-    t->state.fingerprint -= dentry_hash(parent, name, dentry);
+    count_dentry(t, parent, name, dentry, -1);
     shm_names_note(t, parent, name, dentry->ino, false);
     inode_names_note(t, parent, name, dentry->ino, false);
     paths_note(t, parent, name, dentry->ino, false);

@@ -8,6 +8,9 @@
  * The fingerprint is the sum, modulo 2^64, of a hash of each row: adding a row adds its hash,
  * deleting it subtracts the same. So it does not depend on the order of changes, costs nothing to
  * keep, and two replicas that agree on it hold the same rows.
+ *
+ * A scrub (scrub.h) recomputes it, with the same hash functions. A new table needs a row in one of
+ * the lists of scrub.c; one that grows with the tree also uses tree_count_row().
  */
 #ifndef RAFTFS_STORE_TREE_H
 #define RAFTFS_STORE_TREE_H
@@ -26,9 +29,11 @@ struct store_state {
     uint64_t bytes;
     uint64_t inodes;
     uint64_t fingerprint;
+    uint64_t scrubbed; /* in memory only: its changes to rows before a scrub's cursor */
 };
 
 struct orphans;
+struct row_key;
 struct session_table;
 struct touched;
 
@@ -41,6 +46,7 @@ struct txn {
     struct store_state state;
     struct session_table *sessions;
     struct orphans *orphans;
+    const struct row_key *scrub_cursor;           /* NULL: no scrub is in progress */
     struct touched *touched;                      /* NULL: not recorded */
     bool (*is_open)(void *ctx, uint64_t ino);     /* store_options.is_open */
     bool (*has_readers)(void *ctx, uint64_t ino); /* likewise, and with the same context */
@@ -97,6 +103,39 @@ enum tree_row {
 };
 uint64_t tree_row_hash(enum tree_row kind, const uint64_t *fields, size_t count, const void *tail,
                        size_t tail_bytes);
+
+/* The order in which a scrub visits the rows of the large tables. Dentries have two B-trees. */
+enum row_order {
+    ORDER_INODE,
+    ORDER_DENTRY_NAME,
+    ORDER_DENTRY_COOKIE,
+    ORDER_XATTR,
+    ORDER_EXPIRY,
+    ORDER_BODY,
+    ORDER_END,
+};
+
+struct row_key {
+    enum row_order order;
+    uint64_t id;     /* the inode, or the parent */
+    uint64_t number; /* the rest of the key is a number or a name */
+    struct name name;
+};
+bool row_key_is_before(const struct row_key *a, const struct row_key *b);
+
+/* Adds to the fingerprint for a row of a large table: its hash, or minus that if it is deleted. */
+void tree_count_row(struct txn *t, struct row_key key, uint64_t change);
+
+/* Rehashes the current row of one of the SQL_SCRUB_ statements. */
+struct scrubbed_row {
+    uint64_t hash;
+    size_t content_bytes;
+};
+typedef struct scrubbed_row tree_scrub_fn(struct sql *sql, sqlite3_stmt *row);
+tree_scrub_fn tree_scrub_inode, tree_scrub_dentry_by_name, tree_scrub_dentry_by_cookie;
+
+/* Valid until the statement moves on. */
+struct name tree_name_column(sqlite3_stmt *row, int column);
 
 /*
  * As much of a node's incarnation as an inode's row has room for, which tells members apart. From

@@ -5,6 +5,8 @@
 #include <string.h>
 #include <xxhash.h>
 
+#include "store/scrub.h"
+
 struct name xattrs_name(const char *text)
 {
     return (struct name){.text = text, .bytes = (uint8_t)strlen(text)};
@@ -14,6 +16,20 @@ static uint64_t row_hash(uint64_t ino, struct name name, uint64_t value_hash)
 {
     const uint64_t fields[] = {ino, value_hash};
     return tree_row_hash(TREE_ROW_XATTR, fields, 2, name.text, name.bytes);
+}
+
+static void count_row(struct txn *t, uint64_t ino, struct name name, uint64_t change)
+{
+    tree_count_row(t, (struct row_key){.order = ORDER_XATTR, .id = ino, .name = name}, change);
+}
+
+struct scrubbed_row xattrs_scrub_row(struct sql *sql, sqlite3_stmt *row)
+{
+    const void *value = sqlite3_column_blob(row, 3);
+    uint64_t hash = XXH3_64bits(value, (size_t)sqlite3_column_bytes(row, 3));
+    if (hash != sql_u64(row, 2))
+        sql->error = SCRUB_MISMATCH;
+    return (struct scrubbed_row){.hash = row_hash(sql_u64(row, 0), tree_name_column(row, 1), hash)};
 }
 
 static sqlite3_stmt *get(struct sql *sql, enum sql_statement which, uint64_t ino, struct name name)
@@ -67,7 +83,7 @@ static bool take_out(struct txn *t, uint64_t ino, struct name name)
     uint64_t hash;
     if (!find(t, ino, name, &hash))
         return false;
-    t->state.fingerprint -= row_hash(ino, name, hash);
+    count_row(t, ino, name, -row_hash(ino, name, hash));
     sql_run(t->sql, get(t->sql, SQL_XATTR_DELETE, ino, name));
     return true;
 }
@@ -81,7 +97,7 @@ void xattrs_put(struct txn *t, struct inode *inode, struct name name, const void
     sql_bind_u64(t->sql, s, 3, hash);
     sql_bind_blob(t->sql, s, 4, value, bytes);
     sql_run(t->sql, s);
-    t->state.fingerprint += row_hash(inode->attr.ino, name, hash);
+    count_row(t, inode->attr.ino, name, row_hash(inode->attr.ino, name, hash));
     inode->attr.has_xattrs = true;
 }
 
@@ -109,7 +125,7 @@ void xattrs_remove_all(struct txn *t, uint64_t ino)
     while (sql_step(t->sql, s)) {
         struct name name = {.text = sqlite3_column_blob(s, 0),
                             .bytes = (uint8_t)sqlite3_column_bytes(s, 0)};
-        t->state.fingerprint -= row_hash(ino, name, sql_u64(s, 1));
+        count_row(t, ino, name, -row_hash(ino, name, sql_u64(s, 1)));
     }
     sql_done(s);
     s = sql_get(t->sql, SQL_XATTR_DELETE_ALL);

@@ -35,4 +35,6 @@ void xattrs_put(struct txn *t, struct inode *inode, struct name name, const void
 bool xattrs_remove(struct txn *t, struct inode *inode, struct name name); /* false: is not there */
 void xattrs_remove_all(struct txn *t, uint64_t ino);
 
+tree_scrub_fn xattrs_scrub_row;
+
 #endif

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "store/apply/operations.h"
+#include "store/scrub.h"
 #include "store/snapshot/keeping.h"
 #include "store/snapshot/snapshot_dir.h"
 #include "store/tables/tree.h"
@@ -279,6 +280,19 @@ static uint64_t hash_table(struct sql *sql, const struct table *table)
     return sum;
 }
 
+/*
+ * A scrub is always in progress, so commands meet its cursor in every table and between any two
+ * rows. It must never find a mismatch.
+ */
+static void scrub_a_step(void)
+{
+    static unsigned seed = 1;
+    unsigned percent, draw = (unsigned)rand_r(&seed);
+    int status = store_scrub_step(store, draw % 2 ? 1 + draw / 2 % 4 : 256, &percent);
+    if (status != SCRUB_MORE)
+        assert_int_equal(status, 0);
+}
+
 void check_fingerprint(void)
 {
     char path[128];
@@ -291,6 +305,7 @@ void check_fingerprint(void)
         sum += hash_table(&sql, &tables[i]);
     sql_close(&sql);
     assert_int_equal(sum, fingerprint());
+    scrub_a_step();
 }
 
 int thin_snapshots(const char *dir, bool again)

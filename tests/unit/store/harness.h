@@ -61,7 +61,10 @@ uint64_t fingerprint(void);
 /* Removes the snapshots that need not stay. How many are left. */
 int thin_snapshots(const char *dir, bool again);
 
-/* Saves; the fingerprint computed anew from the tables must then be the one that was kept. */
+/*
+ * Saves; the fingerprint computed anew from the tables must then be the one that was kept. Also
+ * advances a scrub, which must agree.
+ */
 void check_fingerprint(void);
 
 #endif

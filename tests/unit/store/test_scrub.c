@@ -1,0 +1,300 @@
+/* SPDX-License-Identifier: MIT */
+/* The scrub: finds any changed row, raises no false alarm beside writers, holds no checkpoint up.
+ */
+#include "replica.h"
+
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/level.h"
+#include "store/scrub.h"
+#include "store/snapshot/install.h"
+#include "store/snapshot/shed.h"
+#include "store/sqlite/sql.h"
+
+#define ROOT STORE_ROOT_INO
+
+enum { FILES = 12, CHUNKS = 20, STEPS = 3000 };
+
+static const atomic_bool never, always = true;
+static char data[CHUNKS * STORE_CHUNK_BYTES / 2];
+
+static int step(uint32_t rows)
+{
+    unsigned percent;
+    int status = store_scrub_step(store, rows, &percent);
+    assert_in_range(percent, 0, 99);
+    return status;
+}
+
+static int finish(uint32_t rows)
+{
+    int status;
+    while ((status = step(rows)) == SCRUB_MORE)
+        continue;
+    return status;
+}
+
+static int scrub(void)
+{
+    store_scrub_cancel(store);
+    return finish(3);
+}
+
+static struct command set_attribute(uint64_t ino, const char *name, const char *value)
+{
+    return (struct command){.op = COMMAND_SETXATTR,
+                            .ino = ino,
+                            .attribute = name,
+                            .attribute_bytes = (uint32_t)strlen(name),
+                            .data = value,
+                            .data_bytes = (uint32_t)strlen(value)};
+}
+
+/* Rows in every table, and garbage. */
+static int setup(void **state)
+{
+    (void)state;
+    assert_int_equal(replica_setup(FILES, 2000), 0);
+    assert_int_equal(apply_config("members", LEVEL_HIGHEST), 0);
+    uint64_t ino = ino_of(ROOT, "old0");
+    assert_int_equal(apply(set_attribute(ino, "user.a", "value")), 0);
+    assert_int_equal(apply(set_attribute(ino, "user.raftfs.ttl", "1h")), 0);
+    assert_int_equal(apply((struct command){.op = COMMAND_LOCK, .ino = ino, .size = 9}), 0);
+    assert_int_equal(apply((struct command){.op = COMMAND_WRITE,
+                                            .flags = COMMAND_TRUNCATE,
+                                            .claim = 1,
+                                            .ino = ino,
+                                            .data = "x",
+                                            .data_bytes = 1}),
+                     0);
+    ino = ino_of(ROOT, "old1");
+    assert_int_equal(do_write(ino, 0, data, sizeof(data), 0), 0);
+    assert_int_equal(do_write(ino, sizeof(data), data, sizeof(data), 0), 0);
+    assert_int_equal(do_unlink(ROOT, "old1", root_user), 0);
+    return 0;
+}
+
+/* With valid page checksums, as after a lost write. */
+static void change_file(const char *path, const char *statement)
+{
+    struct sql sql;
+    assert_int_equal(sql_open(&sql, path, SQLITE_OPEN_READWRITE), 0);
+    assert_int_equal(sql_exec(&sql, statement), 0);
+    assert_true(sqlite3_total_changes(sql.db) > 0);
+    sql_close(&sql);
+}
+
+static int scrub_after(const char *statement)
+{
+    char path[REPLICA_PATH_BYTES], sound[] = "/tmp/raftfs-store-XXXXXX";
+    assert_non_null(mkdtemp(sound));
+    snprintf(path, sizeof(path), "%s/store.db", top);
+    store_close(store);
+    replica_copy_store(top, sound);
+    change_file(path, statement);
+    replica_open(top);
+    int status = scrub();
+    store_close(store);
+    replica_copy_store(sound, top);
+    replica_remove_dir(sound);
+    replica_open(top);
+    return status;
+}
+
+static void any_changed_row_is_found(void **state)
+{
+    (void)state;
+    static const char *const changes[] = {
+        "UPDATE inode SET head=x'00' WHERE length(head) > 0",
+        "UPDATE inode SET mtime=mtime+1 WHERE ino=1",
+        "DELETE FROM inode WHERE ino=(SELECT max(ino) FROM inode)",
+        "UPDATE dentry SET name=x'41' WHERE name=CAST('kept' AS BLOB)",
+        "INSERT INTO dentry VALUES(0, x'41', 1, 999)",
+        "UPDATE body SET data=zeroblob(2000) WHERE length(data)=2000",
+        "UPDATE body SET hash=0 WHERE length(data)=2000",
+        "DELETE FROM body WHERE ino=(SELECT max(ino) FROM body)",
+        "DELETE FROM garbage",
+        "UPDATE xattr SET value=x'00'",
+        "UPDATE xattr SET hash=0",
+        "UPDATE expiry SET ttl=1",
+        "UPDATE lock SET last=last+1",
+        "UPDATE lease SET number=number+1",
+        "DELETE FROM rewrite",
+        "UPDATE progress SET e=e+1 WHERE slot>0 AND b=0",
+        "UPDATE progress SET d=d+1 WHERE slot>0 AND b>0",
+        "UPDATE progress SET i=0 WHERE slot=0",
+    };
+    assert_int_equal(scrub(), 0);
+    for (size_t i = 0; i < sizeof(changes) / sizeof(changes[0]); i++)
+        if (scrub_after(changes[i]) != SCRUB_MISMATCH)
+            fail_msg("not found: %s", changes[i]);
+    assert_int_equal(scrub(), 0);
+}
+
+static void garbage_does_not_count(void **state)
+{
+    (void)state;
+    assert_int_equal(scrub_after("UPDATE body SET data=x'00' WHERE length(data)=65536"), 0);
+}
+
+/* The index is rebuilt from other rows than the table has, and the other way round. */
+static void a_table_and_its_index_must_agree(void **state)
+{
+    (void)state;
+#define INDEX_WHERE(condition)                                                                   \
+    "PRAGMA writable_schema=ON; UPDATE sqlite_schema SET sql='CREATE UNIQUE INDEX dentry_order " \
+    "ON dentry(parent, cookie, ino)" condition "' WHERE name='dentry_order';"                    \
+    "PRAGMA writable_schema=RESET;"
+    assert_int_equal(
+        scrub_after(INDEX_WHERE(" WHERE cookie<>1") "REINDEX dentry_order;" INDEX_WHERE("")),
+        SCRUB_MISMATCH);
+    assert_int_equal(scrub_after(INDEX_WHERE(
+                         " WHERE cookie<>1") "DELETE FROM dentry WHERE cookie=1;" INDEX_WHERE("")),
+                     SCRUB_MISMATCH);
+}
+
+static struct command random_command(unsigned *seed, char name[16], uint64_t new_ino)
+{
+    snprintf(name, 16, "old%d", rand_r(seed) % FILES);
+    uint64_t ino = ino_of(ROOT, name), offset = (uint64_t)rand_r(seed) % (2 * sizeof(data));
+    struct command named = {.parent = ROOT, .name = name, .name_bytes = (uint8_t)strlen(name)};
+    switch (ino ? rand_r(seed) % 8 : -1) {
+    case 0:
+        named.op = COMMAND_UNLINK;
+        return named;
+    case 1:
+        return set_attribute(ino, offset % 2 ? "user.a" : "user.b", name + offset % 3);
+    case 2:
+        return set_attribute(ino, "user.raftfs.ttl", offset % 2 ? "1h" : "2h");
+    case 3:
+        return (struct command){.op = COMMAND_SETATTR,
+                                .ino = ino,
+                                .set = COMMAND_SET_SIZE,
+                                .size = offset % 2 ? offset : offset % 2000};
+    case 4:
+        return (struct command){.op = COMMAND_FALLOCATE,
+                                .ino = ino,
+                                .mode = FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
+                                .offset = offset % 100000,
+                                .size = offset + 1};
+    case -1:
+        named.op = COMMAND_CREATE;
+        named.ino = new_ino;
+        return named;
+    default:
+        return (struct command){.op = COMMAND_WRITE,
+                                .ino = ino,
+                                .offset = offset % 3 ? offset : 0,
+                                .data = data,
+                                .data_bytes = offset % 32 ? 1 + offset % 2000 : sizeof(data)};
+    }
+}
+
+/* Saved and unsaved changes, and freed garbage, on both sides of the cursor. */
+static void changes_between_steps_raise_no_alarm(void **state)
+{
+    (void)state;
+    unsigned seed = 25, scrubs = 0;
+    assert_int_equal(
+        apply_as_is(&(struct command){.op = COMMAND_SESSION, .incarnation = 6, .boot = 1}), 0);
+    uint64_t session = result.session;
+    for (uint64_t seq = 1; seq <= STEPS; seq++) {
+        char name[16];
+        struct command c = random_command(&seed, name, session << 32 | seq);
+        c.session = session;
+        c.seq = c.lowest_awaited = seq;
+        struct buf *b = command_encode(&c);
+        struct store_entry entry = {.index = store_applied_index(store) + 1,
+                                    .term = 1,
+                                    .kind = STORE_ENTRY_COMMAND,
+                                    .data = b->data,
+                                    .bytes = b->bytes};
+        if (store_apply_unsaved(store, &entry, 1, &result) != 1)
+            assert_int_equal(store_apply(store, &entry, 1, &result), 0);
+        buf_unref(b);
+        assert_int_equal(result.status, 0);
+        if (seq % 16 == 0)
+            assert_int_equal(store_reclaim(store), 0);
+        int status = rand_r(&seed) % 3 ? step(1 + (uint32_t)rand_r(&seed) % (seq % 2 ? 6 : 300))
+                                       : SCRUB_MORE;
+        assert_in_range(status, 0, SCRUB_MORE);
+        scrubs += status == 0;
+    }
+    assert_true(scrubs > 50);
+}
+
+static void a_checkpoint_completes_between_steps(void **state)
+{
+    (void)state;
+    store_scrub_cancel(store);
+    assert_int_equal(step(3), SCRUB_MORE);
+    assert_int_equal(apply_config("others", LEVEL_HIGHEST), 0);
+    assert_int_equal(store_sync(store), 0);
+    assert_int_equal(store_durable_index(store), store_applied_index(store));
+    assert_int_equal(finish(3), 0);
+}
+
+static void an_installation_restarts_it(void **state)
+{
+    (void)state;
+    uint64_t index, term;
+    store_scrub_cancel(store);
+    assert_int_equal(step(3), SCRUB_MORE);
+    assert_int_equal(store_install(store, replica.file, &index, &term), 0);
+    assert_int_equal(finish(3), 0);
+    replica_check_new();
+}
+
+static void content_that_was_shed_is_no_corruption(void **state)
+{
+    (void)state;
+    for (uint64_t i = 0; i < 20; i++)
+        assert_int_equal(do_write(ino_of(ROOT, "kept"), i * sizeof(data), data, sizeof(data), 0),
+                         0);
+    assert_int_equal(store_shed(store, 1024 * 1024, 0), 0);
+    assert_int_equal(scrub(), -ENOSPC);
+}
+
+static void the_old_content_table_is_scrubbed_while_it_is_moved(void **state)
+{
+    (void)state;
+    store_close(store);
+    replica_make_old_body(top, "store.db");
+    replica_open(top);
+    while (store_has_garbage(store)) {
+        assert_int_equal(store_reclaim(store), 0);
+        assert_in_range(step(64), 0, SCRUB_MORE);
+    }
+    assert_int_equal(finish(3), 0);
+}
+
+static void a_snapshot_file_is_scrubbed(void **state)
+{
+    (void)state;
+    assert_int_equal(scrub_snapshot(replica.file, &never), 0);
+    assert_int_equal(scrub_snapshot(replica.file, &always), -ECANCELED);
+    replica_make_format_2(replica.dir, replica.snapshot.name);
+    assert_int_equal(scrub_snapshot(replica.file, &never), 0);
+    change_file(replica.file, "UPDATE inode SET uid=7");
+    assert_int_equal(scrub_snapshot(replica.file, &never), SCRUB_MISMATCH);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, replica_teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(any_changed_row_is_found),
+        TEST(garbage_does_not_count),
+        TEST(a_table_and_its_index_must_agree),
+        TEST(changes_between_steps_raise_no_alarm),
+        TEST(a_checkpoint_completes_between_steps),
+        TEST(an_installation_restarts_it),
+        TEST(content_that_was_shed_is_no_corruption),
+        TEST(the_old_content_table_is_scrubbed_while_it_is_moved),
+        TEST(a_snapshot_file_is_scrubbed),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
