@@ -4,6 +4,8 @@ executable('raftfs-bench', 'events.c', 'file.c', 'grpc.c', 'lag.c', 'load.c', 'm
   'target_fuse.c', 'target_libraft.c', 'target_limits.c',
   dependencies: [fuse, threads])
 
+executable('raftfs-link', 'link.c')
+
 # Debian's libraft-dev; without it there is one peer less to compare with.
 libraft = dependency('raft', required: false)
 if libraft.found()

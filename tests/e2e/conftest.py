@@ -9,6 +9,7 @@ import tempfile
 import pytest
 
 from cluster import PATIENCE_S, RAFTFS, SOAK_S, Cluster, Timeout
+from links import Links
 
 MOST_S = 5 * PATIENCE_S + SOAK_S  # for one test: a hundred times of what most take
 
@@ -83,3 +84,17 @@ def cluster(top, request):
 def three(cluster):
     cluster.start(3)
     return cluster
+
+
+@pytest.fixture
+def links(cluster):
+    """links(count, round_trip_ms, rate) adds nodes whose traffic crosses a proxy."""
+    made = []
+
+    def make(*args, **kwargs):
+        made.append(Links(cluster, *args, **kwargs))
+        return made[-1]
+
+    yield make
+    for proxy in made:
+        proxy.close()

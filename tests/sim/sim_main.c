@@ -5,6 +5,7 @@
  *     raft-sim --seeds 1-10000           search; prints the tail of the first failing seed's trace
  *     raft-sim --seed 17 [--trace]       one seed, with its whole trace if asked
  *     raft-sim --slow 1-50 [--trace]     nothing fails there, but much is late (sim_slow.c)
+ *     raft-sim --links 1-50 [--trace]    counts bytes and round trips over links (sim_links.c)
  *     raft-sim --same 1-100              plays each seed twice and compares the trace hashes
  *
  * Exit status: 0 no invariant broke, 1 one did, 2 wrong usage. An assertion of the core counts as a
@@ -26,7 +27,19 @@ static void on_abort(int signal_number)
     siglongjmp(assertion_failed, signal_number);
 }
 
-static bool slow;
+/* A kind of world, by the option that searches it. */
+struct family {
+    const char *option;
+    void (*play)(struct sim_world *w, uint64_t seed);
+};
+
+static const struct family families[] = {
+    {"--seeds", sim_world_play},
+    {"--slow", sim_slow},
+    {"--links", sim_links},
+};
+
+static const struct family *family = families;
 
 static bool play(struct sim_world *w, uint64_t seed)
 {
@@ -34,9 +47,7 @@ static bool play(struct sim_world *w, uint64_t seed)
         sim_world_fail(w, "an assertion failed (above)");
         return false;
     }
-    if (!slow)
-        return sim_world_play(w, seed);
-    sim_slow(w, seed);
+    family->play(w, seed);
     return !w->failed;
 }
 
@@ -47,7 +58,7 @@ static void report(struct sim_world *w, uint64_t seed)
     play(w, seed);
     sim_trace_print_tail(&w->trace);
     printf("seed %" PRIu64 " step %" PRIu64 ": %s\n", seed, w->steps, w->failure);
-    printf("replay: raft-sim %s %" PRIu64 " --trace\n", slow ? "--slow" : "--seed", seed);
+    printf("replay: raft-sim %s %" PRIu64 " --trace\n", family->option, seed);
 }
 
 struct totals {
@@ -125,8 +136,8 @@ static bool parse_range(const char *text, uint64_t *first, uint64_t *last)
 
 static int usage(void)
 {
-    fprintf(stderr, "usage: raft-sim --seeds FIRST-LAST | --slow FIRST-LAST | --same FIRST-LAST\n"
-                    "       raft-sim --seed N [--trace] | --slow N --trace\n");
+    fprintf(stderr, "usage: raft-sim --seeds | --slow | --links | --same FIRST-LAST\n"
+                    "       raft-sim --seed | --slow | --links N [--trace]\n");
     return 2;
 }
 
@@ -140,12 +151,15 @@ int main(int argc, char **argv)
     signal(SIGABRT, on_abort);
     struct sim_world *w = sim_world_new();
     int status = 2;
-    slow = strcmp(argv[1], "--slow") == 0;
-    if ((slow || strcmp(argv[1], "--seeds") == 0) && !trace)
+    for (size_t i = 0; i < sizeof(families) / sizeof(families[0]); i++)
+        if (strcmp(argv[1], families[i].option) == 0)
+            family = &families[i];
+    bool named = strcmp(argv[1], family->option) == 0;
+    if (named && !trace)
         status = search(w, first, last);
     else if (strcmp(argv[1], "--same") == 0 && !trace)
         status = same(w, first, last);
-    else if ((slow || strcmp(argv[1], "--seed") == 0) && first == last)
+    else if ((named || strcmp(argv[1], "--seed") == 0) && first == last)
         status = tell(w, first, trace);
     else
         usage();

@@ -10,7 +10,10 @@
 #include "base/memory.h"
 #include "sim_world.h"
 
-enum { CACHED = 64 }; /* newest entries */
+enum {
+    CACHED = 64, /* newest entries */
+    MESSAGE_BYTES = 64,
+};
 
 bool sim_net_is_down(const struct sim_world *w, uint32_t from, uint32_t to)
 {
@@ -42,7 +45,7 @@ static uint64_t bulk_us(struct sim_world *w, uint32_t from, uint32_t to)
 static void dispatch(struct sim_world *w, const struct sim_slot *from, const struct sim_slot *to,
                      struct sim_packet *packet)
 {
-    bool bulk = packet->msg.kind == RAFT_MSG_APPEND && packet->msg.append.count > 0;
+    bool bulk = packet->msg.kind == RAFT_MSG_APPEND;
     uint64_t delay_us = w->busy && bulk ? bulk_us(w, from->index, to->index) : transit_us(w);
     if (w->now_us < w->stuck_until_us[from->index])
         delay_us += w->stuck_until_us[from->index] - w->now_us;
@@ -72,9 +75,36 @@ static bool gone_from_cache(struct sim_world *w, const struct sim_slot *from,
            m->append.prev_index + CACHED < from->node.log.last && sim_chance(&w->rng, 50);
 }
 
+/* Appends queue behind each other; all else has a connection of its own (net/net.h). */
+static void send_on_wire(struct sim_world *w, struct sim_wire *wire, const struct sim_slot *to,
+                         struct sim_packet *packet)
+{
+    bool append = packet->msg.kind == RAFT_MSG_APPEND;
+    uint64_t bytes = MESSAGE_BYTES, delay_us = wire->delay_us;
+    for (uint32_t i = 0; append && i < packet->msg.append.count; i++)
+        bytes += packet->entries[i].bytes;
+    wire->bytes += bytes;
+    wire->messages++;
+    if (append && wire->bytes_per_s) {
+        if (wire->busy_until_us < w->now_us)
+            wire->busy_until_us = w->now_us;
+        wire->busy_until_us += bytes * 1000000 / wire->bytes_per_s;
+        delay_us += wire->busy_until_us - w->now_us;
+    }
+    sim_world_schedule(
+        w, delay_us,
+        (struct sim_event){
+            .kind = SIM_PACKET, .slot = to->index, .life = to->life, .packet = packet});
+}
+
 void sim_net_send(struct sim_world *w, struct sim_slot *from, struct sim_packet *packet)
 {
     struct sim_slot *to = sim_world_find(w, packet->msg.to);
+    struct sim_wire *wire = to ? &w->wires[from->index][to->index] : NULL;
+    if (wire && wire->delay_us && !sim_net_is_down(w, from->index, to->index)) {
+        send_on_wire(w, wire, to, packet);
+        return;
+    }
     if (!to || !sim_address_reaches(w, from, to) || sim_net_is_down(w, from->index, to->index) ||
         gone_from_cache(w, from, packet) ||
         (!w->settling && sim_chance(&w->rng, w->swarm.loss_per_mille))) {

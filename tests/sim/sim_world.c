@@ -484,6 +484,7 @@ static void clear(struct sim_world *w)
     memset(w->flap_us, 0, sizeof(w->flap_us));
     memset(w->bulk_at_us, 0, sizeof(w->bulk_at_us));
     memset(w->stuck_until_us, 0, sizeof(w->stuck_until_us));
+    memset(w->wires, 0, sizeof(w->wires));
     w->now_us = 0;
     w->steps = 0;
     w->hash = 0;
@@ -550,15 +551,15 @@ void sim_world_found(struct sim_world *w, uint64_t seed,
     sim_faults_start(w);
     if (w->swarm.fault_us[SIM_FAULT_MOVE])
         sim_world_schedule(w, 0, (struct sim_event){.kind = SIM_REDIAL});
-    sim_world_schedule(w, w->swarm.election_us, (struct sim_event){.kind = SIM_CLIENT});
+    if (w->swarm.client_us)
+        sim_world_schedule(w, w->swarm.election_us, (struct sim_event){.kind = SIM_CLIENT});
 }
 
-bool sim_world_play(struct sim_world *w, uint64_t seed)
+void sim_world_play(struct sim_world *w, uint64_t seed)
 {
     sim_world_found(w, seed, sim_swarm_draw);
     while (w->steps < w->swarm.steps && sim_world_turn(w))
         continue;
     if (!w->failed)
         sim_settle(w);
-    return !w->failed;
 }

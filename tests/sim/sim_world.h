@@ -69,7 +69,7 @@ struct sim_swarm {
     uint32_t duplicate_per_mille;
     uint32_t straggler_per_mille; /* arrive when the world has moved on */
     uint64_t disk_us;             /* a typical sync */
-    uint64_t client_us;           /* between operations */
+    uint64_t client_us;           /* between operations; 0: there are no clients */
     uint32_t batch;               /* most entries in a proposal */
     uint32_t entry_bytes;         /* most */
     uint32_t read_per_mille;
@@ -240,6 +240,15 @@ struct sim_copied {
     char address[RAFT_ADDRESS_BYTES];
 };
 
+/* One direction between two slots of a measured world (sim_links.c): like TCP, it loses nothing. */
+struct sim_wire {
+    uint64_t delay_us;    /* 0: the world is not measured, the swarm decides */
+    uint64_t bytes_per_s; /* of appends; 0: no limit */
+    uint64_t busy_until_us;
+    uint64_t bytes; /* sent so far */
+    uint64_t messages;
+};
+
 struct sim_world {
     uint64_t seed;
     struct sim_rng rng;
@@ -261,7 +270,8 @@ struct sim_world {
     uint64_t flap_us[SIM_MAX_SLOTS][SIM_MAX_SLOTS];          /* half a period; 0: steady */
     uint64_t bulk_at_us[SIM_MAX_SLOTS][SIM_MAX_SLOTS];       /* busy: when the newest arrives */
     uint64_t stuck_until_us[SIM_MAX_SLOTS];                  /* all that a slot sends meanwhile */
-    uint32_t addresses;                                      /* given out to those who moved */
+    struct sim_wire wires[SIM_MAX_SLOTS][SIM_MAX_SLOTS];
+    uint32_t addresses; /* given out to those who moved */
     struct sim_copied copy;
     struct sim_history history;
     struct sim_client client;
@@ -279,8 +289,8 @@ void sim_world_free(struct sim_world *w);
 void sim_world_found(struct sim_world *w, uint64_t seed,
                      void (*draw)(struct sim_swarm *swarm, struct sim_rng *rng));
 
-/* Plays one seed from the start; false if an invariant broke (then see failure). */
-bool sim_world_play(struct sim_world *w, uint64_t seed);
+/* Plays one seed from the start; `failed` says whether an invariant broke. */
+void sim_world_play(struct sim_world *w, uint64_t seed);
 
 /* Takes the next event; false if the world has stopped. */
 bool sim_world_turn(struct sim_world *w);
@@ -383,6 +393,9 @@ bool sim_is_quorum(const struct raft_config *config, sim_has has, const void *ct
 
 /* sim_slow.c: plays a seed in which nothing fails, but everything is slow now and then. */
 void sim_slow(struct sim_world *w, uint64_t seed);
+
+/* sim_links.c: plays a seed over links of known delay and rate, and counts bytes and waits. */
+void sim_links(struct sim_world *w, uint64_t seed);
 
 /* sim_settle.c: heals everything and runs until the cluster is at rest, or says why it is not. */
 void sim_settle(struct sim_world *w);

@@ -84,23 +84,27 @@ static uint32_t take_batch(const struct raft *r, const struct progress *p, uint3
     return count;
 }
 
-static bool send_append(struct raft *r, struct progress *p)
+static bool send_entries(struct raft *r, const struct progress *p, uint64_t prev, uint32_t count)
 {
-    uint64_t prev = p->next - 1;
-    uint32_t bytes;
-    uint64_t prev_term = logview_term(&r->log, prev);
-    uint32_t count = take_batch(r, p, &bytes);
-    if (bytes == UINT32_MAX && p->state == PROGRESS_REPLICATE)
-        progress_probe(p, p->next);
     struct raft_msg m = {.kind = RAFT_MSG_APPEND,
                          .to = p->id,
                          .term = r->hard.term,
                          .append = {.prev_index = prev,
-                                    .prev_term = prev_term,
+                                    .prev_term = logview_term(&r->log, prev),
                                     .commit = r->commit_index,
                                     .count = count,
                                     .reserve = disk_refuses(r)}};
-    if (!effects_send(r, &m, 0))
+    return effects_send(r, &m, 0);
+}
+
+static bool send_append(struct raft *r, struct progress *p)
+{
+    uint64_t prev = p->next - 1;
+    uint32_t bytes;
+    uint32_t count = take_batch(r, p, &bytes);
+    if (bytes == UINT32_MAX && p->state == PROGRESS_REPLICATE)
+        progress_probe(p, p->next);
+    if (!send_entries(r, p, prev, count))
         return false;
     if (p->state == PROGRESS_REPLICATE)
         p->commit_told = r->commit_index < prev + count ? r->commit_index : prev + count;
@@ -116,6 +120,8 @@ static void replicate(struct raft *r)
             continue;
         if (p->state != PROGRESS_SNAPSHOT && p->next <= logview_floor(&r->log))
             snapshot_offer(r, p);
+        if (p->check_due && send_entries(r, p, p->sent_index, 0))
+            progress_check_sent(p, r->now_us);
         while (p->next <= r->log.last_index && progress_has_room(p))
             if (!send_append(r, p))
                 break;
@@ -213,8 +219,7 @@ static void note_catching_up(struct raft *r, struct progress *p)
 static void on_refusal(struct raft *r, struct progress *p, const struct raft_msg *m)
 {
     uint64_t prev = m->append_reply.match;
-    bool stale = prev <= p->match || (p->state == PROGRESS_PROBE && prev != p->next - 1);
-    if (stale || p->state == PROGRESS_SNAPSHOT)
+    if (!progress_awaits(p, prev))
         return;
     uint64_t hint = m->append_reply.hint_index < prev ? m->append_reply.hint_index : prev - 1;
     if (hint >= logview_floor(&r->log))
@@ -239,7 +244,9 @@ void leader_on_append_reply(struct raft *r, const struct raft_msg *m)
         return;
     }
     uint32_t size;
-    bool news = progress_matched(p, m->append_reply.match, r->now_us);
+    /* An answer to an earlier append leaves the probe in flight: it is not sent twice. */
+    bool earlier = p->state == PROGRESS_PROBE && p->sent_index && m->append_reply.match < p->next;
+    bool news = progress_matched(p, m->append_reply.match, r->now_us) && !earlier;
     if (news && p->state != PROGRESS_REPLICATE && p->match >= logview_floor(&r->log)) {
         progress_probe(p, p->match + 1);
         if (p->next > r->log.last_index || logview_size(&r->log, p->next, &size))
@@ -248,10 +255,7 @@ void leader_on_append_reply(struct raft *r, const struct raft_msg *m)
     note_catching_up(r, p);
 }
 
-/*
- * The connection works. What is still unanswered after a while was lost: back to where the member
- * is known to be.
- */
+/* The connection works, so appends that stay unanswered may have been lost (progress.h). */
 void leader_on_heartbeat_reply(struct raft *r, const struct raft_msg *m)
 {
     int slot = membership_slot(r, m->from);
@@ -266,7 +270,7 @@ void leader_on_heartbeat_reply(struct raft *r, const struct raft_msg *m)
     }
     if (m->heartbeat_reply.round > p->round)
         p->round = m->heartbeat_reply.round;
-    progress_retry(p, r->options.heartbeat_us, r->now_us);
+    progress_heard(p, r->options.heartbeat_us, r->now_us);
     note_catching_up(r, p);
 }
 
@@ -295,7 +299,7 @@ static bool can_take_over(const struct raft *r, const struct progress *p)
 {
     return p->contact_us &&
            election_silence_us(r, p->contact_us, r->now_us) < r->options.election_us &&
-           (p->state == PROGRESS_REPLICATE || p->match == r->log.last_index);
+           (progress_keeps_up(p) || p->match == r->log.last_index);
 }
 
 void leader_transfer(struct raft *r, raft_id to)

@@ -4,7 +4,7 @@
 #include <assert.h>
 #include <string.h>
 
-enum { MAX_PAUSES = 16 }; /* the longest pause before a probe is sent again, in shortest ones */
+enum { MAX_DOUBLINGS = 4 }; /* of the pause between two checks */
 
 void progress_reset(struct progress *p, raft_id id, uint64_t next, uint64_t now_us)
 {
@@ -17,8 +17,8 @@ void progress_reset(struct progress *p, raft_id id, uint64_t next, uint64_t now_
 static void enter(struct progress *p, enum progress_state state)
 {
     p->state = state;
-    p->probe_sent = false;
-    p->probe_tries = 0;
+    p->sent_index = 0;
+    p->check_due = p->checked = false;
     p->head = p->count = 0;
     p->bytes = 0;
 }
@@ -45,7 +45,7 @@ bool progress_has_room(const struct progress *p)
 {
     switch (p->state) {
     case PROGRESS_PROBE:
-        return !p->probe_sent;
+        return p->sent_index == 0;
     case PROGRESS_REPLICATE:
         return p->count < RAFT_MAX_INFLIGHT && p->bytes < RAFT_MAX_INFLIGHT_BYTES;
     case PROGRESS_SNAPSHOT:
@@ -54,39 +54,30 @@ bool progress_has_room(const struct progress *p)
     return false;
 }
 
+static bool is_waiting(const struct progress *p)
+{
+    return p->sent_index > p->match;
+}
+
 void progress_sent(struct progress *p, uint64_t last_index, uint32_t bytes, uint64_t now_us)
 {
-    if (p->state == PROGRESS_PROBE) {
-        p->probe_sent = true;
-        p->probe_us = now_us;
+    if (!is_waiting(p))
+        p->waiting_us = now_us;
+    p->sent_index = last_index;
+    if (p->state == PROGRESS_PROBE)
         return;
-    }
     assert(p->state == PROGRESS_REPLICATE && p->count < RAFT_MAX_INFLIGHT);
     if (p->count == 0)
         p->progress_us = now_us;
     p->flights[(p->head + p->count++) % RAFT_MAX_INFLIGHT] =
-        (struct progress_flight){.last_index = last_index, .sent_us = now_us, .bytes = bytes};
+        (struct progress_flight){.last_index = last_index, .bytes = bytes};
     p->bytes += bytes;
     p->next = last_index + 1;
 }
 
-/*
- * Rises at once and falls by halves. Whether the answer to a probe that was sent again was late or
- * the first one lost cannot be told: then it counts as late, and the next clean answer mends it.
- */
-static void note_latency(struct progress *p, uint64_t us)
-{
-    p->latency_us /= 2;
-    if (us > p->latency_us)
-        p->latency_us = us;
-}
-
 bool progress_matched(struct progress *p, uint64_t match, uint64_t now_us)
 {
-    if (p->state == PROGRESS_PROBE && p->probe_sent && match > p->match)
-        note_latency(p, p->probe_tries ? p->probe_pause_us : now_us - p->probe_us);
     while (p->count > 0 && p->flights[p->head].last_index <= match) {
-        note_latency(p, now_us - p->flights[p->head].sent_us);
         p->bytes -= p->flights[p->head].bytes;
         p->head = (p->head + 1) % RAFT_MAX_INFLIGHT;
         p->count--;
@@ -96,31 +87,37 @@ bool progress_matched(struct progress *p, uint64_t match, uint64_t now_us)
     if (match <= p->match)
         return false;
     p->match = match;
-    p->progress_us = now_us;
+    p->progress_us = p->waiting_us = now_us;
+    p->checks = 0;
+    p->check_due = false;
     return true;
 }
 
-static uint64_t clamp(uint64_t us, uint64_t pause_us)
+void progress_heard(struct progress *p, uint64_t pause_us, uint64_t now_us)
 {
-    if (us < pause_us)
-        return pause_us;
-    return us < MAX_PAUSES * pause_us ? us : MAX_PAUSES * pause_us;
+    p->check_due = is_waiting(p) && now_us >= p->waiting_us + (pause_us << p->checks);
 }
 
-void progress_retry(struct progress *p, uint64_t pause_us, uint64_t now_us)
+void progress_check_sent(struct progress *p, uint64_t now_us)
 {
-    if (p->state == PROGRESS_REPLICATE && p->count > 0 &&
-        now_us > p->progress_us + 2 * clamp(p->latency_us, pause_us))
-        progress_probe(p, p->match + 1);
-    if (p->state != PROGRESS_PROBE || !p->probe_sent)
-        return;
-    if (p->probe_tries == 0)
-        p->probe_pause_us = clamp(p->latency_us + p->latency_us / 2, pause_us);
-    if (now_us < p->probe_us + p->probe_pause_us)
-        return;
-    p->probe_pause_us = clamp(2 * p->probe_pause_us, pause_us);
-    p->probe_sent = false;
-    p->probe_tries++;
+    p->check_due = false;
+    p->checked = true;
+    p->waiting_us = now_us;
+    if (p->checks < MAX_DOUBLINGS)
+        p->checks++;
+}
+
+bool progress_awaits(const struct progress *p, uint64_t prev_index)
+{
+    if (prev_index <= p->match || p->state == PROGRESS_SNAPSHOT)
+        return false;
+    return p->state == PROGRESS_REPLICATE || prev_index == p->next - 1 ||
+           (p->checked && prev_index == p->sent_index);
+}
+
+bool progress_keeps_up(const struct progress *p)
+{
+    return p->state == PROGRESS_REPLICATE && p->checks < 2;
 }
 
 void progress_restart_catching_up(struct progress *p)

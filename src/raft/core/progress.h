@@ -6,12 +6,13 @@
  *     REPLICATE  appends are sent ahead of their answers, within a window of messages and bytes
  *     SNAPSHOT   what it needs next is no longer in the log (lagging.c); nothing is sent
  *
- * A refusal, silence or a lost connection leads from REPLICATE back to PROBE. Any append may get
- * lost on the way to the wire, without a word, so both have a way out that needs nothing but the
- * answers to heartbeats: REPLICATE goes back to PROBE when it has seen no progress for a while, and
- * PROBE sends again. How long a while is depends on how long answers have taken: on a busy machine
- * they are often only late, and the same megabyte over and over makes them later still (dqlite
- * #276). For the same reason an answer that brings no news makes nothing leave.
+ * A refusal or a dead peer leads from REPLICATE back to PROBE. Silence does not: an append may have
+ * been dropped, but on a slow link or a busy machine it is only late, and sending the same megabyte
+ * again makes it later still (dqlite #276). So a member that answers heartbeats but no append gets
+ * a *check*: an empty append after the last entry sent. It travels behind the entries, so the
+ * member acknowledges it if they arrived and refuses it if they were lost. Only a refusal makes the
+ * leader send entries again, and the bytes in flight never exceed the window. Checks back off
+ * exponentially, which also limits what is sent to a member that drops entries (a full disk).
  *
  * The window is in bytes as well as in messages because a limit by count alone runs out of memory
  * on large entries (etcd #7162).
@@ -23,7 +24,6 @@
 
 struct progress_flight {
     uint64_t last_index;
-    uint64_t sent_us;
     uint32_t bytes;
 };
 
@@ -33,15 +33,15 @@ struct progress {
     raft_id id;
     enum progress_state state;
     uint64_t match;
-    uint64_t commit_told;    /* the highest commit index it was sent */
-    uint64_t awaited_index;  /* callers there wait for the commit of this entry (notice.c) */
-    uint64_t next;           /* the next index to send */
-    bool probe_sent;         /* PROBE: wait for the answer, or until it is time to try again */
-    uint32_t probe_tries;    /* unanswered ones in a row */
-    uint64_t probe_us;       /* when the last one was sent, */
-    uint64_t probe_pause_us; /* and how long it is given */
-    uint64_t latency_us;     /* how long appends have taken to be answered, lately at the longest */
-    uint64_t contact_us;     /* of its last answer in this term; 0: none */
+    uint64_t commit_told;   /* the highest commit index it was sent */
+    uint64_t awaited_index; /* callers there wait for the commit of this entry (notice.c) */
+    uint64_t next;          /* the next index to send */
+    uint64_t sent_index;    /* the last one in flight; 0: nothing was sent in this state */
+    uint64_t waiting_us;    /* since when: the first append, the last progress or the last check */
+    uint32_t checks;        /* since match last moved */
+    bool check_due;
+    bool checked;                /* a check was sent in this state */
+    uint64_t contact_us;         /* of its last answer in this term; 0: none */
     struct raft_disk_state disk; /* as it said then */
     uint64_t round;              /* the newest heartbeat round it echoed */
     uint64_t granted_until_us;   /* until then nothing commits without it (grant.c) */
@@ -65,10 +65,17 @@ bool progress_has_room(const struct progress *p);
 void progress_sent(struct progress *p, uint64_t last_index, uint32_t bytes, uint64_t now_us);
 
 /*
- * The member has answered a heartbeat, so messages get through: what has been unanswered for too
- * long was lost. `pause_us` is the least time that an append is given.
+ * The member has answered a heartbeat, so messages get through: sets check_due if appends have been
+ * unanswered for too long. `pause_us` is the shortest wait.
  */
-void progress_retry(struct progress *p, uint64_t pause_us, uint64_t now_us);
+void progress_heard(struct progress *p, uint64_t pause_us, uint64_t now_us);
+void progress_check_sent(struct progress *p, uint64_t now_us);
+
+/* Whether the refusal of an append after `prev_index` may be of one that is in flight. */
+bool progress_awaits(const struct progress *p, uint64_t prev_index);
+
+/* Appends are pipelined, and it has not left them unanswered past a second check. */
+bool progress_keeps_up(const struct progress *p);
 
 /* Forgets how well it kept pace. */
 void progress_restart_catching_up(struct progress *p);

@@ -30,19 +30,30 @@
 
 /* ---- Sending ---- */
 
-static void send_now(struct raft_driver *d, const struct raft_msg *msg)
+static void send_append(struct raft_driver *d, const struct raft_msg *msg)
 {
     struct raft_entry entries[RAFT_MAX_APPEND_ENTRIES];
-    if (msg->kind != RAFT_MSG_APPEND || msg->append.count == 0) {
-        raft_net_send(d->net, msg, NULL);
-        return;
-    }
-    assert(msg->append.count <= RAFT_MAX_APPEND_ENTRIES);
+    struct member_heard *member = raft_driver_heard(d, msg->to);
     uint64_t first = msg->append.prev_index + 1;
-    if (raft_entry_cache_get(&d->cache, first, msg->append.count, entries))
+    assert(msg->append.count <= RAFT_MAX_APPEND_ENTRIES);
+    if (msg->append.count == 0) {
+        /* A check (core/progress.h) that overtook entries would make them look lost. */
+        if (!member || member->fetches == 0)
+            raft_net_send(d->net, msg, NULL);
+    } else if (raft_entry_cache_get(&d->cache, first, msg->append.count, entries)) {
         raft_net_send(d->net, msg, entries);
-    else if (raft_net_is_up(d->net, msg->to))
+    } else if (member && raft_net_is_up(d->net, msg->to)) {
+        member->fetches++;
         raft_driver_fetch(d, first, first + msg->append.count - 1, msg);
+    }
+}
+
+static void send_now(struct raft_driver *d, const struct raft_msg *msg)
+{
+    if (msg->kind == RAFT_MSG_APPEND)
+        send_append(d, msg);
+    else
+        raft_net_send(d->net, msg, NULL);
 }
 
 /* A member that needs this entry can have it from another leader only. */
@@ -58,6 +69,9 @@ static void lead_no_more(struct raft_driver *d, const struct fetch *f)
 /* An append whose entries had to be read from disk; fewer than asked for are fine (raft.h). */
 static void send_fetched(struct raft_driver *d, struct fetch *f)
 {
+    struct member_heard *member = raft_driver_heard(d, f->msg.to);
+    if (member && member->fetches > 0)
+        member->fetches--;
     if (f->status == -EUCLEAN)
         d->callbacks.damaged(d->callbacks.ctx);
     else if (f->status < 0 && f->status != -ESTALE) /* not just cut from the log meanwhile */

@@ -14,6 +14,7 @@
 #include <uv.h>
 
 #include "base/buf.h"
+#include "raft/driver/timing.h"
 #include "raft/log/log.h"
 #include "raft/net/net.h"
 #include "raft/raft.h"
@@ -22,16 +23,6 @@ struct raft_driver;
 
 enum {
     RAFT_DRIVER_WHY_BYTES = 512,
-    RAFT_DRIVER_HEARTBEAT_US = 100 * 1000,
-    RAFT_DRIVER_ELECTION_US = 700 * 1000,
-    /*
-     * Of all nodes. A heartbeat and a little, so that it does not lapse; no more, because a dead
-     * leader is replaced only when it has ended.
-     */
-    RAFT_DRIVER_LEASE_US = 130 * 1000,
-    /* From one commit to the end of the next open(2), and no more: a write may have to wait. */
-    RAFT_DRIVER_GRANT_US = 1000,
-    RAFT_DRIVER_NOTICE_US = 1000,               /* libuv has no shorter timers */
     RAFT_DRIVER_APPLY_BYTES = 16 * 1024 * 1024, /* handed over, not applied yet */
 };
 

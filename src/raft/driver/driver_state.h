@@ -35,6 +35,7 @@ struct member_heard {
     uint64_t at_us;   /* by every message */
     uint64_t down_us; /* since when it is not connected; 0: it is */
     bool lost_data;   /* since when it wants to start over, and none may let it */
+    uint32_t fetches; /* appends for it whose entries are being read from the log */
     struct raft_net_report report;
     uint64_t report_us; /* when it came; 0: none has */
     int64_t level;      /* upgrading.c: the highest that it understands; -1: not known */

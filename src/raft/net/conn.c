@@ -21,6 +21,12 @@ enum {
      * partition that heals would be noticed only when TCP's backed-off retransmission says so.
      */
     UNACKNOWLEDGED_MS = 2000,
+    /*
+     * Most connections are idle between writes or elections. Keepalive probes keep them in the
+     * tables of firewalls and NAT, and break a forgotten one before a request depends on it.
+     */
+    KEEPALIVE_IDLE_S = 10,
+    KEEPALIVE_INTERVAL_S = UNACKNOWLEDGED_MS / 1000,
 };
 
 _Static_assert((int)IN_BYTES <= (int)NET_SEALED_BYTES, "what a connection begins with moves there");
@@ -303,6 +309,9 @@ int net_conn_start(struct net_conn *c)
         return rc;
     unsigned unacknowledged_ms = UNACKNOWLEDGED_MS;
     setsockopt(c->fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &unacknowledged_ms, sizeof(unacknowledged_ms));
+    const int interval_s = KEEPALIVE_INTERVAL_S;
+    uv_tcp_keepalive(&c->tcp, 1, KEEPALIVE_IDLE_S);
+    setsockopt(c->fd, IPPROTO_TCP, TCP_KEEPINTVL, &interval_s, sizeof(interval_s));
     uv_tcp_nodelay(&c->tcp, 1);
     net_remote_text(&c->tcp, c->remote, sizeof(c->remote));
     resize_in(c, IN_BYTES);

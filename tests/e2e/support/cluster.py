@@ -75,6 +75,7 @@ class Node:
         self.mount = f"{top}/{name}"
         os.makedirs(self.mount, exist_ok=True)
         self.environment = {}
+        self.own_options = []  # of each start
         self.program = next_program()
         self.never_said = ["Sanitizer", "runtime error", "[Aa]ssert", "different trees"]
         self.process = None
@@ -92,7 +93,7 @@ class Node:
         argv += [self.program, "-f", "-id", self.name, "-addr", self.address, "-data", self.data]
         if join:
             argv += ["-join", join]
-        return argv + list(options) + [self.mount]
+        return argv + self.own_options + list(options) + [self.mount]
 
     def spawn(self, join=None, options=()):
         """Starts the process; its last start's command line is kept for restart()."""

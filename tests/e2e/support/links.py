@@ -1,0 +1,38 @@
+# SPDX-License-Identifier: MIT
+"""links.py - nodes that reach each other through tests/bench/link.c, which delays and counts."""
+import os
+import struct
+import subprocess
+
+from cluster import PLAIN, Cluster, Node, free_port
+
+PROXY = os.path.abspath(f"{os.path.dirname(PLAIN)}/../tests/bench/raftfs-link")
+
+
+class Links:
+    """Adds `count` nodes to the cluster, not started yet."""
+
+    def __init__(self, cluster: Cluster, count: int, round_trip_ms: float, rate: int = 0) -> None:
+        assert os.path.exists(PROXY), f"{PROXY} is not built"
+        self.counters = f"{cluster.top}/link.counters"
+        pairs = [self.add_node(cluster) for _ in range(count)]
+        self.process = subprocess.Popen(
+            [PROXY, "--round-trip-ms", str(round_trip_ms), "--rate", str(rate),
+             "--counters", self.counters, *pairs], stdout=subprocess.PIPE, text=True)
+        assert self.process.stdout and self.process.stdout.readline() == "ready\n"
+
+    @staticmethod
+    def add_node(cluster: Cluster) -> str:
+        node: Node = cluster.add()
+        port = free_port()
+        node.own_options = ["-advertise", f"127.0.0.1:{port}"]
+        return f"{port}:{node.address.partition(':')[2]}"
+
+    def bytes_sent(self) -> int:
+        """By all nodes so far."""
+        with open(self.counters, "rb") as f:
+            return int(struct.unpack("=QQ", f.read())[0])
+
+    def close(self) -> None:
+        self.process.kill()
+        self.process.communicate()
