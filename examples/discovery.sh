@@ -15,7 +15,7 @@ service=$1/services/$2 entry=$1/services/$2/$3
 shift 3
 
 mkdir -p "$service"
-setfattr -n user.raftfs.lease "$service" # entries go with their node, or if nobody touches them
+setfattr -n user.raftfs.lease "$service" # entries expire with their node, or when not renewed
 setfattr -n user.raftfs.ttl -v "$((3 * every_s))s" "$service"
 trap 'rm -f "$entry"' EXIT
 while :; do

@@ -54,7 +54,7 @@ scenario_replication() {
     replication_result=$(verdict below "$replication_s" 1)
     replication_observed=$(
         transcript "echo test-value > $leader/test-key"
-        transcript "cat $other/.raft/local/test-key    # $other's own state machine, asking nobody"
+        transcript "cat $other/.raft/local/test-key    # $other's own replica, without a round trip"
         transcript "cat ${followers[1]}/test-key"
     )
 }
@@ -165,7 +165,7 @@ restore_after_loss() {
     restored_from=$(grep -q "the snapshot of entry .* is installed" "$work/$1.log" &&
         echo a snapshot || echo the log)
     restore_observed=$(
-        echo "# $1 starts with an empty directory and -join; what it says:"
+        echo "# $1 starts with an empty directory and -join; its log:"
         echo "$restore_log"
         transcript "ls $1/.raft/local | grep -c '^k[0-9]'"
         transcript "grep -E '^(applied_index|snapshot_index|fingerprint)' $1/.status $leader/.status"
@@ -267,9 +267,9 @@ decide() {
     criteria=
     criterion "The 3-node cluster forms" "in $election_s s" test "$election_result" = pass
     criterion "One node leads" "one leader, two followers" test "$election_result" = pass
-    criterion "Writes reach the followers" "in $replication_s s, by a look at the follower alone" \
+    criterion "Writes reach the followers" "in $replication_s s, read from the follower's own replica" \
         test "$replication_result" = pass
-    criterion "Failover in under 10 s" "at most $failover_max_s s of ten" \
+    criterion "Failover in under 10 s" "at most $failover_max_s s in ten runs" \
         test "$failover_result" = pass
     criterion "Snapshots are made and restored" \
         "$restored_keys of $keys keys after the loss of a directory, from $restored_from" \
@@ -295,18 +295,18 @@ issues() {
         grep -vE 'serves|is a member|stopping|is the leader|snapshot' |
         sed "s|$work/||g" | sort | uniq -c | sort -rn | head -n 10 || true)
     if [ -n "${writer_errors:-}" ]; then
-        echo "- The writer that went on during the failover met errors: $writer_errors."
+        echo "- A writer that ran during the failover got errors: $writer_errors."
     else
-        echo "- The writer that went on during the failover met no error: one write took longer."
+        echo "- A writer that ran during the failover got no error; one write took longer."
     fi
     if below "$(awk "BEGIN { print 10 * $failover_median_s }")" "$failover_max_s"; then
         echo "- One of the ten failovers took $failover_max_s s, the median $failover_median_s s: when two"
         echo "  candidates split the votes, an election timeout passes before the next try."
     fi
     if [ -n "$said" ]; then
-        printf -- '- The nodes said, besides starting and stopping:\n\n```\n%s\n```\n' "$said"
+        printf -- '- Log messages other than startup and shutdown:\n\n```\n%s\n```\n' "$said"
     else
-        echo "- The nodes had nothing else to say."
+        echo "- The nodes logged nothing but startup and shutdown."
     fi
 }
 
@@ -318,7 +318,7 @@ write_report() {
 
 Written by \`examples/poc-report.sh\` from one run on $(date -u +%Y-%m-%d): raftfs
 $("$raftfs" --version | awk '{ print $NF }'), three nodes and their clients on one machine
-($(nproc) cores, Linux $(uname -r | cut -d- -f1)). Its limits in the same run: an fdatasync of
+($(nproc) cores, Linux $(uname -r | cut -d- -f1)). Baselines from the same run: an fdatasync of
 4 KiB $(round "$fdatasync_us") us, a round trip over loopback TCP $(round "$tcp_us") us (medians).
 
 **Decision: $decision.** $rationale
@@ -345,7 +345,7 @@ $(fence "$election_observed")
 
 Expected: test-key=test-value, set through the leader, is in a follower's state machine within 1 s.
 
-Result: **$replication_result**, $replication_s s, the shell's own time included.
+Result: **$replication_result**, $replication_s s, including the shell's own time.
 
 $(fence "$replication_observed")
 
@@ -354,7 +354,7 @@ $(fence "$replication_observed")
 Expected: the leader is killed; another leads within 10 s; the cluster serves.
 
 Result: **$failover_result**. In the run shown, another node led $(round "$elected_ms") ms after kill -9.
-Ten more, each from the kill to the next successful write: median $failover_median_s s, longest
+Ten more failovers, each timed from the kill to the next successful write: median $failover_median_s s, longest
 $failover_max_s s.
 
 $(fence "$failover_observed")
@@ -363,7 +363,7 @@ $(fence "$failover_observed")
 
 ## Scenario 4: snapshot and restore
 
-Expected: after 10,000 writes a snapshot is there; a node that starts again has its data from it.
+Expected: a snapshot exists after 10,000 writes, and a restarted node restores its data from it.
 
 Result: **$snapshot_result**. The snapshot is one SQLite file:
 
@@ -373,8 +373,8 @@ A node that is killed needs no snapshot: its database is on its disk, and the lo
 
 $(fence "$restart_observed")
 
-So the harder case as well: its whole directory is lost, and meanwhile the others have written on
-until their logs no longer reach back. It was restored from $restored_from in $restore_s s.
+In the harder case, its data directory is lost, and the other nodes have meanwhile compacted
+their logs. It was restored from $restored_from in $restore_s s.
 
 $(fence "$restore_observed")
 
@@ -414,15 +414,15 @@ $(issues)
 
 ## Recommendations
 
-- Configuration: the defaults. Data directories on a disk whose fdatasync is fast and honest: a
-  write costs one on a majority of the nodes.
+- Configuration: the defaults. Put data directories on a disk with a fast, reliable fdatasync:
+  each write costs one on a majority of the nodes.
 - Timeouts: heartbeats every 100 ms and an election timeout of 700 ms suit one data centre. A killed
   process is noticed by its broken connections, so the timeout matters only for lost power and
   networks. \`-o timeout=5\` is how long a client waits for a quorum before it gets an error.
-- Quorum: three voters survive one loss, five survive two; four no more than three. More
+- Quorum: three voters tolerate one failure, as do four; five tolerate two. Further
   readers join with \`-nonvoter\` and cost no vote.
 - Joining: start a node with \`-join\` and any member's address; no call on the leader is needed. A
-  node that lost its directory comes back the same way, under its old name.
+  node that lost its directory rejoins the same way, under its old name.
 MD
 }
 

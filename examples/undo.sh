@@ -2,8 +2,8 @@
 # SPDX-License-Identifier: MIT
 # undo.sh MOUNT FILE - brings a file back as it was in the newest snapshot that has another version.
 #
-# Of snapshots the node has the newest two, or as many as it was told to:   -o keep=24h+7d+4w
-# What FILE is now stays in FILE~.
+# A node keeps the newest two snapshots, or more with an option such as -o keep=24h+7d+4w.
+# The current version is saved as FILE~.
 set -euo pipefail
 shopt -s nullglob
 die() { echo "undo.sh: $*" >&2; exit 1; }
