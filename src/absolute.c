@@ -13,8 +13,8 @@ enum { MAX_LINKS = 40 /* as in Linux */ };
 static int resolve(const char *path, char out[ABSOLUTE_BYTES], int links);
 
 /*
- * *out is a path without symlinks but at its end: follows one there. readlink(2) does not ask what
- * is mounted there, which may have died.
+ * Follows a symlink in the last component of `out`, whose other components are resolved.
+ * readlink(2) sends no request to a filesystem mounted there, whose daemon may be dead.
  */
 static int follow(char out[ABSOLUTE_BYTES], int links)
 {
@@ -30,7 +30,7 @@ static int follow(char out[ABSOLUTE_BYTES], int links)
     return resolve(path, out, links - 1);
 }
 
-/* A directory is the same with "/" or "/." behind it. */
+/* Removes trailing "/" and "/.". */
 static int trim(char path[ABSOLUTE_BYTES], int n)
 {
     while (n > 1 && (path[n - 1] == '/' || (path[n - 1] == '.' && path[n - 2] == '/')))
@@ -38,7 +38,7 @@ static int trim(char path[ABSOLUTE_BYTES], int n)
     return n;
 }
 
-/* At most `links` symlinks are followed at its end. */
+/* Follows at most `links` symlinks in the last component. */
 static int resolve(const char *path, char out[ABSOLUTE_BYTES], int links)
 {
     char parent[ABSOLUTE_BYTES], resolved[PATH_MAX];

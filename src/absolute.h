@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: MIT */
-/* absolute.h - paths that stay the same wherever the process stands. */
+/* absolute.h - makes paths independent of the working directory. */
 #ifndef RAFTFS_ABSOLUTE_H
 #define RAFTFS_ABSOLUTE_H
 
 enum { ABSOLUTE_BYTES = 4096 };
 
 /*
- * The path without ".", ".." and symlinks, as far as it exists. What is at its end is not asked: it
- * may be a mount whose daemon is dead or hangs. 0 or a negative errno.
+ * Resolves ".", ".." and symlinks, as far as the path exists. Never stats the last component, which
+ * may be the mount of a dead or hung daemon. 0 or a negative errno.
  */
 int absolute_path(const char *path, char out[ABSOLUTE_BYTES]);
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT */
-/* build.h - which build of raftfs this is. Only the daemon has it, not the tests. */
+/* build.h - the version of this build. Linked into the programs, not the tests. */
 #ifndef RAFTFS_BASE_BUILD_H
 #define RAFTFS_BASE_BUILD_H
 
-extern const char build_text[]; /* "0.1.0 (9ea2cd1)": the version, and the commit it is made from */
+extern const char build_text[]; /* version and commit: "0.1.0 (9ea2cd1)" */
 
 #endif

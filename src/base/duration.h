@@ -15,7 +15,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Rounds up to a millisecond. False: it is no duration, or one of over a thousand years. */
+/* Rounds up to a millisecond. False: invalid, or over a thousand years. */
 bool duration_parse(const char *text, size_t bytes, uint64_t *ms);
 
 /* For options, which also accept any number that strtod(3) does. The caller checks the range. */

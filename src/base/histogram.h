@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * histogram.h - how long something took, each time, counted by powers of two.
+ * histogram.h - a latency histogram with power-of-two buckets; the last bucket is unbounded.
  *
- * Plain numbers that belong to one thread, or to a lock that is held anyway: to count costs a few
- * instructions. The last bucket has what took longer than all the others say.
+ * Not atomic: one thread or an existing lock must own it. Adding a sample costs a few instructions.
  */
 #ifndef RAFTFS_BASE_HISTOGRAM_H
 #define RAFTFS_BASE_HISTOGRAM_H
@@ -12,7 +11,7 @@
 
 enum {
     HISTOGRAM_LEAST_BITS = 4, /* the first bucket: up to 16 us */
-    HISTOGRAM_BUCKETS = 21,   /* the last but one: up to 8.4 s */
+    HISTOGRAM_BUCKETS = 21,   /* the second to last: up to 8.4 s */
 };
 
 struct histogram {
@@ -20,7 +19,7 @@ struct histogram {
     uint64_t sum_us;
 };
 
-/* The longest time that a bucket counts; the last one has no such limit. */
+/* A bucket's inclusive upper bound. Does not apply to the last bucket. */
 static inline uint64_t histogram_limit_us(unsigned bucket)
 {
     return (uint64_t)1 << (HISTOGRAM_LEAST_BITS + bucket);

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * inbox.h - how other threads hand things to a loop.
+ * inbox.h - a queue through which other threads post callbacks to an event loop.
  *
- * An item is embedded in what it stands for. The loop's thread delivers them in the order in which
- * they were put. What comes together costs one wake-up.
+ * An item is embedded in its owner. The loop delivers items in the order in which they were put;
+ * those that arrive together share one wake-up.
  *
- * Threads: inbox_put() any, as long as the inbox is open; the rest the loop's.
+ * Threads: inbox_put() any, while the inbox is open; the rest the loop's.
  */
 #ifndef RAFTFS_BASE_INBOX_H
 #define RAFTFS_BASE_INBOX_H
@@ -23,17 +23,17 @@ struct inbox {
     uv_async_t wake;
     pthread_mutex_t lock;
     struct inbox_item *first;
-    struct inbox_item **last; /* where the next one hangs */
+    struct inbox_item **last; /* the tail pointer */
 };
 
 void inbox_init(struct inbox *inbox, uv_loop_t *loop);
 
 void inbox_put(struct inbox *inbox, struct inbox_item *item);
 
-/* Delivers what is there; also by the thread that closes the node, once the loop has ended. */
+/* Delivers all queued items. After the loop has exited, the closing thread may call it. */
 void inbox_deliver(struct inbox *inbox);
 
-/* Gives its handle back to the loop, which has to run once more. */
+/* Closes its libuv handle, so the loop must run once more. */
 void inbox_close(struct inbox *inbox);
 
 #endif

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * service.h - the daemon's word to the service manager that started it, as sd_notify(3) has it: one
- * datagram of NAME=VALUE lines to the socket that NOTIFY_SOCKET names.
+ * service.h - notifies the service manager, as sd_notify(3) does: one datagram of NAME=VALUE lines
+ * to the socket that NOTIFY_SOCKET names.
  *
- * Without a service manager, or with one that does not ask, nothing happens. Any thread.
+ * Without NOTIFY_SOCKET nothing is sent. Any thread.
  */
 #ifndef RAFTFS_BASE_SERVICE_H
 #define RAFTFS_BASE_SERVICE_H
@@ -16,7 +16,7 @@ void service_ready(void);
 /* How often to call service_alive(): half of the watchdog's limit. 0: there is no watchdog. */
 uint64_t service_alive_ms(void);
 
-/* Resets the watchdog, which else kills the daemon and starts it anew. */
+/* Resets the watchdog, which otherwise kills and restarts the daemon. */
 void service_alive(void);
 
 #endif

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: MIT */
-/* text.h - a text that grows within its bounds, and is cut off where it would leave them. */
+/* text.h - appends formatted text to a fixed buffer, truncating what does not fit. */
 #ifndef RAFTFS_BASE_TEXT_H
 #define RAFTFS_BASE_TEXT_H
 
 #include <stddef.h>
 
-/* `out` has room for `bytes`; it holds `used` and a NUL. */
+/* `out` has a capacity of `bytes`, and holds `used` characters and a NUL. */
 struct text {
     char *out;
     size_t bytes;

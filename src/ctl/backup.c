@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * backup.c - a new snapshot, copied to a file.
+ * backup.c - takes a snapshot and copies it to a file.
  *
- * The copy gets its name once it is whole and on disk, so that a backup that is there is a good
- * one. Only its owner may read it: it holds what everybody has in the tree.
+ * The copy is renamed into place once it is complete and synced, so a backup that exists is valid.
+ * Only its owner may read it, because it holds every user's files.
  */
 #include <dirent.h>
 #include <errno.h>
@@ -19,8 +19,7 @@
 
 enum { COPY_BYTES = 1024 * 1024 };
 
-/* The newest snapshot's file. It may be replaced by a newer one at any time, hence the caller
- * holds it open. */
+/* Opens the newest snapshot. The descriptor keeps it readable if a newer one replaces it. */
 static int open_snapshot(const struct ctl *ctl)
 {
     static struct facts facts;
@@ -38,7 +37,7 @@ static int open_snapshot(const struct ctl *ctl)
     return snapshot;
 }
 
-/* 0, or what failed. */
+/* 0 or an errno. */
 static int copy(int from, int to)
 {
     struct stat stat;
@@ -118,8 +117,8 @@ static int store(int snapshot, const char *path)
 }
 
 /*
- * A look at the tree waits until this node has all that had been written anywhere: so has the
- * backup. Without a quorum, what the node has is the best there is.
+ * A linearizable read waits until this node has applied every completed write, so the backup has
+ * them too. Without a quorum, the backup holds this node's replica.
  */
 static void catch_up(const struct ctl *ctl)
 {

@@ -36,7 +36,7 @@ const char *facts_get(const struct facts *f, const char *key)
     return "";
 }
 
-/* What stands behind "key=" among the words of a line, cut to out_bytes; false: nothing. */
+/* Copies the value of the word "key=value", truncated to out_bytes. False: there is none. */
 static bool find_word(const char *line, const char *key, char *out, int out_bytes)
 {
     size_t n = strlen(key);
@@ -57,7 +57,7 @@ static int64_t number(const char *line, const char *key)
     return find_word(line, key, text, sizeof(text)) ? strtoll(text, NULL, 10) : 0;
 }
 
-/* Only the leader knows how far the others are, and each node of itself. */
+/* A node knows its own lag; only the leader knows that of the others. */
 static int64_t lag_of(const char *line, bool by_leader)
 {
     return by_leader || number(line, "match") > 0 ? number(line, "lag") : -1;

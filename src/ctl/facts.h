@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* facts.h - the text of .status as keys and values, and its member lines as members. */
+/* facts.h - parses .status into keys and values, and its member lines into members. */
 #ifndef RAFTFS_CTL_FACTS_H
 #define RAFTFS_CTL_FACTS_H
 
@@ -21,19 +21,19 @@ struct facts {
 
 struct facts_member {
     const char *name;
-    const char *line;    /* what .status says of it */
-    const char *replica; /* and of its replica, or "" */
+    const char *line;    /* the value of member.NAME */
+    const char *replica; /* the value of replica.NAME, or "" */
     char address[160];
     bool voter;
     bool up;
-    int64_t lag;          /* -1: this node does not know */
-    int64_t contact_ms;   /* since something was heard of it; -1: never */
-    uint64_t tree_index;  /* behind which entry its tree has `fingerprint`; 0: not known */
+    int64_t lag;          /* -1: unknown to this node */
+    int64_t contact_ms;   /* since its last message; -1: never */
+    uint64_t tree_index;  /* the index at which its tree has `fingerprint`; 0: unknown */
     char fingerprint[32]; /* as text, like in .status */
-    char agrees[16];      /* "yes", "no", or "unknown": whether this node had the same there */
+    char agrees[16];      /* "yes", "no" or "unknown": with this node at that index */
 };
 
-/* What the open .status says now; false with errno. */
+/* Rereads an open .status. False with errno. */
 bool facts_read(int fd, struct facts *facts);
 
 /* A line's value, or "". */

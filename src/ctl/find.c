@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * find.c - which mount is meant: the one that -m names, or that has the path of a lock or the
- * working directory, or the only one here. -m may also name the data directory of a node without a
- * mount, which has a file .status, too.
+ * find.c - chooses the mount: the one that -m names, else the one that contains the lock file or
+ * the working directory, else the only one. -m may also name the data directory of a -nomount node,
+ * which has a .status file too.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -22,7 +22,7 @@ enum { LIST_BYTES = 8192, SILENT_S = 60 };
 struct found {
     int count;
     char last[CTL_PATH_BYTES];
-    char here[CTL_PATH_BYTES]; /* the innermost that has what is near, or "" */
+    char here[CTL_PATH_BYTES]; /* the innermost mount that contains `near`, or "" */
     char list[LIST_BYTES];     /* " -m DIR" for each */
 };
 
@@ -36,7 +36,7 @@ static void add(struct found *f, const char *dir, const char *near)
 {
     char item[CTL_PATH_BYTES + 8];
     snprintf(item, sizeof(item), "\n    -m %s", dir);
-    if (strcmp(f->last, dir) == 0) /* a dead one beneath it */
+    if (strcmp(f->last, dir) == 0) /* mounted over a dead mount */
         return;
     f->count++;
     snprintf(f->last, sizeof(f->last), "%s", dir);
@@ -46,7 +46,7 @@ static void add(struct found *f, const char *dir, const char *near)
     snprintf(f->list + used, sizeof(f->list) - used, "%s", item);
 }
 
-/* `near`: a path in the mount that is meant, or NULL. */
+/* `near`: a path inside the intended mount, or NULL. */
 static void find_all(struct found *f, const char *near)
 {
     char working_dir[CTL_PATH_BYTES], line[2 * CTL_PATH_BYTES];
@@ -61,7 +61,7 @@ static void find_all(struct found *f, const char *near)
         endmntent(mounts);
 }
 
-/* A node without a mount writes a file anew every 15 seconds, for as long as it runs. */
+/* A running -nomount node rewrites its .status every 15 seconds. */
 static bool was_left_behind(int fd)
 {
     struct statfs filesystem;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* order.c - what a special file is told, and what an error means there. */
+/* order.c - admin requests: writes to special files, and the meaning of their errors. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>

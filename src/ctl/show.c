@@ -146,7 +146,7 @@ static void print_all(const struct facts *f)
 
 /* ---- Commands ---- */
 
-static int look(const struct ctl *ctl, int *fd, struct facts *f)
+static int read_status(const struct ctl *ctl, int *fd, struct facts *f)
 {
     *fd = ctl_open(ctl, ".status", O_RDONLY);
     if (*fd >= 0 && facts_read(*fd, f))
@@ -157,7 +157,7 @@ static int look(const struct ctl *ctl, int *fd, struct facts *f)
 int ctl_status(const struct ctl *ctl)
 {
     static struct facts facts;
-    int fd, status = look(ctl, &fd, &facts);
+    int fd, status = read_status(ctl, &fd, &facts);
     if (status != CTL_DONE)
         return status;
     (ctl->json ? put_all : print_all)(&facts);
@@ -168,7 +168,7 @@ int ctl_list_members(const struct ctl *ctl)
 {
     static struct facts facts;
     struct facts_member m;
-    int fd, status = look(ctl, &fd, &facts);
+    int fd, status = read_status(ctl, &fd, &facts);
     if (status != CTL_DONE)
         return status;
     if (ctl->json) {
@@ -187,12 +187,12 @@ static void await_change(int fd, int at_most_ms)
     poll(&p, 1, at_most_ms);
 }
 
-/* One more on each change of what a person or a program waits for; indices alone are none. */
+/* Prints the status again whenever poll(2) reports a change; advancing indexes do not count. */
 int ctl_watch_status(const struct ctl *ctl)
 {
     static struct facts facts;
     bool terminal = isatty(STDOUT_FILENO) && !ctl->json;
-    int fd, status = look(ctl, &fd, &facts);
+    int fd, status = read_status(ctl, &fd, &facts);
     while (status == CTL_DONE) {
         if (terminal)
             printf("\033[H\033[J");
@@ -215,7 +215,7 @@ static double now_s(void)
     return (double)t.tv_sec + (double)t.tv_nsec / 1e9;
 }
 
-/* A node that is not a member yet knows of no leader, and of no member that is missing. */
+/* A joining node has no members, so none is missing, but it knows no leader either. */
 static bool has_quorum(const struct facts *f)
 {
     return strncmp(facts_get(f, "quorum"), "yes", 3) == 0 &&
@@ -226,7 +226,7 @@ int ctl_wait(const struct ctl *ctl)
 {
     static struct facts facts;
     double end_s = now_s() + ctl->patience_s;
-    int fd, status = look(ctl, &fd, &facts);
+    int fd, status = read_status(ctl, &fd, &facts);
     while (status == CTL_DONE && !has_quorum(&facts)) {
         double left_s = end_s - now_s();
         if (ctl->patience_s >= 0 && left_s <= 0)

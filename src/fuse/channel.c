@@ -12,8 +12,8 @@
 enum { TURN_REQUESTS = 16, TURN_REQUESTS_A_CHANGE = 8, TURN_MOST_REQUESTS = 256 };
 
 /*
- * The queue may never be found empty where there are more callers than one turn serves. It is first
- * in, first out, and a caller has one request in it, so what waited has been read after this many.
+ * With more callers than one iteration serves, the queue may never be empty. It is FIFO with one
+ * request per caller, so after this many reads every request that was waiting has been read.
  */
 enum { LONGEST_QUEUE = 4096 };
 

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * channel.h - the kernel's requests, as the loop reads them from /dev/fuse.
+ * channel.h - reads FUSE requests from /dev/fuse on the event loop.
  *
- * Each is served within the call that reads it, or goes on when its answer comes; none blocks the
- * next. The changes of one turn of the loop share their messages and syncs, and leave at its end.
- * So a turn ends when no request waits, and otherwise after a number of them that grows with the
- * changes under way: readers keep a lone writer waiting only briefly, and many writers, each of
- * which needs seven requests for one `echo`, do not pay for a sync every second write.
+ * A request is served within the call that reads it, or resumed when its result arrives; none
+ * blocks the next. The changes of one loop iteration are sent at its end, and share messages and
+ * syncs. An iteration ends when no request is waiting, or else after a number of requests that
+ * grows with the changes in flight. So readers delay a single writer only briefly, and many
+ * writers, each of which needs seven requests for one `echo`, do not pay for a sync every second
+ * write.
  *
  * Thread: the loop's.
  */
@@ -22,17 +23,17 @@ struct mount;
 struct channel {
     uv_poll_t poll;
     struct fuse_buf buf;
-    uint32_t read_since_due; /* requests, since a timer waits for those before it */
-    uint64_t requests;       /* read until now */
+    uint32_t read_since_due; /* requests read since a timer became due */
+    uint64_t requests;       /* read so far */
     bool open;
 };
 
 void channel_open(struct mount *m);
 
-/* Reads no more; gives the handle back to the loop. */
+/* Stops reading and closes the libuv handle. */
 void channel_close(struct mount *m);
 
-/* Reads what is there, as far as a turn goes. A timers' read_requests; ctx is the mount. */
+/* Reads up to one iteration's requests. The timers' read_requests callback; ctx is the mount. */
 void channel_read(void *ctx);
 
 #endif

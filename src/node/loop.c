@@ -1,17 +1,18 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * loop.c - the one thread on which the node runs.
+ * loop.c - the node's event loop.
  *
- * Requests of the mount, messages of peers, writes of the log that ended, results of the apply
- * thread and timers are its events. Each does what it can at once, and leaves the rest to the end
- * of the turn:
+ * Its events are FUSE requests, peer messages, completed log writes, results of the apply thread,
+ * and timers. Each handler does what it can at once, and leaves the rest to the end of the loop
+ * iteration:
  *
- *     events -> settle(): what can move now is proposed, asked, answered
- *            -> raft_driver_flush(): what that came to is sent, written, applied
+ *     events -> settle(): runnable requests are proposed, forwarded or answered
+ *            -> raft_driver_flush(): the results are sent, written and applied
  *            -> wait for the next event
  *
- * So what comes together leaves in one message and one write. Nothing here waits for a disk or for
- * a lock under which others do: other threads do that, and put what it came to into the inbox.
+ * So events that arrive together share one message and one log write. Nothing here waits for a
+ * disk, or for a lock that is held during I/O: other threads do that, and post their results to the
+ * inbox.
  *
  * The loop never sleeps on runnable work. These two steps run completions, which may submit more,
  * and so may any other callback of the loop. Every submission and every completion therefore calls
@@ -19,9 +20,8 @@
  * Only the start of another pass of both steps stops it. Independently of that, the last callback
  * before the poll asks each queue whether it has runnable work: see on_before_sleep().
  *
- * No deadline is for a moment that this node has missed. A process that was stopped finds its
- * timers run out before it reads what waits in its sockets, so deadlines have their turn when that
- * has been read.
+ * Time during which this process was paused does not count against deadlines. It finds its timers
+ * expired before it has read its sockets, so deadlines are checked after that read.
  */
 #include "base/clock.h"
 #include "base/report.h"
@@ -56,7 +56,7 @@ static void close_driver(struct node *n)
     raft_driver_close(n->driver, on_driver_closed, n);
 }
 
-/* Hands leadership over first, so that the cluster need not find out by a timeout. */
+/* Transfers leadership first, so that the cluster need not wait for an election timeout. */
 static void stop_when_handed_over(struct node *n, uint64_t now_us)
 {
     if (n->hand_over_until_us == 0) {
@@ -93,7 +93,7 @@ static uint64_t earlier(uint64_t a_us, uint64_t b_us)
     return a_us < b_us ? a_us : b_us;
 }
 
-/* Sends on whatever can move now. */
+/* Advances every request that is runnable. */
 static void settle(struct node *n, uint64_t now_us)
 {
     node_handle_missing_file(n);
@@ -103,7 +103,7 @@ static void settle(struct node *n, uint64_t now_us)
     again_us = earlier(again_us, expiring_pump(&n->expiring, raft_driver_leads(n->driver), now_us));
     again_us = earlier(again_us, overdue_pump(&n->overdue, raft_driver_leads(n->driver), now_us));
     uint64_t changes_us = UINT64_MAX;
-    if (node_counts_start(n, now_us, &changes_us))
+    if (node_record_boot_id(n, now_us, &changes_us))
         changes_us = changes_pump(n->changes, n->driver, now_us);
     again_us = earlier(again_us, changes_us);
     again_us = earlier(again_us, barriers_pump(n->barriers, n->driver, now_us));
@@ -116,8 +116,8 @@ static void settle(struct node *n, uint64_t now_us)
         stop_when_handed_over(n, now_us);
 }
 
-/* Those that are due wait for one more turn, which does not sleep. */
-static void look_at_deadlines(struct node *n, uint64_t now_us)
+/* Expired deadlines are handled in the next iteration, which polls without sleeping. */
+static void check_deadlines(struct node *n, uint64_t now_us)
 {
     if (n->deadlines == DEADLINES_DUE) {
         n->deadlines = DEADLINES_NEXT;
@@ -163,7 +163,7 @@ static void on_turn_end(uv_prepare_t *prepare)
     }
     n->pass_us = clock_mono_us();
     contact_look(&n->contact, n->pass_us);
-    look_at_deadlines(n, n->pass_us);
+    check_deadlines(n, n->pass_us);
     run_pass(n);
     for (int i = 1; i < TURN_PASSES && will_rerun(n) && !n->closing; i++) {
         n->pass_us = clock_mono_us();
@@ -171,7 +171,7 @@ static void on_turn_end(uv_prepare_t *prepare)
     }
 }
 
-/* What a pass at the time of the last one would still send on; NULL: nothing. */
+/* Names a queue that had runnable work at the time of the last pass; NULL: none. */
 static const char *runnable_work(struct node *n)
 {
     if (changes_runnable(n->changes, n->pass_us))
@@ -213,7 +213,7 @@ void node_wake(struct node *n)
     uv_async_send(&n->inbox.wake);
 }
 
-/* A loop that turns is a node that lives. */
+/* The service manager's watchdog is reset only while the loop runs. */
 static void on_watchdog(uv_timer_t *timer)
 {
     (void)timer;
@@ -244,7 +244,7 @@ void node_init_loop(struct node *n)
 void node_start_loop(struct node *n)
 {
     n->running = true;
-    /* libuv runs first what was started last: now this comes before the net's own sending. */
+    /* libuv runs the last started handle first: this now precedes the network's own flush. */
     uv_prepare_stop(&n->turn_end);
     uv_prepare_start(&n->turn_end, on_turn_end);
     thread_start(&n->loop_thread, "loop", run_loop, n);

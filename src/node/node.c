@@ -461,7 +461,7 @@ static int live(struct datadir *dir, const struct node_options *options, bool *s
     n->started_us = clock_mono_us();
     n->dir = *dir;
     n->served = *served;
-    n->filing.copy = *dir;
+    n->persisting.copy = *dir;
     joining_init(&n->joining);
     starts_init(&n->starts);
     int status = run(n, on_serving, ctx);

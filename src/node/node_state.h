@@ -11,9 +11,9 @@
 #include "base/inbox.h"
 #include "fuse/mount.h"
 #include "node/applier.h"
-#include "node/identity/filing.h"
 #include "node/identity/gaps.h"
 #include "node/identity/joining.h"
+#include "node/identity/persisting.h"
 #include "node/identity/starts.h"
 #include "node/node.h"
 #include "node/requests/barriers.h"
@@ -53,7 +53,7 @@ struct node {
     uint64_t started_us;
 
     struct datadir dir;
-    struct filing filing;
+    struct persisting persisting;
     bool claimed;                        /* a cluster that we are not in calls us its member */
     char claimed_at[RAFT_ADDRESS_BYTES]; /* where it is */
     bool join_ignored; /* it was started with -join as its cluster's only member */
@@ -157,7 +157,7 @@ void node_check_directory(struct node *node);
 /* Acts on what that found. The loop's thread. */
 void node_handle_missing_file(struct node *node);
 
-/* ---- past.c ---- */
+/* ---- rollback.c ---- */
 
 /* raft_driver_callbacks.amnesia, known_start, is_known_start. */
 void node_on_amnesia(void *ctx, enum raft_amnesia whose, uint64_t index);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * reconcile.h - where the store stands when the core starts, and how it is brought to where the log
- * begins if it stands before that.
+ * reconcile.h - tells the core at startup which index the store has applied, and restores a
+ * snapshot if the store ends before the log begins.
  *
  * Thread: the one that starts the node.
  */
@@ -15,10 +15,10 @@ struct reconcile {
     struct store *store;
     const char *dir; /* the data directory */
     char log_dir[4096];
-    struct raft_driver_start start; /* for the driver; points here */
+    struct raft_driver_start start; /* for the driver; points into this struct */
 };
 
-void reconcile_init(struct reconcile *standing, struct store *store, const char *dir);
-void reconcile_close(struct reconcile *standing);
+void reconcile_init(struct reconcile *reconcile, struct store *store, const char *dir);
+void reconcile_close(struct reconcile *reconcile);
 
 #endif

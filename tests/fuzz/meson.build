@@ -13,7 +13,7 @@ if cc.has_argument(traced)
     'keys': [files(net / 'keys.c'), '500000', []],
     'log': [files(source / 'raft/log/format.c', source / 'raft/log/recovery.c'), '30000', []],
     'options': [files(source / 'absolute.c', source / 'options.c'), '200000', [raft_net, store_lib]],
-    'wish': [files(net / 'names.c', source / 'node/requests/wish.c'), '1000000', []],
+    'member_spec': [files(net / 'names.c', source / 'node/requests/member_spec.c'), '1000000', []],
   }
   foreach name, what : fuzzed
     decoder = static_library('fuzzed-' + name, what[0], c_args: traced,

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * entry.h - replies that give the kernel an inode, and FORGET, which takes it back.
+ * entry.h - replies that give the kernel an inode reference, and FORGET, which drops it.
  *
  * All of them pass here, so that this node knows which inodes and names its kernel holds
  * (cache/kernel_cache.h), and keeps those inodes when they leave the tree (kept.h).

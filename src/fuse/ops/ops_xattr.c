@@ -101,7 +101,7 @@ static int get_query(struct request *r)
     return take_out(r, status, value);
 }
 
-/* The namespace `trusted` is for those who may administrate the machine. */
+/* The `trusted` namespace is listed only for privileged callers. */
 static int list_query(struct request *r)
 {
     struct buf *names = NULL;
@@ -110,7 +110,7 @@ static int list_query(struct request *r)
     return take_out(r, status, names);
 }
 
-/* A file that is not there yet has none, nor has one that is not there any more. */
+/* A file whose creation is pending, or that was removed, has no attributes. */
 static void reply_query(struct request *r)
 {
     if (r->status == -ESTALE &&
@@ -122,9 +122,9 @@ static void reply_query(struct request *r)
 }
 
 /*
- * The kernel asks so before it changes content: in open(2) with O_TRUNC, once OPEN is answered, and
- * before some writes. They fail if this does. So it never fails, and this replica's answer will do:
- * applying the change takes capabilities away.
+ * The kernel sends this request before it changes content: after the OPEN of open(2) with O_TRUNC,
+ * and before some writes. Those would fail with it, so it never fails. This replica's answer
+ * suffices, because applying the change clears file capabilities anyway.
  */
 static bool precedes_write(const struct request *r)
 {
@@ -170,7 +170,7 @@ void op_getxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name, size_t byt
     }
     struct request *r = request_new(req, nodeid);
     r->bytes = bytes;
-    if (r->just_looked) /* a list that the check needs, which goes on with what comes next */
+    if (r->just_looked) /* an ACL read for a permission check: keep the record */
         walk_note(&r->mount->looked, r->caller, r->just_looked);
     if (request_set_name(r, name))
         query_start(r);

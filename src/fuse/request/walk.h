@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * walk.h - what a thread's path walk has come to (see revocation.h).
+ * walk.h - remembers one value from each thread's last path walk (see revocation.h).
  *
- * A table of fixed size by thread id; of two threads in one place the later stays. A record is
- * taken once. Thread 0 is one that cannot be told.
+ * A fixed-size table indexed by thread ID; on a collision the later record wins. A record can be
+ * taken once. Thread 0 stands for an unidentified caller.
  */
 #ifndef RAFTFS_FUSE_WALK_H
 #define RAFTFS_FUSE_WALK_H
@@ -22,7 +22,7 @@ struct walk {
 
 void walk_note(struct walk *walk, pid_t thread, uint64_t nodeid);
 
-/* What was noted of the thread, or 0. Forgets it. */
+/* Removes and returns the thread's record, or 0. */
 uint64_t walk_take(struct walk *walk, pid_t thread);
 
 #endif

@@ -64,7 +64,7 @@ void node_adopt_config(struct node *n, const struct buf *encoded)
         if (joins || changed)
             report_members(config);
         if (joins || changed)
-            node_file_identity(n);
+            node_persist_identity(n);
     }
     memory_free(config);
 }
@@ -194,7 +194,7 @@ void node_on_removed(void *ctx, const char *by_name)
     bool first = n->dir.state == DATADIR_MEMBER;
     if (first) {
         n->dir.state = DATADIR_REMOVED;
-        node_file_identity(n); /* if that fails, it will be told again */
+        node_persist_identity(n); /* if that fails, it will be told again */
         snprintf(n->why, NODE_WHY_BYTES,
                  "this node was removed from its cluster, according to %s: to rejoin, start it "
                  "with an empty -data directory and -join",

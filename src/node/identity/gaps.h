@@ -2,9 +2,9 @@
 /*
  * gaps.h - the boot IDs that a data directory has provably never used.
  *
- * A gap is the open interval between two consecutive starts. A member that knows a start inside one
- * proves that the directory was rolled back (past.c), however often the node has restarted since. A
- * gap stays true when an earlier release, which records none, runs in between.
+ * A gap is the open interval between two consecutive boot IDs. A member that knows a boot ID inside
+ * one proves that the directory was rolled back (rollback.c), however often the node has restarted
+ * since. A gap stays true when an earlier release, which records none, runs in between.
  *
  * DIR/gaps holds the struct below and is overwritten in place. A file that is missing, torn or
  * another incarnation's is read as empty: that loses evidence, and never invents any.

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "node/identity/filing.h"
+#include "node/identity/persisting.h"
 
 #include <string.h>
 
@@ -12,78 +12,78 @@ enum { RETRY_US = 1000 * 1000 };
 static void write_copy(uv_work_t *work)
 {
     struct node *n = work->data;
-    struct filing *f = &n->filing;
-    if (f->counts)
-        gaps_save(&n->gaps, f->copy.path);
-    f->status = f->counts ? datadir_count_start(&f->copy) : datadir_save(&f->copy);
+    struct persisting *p = &n->persisting;
+    if (p->has_boot_id)
+        gaps_save(&n->gaps, p->copy.path);
+    p->status = p->has_boot_id ? datadir_count_start(&p->copy) : datadir_save(&p->copy);
 }
 
-static void note_count(struct node *n)
+static void note_boot_id(struct node *n)
 {
-    struct filing *f = &n->filing;
-    f->counted = f->status == 0;
-    f->retry_us = clock_mono_us() + RETRY_US;
-    if (f->counted)
-        n->dir.boot = f->copy.boot;
-    else if (!f->told)
+    struct persisting *p = &n->persisting;
+    p->boot_id_recorded = p->status == 0;
+    p->retry_us = clock_mono_us() + RETRY_US;
+    if (p->boot_id_recorded)
+        n->dir.boot = p->copy.boot;
+    else if (!p->warned)
         report_warn(
             "%s/identity cannot be written: %s. Retrying; this node accepts no changes until then",
-            n->dir.path, strerror(-f->status));
-    f->told = !f->counted;
+            n->dir.path, strerror(-p->status));
+    p->warned = !p->boot_id_recorded;
 }
 
 static void note_joined(struct node *n)
 {
-    if (n->filing.status < 0)
+    if (n->persisting.status < 0)
         report_fatal("%s/identity cannot be written: %s. Free up space or repair the disk, then "
                      "restart this node",
-                     n->dir.path, strerror(-n->filing.status));
+                     n->dir.path, strerror(-n->persisting.status));
     report_info("this node is a member now");
 }
 
-static void begin(struct node *n, bool counts);
+static void begin(struct node *n, bool has_boot_id);
 
 static void on_written(uv_work_t *work, int status)
 {
     (void)status;
     struct node *n = work->data;
-    struct filing *f = &n->filing;
-    f->writes = false;
-    if (f->counts)
-        note_count(n);
-    if (f->joins)
+    struct persisting *p = &n->persisting;
+    p->writing = false;
+    if (p->has_boot_id)
+        note_boot_id(n);
+    if (p->joins)
         note_joined(n);
-    if (f->outdated)
+    if (p->outdated)
         begin(n, false);
 }
 
-static void begin(struct node *n, bool counts)
+static void begin(struct node *n, bool has_boot_id)
 {
-    struct filing *f = &n->filing;
-    f->joins = n->dir.state == DATADIR_MEMBER && f->copy.state == DATADIR_JOINING;
-    f->copy = n->dir;
-    f->counts = counts;
-    f->outdated = false;
-    f->writes = true;
-    f->work.data = n;
-    uv_queue_work(&n->loop, &f->work, write_copy, on_written);
+    struct persisting *p = &n->persisting;
+    p->joins = n->dir.state == DATADIR_MEMBER && p->copy.state == DATADIR_JOINING;
+    p->copy = n->dir;
+    p->has_boot_id = has_boot_id;
+    p->outdated = false;
+    p->writing = true;
+    p->work.data = n;
+    uv_queue_work(&n->loop, &p->work, write_copy, on_written);
 }
 
-void node_file_identity(struct node *n)
+void node_persist_identity(struct node *n)
 {
-    if (n->filing.writes)
-        n->filing.outdated = true;
+    if (n->persisting.writing)
+        n->persisting.outdated = true;
     else
         begin(n, false);
 }
 
-bool node_counts_start(struct node *n, uint64_t now_us, uint64_t *again_us)
+bool node_record_boot_id(struct node *n, uint64_t now_us, uint64_t *again_us)
 {
-    struct filing *f = &n->filing;
-    if (f->counted)
+    struct persisting *p = &n->persisting;
+    if (p->boot_id_recorded)
         return true;
-    *again_us = f->told && now_us < f->retry_us ? f->retry_us : UINT64_MAX;
-    if (!f->writes && now_us >= f->retry_us && n->fault == FAULT_NONE &&
+    *again_us = p->warned && now_us < p->retry_us ? p->retry_us : UINT64_MAX;
+    if (!p->writing && now_us >= p->retry_us && n->fault == FAULT_NONE &&
         raft_driver_leader(n->driver) != 0)
         begin(n, true);
     return false;

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * filing.h - keeps DIR/identity up to date while the node runs.
+ * persisting.h - keeps DIR/identity up to date while the node runs.
  *
- * The loop owns node->dir, and must not wait for a disk. So another thread writes a copy of it;
- * what has changed meanwhile is written next.
+ * The loop owns node->dir and must not wait for a disk, so a worker thread writes a copy of it.
+ * Changes made meanwhile are written next.
  *
  * Thread: the loop's.
  */
-#ifndef RAFTFS_NODE_IDENTITY_FILING_H
-#define RAFTFS_NODE_IDENTITY_FILING_H
+#ifndef RAFTFS_NODE_IDENTITY_PERSISTING_H
+#define RAFTFS_NODE_IDENTITY_PERSISTING_H
 
 #include <uv.h>
 
@@ -16,26 +16,26 @@
 
 struct node;
 
-struct filing {
+struct persisting {
     uv_work_t work;
     struct datadir copy;
-    bool writes;
-    bool outdated; /* the copy, by something that is to be on disk */
-    bool joins;    /* the copy is the first that says member */
-    bool counts;   /* it counts this start */
-    bool counted;
+    bool writing;
+    bool outdated;    /* node->dir changed during the write */
+    bool joins;       /* the copy is the first with the state `member` */
+    bool has_boot_id; /* the copy records this boot ID */
+    bool boot_id_recorded;
     int status;
-    uint64_t retry_us; /* this start is not counted before */
-    bool told;         /* that it cannot be */
+    uint64_t retry_us; /* earliest retry of recording the boot ID */
+    bool warned;       /* of the failure to record it */
 };
 
-/* node->dir has changed. */
-void node_file_identity(struct node *node);
+/* Call after changing node->dir. */
+void node_persist_identity(struct node *node);
 
 /*
- * Whether this start is on file, as it must be to open a session. If not, begins to put it there
- * once there is a leader, and says when to call again.
+ * Whether the boot ID is recorded, which opening a session requires. If not, starts recording it
+ * once there is a leader, and sets when to call again.
  */
-bool node_counts_start(struct node *node, uint64_t now_us, uint64_t *again_us);
+bool node_record_boot_id(struct node *node, uint64_t now_us, uint64_t *again_us);
 
 #endif

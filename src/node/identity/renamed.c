@@ -8,7 +8,7 @@
 
 #include "node/identity/datadir.h"
 
-/* The first, by name, that belongs to a node called like its directory. */
+/* The alphabetically first sibling directory that is named after its node. */
 static bool find_other(const char *parent, const char *name, char other[RAFT_NAME_BYTES])
 {
     DIR *d = opendir(parent);

@@ -1,18 +1,18 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * renamed.h - a node that is named after its host, whose name has changed.
+ * renamed.h - detects that the host after which a node is named was renamed.
  *
- * Data directories stand side by side under the names of their nodes (the default of -data, or
- * -data DIR/$(hostname)). Where the name is the host's, and has no directory while another name has
- * one, the host was renamed, or this is to be another node. Only a person can know: a wrong guess
- * would found a second, empty cluster, or join as one member more.
+ * Data directories are siblings named after their nodes (the default of -data, or -data
+ * DIR/$(hostname)). If the host's name has no directory while another name has one, either the host
+ * was renamed or a second node is intended. Only the operator knows, and a wrong guess would
+ * bootstrap an empty cluster or add a member.
  */
 #ifndef RAFTFS_NODE_IDENTITY_RENAMED_H
 #define RAFTFS_NODE_IDENTITY_RENAMED_H
 
 #include "node/node.h"
 
-/* 0, or -EEXIST with a `why` that names the other directory and both ways out. */
+/* 0, or -EEXIST with a `why` that names the other directory and both remedies. */
 int renamed_check(const char *data_dir, const char *name, char why[NODE_WHY_BYTES]);
 
 #endif

@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * past.c - a data directory that was put back to an earlier state: a restored backup or machine
- * snapshot, a disk that lied about a sync.
+ * rollback.c - detects a data directory that was rolled back: a restored copy, a VM snapshot, or a
+ * disk that lied about a sync.
  *
- * It looks sound, but its member has acknowledged entries and given votes that it does not know of.
- * Two things prove that: what the core sees (core/amnesia.c), and a start of this node that the
- * cluster's sessions know and DIR/identity does not. The others say with their greeting which start
- * they know, so it is heard before anything else. A start is put on file only once the cluster has
- * a leader, that is, behind these greetings: otherwise a second start would hide the proof. The
- * only voter leads without any handshake, so the proof may come later: gaps.h keeps it valid.
+ * Such a directory looks intact, but has lost acknowledgements and votes. There are two kinds of
+ * evidence: what the core sees (core/amnesia.c), and a boot ID of this node that the cluster's
+ * sessions know and DIR/identity does not. Peers send the last boot ID they know in the handshake,
+ * so it arrives before any other message. A new boot ID is recorded only once the cluster has a
+ * leader, that is, after those handshakes; otherwise a second start would hide the evidence. The
+ * only voter leads without a handshake, so evidence may arrive later: gaps.h keeps it valid.
  *
- * Such a node starts over (damage.h). One whose committed entries the leader lacks does not: it may
- * be the last to have them.
+ * A rolled-back node resynchronizes (damage.h). One that has committed entries which the leader
+ * lacks does not, since it may hold their last copy.
  */
 #include <stdio.h>
 #include <string.h>
@@ -19,12 +19,12 @@
 #include "base/report.h"
 #include "node/node_state.h"
 
-/* ---- Starts ---- */
+/* ---- Boot IDs ---- */
 
 void node_load_starts(struct node *n)
 {
     starts_load(&n->starts, n->store);
-    /* An identity alone that was put back is no loss: the store knows better. */
+    /* If only DIR/identity was rolled back, nothing is lost: the store has the later ID. */
     uint64_t stored = starts_last(&n->starts, n->dir.identity.id);
     n->last_start = stored > n->dir.boot ? stored : n->dir.boot;
     gaps_load(&n->gaps, n->dir.path, n->dir.identity.id);
@@ -37,7 +37,7 @@ uint64_t node_known_start(void *ctx, raft_id peer)
     return starts_last(&n->starts, peer);
 }
 
-/* Once this start has a session, a later one is a copy of this directory that runs elsewhere. */
+/* Once this run has a session, a later boot ID belongs to a duplicate instance. */
 bool node_is_known_start(void *ctx, uint64_t start)
 {
     struct node *n = ctx;
@@ -46,7 +46,7 @@ bool node_is_known_start(void *ctx, uint64_t start)
     return start <= n->last_start || start == n->dir.start || changes_session(n->changes) != 0;
 }
 
-static void went_back(struct node *n, const char *what)
+static void note_rollback(struct node *n, const char *what)
 {
     if (node_ends(n, FAULT_WENT_BACK))
         report_error("%s was rolled back to an earlier state (%s) and lacks entries that this node "
@@ -58,7 +58,7 @@ void node_hear_start(struct node *n, uint64_t incarnation, uint64_t start)
 {
     starts_note(&n->starts, incarnation, start);
     if (incarnation == n->dir.identity.id && !node_is_known_start(n, start))
-        went_back(n, "the cluster has seen a later run of this node");
+        note_rollback(n, "the cluster has seen a later run of this node");
 }
 
 void node_hear_stored_starts(struct node *n)
@@ -66,7 +66,7 @@ void node_hear_stored_starts(struct node *n)
     node_hear_start(n, n->dir.identity.id, starts_last(&n->starts, n->dir.identity.id));
 }
 
-/* ---- What the core has found ---- */
+/* ---- Evidence from the core ---- */
 
 void node_on_amnesia(void *ctx, enum raft_amnesia whose, uint64_t index)
 {
@@ -75,7 +75,7 @@ void node_on_amnesia(void *ctx, enum raft_amnesia whose, uint64_t index)
     if (index)
         snprintf(what, sizeof(what), "its log should reach entry %ju", (uintmax_t)index);
     if (whose == RAFT_AMNESIA_OWN) {
-        went_back(n, what);
+        note_rollback(n, what);
         return;
     }
     node_fail(n,

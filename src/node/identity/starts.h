@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * starts.h - the last start of each member that the cluster knows of, by its sessions.
+ * starts.h - the last boot ID of each member, as recorded in the cluster's sessions.
  *
- * Each start of a node opens a session under a number of its own (datadir.h). Greetings tell a
- * member the last one that is known of it: if its directory does not know that start, it was put
- * back to an earlier state, and what it had acknowledged since is gone. It hears so before any vote
- * or acknowledgement of its passes between the two.
+ * Each run of a node opens a session under its own boot ID (datadir.h). The handshake tells a
+ * member the last one that its peer knows. If the member's directory does not know that ID, it was
+ * rolled back and has lost acknowledged entries. It learns this before it exchanges any vote or
+ * acknowledgement with that peer.
  *
  * Any thread.
  */
@@ -26,10 +26,10 @@ struct starts {
 void starts_init(struct starts *starts);
 void starts_close(struct starts *starts);
 
-/* What the store's sessions say. */
+/* Adds the boot IDs of the store's sessions. */
 void starts_load(struct starts *starts, struct store *store);
 
-/* A session was opened, or there is one. */
+/* Adds the boot ID of one session, unless a later one is known. */
 void starts_note(struct starts *starts, uint64_t incarnation, uint64_t boot);
 
 /* 0: none is known. */

@@ -3,7 +3,7 @@
 
 enum { AWAY_US = 4 * CONTACT_LOOK_MS * 1000 };
 
-/* Since when a silence counts that began at since_us. */
+/* When a silence that began at since_us starts to count: not while this process was paused. */
 static uint64_t counted_from_us(const struct contact *c, uint64_t since_us, uint64_t now_us)
 {
     uint64_t back_us = now_us > c->looked_us + AWAY_US ? now_us : c->back_us;

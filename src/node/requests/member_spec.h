@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * wish.h - what a line that is written to .raft/members/NAME asks for.
+ * member_spec.h - parses a member specification: a line written to .raft/members/NAME.
  *
- * It has an address, or `voter` or `nonvoter`, or both in any order. Pure; any thread.
+ * It has an address, `voter` or `nonvoter`, or both in any order. Pure; any thread.
  */
-#ifndef RAFTFS_NODE_REQUESTS_WISH_H
-#define RAFTFS_NODE_REQUESTS_WISH_H
+#ifndef RAFTFS_NODE_REQUESTS_MEMBER_SPEC_H
+#define RAFTFS_NODE_REQUESTS_MEMBER_SPEC_H
 
 #include <stdbool.h>
 
@@ -13,12 +13,12 @@
 
 enum role { ROLE_ANY, ROLE_VOTER, ROLE_NONVOTER };
 
-struct wish {
+struct member_spec {
     enum role role;
-    char address[RAFT_ADDRESS_BYTES]; /* empty: as it is */
+    char address[RAFT_ADDRESS_BYTES]; /* empty: unchanged */
 };
 
-/* False: it is no such line. */
-bool wish_parse(struct wish *wish, const char *line);
+/* False: invalid syntax. */
+bool member_spec_parse(struct member_spec *spec, const char *line);
 
 #endif

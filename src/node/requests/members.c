@@ -8,7 +8,7 @@
 
 #include "base/memory.h"
 #include "base/report.h"
-#include "node/requests/wish.h"
+#include "node/requests/member_spec.h"
 
 enum {
     ASK_AGAIN_US = 500 * 1000, /* without an answer, or a sign that it was true */
@@ -65,18 +65,18 @@ static const struct raft_member *find(const struct raft_driver_status *status, c
 }
 
 /* The next change on the way to the wish; false if it is fulfilled. */
-static bool missing(const struct raft_member *known, const struct wish *wish,
+static bool missing(const struct raft_member *known, const struct member_spec *spec,
                     struct raft_net_change *change)
 {
     bool votes = known->voter || known->promote;
     change->member = known->id;
-    if (wish->address[0] && strcmp(wish->address, known->address) != 0) {
+    if (spec->address[0] && strcmp(spec->address, known->address) != 0) {
         change->kind = RAFT_CHANGE_ADDRESS;
-        memcpy(change->address, wish->address, sizeof(change->address));
+        memcpy(change->address, spec->address, sizeof(change->address));
         return true;
     }
-    change->kind = wish->role == ROLE_VOTER ? RAFT_CHANGE_PROMOTE : RAFT_CHANGE_DEMOTE;
-    return (wish->role == ROLE_VOTER && !votes) || (wish->role == ROLE_NONVOTER && votes);
+    change->kind = spec->role == ROLE_VOTER ? RAFT_CHANGE_PROMOTE : RAFT_CHANGE_DEMOTE;
+    return (spec->role == ROLE_VOTER && !votes) || (spec->role == ROLE_NONVOTER && votes);
 }
 
 static bool is_full(const struct raft_driver_status *status, bool voter)
@@ -89,17 +89,17 @@ static bool is_full(const struct raft_driver_status *status, bool voter)
 
 /* What is missing of a member that is none yet; who it is, is to be found out. */
 static int examine_new(const struct backend_order *order, const struct raft_driver_status *status,
-                       const struct wish *wish, struct raft_net_change *change)
+                       const struct member_spec *spec, struct raft_net_change *change)
 {
     if (order->kind != BACKEND_ORDER_ADD)
         return -ENOENT;
-    if (!raft_net_is_name(order->name) || wish->address[0] == '\0')
+    if (!raft_net_is_name(order->name) || spec->address[0] == '\0')
         return -EINVAL;
-    if (is_full(status, wish->role == ROLE_VOTER))
+    if (is_full(status, spec->role == ROLE_VOTER))
         return -ENOSPC;
     change->kind = RAFT_CHANGE_ADD;
-    change->promote = wish->role != ROLE_NONVOTER;
-    memcpy(change->address, wish->address, sizeof(change->address));
+    change->promote = spec->role != ROLE_NONVOTER;
+    memcpy(change->address, spec->address, sizeof(change->address));
     memcpy(change->name, order->name, sizeof(change->name));
     return 1;
 }
@@ -118,20 +118,20 @@ static int examine(const struct backend_order *order, const struct raft_driver_s
                    struct raft_net_change *change)
 {
     const struct raft_member *known = find(status, order->name);
-    struct wish wish;
+    struct member_spec spec;
     *change = (struct raft_net_change){0};
     if (order->kind == BACKEND_ORDER_REMOVE)
         return examine_removal(known, status, change);
-    if (!wish_parse(&wish, order->text))
+    if (!member_spec_parse(&spec, order->text))
         return -EINVAL;
     if (!known)
-        return examine_new(order, status, &wish, change);
-    if (missing(known, &wish, change)) {
+        return examine_new(order, status, &spec, change);
+    if (missing(known, &spec, change)) {
         bool votes = change->kind == RAFT_CHANGE_PROMOTE;
         return votes && is_full(status, true) ? -ENOSPC : 1;
     }
     change->kind = 0;
-    bool awaits_promotion = wish.role == ROLE_VOTER && !known->voter;
+    bool awaits_promotion = spec.role == ROLE_VOTER && !known->voter;
     return status->config_committed && !awaits_promotion ? 0 : 1;
 }
 

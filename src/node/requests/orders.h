@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * orders.h - orders that wait: handover.c and members.c carry them out.
+ * orders.h - a queue of pending admin requests (struct backend_order), which handover.c and
+ * members.c carry out.
  *
  * Thread: the loop's.
  */
@@ -11,16 +12,16 @@
 #include "node/requests/queue.h"
 
 struct orders {
-    const struct contact *contact; /* says when an order is late */
+    const struct contact *contact; /* decides when a request has timed out */
     struct queue waiting;          /* oldest first */
 };
 
 void orders_init(struct orders *orders, const struct contact *contact);
 
-/* It is carried out with the next pump. */
+/* The queue's owner starts it in its next pump. */
 void orders_add(struct orders *orders, struct backend_order *order);
 
-/* done(-EINTR), unless it has been answered. */
+/* Completes it with -EINTR, unless it is complete. */
 void orders_cancel(struct backend_order *order);
 
 static inline bool orders_empty(const struct orders *orders)

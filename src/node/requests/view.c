@@ -5,7 +5,7 @@
 
 enum { RETRY_US = 20 * 1000 };
 
-/* Never one of the barriers', which are numbered from the same clock. */
+/* Keeps tokens apart from the barriers', which are numbered from the same clock. */
 static const uint64_t TOKENS = 1ull << 63;
 
 void view_init(struct view *v)

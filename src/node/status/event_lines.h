@@ -1,16 +1,15 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * event_lines.h - the lines of .raft/events.
+ * event_lines.h - formats the lines of .raft/events.
  *
  *     INDEX KIND NODE [PATH]
  *
- * What a command has changed, and a new configuration, has the index of its log entry: these lines
- * are the same on every node. Elections and snapshots are told as this node has seen them, with the
- * index that it had applied by then. A path has no space, control character or backslash but as
- * \ooo, so that each line has as many words as it should and no name can look like a line of its
- * own. That of a directory ends in a slash.
+ * A command's changes and a new configuration have the index of their log entry, so these lines are
+ * the same on every node. Elections and snapshots are local events, with the index that this node
+ * had applied at the time. Spaces, control characters and backslashes in a path are escaped as
+ * \ooo, so that a name cannot add words or forge a line. A directory's path ends in a slash.
  *
- * No line is made before somebody has asked for events (store_tell_events()).
+ * No line is formatted until a reader has asked for events.
  *
  * Thread: the loop's.
  */
@@ -21,7 +20,7 @@
 
 struct node;
 
-/* A command's events, which pass over. */
+/* Takes ownership of a command's events. */
 void event_lines_command(struct node *node, struct store_event *events);
 
 /* node->config is in force from this entry on. */
@@ -29,7 +28,7 @@ void event_lines_members(struct node *node, uint64_t index);
 
 void event_lines_leader(struct node *node, const char *name);
 
-/* This is the node's newest snapshot; it may have been before. */
+/* Reports the node's newest snapshot, unless it was reported before. */
 void event_lines_snapshot(struct node *node, uint64_t snapshot_index);
 
 #endif

@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * status_files.h - what a node that mounts nothing tells an administrator of its machine.
+ * status_files.h - the status and metrics of a -nomount node, as ordinary files.
  *
- * In place of a mount's special files, DIR/.status and DIR/.raft/metrics have the same text. They
- * are written anew every 15 seconds, and soon after members, leader or quorum have changed: each is
- * replaced whole. They are removed when the node ends. One that is older was left by a node that
- * died, or cannot write: raftfsctl takes it for no answer.
+ * DIR/.status and DIR/.raft/metrics have the text of a mount's special files. Each is replaced
+ * atomically every 15 seconds, and soon after the members, leader or quorum change. They are
+ * removed when the node exits. An older file means that the node died or cannot write, and
+ * raftfsctl treats it as no answer.
  *
- * They are for everybody whom the data directory lets through, which is only its owner at first.
+ * The files are world-readable; the data directory's mode, at first owner-only, controls access.
  *
- * Thread: the loop's makes the text, and one that may wait for the disk writes it.
+ * Threads: the loop formats the text, and a worker thread writes it.
  */
 #ifndef RAFTFS_NODE_STATUS_FILES_H
 #define RAFTFS_NODE_STATUS_FILES_H
@@ -25,19 +25,19 @@ struct status_files {
     uv_timer_t timer;
     uv_work_t work;
     bool writes;
-    char *status; /* the texts on their way */
+    char *status; /* the texts being written */
     char *metrics;
-    int failure; /* a negative errno, of the last time */
+    int failure; /* of the last write: 0 or a negative errno */
     uint64_t reported_us;
 };
 
-/* Before the loop runs: the files are there when this returns. */
+/* Before the loop runs. The files exist when this returns. */
 void status_files_start(struct node *node);
 
-/* Once the loop has ended for good. */
+/* After the loop has exited. */
 void status_files_remove(struct node *node);
 
-/* What poll(2) may wait for has changed. Does nothing if there is a mount. */
+/* Call when role, term, leader, quorum or members change. Does nothing if there is a mount. */
 void status_files_changed(struct node *node);
 
 #endif

@@ -2,9 +2,9 @@
 /*
  * acl.h - POSIX access control lists, by the rules of Linux (acl(5)).
  *
- * A list is kept as the value of an extended attribute, in Linux's own format: little-endian, u32
- * version 2, and for each entry u16 tag, u16 permissions and u32 id. It and the mode say the same
- * where they overlap: who changes one changes the other.
+ * An ACL is stored as an extended attribute in Linux's format: little-endian, u32 version 2, and
+ * for each entry u16 tag, u16 permissions and u32 id. The ACL and the mode overlap, so changing
+ * either updates the other.
  *
  * Pure; any thread.
  */
@@ -36,7 +36,7 @@ struct acl {
     struct acl_entry entries[ACL_ENTRIES];
 };
 
-/* False: it is no valid list. One without entries is valid, and means that there is none. */
+/* False: invalid. An ACL without entries is valid, and means that there is none. */
 bool acl_decode(struct acl *acl, const void *value, size_t bytes);
 size_t acl_encode(const struct acl *acl, uint8_t value[ACL_BYTES]);
 
@@ -45,17 +45,17 @@ int acl_access(const struct acl *acl, const struct command_caller *caller, uint3
                unsigned want);
 
 /*
- * Brings the permissions in `mode` in line with a list that is set. True: they say all that it
- * does, so that it need not be kept.
+ * Updates the permission bits of `mode` from a new ACL. True: they are equivalent to it, so the ACL
+ * need not be stored.
  */
 bool acl_to_mode(const struct acl *acl, uint32_t *mode);
 
-/* Brings a list in line with a mode that is set. */
+/* Updates the ACL from a new mode. */
 void acl_from_mode(struct acl *acl, uint32_t mode);
 
 /*
- * Makes a directory's default list the one of what is made in it with `mode`: either grants only
- * what both do. The result is as acl_to_mode()'s.
+ * Turns a directory's default ACL into that of a file created in it with `mode`: each is reduced to
+ * what both grant. Returns as acl_to_mode().
  */
 bool acl_inherit(struct acl *acl, uint32_t *mode);
 

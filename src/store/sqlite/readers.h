@@ -12,8 +12,9 @@ struct readers;
 enum { READERS_MOST = 8 };
 
 /*
- * `path` is copied. The first connection is opened at once, more when they are needed: who finds no
- * descriptor for another one, or no file any more, waits for one of those. 0 or a negative errno.
+ * `path` is copied. The first connection is opened at once, more on demand. If another cannot be
+ * opened (no descriptor, or the file is gone), the caller waits for an existing one. 0 or a
+ * negative errno.
  */
 int readers_open(struct readers **out, const char *path);
 void readers_close(struct readers *r);
@@ -25,7 +26,7 @@ void readers_close(struct readers *r);
 struct sql *readers_take(struct readers *r, int *error);
 void readers_give(struct readers *r, struct sql *sql);
 
-/* Waits until none is taken; a thread that wants one waits until they are let go. */
+/* Waits until all connections are idle, and blocks readers_take() until they are released. */
 void readers_hold(struct readers *r);
 void readers_let_go(struct readers *r);
 
