@@ -11,7 +11,7 @@
 #include "base/memory.h"
 #include "base/report.h"
 #include "base/service.h"
-#include "fuse/inotify/repeater.h"
+#include "fuse/inotify/replayer.h"
 #include "fuse/mount.h"
 #include "host.h"
 #include "node/node.h"
@@ -86,8 +86,12 @@ int main(int argc, char **argv)
 {
     struct options options;
     char why[NODE_WHY_BYTES] = "";
-    if (argc == 2 && strcmp(argv[0], REPEATER_NAME) == 0)
-        return privileges_drop(privileges_of_repeater) < 0 ? 1 : repeater_main(argv[1]);
+    if ((argc == 2 || argc == 3) && strcmp(argv[0], REPLAYER_NAME) == 0) {
+        bool read_only = argc == 3;
+        return privileges_drop(privileges_of_replayer(read_only)) < 0
+                   ? 1
+                   : replayer_main(argv[1], read_only);
+    }
     memory_init();
     umask(S_IRWXG | S_IRWXO); /* what it stores is its own */
     const char *unit_conf = getenv("RAFTFS_UNIT_CONF");

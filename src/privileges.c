@@ -11,7 +11,11 @@
 const uint64_t privileges_of_daemon = 1ull << CAP_SYS_ADMIN | 1ull << CAP_SYS_PTRACE |
                                       1ull << CAP_DAC_OVERRIDE | 1ull << CAP_NET_BIND_SERVICE |
                                       1ull << CAP_SYS_RESOURCE;
-const uint64_t privileges_of_repeater = 1ull << CAP_DAC_OVERRIDE;
+
+uint64_t privileges_of_replayer(bool read_only)
+{
+    return 1ull << CAP_DAC_OVERRIDE | (read_only ? 1ull << CAP_SYS_ADMIN : 0);
+}
 
 int privileges_drop(uint64_t kept)
 {

@@ -9,8 +9,8 @@
  *     CAP_NET_BIND_SERVICE  to listen on a port below 1024
  *     CAP_SYS_RESOURCE      to use the blocks that a file system keeps for root, as ever
  *
- * The repeater (fuse/inotify/repeater.h) keeps CAP_DAC_OVERRIDE alone, to repeat changes in
- * everybody's directories.
+ * The replayer (fuse/inotify/replayer.h) keeps CAP_DAC_OVERRIDE to replay changes in
+ * everybody's directories, and on a read-only mount CAP_SYS_ADMIN to clone it.
  *
  * All else is dropped, for good, and so is what a program could win by being executed. An ordinary
  * user's daemon has nothing to drop, and needs fusermount3's power.
@@ -22,7 +22,7 @@
 #include <stdint.h>
 
 extern const uint64_t privileges_of_daemon;
-extern const uint64_t privileges_of_repeater;
+uint64_t privileges_of_replayer(bool read_only);
 
 /* Before the first thread is made. 0 or a negative errno. */
 int privileges_drop(uint64_t kept);

@@ -149,10 +149,27 @@ void mount_session_gone(struct mount *m)
         m->on_unmounted(m->ctx);
 }
 
-void mount_touching(struct mount *m, const struct store_touched *items, uint32_t count)
+void mount_changes_pending(struct mount *m, const struct store_change *items, uint32_t count)
 {
     inode_note_changes(m, items, count);
     revocation_note_changes(m, items, count);
+}
+
+void mount_changes_visible(struct mount *m, const struct store_change *items, uint32_t count)
+{
+    notify_changes(m, items, count);
+    relay_changes(&m->relay, items, count);
+}
+
+void mount_tree_replaced(struct mount *m)
+{
+    notify_everything(m);
+}
+
+void mount_snapshot_installed(struct mount *m)
+{
+    notify_everything(m);
+    relay_note_snapshot(&m->relay);
 }
 
 /* ---- The session ---- */
@@ -389,7 +406,7 @@ int mount_open(const struct mount_options *options, struct mount **out, char why
     *out = m;
     if (status == 0) {
         mountpoint_look_up_special(m->mountpoint);
-        relay_start(m);
+        relay_start(m, has_option(options->fuse_options, "ro"));
     } else {
         snprintf(why, MOUNT_WHY_BYTES, "%s cannot be served: %s", m->mountpoint, strerror(-status));
         mount_close(m);

@@ -65,21 +65,16 @@ void mount_events_missed(struct mount *mount);
 void mount_snapshot_removed(struct mount *mount, const char *name);
 
 /*
- * What a batch has touched (store_options): before queries see it the kernel forgets permissions
- * that are others then, and afterwards all of it. Any thread, which waits for nothing.
+ * A batch's changes (store_options). Before queries see them, the kernel's outdated permissions are
+ * invalidated; afterwards the rest is, and remote changes are queued for inotify(7). Any thread;
+ * neither waits.
  */
-void mount_touching(struct mount *mount, const struct store_touched *items, uint32_t count);
-void mount_touched(struct mount *mount, const struct store_touched *items, uint32_t count);
+void mount_changes_pending(struct mount *mount, const struct store_change *items, uint32_t count);
+void mount_changes_visible(struct mount *mount, const struct store_change *items, uint32_t count);
 
-/* The same, once it is visible: what other nodes did is told to those who watch it with inotify(7).
- */
-void mount_relay(struct mount *mount, const struct store_touched *items, uint32_t count);
-
-/* A snapshot has brought changes that mount_relay() was not told of. */
-void mount_relay_lost(struct mount *mount);
-
-/* The store's whole tree is another now: the kernel forgets all that it has cached. Likewise. */
+/* Invalidates all that the kernel has cached; after a snapshot, notifies watchers too. Likewise. */
 void mount_tree_replaced(struct mount *mount);
+void mount_snapshot_installed(struct mount *mount);
 
 /* The inode, or with STORE_ANY_INO any, has fewer locks now. The loop. */
 void mount_unlocked(struct mount *mount, uint64_t ino);

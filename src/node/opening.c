@@ -64,22 +64,20 @@ static void on_wal_corruption(void *ctx)
     node_ends(ctx, FAULT_DAMAGED);
 }
 
-static void on_touching(void *ctx, const struct store_touched *items, uint32_t count)
+static void on_changes_pending(void *ctx, const struct store_change *items, uint32_t count)
 {
     struct node *n = ctx;
     struct mount *mount = n->mount;
     if (mount)
-        mount_touching(mount, items, count);
+        mount_changes_pending(mount, items, count);
 }
 
-static void on_touched(void *ctx, const struct store_touched *items, uint32_t count)
+static void on_changes_visible(void *ctx, const struct store_change *items, uint32_t count)
 {
     struct node *n = ctx;
     struct mount *mount = n->mount;
-    if (!mount)
-        return;
-    mount_touched(mount, items, count);
-    mount_relay(mount, items, count);
+    if (mount)
+        mount_changes_visible(mount, items, count);
 }
 
 static int open_store(struct node *n, bool create)
@@ -94,8 +92,8 @@ static int open_store(struct node *n, bool create)
                                     .rewrite_ended = on_rewrite_ended,
                                     .on_damage = on_damaged_query,
                                     .on_wal_corruption = on_wal_corruption,
-                                    .touching = on_touching,
-                                    .touched = on_touched};
+                                    .changes_pending = on_changes_pending,
+                                    .changes_visible = on_changes_visible};
     return store_open(&options, &n->store, n->why);
 }
 

@@ -72,20 +72,6 @@ static bool decode(struct store *s, const struct store_entry *entry, struct comm
            command_decode(command, s->groups, entry->data, entry->bytes);
 }
 
-/* store_touched.op of what the command touches. A file that expires is changed by no node. */
-static uint32_t foreign_op(struct store *s, const struct command *command)
-{
-    const struct session *session = session_table_find(&s->sessions, command->session);
-    switch (command->op) {
-    case COMMAND_SESSION:
-    case COMMAND_END_LEASE:
-    case COMMAND_EXPIRE:
-        return command->op;
-    default:
-        return session && session->incarnation != s->options.incarnation ? command->op : 0;
-    }
-}
-
 static void apply_entry(struct store *s, const struct store_entry *entry,
                         struct store_result *result)
 {
@@ -96,10 +82,9 @@ static void apply_entry(struct store *s, const struct store_entry *entry,
     struct command command;
     if (entry->kind == STORE_ENTRY_CONFIG)
         apply_config(t, entry);
-    else if (decode(s, entry, &command) && command_refusal(command.op, t->level) == 0) {
-        s->touched.op = foreign_op(s, &command);
+    else if (decode(s, entry, &command) && command_refusal(command.op, t->level) == 0)
         apply_command(t, &command, result);
-    } else if (entry->kind == STORE_ENTRY_COMMAND && t->level >= 1)
+    else if (entry->kind == STORE_ENTRY_COMMAND && t->level >= 1)
         t->sql->error = -EPROTO;
     t->state.applied_index = entry->index;
     t->state.applied_term = entry->term;
@@ -118,7 +103,7 @@ static void prepare(struct store *s)
                           .sessions = &s->sessions,
                           .orphans = s->orphans,
                           .scrub_cursor = s->scrub_cursor,
-                          .has_paths = s->paths.kept,
+                          .paths = s->paths.state,
                           .is_open = s->options.is_open,
                           .has_readers = s->options.has_readers,
                           .is_open_ctx = s->options.ctx};
@@ -178,13 +163,13 @@ static uint32_t apply_entries(struct store *s, const struct store_entry *entries
                               struct store_result *results)
 {
     uint32_t done = 0;
-    s->txn.touched = &s->touched;
+    s->txn.changes = &s->changes;
+    s->changes.incarnation = s->options.incarnation;
     for (; done < count && s->writer.error == 0; done++) {
-        s->txn.told = s->events_from ? &results[done] : NULL;
+        change_set_begin_entry(&s->changes, s->events_from ? &results[done].events : NULL);
         apply_entry(s, &entries[done], &results[done]);
     }
-    s->txn.touched = NULL;
-    s->txn.told = NULL;
+    s->txn.changes = NULL;
     return done;
 }
 
@@ -225,28 +210,28 @@ int batch_save_locked(struct store *s)
 
 static void announce(struct store *s)
 {
-    struct touched *t = &s->touched;
-    if (t->count > t->shown && s->options.touching)
-        s->options.touching(s->options.ctx, t->items + t->shown, t->count - t->shown);
+    struct change_set *t = &s->changes;
+    if (t->count > t->visible && s->options.changes_pending)
+        s->options.changes_pending(s->options.ctx, t->items + t->visible, t->count - t->visible);
 }
 
 /* Between epochs, so that nobody sees one part of it without the other. */
 static void show(struct store *s)
 {
-    struct touched *t = &s->touched;
+    struct change_set *t = &s->changes;
     store_publish(s, &s->txn.state);
-    cache_begin_epoch(s->cache, t->items + t->shown, t->count - t->shown);
-    t->shown = t->count;
-    t->ends_shown = t->end_count;
+    cache_begin_epoch(s->cache, t->items + t->visible, t->count - t->visible);
+    t->visible = t->count;
+    t->ends_visible = t->end_count;
 }
 
 /* Without the lock, which whoever is told may want to have taken by a query. */
 static void tell(struct store *s)
 {
-    if (s->touched.shown && s->options.touched)
-        s->options.touched(s->options.ctx, s->touched.items, s->touched.shown);
-    for (uint32_t i = 0; i < s->touched.ends_shown && s->options.rewrite_ended; i++)
-        s->options.rewrite_ended(s->options.ctx, &s->touched.ends[i]);
+    if (s->changes.visible && s->options.changes_visible)
+        s->options.changes_visible(s->options.ctx, s->changes.items, s->changes.visible);
+    for (uint32_t i = 0; i < s->changes.ends_visible && s->options.rewrite_ended; i++)
+        s->options.rewrite_ended(s->options.ctx, &s->changes.ends[i]);
 }
 
 /* ---- A batch ---- */
@@ -254,7 +239,7 @@ static void tell(struct store *s)
 static int apply_batch(struct store *s, const struct store_entry *entries, uint32_t count,
                        struct store_result *results)
 {
-    touched_clear(&s->touched);
+    change_set_clear(&s->changes);
     open_transaction(s);
     uint32_t done = apply_entries(s, entries, count, results);
     announce(s);
@@ -333,7 +318,7 @@ static bool may_be_saved_later(struct store *s, const struct store_entry *entry)
 static int apply_unsaved(struct store *s, const struct store_entry *entry,
                          struct store_result *result)
 {
-    const struct touched *t = &s->touched;
+    const struct change_set *t = &s->changes;
     if (!may_be_saved_later(s, entry) || !open_transaction_at_once(s))
         return -EAGAIN;
     uint32_t done = apply_entries(s, entry, 1, result);
@@ -341,7 +326,7 @@ static int apply_unsaved(struct store *s, const struct store_entry *entry,
         drop_events(result, done);
         return end_transaction(s);
     }
-    unsaved_add(&s->unsaved, entry, t->items + t->shown, t->count - t->shown);
+    unsaved_add(&s->unsaved, entry, t->items + t->visible, t->count - t->visible);
     announce(s);
     cache_end_epoch(s->cache);
     show(s);
@@ -354,7 +339,7 @@ int store_apply_unsaved(struct store *s, const struct store_entry *entries, uint
     int applied = 0, error = 0;
     if (pthread_mutex_trylock(&s->writer_lock) != 0)
         return -EAGAIN;
-    touched_clear(&s->touched);
+    change_set_clear(&s->changes);
     while ((uint32_t)applied < count && error == 0) {
         error = apply_unsaved(s, &entries[applied], &results[applied]);
         applied += error == 0;

@@ -1,10 +1,11 @@
 sources = files(
   'batch.c', 'query.c', 'scrub.c', 'store.c', 'waiting.c',
   'apply/acl.c', 'apply/apply.c', 'apply/apply_data.c', 'apply/apply_names.c',
-  'apply/apply_xattrs.c', 'apply/command.c', 'apply/events.c', 'apply/expiry.c', 'apply/nameless.c',
+  'apply/apply_xattrs.c', 'apply/change_set.c',
+  'apply/command.c', 'apply/events.c', 'apply/expiry.c', 'apply/nameless.c',
   'apply/operations.c', 'apply/permit.c', 'apply/rewrites.c',
   'apply/session.c', 'apply/session_table.c',
-  'cache/cache.c', 'cache/touched.c', 'cache/unsaved.c',
+  'cache/cache.c', 'cache/unsaved.c',
   'locks/local_locks.c', 'locks/lock_leases.c', 'locks/lock_table.c', 'locks/locks.c',
   'locks/shm_names.c',
   'orphans/orphans.c', 'orphans/remains.c',

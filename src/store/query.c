@@ -532,22 +532,6 @@ int store_parent(struct store *s, uint64_t dir, uint64_t *parent)
     return end(s, sql, status);
 }
 
-int store_find_dir(struct store *s, uint64_t ino, uint64_t *dir)
-{
-    int error;
-    struct sql *sql = begin_saved(s, &error);
-    if (!sql)
-        return error;
-    bool indexed = inode_names_state(sql) == NAMES_ALL;
-    sqlite3_stmt *q = sql_get(sql, indexed ? SQL_NAME_LIST : SQL_DENTRY_OF);
-    sql_bind_u64(sql, q, 1, ino);
-    bool found = sql_step(sql, q);
-    if (found)
-        *dir = sql_u64(q, 0);
-    sql_done(q);
-    return end(s, sql, found ? 0 : -ENOENT);
-}
-
 struct buf *store_config(struct store *s, uint64_t *index)
 {
     int error;

@@ -177,7 +177,7 @@ static struct store *new_store(void)
     pthread_mutex_init(&s->writer_lock, NULL);
     pthread_mutex_init(&s->copy_lock, NULL);
     pthread_cond_init(&s->copy_changed, NULL);
-    s->cache = s->touched.cache = cache_open();
+    s->cache = s->changes.cache = cache_open();
     return s;
 }
 
@@ -234,7 +234,7 @@ void store_close(struct store *s)
     ballast_close(s->ballast);
     pthread_cond_destroy(&s->copy_changed);
     pthread_mutex_destroy(&s->copy_lock);
-    touched_free(&s->touched);
+    change_set_free(&s->changes);
     session_table_free(&s->sessions);
     unsaved_clear(&s->unsaved);
     pthread_mutex_destroy(&s->writer_lock);

@@ -20,6 +20,7 @@
 #define RAFTFS_STORE_H
 
 #include <errno.h>
+#include <limits.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -34,7 +35,8 @@ enum {
     STORE_VALUE_BYTES = 1024 * 1024, /* the largest value that is read and rewritten whole */
     STORE_MAX_RESULTS = 16384,       /* remembered a session, for retried commands */
     STORE_MARK_ENTRIES = 64,
-    STORE_MAX_LINKS = 65000, /* names of one inode */
+    STORE_MAX_LINKS = 65000,   /* names of one inode */
+    STORE_REPORTED_LINKS = 16, /* of them, under which a change is reported */
 };
 
 #define STORE_MAX_FILE_BYTES ((uint64_t)1 << 40)
@@ -61,19 +63,63 @@ struct store_attr {
     uint16_t rewriting; /* the mark: the content is part of a value (apply/rewrites.h) */
 };
 
-/* An inode, or a name, that a batch has touched. */
-struct store_touched {
-    uint64_t ino;       /* the inode touched, or the one that the name stands (stood) for */
-    bool data;          /* its content too, not only its attributes */
-    bool added;         /* the name, else it was removed; of an inode: the batch made it */
-    uint8_t name_bytes; /* 0: the inode itself */
+/* A name in a directory. */
+struct store_name {
     uint64_t dir;
-    char name[COMMAND_NAME_BYTES + 1];
-    struct store_attr attr; /* of the inode itself, after this touch; ino 0: gone */
-    uint64_t content;       /* the store's own (cache.h) */
-    uint64_t emptied;       /* the version at which the batch last truncated it to 0; or 0 */
-    uint32_t op;            /* the command_op, unless a program on this node has asked for it */
+    uint8_t bytes;                     /* 0: there is none */
+    char text[COMMAND_NAME_BYTES + 1]; /* ends with a NUL */
 };
+
+enum store_change_kind {
+    /* The inode's row has changed. `name` is one of its names, if paths are indexed. */
+    STORE_CHANGE_INODE,       /* as a side effect: a directory's times, nlink, creation, removal */
+    STORE_CHANGE_WRITE,       /* its content */
+    STORE_CHANGE_ATTRIB,      /* its attributes or extended attributes */
+    STORE_CHANGE_REWRITE_END, /* only the mark, which is cleared (apply/rewrites.h) */
+
+    /* A directory has changed. */
+    STORE_CHANGE_LINK,     /* the inode, new or not, has gained `name` */
+    STORE_CHANGE_UNLINK,   /* it has lost `name` */
+    STORE_CHANGE_MOVE,     /* from `from` to `name`, where it replaces `other`, if not 0 */
+    STORE_CHANGE_EXCHANGE, /* likewise, and `other` is now at `from` */
+};
+
+/*
+ * One change of the tree: the record from which caches are invalidated, and from which event lines
+ * and inotify events are made (apply/change_set.h). An entry may yield any number of them.
+ */
+struct store_change {
+    enum store_change_kind kind;
+    uint64_t index; /* of the entry */
+    uint64_t node;  /* the incarnation that made it; 0: the file has expired */
+    uint64_t ino;
+    struct store_attr attr; /* afterwards; ino 0: gone. With a name: at that moment */
+    bool local;             /* `node` is this one */
+    bool partial;           /* part of a rewrite by `node`: STORE_CHANGE_REWRITE_END will follow */
+    struct store_name name;
+
+    /* Of an inode's row. */
+    bool data;        /* the content has changed too */
+    bool created;     /* the inode is new */
+    bool repeated;    /* the previous record again, for another hard link */
+    uint64_t emptied; /* the version at which it was truncated to 0; or 0 */
+    uint64_t content; /* the store's own (cache.h) */
+
+    /* Of a rename. */
+    struct store_name from;
+    uint64_t other;
+    uint32_t other_mode;
+};
+
+static inline bool store_change_is_of_inode(const struct store_change *change)
+{
+    return change->kind < STORE_CHANGE_LINK;
+}
+
+static inline bool store_change_is_rename(const struct store_change *change)
+{
+    return change->kind == STORE_CHANGE_MOVE || change->kind == STORE_CHANGE_EXCHANGE;
+}
 
 /* While this file is in its directory, the store does not open. */
 #define STORE_CORRUPT_MARKER "store.db-corrupt"
@@ -108,11 +154,11 @@ struct store_options {
     /* No checkpoint is safe, so neither is installing a snapshot: close the store. Any thread. */
     void (*on_wal_corruption)(void *ctx);
     /*
-     * What a batch has touched: before any query sees it, when nothing of the store may be asked
-     * or waited for; and once all queries do. The applying thread. NULL: not called.
+     * A batch's changes: before any query sees them, when nothing of the store may be asked or
+     * waited for; and once all queries do. The applying thread. NULL: not called.
      */
-    void (*touching)(void *ctx, const struct store_touched *items, uint32_t count);
-    void (*touched)(void *ctx, const struct store_touched *items, uint32_t count);
+    void (*changes_pending)(void *ctx, const struct store_change *changes, uint32_t count);
+    void (*changes_visible)(void *ctx, const struct store_change *changes, uint32_t count);
     /* Whether readers may be waiting for the inode's rewrite; asked as it ends. NULL: none are. */
     bool (*has_readers)(void *ctx, uint64_t ino);
     /* Once queries see that end. The applying thread; the value is borrowed. NULL: not called. */
@@ -241,6 +287,22 @@ int store_tell_events(struct store *store, uint64_t *from);
 void store_end_events(struct store *store);
 uint64_t store_events_from(const struct store *store); /* 0: of none. Any thread, cheap */
 void store_free_events(struct store_event *events);
+
+/*
+ * The same index of names (tables/paths.h), for a second user. store_index_paths() builds a piece:
+ * call it until *complete. From then on changes of inodes carry names, until a snapshot is
+ * installed or store_release_paths() is called. Any thread that may wait.
+ */
+int store_index_paths(struct store *store, bool *complete);
+void store_release_paths(struct store *store);
+
+/*
+ * Lookups in that index. They wait for a running batch, and give -EAGAIN while it is incomplete.
+ * store_next_name() replaces `name`, zeroed at first, with the inode's next one, or gives -ENOENT.
+ * store_dir_path() gives "/a/b", or "" for the root; -ENOENT if it is gone or deeper than PATH_MAX.
+ */
+int store_next_name(struct store *store, uint64_t ino, struct store_name *name);
+int store_dir_path(struct store *store, uint64_t dir, char path[PATH_MAX]);
 
 /*
  * What was cut off of large files, or removed, is freed in pieces (garbage.h), at any time and by
@@ -403,9 +465,6 @@ int store_readdir(struct store *store, uint64_t dir, uint64_t cookie, store_dire
 
 /* The directory's parent (the root's is itself). */
 int store_parent(struct store *store, uint64_t dir, uint64_t *parent);
-
-/* A directory that has this file in it, or -ENOENT. May read the names of the whole tree. */
-int store_find_dir(struct store *store, uint64_t ino, uint64_t *dir);
 
 /* Totals, kept up incrementally; consistent with each other. */
 struct store_totals {

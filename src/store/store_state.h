@@ -6,9 +6,9 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
+#include "store/apply/change_set.h"
 #include "store/apply/session_table.h"
 #include "store/cache/cache.h"
-#include "store/cache/touched.h"
 #include "store/cache/unsaved.h"
 #include "store/orphans/orphans.h"
 #include "store/sqlite/ballast.h"
@@ -50,10 +50,11 @@ struct store {
     _Atomic(bool) garbage;               /* there may be some */
     unsigned freed_pieces;               /* of which the checkpoint has not heard */
     _Atomic(enum inode_names) names;     /* of inodes, that are known */
-    struct touched touched;              /* by the call that applies; its thread's */
+    struct change_set changes;           /* by the call that applies; its thread's */
     struct paths paths;
     _Atomic(uint64_t) events_from; /* 0: nobody has asked for events, or not all names are known */
-    atomic_bool events_unwanted;   /* by now */
+    atomic_bool events_wanted;     /* by store_tell_events() */
+    atomic_bool paths_wanted;      /* by store_index_paths() */
 
     struct scrub *scrub;                /* scrub.c's; NULL: none is in progress */
     const struct row_key *scrub_cursor; /* under writer_lock; NULL also after an installation */

@@ -86,6 +86,13 @@ static void bind_name(struct kernel_cache *cache, struct known_inode *inode,
     LIST_INSERT_HEAD(&inode->names, known, of_inode);
 }
 
+bool kernel_cache_has_name(const struct kernel_cache *cache, struct kernel_name name,
+                           uint64_t nodeid)
+{
+    const struct known_name *known = find_name(cache, name);
+    return known && known->inode->link.key == nodeid;
+}
+
 void kernel_cache_unlink(struct kernel_cache *cache, struct kernel_name name)
 {
     remove_name(cache, find_name(cache, name));
@@ -171,13 +178,11 @@ void kernel_cache_set_access(struct kernel_cache *cache, uint64_t ino,
         *access = access_of(attr);
 }
 
-bool kernel_cache_is_outdated(struct kernel_cache *cache, const struct store_touched *change)
+bool kernel_cache_is_outdated(struct kernel_cache *cache, const struct store_change *change)
 {
     struct kernel_access *known = find_access(cache, change->ino);
-    if (!known || !known->mode || change->op == COMMAND_END_REWRITE)
+    if (!known || !known->mode || change->kind == STORE_CHANGE_REWRITE_END)
         return false;
-    if (change->name_bytes)
-        return change->added && S_ISDIR(known->mode);
     struct kernel_access now = access_of(&change->attr);
     bool list = change->attr.has_xattrs && !change->data; /* it may be what has changed */
     if (change->attr.ino == 0 || (!list && memcmp(&now, known, sizeof(now)) == 0))
@@ -186,26 +191,25 @@ bool kernel_cache_is_outdated(struct kernel_cache *cache, const struct store_tou
     return true;
 }
 
-/* ---- All of it ---- */
-
-static void list_inode(const struct known_inode *inode,
-                       void (*each)(void *ctx, const struct store_touched *item), void *ctx)
+bool kernel_cache_has_dir_access(struct kernel_cache *cache, uint64_t ino)
 {
-    for (const struct known_name *name = LIST_FIRST(&inode->names); name;
-         name = LIST_NEXT(name, of_inode)) {
-        struct store_touched item = {.dir = name->dir, .name_bytes = (uint8_t)strlen(name->text)};
-        memcpy(item.name, name->text, item.name_bytes);
-        each(ctx, &item);
-    }
-    each(ctx, &(struct store_touched){.ino = inode->link.key, .data = true});
+    const struct kernel_access *known = find_access(cache, ino);
+    return known && S_ISDIR(known->mode);
 }
 
-void kernel_cache_list(const struct kernel_cache *cache,
-                       void (*each)(void *ctx, const struct store_touched *item), void *ctx)
+/* ---- All of it ---- */
+
+void kernel_cache_list(const struct kernel_cache *cache, kernel_cache_each_fn *each, void *ctx)
 {
-    map_for_each (link, &cache->inodes)
-        if (!nodeid_is_local(link->key))
-            list_inode(map_entry(link, struct known_inode, link), each, ctx);
+    map_for_each (link, &cache->inodes) {
+        const struct known_inode *inode = map_entry(link, struct known_inode, link);
+        if (nodeid_is_local(link->key))
+            continue;
+        for (const struct known_name *name = LIST_FIRST(&inode->names); name;
+             name = LIST_NEXT(name, of_inode))
+            each(ctx, 0, (struct kernel_name){name->dir, name->text});
+        each(ctx, link->key, (struct kernel_name){0});
+    }
 }
 
 void kernel_cache_init(struct kernel_cache *cache)

@@ -45,6 +45,8 @@ void kernel_cache_add(struct kernel_cache *cache, uint64_t nodeid, bool is_dir,
                       struct kernel_name name);
 void kernel_cache_forget(struct kernel_cache *cache, uint64_t nodeid, uint64_t lookups);
 bool kernel_cache_has(const struct kernel_cache *cache, uint64_t nodeid);
+bool kernel_cache_has_name(const struct kernel_cache *cache, struct kernel_name name,
+                           uint64_t nodeid);
 
 /* The kernel drops the name; or moves it, or exchanges two. */
 void kernel_cache_unlink(struct kernel_cache *cache, struct kernel_name name);
@@ -60,13 +62,16 @@ void kernel_cache_set_access(struct kernel_cache *cache, uint64_t ino,
                              const struct store_attr *attr);
 
 /*
- * Whether the kernel may permit what this change forbids: a mode, an owner or a list is another, or
- * a directory has another place. Attributes are to be taken back then, and count as gone.
+ * Whether the kernel may permit what this change of an inode forbids: its mode, owner or ACL is
+ * another. Its attributes must be invalidated then, and count as gone.
  */
-bool kernel_cache_is_outdated(struct kernel_cache *cache, const struct store_touched *change);
+bool kernel_cache_is_outdated(struct kernel_cache *cache, const struct store_change *change);
 
-/* All names and inodes of the replicated tree, as if each had been touched. */
-void kernel_cache_list(const struct kernel_cache *cache,
-                       void (*each)(void *ctx, const struct store_touched *item), void *ctx);
+/* Whether the kernel has this directory's attributes, which a rename must invalidate. */
+bool kernel_cache_has_dir_access(struct kernel_cache *cache, uint64_t ino);
+
+/* All inodes of the replicated tree, with no name, and all their names, with the nodeid 0. */
+typedef void kernel_cache_each_fn(void *ctx, uint64_t nodeid, struct kernel_name name);
+void kernel_cache_list(const struct kernel_cache *cache, kernel_cache_each_fn *each, void *ctx);
 
 #endif

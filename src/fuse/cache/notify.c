@@ -2,7 +2,7 @@
 /*
  * notify.c - the thread that takes back what the kernel has cached.
  *
- *     it is applied and visible -> mount_touched() -> queue -> notifier -> /dev/fuse
+ *     it is applied and visible -> notify_changes() -> queue -> notifier -> /dev/fuse
  *
  * A notification waits in the kernel: one of an entry for its directory's lock, which a running
  * mkdir holds until we answer it; one of pages for a running READ. So a thread of its own sends it
@@ -31,6 +31,7 @@
 #include "fuse/cache/notify.h"
 
 #include <limits.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "base/clock.h"
@@ -43,7 +44,15 @@
 
 enum {
     QUEUE_MAX = 16 * 1024,
+    LOOK_BACK = 4, /* in the queue, for the same inode */
     CACHE_SECONDS = 24 * 3600,
+};
+
+/* Of a name in the directory `nodeid`; without one, of that inode's attributes. */
+struct invalidation {
+    uint64_t nodeid;
+    bool pages; /* too */
+    char name[NAME_MAX + 1];
 };
 
 /* One notification that is not caused by a batch. */
@@ -143,7 +152,7 @@ double notify_attr_timeout(struct mount *m, uint64_t nodeid, const struct store_
     return inode && inode->pending ? 0 : CACHE_SECONDS;
 }
 
-/* ---- What was touched (any thread) ---- */
+/* ---- Changes (any thread) ---- */
 
 /* The lock keeps the session from being closed meanwhile. */
 void notify_take_back_attributes(struct mount *m, uint64_t ino)
@@ -160,34 +169,14 @@ static void take_back_root(struct mount *m)
     pthread_mutex_unlock(&n->lock);
 }
 
-static bool is_root(const struct store_touched *item)
+static struct invalidation of_name(uint64_t dir, const char *name)
 {
-    return item->ino == STORE_ROOT_INO && item->name_bytes == 0;
+    struct invalidation item = {.nodeid = dir};
+    snprintf(item.name, sizeof(item.name), "%s", name);
+    return item;
 }
 
-/* A new inode: the kernel has cached nothing of it. */
-static bool is_unknown(const struct store_touched *item)
-{
-    return item->name_bytes == 0 && item->added && !item->data;
-}
-
-/* Without cached names only the pages of open files matter. The root has none. */
-static bool matters(struct mount *m, const struct store_touched *item)
-{
-    if (is_root(item) || is_unknown(item) || item->op == COMMAND_END_REWRITE)
-        return false;
-    if (m->notifier.caches_names)
-        return item->name_bytes == 0 || !item->added; /* absence is not cached */
-    if (!item->data || item->name_bytes)
-        return false;
-    pthread_mutex_lock(&m->open_lock);
-    struct inode *inode = inode_find(m, item->ino);
-    bool paged = inode && inode->paged;
-    pthread_mutex_unlock(&m->open_lock);
-    return paged;
-}
-
-static void append(struct notifier *n, const struct store_touched *item)
+static void append(struct notifier *n, const struct invalidation *item)
 {
     if (n->count == n->capacity) {
         n->capacity = n->capacity ? 2 * n->capacity : 64;
@@ -196,13 +185,56 @@ static void append(struct notifier *n, const struct store_touched *item)
     n->queue[n->count++] = *item;
 }
 
-/* Under the lock. */
-static void enqueue(struct notifier *n, const struct store_touched *item)
+/* A batch often changes one file or directory many times. */
+static bool merge(struct notifier *n, const struct invalidation *item)
 {
+    for (uint32_t i = 1; i <= LOOK_BACK && i <= n->count && !item->name[0]; i++) {
+        struct invalidation *queued = &n->queue[n->count - i];
+        if (queued->nodeid == item->nodeid && !queued->name[0]) {
+            queued->pages = queued->pages || item->pages;
+            return true;
+        }
+    }
+    return false;
+}
+
+static void enqueue(struct notifier *n, struct invalidation item)
+{
+    pthread_mutex_lock(&n->lock);
     if (n->count == QUEUE_MAX)
         n->everything = true;
-    else if (!n->closing)
-        append(n, item);
+    else if (!n->closing && !merge(n, &item))
+        append(n, &item);
+    pthread_mutex_unlock(&n->lock);
+}
+
+static bool has_pages(struct mount *m, uint64_t ino)
+{
+    pthread_mutex_lock(&m->open_lock);
+    const struct inode *inode = inode_find(m, ino);
+    bool paged = inode && inode->paged;
+    pthread_mutex_unlock(&m->open_lock);
+    return paged;
+}
+
+/* Without cached names only the pages of open files matter. */
+static void invalidate_inode(struct mount *m, const struct store_change *change)
+{
+    if (change->kind == STORE_CHANGE_REWRITE_END || change->repeated)
+        return;
+    if (change->created && !change->data)
+        return; /* the kernel has cached nothing of it */
+    if (m->notifier.caches_names || (change->data && has_pages(m, change->ino)))
+        enqueue(&m->notifier, (struct invalidation){.nodeid = change->ino, .pages = change->data});
+}
+
+/* Absence is not cached, so only names that stood for an inode matter. */
+static void invalidate_names(struct notifier *n, const struct store_change *change)
+{
+    if (change->kind == STORE_CHANGE_UNLINK || change->other)
+        enqueue(n, of_name(change->name.dir, change->name.text));
+    if (store_change_is_rename(change))
+        enqueue(n, of_name(change->from.dir, change->from.text));
 }
 
 /* Under the lock. */
@@ -211,17 +243,17 @@ static bool has_work(const struct notifier *n)
     return n->count > 0 || n->everything || n->revocations.told < n->revocations.queued;
 }
 
-void mount_touched(struct mount *m, const struct store_touched *items, uint32_t count)
+void notify_changes(struct mount *m, const struct store_change *items, uint32_t count)
 {
     struct notifier *n = &m->notifier;
     bool root = false;
-    for (uint32_t i = 0; i < count; i++) {
-        root = root || is_root(&items[i]);
-        if (!matters(m, &items[i]))
-            continue;
-        pthread_mutex_lock(&n->lock);
-        enqueue(n, &items[i]);
-        pthread_mutex_unlock(&n->lock);
+    for (const struct store_change *change = items; change < items + count; change++) {
+        if (change->ino == STORE_ROOT_INO)
+            root = true;
+        else if (store_change_is_of_inode(change))
+            invalidate_inode(m, change);
+        else if (n->caches_names)
+            invalidate_names(n, change);
     }
     pthread_mutex_lock(&n->lock);
     n->revocations.queued = n->revocations.made;
@@ -235,15 +267,14 @@ void mount_touched(struct mount *m, const struct store_touched *items, uint32_t 
 void mount_snapshot_removed(struct mount *m, const char *name)
 {
     struct notifier *n = &m->notifier;
-    struct store_touched item = {.dir = NODEID_SNAPSHOTS, .name_bytes = (uint8_t)strlen(name)};
-    memcpy(item.name, name, item.name_bytes);
+    struct invalidation item = of_name(NODEID_SNAPSHOTS, name);
     pthread_mutex_lock(&n->lock);
     append(n, &item);
     pthread_cond_signal(&n->added);
     pthread_mutex_unlock(&n->lock);
 }
 
-void mount_tree_replaced(struct mount *m)
+void notify_everything(struct mount *m)
 {
     struct notifier *n = &m->notifier;
     pthread_mutex_lock(&n->lock);
@@ -309,14 +340,14 @@ void notify_drop_pages(struct request *r, request_fn *then)
 /* ---- The notifier (without a lock) ---- */
 
 /* What the kernel does not know (any more) is none to take back: -ENOENT. */
-static void notify(struct mount *m, const struct store_touched *item)
+static void notify(struct mount *m, const struct invalidation *item)
 {
     struct fuse_session *se = m->session;
     watchdog_notify_begin(&m->watchdog);
-    if (item->name_bytes)
-        (void)fuse_lowlevel_notify_inval_entry(se, item->dir, item->name, item->name_bytes);
+    if (item->name[0])
+        (void)fuse_lowlevel_notify_inval_entry(se, item->nodeid, item->name, strlen(item->name));
     else
-        (void)fuse_lowlevel_notify_inval_inode(se, item->ino, item->data ? 0 : -1, 0);
+        (void)fuse_lowlevel_notify_inval_inode(se, item->nodeid, item->pages ? 0 : -1, 0);
     watchdog_notify_end(&m->watchdog);
 }
 
@@ -329,11 +360,8 @@ static bool run_job(struct mount *m, struct notify_jobs *jobs)
         return false;
     STAILQ_REMOVE_HEAD(jobs, link);
     pthread_mutex_unlock(&n->lock);
-    struct store_touched item = {.ino = job->nodeid,
-                                 .data = true,
-                                 .dir = job->nodeid,
-                                 .name_bytes = (uint8_t)strlen(job->name)};
-    memcpy(item.name, job->name, item.name_bytes);
+    struct invalidation item = of_name(job->nodeid, job->name);
+    item.pages = true;
     if (!n->closing)
         notify(m, &item);
     job->item.deliver = on_pages_dropped;
@@ -345,9 +373,11 @@ static bool run_job(struct mount *m, struct notify_jobs *jobs)
     return true;
 }
 
-static void append_known(void *ctx, const struct store_touched *item)
+static void append_known(void *ctx, uint64_t nodeid, struct kernel_name name)
 {
-    append(ctx, item);
+    struct invalidation item = name.text ? of_name(name.dir, name.text)
+                                         : (struct invalidation){.nodeid = nodeid, .pages = true};
+    append(ctx, &item);
 }
 
 static void notify_open(struct mount *m)
@@ -361,7 +391,7 @@ static void notify_open(struct mount *m)
             numbers[count++] = link->key;
     pthread_mutex_unlock(&m->open_lock);
     for (size_t i = 0; i < count; i++)
-        notify(m, &(struct store_touched){.ino = numbers[i], .data = true});
+        notify(m, &(struct invalidation){.nodeid = numbers[i], .pages = true});
     memory_free(numbers);
 }
 
@@ -372,7 +402,7 @@ static void work_off(struct mount *m)
     bool everything = n->everything;
     if (everything && n->caches_names)
         kernel_cache_list(&n->cache, append_known, n);
-    struct store_touched *items = n->queue;
+    struct invalidation *items = n->queue;
     uint32_t count = n->count;
     uint64_t revoked = n->revocations.queued;
     n->queue = NULL;

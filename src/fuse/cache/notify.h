@@ -20,6 +20,7 @@
 #include "fuse/cache/revocation.h"
 #include "store/store.h"
 
+struct invalidation;
 struct mount;
 struct request;
 
@@ -33,7 +34,7 @@ struct notifier {
     pthread_t thread;
     pthread_mutex_t lock; /* of what follows; held for microseconds, under no other */
     pthread_cond_t added;
-    struct store_touched *queue;
+    struct invalidation *queue;
     uint32_t count;
     uint32_t capacity;
     bool everything;                /* the tree was replaced, or the queue ran over */
@@ -54,6 +55,10 @@ void notify_start(struct mount *m);
  */
 void notify_stop(struct mount *m);
 void notify_free(struct mount *m);
+
+/* Invalidates what these visible changes have outdated; or all that is cached. Any thread. */
+void notify_changes(struct mount *m, const struct store_change *items, uint32_t count);
+void notify_everything(struct mount *m);
 
 /* How long the kernel may keep an entry. Any thread. */
 double notify_entry_timeout(const struct mount *m, uint64_t parent, const char *name);

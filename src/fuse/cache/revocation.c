@@ -15,18 +15,32 @@ enum { RECENT_US = 1000 * 1000 };
 
 /* ---- Counting (any thread) ---- */
 
-void revocation_note_changes(struct mount *m, const struct store_touched *items, uint32_t count)
+static void revoke_access(struct mount *m, uint64_t ino)
+{
+    m->notifier.revocations.made++;
+    notify_take_back_attributes(m, ino);
+}
+
+/* A directory that has moved may be beneath one that forbids access. */
+static void note_change(struct mount *m, const struct store_change *change)
+{
+    struct kernel_cache *cache = &m->notifier.cache;
+    if (store_change_is_of_inode(change) && kernel_cache_is_outdated(cache, change))
+        revoke_access(m, change->ino);
+    if (store_change_is_rename(change) && kernel_cache_has_dir_access(cache, change->ino))
+        revoke_access(m, change->ino);
+    if (change->kind == STORE_CHANGE_EXCHANGE && kernel_cache_has_dir_access(cache, change->other))
+        revoke_access(m, change->other);
+}
+
+void revocation_note_changes(struct mount *m, const struct store_change *items, uint32_t count)
 {
     struct notifier *n = &m->notifier;
     if (!n->caches_names)
         return;
     pthread_mutex_lock(&n->lock);
-    for (uint32_t i = 0; i < count; i++) {
-        if (!kernel_cache_is_outdated(&n->cache, &items[i]))
-            continue;
-        n->revocations.made++;
-        notify_take_back_attributes(m, items[i].ino);
-    }
+    for (uint32_t i = 0; i < count; i++)
+        note_change(m, &items[i]);
     pthread_mutex_unlock(&n->lock);
 }
 

@@ -29,7 +29,7 @@
 
 struct mount;
 struct request;
-struct store_touched;
+struct store_change;
 
 /* How many changes have forbidden something; under the notifier's lock. */
 struct revocations {
@@ -47,7 +47,7 @@ struct admission {
 };
 
 /* A batch is about to be visible. The applying thread. */
-void revocation_note_changes(struct mount *m, const struct store_touched *items, uint32_t count);
+void revocation_note_changes(struct mount *m, const struct store_change *items, uint32_t count);
 
 /* Whether a request may have come by what is forbidden now. Any thread. */
 bool revocation_is_recent(struct mount *m);

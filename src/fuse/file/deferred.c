@@ -371,7 +371,7 @@ static struct deferred *find_awaited(const struct inode *inode, enum deferred_ne
 
 bool deferred_hold(struct request *r, enum deferred_need need, uint64_t ino, request_fn *again)
 {
-    const struct inode *inode = r->repeats ? NULL : inode_find(r->mount, ino);
+    const struct inode *inode = r->replays ? NULL : inode_find(r->mount, ino);
     if (!inode || !find_awaited(inode, DEFERRED_CHANGE))
         return false;
     if (need == DEFERRED_CONTENT && holder_ask(r, inode, again))
@@ -391,7 +391,7 @@ bool deferred_hold(struct request *r, enum deferred_need need, uint64_t ino, req
 
 bool deferred_hold_name(struct request *r, uint64_t parent, const char *name, request_fn *again)
 {
-    struct map_link *link = r->repeats ? NULL : map_find(&r->mount->creations, parent);
+    struct map_link *link = r->replays ? NULL : map_find(&r->mount->creations, parent);
     for (; link; link = map_next(link)) {
         struct deferred *d = map_entry(link, struct deferred, creation);
         if ((*name == '\0' || strcmp(d->name, name) == 0) && must_wait(d, DEFERRED_LOOK)) {

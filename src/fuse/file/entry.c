@@ -30,7 +30,7 @@ static bool try_reply(struct request *r, const struct store_attr *attr, bool unl
     attr_to_entry(attr, nodeid_tree(r->nodeid), &entry);
     if (!note(m, r->nodeid, r->name, entry.ino, attr->mode, unless_doomed))
         return false;
-    entry.entry_timeout = r->repeats ? 0 : notify_entry_timeout(m, r->nodeid, r->name);
+    entry.entry_timeout = r->replays ? 0 : notify_entry_timeout(m, r->nodeid, r->name);
     if (request_reply_entry(r, &entry) && nodeid_is_in_snapshot(entry.ino))
         history_told(m->history, nodeid_snapshot(entry.ino), 1);
     return true;

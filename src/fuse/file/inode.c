@@ -53,10 +53,17 @@ void inode_put(struct inode *inode)
     kept_unused(m, ino);
 }
 
-void inode_note_changes(struct mount *m, const struct store_touched *items, uint32_t count)
+void inode_note_named(struct mount *m, uint64_t ino)
+{
+    struct inode *inode = inode_find(m, ino);
+    if (inode)
+        inode->named_index = store_applied_index(m->store);
+}
+
+void inode_note_changes(struct mount *m, const struct store_change *items, uint32_t count)
 {
     pthread_mutex_lock(&m->open_lock);
-    for (const struct store_touched *item = items; item < items + count; item++) {
+    for (const struct store_change *item = items; item < items + count; item++) {
         struct inode *inode = item->data ? inode_find(m, item->ino) : NULL;
         if (inode && item->attr.ino)
             inode->changed_version = item->attr.version;

@@ -23,6 +23,7 @@ struct inode {
     struct mount *mount;
     uint32_t refs;
     atomic_uint opens;
+    _Atomic(uint64_t) named_index; /* inode_note_named() */
     LIST_HEAD(, handle) handles;
     bool nameless;            /* made by O_TMPFILE: discarded when it is closed */
     bool orphan;              /* it has left the tree, and its private copy answers */
@@ -66,8 +67,14 @@ static inline struct inode *inode_find(struct mount *m, uint64_t ino)
 struct inode *inode_get(struct mount *m, uint64_t ino);
 void inode_put(struct inode *inode);
 
+/*
+ * A descriptor has got its name, by open(2) or rename(2). No descriptor has a name that the file
+ * gained after the applied index of the last such call (inotify/answers.c).
+ */
+void inode_note_named(struct mount *m, uint64_t ino);
+
 /* Updates the versions of those that a batch has changed. The applying thread. */
-void inode_note_changes(struct mount *m, const struct store_touched *items, uint32_t count);
+void inode_note_changes(struct mount *m, const struct store_change *items, uint32_t count);
 
 /* The store's number behind a nodeid. */
 uint64_t inode_resolve(struct mount *m, uint64_t nodeid);

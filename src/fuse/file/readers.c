@@ -9,7 +9,7 @@
 
 static bool may_wait(const struct request *r)
 {
-    return !nodeid_is_local(r->nodeid) && !r->mount->notifier.caches_names && !r->repeats;
+    return !nodeid_is_local(r->nodeid) && !r->mount->notifier.caches_names && !r->replays;
 }
 
 void readers_enter(struct request *r)

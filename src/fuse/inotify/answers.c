@@ -1,15 +1,14 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * answers.c - nothing that the repeater asks for is done.
+ * answers.c - shows the replayer names as they were before a change, and changes nothing.
  *
- * Its call succeeds only if the kernel has asked for the names before, and was shown them as they
- * were: else it knows them as they are now, and would take what is there for removed or replaced.
- * It holds the directory's lock from that question on until the call is done.
+ * Its call succeeds only if the kernel has looked the names up first and was shown them as they
+ * were. Otherwise the kernel knows them as they are now, and would take what is there for removed
+ * or replaced. It holds the directory's lock from that lookup until the call is done.
  *
- * To deny a name that the kernel knows makes it drop that: with a directory, what is mounted there
- * and the working directories beneath it; with an open file, the path that /proc shows. Such a
- * name is answered as it is. The call then fails, or does not reach us, and the relay has
- * IN_ATTRIB raised instead.
+ * Denying a name that the kernel has cached makes it drop the dentry: with a directory, what is
+ * mounted there and the working directories beneath it; with an open file, the path that /proc
+ * shows. Such a name is *in use*, and is answered as it is. The call then fails or never arrives.
  */
 #include "fuse/inotify/answers.h"
 
@@ -19,106 +18,149 @@
 
 #include "fuse/file/entry.h"
 #include "fuse/file/handle.h"
-#include "fuse/inotify/repeater.h"
+#include "fuse/inotify/replayer.h"
+#include "fuse/nodeid.h"
 
-enum { AS_IT_IS = 1 };
+enum { AS_IT_IS = 1, SCRATCH_SECONDS = 24 * 3600 };
 
-static struct repeated repeated_now(struct mount *m)
+static struct replay current_replay(struct mount *m)
 {
     pthread_mutex_lock(&m->relay.lock);
-    struct repeated now = m->relay.now;
+    struct replay replay = m->relay.replay;
     pthread_mutex_unlock(&m->relay.lock);
-    return now;
+    return replay;
+}
+
+static void note_reached(struct mount *m)
+{
+    pthread_mutex_lock(&m->relay.lock);
+    m->relay.replay.reached = true;
+    pthread_mutex_unlock(&m->relay.lock);
+}
+
+/* The name is not cached, so only the replayer finds it. The store could not answer a GETATTR. */
+bool answers_scratch(fuse_req_t req, uint64_t parent, const char *name)
+{
+    struct mount *m = fuse_req_userdata(req);
+    if (!nodeid_is_special(parent) || !relay_is_replayer(&m->relay, fuse_req_ctx(req)->pid) ||
+        strcmp(name, REPLAYER_SCRATCH_NAME) != 0)
+        return false;
+    const struct fuse_entry_param entry = {.ino = ANSWERS_SCRATCH_INO,
+                                           .attr = {.st_ino = ANSWERS_SCRATCH_INO,
+                                                    .st_mode = S_IFDIR | 0700,
+                                                    .st_nlink = 2,
+                                                    .st_uid = m->owner_uid,
+                                                    .st_gid = m->owner_gid},
+                                           .attr_timeout = SCRATCH_SECONDS};
+    if (current_replay(m).handshake)
+        note_reached(m);
+    fuse_reply_entry(req, &entry);
+    return true;
 }
 
 /* ---- Names ---- */
 
-static bool is_in_use(struct mount *m, const struct store_attr *attr)
+/*
+ * Whether a name that has stood for this inode since `index`, at the earliest, is in use. A file
+ * that was opened before then is open under another name, as a rotated log is.
+ */
+static bool is_in_use(struct mount *m, const struct store_attr *attr, uint64_t index)
 {
     pthread_mutex_lock(&m->notifier.lock);
     bool used = S_ISDIR(attr->mode) && kernel_cache_has(&m->notifier.cache, attr->ino);
     pthread_mutex_unlock(&m->notifier.lock);
     pthread_mutex_lock(&m->open_lock);
     const struct inode *inode = inode_find(m, attr->ino);
-    used = used || (inode && inode->opens > 0);
+    used = used || (inode && inode->opens > 0 && inode->named_index && inode->named_index >= index);
     pthread_mutex_unlock(&m->open_lock);
     return used;
 }
 
+static bool is_cached_as(struct request *r, uint64_t ino)
+{
+    struct notifier *n = &r->mount->notifier;
+    pthread_mutex_lock(&n->lock);
+    bool cached = kernel_cache_has_name(&n->cache, (struct kernel_name){r->nodeid, r->name}, ino);
+    pthread_mutex_unlock(&n->lock);
+    return cached;
+}
+
 /*
- * Attributes of an inode that is gone are made up. They name the repeater as its owner, so that it
+ * Attributes of an inode that is gone are made up. They name the replayer as its owner, so that it
  * may remove it from a sticky directory.
  */
-static int show(struct request *r, uint64_t ino, bool directory)
+static int show(struct request *r, uint64_t ino, uint32_t mode)
 {
     int status = store_getattr(r->mount->store, ino, &r->attr);
     if (status == -ESTALE) {
         r->attr = (struct store_attr){.ino = ino,
-                                      .mode = directory ? S_IFDIR | 0700 : S_IFREG | 0600,
+                                      .mode = (mode & S_IFMT ? mode & S_IFMT : S_IFREG) | 0700,
                                       .uid = r->mount->owner_uid,
                                       .gid = r->mount->owner_gid,
-                                      .nlink = directory ? 2 : 1};
+                                      .nlink = S_ISDIR(mode) ? 2 : 1};
         return 0;
     }
     return status;
 }
 
-static bool is_place(const struct foreign_place *place, const struct request *r)
+static bool is_asked(const struct store_name *name, const struct request *r)
 {
-    return place->dir == r->nodeid && strcmp(place->name, r->name) == 0;
+    return name->dir == r->nodeid && strcmp(name->text, r->name) == 0;
 }
 
-static int find(struct request *r, const struct foreign_place *place, struct store_attr *attr)
+static int find(struct request *r, const struct store_name *name, struct store_attr *attr)
 {
-    return store_lookup(r->mount->store, place->dir, place->name, strlen(place->name), attr);
+    return store_lookup(r->mount->store, name->dir, name->text, name->bytes, attr);
 }
 
 /*
  * The kernel moves a directory that it knows, with mounts and working directories, to the name
  * under which it is shown. So it is shown only if the call leaves it where the tree has it, `ends`.
  */
-static int show_if_harmless(struct request *r, uint64_t ino, bool directory,
-                            const struct foreign_place *ends)
+static int show_if_harmless(struct request *r, uint64_t ino, uint32_t mode,
+                            const struct store_name *ends)
 {
     struct store_attr there;
     int status = store_getattr(r->mount->store, ino, &there);
-    if (status == 0 && S_ISDIR(there.mode) && there.nlink > 0 && is_in_use(r->mount, &there)) {
+    if (status == 0 && S_ISDIR(there.mode) && there.nlink > 0 && is_in_use(r->mount, &there, 0)) {
         status = find(r, ends, &there);
         if (status != -EAGAIN && (status < 0 || there.ino != ino))
             return AS_IT_IS;
     }
-    return status == -EAGAIN ? status : show(r, ino, directory);
+    return status == -EAGAIN ? status : show(r, ino, mode);
 }
 
 /* 0: r->attr is there; -ENOENT: nothing; AS_IT_IS. */
 static int look_query(struct request *r)
 {
-    struct repeated now = repeated_now(r->mount);
-    const struct foreign *c = &now.change;
-    bool is_to = foreign_moves(c) && is_place(&c->to, r);
+    struct replay replay = current_replay(r->mount);
+    const struct store_change *c = &replay.change;
+    bool is_from = is_asked(&c->from, r), is_to = store_change_is_rename(c) && !is_from;
     struct store_attr present = {0};
-    int status = find(r, is_to ? &c->to : &c->at, &present);
+    int status = find(r, is_from ? &c->from : &c->name, &present);
     if (status == -EAGAIN)
         return status;
-    if (is_to && !now.at_shown)
+    if ((is_to && !replay.from_shown) || (store_change_is_of_inode(c) && present.ino == c->ino))
         return AS_IT_IS;
     bool moved_back = is_to && present.ino == c->ino && S_ISDIR(present.mode);
-    if (status == 0 && !moved_back && is_in_use(r->mount, &present))
+    bool exchanged = is_from && c->kind == STORE_CHANGE_EXCHANGE && present.ino == c->other &&
+                     S_ISDIR(present.mode) && !is_cached_as(r, present.ino);
+    if (status == 0 && !moved_back && !exchanged && is_in_use(r->mount, &present, c->index))
         return AS_IT_IS;
     if (is_to)
-        return c->replaced ? show_if_harmless(r, c->replaced, c->directory, &c->at) : -ENOENT;
-    status = show_if_harmless(r, c->ino, c->directory, foreign_moves(c) ? &c->to : &c->at);
-    return status == 0 && c->kind == FOREIGN_MADE ? -ENOENT : status;
+        return c->other ? show_if_harmless(r, c->other, c->other_mode, &c->from) : -ENOENT;
+    status = show_if_harmless(r, c->ino, c->attr.mode, &c->name);
+    return status == 0 && c->kind == STORE_CHANGE_LINK ? -ENOENT : status;
 }
 
 static void note_shown(struct request *r)
 {
     struct relay *relay = &r->mount->relay;
     pthread_mutex_lock(&relay->lock);
-    if (is_place(&relay->now.change.at, r))
-        relay->now.at_shown = true;
+    if (is_asked(&relay->replay.change.from, r))
+        relay->replay.from_shown = true;
     else
-        relay->now.to_shown = true;
+        relay->replay.name_shown = true;
     pthread_mutex_unlock(&relay->lock);
 }
 
@@ -136,34 +178,10 @@ static void reply_look(struct request *r)
         request_reply(r, r->status);
 }
 
-static void note_reached(struct mount *m)
-{
-    pthread_mutex_lock(&m->relay.lock);
-    m->relay.now.reached = true;
-    pthread_mutex_unlock(&m->relay.lock);
-}
-
-static bool changes_name(const struct foreign *change, const struct request *r)
-{
-    switch (change->kind) {
-    case FOREIGN_MOVED:
-    case FOREIGN_SWAPPED:
-        return is_place(&change->at, r) || is_place(&change->to, r);
-    case FOREIGN_MADE:
-    case FOREIGN_REMOVED:
-        return is_place(&change->at, r);
-    default:
-        return false;
-    }
-}
-
 void answers_look(struct request *r, request_fn *otherwise)
 {
-    struct repeated now = repeated_now(r->mount);
-    if (now.greets && r->nodeid == STORE_ROOT_INO && strcmp(r->name, REPEATER_HELLO) == 0) {
-        note_reached(r->mount);
-        request_reply(r, -ENOENT);
-    } else if (changes_name(&now.change, r)) {
+    struct replay replay = current_replay(r->mount);
+    if (is_asked(&replay.change.name, r) || is_asked(&replay.change.from, r)) {
         r->then = otherwise;
         request_ask(r, look_query, reply_look);
     } else {
@@ -175,8 +193,8 @@ void answers_look(struct request *r, request_fn *otherwise)
 
 static int made_query(struct request *r)
 {
-    struct repeated now = repeated_now(r->mount);
-    return show(r, now.change.ino, now.change.directory);
+    struct replay replay = current_replay(r->mount);
+    return show(r, replay.change.ino, replay.change.attr.mode);
 }
 
 static int attr_query(struct request *r)
@@ -185,26 +203,26 @@ static int attr_query(struct request *r)
 }
 
 /* Never -ESTALE: the operation would then change the private copy of a removed file. */
-static void tell(struct request *r)
+static void reply_changed(struct request *r)
 {
     struct store_result result = {.attr = r->attr};
     r->changed(r, r->status == -ESTALE ? -ENOENT : r->status, &result);
 }
 
 /* Whether the kernel may take it for done. */
-static bool is_repeated(const struct repeated *now, enum command_op op)
+static bool is_expected(const struct replay *replay, enum command_op op)
 {
     switch (op) {
     case COMMAND_CREATE:
     case COMMAND_MKDIR:
     case COMMAND_MKNOD:
     case COMMAND_SYMLINK:
-        return now->change.kind == FOREIGN_MADE && now->at_shown;
+        return replay->change.kind == STORE_CHANGE_LINK && replay->name_shown;
     case COMMAND_UNLINK:
     case COMMAND_RMDIR:
-        return now->change.kind == FOREIGN_REMOVED && now->at_shown;
+        return replay->change.kind == STORE_CHANGE_UNLINK && replay->name_shown;
     case COMMAND_RENAME:
-        return now->at_shown && now->to_shown;
+        return replay->from_shown && replay->name_shown;
     case COMMAND_SETATTR:
     case COMMAND_FALLOCATE:
         return true;
@@ -215,17 +233,17 @@ static bool is_repeated(const struct repeated *now, enum command_op op)
 
 void answers_change(struct request *r, const struct command *command, request_changed_fn *changed)
 {
-    struct repeated now = repeated_now(r->mount);
+    struct replay replay = current_replay(r->mount);
     r->changed = changed;
-    if (!is_repeated(&now, command->op)) {
+    if (!is_expected(&replay, command->op)) {
         changed(r, -EPERM, NULL);
         return;
     }
     note_reached(r->mount);
     if (command->op == COMMAND_SETATTR)
-        request_ask(r, attr_query, tell);
-    else if (now.change.kind == FOREIGN_MADE)
-        request_ask(r, made_query, tell);
+        request_ask(r, attr_query, reply_changed);
+    else if (replay.change.kind == STORE_CHANGE_LINK)
+        request_ask(r, made_query, reply_changed);
     else
         changed(r, 0, &(struct store_result){0});
 }

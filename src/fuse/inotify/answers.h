@@ -1,18 +1,26 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * answers.h - what the repeater (repeater.h) is answered.
+ * answers.h - the answers to the replayer's requests (replayer.h).
+ *
+ * Its requests are known by its process ID, wait for nobody, and change nothing.
  *
  * Thread: the loop's.
  */
-#ifndef RAFTFS_FUSE_RELAY_ANSWERS_H
-#define RAFTFS_FUSE_RELAY_ANSWERS_H
+#ifndef RAFTFS_FUSE_INOTIFY_ANSWERS_H
+#define RAFTFS_FUSE_INOTIFY_ANSWERS_H
 
 #include "fuse/request/request.h"
 
-/* LOOKUP of r->name: answers if it is the name that changes, or goes on at `otherwise`. */
+/* The scratch directory's (replay.h). Inodes of the tree have a session in their upper half. */
+enum { ANSWERS_SCRATCH_INO = STORE_ROOT_INO + 1 };
+
+/* Any LOOKUP. True: it was the replayer's, of the scratch directory, and is answered. */
+bool answers_scratch(fuse_req_t req, uint64_t parent, const char *name);
+
+/* LOOKUP of r->name: answers if it is a name of the change, or continues at `otherwise`. */
 void answers_look(struct request *r, request_fn *otherwise);
 
-/* The command that its request came to: `changed` hears that it is done, or that it is refused. */
+/* In place of proposing the command: `changed` gets a success or a refusal. */
 void answers_change(struct request *r, const struct command *command, request_changed_fn *changed);
 
 #endif

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /* budget.h - work that may take a share of the time that passes, saved up to a limit. */
-#ifndef RAFTFS_FUSE_RELAY_BUDGET_H
-#define RAFTFS_FUSE_RELAY_BUDGET_H
+#ifndef RAFTFS_FUSE_INOTIFY_BUDGET_H
+#define RAFTFS_FUSE_INOTIFY_BUDGET_H
 
 #include <stdint.h>
 

@@ -3,125 +3,212 @@
 
 #include <signal.h>
 #include <stdint.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/thread.h"
-#include "fuse/inotify/repeater.h"
-#include "fuse/inotify/telling.h"
+#include "fuse/inotify/replay.h"
+#include "fuse/inotify/replayer.h"
 #include "fuse/mount_state.h"
 #include "fuse/mountpoint.h"
 
 enum {
-    LOOKING_SHARE = 200, /* one part of the time in so many */
-    TELLING_SHARE = 10,
-    SORTING_US = 1000,           /* changes that come within that time are sorted together */
-    QUIET_US = 20 * 1000,        /* without a change: nobody is kept from writing */
-    LOOK_AGAIN_US = 1000 * 1000, /* for watches that have ended */
+    SCANNING_SHARE = 200, /* one part of the time in so many */
+    REPLAYING_SHARE = 10,
+    SORTING_US = 1000,                /* changes that come within that time are sorted together */
+    QUIET_US = 20 * 1000,             /* without a change: nobody is kept from writing */
+    SCAN_AGAIN_US = 1000 * 1000,      /* for watches that have ended */
+    RETRY_US = 100 * 1000,            /* after the store has failed */
+    KEEP_PATHS_US = 60 * 1000 * 1000, /* `inotifywait` in a loop has no watch in between */
 };
 
-#define FOREVER UINT64_MAX
+#define FOREVER   UINT64_MAX
+#define NONE_LOST UINT64_MAX
 
 static uint64_t lower(uint64_t a, uint64_t b)
 {
     return a < b ? a : b;
 }
 
-/* ---- What is changed (any thread) ---- */
+/* ---- The queue (any thread) ---- */
 
-static void add(struct relay *relay, struct foreign *change)
+/* Adds to a backlog that does not coalesce, and notes the loss if it overflows. */
+static void add_or_lose(struct backlog *backlog, const struct store_change *change,
+                        uint64_t *lost_after)
 {
-    struct foreign dropped;
-    change->after = relay->version;
-    if (backlog_add(&relay->queue, change, &dropped))
-        relay->lost_after = lower(relay->lost_after, dropped.after);
-    if (relay->sleeps)
-        pthread_cond_signal(&relay->added);
-    relay->sleeps = false;
+    struct store_change dropped;
+    if (backlog_add(backlog, change, &dropped))
+        *lost_after = lower(*lost_after, dropped.index - 1);
 }
 
-void mount_relay(struct mount *m, const struct store_touched *items, uint32_t count)
+/* The kernel has raised the events of local changes. */
+void relay_changes(struct relay *relay, const struct store_change *changes, uint32_t count)
 {
-    struct relay *relay = &m->relay;
     pthread_mutex_lock(&relay->lock);
-    uint64_t version = relay->version;
-    for (uint32_t i = 0; i < count && !relay->closing;) {
-        const struct store_touched *item = &items[i];
-        struct foreign change = foreign_change(items, count, &i);
-        if (item->op == 0 && item->name_bytes && relay->watched)
-            change = foreign_name(item);
-        if (change.kind != FOREIGN_NONE)
-            add(relay, &change);
-        if (item->name_bytes == 0 && item->attr.version > version)
-            version = item->attr.version;
+    for (const struct store_change *c = changes; c < changes + count && !relay->closing; c++) {
+        relay->index = c->index;
+        if (c->local || c->kind == STORE_CHANGE_INODE)
+            continue;
+        add_or_lose(&relay->queue, c, &relay->lost_after);
+        if (relay->sleeps)
+            pthread_cond_signal(&relay->added);
+        relay->sleeps = false;
     }
-    relay->version = version;
     pthread_mutex_unlock(&relay->lock);
 }
 
-void mount_relay_lost(struct mount *m)
+void relay_note_snapshot(struct relay *relay)
 {
-    struct relay *relay = &m->relay;
     pthread_mutex_lock(&relay->lock);
-    relay->lost_after = lower(relay->lost_after, relay->version);
+    relay->lost_after = lower(relay->lost_after, relay->index);
     pthread_cond_signal(&relay->added);
     pthread_mutex_unlock(&relay->lock);
 }
 
 /* ---- Which changes are watched ---- */
 
-static void add_due(struct relay *relay, const struct foreign *change)
+static bool has_watches(const struct relay *relay)
 {
-    struct foreign dropped;
-    if (backlog_add(&relay->due, change, &dropped))
-        listings_mark_untold(&relay->listings, &dropped);
+    return relay->watches.inodes.count > 0;
 }
 
-/* A change without a name is due by each that its inode has. False: none is watched. */
-static bool add_due_by_names(struct relay *relay, struct foreign change)
+/* It was applied before paths were indexed. */
+static bool lacks_name(const struct store_change *change)
 {
-    unsigned names = 0;
-    for (; listings_name(&relay->listings, change.ino, names, &change.at); names++)
-        add_due(relay, &change);
-    return names > 0;
+    return change->name.bytes == 0 && change->ino != STORE_ROOT_INO;
 }
 
-/* False: it is not watched, as far as is known. */
-static bool add_due_if_watched(struct relay *relay, const struct foreign *change)
+static bool is_watched(const struct relay *relay, const struct store_change *change)
 {
-    if (foreign_is_of_inode(change))
-        return add_due_by_names(relay, *change);
-    bool watched = listings_has_dir(&relay->listings, change->at.dir) ||
-                   listings_has_dir(&relay->listings, change->to.dir) ||
-                   watches_inode(&relay->watches, change->ino) ||
-                   watches_inode(&relay->watches, change->replaced);
-    if (watched)
-        add_due(relay, change);
-    return watched;
+    const struct watches *w = &relay->watches;
+    return watches_inode(w, change->name.dir) || watches_inode(w, change->from.dir) ||
+           (!change->repeated && watches_inode(w, change->ino)) || watches_inode(w, change->other);
 }
 
-static void sort(struct relay *relay, struct backlog *changes, uint64_t lost_after)
+/* So that the set stays within the inodes that exist or are watched. */
+static void coalesce_unlink(struct mount *m, uint64_t ino)
 {
-    struct foreign change, dropped;
+    if (!replay_is_gone(m, ino))
+        return;
+    if (watches_inode(&m->relay.watches, ino))
+        coalesced_add(&m->relay.coalesced, ino, STORE_CHANGE_UNLINK);
+    else
+        coalesced_remove(&m->relay.coalesced, ino);
+}
+
+static void coalesce(struct mount *m, const struct store_change *change)
+{
+    struct coalesced *set = &m->relay.coalesced;
+    if (store_change_is_of_inode(change)) {
+        bool attrib = change->kind == STORE_CHANGE_ATTRIB;
+        coalesced_add(set, change->ino, attrib ? STORE_CHANGE_ATTRIB : STORE_CHANGE_WRITE);
+        return;
+    }
+    uint64_t loser = change->kind == STORE_CHANGE_UNLINK ? change->name.dir : change->from.dir;
+    if (watches_inode(&m->relay.watches, loser))
+        coalesced_add(set, loser, STORE_CHANGE_ATTRIB);
+    if (change->kind == STORE_CHANGE_UNLINK)
+        coalesce_unlink(m, change->ino);
+    else
+        coalesced_add(set, change->ino, STORE_CHANGE_LINK);
+    if (change->kind == STORE_CHANGE_EXCHANGE)
+        coalesced_add(set, change->other, STORE_CHANGE_LINK);
+    else if (change->other)
+        coalesce_unlink(m, change->other);
+}
+
+static void add_due(struct mount *m, const struct store_change *change)
+{
+    struct store_change dropped;
+    if (backlog_add(&m->relay.due, change, &dropped))
+        coalesce(m, &dropped);
+}
+
+/* The rewrite of a file that expires has no end. */
+static void follow_rewrite(struct relay *relay, const struct store_change *change)
+{
+    if (change->partial && change->attr.nlink > 0)
+        coalesced_add(&relay->rewrites, change->ino, STORE_CHANGE_WRITE);
+    else if (change->kind == STORE_CHANGE_REWRITE_END || change->node == 0)
+        coalesced_remove(&relay->rewrites, change->ino);
+}
+
+static void sort(struct mount *m, struct backlog *changes, uint64_t lost_after)
+{
+    struct relay *relay = &m->relay;
+    struct store_change change;
     if (changes->count)
         relay->sorted_us = clock_mono_us();
     while (backlog_take(changes, &change)) {
-        listings_follow(&relay->listings, &change);
-        if (change.own || add_due_if_watched(relay, &change))
-            continue;
-        if (backlog_add(&relay->missed, &change, &dropped))
-            relay->missed_after = lower(relay->missed_after, dropped.after);
+        follow_rewrite(relay, &change);
+        if (!lacks_name(&change) && is_watched(relay, &change))
+            add_due(m, &change);
+        else
+            add_or_lose(&relay->missed, &change, &relay->missed_after);
     }
-    relay->missed_after = lower(relay->missed_after, lost_after);
-    relay->outdated = relay->outdated || lost_after != LISTINGS_NONE_LOST;
+    relay->all_missed_after = lower(relay->all_missed_after, lost_after);
 }
+
+/* ---- Lost changes ---- */
+
+struct search {
+    struct mount *mount;
+    uint64_t after;
+};
+
+static bool add_if_newer(void *ctx, const char *name, size_t name_bytes, uint64_t cookie,
+                         const struct store_attr *attr)
+{
+    const struct search *search = ctx;
+    (void)name, (void)name_bytes, (void)cookie;
+    search->mount->tally.inotify_names_read++;
+    if (attr->version > search->after)
+        coalesced_add(&search->mount->relay.coalesced, attr->ino, STORE_CHANGE_WRITE);
+    return true;
+}
+
+/* Nothing tells whether a directory has lost names, so each gets IN_ATTRIB. */
+static void search_watched(struct mount *m, uint64_t ino, uint64_t after)
+{
+    struct search search = {m, after};
+    struct store_attr attr;
+    coalesce_unlink(m, ino);
+    if (store_getattr(m->store, ino, &attr) < 0)
+        return;
+    if (S_ISDIR(attr.mode)) {
+        coalesced_add(&m->relay.coalesced, ino, STORE_CHANGE_ATTRIB);
+        (void)store_readdir(m->store, ino, 0, add_if_newer, &search);
+    } else {
+        add_if_newer(&search, NULL, 0, 0, &attr);
+    }
+}
+
+static void coalesce_lost(struct mount *m)
+{
+    struct relay *relay = &m->relay;
+    struct store_change rewrite;
+    map_for_each (link, &relay->watches.inodes) {
+        bool is_new = map_entry(link, struct watch, link)->is_new;
+        uint64_t after = lower(relay->all_missed_after, is_new ? relay->missed_after : NONE_LOST);
+        if (after != NONE_LOST)
+            search_watched(m, link->key, after);
+    }
+    while (relay->all_missed_after != NONE_LOST && coalesced_take(&relay->rewrites, &rewrite))
+        if (has_watches(relay))
+            coalesce(m, &rewrite);
+    relay->missed_after = relay->all_missed_after = NONE_LOST;
+}
+
+/* ---- Scanning ---- */
 
 static bool has_missed(const struct relay *relay)
 {
-    return relay->missed.count || relay->missed_after != LISTINGS_NONE_LOST;
+    return relay->missed.count || lower(relay->missed_after, relay->all_missed_after) != NONE_LOST;
 }
 
-/* By the wall clock, each moment without a processor would delay the next look 200 times as long.
+/* By the wall clock, each moment without a processor would delay the next scan 200 times as long.
  */
 static uint64_t thread_cpu_us(void)
 {
@@ -130,91 +217,101 @@ static uint64_t thread_cpu_us(void)
     return (uint64_t)used.tv_sec * 1000000 + (uint64_t)used.tv_nsec / 1000;
 }
 
-/* New watches count for what was changed since they were looked for last. */
-static void look_for_watches(struct relay *relay)
-{
-    struct foreign change;
-    uint64_t begun_us = thread_cpu_us();
-    relay->looked_us = clock_mono_us();
-    watches_scan(&relay->watches);
-    pthread_mutex_lock(&relay->lock);
-    relay->watched = relay->watches.inodes.count > 0; /* first, or a listing could miss a name */
-    pthread_mutex_unlock(&relay->lock);
-    if (relay->outdated)
-        listings_forget(&relay->listings);
-    listings_update(&relay->listings, &relay->watches, relay->missed_after);
-    budget_spend(&relay->looking, thread_cpu_us() - begun_us);
-    relay->outdated = false;
-    relay->missed_after = LISTINGS_NONE_LOST;
-    while (backlog_take(&relay->missed, &change))
-        add_due_if_watched(relay, &change);
-}
-
-/* What is untold came before all that is due. */
-static void tell_oldest(struct mount *m)
+/* New watches count for what has changed since the previous scan. */
+static void scan(struct mount *m)
 {
     struct relay *relay = &m->relay;
-    struct foreign change;
+    struct store_change change;
+    uint64_t begun_us = thread_cpu_us();
+    relay->scanned_us = clock_mono_us();
+    watches_scan(&relay->watches);
+    m->tally.inotify_watches = relay->watches.inodes.count;
+    if (has_watches(relay))
+        relay->watched_us = relay->scanned_us;
+    else if (relay->scanned_us - relay->watched_us > KEEP_PATHS_US)
+        store_release_paths(m->store);
+    coalesce_lost(m);
+    budget_spend(&relay->scanning, thread_cpu_us() - begun_us);
+    while (backlog_take(&relay->missed, &change))
+        if (lacks_name(&change) ? has_watches(relay) : is_watched(relay, &change))
+            add_due(m, &change);
+}
+
+static bool is_time_to_scan(struct relay *relay)
+{
+    bool due = has_missed(relay) || clock_mono_us() - relay->scanned_us > SCAN_AGAIN_US;
+    return due && budget_wait_us(&relay->scanning) == 0;
+}
+
+/* ---- Replaying ---- */
+
+static bool has_due(const struct relay *relay)
+{
+    return relay->due.count || relay->coalesced.inodes.count;
+}
+
+/* Once no more changes come, what is due is replayed without a limit. */
+static uint64_t replay_wait_us(struct relay *relay)
+{
+    uint64_t since_us = clock_mono_us() - relay->sorted_us;
+    return since_us < QUIET_US ? lower(budget_wait_us(&relay->replaying), QUIET_US - since_us) : 0;
+}
+
+/* Builds a piece of the index if it is incomplete. */
+static bool has_paths(struct mount *m)
+{
+    bool complete;
+    if (store_index_paths(m->store, &complete) < 0)
+        usleep(RETRY_US);
+    return complete;
+}
+
+/* What is coalesced came before all that is due. */
+static void replay_oldest(struct mount *m)
+{
+    struct relay *relay = &m->relay;
+    struct store_change change;
     uint64_t begun_us = clock_mono_us();
-    if (listings_take_untold(&relay->listings, &change)) {
-        for (unsigned i = 0; listings_name(&relay->listings, change.ino, i, &change.at); i++)
-            telling_tell(m, &change);
-    } else if (backlog_take(&relay->due, &change)) {
-        telling_tell(m, &change);
-    }
-    budget_spend(&relay->telling, clock_mono_us() - begun_us);
+    if (coalesced_take(&relay->coalesced, &change) || backlog_take(&relay->due, &change))
+        replay_change(m, &change);
+    budget_spend(&relay->replaying, clock_mono_us() - begun_us);
 }
 
 /* ---- The thread ---- */
 
-/* Once no more changes come, what waits is told without a limit. */
-static uint64_t telling_wait_us(struct relay *relay)
-{
-    uint64_t since_us = clock_mono_us() - relay->sorted_us;
-    return since_us < QUIET_US ? lower(budget_wait_us(&relay->telling), QUIET_US - since_us) : 0;
-}
-
 /*
  * Under the lock: how long there is nothing to do. While nothing is known to be watched, changes
- * stay in the queue until there is time to look.
+ * stay in the queue until there is time to scan.
  */
 static uint64_t idle_us(struct relay *relay)
 {
-    uint64_t us = FOREVER;
-    bool news = relay->queue.count || relay->lost_after != LISTINGS_NONE_LOST;
+    uint64_t us = has_due(relay) ? replay_wait_us(relay) : FOREVER;
+    bool news = relay->queue.count || relay->lost_after != NONE_LOST;
     uint64_t since_us = clock_mono_us() - relay->sorted_us;
-    if (relay->due.count || relay->listings.untold.count)
-        us = telling_wait_us(relay);
-    if (has_missed(relay) || (news && !relay->watched))
-        us = lower(us, budget_wait_us(&relay->looking));
-    if (news && relay->watched)
+    if (has_missed(relay) || (news && !has_watches(relay)))
+        us = lower(us, budget_wait_us(&relay->scanning));
+    if (news && has_watches(relay))
         us = lower(us, since_us < SORTING_US ? SORTING_US - since_us : 0);
     return us;
 }
 
-/* Takes over what has been changed; false if the node leaves. */
+/* Takes over the queue; false if the mount is closing. */
 static bool wait_for_work(struct relay *relay, struct backlog *changes, uint64_t *lost_after)
 {
     uint64_t us;
     pthread_mutex_lock(&relay->lock);
     while (!relay->closing && (us = idle_us(relay)) > 0) {
-        relay->sleeps = us == FOREVER || (us > SORTING_US && relay->watched);
+        relay->sleeps = us == FOREVER || (us > SORTING_US && has_watches(relay));
         thread_wait_until(&relay->added, &relay->lock, us == FOREVER ? us : clock_mono_us() + us);
     }
     relay->sleeps = false;
     *changes = relay->queue;
     relay->queue = (struct backlog){0};
     *lost_after = relay->lost_after;
-    relay->lost_after = LISTINGS_NONE_LOST;
+    relay->lost_after = NONE_LOST;
     bool closing = relay->closing;
     pthread_mutex_unlock(&relay->lock);
     return !closing;
-}
-
-static bool is_time_to_look(struct relay *relay)
-{
-    bool due = has_missed(relay) || clock_mono_us() - relay->looked_us > LOOK_AGAIN_US;
-    return due && budget_wait_us(&relay->looking) == 0;
 }
 
 static void *relay_thread(void *arg)
@@ -224,18 +321,18 @@ static void *relay_thread(void *arg)
     struct backlog changes;
     uint64_t lost_after;
     while (wait_for_work(relay, &changes, &lost_after)) {
-        sort(relay, &changes, lost_after);
-        if (telling_wait_us(relay) == 0)
-            tell_oldest(m);
-        if (is_time_to_look(relay))
-            look_for_watches(relay);
+        sort(m, &changes, lost_after);
+        if (has_due(relay) && replay_wait_us(relay) == 0 && has_paths(m))
+            replay_oldest(m);
+        if (is_time_to_scan(relay))
+            scan(m);
     }
     backlog_free(&changes);
-    telling_end(relay);
+    replay_stop(relay);
     return NULL;
 }
 
-/* ---- Beginning and end ---- */
+/* ---- Starting and stopping ---- */
 
 void relay_init(struct mount *m)
 {
@@ -243,22 +340,26 @@ void relay_init(struct mount *m)
     pthread_mutex_init(&relay->lock, NULL);
     pthread_cond_init(&relay->added, NULL);
     relay->socket = -1;
-    relay->version = store_applied_index(m->store);
-    relay->lost_after = relay->missed_after = LISTINGS_NONE_LOST;
-    listings_init(&relay->listings, m->store);
+    relay->index = store_applied_index(m->store);
+    relay->lost_after = relay->missed_after = relay->all_missed_after = NONE_LOST;
+    coalesced_init(&relay->coalesced);
+    coalesced_init(&relay->rewrites);
     relay->closing = true;
 }
 
-void relay_start(struct mount *m)
+void relay_start(struct mount *m, bool read_only)
 {
     struct relay *relay = &m->relay;
-    struct repeat_order *order = memory_zalloc(sizeof(*order));
+    struct replay_order *order = memory_zalloc(sizeof(*order));
     relay->order = order;
     if (mountpoint_device(m->mountpoint, &order->device_major, &order->device_minor) < 0)
         return;
+    relay->read_only = read_only;
+    if (read_only)
+        replay_prepare_read_only(m->mountpoint);
     watches_init(&relay->watches, order->device_major, order->device_minor);
-    budget_init(&relay->looking, LOOKING_SHARE);
-    budget_init(&relay->telling, TELLING_SHARE);
+    budget_init(&relay->scanning, SCANNING_SHARE);
+    budget_init(&relay->replaying, REPLAYING_SHARE);
     relay->closing = false;
     thread_start(&relay->thread, "relay", relay_thread, m);
     relay->started = true;
@@ -269,9 +370,9 @@ void relay_stop(struct mount *m)
     struct relay *relay = &m->relay;
     pthread_mutex_lock(&relay->lock);
     relay->closing = true;
-    pid_t repeater = atomic_load(&relay->repeater);
-    if (repeater)
-        kill(repeater, SIGKILL);
+    pid_t replayer = atomic_load(&relay->replayer);
+    if (replayer)
+        kill(replayer, SIGKILL);
     pthread_cond_signal(&relay->added);
     pthread_mutex_unlock(&relay->lock);
     if (relay->started)
@@ -283,7 +384,8 @@ void relay_free(struct mount *m)
     struct relay *relay = &m->relay;
     if (relay->started)
         watches_free(&relay->watches);
-    listings_free(&relay->listings);
+    coalesced_free(&relay->coalesced);
+    coalesced_free(&relay->rewrites);
     backlog_free(&relay->queue);
     backlog_free(&relay->missed);
     backlog_free(&relay->due);

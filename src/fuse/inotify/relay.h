@@ -1,24 +1,25 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * relay.h - inotify(7) across nodes: what others change is told to those who watch it here.
+ * relay.h - inotify(7) across nodes: which remote changes are watched here, and when they are
+ * replayed (replay.h).
  *
- *     it is applied and visible -> mount_relay() -> queue -> relay thread -> repeater, a process
- *     repeater's system call -> kernel -> FUSE request -> answers.c -> kernel -> inotify's event
+ *     relay_changes() -> queue -+-> watched ----------> due -> replay
+ *                               +-> missed -> scan -----^ \-> overflow -> coalesced -> replay
  *
- * The kernel shows a name as it was before the change until the repeater's call has changed it: so
- * answers.c shows it to the repeater, and to nobody else. Its requests are known by its process id,
- * wait for nobody, and change nothing.
+ * Watches are found by scanning /proc (watches.h), which is done only after a change that no known
+ * watch covers. Changes carry their names from the store's index (store/tables/paths.h), which is
+ * built when the first change is due and released once nothing has been watched for a while.
  *
- * Nothing waits for the relay. The repeater may wait for the lock of a directory, which a local
- * change holds until a majority has it. Changes wait meanwhile, as many as backlog.h has room for;
- * the others are summed up by file (listings.h). While more of them come, telling takes a bounded
- * share of the time. So does looking for watches, which is done after a change only: where nothing
- * is watched, a change costs its place in the queue, and all together cost that share.
+ * Nothing waits for the relay, but a replay may wait for a directory's lock, which a local change
+ * holds until a majority has it. So each queue is bounded (backlog.h). What overflows `due` is
+ * coalesced by inode. What overflows the others, or comes with a snapshot, is *lost*: the watched
+ * files and directories are then searched for newer versions. While changes keep coming, scanning
+ * and replaying each take a bounded share of the time.
  *
- * Threads: the relay's own; answers.c and what it shares under the lock are the loop's.
+ * Threads: the relay's own, unless stated. answers.c shares `replay` with it, on the loop.
  */
-#ifndef RAFTFS_FUSE_RELAY_RELAY_H
-#define RAFTFS_FUSE_RELAY_RELAY_H
+#ifndef RAFTFS_FUSE_INOTIFY_RELAY_H
+#define RAFTFS_FUSE_INOTIFY_RELAY_H
 
 #include <pthread.h>
 #include <stdatomic.h>
@@ -28,60 +29,67 @@
 
 #include "fuse/inotify/backlog.h"
 #include "fuse/inotify/budget.h"
-#include "fuse/inotify/foreign.h"
-#include "fuse/inotify/listings.h"
+#include "fuse/inotify/coalesced.h"
 #include "fuse/inotify/watches.h"
 
 struct mount;
-struct repeat_order;
+struct replay_order;
 
-/* What the repeater is about to repeat, and how far the kernel has asked for it. */
-struct repeated {
-    struct foreign change;
-    bool greets;   /* it has only to be recognized */
-    bool at_shown; /* the name was answered as it was */
-    bool to_shown;
-    bool reached; /* the change itself has come */
+/* The change that is being replayed, and how far the kernel has asked for it. */
+struct replay {
+    struct store_change change;
+    bool handshake;  /* the replayer has only to be recognized */
+    bool name_shown; /* change.name was answered as it was before the change */
+    bool from_shown;
+    bool reached; /* the call itself has arrived */
 };
 
 struct relay {
     bool started;
+    bool read_only; /* the mount is */
     pthread_t thread;
     pthread_mutex_t lock; /* of what follows; held for microseconds */
     pthread_cond_t added;
     struct backlog queue;
-    uint64_t version;    /* the highest store_attr.version that was applied */
-    uint64_t lost_after; /* the queue lacks changes after this version; or LISTINGS_NONE_LOST */
-    bool watched;        /* there are watches: this node's own changes of names count, too */
+    uint64_t index;      /* of the last change */
+    uint64_t lost_after; /* the queue lacks changes after this index; UINT64_MAX: none */
     bool sleeps;         /* the thread is to be woken for a change */
     bool closing;
-    struct repeated now;
-    _Atomic(pid_t) repeater; /* 0: there is none */
+    struct replay replay;
+    _Atomic(pid_t) replayer; /* 0: there is none */
 
     /* The thread's own. */
-    int socket; /* to the repeater; -1: it is to be started */
-    struct repeat_order *order;
-    struct backlog due;    /* watched, and still to be told */
-    struct backlog missed; /* not known to be watched when they came */
-    uint64_t missed_after; /* `missed` lacks changes after this version */
+    int socket; /* to the replayer; -1: it is to be started */
+    struct replay_order *order;
     struct watches watches;
-    struct listings listings;
-    bool outdated;      /* the listings lack changes that were lost */
-    uint64_t sorted_us; /* when changes were last taken from the queue */
-    uint64_t looked_us;
-    struct budget looking;
-    struct budget telling;
+    struct backlog due;
+    struct backlog missed;
+    struct coalesced coalesced;
+    struct coalesced rewrites; /* remote ones in progress, whose ends may be lost */
+    uint64_t missed_after;     /* new watches have lost changes after this index, */
+    uint64_t all_missed_after; /* and all watches after this one */
+    uint64_t sorted_us;        /* when changes were last taken from the queue */
+    uint64_t scanned_us;
+    uint64_t watched_us; /* when a scan last found a watch */
+    struct budget scanning;
+    struct budget replaying;
 };
 
-static inline bool relay_is_repeater(struct relay *relay, pid_t thread)
+/* Any thread. */
+static inline bool relay_is_replayer(struct relay *relay, pid_t thread)
 {
-    return thread > 0 && thread == atomic_load(&relay->repeater);
+    return thread > 0 && thread == atomic_load(&relay->replayer);
 }
 
+/* Changes have become visible; or a snapshot has brought unknown ones. Any thread. */
+void relay_changes(struct relay *relay, const struct store_change *changes, uint32_t count);
+void relay_note_snapshot(struct relay *relay);
+
+/* The thread that opens and closes the mount, from here on. */
 void relay_init(struct mount *m);
 
 /* Once the mount is there; it does without a relay where /proc does not show it. */
-void relay_start(struct mount *m);
+void relay_start(struct mount *m, bool read_only);
 
 /* While the loop still answers. */
 void relay_stop(struct mount *m);

@@ -22,17 +22,22 @@ void watches_init(struct watches *w, unsigned major, unsigned minor)
     map_init(&w->inodes);
 }
 
-static void clear(struct watches *w)
+static void remove_unfound(struct watches *w)
 {
     map_for_each (link, &w->inodes) {
-        map_remove(&w->inodes, link);
-        memory_free(link);
+        struct watch *watch = map_entry(link, struct watch, link);
+        if (watch->found) {
+            watch->found = false;
+        } else {
+            map_remove(&w->inodes, link);
+            memory_free(watch);
+        }
     }
 }
 
 void watches_free(struct watches *w)
 {
-    clear(w);
+    remove_unfound(w); /* between scans, that is all */
     map_close(&w->inodes);
 }
 
@@ -43,8 +48,17 @@ bool watches_inode(const struct watches *w, uint64_t ino)
 
 static void add_inode(struct watches *w, uint64_t ino)
 {
-    if (ino != 0 && !nodeid_is_local(ino) && !nodeid_is_special(ino) && !watches_inode(w, ino))
-        map_insert(&w->inodes, ino, memory_alloc(sizeof(struct map_link)));
+    if (ino == 0 || nodeid_is_local(ino) || nodeid_is_special(ino))
+        return;
+    struct watch *watch = map_entry(map_find(&w->inodes, ino), struct watch, link);
+    if (!watch) {
+        watch = memory_alloc(sizeof(*watch));
+        watch->is_new = true;
+        map_insert(&w->inodes, ino, &watch->link);
+    } else if (!watch->found) {
+        watch->is_new = false;
+    }
+    watch->found = true;
 }
 
 /* An inotify descriptor has a line for each watch: "inotify wd:1 ino:2a sdev:2b mask:...". */
@@ -90,7 +104,6 @@ static void look_at_process(struct watches *w, int process)
 
 void watches_scan(struct watches *w)
 {
-    clear(w);
     DIR *proc = opendir("/proc");
     struct dirent *entry;
     while (proc && (entry = readdir(proc))) {
@@ -104,4 +117,5 @@ void watches_scan(struct watches *w)
     }
     if (proc)
         closedir(proc);
+    remove_unfound(w);
 }

@@ -7,23 +7,29 @@
  *
  * Thread: the relay's.
  */
-#ifndef RAFTFS_FUSE_RELAY_WATCHES_H
-#define RAFTFS_FUSE_RELAY_WATCHES_H
+#ifndef RAFTFS_FUSE_INOTIFY_WATCHES_H
+#define RAFTFS_FUSE_INOTIFY_WATCHES_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
 #include "base/map.h"
 
+struct watch {
+    struct map_link link; /* by inode */
+    bool is_new;          /* the last scan was the first to find it */
+    bool found;           /* by the scan that runs */
+};
+
 struct watches {
-    uint64_t device;   /* the mount's, as fdinfo has it */
-    struct map inodes; /* bare links */
+    uint64_t device; /* the mount's, as fdinfo has it */
+    struct map inodes;
 };
 
 void watches_init(struct watches *w, unsigned major, unsigned minor);
 void watches_free(struct watches *w);
 
-/* Looks anew at all processes. */
+/* Scans all processes again. */
 void watches_scan(struct watches *w);
 
 bool watches_inode(const struct watches *w, uint64_t ino);

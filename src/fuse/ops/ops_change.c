@@ -180,10 +180,11 @@ void op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 
 static void renamed(struct request *r, int status, const struct store_result *result)
 {
-    (void)result;
-    if (status == 0)
+    if (status == 0) {
         notify_renamed(r->mount, (struct kernel_name){r->nodeid, r->name},
                        (struct kernel_name){r->ino, r->new_name}, r->flags & RENAME_EXCHANGE);
+        inode_note_named(r->mount, result->attr.ino);
+    }
     if (status == -ESTALE && store_is_removed_directory(r->mount->store, r->ino))
         status = -ENOENT;
     request_reply(r, status);
@@ -386,7 +387,7 @@ static void setattr_send(struct request *r)
         propose_as_caller(r, &command, emptied);
         return;
     }
-    if (sets_size)
+    if (sets_size && !r->replays)
         rewrite_note_plain_change(r->mount, r->ino, r->handle);
     propose_as_caller(r, &command, attributes_set);
 }

@@ -382,7 +382,8 @@ static void fallocate_start(struct request *r)
                               .size = r->bytes};
     if (deferred_hold(r, DEFERRED_CHANGE, command.ino, fallocate_start))
         return;
-    rewrite_note_plain_change(r->mount, command.ino, r->handle);
+    if (!r->replays)
+        rewrite_note_plain_change(r->mount, command.ino, r->handle);
     propose_as_caller(r, &command, allocated);
 }
 

@@ -97,6 +97,8 @@ void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
         lookup_snapshot(req, name);
         return;
     }
+    if (answers_scratch(req, parent, name))
+        return;
     struct fuse_entry_param entry;
     int special = special_lookup(fuse_req_userdata(req), parent, name, &entry);
     if (special == 0) {
@@ -107,7 +109,7 @@ void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
         struct request *r = request_new(req, parent);
         if (!request_set_name(r, name))
             return;
-        if (r->repeats)
+        if (r->replays)
             answers_look(r, lookup_start);
         else
             lookup_start(r);

@@ -70,6 +70,8 @@ static void abandon(struct request *r)
 static void open_handle(struct request *r, uint64_t nodeid)
 {
     r->handle = handle_open(r->mount, nodeid, r->fi.flags, r->caller);
+    if (!r->replays)
+        inode_note_named(r->mount, handle_ino(r->handle));
     r->cleanup = abandon;
 }
 
@@ -183,7 +185,7 @@ static void opened(struct request *r)
     if (r->status == 0 && !r->stale)
         r->stale = revocation_take_stale(r);
     bool removed = r->status == 0 && r->attr.nlink == 0 && store_is_orphan(r->mount->store, r->ino);
-    bool misled = removed && handle_writes(handle) && !r->repeats && !r->stale;
+    bool misled = removed && handle_writes(handle) && !r->replays && !r->stale;
     if (r->status == 0 && (misled || revocation_is_unchecked(r, r->stale)))
         r->status = -ESTALE;
     if (r->status < 0) {

@@ -39,7 +39,7 @@ static void send_unless_fenced(struct request *r)
 
 void propose(struct request *r, const struct command *command, request_changed_fn *changed)
 {
-    if (r->repeats) {
+    if (r->replays) {
         answers_change(r, command, changed);
         return;
     }

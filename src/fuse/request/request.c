@@ -22,7 +22,7 @@ struct request *request_new(fuse_req_t fuse, uint64_t nodeid)
     r->opcode = m->tally.opcode;
     r->since_us = m->tally.woken_us;
     r->caller = fuse_req_ctx(fuse)->pid;
-    r->repeats = relay_is_repeater(&m->relay, r->caller);
+    r->replays = relay_is_replayer(&m->relay, r->caller);
     r->nodeid = nodeid;
     r->lease = held_locks_lease(&m->locks);
     r->interrupt.expired = on_interrupt_timer;
@@ -171,7 +171,7 @@ static void ask_barrier(struct request *r, struct backend_barrier barrier, reque
 void request_look(struct request *r, request_fn *then)
 {
     const struct backend *backend = r->mount->backend;
-    if (nodeid_is_local(r->nodeid) || r->repeats || backend->is_current(backend->ctx))
+    if (nodeid_is_local(r->nodeid) || r->replays || backend->is_current(backend->ctx))
         then(r);
     else
         ask_barrier(r, (struct backend_barrier){0}, then);
@@ -262,7 +262,7 @@ void request_number(struct request *r, request_fn *then)
 {
     const struct backend *backend = r->mount->backend;
     r->numbered = then;
-    if (backend->session(backend->ctx) == 0 && !r->repeats)
+    if (backend->session(backend->ctx) == 0 && !r->replays)
         ask_barrier(r, (struct backend_barrier){.need_session = true}, take_number);
     else
         take_number(r);

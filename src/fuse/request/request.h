@@ -57,7 +57,7 @@ struct request {
     uint32_t opcode;      /* FUSE's number of the operation */
     uint64_t since_us;    /* as tally.h has it */
     pid_t caller;         /* thread id, 0 if unknown */
-    bool repeats;         /* the caller only repeats another node's change (inotify/answers.h) */
+    bool replays;         /* the caller only replays another node's change (inotify/answers.h) */
     uint64_t just_looked; /* the nodeid of which the caller has just been told (walk.h) */
 
     uint64_t lease; /* of this node's locks, when it arrived (held_locks.h) */

@@ -23,6 +23,11 @@ struct tally {
     uint32_t opcode; /* of the request that is being read */
     struct histogram took[TALLY_OPCODES];
     uint64_t failures[TALLY_FAILURES];
+    /* Written by the relay's thread (inotify/relay.h). */
+    _Atomic(uint64_t) inotify_watches;
+    _Atomic(uint64_t) inotify_replays;
+    _Atomic(uint64_t) inotify_names_read;
+
     uint64_t rewrite_timeouts; /* rewrites that this mount has ended by time (file/rewrite.h) */
 };
 

@@ -76,9 +76,8 @@ static void on_installed(void *ctx, uint64_t index, struct buf *config)
     node_hear_stored_starts(n);
     compaction_applied(n->compaction, index, 0);
     if (n->mount) {
-        mount_tree_replaced(n->mount);
+        mount_snapshot_installed(n->mount);
         mount_unlocked(n->mount, STORE_ANY_INO);
-        mount_relay_lost(n->mount);
         mount_events_missed(n->mount);
     }
     barriers_applied(n->barriers, index);

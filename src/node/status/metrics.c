@@ -153,6 +153,16 @@ static void add_counters(struct page *p, const struct metrics_source *s)
         "Rewrites that this node ended by time, so that readers may have seen part of a value.",
         fuse->rewrite_timeouts + s->overdue_rewrites};
     add_numbers(p, &timeouts, 1);
+    const struct number inotify[] = {
+        {"inotify_watches", "gauge",
+         "Inodes of this mount that were watched with inotify at the last scan.",
+         fuse->inotify_watches},
+        {"inotify_replays_total", "counter",
+         "System calls made to raise inotify events for remote changes.", fuse->inotify_replays},
+        {"inotify_names_read_total", "counter", "Names read from the store to raise those events.",
+         fuse->inotify_names_read},
+    };
+    add_numbers(p, inotify, sizeof(inotify) / sizeof(inotify[0]));
     struct report_counts said = report_counts();
     begin(p, "messages_total", "counter", "Warnings and errors that the daemon has logged.");
     add_labelled(p, "messages_total", "priority", "warning", said.warnings);

@@ -71,8 +71,8 @@ void apply_command(struct txn *t, const struct command *c, struct store_result *
     t->session = c->session;
     if (c->op == COMMAND_SESSION) {
         r->status = session_open(t, c, r);
-        if (t->told && r->status == 0)
-            events_note(t, c, r);
+        if (r->unlocked) /* it has replaced the node's previous session */
+            events_add_session_end(t, c->incarnation);
         return;
     }
     if (!session_admit(t, c, r))
@@ -81,6 +81,6 @@ void apply_command(struct txn *t, const struct command *c, struct store_result *
         rewrites_end(t, c->ends_ino, c->session, c->ends_claim);
     r->status = lock_leases_allow(t, c) ? apply_op(t, c, r) : -EOWNERDEAD;
     session_record(t, r);
-    if (t->told && r->status == 0)
-        events_note(t, c, r);
+    if (r->ended_session)
+        events_add_session_end(t, session_table_node(t->sessions, r->ended_session));
 }

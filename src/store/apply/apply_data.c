@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 
 #include "store/apply/apply.h"
+#include "store/apply/change_set.h"
 #include "store/apply/permit.h"
 #include "store/apply/rewrites.h"
 #include "store/tables/content.h"
@@ -60,7 +61,8 @@ int apply_data(struct txn *t, const struct inode *inode, const struct command *c
     touch_data(t, &after);
     tree_update(t, inode, &after);
     if (c->flags & COMMAND_TRUNCATE)
-        tree_note_emptied(t, &after);
+        change_set_emptied(t, &after);
+    change_set_classify(t, STORE_CHANGE_WRITE, &after);
     r->attr = after.attr;
     r->offset = offset;
     return 0;
@@ -97,6 +99,7 @@ int apply_fallocate(struct txn *t, const struct command *c, struct store_result 
         kill_suid(t, c, &after.attr);
     touch_data(t, &after);
     tree_update(t, &before, &after);
+    change_set_classify(t, STORE_CHANGE_WRITE, &after);
     r->attr = after.attr;
     return 0;
 }
@@ -196,7 +199,9 @@ int apply_setattr(struct txn *t, const struct command *c, struct store_result *r
     set_times(t, c, &after.attr);
     tree_update(t, &before, &after);
     if ((c->set & COMMAND_SET_SIZE) && c->size == 0)
-        tree_note_emptied(t, &after);
+        change_set_emptied(t, &after);
+    change_set_classify(t, c->set & COMMAND_SET_SIZE ? STORE_CHANGE_WRITE : STORE_CHANGE_ATTRIB,
+                        &after);
     r->attr = after.attr;
     return 0;
 }

@@ -11,7 +11,6 @@
 #include <sys/stat.h>
 
 #include "store/apply/apply.h"
-#include "store/apply/events.h"
 #include "store/apply/expiry.h"
 #include "store/apply/nameless.h"
 #include "store/apply/permit.h"
@@ -95,7 +94,7 @@ static void add_new(struct txn *t, const struct command *c, struct inode *dir,
                     const struct inode *inode, struct store_result *r)
 {
     tree_add(t, inode);
-    tree_link(t, c->parent, name_of(c), c->ino);
+    tree_link(t, c->parent, name_of(c), inode);
     touch_dir(t, dir, S_ISDIR(inode->attr.mode) ? 1 : 0);
     r->attr = inode->attr;
 }
@@ -215,11 +214,11 @@ int apply_link(struct txn *t, const struct command *c, struct store_result *r)
         return -EMLINK;
     struct inode after = before;
     if (before.attr.nlink == 0)
-        nameless_end(t, c->ino);
+        nameless_end(t, &before);
     after.attr.nlink++;
     after.attr.ctime_ns = t->stamp;
     tree_update(t, &before, &after);
-    tree_link(t, c->parent, name_of(c), c->ino);
+    tree_link(t, c->parent, name_of(c), &after);
     touch_dir(t, &dir, 0);
     r->attr = after.attr;
     return 0;
@@ -245,11 +244,9 @@ void apply_drop_inode(struct txn *t, struct inode *inode)
     tree_remove(t, inode);
 }
 
-/* One name of a file or symlink, or the name of an empty directory, goes. */
-static void remove_name(struct txn *t, uint64_t parent, struct name name,
-                        const struct dentry *dentry, struct inode *victim)
+/* A file or symlink has lost one name, or an empty directory its only one. */
+static void drop_link(struct txn *t, struct inode *victim)
 {
-    tree_unlink(t, parent, name, dentry);
     /* A marked file goes when its rewrite ends (rewrites.h). */
     if (S_ISDIR(victim->attr.mode) || (victim->attr.nlink == 1 && !victim->attr.rewriting)) {
         apply_drop_inode(t, victim);
@@ -260,6 +257,13 @@ static void remove_name(struct txn *t, uint64_t parent, struct name name,
     victim->attr.nlink--;
     victim->attr.ctime_ns = t->stamp;
     tree_update(t, &before, victim);
+}
+
+static void remove_name(struct txn *t, uint64_t parent, struct name name,
+                        const struct dentry *dentry, struct inode *victim)
+{
+    tree_unlink(t, parent, name, dentry, victim);
+    drop_link(t, victim);
 }
 
 /* What a removal starts with: the directory, the name in it and what it stands for. */
@@ -337,16 +341,18 @@ void apply_remove_inode(struct txn *t, struct inode *inode)
         tree_clear_mark(t, inode);
     }
     if (inode->attr.nlink == 0) {
-        nameless_end(t, inode->attr.ino);
+        nameless_end(t, inode);
         apply_drop_inode(t, inode);
         return;
     }
+    uint64_t sender = t->node;
+    t->node = 0; /* no node's program has removed it */
     while (inode->attr.nlink > 0 && find_name(t, inode->attr.ino, &parent, text, &name) &&
            tree_get(t, parent, &dir) && tree_find(t, parent, name, &dentry)) {
         remove_name(t, parent, name, &dentry, inode);
         touch_dir(t, &dir, 0);
-        events_note_expired(t, parent, name);
     }
+    t->node = sender;
     orphans_note_expired(t->orphans, inode->attr.ino);
 }
 
@@ -365,15 +371,6 @@ int apply_may_remove(struct txn *t, const struct command_caller *caller, const s
 }
 
 /* ---- Rename ---- */
-
-/* One end of a rename: a name, the directory it is in, and what it stands for, if anything. */
-struct rename_end {
-    struct inode dir;
-    struct name name;
-    struct dentry dentry;
-    struct inode inode;
-    bool exists;
-};
 
 static int rename_end(struct txn *t, uint64_t parent, struct name name, struct rename_end *end)
 {
@@ -460,10 +457,7 @@ static int exchange(struct txn *t, const struct command *c, struct rename_end *f
         error = check_move(t, c, to, from);
     if (error)
         return error;
-    tree_unlink(t, from->dir.attr.ino, from->name, &from->dentry);
-    tree_unlink(t, to->dir.attr.ino, to->name, &to->dentry);
-    tree_link(t, from->dir.attr.ino, from->name, to->dentry.ino);
-    tree_link(t, to->dir.attr.ino, to->name, from->dentry.ino);
+    tree_rename(t, from, to, true);
     int moved = S_ISDIR(from->inode.attr.mode) ? 1 : 0;
     int came = S_ISDIR(to->inode.attr.mode) ? 1 : 0;
     touch_ends(t, from, to, came - moved, moved - came);
@@ -484,10 +478,9 @@ static int move(struct txn *t, const struct command *c, struct rename_end *from,
         return error;
     int moved = S_ISDIR(from->inode.attr.mode) ? 1 : 0;
     int replaced = to->exists && S_ISDIR(to->inode.attr.mode) ? 1 : 0;
+    tree_rename(t, from, to, false);
     if (to->exists)
-        remove_name(t, to->dir.attr.ino, to->name, &to->dentry, &to->inode);
-    tree_unlink(t, from->dir.attr.ino, from->name, &from->dentry);
-    tree_link(t, to->dir.attr.ino, to->name, from->dentry.ino);
+        drop_link(t, &to->inode);
     touch_ends(t, from, to, -moved, moved - replaced);
     set_dotdot(t, &from->inode, to->dir.attr.ino);
     return 0;

@@ -13,6 +13,7 @@
 
 #include "store/apply/acl.h"
 #include "store/apply/apply.h"
+#include "store/apply/change_set.h"
 #include "store/apply/expiry.h"
 #include "store/apply/permit.h"
 #include "store/tables/xattrs.h"
@@ -196,6 +197,7 @@ static int change(struct txn *t, const struct command *c, struct store_result *r
         expiry_follow(t, &after, is_named(name_of(c), EXPIRY_LEASE));
     after.attr.ctime_ns = t->stamp;
     tree_update(t, &before, &after);
+    change_set_classify(t, STORE_CHANGE_ATTRIB, &after);
     r->attr = after.attr;
     return 0;
 }

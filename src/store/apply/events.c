@@ -5,152 +5,81 @@
 #include <sys/stat.h>
 
 #include "base/memory.h"
-#include "store/apply/session_table.h"
+#include "store/apply/change_set.h"
 #include "store/tables/paths.h"
 
-enum { MOST_NAMES = 16 }; /* of one inode, that are told: it may have thousands */
-
-static uint64_t node_of(struct txn *t, uint64_t session)
+static bool is_wanted(const struct txn *t)
 {
-    const struct session *found = session_table_find(t->sessions, session);
-    return found ? found->incarnation : 0;
+    return t->changes && t->changes->next_event;
 }
 
-/* Behind the command's other ones. No path: that of the root directory, or there is none. */
-static void add(struct txn *t, struct store_result *r, enum store_event_kind kind, uint64_t node,
-                const struct path *path, bool is_dir)
+/* No path: that of the root directory, or there is none. */
+static void append(struct txn *t, const struct store_event *head, const struct path *path)
 {
     uint32_t dirs = path ? path->dir_count : 0;
     size_t path_bytes = path ? PATH_MAX - path->start : 1;
     struct store_event *event =
         memory_alloc(sizeof(*event) + dirs * sizeof(event->dirs[0]) + path_bytes);
-    *event = (struct store_event){
-        .index = t->index, .kind = kind, .node = node, .is_dir = is_dir, .dir_count = dirs};
+    *event = *head;
+    event->index = t->index;
+    event->dir_count = dirs;
     char *text = (char *)&event->dirs[dirs];
     if (path)
         memcpy(event->dirs, path->dirs, dirs * sizeof(event->dirs[0]));
     memcpy(text, path ? path->text + path->start : "", path_bytes);
     event->path = text;
-    struct store_event **at = &r->events;
-    while (*at)
-        at = &(*at)->next;
-    *at = event;
+    *t->changes->next_event = event;
+    t->changes->next_event = &event->next;
 }
 
-static void add_name(struct txn *t, struct store_result *r, enum store_event_kind kind,
-                     uint64_t dir, struct name name, bool is_dir)
+static void add(struct txn *t, const struct store_change *change, enum store_event_kind kind,
+                const struct store_name *name, uint32_t mode)
 {
     struct path path;
-    if (paths_of_name(t->sql, dir, name, &path))
-        add(t, r, kind, t->node, &path, is_dir);
+    struct store_event head = {.kind = kind, .node = change->node, .is_dir = S_ISDIR(mode)};
+    if (change->ino == STORE_ROOT_INO)
+        append(t, &head, NULL);
+    else if (name->bytes && paths_of_name(t->sql, name, &path))
+        append(t, &head, &path);
 }
 
-/* The inode has changed: by which of its names the caller knows it is not in the command. */
-static void add_inode(struct txn *t, struct store_result *r, enum store_event_kind kind)
+void events_add(struct txn *t, const struct store_change *change)
 {
-    struct path_entry entry = {0};
-    bool is_dir = S_ISDIR(r->attr.mode);
-    if (r->attr.ino == STORE_ROOT_INO)
-        add(t, r, kind, t->node, NULL, true);
-    for (int i = 0; i < MOST_NAMES && paths_next_name(t->sql, r->attr.ino, &entry); i++)
-        add_name(t, r, kind, entry.dir, (struct name){entry.text, entry.bytes}, is_dir);
-}
-
-static void note_create(struct txn *t, const struct command *c, struct name name,
-                        struct store_result *r)
-{
-    if (r->attr.ino == c->ino)
-        add_name(t, r, STORE_EVENT_CREATE, c->parent, name, false);
-    else if (c->flags & (COMMAND_WITH_DATA | COMMAND_TRUNCATE))
-        add_inode(t, r, STORE_EVENT_MODIFY);
-}
-
-static void note_setattr(struct txn *t, const struct command *c, struct store_result *r)
-{
-    bool data = r->attr.version == t->index;
-    bool skipped = c->if_version && !data;
-    if (!skipped)
-        add_inode(t, r, data ? STORE_EVENT_MODIFY : STORE_EVENT_ATTRIB);
-}
-
-/*
- * What stands under the old name now has come the other way, in exchange. If that is the same inode
- * still, both were its names, and nothing has happened.
- */
-static void note_rename(struct txn *t, const struct command *c, struct name name,
-                        struct store_result *r)
-{
-    struct dentry other;
-    struct inode inode;
-    struct name new_name = {c->new_name, c->new_name_bytes};
-    bool is_dir = S_ISDIR(r->attr.mode), exchanged = tree_find(t, c->parent, name, &other);
-    if (exchanged && other.ino == r->attr.ino)
+    uint32_t mode = change->attr.mode;
+    if (!is_wanted(t))
         return;
-    add_name(t, r, STORE_EVENT_MOVED_FROM, c->parent, name, is_dir);
-    add_name(t, r, STORE_EVENT_MOVED_TO, c->new_parent, new_name, is_dir);
-    if (!exchanged || !tree_get(t, other.ino, &inode))
-        return;
-    is_dir = S_ISDIR(inode.attr.mode);
-    add_name(t, r, STORE_EVENT_MOVED_FROM, c->new_parent, new_name, is_dir);
-    add_name(t, r, STORE_EVENT_MOVED_TO, c->parent, name, is_dir);
-}
-
-void events_note_expired(struct txn *t, uint64_t dir, struct name name)
-{
-    struct path path;
-    if (t->told && paths_of_name(t->sql, dir, name, &path))
-        add(t, t->told, STORE_EVENT_DELETE, 0, &path, false);
-}
-
-void events_note(struct txn *t, const struct command *c, struct store_result *r)
-{
-    struct name name = {c->name, c->name_bytes};
-    bool is_dir = S_ISDIR(r->attr.mode);
-    switch (c->op) {
-    case COMMAND_CREATE:
-        note_create(t, c, name, r);
+    switch (change->kind) {
+    case STORE_CHANGE_INODE:
+    case STORE_CHANGE_REWRITE_END:
         break;
-    case COMMAND_MKDIR:
-    case COMMAND_SYMLINK:
-    case COMMAND_MKNOD:
-    case COMMAND_LINK:
-        add_name(t, r, STORE_EVENT_CREATE, c->parent, name, is_dir);
+    case STORE_CHANGE_WRITE:
+        add(t, change, STORE_EVENT_MODIFY, &change->name, mode);
         break;
-    case COMMAND_WRITE:
-    case COMMAND_FALLOCATE:
-        add_inode(t, r, STORE_EVENT_MODIFY);
+    case STORE_CHANGE_ATTRIB:
+        add(t, change, STORE_EVENT_ATTRIB, &change->name, mode);
         break;
-    case COMMAND_SETATTR:
-        note_setattr(t, c, r);
+    case STORE_CHANGE_LINK:
+        add(t, change, STORE_EVENT_CREATE, &change->name, mode);
         break;
-    case COMMAND_SETXATTR:
-    case COMMAND_REMOVEXATTR:
-        add_inode(t, r, STORE_EVENT_ATTRIB);
+    case STORE_CHANGE_UNLINK:
+        add(t, change, STORE_EVENT_DELETE, &change->name, mode);
         break;
-    case COMMAND_UNLINK:
-    case COMMAND_RMDIR:
-        add_name(t, r, STORE_EVENT_DELETE, c->parent, name, is_dir);
-        break;
-    case COMMAND_RENAME:
-        note_rename(t, c, name, r);
-        break;
-    case COMMAND_SESSION: /* it takes the place of the node's last one */
-        if (r->unlocked)
-            add(t, r, STORE_EVENT_SESSION_END, c->incarnation, NULL, false);
-        break;
-    case COMMAND_END_LEASE:
-        if (r->ended_session)
-            add(t, r, STORE_EVENT_SESSION_END, node_of(t, r->ended_session), NULL, false);
-        break;
-    case COMMAND_NAMELESS:
-    case COMMAND_DISCARD:
-    case COMMAND_LOCK:
-    case COMMAND_UNLOCK:
-    case COMMAND_EXPIRE:
-    case COMMAND_RENEW:
-    case COMMAND_END_REWRITE:
+    case STORE_CHANGE_MOVE:
+    case STORE_CHANGE_EXCHANGE:
+        add(t, change, STORE_EVENT_MOVED_FROM, &change->from, mode);
+        add(t, change, STORE_EVENT_MOVED_TO, &change->name, mode);
         break;
     }
+    if (change->kind == STORE_CHANGE_EXCHANGE) {
+        add(t, change, STORE_EVENT_MOVED_FROM, &change->name, change->other_mode);
+        add(t, change, STORE_EVENT_MOVED_TO, &change->from, change->other_mode);
+    }
+}
+
+void events_add_session_end(struct txn *t, uint64_t node)
+{
+    if (is_wanted(t))
+        append(t, &(struct store_event){.kind = STORE_EVENT_SESSION_END, .node = node}, NULL);
 }
 
 void store_free_events(struct store_event *events)

@@ -30,17 +30,18 @@ int nameless_create(struct txn *t, const struct command *c, struct store_result 
     struct inode inode = apply_new_inode(t, c, &dir, S_IFREG | (c->mode & 07777));
     inode.attr.nlink = 0;
     tree_add(t, &inode);
-    tree_link(t, NOWHERE, name_of(c->ino, text), c->ino);
+    tree_link(t, NOWHERE, name_of(c->ino, text), &inode);
     r->attr = inode.attr;
     return 0;
 }
 
-void nameless_end(struct txn *t, uint64_t ino)
+void nameless_end(struct txn *t, const struct inode *inode)
 {
+    uint64_t ino = inode->attr.ino;
     struct dentry dentry;
     char text[NUMBER_BYTES];
     if (tree_find(t, NOWHERE, name_of(ino, text), &dentry))
-        tree_unlink(t, NOWHERE, name_of(ino, text), &dentry);
+        tree_unlink(t, NOWHERE, name_of(ino, text), &dentry, inode);
 }
 
 bool nameless_is(struct txn *t, uint64_t ino)
@@ -52,7 +53,7 @@ bool nameless_is(struct txn *t, uint64_t ino)
 
 static void discard(struct txn *t, struct inode *inode)
 {
-    nameless_end(t, inode->attr.ino);
+    nameless_end(t, inode);
     apply_drop_inode(t, inode);
 }
 

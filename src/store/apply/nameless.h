@@ -21,7 +21,7 @@ int nameless_create(struct txn *t, const struct command *c, struct store_result 
 int nameless_discard(struct txn *t, const struct command *c, struct store_result *r);
 
 /* The file is about to get its first name, or to go. */
-void nameless_end(struct txn *t, uint64_t ino);
+void nameless_end(struct txn *t, const struct inode *inode);
 
 /* The session ends, and its files with it. */
 void nameless_end_all(struct txn *t, uint64_t session);

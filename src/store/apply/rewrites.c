@@ -3,8 +3,9 @@
 
 #include "base/level.h"
 #include "store/apply/apply.h"
+#include "store/apply/change_set.h"
 #include "store/apply/nameless.h"
-#include "store/cache/touched.h"
+#include "store/apply/session_table.h"
 #include "store/tables/content.h"
 
 /* A row of the table `rewrite`. */
@@ -105,7 +106,22 @@ int rewrites_claim(struct txn *t, const struct command *c, struct inode *inode)
     return 0;
 }
 
+bool rewrites_has_turn(struct txn *t, uint64_t ino, uint64_t session)
+{
+    return read_queue(t, ino, session).own.since != 0;
+}
+
 /* ---- Ending ---- */
+
+/* The end is the rewriting node's change, whichever node sent the command. */
+static void clear_mark(struct txn *t, struct inode *inode, uint64_t session)
+{
+    uint64_t sender = t->node;
+    t->node = session_table_node(t->sessions, session);
+    tree_clear_mark(t, inode);
+    change_set_classify(t, STORE_CHANGE_REWRITE_END, inode);
+    t->node = sender;
+}
 
 /* The next entry may start another rewrite, so waiting readers get a copy of the value as it is. */
 static struct buf *copy_for_readers(struct txn *t, const struct inode *inode)
@@ -138,13 +154,12 @@ void rewrites_end(struct txn *t, uint64_t ino, uint64_t session, uint64_t number
     struct store_rewrite_end end = {
         .attr.ino = ino, .removed = !exists, .next_session = next.session};
     if (exists && inode.attr.rewriting)
-        tree_clear_mark(t, &inode);
-    if (exists && t->touched) {
+        clear_mark(t, &inode, session);
+    if (exists && t->changes) {
         end.attr = inode.attr;
         end.value = copy_for_readers(t, &inode);
     }
-    if (t->touched)
-        touched_rewrite_end(t->touched, &end);
+    change_set_rewrite_end(t, &end);
     if (exists && inode.attr.nlink == 0 && !nameless_is(t, ino))
         apply_drop_inode(t, &inode);
 }
@@ -177,9 +192,7 @@ void rewrites_end_session(struct txn *t, uint64_t session)
 
 void rewrites_note_removal(struct txn *t, const struct inode *inode)
 {
-    if (t->touched)
-        touched_rewrite_end(t->touched,
-                            &(struct store_rewrite_end){.attr = inode->attr, .removed = true});
+    change_set_rewrite_end(t, &(struct store_rewrite_end){.attr = inode->attr, .removed = true});
 }
 
 uint32_t rewrites_find_overdue(struct sql *sql, uint64_t index, struct store_claim *found,

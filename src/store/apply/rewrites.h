@@ -35,6 +35,9 @@
  */
 int rewrites_claim(struct txn *t, const struct command *c, struct inode *inode);
 
+/* Whether the session's claim on `ino` is first in the queue. */
+bool rewrites_has_turn(struct txn *t, uint64_t ino, uint64_t session);
+
 /* Ends the session's claim on `ino`, unless its number is above `number`. */
 void rewrites_end(struct txn *t, uint64_t ino, uint64_t session, uint64_t number);
 void rewrites_end_session(struct txn *t, uint64_t session);

@@ -64,6 +64,13 @@ void session_table_save(struct session_table *table, struct sql *sql);
 
 /* NULL if there is none. Both stay good until a session is added or removed. */
 struct session *session_table_find(struct session_table *table, uint64_t id);
+/* The incarnation whose session it is; 0: there is no such session. */
+static inline uint64_t session_table_node(struct session_table *table, uint64_t id)
+{
+    const struct session *session = session_table_find(table, id);
+    return session ? session->incarnation : 0;
+}
+
 struct session *session_table_find_incarnation(struct session_table *table, uint64_t incarnation);
 
 /* An id above all earlier ones. The row is written at once. */

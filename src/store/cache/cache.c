@@ -299,20 +299,27 @@ void cache_end_epoch(struct cache *c)
     atomic_fetch_add(&c->epoch, 1);
 }
 
-static void take_over(struct cache *c, const struct store_touched *item)
+static void set_name(struct cache *c, const struct store_name *name, uint64_t ino)
 {
-    uint64_t epoch = cache_epoch(c);
-    if (item->name_bytes && item->added)
-        put_name(c, epoch, item->dir, item->name, item->name_bytes, item->ino);
-    else if (item->name_bytes)
-        drop_name(c, item->dir, item->name, item->name_bytes);
+    if (ino)
+        put_name(c, cache_epoch(c), name->dir, name->text, name->bytes, ino);
+    else
+        drop_name(c, name->dir, name->text, name->bytes);
+}
+
+static void take_over(struct cache *c, const struct store_change *item)
+{
+    if (store_change_is_rename(item))
+        set_name(c, &item->from, item->kind == STORE_CHANGE_EXCHANGE ? item->other : 0);
+    if (!store_change_is_of_inode(item))
+        set_name(c, &item->name, item->kind == STORE_CHANGE_UNLINK ? 0 : item->ino);
     else if (item->attr.ino)
-        put_inode(c, epoch, &item->attr, item->content);
+        put_inode(c, cache_epoch(c), &item->attr, item->content);
     else
         drop_inode(c, item->ino);
 }
 
-void cache_begin_epoch(struct cache *c, const struct store_touched *items, uint32_t count)
+void cache_begin_epoch(struct cache *c, const struct store_change *items, uint32_t count)
 {
     assert(!is_epoch(cache_epoch(c)));
     for (uint32_t i = 0; i < count; i++)

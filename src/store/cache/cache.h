@@ -72,14 +72,14 @@ void cache_learn_name(struct cache *cache, uint64_t epoch, uint64_t dir, const c
 
 /* ---- The apply thread ---- */
 
-/* Puts the inode's content into the ring, if it is small: store_touched.content. */
+/* Puts the inode's content into the ring, if it is small: store_change.content. */
 uint64_t cache_keep(struct cache *cache, const struct inode *inode);
 
 /* Something is about to become visible: the epoch ends. */
 void cache_end_epoch(struct cache *cache);
 
 /* It is visible and has touched these, in this order; or it failed and has touched nothing. */
-void cache_begin_epoch(struct cache *cache, const struct store_touched *items, uint32_t count);
+void cache_begin_epoch(struct cache *cache, const struct store_change *items, uint32_t count);
 
 /* Between epochs: nothing is as it was. */
 void cache_forget(struct cache *cache);

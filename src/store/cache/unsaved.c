@@ -34,15 +34,23 @@ static uint64_t bit_of(uint64_t what)
     return (uint64_t)1 << what % WORD_BITS;
 }
 
-static void add_to_filter(struct unsaved *u, const struct store_touched *item)
+static void set_bit(struct unsaved *u, uint64_t what)
 {
-    uint64_t what = item->name_bytes ? unsaved_name(item->dir, item->name, item->name_bytes)
-                                     : unsaved_inode(item->ino);
     atomic_fetch_or(&u->filter[word_of(what)], bit_of(what));
 }
 
+static void add_to_filter(struct unsaved *u, const struct store_change *item)
+{
+    if (store_change_is_of_inode(item))
+        set_bit(u, unsaved_inode(item->ino));
+    else
+        set_bit(u, unsaved_name(item->name.dir, item->name.text, item->name.bytes));
+    if (store_change_is_rename(item))
+        set_bit(u, unsaved_name(item->from.dir, item->from.text, item->from.bytes));
+}
+
 void unsaved_add(struct unsaved *u, const struct store_entry *entry,
-                 const struct store_touched *items, uint32_t count)
+                 const struct store_change *items, uint32_t count)
 {
     assert(unsaved_has_room(u, entry));
     void *data = NULL;

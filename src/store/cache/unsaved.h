@@ -34,7 +34,7 @@ bool unsaved_has_room(const struct unsaved *unsaved, const struct store_entry *e
 
 /* Before any of it becomes visible. */
 void unsaved_add(struct unsaved *unsaved, const struct store_entry *entry,
-                 const struct store_touched *items, uint32_t count);
+                 const struct store_change *items, uint32_t count);
 
 /* It is saved: empty again, after SQLite and saved_index show it. */
 void unsaved_clear(struct unsaved *unsaved);

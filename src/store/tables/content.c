@@ -6,7 +6,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "store/cache/touched.h"
+#include "store/apply/change_set.h"
 #include "store/orphans/orphans.h"
 #include "store/scrub.h"
 #include "store/tables/body.h"
@@ -35,8 +35,7 @@ static uint64_t chunks_of(uint64_t size_bytes)
 
 static void touch(struct txn *t, const struct inode *inode)
 {
-    if (t->touched)
-        touched_inode(t->touched, inode->attr.ino, NULL, true);
+    change_set_inode(t, inode->attr.ino, NULL, true);
 }
 
 uint64_t content_hash(uint64_t ino, uint64_t n, const void *data, size_t bytes)

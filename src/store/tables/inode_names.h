@@ -11,8 +11,8 @@
  * found by reading all of `dentry`.
  *
  * Each node does this for itself. The table is no part of the replicated state, and no command
- * comes out differently without it. A snapshot only says that it is wanted. What needs the names of
- * each inode that is written to has them in memory (paths.h).
+ * comes out differently without it. A snapshot only says that it is wanted. Watchers use the index
+ * in memory instead (paths.h).
  *
  * Threads: the one that has the writer's transaction; a query may ask for the state.
  */

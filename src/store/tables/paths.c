@@ -25,28 +25,29 @@ static void put(struct sql *sql, enum sql_statement how, uint64_t dir, struct na
 
 void paths_note(struct txn *t, uint64_t dir, struct name name, uint64_t ino, bool added)
 {
-    if (t->has_paths)
+    if (t->paths != PATHS_NONE)
         put(t->sql, added ? SQL_PATH_PUT : SQL_PATH_DELETE, dir, name, ino);
 }
 
-static struct name name_of(const struct path_entry *entry)
+static struct name name_of(const struct store_name *entry)
 {
     return (struct name){.text = entry->text, .bytes = entry->bytes};
 }
 
 /* A row that begins with a directory and a name in it. */
-static void read_entry(sqlite3_stmt *s, struct path_entry *entry)
+static void read_entry(sqlite3_stmt *s, struct store_name *entry)
 {
     entry->dir = sql_u64(s, 0);
     entry->bytes = (uint8_t)sqlite3_column_bytes(s, 1);
     memcpy(entry->text, sqlite3_column_blob(s, 1), entry->bytes);
+    entry->text[entry->bytes] = '\0';
 }
 
-bool paths_next_name(struct sql *sql, uint64_t ino, struct path_entry *entry)
+bool paths_next_name(struct sql *sql, uint64_t ino, struct store_name *entry)
 {
     sqlite3_stmt *s = sql_get(sql, SQL_PATH_NEXT);
     sql_bind_u64(sql, s, 1, ino);
-    sql_bind_u64(sql, s, 2, entry->dir);
+    sql_bind_u64(sql, s, 2, entry->dir ? entry->dir : STORE_ROOT_INO); /* 0: see nameless.h */
     sql_bind_blob(sql, s, 3, entry->text, entry->bytes);
     bool found = sql_step(sql, s);
     if (found)
@@ -58,32 +59,76 @@ bool paths_next_name(struct sql *sql, uint64_t ino, struct path_entry *entry)
 /* ---- Paths ---- */
 
 /* Puts "/name" in front, and its directory above the others. */
-static bool add_front(struct path *path, uint64_t dir, struct name name)
+static bool add_front(struct path *path, const struct store_name *name)
 {
-    if (path->start < name.bytes + 1u)
+    if (path->start < name->bytes + 1u)
         return false;
-    path->start -= name.bytes;
-    memcpy(path->text + path->start, name.text, name.bytes);
+    path->start -= name->bytes;
+    memcpy(path->text + path->start, name->text, name->bytes);
     path->text[--path->start] = '/';
-    path->dirs[path->dir_count++] = dir;
+    path->dirs[path->dir_count++] = name->dir;
     return true;
 }
 
-bool paths_of_name(struct sql *sql, uint64_t dir, struct name name, struct path *path)
+static void clear_path(struct path *path)
 {
     path->dir_count = 0;
     path->start = PATH_MAX - 1;
     path->text[path->start] = '\0';
-    bool fits = add_front(path, dir, name);
-    while (fits && dir != STORE_ROOT_INO) {
-        struct path_entry above = {0};
-        fits = paths_next_name(sql, dir, &above) && add_front(path, above.dir, name_of(&above));
-        dir = above.dir;
-    }
-    return fits;
 }
 
-/* ---- Finding all of them ---- */
+static bool add_dirs(struct sql *sql, uint64_t dir, struct path *path)
+{
+    while (dir != STORE_ROOT_INO) {
+        struct store_name above = {0};
+        if (!paths_next_name(sql, dir, &above) || !add_front(path, &above))
+            return false;
+        dir = above.dir;
+    }
+    return true;
+}
+
+bool paths_of_name(struct sql *sql, const struct store_name *name, struct path *path)
+{
+    clear_path(path);
+    return add_front(path, name) && add_dirs(sql, name->dir, path);
+}
+
+/* ---- Lookups by other threads ---- */
+
+/* Under writer_lock, where a transaction may be open: an error here is not that one's. */
+static int end_lookup(struct store *s, bool found)
+{
+    int error = s->writer.error;
+    s->writer.error = 0;
+    return error ? error : found ? 0 : -ENOENT;
+}
+
+int store_next_name(struct store *s, uint64_t ino, struct store_name *name)
+{
+    int status = -EAGAIN;
+    pthread_mutex_lock(&s->writer_lock);
+    if (s->paths.state == PATHS_ALL)
+        status = end_lookup(s, paths_next_name(&s->writer, ino, name));
+    pthread_mutex_unlock(&s->writer_lock);
+    return status;
+}
+
+int store_dir_path(struct store *s, uint64_t dir, char out[PATH_MAX])
+{
+    struct path path;
+    int status = -EAGAIN;
+    clear_path(&path);
+    pthread_mutex_lock(&s->writer_lock);
+    if (s->paths.state == PATHS_ALL)
+        status = end_lookup(s, add_dirs(&s->writer, dir, &path));
+    pthread_mutex_unlock(&s->writer_lock);
+    if (status == 0)
+        memcpy(out, path.text + path.start, PATH_MAX - path.start);
+    return status;
+}
+
+/* ---- Building and dropping the index ---- */
 
 /* Makes the table, empty. Outside a transaction. */
 static int begin(struct store *s)
@@ -93,15 +138,15 @@ static int begin(struct store *s)
                                      " PRIMARY KEY(ino, parent, name)) WITHOUT ROWID;"
                                      "DELETE FROM temp.path");
     if (error == 0)
-        s->paths = (struct paths){.kept = true};
+        s->paths = (struct paths){.state = PATHS_SOME};
     return error;
 }
 
 /* True: all names are there. */
-static bool fill_some(struct sql *sql, struct path_entry *filled)
+static bool fill_some(struct sql *sql, struct store_name *filled)
 {
     int count = 0;
-    struct path_entry from = *filled;
+    struct store_name from = *filled;
     sqlite3_stmt *s = sql_get(sql, SQL_PATH_FILL);
     sql_bind_u64(sql, s, 1, from.dir);
     sql_bind_blob(sql, s, 2, from.text, from.bytes);
@@ -117,7 +162,7 @@ static bool fill_some(struct sql *sql, struct path_entry *filled)
 /* A piece that fails is tried again from where it began. */
 static int find_some(struct store *s)
 {
-    struct path_entry filled = s->paths.filled;
+    struct store_name filled = s->paths.filled;
     sql_begin(&s->writer, true);
     bool all = fill_some(&s->writer, &filled);
     int error = sql_end(&s->writer);
@@ -125,7 +170,7 @@ static int find_some(struct store *s)
         return error;
     s->paths.filled = filled;
     if (all)
-        s->events_from = s->saved.applied_index + 1;
+        s->paths.state = PATHS_ALL;
     return 0;
 }
 
@@ -135,32 +180,53 @@ static int find_some(struct store *s)
  */
 void paths_forget(struct store *s)
 {
-    if (s->paths.kept)
+    if (s->paths.state != PATHS_NONE)
         (void)sql_exec(&s->writer, "PRAGMA temp_store=FILE; PRAGMA temp_store=MEMORY");
-    s->paths.kept = false;
+    s->paths.state = PATHS_NONE;
     s->events_from = 0;
 }
 
 void paths_forget_unwanted(struct store *s)
 {
-    if (atomic_load(&s->events_unwanted) && s->paths.kept)
+    if (atomic_load(&s->events_wanted))
+        return;
+    s->events_from = 0;
+    if (!atomic_load(&s->paths_wanted))
         paths_forget(s);
+}
+
+/* Under writer_lock. A transaction keeps the state that it began with, so an open one is saved. */
+static int find_some_more(struct store *s)
+{
+    if (s->paths.state == PATHS_ALL)
+        return 0;
+    int error = batch_save_locked(s);
+    if (error == 0 && s->paths.state == PATHS_NONE)
+        error = begin(s);
+    return error ? error : find_some(s);
+}
+
+int store_index_paths(struct store *s, bool *complete)
+{
+    pthread_mutex_lock(&s->writer_lock);
+    uint64_t since_us = clock_mono_us();
+    atomic_store(&s->paths_wanted, true);
+    int error = find_some_more(s);
+    *complete = s->paths.state == PATHS_ALL;
+    pthread_mutex_unlock(&s->writer_lock);
+    if (!*complete)
+        pace_rest(since_us);
+    return error;
+}
+
+void store_release_paths(struct store *s)
+{
+    atomic_store(&s->paths_wanted, false);
 }
 
 void store_end_events(struct store *s)
 {
-    atomic_store(&s->events_unwanted, true);
-}
-
-/* Under writer_lock. Another caller may have found the last ones meanwhile. */
-static int find_some_more(struct store *s)
-{
-    int error = batch_save_locked(s);
-    if (error == 0 && !s->paths.kept)
-        error = begin(s);
-    if (error == 0 && s->events_from == 0)
-        error = find_some(s);
-    return error;
+    atomic_store(&s->events_wanted, false);
 }
 
 uint64_t store_events_from(const struct store *s)
@@ -171,14 +237,16 @@ uint64_t store_events_from(const struct store *s)
 int store_tell_events(struct store *s, uint64_t *from)
 {
     *from = store_events_from(s);
-    if (*from && !atomic_load(&s->events_unwanted))
+    if (*from && atomic_load(&s->events_wanted))
         return 0;
     if (!waiting_is_allowed())
         return -EAGAIN;
     pthread_mutex_lock(&s->writer_lock);
     uint64_t since_us = clock_mono_us();
-    atomic_store(&s->events_unwanted, false);
+    atomic_store(&s->events_wanted, true);
     int error = find_some_more(s);
+    if (s->paths.state == PATHS_ALL && s->events_from == 0)
+        s->events_from = store_applied_index(s) + 1;
     *from = s->events_from;
     pthread_mutex_unlock(&s->writer_lock);
     if (*from == 0)

@@ -7,8 +7,8 @@
 #include <sys/stat.h>
 #include <xxhash.h>
 
+#include "store/apply/change_set.h"
 #include "store/apply/expiry.h"
-#include "store/cache/touched.h"
 #include "store/locks/shm_names.h"
 #include "store/tables/content.h"
 #include "store/tables/inode_names.h"
@@ -108,21 +108,6 @@ void tree_raise_level(struct txn *t, uint32_t level)
     sql_run(t->sql, s);
     if (before == 0)
         shm_names_note_all(t);
-}
-
-/* ---- What is touched ---- */
-
-static void touch_inode(struct txn *t, uint64_t ino, const struct inode *inode, bool data)
-{
-    if (t->touched)
-        touched_inode(t->touched, ino, inode, data);
-}
-
-/* Nobody sees the names in directory 0 (nameless.h). */
-static void touch_name(struct txn *t, uint64_t dir, struct name name, uint64_t ino, bool added)
-{
-    if (t->touched && dir)
-        touched_name(t->touched, dir, name.text, name.bytes, ino, added);
 }
 
 /* ---- Inodes ---- */
@@ -296,8 +281,7 @@ void tree_add(struct txn *t, const struct inode *inode)
 {
     put_inode(t, SQL_INODE_ADD, inode);
     count_inode(t, inode, 1);
-    if (t->touched)
-        touched_new_inode(t->touched, inode);
+    change_set_new_inode(t, inode);
 }
 
 void tree_update(struct txn *t, const struct inode *before, const struct inode *after)
@@ -309,7 +293,7 @@ void tree_update(struct txn *t, const struct inode *before, const struct inode *
     count_inode(t, after, 1);
     if (after->attr.has_xattrs)
         expiry_note_change(t, after);
-    touch_inode(t, after->attr.ino, after, false);
+    change_set_inode(t, after->attr.ino, after, false);
 }
 
 void tree_clear_mark(struct txn *t, struct inode *inode)
@@ -318,14 +302,7 @@ void tree_clear_mark(struct txn *t, struct inode *inode)
     inode->attr.rewriting = false;
     put_inode(t, SQL_INODE_UPDATE, inode);
     count_inode(t, inode, 1);
-    if (t->touched)
-        touched_mark_cleared(t->touched, inode);
-}
-
-void tree_note_emptied(struct txn *t, const struct inode *inode)
-{
-    if (t->touched)
-        touched_emptied(t->touched, inode);
+    change_set_inode(t, inode->attr.ino, inode, false);
 }
 
 void tree_remove(struct txn *t, const struct inode *inode)
@@ -341,7 +318,7 @@ void tree_remove(struct txn *t, const struct inode *inode)
     sql_bind_u64(t->sql, s, 1, inode->attr.ino);
     sql_run(t->sql, s);
     count_inode(t, inode, -1);
-    touch_inode(t, inode->attr.ino, NULL, false);
+    change_set_inode(t, inode->attr.ino, NULL, false);
 }
 
 /* ---- Names ---- */
@@ -400,7 +377,7 @@ bool tree_find(struct txn *t, uint64_t parent, struct name name, struct dentry *
     return found;
 }
 
-void tree_link(struct txn *t, uint64_t parent, struct name name, uint64_t ino)
+static void add_dentry(struct txn *t, uint64_t parent, struct name name, uint64_t ino)
 {
     struct dentry dentry = {.ino = ino, .cookie = t->state.next_cookie++};
     sqlite3_stmt *s = sql_get(t->sql, SQL_DENTRY_PUT);
@@ -413,10 +390,10 @@ void tree_link(struct txn *t, uint64_t parent, struct name name, uint64_t ino)
     shm_names_note(t, parent, name, ino, true);
     inode_names_note(t, parent, name, ino, true);
     paths_note(t, parent, name, ino, true);
-    touch_name(t, parent, name, ino, true);
 }
 
-void tree_unlink(struct txn *t, uint64_t parent, struct name name, const struct dentry *dentry)
+static void delete_dentry(struct txn *t, uint64_t parent, struct name name,
+                          const struct dentry *dentry)
 {
     sqlite3_stmt *s = sql_get(t->sql, SQL_DENTRY_DELETE);
     sql_bind_u64(t->sql, s, 1, parent);
@@ -426,7 +403,34 @@ void tree_unlink(struct txn *t, uint64_t parent, struct name name, const struct 
     shm_names_note(t, parent, name, dentry->ino, false);
     inode_names_note(t, parent, name, dentry->ino, false);
     paths_note(t, parent, name, dentry->ino, false);
-    touch_name(t, parent, name, dentry->ino, false);
+}
+
+void tree_link(struct txn *t, uint64_t parent, struct name name, const struct inode *inode)
+{
+    add_dentry(t, parent, name, inode->attr.ino);
+    change_set_name(t, STORE_CHANGE_LINK, parent, name, inode);
+}
+
+void tree_unlink(struct txn *t, uint64_t parent, struct name name, const struct dentry *dentry,
+                 const struct inode *inode)
+{
+    delete_dentry(t, parent, name, dentry);
+    change_set_name(t, STORE_CHANGE_UNLINK, parent, name, inode);
+}
+
+/* The order of these steps decides cookies and shm_names.h's rows, which are replicated. */
+void tree_rename(struct txn *t, const struct rename_end *from, const struct rename_end *to,
+                 bool exchange)
+{
+    if (to->exists && !exchange)
+        delete_dentry(t, to->dir.attr.ino, to->name, &to->dentry);
+    delete_dentry(t, from->dir.attr.ino, from->name, &from->dentry);
+    if (exchange) {
+        delete_dentry(t, to->dir.attr.ino, to->name, &to->dentry);
+        add_dentry(t, from->dir.attr.ino, from->name, to->dentry.ino);
+    }
+    add_dentry(t, to->dir.attr.ino, to->name, from->dentry.ino);
+    change_set_rename(t, from, to, exchange);
 }
 
 bool tree_is_empty(struct txn *t, uint64_t dir)

@@ -32,13 +32,16 @@ struct store_state {
     uint64_t scrubbed; /* in memory only: its changes to rows before a scrub's cursor */
 };
 
+struct change_set;
 struct orphans;
 struct row_key;
 struct session_table;
-struct touched;
 
 /* Which names the table `names` has (inode_names.h). */
 enum inode_names { NAMES_NONE, NAMES_SOME, NAMES_ALL };
+
+/* Likewise for the index of paths.h. */
+enum paths_state { PATHS_NONE, PATHS_SOME, PATHS_ALL };
 
 /* One batch being applied. */
 struct txn {
@@ -47,19 +50,18 @@ struct txn {
     struct session_table *sessions;
     struct orphans *orphans;
     const struct row_key *scrub_cursor;           /* NULL: no scrub is in progress */
-    struct touched *touched;                      /* NULL: not recorded */
+    struct change_set *changes;                   /* NULL: not recorded */
     bool (*is_open)(void *ctx, uint64_t ino);     /* store_options.is_open */
     bool (*has_readers)(void *ctx, uint64_t ino); /* likewise, and with the same context */
     void *is_open_ctx;
-    struct store_result *told; /* gets the entry's events; NULL: nobody asks for them */
-    uint64_t index;            /* of the entry being applied */
-    uint64_t session;          /* which sent it */
-    uint64_t node;             /* that of the session: an incarnation */
-    int64_t stamp;             /* its time, which no other one has (apply.c) */
-    uint32_t level;            /* the feature level in force for it (base/level.h) */
+    uint64_t index;   /* of the entry being applied */
+    uint64_t session; /* which sent it */
+    uint64_t node;    /* that of the session: an incarnation */
+    int64_t stamp;    /* its time, which no other one has (apply.c) */
+    uint32_t level;   /* the feature level in force for it (base/level.h) */
     enum inode_names names;
-    bool has_paths; /* paths.h is to be kept up */
-    bool garbage;   /* some was made, or names are to be added: store_reclaim() */
+    enum paths_state paths;
+    bool garbage; /* some was made, or names are to be added: store_reclaim() */
 };
 
 /*
@@ -162,13 +164,24 @@ void tree_remove(struct txn *t, const struct inode *inode); /* with all that is 
 /* Takes the mark of a rewrite off the inode. That is no change of the file: no ttl restarts. */
 void tree_clear_mark(struct txn *t, struct inode *inode);
 
-/* The entry has truncated the file to 0 (store_touched.emptied); after tree_update(). */
-void tree_note_emptied(struct txn *t, const struct inode *inode);
-
 bool tree_find(struct txn *t, uint64_t parent, struct name name, struct dentry *dentry);
-void tree_link(struct txn *t, uint64_t parent, struct name name, uint64_t ino);
-void tree_unlink(struct txn *t, uint64_t parent, struct name name, const struct dentry *dentry);
+void tree_link(struct txn *t, uint64_t parent, struct name name, const struct inode *inode);
+void tree_unlink(struct txn *t, uint64_t parent, struct name name, const struct dentry *dentry,
+                 const struct inode *inode);
 bool tree_is_empty(struct txn *t, uint64_t dir);
+
+/* One end of a rename: a name, the directory it is in, and what it stands for, if anything. */
+struct rename_end {
+    struct inode dir;
+    struct name name;
+    struct dentry dentry;
+    struct inode inode;
+    bool exists;
+};
+
+/* Changes the names, and no inode. */
+void tree_rename(struct txn *t, const struct rename_end *from, const struct rename_end *to,
+                 bool exchange);
 
 /* The inode's row, for queries too. */
 bool tree_read(struct sql *sql, uint64_t ino, struct inode *inode);

@@ -7,7 +7,7 @@ foreach name : ['cache', 'deferred', 'loop', 'read', 'rewrite', 'special', 'watc
   test('fuse-' + name, exe, suite: 'unit', timeout: 120, is_parallel: false)
 endforeach
 
-foreach name : ['backlog', 'event_ring', 'foreign', 'map', 'pins', 'walk']
+foreach name : ['backlog', 'event_ring', 'map', 'pins', 'walk']
   exe = executable('test-fuse-' + name, 'test_' + name + '.c', include_directories: inc,
     link_with: [mount_lib, base], dependencies: [cmocka])
   test('fuse-' + name, exe, suite: 'unit')

@@ -427,20 +427,20 @@ static void on_rewrite_ended(void *ctx, const struct store_rewrite_end *end)
         mount_rewrite_ended(fs, end);
 }
 
-static void on_touching(void *ctx, const struct store_touched *items, uint32_t count)
+static void on_changes_pending(void *ctx, const struct store_change *items, uint32_t count)
 {
     struct solo *s = ctx;
     struct mount *fs = s->fs;
     if (fs)
-        mount_touching(fs, items, count);
+        mount_changes_pending(fs, items, count);
 }
 
-static void on_touched(void *ctx, const struct store_touched *items, uint32_t count)
+static void on_changes_visible(void *ctx, const struct store_change *items, uint32_t count)
 {
     struct solo *s = ctx;
     struct mount *fs = s->fs;
     if (fs)
-        mount_touched(fs, items, count);
+        mount_changes_visible(fs, items, count);
 }
 
 static void open_session(struct solo *s, int who)
@@ -470,8 +470,8 @@ static void open_store(struct solo *s)
                                     .is_open = is_open,
                                     .has_readers = has_readers,
                                     .rewrite_ended = on_rewrite_ended,
-                                    .touching = on_touching,
-                                    .touched = on_touched};
+                                    .changes_pending = on_changes_pending,
+                                    .changes_visible = on_changes_visible};
     if (store_open(&options, &s->store, why) < 0)
         fail_msg("store_open: %s", why);
 }

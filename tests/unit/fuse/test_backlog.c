@@ -12,9 +12,9 @@
 enum { MANY = 100 * 1000 };
 
 /* The inode of the change that has given way, or 0. */
-static uint64_t add(struct backlog *backlog, enum foreign_kind kind, uint64_t ino)
+static uint64_t add(struct backlog *backlog, enum store_change_kind kind, uint64_t ino)
 {
-    struct foreign change = {.kind = kind, .ino = ino}, dropped;
+    struct store_change change = {.kind = kind, .ino = ino}, dropped;
     return backlog_add(backlog, &change, &dropped) ? dropped.ino : 0;
 }
 
@@ -22,9 +22,9 @@ static void the_last_stay(void **state)
 {
     (void)state;
     struct backlog backlog = {0};
-    struct foreign change;
+    struct store_change change;
     for (uint64_t ino = 1; ino <= MANY; ino++) {
-        assert_int_equal(add(&backlog, FOREIGN_MADE, ino),
+        assert_int_equal(add(&backlog, STORE_CHANGE_LINK, ino),
                          ino > BACKLOG_MAX ? ino - BACKLOG_MAX : 0);
         assert_in_range(backlog.capacity, backlog.count, BACKLOG_MAX);
     }
@@ -42,11 +42,11 @@ static void in_order(void **state)
 {
     (void)state;
     struct backlog backlog = {0};
-    struct foreign change;
+    struct store_change change;
     uint64_t added = 0, taken = 0;
     for (int round = 0; round < 1000; round++) {
         for (int i = 0; i < 3; i++)
-            add(&backlog, FOREIGN_REMOVED, ++added);
+            add(&backlog, STORE_CHANGE_UNLINK, ++added);
         assert_true(backlog_take(&backlog, &change));
         assert_int_equal(change.ino, ++taken);
     }
@@ -60,11 +60,30 @@ static void content_once(void **state)
     (void)state;
     struct backlog backlog = {0};
     for (uint64_t i = 0; i < MANY; i++) {
-        add(&backlog, FOREIGN_WRITTEN, 100 + i % 4);
-        add(&backlog, FOREIGN_TOUCHED, 100);
+        add(&backlog, STORE_CHANGE_WRITE, 100 + i % 4);
+        add(&backlog, STORE_CHANGE_ATTRIB, 100);
     }
     assert_int_equal(backlog.count, 5);
     backlog_free(&backlog);
+}
+
+/* Merging loses neither IN_MODIFY nor IN_CLOSE_WRITE, and adds no IN_CLOSE_WRITE. */
+static void a_rewrite_is_merged_with_its_end(void **state)
+{
+    (void)state;
+    const struct store_change part = {.kind = STORE_CHANGE_WRITE, .ino = 7, .partial = true};
+    const struct store_change end = {.kind = STORE_CHANGE_REWRITE_END, .ino = 7};
+    const struct store_change *pairs[][2] = {{&part, &part}, {&part, &end}, {&end, &part}};
+    for (int i = 0; i < 3; i++) {
+        struct backlog backlog = {0};
+        struct store_change change;
+        assert_false(backlog_add(&backlog, pairs[i][0], &change));
+        assert_false(backlog_add(&backlog, pairs[i][1], &change));
+        assert_true(backlog_take(&backlog, &change));
+        assert_int_equal(change.kind, STORE_CHANGE_WRITE);
+        assert_int_equal(change.partial, i == 0);
+        assert_int_equal(backlog.count, 0);
+    }
 }
 
 int main(void)
@@ -73,6 +92,7 @@ int main(void)
         cmocka_unit_test(the_last_stay),
         cmocka_unit_test(in_order),
         cmocka_unit_test(content_once),
+        cmocka_unit_test(a_rewrite_is_merged_with_its_end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

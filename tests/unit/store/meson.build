@@ -4,14 +4,14 @@ store_harness = static_library('harness', 'harness.c', 'replica.c',
 store_cold = static_library('cold', 'cold.c', 'lone.c',
   include_directories: inc, dependencies: [cmocka, sqlite])
 
-foreach name : ['capabilities', 'command', 'gather', 'shm', 'shm-others', 'touched', 'unsaved']
+foreach name : ['capabilities', 'command', 'gather', 'shm', 'shm-others', 'unsaved']
   exe = executable('test-store-' + name, 'test_' + name.underscorify() + '.c',
     include_directories: inc, link_with: [store_lib, base],
     dependencies: [cmocka, isal, sqlite, xxhash, threads])
   test('store-' + name, exe, suite: 'unit')
 endforeach
 
-foreach name : ['acl', 'apply', 'batch', 'body', 'cache', 'cache-races', 'content', 'events', 'expiry', 'full', 'garbage', 'garbage-whenever', 'history', 'install', 'keeping', 'links', 'locks', 'open', 'orphans', 'rewrites', 'rot', 'saved-later', 'scrub', 'session', 'shed', 'snapshot', 'transfer', 'unsavable', 'unsaved-races', 'vfs', 'waiting', 'wal-reset', 'xattrs']
+foreach name : ['acl', 'apply', 'batch', 'body', 'cache', 'cache-races', 'change-set', 'content', 'events', 'expiry', 'full', 'garbage', 'garbage-whenever', 'history', 'install', 'keeping', 'links', 'locks', 'open', 'orphans', 'rewrites', 'rot', 'saved-later', 'scrub', 'session', 'shed', 'snapshot', 'transfer', 'unsavable', 'unsaved-races', 'vfs', 'waiting', 'wal-reset', 'xattrs']
   exe = executable('test-store-' + name, 'test_' + name.underscorify() + '.c',
     include_directories: inc, link_whole: [store_cold, store_harness], link_with: [store_lib, base],
     dependencies: [cmocka, isal, sqlite, xxhash, threads])

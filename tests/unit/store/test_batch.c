@@ -469,12 +469,12 @@ static void what_a_kill_takes_is_applied_again(void **state)
     assert_int_equal(fingerprint(), after);
     check_fingerprint();
 }
-static void on_touched(void *ctx, const struct store_touched *items, uint32_t count)
+static void on_changes_visible(void *ctx, const struct store_change *items, uint32_t count)
 {
     (void)ctx;
     told++;
     for (uint32_t i = 0; i < count; i++)
-        if (items[i].name_bytes)
+        if (items[i].kind == STORE_CHANGE_LINK)
             told_ino = items[i].ino;
 }
 static void whoever_is_told_is_told_once(void **state)
@@ -484,7 +484,7 @@ static void whoever_is_told_is_told_once(void **state)
     char why[STORE_WHY_BYTES];
     store_close(store);
     harness_open_options(&options, top, false);
-    options.touched = on_touched;
+    options.changes_visible = on_changes_visible;
     assert_int_equal(store_open(&options, &store, why), 0);
     put_saved("first", "value"); /* as after any opening */
     told = 0;

@@ -32,10 +32,11 @@ static void add_nothing(void)
     unsaved_add(&unsaved, &entry, NULL, 0);
 }
 
-static struct store_touched touched_name(uint64_t dir, const char *name, uint64_t ino)
+static struct store_change touched_name(uint64_t dir, const char *name, uint64_t ino)
 {
-    struct store_touched item = {.dir = dir, .ino = ino, .name_bytes = (uint8_t)strlen(name)};
-    memcpy(item.name, name, item.name_bytes);
+    struct store_change item = {
+        .kind = STORE_CHANGE_LINK, .ino = ino, .name = {dir, (uint8_t)strlen(name)}};
+    memcpy(item.name.text, name, item.name.bytes);
     return item;
 }
 
@@ -88,7 +89,7 @@ static void the_filter_knows_what_was_touched(void **state)
 {
     (void)state;
     struct store_entry entry = {.kind = STORE_ENTRY_EMPTY};
-    struct store_touched items[] = {{.ino = 1}, touched_name(1, "name", 77), {.ino = 5}};
+    struct store_change items[] = {{.ino = 1}, touched_name(1, "name", 77), {.ino = 5}};
     assert_false(has_inode(1) || has_inode(5) || has_name(1, "name"));
     unsaved_add(&unsaved, &entry, items, 3);
     assert_true(has_inode(1) && has_inode(5) && has_name(1, "name"));
@@ -109,8 +110,8 @@ static void it_errs_on_one_side_and_seldom(void **state)
     struct store_entry entry = {.kind = STORE_ENTRY_EMPTY};
     for (unsigned i = 0; i < UNSAVED_ENTRIES; i++) {
         snprintf(name, sizeof(name), "name%u", i);
-        struct store_touched items[EACH] = {{.ino = 1}, touched_name(i, name, 9), {.ino = 100 + i}};
-        items[3] = (struct store_touched){.ino = ((uint64_t)i << 32) | 5};
+        struct store_change items[EACH] = {{.ino = 1}, touched_name(i, name, 9), {.ino = 100 + i}};
+        items[3] = (struct store_change){.ino = ((uint64_t)i << 32) | 5};
         unsaved_add(&unsaved, &entry, items, EACH);
     }
     for (unsigned i = 0; i < UNSAVED_ENTRIES; i++) {

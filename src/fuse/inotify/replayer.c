@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: MIT */
-#include "fuse/inotify/repeater.h"
+#include "fuse/inotify/replayer.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/openat2.h>
 #include <stdio.h>
+#include <sys/mount.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/sysmacros.h>
@@ -21,23 +22,28 @@ static int open_beneath(int dir, const char *path, int flags)
 }
 
 /* -EXDEV: something else is mounted there. */
-static int open_root(const char *mountpoint, const struct repeat_order *order)
+static int open_root(const char *mountpoint, bool read_only, const struct replay_order *order)
 {
     struct stat root;
-    int fd = open(mountpoint, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    struct mount_attr writable = {.attr_clr = MOUNT_ATTR_RDONLY};
+    int fd = read_only ? open_tree(AT_FDCWD, mountpoint, OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC)
+                       : open(mountpoint, O_PATH | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0)
         return -errno;
     int status = fstat(fd, &root) < 0 ? -errno : 0;
     if (status == 0 &&
         (major(root.st_dev) != order->device_major || minor(root.st_dev) != order->device_minor))
         status = -EXDEV;
+    if (status == 0 && read_only &&
+        mount_setattr(fd, "", AT_EMPTY_PATH, &writable, sizeof(writable)) < 0)
+        status = -errno;
     if (status == 0)
         return fd;
     close(fd);
     return status;
 }
 
-static int make(int dir, const struct repeat_order *order)
+static int make(int dir, const struct replay_order *order)
 {
     if (S_ISDIR(order->mode))
         return mkdirat(dir, order->name, order->mode & 0777);
@@ -46,84 +52,97 @@ static int make(int dir, const struct repeat_order *order)
     return mknodat(dir, order->name, order->mode & (S_IFMT | ALL_READ_WRITE), 0);
 }
 
-static int move(int root, int dir, const struct repeat_order *order)
+static int move(int root, int dir, const struct replay_order *order)
 {
-    int to = open_beneath(root, order->to_dir, O_DIRECTORY);
-    if (to < 0) {
-        errno = -to;
+    int from = open_beneath(root, order->from_dir, O_DIRECTORY);
+    if (from < 0) {
+        errno = -from;
         return -1;
     }
-    int result = renameat2(dir, order->name, to, order->to_name,
-                           order->call == REPEAT_SWAP ? RENAME_EXCHANGE : 0);
+    int result = renameat2(from, order->from_name, dir, order->name,
+                           order->call == REPLAY_EXCHANGE ? RENAME_EXCHANGE : 0);
     int error = errno;
-    close(to);
+    close(from);
     errno = error;
     return result;
 }
 
-/* IN_MODIFY by mtime, which its owner alone may set; else IN_ATTRIB. */
-static int touch(const char *path, bool written)
+/* IN_MODIFY, but only for the file's owner. */
+static int set_mtime(const char *path)
 {
     const struct timespec mtime[2] = {{.tv_nsec = UTIME_OMIT}, {.tv_nsec = UTIME_NOW}};
-    if (written && utimensat(AT_FDCWD, path, mtime, 0) == 0)
-        return 0;
+    return utimensat(AT_FDCWD, path, mtime, 0);
+}
+
+/* IN_ATTRIB. */
+static int touch(const char *path)
+{
     return utimensat(AT_FDCWD, path, NULL, 0);
 }
 
-/* While somebody can write to a program, it cannot be run. */
-static int write_to(const char *path, const struct repeat_order *order)
+static int open_and_close(const char *path, bool modify)
 {
-    if (order->mode & 0111)
-        return touch(path, order->call == REPEAT_WRITE);
     int fd = open(path, O_WRONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
     if (fd < 0)
         return -1;
-    if (order->call == REPEAT_WRITE)
+    if (modify)
         (void)fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, 1);
     return close(fd);
 }
 
-/* By its descriptor, so that it is what was looked at. */
-static int change_inode(int dir, const struct repeat_order *order)
+/* A program cannot be run while it is open for writing or being truncated (ETXTBSY). */
+static int raise_events(const char *path, const struct stat *file, enum replay_call call)
+{
+    if (!S_ISREG(file->st_mode) || call == REPLAY_ATTRIB)
+        return touch(path);
+    if (file->st_mode & 0111)
+        return set_mtime(path) == 0 ? 0 : touch(path);
+    if (call == REPLAY_MODIFY)
+        return set_mtime(path) == 0 ? 0 : truncate(path, file->st_size);
+    return open_and_close(path, call == REPLAY_WRITE);
+}
+
+/* Through a descriptor, so that it is the inode that was checked. */
+static int change_inode(int dir, const struct replay_order *order)
 {
     char path[64];
-    struct stat stat_now;
+    struct stat file;
     int fd = open_beneath(dir, order->name, 0);
     if (fd < 0) {
         errno = -fd;
         return -1;
     }
     snprintf(path, sizeof(path), "/proc/self/fd/%d", fd);
-    bool regular = fstat(fd, &stat_now) == 0 && S_ISREG(stat_now.st_mode);
-    int result =
-        regular && order->call != REPEAT_TOUCH ? write_to(path, order) : touch(path, false);
+    errno = ESTALE;
+    bool found = fstat(fd, &file) == 0 && file.st_ino == order->ino;
+    int result = found ? raise_events(path, &file, order->call) : -1;
     int error = errno;
     close(fd);
     errno = error;
     return result;
 }
 
-static int call(int root, int dir, const struct repeat_order *order)
+static int call(int root, int dir, const struct replay_order *order)
 {
     struct stat stat_now;
     switch (order->call) {
-    case REPEAT_HELLO:
+    case REPLAY_HANDSHAKE:
         return fstatat(dir, order->name, &stat_now, AT_SYMLINK_NOFOLLOW);
-    case REPEAT_MAKE:
+    case REPLAY_MAKE:
         return make(dir, order);
-    case REPEAT_REMOVE:
+    case REPLAY_REMOVE:
         return unlinkat(dir, order->name, S_ISDIR(order->mode) ? AT_REMOVEDIR : 0);
-    case REPEAT_MOVE:
-    case REPEAT_SWAP:
+    case REPLAY_MOVE:
+    case REPLAY_EXCHANGE:
         return move(root, dir, order);
     default:
         return change_inode(dir, order);
     }
 }
 
-static int repeat(const char *mountpoint, const struct repeat_order *order)
+static int replay(const char *mountpoint, bool read_only, const struct replay_order *order)
 {
-    int root = open_root(mountpoint, order);
+    int root = open_root(mountpoint, read_only, order);
     if (root < 0)
         return root;
     int dir = open_beneath(root, order->dir, O_DIRECTORY);
@@ -134,12 +153,12 @@ static int repeat(const char *mountpoint, const struct repeat_order *order)
     return status;
 }
 
-int repeater_main(const char *mountpoint)
+int replayer_main(const char *mountpoint, bool read_only)
 {
-    static struct repeat_order order;
+    static struct replay_order order;
     umask(0);
     while (read(STDIN_FILENO, &order, sizeof(order)) == (ssize_t)sizeof(order)) {
-        int32_t status = repeat(mountpoint, &order);
+        int32_t status = replay(mountpoint, read_only, &order);
         if (write(STDIN_FILENO, &status, sizeof(status)) < 0)
             break;
     }

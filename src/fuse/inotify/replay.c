@@ -1,0 +1,447 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/inotify/replay.h"
+
+#include "base/degraded.h"
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <spawn.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/mount.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "fuse/inotify/answers.h"
+#include "fuse/inotify/replayer.h"
+#include "fuse/mount_state.h"
+
+/* ---- The replayer ---- */
+
+static int spawn_replayer(struct mount *m, int socket, pid_t *child)
+{
+    char name[] = REPLAYER_NAME, read_only[] = "ro";
+    char *argv[] = {name, m->mountpoint, m->relay.read_only ? read_only : NULL, NULL};
+    char *environment[] = {NULL};
+    posix_spawn_file_actions_t actions;
+    posix_spawn_file_actions_init(&actions);
+    posix_spawn_file_actions_adddup2(&actions, socket, STDIN_FILENO);
+    posix_spawn_file_actions_addopen(&actions, STDOUT_FILENO, "/dev/null", O_WRONLY, 0);
+    posix_spawn_file_actions_adddup2(&actions, STDOUT_FILENO, STDERR_FILENO);
+    posix_spawn_file_actions_addclosefrom_np(&actions, STDERR_FILENO + 1);
+    int status = posix_spawn(child, "/proc/self/exe", &actions, NULL, argv, environment);
+    posix_spawn_file_actions_destroy(&actions);
+    return -status;
+}
+
+/*
+ * Its process id is its own until it is waited for: by then none of its requests is left. Under the
+ * lock, so that relay_stop() kills no other.
+ */
+void replay_stop(struct relay *relay)
+{
+    siginfo_t ended;
+    pid_t child = atomic_load(&relay->replayer);
+    if (relay->socket >= 0)
+        close(relay->socket);
+    relay->socket = -1;
+    if (child == 0)
+        return;
+    while (waitid(P_PID, (id_t)child, &ended, WEXITED | WNOWAIT) < 0 && errno == EINTR)
+        continue;
+    pthread_mutex_lock(&relay->lock);
+    atomic_store(&relay->replayer, 0);
+    pthread_mutex_unlock(&relay->lock);
+    while (waitpid(child, NULL, 0) < 0 && errno == EINTR)
+        continue;
+}
+
+/* What the call came to; -EPIPE: the replayer has exited. */
+static int call(struct relay *relay)
+{
+    int32_t status;
+    bool done = write(relay->socket, relay->order, sizeof(*relay->order)) > 0 &&
+                read(relay->socket, &status, sizeof(status)) == (ssize_t)sizeof(status);
+    if (done)
+        return status;
+    replay_stop(relay);
+    return -EPIPE;
+}
+
+static void set_replay(struct relay *relay, const struct replay *now)
+{
+    pthread_mutex_lock(&relay->lock);
+    relay->replay = *now;
+    pthread_mutex_unlock(&relay->lock);
+}
+
+static bool has_reached(struct relay *relay)
+{
+    pthread_mutex_lock(&relay->lock);
+    bool reached = relay->replay.reached;
+    pthread_mutex_unlock(&relay->lock);
+    return reached;
+}
+
+/*
+ * One that is not recognized would really change what it replays: the kernel may number processes
+ * for the mount by another namespace. Then there is no relay.
+ */
+static int handshake(struct relay *relay)
+{
+    set_replay(relay, &(struct replay){.handshake = true});
+    relay->order->call = REPLAY_HANDSHAKE;
+    snprintf(relay->order->dir, sizeof(relay->order->dir), REPLAYER_SCRATCH_PATH);
+    snprintf(relay->order->name, sizeof(relay->order->name), ".");
+    int status = call(relay);
+    if (has_reached(relay))
+        return 0;
+    return status < 0 && status != -ENOENT ? status : -ENOTSUP;
+}
+
+/* From here on its requests are known; it gets no order before. */
+static int adopt(struct relay *relay, pid_t child)
+{
+    pthread_mutex_lock(&relay->lock);
+    atomic_store(&relay->replayer, child);
+    bool closing = relay->closing;
+    pthread_mutex_unlock(&relay->lock);
+    return closing ? -ESHUTDOWN : 0;
+}
+
+/* Only a helper that can never work ends the relay; else the next change tries again. */
+static int note_start(struct relay *relay, int status)
+{
+    pthread_mutex_lock(&relay->lock);
+    bool was_closing = relay->closing;
+    relay->closing = was_closing || status == -ENOTSUP || status == -ENOSYS ||
+                     (relay->read_only && status == -EPERM);
+    pthread_mutex_unlock(&relay->lock);
+    if (status == 0)
+        degraded_clear(FEATURE_REMOTE_INOTIFY);
+    else if (!was_closing && status != -EPIPE)
+        degraded_set(
+            FEATURE_REMOTE_INOTIFY,
+            "its helper process failed: %s. The daemon must be able to run /proc/self/exe, "
+            "call openat2 and reach its mount point%s",
+            strerror(-status), relay->read_only ? ". With -o ro it needs root and Linux 5.12" : "");
+    return status;
+}
+
+static int start_replayer(struct mount *m)
+{
+    struct relay *relay = &m->relay;
+    int ends[2];
+    pid_t child = 0;
+    if (relay->socket >= 0)
+        return 0;
+    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) < 0)
+        return note_start(relay, -errno);
+    int status = spawn_replayer(m, ends[1], &child);
+    close(ends[1]);
+    relay->socket = ends[0];
+    if (status == 0)
+        status = adopt(relay, child);
+    if (status == 0)
+        status = handshake(relay);
+    if (status < 0)
+        replay_stop(relay);
+    return note_start(relay, status);
+}
+
+/* A failure is reported when the replayer is first needed: open_tree(2) fails for it too. */
+void replay_prepare_read_only(const char *mountpoint)
+{
+    int fd = fspick(AT_FDCWD, mountpoint, FSPICK_CLOEXEC);
+    if (fd < 0)
+        return;
+    if (fsconfig(fd, FSCONFIG_SET_FLAG, "rw", NULL, 0) == 0)
+        (void)fsconfig(fd, FSCONFIG_CMD_RECONFIGURE, NULL, NULL, 0);
+    close(fd);
+}
+
+/* ---- One call ---- */
+
+static const struct store_name scratch = {ANSWERS_SCRATCH_INO, 1, "a"};
+static const struct store_name other_scratch = {ANSWERS_SCRATCH_INO, 1, "b"};
+
+/* As "./a/b". */
+static int find_path(struct mount *m, uint64_t dir, char path[REPLAYER_PATH_BYTES])
+{
+    if (dir == ANSWERS_SCRATCH_INO) {
+        snprintf(path, REPLAYER_PATH_BYTES, REPLAYER_SCRATCH_PATH);
+        return 0;
+    }
+    path[0] = '.';
+    int status = store_dir_path(m->store, dir, path + 1);
+    for (const char *at = path; status == 0 && (at = strchr(at + 1, '/'));)
+        m->tally.inotify_names_read++;
+    return status;
+}
+
+static int set_order(struct mount *m, enum replay_call what, const struct store_change *change)
+{
+    struct replay_order *order = m->relay.order;
+    order->call = what;
+    order->ino = change->ino;
+    order->mode = change->attr.mode;
+    memcpy(order->name, change->name.text, sizeof(order->name));
+    memcpy(order->from_name, change->from.text, sizeof(order->from_name));
+    int status = find_path(m, change->name.dir, order->dir);
+    if (status == 0 && store_change_is_rename(change))
+        status = find_path(m, change->from.dir, order->from_dir);
+    return status;
+}
+
+/* What has the name now; all 0: nothing. */
+static struct store_attr present_at(struct mount *m, const struct store_name *name)
+{
+    struct store_attr attr;
+    int status = store_lookup(m->store, name->dir, name->text, name->bytes, &attr);
+    return status == 0 ? attr : (struct store_attr){0};
+}
+
+/* The kernel looks up only names that it has not cached. With a directory it would drop mounts. */
+static void invalidate_name(struct mount *m, const struct store_name *name)
+{
+    if (!S_ISDIR(present_at(m, name).mode))
+        (void)fuse_lowlevel_notify_inval_entry(m->session, name->dir, name->text, name->bytes);
+}
+
+static void invalidate_names(struct mount *m, const struct store_change *change)
+{
+    if (store_change_is_rename(change))
+        invalidate_name(m, &change->from);
+    if (store_change_is_of_inode(change) ? present_at(m, &change->name).ino != change->ino
+                                         : change->kind != STORE_CHANGE_LINK)
+        invalidate_name(m, &change->name);
+}
+
+/* 0: the kernel has raised the call's events. */
+static int replay(struct mount *m, enum replay_call what, const struct store_change *change)
+{
+    struct relay *relay = &m->relay;
+    int status = start_replayer(m);
+    if (status == 0)
+        status = set_order(m, what, change);
+    if (status < 0)
+        return status;
+    set_replay(relay, &(struct replay){.change = *change});
+    if (m->notifier.caches_names)
+        invalidate_names(m, change);
+    m->tally.inotify_replays++;
+    status = call(relay);
+    return status == 0 && !has_reached(relay) && what != REPLAY_CLOSE ? -EEXIST : status;
+}
+
+/* ---- Changes of an inode ---- */
+
+static bool is_watched(struct mount *m, uint64_t ino)
+{
+    return watches_inode(&m->relay.watches, ino);
+}
+
+bool replay_is_gone(struct mount *m, uint64_t ino)
+{
+    struct store_attr attr;
+    int status = store_getattr(m->store, ino, &attr);
+    return status == -ESTALE || (status == 0 && attr.nlink == 0);
+}
+
+/* By the name that `source` has. A directory is reached by its own path, which is always current.
+ */
+static void replay_on_inode(struct mount *m, enum replay_call what,
+                            const struct store_change *source)
+{
+    struct store_change change = {.kind = STORE_CHANGE_WRITE,
+                                  .index = source->index,
+                                  .ino = source->ino,
+                                  .name = source->name};
+    if (store_getattr(m->store, change.ino, &change.attr) < 0)
+        return;
+    if (S_ISDIR(change.attr.mode)) {
+        change.name = (struct store_name){change.ino, 1, "."};
+        (void)replay(m, REPLAY_ATTRIB, &change);
+        return;
+    }
+    if (change.name.bytes && replay(m, what, &change) == 0)
+        return;
+    change.name = scratch;
+    if (!source->repeated && is_watched(m, change.ino))
+        (void)replay(m, what, &change);
+}
+
+static enum replay_call call_for(const struct store_change *change)
+{
+    if (change->kind == STORE_CHANGE_WRITE)
+        return change->partial ? REPLAY_MODIFY : REPLAY_WRITE;
+    return change->kind == STORE_CHANGE_REWRITE_END ? REPLAY_CLOSE : REPLAY_ATTRIB;
+}
+
+/* ---- Changes of a directory ---- */
+
+static void replay_link(struct mount *m, const struct store_change *change)
+{
+    if (replay(m, REPLAY_MAKE, change) < 0)
+        replay_on_inode(m, REPLAY_ATTRIB, change);
+    if (!S_ISREG(change->attr.mode))
+        return;
+    if (change->attr.size_bytes)
+        replay_on_inode(m, change->partial ? REPLAY_MODIFY : REPLAY_WRITE, change);
+    else if (!change->partial)
+        replay_on_inode(m, REPLAY_CLOSE, change);
+}
+
+/* IN_DELETE_SELF where the removal cannot be replayed: its directory is gone, or its name in use.
+ */
+static void replay_delete_self(struct mount *m, uint64_t ino, uint32_t mode)
+{
+    const struct store_change change = {
+        .kind = STORE_CHANGE_UNLINK, .ino = ino, .attr.mode = mode, .name = scratch};
+    if (is_watched(m, ino) && replay_is_gone(m, ino))
+        (void)replay(m, REPLAY_REMOVE, &change);
+}
+
+/* IN_MOVE_SELF, likewise. A directory would really be moved there, with what is mounted in it. */
+static void replay_move_self(struct mount *m, uint64_t ino, uint32_t mode)
+{
+    const struct store_change change = {.kind = STORE_CHANGE_MOVE,
+                                        .ino = ino,
+                                        .attr.mode = mode,
+                                        .from = scratch,
+                                        .name = other_scratch};
+    if (is_watched(m, ino) && !S_ISDIR(mode))
+        (void)replay(m, REPLAY_MOVE, &change);
+}
+
+static bool is_linked_later(struct mount *m, const struct store_name *name)
+{
+    struct relay *relay = &m->relay;
+    pthread_mutex_lock(&relay->lock);
+    bool queued = backlog_links(&relay->queue, name);
+    pthread_mutex_unlock(&relay->lock);
+    return queued || backlog_links(&relay->due, name);
+}
+
+/*
+ * Local changes raise their events at once, and overtake those that are queued. The last event of a
+ * name that exists must not say that it is gone.
+ */
+static void replay_if_back(struct mount *m, const struct store_name *name, uint64_t index)
+{
+    struct store_attr attr = present_at(m, name);
+    const struct store_change link = {
+        .kind = STORE_CHANGE_LINK, .index = index, .ino = attr.ino, .attr = attr, .name = *name};
+    if (attr.ino && !is_linked_later(m, name))
+        (void)replay(m, REPLAY_MAKE, &link);
+}
+
+static void replay_unlink(struct mount *m, const struct store_change *change)
+{
+    if (replay(m, REPLAY_REMOVE, change) == 0)
+        replay_if_back(m, &change->name, change->index);
+    else
+        replay_delete_self(m, change->ino, change->attr.mode);
+}
+
+/* A move that cannot be replayed: each of its directories gets the nearest event. */
+static void replay_halves(struct mount *m, const struct store_change *move)
+{
+    struct store_change half = {.index = move->index, .ino = move->ino, .attr = move->attr};
+    replay_move_self(m, move->ino, move->attr.mode);
+    if (replay_is_gone(m, move->ino)) {
+        half.kind = STORE_CHANGE_UNLINK;
+        half.name = move->from;
+        replay_unlink(m, &half);
+        return;
+    }
+    half.kind = STORE_CHANGE_LINK;
+    half.name = move->name;
+    if (is_watched(m, half.name.dir))
+        replay_link(m, &half);
+    replay_on_inode(m, REPLAY_ATTRIB, &(struct store_change){.ino = move->from.dir});
+}
+
+static void replay_move(struct mount *m, const struct store_change *change)
+{
+    if (replay(m, REPLAY_MOVE, change) == 0) {
+        replay_if_back(m, &change->from, change->index);
+        return;
+    }
+    replay_delete_self(m, change->other, change->other_mode);
+    replay_halves(m, change);
+}
+
+/* answers.c can show a directory under its old name in more cases if that is the source. */
+static void replay_exchange(struct mount *m, const struct store_change *change)
+{
+    struct store_change back = {.kind = STORE_CHANGE_EXCHANGE,
+                                .index = change->index,
+                                .ino = change->other,
+                                .attr.mode = change->other_mode,
+                                .from = change->name,
+                                .name = change->from,
+                                .other = change->ino,
+                                .other_mode = change->attr.mode};
+    (void)store_getattr(m->store, back.ino, &back.attr);
+    if (replay(m, REPLAY_EXCHANGE, S_ISDIR(back.attr.mode) ? &back : change) == 0)
+        return;
+    replay_halves(m, change);
+    replay_halves(m, &back);
+}
+
+/* ---- Any change ---- */
+
+static void replay_named(struct mount *m, const struct store_change *change)
+{
+    switch (change->kind) {
+    case STORE_CHANGE_LINK:
+        replay_link(m, change);
+        break;
+    case STORE_CHANGE_UNLINK:
+        replay_unlink(m, change);
+        break;
+    case STORE_CHANGE_MOVE:
+        replay_move(m, change);
+        break;
+    case STORE_CHANGE_EXCHANGE:
+        replay_exchange(m, change);
+        break;
+    default:
+        replay_on_inode(m, call_for(change), change);
+    }
+}
+
+/* A coalesced change has no attributes. If its file is being rewritten, the end is still to come.
+ */
+static void replay_unnamed(struct mount *m, struct store_change change)
+{
+    bool coalesced = change.attr.ino == 0, replayed = false;
+    if (coalesced && store_getattr(m->store, change.ino, &change.attr) == 0)
+        change.partial = change.attr.rewriting;
+    if (change.kind == STORE_CHANGE_UNLINK) {
+        replay_delete_self(m, change.ino, change.attr.mode);
+        return;
+    }
+    for (int i = 0;
+         i < STORE_REPORTED_LINKS && store_next_name(m->store, change.ino, &change.name) == 0;
+         i++) {
+        m->tally.inotify_names_read++;
+        if (is_watched(m, change.name.dir)) {
+            replay_named(m, &change);
+            replayed = true;
+        }
+    }
+    if (!replayed && is_watched(m, change.ino))
+        replay_on_inode(m, call_for(&change), &change);
+}
+
+void replay_change(struct mount *m, const struct store_change *change)
+{
+    if (change->name.bytes)
+        replay_named(m, change);
+    else
+        replay_unnamed(m, *change);
+}

@@ -1,0 +1,226 @@
+/* SPDX-License-Identifier: MIT */
+#include "store/apply/change_set.h"
+
+#include <assert.h>
+#include <string.h>
+
+#include "base/memory.h"
+#include "store/apply/events.h"
+#include "store/apply/rewrites.h"
+#include "store/cache/cache.h"
+#include "store/tables/paths.h"
+
+enum { FIRST_CAPACITY = 64, LOOK_BACK = 4 };
+
+static void drop_ends(struct change_set *set, uint32_t kept)
+{
+    while (set->end_count > kept)
+        buf_unref(set->ends[--set->end_count].value);
+}
+
+void change_set_clear(struct change_set *set)
+{
+    drop_ends(set, 0);
+    set->count = set->sealed = set->visible = set->ends_visible = 0;
+}
+
+void change_set_free(struct change_set *set)
+{
+    change_set_clear(set);
+    memory_free(set->items);
+    memory_free(set->ends);
+    *set = (struct change_set){0};
+}
+
+void change_set_begin_entry(struct change_set *set, struct store_event **events)
+{
+    set->sealed = set->count;
+    set->next_event = events;
+}
+
+/* ---- Rolling back ---- */
+
+struct change_set_mark change_set_mark(struct txn *t)
+{
+    struct change_set *set = t->changes;
+    if (!set)
+        return (struct change_set_mark){0};
+    set->sealed = set->count;
+    return (struct change_set_mark){set->count, set->end_count, set->next_event};
+}
+
+void change_set_truncate(struct txn *t, struct change_set_mark mark)
+{
+    struct change_set *set = t->changes;
+    if (!set)
+        return;
+    set->count = set->sealed = mark.count;
+    drop_ends(set, mark.end_count);
+    set->next_event = mark.next_event;
+    if (mark.next_event) {
+        store_free_events(*mark.next_event);
+        *mark.next_event = NULL;
+    }
+}
+
+/* ---- Records ---- */
+
+/* Earlier records may move. */
+static struct store_change *append(struct change_set *set)
+{
+    if (set->count == set->capacity) {
+        set->capacity = set->capacity ? 2 * set->capacity : FIRST_CAPACITY;
+        set->items = memory_realloc(set->items, set->capacity * sizeof(*set->items));
+    }
+    return &set->items[set->count++];
+}
+
+static struct store_change *add(struct txn *t, enum store_change_kind kind, uint64_t ino)
+{
+    struct store_change *change = append(t->changes);
+    *change = (struct store_change){.kind = kind,
+                                    .index = t->index,
+                                    .node = t->node,
+                                    .ino = ino,
+                                    .local = t->node == t->changes->incarnation};
+    return change;
+}
+
+static bool is_partial(struct txn *t, const struct inode *inode)
+{
+    return inode->attr.rewriting && rewrites_has_turn(t, inode->attr.ino, t->session);
+}
+
+/* ---- Inodes ---- */
+
+/* An operation changes an inode's content and then its row: that is one record. */
+static struct store_change *record_of(struct txn *t, uint64_t ino)
+{
+    struct change_set *set = t->changes;
+    for (uint32_t i = 1; i <= LOOK_BACK && i <= set->count - set->sealed; i++) {
+        struct store_change *change = &set->items[set->count - i];
+        if (change->ino == ino && change->kind == STORE_CHANGE_INODE)
+            return change;
+    }
+    return add(t, STORE_CHANGE_INODE, ino);
+}
+
+static void set_inode(struct txn *t, struct store_change *change, const struct inode *inode)
+{
+    struct cache *cache = t->changes->cache;
+    change->attr = inode ? inode->attr : (struct store_attr){0};
+    change->content = inode && cache ? cache_keep(cache, inode) : 0;
+}
+
+void change_set_inode(struct txn *t, uint64_t ino, const struct inode *inode, bool data)
+{
+    if (!t->changes)
+        return;
+    struct store_change *change = record_of(t, ino);
+    change->data = change->data || data;
+    set_inode(t, change, inode);
+}
+
+void change_set_new_inode(struct txn *t, const struct inode *inode)
+{
+    if (!t->changes)
+        return;
+    struct store_change *change = add(t, STORE_CHANGE_INODE, inode->attr.ino);
+    change->created = true;
+    set_inode(t, change, inode);
+}
+
+void change_set_emptied(struct txn *t, const struct inode *inode)
+{
+    if (!t->changes)
+        return;
+    struct store_change *change = record_of(t, inode->attr.ino);
+    change->data = true;
+    change->emptied = inode->attr.version;
+}
+
+/* The command does not say by which name its caller knows the inode, so each name is reported. */
+static void report_names(struct txn *t, struct store_change *first)
+{
+    struct store_name name = {0};
+    if (paths_next_name(t->sql, first->ino, &name))
+        first->name = name;
+    events_add(t, first);
+    if (name.bytes == 0 || first->attr.nlink < 2 || first->ino == STORE_ROOT_INO)
+        return;
+    struct store_change again = *first;
+    again.repeated = true;
+    for (int i = 1; i < STORE_REPORTED_LINKS && paths_next_name(t->sql, again.ino, &again.name);
+         i++) {
+        *append(t->changes) = again;
+        events_add(t, &again);
+    }
+}
+
+void change_set_classify(struct txn *t, enum store_change_kind kind, const struct inode *inode)
+{
+    if (!t->changes)
+        return;
+    struct store_change *change = record_of(t, inode->attr.ino);
+    assert(change->attr.ino);
+    change->kind = kind;
+    change->node = t->node;
+    change->local = t->node == t->changes->incarnation;
+    change->partial = is_partial(t, inode);
+    if (t->paths == PATHS_ALL)
+        report_names(t, change);
+    t->changes->sealed = t->changes->count;
+}
+
+void change_set_rewrite_end(struct txn *t, const struct store_rewrite_end *end)
+{
+    struct change_set *set = t->changes;
+    if (!set) {
+        buf_unref(end->value);
+        return;
+    }
+    if (set->end_count == set->end_capacity) {
+        set->end_capacity = set->end_capacity ? 2 * set->end_capacity : FIRST_CAPACITY;
+        set->ends = memory_realloc(set->ends, set->end_capacity * sizeof(*set->ends));
+    }
+    set->ends[set->end_count++] = *end;
+}
+
+/* ---- Names ---- */
+
+static void set_name(struct store_name *out, uint64_t dir, struct name name)
+{
+    out->dir = dir;
+    out->bytes = name.bytes;
+    memcpy(out->text, name.text, name.bytes);
+    out->text[name.bytes] = '\0';
+}
+
+void change_set_name(struct txn *t, enum store_change_kind kind, uint64_t dir, struct name name,
+                     const struct inode *inode)
+{
+    if (!t->changes || dir == 0) /* nobody sees the names there (nameless.h) */
+        return;
+    struct store_change *change = add(t, kind, inode->attr.ino);
+    change->attr = inode->attr;
+    change->partial = kind == STORE_CHANGE_LINK && is_partial(t, inode);
+    set_name(&change->name, dir, name);
+    events_add(t, change);
+}
+
+void change_set_rename(struct txn *t, const struct rename_end *from, const struct rename_end *to,
+                       bool exchange)
+{
+    if (!t->changes)
+        return;
+    struct store_change *change =
+        add(t, exchange ? STORE_CHANGE_EXCHANGE : STORE_CHANGE_MOVE, from->dentry.ino);
+    change->attr = from->inode.attr;
+    set_name(&change->from, from->dir.attr.ino, from->name);
+    set_name(&change->name, to->dir.attr.ino, to->name);
+    if (to->exists) {
+        change->other = to->dentry.ino;
+        change->other_mode = to->inode.attr.mode;
+    }
+    events_add(t, change);
+}
