@@ -21,6 +21,8 @@
  *                              files that expire (store/apply/expiry.h);
  *                              who has changed a file last (store/tables/tree.h)
  *     2      version 0.2.0     rewrites (store/apply/rewrites.h);
+ *                              queues of lock waiters (store/locks/lock_queue.h);
+ *                              LMDB is one node's at a time (store/locks/shm_names.h);
  *                              RENEW (store/apply/expiry.h);
  *                              CREATE may find the inode that it names (store/apply/apply.c);
  *                              the caller's capabilities in commands (store/apply/permit.h)
@@ -36,6 +38,7 @@
 
 enum {
     LEVEL_REWRITES = 2,
+    LEVEL_LOCK_QUEUES = 2,
     LEVEL_HIGHEST = 2, /* that this program understands */
 };
 

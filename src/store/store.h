@@ -44,6 +44,9 @@ enum {
 /* The result of a command whose claim has to wait for its turn (apply/rewrites.h). */
 #define REWRITES_QUEUED (-EINPROGRESS)
 
+/* The result of AWAIT_LOCK that has to wait for its turn (locks/lock_queue.h). */
+#define LOCKS_QUEUED (-EINPROGRESS)
+
 struct store;
 
 struct store_attr {
@@ -228,6 +231,13 @@ struct store_event {
     uint64_t dirs[]; /* above it, up to the root */
 };
 
+/* The lock waiters that have got their turn are among those with these places. */
+struct store_turns {
+    uint64_t ino; /* 0: none has; or STORE_ANY_INO */
+    uint64_t first;
+    uint64_t last;
+};
+
 /* What a command came to; meaningful on the node whose session it is. */
 struct store_result {
     uint64_t session; /* COMMAND_SESSION: the number that was granted */
@@ -237,11 +247,12 @@ struct store_result {
     int status; /* 0 or a negative errno */
     /* Of what was made, changed or found; ino 0 if nothing. After a replay: as it is now. */
     struct store_attr attr;
-    uint64_t offset; /* WRITE and CREATE with data: where the data went; LOCK: the lease */
+    uint64_t offset; /* WRITE and CREATE with data: where it went; a lock: its lease, or place */
     bool replayed;   /* it was applied before */
 
     /* For every node. */
-    uint64_t unlocked;      /* the inode that has fewer locks now, or STORE_ANY_INO */
+    uint64_t unlocked; /* the inode that has fewer locks now, or STORE_ANY_INO */
+    struct store_turns turns;
     uint64_t ended_session; /* whose lease has ended; 0: none has */
     uint64_t ended_lease;
     struct store_event *events; /* for store_free_events(); see store_tell_events() */

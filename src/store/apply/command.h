@@ -57,6 +57,8 @@ enum command_op {
     COMMAND_EXPIRE, /* expiry.h has both */
     COMMAND_RENEW,
     COMMAND_END_REWRITE, /* rewrites.h */
+    COMMAND_AWAIT_LOCK,  /* locks.h has both */
+    COMMAND_CANCEL_WAIT,
 };
 
 enum command_flags {
@@ -92,11 +94,13 @@ enum command_set {
     COMMAND_SET_MTIME_NOW = 1 << 7,
 };
 
-/* The mode of LOCK and UNLOCK. */
+/* The mode of LOCK, AWAIT_LOCK and UNLOCK. */
 enum command_lock {
     COMMAND_LOCK_EXCLUSIVE = 1 << 0,
-    COMMAND_LOCK_WHOLE = 1 << 1, /* flock(2)'s, else one of fcntl(2)'s */
-    COMMAND_LOCK_WAITS = 1 << 2, /* LOCK: the owner waits for it; UNLOCK: it does no more */
+    COMMAND_LOCK_WHOLE = 1 << 1,     /* flock(2)'s, else one of fcntl(2)'s */
+    COMMAND_LOCK_WAITS = 1 << 2,     /* LOCK: the owner waits for it; UNLOCK: it does no more */
+    COMMAND_LOCK_UNCHECKED = 1 << 3, /* AWAIT_LOCK: never -EDEADLK */
+    COMMAND_LOCK_OVERTAKES = 1 << 4, /* AWAIT_LOCK: passes waiters that have no turn */
 };
 
 /* User or group ids. Unused ranges are empty, and come last. */
@@ -162,9 +166,10 @@ struct command {
     const char *attribute; /* the whole name, with its namespace; not NUL-terminated */
     uint32_t attribute_bytes;
 
-    uint64_t owner; /* of a lock, as the kernel names it; END_LEASE, END_REWRITE: a session */
-    uint32_t pid;   /* its process */
-    uint64_t ended; /* the lease, or the claim, that ends */
+    uint64_t owner;  /* of a lock, as the kernel names it; END_LEASE, END_REWRITE: a session */
+    uint32_t pid;    /* its process */
+    uint64_t ended;  /* the lease, or the claim, that ends */
+    uint64_t ticket; /* names a wait for a lock within its session */
 
     uint64_t offset; /* LOCK, UNLOCK: the first byte, and `size` is the last */
     const void *data;

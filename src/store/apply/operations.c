@@ -108,6 +108,20 @@ static const struct operation operations[] = {
                         .refused_before = ENOLCK,
                         .frees_space = true},
 
+    [COMMAND_AWAIT_LOCK] = {.fields = {FIELD_INO, FIELD_MODE, FIELD_OWNER, FIELD_PID, FIELD_OFFSET,
+                                       FIELD_SIZE, FIELD_TICKET},
+                            .apply = locks_await,
+                            .work = WORK_LITTLE,
+                            .level = 2,
+                            .refused_before = ENOLCK},
+
+    [COMMAND_CANCEL_WAIT] = {.fields = {FIELD_TICKET},
+                             .apply = locks_cancel_wait,
+                             .work = WORK_LITTLE,
+                             .level = 2,
+                             .refused_before = ENOLCK,
+                             .frees_space = true},
+
     [COMMAND_END_LEASE] = {.fields = {FIELD_OWNER, FIELD_ENDED},
                            .apply = lock_leases_end,
                            .level = 1,

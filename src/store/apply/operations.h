@@ -41,6 +41,7 @@ enum operation_field {
     FIELD_OWNER,
     FIELD_PID,
     FIELD_ENDED,
+    FIELD_TICKET,
     FIELD_ATTRIBUTE,
     FIELD_OFFSET,
     FIELD_DATA,

@@ -12,6 +12,7 @@
 #include "store/apply/nameless.h"
 #include "store/apply/rewrites.h"
 #include "store/locks/lock_leases.h"
+#include "store/locks/lock_queue.h"
 
 static uint64_t session_hash(const struct session *session)
 {
@@ -103,6 +104,7 @@ int session_open(struct txn *t, const struct command *c, struct store_result *re
     if (old) {
         end_session(t, old);
         result->unlocked = STORE_ANY_INO;
+        lock_queue_advance(t, STORE_ANY_INO, result);
     }
     struct session fresh = {
         .id = t->state.next_session++, .incarnation = c->incarnation, .boot = c->boot, .lowest = 1};

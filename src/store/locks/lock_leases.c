@@ -3,6 +3,7 @@
 
 #include "store/apply/expiry.h"
 #include "store/apply/session_table.h"
+#include "store/locks/lock_queue.h"
 #include "store/locks/lock_table.h"
 
 struct lease {
@@ -74,11 +75,11 @@ bool lock_leases_allow(struct txn *t, const struct command *c)
     return c->lease == 0 || lock_leases_run(t, c->session, c->lease);
 }
 
-/* Waits, too. False: it held nothing. */
+/* Waits, too. False: it neither held anything nor was queued. */
 static bool remove_all(struct txn *t, uint64_t session)
 {
     struct lock_row l;
-    bool held = false;
+    bool held = lock_queue_end_session(t, session);
     while (t->sql->error == 0 && lock_table_find_session(t->sql, session, &l)) {
         lock_table_remove(t, &l);
         held = held || l.kind != LOCK_WAIT;
@@ -110,6 +111,7 @@ int lock_leases_end(struct txn *t, const struct command *c, struct store_result 
     after.number++;
     put_lease(t, &before, &after);
     r->unlocked = STORE_ANY_INO;
+    lock_queue_advance(t, STORE_ANY_INO, r);
     r->ended_session = c->owner;
     r->ended_lease = c->ended;
     return 0;

@@ -8,6 +8,7 @@
  *     LOCK_WAIT          the owner waits for a range
  *     LOCK_SHM_NAME      the inode has a name that ends in -shm (shm_names.h)
  *     LOCK_SHM_DATABASE  the inode is the database to which such a file, `owner`, belongs
+ *     LOCK_LMDB_NAME     the inode has the name of an LMDB lock file
  *
  * The ranges of one owner, inode and kind never overlap.
  */
@@ -20,7 +21,14 @@
 #include "store/tables/tree.h"
 
 /* Stored. What is held comes first (SQL_LOCK_HOLDERS). */
-enum lock_kind { LOCK_RANGE, LOCK_WHOLE, LOCK_WAIT, LOCK_SHM_NAME, LOCK_SHM_DATABASE };
+enum lock_kind {
+    LOCK_RANGE,
+    LOCK_WHOLE,
+    LOCK_WAIT,
+    LOCK_SHM_NAME,
+    LOCK_SHM_DATABASE,
+    LOCK_LMDB_NAME
+};
 
 /* A row, column by column. */
 struct lock_row {

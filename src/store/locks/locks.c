@@ -3,7 +3,9 @@
 
 #include <errno.h>
 
+#include "store/locks/conflicts.h"
 #include "store/locks/lock_leases.h"
+#include "store/locks/lock_queue.h"
 #include "store/locks/lock_table.h"
 #include "store/locks/shm_names.h"
 
@@ -78,35 +80,18 @@ static void add_merged(struct txn *t, struct lock_row range)
     lock_table_add(t, &range);
 }
 
-/* ---- Conflicts ---- */
+/* ---- Queries ---- */
 
-static bool is_same_owner(const struct lock_row *a, const struct lock_row *b)
+static bool is_excluded(struct sql *sql, const struct lock_row *wanted, uint64_t place,
+                        struct lock_row *by)
 {
-    return a->session == b->session && a->owner == b->owner;
-}
-
-static bool conflict(const struct lock_row *held, const struct lock_row *wanted, bool shm)
-{
-    if (is_same_owner(held, wanted))
-        return false;
-    return held->exclusive || wanted->exclusive || (shm && held->session != wanted->session);
-}
-
-static bool find_conflict(struct sql *sql, const struct lock_row *wanted, struct lock_row *held)
-{
-    bool found = false, shm = shm_names_has(sql, wanted->ino);
-    sqlite3_stmt *s = lock_table_list(sql, wanted->ino, (enum lock_kind)wanted->kind, wanted->first,
-                                      wanted->last);
-    while (!found && lock_table_next(sql, s, held))
-        found = conflict(held, wanted, shm);
-    sql_done(s);
-    return found || (wanted->kind == LOCK_RANGE && shm_names_find_user(sql, wanted, held));
+    return conflicts_find_holder(sql, wanted, by) || lock_queue_find_ahead(sql, wanted, place, by);
 }
 
 bool locks_find(struct sql *sql, const struct command *c, struct store_lock *found)
 {
     struct lock_row held, wanted = row_of(c);
-    if (!find_conflict(sql, &wanted, &held))
+    if (!is_excluded(sql, &wanted, LOCK_QUEUE_FRONT, &held))
         return false;
     *found = (struct store_lock){.session = held.session,
                                  .first = held.first,
@@ -116,56 +101,7 @@ bool locks_find(struct sql *sql, const struct command *c, struct store_lock *fou
     return true;
 }
 
-/* ---- Deadlocks ---- */
-
-/* Owners that are waited for, each once. A chain with more of them is not followed to its end. */
-struct awaited {
-    uint32_t count;
-    struct lock_row owners[64];
-};
-
-static void add_awaited(struct awaited *a, const struct lock_row *owner)
-{
-    for (uint32_t i = 0; i < a->count; i++)
-        if (is_same_owner(&a->owners[i], owner))
-            return;
-    if (a->count < sizeof(a->owners) / sizeof(a->owners[0]))
-        a->owners[a->count++] = *owner;
-}
-
-static void add_holders(struct sql *sql, const struct lock_row *wanted, struct awaited *a)
-{
-    struct lock_row held;
-    bool shm = shm_names_has(sql, wanted->ino);
-    sqlite3_stmt *s = lock_table_list(sql, wanted->ino, LOCK_RANGE, wanted->first, wanted->last);
-    while (lock_table_next(sql, s, &held))
-        if (conflict(&held, wanted, shm))
-            add_awaited(a, &held);
-    sql_done(s);
-}
-
-static void add_awaited_by(struct sql *sql, struct lock_row owner, struct awaited *a)
-{
-    struct lock_row wanted;
-    sqlite3_stmt *s = lock_table_list_owner(sql, owner.session, owner.owner, LOCK_WAIT);
-    while (lock_table_next(sql, s, &wanted))
-        add_holders(sql, &wanted, a);
-    sql_done(s);
-}
-
-static bool would_deadlock(struct sql *sql, const struct lock_row *wanted)
-{
-    struct awaited a = {0};
-    add_holders(sql, wanted, &a);
-    for (uint32_t i = 0; i < a.count; i++) {
-        if (is_same_owner(&a.owners[i], wanted))
-            return true;
-        add_awaited_by(sql, a.owners[i], &a);
-    }
-    return false;
-}
-
-/* ---- Waiting ---- */
+/* ---- Who waits for whom ---- */
 
 static void end_wait(struct txn *t, struct lock_row wait)
 {
@@ -175,11 +111,13 @@ static void end_wait(struct txn *t, struct lock_row wait)
         lock_table_remove(t, &found);
 }
 
-static int begin_wait(struct txn *t, struct lock_row wanted)
+static int begin_wait(struct txn *t, const struct command *c)
 {
+    struct lock_row wanted = row_of(c);
     if (wanted.kind == LOCK_WHOLE)
         return -EAGAIN;
-    if (would_deadlock(t->sql, &wanted))
+    bool checks = c->op == COMMAND_LOCK || !(c->mode & COMMAND_LOCK_UNCHECKED);
+    if (checks && conflicts_would_deadlock(t->sql, &wanted))
         return -EDEADLK;
     wanted.kind = LOCK_WAIT;
     lock_table_add(t, &wanted);
@@ -194,7 +132,8 @@ static void note_unlocked(struct txn *t, uint64_t ino, struct store_result *r)
     r->unlocked = shm_names_has(t->sql, ino) ? STORE_ANY_INO : ino;
 }
 
-int locks_take(struct txn *t, const struct command *c, struct store_result *r)
+/* `place`: the waiters before it go first. */
+static int take(struct txn *t, const struct command *c, uint64_t place, struct store_result *r)
 {
     struct lock_row held, wanted = row_of(c);
     bool waits = c->mode & COMMAND_LOCK_WAITS;
@@ -205,8 +144,8 @@ int locks_take(struct txn *t, const struct command *c, struct store_result *r)
     /* flock(2) gives the old lock up before it asks for another: two that share one may both. */
     if (wanted.kind == LOCK_WHOLE && release(t, &wanted))
         note_unlocked(t, c->ino, r);
-    if (find_conflict(t->sql, &wanted, &held))
-        return waits ? begin_wait(t, wanted) : -EAGAIN;
+    if (is_excluded(t->sql, &wanted, place, &held))
+        return waits ? begin_wait(t, c) : -EAGAIN;
     if (lock_table_is_full(t->sql, &wanted))
         return -ENOLCK;
     if (release(t, &wanted))
@@ -215,15 +154,28 @@ int locks_take(struct txn *t, const struct command *c, struct store_result *r)
     return 0;
 }
 
-int locks_lock(struct txn *t, const struct command *c, struct store_result *r)
+int locks_take(struct txn *t, const struct command *c, struct store_result *r)
+{
+    return take(t, c, LOCK_QUEUE_FRONT, r);
+}
+
+/* What the node needs to know of a lock that it has got. */
+static void describe(struct txn *t, const struct command *c, struct store_result *r)
 {
     struct inode inode;
-    int status = locks_take(t, c, r);
-    bool waits = status == -EAGAIN && (c->mode & COMMAND_LOCK_WAITS);
-    if (status == 0 || waits) /* which ends with the lease, too */
-        r->offset = lock_leases_begin(t, c->session);
-    if (status == 0 && !shm_names_has(t->sql, c->ino) && tree_get(t, c->ino, &inode))
+    r->offset = lock_leases_begin(t, c->session);
+    if (!shm_names_has(t->sql, c->ino) && tree_get(t, c->ino, &inode))
         r->attr = inode.attr;
+}
+
+int locks_lock(struct txn *t, const struct command *c, struct store_result *r)
+{
+    int status = locks_take(t, c, r);
+    if (status == 0)
+        describe(t, c, r);
+    else if (status == -EAGAIN && (c->mode & COMMAND_LOCK_WAITS))
+        r->offset = lock_leases_begin(t, c->session); /* a wait ends with the lease, too */
+    lock_queue_advance(t, r->unlocked, r);
     return status;
 }
 
@@ -238,5 +190,55 @@ int locks_unlock(struct txn *t, const struct command *c, struct store_result *r)
         return -ENOLCK;
     else if (release(t, &range))
         note_unlocked(t, c->ino, r);
+    lock_queue_advance(t, r->unlocked, r);
+    return 0;
+}
+
+/* ---- AWAIT_LOCK and CANCEL_WAIT ---- */
+
+static bool is_ticket(uint64_t ticket)
+{
+    return ticket > 0 && ticket <= INT64_MAX;
+}
+
+int locks_await(struct txn *t, const struct command *c, struct store_result *r)
+{
+    struct lock_waiter w;
+    struct lock_row wanted = row_of(c);
+    if (!is_range(c) || !is_ticket(c->ticket) || !(c->mode & COMMAND_LOCK_WAITS))
+        return -EINVAL;
+    bool was_queued = lock_queue_take(t, c->session, c->ticket, &w);
+    bool had_turn = was_queued && !w.waiting;
+    uint64_t place = was_queued ? w.place : lock_queue_new_place(t, &wanted);
+    int status = -EAGAIN;
+    if (shm_names_refuses(t->sql, &wanted)) {
+        end_wait(t, wanted);
+    } else {
+        bool first = had_turn || (c->mode & COMMAND_LOCK_OVERTAKES);
+        status = take(t, c, first ? LOCK_QUEUE_FRONT : place, r);
+        status = status == -EAGAIN ? LOCKS_QUEUED : status;
+    }
+    if (status == 0)
+        describe(t, c, r);
+    if (status == LOCKS_QUEUED) {
+        lock_leases_begin(t, c->session);
+        w = (struct lock_waiter){wanted, .waiting = 1, .place = place, .ticket = c->ticket};
+        lock_queue_add(t, &w);
+        r->offset = place;
+    }
+    /* A waiter that has become a holder excludes the same others as before. */
+    if (r->unlocked || (was_queued && status != 0))
+        lock_queue_advance(t, r->unlocked ? r->unlocked : c->ino, r);
+    return status;
+}
+
+int locks_cancel_wait(struct txn *t, const struct command *c, struct store_result *r)
+{
+    struct lock_waiter w;
+    if (!lock_queue_take(t, c->session, c->ticket, &w))
+        return 0;
+    if (w.wanted.kind == LOCK_RANGE)
+        end_wait(t, w.wanted);
+    lock_queue_advance(t, w.wanted.ino, r);
     return 0;
 }

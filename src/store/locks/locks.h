@@ -7,14 +7,18 @@
  * and the owner that its kernel names. Those of flock(2) are about a whole file and know nothing of
  * fcntl(2)'s.
  *
- *     LOCK       takes the range, or gives -EAGAIN. With COMMAND_LOCK_WAITS the owner then waits:
- *                its node asks again whenever the file has fewer locks (store_result.unlocked)
- *     UNLOCK     gives it up
- *     END_LEASE  takes all locks away from a session that has been silent, or trusts itself no more
- *                (lock_leases.h)
+ *     LOCK         takes the range, or gives -EAGAIN
+ *     AWAIT_LOCK   takes it, or gives LOCKS_QUEUED and a place in the queue (lock_queue.h)
+ *     CANCEL_WAIT  leaves the queue
+ *     UNLOCK       releases the range
+ *     END_LEASE    ends all locks and waits of a session that has been silent, or that doubts its
+ *                  own lease (lock_leases.h)
  *
- * Only waits for ranges are rows, too: -EDEADLK if the wait would be for the waiting owner itself,
- * through whatever others wait for. flock(2) promises no such answer.
+ * Below feature level 2 there is no queue. A waiter sends LOCK with COMMAND_LOCK_WAITS, and repeats
+ * it whenever the file has fewer locks (store_result.unlocked).
+ *
+ * A wait for a range gives -EDEADLK if the owner would wait for itself (conflicts.h). flock(2)
+ * promises no such answer.
  *
  * A file and an owner have a limited number of locks (lock_table.h): -ENOLCK, also to an UNLOCK
  * that would leave two ranges of one.
@@ -28,6 +32,8 @@
 /* The rules: see apply.h. */
 int locks_lock(struct txn *t, const struct command *c, struct store_result *r);
 int locks_unlock(struct txn *t, const struct command *c, struct store_result *r);
+int locks_await(struct txn *t, const struct command *c, struct store_result *r);
+int locks_cancel_wait(struct txn *t, const struct command *c, struct store_result *r);
 
 /* LOCK without a lease, as for a table that only one node has (local_locks.h). */
 int locks_take(struct txn *t, const struct command *c, struct store_result *r);

@@ -3,6 +3,8 @@
 
 #include <string.h>
 
+#include "base/level.h"
+
 static const char ending[] = "-shm";
 enum { ENDING_BYTES = sizeof(ending) - 1 };
 
@@ -10,6 +12,12 @@ static bool is_shm_name(struct name name)
 {
     return name.bytes > ENDING_BYTES &&
            memcmp(name.text + name.bytes - ENDING_BYTES, ending, ENDING_BYTES) == 0;
+}
+
+static bool is_lmdb_name(struct name name)
+{
+    return (name.bytes == 8 && memcmp(name.text, "lock.mdb", 8) == 0) ||
+           (name.bytes > 5 && memcmp(name.text + name.bytes - 5, "-lock", 5) == 0);
 }
 
 /* A number for the name, below 2^63. */
@@ -44,7 +52,18 @@ static void remove_database(struct txn *t, uint64_t parent, struct name name, ui
         lock_table_remove(t, &row);
 }
 
-void shm_names_note(struct txn *t, uint64_t parent, struct name name, uint64_t ino, bool added)
+static void note_lmdb(struct txn *t, uint64_t parent, struct name name, uint64_t ino, bool added)
+{
+    if (t->level < LEVEL_LOCK_QUEUES || !is_lmdb_name(name))
+        return;
+    struct lock_row row = {.ino = ino, .kind = LOCK_LMDB_NAME, .first = name_hash(parent, name)};
+    if (added)
+        lock_table_add(t, &row);
+    else
+        lock_table_remove(t, &row);
+}
+
+static void note_sqlite(struct txn *t, uint64_t parent, struct name name, uint64_t ino, bool added)
 {
     if (t->level < 1 || !is_shm_name(name))
         return;
@@ -58,24 +77,62 @@ void shm_names_note(struct txn *t, uint64_t parent, struct name name, uint64_t i
     }
 }
 
-void shm_names_note_all(struct txn *t)
+void shm_names_note(struct txn *t, uint64_t parent, struct name name, uint64_t ino, bool added)
 {
+    note_sqlite(t, parent, name, ino, added);
+    note_lmdb(t, parent, name, ino, added);
+}
+
+void shm_names_note_all(struct txn *t, uint32_t before)
+{
+    if (before >= LEVEL_LOCK_QUEUES)
+        return;
     sqlite3_stmt *s = sql_get(t->sql, SQL_DENTRY_SHM);
     while (sql_step(t->sql, s)) {
         struct name name = {.text = sqlite3_column_blob(s, 1),
                             .bytes = (uint8_t)sqlite3_column_bytes(s, 1)};
-        shm_names_note(t, sql_u64(s, 0), name, sql_u64(s, 2), true);
+        if (before == 0)
+            note_sqlite(t, sql_u64(s, 0), name, sql_u64(s, 2), true);
+        note_lmdb(t, sql_u64(s, 0), name, sql_u64(s, 2), true);
     }
     sql_done(s);
 }
 
-bool shm_names_has(struct sql *sql, uint64_t ino)
+static bool has_name(struct sql *sql, uint64_t ino, enum lock_kind kind)
 {
     struct lock_row row;
-    sqlite3_stmt *s = lock_table_list(sql, ino, LOCK_SHM_NAME, 0, INT64_MAX);
+    sqlite3_stmt *s = lock_table_list(sql, ino, kind, 0, INT64_MAX);
     bool any = lock_table_next(sql, s, &row);
     sql_done(s);
     return any;
+}
+
+bool shm_names_has(struct sql *sql, uint64_t ino)
+{
+    return has_name(sql, ino, LOCK_SHM_NAME);
+}
+
+static bool is_lmdb_lock(struct sql *sql, const struct lock_row *wanted)
+{
+    return wanted->last == 0 && has_name(sql, wanted->ino, LOCK_LMDB_NAME);
+}
+
+bool shm_names_guards(struct sql *sql, const struct lock_row *wanted)
+{
+    return shm_names_has(sql, wanted->ino) || is_lmdb_lock(sql, wanted);
+}
+
+bool shm_names_refuses(struct sql *sql, const struct lock_row *wanted)
+{
+    struct lock_row held;
+    bool found = false;
+    if (wanted->exclusive || !is_lmdb_lock(sql, wanted))
+        return false;
+    sqlite3_stmt *s = lock_table_list(sql, wanted->ino, LOCK_RANGE, 0, 0);
+    while (!found && lock_table_next(sql, s, &held))
+        found = held.session != wanted->session;
+    sql_done(s);
+    return found;
 }
 
 bool shm_names_find_user(struct sql *sql, const struct lock_row *wanted, struct lock_row *held)

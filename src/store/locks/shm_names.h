@@ -13,19 +13,31 @@
  * The first rule alone keeps the data whole, but SQLite takes that conflict for the start of
  * another process: it tries again for ten seconds and then fails with SQLITE_PROTOCOL (wal.c,
  * walTryBeginRead() and WAL_RETRY).
+ *
+ * LMDB keeps its mutexes and its newest transaction id in lock.mdb, or DATABASE-lock, and each user
+ * has a shared lock on the first byte alone. From feature level 2 on such locks of two sessions
+ * conflict, too. The second node is refused, and does not wait: only a process that gets the byte
+ * exclusively initializes the file, so after a wait it would trust what a dead node left there.
  */
 #ifndef RAFTFS_STORE_APPLY_SHM_NAMES_H
 #define RAFTFS_STORE_APPLY_SHM_NAMES_H
 
 #include "store/locks/lock_table.h"
 
-/* The inode has this name from now on, or has lost it. At feature level 1. */
+/* The inode has this name from now on, or has lost it. */
 void shm_names_note(struct txn *t, uint64_t parent, struct name name, uint64_t ino, bool added);
 
-/* Notes the names that were there before level 1. */
-void shm_names_note_all(struct txn *t);
+/* The feature level has risen from `before`: notes the names that count from now on. */
+void shm_names_note_all(struct txn *t, uint32_t before);
 
+/* Whether it is a -shm file. */
 bool shm_names_has(struct sql *sql, uint64_t ino);
+
+/* Whether `wanted` conflicts with all overlapping locks of other sessions. */
+bool shm_names_guards(struct sql *sql, const struct lock_row *wanted);
+
+/* Whether `wanted` is LMDB's, and another session uses the database. */
+bool shm_names_refuses(struct sql *sql, const struct lock_row *wanted);
 
 /* A lock on a -shm file that keeps `wanted` from being given on its database. */
 bool shm_names_find_user(struct sql *sql, const struct lock_row *wanted, struct lock_row *held);

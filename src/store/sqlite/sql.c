@@ -26,6 +26,7 @@
     "ORDER BY parent, name "
 
 #define LOCK_COLUMNS "ino, kind, session, owner, first, last, exclusive, pid"
+#define WAIT_COLUMNS LOCK_COLUMNS ", waiting, place, ticket"
 
 static const char *const texts[SQL_STATEMENTS] = {
     [SQL_BEGIN] = "BEGIN",
@@ -66,7 +67,8 @@ static const char *const texts[SQL_STATEMENTS] = {
                         " FROM dentry d INDEXED BY dentry_order JOIN inode i ON i.ino = d.ino "
                         "WHERE d.parent=?1 AND d.cookie>?2 ORDER BY d.cookie",
     [SQL_DENTRY_FROM] = "SELECT ino FROM dentry WHERE parent=?1 AND name>=?2 ORDER BY name LIMIT 1",
-    [SQL_DENTRY_SHM] = "SELECT parent, name, ino FROM dentry WHERE substr(name, -4)=x'2d73686d'",
+    [SQL_DENTRY_SHM] = "SELECT parent, name, ino FROM dentry WHERE substr(name, -4)=x'2d73686d' "
+                       "OR substr(name, -5)=CAST('-lock' AS BLOB) OR name=CAST('lock.mdb' AS BLOB)",
     [SQL_DENTRY_OF] = "SELECT parent, name FROM dentry WHERE ino=?1 ORDER BY parent, name",
     [SQL_LOOKUP] =
         "SELECT i.ino, " INODE_COLUMNS ", head FROM dentry d JOIN inode i ON i.ino = d.ino "
@@ -112,10 +114,19 @@ static const char *const texts[SQL_STATEMENTS] = {
                           "AND u.kind=0 AND u.session<>?2 WHERE d.ino=?1 AND d.kind=4 LIMIT 1",
     [SQL_LOCK_HOLDERS] = "SELECT node, session, number FROM lease l WHERE EXISTS"
                          "(SELECT 1 FROM lock WHERE session=l.session AND kind<2) OR EXISTS"
+                         "(SELECT 1 FROM lock_wait WHERE session=l.session) OR EXISTS"
                          "(SELECT 1 FROM expiry WHERE session=l.session AND lease=l.number)",
     [SQL_LOCK_PUT] = "INSERT INTO lock(" LOCK_COLUMNS ") VALUES(?1,?2,?3,?4,?5,?6,?7,?8)",
     [SQL_LOCK_DELETE] = "DELETE FROM lock WHERE ino=?1 AND kind=?2 AND session=?3 AND owner=?4 "
                         "AND first=?5",
+    [SQL_LOCK_WAIT_LIST] = "SELECT " WAIT_COLUMNS " FROM lock_wait WHERE ino=?1 AND kind=?2 "
+                           "ORDER BY waiting, place",
+    [SQL_LOCK_WAIT_GET] = "SELECT " WAIT_COLUMNS " FROM lock_wait WHERE session=?1 "
+                          "AND ticket BETWEEN ?2 AND ?3 LIMIT 1",
+    [SQL_LOCK_WAIT_NEXT_INO] = "SELECT ino FROM lock_wait WHERE ino>?1 ORDER BY ino LIMIT 1",
+    [SQL_LOCK_WAIT_PUT] = "INSERT INTO lock_wait(" WAIT_COLUMNS ") "
+                          "VALUES(?1,?2,?3,?4,?5,?6,?7,?8,?9,?10,?11)",
+    [SQL_LOCK_WAIT_DELETE] = "DELETE FROM lock_wait WHERE session=?1 AND ticket=?2",
     [SQL_LEASE_GET] = "SELECT node, number FROM lease WHERE session=?1",
     [SQL_LEASE_PUT] = "REPLACE INTO lease(session, node, number) VALUES(?1,?2,?3)",
     [SQL_LEASE_DELETE] = "DELETE FROM lease WHERE session=?1",

@@ -30,7 +30,16 @@
     "CREATE TABLE IF NOT EXISTS names(ino INTEGER NOT NULL, parent INTEGER NOT NULL,"      \
     " name BLOB NOT NULL, PRIMARY KEY(ino, parent, name)) WITHOUT ROWID;"
 
+#define LOCK_WAIT_TABLE                                                                 \
+    "CREATE TABLE IF NOT EXISTS lock_wait(ino INTEGER NOT NULL, kind INTEGER NOT NULL," \
+    " session INTEGER NOT NULL, owner INTEGER NOT NULL, first INTEGER NOT NULL,"        \
+    " last INTEGER NOT NULL, exclusive INTEGER NOT NULL, pid INTEGER NOT NULL,"         \
+    " waiting INTEGER NOT NULL, place INTEGER NOT NULL, ticket INTEGER NOT NULL,"       \
+    " PRIMARY KEY(ino, kind, waiting, place)) WITHOUT ROWID;"                           \
+    "CREATE UNIQUE INDEX IF NOT EXISTS lock_wait_ticket ON lock_wait(session, ticket);"
+
 #define LEVEL_2_TABLES                                                                 \
+    LOCK_WAIT_TABLE                                                                    \
     "CREATE TABLE IF NOT EXISTS rewrite(ino INTEGER NOT NULL, place INTEGER NOT NULL," \
     " session INTEGER NOT NULL, number INTEGER NOT NULL, since INTEGER NOT NULL,"      \
     " PRIMARY KEY(ino, place)) WITHOUT ROWID;"
@@ -121,6 +130,7 @@ static const char copying[] =
     "INSERT INTO dentry SELECT * FROM store.dentry;"
     "INSERT INTO xattr SELECT * FROM store.xattr;"
     "INSERT INTO lock SELECT * FROM store.lock;"
+    "INSERT INTO lock_wait SELECT * FROM store.lock_wait;"
     "INSERT INTO lease SELECT * FROM store.lease;"
     "INSERT INTO expiry SELECT * FROM store.expiry;"
     "INSERT INTO rewrite SELECT * FROM store.rewrite;"

@@ -13,6 +13,7 @@
  *     garbage   which rows of `body` are nothing any more, and are still to be freed (garbage.h)
  *     xattr     extended attributes (xattrs.h), of the inodes that have bit 16 of `mode`
  *     lock      who holds or awaits which bytes of which file (apply/lock_table.h)
+ *     lock_wait the queue of waiters for each file (locks/lock_queue.h)
  *     lease     under which number a session holds its locks
  *     expiry    files that go by themselves (apply/expiry.h)
  *     rewrite   claims on files that are being rewritten (apply/rewrites.h); the mark is bit 17

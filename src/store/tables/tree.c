@@ -106,8 +106,7 @@ void tree_raise_level(struct txn *t, uint32_t level)
     s = sql_get(t->sql, SQL_LEVEL_PUT_FORMAT);
     sql_bind_u64(t->sql, s, 1, SCHEMA_LEVEL_FORMAT);
     sql_run(t->sql, s);
-    if (before == 0)
-        shm_names_note_all(t);
+    shm_names_note_all(t, before);
 }
 
 /* ---- Inodes ---- */

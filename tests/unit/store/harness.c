@@ -256,6 +256,8 @@ static const struct table tables[] = {
     {"SELECT ino,n,data FROM chunk", TREE_ROW_CHUNK, 2, 2},
     {"SELECT ino,hash,name FROM xattr", TREE_ROW_XATTR, 2, 2},
     {"SELECT ino,kind,session,owner,first,last,exclusive,pid FROM lock", TREE_ROW_LOCK, 8, -1},
+    {"SELECT ino,kind,session,owner,first,last,exclusive,pid,waiting,place,ticket FROM lock_wait",
+     TREE_ROW_LOCK_WAIT, 11, -1},
     {"SELECT session,node,number FROM lease", TREE_ROW_LEASE, 3, -1},
     {"SELECT ino,ttl,changed,session,lease FROM expiry", TREE_ROW_EXPIRY, 5, -1},
     {"SELECT ino,place,session,number,since FROM rewrite", TREE_ROW_REWRITE, 5, -1},

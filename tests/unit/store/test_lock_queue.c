@@ -1,0 +1,345 @@
+/* SPDX-License-Identifier: MIT */
+/* The queue of lock waiters: order, turns, cancelling, dead nodes, and a seeded model. */
+#include "harness.h"
+
+#include <stdlib.h>
+
+enum { OWNERS = 6, FILE_INO = 4711, BYTES = 4, STEPS = 6000 };
+enum { SHARED = 0, EXCLUSIVE = COMMAND_LOCK_EXCLUSIVE, WHOLE = COMMAND_LOCK_WHOLE };
+
+/* Even owners are of session 1, odd ones of another. An owner's ticket is its number plus one. */
+static uint64_t other_session, other_seq;
+
+static struct {
+    struct command lock;
+    uint64_t place; /* 0: it does not wait */
+} owners[OWNERS];
+
+static int setup(void **state)
+{
+    if (harness_setup(state) || apply_config("members", 2))
+        return -1;
+    apply_as_is(
+        &(struct command){.op = COMMAND_SESSION, .incarnation = INCARNATION + 1, .boot = 1});
+    other_session = result.session;
+    other_seq = 1;
+    memset(owners, 0, sizeof(owners));
+    return 0;
+}
+
+static int run(int owner, struct command c)
+{
+    if (owner % 2 == 0)
+        return apply(c);
+    c.session = other_session;
+    c.seq = c.lowest_awaited = other_seq++;
+    return apply_as_is(&c);
+}
+
+static struct command whole_file(enum command_op op, int owner, uint32_t mode)
+{
+    return (struct command){
+        .op = op, .ino = FILE_INO, .owner = (uint64_t)owner, .size = INT64_MAX, .mode = mode};
+}
+
+static int ask_again(int owner)
+{
+    int status = run(owner, owners[owner].lock);
+    owners[owner].place = status == LOCKS_QUEUED ? result.offset : 0;
+    return status;
+}
+
+static int await_range(int owner, uint64_t ino, uint32_t mode, uint64_t first, uint64_t last)
+{
+    struct command *c = &owners[owner].lock;
+    *c = whole_file(COMMAND_AWAIT_LOCK, owner, mode | COMMAND_LOCK_WAITS);
+    c->ino = ino;
+    c->offset = first;
+    c->size = last;
+    c->ticket = (uint64_t)owner + 1;
+    return ask_again(owner);
+}
+
+static int await(int owner, uint32_t mode)
+{
+    return await_range(owner, FILE_INO, mode, 0, INT64_MAX);
+}
+
+static int try_lock(int owner, uint32_t mode)
+{
+    return run(owner, whole_file(COMMAND_LOCK, owner, mode));
+}
+
+static void unlock(int owner, uint32_t mode)
+{
+    assert_int_equal(run(owner, whole_file(COMMAND_UNLOCK, owner, mode)), 0);
+}
+
+static void cancel(int owner)
+{
+    struct command c = {.op = COMMAND_CANCEL_WAIT, .ticket = (uint64_t)owner + 1};
+    assert_int_equal(run(owner, c), 0);
+    owners[owner].place = 0;
+}
+
+/* A bit for each waiter that the last command has called. */
+static unsigned called(void)
+{
+    unsigned bits = 0;
+    for (int i = 0; result.turns.ino && i < OWNERS; i++)
+        if (owners[i].place >= result.turns.first && owners[i].place <= result.turns.last)
+            bits |= 1u << i;
+    return bits;
+}
+
+static void check_order(uint32_t kind)
+{
+    assert_int_equal(await(0, kind | EXCLUSIVE), 0);
+    assert_int_equal(await(1, kind | SHARED), LOCKS_QUEUED);
+    assert_int_equal(await(2, kind | SHARED), LOCKS_QUEUED);
+    assert_int_equal(await(3, kind | EXCLUSIVE), LOCKS_QUEUED);
+    assert_int_equal(await(4, kind | SHARED), LOCKS_QUEUED);
+    unlock(0, kind);
+    assert_int_equal(called(), 1 << 1 | 1 << 2);
+    assert_int_equal(try_lock(0, kind | EXCLUSIVE), -EAGAIN); /* the turns reserve it */
+    assert_int_equal(await(0, kind | EXCLUSIVE), LOCKS_QUEUED);
+    assert_int_equal(ask_again(4), LOCKS_QUEUED);
+    assert_int_equal(ask_again(2), 0);
+    unlock(2, kind);
+    assert_int_equal(called(), 0);
+    assert_int_equal(ask_again(1), 0);
+    check_fingerprint();
+    harness_reopen();
+    for (int i = 0; i < 3; i++) {
+        const int holder[] = {1, 3, 4}, next[] = {3, 4, 0};
+        unlock(holder[i], kind);
+        assert_int_equal(called(), 1u << next[i]);
+        assert_int_equal(ask_again(next[i]), 0);
+    }
+    unlock(0, kind);
+    check_fingerprint();
+}
+
+static void test_waiters_are_served_in_order(void **state)
+{
+    (void)state;
+    check_order(WHOLE);
+    check_order(0);
+}
+
+static void test_a_cancelled_turn_passes_on(void **state)
+{
+    (void)state;
+    assert_int_equal(await(0, WHOLE | EXCLUSIVE), 0);
+    assert_int_equal(await(1, WHOLE | EXCLUSIVE), LOCKS_QUEUED);
+    assert_int_equal(await(2, WHOLE | EXCLUSIVE), LOCKS_QUEUED);
+    unlock(0, WHOLE);
+    cancel(1);
+    assert_int_equal(called(), 1 << 2);
+    cancel(1); /* a late copy */
+    assert_int_equal(ask_again(2), 0);
+    check_fingerprint();
+}
+
+static void test_a_holder_does_not_queue_behind_those_who_wait_for_it(void **state)
+{
+    (void)state;
+    for (uint32_t kind = 0; kind <= WHOLE; kind += WHOLE) {
+        assert_int_equal(await(0, kind | SHARED), 0);
+        assert_int_equal(await(1, kind | EXCLUSIVE), LOCKS_QUEUED);
+        assert_int_equal(await(0, kind | SHARED), 0);
+        assert_int_equal(await(0, kind | EXCLUSIVE), 0);
+        assert_int_equal(await(0, kind | SHARED), 0);
+        assert_int_equal(called(), 0);
+        cancel(1);
+    }
+}
+
+static void test_overtaking_passes_waiters_but_no_turn(void **state)
+{
+    (void)state;
+    assert_int_equal(await(0, WHOLE | SHARED), 0);
+    assert_int_equal(await(1, WHOLE | EXCLUSIVE), LOCKS_QUEUED);
+    assert_int_equal(await(2, WHOLE | SHARED), LOCKS_QUEUED);
+    assert_int_equal(await(2, WHOLE | SHARED | COMMAND_LOCK_OVERTAKES), 0);
+    unlock(0, WHOLE);
+    unlock(2, WHOLE);
+    assert_int_equal(called(), 1 << 1);
+    assert_int_equal(await(2, WHOLE | SHARED | COMMAND_LOCK_OVERTAKES), LOCKS_QUEUED);
+}
+
+static void test_deadlocks_are_found_unless_unchecked(void **state)
+{
+    (void)state;
+    assert_int_equal(await_range(0, FILE_INO, EXCLUSIVE, 0, 0), 0);
+    assert_int_equal(await_range(1, FILE_INO, EXCLUSIVE, 1, 1), 0);
+    assert_int_equal(await_range(0, FILE_INO, EXCLUSIVE, 1, 1), LOCKS_QUEUED);
+    assert_int_equal(await_range(1, FILE_INO, EXCLUSIVE, 0, 0), -EDEADLK);
+    assert_int_equal(await_range(1, FILE_INO, EXCLUSIVE | COMMAND_LOCK_UNCHECKED, 0, 0),
+                     LOCKS_QUEUED);
+    cancel(1);
+    cancel(0);
+    assert_int_equal(await_range(1, FILE_INO, EXCLUSIVE, 0, 0), LOCKS_QUEUED);
+    check_fingerprint();
+}
+
+/* Owner 1, of the other session, has the turn; owner 2 is next. */
+static void give_turn_to_other_session(void)
+{
+    assert_int_equal(await(0, WHOLE | EXCLUSIVE), 0);
+    assert_int_equal(await(1, WHOLE | EXCLUSIVE), LOCKS_QUEUED);
+    assert_int_equal(await(2, WHOLE | EXCLUSIVE), LOCKS_QUEUED);
+    unlock(0, WHOLE);
+}
+
+static void test_a_turn_ends_with_the_lease(void **state)
+{
+    (void)state;
+    struct store_holder holders[4];
+    uint32_t count;
+    give_turn_to_other_session();
+    assert_int_equal(store_save(store), 0);
+    assert_int_equal(store_lock_holders(store, holders, 4, &count), 0);
+    assert_int_equal(count, 2); /* though nothing is held */
+    struct command end = {.op = COMMAND_END_LEASE, .owner = other_session, .ended = 1};
+    assert_int_equal(apply(end), 0);
+    assert_int_equal(result.ended_session, other_session);
+    assert_int_equal(called(), 1 << 2);
+    check_fingerprint();
+}
+
+static void test_a_turn_ends_with_the_session(void **state)
+{
+    (void)state;
+    give_turn_to_other_session();
+    apply_as_is(
+        &(struct command){.op = COMMAND_SESSION, .incarnation = INCARNATION + 1, .boot = 2});
+    assert_int_equal(called(), 1 << 2);
+    check_fingerprint();
+}
+
+/* ---- LMDB ---- */
+
+static void check_one_node_at_a_time(const char *name)
+{
+    uint64_t ino = ino_of(STORE_ROOT_INO, name);
+    assert_int_equal(await_range(0, ino, SHARED, 0, 0), 0);
+    assert_int_equal(await_range(2, ino, SHARED, 0, 0), 0);
+    assert_int_equal(await_range(1, ino, SHARED, 0, 0), -EAGAIN);
+    assert_int_equal(await_range(1, ino, SHARED, 0, INT64_MAX), 0); /* not LMDB's */
+    assert_int_equal(await_range(0, ino, WHOLE | SHARED, 0, INT64_MAX), 0);
+    assert_int_equal(await_range(1, ino, WHOLE | SHARED, 0, INT64_MAX), 0);
+}
+
+static void test_lmdb_is_one_nodes_at_a_time(void **state)
+{
+    (void)state;
+    assert_int_equal(apply_config("members", 1), 0);
+    assert_int_equal(do_put(STORE_ROOT_INO, "lock.mdb", ""), 0);
+    assert_int_equal(do_put(STORE_ROOT_INO, "old-lock", ""), 0);
+    assert_int_equal(do_put(STORE_ROOT_INO, "old-shm", ""), 0);
+    assert_int_equal(apply_config("members", 2), 0);
+    assert_int_equal(do_put(STORE_ROOT_INO, "new-lock", ""), 0);
+    apply_as_is(
+        &(struct command){.op = COMMAND_SESSION, .incarnation = INCARNATION + 1, .boot = 1});
+    other_session = result.session;
+    check_one_node_at_a_time("lock.mdb");
+    check_one_node_at_a_time("old-lock");
+    check_one_node_at_a_time("new-lock");
+    assert_int_equal(do_rename(STORE_ROOT_INO, "old-lock", STORE_ROOT_INO, "x", 0, root_user), 0);
+    assert_int_equal(await_range(1, ino_of(STORE_ROOT_INO, "x"), SHARED, 0, 0), 0);
+    check_fingerprint();
+}
+
+/* ---- A model: each owner wants one range at a time, and asks again only when it is called ---- */
+
+static bool overlap(int a, int b)
+{
+    const struct command *x = &owners[a].lock, *y = &owners[b].lock;
+    return x->offset <= y->size && y->offset <= x->size && ((x->mode | y->mode) & EXCLUSIVE);
+}
+
+struct model {
+    unsigned holding;
+    unsigned called;
+};
+
+static void check_grant(const struct model *model, int owner, uint64_t place)
+{
+    for (int i = 0; i < OWNERS; i++) {
+        bool is_ahead = owners[i].place && (place == 0 || owners[i].place < place);
+        if (i != owner && (is_ahead || model->holding >> i & 1))
+            assert_false(overlap(owner, i));
+    }
+}
+
+static void check_nobody_is_forgotten(const struct model *model)
+{
+    for (int w = 0; w < OWNERS; w++) {
+        bool excused = !owners[w].place || model->called >> w & 1;
+        for (int i = 0; !excused && i < OWNERS; i++)
+            excused =
+                i != w && overlap(w, i) &&
+                (model->holding >> i & 1 || (owners[i].place && owners[i].place < owners[w].place));
+        assert_true(excused);
+    }
+}
+
+static void step(struct model *model, unsigned *seed)
+{
+    int owner = rand_r(seed) % OWNERS, status = -EAGAIN;
+    unsigned bit = 1u << owner;
+    uint64_t place = owners[owner].place;
+    if (model->holding & bit) {
+        unlock(owner, 0);
+        model->holding &= ~bit;
+    } else if (place && rand_r(seed) % 8 == 0) {
+        cancel(owner);
+    } else if (place && !(model->called & bit)) {
+        return;
+    } else if (place) {
+        status = ask_again(owner);
+    } else {
+        uint64_t first = (uint64_t)rand_r(seed) % BYTES, more = (uint64_t)rand_r(seed) % BYTES;
+        bool all = rand_r(seed) % 5 == 0;
+        status = await_range(owner, FILE_INO, rand_r(seed) % 2 ? EXCLUSIVE : SHARED,
+                             all ? 0 : first, all ? INT64_MAX : first + more / 2);
+    }
+    if (status == 0) {
+        check_grant(model, owner, place);
+        model->holding |= bit;
+    }
+    model->called = (model->called & ~bit) | called();
+}
+
+static void test_no_waiter_is_passed_over_or_forgotten(void **state)
+{
+    (void)state;
+    unsigned seed = 26;
+    struct model model = {0};
+    for (int i = 0; i < STEPS; i++) {
+        step(&model, &seed);
+        check_nobody_is_forgotten(&model);
+        if (i % 1000 == 0)
+            check_fingerprint();
+    }
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, harness_teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_waiters_are_served_in_order),
+        TEST(test_a_cancelled_turn_passes_on),
+        TEST(test_a_holder_does_not_queue_behind_those_who_wait_for_it),
+        TEST(test_overtaking_passes_waiters_but_no_turn),
+        TEST(test_deadlocks_are_found_unless_unchecked),
+        TEST(test_a_turn_ends_with_the_lease),
+        TEST(test_a_turn_ends_with_the_session),
+        cmocka_unit_test_setup_teardown(test_lmdb_is_one_nodes_at_a_time, harness_setup,
+                                        harness_teardown),
+        TEST(test_no_waiter_is_passed_over_or_forgotten),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
