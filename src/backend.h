@@ -44,6 +44,7 @@ struct backend_barrier {
     struct backend_link link;
     uint64_t asked_us;
     uint64_t index;
+    bool need_quorum; /* also with consistency=local */
     bool need_session;
     bool need_mended;
     void (*done)(struct backend_barrier *barrier, int status);

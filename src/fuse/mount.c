@@ -17,6 +17,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/sysmacros.h>
 #include <sys/uio.h>
 #include <unistd.h>
 
@@ -35,6 +36,7 @@
 enum {
     OPTIONS_BYTES = 4096,
     INIT_WAIT_S = 10,
+    CHECKED_US = 10 * 1000 * 1000,
     /* RELEASE is a background request: it must not queue behind readahead. */
     MAX_BACKGROUND = 64,
     LINE_BYTES = 256,
@@ -307,6 +309,8 @@ static struct mount *new_mount(const struct mount_options *options)
     sem_init(&m->begun, 0, 0);
     sem_init(&m->ended, 0, 0);
     pins_init(&m->pins);
+    list_init(&m->locks.waiting);
+    fence_init(&m->fence);
     notify_init(m, options->cache_names);
     event_file_init(m);
     relay_init(m);
@@ -398,6 +402,9 @@ int mount_open(const struct mount_options *options, struct mount **out, char why
     if (!m->session || fuse_session_mount(m->session, m->mountpoint) != 0)
         return fail_open(m, options->fuse_options, why);
     keep_what_is_said(false);
+    unsigned major, minor;
+    if (mountpoint_device(m->mountpoint, &major, &minor) == 0)
+        m->device = makedev(major, minor);
     int status = fuse_session_custom_io(m->session, &custom_io, fuse_session_fd(m->session));
     if (!begin(m))
         status = -EPROTO;
@@ -442,15 +449,28 @@ static void leave(struct mount *m)
     sem_post(&m->ended);
 }
 
-static void end_serving(struct inbox_item *item)
+static void stop_serving(struct timer *notice)
 {
-    struct mount *m = map_entry(item, struct mount, end);
+    struct mount *m = map_entry(notice, struct mount, notice);
     channel_close(m);
     held_locks_leave(m);
     event_file_leave(m);
     m->leaving = true;
     m->on_drained = leave;
     leave(m);
+}
+
+/* A holder that checks its lock, as raftfsctl does, gets a second to stop before another has it. */
+static void end_serving(struct inbox_item *item)
+{
+    struct mount *m = map_entry(item, struct mount, end);
+    m->locks.stopping = true;
+    m->notice.expired = stop_serving;
+    if (m->locks.holders && m->locks.checked_us &&
+        clock_mono_us() < m->locks.checked_us + CHECKED_US)
+        timer_start(&m->timers, &m->notice, TIMER_1_S);
+    else
+        stop_serving(&m->notice);
 }
 
 /* Each request that runs ends within the backend's timeout. */

@@ -76,11 +76,13 @@ void mount_changes_visible(struct mount *mount, const struct store_change *items
 void mount_tree_replaced(struct mount *mount);
 void mount_snapshot_installed(struct mount *mount);
 
-/* The inode, or with STORE_ANY_INO any, has fewer locks now. The loop. */
-void mount_unlocked(struct mount *mount, uint64_t ino);
+/* A command was applied, which may have released locks or ended a lock lease. The loop. */
+void mount_locks_changed(struct mount *mount, const struct store_result *result);
 
-/* The lease of this node's locks has ended; or it may have, and is to end now. The loop. */
-void mount_lease_ended(struct mount *mount, uint64_t lease);
+/* A snapshot was installed. The loop. */
+void mount_locks_unknown(struct mount *mount);
+
+/* The lease of this node's locks may have ended, and is to end now. The loop. */
 void mount_doubt_lease(struct mount *mount);
 
 /* What is stuck at now_us (fuse/request/watchdog.h); all 0 if nothing is. The loop. */

@@ -23,6 +23,7 @@
 #include "fuse/file/ending.h"
 #include "fuse/file/pins.h"
 #include "fuse/inotify/relay.h"
+#include "fuse/lock/fence.h"
 #include "fuse/lock/held_locks.h"
 #include "fuse/mount.h"
 #include "fuse/request/tally.h"
@@ -51,6 +52,7 @@ struct mount {
     struct history *history;
     bool special_hidden;
     bool maps_direct; /* the kernel maps files MAP_SHARED that are read by direct I/O (Linux 6.6) */
+    dev_t device;     /* 0: unknown */
     uint32_t owner_uid; /* of the special files */
     uint32_t owner_gid;
     int64_t mounted_ns;
@@ -73,6 +75,8 @@ struct mount {
     uint64_t claim_counter;        /* the number of the last claim */
     struct endings endings;
     struct held_locks locks;
+    struct fence fence;
+    uint32_t paged_inodes; /* of which the kernel may have pages, but for shared memory */
     struct request_activity activity[MOUNT_ACTIVITY_SLOTS]; /* by thread id */
 
     /* revocation.h: by thread, the nodeid that */
@@ -101,6 +105,7 @@ struct mount {
     sem_t begun;
     struct inbox_item end; /* and from the one that closes */
     sem_t ended;
+    struct timer notice; /* to lock holders, before that */
     void (*on_unmounted)(void *ctx);
     void *ctx;
 };

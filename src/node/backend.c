@@ -120,6 +120,7 @@ static size_t backend_status_text(void *ctx, char *out, size_t out_bytes)
                                    .replica = n->store,
                                    .snapshot_index = snapshots_newest(n->snapshots).index,
                                    .uptime_ms = (clock_mono_us() - n->started_us) / 1000,
+                                   .lock_lease_ms = n->options->lock_lease_ms,
                                    .health = health,
                                    .access = access};
     size_t used = status_format(&source, out, out_bytes);

@@ -175,24 +175,14 @@ static void on_changed(void *ctx)
 
 /* ---- What the applier says, also once the driver is closed ---- */
 
-static void tell_of_locks(struct node *n, const struct store_result *result)
-{
-    struct mount *mount = n->mount;
-    if (!mount)
-        return;
-    if (result->ended_session && result->ended_session == changes_session(n->changes))
-        mount_lease_ended(mount, result->ended_lease);
-    if (result->unlocked)
-        mount_unlocked(mount, result->unlocked);
-}
-
 static void on_result(void *ctx, const struct store_result *result)
 {
     struct node *n = ctx;
     if (result->incarnation && result->status == 0)
         node_hear_start(n, result->incarnation, result->boot);
     bool opened = changes_applied(n->changes, result);
-    tell_of_locks(n, result);
+    if (n->mount)
+        mount_locks_changed(n->mount, result);
     event_lines_command(n, result->events);
     if (opened)
         barriers_session_open(n->barriers);

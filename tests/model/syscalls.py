@@ -108,11 +108,12 @@ class Mapping:
             raise OSError(errno.EFAULT, "the mapping is not readable to its end")
         return os.pread(self.scratch, size, 0)
 
-    def store(self, offset: int, data: bytes) -> None:
+    def store(self, offset: int, data: bytes, sync: bool = True) -> None:
         os.pwrite(self.scratch, data, 0)
         if os.preadv(self.scratch, [self._view(offset, len(data))], 0) != len(data):
             raise OSError(errno.EFAULT, "the mapping is not writable to its end")
-        _checked(_libc.msync(self.address, self.size, _MS_SYNC))
+        if sync:
+            _checked(_libc.msync(self.address, self.size, _MS_SYNC))
 
     def close(self) -> None:
         _libc.munmap(self.address, self.size)

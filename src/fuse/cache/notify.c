@@ -324,17 +324,32 @@ static void on_pages_dropped(struct inbox_item *item)
     r->then(r);
 }
 
-void notify_drop_pages(struct request *r, request_fn *then)
+/* With nodeid 0 the job only waits for its turn. */
+void notify_drop_pages(struct request *r, uint64_t nodeid, request_fn *then)
 {
     struct notifier *n = &r->mount->notifier;
     r->then = then;
     pthread_mutex_lock(&n->lock);
-    bool closing = n->closing;
-    if (!closing)
-        add_job(n, &n->awaited, r->nodeid, "")->request = r;
+    bool waits = !n->closing && (nodeid || n->busy || has_work(n));
+    if (waits)
+        add_job(n, &n->awaited, nodeid, "")->request = r;
     pthread_mutex_unlock(&n->lock);
-    if (closing)
+    if (!waits)
         then(r);
+}
+
+void notify_drain(struct request *r, request_fn *then)
+{
+    notify_drop_pages(r, 0, then);
+}
+
+void notify_drop_pages_later(struct mount *m, uint64_t nodeid)
+{
+    struct notifier *n = &m->notifier;
+    pthread_mutex_lock(&n->lock);
+    if (!n->closing)
+        add_job(n, &n->dropped, nodeid, "");
+    pthread_mutex_unlock(&n->lock);
 }
 
 /* ---- The notifier (without a lock) ---- */
@@ -362,7 +377,7 @@ static bool run_job(struct mount *m, struct notify_jobs *jobs)
     pthread_mutex_unlock(&n->lock);
     struct invalidation item = of_name(job->nodeid, job->name);
     item.pages = true;
-    if (!n->closing)
+    if (!n->closing && job->nodeid)
         notify(m, &item);
     job->item.deliver = on_pages_dropped;
     if (job->request)
@@ -408,6 +423,7 @@ static void work_off(struct mount *m)
     n->queue = NULL;
     n->count = n->capacity = 0;
     n->everything = false;
+    n->busy = true;
     pthread_mutex_unlock(&n->lock);
     for (uint32_t i = 0; i < count && !n->closing; i++)
         notify(m, &items[i]);
@@ -415,6 +431,7 @@ static void work_off(struct mount *m)
     if (everything)
         notify_open(m);
     pthread_mutex_lock(&n->lock);
+    n->busy = false;
     if (n->revocations.told < revoked)
         n->revocations.told_us = clock_mono_us();
     n->revocations.told = revoked;
@@ -426,14 +443,18 @@ static void *notifier_thread(void *arg)
     struct notifier *n = &m->notifier;
     pthread_mutex_lock(&n->lock);
     for (;;) {
-        /* One of each in turn, so that none starves. */
-        bool worked = run_job(m, &n->awaited);
-        worked = run_job(m, &n->dropped) || worked;
-        if (has_work(n) && !n->closing)
+        /* Some of each in turn, so that none starves; awaited jobs after what was queued before. */
+        struct notify_jobs awaited = STAILQ_HEAD_INITIALIZER(awaited);
+        STAILQ_CONCAT(&awaited, &n->awaited);
+        bool worked = has_work(n) && !n->closing;
+        if (worked)
             work_off(m);
-        else if (!worked && n->closing)
+        while (run_job(m, &awaited))
+            worked = true;
+        worked = run_job(m, &n->dropped) || worked;
+        if (!worked && n->closing)
             break;
-        else if (!worked)
+        if (!worked)
             pthread_cond_wait(&n->added, &n->lock);
     }
     pthread_mutex_unlock(&n->lock);

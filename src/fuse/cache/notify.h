@@ -38,6 +38,7 @@ struct notifier {
     uint32_t count;
     uint32_t capacity;
     bool everything;                /* the tree was replaced, or the queue ran over */
+    bool busy;                      /* with what was queued */
     struct notify_jobs awaited;     /* pages, for which a request waits */
     struct notify_jobs dropped;     /* names of removed files */
     uint64_t doomed[NOTIFY_DOOMED]; /* inodes that leave the tree without being kept, by number */
@@ -81,8 +82,15 @@ bool notify_holds(struct mount *m, uint64_t ino);
 /* Invalidates the names under which the kernel knows a removed file. */
 void notify_drop_names(struct mount *m, uint64_t ino);
 
-/* Invalidates the attributes and pages of r->nodeid; then `then` runs on the loop. */
-void notify_drop_pages(struct request *r, void (*then)(struct request *r));
+/*
+ * Invalidates the attributes and pages of `nodeid`, after all that is queued; then `then` runs on
+ * the loop.
+ */
+void notify_drop_pages(struct request *r, uint64_t nodeid, void (*then)(struct request *r));
+void notify_drop_pages_later(struct mount *m, uint64_t nodeid); /* nobody waits */
+
+/* `then` runs on the loop once all invalidations that are queued now are done. */
+void notify_drain(struct request *r, void (*then)(struct request *r));
 
 /* How long it may keep the attributes that GETATTR is about to answer with. */
 double notify_attr_timeout(struct mount *m, uint64_t nodeid, const struct store_attr *attr);

@@ -282,13 +282,16 @@ static void on_alone(struct backend_change *change, int status, const struct sto
     uv_queue_work(m->loop, &d->work, truncate_orphan, on_orphan_truncated);
 }
 
-static void send_alone(struct deferred *d)
+static void send_unless_fenced(void *ctx, int status)
 {
+    struct deferred *d = ctx;
     struct mount *m = d->handle->mount;
-    if (is_overtaken(d)) {
-        finish_commit(d, 0);
+    if (status < 0 || is_overtaken(d)) {
+        finish_commit(d, status);
         return;
     }
+    if (d->lease == 0) /* a lock may have been taken since the open */
+        d->lease = held_locks_lease(&m->locks);
     struct command command = d->is_creation ? creation_command(d) : truncation_command(d);
     command.lease = d->lease;
     rewrite_empty(d->handle, &command);
@@ -299,6 +302,12 @@ static void send_alone(struct deferred *d)
         m->backend->change(m->backend->ctx, &d->change);
     else
         on_alone(&d->change, -EINVAL, NULL);
+}
+
+static void send_alone(struct deferred *d)
+{
+    fence_check(d->handle->mount, (struct fence_origin){.handle = d->handle}, send_unless_fenced,
+                d);
 }
 
 static void on_turn(struct waiter *waiter, int status)

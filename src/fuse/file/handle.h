@@ -51,11 +51,13 @@ struct handle {
     struct inode *inode;
     LIST_ENTRY(handle) of_inode;
     bool opened;                  /* OPEN or CREATE is answered */
+    bool released;                /* RELEASE has come */
     bool flushed;                 /* one of its descriptors was closed */
     bool copied;                  /* from, by copy_file_range(2) */
     struct view view;             /* pins.h */
     struct rewriter rewriter;     /* rewrite.h */
-    uint64_t lost;                /* its lock was: the file's nodeid; or 0 (held_locks.h) */
+    bool lost;                    /* its lock was (lock/fence.h) */
+    bool fenced;                  /* its deferred change and its pages are refused (likewise) */
     struct deferred *deferred;    /* its pending change, or NULL (deferred.h) */
     struct special_file *special; /* special.h */
     struct event_reader *events;  /* of such a one: event_file.h; or NULL */

@@ -49,8 +49,18 @@ void inode_put(struct inode *inode)
     pthread_mutex_lock(&m->open_lock);
     map_remove(&m->inodes, &inode->link);
     pthread_mutex_unlock(&m->open_lock);
+    m->paged_inodes -= inode->counted;
     memory_free(inode);
     kept_unused(m, ino);
+}
+
+void inode_note_paged(struct inode *inode)
+{
+    inode->paged = true;
+    if (!inode->counted && !inode->shared_memory) {
+        inode->counted = true;
+        inode->mount->paged_inodes++;
+    }
 }
 
 void inode_note_named(struct mount *m, uint64_t ino)

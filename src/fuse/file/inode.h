@@ -30,6 +30,8 @@ struct inode {
     struct lock_owner *locks; /* who may hold some (held_locks.h) */
 
     atomic_bool paged;       /* the kernel may have pages of it */
+    bool counted;            /* in mount->paged_inodes */
+    bool shared_memory;      /* as its last lock has shown (lock/mappings.h) */
     uint64_t locked_version; /* it had none older than this when a lock was last granted */
 
     /* The last version since it was opened at which the content was changed, and emptied. */
@@ -72,6 +74,9 @@ void inode_put(struct inode *inode);
  * gained after the applied index of the last such call (inotify/answers.c).
  */
 void inode_note_named(struct mount *m, uint64_t ino);
+
+/* The kernel may have pages of it from now on. */
+void inode_note_paged(struct inode *inode);
 
 /* Updates the versions of those that a batch has changed. The applying thread. */
 void inode_note_changes(struct mount *m, const struct store_change *items, uint32_t count);

@@ -3,16 +3,16 @@
 
 #include <errno.h>
 
+#include "base/level.h"
 #include "base/memory.h"
 #include "base/report.h"
 #include "fuse/file/handle.h"
 #include "fuse/lock/lock_waiters.h"
 #include "fuse/nodeid.h"
-#include "fuse/request/caller.h"
 #include "fuse/request/request.h"
 #include "store/locks/local_locks.h"
 
-/* UNLOCK, END_LEASE, or LOCK for what this node's table has: sent until it has landed. */
+/* UNLOCK, CANCEL_WAIT, END_LEASE, or LOCK for what this node's table has: sent until it lands. */
 struct delivery {
     struct delivery *next; /* in held_locks.sent */
     struct mount *mount;
@@ -38,12 +38,17 @@ static struct lock_owner **find_of(const struct request *r)
     return find(r->handle->inode, r->lock.owner, r->lock.mode & COMMAND_LOCK_WHOLE);
 }
 
-static void remove_owner(struct mount *m, struct lock_owner **at)
+/* The owner holds nothing any more. Its entry stays while one of its threads asks for a lock. */
+static void clear_owner(struct mount *m, struct lock_owner **at)
 {
     struct lock_owner *o = *at;
-    *at = o->next;
     m->locks.holders -= o->replicated;
-    memory_free(o);
+    o->replicated = o->local = o->replicating = o->unsure = false;
+    o->handle = NULL;
+    if (o->asking == 0) {
+        *at = o->next;
+        memory_free(o);
+    }
 }
 
 static void set_replicated(struct mount *m, struct lock_owner *o, uint64_t lease)
@@ -70,6 +75,11 @@ static bool is_decided_here(const struct mount *m, uint64_t ino)
     return nodeid_is_own(ino) || store_level(m->store) == 0;
 }
 
+bool held_locks_are_queued(const struct mount *m, uint64_t ino)
+{
+    return !nodeid_is_own(ino) && store_level(m->store) >= LEVEL_LOCK_QUEUES;
+}
+
 static int apply_here(struct mount *m, const struct command *command, bool *fewer)
 {
     if (!m->locks.local)
@@ -84,8 +94,6 @@ bool held_locks_decide(struct request *r, int *status)
     struct mount *m = r->mount;
     if (is_decided_here(m, r->lock.ino)) {
         *status = apply_here(m, &r->lock, &fewer);
-        struct lock_owner *o = *find_of(r);
-        o->local = o->local || *status == 0;
         if (fewer)
             lock_waiters_resume(m, r->lock.ino);
         return true;
@@ -143,7 +151,7 @@ static void move_to_cluster(struct mount *m, const struct command *lock, uint64_
     struct inode *inode = inode_find(m, lock->ino);
     struct lock_owner *o =
         inode ? *find(inode, lock->owner, lock->mode & COMMAND_LOCK_WHOLE) : NULL;
-    if (o)
+    if (o && o->handle)
         set_replicated(m, o, lease);
 }
 
@@ -217,7 +225,7 @@ static void unlock(struct mount *m, const struct command *command, struct reques
 static void give_up(struct mount *m, struct inode *inode, struct lock_owner **at, struct request *r)
 {
     struct command all = unlock_all(inode, *at);
-    remove_owner(m, at);
+    clear_owner(m, at);
     unlock(m, &all, r);
 }
 
@@ -228,7 +236,8 @@ static bool could_end(const struct delivery *d, const struct command *lock)
 {
     const struct command *c = &d->command;
     return c->op == COMMAND_END_LEASE ||
-           (c->ino == lock->ino && c->owner == lock->owner && !(c->mode & COMMAND_LOCK_WAITS));
+           (c->op != COMMAND_CANCEL_WAIT && c->ino == lock->ino && c->owner == lock->owner &&
+            !(c->mode & COMMAND_LOCK_WAITS));
 }
 
 enum held_locks_unlock held_locks_last_unlock(const struct request *r)
@@ -250,6 +259,14 @@ bool held_locks_has_any(const struct request *r)
     return o && (o->replicated || o->local);
 }
 
+bool held_locks_through(const struct handle *handle)
+{
+    const struct lock_owner *o = handle->inode->locks;
+    while (o && !(o->handle == handle && o->replicated))
+        o = o->next;
+    return o != NULL;
+}
+
 void held_locks_expect(struct request *r)
 {
     struct lock_owner **at = find_of(r);
@@ -258,33 +275,48 @@ void held_locks_expect(struct request *r)
         (*at)->owner = r->lock.owner;
         (*at)->whole = r->lock.mode & COMMAND_LOCK_WHOLE;
     }
-    (*at)->handle = r->handle;
-    (*at)->nodeid = r->nodeid;
+    (*at)->asking += !r->lock_wait.expected;
+    r->lock_wait.expected = true;
 }
 
-bool held_locks_grant(struct request *r, uint64_t lease)
+void held_locks_grant(struct request *r, uint64_t lease)
 {
     struct lock_owner *o = *find_of(r);
-    if (!o) {
-        struct command undo = r->lock;
-        undo.op = COMMAND_UNLOCK;
-        undo.mode &= COMMAND_LOCK_WHOLE;
-        unlock(r->mount, &undo, NULL);
-        return false;
-    }
-    set_replicated(r->mount, o, lease);
-    return true;
+    o->asking--;
+    o->handle = r->handle;
+    if (lease)
+        set_replicated(r->mount, o, lease);
+    else
+        o->local = true;
+}
+
+static void cancel_wait(struct request *r)
+{
+    struct command cancel = r->lock;
+    cancel.op = r->lock.ticket ? COMMAND_CANCEL_WAIT : COMMAND_UNLOCK;
+    if (r->lock.ticket)
+        deliver(r->mount, &cancel, NULL);
+    else if (!(r->lock.mode & COMMAND_LOCK_WHOLE))
+        unlock(r->mount, &cancel, NULL);
 }
 
 void held_locks_fail(struct request *r, bool unsure)
 {
-    struct lock_owner **at = find_of(r);
-    if (!*at || (*at)->replicated || (*at)->local)
+    if (!r->lock_wait.expected)
+        return;
+    if ((r->lock.mode & COMMAND_LOCK_WAITS) && (unsure || r->lock_wait.recorded))
+        cancel_wait(r);
+    struct lock_owner **at = find_of(r), *o = *at;
+    o->asking--;
+    o->unsure = o->unsure || unsure;
+    if (unsure && !o->handle)
+        o->handle = r->handle;
+    if (o->asking || o->replicated || o->local)
         return; /* what it holds besides stays */
-    if (unsure)
+    if (o->unsure)
         give_up(r->mount, r->handle->inode, at, NULL);
     else
-        remove_owner(r->mount, at);
+        clear_owner(r->mount, at);
 }
 
 static void replicate(struct mount *m, const struct inode *inode, struct lock_owner *o)
@@ -325,14 +357,6 @@ void held_locks_unlock(struct request *r)
     }
 }
 
-void held_locks_withdraw(struct request *r)
-{
-    struct command withdraw = r->lock;
-    withdraw.op = COMMAND_UNLOCK;
-    if ((r->lock.mode & COMMAND_LOCK_WAITS) && !(r->lock.mode & COMMAND_LOCK_WHOLE))
-        unlock(r->mount, &withdraw, NULL);
-}
-
 bool held_locks_flush(struct request *r)
 {
     struct lock_owner **at = find(r->handle->inode, r->fi.lock_owner, false);
@@ -346,13 +370,14 @@ void held_locks_release(struct handle *handle)
 {
     struct lock_owner **at = &handle->inode->locks;
     while (*at) {
-        if ((*at)->handle == handle)
-            give_up(handle->mount, handle->inode, at, NULL);
-        else
+        if ((*at)->handle != handle) {
             at = &(*at)->next;
+            continue;
+        }
+        give_up(handle->mount, handle->inode, at, NULL);
+        at = &handle->inode->locks; /* waiters may have changed the list */
     }
-    handle->mount->locks.lost_handles -= handle->lost != 0;
-    handle->lost = 0;
+    fence_release(handle);
 }
 
 /* ---- Losing them ---- */
@@ -367,12 +392,11 @@ static void lose(struct mount *m, struct inode *inode)
             at = &o->next;
             continue;
         }
-        m->locks.lost_handles += o->handle->lost == 0;
-        o->handle->lost = o->nodeid;
+        fence_lose(o->handle);
         struct command all = unlock_all(inode, o);
         if (o->local)
             apply_here(m, &all, &fewer);
-        remove_owner(m, at);
+        clear_owner(m, at);
     }
 }
 
@@ -385,41 +409,13 @@ void held_locks_end(struct mount *m, uint64_t lease)
         lose(m, h->inode);
     m->locks.lease = 0;
     m->locks.lost_leases++;
-    if (owners)
-        report_warn("was cut off for too long: %u holders of locks have lost them, and get EIO",
+    if (owners) {
+        report_warn("lock lease ended after a partition or pause: %u holders have lost their "
+                    "locks, and get EIO until they close the locked files",
                     owners);
-    lock_waiters_resume(m, STORE_ANY_INO);
-}
-
-static bool is_opened_anew(const struct request *r, const struct handle *lost)
-{
-    for (const struct handle *h = LIST_FIRST(&lost->inode->handles); h; h = LIST_NEXT(h, of_inode))
-        if (!h->lost && h->opener == r->caller)
-            return true;
-    return false;
-}
-
-static int fence_query(struct request *r)
-{
-    if (!r->may_wait)
-        return -EAGAIN;
-    return caller_has_open(r->caller, r->lost) ? -EOWNERDEAD : 0;
-}
-
-void held_locks_fence(struct request *r, request_fn *then)
-{
-    uint32_t most = r->mount->locks.lost_handles, count = 0;
-    r->status = most && r->handle && r->handle->lost ? -EOWNERDEAD : 0;
-    if (most == 0 || r->status < 0) {
-        then(r);
-        return;
+        fence_survey(m);
     }
-    r->lost = memory_realloc(r->lost, (most + 1) * sizeof(*r->lost));
-    for (const struct handle *h = r->mount->handles; h && count < most; h = h->next)
-        if (h->lost && !is_opened_anew(r, h))
-            r->lost[count++] = h->lost;
-    r->lost[count] = 0;
-    request_ask(r, fence_query, then);
+    lock_waiters_resume(m, STORE_ANY_INO);
 }
 
 static void end_lease(struct mount *m)
@@ -437,22 +433,31 @@ void mount_doubt_lease(struct mount *m)
     held_locks_end(m, held_locks_lease(&m->locks));
 }
 
-void mount_unlocked(struct mount *m, uint64_t ino)
+void mount_locks_changed(struct mount *m, const struct store_result *result)
 {
-    if (ino == STORE_ANY_INO)
+    const struct backend *backend = m->backend;
+    if (result->ended_session && result->ended_session == backend->session(backend->ctx)) {
+        held_locks_end(m, result->ended_lease);
+        lock_waiters_resume_all(m); /* their places are gone */
+    }
+    if (result->unlocked == STORE_ANY_INO)
         held_locks_replicate(m);
-    lock_waiters_resume(m, ino);
+    if (result->unlocked)
+        lock_waiters_resume(m, result->unlocked);
+    if (result->turns.ino)
+        lock_waiters_turns(m, &result->turns);
 }
 
-void mount_lease_ended(struct mount *m, uint64_t lease)
+void mount_locks_unknown(struct mount *m)
 {
-    held_locks_end(m, lease);
+    held_locks_replicate(m);
+    lock_waiters_resume_all(m);
 }
 
 void held_locks_leave(struct mount *m)
 {
     m->locks.leaving = true;
-    lock_waiters_resume(m, STORE_ANY_INO);
+    lock_waiters_resume_all(m);
 }
 
 void held_locks_end_all(struct mount *m)
@@ -465,7 +470,7 @@ void held_locks_free(struct mount *m)
 {
     for (struct handle *h = m->handles; h; h = h->next)
         while (h->inode->locks)
-            remove_owner(m, &h->inode->locks);
+            clear_owner(m, &h->inode->locks);
     while (m->locks.sent)
         free_delivery(m->locks.sent);
     local_locks_close(m->locks.local);

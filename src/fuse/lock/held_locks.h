@@ -13,10 +13,8 @@
  * An UNLOCK is sent until it lands, or the lease has ended. Until then its owner gets no new lock
  * of that file: the old UNLOCK could end it.
  *
- * The lease ends if this node was silent for long, or has no leader for nearly as long. Then each
- * handle is `lost` through which something was locked: it can change nothing any more, nor can a
- * process that still has it open, whichever file it is about to change (EIO). What was on its way
- * names the lease, and is refused where it is applied.
+ * The lease ends if this node was silent for long, or has no leader for nearly as long. Then its
+ * holders are fenced (fence.h).
  *
  * Before feature level 1 nothing of this is replicated, and a table of this node decides
  * (store/locks/local_locks.h), as it always does for special files. Once the level rises, each lock
@@ -32,6 +30,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "base/list.h"
+#include "fuse/request/timer.h"
 #include "store/apply/command.h"
 
 struct delivery;
@@ -44,9 +44,10 @@ struct store_lock;
 /* Who may hold locks of an inode, on whose list this is. */
 struct lock_owner {
     struct lock_owner *next;
-    struct handle *handle; /* through which it asked last */
-    uint64_t nodeid;
+    struct handle *handle; /* through which it locked last; NULL once that is closed */
     uint64_t owner;
+    uint32_t asking;  /* its requests for a lock that have no answer yet: threads share an owner */
+    bool unsure;      /* one of them has failed, but may have been granted */
     bool whole;       /* flock(2)'s */
     bool replicated;  /* holds something under the lease */
     bool local;       /* holds something in this node's table */
@@ -57,11 +58,14 @@ struct lock_owner {
 struct held_locks {
     uint64_t lease;            /* 0: none is known */
     uint32_t holders;          /* owners that hold something under it */
-    uint32_t lost_handles;     /* that are open still */
     uint32_t lost_leases;      /* since the mount began */
-    struct request *waiting;   /* lock_waiters.c's */
+    uint64_t ticket;           /* the last one given to a waiter */
+    struct list waiting;       /* lock_waiters.c's, */
+    struct timer stall_timer;  /* as is this */
     struct delivery *sent;     /* what has not landed yet */
     struct local_locks *local; /* NULL: it was never needed */
+    uint64_t checked_us;       /* when a holder last checked its lock */
+    bool stopping;             /* such checks fail */
     bool leaving;
 };
 
@@ -73,6 +77,9 @@ static inline uint64_t held_locks_lease(const struct held_locks *locks)
 
 /* ---- Locking ---- */
 
+/* Whether waiters for this file are queued in the cluster. */
+bool held_locks_are_queued(const struct mount *m, uint64_t ino);
+
 /* What has become of an UNLOCK that could end r->lock, too, if that were taken now. */
 enum held_locks_unlock { UNLOCK_LANDED, UNLOCK_SENT, UNLOCK_FAILED };
 enum held_locks_unlock held_locks_last_unlock(const struct request *r);
@@ -80,7 +87,10 @@ enum held_locks_unlock held_locks_last_unlock(const struct request *r);
 /* Whether the owner of r->lock holds anything of that file. */
 bool held_locks_has_any(const struct request *r);
 
-/* r->lock is about to be asked for. */
+/* Whether a lock is held in the cluster through this handle. */
+bool held_locks_through(const struct handle *handle);
+
+/* r->lock is about to be asked for; held_locks_grant() or held_locks_fail() follows. */
 void held_locks_expect(struct request *r);
 
 /*
@@ -92,10 +102,10 @@ bool held_locks_decide(struct request *r, int *status);
 /* GETLK: likewise. 0: `found` is in the way; -ENOENT: nothing is. */
 bool held_locks_find(const struct request *r, int *status, struct store_lock *found);
 
-/* It is held, under that lease. False: its owner has closed the file meanwhile; it is undone. */
-bool held_locks_grant(struct request *r, uint64_t lease);
+/* It is held: under that lease, or with 0 in this node's table. */
+void held_locks_grant(struct request *r, uint64_t lease);
 
-/* It is not held; `unsure`: perhaps it is, and is undone. */
+/* It is neither held nor awaited any more; `unsure`: perhaps it is, and is undone. */
 void held_locks_fail(struct request *r, bool unsure);
 
 /* The feature level may have risen: what this node's table has is to be replicated. */
@@ -105,9 +115,6 @@ void held_locks_replicate(struct mount *m);
 
 /* Gives up what r->lock says, and answers r. */
 void held_locks_unlock(struct request *r);
-
-/* r->lock is not waited for any more. */
-void held_locks_withdraw(struct request *r);
 
 /* FLUSH: if the owner holds locks there they are given up, r is answered, and this is true. */
 bool held_locks_flush(struct request *r);
@@ -119,12 +126,6 @@ void held_locks_release(struct handle *handle);
 
 /* That lease has ended. */
 void held_locks_end(struct mount *m, uint64_t lease);
-
-/*
- * Runs `then` with r->status negative if the request may change nothing, by what its caller has
- * lost. At once, unless files with lost locks are open: then another thread looks into /proc.
- */
-void held_locks_fence(struct request *r, void (*then)(struct request *r));
 
 /*
  * The mount goes. Nobody waits any more; when all changes are settled the lease is ended, once; and

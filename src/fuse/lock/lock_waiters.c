@@ -1,43 +1,71 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/lock/lock_waiters.h"
 
-void lock_waiters_add(struct request *r)
+#include "base/memory.h"
+
+enum { STALLED_S = 5 };
+
+static void on_second(struct timer *timer);
+
+static struct request *request_of(struct list_link *link)
 {
-    r->next_held = r->mount->locks.waiting;
-    r->mount->locks.waiting = r;
+    return list_entry(link, struct request, lock_wait.link);
+}
+
+void lock_waiters_add(struct request *r, uint64_t place)
+{
+    struct held_locks *locks = &r->mount->locks;
+    r->lock_wait.place = place;
+    r->lock_wait.stalled_s = 0;
+    list_push_back(&locks->waiting, &r->lock_wait.link);
     request_wait(r, REQUEST_WAITS);
+    locks->stall_timer.expired = on_second;
+    if (place && !timer_runs(&locks->stall_timer))
+        timer_start(&r->mount->timers, &locks->stall_timer, TIMER_1_S);
 }
 
 void lock_waiters_remove(struct request *r)
 {
-    struct request **at = &r->mount->locks.waiting;
-    while (*at != r)
-        at = &(*at)->next_held;
-    *at = r->next_held;
+    list_remove(&r->lock_wait.link);
     r->wait = REQUEST_RUNS;
 }
 
-/* Takes those that wait for this file's locks off the list, the oldest first. */
-static struct request *take_waiting(struct mount *m, uint64_t ino)
+/* ---- Resuming ---- */
+
+/* Waiters are chosen first and run afterwards, because running one may resume others. */
+static void choose(struct request *r, struct list *chosen)
 {
-    struct request *taken = NULL;
-    for (struct request **at = &m->locks.waiting; *at;) {
-        struct request *r = *at;
-        if (ino != STORE_ANY_INO && r->lock.ino != ino) {
-            at = &r->next_held;
-            continue;
-        }
-        *at = r->next_held;
-        r->next_held = taken;
-        taken = r;
-    }
-    return taken;
+    lock_waiters_remove(r);
+    list_push_back(chosen, &r->lock_wait.link);
 }
 
-/*
- * Whether `r` is refused for certain while `first`, which asks before it, has or wants its lock. So
- * that each UNLOCK lets one of many equal requests ask, and not all of them.
- */
+static void run(struct list *chosen)
+{
+    for (struct request *r; (r = request_of(list_pop_front(chosen)));)
+        r->then(r);
+}
+
+static bool waits_for(const struct request *r, uint64_t ino)
+{
+    return ino == STORE_ANY_INO || r->lock.ino == ino;
+}
+
+void lock_waiters_turns(struct mount *m, const struct store_turns *turns)
+{
+    struct list chosen;
+    list_init(&chosen);
+    list_for_each (link, &m->locks.waiting) {
+        struct request *r = request_of(link);
+        if (!waits_for(r, turns->ino) || r->lock_wait.place < turns->first)
+            continue;
+        r->lock_wait.stalled_s = 0;
+        if (r->lock_wait.place <= turns->last)
+            choose(r, &chosen);
+    }
+    run(&chosen);
+}
+
+/* Whether `r` is refused for certain while `first`, which asks before it, has or wants its lock. */
 static bool is_in_vain(const struct request *r, const struct request *first)
 {
     const struct command *a = &first->lock, *b = &r->lock;
@@ -46,35 +74,119 @@ static bool is_in_vain(const struct request *r, const struct request *first)
            b->offset <= a->offset && a->size <= b->size && !held_locks_has_any(r);
 }
 
-/* `all`: one that has asked meanwhile has failed, so those behind it are to ask, too. */
-static void resume(struct mount *m, uint64_t ino, bool all)
+static void resume(struct mount *m, uint64_t ino, bool in_vain_too)
 {
-    struct request *first = NULL, *asking = NULL, **last = &asking, *next;
-    for (struct request *r = take_waiting(m, ino); r; r = next) {
-        next = r->next_held;
-        if (!all && first && is_in_vain(r, first)) {
-            lock_waiters_add(r);
+    struct list chosen;
+    const struct request *first = NULL;
+    list_init(&chosen);
+    list_for_each (link, &m->locks.waiting) {
+        struct request *r = request_of(link);
+        if (r->lock_wait.place || !waits_for(r, ino) ||
+            (!in_vain_too && first && is_in_vain(r, first)))
             continue;
-        }
         if (!first || first->lock.ino != r->lock.ino)
             first = r;
-        r->wait = REQUEST_RUNS;
-        r->next_held = NULL;
-        *last = r;
-        last = &r->next_held;
+        choose(r, &chosen);
     }
-    for (; asking; asking = next) {
-        next = asking->next_held;
-        asking->then(asking);
-    }
+    run(&chosen);
 }
 
+/* Where there is a queue, every waiter is to take its place in it. */
 void lock_waiters_resume(struct mount *m, uint64_t ino)
 {
-    resume(m, ino, false);
+    resume(m, ino, held_locks_are_queued(m, ino));
 }
 
-void lock_waiters_resume_all(struct mount *m, uint64_t ino)
+void lock_waiters_resume_rest(struct mount *m, uint64_t ino)
 {
     resume(m, ino, true);
+}
+
+void lock_waiters_resume_all(struct mount *m)
+{
+    struct list chosen;
+    list_init(&chosen);
+    list_for_each (link, &m->locks.waiting)
+        choose(request_of(link), &chosen);
+    run(&chosen);
+}
+
+/* ---- Overtaking ---- */
+
+/* Copies of stalled waiters' locks, which the store is asked about on another thread. */
+struct stalled {
+    uv_work_t work;
+    struct mount *mount;
+    size_t count;
+    struct command locks[]; /* afterwards: those that no holder excludes */
+};
+
+static void find_holders(uv_work_t *work)
+{
+    struct stalled *s = work->data;
+    struct store_lock found;
+    size_t unexcluded = 0;
+    for (size_t i = 0; i < s->count; i++)
+        if (store_find_lock(s->mount->store, &s->locks[i], &found) == -ENOENT)
+            s->locks[unexcluded++] = s->locks[i];
+    s->count = unexcluded;
+}
+
+static bool may_overtake(const struct stalled *s, const struct request *r)
+{
+    for (size_t i = 0; r->lock_wait.place && i < s->count; i++)
+        if (s->locks[i].ticket == r->lock.ticket)
+            return true;
+    return false;
+}
+
+static void on_holders_found(uv_work_t *work, int status)
+{
+    (void)status;
+    struct stalled *s = work->data;
+    struct mount *m = s->mount;
+    struct list chosen;
+    list_init(&chosen);
+    list_for_each (link, &m->locks.waiting) {
+        struct request *r = request_of(link);
+        if (!may_overtake(s, r))
+            continue;
+        r->lock.mode |= COMMAND_LOCK_OVERTAKES;
+        choose(r, &chosen);
+    }
+    memory_free(s);
+    run(&chosen);
+    mount_ran(m);
+}
+
+static void ask_about_stalled(struct mount *m, size_t count)
+{
+    struct stalled *s = memory_zalloc(sizeof(*s) + count * sizeof(s->locks[0]));
+    s->work.data = s;
+    s->mount = m;
+    list_for_each (link, &m->locks.waiting) {
+        struct request *r = request_of(link);
+        if (r->lock_wait.stalled_s < STALLED_S)
+            continue;
+        r->lock_wait.stalled_s = 0;
+        s->locks[s->count] = r->lock;
+        s->locks[s->count++].session = m->backend->session(m->backend->ctx);
+    }
+    m->running++;
+    uv_queue_work(m->loop, &s->work, find_holders, on_holders_found);
+}
+
+static void on_second(struct timer *timer)
+{
+    struct mount *m = map_entry(timer, struct mount, locks.stall_timer);
+    size_t queued = 0, stalled = 0;
+    list_for_each (link, &m->locks.waiting) {
+        struct request *r = request_of(link);
+        queued += r->lock_wait.place != 0;
+        stalled += r->lock_wait.place && ++r->lock_wait.stalled_s >= STALLED_S;
+    }
+    if (queued)
+        timer_start(&m->timers, timer, TIMER_1_S);
+    if (stalled && m->backend->has_leader(m->backend->ctx))
+        ask_about_stalled(m, stalled);
 }

@@ -1,6 +1,14 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * lock_waiters.h - this node's requests that wait until a file has fewer locks.
+ * lock_waiters.h - this node's requests that wait for a lock.
+ *
+ * A *queued* waiter has a place in the cluster's queue (store/locks/lock_queue.h), and goes on when
+ * its turn comes. Any other goes on whenever the file has fewer locks: below feature level 2, on
+ * special files, and while an UNLOCK of its owner is on its way.
+ *
+ * A queue can deadlock programs that work on a local disk: `flock -s f flock -s f cmd`, with a
+ * writer that arrives between the two. So when a queue has not moved for five seconds, the waiters
+ * that conflict with no holder overtake the others.
  *
  * Thread: the loop's.
  */
@@ -9,17 +17,23 @@
 
 #include "fuse/request/request.h"
 
-/* The request goes on at r->then once r->lock may be free, or at r->on_signal. */
-void lock_waiters_add(struct request *r);
+/* The request goes on at r->then, or at r->on_signal. `place` is 0 unless it is queued. */
+void lock_waiters_add(struct request *r, uint64_t place);
 void lock_waiters_remove(struct request *r);
 
+/* These queued waiters may have their turn. */
+void lock_waiters_turns(struct mount *m, const struct store_turns *turns);
+
 /*
- * The file, or with STORE_ANY_INO any, has fewer locks. Of waiters that would be refused for
- * certain once the first has its lock, only the first is resumed.
+ * The file, or with STORE_ANY_INO any, has fewer locks: resumes the waiters that are not queued. Of
+ * those that would be refused for certain once the first has its lock, only the first.
  */
 void lock_waiters_resume(struct mount *m, uint64_t ino);
 
-/* A waiter that was resumed has failed, so the others must ask for themselves. */
-void lock_waiters_resume_all(struct mount *m, uint64_t ino);
+/* A waiter that was resumed so has failed, so the others must ask for themselves. */
+void lock_waiters_resume_rest(struct mount *m, uint64_t ino);
+
+/* Turns may have been missed, or places lost: resumes every waiter. */
+void lock_waiters_resume_all(struct mount *m);
 
 #endif

@@ -103,7 +103,7 @@ static void read_start(struct request *r)
         deferred_hold(r, direct ? DEFERRED_CONTENT : DEFERRED_ATTRIBUTES, r->ino, read_start))
         return;
     if (!direct)
-        handle->inode->paged = true; /* before it is read, so that a change invalidates the pages */
+        inode_note_paged(handle->inode); /* first, so that a change invalidates the pages */
     if (!direct || r->offset > 0) {
         request_ask(r, read_query, reply_read);
         return;
@@ -193,6 +193,8 @@ static void reply_write(struct request *r, int status, const struct store_result
         deferred_written(handle, status);
     if (status == 0 && !r->fi.writepage)
         handle_note_change(r->mount, handle_ino(handle), process_of(r), rewrite);
+    if (status < 0 && r->fi.writepage)
+        notify_drop_pages_later(r->mount, r->nodeid); /* they hold what was never written */
     if (status == REWRITES_QUEUED)
         propose_later(r, write_start);
     else if (again)

@@ -2,9 +2,10 @@
 /*
  * ops_lock.c - fcntl(2)'s locks and flock(2)'s.
  *
- *     asked -> [its deferred change is committed, its rewrite ends] -> LOCK is applied
- *           -> held: what the kernel has cached of the file goes, then the caller goes on
- *           -> not held: EAGAIN, or it waits until the file has fewer locks, and asks again
+ *     asked -> [its deferred change is committed, its rewrite ends, mapped pages are written back]
+ *           -> the fence -> LOCK or AWAIT_LOCK is applied
+ *           -> held: stale copies are invalidated, then the caller goes on
+ *           -> not held: EAGAIN, or it waits (lock_waiters.h) and asks again
  *
  * Any signal ends a wait, as the kernel wants it (the call is restarted, or gives EINTR). One that
  * comes while LOCK is on its way changes nothing if the lock is granted: the caller has it, and
@@ -12,15 +13,21 @@
  *
  * Who has a lock reads what was written under it before: LOCK is applied here behind all that, so
  * only copies have to go, the views of the caller's process (pins.h) and the kernel's pages.
+ *
+ * F_GETLK through a descriptor that holds a lock also *checks* that lock. It fails with EIO if the
+ * lock is lost or the node is stopping. Otherwise a quorum has heard this node during the call, so
+ * the lock lease lasts at least from then.
  */
 #include <errno.h>
 #include <fcntl.h>
 #include <sys/file.h>
 
+#include "base/clock.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/handle.h"
 #include "fuse/lock/held_locks.h"
 #include "fuse/lock/lock_waiters.h"
+#include "fuse/lock/mappings.h"
 #include "fuse/ops/ops.h"
 #include "fuse/ops/propose.h"
 #include "fuse/request/caller.h"
@@ -28,41 +35,52 @@
 
 /* ---- Waiting ---- */
 
-static void give_up(struct request *r)
+static void fail(struct request *r, int status, bool unsure)
 {
-    held_locks_withdraw(r);
+    struct mount *m = r->mount;
+    uint64_t ino = r->lock.ino;
+    m->running++;
+    held_locks_fail(r, unsure);
+    request_reply(r, status);
+    lock_waiters_resume_rest(m, ino);
+    mount_ran(m);
+}
+
+static void give_up(struct request *r, int status)
+{
     held_locks_fail(r, false);
-    request_reply(r, -EINTR);
+    request_reply(r, status);
 }
 
 static void interrupt(struct request *r)
 {
     lock_waiters_remove(r);
-    give_up(r);
+    give_up(r, -EINTR);
 }
 
 static void ask(struct request *r);
 
-static void wait_for_others(struct request *r)
+static void wait_for_others(struct request *r, uint64_t place)
 {
     r->then = ask;
     r->on_signal = interrupt;
-    lock_waiters_add(r);
+    lock_waiters_add(r, place);
 }
 
 /* ---- LOCK ---- */
 
-static void on_pages_dropped(struct request *r)
+static void reply_granted(struct request *r)
 {
-    r->handle->inode->locked_version = r->attr.version;
     request_reply(r, 0);
 }
 
-/* `attr` is the file's; it has no number if this node has decided alone. */
-static void granted(struct request *r, const struct store_attr *attr)
+/* The result has no lease and no attributes if this node has decided alone. */
+static void granted(struct request *r, const struct store_result *result)
 {
     struct mount *m = r->mount;
     struct inode *inode = r->handle->inode;
+    held_locks_grant(r, result->offset);
+    inode->shared_memory = result->offset && result->attr.ino == 0;
     pins_drop(&m->pins, &r->handle->view);
     /* Without a thread id only the owner of a POSIX lock tells the process. */
     pins_drop_all_of(&m->pins,
@@ -70,101 +88,107 @@ static void granted(struct request *r, const struct store_attr *attr)
     if (!r->caller && (r->lock.mode & COMMAND_LOCK_WHOLE))
         for (struct handle *h = LIST_FIRST(&inode->handles); h; h = LIST_NEXT(h, of_inode))
             pins_drop(&m->pins, &h->view);
-    bool cached = inode->paged || m->notifier.caches_names;
-    if (!cached || attr->ino == 0 || attr->version == inode->locked_version) {
-        request_reply(r, 0);
-        return;
-    }
-    r->attr = *attr;
-    notify_drop_pages(r, on_pages_dropped);
+    mappings_refresh(r, &result->attr, reply_granted);
 }
 
 static void refused(struct request *r, const struct store_result *result)
 {
-    if (!(r->lock.mode & COMMAND_LOCK_WAITS)) {
-        held_locks_fail(r, false);
-        request_reply(r, -EAGAIN);
-    } else if (r->interrupted || r->mount->locks.leaving) {
-        give_up(r);
-    } else if (result->replayed) {
-        ask(r); /* the lock in its way may have gone since, unheard */
-    } else {
-        wait_for_others(r);
-    }
-}
-
-/* fcntl(2) promises owners of such locks that they never see EDEADLK: they wait. */
-static bool is_of_open_file(struct request *r)
-{
-    return (r->lock.mode & COMMAND_LOCK_WAITS) && caller_locks_open_file(r->caller);
-}
-
-static void fail(struct request *r, int status)
-{
-    struct mount *m = r->mount;
-    uint64_t ino = r->lock.ino;
-    m->running++;
-    held_locks_fail(r, status == -ETIMEDOUT || status == -EINTR);
-    request_reply(r, status);
-    lock_waiters_resume_all(m, ino);
-    mount_ran(m);
+    r->lock_wait.recorded = true;
+    if (r->interrupted || r->mount->locks.leaving)
+        give_up(r, -EINTR);
+    else if (result->replayed)
+        ask(r); /* its turn may have come since, unheard */
+    else
+        wait_for_others(r, result->status == LOCKS_QUEUED ? result->offset : 0);
 }
 
 static void answered(struct request *r, int status, const struct store_result *result)
 {
-    if (status == -EDEADLK && is_of_open_file(r))
-        status = -EAGAIN;
-    if (status == 0 && held_locks_grant(r, result->offset)) {
-        granted(r, &result->attr);
-    } else if (status == -EAGAIN && result) {
+    bool queues = r->lock.ticket != 0;
+    bool waits = !queues && (r->lock.mode & COMMAND_LOCK_WAITS);
+    /* fcntl(2) promises owners of open file description locks that they never see EDEADLK. */
+    bool unchecked = status == -EDEADLK && caller_locks_open_file(r->caller);
+    r->lock.mode &= ~(uint32_t)COMMAND_LOCK_OVERTAKES;
+    if (status == 0) {
+        granted(r, result);
+    } else if (unchecked && queues) {
+        r->lock.mode |= COMMAND_LOCK_UNCHECKED;
+        ask(r);
+    } else if (status == LOCKS_QUEUED || unchecked || (status == -EAGAIN && waits)) {
         refused(r, result);
+    } else if (status == -EAGAIN) {
+        give_up(r, status);
     } else if (status == -EOWNERDEAD) {
         ask(r); /* it is the others of this node that have lost theirs, or this one has, too */
     } else {
-        fail(r, status ? status : r->handle->lost ? -EIO : -EBADF);
+        fail(r, status, status == -ETIMEDOUT || status == -EINTR);
     }
 }
 
 static void ask_all(struct request *r)
 {
     int status;
+    struct mount *m = r->mount;
     held_locks_expect(r);
-    if (!held_locks_decide(r, &status))
-        propose(r, &r->lock, answered);
-    else if (status == 0)
-        granted(r, &(struct store_attr){0});
-    else
+    if (held_locks_decide(r, &status)) {
         answered(r, status, &(struct store_result){0});
+        return;
+    }
+    if ((r->lock.mode & COMMAND_LOCK_WAITS) && !r->lock.ticket &&
+        held_locks_are_queued(m, r->lock.ino)) {
+        r->lock.op = COMMAND_AWAIT_LOCK;
+        r->lock.ticket = ++m->locks.ticket;
+    }
+    propose(r, &r->lock, answered);
 }
 
 static void ask_unless_fenced(struct request *r)
 {
     enum held_locks_unlock last = held_locks_last_unlock(r);
-    if (r->mount->locks.leaving) {
-        give_up(r);
-    } else if (r->status < 0) {
-        fail(r, -EIO);
-    } else if (last == UNLOCK_FAILED) {
-        fail(r, -EROFS);
-    } else if (last == UNLOCK_SENT) {
-        wait_for_others(r);
-    } else {
+    if (r->mount->locks.leaving)
+        give_up(r, -EINTR);
+    else if (r->status < 0)
+        fail(r, r->status, false);
+    else if (last == UNLOCK_FAILED)
+        fail(r, -EROFS, false);
+    else if (last == UNLOCK_SENT)
+        wait_for_others(r, 0);
+    else
         ask_all(r);
-    }
 }
 
 static void ask(struct request *r)
 {
     r->lease = held_locks_lease(&r->mount->locks);
-    held_locks_fence(r, ask_unless_fenced);
+    fence_check_request(r, ask_unless_fenced);
+}
+
+static void begin(struct request *r);
+
+static void readmit(struct request *r)
+{
+    if (r->status < 0) {
+        request_reply(r, r->status);
+        return;
+    }
+    r->handle->fenced = false;
+    begin(r);
 }
 
 static void begin(struct request *r)
 {
+    struct handle *handle = r->handle;
+    /* Its process may have closed the lost descriptor since; but dirty pages stay stale. */
+    if (handle->fenced && !handle->inode->paged && r->lock.op == COMMAND_LOCK) {
+        fence_check_request(r, readmit);
+        return;
+    }
     if (deferred_hold_commit(r, begin))
         return;
-    rewrite_end(r->handle);
-    r->lock.ino = r->handle->inode->link.key;
+    rewrite_end(handle);
+    r->lock.ino = handle->inode->link.key;
+    if (held_locks_has_any(r) && mappings_hold_release(r, begin))
+        return;
     if (r->lock.op == COMMAND_UNLOCK)
         held_locks_unlock(r);
     else
@@ -210,6 +234,14 @@ static void find_lock(struct request *r)
     request_reply_lock(r);
 }
 
+static void check_lock(struct request *r)
+{
+    if (r->handle->lost || r->mount->locks.stopping)
+        request_reply(r, -EIO);
+    else
+        find_lock(r);
+}
+
 /* ---- Requests ---- */
 
 static struct request *new_request(fuse_req_t req, uint64_t nodeid, struct fuse_file_info *fi)
@@ -242,10 +274,16 @@ void op_getlk(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi, stru
 {
     struct request *r = new_request(req, nodeid, fi);
     set_range(r, lock);
-    if (r->handle->special)
+    if (r->handle->special) {
         find_lock(r);
-    else
+    } else if (r->handle->lost) {
+        request_reply(r, -EIO);
+    } else if (held_locks_through(r->handle)) {
+        r->mount->locks.checked_us = clock_mono_us();
+        request_confirm(r, check_lock);
+    } else {
         request_look(r, find_lock);
+    }
 }
 
 void op_setlk(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi, struct flock *lock,

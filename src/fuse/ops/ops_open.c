@@ -22,6 +22,7 @@
 #include "fuse/file/holder.h"
 #include "fuse/file/readers.h"
 #include "fuse/lock/held_locks.h"
+#include "fuse/lock/mappings.h"
 #include "fuse/nodeid.h"
 #include "fuse/ops/ops.h"
 #include "fuse/ops/propose.h"
@@ -84,7 +85,7 @@ static struct handle *hand_over(struct request *r, uint64_t size_bytes)
     r->fi.fh = (uint64_t)(uintptr_t)handle;
     r->fi.direct_io = !needs_page_cache(r, size_bytes);
     if (!r->fi.direct_io)
-        handle->inode->paged = true;
+        inode_note_paged(handle->inode);
     if (r->fi.flags & O_TRUNC)
         handle_note_change(r->mount, handle_ino(handle), (struct process){.thread = r->caller},
                            true);
@@ -226,6 +227,16 @@ static void open_start(struct request *r)
         request_look(r, open_ask);
 }
 
+/* `exec 9> lock` opens the file again before it closes the lost descriptor, so that must pass. */
+static void open_unless_fenced(struct request *r)
+{
+    r->handle->fenced = r->status < 0;
+    if (r->handle->fenced && (r->fi.flags & O_TRUNC) && !fence_file_is_lost(r->handle))
+        request_reply(r, r->status);
+    else
+        open_start(r);
+}
+
 static void open_special(fuse_req_t req, uint64_t nodeid, struct fuse_file_info *fi)
 {
     struct handle *handle;
@@ -258,7 +269,10 @@ void op_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
     struct request *r = request_new(req, nodeid);
     r->fi = *fi;
     open_handle(r, nodeid);
-    open_start(r);
+    if (writes && !r->replays)
+        fence_check_request(r, open_unless_fenced);
+    else
+        open_start(r);
 }
 
 /* ---- CREATE ---- */
@@ -313,9 +327,17 @@ static void create_later(struct request *r)
     reply_create(r, &attr);
 }
 
+static void create_unless_fenced(struct request *r)
+{
+    if (r->status < 0)
+        request_reply(r, r->status);
+    else
+        request_ask(r, parent_query, create_later);
+}
+
 static void create_deferred(struct request *r)
 {
-    request_ask(r, parent_query, create_later);
+    fence_check_request(r, create_unless_fenced);
 }
 
 /*
@@ -427,8 +449,11 @@ void op_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
 
 /* ---- Closing ---- */
 
+/* Those of the handle end with RELEASE, which close(2) does not wait for: write back now. */
 static void end_locks(struct request *r)
 {
+    if (r->handle->inode->locks && mappings_hold_release(r, end_locks))
+        return;
     if (!held_locks_flush(r))
         request_reply(r, 0);
 }

@@ -63,7 +63,7 @@ void propose(struct request *r, const struct command *command, request_changed_f
     if (r->lock.op) /* it has passed the fence, and no UNLOCK may overtake it */
         send_unless_fenced(r);
     else
-        held_locks_fence(r, send_unless_fenced);
+        fence_check_request(r, send_unless_fenced);
 }
 
 /* To the groups of all that the kernel has checked; it has just looked at them. */

@@ -3,7 +3,7 @@
  * propose.h - the way of a request's command into the log.
  *
  * A request of the inotify relay changes nothing (inotify/answers.h). Any other command names this
- * node's lock lease, passes the fence of lost locks (lock/held_locks.h), and takes along the end of
+ * node's lock lease, passes the fence of lost locks (lock/fence.h), and takes along the end of
  * a rewrite if one lingers (file/ending.h).
  *
  * Thread: the loop's.

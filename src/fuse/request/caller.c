@@ -161,17 +161,10 @@ bool caller_is_dying(pid_t thread)
 
 /* ---- Descriptors ---- */
 
-/* What /proc/TID/fdinfo says of one. */
-struct descriptor {
-    uint64_t ino; /* 0: it is closed */
-    int flags;
-    uint64_t position;
-};
-
-static struct descriptor read_descriptor(pid_t thread, long number)
+static struct open_descriptor read_descriptor(pid_t thread, long number)
 {
     char path[PATH_BYTES], line[LINE_BYTES];
-    struct descriptor d = {0};
+    struct open_descriptor d = {.number = (int)number};
     snprintf(path, sizeof(path), "/proc/%d/fdinfo/%ld", (int)thread, number);
     FILE *file = fopen(path, "re");
     while (file && d.ino == 0 && fgets(line, sizeof(line), file)) {
@@ -193,60 +186,67 @@ static bool is_exiting(pid_t thread)
     return process_status(thread, "Tgid:", 10) != 0 && process_status(thread, "VmSize:", 10) == 0;
 }
 
-typedef bool match_fn(const struct descriptor *d, const void *wanted);
-
-/* Whether more than `beyond` of the `among` lowest ones match: 1, 0, or -EACCES. */
-static int find_descriptors(pid_t thread, match_fn *matches, const void *wanted, unsigned beyond,
-                            unsigned among)
+static DIR *open_descriptors(pid_t thread)
 {
     char path[PATH_BYTES];
-    if (thread <= 0)
-        return -EACCES;
     snprintf(path, sizeof(path), "/proc/%d/fdinfo", (int)thread);
-    DIR *dir = opendir(path);
+    return thread > 0 ? opendir(path) : NULL;
+}
+
+/* The lowest first. False: there are no more. */
+static bool next_descriptor(DIR *dir, pid_t thread, struct open_descriptor *d)
+{
+    const struct dirent *entry = readdir(dir);
+    while (entry && entry->d_name[0] == '.')
+        entry = readdir(dir);
+    if (entry)
+        *d = read_descriptor(thread, strtol(entry->d_name, NULL, 10));
+    return entry != NULL;
+}
+
+int caller_list_descriptors(pid_t thread, struct open_descriptor **list)
+{
+    int count = 0, capacity = 0;
+    DIR *dir = open_descriptors(thread);
+    *list = NULL;
     if (!dir)
-        return is_exiting(thread) ? 0 : -EACCES;
-    unsigned found = 0;
-    struct dirent *entry;
-    while (found <= beyond && among > 0 && (entry = readdir(dir))) {
-        if (entry->d_name[0] == '.')
+        return -EACCES;
+    for (struct open_descriptor d; next_descriptor(dir, thread, &d); (*list)[count++] = d) {
+        if (count < capacity)
             continue;
-        struct descriptor d = read_descriptor(thread, strtol(entry->d_name, NULL, 10));
-        found += matches(&d, wanted);
-        among--;
+        capacity = capacity ? 2 * capacity : 16;
+        *list = memory_realloc(*list, (size_t)capacity * sizeof(d));
     }
     closedir(dir);
-    return found > beyond;
+    return count;
 }
 
-static bool is_among(const struct descriptor *d, const void *wanted)
+static bool is_like(const struct open_descriptor *d, const struct caller_descriptor *like)
 {
-    const uint64_t *nodeids = wanted;
-    while (*nodeids && *nodeids != d->ino)
-        nodeids++;
-    return *nodeids != 0;
-}
-
-static bool is_like(const struct descriptor *d, const void *wanted)
-{
-    const struct caller_descriptor *like = wanted;
     return d->ino == like->nodeid && ((d->flags ^ like->flags) & (O_ACCMODE | O_APPEND)) == 0 &&
            (!like->at_start || d->position == 0);
 }
 
-bool caller_has_open(pid_t thread, const uint64_t *nodeids)
-{
-    return find_descriptors(thread, is_among, nodeids, 0, UINT_MAX) == 1;
-}
-
 int caller_has_descriptor(pid_t thread, const struct caller_descriptor *like)
 {
-    return find_descriptors(thread, is_like, like, like->lookalikes, like->among);
+    struct open_descriptor d;
+    unsigned found = 0;
+    DIR *dir = open_descriptors(thread);
+    if (!dir)
+        return thread > 0 && is_exiting(thread) ? 0 : -EACCES;
+    for (unsigned i = 0; i < like->among && found <= like->lookalikes; i++) {
+        if (!next_descriptor(dir, thread, &d))
+            break;
+        found += is_like(&d, like);
+    }
+    closedir(dir);
+    return found > like->lookalikes;
 }
 
 bool caller_has_as(pid_t thread, int number, const struct caller_descriptor *like)
 {
-    struct descriptor d = thread > 0 ? read_descriptor(thread, number) : (struct descriptor){0};
+    struct open_descriptor d =
+        thread > 0 ? read_descriptor(thread, number) : (struct open_descriptor){0};
     return is_like(&d, like);
 }
 

@@ -51,11 +51,19 @@ int caller_access(fuse_req_t req, struct store *store, const struct store_attr *
  */
 bool caller_is_dying(pid_t thread);
 
+/* What /proc/TID/fdinfo says of a descriptor. */
+struct open_descriptor {
+    int number;
+    int flags;
+    uint64_t ino; /* 0: it is closed */
+    uint64_t position;
+};
+
 /*
- * Whether the thread's process has a descriptor of one of these inodes, which end with 0. Not for
- * the loop: it takes longer the more the process has open.
+ * All descriptors of the thread's process, in an array for memory_free(). Their number, or -EACCES
+ * and NULL if /proc does not tell. Not for the loop.
  */
-bool caller_has_open(pid_t thread, const uint64_t *nodeids);
+int caller_list_descriptors(pid_t thread, struct open_descriptor **list);
 
 /* A descriptor as far as /proc shows it. */
 struct caller_descriptor {

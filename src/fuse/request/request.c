@@ -177,6 +177,11 @@ void request_look(struct request *r, request_fn *then)
         ask_barrier(r, (struct backend_barrier){0}, then);
 }
 
+void request_confirm(struct request *r, request_fn *then)
+{
+    ask_barrier(r, (struct backend_barrier){.need_quorum = true}, then);
+}
+
 /* ---- Asking the store ---- */
 
 static void ask_again(struct request *r)
@@ -319,7 +324,7 @@ static void finish(struct request *r)
     buf_unref(r->value);
     memory_free(r->out);
     memory_free(r->kept);
-    memory_free(r->lost);
+    memory_free(r->mapped.inos);
     memory_free(r);
     mount_ran(m);
 }

@@ -61,7 +61,6 @@ struct request {
     uint64_t just_looked; /* the nodeid of which the caller has just been told (walk.h) */
 
     uint64_t lease; /* of this node's locks, when it arrived (held_locks.h) */
-    uint64_t *lost; /* nodeids whose locks are lost, up to a 0 (held_locks_fence()) */
 
     /* The arguments, as far as the operation has them. */
     uint64_t nodeid; /* the parent's where there is a name */
@@ -121,7 +120,7 @@ struct request {
     request_fn *on_signal; /* ends REQUEST_WAITS */
     request_fn *cleanup;   /* runs when it is answered, however; NULL: nothing does */
 
-    struct request *next_held; /* among those that wait for locks, or for events */
+    struct request *next_held; /* among those that wait for events */
     struct waiter waiter;      /* while it is parked */
     int wait_status;           /* with which it was resumed */
     bool fails_with_wait;      /* if that is an error, it is the reply */
@@ -131,6 +130,20 @@ struct request {
         request_fn *again;
         request_fn *then;
     } reader; /* file/readers.c's */
+
+    struct {
+        struct list_link link;
+        uint64_t place; /* in the cluster's queue, or 0 */
+        uint32_t stalled_s;
+        bool expected; /* counted by its owner (held_locks.h) */
+        bool recorded; /* a lock table knows that it waits */
+    } lock_wait;       /* lock/lock_waiters.h */
+
+    struct {
+        uint64_t *inos; /* still to be written back */
+        size_t count;
+        request_fn *again;
+    } mapped; /* lock/mappings.c's */
 
     bool queued;           /* behind other rewrites, each of which has a deadline of its own */
     bool begins_rewrite;   /* a SETATTR that has made its handle one */
@@ -164,6 +177,9 @@ void request_keep_data(struct request *r);
 
 /* `then` runs once a query may look: after a barrier, or at once in .raft/local. */
 void request_look(struct request *r, request_fn *then);
+
+/* The same, but a quorum confirms it also with consistency=local. */
+void request_confirm(struct request *r, request_fn *then);
 
 /*
  * Asks the store, and nothing else of the mount: `query` returns what r->status is to be when

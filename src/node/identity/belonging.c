@@ -83,8 +83,8 @@ void node_on_config(void *ctx, const struct raft_entry *entry)
     node_adopt_config(n, entry->payload);
     event_lines_members(n, entry->index);
     struct mount *mount = n->mount;
-    if (mount)
-        mount_unlocked(mount, STORE_ANY_INO); /* the level may have risen */
+    if (mount) /* the level may have risen */
+        mount_locks_changed(mount, &(struct store_result){.unlocked = STORE_ANY_INO});
 }
 
 /*

@@ -90,14 +90,15 @@ static void wait_for_mending(struct barriers *b, struct backend_barrier *barrier
 
 void barriers_submit(struct barriers *b, struct backend_barrier *barrier)
 {
+    bool local = b->local && !barrier->need_quorum;
     barrier->asked_us = clock_mono_us();
     if (barrier->need_mended)
         wait_for_mending(b, barrier);
-    else if (b->local && (b->session_open || !barrier->need_session))
+    else if (local && (b->session_open || !barrier->need_session))
         barrier->done(barrier, 0);
     else if (contact_refuses(b->contact, barrier->asked_us))
         barrier->done(barrier, -ETIMEDOUT);
-    else if (b->local)
+    else if (local)
         pass(b, barrier);
     else
         queue_push(&b->asked, &barrier->link);

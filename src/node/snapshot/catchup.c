@@ -77,7 +77,7 @@ static void on_installed(void *ctx, uint64_t index, struct buf *config)
     compaction_applied(n->compaction, index, 0);
     if (n->mount) {
         mount_snapshot_installed(n->mount);
-        mount_unlocked(n->mount, STORE_ANY_INO);
+        mount_locks_unknown(n->mount);
         mount_events_missed(n->mount);
     }
     barriers_applied(n->barriers, index);

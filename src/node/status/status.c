@@ -107,6 +107,7 @@ size_t status_format(const struct status_source *source, char *out, size_t out_b
     text_add(&t, "health: %s\n", source->health);
     text_add(&t, "feature_level: %u\n", raft->level);
     text_add(&t, "access: %s\n", source->access);
+    text_add(&t, "lock_lease_ms: %" PRIu32 "\n", source->lock_lease_ms);
     for (uint32_t i = 0; i < raft->member_count; i++)
         if (!is_successor(raft, i))
             add_member(&t, source, &raft->members[i]);

@@ -21,6 +21,7 @@ struct status_source {
     struct store *replica; /* asked for its fingerprints behind earlier entries */
     uint64_t snapshot_index;
     uint64_t uptime_ms;
+    uint32_t lock_lease_ms;
     const char *health; /* health.h */
     const char *access; /* who is let in (raft/net/keyring.h) */
 };

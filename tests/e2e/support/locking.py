@@ -77,3 +77,22 @@ def wait_free(fd, lock=fcntl.flock):
     while not until_done(lambda: is_free(fd, lock)):
         assert time.monotonic() < end
         time.sleep(0.05)
+
+
+def applied(node):
+    return int(node.status()["applied_index"])
+
+
+def enqueue(node, start):
+    """Starts a process that is about to wait for a lock, and returns it once it has its place."""
+    os.listdir(node.mount)  # the node has applied all that came before
+    before = applied(node)
+    process = start()
+    node.wait("a waiter's command", lambda s: int(s["applied_index"]) > before)
+    return process
+
+
+def release(process):
+    """Lets a process go on that waits for a line."""
+    process.stdin.write("\n")
+    process.stdin.flush()

@@ -330,3 +330,23 @@ def test_three_releases_in_one_cluster_raise_the_level_step_by_step(cluster):
     for node in cluster.nodes:
         node.wait_level()
     do_ordinary_work(cluster)
+
+
+def test_a_lock_wait_times_out_and_outlives_the_upgrade(cluster, old):
+    start_old(cluster, old, 3)
+    new, *kept = cluster.nodes
+    run_instead(new, RAFTFS)
+    cluster.wait_whole()
+    new.write("f", "0")
+    with holder(new.path("f")):
+        waiters = [python(COUNT, new.path("f"), "flock", 1) for _ in range(3)]
+        timed = subprocess.run(["flock", "-w", "0.2", new.path("f"), "true"], timeout=PATIENCE_S)
+        assert timed.returncode == 1
+        for node in kept:
+            run_instead(node, RAFTFS)
+            cluster.wait_whole()
+        new.wait_level()
+        assert [waiter.poll() for waiter in waiters] == [None] * 3
+    for waiter in waiters:
+        finish(waiter)
+    assert new.read("f") == "3\n"

@@ -7,7 +7,7 @@ from collections.abc import Generator, Sequence
 
 from client import Client
 from data import LARGEST, Violation, pick_size
-from syscalls import LOCK_KINDS, lock, opened, write_all
+from syscalls import LOCK_KINDS, Mapping, lock, opened, write_all
 from workloads import History, Job, Setting, Workload, highest_before
 
 WIDTH = 8
@@ -23,13 +23,19 @@ class Counters(Workload):
         self.locks_per_open = rng.choice((1, 10 ** 6, 10 ** 6))
         self.writers = rng.choice((2, 4, 16, 16))
         self.readers = rng.choice((0, 2))
+        # Without msync(2) a failed writeback is not reported, so not under faults.
+        self.mapped = not setting.faults and rng.random() < 0.4
+        if self.mapped:  # whole pages are written back, so one lock must cover a page
+            del self.offsets[1:]
 
     def prepare(self, directory: str) -> None:
         with opened(f"{directory}/counters", "WRONLY|CREAT") as fd:
             write_all(fd, b"0" * self.file_bytes)
 
     def jobs(self) -> Sequence[Job]:
-        return [self.increment] * self.writers + [self.read] * self.readers
+        increments = (self.increment_mapped, self.increment) if self.mapped else (self.increment,)
+        writers: list[Job] = [increments[i % len(increments)] for i in range(self.writers)]
+        return writers + [self.read] * self.readers
 
     def _hold(self, c: Client, fd: int, offset: int, mode: str) -> int:
         lock(fd, self.kind, mode, offset, WIDTH, wait=True)
@@ -58,6 +64,18 @@ class Counters(Workload):
                     seen = self._hold(c, fd, offset, "exclusive")
                     event.value = offset, seen
                     os.pwrite(fd, b"%0*d" % (WIDTH, seen + 1), offset)
+
+    def increment_mapped(self, c: Client) -> None:
+        """The mapping is of another descriptor, and outlives every lock."""
+        with (opened("counters", "RDWR") as mapped_fd,
+              contextlib.closing(Mapping(mapped_fd, self.file_bytes, writable=True)) as mapping,
+              contextlib.closing(self._turns(c, "RDWR")) as turns):
+            for fd, offset in turns:
+                with c.event("increment", (offset, None)) as event:
+                    lock(fd, self.kind, "exclusive", offset, WIDTH, wait=True)
+                    seen = int(mapping.load(offset, WIDTH))
+                    event.value = offset, seen
+                    mapping.store(offset, b"%0*d" % (WIDTH, seen + 1), sync=False)
 
     def read(self, c: Client) -> None:
         with contextlib.closing(self._turns(c, "RDONLY")) as turns:

@@ -1,0 +1,214 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/lock/fence.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "base/memory.h"
+#include "fuse/file/handle.h"
+#include "fuse/lock/lost_descriptors.h"
+#include "fuse/request/request.h"
+
+void fence_init(struct fence *fence)
+{
+    *fence = (struct fence){0};
+    TAILQ_INIT(&fence->waiting);
+}
+
+void fence_lose(struct handle *handle)
+{
+    handle->mount->fence.lost_handles += !handle->lost;
+    handle->lost = true;
+}
+
+void fence_release(struct handle *handle)
+{
+    handle->mount->fence.lost_handles -= handle->lost;
+    handle->fenced = handle->fenced || handle->lost; /* its deferred change outlives it */
+    handle->lost = false;
+    handle->released = true;
+}
+
+bool fence_file_is_lost(const struct handle *handle)
+{
+    for (const struct handle *h = LIST_FIRST(&handle->inode->handles); h;
+         h = LIST_NEXT(h, of_inode))
+        if (h->lost)
+            return true;
+    return false;
+}
+
+static bool may_be_mapped(const struct handle *handle)
+{
+    return (handle->flags & O_ACCMODE) == O_RDWR;
+}
+
+/* ---- A check ---- */
+
+struct check {
+    struct mount *mount;
+    struct fence_origin origin;
+    void (*done)(void *ctx, int status);
+    void *ctx;
+    struct waiter waiter; /* for surveys */
+    uv_work_t work;
+    struct lost_descriptors *lost;
+    bool fenced;
+};
+
+static struct check *keep(const struct check *check)
+{
+    struct check *kept = memory_alloc(sizeof(*kept));
+    *kept = *check;
+    kept->work.data = kept;
+    return kept;
+}
+
+/* Mappings share their pages, and the kernel writes them through any one of the handles. */
+static bool are_pages_fenced(const struct inode *inode)
+{
+    for (const struct handle *h = LIST_FIRST(&inode->handles); h; h = LIST_NEXT(h, of_inode))
+        if (may_be_mapped(h) && (h->lost || h->fenced))
+            return true;
+    return false;
+}
+
+static void examine_caller(uv_work_t *work)
+{
+    struct check *check = work->data;
+    check->fenced = lost_descriptors_in(check->lost, check->origin.caller) == LOST_YES;
+}
+
+static void on_examined(uv_work_t *work, int status)
+{
+    (void)status;
+    struct check check = *(struct check *)work->data;
+    memory_free(work->data);
+    lost_descriptors_free(check.lost);
+    check.done(check.ctx, check.fenced ? -EIO : 0);
+}
+
+static void on_surveys_done(struct waiter *waiter, int status)
+{
+    (void)status;
+    struct check *kept = map_entry(waiter, struct check, waiter);
+    struct check check = *kept;
+    memory_free(kept);
+    fence_check(check.mount, check.origin, check.done, check.ctx);
+}
+
+void fence_check(struct mount *m, struct fence_origin origin, void (*done)(void *ctx, int status),
+                 void *ctx)
+{
+    const struct handle *handle = origin.handle;
+    const struct check check = {
+        .mount = m, .origin = origin, .done = done, .ctx = ctx, .waiter.resume = on_surveys_done};
+    if (handle && handle->lost) {
+        done(ctx, -EIO);
+    } else if (origin.caller && m->fence.lost_handles) {
+        struct check *kept = keep(&check);
+        kept->lost = lost_descriptors_collect(m);
+        uv_queue_work(m->loop, &kept->work, examine_caller, on_examined);
+    } else if (origin.caller || !handle) {
+        done(ctx, 0);
+    } else if (m->fence.surveys) {
+        waiters_add(&m->fence.waiting, &keep(&check)->waiter);
+    } else {
+        bool fenced = origin.writeback ? are_pages_fenced(handle->inode) : handle->fenced;
+        done(ctx, fenced ? -EIO : 0);
+    }
+}
+
+static void on_request_checked(void *ctx, int status)
+{
+    struct request *r = ctx;
+    r->status = status;
+    r->then(r);
+}
+
+void fence_check_request(struct request *r, request_fn *then)
+{
+    bool writeback = r->fi.writepage;
+    r->then = then;
+    fence_check(r->mount, (struct fence_origin){r->handle, writeback ? 0 : r->caller, writeback},
+                on_request_checked, r);
+}
+
+/* ---- A survey ---- */
+
+struct opener {
+    pid_t thread;
+    enum lost_verdict verdict;
+};
+
+struct survey {
+    uv_work_t work;
+    struct mount *mount;
+    struct lost_descriptors *lost;
+    size_t count;
+    struct opener openers[]; /* sorted; a thread may stand there several times */
+};
+
+static int compare_openers(const void *a, const void *b)
+{
+    return ((const struct opener *)a)->thread - ((const struct opener *)b)->thread;
+}
+
+static bool is_surveyed(const struct handle *handle)
+{
+    return may_be_mapped(handle) || handle->deferred;
+}
+
+/* Who has opened a lost descriptor may have closed it since the loss. */
+static void examine_openers(uv_work_t *work)
+{
+    struct survey *s = work->data;
+    qsort(s->openers, s->count, sizeof(s->openers[0]), compare_openers);
+    for (struct opener *o = s->openers; o < s->openers + s->count; o++) {
+        if (o > s->openers && o[-1].thread == o->thread)
+            o->verdict = o[-1].verdict;
+        else if (lost_descriptors_opened_by(s->lost, o->thread))
+            o->verdict = LOST_YES;
+        else
+            o->verdict = lost_descriptors_in(s->lost, o->thread);
+    }
+}
+
+/* If nothing is known of its opener, a mapped file is fenced: better EIO than stale pages. */
+static void on_surveyed(uv_work_t *work, int status)
+{
+    (void)status;
+    struct survey *s = work->data;
+    struct mount *m = s->mount;
+    for (struct handle *h = m->handles; h; h = h->next) {
+        const struct opener key = {.thread = h->opener};
+        const struct opener *o = bsearch(&key, s->openers, s->count, sizeof(key), compare_openers);
+        if (o && is_surveyed(h) &&
+            (o->verdict == LOST_YES || (o->verdict == LOST_UNKNOWN && h->inode->paged)))
+            h->fenced = true;
+    }
+    lost_descriptors_free(s->lost);
+    memory_free(s);
+    if (--m->fence.surveys == 0)
+        waiters_resume(&m->fence.waiting, 0);
+    mount_ran(m);
+}
+
+void fence_survey(struct mount *m)
+{
+    size_t count = 0;
+    for (const struct handle *h = m->handles; h; h = h->next)
+        count += is_surveyed(h);
+    if (count == 0)
+        return;
+    struct survey *s = memory_zalloc(sizeof(*s) + count * sizeof(s->openers[0]));
+    s->work.data = s;
+    s->mount = m;
+    s->lost = lost_descriptors_collect(m);
+    for (const struct handle *h = m->handles; h; h = h->next)
+        if (is_surveyed(h))
+            s->openers[s->count++].thread = h->opener;
+    m->fence.surveys++;
+    m->running++;
+    uv_queue_work(m->loop, &s->work, examine_openers, on_surveyed);
+}

@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * lost_descriptors.h - whether a process has a descriptor whose lock was lost (fence.h).
+ *
+ * /proc shows a descriptor's file and access mode, but not its handle, and the file may be open
+ * again by now: the next `flock lock cmd` has the same one. So a descriptor that looks like a lost
+ * one is traced to its *root*, the highest ancestor that shares it (kcmp(2)). It is sound if the
+ * root has itself opened a sound handle for each such descriptor that it did not inherit.
+ *
+ * What cannot be traced counts as lost: a descriptor that came over a socket, or whose opener has
+ * exited or closed its copy.
+ *
+ * Thread: lost_descriptors_collect() the loop's; the questions any other, for they read /proc.
+ */
+#ifndef RAFTFS_FUSE_LOCK_LOST_DESCRIPTORS_H
+#define RAFTFS_FUSE_LOCK_LOST_DESCRIPTORS_H
+
+#include <stdbool.h>
+#include <sys/types.h>
+
+struct lost_descriptors;
+struct mount;
+
+/* A copy of what the mount knows now of the files that have lost handles. */
+struct lost_descriptors *lost_descriptors_collect(const struct mount *m);
+void lost_descriptors_free(struct lost_descriptors *lost);
+
+enum lost_verdict { LOST_NO, LOST_YES, LOST_UNKNOWN };
+
+/* Whether the thread's process has one. Where /proc is closed, only an opener is known to. */
+enum lost_verdict lost_descriptors_in(const struct lost_descriptors *lost, pid_t thread);
+
+/* Whether the thread's process has opened one. */
+bool lost_descriptors_opened_by(const struct lost_descriptors *lost, pid_t thread);
+
+#endif

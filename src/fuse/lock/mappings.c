@@ -1,0 +1,95 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/lock/mappings.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/sysmacros.h>
+
+#include "base/memory.h"
+#include "fuse/file/handle.h"
+
+/* ---- Releasing ---- */
+
+static void add_mapped(struct request *r, uint64_t ino)
+{
+    if (r->mapped.count && r->mapped.inos[r->mapped.count - 1] == ino)
+        return;
+    r->mapped.inos = memory_realloc(r->mapped.inos, (r->mapped.count + 1) * sizeof(ino));
+    r->mapped.inos[r->mapped.count++] = ino;
+}
+
+/* If /proc does not tell which files the caller has mapped for writing, the locked one counts. */
+static int find_mapped(struct request *r)
+{
+    char path[64], access[5], *line = NULL;
+    size_t line_bytes = 0;
+    if (!r->may_wait)
+        return -EAGAIN;
+    snprintf(path, sizeof(path), "/proc/%d/maps", (int)r->caller);
+    FILE *maps = fopen(path, "re");
+    if (!maps) {
+        add_mapped(r, r->nodeid);
+        return 0;
+    }
+    while (getline(&line, &line_bytes, maps) > 0) {
+        unsigned major, minor;
+        uint64_t ino;
+        if (sscanf(line, "%*s %4s %*s %x:%x %" SCNu64, access, &major, &minor, &ino) == 4 &&
+            access[1] == 'w' && access[3] == 's' &&
+            (!r->mount->device || makedev(major, minor) == r->mount->device))
+            add_mapped(r, ino);
+    }
+    free(line);
+    fclose(maps);
+    return 0;
+}
+
+/* The kernel writes dirty pages back before it invalidates them, and waits for that. */
+static void write_back_next(struct request *r)
+{
+    while (r->mapped.count) {
+        uint64_t ino = r->mapped.inos[--r->mapped.count];
+        const struct inode *inode = inode_find(r->mount, ino);
+        if (inode && inode->paged && !inode->shared_memory) {
+            notify_drop_pages(r, ino, write_back_next);
+            return;
+        }
+    }
+    r->mapped.again(r);
+}
+
+bool mappings_hold_release(struct request *r, request_fn *again)
+{
+    if (r->mapped.again || r->mount->paged_inodes == 0 || nodeid_is_own(r->nodeid))
+        return false;
+    r->mapped.again = again;
+    request_ask(r, find_mapped, write_back_next);
+    return true;
+}
+
+/* ---- Acquiring ---- */
+
+static void on_refreshed(struct request *r)
+{
+    r->handle->inode->locked_version = r->attr.version;
+    r->mapped.again(r);
+}
+
+void mappings_refresh(struct request *r, const struct store_attr *attr, request_fn *then)
+{
+    struct mount *m = r->mount;
+    const struct inode *inode = r->handle->inode;
+    bool caches_names = m->notifier.caches_names;
+    if ((inode->paged || caches_names) && attr->ino && attr->version != inode->locked_version) {
+        r->attr = *attr;
+        r->mapped.again = then;
+        notify_drop_pages(r, r->nodeid, on_refreshed);
+    } else if (m->paged_inodes || caches_names) {
+        notify_drain(r, then);
+    } else {
+        then(r);
+    }
+}

@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * mappings.h - locks order access through shared mappings, too.
+ *
+ * Before a holder releases or weakens a lock, the dirty pages of the files that it has mapped are
+ * written back. Before a new holder goes on, the pages that others have changed are invalidated.
+ * Both hold for any file, not only the locked one: `flock lock` often guards another.
+ *
+ * Shared memory (store/locks/shm_names.h) is left alone: it is one node's at a time, and SQLite
+ * would pay for its writeback at every transaction.
+ *
+ * Thread: the loop's. /proc is read on libuv's pool, and only while some file has cached pages.
+ */
+#ifndef RAFTFS_FUSE_LOCK_MAPPINGS_H
+#define RAFTFS_FUSE_LOCK_MAPPINGS_H
+
+#include "fuse/request/request.h"
+
+/*
+ * The caller may be about to release a lock of r->handle. True: its pages are being written back,
+ * and the request goes on at `again`. A failure is for msync(2) or close(2) to report.
+ */
+bool mappings_hold_release(struct request *r, request_fn *again);
+
+/* r->handle has got a lock: `then` runs once no page is stale. `attr` has no number if unknown. */
+void mappings_refresh(struct request *r, const struct store_attr *attr, request_fn *then);
+
+#endif

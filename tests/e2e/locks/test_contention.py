@@ -1,0 +1,234 @@
+# SPDX-License-Identifier: MIT
+"""Locks under contention: order, cost, threads, mappings and shared memory."""
+import collections
+import errno
+import fcntl
+import os
+import signal
+import subprocess
+import threading
+
+import pytest
+
+from cluster import PATIENCE_S
+from locking import applied, enqueue, finish, holder, is_free, opened, python, release
+
+# Takes turns until the log has so many lines.
+TURNS = """
+import fcntl, os, sys
+path, how, name, lines = sys.argv[1:]
+lock = getattr(fcntl, how)
+fd = os.open(path, os.O_RDWR | os.O_APPEND)
+while True:
+    lock(fd, fcntl.LOCK_EX)
+    if os.fstat(fd).st_size >= 2 * int(lines):
+        break
+    os.write(fd, name.encode() + b"\\n")
+    lock(fd, fcntl.LOCK_UN)
+"""
+
+MAPPED = """
+import fcntl, mmap, os, sys
+data, lock_path, how, rounds = sys.argv[1:]
+pages = mmap.mmap(os.open(data, os.O_RDWR), 0)
+fd = os.open(lock_path, os.O_RDWR)
+lock = fcntl.lockf if how == "lockf" else fcntl.flock
+for _ in range(int(rounds)):
+    lock(fd, fcntl.LOCK_EX)
+    pages[0] += 1
+    if how == "close":
+        os.close(fd)
+        fd = os.open(lock_path, os.O_RDWR)
+    else:
+        lock(fd, fcntl.LOCK_UN)
+"""
+
+LMDB = """
+import lmdb, sys
+try:
+    env = lmdb.open(sys.argv[1], subdir=sys.argv[2] == "True", map_size=1 << 20)
+except lmdb.Error as e:
+    sys.exit(print(e))
+with env.begin(write=True) as txn:
+    count = int(txn.get(b"count", b"0")) + 1
+    txn.put(b"count", b"%d" % count)
+print(count, flush=True)
+sys.stdin.readline()
+"""
+
+
+@pytest.fixture
+def nodes(three):
+    for node in three.nodes:
+        node.wait_level()
+    return three.nodes
+
+
+@pytest.mark.parametrize("how", ["flock", "lockf"])
+def test_contenders_on_all_nodes_take_turns(nodes, how):
+    nodes[0].write("log", "")
+    with holder(nodes[0].path("log"), how):
+        workers = [enqueue(node, lambda: python(TURNS, node.path("log"), how, i, 120))
+                   for i, node in enumerate(nodes * 2)]
+    for worker in workers:
+        finish(worker)
+    turns = nodes[0].read("log").split()
+    assert list(dict.fromkeys(turns)) == list("012345")
+    counts = collections.Counter(turns)
+    assert 2 * min(counts.values()) >= max(counts.values()), counts
+
+
+@pytest.mark.parametrize("count", [30, 300])
+def test_waiters_cost_at_most_four_commands_each(nodes, count):
+    """Three as a rule: to queue, to take and to release. None while other files are locked."""
+    first = nodes[0]
+    for name in "f", "other", "other-shm":
+        first.write(name, "")
+
+    def take(i):
+        with opened(nodes[i % 3].path("f"), os.O_RDONLY) as fd:
+            fcntl.flock(fd, fcntl.LOCK_SH if i % 2 else fcntl.LOCK_EX)
+            fcntl.flock(fd, fcntl.LOCK_UN)
+            done.append(i)
+
+    done = []
+    threads = [threading.Thread(target=take, args=(i,), daemon=True) for i in range(count)]
+    with opened(first.path("f")) as fd:
+        fcntl.flock(fd, fcntl.LOCK_EX)
+        start = applied(first)
+        for thread in threads:
+            thread.start()
+        first.wait("all of them", lambda s: int(s["applied_index"]) >= start + count)
+        for name in "other", "other-shm":
+            with opened(first.path(name)) as other:
+                assert all(is_free(other, lock) for lock in (fcntl.flock, fcntl.lockf) * 5)
+        assert not done
+    for thread in threads:
+        thread.join(PATIENCE_S)
+    assert len(done) == count
+    os.listdir(first.mount)
+    assert applied(first) - start - 40 <= 4 * count
+
+
+def test_readers_do_not_overtake_a_writer_unless_they_would_deadlock(nodes):
+    a, b, c = nodes
+    a.write("f", "")
+
+    def flock(node, mode):
+        return enqueue(node, lambda: subprocess.Popen(["flock", mode, node.path("f"), "true"]))
+
+    with opened(a.path("f")) as outer:
+        fcntl.flock(outer, fcntl.LOCK_SH)
+        writer = flock(b, "-x")
+        before = applied(b)
+        assert flock(c, "-s").wait(PATIENCE_S) == 0  # as if nested in the outer one
+        c.wait("its wait, its lock and its unlock", lambda s: int(s["applied_index"]) >= before + 3)
+        assert writer.poll() is None
+    assert writer.wait(PATIENCE_S) == 0
+
+
+@pytest.mark.parametrize("fault", ["signal", "kill", "stop"])
+def test_a_waiter_that_is_gone_does_not_keep_its_turn(cluster, fault):
+    cluster.start(3, ("-o", "lock_lease=3"))
+    leader = cluster.leader()
+    gone, last = cluster.others(leader)
+    gone.wait_level()
+    last.wait_level()
+    leader.write("f", "")
+    with holder(leader.path("f")):
+        waiters = [enqueue(node, lambda: subprocess.Popen(["flock", node.path("f"), "true"]))
+                   for node in (gone, last)]
+        {"signal": waiters[0].terminate, "kill": gone.kill, "stop": gone.stop}[fault]()
+        assert waiters[0].wait(PATIENCE_S) != 0
+    assert waiters[1].wait(PATIENCE_S) == 0
+
+
+def test_a_waiter_outlives_its_nodes_lease_and_a_snapshot(cluster):
+    cluster.start(3, ("-o", "lock_lease=3,snapshot=20"))
+    leader = cluster.leader()
+    away, last = cluster.others(leader)
+    away.wait_level()
+    last.wait_level()
+    leader.write("f", "")
+    with holder(leader.path("f")):
+        waiters = [enqueue(node, lambda: subprocess.Popen(["flock", node.path("f"), "true"]))
+                   for node in (away, last)]
+        away.pause()
+    assert waiters[1].wait(PATIENCE_S) == 0
+    for i in range(200):
+        leader.write("k", str(i))
+    away.resume()
+    assert waiters[0].wait(PATIENCE_S) == 0
+
+
+def test_threads_share_an_owner_but_not_their_refusals(nodes):
+    a, b, _ = nodes
+    errors = collections.Counter()
+
+    def lock_own_range(start):
+        for _ in range(100):
+            try:
+                fcntl.lockf(mine, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, start)
+                fcntl.lockf(mine, fcntl.LOCK_UN, *((1, start) if start == 2 else ()))
+            except OSError as e:
+                errors[start, e.errno] += 1
+
+    with opened(a.path("f")) as mine, opened(b.path("f")) as other:
+        fcntl.lockf(other, fcntl.LOCK_EX, 1, 0)
+        threads = [threading.Thread(target=lock_own_range, args=(start,)) for start in (0, 2, 4)]
+        for thread in threads:
+            thread.start()
+        for thread in threads:
+            thread.join()
+        assert errors == {(0, errno.EAGAIN): 100}
+        fcntl.lockf(other, fcntl.LOCK_EX | fcntl.LOCK_NB)
+
+
+@pytest.mark.parametrize("name", ["f", ".status"])
+def test_a_wait_times_out_and_can_be_killed(nodes, name):
+    node = nodes[0]
+    node.write("f", "")
+    with opened(node.path(name), os.O_RDONLY) as fd:
+        fcntl.flock(fd, fcntl.LOCK_EX)
+        command = ["flock", node.path(name), "true"]
+        assert subprocess.run(["flock", "-w", "0.2", *command[1:]], timeout=PATIENCE_S).returncode == 1
+        killed = subprocess.run(["timeout", "--foreground", "-sKILL", "0.2", *command], timeout=PATIENCE_S)
+        assert killed.returncode == 128 + signal.SIGKILL
+    assert subprocess.run(command, timeout=PATIENCE_S).returncode == 0
+
+
+@pytest.mark.parametrize("consistency", ["linearizable", "local"])
+def test_a_counter_in_a_shared_mapping_loses_nothing(cluster, consistency):
+    cluster.start(3, ("-o", f"consistency={consistency}"))
+    first = cluster.nodes[0]
+    for how in "flock", "lockf", "close":
+        for lock in "data", "lock":
+            first.write("data", "\0")
+            first.write("lock", "")
+            cluster.wait_equal()
+            for worker in [python(MAPPED, node.path("data"), node.path(lock), how, 15)
+                           for node in cluster.nodes]:
+                finish(worker)
+            cluster.wait_equal()
+            assert ord(first.read("data")) == 45, (how, lock)
+
+
+@pytest.mark.parametrize("subdir", [True, False])
+def test_lmdb_is_one_nodes_at_a_time(nodes, subdir):
+    a, b, _ = nodes
+
+    def start(node):
+        process = python(LMDB, node.path("db"), subdir, stdin=subprocess.PIPE)
+        return process, process.stdout.readline().strip()
+
+    count = 0
+    for here, elsewhere in (a, b), (b, a), (a, b):
+        users = [start(here), start(here)]
+        assert [said for _, said in users] == [str(count + 1), str(count + 2)]
+        count += 2
+        refused, said = start(elsewhere)
+        assert os.strerror(errno.EAGAIN) in said
+        finish(refused)
+        for process, _ in users:
+            release(process)
+            finish(process)
