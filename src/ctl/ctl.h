@@ -11,7 +11,7 @@
  *     members.c     members add, remove, promote, demote
  *     backup.c      backup
  *     verify.c      verify
- *     locked.c      lock
+ *     locked.c      lock; supervisor.c runs its command
  *
  * The tool knows nothing that the files do not say, and does nothing that `cat` and `echo` could
  * not do. Each command is one function, which returns the exit status.
@@ -23,11 +23,13 @@
 
 enum ctl_exit {
     CTL_DONE = 0,
-    CTL_FAILED = 1,    /* it was refused or failed: standard error says why */
-    CTL_USAGE = 2,     /* wrong usage */
-    CTL_NO_MOUNT = 3,  /* no raftfs is mounted, or several are and -m does not say which */
-    CTL_NO_QUORUM = 4, /* no quorum answered in time: whether it happened is unknown */
-    CTL_UNHEALTHY = 5, /* status: a person should look; verify: the nodes differ */
+    CTL_FAILED = 1,      /* it was refused or failed: standard error says why */
+    CTL_USAGE = 2,       /* wrong usage */
+    CTL_NO_MOUNT = 3,    /* no raftfs is mounted, or several are and -m does not say which */
+    CTL_NO_QUORUM = 4,   /* no quorum answered in time: whether it happened is unknown */
+    CTL_UNHEALTHY = 5,   /* status: a person should look; verify: the nodes differ */
+    CTL_LOCK_BUSY = 124, /* lock: -t has passed; high, like timeout(1)'s, beside the command's */
+    CTL_LOCK_LOST = 125,
 };
 
 enum { CTL_PATH_BYTES = 4096 };

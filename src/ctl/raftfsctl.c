@@ -35,13 +35,13 @@ static const char usage[] =
     "\n"
     "  -m DIR              the mount point (default: the mount that contains the working\n"
     "                      directory, or the only one)\n"
-    "  -t SECONDS          time limit for wait (default: none) and verify (default: 15)\n"
+    "  -t SECONDS          time limit for wait and lock (default: none) and verify (15)\n"
     "  -o json             print JSON instead of a table (status, members, watch)\n"
     "  --help, --version\n"
     "\n"
     "Exit status: 0 success, 1 failed or refused, 2 usage error, 3 no mount or several mounts,\n"
     "4 timed out without a quorum, 5 unhealthy (status) or replicas differ (verify).\n"
-    "lock exits with the status of COMMAND.\n";
+    "lock exits with the status of COMMAND; 124 if -t has passed, 125 if the lock was lost.\n";
 
 enum { ANY = -1, PERHAPS_ONE = -2, UP_TO_FOUR = -3 };
 

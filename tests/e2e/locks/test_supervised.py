@@ -1,0 +1,134 @@
+# SPDX-License-Identifier: MIT
+"""raftfsctl lock: the command never runs beside the next holder's."""
+import contextlib
+import fcntl
+import os
+import pty
+import select
+import signal
+import subprocess
+
+import pytest
+
+from cluster import PATIENCE_S
+from commands import CTL
+from locking import holder, opened
+
+LOST, BUSY = 125, 124
+
+# A process group that ignores SIGTERM; its output ends when the last of it has gone.
+STUBBORN = "trap 'echo term' TERM; (trap '' TERM; sleep 300) & echo ready; while :; do wait; done"
+
+
+@contextlib.contextmanager
+def locked(node, script, *options):
+    job = subprocess.Popen([CTL, "-m", node.mount, *options, "lock", "job", "--", "sh", "-c", script],
+                           text=True, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+    try:
+        assert job.stdout.readline() == "ready\n"
+        yield job
+    finally:
+        job.kill()
+        job.wait()
+
+
+def is_doomed(pid):
+    """A killed process may stay in close(2) of the lock, but runs no more code."""
+    try:
+        with open(f"/proc/{pid}/stat") as f:
+            fields = f.read().rpartition(")")[2].split()
+    except (FileNotFoundError, ProcessLookupError):
+        return True
+    exiting = 0x4
+    return bool(int(fields[6]) & exiting or int(fields[28]) & 1 << (signal.SIGKILL - 1))
+
+
+def descendants(pid):
+    with open(f"/proc/{pid}/task/{pid}/children") as f:
+        children = [int(child) for child in f.read().split()]
+    return children + [p for child in children for p in descendants(child)]
+
+
+@pytest.mark.parametrize("fault, consistency", [
+    ("partition", "linearizable"), ("partition", "local"), ("partition-leader", "linearizable"),
+    ("pause", "linearizable"), ("stop", "linearizable"), ("kill", "linearizable")])
+def test_the_command_is_gone_before_another_node_has_the_lock(cluster, fault, consistency):
+    cluster.add_namespaces(3)
+    cluster.start_all(("-o", f"lock_lease=6,consistency={consistency}"))
+    leader = cluster.leader()
+    lost = leader if fault == "partition-leader" else cluster.others(leader)[0]
+    other = cluster.others(lost)[0]
+    lost.wait_level()
+    with opened(other.path("job")) as fd, locked(lost, STUBBORN) as job:
+        group = descendants(job.pid)
+        assert len(group) >= 2
+        stopper = {"pause": lost.pause, "stop": lost.process.terminate, "kill": lost.kill}
+        stopper.get(fault, lambda: cluster.cut(lost))()
+        fcntl.flock(fd, fcntl.LOCK_EX)
+        assert all(map(is_doomed, group))
+        if fault == "pause":
+            lost.resume()
+        out, err = job.communicate(timeout=PATIENCE_S)
+        assert job.returncode == LOST and "lost the lock" in err and out in ("term\n", ""), (out, err)
+    if fault == "stop":
+        assert lost.reap() == 0
+
+
+def test_the_command_outlives_an_election(three):
+    leader = three.leader()
+    node = three.others(leader)[0]
+    with locked(node, "trap 'exit 7' USR1; echo ready; while :; do sleep 0.05; done") as job:
+        leader.kill()
+        node.wait("a new leader", lambda s: s["leader"] not in ("-", leader.name))
+        job.send_signal(signal.SIGUSR1)
+        assert job.wait(PATIENCE_S) == 7
+
+
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT, signal.SIGKILL])
+def test_a_signal_ends_the_command_too(cluster, number):
+    cluster.start(1)
+    with locked(cluster.nodes[0], "echo ready; exec env --default-signal sleep 300") as job:
+        job.send_signal(number)
+        assert job.communicate(timeout=PATIENCE_S) == ("", "")
+        assert job.returncode == -number
+
+
+def test_the_command_can_read_the_terminal(cluster):
+    cluster.start(1)
+    master, slave = pty.openpty()
+    script = '"$0" -m "$1" lock job -- sh -c "read x; echo got \\$x"; read y; echo then $y'
+    shell = subprocess.Popen(["setsid", "-cw", "sh", "-c", script, CTL, cluster.nodes[0].mount],
+                             stdin=slave, stdout=slave, stderr=slave)
+    os.write(master, b"one\ntwo\n")
+    shown = b""
+    while b"then two" not in shown:
+        assert select.select([master], [], [], PATIENCE_S)[0], shown
+        shown += os.read(master, 4096)
+    assert b"got one" in shown and shell.wait(PATIENCE_S) == 0
+    os.close(master)
+    os.close(slave)
+
+
+def test_a_time_limit_and_locks_that_would_exclude_nobody(cluster, tmp_path):
+    cluster.start(1)
+    node = cluster.nodes[0]
+    node.write("job", "")
+
+    def lock(mount, name, *options):
+        r = subprocess.run([CTL, "-m", mount, *options, "lock", name, "--", "echo", "ran"],
+                           capture_output=True, text=True, timeout=PATIENCE_S)
+        return r.returncode, r.stdout, r.stderr
+
+    with holder(node.path("job")):
+        for limit in "0", "0.2":
+            status, out, err = lock(node.mount, "job", "-t", limit)
+            assert (status, out) == (BUSY, "") and "still locked" in err
+    assert lock(node.mount, "job", "-t", "30") == (0, "ran\n", "")
+
+    (tmp_path / ".status").write_text(node.status_text())  # as a node without a mount keeps it
+    status, out, err = lock(str(tmp_path), "job")
+    assert (status, out) == (3, "") and "data directory" in err and not (tmp_path / "job").exists()
+    os.symlink(tmp_path / ".status", node.path("link"))
+    for name in "link", ".status":
+        status, out, err = lock(node.mount, name)
+        assert (status, out) == (1, "") and "exclude no other node" in err
