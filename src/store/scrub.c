@@ -9,6 +9,7 @@
 #include "store/apply/rewrites.h"
 #include "store/apply/session.h"
 #include "store/locks/lock_leases.h"
+#include "store/locks/lock_queue.h"
 #include "store/locks/lock_table.h"
 #include "store/store_state.h"
 #include "store/tables/content.h"
@@ -39,10 +40,8 @@ static const struct small_table {
     const char *name;
     uint64_t (*hash_all)(struct sql *sql);
 } small_tables[] = {
-    {"progress", session_scrub},
-    {"lock", lock_table_scrub},
-    {"lease", lock_leases_scrub},
-    {"rewrite", rewrites_scrub},
+    {"progress", session_scrub},  {"lock", lock_table_scrub},  {"lock_wait", lock_queue_scrub},
+    {"lease", lock_leases_scrub}, {"rewrite", rewrites_scrub},
 };
 
 struct position {

@@ -38,6 +38,17 @@ static bool next_row(struct sql *sql, sqlite3_stmt *s, struct lock_waiter *w)
     return true;
 }
 
+uint64_t lock_queue_scrub(struct sql *sql)
+{
+    uint64_t sum = 0;
+    struct lock_waiter w;
+    sqlite3_stmt *s = sql_get(sql, SQL_LOCK_WAIT_ALL);
+    while (next_row(sql, s, &w))
+        sum += row_hash(&w);
+    sql_done(s);
+    return sum;
+}
+
 /* Those that have their turn, then the others by place. */
 static sqlite3_stmt *list_queue(struct sql *sql, uint64_t ino, uint64_t kind)
 {

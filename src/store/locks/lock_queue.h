@@ -46,4 +46,7 @@ bool lock_queue_end_session(struct txn *t, uint64_t session);
 /* Gives turns to the waiters for an inode, or for STORE_ANY_INO all; reports them in r->turns. */
 void lock_queue_advance(struct txn *t, uint64_t ino, struct store_result *r);
 
+/* The sum of the hashes of all waiters (scrub.h). */
+uint64_t lock_queue_scrub(struct sql *sql);
+
 #endif

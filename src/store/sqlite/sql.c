@@ -119,6 +119,7 @@ static const char *const texts[SQL_STATEMENTS] = {
     [SQL_LOCK_PUT] = "INSERT INTO lock(" LOCK_COLUMNS ") VALUES(?1,?2,?3,?4,?5,?6,?7,?8)",
     [SQL_LOCK_DELETE] = "DELETE FROM lock WHERE ino=?1 AND kind=?2 AND session=?3 AND owner=?4 "
                         "AND first=?5",
+    [SQL_LOCK_WAIT_ALL] = "SELECT " WAIT_COLUMNS " FROM lock_wait",
     [SQL_LOCK_WAIT_LIST] = "SELECT " WAIT_COLUMNS " FROM lock_wait WHERE ino=?1 AND kind=?2 "
                            "ORDER BY waiting, place",
     [SQL_LOCK_WAIT_GET] = "SELECT " WAIT_COLUMNS " FROM lock_wait WHERE session=?1 "
