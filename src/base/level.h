@@ -23,6 +23,7 @@
  *     2      version 0.2.0     rewrites (store/apply/rewrites.h);
  *                              queues of lock waiters (store/locks/lock_queue.h);
  *                              LMDB is one node's at a time (store/locks/shm_names.h);
+ *                              transactions (store/apply/transaction.h);
  *                              RENEW (store/apply/expiry.h);
  *                              CREATE may find the inode that it names (store/apply/apply.c);
  *                              the caller's capabilities in commands (store/apply/permit.h)
@@ -39,6 +40,7 @@
 enum {
     LEVEL_REWRITES = 2,
     LEVEL_LOCK_QUEUES = 2,
+    LEVEL_TRANSACTIONS = 2,
     LEVEL_HIGHEST = 2, /* that this program understands */
 };
 

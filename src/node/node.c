@@ -184,6 +184,7 @@ static void on_result(void *ctx, const struct store_result *result)
     if (n->mount)
         mount_locks_changed(n->mount, result);
     event_lines_command(n, result->events);
+    buf_unref(result->output);
     if (opened)
         barriers_session_open(n->barriers);
 }

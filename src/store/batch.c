@@ -40,6 +40,7 @@
 #include "base/level.h"
 #include "store/apply/apply.h"
 #include "store/apply/operations.h"
+#include "store/apply/transaction.h"
 #include "store/store_state.h"
 #include "store/tables/body.h"
 #include "store/tables/garbage.h"
@@ -149,12 +150,14 @@ static int end_transaction(struct store *s)
     return error;
 }
 
-/* The transaction has come to nothing, and so have its events. */
+/* The transaction has come to nothing, and so have its events and outputs. */
 static void drop_events(struct store_result *results, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {
         store_free_events(results[i].events);
         results[i].events = NULL;
+        buf_unref(results[i].output);
+        results[i].output = NULL;
     }
 }
 
@@ -303,7 +306,7 @@ static bool is_little(struct store *s, const struct command *c)
     if (work == WORK_BY_NAME)
         return !cache_find_name(s->cache, epoch, c->parent, c->name, c->name_bytes, &attr) ||
                attr.size_bytes <= LITTLE_FILE_BYTES;
-    return work == WORK_LITTLE;
+    return work == WORK_BY_STEPS ? transaction_is_little(c) : work == WORK_LITTLE;
 }
 
 static bool may_be_saved_later(struct store *s, const struct store_entry *entry)

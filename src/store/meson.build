@@ -4,7 +4,7 @@ sources = files(
   'apply/apply_xattrs.c', 'apply/change_set.c',
   'apply/command.c', 'apply/events.c', 'apply/expiry.c', 'apply/nameless.c',
   'apply/operations.c', 'apply/permit.c', 'apply/rewrites.c',
-  'apply/session.c', 'apply/session_table.c',
+  'apply/session.c', 'apply/session_table.c', 'apply/steps.c', 'apply/transaction.c',
   'cache/cache.c', 'cache/unsaved.c',
   'locks/conflicts.c', 'locks/local_locks.c', 'locks/lock_leases.c', 'locks/lock_queue.c',
   'locks/lock_table.c', 'locks/locks.c', 'locks/shm_names.c',

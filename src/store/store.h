@@ -47,6 +47,9 @@ enum {
 /* The result of AWAIT_LOCK that has to wait for its turn (locks/lock_queue.h). */
 #define LOCKS_QUEUED (-EINPROGRESS)
 
+/* That of a transaction which names a file that is being rewritten: result->attr is the file's. */
+#define TRANSACTION_BLOCKED (-EALREADY)
+
 struct store;
 
 struct store_attr {
@@ -62,9 +65,19 @@ struct store_attr {
     uint64_t version; /* of the data: the index of the entry that changed it last */
     uint64_t blocks;  /* of 512 bytes, as st_blocks: what is stored, without holes */
     uint32_t rdev;    /* of a device, as st_rdev */
-    uint16_t has_xattrs;
-    uint16_t rewriting; /* the mark: the content is part of a value (apply/rewrites.h) */
+    uint8_t has_xattrs;
+    uint8_t rewriting; /* the mark: the content is part of a value (apply/rewrites.h) */
+    uint16_t ordinal;  /* of that change within a transaction; 0 for any other command */
 };
+
+/* The last ordinal is left to the local changes of orphans. */
+enum { STORE_ORDINALS = 1000 };
+
+/* user.raftfs.revision: no two creations or changes of content have the same. */
+static inline uint64_t store_revision(const struct store_attr *attr)
+{
+    return attr->version * STORE_ORDINALS + attr->ordinal;
+}
 
 /* A name in a directory. */
 struct store_name {
@@ -97,7 +110,7 @@ struct store_change {
     uint64_t node;  /* the incarnation that made it; 0: the file has expired */
     uint64_t ino;
     struct store_attr attr; /* afterwards; ino 0: gone. With a name: at that moment */
-    bool local;             /* `node` is this one */
+    bool local;             /* made by a system call on this node, so the kernel has seen it */
     bool partial;           /* part of a rewrite by `node`: STORE_CHANGE_REWRITE_END will follow */
     struct store_name name;
 
@@ -247,8 +260,9 @@ struct store_result {
     int status; /* 0 or a negative errno */
     /* Of what was made, changed or found; ino 0 if nothing. After a replay: as it is now. */
     struct store_attr attr;
-    uint64_t offset; /* WRITE and CREATE with data: where it went; a lock: its lease, or place */
-    bool replayed;   /* it was applied before */
+    uint64_t offset;    /* WRITE and CREATE with data: where it went; a lock: its lease, or place */
+    bool replayed;      /* it was applied before */
+    struct buf *output; /* a transaction's (apply/transaction.h), for buf_unref(); or NULL */
 
     /* For every node. */
     uint64_t unlocked; /* the inode that has fewer locks now, or STORE_ANY_INO */

@@ -4,12 +4,11 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/escape.h"
 #include "base/memory.h"
 #include "base/text.h"
 #include "fuse/special/event_ring.h"
 #include "node/node_state.h"
-
-enum { ESCAPED_BYTES = 4 }; /* of one byte, at most */
 
 static const char *const kinds[] = {
     [STORE_EVENT_CREATE] = "create",           [STORE_EVENT_MODIFY] = "modify",
@@ -48,23 +47,6 @@ static void put_here(struct node *n, const char *text)
 
 /* ---- Commands ---- */
 
-/* Returns where it ends. */
-static char *escape(char *out, const char *path)
-{
-    for (; *path; path++) {
-        unsigned char byte = (unsigned char)*path;
-        if (byte > ' ' && byte != 0x7f && byte != '\\') {
-            *out++ = (char)byte;
-            continue;
-        }
-        *out++ = '\\';
-        *out++ = (char)('0' + (byte >> 6));
-        *out++ = (char)('0' + (byte >> 3 & 7));
-        *out++ = (char)('0' + (byte & 7));
-    }
-    return out;
-}
-
 static const char *name_of(const struct node *n, uint64_t incarnation)
 {
     const struct raft_member *member = raft_config_find(&n->config, incarnation);
@@ -74,11 +56,11 @@ static const char *name_of(const struct node *n, uint64_t incarnation)
 static void put_command(struct node *n, const struct store_event *event)
 {
     enum { HEAD_BYTES = RAFT_NAME_BYTES + 32 };
-    char *text = memory_alloc(HEAD_BYTES + ESCAPED_BYTES * strlen(event->path));
+    char *text = memory_alloc(HEAD_BYTES + ESCAPE_BYTES * strlen(event->path));
     bool has_path = event->path[0] || event->is_dir;
     char *end = text + snprintf(text, HEAD_BYTES, "%s %s%s", kinds[event->kind],
                                 name_of(n, event->node), has_path ? " " : "");
-    end = escape(end, event->path);
+    end = escape_encode(end, event->path, strlen(event->path));
     if (event->is_dir)
         *end++ = '/';
     *end = '\0';

@@ -21,6 +21,7 @@ static void touch_data(struct txn *t, struct inode *inode)
     attr->mtime_ns = attr->mtime_ns == t->stamp ? t->stamp + 1 : t->stamp;
     attr->ctime_ns = t->stamp;
     attr->version = t->index;
+    attr->ordinal = t->ordinal;
     tree_note_writer(t, inode);
     apply_drop_capability(t, inode);
 }

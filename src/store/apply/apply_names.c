@@ -10,6 +10,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/array.h"
 #include "store/apply/apply.h"
 #include "store/apply/expiry.h"
 #include "store/apply/nameless.h"
@@ -61,7 +62,8 @@ struct inode apply_new_inode(struct txn *t, const struct command *c, const struc
                                    .atime_ns = t->stamp,
                                    .mtime_ns = t->stamp,
                                    .ctime_ns = t->stamp,
-                                   .version = t->index}};
+                                   .version = t->index,
+                                   .ordinal = t->ordinal}};
     tree_note_writer(t, &inode);
     if (S_ISDIR(mode)) {
         inode.attr.nlink = 2;
@@ -234,6 +236,10 @@ int apply_link(struct txn *t, const struct command *c, struct store_result *r)
 void apply_drop_inode(struct txn *t, struct inode *inode)
 {
     uint64_t ino = inode->attr.ino;
+    if (t->dropped) { /* the transaction may still fail */
+        array_append(t->dropped, &ino, sizeof(ino));
+        return;
+    }
     if (inode->attr.rewriting)
         rewrites_note_removal(t, inode);
     if (t->is_open && t->is_open(t->is_open_ctx, ino)) {

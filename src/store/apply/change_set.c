@@ -75,14 +75,17 @@ static struct store_change *append(struct change_set *set)
     return &set->items[set->count++];
 }
 
+/* The kernel sees nothing of a transaction's steps. */
+static bool is_local(const struct txn *t)
+{
+    return t->node == t->changes->incarnation && !t->dropped;
+}
+
 static struct store_change *add(struct txn *t, enum store_change_kind kind, uint64_t ino)
 {
     struct store_change *change = append(t->changes);
-    *change = (struct store_change){.kind = kind,
-                                    .index = t->index,
-                                    .node = t->node,
-                                    .ino = ino,
-                                    .local = t->node == t->changes->incarnation};
+    *change = (struct store_change){
+        .kind = kind, .index = t->index, .node = t->node, .ino = ino, .local = is_local(t)};
     return change;
 }
 
@@ -165,7 +168,7 @@ void change_set_classify(struct txn *t, enum store_change_kind kind, const struc
     assert(change->attr.ino);
     change->kind = kind;
     change->node = t->node;
-    change->local = t->node == t->changes->incarnation;
+    change->local = is_local(t);
     change->partial = is_partial(t, inode);
     if (t->paths == PATHS_ALL)
         report_names(t, change);

@@ -68,6 +68,7 @@ static const struct field {
     [FIELD_OFFSET] = NUMBER(NUMBER_64, offset),
     [FIELD_DATA] = BYTES(DATA, data, COMMAND_DATA_BYTES),
     [FIELD_TARGET] = BYTES(TEXT, data, COMMAND_TARGET_BYTES),
+    [FIELD_STEPS] = BYTES(DATA, data, COMMAND_STEPS_BYTES),
 };
 
 static bool name_is_valid(const char *name, size_t bytes)

@@ -27,8 +27,9 @@ enum {
     COMMAND_HEADER_BYTES = 36,
     COMMAND_NAME_BYTES = 255,
     COMMAND_ATTRIBUTE_BYTES = 255,
-    COMMAND_TARGET_BYTES = 4095,  /* of a symlink */
-    COMMAND_DATA_BYTES = 1048576, /* of one write */
+    COMMAND_TARGET_BYTES = 4095,       /* of a symlink */
+    COMMAND_DATA_BYTES = 1048576,      /* of one write */
+    COMMAND_STEPS_BYTES = 1072 * 1024, /* of a transaction: 1 MiB of text, encoded */
     COMMAND_MAX_GROUPS = 1024,
     COMMAND_ID_RANGES = 5,
     COMMAND_MAX_BYTES = 1100 * 1024,
@@ -59,6 +60,8 @@ enum command_op {
     COMMAND_END_REWRITE, /* rewrites.h */
     COMMAND_AWAIT_LOCK,  /* locks.h has both */
     COMMAND_CANCEL_WAIT,
+    COMMAND_TRANSACTION,           /* transaction.h */
+    COMMAND_TRANSACTION_NO_GROWTH, /* one that only reads and deletes, so full disks take it */
 };
 
 enum command_flags {

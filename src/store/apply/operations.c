@@ -8,6 +8,7 @@
 #include "store/apply/expiry.h"
 #include "store/apply/nameless.h"
 #include "store/apply/rewrites.h"
+#include "store/apply/transaction.h"
 #include "store/locks/lock_leases.h"
 #include "store/locks/locks.h"
 
@@ -146,6 +147,19 @@ static const struct operation operations[] = {
                              .level = 2,
                              .refused_before = EOPNOTSUPP,
                              .frees_space = true},
+
+    [COMMAND_TRANSACTION] = {.fields = {FIELD_INO, FIELD_MODE, FIELD_STEPS},
+                             .apply = transaction_apply,
+                             .work = WORK_BY_STEPS,
+                             .level = 2,
+                             .refused_before = EOPNOTSUPP},
+
+    [COMMAND_TRANSACTION_NO_GROWTH] = {.fields = {FIELD_INO, FIELD_STEPS},
+                                       .apply = transaction_apply,
+                                       .work = WORK_BY_STEPS,
+                                       .level = 2,
+                                       .refused_before = EOPNOTSUPP,
+                                       .frees_space = true},
 };
 
 const struct operation *operation_find(unsigned op)

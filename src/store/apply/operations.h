@@ -46,6 +46,7 @@ enum operation_field {
     FIELD_OFFSET,
     FIELD_DATA,
     FIELD_TARGET, /* `data`, which is a path */
+    FIELD_STEPS,  /* `data`, which is a transaction's */
     OPERATION_FIELDS
 };
 
@@ -55,6 +56,7 @@ enum operation_work {
     WORK_LITTLE,
     WORK_BY_INODE, /* little if the inode `ino` is a small file */
     WORK_BY_NAME,  /* little unless the name stands for a large file */
+    WORK_BY_STEPS, /* as transaction_is_little() says */
 };
 
 struct operation {

@@ -88,22 +88,35 @@ static void delete_claim(struct txn *t, const struct claim *claim)
 
 /* ---- Claiming ---- */
 
-int rewrites_claim(struct txn *t, const struct command *c, struct inode *inode)
+/* Returns whether the command's claim is first in the queue. */
+static bool join_queue(struct txn *t, const struct command *c, uint64_t ino)
 {
-    if (!c->claim)
-        return 0;
-    struct queue queue = read_queue(t, inode->attr.ino, c->session);
+    struct queue queue = read_queue(t, ino, c->session);
     struct claim claim = queue.own;
     if (!claim.session)
-        claim = (struct claim){.ino = inode->attr.ino, .place = t->index, .session = c->session};
+        claim = (struct claim){.ino = ino, .place = t->index, .session = c->session};
     bool first = claim.since || !queue.first_other.session;
     claim.number = c->claim > claim.number ? c->claim : claim.number;
     claim.since = first ? t->index : 0;
     put_claim(t, &queue.own, &claim);
-    if (!first)
+    return first;
+}
+
+int rewrites_claim(struct txn *t, const struct command *c, struct inode *inode)
+{
+    if (!c->claim)
+        return 0;
+    if (!join_queue(t, c, inode->attr.ino))
         return REWRITES_QUEUED;
     inode->attr.rewriting = true;
     return 0;
+}
+
+int rewrites_reserve(struct txn *t, const struct command *c)
+{
+    struct inode inode;
+    bool claims = c->claim && tree_get(t, c->ino, &inode);
+    return claims && !join_queue(t, c, c->ino) ? REWRITES_QUEUED : 0;
 }
 
 bool rewrites_has_turn(struct txn *t, uint64_t ino, uint64_t session)

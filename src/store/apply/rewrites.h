@@ -15,8 +15,9 @@
  * session and is applied before it. It names a number and leaves higher ones alone, so a late end
  * cannot cut a later rewrite short. Claims also end with their session.
  *
- * The mark restricts no command without a claim, and no query: waiting for it is the mount's job.
- * It is a bit of the inode's row, so that a query sees content and mark of the same moment.
+ * The mark restricts only transactions and commands with a claim. A query is not held up: waiting
+ * is the mount's job. The mark is a bit of the inode's row, so that a query sees content and mark
+ * of the same moment.
  *
  * A marked file that loses its last name stays in the tree, with nlink 0, until the end. Otherwise
  * the rest of the value would go to its writer's orphan, and readers elsewhere would keep a part.
@@ -34,6 +35,9 @@
  * it has one. 0: go on, and store `inode`, which may have got the mark. Otherwise REWRITES_QUEUED.
  */
 int rewrites_claim(struct txn *t, const struct command *c, struct inode *inode);
+
+/* The same for a transaction, which takes its turn on c->ino but sets no mark. */
+int rewrites_reserve(struct txn *t, const struct command *c);
 
 /* Whether the session's claim on `ino` is first in the queue. */
 bool rewrites_has_turn(struct txn *t, uint64_t ino, uint64_t session);

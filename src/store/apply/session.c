@@ -9,8 +9,10 @@
 
 #include <errno.h>
 
+#include "base/level.h"
 #include "store/apply/nameless.h"
 #include "store/apply/rewrites.h"
+#include "store/apply/transaction.h"
 #include "store/locks/lock_leases.h"
 #include "store/locks/lock_queue.h"
 
@@ -106,6 +108,8 @@ int session_open(struct txn *t, const struct command *c, struct store_result *re
         result->unlocked = STORE_ANY_INO;
         lock_queue_advance(t, STORE_ANY_INO, result);
     }
+    if (t->level >= LEVEL_TRANSACTIONS && t->state.next_session == TRANSACTION_FIRST_SESSION)
+        t->state.next_session += TRANSACTION_SESSIONS;
     struct session fresh = {
         .id = t->state.next_session++, .incarnation = c->incarnation, .boot = c->boot, .lowest = 1};
     session_table_add(t->sessions, t->sql, &fresh);

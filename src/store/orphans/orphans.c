@@ -324,6 +324,7 @@ static void touch(struct store_attr *attr, uint64_t size_bytes)
     attr->size_bytes = size_bytes;
     attr->mtime_ns = attr->ctime_ns = (int64_t)clock_real_ns();
     attr->version++;
+    attr->ordinal = STORE_ORDINALS - 1; /* the version alone may be another file's */
 }
 
 int orphans_write(struct orphans *o, struct sql *sql, uint64_t ino, uint64_t offset, bool append,

@@ -33,6 +33,9 @@ static const char *const texts[SQL_STATEMENTS] = {
     [SQL_BEGIN_WRITE] = "BEGIN IMMEDIATE",
     [SQL_COMMIT] = "COMMIT",
     [SQL_ROLLBACK] = "ROLLBACK",
+    [SQL_SAVEPOINT] = "SAVEPOINT command",
+    [SQL_SAVEPOINT_ROLLBACK] = "ROLLBACK TO command",
+    [SQL_SAVEPOINT_RELEASE] = "RELEASE command",
 
     [SQL_STATE_GET] = "SELECT a, b, c, d, e, f, g, h, i FROM progress WHERE slot=0",
     [SQL_STATE_PUT] = "UPDATE progress SET a=?1, b=?2, c=?3, d=?4, e=?5, f=?6, g=?7, h=?8, i=?9 "
@@ -304,6 +307,25 @@ int sql_end(struct sql *sql)
     }
     sql->error = 0;
     return error;
+}
+
+/*
+ * Dirty pages stay in memory meanwhile. Before 3.50.2, SQLite writes frames without checksums to
+ * the write-ahead log after it has rolled back a savepoint within which pages were spilled.
+ */
+void sql_savepoint(struct sql *sql)
+{
+    if (sql->error == 0)
+        sql->error = sql_exec(sql, "PRAGMA cache_spill=1000000000");
+    sql_run(sql, sql_get(sql, SQL_SAVEPOINT));
+}
+
+void sql_release(struct sql *sql, bool roll_back)
+{
+    if (roll_back)
+        sql_run(sql, sql_get(sql, SQL_SAVEPOINT_ROLLBACK));
+    sql_run(sql, sql_get(sql, SQL_SAVEPOINT_RELEASE));
+    (void)sql_exec(sql, "PRAGMA cache_spill=1"); /* the default: when the cache is full */
 }
 
 sqlite3_stmt *sql_get(struct sql *sql, enum sql_statement which)

@@ -28,6 +28,9 @@ enum sql_statement {
     SQL_BEGIN_WRITE,
     SQL_COMMIT,
     SQL_ROLLBACK,
+    SQL_SAVEPOINT,
+    SQL_SAVEPOINT_ROLLBACK,
+    SQL_SAVEPOINT_RELEASE,
     SQL_STATE_GET,
     SQL_STATE_PUT,
     SQL_LEVEL_GET,
@@ -159,6 +162,10 @@ int sql_exec(struct sql *sql, const char *text);
 void sql_begin(struct sql *sql, bool write);
 bool sql_begin_at_once(struct sql *sql); /* to write; false: somebody else does, and nothing is */
 int sql_end(struct sql *sql);
+
+/* One savepoint within a write transaction. sql_release() ends it, and may undo it first. */
+void sql_savepoint(struct sql *sql);
+void sql_release(struct sql *sql, bool roll_back);
 
 /*
  * Runs one statement: get it, bind parameters (from 1), sql_step() while it gives rows, and

@@ -8,7 +8,8 @@
  *     config    the configuration that was applied last, as the log holds it
  *     inode     attributes; `dotdot` is a directory's parent, a device's number, or how many holes
  *               a file has and, 2^25 times that, who wrote it last; `head` is the content's first
- *               chunk, as long as that has no more than TREE_HEAD_BYTES
+ *               chunk, as long as that has no more than TREE_HEAD_BYTES; bits 18 to 27 of `mode`
+ *               are store_attr.ordinal
  *     body      all other content of files and symlinks, a chunk of STORE_CHUNK_BYTES a row
  *     garbage   which rows of `body` are nothing any more, and are still to be freed (garbage.h)
  *     xattr     extended attributes (xattrs.h), of the inodes that have bit 16 of `mode`

@@ -115,7 +115,7 @@ void tree_raise_level(struct txn *t, uint32_t level)
  * What is particular to a type of inode shares a column, and what few have stands above the mode,
  * so that a plain file has the row that the first release gave it.
  */
-enum { MODE_BITS = 16, XATTRS_BIT = 16, MARK_BIT = 17 };
+enum { MODE_BITS = 16, XATTRS_BIT = 16, MARK_BIT = 17, ORDINAL_SHIFT = 18, ORDINAL_BITS = 10 };
 
 /* A file has both in its column: it has no more than 2^24 chunks. */
 enum { HOLE_BITS = 25 };
@@ -134,7 +134,8 @@ void tree_note_writer(const struct txn *t, struct inode *inode)
 static uint64_t mode_column(const struct inode *inode)
 {
     return inode->attr.mode | (uint64_t)inode->attr.has_xattrs << XATTRS_BIT |
-           (uint64_t)inode->attr.rewriting << MARK_BIT;
+           (uint64_t)inode->attr.rewriting << MARK_BIT |
+           (uint64_t)inode->attr.ordinal << ORDINAL_SHIFT;
 }
 
 static uint64_t dotdot_column(const struct inode *inode)
@@ -174,6 +175,7 @@ void tree_read_inode(sqlite3_stmt *s, int column, uint64_t ino, struct inode *in
                                       .mode = mode & ((1 << MODE_BITS) - 1),
                                       .has_xattrs = mode >> XATTRS_BIT & 1,
                                       .rewriting = mode >> MARK_BIT & 1,
+                                      .ordinal = mode >> ORDINAL_SHIFT & ((1 << ORDINAL_BITS) - 1),
                                       .uid = (uint32_t)sql_u64(s, column + 1),
                                       .gid = (uint32_t)sql_u64(s, column + 2),
                                       .nlink = (uint32_t)sql_u64(s, column + 3),

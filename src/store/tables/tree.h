@@ -32,6 +32,7 @@ struct store_state {
     uint64_t scrubbed; /* in memory only: its changes to rows before a scrub's cursor */
 };
 
+struct array;
 struct change_set;
 struct orphans;
 struct row_key;
@@ -54,11 +55,13 @@ struct txn {
     bool (*is_open)(void *ctx, uint64_t ino);     /* store_options.is_open */
     bool (*has_readers)(void *ctx, uint64_t ino); /* likewise, and with the same context */
     void *is_open_ctx;
-    uint64_t index;   /* of the entry being applied */
-    uint64_t session; /* which sent it */
-    uint64_t node;    /* that of the session: an incarnation */
-    int64_t stamp;    /* its time, which no other one has (apply.c) */
-    uint32_t level;   /* the feature level in force for it (base/level.h) */
+    uint64_t index;        /* of the entry being applied */
+    uint64_t session;      /* which sent it */
+    uint64_t node;         /* that of the session: an incarnation */
+    struct array *dropped; /* within a transaction.h command: the inodes to drop at its end */
+    uint16_t ordinal;      /* of its step (store_attr.ordinal) */
+    int64_t stamp;         /* its time, which no other one has (apply.c) */
+    uint32_t level;        /* the feature level in force for it (base/level.h) */
     enum inode_names names;
     enum paths_state paths;
     bool garbage; /* some was made, or names are to be added: store_reclaim() */
