@@ -11,7 +11,8 @@ sources = files(
   'ops/ops_look.c', 'ops/ops_open.c', 'ops/ops_xattr.c', 'ops/propose.c',
   'request/caller.c', 'request/process.c', 'request/request.c', 'request/tally.c',
   'request/timer.c', 'request/waiter.c', 'request/walk.c', 'request/watchdog.c',
-  'special/event_file.c', 'special/event_ring.c', 'special/special.c',
+  'special/event_file.c', 'special/event_ring.c', 'special/special.c', 'special/txn_file.c',
+  'special/txn_text.c', 'special/txn_turns.c',
 )
 daemon_sources += sources
 mount_lib = static_library('mount', sources,

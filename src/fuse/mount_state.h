@@ -69,10 +69,11 @@ struct mount {
     uint32_t changing;      /* requests that wait for the result of their change */
     uint32_t inode_counter; /* the low half of the last inode number given */
     struct handle *handles;
-    struct map creations;          /* pending ones, by parent (deferred.h) */
-    struct map kept;               /* removed inodes, by number (kept.h) */
-    LIST_HEAD(, handle) rewriters; /* that have a turn (rewrite.h) */
-    uint64_t claim_counter;        /* the number of the last claim */
+    struct map creations;           /* pending ones, by parent (deferred.h) */
+    LIST_HEAD(, deferred) released; /* pending changes of closed handles */
+    struct map kept;                /* removed inodes, by number (kept.h) */
+    LIST_HEAD(, handle) rewriters;  /* that have a turn (rewrite.h) */
+    uint64_t claim_counter;         /* the number of the last claim */
     struct endings endings;
     struct held_locks locks;
     struct fence fence;
@@ -90,6 +91,8 @@ struct mount {
 
     uint64_t state_counter; /* grows when .status or .leader change (special.h) */
     struct special_file *special_files;
+    uint64_t txn_nodeid; /* the last one that .raft/txn was given */
+    bool txn_nodeid_is_free;
     struct events events; /* event_file.h */
 
     struct fuse_session *session; /* from here on: mount.c's own */

@@ -14,6 +14,8 @@ if cc.has_argument(traced)
     'log': [files(source / 'raft/log/format.c', source / 'raft/log/recovery.c'), '30000', []],
     'options': [files(source / 'absolute.c', source / 'options.c'), '200000', [raft_net, store_lib]],
     'member_spec': [files(net / 'names.c', source / 'node/requests/member_spec.c'), '1000000', []],
+    'txn': [files(source / 'base/escape.c', source / 'fuse/special/txn_text.c',
+      source / 'store/apply/steps.c'), '100000', []],
   }
   foreach name, what : fuzzed
     decoder = static_library('fuzzed-' + name, what[0], c_args: traced,

@@ -14,6 +14,7 @@ from typing import Any, NamedTuple
 import syscalls
 from data import LARGEST, fill
 from syscalls import Mapping, opened
+from transactions import attempt, commit, escape
 
 MAPPED_BYTES = 2 * LARGEST
 
@@ -22,6 +23,10 @@ class Op(NamedTuple):
     process: int
     name: str
     args: tuple[Any, ...]
+
+    def plain(self) -> "Op":
+        """txn_NAME is NAME made through .raft/txn: the reference and the oracle know no difference."""
+        return self._replace(name=self.name.removeprefix("txn_"))
 
 
 class Failed(NamedTuple):
@@ -156,6 +161,32 @@ class Calls:
 
     def rmdir(self, path: str) -> None:
         os.rmdir(self.at(path))
+
+    # ---- Through .raft/txn ----
+
+    def _commit(self, line: str) -> dict[str, bytes | None]:
+        return commit(os.path.dirname(self.root), line).values()
+
+    def _key(self, path: str) -> str:
+        return f"{os.path.basename(self.root)}/{path}"
+
+    def txn_put(self, path: str, size: int, tag: int) -> None:
+        self._commit(f"put {self._key(path)} {escape(fill(tag, size))}")
+
+    def txn_cat(self, path: str, _: str) -> bytes | None:
+        return self._commit(f"get {self._key(path)}")[self._key(path)]
+
+    def txn_rename(self, path: str, to: str) -> None:
+        self._commit(f"rename {self._key(path)} {self._key(to)}")
+
+    def txn_unlink(self, path: str) -> None:
+        self._commit(f"delete {self._key(path)}")
+
+    def rollback(self, path: str, to: str) -> str | None:
+        """Fails at its last line, if not before."""
+        a, b = self._key(path), self._key(to)
+        return attempt(os.path.dirname(self.root), f"put {a} undone", f"rename {a} {b}", f"delete {b}",
+                       f"mkdir {b}", f"mkdir {b}").error
 
     def sleep(self, milliseconds: int) -> None:
         """Lets the daemon's timers fire."""

@@ -24,10 +24,11 @@ from workloads.counters import Counters
 from workloads.log import Log
 from workloads.names import Names
 from workloads.replace import Replace
+from workloads.transfers import Transfers
 from workloads.values import Values
 
 WORKLOADS: tuple[Callable[[Setting], Workload], ...] = (Values, Log, Counters, Blocks, Names, Replace,
-                                                        Values, Log)
+                                                        Values, Transfers)
 WORKLOAD_NAMES = [workload.__name__.lower() for workload in WORKLOADS]
 LEAST_S = 0.4
 MOST_S = 8  # to wait for slow jobs

@@ -19,7 +19,7 @@ ALWAYS = {"open": 8, "close": 4, "put": 4, "cat": 4, "pread": 12, "pwrite": 8}
 SOMETIMES = {"append": 4, "ftruncate": 3, "truncate": 2, "fsync": 1, "fstat": 3, "stat": 3, "lock": 8,
              "rewinddir": 5, "listdir": 2, "reopen": 3, "peek": 3, "store": 2, "rename": 4,
              "exchange": 1, "link": 2, "symlink": 1, "unlink": 3, "mkdir": 2, "rmdir": 1, "sleep": 0.3,
-             "stall": 2}
+             "stall": 2, "txn_put": 4, "txn_cat": 3, "txn_rename": 2, "txn_unlink": 2, "rollback": 3}
 OBSERVATIONS = ("cat", "stat", "listdir")
 FLAGS = ("RDONLY", "RDONLY", "RDONLY", "RDWR", "WRONLY", "PATH", "RDWR|CREAT", "WRONLY|CREAT",
          "RDONLY|CREAT", "WRONLY|CREAT|TRUNC", "RDWR|CREAT|TRUNC", "WRONLY|TRUNC",
@@ -55,7 +55,7 @@ class Generator:
             process = rng.randrange(len(self.oracle.nodes))
             if process in self.observers and name not in OBSERVATIONS:
                 return None
-            return Op(process, name, self._path_args(name))
+            return Op(process, name, self._path_args(name.removeprefix("txn_")))
         if not self.oracle.slots:
             return None
         key = rng.choice(list(self.oracle.slots))
@@ -101,7 +101,7 @@ class Generator:
                 return path, rng.choice(("read", "read", "mmap", "sendfile"))
             case "truncate":
                 return path, rng.choice((0, self._size()))
-            case "rename" | "exchange" | "link":
+            case "rename" | "exchange" | "link" | "rollback":
                 return path, rng.choice(self.paths)
             case "symlink":
                 return path, rng.choice(PATHS[:4])

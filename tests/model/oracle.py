@@ -17,10 +17,11 @@ from data import fill
 BY_SLOT = {"close", "pread", "pwrite", "ftruncate", "fsync", "fstat", "lock", "rewinddir", "reopen",
            "peek"}
 NAME_CHANGES = {"rename", "exchange", "link", "symlink", "unlink", "mkdir", "rmdir"}
+TXN_VALUE_BYTES = 200 * 1024  # fits a transaction, however it is escaped
 
 
 def paths_of(op: Op) -> tuple[str, ...]:
-    if op.name in BY_SLOT or op.name in ("sleep", "stall"):
+    if op.name in BY_SLOT or op.name in ("sleep", "stall", "rollback"):
         return ()
     if op.name == "open":
         return op.args[1:2]
@@ -71,6 +72,8 @@ class Oracle:
     # ---- What may be run ----
 
     def enabled(self, op: Op) -> bool:
+        if op != op.plain():
+            return self.enabled(op.plain()) and self._suits_transaction(op.plain())
         if op.name in BY_SLOT:
             d = self.slots.get((op.process, op.args[0]))
             return d is not None and (op.name == "close" or self._enabled_on(d, op))
@@ -88,6 +91,17 @@ class Oracle:
             if op.name == "store" and file and file.has_deferred():
                 return False  # it would write whole pages of the old content back
         return True
+
+    def _suits_transaction(self, op: Op) -> bool:
+        """Where it must act like the system call: on regular files, with no symbolic link on the way."""
+        for path in paths_of(op):
+            file = self.file_at(path, follow=False)
+            if os.path.islink(f"{self.reference}/{path.partition('/')[0]}") or (file and not file.regular):
+                return False
+        if op.name == "cat":
+            file = self.file_at(op.args[0])
+            return file is not None and all(len(c) <= TXN_VALUE_BYTES for c in file.contents())
+        return op.name != "put" or op.args[1] <= TXN_VALUE_BYTES
 
     def _enabled_on(self, d: Descriptor, op: Op) -> bool:
         if d.file.diverged:

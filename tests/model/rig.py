@@ -27,6 +27,8 @@ class Rig:
         self.counts: collections.Counter[str] = collections.Counter()  # for the summary
         try:
             self.cluster.start(NODES, ["-o", options])
+            for node in self.cluster.nodes:
+                node.wait_level()
         except BaseException:
             self.discard()
             raise

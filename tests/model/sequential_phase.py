@@ -85,6 +85,11 @@ class Run:
         if self.stalled == self.nodes[op.process] or len(self.done) > self.stalled_at + STALL_STEPS:
             self._resume()
         got = worker.result()
+        if op.name == "rollback":
+            if got is None:
+                raise Violation("a transaction made one directory twice")
+            return
+        op = op.plain()
         if got == Failed("ENODEV") and KERNEL < (6, 6):
             self.rig.counts["shared mappings refused by this kernel"] += 1
             if op.name != "peek":  # its close(2) has released the process's POSIX locks

@@ -54,6 +54,7 @@ struct deferred {
     bool unreported; /* the deadline began its last commit, whose result no request takes */
     bool delayed;    /* at the last deadline, its write could not have come */
     struct timer deadline;
+    LIST_ENTRY(deferred) of_mount; /* once it is released */
     struct waiters held;
     uint64_t lease; /* of this node's locks, when the file was opened */
     struct command_caller caller;
@@ -111,6 +112,8 @@ static void remove_and_free(struct deferred *d)
     unlink_from_inode(d);
     d->handle->deferred = NULL;
     timer_stop(&d->deadline);
+    if (d->released)
+        LIST_REMOVE(d, of_mount);
     if (d->is_creation)
         map_remove(&d->handle->mount->creations, &d->creation);
     caller_close(&d->caller);
@@ -411,6 +414,22 @@ bool deferred_hold_name(struct request *r, uint64_t parent, const char *name, re
     return false;
 }
 
+bool deferred_hold_paths(struct request *r, bool (*may_name)(struct request *r, const char *name),
+                         request_fn *again)
+{
+    struct deferred *awaited = LIST_FIRST(&r->mount->released);
+    if (!awaited && r->mount->creations.count == 0)
+        return false;
+    map_for_each (link, &r->mount->creations) {
+        struct deferred *d = map_entry(link, struct deferred, creation);
+        if (!awaited && must_wait(d, DEFERRED_LOOK) && may_name(r, d->name))
+            awaited = d;
+    }
+    if (awaited)
+        hold(awaited, r, false, again);
+    return awaited != NULL;
+}
+
 bool deferred_shows(struct mount *m, uint64_t ino, struct store_attr *attr)
 {
     const struct inode *inode = inode_find(m, ino);
@@ -492,6 +511,12 @@ bool deferred_concerns_close(const struct handle *handle)
     return handle->deferred && (handle->deferred->state != KEPT || handle->deferred->unreported);
 }
 
+static void note_released(struct deferred *d)
+{
+    d->released = true;
+    LIST_INSERT_HEAD(&d->handle->mount->released, d, of_mount);
+}
+
 void deferred_release(struct handle *handle)
 {
     struct deferred *d = handle->deferred;
@@ -499,7 +524,7 @@ void deferred_release(struct handle *handle)
         deferred_abandon(handle);
         return;
     }
-    d->released = true;
+    note_released(d);
     if (d->state != COMMITTING)
         d->if_version = d->version;
     commit_alone(d);
@@ -510,7 +535,7 @@ void deferred_abandon(struct handle *handle)
     struct deferred *d = handle->deferred;
     struct waiters held = TAILQ_HEAD_INITIALIZER(held);
     if (d && d->state == COMMITTING) {
-        d->released = true;
+        note_released(d);
         return;
     }
     if (d) {

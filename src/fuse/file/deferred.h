@@ -47,6 +47,10 @@ bool deferred_hold(struct request *r, enum deferred_need need, uint64_t ino, req
 /* For a creation of `name` in `parent`; with "", of any name there. */
 bool deferred_hold_name(struct request *r, uint64_t parent, const char *name, request_fn *again);
 
+/* For a request with unresolved paths: creations that it may name, and changes of closed files. */
+bool deferred_hold_paths(struct request *r, bool (*may_name)(struct request *r, const char *name),
+                         request_fn *again);
+
 /* Whether the inode is still to be created; then *attr is what it will look like. */
 bool deferred_shows(struct mount *m, uint64_t ino, struct store_attr *attr);
 

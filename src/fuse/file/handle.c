@@ -104,3 +104,15 @@ void handle_note_change(struct mount *m, uint64_t ino, struct process process, b
         if (h->view.active && sees_change(&h->view.reader, &process, rewrite))
             pins_drop(&m->pins, &h->view);
 }
+
+void handle_note_transaction(struct mount *m, uint64_t index, pid_t thread)
+{
+    struct view *next;
+    for (struct view *view = LIST_FIRST(&m->pins.views); view; view = next) {
+        next = LIST_NEXT(view, link);
+        if (map_entry(view, struct handle, view)->inode->emptied_version == index &&
+            view->version < index &&
+            sees_change(&view->reader, &(struct process){.thread = thread}, true))
+            pins_drop(&m->pins, view);
+    }
+}

@@ -40,6 +40,7 @@
 
 struct deferred;
 struct special_file;
+struct txn_file;
 
 struct handle {
     struct mount *mount;
@@ -61,6 +62,7 @@ struct handle {
     struct deferred *deferred;    /* its pending change, or NULL (deferred.h) */
     struct special_file *special; /* special.h */
     struct event_reader *events;  /* of such a one: event_file.h; or NULL */
+    struct txn_file *txn;         /* likewise: txn_file.h */
     struct admission admission;   /* revocation.h */
 };
 
@@ -77,6 +79,9 @@ void handle_move(struct handle *handle, uint64_t ino);
  * same thread's do: another one that is half way through the old value would get a mixture.
  */
 void handle_note_change(struct mount *m, uint64_t ino, struct process process, bool rewrite);
+
+/* Likewise for the files that a thread's transaction has replaced at this index. */
+void handle_note_transaction(struct mount *m, uint64_t index, pid_t thread);
 
 static inline struct handle *handle_of(const struct fuse_file_info *fi)
 {

@@ -212,6 +212,17 @@ static void claim(struct handle *handle, struct command *command, bool displaces
     command->claim = ++handle->mount->claim_counter;
 }
 
+void rewrite_reserve(struct handle *handle, struct command *command)
+{
+    claim(handle, command, false);
+}
+
+void rewrite_reserved(struct handle *handle)
+{
+    handle->rewriter.claiming--;
+    handle->inode->claimed = handle->rewriter.has_claim = true;
+}
+
 void rewrite_mark_orphan(struct handle *handle)
 {
     handle->inode->orphan_marked = true;

@@ -115,6 +115,10 @@ void rewrite_emptied(struct handle *handle, bool claimed, int status,
 bool rewrite_written(struct handle *handle, bool claimed, int status,
                      const struct store_result *result);
 
+/* A transaction takes the cluster's turn without a mark; and its command was answered, however. */
+void rewrite_reserve(struct handle *handle, struct command *command);
+void rewrite_reserved(struct handle *handle);
+
 /* The handle's claiming command goes to an orphan instead, which only this node's readers see. */
 void rewrite_mark_orphan(struct handle *handle);
 

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * changed.h - user.raftfs.changed, an attribute of each file: "INDEX TIME NODE" of the last change
- * of its content.
+ * changed.h - the two attributes that describe the last change of a file's content.
+ *
+ *     user.raftfs.changed    INDEX TIME NODE
+ *     user.raftfs.revision   store_revision(), in decimal
  *
  * The time is the file's mtime. The node is "-" if it is no member any more, or the change was made
- * before feature level 1. It can be read by name and is in no list, so that who copies attributes
- * passes it by; nobody can set it.
+ * before feature level 1. Both can be read by name and are in no list, so that programs which copy
+ * attributes skip them; nobody can set them.
  */
 #ifndef RAFTFS_FUSE_CHANGED_H
 #define RAFTFS_FUSE_CHANGED_H

@@ -24,6 +24,7 @@
 #include "fuse/request/request.h"
 #include "fuse/special/event_file.h"
 #include "fuse/special/special.h"
+#include "fuse/special/txn_file.h"
 
 /* ---- READ ---- */
 
@@ -140,6 +141,10 @@ void op_read(fuse_req_t req, fuse_ino_t nodeid, size_t bytes, off_t offset,
     struct handle *handle = handle_of(fi);
     if (bytes > COMMAND_DATA_BYTES)
         bytes = COMMAND_DATA_BYTES; /* of what INIT agreed on */
+    if (handle->txn) {
+        txn_file_read(handle->txn, req, (uint64_t)offset, bytes);
+        return;
+    }
     if (handle->special && !handle->events) {
         read_special(req, bytes, offset, handle);
         return;
@@ -276,10 +281,12 @@ void op_write(fuse_req_t req, fuse_ino_t nodeid, const char *data, size_t bytes,
     r->data = data;
     r->bytes = bytes;
     r->offset = (uint64_t)offset;
-    r->keep_sent = true;
+    r->keep_sent = !r->handle->special;
     if (r->handle->rewriter.is_rewrite) /* it may have to wait, or be sent again */
         request_keep_data(r);
-    if (r->handle->special)
+    if (r->handle->txn)
+        txn_file_write(r);
+    else if (r->handle->special)
         special_write(r);
     else
         write_start(r);

@@ -30,6 +30,7 @@
 #include "fuse/request/request.h"
 #include "fuse/special/event_file.h"
 #include "fuse/special/special.h"
+#include "fuse/special/txn_file.h"
 #include "store/apply/permit.h"
 
 enum { FMODE_EXEC = 040 };
@@ -245,6 +246,8 @@ static void open_special(fuse_req_t req, uint64_t nodeid, struct fuse_file_info 
         fuse_reply_err(req, -status);
         return;
     }
+    if (special_is_txn(nodeid))
+        handle->txn = txn_file_open(fuse_req_ctx(req));
     fi->fh = (uint64_t)(uintptr_t)handle;
     fi->direct_io = true;
     if (fuse_reply_open(req, fi) != 0)

@@ -5,18 +5,28 @@
 #include <stdlib.h>
 #include <string.h>
 
-uint64_t process_status(pid_t thread, const char *key, int base)
+static uint64_t read_status(pid_t thread, const char *key, int base, uint64_t unknown)
 {
     char path[64], line[256];
     snprintf(path, sizeof(path), "/proc/%d/status", (int)thread);
     FILE *file = fopen(path, "re");
     if (!file)
-        return 0;
+        return unknown;
     bool found = false;
     while (!found && fgets(line, sizeof(line), file))
         found = strncmp(line, key, strlen(key)) == 0;
     fclose(file);
-    return found ? strtoull(line + strlen(key), NULL, base) : 0;
+    return found ? strtoull(line + strlen(key), NULL, base) : unknown;
+}
+
+uint64_t process_status(pid_t thread, const char *key, int base)
+{
+    return read_status(thread, key, base, 0);
+}
+
+uint32_t process_umask(pid_t thread)
+{
+    return (uint32_t)read_status(thread, "Umask:", 8, 022);
 }
 
 static pid_t id_of(struct process *p)

@@ -24,4 +24,7 @@ bool process_is_same(struct process *a, struct process *b);
 /* The number in the line of /proc/THREAD/status that starts with `key`; 0 if there is none. */
 uint64_t process_status(pid_t thread, const char *key, int base);
 
+/* FUSE sends it only with a creation. 022 if /proc does not tell. */
+uint32_t process_umask(pid_t thread);
+
 #endif

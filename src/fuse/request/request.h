@@ -33,6 +33,7 @@
 struct ending;
 struct handle;
 struct request;
+struct txn_turns;
 
 typedef void request_fn(struct request *r);
 typedef int request_query_fn(struct request *r);
@@ -144,6 +145,11 @@ struct request {
         size_t count;
         request_fn *again;
     } mapped; /* lock/mappings.c's */
+
+    struct {
+        struct txn_turns *of;
+        request_fn *again;
+    } turns; /* special/txn_turns.c's */
 
     bool queued;           /* behind other rewrites, each of which has a deadline of its own */
     bool begins_rewrite;   /* a SETATTR that has made its handle one */

@@ -14,6 +14,7 @@
 #include "fuse/nodeid.h"
 #include "fuse/request/request.h"
 #include "fuse/special/event_file.h"
+#include "fuse/special/txn_file.h"
 
 enum {
     TEXT_BYTES = 16 * 1024,
@@ -33,6 +34,8 @@ enum { STATUS = 1, LEADER, RAFT_DIR, MEMBERS_DIR, SNAPSHOT, METRICS };
 #define LOCAL_ROOT   (NODEID_LOCAL | STORE_ROOT_INO)
 #define MEMBER_MARK  ((uint64_t)1 << 48) /* below it, a hash of the member's name */
 #define EVENTS_MARK  ((uint64_t)1 << 49) /* below both, an index */
+#define TXN_MARK     ((uint64_t)1 << 50) /* below all three, a counter */
+#define TXN          NODEID(TXN_MARK)
 #define EVENTS(from) (NODEID_SPECIAL | EVENTS_MARK | (from))
 
 struct special_file {
@@ -65,6 +68,7 @@ static const struct {
     {NODEID(RAFT_DIR), "metrics", NODEID(METRICS)},
     {NODEID(RAFT_DIR), "snapshot", NODEID(SNAPSHOT)},
     {NODEID(RAFT_DIR), "snapshots", NODEID_SNAPSHOTS},
+    {NODEID(RAFT_DIR), "txn", TXN},
 };
 
 /* FNV-1a, cut to 48 bits. */
@@ -115,9 +119,27 @@ static bool read_events_from(const char *name, uint64_t *from)
     return *end == '\0' && errno == 0 && *from < SPECIAL_EVENTS_NOW;
 }
 
+bool special_is_txn(uint64_t nodeid)
+{
+    return nodeid_is_special(nodeid) && (nodeid & TXN_MARK);
+}
+
+/*
+ * The kernel sends one WRITE of an inode at a time. So each lookup of .raft/txn gets an inode that
+ * nobody else uses; that of the last lookup is reused once it has been opened and closed.
+ */
+static uint64_t take_txn_nodeid(struct mount *m)
+{
+    if (!m->txn_nodeid_is_free)
+        m->txn_nodeid = TXN | ((m->txn_nodeid + 1) & (MEMBER_MARK - 1));
+    m->txn_nodeid_is_free = false;
+    return m->txn_nodeid;
+}
+
 static bool is_writable(uint64_t nodeid)
 {
-    return nodeid == NODEID(LEADER) || nodeid == NODEID(SNAPSHOT) || is_member(nodeid);
+    return special_is_txn(nodeid) || nodeid == NODEID(LEADER) || nodeid == NODEID(SNAPSHOT) ||
+           is_member(nodeid);
 }
 
 static void fill_stat(struct mount *m, uint64_t nodeid, struct stat *stat)
@@ -138,6 +160,11 @@ static void fill_stat(struct mount *m, uint64_t nodeid, struct stat *stat)
                           .st_atim = since,
                           .st_mtim = since,
                           .st_ctim = since};
+    if (!special_is_txn(nodeid))
+        return;
+    stat->st_ino = TXN;
+    stat->st_mode = S_IFREG | 0666;
+    stat->st_size = 0;
 }
 
 /* Whether a caller has created it, and is about to write what it is. */
@@ -161,6 +188,10 @@ int special_getattr(struct mount *m, uint64_t nodeid, struct stat *stat)
 /* A member may go at any time, and the local tree's root may change: only the others last. */
 static int fill_entry(struct mount *m, uint64_t nodeid, struct fuse_entry_param *entry)
 {
+    if (special_is_txn(nodeid)) {
+        *entry = (struct fuse_entry_param){.ino = take_txn_nodeid(m), .attr_timeout = DAY_S};
+        return special_getattr(m, nodeid, &entry->attr);
+    }
     *entry = (struct fuse_entry_param){.ino = nodeid};
     if (!is_member(nodeid))
         entry->entry_timeout = DAY_S;
@@ -211,7 +242,8 @@ bool special_entry(struct mount *m, uint64_t dir, unsigned k, char name[NAME_MAX
     if (dir == STORE_ROOT_INO && m->special_hidden)
         return false;
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
-        bool hidden = names[i].nodeid == NODEID(RAFT_DIR) || special_is_events(names[i].nodeid);
+        bool hidden = names[i].nodeid == NODEID(RAFT_DIR) || special_is_events(names[i].nodeid) ||
+                      special_is_txn(names[i].nodeid);
         bool listed = names[i].parent == dir && !hidden;
         if (listed && k-- == 0) {
             snprintf(name, NAME_MAX + 1, "%s", names[i].name);
@@ -248,7 +280,9 @@ static void format(struct special_file *file)
 static struct handle *open_file(struct mount *m, uint64_t nodeid, int flags, const char *new_member)
 {
     struct handle *handle = handle_open(m, nodeid, flags, 0);
-    size_t room_bytes = nodeid == NODEID(METRICS) ? METRICS_BYTES : TEXT_BYTES;
+    size_t room_bytes = nodeid == NODEID(METRICS) ? METRICS_BYTES
+                        : special_is_txn(nodeid)  ? 0
+                                                  : TEXT_BYTES;
     struct special_file *file = memory_zalloc(sizeof(*file) + room_bytes);
     file->room_bytes = room_bytes;
     file->mount = m;
@@ -302,6 +336,9 @@ void special_close(struct handle *handle)
         fuse_pollhandle_destroy(file->poll);
     if (special_is_events(file->nodeid))
         event_file_release(handle);
+    if (file->nodeid == m->txn_nodeid)
+        m->txn_nodeid_is_free = true;
+    txn_file_close(handle->txn);
     memory_free(file);
     handle_close(handle);
 }

@@ -9,6 +9,8 @@
  *     .raft/events[@INDEX]    what happens, as it happens (event_file.h). Not even listed there, or
  *                             a program that reads all of .raft would never end
  *     .raft/snapshot          the newest snapshot
+ *     .raft/txn               transactions (txn_file.h). Not listed either; the rest of this
+ *                             comment does not apply to it
  *     .raft/local/            the root of the local tree (nodeid.h)
  *     .raft/snapshots/TIME/   the root of a snapshot's tree (store/snapshot/history.h)
  *
@@ -65,6 +67,8 @@ int special_truncate(struct mount *m, uint64_t nodeid, struct stat *stat);
 
 /* Answers a POLL; takes `ph` over, which may be NULL. */
 unsigned special_poll(struct handle *handle, struct fuse_pollhandle *ph);
+
+bool special_is_txn(uint64_t nodeid);
 
 /* .raft/events@INDEX, and the index; SPECIAL_EVENTS_NOW is that of .raft/events. */
 #define SPECIAL_EVENTS_NOW (((uint64_t)1 << 48) - 1)

@@ -15,6 +15,7 @@ RUN = pathlib.Path(__file__).resolve().parents[2] / "model/run.py"
     ("concurrent", "linearizable", 16, 16),
     ("concurrent", "local", 104, 6),
     ("faults", "linearizable", 8, 6),
+    ("faults", "linearizable", 15, 1),  # transactions
 ])
 def test_the_mounts_keep_the_contract(phase, consistency, first, count):
     argv = [sys.executable, RUN, "--phase", phase, "--seed", str(first), "--count", str(count)]

@@ -1,0 +1,270 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/special/txn_file.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/escape.h"
+#include "base/level.h"
+#include "fuse/file/deferred.h"
+#include "fuse/ops/propose.h"
+#include "fuse/special/txn_text.h"
+#include "fuse/special/txn_turns.h"
+
+enum {
+    HEAD_BYTES = 64,
+    NO_GROWTH_BYTES = 64 * 1024, /* a longer command would use up the reserve of a full disk */
+};
+
+struct txn_file {
+    uid_t uid; /* the opener's */
+    gid_t gid;
+    struct txn_text text;
+    struct txn_turns turns;
+    int error; /* which every further write returns */
+
+    /* The outcome, once there is one. */
+    struct array output;
+    bool output_lost;
+    size_t cursor;
+    uint64_t read_start; /* file offsets of the previous read */
+    uint64_t read_end;
+};
+
+struct txn_file *txn_file_open(const struct fuse_ctx *opener)
+{
+    struct txn_file *file = memory_zalloc(sizeof(*file));
+    file->uid = opener->uid;
+    file->gid = opener->gid;
+    return file;
+}
+
+void txn_file_close(struct txn_file *file)
+{
+    if (!file)
+        return;
+    txn_text_free(&file->text);
+    array_free(&file->output);
+    memory_free(file);
+}
+
+/* r->handle is another one while the request waits for a turn. */
+static struct txn_file *file_of(const struct request *r)
+{
+    return handle_of(&r->fi)->txn;
+}
+
+/* ---- The outcome ---- */
+
+static void print(struct txn_file *file, const char *text)
+{
+    array_append(&file->output, text, strlen(text));
+}
+
+static void print_path(struct txn_file *file, struct slice path)
+{
+    escape_encode(array_extend(&file->output, escape_length(path.data, path.bytes)), path.data,
+                  path.bytes);
+}
+
+/* Line 0 is the current one. A write after `commit` fails, but leaves the outcome as it is. */
+static void note_error(struct txn_file *file, int error, uint64_t line, const char *why)
+{
+    char head[HEAD_BYTES];
+    struct bytes_reader steps = bytes_reader(file->text.steps.data, file->text.steps.bytes);
+    struct step step;
+    file->error = error;
+    if (file->output.bytes)
+        return;
+    snprintf(head, sizeof(head), "error %" PRIu64 " %s ", line ? line : file->text.lines + 1,
+             strerrorname_np(-error));
+    print(file, head);
+    while (line && steps_next(&steps, &step)) {
+        if (step.line != line)
+            continue;
+        print_path(file, step.path);
+        if (step.kind == STEP_RENAME) {
+            print(file, " to ");
+            print_path(file, step.argument);
+        }
+        print(file, ": ");
+    }
+    print(file, why);
+    print(file, "\n");
+}
+
+static void fail(struct request *r, int error, uint64_t line, const char *why)
+{
+    note_error(file_of(r), error, line, why);
+    request_reply(r, error);
+}
+
+static const char *explain(int error)
+{
+    switch (-error) {
+    case ECANCELED:
+        return "the condition is false";
+    case ELOOP:
+        return "symbolic links are not followed";
+    case ENXIO:
+        return "not a regular file";
+    case E2BIG:
+        return "the results exceed 1 MiB";
+    case EOPNOTSUPP:
+        return "transactions need feature level 2: every member must have run raftfs 0.2.0 or "
+               "later";
+    case EROFS:
+        return "no quorum; nothing was changed";
+    case ETIMEDOUT:
+        return "no answer from a quorum; the transaction may have been applied";
+    case EINTR:
+        return "interrupted; the transaction may have been applied";
+    case EIO:
+        return "the process has lost a lock, or this node's disk has failed";
+    default:
+        return strerror(-error);
+    }
+}
+
+static void succeed(struct request *r, const struct store_result *result)
+{
+    struct txn_file *file = file_of(r);
+    char head[HEAD_BYTES];
+    snprintf(head, sizeof(head), "index %" PRIu64 "\n", result->offset);
+    print(file, head);
+    if (result->output)
+        array_append(&file->output, result->output->data, result->output->bytes);
+    file->output_lost = txn_text_has(&file->text, STEP_GET) && !result->output;
+    txn_turns_free(&file->turns);
+    handle_note_transaction(r->mount, result->offset, r->caller);
+    notify_drain(r, request_reply_written);
+}
+
+/* ---- Committing ---- */
+
+static void attempt(struct request *r);
+
+static void on_result(struct request *r, int status, const struct store_result *result)
+{
+    struct txn_turns *turns = &file_of(r)->turns;
+    txn_turns_answered(turns);
+    if (status == 0)
+        succeed(r, result);
+    else if (status == REWRITES_QUEUED)
+        txn_turns_await(turns, r, attempt);
+    else if (status == TRANSACTION_BLOCKED && result->attr.ino)
+        txn_turns_take(turns, r, result->attr.ino, attempt);
+    else if (status == TRANSACTION_BLOCKED)
+        attempt(r); /* a replayed result, and the file is gone */
+    else
+        fail(r, status, result ? result->offset : 0, explain(status));
+}
+
+/*
+ * Not propose_as_caller(): where it cannot read the caller's groups it relies on the kernel's
+ * permission check, and the kernel has checked none of these paths.
+ */
+static void attempt(struct request *r)
+{
+    struct txn_file *file = file_of(r);
+    struct txn_text *text = &file->text;
+    size_t parsed_bytes = text->steps.bytes;
+    bool creates = txn_text_has(text, STEP_PUT) || txn_text_has(text, STEP_MKDIR);
+    bool grows = creates || txn_text_has(text, STEP_RENAME) || parsed_bytes > NO_GROWTH_BYTES;
+    struct command command = {.op = grows ? COMMAND_TRANSACTION : COMMAND_TRANSACTION_NO_GROWTH,
+                              .mode = creates ? process_umask(r->caller) : 0};
+    r->handle = handle_of(&r->fi);
+    caller_init(&command.caller, r->fuse);
+    txn_turns_add(&file->turns, &command, &text->steps);
+    command.data = text->steps.data;
+    command.data_bytes = (uint32_t)text->steps.bytes;
+    text->steps.bytes = parsed_bytes;
+    propose(r, &command, on_result);
+    caller_close(&command.caller);
+}
+
+static bool ends_with(struct slice path, const char *name)
+{
+    struct slice last = steps_last_name(path);
+    return last.bytes == strlen(name) && memcmp(last.data, name, last.bytes) == 0;
+}
+
+/* Directories are resolved only when the command is applied, so any of them may be meant. */
+static bool may_name(struct request *r, const char *name)
+{
+    const struct array *encoded = &file_of(r)->text.steps;
+    struct bytes_reader steps = bytes_reader(encoded->data, encoded->bytes);
+    struct step step;
+    while (steps_next(&steps, &step))
+        if (ends_with(step.path, name) ||
+            (step.kind == STEP_RENAME && ends_with(step.argument, name)))
+            return true;
+    return false;
+}
+
+static void await_deferred(struct request *r)
+{
+    if (!deferred_hold_paths(r, may_name, await_deferred))
+        attempt(r);
+}
+
+static void fail_without_quorum(struct request *r)
+{
+    fail(r, -EROFS, 0, explain(-EROFS));
+}
+
+/* Only a caller that is killed while it waits leaves no outcome. */
+static void on_replied(struct request *r)
+{
+    struct txn_file *file = file_of(r);
+    if (file->output.bytes == 0)
+        note_error(file, -EINTR, 0, explain(-EINTR));
+    txn_turns_free(&file->turns);
+}
+
+static void commit(struct request *r)
+{
+    r->data = NULL; /* it is parsed, and need not be kept */
+    r->cleanup = on_replied;
+    if (store_level(r->mount->store) >= LEVEL_TRANSACTIONS) {
+        await_deferred(r);
+        return;
+    }
+    r->unreached = fail_without_quorum;
+    request_look(r, await_deferred); /* this replica may only be lagging */
+}
+
+void txn_file_write(struct request *r)
+{
+    struct txn_file *file = file_of(r);
+    const struct fuse_ctx *writer = fuse_req_ctx(r->fuse);
+    bool was_committed = file->text.committed;
+    if (file->error)
+        request_reply(r, file->error);
+    else if (file->uid != 0 && (writer->uid != file->uid || writer->gid != file->gid))
+        fail(r, -EPERM, 0, "the file was opened by another user or group");
+    else if (txn_text_parse(&file->text, r->data, r->bytes) < 0)
+        fail(r, file->text.error, 0, file->text.why);
+    else if (file->text.committed && !was_committed)
+        commit(r);
+    else
+        request_reply_written(r);
+}
+
+/* ---- Reading ---- */
+
+void txn_file_read(struct txn_file *file, fuse_req_t req, uint64_t offset, size_t bytes)
+{
+    if (file->output_lost) {
+        fuse_reply_err(req, ESTALE);
+        return;
+    }
+    if (offset > file->read_start && offset < file->read_end)
+        file->cursor -= file->read_end - offset;
+    size_t left = file->output.bytes - file->cursor, got = bytes < left ? bytes : left;
+    fuse_reply_buf(req, got ? file->output.data + file->cursor : "", got);
+    file->cursor += got;
+    file->read_start = offset;
+    file->read_end = offset + got;
+}

@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * txn_file.h - a descriptor of .raft/txn: one transaction (store/apply/transaction.h).
+ *
+ *     WRITEs -> txn_text.h -> `commit` -> one command, repeated while rewrites block it
+ *            -> the kernel's caches are invalidated -> the WRITE returns the outcome -> READs
+ *
+ * An error is final, and each later write returns it. The credentials are those of the process that
+ * writes `commit`. Unless root has opened the file, every writer must have the opener's ids, or a
+ * set-user-ID program could be made to print a transaction.
+ *
+ * Reads have a cursor of their own, since the file offset is behind what was written. The offset
+ * matters only if it has moved back into the previous read, as after bash's `read`.
+ *
+ * Thread: the loop's.
+ */
+#ifndef RAFTFS_FUSE_TXN_FILE_H
+#define RAFTFS_FUSE_TXN_FILE_H
+
+#include <fuse_lowlevel.h>
+
+struct request;
+struct txn_file;
+
+struct txn_file *txn_file_open(const struct fuse_ctx *opener);
+void txn_file_close(struct txn_file *file); /* NULL is allowed */
+
+/* Both reply. */
+void txn_file_write(struct request *r);
+void txn_file_read(struct txn_file *file, fuse_req_t req, uint64_t offset, size_t bytes);
+
+#endif

@@ -1,0 +1,89 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/special/txn_turns.h"
+
+#include "fuse/file/handle.h"
+#include "store/apply/steps.h"
+
+struct txn_turn {
+    uint64_t ino;
+    struct handle *handle;
+    bool caller_holds;
+};
+
+static struct txn_turn *last_taken(const struct txn_turns *turns)
+{
+    return &turns->files[turns->taken - 1];
+}
+
+static void give_up_from(struct txn_turns *turns, uint32_t first)
+{
+    for (; turns->taken > first; turns->taken--) {
+        rewrite_end(last_taken(turns)->handle);
+        handle_close(last_taken(turns)->handle);
+    }
+}
+
+static void note_blocker(struct txn_turns *turns, uint64_t ino)
+{
+    uint32_t at = 0;
+    while (at < turns->count && turns->files[at].ino < ino)
+        at++;
+    give_up_from(turns, at);
+    if (at < turns->count && turns->files[at].ino == ino)
+        return;
+    turns->files = memory_realloc(turns->files, (turns->count + 1) * sizeof(*turns->files));
+    memmove(&turns->files[at + 1], &turns->files[at],
+            (turns->count++ - at) * sizeof(*turns->files));
+    turns->files[at].ino = ino;
+}
+
+static void await_local_turn(struct request *r)
+{
+    if (rewrite_hold_open(r, await_local_turn))
+        return;
+    last_taken(r->turns.of)->caller_holds = r->holder == HOLDER_YES;
+    r->turns.again(r);
+}
+
+void txn_turns_take(struct txn_turns *turns, struct request *r, uint64_t ino, request_fn *again)
+{
+    note_blocker(turns, ino);
+    struct txn_turn *next = &turns->files[turns->taken++];
+    r->handle = next->handle = handle_open(r->mount, next->ino, O_WRONLY, 0);
+    r->holder = HOLDER_UNKNOWN;
+    r->turns.of = turns;
+    r->turns.again = again;
+    await_local_turn(r);
+}
+
+void txn_turns_await(struct txn_turns *turns, struct request *r, request_fn *again)
+{
+    r->queued = true;
+    request_prepare_park(r, again);
+    rewrite_await_turn(last_taken(turns)->handle, &r->waiter);
+}
+
+/* The claims of earlier attempts are still in their queues. */
+void txn_turns_add(struct txn_turns *turns, struct command *command, struct array *steps)
+{
+    for (uint32_t i = 0; i < turns->taken; i++)
+        if (turns->files[i].caller_holds)
+            steps_add(steps, &(struct step){.kind = STEP_HOLDS, .number = turns->files[i].ino});
+    if (turns->taken == 0)
+        return;
+    command->ino = last_taken(turns)->ino;
+    rewrite_reserve(last_taken(turns)->handle, command);
+}
+
+void txn_turns_answered(struct txn_turns *turns)
+{
+    if (turns->taken)
+        rewrite_reserved(last_taken(turns)->handle);
+}
+
+void txn_turns_free(struct txn_turns *turns)
+{
+    give_up_from(turns, 0);
+    memory_free(turns->files);
+    *turns = (struct txn_turns){0};
+}

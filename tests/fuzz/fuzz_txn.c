@@ -1,0 +1,89 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * What is written to .raft/txn. The steps that come out are valid; they are the same when the text
+ * arrives byte by byte; and printed as text again, they parse to the same. The input is also tried
+ * as encoded steps, which is how they come out of the log.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/escape.h"
+#include "fuse/special/txn_text.h"
+#include "fuzz.h"
+
+static void expect_same_steps(const struct txn_text *a, const struct txn_text *b)
+{
+    if (a->steps.bytes != b->steps.bytes ||
+        (a->steps.bytes && memcmp(a->steps.data, b->steps.data, a->steps.bytes) != 0))
+        abort();
+}
+
+static void print(struct array *out, const char *text)
+{
+    array_append(out, text, strlen(text));
+}
+
+static void print_word(struct array *out, struct slice word)
+{
+    print(out, " ");
+    escape_encode(array_extend(out, escape_length(word.data, word.bytes)), word.data, word.bytes);
+}
+
+static void print_step(struct array *out, const struct step *step)
+{
+    static const char *const names[] = {"",    " exists", " absent", " revision", " equals",
+                                        "get", "put",     "delete",  "mkdir",     "rename"};
+    char number[32];
+    snprintf(number, sizeof(number), " %" PRIu64, step->number);
+    print(out, step_is_condition(step) ? "if" : names[step->kind]);
+    print_word(out, step->path);
+    print(out, step_is_condition(step) ? names[step->kind] : "");
+    if (step->kind == STEP_IF_REVISION)
+        print(out, number);
+    else
+        print_word(out, step->argument);
+}
+
+static void expect_round_trip(const struct txn_text *text)
+{
+    struct bytes_reader steps = bytes_reader(text->steps.data, text->steps.bytes);
+    struct array printed = {0};
+    struct txn_text again = {0};
+    struct step step;
+    for (unsigned line = 1; steps_next(&steps, &step); print_step(&printed, &step))
+        for (; line < step.line; line++)
+            print(&printed, "\n");
+    print(&printed, "\n");
+    if (txn_text_parse(&again, printed.data, printed.bytes) < 0)
+        abort();
+    expect_same_steps(text, &again);
+    txn_text_free(&again);
+    array_free(&printed);
+}
+
+/* Only "commitx" differs: in pieces it has committed before it fails. */
+static void expect_same_in_pieces(const struct txn_text *whole, const char *input, size_t bytes)
+{
+    struct txn_text pieces = {0};
+    for (size_t i = 0; i < bytes; i++)
+        txn_text_parse(&pieces, input + i, 1);
+    bool differs = pieces.committed && !whole->committed;
+    if (!differs && (pieces.error != whole->error || pieces.committed != whole->committed ||
+                     pieces.lines != whole->lines))
+        abort();
+    expect_same_steps(whole, &pieces);
+    txn_text_free(&pieces);
+}
+
+void fuzz_one(const uint8_t *input, size_t bytes)
+{
+    struct txn_text text = {0};
+    if ((txn_text_parse(&text, (const char *)input, bytes) < 0) != (text.why != NULL) ||
+        !steps_are_valid(text.steps.data, text.steps.bytes))
+        abort();
+    expect_same_in_pieces(&text, (const char *)input, bytes);
+    expect_round_trip(&text);
+    txn_text_free(&text);
+    (void)steps_are_valid(input, bytes);
+}
