@@ -16,6 +16,7 @@
 #include "samples.h"
 
 enum { BENCH_MAX_TARGETS = 16, BENCH_MAX_PIDS = 32, BENCH_KEY_BYTES = 128 };
+enum { BENCH_TXN_KEYS = 100, BENCH_TXN_VALUE_BYTES = 100 };
 
 struct options {
     const char *command;

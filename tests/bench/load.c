@@ -193,22 +193,50 @@ static int run_rename(struct worker *w)
     return timed(w, w->client.target->kind->rename(&w->client, from, to), start_ns);
 }
 
+static int run_transaction(struct worker *w, struct transaction *t)
+{
+    number_value(w);
+    t->value = w->value;
+    t->bytes = w->load->options->value_bytes;
+    uint64_t start_ns = bench_now_ns();
+    return timed(w, w->client.target->kind->txn(&w->client, t), start_ns);
+}
+
+static int run_cas(struct worker *w)
+{
+    char last[BENCH_TXN_VALUE_BYTES];
+    struct transaction t = {.count = 1, .expected = last};
+    memcpy(last, w->value, w->load->options->value_bytes);
+    own_key(w, t.keys[0]);
+    return run_transaction(w, &t);
+}
+
+static int run_txn(struct worker *w)
+{
+    struct transaction t = {.count = BENCH_TXN_KEYS};
+    for (unsigned i = 0; i < t.count; i++)
+        snprintf(t.keys[i], BENCH_KEY_BYTES, "own-%u-%u", w->client.number, i);
+    return run_transaction(w, &t);
+}
+
 static const struct operation operations[] = {
     {"put", run_put, true, false},       {"get", run_get, true, false},
     {"stat", run_stat, true, false},     {"fill", run_fill, false, false},
     {"list", run_list, false, false},    {"create", run_create, false, false},
     {"remove", run_remove, false, true}, {"rename", run_rename, false, true},
+    {"cas", run_cas, true, false},       {"txn", run_txn, false, false},
 };
 
 static bool has_operation(const struct target_kind *k, const struct operation *op)
 {
-    return op->run == run_put || op->run == run_fill ? k->put != NULL
-           : op->run == run_get                      ? k->get != NULL
-           : op->run == run_stat                     ? k->stat != NULL
-           : op->run == run_list                     ? k->list != NULL
-           : op->run == run_create                   ? k->create != NULL
-           : op->run == run_remove                   ? k->remove != NULL
-                                                     : k->rename != NULL;
+    return op->run == run_put || op->run == run_fill  ? k->put != NULL
+           : op->run == run_cas || op->run == run_txn ? k->txn != NULL
+           : op->run == run_get                       ? k->get != NULL
+           : op->run == run_stat                      ? k->stat != NULL
+           : op->run == run_list                      ? k->list != NULL
+           : op->run == run_create                    ? k->create != NULL
+           : op->run == run_remove                    ? k->remove != NULL
+                                                      : k->rename != NULL;
 }
 
 /* ---- A client ------------------------------------------------------------------------------- */

@@ -28,6 +28,8 @@ static const char usage_text[] =
     "                        with --new on a new one each time\n"
     "  list                  the whole directory, with --dirs each of those instead\n"
     "  create, remove, rename  a new file each time\n"
+    "  cas                   compare a client's own key with its last value, and set the next\n"
+    "  txn                   set 100 keys of a client's own in one transaction\n"
     "  fill                  makes the set of --keys keys\n"
     "  file-write, file-read   one large file of --file-bytes in blocks of --bytes\n"
     "  lag WRITER READER     from a write's return until the reader's own replica shows it\n"
@@ -72,6 +74,8 @@ static const struct command commands[] = {
     {"create", load_run, 1, BENCH_MAX_TARGETS},
     {"remove", load_run, 1, BENCH_MAX_TARGETS},
     {"rename", load_run, 1, BENCH_MAX_TARGETS},
+    {"cas", load_run, 1, BENCH_MAX_TARGETS},
+    {"txn", load_run, 1, BENCH_MAX_TARGETS},
     {"fill", load_run, 1, BENCH_MAX_TARGETS},
     {"file-write", file_run, 1, 1},
     {"file-read", file_run, 1, 1},
@@ -273,6 +277,9 @@ static void check(struct options *o, const struct command *command)
         o->ops = o->keys - o->from;
         o->seconds = 0;
     }
+    bool transacts = strcmp(o->command, "cas") == 0 || strcmp(o->command, "txn") == 0;
+    if (transacts && (o->value_bytes > BENCH_TXN_VALUE_BYTES || o->keys || o->new_keys || o->local))
+        wrong_usage("cas and txn take at most 100 --bytes, and none of --keys, --new and --local");
     if (o->seconds > 0)
         o->ops = 0;
     if (o->seconds > 0 && (strcmp(o->command, "remove") == 0 || strcmp(o->command, "rename") == 0))

@@ -23,6 +23,15 @@
 struct target;
 struct client;
 
+/* One request that sets all keys to the value, unless the first does not hold `expected`. */
+struct transaction {
+    char keys[BENCH_TXN_KEYS][BENCH_KEY_BYTES];
+    unsigned count;
+    const char *expected; /* NULL: there is no condition */
+    const char *value;
+    size_t bytes; /* of both */
+};
+
 struct target_kind {
     const char *prefix;
     int (*open)(struct target *t);
@@ -36,6 +45,7 @@ struct target_kind {
     int (*create)(struct client *c, const char *key);
     int (*remove)(struct client *c, const char *key);
     int (*rename)(struct client *c, const char *from, const char *to);
+    int (*txn)(struct client *c, const struct transaction *t); /* -ECANCELED: not as expected */
 };
 
 struct target {

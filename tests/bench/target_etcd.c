@@ -3,7 +3,8 @@
  * target_etcd.c - etcd:HOST:PORT, by etcd's own gRPC interface, one connection for each client.
  *
  * put is KV/Put, get is KV/Range: linearizable, or with --local serializable (this member's own
- * state). The few protobuf fields that they need are written and read here by hand.
+ * state), cas and txn are KV/Txn. The few protobuf fields that they need are written and read here
+ * by hand.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -23,6 +24,19 @@ enum {
     RANGE_SERIALIZABLE = 7,
     RANGE_KVS = 2,
     KV_VALUE = 5
+};
+
+/* Those of TxnRequest, Compare, RequestOp and TxnResponse; and Compare's target VALUE. */
+enum {
+    TXN_COMPARE = 1,
+    TXN_SUCCESS = 2,
+    COMPARE_TARGET = 2,
+    COMPARE_KEY = 3,
+    COMPARE_VALUE = 7,
+    OP_PUT = 2,
+    TXN_HEADER = 1,
+    TXN_SUCCEEDED = 2,
+    TARGET_VALUE = 3
 };
 
 static int etcd_connect(struct client *c)
@@ -130,10 +144,41 @@ static ssize_t etcd_get(struct client *c, const char *key, void *value, size_t r
     return (ssize_t)bytes;
 }
 
+static int etcd_txn(struct client *c, const struct transaction *t)
+{
+    enum { PART_BYTES = BENCH_KEY_BYTES + BENCH_TXN_VALUE_BYTES + 16 };
+    uint8_t request[(BENCH_TXN_KEYS + 1) * PART_BYTES], part[PART_BYTES], op[PART_BYTES],
+        reply[256];
+    size_t n = 0, k = 0;
+    if (t->expected != NULL) {
+        part[k++] = COMPARE_TARGET << 3 | VARINT;
+        part[k++] = TARGET_VALUE;
+        k += put_bytes(part + k, COMPARE_KEY, t->keys[0], strlen(t->keys[0]));
+        k += put_bytes(part + k, COMPARE_VALUE, t->expected, t->bytes);
+        n += put_bytes(request, TXN_COMPARE, part, k);
+    }
+    for (unsigned i = 0; i < t->count; i++) {
+        k = put_bytes(part, PUT_KEY, t->keys[i], strlen(t->keys[i]));
+        k += put_bytes(part + k, PUT_VALUE, t->value, t->bytes);
+        n += put_bytes(request + n, TXN_SUCCESS, op, put_bytes(op, OP_PUT, part, k));
+    }
+    ssize_t got = grpc_call(c->own, "/etcdserverpb.KV/Txn", request, n, reply, sizeof(reply));
+    if (got < 0)
+        return (int)got;
+    /* `succeeded` follows the header, and is left out if it is false. */
+    uint64_t bytes;
+    const uint8_t *end = reply + ((size_t)got < sizeof(reply) ? (size_t)got : sizeof(reply));
+    const uint8_t *header = find_bytes(reply, end, TXN_HEADER, &bytes);
+    if (header == NULL)
+        return -EPROTO;
+    return header + bytes < end && header[bytes] == (TXN_SUCCEEDED << 3 | VARINT) ? 0 : -ECANCELED;
+}
+
 const struct target_kind target_etcd = {
     .prefix = "etcd:",
     .connect = etcd_connect,
     .disconnect = etcd_disconnect,
     .put = etcd_put,
     .get = etcd_get,
+    .txn = etcd_txn,
 };

@@ -146,6 +146,22 @@ static int files_rename(struct client *c, const char *from, const char *to)
                                                                                             : 0;
 }
 
+/* The directory is the root of a raftfs mount. Keys and values need no escapes. */
+static int files_txn(struct client *c, const struct transaction *t)
+{
+    char path[512], text[(BENCH_TXN_KEYS + 2) * (BENCH_KEY_BYTES + BENCH_TXN_VALUE_BYTES + 16)];
+    char *end = text;
+    if (t->expected != NULL)
+        end += sprintf(end, "if %s equals %.*s\n", t->keys[0], (int)t->bytes, t->expected);
+    for (unsigned i = 0; i < t->count; i++)
+        end += sprintf(end, "put %s %.*s\n", t->keys[i], (int)t->bytes, t->value);
+    end = stpcpy(end, "commit\n");
+    int fd = open(path_of(c, ".raft/txn", path, sizeof(path)), O_WRONLY | O_CLOEXEC);
+    if (fd < 0)
+        return -errno;
+    return close_after(fd, write(fd, text, (size_t)(end - text)) < 0 ? -errno : 0);
+}
+
 const struct target_kind target_files = {
     .prefix = "",
     .open = files_open,
@@ -157,4 +173,5 @@ const struct target_kind target_files = {
     .create = files_create,
     .remove = files_remove,
     .rename = files_rename,
+    .txn = files_txn,
 };

@@ -82,6 +82,13 @@ def test_operations_on_files(one, top):
     assert bench("put", mount, "-t", 0.2, "-c", 2)["ops"] > 0
 
 
+def test_transactions(one):
+    one.wait_level()
+    check_times(bench("cas", one.mount, "-n", 20, "-c", 2, "-w", 0, "-b", 3), 20)
+    check_times(bench("txn", one.mount, "-n", 5, "-w", 0, "-b", 3), 5)
+    assert [one.read(key) for key in ("own-1", "own-0-0", "own-0-99")] == ["9..", "4..", "4.."]
+
+
 def test_what_happens_to_a_cluster(three):
     first, second, third = three.nodes
     check_times(bench("lag", first.mount, second.mount, "-n", 10), 10)
