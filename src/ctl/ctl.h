@@ -12,6 +12,8 @@
  *     backup.c      backup
  *     verify.c      verify
  *     locked.c      lock; supervisor.c runs its command
+ *     keys.c        get, put, txn
+ *     results.c     what .raft/txn answers, as text or JSON
  *
  * The tool knows nothing that the files do not say, and does nothing that `cat` and `echo` could
  * not do. Each command is one function, which returns the exit status.
@@ -28,6 +30,7 @@ enum ctl_exit {
     CTL_NO_MOUNT = 3,    /* no raftfs is mounted, or several are and -m does not say which */
     CTL_NO_QUORUM = 4,   /* no quorum answered in time: whether it happened is unknown */
     CTL_UNHEALTHY = 5,   /* status: a person should look; verify: the nodes differ */
+    CTL_CONDITION = 6,   /* put, txn: a condition is false, and nothing was changed */
     CTL_LOCK_BUSY = 124, /* lock: -t has passed; high, like timeout(1)'s, beside the command's */
     CTL_LOCK_LOST = 125,
 };
@@ -39,15 +42,17 @@ struct ctl {
     const char *near;  /* an absolute path that the command is about, or NULL */
     char mount[CTL_PATH_BYTES];
     bool json;
-    double patience_s; /* -t, or a negative number */
-    const char *exec;  /* --exec, or NULL */
-    char **args;       /* of the command, ended by NULL */
+    double patience_s;       /* -t, or a negative number */
+    const char *exec;        /* --exec, or NULL */
+    const char *if_revision; /* or NULL */
+    bool if_absent;
+    char **args; /* of the command, ended by NULL */
 };
 
 typedef int ctl_command_fn(const struct ctl *ctl);
 
 ctl_command_fn ctl_status, ctl_members, ctl_watch, ctl_wait, ctl_lead, ctl_snapshot, ctl_backup,
-    ctl_verify, ctl_lock;
+    ctl_verify, ctl_lock, ctl_get, ctl_put, ctl_txn;
 
 int ctl_watch_status(const struct ctl *ctl);
 int ctl_list_members(const struct ctl *ctl);

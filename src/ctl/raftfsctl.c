@@ -15,6 +15,10 @@
 static const char usage[] =
     "usage: raftfsctl [-m DIR] [-o json] [-t SECONDS] COMMAND\n"
     "\n"
+    "  get KEY…            print values, all as of one moment\n"
+    "  put KEY [VALUE] [--if-revision N | --if-absent]\n"
+    "                      set a value atomically (default: from standard input)\n"
+    "  txn [FILE]          run a transaction (default: from standard input); see raftfs-files(7)\n"
     "  status              show the cluster's health and its nodes\n"
     "  members             list the members: name, address, voter or nonvoter\n"
     "  members add NAME HOST:PORT [voter|nonvoter]\n"
@@ -36,14 +40,15 @@ static const char usage[] =
     "  -m DIR              the mount point (default: the mount that contains the working\n"
     "                      directory, or the only one)\n"
     "  -t SECONDS          time limit for wait and lock (default: none) and verify (15)\n"
-    "  -o json             print JSON instead of a table (status, members, watch)\n"
+    "  -o json             print JSON (status, members, watch, get, put, txn)\n"
     "  --help, --version\n"
     "\n"
     "Exit status: 0 success, 1 failed or refused, 2 usage error, 3 no mount or several mounts,\n"
-    "4 timed out without a quorum, 5 unhealthy (status) or replicas differ (verify).\n"
+    "4 timed out without a quorum, 5 unhealthy (status) or replicas differ (verify),\n"
+    "6 a condition is false (put, txn).\n"
     "lock exits with the status of COMMAND; 124 if -t has passed, 125 if the lock was lost.\n";
 
-enum { ANY = -1, PERHAPS_ONE = -2, UP_TO_FOUR = -3 };
+enum { ANY = -1, PERHAPS_ONE = -2, UP_TO_FOUR = -3, ONE_OR_TWO = -4, SOME = -5 };
 
 static const struct command {
     const char *name;
@@ -59,6 +64,9 @@ static const struct command {
     {"backup", 1, ctl_backup},
     {"verify", 0, ctl_verify},
     {"lock", ANY, ctl_lock},
+    {"get", SOME, ctl_get},
+    {"put", ONE_OR_TWO, ctl_put},
+    {"txn", PERHAPS_ONE, ctl_txn},
 };
 
 static bool progress_shown;
@@ -120,10 +128,10 @@ static int set_patience(struct ctl *ctl, const char *value)
  */
 static int parse(struct ctl *ctl, char **argv, bool anywhere)
 {
-    static const struct option long_options[] = {{"help", no_argument, NULL, 'h'},
-                                                 {"version", no_argument, NULL, 'V'},
-                                                 {"exec", required_argument, NULL, 'x'},
-                                                 {NULL, 0, NULL, 0}};
+    static const struct option long_options[] = {
+        {"help", no_argument, NULL, 'h'},       {"version", no_argument, NULL, 'V'},
+        {"exec", required_argument, NULL, 'x'}, {"if-revision", required_argument, NULL, 'r'},
+        {"if-absent", no_argument, NULL, 'a'},  {NULL, 0, NULL, 0}};
     int option, status = CTL_DONE;
     optind = 0;
     while (status == CTL_DONE &&
@@ -139,6 +147,10 @@ static int parse(struct ctl *ctl, char **argv, bool anywhere)
             status = ctl_fail(CTL_USAGE, "-o %s: the only format is json", optarg);
         else if (option == 'x')
             ctl->exec = optarg;
+        else if (option == 'r')
+            ctl->if_revision = optarg;
+        else if (option == 'a')
+            ctl->if_absent = true;
         else if (option == 'h')
             return fputs(usage, stdout), -1;
         else if (option == 'V')
@@ -154,8 +166,10 @@ static int parse(struct ctl *ctl, char **argv, bool anywhere)
 static int run(struct ctl *ctl, const struct command *command)
 {
     int words = count(ctl->args), least = command->words, most = command->words;
-    if (command->words == ANY)
+    if (command->words == ANY || command->words == SOME)
         least = 1, most = words;
+    else if (command->words == ONE_OR_TWO)
+        least = 1, most = 2;
     else if (command->words == PERHAPS_ONE)
         least = 0, most = 1;
     else if (command->words == UP_TO_FOUR)
@@ -166,7 +180,10 @@ static int run(struct ctl *ctl, const struct command *command)
         return ctl_fail(CTL_USAGE, "%s: unexpected argument '%s'", command->name, ctl->args[most]);
     if (ctl->exec && command->run != ctl_watch)
         return ctl_fail(CTL_USAGE, "--exec applies only to watch");
-    bool about_path = command->run == ctl_lock || command->run == ctl_watch;
+    if ((ctl->if_revision || ctl->if_absent) && command->run != ctl_put)
+        return ctl_fail(CTL_USAGE, "--if-revision and --if-absent apply only to put");
+    bool about_path = command->run == ctl_lock || command->run == ctl_watch ||
+                      command->run == ctl_get || command->run == ctl_put;
     if (about_path && ctl->args[0] && ctl->args[0][0] == '/')
         ctl->near = ctl->args[0];
     int status = command->run == ctl_members ? ctl_check_members(ctl) : CTL_DONE;

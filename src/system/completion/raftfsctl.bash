@@ -8,13 +8,19 @@ _raftfsctl_members() {
     raftfsctl "${at[@]}" members 2>/dev/null | cut -d' ' -f1
 }
 
+# Keys are relative to the mount point: the given one, the working directory's, or the first.
+_raftfsctl_keys() {
+    local root=${1:-$(findmnt -no TARGET -t fuse.raftfs -T . || findmnt -fno TARGET -t fuse.raftfs)}
+    cd "$root" 2>/dev/null && compgen -f -- "$2"
+}
+
 _raftfsctl() {
     local word=${COMP_WORDS[COMP_CWORD]} before=${COMP_WORDS[COMP_CWORD - 1]} mount='' command='' i
     local args=()
     for ((i = 1; i < COMP_CWORD; i++)); do
         case ${COMP_WORDS[i]} in
         -m) mount=${COMP_WORDS[++i]} ;;
-        -o | -t) ((++i)) ;;
+        -o | -t | --if-revision) ((++i)) ;;
         -*) ;;
         *) if [ -z "$command" ]; then command=${COMP_WORDS[i]}; else args+=("${COMP_WORDS[i]}"); fi ;;
         esac
@@ -24,8 +30,8 @@ _raftfsctl() {
     case $before:$command in
     -m:*) mapfile -t COMPREPLY < <(compgen -d -- "$word") && return ;;
     -o:*) words=json ;;
-    -t:*) return ;;
-    *:) words='status members watch wait lead snapshot backup verify lock -m -o -t --help --version' ;;
+    -t:* | --if-revision:*) return ;;
+    *:) words='get put txn status members watch wait lead snapshot backup verify lock -m -o -t --help --version' ;;
     *:lead) words=$(_raftfsctl_members "$mount") ;;
     *:members)
         case ${#args[@]}:${args[0]-} in
@@ -34,7 +40,14 @@ _raftfsctl() {
         *:add) [[ $before != *[0-9] || ${#args[@]} -lt 3 ]] || words='voter nonvoter' ;;
         esac
         ;;
-    *:backup) mapfile -t COMPREPLY < <(compgen -f -- "$word") && return ;;
+    *:get | *:put)
+        if [[ $command:$word == put:-* ]]; then
+            words='--if-revision --if-absent -m -o'
+        elif [[ $command == get || ${#args[@]} -eq 0 ]]; then
+            mapfile -t COMPREPLY < <(_raftfsctl_keys "$mount" "$word") && return
+        fi
+        ;;
+    *:backup | *:txn) mapfile -t COMPREPLY < <(compgen -f -- "$word") && return ;;
     *:watch) mapfile -t COMPREPLY < <(compgen -f -W '--exec -m' -- "$word") && return ;;
     *) words='-m -o -t' ;;
     esac

@@ -254,6 +254,9 @@ def test_completion_in_bash(cluster):
     assert complete("raftfsctl members pro", path) == ["promote"]
     assert complete(f"raftfsctl -m {node.mount} members remove ", path) == [node.name]
     assert complete("raftfsctl members add node4 host:8004 non", path) == ["nonvoter"]
+    node.write("key", "v")
+    assert complete(f"raftfsctl -m {node.mount} get k", path) == ["key"]
+    assert complete("raftfsctl put key --if-a", path) == ["--if-absent"]
     assert complete("raftfsctl status -o ", path) == ["json"]
     listed = {w for w in complete("raftfsctl ", path) if not w.startswith("-")}
     usage = done("--help").splitlines()

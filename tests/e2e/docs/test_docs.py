@@ -7,6 +7,7 @@ BLOCK 0 is the section's first block, and so on. A section that is in no table f
 import glob
 import os
 import re
+import textwrap
 
 import pytest
 
@@ -146,11 +147,34 @@ SCRIPTS = {
             grep value /mnt/raft/key
             """,
     },
+    "docs/transactions.md": {
+        "Writing one": IN_MOUNT + """
+            await "feature_level: 2"
+            mkdir app staging
+            touch app/config app/old staging/cert.pem
+            BLOCK 0
+            test "$(ls app | xargs)" = "cert.pem config"
+            grep -x port=5432 app/config
+            """,
+        "Results": IN_MOUNT + """
+            await "feature_level: 2"
+            {
+            BLOCK 0
+            } | grep -x "absent app/frozen"
+            """,
+    },
     "docs/recipes.md": {
         "Compare-and-set": IN_MOUNT + """
+            await "feature_level: 2"
+            count() {
             BLOCK 0
-            grep -x 5433 port
+            }
+            for k in 1 2 3 4 5 6 7 8; do count & pid[k]=$!; done
+            wait "${pid[@]}"
+            grep -x 8 counter
             BLOCK 1
+            grep -x 5433 port
+            BLOCK 2
             grep "$(hostname)" owner
             """,
         "Files that expire": IN_MOUNT + """
@@ -214,7 +238,7 @@ def test_every_command(page, title):
     script = SCRIPTS[page][title]
     for k, block in enumerate(sections(page)[title]):
         assert f"BLOCK {k}\n" in f"{script}\n"
-        script = script.replace(f"BLOCK {k}", block.strip())
+        script = script.replace(f"BLOCK {k}", textwrap.dedent(block).strip())
     run_on_machine(script)
 
 

@@ -72,6 +72,34 @@ def test_counter(three, start):
     leader.restart()
 
 
+def test_certificate(three, start, top):
+    leader = three.leader()
+    followers = three.others(leader)
+    followers[0].wait_level()
+
+    def replace(node, number):
+        for name in "cert", "key":
+            with open(f"{top}/{name} {number}", "w") as f:
+                f.write(f"{name} {number}\n")
+        return start("certificate.sh", node.mount, "my site", f"{top}/cert {number}", f"{top}/key {number}")
+
+    def check(node):
+        words = subprocess.check_output([CTL, "-m", node.mount, "get", "my site/cert.pem", "my site/key.pem"],
+                                        text=True).split()
+        assert words == ["cert", words[1], "key", words[1]]
+        return int(words[1])
+
+    assert replace(leader, 0).wait(PATIENCE_S) == 0
+    running = [replace(followers[number % 2], number) for number in range(1, 9)]
+    kill(leader)
+    while any(process.poll() is None for process in running):
+        check(followers[0])
+    assert [process.returncode for process in running] == [0] * 8 and check(followers[1]) > 0
+    modes = followers[0].shell("cd 'my site'; stat -c '%n %a' $(ls -A)").stdout
+    assert modes == "cert.pem 644\nkey.pem 600\n"
+    leader.restart()
+
+
 def go_on(process):
     """Its job, which waits for a line; what it has said since."""
     return process.communicate("\n", timeout=PATIENCE_S)[0]

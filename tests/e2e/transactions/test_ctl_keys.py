@@ -1,0 +1,71 @@
+# SPDX-License-Identifier: MIT
+"""raftfsctl get, put and txn."""
+import base64
+import json
+import os
+import subprocess
+
+from cluster import PATIENCE_S
+from commands import CTL, fails
+from transactions import revision
+
+
+def ctl(node, *args, status=0, stdin=b""):
+    r = subprocess.run([CTL, "-m", node.mount, *args], input=stdin, capture_output=True, timeout=PATIENCE_S)
+    assert r.returncode == status and bool(r.stderr) == bool(status), r
+    return r.stdout
+
+
+def test_keys_and_values_are_bytes(one):
+    everything = bytes(range(256)) * 3 + b"\r"
+    for key in "a b\\", "x\ncommit\n", "-k", "#", "é", b"\xff":
+        ctl(one, "put", "--", key, stdin=everything)
+        assert ctl(one, "get", "--", key) == everything
+        assert os.path.getsize(os.fsencode(one.mount) + b"/" + os.fsencode(key)) == len(everything)
+    ctl(one, "put", "k", ' "é"\\n\t')
+    ctl(one, "put", one.path("empty"), "")
+    ctl(one, "put", "/line", stdin=b"line\n")
+    assert ctl(one, "get", "k", "empty", "line") == ' "é"\\n\t\n\nline\n'.encode()
+    assert ctl(one, "get", "none", "line", status=1) == b"\nline\n"
+    seen = json.loads(ctl(one, "get", "-o", "json", "k", "none", b"\xff"))
+    assert 0 < seen["index"] <= int(one.status()["applied_index"])
+    assert seen["keys"] == [
+        {"key": "k", "revision": revision(one.path("k")), "value": ' "é"\\n\t'},
+        {"key": "none", "revision": None, "value": None},
+        {"key_base64": "/w==", "revision": revision(one.path(os.fsdecode(b"\xff"))),
+         "value_base64": base64.b64encode(everything).decode()}]
+
+
+def test_conditions_have_an_exit_status_of_their_own(one):
+    ctl(one, "put", "k", "1", "--if-absent")
+    ctl(one, "put", "k", "2", "--if-absent", status=6)
+    first = f" {revision(one.path('k'))}\n"
+    ctl(one, "put", "--if-revision", first, "k", "3")
+    ctl(one, "put", "--if-revision", first, "k", "4", status=6)
+    ctl(one, "txn", stdin=b"if k equals 4\nput k 5\ncommit\n", status=6)
+    assert ctl(one, "txn", stdin=b"if k equals 3\nget k\ncommit").endswith(b" 3\n")
+    one.write("script", "put k 6\nget k\ncommit\n")
+    assert json.loads(ctl(one, "txn", "-o", "json", one.path("script")))["keys"][0]["value"] == "6"
+
+
+def test_bad_input(one):
+    one.shell("mkdir d; truncate -s 3M big; echo put k v > open; printf 'get k\nsell k\ncommit' > bad")
+    for args, status, words in [
+        (["get"], 2, "missing argument"),
+        (["put", "k", "v", "w"], 2, "unexpected argument"),
+        (["put", "k", "v", "--if-revision", "1\nput l v"], 2, "give the number"),
+        (["put", "k", "v", "--if-revision", ""], 2, "give the number"),
+        (["put", "k", "v", "--if-revision=1", "--if-absent"], 2, "either"),
+        (["get", "k", "--if-absent"], 2, "only to put"),
+        (["put", "", "v"], 1, "below the root"),
+        (["put", "none/k", "v"], 1, "put: none/k: No such file"),
+        (["get", "d"], 1, "get: d: Is a directory"),
+        (["get", "big"], 1, "exceed 1 MiB"),
+        (["txn", one.path("big")], 1, "limited to 1 MiB"),
+        (["txn", one.path("none")], 1, "No such file"),
+        (["txn", one.path("open")], 1, "must be 'commit'"),
+        (["txn", one.path("bad")], 1, "txn: line 2: expected if"),
+    ]:
+        fails([CTL, "-m", one.mount, *args], status, words)
+    ctl(one, "put", "k", stdin=b"x" * 1024 * 1024, status=1)
+    assert not os.path.exists(one.path("k"))
