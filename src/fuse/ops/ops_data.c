@@ -330,8 +330,9 @@ static void copy_what_was_read(struct request *r)
 }
 
 /*
- * cp and cat copy so within a filesystem. What a view can serve is read as by READ, or it would not
- * be a whole value. For all else EOPNOTSUPP makes the kernel copy through its page cache.
+ * cp and cat copy so within a filesystem: a READ and a WRITE of up to 1 MiB. So a value is copied
+ * whole, and a large file with a sixteenth of the commands that the kernel's own copy takes.
+ * EOPNOTSUPP makes the kernel copy through its page cache.
  */
 void op_copy_file_range(fuse_req_t req, fuse_ino_t from, off_t from_offset,
                         struct fuse_file_info *from_fi, fuse_ino_t to, off_t to_offset,
@@ -339,7 +340,7 @@ void op_copy_file_range(fuse_req_t req, fuse_ino_t from, off_t from_offset,
 {
     struct handle *source = handle_of(from_fi);
     bool ordinary = !nodeid_is_own(from) && !nodeid_is_own(to) && !flags;
-    if (!ordinary || handle_writes(source) || (from_offset > 0 && !source->view.active)) {
+    if (!ordinary || handle_writes(source)) {
         fuse_reply_err(req, EOPNOTSUPP);
         return;
     }

@@ -458,6 +458,12 @@ static struct timespec to_timespec(int64_t ns)
     return (struct timespec){.tv_sec = (time_t)s, .tv_nsec = (long)rest};
 }
 
+/* Programs size their buffers by it, and direct I/O pins a whole buffer for each read. */
+static blksize_t preferred_io_bytes(const struct store_attr *attr)
+{
+    return attr->size_bytes > COMMAND_DATA_BYTES ? COMMAND_DATA_BYTES : STORE_CHUNK_BYTES;
+}
+
 void attr_to_stat(const struct store_attr *attr, struct stat *stat)
 {
     *stat = (struct stat){
@@ -468,7 +474,7 @@ void attr_to_stat(const struct store_attr *attr, struct stat *stat)
         .st_gid = attr->gid,
         .st_size = (off_t)attr->size_bytes,
         .st_rdev = attr->rdev,
-        .st_blksize = STORE_CHUNK_BYTES,
+        .st_blksize = preferred_io_bytes(attr),
         .st_blocks = (blkcnt_t)attr->blocks,
         .st_atim = to_timespec(attr->atime_ns),
         .st_mtim = to_timespec(attr->mtime_ns),

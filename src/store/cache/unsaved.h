@@ -19,7 +19,7 @@
 
 enum {
     UNSAVED_ENTRIES = 64,
-    UNSAVED_ENTRY_BYTES = 4096, /* a bigger one is saved at once */
+    UNSAVED_ENTRY_BYTES = 5120, /* a 4 KiB value and its command; more is saved at once */
     UNSAVED_FILTER_WORDS = 256, /* some hundred bits of 16,384 are set at most */
 };
 

@@ -3,6 +3,7 @@
 import errno
 import mmap
 import os
+import random
 import signal
 import socket
 import stat
@@ -237,3 +238,18 @@ def test_groups_count_where_the_node_cannot_read_them(cluster):
         with open(f"/proc/{node.process.pid}/task/{node.process.pid}/children") as f:
             os.kill(int(f.read()), signal.SIGTERM)
         assert node.reap() == 0
+
+
+@pytest.mark.parametrize("start, skip", [(0, 0), (1, 0), (70001, 3), (1 << 20, 5 << 20)])
+def test_copy_file_range_of_a_large_file(three, start, skip):
+    first, second, _ = three.nodes
+    content = random.Random(27).randbytes((2 << 20) + 12345)
+    with open(first.path("from"), "wb") as f:
+        f.write(content)
+    with open(second.path("from"), "rb") as source, open(second.path("to"), "wb") as target:
+        done = 0
+        while copied := os.copy_file_range(source.fileno(), target.fileno(), 1 << 30, start + done,
+                                           skip + done):
+            done += copied
+    with open(first.path("to"), "rb") as f:
+        assert f.read() == bytes(skip) + content[start:]

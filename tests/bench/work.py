@@ -1,0 +1,167 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: MIT
+"""Real programs on raftfs, on the leader and on a follower, beside bindfs and other builds.
+
+Each PROGRAM is a raftfs daemon, with options of its own if they stand in the same quotes, and gets a
+cluster of three nodes. In each round every target does all the work in turn, so that what the machine
+does meanwhile meets them all. The tree has 917 entries; the flat directory has 2,000 files. Beside the
+seconds stand two counts that do not depend on the machine: Raft commands, and FUSE requests (without
+RELEASE and FORGET). Needs root, git and bindfs.
+"""
+import argparse
+import contextlib
+import dataclasses
+import json
+import os
+import pathlib
+import random
+import shutil
+import statistics
+import subprocess
+import sys
+import tarfile
+import tempfile
+import time
+from collections.abc import Iterator
+
+from pairs import Cluster
+
+# In order: each finds what the earlier ones have left. $SOURCE is on the local disk.
+WORK = {
+    "untar": 'tar -xf "$SOURCE/tree.tar"',
+    "git add": "cd tree && git init -q . && git add -A",
+    "git status": "cd tree && git status --short",
+    "touch": 'mkdir flat && cd flat && touch $(seq "$FILES")',
+    "ls -l": "ls -l flat",
+    "sed -i": "sed -i s/a/b/ tree/d0/*/*",
+    "rm -rf": "rm -rf tree flat",
+    "cp": 'cp "$SOURCE/large" large',
+    "cat": "cat large",
+    "cp inside": "cp large copy",
+}
+NEEDS = {"git add": "untar", "git status": "git add", "sed -i": "untar", "ls -l": "touch",
+         "rm -rf": "git add", "cat": "cp", "cp inside": "cp"}
+
+
+@dataclasses.dataclass
+class Sample:
+    seconds: float
+    commands: int
+    requests: int
+
+
+def make_source(source: pathlib.Path, scale: float) -> None:
+    """A tree of text files whose sizes are spread like a source tree's, and one large file."""
+    rng = random.Random(27)
+    words = ["".join(rng.choices("abcdefghijklmnop", k=rng.randint(2, 9))) for _ in range(2000)]
+    for i in range(max(8, int(844 * scale))):
+        path = source / "tree" / f"d{i % 8}" / f"s{i // 8 % 8}" / f"f{i}.c"
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(" ".join(rng.choices(words, k=int(rng.lognormvariate(6.3, 1.2)) + 1)))
+    with tarfile.open(source / "tree.tar", "w") as tar:
+        tar.add(source / "tree", "tree")
+    with open(source / "large", "wb") as large:
+        for _ in range(max(2, int(256 * scale))):
+            large.write(rng.randbytes(1 << 20))
+
+
+def counts(mount: pathlib.Path) -> tuple[int, int]:
+    if not (mount / ".raft").exists():
+        return 0, 0
+    lines = (mount / ".raft/metrics").read_text().splitlines()
+
+    def total(name: str) -> int:
+        return sum(int(line.split()[-1]) for line in lines if line.startswith(name))
+    return (total("raftfs_change_duration_seconds_count"), total("raftfs_fuse_duration_seconds_count"))
+
+
+def run_round(mount: pathlib.Path, names: list[str], env: dict[str, str]) -> dict[str, Sample]:
+    samples = {}
+    directory = mount / "work"
+    directory.mkdir()
+    for name in names:
+        before, began = counts(mount), time.monotonic()
+        subprocess.run(["sh", "-ec", WORK[name]], cwd=directory, env=env, check=True,
+                       stdout=subprocess.DEVNULL)
+        seconds, after = time.monotonic() - began, counts(mount)
+        samples[name] = Sample(seconds, after[0] - before[0], after[1] - before[1])
+    shutil.rmtree(directory)
+    return samples
+
+
+@contextlib.contextmanager
+def bindfs(top: pathlib.Path) -> Iterator[pathlib.Path]:
+    backing, mount = top / "bindfs.backing", top / "bindfs"
+    backing.mkdir()
+    mount.mkdir()
+    subprocess.run(["bindfs", backing, mount], check=True)
+    try:
+        yield mount
+    finally:
+        subprocess.run(["umount", mount], check=True)
+
+
+def summarize(samples: list[Sample]) -> dict[str, float]:
+    seconds = [s.seconds for s in samples]
+    return {"mean_s": statistics.mean(seconds), "median_s": statistics.median(seconds),
+            "max_s": max(seconds), "commands": statistics.median(s.commands for s in samples),
+            "requests": statistics.median(s.requests for s in samples)}
+
+
+def report(rounds: dict[str, list[dict[str, Sample]]], names: list[str], as_json: bool) -> None:
+    if not as_json:
+        print(f"{'':12}{'':14}{'mean s':>9}{'median':>9}{'max':>9}{'commands':>10}{'requests':>10}")
+    for name in names:
+        for target, taken in rounds.items():
+            f = summarize([samples[name] for samples in taken])
+            print(json.dumps({"work": name, "target": target, **f}) if as_json else
+                  f"{name:12}{target:14}{f['mean_s']:9.3f}{f['median_s']:9.3f}{f['max_s']:9.3f}"
+                  f"{f['commands']:10.0f}{f['requests']:10.0f}")
+
+
+def parse_arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__,
+                                     formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("programs", nargs="+", metavar="PROGRAM")
+    parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--only", nargs="+", choices=WORK, default=list(WORK),
+                        help="this work, and what it needs")
+    parser.add_argument("--on", nargs="+", choices=("leader", "follower", "bindfs"),
+                        default=["leader", "follower", "bindfs"])
+    parser.add_argument("--scale", type=float, default=1, help="of the numbers of files and bytes")
+    parser.add_argument("--json", action="store_true", help="a line for each work and target")
+    args = parser.parse_args()
+    if args.rounds < 1 or args.scale <= 0:
+        parser.error("--rounds and --scale must be positive")
+    if "bindfs" in args.on and not shutil.which("bindfs"):
+        parser.error("bindfs is missing: install it, or use --on leader follower")
+    return args
+
+
+def main() -> int:
+    args = parse_arguments()
+    wanted = set(args.only) | ({"touch"} if "rm -rf" in args.only else set())
+    for name in reversed(WORK):
+        if name in wanted and name in NEEDS:
+            wanted.add(NEEDS[name])
+    names = [name for name in WORK if name in wanted]
+    with tempfile.TemporaryDirectory(prefix="raftfs-work-") as work, contextlib.ExitStack() as end:
+        top = pathlib.Path(work)
+        make_source(top, args.scale)
+        env = {**os.environ, "SOURCE": work, "FILES": str(max(1, int(2000 * args.scale)))}
+        targets = {"bindfs": end.enter_context(bindfs(top))} if "bindfs" in args.on else {}
+        for number, program in enumerate(args.programs, 1):
+            cluster = Cluster(program, top / str(number))
+            end.callback(cluster.close)
+            mounts = {"leader": cluster.leader, "follower": cluster.follower}
+            targets |= {f"{number} {role}": mounts[role] for role in mounts if role in args.on}
+        rounds: dict[str, list[dict[str, Sample]]] = {target: [] for target in targets}
+        for n in range(args.rounds):
+            for target in list(targets)[::-1 if n % 2 else 1]:
+                rounds[target].append(run_round(targets[target], names, env))
+        report(rounds, names, args.json)
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
