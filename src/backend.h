@@ -73,6 +73,7 @@ enum backend_order_kind {
     BACKEND_ORDER_MEMBER,       /* let the member `name` be as `text` says */
     BACKEND_ORDER_REMOVE,       /* remove the member `name` */
     BACKEND_ORDER_ADD,          /* add the member `name` as `text` says, which has an address */
+    BACKEND_ORDER_SCRUB,        /* start a scrub on every member */
 };
 
 enum { BACKEND_TEXT_BYTES = 256, BACKEND_WHY_BYTES = 256 };
@@ -128,6 +129,7 @@ struct backend {
     size_t (*status_text)(void *ctx, char *out, size_t out_bytes);
     size_t (*leader_text)(void *ctx, char *out, size_t out_bytes);
     size_t (*snapshot_text)(void *ctx, char *out, size_t out_bytes);
+    size_t (*scrub_text)(void *ctx, char *out, size_t out_bytes); /* .raft/scrub */
     /* That of .raft/metrics, with what the mount has counted. */
     size_t (*metrics_text)(void *ctx, const struct tally *tally, char *out, size_t out_bytes);
     /* Line k of .raft/members as (name, "ADDRESS voter|nonvoter"); false when there is none. */

@@ -23,6 +23,8 @@ enum {
     DEFAULT_LOCK_LEASE_S = 10,
     LEAST_LOCK_LEASE_S = 3, /* or an election could end it */
     DEFAULT_SNAPSHOT_ENTRIES = 10000,
+    DEFAULT_SCRUB_S = 24 * 3600,
+    MOST_SCRUB_S = 366 * 24 * 3600,
     PATH_BYTES = ABSOLUTE_BYTES,
     FUSE_OPTIONS_BYTES = 4096,
     JOIN_BYTES = 2 * RAFT_MAX_MEMBERS * RAFT_ADDRESS_BYTES,
@@ -73,6 +75,8 @@ static const char usage[] =
     "                      hours, 7 days and 4 weeks with changes, in .raft/snapshots. Each is\n"
     "                      a full copy; the oldest are deleted before the disk fills\n"
     "                      (default: keep the newest two)\n"
+    "  -o scrub=TIME|off   time between background scrubs, which check all stored data\n"
+    "                      against its fingerprint (default 1d)\n"
     "  -o log=info|debug   debug also logs role changes, connections and slow requests\n"
     "                      (default info); SIGUSR1 toggles it while the node runs\n"
     "  -o protect=on|off   make the mount point immutable (chattr +i), so that writes fail\n"
@@ -162,6 +166,18 @@ static int set_snapshot(struct options *o, const char *value)
     return OPTIONS_RUN;
 }
 
+static int set_scrub(struct options *o, const char *value)
+{
+    double seconds = 0;
+    if (strcmp(value, "off") != 0 && (!duration_parse_option(value, &seconds) ||
+                                      !(seconds == 0 || (seconds >= 1 && seconds <= MOST_SCRUB_S))))
+        return fail(OPTIONS_USAGE,
+                    "-o scrub=%s: give a duration from 1s to a year, such as 12h or 7d; or off",
+                    value);
+    o->node.scrub_interval_ms = (uint64_t)(seconds * 1000);
+    return OPTIONS_RUN;
+}
+
 static int set_keeping(struct options *o, const char *value)
 {
     if (!keeping_parse(&o->node.keeping, value))
@@ -224,6 +240,8 @@ static int mount_option(struct options *o, char *option)
         return set_seconds(&o->node.lock_lease_ms, "lock_lease", option + 11, LEAST_LOCK_LEASE_S);
     if (strncmp(option, "snapshot=", 9) == 0)
         return set_snapshot(o, option + 9);
+    if (strncmp(option, "scrub=", 6) == 0)
+        return set_scrub(o, option + 6);
     if (strncmp(option, "keep=", 5) == 0)
         return set_keeping(o, option + 5);
     if (strncmp(option, "consistency=", 12) == 0)
@@ -525,6 +543,7 @@ int options_parse(struct options *o, int argc, char **argv)
                                    .special_hidden = true,
                                    .timeout_ms = DEFAULT_TIMEOUT_S * 1000,
                                    .lock_lease_ms = DEFAULT_LOCK_LEASE_S * 1000,
+                                   .scrub_interval_ms = DEFAULT_SCRUB_S * 1000ull,
                                    .snapshot_entries = DEFAULT_SNAPSHOT_ENTRIES}};
     int option, status = OPTIONS_RUN;
     fuse_options[0] = join_list[0] = '\0';

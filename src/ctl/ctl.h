@@ -42,6 +42,7 @@ struct ctl {
     const char *near;  /* an absolute path that the command is about, or NULL */
     char mount[CTL_PATH_BYTES];
     bool json;
+    bool deep;               /* --deep */
     double patience_s;       /* -t, or a negative number */
     const char *exec;        /* --exec, or NULL */
     const char *if_revision; /* or NULL */

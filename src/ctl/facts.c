@@ -85,5 +85,6 @@ bool facts_member(const struct facts *f, int k, struct facts_member *out)
     out->tree_index = (uint64_t)number(replica, "tree_index");
     find_word(replica, "fingerprint", out->fingerprint, sizeof(out->fingerprint));
     find_word(replica, "agrees", out->agrees, sizeof(out->agrees));
+    find_word(replica, "scrub", out->scrub, sizeof(out->scrub));
     return true;
 }

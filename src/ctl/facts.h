@@ -31,6 +31,7 @@ struct facts_member {
     uint64_t tree_index;  /* the index at which its tree has `fingerprint`; 0: unknown */
     char fingerprint[32]; /* as text, like in .status */
     char agrees[16];      /* "yes", "no" or "unknown": with this node at that index */
+    char scrub[16];       /* a result, a progress such as "42%", or "" if it is not known */
 };
 
 /* Rereads an open .status. False with errno. */

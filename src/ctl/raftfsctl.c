@@ -33,19 +33,21 @@ static const char usage[] =
     "  lead NAME           transfer leadership to the node NAME\n"
     "  snapshot            take a snapshot of this node now\n"
     "  backup FILE         take a snapshot and copy it to FILE (-: standard output)\n"
-    "  verify              compare the fingerprints of all replicas\n"
+    "  verify [--deep]     compare the fingerprints of all replicas; with --deep, first have\n"
+    "                      each node check all its stored data against its fingerprint\n"
     "  lock FILE -- COMMAND…\n"
     "                      run a command here while holding a cluster-wide lock on FILE\n"
     "\n"
     "  -m DIR              the mount point (default: the mount that contains the working\n"
     "                      directory, or the only one)\n"
-    "  -t SECONDS          time limit for wait and lock (default: none) and verify (15)\n"
+    "  -t SECONDS          time limit for wait and lock (default: none) and verify (15;\n"
+    "                      none for the scrubs of --deep)\n"
     "  -o json             print JSON (status, members, watch, get, put, txn)\n"
     "  --help, --version\n"
     "\n"
     "Exit status: 0 success, 1 failed or refused, 2 usage error, 3 no mount or several mounts,\n"
-    "4 timed out without a quorum, 5 unhealthy (status) or replicas differ (verify),\n"
-    "6 a condition is false (put, txn).\n"
+    "4 timed out without a quorum, 5 unhealthy (status) or replicas differ or are corrupt\n"
+    "(verify), 6 a condition is false (put, txn).\n"
     "lock exits with the status of COMMAND; 124 if -t has passed, 125 if the lock was lost.\n";
 
 enum { ANY = -1, PERHAPS_ONE = -2, UP_TO_FOUR = -3, ONE_OR_TWO = -4, SOME = -5 };
@@ -128,10 +130,13 @@ static int set_patience(struct ctl *ctl, const char *value)
  */
 static int parse(struct ctl *ctl, char **argv, bool anywhere)
 {
-    static const struct option long_options[] = {
-        {"help", no_argument, NULL, 'h'},       {"version", no_argument, NULL, 'V'},
-        {"exec", required_argument, NULL, 'x'}, {"if-revision", required_argument, NULL, 'r'},
-        {"if-absent", no_argument, NULL, 'a'},  {NULL, 0, NULL, 0}};
+    static const struct option long_options[] = {{"help", no_argument, NULL, 'h'},
+                                                 {"version", no_argument, NULL, 'V'},
+                                                 {"exec", required_argument, NULL, 'x'},
+                                                 {"if-revision", required_argument, NULL, 'r'},
+                                                 {"if-absent", no_argument, NULL, 'a'},
+                                                 {"deep", no_argument, NULL, 'D'},
+                                                 {NULL, 0, NULL, 0}};
     int option, status = CTL_DONE;
     optind = 0;
     while (status == CTL_DONE &&
@@ -151,6 +156,8 @@ static int parse(struct ctl *ctl, char **argv, bool anywhere)
             ctl->if_revision = optarg;
         else if (option == 'a')
             ctl->if_absent = true;
+        else if (option == 'D')
+            ctl->deep = true;
         else if (option == 'h')
             return fputs(usage, stdout), -1;
         else if (option == 'V')
@@ -180,6 +187,8 @@ static int run(struct ctl *ctl, const struct command *command)
         return ctl_fail(CTL_USAGE, "%s: unexpected argument '%s'", command->name, ctl->args[most]);
     if (ctl->exec && command->run != ctl_watch)
         return ctl_fail(CTL_USAGE, "--exec applies only to watch");
+    if (ctl->deep && command->run != ctl_verify)
+        return ctl_fail(CTL_USAGE, "--deep applies only to verify");
     if ((ctl->if_revision || ctl->if_absent) && command->run != ctl_put)
         return ctl_fail(CTL_USAGE, "--if-revision and --if-absent apply only to put");
     bool about_path = command->run == ctl_lock || command->run == ctl_watch ||

@@ -6,6 +6,9 @@
  * and this one remembers its own for a while. So each member is compared at an entry that both have
  * had; once nothing changes any more, that is the same one for all. What a member said before this
  * command began does not count if there is something newer to come.
+ *
+ * Those are stored fingerprints. With --deep every node first scrubs its store: it recomputes its
+ * fingerprint from the data (store/scrub.h).
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -15,6 +18,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/text.h"
 #include "ctl/ctl.h"
 #include "ctl/facts.h"
 
@@ -26,6 +30,7 @@ struct compared {
     uint64_t index;
     char fingerprint[32];
     char agrees[16];
+    char scrub[16]; /* as facts_member's; of --deep, the first result */
     bool up;
 };
 
@@ -46,6 +51,54 @@ static struct compared *find(struct comparison *c, const char *name)
     return &c->all[i];
 }
 
+/* ---- Scrubs ---- */
+
+static bool has_result(const struct compared *m)
+{
+    return m->scrub[0] && !strchr(m->scrub, '%');
+}
+
+static bool is_corrupt(const struct compared *m)
+{
+    return strcmp(m->scrub, "corrupt") == 0 || strcmp(m->scrub, "mismatch") == 0;
+}
+
+/*
+ * Shows the progress; returns whether a reachable member is still at it. One that says nothing
+ * of scrubs has just started, or runs an older release.
+ */
+static bool is_scrubbing(struct comparison *c, const struct facts *f, bool awaits_silent)
+{
+    struct facts_member m;
+    char line[200];
+    struct text progress = {.out = line, .bytes = sizeof(line)};
+    for (int k = 0; facts_member(f, k, &m); k++) {
+        struct compared *known = find(c, m.name);
+        if (!has_result(known))
+            memcpy(known->scrub, m.scrub, sizeof(known->scrub));
+        if (m.up && !has_result(known) && (m.scrub[0] || awaits_silent))
+            text_add(&progress, " %s %s", m.name, m.scrub[0] ? m.scrub : "0%");
+    }
+    if (progress.used)
+        ctl_progress("scrubbing:%s", line);
+    return progress.used > 0;
+}
+
+/* False: .status cannot be read, with errno. */
+static bool await_scrubs(const struct ctl *ctl, int fd, struct facts *facts, struct comparison *c)
+{
+    for (uint64_t polls = 0; facts_read(fd, facts); polls++) {
+        double waited_s = (double)polls * POLL_MS / 1000;
+        bool timed_out = ctl->patience_s >= 0 && waited_s >= ctl->patience_s;
+        if (!is_scrubbing(c, facts, waited_s < PATIENCE_S) || timed_out)
+            return true;
+        usleep(POLL_MS * 1000);
+    }
+    return false;
+}
+
+/* ---- Fingerprints ---- */
+
 /* What a member that is down now has said before says nothing of its disk. */
 static bool is_known(const struct compared *m)
 {
@@ -53,13 +106,16 @@ static bool is_known(const struct compared *m)
 }
 
 /* Returns how many that answer are still to be compared. */
-static int compare(struct comparison *c, const struct facts *f, uint64_t since_index)
+static int compare(const struct ctl *ctl, struct comparison *c, const struct facts *f,
+                   uint64_t since_index)
 {
     struct facts_member m;
     int open = 0;
     for (int k = 0; facts_member(f, k, &m); k++) {
         struct compared *known = find(c, m.name);
         known->up = m.up;
+        if (!ctl->deep)
+            memcpy(known->scrub, m.scrub, sizeof(known->scrub));
         if (!is_known(known) && m.tree_index + ENTRIES_BETWEEN_MARKS > since_index) {
             known->index = m.tree_index;
             memcpy(known->fingerprint, m.fingerprint, sizeof(known->fingerprint));
@@ -70,25 +126,54 @@ static int compare(struct comparison *c, const struct facts *f, uint64_t since_i
     return open;
 }
 
-static int print(const struct ctl *ctl, const struct comparison *c)
+/* ---- The outcome ---- */
+
+static void print_row(const struct ctl *ctl, const char *node, const char *index,
+                      const char *fingerprint, const char *same, const char *scrub)
 {
-    int differ = 0, unknown = 0;
-    printf("%-16s  %-10s  %-16s  %s\n", "NODE", "INDEX", "FINGERPRINT", "SAME TREE");
-    for (int i = 0; i < c->count; i++) {
-        const struct compared *m = &c->all[i];
-        differ += is_known(m) && strcmp(m->agrees, "no") == 0;
-        unknown += !is_known(m);
+    printf("%-16s  %-10s  %-16s  ", node, index, fingerprint);
+    if (ctl->deep)
+        printf("%-9s  %s\n", same, scrub);
+    else
+        printf("%s\n", same);
+}
+
+static void print(const struct ctl *ctl, const struct comparison *c)
+{
+    print_row(ctl, "NODE", "INDEX", "FINGERPRINT", "SAME TREE", "SCRUB");
+    for (const struct compared *m = c->all; m < c->all + c->count; m++) {
+        char index[24];
+        const char *scrub = has_result(m) || (m->up && m->scrub[0]) ? m->scrub : "-";
+        snprintf(index, sizeof(index), "%ju", (uintmax_t)m->index);
         if (is_known(m))
-            printf("%-16s  %-10ju  %-16s  %s\n", m->name, (uintmax_t)m->index, m->fingerprint,
-                   m->agrees);
+            print_row(ctl, m->name, index, m->fingerprint, m->agrees, scrub);
         else
-            printf("%-16s  %-10s  %-16s  %s\n", m->name, "-", "-", m->up ? "unknown" : "down");
+            print_row(ctl, m->name, "-", "-", m->up ? "unknown" : "down", scrub);
     }
     fflush(stdout);
+}
+
+static int judge(const struct ctl *ctl, const struct comparison *c)
+{
+    int differ = 0, unknown = 0, unscrubbed = 0;
+    for (const struct compared *m = c->all; m < c->all + c->count; m++) {
+        if (is_corrupt(m) || (ctl->deep && strcmp(m->scrub, "repaired") == 0))
+            return ctl_fail(CTL_UNHEALTHY,
+                            "a scrub found corruption on %s. It repairs itself if another member "
+                            "is sound: see `health:` there, and check its disk",
+                            m->name);
+        differ += is_known(m) && strcmp(m->agrees, "no") == 0;
+        unknown += !is_known(m);
+        unscrubbed += ctl->deep && strcmp(m->scrub, "ok") != 0;
+    }
     if (differ)
         return ctl_fail(CTL_UNHEALTHY,
                         "the nodes hold different trees: see `health:` in %s/.status", ctl->mount);
-    return unknown ? ctl_fail(CTL_FAILED, "not all nodes could be compared") : CTL_DONE;
+    if (unknown)
+        return ctl_fail(CTL_FAILED, "not all nodes could be compared");
+    if (unscrubbed)
+        return ctl_fail(CTL_FAILED, "not all nodes completed a scrub: see raftfsctl status");
+    return CTL_DONE;
 }
 
 int ctl_verify(const struct ctl *ctl)
@@ -96,11 +181,15 @@ int ctl_verify(const struct ctl *ctl)
     static struct facts facts;
     static struct comparison comparison;
     double patience_s = ctl->patience_s < 0 ? PATIENCE_S : ctl->patience_s;
+    int status = ctl->deep ? ctl_order(ctl, ".raft/scrub", "now", "start a scrub") : CTL_DONE;
+    if (status != CTL_DONE)
+        return status;
     int fd = ctl_open(ctl, ".status", O_RDONLY), open = 1;
-    bool answers = fd >= 0 && facts_read(fd, &facts);
+    bool answers = fd >= 0 && (ctl->deep ? await_scrubs(ctl, fd, &facts, &comparison)
+                                         : facts_read(fd, &facts));
     uint64_t since_index = answers ? strtoull(facts_get(&facts, "applied_index"), NULL, 10) : 0;
     for (int turns = (int)(patience_s * 1000 / POLL_MS) + 1; answers && turns > 0; turns--) {
-        open = compare(&comparison, &facts, since_index);
+        open = compare(ctl, &comparison, &facts, since_index);
         if (open == 0)
             break;
         ctl_progress("%d of %d nodes still to be compared …", open, comparison.count);
@@ -110,5 +199,6 @@ int ctl_verify(const struct ctl *ctl)
     ctl_progress("%s", "");
     if (!answers)
         return ctl_fail(CTL_FAILED, "%s/.status: %s", ctl->mount, strerror(errno));
-    return print(ctl, &comparison);
+    print(ctl, &comparison);
+    return judge(ctl, &comparison);
 }

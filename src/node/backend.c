@@ -41,6 +41,12 @@ static void backend_change(void *ctx, struct backend_change *change)
 {
     struct node *n = ctx;
     node_rerun(n);
+    if (store_is_suspect(n->store) && !n->mending) { /* during a repair it waits for the snapshot */
+        buf_unref(change->command);
+        change->command = NULL;
+        change->done(change, -EROFS, NULL);
+        return;
+    }
     changes_submit(n->changes, change);
 }
 
@@ -54,6 +60,7 @@ static struct orders *orders_for(struct node *n, const struct backend_order *ord
     case BACKEND_ORDER_REMOVE:
     case BACKEND_ORDER_ADD:
         return members_orders(n->members);
+    case BACKEND_ORDER_SCRUB:
     case BACKEND_ORDER_SNAPSHOT:
         break;
     }
@@ -65,6 +72,11 @@ static void backend_order(void *ctx, struct backend_order *order)
     struct node *n = ctx;
     struct orders *orders = orders_for(n, order);
     node_rerun(n);
+    if (order->kind == BACKEND_ORDER_SCRUB) {
+        node_scrub_cluster(n);
+        order->done(order, 0);
+        return;
+    }
     if (!orders) {
         snapshots_order(n->snapshots, order);
         return;
@@ -121,6 +133,8 @@ static size_t backend_status_text(void *ctx, char *out, size_t out_bytes)
                                    .snapshot_index = snapshots_newest(n->snapshots).index,
                                    .uptime_ms = (clock_mono_us() - n->started_us) / 1000,
                                    .lock_lease_ms = n->options->lock_lease_ms,
+                                   .scrub = scrubber_state(n->integrity.scrubber),
+                                   .scrub_round = n->integrity.round,
                                    .health = health,
                                    .access = access};
     size_t used = status_format(&source, out, out_bytes);
@@ -141,6 +155,13 @@ static size_t backend_snapshot_text(void *ctx, char *out, size_t out_bytes)
 {
     struct node *n = ctx;
     return snapshots_text(n->snapshots, out, out_bytes);
+}
+
+static size_t backend_scrub_text(void *ctx, char *out, size_t out_bytes)
+{
+    struct node *n = ctx;
+    struct scrub_state scrub = scrubber_state(n->integrity.scrubber);
+    return status_scrub(&scrub, out, out_bytes);
 }
 
 static bool backend_member(void *ctx, unsigned k, char *name, size_t name_bytes, char *text,
@@ -224,6 +245,7 @@ static size_t backend_metrics_text(void *ctx, const struct tally *tally, char *o
                                     .changes_took = changes_took(n->changes),
                                     .log_took = &log_took,
                                     .overdue_rewrites = n->overdue.ended,
+                                    .scrub = scrubber_state(n->integrity.scrubber),
                                     .fuse = tally};
     size_t used = metrics_format(&source, out, out_bytes);
     memory_free(raft);
@@ -246,6 +268,7 @@ struct backend node_backend(struct node *n)
                             .status_text = backend_status_text,
                             .leader_text = backend_leader_text,
                             .snapshot_text = backend_snapshot_text,
+                            .scrub_text = backend_scrub_text,
                             .history = snapshots_history(n->snapshots),
                             .metrics_text = backend_metrics_text,
                             .member = backend_member,

@@ -100,7 +100,7 @@ static void on_report(void *ctx, struct raft_net_report *report)
     struct disk_room disk = disk_room(n->dir.path);
     report->disk_total_bytes = disk.total_bytes;
     report->disk_free_bytes = disk.free_bytes;
-    node_compare_trees(n, report);
+    node_fill_report(n, report);
 }
 
 void node_fail(struct node *n, const char *format, ...)
@@ -238,6 +238,7 @@ static int init_driver(struct node *n)
                                               .snapshot_ask = node_on_snapshot_ask,
                                               .snapshot_piece = node_on_snapshot_piece,
                                               .report = on_report,
+                                              .peer_report = node_on_peer_report,
                                               .peer_changed = on_peer_changed,
                                               .changed = on_changed,
                                               .invite = node_on_invite,
@@ -272,6 +273,7 @@ static void init_requests(struct node *n)
     view_init(&n->view);
     orders_init(&n->handover.orders, &n->contact);
     n->members = members_init(&n->contact);
+    node_open_integrity(n);
     node_open_catchup(n);
 }
 
@@ -402,6 +404,7 @@ static void close_requests(struct node *n)
     applier_close(n->applier);
     inbox_deliver(&n->inbox);
     applier_free(n->applier);
+    scrubber_close(n->integrity.scrubber);
     node_close_catchup(n);
     inbox_deliver(&n->inbox); /* the intake thread asks the mount what is open, too */
     if (n->mount)

@@ -28,9 +28,10 @@ struct node_options {
     bool special_hidden;
     bool no_lease; /* the leader asks the others before each read */
     uint32_t timeout_ms;
-    uint32_t lock_lease_ms;    /* how long a node may be silent and keep its locks */
-    uint64_t snapshot_entries; /* applied until the next snapshot; 0: none by itself */
-    struct keeping keeping;    /* of snapshots */
+    uint32_t lock_lease_ms;     /* how long a node may be silent and keep its locks */
+    uint64_t snapshot_entries;  /* applied until the next snapshot; 0: none by itself */
+    struct keeping keeping;     /* of snapshots */
+    uint64_t scrub_interval_ms; /* 0: only on request */
 };
 
 /*

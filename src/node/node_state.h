@@ -16,6 +16,8 @@
 #include "node/identity/persisting.h"
 #include "node/identity/starts.h"
 #include "node/node.h"
+#include "node/repair/divergence.h"
+#include "node/repair/scrubber.h"
 #include "node/requests/barriers.h"
 #include "node/requests/changes.h"
 #include "node/requests/expiring.h"
@@ -45,6 +47,18 @@ enum node_fault {
 
 /* Of requests: see loop.c. */
 enum node_deadlines { DEADLINES_NONE = 0, DEADLINES_DUE, DEADLINES_NEXT };
+
+/* repair/integrity.c */
+struct integrity {
+    struct scrubber *scrubber;
+    atomic_bool news;         /* from the scrubber */
+    bool needs_repair;        /* the store */
+    struct majority majority; /* that has outvoted this node */
+    bool logged_difference;
+    uint64_t reported_index; /* applied when the last report was made */
+    uint64_t round;          /* of the last cluster-wide scrub requested here */
+    bool announces;          /* that round, since not all members have answered it */
+};
 
 /* Owned by the loop, save what is atomic, and before and after it by the main thread. */
 struct node {
@@ -97,19 +111,18 @@ struct node {
     struct rescue rescue;
     struct serving *serving;
     struct fetching *fetching;
+    struct integrity integrity;
     atomic_bool catchup_news;  /* for one of the five parts above */
     uint64_t catchup_us;       /* when they had their last turn, */
     uint64_t catchup_again_us; /* and want the next */
     struct mount *_Atomic mount;
     uint64_t seen_term;
     raft_id seen_leader;
-    uint64_t lost_since_us;  /* the quorum, as the log was told; 0: it is there */
-    uint64_t reported_index; /* applied when the last report was made */
-    bool told_trees;         /* that they differ */
-    atomic_bool damage_met;  /* by a query; not looked at yet */
-    bool mending;            /* the store, from another member's snapshot */
-    bool shed;               /* is why it is mended (store/snapshot/shed.h) */
-    atomic_int fault;        /* enum node_fault */
+    uint64_t lost_since_us; /* the quorum, as the log was told; 0: it is there */
+    atomic_bool damage_met; /* by a query; not looked at yet */
+    bool mending;           /* the store, from another member's snapshot */
+    bool shed;              /* is why it is mended (store/snapshot/shed.h) */
+    atomic_int fault;       /* enum node_fault */
     struct starts starts;
     uint64_t last_start; /* before this one, as the directory knows it */
     struct gaps gaps;    /* including the one before this start; constant once loaded */
@@ -181,17 +194,29 @@ void node_path(const struct node *node, const char *name, char path[NODE_PATH_BY
 /* As raft_driver_status(), but a cluster that was founded by mistake is shown as none. */
 struct raft_driver_status *node_raft_status(struct node *node);
 
-/*
- * Part of each report to the others: the fingerprint of this node's tree. Says in the log, once,
- * when theirs differ.
- */
-void node_compare_trees(struct node *node, struct raft_net_report *report);
-
 /* The health: line of .status. */
 void node_health(struct node *node, const struct raft_driver_status *raft, char out[HEALTH_BYTES]);
 
 /* Says in the log when the quorum is lost and when it is back; returns when to call again. */
 uint64_t node_watch_quorum(struct node *node, uint64_t now_us);
+
+/* ---- integrity.c ---- */
+
+void node_open_integrity(struct node *node);
+struct replicas node_replicas(struct node *node, const struct raft_driver_status *raft);
+
+/* Acts on a scrub's result, if there is a new one. */
+void node_check_integrity(struct node *node);
+
+/* A verified snapshot has replaced the store. */
+void node_integrity_restored(struct node *node);
+
+/* Has every member scrub its store, starting now. */
+void node_scrub_cluster(struct node *node);
+
+/* The fingerprint and the scrub in this node's report; raft_driver_callbacks.peer_report. */
+void node_fill_report(struct node *node, struct raft_net_report *report);
+void node_on_peer_report(void *ctx, raft_id from, const struct raft_net_report *report);
 
 /* ---- opening.c ---- */
 
@@ -218,7 +243,7 @@ int node_start_driver(struct node *node);
  */
 bool node_mend_store(struct node *node);
 
-/* The same if a query has met damage. */
+/* The same if a query or a scrub has found corruption, or this node is outvoted. */
 void node_look_at_damage(struct node *node);
 
 int node_open_snapshots(struct node *node);

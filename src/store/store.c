@@ -347,6 +347,16 @@ void store_totals(struct store *s, struct store_totals *totals)
     pthread_mutex_unlock(&s->published_lock);
 }
 
+void store_set_suspect(struct store *s, bool suspect)
+{
+    s->suspect = suspect;
+}
+
+bool store_is_suspect(const struct store *s)
+{
+    return s->suspect;
+}
+
 /* ---- Marks ---- */
 
 static struct store_mark *mark_of(struct store *s, uint64_t index)

@@ -514,6 +514,13 @@ struct store_mark {
 struct store_mark store_mark(struct store *store);
 bool store_fingerprint_at(struct store *store, uint64_t index, uint64_t *fingerprint);
 
+/*
+ * A suspect store is known to hold wrong rows, but not which. Queries still work, for .raft/local;
+ * the mount serves nothing else from it, and no snapshot is taken of it. Any thread, cheap.
+ */
+void store_set_suspect(struct store *store, bool suspect);
+bool store_is_suspect(const struct store *store);
+
 /* ---- Orphans: unlinked, but open on this node ---- */
 
 /* nlink alone does not tell: a file that never had a name (nameless.h) is in the tree. */

@@ -56,6 +56,7 @@ struct store {
     atomic_bool events_wanted;     /* by store_tell_events() */
     atomic_bool paths_wanted;      /* by store_index_paths() */
 
+    atomic_bool suspect;
     struct scrub *scrub;                /* scrub.c's; NULL: none is in progress */
     const struct row_key *scrub_cursor; /* under writer_lock; NULL also after an installation */
 

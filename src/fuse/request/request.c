@@ -235,13 +235,38 @@ static bool is_open(const struct request *r)
     return inode && inode->opens > (r->opcode == FUSE_OPEN ? 1 : 0);
 }
 
+/* Whether it would serve data of a suspect store (store.h). */
+static bool reads_suspect_store(const struct request *r)
+{
+    if (!store_is_suspect(r->mount->store) || nodeid_is_local(r->nodeid))
+        return false;
+    switch (r->opcode) {
+    case FUSE_GETATTR:
+    case FUSE_GETXATTR:
+        return r->nodeid != STORE_ROOT_INO; /* the path to .status leads through it */
+    case FUSE_READ:
+    case FUSE_OPEN:
+        return !nodeid_is_special(r->nodeid);
+    case FUSE_LOOKUP:
+    case FUSE_READLINK:
+    case FUSE_LISTXATTR:
+    case FUSE_LSEEK:
+    case FUSE_OPENDIR:
+    case FUSE_READDIR:
+    case FUSE_READDIRPLUS:
+        return true;
+    default:
+        return false;
+    }
+}
+
 void request_ask(struct request *r, request_query_fn *query, request_fn *then)
 {
     bool in_snapshot = nodeid_is_in_snapshot(r->nodeid);
     r->query = query;
     r->answered = then;
     r->held = in_snapshot && is_open(r);
-    r->status = in_snapshot ? -EAGAIN : query(r);
+    r->status = in_snapshot ? -EAGAIN : reads_suspect_store(r) ? -EUCLEAN : query(r);
     if (r->status != -EAGAIN) {
         take_answer(r);
         return;

@@ -28,7 +28,7 @@ enum {
     DAY_S = 24 * 60 * 60,
 };
 
-enum { STATUS = 1, LEADER, RAFT_DIR, MEMBERS_DIR, SNAPSHOT, METRICS };
+enum { STATUS = 1, LEADER, RAFT_DIR, MEMBERS_DIR, SNAPSHOT, SCRUB, METRICS };
 
 #define NODEID(k)    (NODEID_SPECIAL | (k))
 #define LOCAL_ROOT   (NODEID_LOCAL | STORE_ROOT_INO)
@@ -66,6 +66,7 @@ static const struct {
     {NODEID(RAFT_DIR), "local", LOCAL_ROOT},
     {NODEID(RAFT_DIR), "members", NODEID(MEMBERS_DIR)},
     {NODEID(RAFT_DIR), "metrics", NODEID(METRICS)},
+    {NODEID(RAFT_DIR), "scrub", NODEID(SCRUB)},
     {NODEID(RAFT_DIR), "snapshot", NODEID(SNAPSHOT)},
     {NODEID(RAFT_DIR), "snapshots", NODEID_SNAPSHOTS},
     {NODEID(RAFT_DIR), "txn", TXN},
@@ -139,7 +140,7 @@ static uint64_t take_txn_nodeid(struct mount *m)
 static bool is_writable(uint64_t nodeid)
 {
     return special_is_txn(nodeid) || nodeid == NODEID(LEADER) || nodeid == NODEID(SNAPSHOT) ||
-           is_member(nodeid);
+           nodeid == NODEID(SCRUB) || is_member(nodeid);
 }
 
 static void fill_stat(struct mount *m, uint64_t nodeid, struct stat *stat)
@@ -267,6 +268,8 @@ static void format(struct special_file *file)
         file->text_bytes = backend->leader_text(backend->ctx, file->text, TEXT_BYTES);
     } else if (file->nodeid == NODEID(SNAPSHOT)) {
         file->text_bytes = backend->snapshot_text(backend->ctx, file->text, TEXT_BYTES);
+    } else if (file->nodeid == NODEID(SCRUB)) {
+        file->text_bytes = backend->scrub_text(backend->ctx, file->text, TEXT_BYTES);
     } else if (file->nodeid == NODEID(METRICS)) {
         file->text_bytes =
             backend->metrics_text(backend->ctx, &m->tally, file->text, file->room_bytes);
@@ -394,6 +397,10 @@ static int read_order(const struct request *r, const struct special_file *file,
     *order = (struct backend_order){.kind = BACKEND_ORDER_SNAPSHOT};
     if (nodeid == NODEID(SNAPSHOT))
         return 0;
+    if (nodeid == NODEID(SCRUB)) {
+        order->kind = BACKEND_ORDER_SCRUB;
+        return 0;
+    }
     if (nodeid == NODEID(LEADER)) {
         order->kind = BACKEND_ORDER_TRANSFER;
         return copy_text(r, text, sizeof(text)) && read_leader(text, order->name) ? 0 : -EINVAL;

@@ -8,6 +8,7 @@
  *     .raft/metrics           for Prometheus
  *     .raft/events[@INDEX]    what happens, as it happens (event_file.h). Not even listed there, or
  *                             a program that reads all of .raft would never end
+ *     .raft/scrub             the last scrub; a write starts one on every member
  *     .raft/snapshot          the newest snapshot
  *     .raft/txn               transactions (txn_file.h). Not listed either; the rest of this
  *                             comment does not apply to it

@@ -37,10 +37,11 @@ static void on_removed(void *ctx, const char *name)
         mount_snapshot_removed(mount, name);
 }
 
+/* Any sound member takes one: the leader's own store may be corrupt, or its disk full. */
 static void on_missing(void *ctx, uint64_t min_index)
 {
     struct node *n = ctx;
-    if (raft_driver_leads(n->driver))
+    if (!n->mending && !n->integrity.needs_repair)
         snapshots_want(n->snapshots, min_index);
 }
 
@@ -56,11 +57,25 @@ static void on_received(void *ctx, const struct snapshot *received)
     snapshots_received(n->snapshots, received);
 }
 
+static bool allows_source(void *ctx, const struct raft_driver_status *raft, raft_id member)
+{
+    struct node *n = ctx;
+    struct replicas replicas = node_replicas(n, raft);
+    return divergence_allows_source(&replicas, &n->integrity.majority, member);
+}
+
+/* The store that the snapshot was copied from is probably corrupt, and its node does not know. */
+static void on_rejected(void *ctx)
+{
+    node_scrub_cluster(ctx);
+}
+
 /* The apply thread. */
 static void on_replaced(void *ctx)
 {
     struct node *n = ctx;
     starts_load(&n->starts, n->store);
+    scrubber_store_replaced(n->integrity.scrubber);
     snapshots_renew_if_gone(n->snapshots);
     applier_go_on(n->applier);
 }
@@ -72,6 +87,7 @@ static void on_replaced(void *ctx)
 static void on_installed(void *ctx, uint64_t index, struct buf *config)
 {
     struct node *n = ctx;
+    node_integrity_restored(n);
     node_adopt_config(n, config);
     node_hear_stored_starts(n);
     compaction_applied(n->compaction, index, 0);
@@ -108,10 +124,12 @@ bool node_mend_store(struct node *n)
     return true;
 }
 
-/* As long as the others are no majority, what this node still has is served. */
+/* Until the others are a majority, the store is left as it is, and served unless it is suspect. */
 void node_look_at_damage(struct node *n)
 {
-    if (atomic_exchange(&n->damage_met, false) || (!n->mending && store_has_shed(n->store)))
+    node_check_integrity(n);
+    bool needed = store_has_shed(n->store) || n->integrity.needs_repair;
+    if (atomic_exchange(&n->damage_met, false) || (!n->mending && needed))
         (void)node_mend_store(n);
 }
 
@@ -157,6 +175,8 @@ void node_open_catchup(struct node *n)
                                                            .ctx = n,
                                                            .wake = on_wake,
                                                            .on_received = on_received,
+                                                           .allows_source = allows_source,
+                                                           .on_rejected = on_rejected,
                                                            .on_replaced = on_replaced,
                                                            .on_installed = on_installed,
                                                            .on_unknown = on_unknown});
@@ -235,7 +255,13 @@ void node_on_snapshot_ask(void *ctx, raft_id from, const struct raft_net_snapsho
 {
     struct node *n = ctx;
     n->catchup_news = true;
-    serving_ask(n->serving, from, ask);
+    /* The snapshots of a diverged store would pass the receiver's scrub. */
+    if (store_is_suspect(n->store))
+        raft_driver_snapshot_piece(
+            n->driver, from, &(struct raft_net_snapshot_piece){.seq = ask->seq, .status = -EIO},
+            NULL);
+    else
+        serving_ask(n->serving, from, ask);
 }
 
 void node_on_snapshot_piece(void *ctx, raft_id from, const struct raft_net_snapshot_piece *piece,

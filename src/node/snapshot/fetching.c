@@ -11,6 +11,7 @@
 #include "base/memory.h"
 #include "base/report.h"
 #include "node/snapshot/intake.h"
+#include "store/scrub.h"
 #include "store/snapshot/install.h"
 
 enum {
@@ -36,6 +37,7 @@ struct fetching {
     uint64_t
         mend_index; /* the store is damaged: one at or above it takes its place; 0: it is not */
     uint64_t handed_over_us;
+    uint32_t transfers; /* of leadership, tried since the store was found corrupt */
     uint64_t pause_until_us;
     uint64_t reported_us;
 
@@ -54,6 +56,9 @@ struct fetching {
 
     uint64_t damaged_id; /* of the one in the directory that could not be installed; 0: none */
     bool half_installed; /* the store shows it, but could not sync it: only going on helps */
+    bool received; /* the newest one in the directory is another member's, and not installed */
+    uint64_t rejected_ids[RAFT_MAX_MEMBERS]; /* the last ones that failed their scrub */
+    uint32_t rejections;
 
     pthread_mutex_t lock; /* what the apply thread leaves for the loop */
     bool install_done;
@@ -238,8 +243,16 @@ static void finished(struct fetching *f, struct raft_driver *driver, const struc
 {
     if (r->status == 0) {
         f->damaged_id = 0;
+        f->received = true;
         f->options.on_received(f->options.ctx, &r->snapshot);
         begin_installing(f, driver, &r->snapshot);
+    } else if (r->status == SCRUB_MISMATCH) {
+        report_error("rejected the snapshot of entry %" PRIu64
+                     ": its rows do not match its fingerprint. Asking the other members for theirs",
+                     f->what.index);
+        f->rejected_ids[f->rejections++ % RAFT_MAX_MEMBERS] = f->what.id;
+        f->options.on_rejected(f->options.ctx);
+        ask_anew(f);
     } else if (r->status == -EPROTO) {
         f->state = ENDED;
         f->options.on_unknown(f->options.ctx, f->what.index);
@@ -256,6 +269,8 @@ static void installed(struct fetching *f, struct raft_driver *driver, uint64_t n
         raft_driver_installed(driver, f->installed_index, f->installed_term, f->config_index,
                               f->config);
         f->mend_index = 0;
+        f->transfers = 0;
+        f->received = false;
         f->options.on_installed(f->options.ctx, f->installed_index, f->config);
         buf_unref(f->config);
         f->config = NULL;
@@ -301,16 +316,20 @@ static bool take_results(struct fetching *f, struct raft_driver *driver, uint64_
 
 /* ---- Asking ---- */
 
+static void list_member(struct fetching *f, const struct raft_driver_status *status, raft_id id)
+{
+    if (id && id != f->options.self && f->member_count < RAFT_MAX_MEMBERS &&
+        f->options.allows_source(f->options.ctx, status, id))
+        f->members[f->member_count++] = id;
+}
+
 static void list_members(struct fetching *f, const struct raft_driver_status *status)
 {
     f->member_count = 0;
-    if (status->leader && status->leader != f->options.self)
-        f->members[f->member_count++] = status->leader;
-    for (uint32_t i = 0; i < status->member_count && f->member_count < RAFT_MAX_MEMBERS; i++) {
-        const struct raft_driver_member_status *m = &status->members[i];
-        if (m->up && m->member.id != f->options.self && m->member.id != status->leader)
-            f->members[f->member_count++] = m->member.id;
-    }
+    list_member(f, status, status->leader);
+    for (uint32_t i = 0; i < status->member_count; i++)
+        if (status->members[i].up && status->members[i].member.id != status->leader)
+            list_member(f, status, status->members[i].member.id);
 }
 
 static void tell(struct fetching *f, const struct raft_driver_status *status, raft_id from)
@@ -368,6 +387,28 @@ void fetching_need(struct fetching *f, uint64_t index, uint64_t now_us)
     f->needed_us = now_us;
 }
 
+/*
+ * A leader that does not apply cannot expire files or locks. Each try goes to the next voter, so
+ * leadership reaches a sound one; their number is limited, so it comes to rest if there is none.
+ */
+static void transfer_leadership(struct fetching *f, struct raft_driver *driver)
+{
+    enum { TRIES_PER_VOTER = 2 };
+    raft_id others[RAFT_MAX_MEMBERS];
+    uint32_t count = 0, before_self = 0;
+    struct raft_driver_status *status = raft_driver_status(driver);
+    for (uint32_t i = 0; i < status->member_count; i++) {
+        const struct raft_driver_member_status *m = &status->members[i];
+        if (m->member.id == f->options.self)
+            before_self = count;
+        else if (m->member.voter && m->up)
+            others[count++] = m->member.id;
+    }
+    memory_free(status);
+    if (count > 0 && f->transfers < TRIES_PER_VOTER * count)
+        raft_driver_transfer(driver, others[(before_self + f->transfers++) % count]);
+}
+
 void fetching_mend(struct fetching *f, struct raft_driver *driver, uint64_t now_us)
 {
     if (f->state == INSTALLING)
@@ -376,12 +417,19 @@ void fetching_mend(struct fetching *f, struct raft_driver *driver, uint64_t now_
         raft_driver_pause_apply(driver, true);
         f->mend_index = raft_driver_commit_index(driver); /* no more was handed over */
     }
-    /* It is the leader who has a snapshot taken for those who lack one. */
     if (raft_driver_leads(driver) && now_us >= f->handed_over_us + FAILED_PAUSE_US) {
         f->handed_over_us = now_us;
-        raft_driver_hand_over(driver);
+        transfer_leadership(f, driver);
     }
     fetching_need(f, f->mend_index, now_us);
+}
+
+static bool was_rejected(const struct fetching *f, uint64_t id)
+{
+    for (int i = 0; i < RAFT_MAX_MEMBERS; i++)
+        if (f->rejected_ids[i] == id)
+            return true;
+    return false;
 }
 
 static void take_first(struct fetching *f, const struct raft_net_snapshot_piece *piece)
@@ -399,7 +447,7 @@ void fetching_piece(struct fetching *f, raft_id from, const struct raft_net_snap
         return;
     }
     f->asked = 0;
-    bool good = piece->status == 0 && piece->bytes > 0;
+    bool good = piece->status == 0 && piece->bytes > 0 && !was_rejected(f, piece->id);
     if (f->state == ASKING && good && piece->index >= f->need_index) {
         take_first(f, piece);
     } else if (f->state == RECEIVING && good && piece->id == f->what.id &&
@@ -441,14 +489,23 @@ static bool is_hopeless(const struct fetching *f, uint64_t now_us)
            (f->need_index > f->what.index && now_us >= f->progress_us + NO_PROGRESS_US);
 }
 
+static void start_looking(struct fetching *f, struct raft_driver *driver)
+{
+    struct raft_driver_status *status = raft_driver_status(driver);
+    bool own_will_do = f->options.allows_source(f->options.ctx, status, f->options.self);
+    memory_free(status);
+    f->state = LOOKING;
+    work(f, &(struct intake_job){.kind = INTAKE_LOOK,
+                                 .need_index = f->need_index,
+                                 .damaged_id = f->damaged_id,
+                                 .only_partial = !own_will_do && !f->received});
+}
+
 static void go_on(struct fetching *f, struct raft_driver *driver, uint64_t now_us)
 {
     if (f->state == IDLE) {
-        if (!f->need_index || !would_help(f, f->need_index))
-            return;
-        f->state = LOOKING;
-        work(f, &(struct intake_job){
-                    .kind = INTAKE_LOOK, .need_index = f->need_index, .damaged_id = f->damaged_id});
+        if (f->need_index && would_help(f, f->need_index))
+            start_looking(f, driver);
     } else if (f->state == INSTALLING) {
         run_install(f);
     } else if (!still_needed(f, now_us)) {

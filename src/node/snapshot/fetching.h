@@ -27,6 +27,10 @@
  *
  * A store that has met damage is mended in the same way, by any snapshot that is not older:
  * applying pauses at once, so that the store does not move away from what the others can send.
+ * Any sound member takes one when asked. A leader also transfers leadership, but need not succeed.
+ *
+ * A snapshot is scrubbed (store/scrub.h) before it replaces the store. One that fails is not
+ * fetched again.
  *
  * Threads: disk work runs on one thread of its own, installing on the apply thread; all functions
  * are the loop's.
@@ -47,6 +51,10 @@ struct fetching_options {
     raft_id self;
     void *ctx;
     void (*wake)(void *ctx); /* call fetching_pump() on the loop's thread */
+    /* Whether that member's replica may take this one's place; for `self`, its own snapshots. */
+    bool (*allows_source)(void *ctx, const struct raft_driver_status *status, raft_id member);
+    /* One that was received has failed its scrub. */
+    void (*on_rejected)(void *ctx);
     /* A whole one has come into the directory. */
     void (*on_received)(void *ctx, const struct snapshot *received);
     /* The store's state is the snapshot's. The apply thread. */

@@ -10,6 +10,7 @@
 #include "base/memory.h"
 #include "base/report.h"
 #include "base/thread.h"
+#include "store/scrub.h"
 #include "store/snapshot/shed.h"
 #include "store/snapshot/snapshot_dir.h"
 #include "store/snapshot/snapshot_sink.h"
@@ -25,7 +26,7 @@ struct intake {
 
     pthread_mutex_t lock;
     pthread_cond_t started;
-    bool closing;
+    atomic_bool closing;
     bool running; /* `job` is to be done, or being done */
     bool done;    /* `result` was not taken yet */
     struct intake_job job;
@@ -79,11 +80,13 @@ static int open_sink(struct intake *in, const struct snapshot *what, uint64_t *o
 static bool find_whole(struct intake *in, const struct intake_job *job, struct snapshot *out)
 {
     struct snapshot_source *source;
-    if (snapshot_source_open(&source, in->dir, 0, job->need_index) < 0)
+    char path[SNAPSHOT_PATH_BYTES];
+    if (job->only_partial || snapshot_source_open(&source, in->dir, 0, job->need_index) < 0)
         return false;
     *out = *snapshot_source_info(source);
     snapshot_source_close(source);
-    return job->damaged_id == 0 || out->id != job->damaged_id;
+    snapshot_path(path, in->dir, out->name);
+    return out->id != job->damaged_id && scrub_snapshot(path, &in->closing) == 0;
 }
 
 static int look(struct intake *in, const struct intake_job *job, struct intake_result *result)
@@ -119,8 +122,10 @@ static int finish(struct intake *in, struct snapshot *out)
 {
     if (!in->sink)
         return -EBADF;
-    int status = snapshot_sink_finish(in->sink, out);
-    if (status == -EUCLEAN || status == -EPROTO)
+    int status = snapshot_sink_scrub(in->sink, &in->closing);
+    if (status == 0)
+        status = snapshot_sink_finish(in->sink, out);
+    if (status == -EUCLEAN || status == -EPROTO || status == SCRUB_MISMATCH)
         snapshot_sink_discard(in->sink);
     else
         snapshot_sink_close(in->sink);

@@ -17,7 +17,7 @@ enum intake_kind {
     INTAKE_LOOK = 1, /* what earlier tries have left: a whole one, or a part, which is opened */
     INTAKE_OPEN,     /* a place for `what`, which goes on where an earlier try stopped */
     INTAKE_WRITE,    /* `data` at the offset of the one that is open */
-    INTAKE_FINISH,   /* all has come: the one that is open becomes a snapshot in the directory */
+    INTAKE_FINISH,   /* all has come: it is scrubbed, and becomes a snapshot in the directory */
     INTAKE_CLOSE,    /* keeps what has come */
     INTAKE_DISCARD,  /* forgets it */
 };
@@ -26,6 +26,7 @@ struct intake_job {
     enum intake_kind kind;
     uint64_t need_index; /* of LOOK: at or above it */
     uint64_t damaged_id; /* of LOOK: not this one */
+    bool only_partial;   /* of LOOK: no whole one */
     struct snapshot what;
     uint64_t offset;
     struct buf *data; /* the reference passes over */

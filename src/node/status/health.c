@@ -50,6 +50,11 @@ static bool needs_snapshot(const struct raft_driver_member_status *m)
     return m->up && m->needs_snapshot;
 }
 
+static bool is_corrupt(const struct raft_driver_member_status *m)
+{
+    return m->up && scrub_found_corruption(m->report.scrub_result);
+}
+
 /* One that has not greeted yet, but is connected, is about to. */
 static bool is_outdated(const struct raft_driver_member_status *m)
 {
@@ -117,15 +122,59 @@ static bool no_quorum(const struct health_facts *f, struct text *t)
     return true;
 }
 
+static bool own_replica(const struct health_facts *f, struct text *t)
+{
+    bool suspect = f->outvoted || f->scrub.result == SCRUB_RESULT_MISMATCH;
+    if (!suspect && f->scrub.result != SCRUB_RESULT_CORRUPT)
+        return false;
+    text_add(t, "%s/store.db is corrupt: %s. ", f->data_dir,
+             f->outvoted ? "it differs from the majority's"
+             : suspect   ? "its rows do not match its fingerprint"
+                         : "a scrub found a bad page");
+    if (suspect)
+        text_add(t, "This node serves only .raft/local until it is repaired. ");
+    if (f->raft->member_count > 1)
+        text_add(t, "Waiting for a verified snapshot from another member; check this node's disk");
+    else
+        text_add(t, "There is no other member to repair it from: copy the files out of "
+                    ".raft/local, or --restore a backup");
+    return true;
+}
+
+static bool scrub_failed(const struct health_facts *f, struct text *t)
+{
+    /* A full disk has a line of its own for as long as it lasts. */
+    bool failed = f->scrub.result == SCRUB_RESULT_FAILED && f->scrub.error != -ENOSPC;
+    if (failed)
+        text_add(t,
+                 "scrub failed: cannot check %s/store.db: %s. Check this node's disk, then run "
+                 "raftfsctl verify --deep",
+                 f->data_dir, strerror(-f->scrub.error));
+    return failed;
+}
+
+static bool member_corrupt(const struct health_facts *f, struct text *t)
+{
+    uint32_t others = 0;
+    for (uint32_t i = 0; i < f->raft->member_count; i++)
+        others += is_corrupt(&f->raft->members[i]) && f->raft->members[i].member.id != f->self->id;
+    if (others == 0) /* this node's own report may be older than its repair */
+        return false;
+    add_members(t, f->raft, is_corrupt);
+    text_add(t, ": a scrub found corruption there; see health: on that node");
+    return true;
+}
+
 static bool trees_differ(const struct health_facts *f, struct text *t)
 {
     if (!f->other_tree)
         return false;
-    text_add(t,
-             "this node and %s at %s hold different trees: one of them is wrong. Compare the "
-             "members' fingerprints with raftfsctl verify; restart the node that differs from the "
-             "majority with an empty -data directory and -join",
-             f->other_tree->name, f->other_tree->address);
+    text_add(
+        t,
+        "this node and %s at %s hold different trees: one of them is wrong. A node that differs "
+        "from a majority of the voters repairs itself. If this persists, run raftfsctl verify "
+        "--deep, and restart the wrong node with an empty -data directory and -join",
+        f->other_tree->name, f->other_tree->address);
     return true;
 }
 
@@ -308,11 +357,12 @@ static bool feature_off(const struct health_facts *f, struct text *t)
 
 /* The most urgent first. */
 static bool (*const faults[])(const struct health_facts *facts, struct text *text) = {
-    directory_lost,    founded_by_mistake, key_dropped,         former_member,    ignored_join,
-    cannot_join,       no_quorum,          trees_differ,        has_shed,         own_disk,
-    own_store,         requests_stuck,     notifier_stuck,      far_behind,       member_down,
-    member_far_behind, member_disk_full,   member_disk_stalled, upgrade_not_over, left_open,
-    feature_off,
+    directory_lost,      founded_by_mistake, key_dropped,  former_member,
+    ignored_join,        cannot_join,        no_quorum,    own_replica,
+    trees_differ,        has_shed,           own_disk,     own_store,
+    requests_stuck,      notifier_stuck,     far_behind,   member_down,
+    member_far_behind,   member_corrupt,     scrub_failed, member_disk_full,
+    member_disk_stalled, upgrade_not_over,   left_open,    feature_off,
 };
 
 void health_describe(const struct health_facts *facts, char out[HEALTH_BYTES])

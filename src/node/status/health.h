@@ -13,6 +13,7 @@
 #include <stddef.h>
 
 #include "fuse/mount.h"
+#include "node/repair/scrub_state.h"
 #include "raft/driver/driver.h"
 
 enum { HEALTH_BYTES = 1024 };
@@ -35,6 +36,8 @@ struct health_facts {
     bool unreadable;              /* the disk has failed to read the store lately */
     const struct raft_member *other_tree; /* one whose replica differs from this node's; or NULL */
     uint64_t no_leader_ms;                /* for how long none has been known; 0: one is */
+    bool outvoted;                        /* repair/divergence.h */
+    struct scrub_state scrub;
     struct mount_stuck stuck;
     const char *degraded; /* the line of base/degraded.h; or NULL */
 };

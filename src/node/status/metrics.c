@@ -97,6 +97,22 @@ static void add_space(struct page *p, const struct metrics_source *s)
     add_numbers(p, numbers, sizeof(numbers) / sizeof(numbers[0]));
 }
 
+static void add_scrub(struct page *p, const struct scrub_state *scrub)
+{
+    const struct number numbers[] = {
+        {"scrub_running", "gauge", "Whether a scrub is in progress.", scrub->running},
+        {"scrub_timestamp_seconds", "gauge", "When the last scrub ended; 0 if none has.",
+         (uint64_t)scrub->ended_s},
+    };
+    add_numbers(p, numbers, sizeof(numbers) / sizeof(numbers[0]));
+    begin(p, "scrub_duration_seconds", "gauge", "How long the last scrub took.");
+    text_add(&p->text, "raftfs_scrub_duration_seconds{%s} %.3f\n", p->labels,
+             (double)scrub->duration_ms / 1000);
+    begin(p, "scrub_result", "gauge", "1 for the result of the last scrub.");
+    for (enum scrub_result r = SCRUB_RESULT_NEVER; r < SCRUB_RESULT_END; r++)
+        add_labelled(p, "scrub_result", "result", scrub_result_name(r), r == scrub->result);
+}
+
 /* ---- Who ---- */
 
 static void add_node(struct page *p, const struct metrics_source *s)
@@ -228,6 +244,7 @@ size_t metrics_format(const struct metrics_source *s, char *out, size_t out_byte
     add_consensus(&p, s);
     add_members(&p, s->raft);
     add_space(&p, s);
+    add_scrub(&p, &s->scrub);
     add_counters(&p, s);
     add_histograms(&p, s);
     return p.text.used;

@@ -12,6 +12,7 @@
 #include "base/file.h"
 #include "base/histogram.h"
 #include "fuse/request/tally.h"
+#include "node/repair/scrub_state.h"
 #include "raft/driver/driver.h"
 #include "store/snapshot/snapshot.h"
 #include "store/store.h"
@@ -30,6 +31,7 @@ struct metrics_source {
     const struct histogram *changes_took;
     const struct histogram *log_took;
     uint64_t overdue_rewrites; /* ended by this node as the leader */
+    struct scrub_state scrub;
     const struct tally *fuse;
 };
 

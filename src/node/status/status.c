@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <time.h>
 
 #include "base/build.h"
 #include "base/text.h"
@@ -62,6 +63,40 @@ static void add_tree(struct text *t, const struct status_source *source,
                              : "no");
 }
 
+static void add_scrub(struct text *t, const struct scrub_state *scrub)
+{
+    char time[32] = "-";
+    struct tm utc;
+    if (scrub->ended_s && gmtime_r(&(time_t){(time_t)scrub->ended_s}, &utc))
+        strftime(time, sizeof(time), "%Y-%m-%dT%H:%M:%SZ", &utc);
+    text_add(t, "scrub_result: %s\n", scrub_result_name(scrub->result));
+    text_add(t, "scrub_time: %s\n", time);
+    if (scrub->running || scrub->requested_round > scrub->answered_round)
+        text_add(t, "scrub_progress: %u%%\n", scrub->percent);
+    else
+        text_add(t, "scrub_progress: -\n");
+}
+
+size_t status_scrub(const struct scrub_state *scrub, char *out, size_t out_bytes)
+{
+    struct text t = {.out = out, .bytes = out_bytes};
+    add_scrub(&t, scrub);
+    return t.used;
+}
+
+/* A member's progress with the scrub that was requested on this node, or else its last result. */
+static void add_member_scrub(struct text *t, const struct status_source *source,
+                             const struct raft_driver_member_status *m)
+{
+    bool self = m->member.id == source->identity->id;
+    uint32_t result = self ? source->scrub.result : m->report.scrub_result;
+    uint64_t answered = self ? source->scrub.answered_round : m->report.scrub_answered;
+    if (result && answered < source->scrub_round)
+        text_add(t, " scrub=%u%%", self ? source->scrub.percent : m->report.scrub_percent);
+    else if (result)
+        text_add(t, " scrub=%s", scrub_result_name(result));
+}
+
 static void add_member(struct text *t, const struct status_source *source,
                        const struct raft_driver_member_status *m)
 {
@@ -79,6 +114,7 @@ static void add_replica(struct text *t, const struct status_source *source,
 {
     text_add(t, "replica.%s: up=%s", m->member.name, m->up ? "yes" : "no");
     add_tree(t, source, m);
+    add_member_scrub(t, source, m);
     text_add(t, "\n");
 }
 
@@ -108,6 +144,7 @@ size_t status_format(const struct status_source *source, char *out, size_t out_b
     text_add(&t, "feature_level: %u\n", raft->level);
     text_add(&t, "access: %s\n", source->access);
     text_add(&t, "lock_lease_ms: %" PRIu32 "\n", source->lock_lease_ms);
+    add_scrub(&t, &source->scrub);
     for (uint32_t i = 0; i < raft->member_count; i++)
         if (!is_successor(raft, i))
             add_member(&t, source, &raft->members[i]);

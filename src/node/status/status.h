@@ -10,6 +10,7 @@
 
 #include <stddef.h>
 
+#include "node/repair/scrub_state.h"
 #include "raft/driver/driver.h"
 #include "store/store.h"
 
@@ -24,6 +25,8 @@ struct status_source {
     uint32_t lock_lease_ms;
     const char *health; /* health.h */
     const char *access; /* who is let in (raft/net/keyring.h) */
+    struct scrub_state scrub;
+    uint64_t scrub_round; /* the last that was requested on this node; 0: none */
 };
 
 /* "leader", "follower", "candidate", "learner": the last is no voter. */
@@ -31,6 +34,9 @@ const char *status_role(const struct raft_driver_status *raft);
 
 /* Bytes written to `out`, at most out_bytes - 1 and then a NUL. */
 size_t status_format(const struct status_source *source, char *out, size_t out_bytes);
+
+/* The lines about this node's scrubs, which are also the text of .raft/scrub. */
+size_t status_scrub(const struct scrub_state *scrub, char *out, size_t out_bytes);
 
 /* "NAME ADDRESS\n", or nothing while no leader is known. */
 size_t status_leader(const struct raft_driver_status *raft, char *out, size_t out_bytes);

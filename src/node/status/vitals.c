@@ -40,49 +40,6 @@ static uint64_t no_leader_ms(struct node *n, uint64_t now_us)
     return since_us && since_us < now_us ? (now_us - since_us) / 1000 : 0;
 }
 
-/* ---- Comparing trees ---- */
-
-/* A member whose tree was another than this node's behind the same entry; NULL: none is known. */
-static const struct raft_member *find_other_tree(struct node *n,
-                                                 const struct raft_driver_status *raft)
-{
-    uint64_t own;
-    for (uint32_t i = 0; i < raft->member_count; i++) {
-        const struct raft_driver_member_status *m = &raft->members[i];
-        if (m->member.id != n->dir.identity.id && m->report.index &&
-            store_fingerprint_at(n->store, m->report.index, &own) && own != m->report.fingerprint)
-            return &m->member;
-    }
-    return NULL;
-}
-
-/* Where nothing has changed since the last report, the others are there, too. */
-static void report_tree(struct node *n, struct raft_net_report *report)
-{
-    struct store_totals totals;
-    store_totals(n->store, &totals);
-    struct store_mark mark = {totals.applied_index, totals.fingerprint};
-    if (totals.applied_index != n->reported_index)
-        mark = store_mark(n->store);
-    n->reported_index = totals.applied_index;
-    report->index = mark.index;
-    report->fingerprint = mark.fingerprint;
-}
-
-void node_compare_trees(struct node *n, struct raft_net_report *report)
-{
-    report_tree(n, report);
-    if (n->told_trees)
-        return;
-    struct raft_driver_status *raft = raft_driver_status(n->driver);
-    const struct raft_member *other = find_other_tree(n, raft);
-    if (other)
-        report_error("this node and %s at %s hold different trees: see health: in .status",
-                     other->name, other->address);
-    n->told_trees = other != NULL;
-    memory_free(raft);
-}
-
 /* ---- The line ---- */
 
 static bool store_is_unreadable(uint64_t now_us)
@@ -103,6 +60,7 @@ void node_health(struct node *n, const struct raft_driver_status *raft, char out
     uint64_t now_us = clock_mono_us();
     struct mount *mount = n->mount;
     struct mount_stuck stuck = mount ? mount_stuck(mount, now_us) : (struct mount_stuck){0};
+    struct replicas replicas = node_replicas(n, raft);
     if (n->dir.state == DATADIR_JOINING)
         joining_why(&n->joining, why);
     health_describe(
@@ -122,7 +80,9 @@ void node_health(struct node *n, const struct raft_driver_status *raft, char out
             .needs_snapshot = fetching_is_needed(n->fetching, now_us),
             .snapshot_failed = snapshots_have_failed(n->snapshots),
             .unreadable = store_is_unreadable(now_us),
-            .other_tree = find_other_tree(n, raft),
+            .other_tree = divergence_find_member(&replicas),
+            .outvoted = n->integrity.majority.count > 0,
+            .scrub = scrubber_state(n->integrity.scrubber),
             .no_leader_ms = no_leader_ms(n, now_us),
             .degraded = degraded_describe(degraded) ? degraded : NULL,
             .stuck = stuck},

@@ -87,6 +87,7 @@ struct raft_driver_callbacks {
 
     /* As raft_net_callbacks.report; what members say of themselves is in raft_driver_status(). */
     void (*report)(void *ctx, struct raft_net_report *report);
+    void (*peer_report)(void *ctx, raft_id from, const struct raft_net_report *report);
 
     /* A connection to a peer came up or broke: what was on its way there may be lost. */
     void (*peer_changed)(void *ctx, raft_id peer);
@@ -195,6 +196,9 @@ void raft_driver_transfer(struct raft_driver *driver, raft_id to);
 
 /* Asks the healthiest voter to lead; false: this node does not lead, or no other voter is there. */
 bool raft_driver_hand_over(struct raft_driver *driver);
+
+/* As raft_net_report_soon(). */
+void raft_driver_report_soon(struct raft_driver *driver);
 
 /* Becomes known to the cluster through any of `addresses`; as raft_net_join_start(). */
 void raft_driver_join(struct raft_driver *driver, const char *addresses,

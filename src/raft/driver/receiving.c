@@ -137,8 +137,16 @@ static void report(void *ctx, struct raft_net_report *report)
 static void on_report(void *ctx, raft_id from, const struct raft_net_report *report)
 {
     struct raft_driver *d = ctx;
+    if (!runs(d))
+        return;
+    note_report(d, from, report);
+    d->callbacks.peer_report(d->callbacks.ctx, from, report);
+}
+
+void raft_driver_report_soon(struct raft_driver *d)
+{
     if (runs(d))
-        note_report(d, from, report);
+        raft_net_report_soon(d->net);
 }
 
 static uint64_t known_start(void *ctx, raft_id peer)

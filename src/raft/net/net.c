@@ -58,8 +58,16 @@ void net_report_to(struct net_peer *peer)
 static bool is_news(const struct raft_net_report *old, const struct raft_net_report *new)
 {
     uint64_t a = old->disk_free_bytes, b = new->disk_free_bytes;
-    return old->index != new->index || old->disk_total_bytes != new->disk_total_bytes ||
-           (a > b ? a - b : b - a) > a / 16;
+    return old->index != new->index || old->fingerprint != new->fingerprint ||
+           old->scrub_result != new->scrub_result || old->scrub_percent != new->scrub_percent ||
+           old->scrub_requested != new->scrub_requested ||
+           old->scrub_answered != new->scrub_answered ||
+           old->disk_total_bytes != new->disk_total_bytes || (a > b ? a - b : b - a) > a / 16;
+}
+
+void raft_net_report_soon(struct raft_net *net)
+{
+    net->report_ms = 0;
 }
 
 static void report_tick(struct raft_net *net, uint64_t now_ms)

@@ -159,6 +159,11 @@ struct raft_net_report {
     uint64_t disk_free_bytes;
     uint64_t index; /* 0: there is no fingerprint */
     uint64_t fingerprint;
+    /* node/repair/scrubber.h; all 0 from a release without scrubs. */
+    uint32_t scrub_result;
+    uint32_t scrub_percent;
+    uint64_t scrub_requested; /* a round that every member is to answer; 0: none */
+    uint64_t scrub_answered;
 };
 
 /* What a node makes of a cluster that has it as a member, and that it is not in. */
@@ -284,6 +289,9 @@ int64_t raft_net_peer_level(const struct raft_net *net, raft_id peer);
 
 /* What a peer's last greeting said of it; NULL: it has not greeted yet. */
 const struct raft_net_run *raft_net_peer_run(const struct raft_net *net, raft_id peer);
+
+/* Asks for this node's report with the next tick. */
+void raft_net_report_soon(struct raft_net *net);
 
 /* Dials the members that are new in `config`, of entry `index`; hangs up on those that left. */
 void raft_net_set_members(struct raft_net *net, const struct raft_config *config, uint64_t index);

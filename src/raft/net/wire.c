@@ -475,6 +475,12 @@ size_t wire_put_report(uint8_t out[WIRE_MAX_GREETING_BYTES], const struct raft_n
     bytes_put_u64(&w, report->disk_free_bytes);
     bytes_put_u64(&w, report->index);
     bytes_put_u64(&w, report->fingerprint);
+    if (report->scrub_result) {
+        bytes_put_u32(&w, report->scrub_result);
+        bytes_put_u32(&w, report->scrub_percent);
+        bytes_put_u64(&w, report->scrub_requested);
+        bytes_put_u64(&w, report->scrub_answered);
+    }
     return finish(&w);
 }
 
@@ -485,5 +491,11 @@ bool wire_get_report(struct raft_net_report *report, const uint8_t *body, size_t
     report->disk_free_bytes = bytes_get_u64(&r);
     report->index = bytes_get_u64(&r);
     report->fingerprint = bytes_get_u64(&r);
+    if (!r.bad && bytes_left(&r) >= 2 * sizeof(uint32_t) + 2 * sizeof(uint64_t)) {
+        report->scrub_result = bytes_get_u32(&r);
+        report->scrub_percent = bytes_get_u32(&r);
+        report->scrub_requested = bytes_get_u64(&r);
+        report->scrub_answered = bytes_get_u64(&r);
+    }
     return !r.bad && report->disk_free_bytes <= report->disk_total_bytes;
 }

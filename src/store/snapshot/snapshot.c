@@ -107,6 +107,8 @@ int snapshot_take(struct store *s, const char *dir, const atomic_bool *cancel, s
     struct copying copying = {.store = s, .cancel = cancel};
     int status;
     snapshot_path(path, dir, SNAPSHOT_NEW);
+    if (s->suspect)
+        return -EUCLEAN; /* it would push a sound snapshot out of the directory */
     do {
         store_begin_copying(s);
         status = has_room(s, dir) ? batch_save(s) : -ENOSPC;

@@ -17,6 +17,7 @@
 #include "base/file.h"
 #include "base/memory.h"
 #include "base/report.h"
+#include "store/scrub.h"
 #include "store/snapshot/snapshot_dir.h"
 #include "store/sqlite/pace.h"
 #include "store/sqlite/vfs.h"
@@ -157,6 +158,18 @@ int snapshot_sink_write(struct snapshot_sink *sink, uint64_t offset, const void 
         return -errno;
     sink->offset += bytes;
     return 0;
+}
+
+int snapshot_sink_scrub(const struct snapshot_sink *sink, const atomic_bool *cancel)
+{
+    char path[SNAPSHOT_PATH_BYTES];
+    struct snapshot found;
+    snapshot_path(path, sink->dir, sink->what.name);
+    int status = snapshot_look(path, &found);
+    if (status < 0)
+        return status;
+    status = scrub_snapshot(path, cancel);
+    return status == -EUCLEAN ? SCRUB_MISMATCH : status; /* its pages were checked as they came */
 }
 
 /* And gives it the time of its state, since when it was taken is not told. */

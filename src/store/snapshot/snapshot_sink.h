@@ -41,6 +41,9 @@ uint64_t snapshot_sink_offset(const struct snapshot_sink *sink);
 int snapshot_sink_write(struct snapshot_sink *sink, uint64_t offset, const void *data,
                         uint32_t bytes);
 
+/* Once all of it has come: as scrub_snapshot(), or -EPROTO if a newer release has written it. */
+int snapshot_sink_scrub(const struct snapshot_sink *sink, const atomic_bool *cancel);
+
 /*
  * All of it has come: makes it a snapshot in `dir` and tells about it. 0; -EINVAL: not all of it is
  * there; -EUCLEAN: it is not the snapshot that was announced (reported; to be discarded); or

@@ -40,6 +40,7 @@ _raftfsctl() {
         *:add) [[ $before != *[0-9] || ${#args[@]} -lt 3 ]] || words='voter nonvoter' ;;
         esac
         ;;
+    *:verify) words='--deep -m -t' ;;
     *:get | *:put)
         if [[ $command:$word == put:-* ]]; then
             words='--if-revision --if-absent -m -o'

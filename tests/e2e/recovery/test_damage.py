@@ -176,7 +176,7 @@ def test_a_directory_without_identity_is_not_taken_for_empty(cluster):
     assert node.read("k") == "v"
 
 
-def test_a_replica_with_another_tree_is_told(three, top):
+def test_a_replica_with_another_tree_is_repaired(three, top):
     """Its store is another cluster's, as of an entry that its log has, too."""
     other = Cluster(f"{top}/other")
     try:
@@ -190,15 +190,12 @@ def test_a_replica_with_another_tree_is_told(three, top):
         odd.kill()
         lose_store(odd)
         shutil.copy(snapshot, f"{odd.data}/store.db")
-        odd.restart()
         for node in three.nodes:
             node.never_said.remove("different trees")
-            node.hear("different trees")
-            assert "different trees" in node.status()["health"]
-        odd.stop()
-        shutil.rmtree(odd.data)
-        odd.start(join=three.nodes[0].address)
-        three.wait_whole()
+        odd.restart()
+        odd.hear("different trees")
+        odd.hear("store.db is repaired")
+        assert until_done(lambda: odd.read("ours")) == "19"
         for node in three.nodes:
             node.wait("one tree", lambda s: s["health"] == "ok")
         three.wait_equal()

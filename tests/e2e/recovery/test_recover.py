@@ -6,6 +6,7 @@ import subprocess
 import pytest
 
 from cluster import RAFTFS, Cluster
+from corruption import scrub
 
 
 def recover(node, *options):
@@ -54,6 +55,7 @@ def test_the_survivor_goes_on(three):
     three.wait_whole()
     assert one.read("new") == "value again"
     three.wait_equal()
+    scrub(one)
 
 
 def test_twice_is_harmless_and_survives_a_restart(three):

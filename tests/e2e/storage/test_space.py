@@ -277,7 +277,7 @@ def test_a_member_needs_a_snapshot_that_has_no_room(three):
         assert time.monotonic() < end
         time.sleep(0.05)
     assert late.status()["health"].startswith("far behind")
-    assert three.leader().status()["health"] != "ok"
+    three.leader().wait("a warning", lambda s: s["health"] != "ok")
     os.unlink(three.leader().path("big"))
     write_soon(late, "again", "x" * MIB)
     three.wait_equal()

@@ -1,6 +1,10 @@
 # SPDX-License-Identifier: MIT
-"""corruption.py - corrupts a node's data directory, and reads its incarnation."""
+"""corruption.py - corrupts a node's data directory, scrubs it, and reads its incarnation."""
 import glob
+import subprocess
+
+from cluster import PATIENCE_S
+from commands import CTL
 
 
 def flip(path, offset):
@@ -14,6 +18,14 @@ def flip(path, offset):
 def damage_log(node):
     """In its first record, which no torn write can explain."""
     flip(sorted(glob.glob(f"{node.data}/log/*.seg"))[0], 4096 + 64)
+
+
+def scrub(node):
+    """Every member's store must pass, and all must hold the same tree."""
+    r = subprocess.run([CTL, "-m", node.mount, "-t", str(PATIENCE_S), "verify", "--deep"],
+                       capture_output=True, text=True)
+    assert r.returncode == 0, r
+    assert {tuple(row.split()[3:]) for row in r.stdout.splitlines()[1:]} == {("yes", "ok")}, r
 
 
 def incarnation(node, of="identity"):

@@ -9,6 +9,7 @@ import time
 import pytest
 
 from cluster import PATIENCE_S, RAFTFS
+from corruption import scrub
 from released import LEVELS
 from stored import describe, look, unpack
 
@@ -34,6 +35,7 @@ def test_a_data_directory_goes_on(cluster, commit):
     node = cluster.add("node1")
     node.data, expected = unpack(commit, cluster.top)
     node.start()
+    scrub(node)
     if LEVELS[commit] >= 1:
         wait_released(node)
         root = look(node.mount)
@@ -50,6 +52,7 @@ def test_a_data_directory_goes_on(cluster, commit):
     cluster.add().start(join=node.address)
     cluster.wait_whole()
     cluster.wait_equal()
+    scrub(node)
     for node in cluster.nodes:
         found = describe(node.mount)
         assert node.read("k") == "v" and found.pop("k")
@@ -66,3 +69,4 @@ def test_a_snapshot_is_restored(cluster, commit):
                     "-data", node.data], check=True)
     node.start()
     assert describe(node.mount) == expected["snapshot"]
+    scrub(node)

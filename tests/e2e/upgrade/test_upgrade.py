@@ -11,6 +11,7 @@ from functools import partial
 import pytest
 
 from cluster import PATIENCE_S, RAFTFS, until_done
+from corruption import scrub
 from locking import COUNT, finish, holder, is_free, opened, python, wait_free
 from released import FIRST, LEVELS, SECOND, released
 from stored import fill, go_on
@@ -330,6 +331,7 @@ def test_three_releases_in_one_cluster_raise_the_level_step_by_step(cluster):
     for node in cluster.nodes:
         node.wait_level()
     do_ordinary_work(cluster)
+    scrub(first)
 
 
 def test_a_lock_wait_times_out_and_outlives_the_upgrade(cluster, old):

@@ -338,6 +338,8 @@ static int carry_out(struct solo_inside *in, const struct backend_order *order)
     case BACKEND_ORDER_SNAPSHOT:
         in->snapshots++;
         return 0;
+    case BACKEND_ORDER_SCRUB:
+        return -EOPNOTSUPP;
     case BACKEND_ORDER_TRANSFER:
         if (strcmp(order->name, "nobody") == 0)
             return -EINVAL;

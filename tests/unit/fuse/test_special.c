@@ -22,7 +22,7 @@ static void they_are_read_without_a_quorum(void **state)
     assert_string_equal(s->out, "solo 127.0.0.1:8001\n"
                                 "id: solo\n"
                                 "127.0.0.1:8002 nonvoter\n"
-                                ".raft:\nlocal\nmembers\nmetrics\nsnapshot\nsnapshots\n\n"
+                                ".raft:\nlocal\nmembers\nmetrics\nscrub\nsnapshot\nsnapshots\n\n"
                                 ".raft/members:\nnode1\nnode2\n"
                                 "4096 -r--r--r--\n4096 -rw-r--r--\n");
     solo_set_leader(s, "");

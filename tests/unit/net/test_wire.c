@@ -368,7 +368,8 @@ static void reports_come_back(void **state)
 {
     (void)state;
     uint8_t out[WIRE_MAX_GREETING_BYTES];
-    struct raft_net_report report = {9, 8, 7, 6}, back;
+    struct raft_net_report report = {9, 8, 7, 6, 0, 0, 0, 0}, scrubbed = {9, 8, 7, 6, 5, 4, 3, 2},
+                           back;
     size_t bytes = wire_put_report(out, &report);
     assert_true(wire_get_report(&back, out, bytes));
     assert_memory_equal(&back, &report, sizeof(report));
@@ -376,6 +377,8 @@ static void reports_come_back(void **state)
     assert_true(wire_get_report(&back, out, bytes + 1));
     for (size_t n = 0; n < bytes; n++)
         assert_false(wire_get_report(&back, out, n));
+    assert_true(wire_get_report(&back, out, wire_put_report(out, &scrubbed)));
+    assert_memory_equal(&back, &scrubbed, sizeof(scrubbed));
 }
 
 static void a_frame_that_was_changed_does_not_pass(void **state)

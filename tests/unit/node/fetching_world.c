@@ -30,7 +30,8 @@ struct raft_driver_status *raft_driver_status(struct raft_driver *d)
     *out = (struct raft_driver_status){.leader = LEADER, .member_count = 3};
     for (raft_id id = SELF; id <= OTHER; id++)
         out->members[id - 1] = (struct raft_driver_member_status){
-            .member = {.id = id, .name = "member"}, .up = id == SELF || world.up[id]};
+            .member = {.id = id, .name = "member", .voter = true},
+            .up = id == SELF || world.up[id]};
     return out;
 }
 
@@ -40,11 +41,11 @@ bool raft_driver_leads(const struct raft_driver *d)
     return world.leads;
 }
 
-bool raft_driver_hand_over(struct raft_driver *d)
+void raft_driver_transfer(struct raft_driver *d, raft_id to)
 {
     (void)d;
     world.leads = false;
-    return true;
+    world.transferred_to = to;
 }
 
 uint64_t raft_driver_commit_index(const struct raft_driver *d)
@@ -148,6 +149,18 @@ static void on_received(void *ctx, const struct snapshot *received)
 {
     (void)ctx;
     assert_int_equal(received->id, whole.id);
+}
+
+static bool allows_source(void *ctx, const struct raft_driver_status *status, raft_id member)
+{
+    (void)ctx, (void)status;
+    return !world.diverged[member];
+}
+
+static void on_rejected(void *ctx)
+{
+    (void)ctx;
+    world.rejections++;
 }
 
 static void on_replaced(void *ctx)
@@ -295,6 +308,8 @@ int set_up(void **state)
                                                         .self = SELF,
                                                         .wake = on_wake,
                                                         .on_received = on_received,
+                                                        .allows_source = allows_source,
+                                                        .on_rejected = on_rejected,
                                                         .on_replaced = on_replaced,
                                                         .on_installed = on_installed,
                                                         .on_unknown = on_unknown});

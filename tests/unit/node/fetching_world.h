@@ -36,6 +36,9 @@ struct fetching_world {
     struct intake_result result;
 
     bool leads; /* until it hands over */
+    raft_id transferred_to;
+    bool diverged[4];
+    uint32_t rejections;
     uint64_t commit_index;
     bool paused;
     void (*call)(void *ctx);

@@ -5,6 +5,8 @@
  */
 #include "fetching_world.h"
 
+#include "store/scrub.h"
+
 /* ---- The tests ---- */
 
 static void nothing_happens_without_a_need(void **state)
@@ -310,7 +312,7 @@ static void a_damaged_store_is_mended_by_a_snapshot_of_its_own_entry(void **stat
     assert_int_equal(pump(), UINT64_MAX);
     mend();
     assert_true(world.paused);
-    assert_false(world.leads); /* whoever leads next has a snapshot taken */
+    assert_false(world.leads);
     world.commit_index += 100; /* the others go on */
     mend();
     do_job(INTAKE_LOOK, (struct intake_result){.status = -ENOENT});
@@ -345,6 +347,49 @@ static void a_damaged_store_stays_paused_until_it_is_mended(void **state)
     world.now_us += 5 * SECOND_US;
     mend();
     check_installed();
+}
+
+static void leadership_goes_to_each_voter_in_turn_and_comes_to_rest(void **state)
+{
+    (void)state;
+    static const raft_id targets[] = {LEADER, OTHER, LEADER, OTHER, 0, 0};
+    world.applied_index = world.commit_index = whole.index;
+    for (size_t i = 0; i < sizeof(targets) / sizeof(targets[0]); i++) {
+        world.leads = true;
+        world.transferred_to = 0;
+        world.now_us += SECOND_US;
+        mend();
+        assert_int_equal(world.transferred_to, targets[i]);
+    }
+}
+
+static void a_diverged_replica_is_no_source(void **state)
+{
+    (void)state;
+    world.diverged[SELF] = world.diverged[LEADER] = true;
+    world.applied_index = world.commit_index = whole.index;
+    mend();
+    assert_true(world.job.only_partial);
+    do_job(INTAKE_LOOK, (struct intake_result){.status = -ENOENT});
+    assert_int_equal(world.asked, OTHER);
+}
+
+static void a_snapshot_that_fails_its_scrub_is_not_fetched_again(void **state)
+{
+    (void)state;
+    need(400);
+    pump();
+    do_job(INTAKE_LOOK, (struct intake_result){.status = -ENOENT});
+    answer();
+    do_job(INTAKE_OPEN, (struct intake_result){.offset = whole.bytes});
+    do_job(INTAKE_FINISH, (struct intake_result){.status = SCRUB_MISMATCH});
+    do_job(INTAKE_DISCARD, (struct intake_result){0});
+    assert_int_equal(world.rejections, 1);
+    assert_int_equal(world.asked, LEADER);
+    answer();
+    assert_false(world.job_waits);
+    assert_int_equal(world.asked, OTHER);
+    assert_int_equal(world.installs, 0);
 }
 
 /* ---- Anything at all, and then order ---- */
@@ -479,6 +524,9 @@ int main(void)
         TEST(a_newer_need_starts_anew_only_where_nothing_comes),
         TEST(a_damaged_store_is_mended_by_a_snapshot_of_its_own_entry),
         TEST(a_damaged_store_stays_paused_until_it_is_mended),
+        TEST(leadership_goes_to_each_voter_in_turn_and_comes_to_rest),
+        TEST(a_diverged_replica_is_no_source),
+        TEST(a_snapshot_that_fails_its_scrub_is_not_fetched_again),
         cmocka_unit_test(whatever_happened_it_ends_well),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,220 @@
+# SPDX-License-Identifier: MIT
+"""Corruption that page checksums miss is found, never served afterwards, and repaired."""
+import errno
+import fcntl
+import os
+import re
+
+import pytest
+
+from cluster import until_done
+from commands import CTL, fails
+from corruption import flip, scrub
+from orders import fails_with
+from writers import Writers
+
+PAGE = 4096
+
+
+def value(key, age):
+    """Most of it lies in pages of its own."""
+    return f"{key}-{age} " * 5000
+
+
+def page_with(node, text):
+    """The offset and content of a page of store.db that holds nothing else."""
+    with open(f"{node.data}/store.db", "rb") as f:
+        pages = enumerate(iter(lambda: f.read(PAGE), b""))
+        return next((PAGE * k, page) for k, page in pages if text[:4000].encode() in page)
+
+
+def swap_page(node, offset, page):
+    with open(f"{node.data}/store.db", "r+b") as f:
+        before = os.pread(f.fileno(), PAGE, offset)
+        os.pwrite(f.fileno(), page, offset)
+    return offset, before
+
+
+def overwrite(node, key, text):
+    with open(node.path(key), "r+") as f:
+        f.write(text)
+
+
+def lose_a_write(node, key):
+    """One page keeps its old content, and with it a valid checksum. Leaves the node stopped."""
+    until_done(lambda: node.write(key, value(key, "old")))
+    node.stop()
+    old = page_with(node, value(key, "old"))
+    node.restart()
+    until_done(lambda: overwrite(node, key, value(key, "new")))
+    node.stop()
+    return swap_page(node, *old)
+
+
+def diverge(cluster, node):
+    """A write to the same chunk rehashes it: the store is consistent in itself, and wrong."""
+    lose_a_write(node, "k")
+    node.restart()
+    cluster.wait_whole()
+    for each in cluster.nodes:
+        each.never_said.remove("different trees")
+    return lambda: until_done(lambda: overwrite(node, "k", "k"))
+
+
+def lead(cluster, node):
+    until_done(lambda: node.write(".leader", node.name))
+    for each in cluster.nodes:
+        each.wait("its leadership", lambda s: s["leader"] == node.name)
+
+
+def wait_healthy(cluster):
+    for node in cluster.nodes:
+        node.wait("health", lambda s: s["health"] == "ok")
+
+
+def test_verify_deep_finds_a_lost_write_on_another_node(three):
+    one, _, bad = three.nodes
+    lose_a_write(bad, "k")
+    bad.restart()
+    three.wait_whole()
+    assert until_done(lambda: bad.read("k")) != value("k", "new")
+    assert one.status()["scrub_result"] == "never"
+    with open(bad.path("k")) as held:
+        fails([CTL, "-m", one.mount, "verify", "--deep"], 5, "corruption on node3")
+        bad.hear("store.db is repaired")
+        assert held.read() == bad.read("k") == value("k", "new")
+    assert bad.status()["scrub_result"] == "repaired"
+    wait_healthy(three)
+    scrub(bad)
+    assert [node.status()["scrub_result"] for node in three.nodes] == ["ok"] * 3
+
+
+def test_background_scrubs_beside_writers(cluster):
+    cluster.start(3, options=["-o", "scrub=1s"])
+    node = cluster.nodes[1]
+    node.wait_level()
+    assert node.shell("mkdir d; truncate -s 1G d/hole; head -c 3M /dev/zero > d/big; rm d/big;"
+                      "echo v > d/ttl; ln d/ttl link; ln -s d s; mkfifo p").returncode == 0
+    os.setxattr(node.path("d/ttl"), "user.raftfs.ttl", b"1h")
+    with Writers(cluster) as writers, open(node.path("link")) as locked:
+        fcntl.flock(locked, fcntl.LOCK_EX)
+        writers.wait_progress()
+        for each in cluster.nodes:
+            before = each.status()["scrub_time"]
+            each.wait("a scrub", lambda s: s["scrub_time"] != before)
+        scrub(node)
+    assert not [line for each in cluster.nodes for line in each.lines if "error: scrub" in line]
+    metrics = node.read(".raft/metrics")
+    assert re.search(r'^raftfs_scrub_result{.*result="ok"} 1$', metrics, re.M)
+    assert re.search(r"^raftfs_scrub_timestamp_seconds{.*} [1-9]", metrics, re.M)
+
+
+def test_a_lone_node_stops_serving_and_discards_nothing(cluster):
+    cluster.start(1)
+    (node,) = cluster.nodes
+    node.write("other", "v")
+    node.write(".raft/snapshot", "now")
+    lost = lose_a_write(node, "k")
+    node.restart()
+    snapshots = os.listdir(f"{node.data}/snapshots")
+    with open(node.path("other"), "r+b", buffering=0) as held:
+        fails([CTL, "-m", node.mount, "verify", "--deep"], 5, "corruption on node1")
+        node.wait("the verdict", lambda s: "no other member" in s["health"])
+        fails_with(errno.EUCLEAN, held.read)
+        fails_with(errno.EROFS, held.write, b"x")
+    for _ in "before a restart", "after it":
+        fails_with(errno.EUCLEAN, node.read, "k")
+        fails_with(errno.EUCLEAN, os.listdir, node.mount)
+        fails_with(errno.EUCLEAN, node.write, ".raft/snapshot", "now")
+        assert node.read(".raft/local/other") == "v"
+        assert node.read(".raft/scrub").startswith("scrub_result: mismatch\n")
+        node.stop()
+        node.restart()
+    assert os.listdir(f"{node.data}/snapshots") == snapshots
+    node.stop()
+    swap_page(node, *lost)
+    node.restart()
+    scrub(node)  # which withdraws the verdict
+    assert node.read("k") == value("k", "new")
+    assert node.status()["health"] == "ok"
+
+
+def test_a_scrub_finds_a_bad_page_that_nobody_reads(three):
+    bad = three.nodes[2]
+    bad.write("k", value("k", "new"))
+    bad.stop()
+    flip(f"{bad.data}/store.db", page_with(bad, value("k", "new"))[0] + 2000)
+    bad.start(options=["-o", "scrub=1"])
+    bad.hear("has a corrupt page")
+    bad.hear("store.db is repaired")
+    assert bad.read("k") == value("k", "new")
+
+
+def test_a_corrupt_snapshot_repairs_nothing(three):
+    """The only member that can be reached has lost another write, and does not know yet."""
+    first, second, sound = three.nodes
+    lose_a_write(second, "b")
+    second.restart()
+    three.wait_whole()
+    lose_a_write(first, "a")
+    sound.stop()
+    first.start(options=["-o", "scrub=1"])
+    first.hear("rejected the snapshot")
+    for node in first, second:
+        node.wait("the verdict", lambda s: "Waiting for a verified snapshot" in s["health"])
+        assert not any("replaces the store" in line for line in node.lines)
+    assert first.read(".raft/local/b") == value("b", "new")
+    sound.restart()
+    for node in first, second:
+        node.hear("store.db is repaired")
+        assert until_done(lambda node=node: node.read("a")) == value("a", "new")
+        assert until_done(lambda node=node: node.read("b")) == value("b", "new")
+
+
+@pytest.mark.parametrize("role", ["follower under load", "idle leader"])
+def test_a_node_that_a_majority_contradicts_repairs_itself(three, role):
+    one, two, odd = three.nodes
+    make_it_differ = diverge(three, odd)
+    lead(three, odd if "leader" in role else one)
+    make_it_differ()
+    try:
+        odd.write(".raft/snapshot", "now")  # which is as wrong as its store
+    except OSError as e:
+        assert e.errno == errno.EUCLEAN  # it has been outvoted already
+    if "load" in role:
+        with Writers(three, [one, two]):
+            odd.hear("store.db is repaired")
+    odd.hear("has diverged")
+    odd.hear("store.db is repaired")
+    assert until_done(lambda: odd.read("k")) == value("k", "new")
+    wait_healthy(three)
+    assert not any("is corrupt" in line for line in one.lines + two.lines)
+
+
+def test_without_a_majority_a_difference_is_only_reported(cluster):
+    cluster.start(2)
+    one, odd = cluster.nodes
+    diverge(cluster, odd)()
+    for node in cluster.nodes:
+        node.wait("the difference", lambda s: "different trees" in s["health"])
+    fails([CTL, "-m", one.mount, "verify", "--deep"], 5, "different trees")
+    assert one.read("k") == value("k", "new") != odd.read("k")
+
+
+@pytest.mark.parametrize("third", ["voter", "nonvoter"])
+def test_the_only_sound_member_repairs_two_others(cluster, third):
+    cluster.start(3, options=["-o", "timeout=50"])  # a read waits for the repair
+    first, second, sound = cluster.nodes
+    sound.write(f".raft/members/{sound.name}", third)
+    for node, key in (first, "a"), (second, "b"):
+        until_done(lambda node=node, key=key: node.write(key, value(key, "new")))
+        node.stop()
+        flip(f"{node.data}/store.db", page_with(node, value(key, "new"))[0] + 2000)
+        node.restart()
+    lead(cluster, first)
+    term = int(first.status()["term"])
+    # Whichever of the two copies its store for the other finds its own flipped bit.
+    assert first.read("a") == value("a", "new")
+    assert second.read("b") == value("b", "new")
+    wait_healthy(cluster)
+    assert int(sound.status()["term"]) - term <= 10
