@@ -9,6 +9,7 @@
 #include <stdint.h>
 #include <sys/ioctl.h>
 #include <sys/resource.h>
+#include <sys/statvfs.h>
 #include <sys/vfs.h>
 #include <unistd.h>
 
@@ -44,6 +45,15 @@ struct disk_room disk_room(const char *path)
     uint64_t free_blocks = has_reserve ? disk.f_bfree : disk.f_bavail;
     return (struct disk_room){.total_bytes = (uint64_t)disk.f_blocks * disk.f_frsize,
                               .free_bytes = free_blocks * disk.f_frsize};
+}
+
+struct disk_room disk_room_unreserved(int fd)
+{
+    struct statvfs disk;
+    if (fstatvfs(fd, &disk) < 0)
+        return (struct disk_room){0};
+    return (struct disk_room){.total_bytes = (uint64_t)disk.f_blocks * disk.f_frsize,
+                              .free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize};
 }
 
 void file_raise_limit(void)

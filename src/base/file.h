@@ -30,4 +30,7 @@ struct disk_room {
 };
 struct disk_room disk_room(const char *path);
 
+/* The same for an open file, without the blocks that are reserved for root. */
+struct disk_room disk_room_unreserved(int fd);
+
 #endif

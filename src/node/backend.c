@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/file.h"
 #include "base/memory.h"
+#include "base/space.h"
 #include "node/node_state.h"
 #include "node/status/metrics.h"
 #include "node/status/status.h"
@@ -206,19 +207,13 @@ static uint64_t majority_free_bytes(const struct raft_driver_status *raft, uint6
     return voters > 1 && count >= majority ? best[majority - 1] : own_bytes;
 }
 
-/* Less what raftfs keeps for itself, and at most what SQLite puts into one file on Debian 12. */
 static uint64_t backend_free_bytes(void *ctx)
 {
-    const uint64_t kept = 36 * 1024 * 1024, most = (uint64_t)4 << 40;
     struct node *n = ctx;
     struct raft_driver_status *raft = raft_driver_status(n->driver);
-    struct store_totals totals;
-    store_totals(n->store, &totals);
     uint64_t bytes = majority_free_bytes(raft, disk_room(n->dir.path).free_bytes);
-    uint64_t left = totals.bytes < most ? most - totals.bytes : 0;
     memory_free(raft);
-    bytes = bytes > kept ? bytes - kept : 0;
-    return bytes < left ? bytes : left;
+    return space_writable(bytes, store_stored_bytes(n->store));
 }
 
 static size_t backend_metrics_text(void *ctx, const struct tally *tally, char *out,
@@ -241,6 +236,7 @@ static size_t backend_metrics_text(void *ctx, const struct tally *tally, char *o
                                     .uptime_ms = (clock_mono_us() - n->started_us) / 1000,
                                     .log_bytes = raft_driver_log_bytes(n->driver),
                                     .disk = disk_room(n->dir.path),
+                                    .stored_bytes = store_stored_bytes(n->store),
                                     .writable_bytes = backend_free_bytes(n),
                                     .changes_took = changes_took(n->changes),
                                     .log_took = &log_took,

@@ -180,6 +180,7 @@ static int commit(struct store *s)
 {
     session_table_save(&s->sessions, &s->writer);
     tree_save_state(&s->txn);
+    store_measure(s);
     int error = end_transaction(s);
     if (error)
         return error;
@@ -442,6 +443,7 @@ static int reclaim(struct store *s)
     if (left != GARBAGE_MORE && (body_move_some(&s->writer) || add_names(s)))
         left = GARBAGE_MORE;
     enum inode_names names = inode_names_state(&s->writer);
+    store_measure(s);
     error = sql_end(&s->writer);
     if (error)
         return error;

@@ -140,6 +140,7 @@ static int open_rest(struct store *s, char why[STORE_WHY_BYTES])
     tree_load_state(&s->writer, &state);
     s->level = tree_load_level(&s->writer);
     s->names = inode_names_state(&s->writer);
+    store_measure(s);
     int error = sql_end(&s->writer);
     if (error == 0)
         error = schema_read_meta(&s->writer, &meta);
@@ -311,12 +312,31 @@ bool store_spare_room(struct store *s)
     return ballast_spare(s->ballast);
 }
 
+void store_measure(struct store *s)
+{
+    uint64_t pages = sql_number(&s->writer, SQL_PAGE_COUNT, 0, 0);
+    uint64_t free_pages = sql_number(&s->writer, SQL_FREELIST_COUNT, 0, 0);
+    if (s->writer.error == 0)
+        s->stored_bytes = (pages - free_pages) * VFS_PAGE_BYTES;
+}
+
+uint64_t store_stored_bytes(const struct store *s)
+{
+    return atomic_load(&s->stored_bytes);
+}
+
+/*
+ * A snapshot holds what is stored, except garbage and the unused parts of pages. Nothing counts
+ * those, but the logical sizes exclude them and so cap the estimate right after a large delete.
+ */
 uint64_t store_tree_bytes(struct store *s)
 {
     enum { INODE_BYTES = 128 }; /* with its name */
     struct store_totals totals;
     store_totals(s, &totals);
-    return totals.bytes + totals.inodes * INODE_BYTES;
+    uint64_t most_bytes = totals.bytes + totals.inodes * INODE_BYTES;
+    uint64_t stored_bytes = store_stored_bytes(s);
+    return stored_bytes < most_bytes ? stored_bytes : most_bytes;
 }
 
 int64_t store_room_bytes(const struct store *s)

@@ -368,7 +368,10 @@ uint64_t store_durable_index(const struct store *store);
  */
 int store_sync(struct store *store);
 
-/* About what a snapshot would take now. Any thread. */
+/* The pages in use in this node's store.db, as of the last commit. Any thread, cheap. */
+uint64_t store_stored_bytes(const struct store *store);
+
+/* About what a snapshot would take now: without holes and garbage. Any thread. */
 uint64_t store_tree_bytes(struct store *store);
 
 /* How many bytes of changes there is room for on the disk; any thread, never waits for it. */
@@ -495,7 +498,7 @@ int store_parent(struct store *store, uint64_t dir, uint64_t *parent);
 struct store_totals {
     uint64_t applied_index;
     uint64_t keys;  /* files and symlinks */
-    uint64_t bytes; /* of their content */
+    uint64_t bytes; /* the sum of their logical sizes, which says nothing of disk use */
     uint64_t inodes;
     uint64_t fingerprint; /* hash of the replicated state at applied_index */
 };

@@ -34,7 +34,8 @@ struct store {
     struct store_mark marks[STORE_MARKS]; /* by index / STORE_MARK_ENTRIES, modulo their number */
     uint64_t newest_mark;                 /* its index; 0: there is none */
     _Atomic(uint64_t) applied_index;
-    _Atomic(uint64_t) saved_index; /* what SQLite shows */
+    _Atomic(uint64_t) saved_index;  /* what SQLite shows */
+    _Atomic(uint64_t) stored_bytes; /* store_measure() */
 
     /* batch.c: the transaction, which may be open still, and what it holds. */
     pthread_mutex_t writer_lock;
@@ -77,6 +78,10 @@ static inline bool store_has_descriptor(const struct store *s, uint64_t ino)
 
 /* The state as queries see it from now on. */
 void store_publish(struct store *store, const struct store_state *state);
+
+/* Counts the pages in use for store_stored_bytes(). Under writer_lock, in the writer's transaction.
+ */
+void store_measure(struct store *store);
 
 /* This state comes behind an entry whose fingerprint is to be remembered. */
 void store_set_mark(struct store *store, const struct store_state *state);

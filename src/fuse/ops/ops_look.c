@@ -245,7 +245,7 @@ void op_statfs(fuse_req_t req, fuse_ino_t nodeid)
     struct mount *m = fuse_req_userdata(req);
     struct store_totals totals;
     store_totals(m->store, &totals);
-    fsblkcnt_t used = (totals.bytes + BLOCK_BYTES - 1) / BLOCK_BYTES;
+    fsblkcnt_t used = (store_stored_bytes(m->store) + BLOCK_BYTES - 1) / BLOCK_BYTES;
     fsblkcnt_t free_blocks = m->backend->free_bytes(m->backend->ctx) / BLOCK_BYTES;
     struct statvfs statvfs = {.f_bsize = BLOCK_BYTES,
                               .f_frsize = BLOCK_BYTES,

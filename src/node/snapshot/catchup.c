@@ -15,6 +15,7 @@
 #include "base/file.h"
 #include "base/memory.h"
 #include "base/report.h"
+#include "base/space.h"
 #include "node/node_state.h"
 #include "store/snapshot/shed.h"
 
@@ -223,22 +224,19 @@ uint64_t node_pump_catchup(struct node *n, uint64_t now_us)
 
 /* ---- What the driver says ---- */
 
-/*
- * Beside the copies of a new snapshot, a disk holds an older one, the tree, both logs and the
- * ballast. One of which nothing is known yet counts as this node's.
- */
+/* A disk of which nothing is known yet counts as this node's. */
 bool node_is_crowded(void *ctx)
 {
-    enum { OTHER_BYTES = 256 * 1024 * 1024 };
     struct node *n = ctx;
-    uint64_t needed_bytes = (SNAPSHOT_COPIES + 2) * store_tree_bytes(n->store) + OTHER_BYTES;
+    uint64_t tree_bytes = store_tree_bytes(n->store);
     uint64_t own_bytes = disk_room(n->dir.path).total_bytes;
     struct raft_driver_status *status = raft_driver_status(n->driver);
     bool crowded = false;
     for (uint32_t i = 0; i < status->member_count; i++) {
         const struct raft_driver_member_status *m = &status->members[i];
         uint64_t bytes = m->report.disk_total_bytes ? m->report.disk_total_bytes : own_bytes;
-        crowded = crowded || (m->member.id != n->dir.identity.id && bytes < needed_bytes);
+        crowded =
+            crowded || (m->member.id != n->dir.identity.id && !space_is_ample(bytes, tree_bytes));
     }
     memory_free(status);
     return crowded;

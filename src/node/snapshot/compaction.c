@@ -2,6 +2,7 @@
 #include "node/snapshot/compaction.h"
 
 #include "base/memory.h"
+#include "base/space.h"
 
 enum {
     EVERY_US = 1000 * 1000,
@@ -10,10 +11,7 @@ enum {
     RESTARTS_SNAPSHOTS = 10,        /* that many times the kept entries are kept for it */
     MARK_BYTES = 1024 * 1024,       /* of log between two marks */
     MARKS = 64,                     /* what stays is at most about MARKS * MARK_BYTES */
-    SHARE_DIVISOR = 8,              /* the log's part of the disk */
 };
-
-static const uint64_t share_least = 32 * 1024 * 1024, share_most = 1024 * 1024 * 1024;
 
 struct compaction {
     uint64_t kept_entries;
@@ -39,17 +37,11 @@ static uint64_t max_of(uint64_t a, uint64_t b)
     return a > b ? a : b;
 }
 
-static uint64_t share_of(uint64_t disk_bytes)
-{
-    uint64_t part = disk_bytes ? disk_bytes / SHARE_DIVISOR : share_most;
-    return min_of(max_of(part, share_least), share_most);
-}
-
 struct compaction *compaction_init(uint64_t entries, uint64_t disk_bytes)
 {
     struct compaction *c = memory_zalloc(sizeof(*c));
     c->kept_entries = entries ? entries : COMPACTION_KEPT_ENTRIES;
-    c->share_bytes = share_of(disk_bytes);
+    c->share_bytes = space_log_share(disk_bytes);
     return c;
 }
 

@@ -2,6 +2,7 @@
 #include "node/snapshot/rescue.h"
 
 #include "base/memory.h"
+#include "base/space.h"
 
 enum {
     EVERY_US = 1000 * 1000,
@@ -29,11 +30,12 @@ void rescue_applied(struct rescue *r)
 static void offer(struct rescue *r, struct raft_driver *driver,
                   const struct raft_driver_member_status *m)
 {
-    uint64_t room_bytes = m->report.disk_total_bytes / SNAPSHOT_COPIES;
+    uint64_t disk_bytes = m->report.disk_total_bytes;
     struct snapshot newest = snapshots_newest(r->snapshots);
-    if (newest.index >= r->shrunk_index && newest.bytes <= room_bytes)
+    if (newest.index >= r->shrunk_index && space_could_install(disk_bytes, newest.bytes))
         raft_driver_offer_snapshot(driver, m->member.id, newest.index, newest.term);
-    else if (newest.index < r->shrunk_index && store_tree_bytes(r->store) <= room_bytes)
+    else if (newest.index < r->shrunk_index &&
+             space_could_install(disk_bytes, store_tree_bytes(r->store)))
         snapshots_want(r->snapshots, r->shrunk_index);
 }
 
@@ -42,6 +44,7 @@ void rescue_pump(struct rescue *r, struct raft_driver *driver, uint64_t now_us)
     if (now_us < r->next_us || !raft_driver_leads(driver))
         return;
     r->next_us = now_us + EVERY_US;
+    rescue_applied(r); /* the size may fall only once garbage is freed */
     struct raft_driver_status *status = raft_driver_status(driver);
     for (uint32_t i = 0; i < status->member_count; i++) {
         const struct raft_driver_member_status *m = &status->members[i];

@@ -13,19 +13,16 @@
 #include "base/file.h"
 #include "base/memory.h"
 #include "base/report.h"
+#include "base/space.h"
 #include "base/thread.h"
 #include "node/requests/orders.h"
 #include "store/snapshot/snapshot_dir.h"
 
 enum {
     NICENESS = 10,
-    RETRY_S = 5,       /* after one that failed, unless one is ordered */
-    WATCH_S = 1,       /* with -o keep: how often clock and disk are looked at */
-    SHARE_DIVISOR = 8, /* what kept ones leave free of the disk, beside room for the next */
+    RETRY_S = 5, /* after one that failed, unless one is ordered */
+    WATCH_S = 1, /* with -o keep: how often clock and disk are looked at */
 };
-
-/* More than that with which the log begins to keep little (disk_watch.c). */
-static const uint64_t share_least = 48 * 1024 * 1024, share_most = 1024 * 1024 * 1024;
 
 struct snapshots {
     struct snapshots_options options;
@@ -92,16 +89,10 @@ void snapshots_answer(struct snapshots *s)
 
 /* ---- Which ones stay ---- */
 
-/* The next one takes as much as the last, or as all content does by now. */
 static bool is_short_of_room(const struct snapshots *s)
 {
-    struct disk_room disk = disk_room(s->dir);
-    struct store_totals totals;
-    store_totals(s->options.store, &totals);
-    uint64_t next_bytes = totals.bytes > s->newest.bytes ? totals.bytes : s->newest.bytes;
-    uint64_t share = disk.total_bytes / SHARE_DIVISOR;
-    share = share < share_least ? share_least : share > share_most ? share_most : share;
-    return disk.total_bytes > 0 && disk.free_bytes < share + next_bytes;
+    return !space_allows_history(disk_room(s->dir), store_tree_bytes(s->options.store),
+                                 s->newest.bytes);
 }
 
 static void remove_oldest(const struct snapshots *s, const struct snapshot *oldest)

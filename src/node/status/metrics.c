@@ -82,6 +82,8 @@ static void add_space(struct page *p, const struct metrics_source *s)
     const struct number numbers[] = {
         {"keys", "gauge", "Files and symbolic links in the tree.", s->store->keys},
         {"content_bytes", "gauge", "Total size of the files in the tree.", s->store->bytes},
+        {"stored_bytes", "gauge",
+         "Space that the tree occupies in this node's store, as df reports it.", s->stored_bytes},
         {"log_bytes", "gauge", "Disk space used by the Raft log.", s->log_bytes},
         {"snapshot_bytes", "gauge", "The size of the newest snapshot.", s->snapshot->bytes},
         {"writable_bytes", "gauge", "Space available for writing, as df reports it.",

@@ -145,6 +145,7 @@ size_t status_format(const struct status_source *source, char *out, size_t out_b
     text_add(&t, "access: %s\n", source->access);
     text_add(&t, "lock_lease_ms: %" PRIu32 "\n", source->lock_lease_ms);
     add_scrub(&t, &source->scrub);
+    text_add(&t, "stored_bytes: %" PRIu64 "\n", store_stored_bytes(source->replica));
     for (uint32_t i = 0; i < raft->member_count; i++)
         if (!is_successor(raft, i))
             add_member(&t, source, &raft->members[i]);

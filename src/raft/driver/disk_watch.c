@@ -13,17 +13,12 @@
 #include "raft/driver/driver_state.h"
 
 #include "base/report.h"
+#include "base/space.h"
 
 enum {
     STILL_US = 1000 * 1000, /* longer than a busy disk takes */
     LOOK_AGAIN_US = 50 * 1000,
     LOOK_BYTES = 1024 * 1024, /* appended between two looks at the room that is left */
-    /* Room below which the states of driver_state.h begin. */
-    NEARLY_SHORT_BYTES = 32 * 1024 * 1024,
-    SHORT_BYTES = 4 * 1024 * 1024,
-    AGAIN_BYTES = 2 * 1024 * 1024, /* more than that ends the shortage */
-    PACKED_BYTES = 2 * 1024 * 1024,
-    NEARLY_PACKED_BYTES = 2 * PACKED_BYTES, /* keeps room for what was forwarded already */
     REPORT_EVERY_US = 60 * 1000 * 1000,
 };
 
@@ -78,12 +73,12 @@ static void watch_room(struct raft_driver *d, uint64_t now_us)
     d->looked_us = now_us;
     int64_t room = d->callbacks.room_bytes(d->callbacks.ctx) -
                    (int64_t)raft_bytes_behind(d->core, d->applied_index);
-    d->short_of_room = room < SHORT_BYTES + (d->short_of_room ? AGAIN_BYTES : 0);
-    d->nearly_short = room < NEARLY_SHORT_BYTES;
-    d->packed = room < PACKED_BYTES || !raft_log_has_room(d->log, PACKED_BYTES);
+    d->short_of_room = room < (d->short_of_room ? SPACE_RESUME_BYTES : SPACE_FULL_BYTES);
+    d->nearly_short = room < SPACE_COMPACT_BYTES;
+    d->packed = room < SPACE_PACKED_BYTES || !raft_log_has_room(d->log, SPACE_PACKED_BYTES);
     d->nearly_packed =
-        room < NEARLY_PACKED_BYTES ||
-        (atomic_load(&d->log_full) && !raft_log_has_room(d->log, NEARLY_PACKED_BYTES));
+        room < SPACE_NEARLY_PACKED_BYTES ||
+        (atomic_load(&d->log_full) && !raft_log_has_room(d->log, SPACE_NEARLY_PACKED_BYTES));
     if (is_full(d) != d->told_full || d->packed != d->told_packed)
         uv_async_send(&d->log_async);
 }

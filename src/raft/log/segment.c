@@ -13,13 +13,10 @@
 
 #include "base/file.h"
 #include "base/memory.h"
+#include "base/space.h"
 #include "raft/log/log.h"
 
-enum {
-    PIECE_BYTES = 1024 * 1024,
-    START_BYTES = 8 * 1024 * 1024, /* of room, for a node that starts */
-    LEFT_DIVISOR = 1, /* of a segment: what its making leaves free, for the store to apply it */
-};
+enum { PIECE_BYTES = 1024 * 1024 };
 
 void segment_path(const char *dir, uint64_t number, char path[SEGMENT_PATH_BYTES])
 {
@@ -61,8 +58,7 @@ static void name_path(const char *dir, const char *name, const char *suffix,
 /* A look at the free space, so that a full disk is not written to in vain again and again. */
 static bool has_room(const char *dir, uint32_t bytes)
 {
-    struct disk_room disk = disk_room(dir);
-    return disk.total_bytes == 0 || disk.free_bytes > bytes + bytes / LEFT_DIVISOR;
+    return space_allows_segment(disk_room(dir), bytes);
 }
 
 static int allocate(int fd, uint32_t bytes)
@@ -131,7 +127,7 @@ void raft_log_make_room(const char *dir)
 {
     static const char *const names[] = {SEGMENT_SPARE, SEGMENT_RESERVE};
     char path[SEGMENT_PATH_BYTES];
-    for (int i = 0; i < 2 && disk_room(dir).free_bytes < START_BYTES; i++) {
+    for (int i = 0; i < 2 && disk_room(dir).free_bytes < SPACE_START_BYTES; i++) {
         name_path(dir, names[i], "", path);
         if (unlink(path) == 0)
             return; /* one is enough, though XFS and btrfs show its room only later */

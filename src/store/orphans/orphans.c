@@ -228,9 +228,9 @@ void orphans_add(struct orphans *o, struct sql *sql, const struct inode *inode, 
 static int move(struct orphans *o, struct orphan *orphan, struct sql *sql)
 {
     int status = 0;
-    for (uint64_t n = 0; n < orphan->content.chunks && status == 0; n++) {
+    for (uint64_t n = 0; n < orphan->content.chunks && status == 0;) {
         pthread_mutex_lock(&orphan->content_lock);
-        status = remains_move(&orphan->content, sql, n);
+        status = remains_move_next(&orphan->content, sql, &n);
         pthread_mutex_unlock(&orphan->content_lock);
     }
     pthread_mutex_lock(&o->lock);

@@ -137,23 +137,25 @@ static void copy_piece(const struct remains *r, const struct piece *p, const voi
         memcpy(out, (const uint8_t *)chunk + p->at, end - p->at);
 }
 
-/* Of a chunk that was not moved. */
-static void read_old(const struct remains *r, struct sql *sql, const struct piece *p, uint8_t *out)
+/* Of a chunk that was not moved. Returns how many of the chunk's bytes are stored. */
+static size_t read_old(const struct remains *r, struct sql *sql, const struct piece *p,
+                       uint8_t *out)
 {
+    size_t bytes = 0;
     memset(out, 0, p->bytes);
     if (p->n == 0 && r->head_bytes) {
         copy_piece(r, p, r->head, r->head_bytes, out);
-        return;
+        return r->head_bytes;
     }
     sqlite3_stmt *s = sql_get(sql, SQL_BODY_LEFT);
     sql_bind_u64(sql, s, 1, r->ino);
     sql_bind_u64(sql, s, 2, p->n);
     if (sql_step(sql, s)) {
-        size_t bytes;
         const void *data = body_data(sql, s, 0, &bytes);
         copy_piece(r, p, data, bytes, out);
     }
     sql_done(s);
+    return bytes;
 }
 
 static int read_pieces(const struct remains *r, struct sql *sql, int fd, uint64_t offset,
@@ -193,21 +195,42 @@ static int move(struct remains *r, struct sql *sql, int fd, uint64_t n)
     struct piece whole = {.n = n, .bytes = old_bytes_of(r, n)};
     if (is_moved(r, n))
         return 0;
-    read_old(r, sql, &whole, data);
-    int status = sql->error ? sql->error : write_all(fd, data, whole.bytes, n * STORE_CHUNK_BYTES);
+    size_t bytes = read_old(r, sql, &whole, data);
+    if (bytes > whole.bytes)
+        bytes = whole.bytes;
+    int status = sql->error ? sql->error : write_all(fd, data, bytes, n * STORE_CHUNK_BYTES);
     if (status == 0)
         set_moved(r, n);
     return status;
 }
 
-int remains_move(struct remains *r, struct sql *sql, uint64_t n)
+/* The first chunk from n on that may have content; r->chunks if there is none. */
+static uint64_t next_stored(const struct remains *r, struct sql *sql, uint64_t n)
 {
-    if (is_moved(r, n))
+    if (n == 0 && r->head_bytes)
+        return 0;
+    sqlite3_stmt *s = sql_get(sql, SQL_BODY_HASHES);
+    sql_bind_u64(sql, s, 1, r->ino);
+    sql_bind_u64(sql, s, 2, n);
+    uint64_t found = sql_step(sql, s) && sql_u64(s, 0) == r->ino ? sql_u64(s, 1) : r->chunks;
+    sql_done(s);
+    return found < r->chunks ? found : r->chunks;
+}
+
+int remains_move_next(struct remains *r, struct sql *sql, uint64_t *n)
+{
+    uint64_t stored = next_stored(r, sql, *n);
+    if (sql->error)
+        return sql->error;
+    for (; *n < stored; ++*n)
+        set_moved(r, *n);
+    ++*n;
+    if (stored == r->chunks || is_moved(r, stored))
         return 0;
     int fd = open_to_write(r);
     if (fd < 0)
         return fd;
-    int status = move(r, sql, fd, n);
+    int status = move(r, sql, fd, stored);
     close(fd);
     return status;
 }

@@ -41,7 +41,7 @@ int remains_write(struct remains *r, struct sql *sql, uint64_t offset, const uin
 int remains_clear(struct remains *r, struct sql *sql, uint64_t from, uint64_t to);
 int remains_cut(struct remains *r, uint64_t size_bytes);
 
-/* Copies chunk n, unless it was, so that its row may go. */
-int remains_move(struct remains *r, struct sql *sql, uint64_t n);
+/* Copies the first stored chunk from *n on, so that its row may go, and advances *n past it. */
+int remains_move_next(struct remains *r, struct sql *sql, uint64_t *n);
 
 #endif

@@ -228,8 +228,10 @@ int store_install(struct store *s, const char *path, uint64_t *index, uint64_t *
     cache_begin_epoch(s->cache, NULL, 0);
     if (status == 0)
         status = schema_claim(&s->writer, s->options.incarnation);
-    if (status == 0)
+    if (status == 0) {
         s->names = inode_names_state(&s->writer);
+        store_measure(s);
+    }
     readers_let_go(s->readers);
     if (status == 0)
         status = sync_new_state(s, path);

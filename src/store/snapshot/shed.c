@@ -4,14 +4,13 @@
 #include <errno.h>
 
 #include "base/memory.h"
-#include "store/snapshot/snapshot.h"
+#include "base/space.h"
 #include "store/store_state.h"
 #include "store/tables/schema.h"
 
 enum {
     MOST_FILES = 256 * 1024,
     PIECE_ROWS = 64, /* in one transaction, for which a full disk has only the ballast */
-    SLACK_BYTES = 8 * 1024 * 1024,
     TAKEN_BYTES = 64 * 1024 * 1024, /* of new room, by the Raft log's segments and the ballast */
 };
 
@@ -111,10 +110,10 @@ static int shed_piece(struct store *s, const struct choice *c, struct position *
 /* Below feature level 1 free pages do not go back to the disk. */
 int store_shed(struct store *s, uint64_t snapshot_bytes, uint64_t free_bytes)
 {
-    uint64_t needed_bytes = SNAPSHOT_COPIES * snapshot_bytes + SLACK_BYTES;
-    if (free_bytes >= needed_bytes)
+    uint64_t missing_bytes = space_missing_to_install(free_bytes, snapshot_bytes);
+    if (missing_bytes == 0)
         return 0;
-    uint64_t missing_bytes = needed_bytes - free_bytes, wanted_bytes = missing_bytes + TAKEN_BYTES;
+    uint64_t wanted_bytes = missing_bytes + TAKEN_BYTES;
     if (s->level < 1 || store_tree_bytes(s) < missing_bytes)
         return -EFBIG;
     struct position at = {0};

@@ -9,6 +9,7 @@
 
 #include "base/clock.h"
 #include "base/file.h"
+#include "base/space.h"
 #include "store/snapshot/snapshot_dir.h"
 #include "store/sqlite/vfs.h"
 #include "store/store_state.h"
@@ -16,7 +17,6 @@
 
 enum {
     STEPS = 256, /* of SQLite's machine, a few rows, between two looks at what has come */
-    LEFT_BYTES = 8 * 1024 * 1024, /* of room for changes */
 };
 
 struct copying {
@@ -35,7 +35,7 @@ static int must_end(const struct copying *c)
         return -ECANCELED;
     if (c->store->installing)
         return -EAGAIN;
-    return store_room_bytes(c->store) < LEFT_BYTES ? -ENOSPC : 0;
+    return store_room_bytes(c->store) < SPACE_SNAPSHOT_BYTES ? -ENOSPC : 0;
 }
 
 /* No checkpoint ends before the copy does, and changes will wait for one that has much to move. */
@@ -92,15 +92,6 @@ static int make_new(struct copying *c, const char *dir, const char *path, struct
     return status;
 }
 
-/* For all content at least: what cannot end well is not begun, again and again. */
-static bool has_room(struct store *s, const char *dir)
-{
-    struct disk_room disk = disk_room(dir);
-    struct store_totals totals;
-    store_totals(s, &totals);
-    return disk.total_bytes == 0 || totals.bytes < disk.free_bytes;
-}
-
 int snapshot_take(struct store *s, const char *dir, const atomic_bool *cancel, struct snapshot *out)
 {
     char path[SNAPSHOT_PATH_BYTES];
@@ -111,7 +102,9 @@ int snapshot_take(struct store *s, const char *dir, const atomic_bool *cancel, s
         return -EUCLEAN; /* it would push a sound snapshot out of the directory */
     do {
         store_begin_copying(s);
-        status = has_room(s, dir) ? batch_save(s) : -ENOSPC;
+        status = batch_save(s);
+        if (status == 0 && !space_allows_snapshot(disk_room(dir), store_tree_bytes(s)))
+            status = -ENOSPC;
         if (status == 0)
             status = make_new(&copying, dir, path, out);
         store_end_copying(s);

@@ -31,8 +31,7 @@
 #include "store/store.h"
 
 enum {
-    SNAPSHOT_KEPT = 2,   /* the newest ones, in any case */
-    SNAPSHOT_COPIES = 2, /* that installing one needs room for (install.c) */
+    SNAPSHOT_KEPT = 2, /* the newest ones, in any case */
     SNAPSHOT_MOST_LISTED = 256,
     SNAPSHOT_NAME_BYTES = 96,
     SNAPSHOT_TIME_BYTES = 32,

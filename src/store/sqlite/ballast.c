@@ -15,11 +15,11 @@
 #include <stdatomic.h>
 #include <stdio.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "base/degraded.h"
 #include "base/memory.h"
+#include "base/space.h"
 #include "store/sqlite/checkpoint.h"
 #include "store/sqlite/vfs.h"
 
@@ -43,19 +43,16 @@ int64_t ballast_bytes(const struct ballast *b)
     return b->bytes;
 }
 
-/* As much has to stay free beside it. */
-bool ballast_is_due(const struct ballast *b, int64_t free_bytes)
+bool ballast_is_due(const struct ballast *b, struct disk_room disk)
 {
     int64_t missing = b->most_bytes - b->bytes;
-    return missing > 0 && free_bytes / 2 >= missing;
+    return missing > 0 && space_allows_ballast(disk, (uint64_t)missing);
 }
 
 /* Each piece is an extent of its own, since btrfs frees only whole extents. */
 static void fill(struct ballast *b)
 {
-    struct statvfs disk;
-    if (b->bytes >= b->most_bytes || fstatvfs(b->fd, &disk) != 0 ||
-        !ballast_is_due(b, (int64_t)(disk.f_bavail * disk.f_frsize)))
+    if (b->bytes >= b->most_bytes || !ballast_is_due(b, disk_room_unreserved(b->fd)))
         return;
     while (b->bytes < b->most_bytes && fallocate(b->fd, 0, b->bytes, PIECE_BYTES) == 0)
         b->bytes += PIECE_BYTES;

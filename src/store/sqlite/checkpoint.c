@@ -21,7 +21,6 @@
 #include <pthread.h>
 #include <stdio.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -29,6 +28,7 @@
 #include "base/file.h"
 #include "base/memory.h"
 #include "base/report.h"
+#include "base/space.h"
 #include "base/thread.h"
 #include "store/sqlite/ballast.h"
 #include "store/sqlite/pace.h"
@@ -40,13 +40,9 @@
 
 enum {
     ROOM_PAGES = CHECKPOINT_PAGES, /* are made at a time */
-    SHARE_DIVISOR = 16,            /* the write-ahead log's part of a small disk */
     SECOND_WAIT_MS = 10,
     WAIT_MS = 10, /* before SQLite is asked anew */
     FREED_RETRY_MS = 100,
-    KEPT_BYTES = 4 * 1024 * 1024, /* for what is no change, and for removals */
-    /* With less room, free pages go back at once. More than the Raft log needs for its segments. */
-    SHORT_BYTES = 64 * 1024 * 1024,
 };
 
 struct checkpoint {
@@ -274,8 +270,8 @@ static int open_connection(struct checkpoint *c, const char *path)
 
 int checkpoint_max_pages(const char *path)
 {
-    uint64_t pages = disk_room(path).total_bytes / SHARE_DIVISOR / VFS_PAGE_BYTES;
-    if (pages == 0 || pages > CHECKPOINT_MAX_PAGES)
+    uint64_t pages = space_wal_share(disk_room(path)) / VFS_PAGE_BYTES;
+    if (pages > CHECKPOINT_MAX_PAGES)
         return CHECKPOINT_MAX_PAGES;
     return pages < CHECKPOINT_PAGES ? CHECKPOINT_PAGES : (int)pages;
 }
@@ -308,19 +304,13 @@ int checkpoint_open(struct checkpoint **out, const char *path, const struct stor
     return 0;
 }
 
-static bool is_nearly_full(int fd, off_t bytes)
-{
-    struct statvfs disk;
-    return fstatvfs(fd, &disk) != 0 || (off_t)(disk.f_bavail * disk.f_frsize) / 4 < bytes;
-}
-
 void checkpoint_make_room(struct checkpoint *c, int pages)
 {
     if (checkpoint_has_room(c, pages))
         return;
     int more = pages + ROOM_PAGES;
     off_t bytes = (off_t)more * WAL_FRAME_BYTES;
-    if (is_nearly_full(c->log_fd, bytes))
+    if (!space_allows_wal(disk_room_unreserved(c->log_fd), (uint64_t)bytes))
         return; /* what is left is the Raft log's */
     if (fallocate(c->log_fd, FALLOC_FL_KEEP_SIZE, 0, bytes) == 0 || errno == EOPNOTSUPP)
         c->room_pages = more;
@@ -333,17 +323,17 @@ bool checkpoint_has_room(const struct checkpoint *c, int pages)
 
 int64_t checkpoint_room_bytes(struct checkpoint *c)
 {
-    struct statvfs disk;
+    struct disk_room disk = disk_room_unreserved(c->log_fd);
     struct stat log;
-    if (fstatvfs(c->log_fd, &disk) != 0 || fstat(c->log_fd, &log) != 0)
+    bool is_low;
+    if (disk.total_bytes == 0 || fstat(c->log_fd, &log) != 0)
         return INT64_MAX;
-    int64_t made = (int64_t)log.st_blocks * 512 - (int64_t)c->pages * WAL_FRAME_BYTES;
-    int64_t free_bytes = (int64_t)(disk.f_bavail * disk.f_frsize);
-    int64_t room = free_bytes + ballast_bytes(c->ballast) - waiting_bytes(c) - KEPT_BYTES;
-    if (room < SHORT_BYTES || ballast_is_due(c->ballast, free_bytes))
+    int64_t unused = (int64_t)log.st_blocks * 512 - (int64_t)c->pages * WAL_FRAME_BYTES;
+    int64_t available = (int64_t)disk.free_bytes + ballast_bytes(c->ballast) - waiting_bytes(c);
+    int64_t headroom = space_headroom(available, unused, &is_low);
+    if (is_low || ballast_is_due(c->ballast, disk))
         checkpoint_freed(c);
-    /* Unused blocks of the log's file are of no use to the database. */
-    return made > room ? room : (room + (made > 0 ? made : 0)) / 2;
+    return headroom;
 }
 
 /* Under the lock: the log has started over. */

@@ -37,6 +37,9 @@ static const char *const texts[SQL_STATEMENTS] = {
     [SQL_SAVEPOINT_ROLLBACK] = "ROLLBACK TO command",
     [SQL_SAVEPOINT_RELEASE] = "RELEASE command",
 
+    [SQL_PAGE_COUNT] = "PRAGMA page_count",
+    [SQL_FREELIST_COUNT] = "PRAGMA freelist_count",
+
     [SQL_STATE_GET] = "SELECT a, b, c, d, e, f, g, h, i FROM progress WHERE slot=0",
     [SQL_STATE_PUT] = "UPDATE progress SET a=?1, b=?2, c=?3, d=?4, e=?5, f=?6, g=?7, h=?8, i=?9 "
                       "WHERE slot=0",
@@ -377,6 +380,17 @@ void sql_run(struct sql *sql, sqlite3_stmt *s)
     bool row = sql_step(sql, s);
     assert(!row);
     sql_done(s);
+}
+
+uint64_t sql_number(struct sql *sql, enum sql_statement which, uint64_t first, uint64_t second)
+{
+    const uint64_t parameters[] = {first, second};
+    sqlite3_stmt *s = sql_get(sql, which);
+    for (int i = 0; i < 2 && i < sqlite3_bind_parameter_count(s); i++)
+        sql_bind_u64(sql, s, i + 1, parameters[i]);
+    uint64_t number = sql_step(sql, s) ? sql_u64(s, 0) : 0;
+    sql_done(s);
+    return number;
 }
 
 uint64_t sql_u64(sqlite3_stmt *s, int column)

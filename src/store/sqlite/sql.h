@@ -31,6 +31,8 @@ enum sql_statement {
     SQL_SAVEPOINT,
     SQL_SAVEPOINT_ROLLBACK,
     SQL_SAVEPOINT_RELEASE,
+    SQL_PAGE_COUNT,
+    SQL_FREELIST_COUNT,
     SQL_STATE_GET,
     SQL_STATE_PUT,
     SQL_LEVEL_GET,
@@ -179,6 +181,12 @@ void sql_done(sqlite3_stmt *s);
 
 /* A statement without rows: step and done. */
 void sql_run(struct sql *sql, sqlite3_stmt *s);
+
+/*
+ * Runs a whole statement, with as many of these parameters as it has. Returns the first column of
+ * its first row, or 0 if there is none.
+ */
+uint64_t sql_number(struct sql *sql, enum sql_statement which, uint64_t first, uint64_t second);
 
 /* Columns are counted from 0. */
 uint64_t sql_u64(sqlite3_stmt *s, int column);

@@ -7,11 +7,11 @@
 #include <stdint.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
 #include <sys/vfs.h>
 #include <unistd.h>
 
 #include "base/memory.h"
+#include "base/space.h"
 #include "store/sqlite/vfs.h"
 
 /* SQLite's format: in page 1, and in each trunk page of the free list. Numbers are big-endian. */
@@ -24,11 +24,7 @@ enum {
     TRUNK_MOST_LEAVES = (VFS_PAGE_BYTES - VFS_RESERVED_BYTES - TRUNK_LEAVES_AT) / 4,
 };
 
-enum {
-    KEPT_BYTES = 16 * 1024 * 1024, /* free pages that writers find ready */
-    KEPT_DIVISOR = 8,              /* and at most this part of what is free on the disk */
-    PIECE_PAGES = 64 * 1024 * 1024 / VFS_PAGE_BYTES,
-};
+enum { PIECE_PAGES = 64 * 1024 * 1024 / VFS_PAGE_BYTES };
 
 /* A bit for each page of the file: it may become a hole. */
 struct map {
@@ -51,15 +47,6 @@ static int read_page(int fd, uint32_t number, uint8_t page[VFS_PAGE_BYTES])
     return vfs_page_is_good(page, number) ? 0 : -EUCLEAN;
 }
 
-static int64_t kept_bytes(int fd)
-{
-    struct statvfs disk;
-    if (fstatvfs(fd, &disk) != 0)
-        return KEPT_BYTES;
-    int64_t part = (int64_t)(disk.f_bavail * disk.f_frsize) / KEPT_DIVISOR;
-    return part < KEPT_BYTES ? part : KEPT_BYTES;
-}
-
 bool holes_need_small_extents(int fd)
 {
     struct statfs fs;
@@ -73,7 +60,8 @@ bool holes_are_due(int fd)
     if (fstat(fd, &st) != 0 || read_page(fd, 1, header) != 0)
         return false;
     int64_t used = st.st_size - (int64_t)load(header + HEADER_FREE_PAGES_AT) * VFS_PAGE_BYTES;
-    return (int64_t)st.st_blocks * 512 - used > kept_bytes(fd);
+    return (int64_t)st.st_blocks * 512 - used >
+           (int64_t)space_free_pages_kept(disk_room_unreserved(fd));
 }
 
 /* ---- The free list ---- */

@@ -12,6 +12,7 @@ import time
 import pytest
 
 from cluster import PATIENCE_S, run
+from commands import CTL
 from disks import MIB, small_disks
 from snapshots import files, newest
 
@@ -256,6 +257,26 @@ def test_kept_ones_go_before_the_disk_is_full(cluster):
         left = counts(node)
         assert 0 < len(left) < 8 and left == list(range(8))[-len(left):]
         node.write("count", "still")  # and nobody was refused anything
+
+
+def test_a_sparse_file_larger_than_the_disk_costs_no_history(cluster):
+    nodes = [cluster.add() for _ in range(3)]
+    with small_disks(cluster, nodes, 256):
+        cluster.start_all(["-o", "keep=40h"])
+        node = nodes[1]
+        for i in range(4):
+            node.write("count", str(i))
+            take(node)
+            put_back(node, 4 - i)
+        node.write("count", "now")
+        take(node)
+        eventually(lambda: counts(node) == list(range(4)))
+        run("truncate", "-s", "1T", nodes[0].path("sparse"))
+        time.sleep(2.5)  # free space is checked every second, and nothing announces that it suffices
+        assert counts(node) == list(range(4))
+        run(CTL, "-m", node.mount, "backup", f"{cluster.top}/backup.db")
+        assert os.path.getsize(f"{cluster.top}/backup.db") < MIB
+        assert not any("early because" in line for n in nodes for line in n.lines)
 
 
 def test_a_new_member_has_none(cluster):

@@ -12,6 +12,7 @@ import pytest
 
 from cluster import PATIENCE_S, until_done
 from disks import IMAGE_MIB, MIB, MKFS_OPTIONS, small_disks
+from snapshots import OFTEN, fill
 
 DISK_MIB = 160
 PIECE_MIB = 16
@@ -65,6 +66,56 @@ def test_df_shows_what_can_be_written(three):
         free = tree.f_bavail * tree.f_frsize
         assert 0 < free < disk.f_bavail * disk.f_frsize
         assert tree.f_blocks >= tree.f_bfree
+
+
+def df_used_mib(node):
+    tree = os.statvfs(node.mount)
+    return (tree.f_blocks - tree.f_bfree) * tree.f_frsize / MIB
+
+
+def test_df_counts_what_is_stored(three):
+    node = three.nodes[1]
+    for i in range(5):  # more than a store can hold
+        node.write(f"sparse{i}", "x")
+        os.truncate(node.path(f"sparse{i}"), 1 << 40)
+    with open(node.path("sparse0"), "r+b", buffering=0) as f:
+        for i in range(100):
+            os.pwrite(f.fileno(), b"x", i * 64 * 1024)
+    assert df_used_mib(node) < 1 and os.statvfs(node.mount).f_bavail > 0
+    write_mib(node, "dense", 4)
+    for i in range(32):
+        os.setxattr(node.path(f"sparse{i % 4}"), f"user.{i}", b"x" * 65536)
+    assert 6 <= df_used_mib(node) < 8
+    status = node.status()
+    assert 6 * MIB <= int(status["stored_bytes"]) < 8 * MIB and int(status["bytes"]) > 5 << 40
+    os.unlink(node.path("dense"))
+    node.wait("freeing", lambda s: int(s["stored_bytes"]) < 4 * MIB)
+
+
+def test_an_open_deleted_sparse_file_stays_sparse_when_a_snapshot_is_installed(cluster):
+    nodes = [cluster.add() for _ in range(3)]
+    with small_disks(cluster, nodes, DISK_MIB):
+        cluster.start_all(OFTEN)
+        leader = cluster.leader()
+        lagging = cluster.others(leader)[0]
+        pieces = {0: b"first", 1 << 30: b"m", (1 << 36) - 4: b"last"}
+        with open(leader.path("sparse"), "wb", buffering=0) as f:
+            for offset, data in pieces.items():
+                os.pwrite(f.fileno(), data, offset)
+        with open(lagging.path("sparse"), "rb", buffering=0) as f:
+            lagging.pause()
+            try:
+                os.unlink(leader.path("sparse"))
+                fill(leader, pad=10, without=lagging)
+            finally:
+                lagging.resume()
+            cluster.wait_equal()
+            lagging.hear("installed")
+            for offset, data in pieces.items():
+                assert os.pread(f.fileno(), len(data), offset) == data
+            assert os.pread(f.fileno(), 3, 1 << 33) == bytes(3)
+            copies = glob.glob(f"{lagging.data}/orphans/*")
+            assert len(copies) == 1 and os.stat(copies[0]).st_blocks * 512 < MIB
 
 
 def test_a_full_tree_is_emptied(three):

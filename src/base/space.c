@@ -1,0 +1,105 @@
+/* SPDX-License-Identifier: MIT */
+#include "base/space.h"
+
+enum {
+    STORE_RESERVE_BYTES = 4 * SPACE_MIB, /* for deletes, and for writes that are no change */
+    INSTALL_COPIES = 2,                  /* the snapshot's file and the WAL (snapshot/install.c) */
+    LARGEST_SHARE_BYTES = 1024 * SPACE_MIB,
+};
+
+static uint64_t min_of(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static uint64_t max_of(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+static uint64_t minus(uint64_t a, uint64_t b)
+{
+    return a > b ? a - b : 0;
+}
+
+static uint64_t eighth_of(uint64_t disk_bytes, uint64_t least_bytes)
+{
+    return disk_bytes ? min_of(max_of(disk_bytes / 8, least_bytes), LARGEST_SHARE_BYTES)
+                      : LARGEST_SHARE_BYTES;
+}
+
+/* A change is written twice, to the WAL and to the database, which cannot use the WAL's blocks. */
+int64_t space_headroom(int64_t available_bytes, int64_t wal_unused_bytes, bool *is_low)
+{
+    int64_t bytes = available_bytes - STORE_RESERVE_BYTES;
+    *is_low = bytes < SPACE_RETURN_BYTES;
+    if (wal_unused_bytes > bytes)
+        return bytes;
+    return (bytes + (wal_unused_bytes > 0 ? wal_unused_bytes : 0)) / 2;
+}
+
+uint64_t space_wal_share(struct disk_room disk)
+{
+    return disk.total_bytes ? disk.total_bytes / 16 : UINT64_MAX;
+}
+
+bool space_allows_wal(struct disk_room disk, uint64_t bytes)
+{
+    return disk.free_bytes / 4 >= bytes;
+}
+
+bool space_allows_ballast(struct disk_room disk, uint64_t bytes)
+{
+    return disk.free_bytes / 2 >= bytes;
+}
+
+uint64_t space_free_pages_kept(struct disk_room disk)
+{
+    return min_of(disk.total_bytes ? disk.free_bytes / 8 : UINT64_MAX, 16 * SPACE_MIB);
+}
+
+uint64_t space_log_share(uint64_t disk_bytes)
+{
+    return eighth_of(disk_bytes, 32 * SPACE_MIB);
+}
+
+/* As much again stays free, for the store to apply it. */
+bool space_allows_segment(struct disk_room disk, uint64_t bytes)
+{
+    return disk.total_bytes == 0 || disk.free_bytes > 2 * bytes;
+}
+
+bool space_allows_snapshot(struct disk_room disk, uint64_t tree_bytes)
+{
+    return disk.total_bytes == 0 || tree_bytes < disk.free_bytes;
+}
+
+/* The margin exceeds SPACE_COMPACT_BYTES, so that history goes before the log does. */
+bool space_allows_history(struct disk_room disk, uint64_t tree_bytes, uint64_t newest_bytes)
+{
+    uint64_t margin_bytes = eighth_of(disk.total_bytes, 48 * SPACE_MIB);
+    return disk.total_bytes == 0 ||
+           disk.free_bytes >= margin_bytes + max_of(tree_bytes, newest_bytes);
+}
+
+uint64_t space_missing_to_install(uint64_t free_bytes, uint64_t snapshot_bytes)
+{
+    return minus(INSTALL_COPIES * snapshot_bytes + 8 * SPACE_MIB, free_bytes);
+}
+
+bool space_could_install(uint64_t disk_bytes, uint64_t snapshot_bytes)
+{
+    return snapshot_bytes <= disk_bytes / INSTALL_COPIES;
+}
+
+/* Beside the copies, the disk holds an older snapshot, the tree, both logs and the ballast. */
+bool space_is_ample(uint64_t disk_bytes, uint64_t tree_bytes)
+{
+    return disk_bytes >= (INSTALL_COPIES + 2) * tree_bytes + 256 * SPACE_MIB;
+}
+
+/* Less the reserves of log and store, and at most what Debian 12's SQLite puts into one file. */
+uint64_t space_writable(uint64_t free_bytes, uint64_t stored_bytes)
+{
+    return min_of(minus(free_bytes, 36 * SPACE_MIB), minus((uint64_t)4 << 40, stored_bytes));
+}
