@@ -105,6 +105,7 @@ static void prepare(struct store *s)
                           .orphans = s->orphans,
                           .scrub_cursor = s->scrub_cursor,
                           .paths = s->paths.state,
+                          .xattrs = &s->xattrs,
                           .is_open = s->options.is_open,
                           .has_readers = s->options.has_readers,
                           .is_open_ctx = s->options.ctx};
@@ -145,8 +146,10 @@ static int end_transaction(struct store *s)
 {
     int error = sql_end(&s->writer);
     s->txn_open = false;
-    if (error)
+    if (error) {
         session_table_drop(&s->sessions);
+        s->xattrs = (struct xattrs_totals){0};
+    }
     return error;
 }
 

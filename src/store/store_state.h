@@ -16,6 +16,7 @@
 #include "store/sqlite/readers.h"
 #include "store/tables/paths.h"
 #include "store/tables/tree.h"
+#include "store/tables/xattrs.h"
 
 enum { STORE_MARKS = 1024 };
 
@@ -46,6 +47,7 @@ struct store {
     _Atomic(uint32_t) level;  /* likewise: the feature level */
     struct unsaved unsaved;
     struct session_table sessions;
+    struct xattrs_totals xattrs;
     uint32_t groups[COMMAND_MAX_GROUPS]; /* room for a decoded command */
     int wal_pages;                       /* the write-ahead log's length */
     _Atomic(bool) garbage;               /* there may be some */

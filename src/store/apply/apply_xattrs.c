@@ -134,50 +134,44 @@ static int check_space(struct txn *t, const struct command *c, const struct inod
     return permit_by_acl(t->sql, &c->caller, &inode->attr, PERMIT_WRITE);
 }
 
-/* What there is already, but for the one that is set. */
-struct total {
-    struct name but;
-    size_t name_bytes;
-    size_t bytes;
-    bool found;
-};
-
-static void add_up(void *ctx, struct name name, size_t value_bytes)
-{
-    struct total *total = ctx;
-    if (name.bytes == total->but.bytes && memcmp(name.text, total->but.text, name.bytes) == 0) {
-        total->found = true;
-        return;
-    }
-    total->name_bytes += name.bytes + 1u;
-    total->bytes += name.bytes + value_bytes;
-}
-
 static int set(struct txn *t, const struct command *c, struct inode *inode)
 {
-    struct total total = {.but = name_of(c)};
+    struct name name = name_of(c);
     if (c->data_bytes > XATTRS_VALUE_BYTES)
         return -E2BIG;
-    if (inode->attr.has_xattrs)
-        xattrs_list(t->sql, inode->attr.ino, add_up, &total);
-    if (total.found && (c->mode & XATTR_CREATE))
+    struct xattrs_total total = xattrs_total(t, inode);
+    ssize_t old_bytes = xattrs_get(t->sql, inode->attr.ino, name, NULL, 0);
+    if (old_bytes >= 0 && (c->mode & XATTR_CREATE))
         return -EEXIST;
-    if (!total.found && (c->mode & XATTR_REPLACE))
+    if (old_bytes < 0 && (c->mode & XATTR_REPLACE))
         return -ENODATA;
-    if (total.name_bytes + c->attribute_bytes + 1 > XATTRS_NAMES_BYTES ||
-        total.bytes + c->attribute_bytes + c->data_bytes > XATTRS_BYTES)
+    if (old_bytes >= 0)
+        xattrs_total_add(&total, name, (size_t)old_bytes, -1);
+    xattrs_total_add(&total, name, c->data_bytes, 1);
+    if (total.name_bytes > XATTRS_NAMES_BYTES || total.bytes > XATTRS_BYTES)
         return -ENOSPC;
-    int error = is_in(name_of(c), EXPIRY_SPACE) ? expiry_check(t, c, inode) : 0;
-    if (error == 0)
-        xattrs_put(t, inode, name_of(c), c->data, c->data_bytes);
-    return error;
+    bool expires = is_in(name, EXPIRY_SPACE);
+    int error = expires ? expiry_check(t, c, inode) : 0;
+    if (error)
+        return error;
+    xattrs_put(t, inode, name, c->data, c->data_bytes);
+    xattrs_keep_total(t, &total);
+    return 0;
 }
 
 static int remove_one(struct txn *t, const struct command *c, struct inode *inode)
 {
-    if (is_acl(name_of(c)) && !permit_is_owner(&c->caller, &inode->attr))
+    struct name name = name_of(c);
+    if (is_acl(name) && !permit_is_owner(&c->caller, &inode->attr))
         return -EPERM;
-    return xattrs_remove(t, inode, name_of(c)) || is_acl(name_of(c)) ? 0 : -ENODATA;
+    ssize_t bytes = xattrs_get(t->sql, inode->attr.ino, name, NULL, 0);
+    if (bytes < 0)
+        return is_acl(name) ? 0 : -ENODATA;
+    struct xattrs_total total = xattrs_total(t, inode);
+    xattrs_total_add(&total, name, (size_t)bytes, -1);
+    xattrs_remove(t, inode, name);
+    xattrs_keep_total(t, &total);
+    return 0;
 }
 
 typedef int change_fn(struct txn *t, const struct command *c, struct inode *inode);

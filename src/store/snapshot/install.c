@@ -186,6 +186,7 @@ static int replace(struct install *in, const char *path)
     if (status == 0 && in->state.applied_index >= s->published.applied_index) {
         status = copy(in);
         session_table_drop(&s->sessions);
+        s->xattrs = (struct xattrs_totals){0};
         if (status == 0) {
             s->half_installed = true;
             s->garbage = true; /* maybe */

@@ -37,6 +37,7 @@ struct change_set;
 struct orphans;
 struct row_key;
 struct session_table;
+struct xattrs_totals;
 
 /* Which names the table `names` has (inode_names.h). */
 enum inode_names { NAMES_NONE, NAMES_SOME, NAMES_ALL };
@@ -52,6 +53,7 @@ struct txn {
     struct orphans *orphans;
     const struct row_key *scrub_cursor;           /* NULL: no scrub is in progress */
     struct change_set *changes;                   /* NULL: not recorded */
+    struct xattrs_totals *xattrs;                 /* NULL: none are cached */
     bool (*is_open)(void *ctx, uint64_t ino);     /* store_options.is_open */
     bool (*has_readers)(void *ctx, uint64_t ino); /* likewise, and with the same context */
     void *is_open_ctx;

@@ -12,6 +12,12 @@ struct name xattrs_name(const char *text)
     return (struct name){.text = text, .bytes = (uint8_t)strlen(text)};
 }
 
+bool xattrs_is_hidden(struct name name)
+{
+    size_t bytes = strlen(XATTRS_HIDDEN);
+    return name.bytes >= bytes && memcmp(name.text, XATTRS_HIDDEN, bytes) == 0;
+}
+
 static uint64_t row_hash(uint64_t ino, struct name name, uint64_t value_hash)
 {
     const uint64_t fields[] = {ino, value_hash};
@@ -66,6 +72,50 @@ void xattrs_list(struct sql *sql, uint64_t ino,
     sql_done(s);
 }
 
+/* ---- Totals ---- */
+
+void xattrs_total_add(struct xattrs_total *total, struct name name, size_t value_bytes, int sign)
+{
+    if (xattrs_is_hidden(name))
+        return;
+    total->name_bytes += (size_t)sign * (name.bytes + 1u);
+    total->bytes += (size_t)sign * (name.bytes + value_bytes);
+}
+
+static void add_up(void *total, struct name name, size_t value_bytes)
+{
+    xattrs_total_add(total, name, value_bytes, 1);
+}
+
+static struct xattrs_total *cached(struct txn *t, uint64_t ino)
+{
+    struct xattrs_total *total = t->xattrs ? &t->xattrs->by_ino[ino % XATTRS_TOTALS] : NULL;
+    return total && total->ino == ino ? total : NULL;
+}
+
+struct xattrs_total xattrs_total(struct txn *t, const struct inode *inode)
+{
+    struct xattrs_total total = {.ino = inode->attr.ino}, *known = cached(t, total.ino);
+    if (known)
+        return *known;
+    if (inode->attr.has_xattrs)
+        xattrs_list(t->sql, total.ino, add_up, &total);
+    return total;
+}
+
+void xattrs_keep_total(struct txn *t, const struct xattrs_total *total)
+{
+    if (t->xattrs)
+        t->xattrs->by_ino[total->ino % XATTRS_TOTALS] = *total;
+}
+
+static void drop_total(struct txn *t, uint64_t ino)
+{
+    struct xattrs_total *total = cached(t, ino);
+    if (total)
+        total->ino = 0;
+}
+
 /* ---- Changes ---- */
 
 static bool find(struct txn *t, uint64_t ino, struct name name, uint64_t *value_hash)
@@ -81,6 +131,7 @@ static bool find(struct txn *t, uint64_t ino, struct name name, uint64_t *value_
 static bool take_out(struct txn *t, uint64_t ino, struct name name)
 {
     uint64_t hash;
+    drop_total(t, ino);
     if (!find(t, ino, name, &hash))
         return false;
     count_row(t, ino, name, -row_hash(ino, name, hash));
@@ -120,6 +171,7 @@ bool xattrs_remove(struct txn *t, struct inode *inode, struct name name)
 
 void xattrs_remove_all(struct txn *t, uint64_t ino)
 {
+    drop_total(t, ino);
     sqlite3_stmt *s = sql_get(t->sql, SQL_XATTR_HASHES);
     sql_bind_u64(t->sql, s, 1, ino);
     while (sql_step(t->sql, s)) {

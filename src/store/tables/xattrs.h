@@ -21,7 +21,32 @@ enum {
     XATTRS_BYTES = 1024 * 1024,
 };
 
+/* The namespace of the store's own attributes. Users can neither see nor change them. */
+#define XATTRS_HIDDEN "raftfs."
+
 struct name xattrs_name(const char *text);
+bool xattrs_is_hidden(struct name name);
+
+/* What an inode's attributes, without hidden ones, count against the limits. */
+struct xattrs_total {
+    uint64_t ino;
+    size_t name_bytes;
+    size_t bytes;
+};
+
+/*
+ * The totals of recently used inodes, so that setting an attribute need not read all the others.
+ * Any change drops the inode's, so only xattrs_keep_total() must not be called within a savepoint.
+ * The owner zeroes them all when a transaction fails or the rows are replaced.
+ */
+enum { XATTRS_TOTALS = 61 };
+struct xattrs_totals {
+    struct xattrs_total by_ino[XATTRS_TOTALS];
+};
+
+struct xattrs_total xattrs_total(struct txn *t, const struct inode *inode);
+void xattrs_keep_total(struct txn *t, const struct xattrs_total *total);
+void xattrs_total_add(struct xattrs_total *total, struct name name, size_t value_bytes, int sign);
 
 /* The value's size, or -ENODATA. What does not fit into `room` bytes is left out. */
 ssize_t xattrs_get(struct sql *sql, uint64_t ino, struct name name, void *value, size_t room);

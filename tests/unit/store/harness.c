@@ -29,6 +29,8 @@ char top[64];
 struct store *store;
 struct store_result result;
 uint64_t open_ino;
+static bool counting;
+static _Atomic(uint64_t) steps;
 struct command_caller root_user = {0}, alice = {.uid = 1000, .gid = 1000},
                       bob = {.uid = 1001, .gid = 1001};
 
@@ -69,6 +71,8 @@ int harness_setup(void **state)
         return -1;
     next_seq = 1;
     next_ino = 1;
+    counting = false;
+    sqlite3_reset_auto_extension();
     open_ino = 0;
     open_store(true);
     struct command c = {.op = COMMAND_SESSION, .incarnation = 5, .boot = 1};
@@ -139,7 +143,7 @@ int apply(struct command c)
     if (operation_find(c.op)->makes_inode)
         c.ino = ((uint64_t)1 << 32) | next_ino++;
     int status = apply_as_is(&c);
-    if (store_is_saved(store) || c.seq % SAVE_EVERY == 0)
+    if (!counting && (store_is_saved(store) || c.seq % SAVE_EVERY == 0))
         check_fingerprint();
     return status;
 }
@@ -308,6 +312,31 @@ void check_fingerprint(void)
     sql_close(&sql);
     assert_int_equal(sum, fingerprint());
     scrub_a_step();
+}
+
+static int count_step(void *ctx)
+{
+    (void)ctx;
+    steps++;
+    return 0;
+}
+
+static int count_steps_of(sqlite3 *db)
+{
+    sqlite3_progress_handler(db, 1, count_step, NULL);
+    return SQLITE_OK;
+}
+
+void harness_count_steps(void)
+{
+    assert_int_equal(sqlite3_auto_extension((void (*)(void))count_steps_of), SQLITE_OK);
+    counting = true;
+    harness_reopen();
+}
+
+uint64_t harness_steps(void)
+{
+    return steps;
 }
 
 int thin_snapshots(const char *dir, bool again)

@@ -58,6 +58,11 @@ struct store_attr attr_of(uint64_t ino);
 const char *content_of(uint64_t ino);
 uint64_t fingerprint(void);
 
+/* Reopens the store, and from then on counts the steps of SQLite's virtual machine. apply() stops
+ * checking the fingerprint, which would count. */
+void harness_count_steps(void);
+uint64_t harness_steps(void);
+
 /* Removes the snapshots that need not stay. How many are left. */
 int thin_snapshots(const char *dir, bool again);
 

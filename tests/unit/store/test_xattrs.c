@@ -3,6 +3,7 @@
 #include "harness.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/xattr.h>
 
 #include "store/apply/acl.h"
@@ -320,6 +321,69 @@ static void another_owner_is_not_trusted(void **state)
     assert_null(value_of(ino, "security.capability"));
 }
 
+/* SQLite's steps for so many attributes on each of two files, set by turns. */
+static uint64_t steps_to_set(int count)
+{
+    char name[32];
+    uint64_t inos[2], before = harness_steps();
+    for (int i = 0; i < 2; i++) {
+        snprintf(name, sizeof(name), "%d.%d", count, i);
+        do_put(ROOT, name, "");
+        inos[i] = result.attr.ino;
+    }
+    for (int i = 0; i < 2 * count; i++) {
+        snprintf(name, sizeof(name), "user.%d", i / 2);
+        assert_int_equal(set_text(inos[i % 2], name, "value"), 0);
+    }
+    return harness_steps() - before;
+}
+
+static void many_attributes_cost_linear_time(void **state)
+{
+    (void)state;
+    harness_count_steps();
+    uint64_t few = steps_to_set(300), many = steps_to_set(3000);
+    print_message("steps: %ju for 300, %ju for 3000\n", (uintmax_t)few, (uintmax_t)many);
+    assert_in_range(many, few, 11 * few);
+}
+
+/* Replicas must agree on ENOSPC, whatever each has cached. */
+static void the_limit_is_exact_after_any_change(void **state)
+{
+    (void)state;
+    static const char value[XATTRS_VALUE_BYTES];
+    enum { NAMES = 20, CAPABILITY = 0 };
+    size_t taken[NAMES] = {0}, total = 0;
+    char name[32];
+    int refused = 0;
+    do_put(ROOT, "f", "");
+    uint64_t ino = result.attr.ino;
+    srand(1);
+    for (int step = 0; step < 600; step++) {
+        int i = rand() % NAMES;
+        snprintf(name, sizeof(name), i == CAPABILITY ? "security.capability" : "user.%d", i);
+        size_t left = XATTRS_BYTES - (total - taken[i]), bytes = XATTRS_VALUE_BYTES, now = 0;
+        if (rand() % 50 == 0)
+            harness_reopen();
+        if (rand() % 8 == 0 && i == CAPABILITY) {
+            assert_int_equal(do_write(ino, 0, "x", 1, 0), 0); /* drops it */
+        } else if (rand() % 8 == 0) {
+            assert_int_equal(do_removexattr(ino, name, root_user), taken[i] ? 0 : -ENODATA);
+        } else {
+            if (left >= strlen(name) && left - strlen(name) < bytes)
+                bytes = left - strlen(name) + (size_t)(rand() % 2);
+            bool fits = strlen(name) + bytes <= left;
+            assert_int_equal(do_setxattr(ino, name, value, bytes, 0, root_user),
+                             fits ? 0 : -ENOSPC);
+            now = fits ? strlen(name) + bytes : taken[i];
+            refused += !fits;
+        }
+        total += now - taken[i];
+        taken[i] = now;
+    }
+    assert_true(refused > 10);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -328,12 +392,14 @@ int main(void)
         TEST(creating_and_replacing_are_told_apart),
         TEST(who_may_not_write_sets_no_user_attributes),
         TEST(attributes_have_limits),
+        TEST(the_limit_is_exact_after_any_change),
         TEST(list_and_mode_say_the_same),
         TEST(a_directory_hands_its_default_list_down),
         TEST(a_list_opens_a_directory),
         TEST(lists_that_mean_nothing_are_refused),
         TEST(a_change_by_another_user_takes_trust_away),
         TEST(another_owner_is_not_trusted),
+        TEST(many_attributes_cost_linear_time),
     };
     return cmocka_run_group_tests_name("xattrs", tests, NULL, NULL);
 }
