@@ -24,7 +24,9 @@
  *                              queues of lock waiters (store/locks/lock_queue.h);
  *                              LMDB is one node's at a time (store/locks/shm_names.h);
  *                              transactions (store/apply/transaction.h);
- *                              RENEW (store/apply/expiry.h);
+ *                              RENEW, and TTLs such as 1h30m (store/apply/expiry.h);
+ *                              TICK (store/apply/elapsed.h);
+ *                              expiry on its setter's authority (store/apply/setter.h);
  *                              CREATE may find the inode that it names (store/apply/apply.c);
  *                              the caller's capabilities in commands (store/apply/permit.h)
  *

@@ -15,6 +15,7 @@
 #include <sys/stat.h>
 
 #include "store/apply/acl.h"
+#include "store/apply/elapsed.h"
 #include "store/apply/expiry.h"
 #include "store/apply/permit.h"
 #include "store/apply/rewrites.h"
@@ -322,7 +323,7 @@ static void add_name(void *ctx, struct name name, size_t value_bytes)
     (void)value_bytes;
     bool hidden = name.bytes >= strlen(trusted) && !names->trusted &&
                   memcmp(name.text, trusted, strlen(trusted)) == 0;
-    if (hidden || names->bytes + name.bytes + 1u > sizeof(names->text))
+    if (hidden || xattrs_is_hidden(name) || names->bytes + name.bytes + 1u > sizeof(names->text))
         return;
     memcpy(names->text + names->bytes, name.text, name.bytes);
     names->bytes += name.bytes;
@@ -346,6 +347,8 @@ int store_getxattr(struct store *s, uint64_t ino, const char *name, struct buf *
     *value = NULL;
     if (strlen(name) > COMMAND_ATTRIBUTE_BYTES)
         return -ERANGE;
+    if (xattrs_is_hidden(xattrs_name(name)))
+        return -ENODATA;
     struct sql *sql = begin_xattrs(s, ino, &status);
     if (!sql)
         return status ? status : -ENODATA;
@@ -428,6 +431,17 @@ int store_find_expired(struct store *s, const struct store_ages *ages, struct st
     if (s->names != NAMES_ALL)
         room = store_has_garbage(s) ? 0 : 1;
     *count = expiry_find(sql, ages, found, room);
+    return end(s, sql, 0);
+}
+
+int store_read_elapsed(struct store *s, struct store_elapsed *elapsed)
+{
+    int error;
+    struct sql *sql = begin(s, &error);
+    if (!sql)
+        return error;
+    elapsed->shortest_ttl_s = expiry_next_ttl(sql, 0);
+    elapsed->count = elapsed->shortest_ttl_s ? elapsed_read(sql, elapsed->ticks) : 0;
     return end(s, sql, 0);
 }
 

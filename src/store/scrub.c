@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 
 #include "base/memory.h"
+#include "store/apply/elapsed.h"
 #include "store/apply/expiry.h"
 #include "store/apply/rewrites.h"
 #include "store/apply/session.h"
@@ -41,7 +42,7 @@ static const struct small_table {
     uint64_t (*hash_all)(struct sql *sql);
 } small_tables[] = {
     {"progress", session_scrub},  {"lock", lock_table_scrub},  {"lock_wait", lock_queue_scrub},
-    {"lease", lock_leases_scrub}, {"rewrite", rewrites_scrub},
+    {"lease", lock_leases_scrub}, {"rewrite", rewrites_scrub}, {"tick", elapsed_scrub},
 };
 
 struct position {

@@ -457,6 +457,19 @@ struct store_expired {
 int store_find_expired(struct store *store, const struct store_ages *ages,
                        struct store_expired *found, uint32_t room, uint32_t *count);
 
+/* The replicated elapsed time (apply/elapsed.h), by what was saved last. */
+enum { STORE_TICKS = 1536 }; /* thinning leaves fewer, even of 2^63 microseconds */
+struct store_tick {
+    uint64_t index;
+    uint64_t elapsed_us;
+};
+struct store_elapsed {
+    uint64_t shortest_ttl_s; /* 0: no file has a TTL, and no ticks are read */
+    uint32_t count;
+    struct store_tick ticks[STORE_TICKS]; /* newest first */
+};
+int store_read_elapsed(struct store *store, struct store_elapsed *elapsed);
+
 /*
  * Finds claims that have been first in their queue (apply/rewrites.h) since `index` or before.
  * Their number, at most `room`, or a negative errno.

@@ -38,3 +38,11 @@ uint64_t ages_reached(const struct ages *a, uint64_t age_us, uint64_t now_us)
         n--;
     return n > 0 ? a->samples[n - 1].index : 0;
 }
+
+uint64_t ages_of(const struct ages *a, uint64_t index, uint64_t now_us)
+{
+    uint32_t n = a->count;
+    while (n > 0 && a->samples[n - 1].index >= index)
+        n--;
+    return n < a->count ? now_us - a->samples[n].at_us : 0;
+}

@@ -30,4 +30,7 @@ void ages_note(struct ages *ages, uint64_t index, uint64_t now_us);
 /* The newest index that is known to have been applied that long ago; 0: none is. */
 uint64_t ages_reached(const struct ages *ages, uint64_t age_us, uint64_t now_us);
 
+/* For how long `index` is known to have been applied. */
+uint64_t ages_of(const struct ages *ages, uint64_t index, uint64_t now_us);
+
 #endif

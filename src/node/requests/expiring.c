@@ -6,6 +6,7 @@
 enum {
     NOTE_US = 100 * 1000,
     LOOK_US = 1000 * 1000,
+    TICK_FRACTION = 8,
     CLOCK_ERROR = 8, /* a clock is not faster than it should be by more than an eighth */
 };
 
@@ -21,6 +22,8 @@ void expiring_init(struct expiring *e, struct store *store, struct changes *chan
 void expiring_close(struct expiring *e)
 {
     e->closing = true;
+    if (e->tick.command)
+        changes_cancel(e->changes, &e->tick);
     for (uint32_t i = 0; i < EXPIRING_AT_ONCE; i++)
         if (e->removals[i].change.command)
             changes_cancel(e->changes, &e->removals[i].change);
@@ -50,19 +53,72 @@ static void remove_found(struct expiring *e)
     }
 }
 
+/* ---- Ticks ---- */
+
+/* If it failed, the next one counts its time, too. */
+static void on_ticked(struct backend_change *change, int status, const struct store_result *result)
+{
+    (void)change;
+    (void)status;
+    (void)result;
+}
+
+/*
+ * What has passed since the last tick is lost if all nodes restart. So it is kept to a fraction of
+ * the shortest TTL, and of this node's uptime, which is short where restarts are frequent.
+ */
+static bool tick_is_due(const struct expiring *e)
+{
+    const uint64_t longest_us = (uint64_t)3600 * 1000 * 1000;
+    uint64_t ttl_us = e->elapsed.shortest_ttl_s * 1000 * 1000;
+    uint64_t uptime_us = ages_of(&e->ages, 0, e->asked_us), since_us = e->since_tick_us;
+    if (ttl_us == 0 || e->tick.command || store_level(e->store) < 2)
+        return false;
+    if (e->elapsed.count == 0 || since_us >= longest_us)
+        return true;
+    return since_us >= LOOK_US / 2 &&
+           (since_us >= ttl_us / TICK_FRACTION || since_us >= uptime_us / TICK_FRACTION);
+}
+
+static void propose_tick(struct expiring *e)
+{
+    struct command tick = {.op = COMMAND_TICK,
+                           .if_version = e->elapsed.count ? e->elapsed.ticks[0].index : 0,
+                           .size = e->since_tick_us};
+    e->tick = (struct backend_change){.command = command_encode(&tick), .done = on_ticked};
+    changes_submit(e->changes, &e->tick);
+}
+
+/* As ages_reached(), by the ticks. */
+static uint64_t ticks_reached(const struct expiring *e, uint64_t age_us)
+{
+    const struct store_tick *ticks = e->elapsed.ticks;
+    for (uint32_t i = 0; i < e->elapsed.count; i++)
+        if (ticks[0].elapsed_us - ticks[i].elapsed_us + e->since_tick_us >= age_us)
+            return ticks[i].index;
+    return 0;
+}
+
 /* ---- Finding ---- */
 
 static uint64_t reached(void *ctx, uint64_t seconds)
 {
     const struct expiring *e = ctx;
     uint64_t age_us = seconds * 1000 * 1000;
-    return ages_reached(&e->ages, age_us + age_us / CLOCK_ERROR, e->asked_us);
+    age_us += age_us / CLOCK_ERROR;
+    uint64_t own = ages_reached(&e->ages, age_us, e->asked_us),
+             replicated = ticks_reached(e, age_us);
+    return own > replicated ? own : replicated;
 }
 
 static void find(uv_work_t *work)
 {
     struct expiring *e = work->data;
     struct store_ages ages = {.reached = reached, .ctx = e};
+    if (store_read_elapsed(e->store, &e->elapsed) < 0)
+        e->elapsed.shortest_ttl_s = e->elapsed.count = 0;
+    e->since_tick_us =
+        e->elapsed.count ? ages_of(&e->ages, e->elapsed.ticks[0].index, e->asked_us) : 0;
     if (store_find_expired(e->store, &ages, e->found, EXPIRING_AT_ONCE, &e->found_count) < 0)
         e->found_count = 0;
 }
@@ -72,8 +128,11 @@ static void on_found(uv_work_t *work, int status)
     (void)status;
     struct expiring *e = work->data;
     e->asking = false;
-    if (!e->closing)
-        remove_found(e);
+    if (e->closing)
+        return;
+    if (tick_is_due(e))
+        propose_tick(e);
+    remove_found(e);
 }
 
 /* What was applied before the clock was read. */

@@ -16,6 +16,7 @@
 #include "store/apply/change_set.h"
 #include "store/apply/expiry.h"
 #include "store/apply/permit.h"
+#include "store/apply/setter.h"
 #include "store/tables/xattrs.h"
 
 #define CAPABILITY "security.capability"
@@ -155,6 +156,8 @@ static int set(struct txn *t, const struct command *c, struct inode *inode)
     if (error)
         return error;
     xattrs_put(t, inode, name, c->data, c->data_bytes);
+    if (expires)
+        setter_record(t, inode, name, &c->caller);
     xattrs_keep_total(t, &total);
     return 0;
 }
@@ -170,6 +173,8 @@ static int remove_one(struct txn *t, const struct command *c, struct inode *inod
     struct xattrs_total total = xattrs_total(t, inode);
     xattrs_total_add(&total, name, (size_t)bytes, -1);
     xattrs_remove(t, inode, name);
+    if (is_in(name, EXPIRY_SPACE))
+        setter_forget(t, inode, name);
     xattrs_keep_total(t, &total);
     return 0;
 }

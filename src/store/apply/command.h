@@ -62,6 +62,7 @@ enum command_op {
     COMMAND_CANCEL_WAIT,
     COMMAND_TRANSACTION,           /* transaction.h */
     COMMAND_TRANSACTION_NO_GROWTH, /* one that only reads and deletes, so full disks take it */
+    COMMAND_TICK,                  /* elapsed.h */
 };
 
 enum command_flags {

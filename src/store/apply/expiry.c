@@ -8,6 +8,8 @@
 
 #include "base/duration.h"
 #include "store/apply/apply.h"
+#include "store/apply/change_set.h"
+#include "store/apply/setter.h"
 #include "store/locks/lock_leases.h"
 #include "store/tables/inode_names.h"
 #include "store/tables/xattrs.h"
@@ -167,7 +169,7 @@ uint64_t expiry_parse_ttl(const char *text, size_t bytes)
     return at == end && number * unit <= EXPIRY_LONGEST_S ? number * unit : 0;
 }
 
-/* Feature level 1 knows only the spellings above. */
+/* Level 1 knows only the spellings above. A new one in duration_parse() needs a new level, too. */
 static uint64_t parse_ttl(const struct txn *t, const char *text, size_t bytes)
 {
     uint64_t ms;
@@ -253,6 +255,7 @@ void expiry_inherit(struct txn *t, const struct inode *dir, struct inode *inode)
         if (bytes < 0 || bytes > TTL_TEXT_BYTES)
             continue;
         xattrs_put(t, inode, name, value, (size_t)bytes);
+        setter_inherit(t, dir, inode, name);
         any = true;
     }
     if (any)
@@ -261,12 +264,29 @@ void expiry_inherit(struct txn *t, const struct inode *dir, struct inode *inode)
 
 /* ---- The end ---- */
 
-/* Without its row: to lose a name is no change that keeps it. */
-static void expire(struct txn *t, uint64_t ino)
+/* The setter may not delete the file: the attribute goes instead. */
+static void withdraw(struct txn *t, const struct inode *before, struct name attribute)
+{
+    struct inode after = *before;
+    xattrs_remove(t, &after, attribute);
+    setter_forget(t, &after, attribute);
+    expiry_follow(t, &after, false);
+    after.attr.ctime_ns = t->stamp;
+    tree_update(t, before, &after);
+    change_set_classify(t, STORE_CHANGE_ATTRIB, &after);
+}
+
+/* The row goes first, since losing a name would count as a change that keeps the file. */
+static void expire(struct txn *t, uint64_t ino, const char *cause)
 {
     struct inode inode;
+    bool found = tree_get(t, ino, &inode);
+    if (found && !setter_may_delete(t, &inode, xattrs_name(cause))) {
+        withdraw(t, &inode, xattrs_name(cause));
+        return;
+    }
     expiry_forget(t, ino);
-    if (tree_get(t, ino, &inode))
+    if (found)
         apply_remove_inode(t, &inode);
 }
 
@@ -274,28 +294,20 @@ int expiry_expire(struct txn *t, const struct command *c, struct store_result *r
 {
     struct row row;
     (void)r;
-    if (get(t, c->ino, &row) && row.changed == c->if_version)
-        expire(t, c->ino);
+    if (!get(t, c->ino, &row) || row.changed != c->if_version)
+        return 0;
+    bool lease_ended = row.session && !lock_leases_run(t, row.session, row.lease);
+    expire(t, c->ino, lease_ended ? EXPIRY_LEASE : EXPIRY_TTL);
     return 0;
-}
-
-/* Any file that is held under this lease; 0: there is none. */
-static uint64_t held_under(struct txn *t, uint64_t session, uint64_t lease)
-{
-    sqlite3_stmt *s = sql_get(t->sql, SQL_EXPIRY_HELD);
-    sql_bind_u64(t->sql, s, 1, session);
-    sql_bind_u64(t->sql, s, 2, lease);
-    uint64_t ino = sql_step(t->sql, s) ? sql_u64(s, 0) : 0;
-    sql_done(s);
-    return ino;
 }
 
 bool expiry_end_lease(struct txn *t, uint64_t session, uint64_t lease)
 {
     uint64_t ino;
     int count = 0;
-    for (; count < EXPIRY_AT_ONCE && (ino = held_under(t, session, lease)) != 0; count++)
-        expire(t, ino);
+    for (; count < EXPIRY_AT_ONCE && (ino = sql_number(t->sql, SQL_EXPIRY_HELD, session, lease));
+         count++)
+        expire(t, ino, EXPIRY_LEASE);
     return count > 0;
 }
 
@@ -325,7 +337,7 @@ static bool next_lease(struct sql *sql, uint64_t *session, uint64_t *lease, bool
 {
     sqlite3_stmt *s = sql_get(sql, SQL_EXPIRY_NEXT_LEASE);
     sql_bind_u64(sql, s, 1, *session);
-    sql_bind_u64(sql, s, 2, *lease);
+    sql_bind_u64(sql, s, 2, *lease + 1);
     bool found = sql_step(sql, s);
     if (found) {
         *session = sql_u64(s, 0);
@@ -336,15 +348,9 @@ static bool next_lease(struct sql *sql, uint64_t *session, uint64_t *lease, bool
     return found;
 }
 
-static bool next_ttl(struct sql *sql, uint64_t *ttl_s)
+uint64_t expiry_next_ttl(struct sql *sql, uint64_t ttl_s)
 {
-    sqlite3_stmt *s = sql_get(sql, SQL_EXPIRY_NEXT_TTL);
-    sql_bind_u64(sql, s, 1, *ttl_s);
-    bool found = sql_step(sql, s);
-    if (found)
-        *ttl_s = sql_u64(s, 0);
-    sql_done(s);
-    return found;
+    return sql_number(sql, SQL_EXPIRY_NEXT_TTL, ttl_s, 0);
 }
 
 uint32_t expiry_find(struct sql *sql, const struct store_ages *ages, struct store_expired *found,
@@ -356,7 +362,7 @@ uint32_t expiry_find(struct sql *sql, const struct store_ages *ages, struct stor
     while (f.count < room && next_lease(sql, &session, &lease, &runs))
         if (!runs)
             find(&f, SQL_EXPIRY_HELD, session, lease);
-    while (f.count < room && next_ttl(sql, &ttl_s))
+    while (f.count < room && (ttl_s = expiry_next_ttl(sql, ttl_s)))
         find(&f, SQL_EXPIRY_OLD, ttl_s, ages->reached(ages->ctx, ttl_s));
     return f.count;
 }

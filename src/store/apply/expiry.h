@@ -9,7 +9,8 @@
  *
  * A directory hands both down to the files and directories that are made in it, and stays itself.
  * A file that has one of them has a row besides: its ttl, the index of its last change, and the
- * lease under which a session holds it. What goes is the inode, with all its names.
+ * lease under which a session holds it. What goes is the inode, with all its names. If the
+ * attribute's setter may not delete it (setter.h), the file stays and loses the attribute.
  *
  * No rule may ask a clock. So the leader finds out what has had its time (node/requests/expiring.h)
  * and proposes EXPIRE, which names the last change that it knows of, and does nothing if there was
@@ -59,6 +60,9 @@ enum { EXPIRY_AT_ONCE = 64 };
 bool expiry_end_lease(struct txn *t, uint64_t session, uint64_t lease);
 
 tree_scrub_fn expiry_scrub_row;
+
+/* The shortest TTL in use that is longer than this one; 0: there is none. */
+uint64_t expiry_next_ttl(struct sql *sql, uint64_t ttl_s);
 
 /* For store_find_expired(). */
 uint32_t expiry_find(struct sql *sql, const struct store_ages *ages, struct store_expired *found,

@@ -5,6 +5,7 @@
 #include <stddef.h>
 
 #include "store/apply/apply.h"
+#include "store/apply/elapsed.h"
 #include "store/apply/expiry.h"
 #include "store/apply/nameless.h"
 #include "store/apply/rewrites.h"
@@ -160,6 +161,12 @@ static const struct operation operations[] = {
                                        .level = 2,
                                        .refused_before = EOPNOTSUPP,
                                        .frees_space = true},
+
+    [COMMAND_TICK] = {.fields = {FIELD_IF_VERSION, FIELD_SIZE},
+                      .apply = elapsed_tick,
+                      .work = WORK_LITTLE,
+                      .level = 2,
+                      .refused_before = EOPNOTSUPP},
 };
 
 const struct operation *operation_find(unsigned op)

@@ -184,22 +184,11 @@ int rewrites_apply_end(struct txn *t, const struct command *c, struct store_resu
     return 0;
 }
 
-/* The first inode after `ino` on which the session has a claim; 0: there is none. */
-static uint64_t next_claimed(struct txn *t, uint64_t session, uint64_t ino)
-{
-    sqlite3_stmt *s = sql_get(t->sql, SQL_REWRITE_OF_SESSION);
-    sql_bind_u64(t->sql, s, 1, session);
-    sql_bind_u64(t->sql, s, 2, ino);
-    uint64_t found = sql_step(t->sql, s) ? sql_u64(s, 0) : 0;
-    sql_done(s);
-    return found;
-}
-
 void rewrites_end_session(struct txn *t, uint64_t session)
 {
     if (t->level < LEVEL_REWRITES)
         return;
-    for (uint64_t ino = 0; (ino = next_claimed(t, session, ino));)
+    for (uint64_t ino = 0; (ino = sql_number(t->sql, SQL_REWRITE_OF_SESSION, session, ino));)
         rewrites_end(t, ino, session, UINT64_MAX);
 }
 

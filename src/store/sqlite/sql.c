@@ -154,10 +154,15 @@ static const char *const texts[SQL_STATEMENTS] = {
     [SQL_EXPIRY_NEXT_TTL] = "SELECT ttl FROM expiry WHERE ttl>?1 ORDER BY ttl LIMIT 1",
     [SQL_EXPIRY_OLD] = "SELECT ino, changed FROM expiry WHERE ttl=?1 AND changed<=?2 "
                        "ORDER BY changed",
+    /* With > in place of >=, SQLite would step through all rows that equal the pair. */
     [SQL_EXPIRY_NEXT_LEASE] = "SELECT session, lease, EXISTS(SELECT 1 FROM lease l "
                               "WHERE l.session=e.session AND l.number=e.lease) FROM expiry e "
-                              "WHERE (session, lease)>(?1, ?2) ORDER BY session, lease LIMIT 1",
+                              "WHERE (session, lease)>=(?1, ?2) ORDER BY session, lease LIMIT 1",
     [SQL_EXPIRY_HELD] = "SELECT ino, changed FROM expiry WHERE session=?1 AND lease=?2",
+
+    [SQL_TICK_LIST] = "SELECT log_index, elapsed FROM tick ORDER BY log_index DESC",
+    [SQL_TICK_PUT] = "INSERT INTO tick(log_index, elapsed) VALUES(?1,?2)",
+    [SQL_TICK_DELETE] = "DELETE FROM tick WHERE log_index=?1",
 
     [SQL_BODY_GET] = "SELECT hash, data FROM content WHERE ino=?1 AND n=?2 AND live",
     [SQL_BODY_LIST] = "SELECT n, data FROM content WHERE ino=?1 AND n BETWEEN ?2 AND ?3 AND live",

@@ -42,7 +42,8 @@
     LOCK_WAIT_TABLE                                                                    \
     "CREATE TABLE IF NOT EXISTS rewrite(ino INTEGER NOT NULL, place INTEGER NOT NULL," \
     " session INTEGER NOT NULL, number INTEGER NOT NULL, since INTEGER NOT NULL,"      \
-    " PRIMARY KEY(ino, place)) WITHOUT ROWID;"
+    " PRIMARY KEY(ino, place)) WITHOUT ROWID;"                                         \
+    "CREATE TABLE IF NOT EXISTS tick(log_index INTEGER PRIMARY KEY, elapsed INTEGER NOT NULL);"
 
 /*
  * A row of `progress` with slot 0 is the state; slot -1 has the feature level in a, and is there
@@ -134,6 +135,7 @@ static const char copying[] =
     "INSERT INTO lease SELECT * FROM store.lease;"
     "INSERT INTO expiry SELECT * FROM store.expiry;"
     "INSERT INTO rewrite SELECT * FROM store.rewrite;"
+    "INSERT INTO tick SELECT * FROM store.tick;"
     "INSERT INTO names SELECT 0, 0, x'' FROM store.names WHERE ino=0;"
     "INSERT INTO body SELECT ino, n, hash, data FROM store.content WHERE live;";
 

@@ -17,6 +17,7 @@
  *     lock_wait the queue of waiters for each file (locks/lock_queue.h)
  *     lease     under which number a session holds its locks
  *     expiry    files that go by themselves (apply/expiry.h)
+ *     tick      how much time had passed at which index (apply/elapsed.h)
  *     rewrite   claims on files that are being rewritten (apply/rewrites.h); the mark is bit 17
  *               of `mode`
  *     names     from an inode to its names, where files expire (inode_names.h)

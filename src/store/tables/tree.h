@@ -108,6 +108,7 @@ enum tree_row {
     TREE_ROW_EXPIRY,
     TREE_ROW_REWRITE,
     TREE_ROW_LOCK_WAIT,
+    TREE_ROW_TICK,
 };
 uint64_t tree_row_hash(enum tree_row kind, const uint64_t *fields, size_t count, const void *tail,
                        size_t tail_bytes);

@@ -2,6 +2,7 @@
 """Files that go by themselves: some time after their last change, or with their node."""
 import contextlib
 import errno
+import itertools
 import os
 import subprocess
 import time
@@ -13,6 +14,7 @@ from listings import names, wait_names
 
 TTL = "user.raftfs.ttl"
 LEASE = "user.raftfs.lease"
+GROUP = 2000
 
 
 def make_directory(node, path, attribute, value):
@@ -68,6 +70,53 @@ def test_elections_make_nothing_go_early(three):
             assert time.monotonic() - changed.pop(gone) >= 3
         time.sleep(0.02)
     three.wait_equal()
+
+
+def test_a_ttl_runs_out_while_nodes_restart_in_turn(three):
+    ttl_s = 10
+    for node in three.nodes:
+        node.wait_level()
+    make_directory(three.nodes[0], "d", TTL, b"%ds" % ttl_s)
+    changed = time.monotonic()
+    three.nodes[0].write("d/key", "1")
+    for node in itertools.cycle(three.nodes):
+        node.stop()
+        node.restart()
+        three.wait_whole()
+        time.sleep(1.5)  # no node stays up for as long as the TTL
+        if not names(node, "d"):
+            break
+        assert time.monotonic() - changed < ttl_s + PATIENCE_S
+    assert time.monotonic() - changed >= ttl_s
+    three.wait_equal()
+
+
+def as_member(uid, node, script):
+    subprocess.run(["setpriv", f"--reuid={uid}", f"--regid={uid}", f"--groups={GROUP}", "bash", "-ec",
+                    script], cwd=node.mount, check=True, timeout=PATIENCE_S)
+
+
+@pytest.mark.parametrize("attribute, value", [(TTL, "2s"), (LEASE, "")])
+def test_a_group_member_deletes_nothing_private_by_expiry(cluster, attribute, value):
+    cluster.start(3, ("-o", "allow_other"))
+    a, b, c = cluster.nodes
+    for node in cluster.nodes:
+        node.wait_level()
+    os.mkdir(a.path("shared"))
+    os.chown(a.path("shared"), 0, GROUP)
+    os.chmod(a.path("shared"), 0o2775)
+    as_member(1001, a, f"/usr/bin/python3 -c 'import os; "
+                       f"os.setxattr(\"shared\", \"{attribute}\", b\"{value}\")'")
+    as_member(1002, b, "umask 002; mkdir -m 700 shared/private; mkdir shared/{private/sub,common}; "
+                       "touch shared/{private/diary,private/sub/notes,common/scratch}")
+    if attribute == LEASE:
+        b.stop()
+        b.restart()
+    wait_names(c, "shared/common", [])  # the youngest
+    assert names(c, "shared/private") == ["diary", "sub"]
+    assert names(c, "shared/private/sub") == ["notes"]
+    assert os.listxattr(c.path("shared/private/diary")) == []
+    cluster.wait_equal()
 
 
 def test_services_are_found_while_their_nodes_are_up(cluster):

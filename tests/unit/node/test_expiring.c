@@ -85,15 +85,10 @@ static void apply_or_lose_one(void)
 
 /* ---- Files ---- */
 
-static void make(struct file *f, int number)
+static void make_with(struct file *f, const char *name, const char *ttl, uint64_t ttl_s)
 {
-    char name[16], ttl[16];
-    int ttl_s = 1 + rand() % (rand() % 4 ? 10 : 1000);
-    snprintf(name, sizeof(name), "%d", number);
-    snprintf(ttl, sizeof(ttl), "%d", ttl_s);
     do_put(STORE_ROOT_INO, name, "");
-    *f = (struct file){
-        .ino = result.attr.ino, .ttl_us = (uint64_t)ttl_s * SECOND, .changed_us = now_us};
+    *f = (struct file){.ino = result.attr.ino, .ttl_us = ttl_s * SECOND, .changed_us = now_us};
     assert_int_equal(apply((struct command){.op = COMMAND_SETXATTR,
                                             .ino = f->ino,
                                             .attribute = "user.raftfs.ttl",
@@ -101,6 +96,15 @@ static void make(struct file *f, int number)
                                             .data = ttl,
                                             .data_bytes = (uint32_t)strlen(ttl)}),
                      0);
+}
+
+static void make(struct file *f, int number)
+{
+    char name[16], ttl[16];
+    int ttl_s = 1 + rand() % (rand() % 4 ? 10 : 1000);
+    snprintf(name, sizeof(name), "%d", number);
+    snprintf(ttl, sizeof(ttl), "%d", ttl_s);
+    make_with(f, name, ttl, (uint64_t)ttl_s);
 }
 
 static void change(struct file *f)
@@ -176,10 +180,10 @@ static void elect(struct node *leader)
     leader->leads = true;
 }
 
-static void disturb(void)
+static void disturb(int rarity)
 {
     struct node *n = &nodes[rand() % NODES];
-    switch (rand() % 100) {
+    switch (rand() % rarity) {
     case 0:
         stop(n);
         start(n);
@@ -210,7 +214,7 @@ static int pump_all(int status)
     return count;
 }
 
-static void run(unsigned seed)
+static void run(unsigned seed, int rarity)
 {
     srand(seed);
     for (int n = 0; n < NODES; n++)
@@ -219,7 +223,7 @@ static void run(unsigned seed)
         now_us += (uint64_t)(rand() % (rand() % 64 ? SECOND : 300 * SECOND));
         if (rand() % 3 == 0)
             change(&files[rand() % FILES]);
-        disturb();
+        disturb(rarity);
         for (int n = 0; n < NODES; n++)
             if (rand() % 4)
                 turn(&nodes[n]);
@@ -255,7 +259,80 @@ static void nothing_goes_early_and_all_goes_in_the_end(void **state)
 {
     (void)state;
     for (unsigned seed = 1; seed <= SEEDS; seed++)
-        run(seed);
+        run(seed, 100);
+}
+
+/* With so many restarts that most files expire by replicated time. */
+static void nothing_goes_early_by_ticks(void **state)
+{
+    (void)state;
+    assert_int_equal(apply_config("members", 2), 0);
+    for (unsigned seed = 1; seed <= SEEDS; seed++)
+        run(seed, seed % 2 ? 6 : 100);
+}
+
+/* Returns how long a file lives while every node restarts this often, in turn or all at once. */
+static uint64_t lifetime_us(uint64_t ttl_s, uint64_t uptime_us, uint64_t step_us, bool in_turn)
+{
+    char ttl[24];
+    snprintf(ttl, sizeof(ttl), "%ju", (uintmax_t)ttl_s);
+    for (int n = 0; n < NODES; n++)
+        start(&nodes[n]);
+    make_with(&files[0], "f", ttl, ttl_s);
+    uint64_t began_us = now_us, steps = uptime_us / step_us;
+    for (uint64_t step = 1; look() > 0; step++) {
+        assert_true(now_us - began_us < 3 * files[0].ttl_us);
+        now_us += step_us;
+        for (int n = 0; n < NODES; n++) {
+            if ((step + (in_turn ? (uint64_t)n * steps / NODES : 0)) % steps == 0) {
+                stop(&nodes[n]);
+                start(&nodes[n]);
+            }
+        }
+        if (!nodes[0].leads && !nodes[1].leads && !nodes[2].leads)
+            nodes[rand() % NODES].leads = true;
+        for (int n = 0; n < NODES; n++)
+            turn(&nodes[n]);
+        uv_run(&loop, UV_RUN_DEFAULT);
+        while (settle_one(0))
+            ;
+        for (int heartbeat = 0; heartbeat < 2 && step_us > SECOND; heartbeat++) {
+            now_us += SECOND / 10;
+            for (int n = 0; n < NODES; n++)
+                turn(&nodes[n]);
+        }
+    }
+    for (int n = 0; n < NODES; n++)
+        stop(&nodes[n]);
+    return now_us - began_us;
+}
+
+/* Clocks are up to a ninth slow here, on top of the margin for fast ones. */
+static void a_ttl_outlasts_restarts(void **state)
+{
+    (void)state;
+    const uint64_t hour_us = 3600ull * SECOND, day_us = 24 * hour_us;
+    srand(1);
+    assert_int_equal(apply_config("members", 2), 0);
+    for (int in_turn = 0; in_turn < 2; in_turn++) {
+        assert_in_range(lifetime_us(10, 6 * SECOND, SECOND / 20, in_turn), 10 * SECOND,
+                        20 * SECOND);
+        assert_in_range(lifetime_us(60 * 86400, 30 * day_us, 12 * hour_us, in_turn), 60 * day_us,
+                        90 * day_us);
+    }
+}
+
+static void no_ticks_without_a_ttl(void **state)
+{
+    (void)state;
+    assert_int_equal(apply_config("members", 2), 0);
+    start(&nodes[0]);
+    nodes[0].leads = true;
+    for (int i = 0; i < 10; i++) {
+        now_us += 3600ull * SECOND;
+        assert_int_equal(pump_all(0), 0);
+    }
+    stop(&nodes[0]);
 }
 
 /* The next ones at once, those that failed in the next look. */
@@ -310,6 +387,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(nothing_goes_early_and_all_goes_in_the_end, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(nothing_goes_early_by_ticks, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_ttl_outlasts_restarts, setup, teardown),
+        cmocka_unit_test_setup_teardown(no_ticks_without_a_ttl, setup, teardown),
         cmocka_unit_test_setup_teardown(many_go_in_parts, setup, teardown),
         cmocka_unit_test(an_age_is_never_too_old_nor_much_too_young),
     };

@@ -4,6 +4,7 @@
 
 #include <stdio.h>
 
+#include "base/duration.h"
 #include "store/apply/expiry.h"
 #include "store/sqlite/sql.h"
 
@@ -474,6 +475,247 @@ static void who_sets_a_lease_holds_it(void **state)
     check_fingerprint();
 }
 
+/* The text is stored, and parsed again for each file that inherits it. */
+static void every_spelling_of_level_1_keeps_its_meaning(void **state)
+{
+    (void)state;
+    static const char letters[] = {' ', '\0', '\n', '0', '7', '.', 's', 'M', 'h', 'D', 'w'};
+    const unsigned count = sizeof(letters);
+    unsigned valid = 0;
+    for (unsigned n = 0; n < count * count * count * count * count; n++) {
+        char text[5];
+        uint64_t ms;
+        for (unsigned i = 0, rest = n; i < sizeof(text); i++, rest /= count)
+            text[i] = letters[rest % count];
+        uint64_t seconds = expiry_parse_ttl(text, sizeof(text));
+        if (seconds == 0)
+            continue;
+        valid++;
+        assert_true(duration_parse(text, sizeof(text), &ms));
+        assert_int_equal(ms, seconds * 1000);
+    }
+    assert_true(valid > 1000);
+}
+
+/* ---- On whose authority ---- */
+
+static uint64_t make_dir(uint64_t parent, const char *name, struct command_caller who,
+                         unsigned mode)
+{
+    assert_int_equal(do_mkdir(parent, name, who, mode), 0);
+    return result.attr.ino;
+}
+
+static uint64_t make_file(uint64_t parent, const char *name, struct command_caller who)
+{
+    assert_int_equal(do_create(parent, name, who, 0666), 0);
+    return result.attr.ino;
+}
+
+static void set_mode(uint64_t ino, unsigned mode)
+{
+    struct command c = {.op = COMMAND_SETATTR, .ino = ino, .set = COMMAND_SET_MODE, .mode = mode};
+    assert_int_equal(apply(c), 0);
+}
+
+static void expire_all(void)
+{
+    struct store_expired found;
+    for (int i = 0; find(&found, 1); i++) {
+        assert_true(i < 100);
+        assert_int_equal(expire(&found), 0);
+    }
+}
+
+static void end_first_lease(void)
+{
+    assert_int_equal(apply((struct command){.op = COMMAND_END_LEASE, .owner = 1, .ended = 1}), 0);
+}
+
+/* Alice sets the attribute on a shared directory, in which Bob works. */
+static void check_authority(const char *name, const char *value, void (*fall_due)(void))
+{
+    assert_int_equal(apply_config("members", 2), 0);
+    uint64_t shared = make_dir(ROOT, "shared", root_user, 0777);
+    assert_int_equal(set_as(alice, shared, name, value), 0);
+    uint64_t closed = make_dir(shared, "closed", bob, 0700);
+    uint64_t closed_later = make_dir(shared, "closed later", bob, 0777);
+    uint64_t opened_later = make_dir(shared, "opened later", bob, 0700);
+    const uint64_t stay[] = {
+        make_file(closed, "f", bob),
+        make_file(make_dir(closed, "open within", bob, 0777), "f", bob),
+        make_file(make_dir(shared, "read-only", bob, 0755), "f", bob),
+        make_file(make_dir(shared, "sticky", bob, 01777), "f", bob),
+        make_file(closed_later, "f", bob),
+        make_file(shared, "moved", bob),
+        make_file(shared, "linked", bob),
+    };
+    const uint64_t go[] = {make_file(shared, "f", bob), make_file(opened_later, "f", bob),
+                           make_file(closed_later, "her own", alice)};
+    set_mode(closed_later, 0700);
+    set_mode(opened_later, 0777);
+    assert_int_equal(do_rename(shared, "moved", closed, "moved", 0, bob), 0);
+    struct command link = {.op = COMMAND_LINK,
+                           .caller = bob,
+                           .ino = stay[6],
+                           .parent = closed,
+                           .name = "l",
+                           .name_bytes = 1};
+    assert_int_equal(apply(link), 0);
+    fall_due();
+    for (size_t i = 0; i < sizeof(go) / sizeof(go[0]); i++)
+        assert_false(exists(go[i]));
+    for (size_t i = 0; i < sizeof(stay) / sizeof(stay[0]); i++) {
+        assert_false(attr_of(stay[i]).has_xattrs);
+        check_value(stay[i], name, NULL);
+    }
+    check_fingerprint();
+}
+
+static void a_ttl_deletes_only_what_its_setter_could(void **state)
+{
+    (void)state;
+    check_authority(TTL, "1s", expire_all);
+}
+
+static void a_lease_deletes_only_what_its_setter_could(void **state)
+{
+    (void)state;
+    check_authority(LEASE, "", end_first_lease);
+}
+
+static void the_last_setter_counts_and_is_hidden(void **state)
+{
+    (void)state;
+    struct buf *names;
+    assert_int_equal(apply_config("members", 2), 0);
+    uint64_t shared = make_dir(ROOT, "shared", root_user, 0777);
+    assert_int_equal(set_as(alice, shared, TTL, "1s"), 0);
+    check_value(shared, "raftfs.setter." TTL, NULL);
+    assert_int_equal(set(shared, "raftfs.setter." TTL, ""), -EOPNOTSUPP);
+    assert_int_equal(store_listxattr(store, shared, true, &names), 0);
+    assert_int_equal(names->bytes, sizeof(TTL));
+    buf_unref(names);
+    assert_int_equal(set(shared, TTL, "1s"), 0);
+    uint64_t file = make_file(make_dir(shared, "closed", bob, 0700), "f", bob);
+    expire_all();
+    assert_false(exists(file));
+    assert_int_equal(set_as(alice, shared, TTL, "1s"), 0);
+    assert_int_equal(apply(attribute(COMMAND_REMOVEXATTR, shared, TTL, "")), 0);
+    assert_false(attr_of(shared).has_xattrs);
+}
+
+/* As in a container that has only this directory. */
+static void a_setter_need_not_reach_its_directory_from_the_root(void **state)
+{
+    (void)state;
+    assert_int_equal(apply_config("members", 2), 0);
+    uint64_t volume = make_dir(make_dir(ROOT, "closed", root_user, 0700), "v", root_user, 0777);
+    assert_int_equal(set_as(alice, volume, TTL, "1s"), 0);
+    uint64_t file = make_file(volume, "f", bob);
+    expire_all();
+    assert_false(exists(file));
+}
+
+/* A member of the earlier release applies the same entries. */
+static void no_setter_is_recorded_at_level_1(void **state)
+{
+    (void)state;
+    uint64_t shared = make_dir(ROOT, "shared", root_user, 0777);
+    assert_int_equal(set_as(alice, shared, TTL, "1s"), 0);
+    uint64_t file = make_file(make_dir(shared, "closed", bob, 0700), "f", bob);
+    expire_all();
+    assert_false(exists(file));
+    assert_int_equal(command_refusal(COMMAND_TICK, 1), -EOPNOTSUPP);
+}
+
+/* ---- Elapsed time ---- */
+
+static const struct store_elapsed *read_elapsed(void)
+{
+    static struct store_elapsed elapsed;
+    assert_int_equal(store_save(store), 0);
+    assert_int_equal(store_read_elapsed(store, &elapsed), 0);
+    return &elapsed;
+}
+
+static uint64_t tick(uint64_t after, uint64_t us)
+{
+    assert_int_equal(apply((struct command){.op = COMMAND_TICK, .if_version = after, .size = us}),
+                     0);
+    return store_applied_index(store);
+}
+
+static void ticks_count_no_time_twice_and_stay_few(void **state)
+{
+    (void)state;
+    enum { TICKS = 2000, STEP_US = 1000 };
+    assert_int_equal(apply_config("members", 2), 0);
+    assert_int_equal(set(make_file(ROOT, "f", root_user), TTL, "30s"), 0);
+    uint64_t first = tick(0, 0), last = tick(first, STEP_US);
+    tick(first, STEP_US); /* of a deposed leader */
+    tick(last, UINT64_MAX);
+    for (int i = 1; i < TICKS; i++)
+        last = tick(last, STEP_US);
+    harness_reopen();
+    const struct store_elapsed *e = read_elapsed();
+    assert_int_equal(e->shortest_ttl_s, 30);
+    assert_int_equal(e->ticks[0].elapsed_us, TICKS * STEP_US);
+    assert_int_equal(e->ticks[e->count - 1].index, first);
+    assert_in_range(e->count, 16, 200);
+    for (uint32_t i = 1; i < e->count; i++)
+        assert_in_range(e->ticks[i - 1].elapsed_us - e->ticks[i].elapsed_us, STEP_US,
+                        STEP_US + (TICKS * STEP_US - e->ticks[i - 1].elapsed_us) / 16);
+    check_fingerprint();
+}
+
+/* ---- Cost ---- */
+
+static uint64_t never(void *ctx, uint64_t seconds)
+{
+    (void)ctx;
+    (void)seconds;
+    return 0;
+}
+
+/* Adds files, with a TTL and ephemeral ones, and returns what the leader's idle queries cost. */
+static uint64_t idle_steps_with(const uint64_t dirs[2], int first, int end)
+{
+    struct store_expired found;
+    struct store_holder holder;
+    uint32_t count;
+    uint64_t before = 0;
+    char name[16];
+    for (int i = first; i < end; i++) {
+        snprintf(name, sizeof(name), "%d", i);
+        make_file(dirs[i % 2], name, root_user);
+    }
+    reclaim_all();
+    for (int round = 0; round < 2; round++) { /* the first one prepares statements */
+        before = harness_steps();
+        read_elapsed();
+        assert_int_equal(store_lock_holders(store, &holder, 1, &count), 0);
+        assert_int_equal(
+            store_find_expired(store, &(struct store_ages){.reached = never}, &found, 1, &count),
+            0);
+        assert_int_equal(count, 0);
+    }
+    return harness_steps() - before;
+}
+
+static void looking_for_due_files_costs_the_same_for_many(void **state)
+{
+    (void)state;
+    harness_count_steps();
+    const uint64_t dirs[] = {make_dir(ROOT, "a", root_user, 0755),
+                             make_dir(ROOT, "b", root_user, 0755)};
+    assert_int_equal(set(dirs[0], TTL, "1h"), 0);
+    assert_int_equal(set(dirs[1], LEASE, ""), 0);
+    uint64_t few = idle_steps_with(dirs, 0, 10), many = idle_steps_with(dirs, 10, 1000);
+    print_message("steps: %ju for 10 files, %ju for 1000\n", (uintmax_t)few, (uintmax_t)many);
+    assert_in_range(many, 1, few);
+}
+
 static void before_level_1_there_is_none(void **state)
 {
     (void)state;
@@ -497,6 +739,14 @@ int main(void)
         TEST(many_files_of_a_node_go_in_parts),
         TEST(who_sets_a_lease_holds_it),
         TEST(longer_spellings_wait_for_level_2),
+        TEST(every_spelling_of_level_1_keeps_its_meaning),
+        TEST(a_ttl_deletes_only_what_its_setter_could),
+        TEST(a_lease_deletes_only_what_its_setter_could),
+        TEST(the_last_setter_counts_and_is_hidden),
+        TEST(a_setter_need_not_reach_its_directory_from_the_root),
+        TEST(no_setter_is_recorded_at_level_1),
+        TEST(ticks_count_no_time_twice_and_stay_few),
+        TEST(looking_for_due_files_costs_the_same_for_many),
         TEST(before_level_1_there_is_none),
     };
     return cmocka_run_group_tests_name("expiry", tests, NULL, NULL);

@@ -1,0 +1,109 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * A record is encoded as a command, whose format is stable and carries a caller: a RENEW by the
+ * setter, with the boundary as its inode, or 0.
+ */
+#include "store/apply/setter.h"
+
+#include <stdio.h>
+#include <sys/stat.h>
+
+#include "store/apply/apply.h"
+#include "store/apply/permit.h"
+#include "store/tables/inode_names.h"
+#include "store/tables/xattrs.h"
+
+enum { NAME_BYTES = 64, RECORD_BYTES = 256 + 4 * COMMAND_MAX_GROUPS };
+
+static struct name record_name(struct name attribute, char text[NAME_BYTES])
+{
+    snprintf(text, NAME_BYTES, XATTRS_HIDDEN "setter.%.*s", attribute.bytes, attribute.text);
+    return xattrs_name(text);
+}
+
+/* Its size; 0: there is none. */
+static size_t get_record(struct txn *t, const struct inode *inode, struct name attribute,
+                         uint8_t record[RECORD_BYTES])
+{
+    char text[NAME_BYTES];
+    ssize_t bytes =
+        xattrs_get(t->sql, inode->attr.ino, record_name(attribute, text), record, RECORD_BYTES);
+    return bytes > 0 && bytes <= RECORD_BYTES ? (size_t)bytes : 0;
+}
+
+/* From `ino` up to, but without, `boundary`: the first directory that `who` cannot search, or 0. */
+static uint64_t find_closed(struct txn *t, const struct command_caller *who, uint64_t ino,
+                            uint64_t boundary)
+{
+    struct inode dir;
+    for (; ino != boundary && tree_get(t, ino, &dir); ino = dir.dotdot) {
+        if (permit_by_acl(t->sql, who, &dir.attr, PERMIT_EXECUTE) != 0)
+            return ino;
+        if (ino == STORE_ROOT_INO)
+            break;
+    }
+    return 0;
+}
+
+/* The same above the inode, on the paths to all its names. */
+static uint64_t find_closed_above(struct txn *t, const struct command_caller *who,
+                                  const struct inode *inode, uint64_t boundary)
+{
+    uint64_t closed = 0;
+    if (S_ISDIR(inode->attr.mode))
+        return find_closed(t, who, inode->dotdot, boundary);
+    if (inode->attr.nlink == 0)
+        return 0;
+    sqlite3_stmt *s = inode_names_list(t, inode->attr.ino);
+    while (closed == 0 && sql_step(t->sql, s))
+        closed = find_closed(t, who, sql_u64(s, 0), boundary);
+    sql_done(s);
+    return closed;
+}
+
+void setter_forget(struct txn *t, struct inode *inode, struct name attribute)
+{
+    char text[NAME_BYTES];
+    xattrs_remove(t, inode, record_name(attribute, text));
+}
+
+void setter_record(struct txn *t, struct inode *inode, struct name attribute,
+                   const struct command_caller *setter)
+{
+    char text[NAME_BYTES];
+    if (t->level < 2 || setter->uid == 0) {
+        setter_forget(t, inode, attribute);
+        return;
+    }
+    struct buf *record = command_encode(&(struct command){
+        .op = COMMAND_RENEW, .caller = *setter, .ino = find_closed_above(t, setter, inode, 0)});
+    xattrs_put(t, inode, record_name(attribute, text), record->data, record->bytes);
+    buf_unref(record);
+}
+
+void setter_inherit(struct txn *t, const struct inode *dir, struct inode *inode,
+                    struct name attribute)
+{
+    char text[NAME_BYTES];
+    uint8_t record[RECORD_BYTES];
+    size_t bytes = get_record(t, dir, attribute, record);
+    if (bytes)
+        xattrs_put(t, inode, record_name(attribute, text), record, bytes);
+}
+
+bool setter_may_delete(struct txn *t, const struct inode *inode, struct name attribute)
+{
+    uint8_t record[RECORD_BYTES];
+    uint32_t groups[COMMAND_MAX_GROUPS];
+    struct command c;
+    size_t bytes = get_record(t, inode, attribute, record);
+    if (bytes == 0)
+        return true;
+    if (!command_decode(&c, groups, record, bytes))
+        return false;
+    if (c.caller.uid == inode->attr.uid)
+        return true;
+    /* An O_TMPFILE has no directory that could give another user the right. */
+    return inode->attr.nlink > 0 && apply_may_remove(t, &c.caller, inode) == 0 &&
+           find_closed_above(t, &c.caller, inode, c.ino) == 0;
+}

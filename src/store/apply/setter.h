@@ -1,0 +1,33 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * setter.h - on whose authority a file expires.
+ *
+ * Expiry deletes a file later, perhaps one that did not exist when the attribute was set, and
+ * wherever it has been moved since. So the credentials of the *setter* are recorded beside the TTL
+ * or lease attribute, and inherited with it. A file that is due is deleted only if it is the
+ * setter's own, or if the setter could reach and unlink all its names at that moment.
+ *
+ * A setter may have been given a directory that it cannot reach from the root, by a bind mount or a
+ * descriptor. The lowest ancestor that it could not search then is its *boundary*; paths are
+ * checked only below that.
+ *
+ * A record is an extended attribute in XATTRS_HIDDEN. There is none for root, and none was made
+ * before feature level 2; without one, nothing is checked.
+ *
+ * Thread: the applying one.
+ */
+#ifndef RAFTFS_STORE_APPLY_SETTER_H
+#define RAFTFS_STORE_APPLY_SETTER_H
+
+#include "store/tables/tree.h"
+
+/* In all of these, `attribute` is EXPIRY_TTL or EXPIRY_LEASE, and the caller updates the inode. */
+void setter_record(struct txn *t, struct inode *inode, struct name attribute,
+                   const struct command_caller *setter);
+void setter_forget(struct txn *t, struct inode *inode, struct name attribute);
+void setter_inherit(struct txn *t, const struct inode *dir, struct inode *inode,
+                    struct name attribute);
+
+bool setter_may_delete(struct txn *t, const struct inode *inode, struct name attribute);
+
+#endif
