@@ -313,6 +313,7 @@ static int get_value(struct sql *sql, uint64_t ino, const char *name, struct buf
 struct names {
     uint32_t bytes;
     bool trusted;
+    bool overflowed; /* ACLs are not refused at the limit, so they may exceed it */
     char text[XATTRS_NAMES_BYTES];
 };
 
@@ -323,8 +324,12 @@ static void add_name(void *ctx, struct name name, size_t value_bytes)
     (void)value_bytes;
     bool hidden = name.bytes >= strlen(trusted) && !names->trusted &&
                   memcmp(name.text, trusted, strlen(trusted)) == 0;
-    if (hidden || xattrs_is_hidden(name) || names->bytes + name.bytes + 1u > sizeof(names->text))
+    if (hidden || xattrs_is_hidden(name))
         return;
+    if (names->bytes + name.bytes + 1u > sizeof(names->text)) {
+        names->overflowed = true;
+        return;
+    }
     memcpy(names->text + names->bytes, name.text, name.bytes);
     names->bytes += name.bytes;
     names->text[names->bytes++] = '\0';
@@ -373,22 +378,24 @@ int store_has_ttl(struct store *s, uint64_t ino, bool *has)
     return status == -ENODATA ? 0 : status;
 }
 
-static struct buf *get_names(struct sql *sql, uint64_t ino, bool trusted)
+static int get_names(struct sql *sql, uint64_t ino, bool trusted, struct buf **out)
 {
     struct names names;
     names.bytes = 0;
     names.trusted = trusted;
+    names.overflowed = false;
     xattrs_list(sql, ino, add_name, &names);
-    return buf_copy(names.text, names.bytes);
+    *out = buf_copy(names.text, names.bytes);
+    return names.overflowed ? -E2BIG : 0;
 }
 
 int store_listxattr(struct store *s, uint64_t ino, bool trusted, struct buf **names)
 {
     int status;
     struct sql *sql = begin_xattrs(s, ino, &status);
-    *names = sql ? get_names(sql, ino, trusted) : status ? NULL : buf_new(0);
+    *names = sql || status ? NULL : buf_new(0);
     if (sql)
-        status = end(s, sql, 0);
+        status = end(s, sql, get_names(sql, ino, trusted, names));
     if (status) {
         buf_unref(*names);
         *names = NULL;

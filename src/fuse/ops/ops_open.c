@@ -325,6 +325,7 @@ static void create_later(struct request *r)
     struct store_attr attr = attr_of_new(r, &r->attr);
     if (!caller_init(&caller, r->fuse))
         caller_join(&caller, r->attr.gid);
+    caller_prefer(&caller, r->fuse, r->attr.gid);
     open_new(r);
     deferred_creation(r->handle, r->nodeid, r->name, request_new_mode(r), &caller, &attr);
     reply_create(r, &attr);

@@ -66,22 +66,33 @@ void propose(struct request *r, const struct command *command, request_changed_f
         fence_check_request(r, send_unless_fenced);
 }
 
-/* To the groups of all that the kernel has checked; it has just looked at them. */
-static void join_groups(struct request *r, const struct command *command,
-                        struct command_caller *caller)
+/*
+ * Where the caller's groups are unknown, or too many, it gets those that matter: of all that the
+ * kernel has checked, and has just looked at.
+ */
+static void add_checked_groups(struct request *r, const struct command *command,
+                               struct command_caller *caller, bool known)
 {
     const uint64_t checked[] = {command->parent, command->new_parent, command->ino};
     struct store_attr attr;
-    for (size_t i = 0; i < sizeof(checked) / sizeof(checked[0]); i++)
-        if (checked[i] && store_getattr(r->mount->store, checked[i], &attr) == 0)
+    for (size_t i = 0; i < sizeof(checked) / sizeof(checked[0]); i++) {
+        if (!checked[i] || store_getattr(r->mount->store, checked[i], &attr) != 0)
+            continue;
+        if (known)
+            caller_prefer(caller, r->fuse, attr.gid);
+        else
             caller_join(caller, attr.gid);
+    }
+    if (command->set & COMMAND_SET_GID)
+        caller_prefer(caller, r->fuse, command->gid);
 }
 
 void propose_as_caller(struct request *r, struct command *command, request_changed_fn *changed)
 {
     struct command_caller caller;
-    if (!caller_init(&caller, r->fuse))
-        join_groups(r, command, &caller);
+    bool known = caller_init(&caller, r->fuse);
+    if (!known || caller_is_truncated(&caller))
+        add_checked_groups(r, command, &caller, known);
     command->caller = caller;
     propose(r, command, changed);
     caller_close(&caller);

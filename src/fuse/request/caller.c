@@ -117,6 +117,31 @@ bool caller_init(struct command_caller *caller, fuse_req_t req)
     return add_groups(caller, req);
 }
 
+static bool is_member(fuse_req_t req, uint32_t gid)
+{
+    uint32_t *groups = memory_alloc(NGROUPS_MAX * sizeof(*groups));
+    int count = fuse_req_getgroups(req, NGROUPS_MAX, groups), i = 0;
+    while (i < count && groups[i] != gid)
+        i++;
+    memory_free(groups);
+    return i < count;
+}
+
+/* At the front, so that the next call does not push it out. */
+void caller_prefer(struct command_caller *caller, fuse_req_t req, uint32_t gid)
+{
+    uint32_t *groups = (uint32_t *)caller->groups;
+    size_t at = 0;
+    if (!caller_is_truncated(caller))
+        return;
+    while (at < COMMAND_MAX_GROUPS - 1 && groups[at] != gid)
+        at++;
+    if (groups[at] != gid && !is_member(req, gid))
+        return;
+    memmove(groups + 1, groups, at * sizeof(*groups));
+    groups[0] = gid;
+}
+
 void caller_join(struct command_caller *caller, uint32_t gid)
 {
     size_t count = caller->group_count;
@@ -143,6 +168,7 @@ int caller_access(fuse_req_t req, struct store *store, const struct store_attr *
     struct command_caller caller = {.uid = ctx->uid, .gid = ctx->gid};
     if (ctx->uid != attr->uid)
         add_groups(&caller, req);
+    caller_prefer(&caller, req, attr->gid);
     int status = store_access(store, &caller, attr, want);
     if (status == -EACCES)
         add_capabilities(&caller, ctx->pid);

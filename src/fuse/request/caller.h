@@ -30,6 +30,16 @@ bool caller_init(struct command_caller *caller, fuse_req_t req);
 bool caller_is_privileged(fuse_req_t req, int capability);
 
 /*
+ * A command holds COMMAND_MAX_GROUPS groups, and Linux allows more. caller_prefer() makes sure that
+ * this one is among them if the caller is a member, at the cost of another.
+ */
+static inline bool caller_is_truncated(const struct command_caller *caller)
+{
+    return caller->group_count == COMMAND_MAX_GROUPS;
+}
+void caller_prefer(struct command_caller *caller, fuse_req_t req, uint32_t gid);
+
+/*
  * Makes it a member: where groups cannot be read, the kernel's check has to do, which has found
  * that the caller may use what is this group's.
  */

@@ -17,7 +17,7 @@
 #include "fuse/special/txn_file.h"
 
 enum {
-    TEXT_BYTES = 16 * 1024,
+    TEXT_BYTES = BACKEND_STATUS_BYTES,
     METRICS_BYTES = 1024 * 1024, /* with all members; what is not written to takes no memory */
     MEMBER_TEXT_BYTES = 256,
     /*

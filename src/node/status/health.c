@@ -61,18 +61,25 @@ static bool is_outdated(const struct raft_driver_member_status *m)
     return m->up && m->level >= 0 && m->level < LEVEL_HIGHEST;
 }
 
-/* "node2 at ADDRESS, node3 at ADDRESS": the members of which it is so; false: there are none. */
+/*
+ * "node2 at ADDRESS, node3 at ADDRESS": the members of which it is so; false: there are none. A
+ * long list ends with "and N more", to leave space for the remedy.
+ */
 static bool add_members(struct text *t, const struct raft_driver_status *raft, is_so_fn *is_so)
 {
-    bool any = false;
+    uint32_t named = 0, more = 0;
     for (uint32_t i = 0; i < raft->member_count; i++) {
         const struct raft_driver_member_status *m = &raft->members[i];
         if (!is_so(m))
             continue;
-        text_add(t, "%s%s at %s", any ? ", " : "", m->member.name, m->member.address);
-        any = true;
+        if (named && t->used > HEALTH_BYTES / 3)
+            more++;
+        else
+            text_add(t, "%s%s at %s", named++ ? ", " : "", m->member.name, m->member.address);
     }
-    return any;
+    if (more)
+        text_add(t, " and %u more", more);
+    return named > 0;
 }
 
 /* ---- Faults: each adds its text and returns true if it is there ---- */

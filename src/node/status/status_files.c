@@ -14,7 +14,7 @@
 #include "node/alarm.h"
 #include "node/node_state.h"
 
-enum { EVERY_MS = 15 * 1000, SOON_MS = 500, STATUS_BYTES = 16 * 1024, METRICS_BYTES = 1024 * 1024 };
+enum { EVERY_MS = 15 * 1000, SOON_MS = 500, METRICS_BYTES = 1024 * 1024 };
 
 /* 0 or a negative errno. */
 static int write_text(const char *path, const char *text)
@@ -81,9 +81,9 @@ static void make_texts(struct node *n)
     static const struct tally no_mount;
     struct status_files *f = &n->status_files;
     struct backend backend = node_backend(n);
-    f->status = memory_alloc(STATUS_BYTES);
+    f->status = memory_alloc(BACKEND_STATUS_BYTES);
     f->metrics = memory_alloc(METRICS_BYTES);
-    backend.status_text(n, f->status, STATUS_BYTES);
+    backend.status_text(n, f->status, BACKEND_STATUS_BYTES);
     backend.metrics_text(n, &no_mount, f->metrics, METRICS_BYTES);
     f->writes = true;
     f->work.data = n;

@@ -177,7 +177,7 @@ static bool on_hello(struct net_conn *c, const uint8_t *body, size_t bytes)
     if (!net->callbacks.on_known_start(net->callbacks.ctx, h.known_start))
         return answer_refused(c, "its data directory was rolled back to an earlier state");
     struct net_peer *peer = net_peer_find(net, h.from);
-    if (!peer)
+    if (!peer && net->peer_count < NET_MAX_PEERS) /* members are added whatever the count */
         peer = net_peer_add(net, h.from, h.name, h.address);
     if (!peer)
         return refuse(c, "this node has too many peers; restart it once the others are healthy");

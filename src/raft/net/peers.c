@@ -31,8 +31,6 @@ struct net_peer *net_peer_find(const struct raft_net *net, raft_id id)
 struct net_peer *net_peer_add(struct raft_net *net, raft_id id, const char *name,
                               const char *address)
 {
-    if (net->peer_count >= NET_MAX_PEERS)
-        return NULL;
     struct net_peer *peer = memory_zalloc(sizeof(*peer));
     peer->net = net;
     peer->id = id;
@@ -349,8 +347,6 @@ static void update_member(struct raft_net *net, const struct raft_member *m)
     struct net_peer *peer = net_peer_find(net, m->id);
     if (!peer)
         peer = net_peer_add(net, m->id, m->name, m->address);
-    if (!peer)
-        return; /* strangers take all places; they are swept when they go */
     peer->member = true;
     snprintf(peer->name, sizeof(peer->name), "%s", m->name);
     if (route_file(&peer->route, m->address))

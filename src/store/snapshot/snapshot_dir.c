@@ -80,10 +80,16 @@ static bool is_snapshot(const char *name)
     return n > 3 && n < SNAPSHOT_NAME_BYTES && strcmp(name + n - 3, ".db") == 0;
 }
 
-static int newest_first(const void *a, const void *b)
+/* Inserts in order, newest first; a full list loses its oldest. Returns the new count. */
+static int add(struct snapshot all[SNAPSHOT_MOST_LISTED], int count, const struct snapshot *s)
 {
-    const struct snapshot *x = a, *y = b;
-    return (x->index < y->index) - (x->index > y->index);
+    int at = count;
+    for (; at > 0 && all[at - 1].index < s->index; at--)
+        if (at < SNAPSHOT_MOST_LISTED)
+            all[at] = all[at - 1];
+    if (at < SNAPSHOT_MOST_LISTED)
+        all[at] = *s;
+    return count < SNAPSHOT_MOST_LISTED ? count + 1 : count;
 }
 
 /* A node that is joining cannot tell yet. */
@@ -107,14 +113,15 @@ int snapshot_list(const char *dir, struct snapshot out[SNAPSHOT_MOST_LISTED])
     if (!d)
         return -errno;
     int count = 0, error = 0;
-    for (struct dirent *e; !error && count < SNAPSHOT_MOST_LISTED && (e = readdir(d));) {
+    for (struct dirent *e; !error && (e = readdir(d));) {
         if (!is_snapshot(e->d_name))
             continue;
         char path[SNAPSHOT_PATH_BYTES];
         snapshot_path(path, dir, e->d_name);
-        int status = snapshot_look(path, &out[count]);
+        struct snapshot found;
+        int status = snapshot_look(path, &found);
         if (status == 0)
-            count += is_own(path, &out[count]);
+            count = is_own(path, &found) ? add(out, count, &found) : count;
         else if (status == -EMFILE || status == -ENFILE) /* which says nothing of the file */
             error = status;
         else if (status != -ENOENT && /* pushed out by a newer one meanwhile */
@@ -123,7 +130,6 @@ int snapshot_list(const char *dir, struct snapshot out[SNAPSHOT_MOST_LISTED])
                         strerror(-status));
     }
     closedir(d);
-    qsort(out, (size_t)count, sizeof(*out), newest_first);
     return error ? error : count;
 }
 

@@ -106,6 +106,8 @@ def test_an_open_deleted_sparse_file_stays_sparse_when_a_snapshot_is_installed(c
             lagging.pause()
             try:
                 os.unlink(leader.path("sparse"))
+                for i in range(64):  # the appends that wait in its socket carry one entry each
+                    leader.write("count", str(i))
                 fill(leader, pad=10, without=lagging)
             finally:
                 lagging.resume()

@@ -722,6 +722,18 @@ static void a_removed_key_ends_dialled_handshakes(void **state)
     close(listener);
 }
 
+/* Non-members are limited, and must not keep a new member from being dialled. */
+static void a_member_is_added_to_a_full_table(void **state)
+{
+    (void)state;
+    for (raft_id id = 100; net->peer_count < NET_MAX_PEERS; id++)
+        net_peer_add(net, id, "other", "127.0.0.1:2");
+    int listener = make_node2_a_member();
+    const struct net_peer *peer = net_peer_find(net, 2);
+    assert_true(peer && peer->member && peer->dialled[WIRE_CONTROL]);
+    close(listener);
+}
+
 static void who_says_nothing_makes_room(void **state)
 {
     (void)state;
@@ -747,6 +759,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(every_release_is_welcome, setup, teardown),
         cmocka_unit_test_setup_teardown(who_lacks_the_level_in_force_is_told_to_upgrade, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(a_member_is_added_to_a_full_table, setup, teardown),
         cmocka_unit_test_setup_teardown(joining_is_of_either_protocol, setup, teardown),
         cmocka_unit_test_setup_teardown(an_old_peer_is_greeted_again_in_its_protocol, setup,
                                         teardown),

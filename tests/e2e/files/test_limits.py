@@ -1,0 +1,79 @@
+# SPDX-License-Identifier: MIT
+"""test_limits.py - tables of fixed size, filled: nothing is dropped in silence (docs/limits.md)."""
+import errno
+import os
+import shutil
+import struct
+import subprocess
+
+import pytest
+
+from cluster import PATIENCE_S
+from snapshots import files, newest
+
+
+def test_status_shows_every_member_and_the_remedy(cluster):
+    cluster.start(1)
+    first = cluster.nodes[0]
+    for i in range(63):
+        node = cluster.add(f"{i:02}".ljust(63, "x"))
+        long_address = node.address.replace("127.", "0" * 100 + "177.")  # the same, in octal
+        options = ["-nomount", "-nonvoter", "-advertise", long_address]
+        node.start_argv = node.argv(first.address, options)[:-1]
+        node.restart()
+        first.wait("its joining", lambda s: f"member.{node.name}" in s)
+        node.kill()
+        shutil.rmtree(node.data)
+    status = first.wait("their loss", lambda s: sum("up=no" in v for v in s.values()) == 63 and
+                        " more cannot be reached" in s["health"])
+    assert "rm .raft/members/NAME" in status["health"]
+    assert all(f"member.{n.name}" in status and f"replica.{n.name}" in status for n in cluster.nodes)
+
+
+def test_a_group_beyond_the_first_1024_counts(cluster):
+    cluster.start(1, ["-o", "allow_other"])
+    node = cluster.nodes[0]
+    node.wait_level()
+    for name, gid in ("a", 3100), ("b", 3099), ("foreign", 5000):
+        os.mkdir(node.path(name))
+        os.chown(node.path(name), 0, gid)
+        os.chmod(node.path(name), 0o770)
+    groups = ",".join(map(str, range(2000, 3101)))
+    subprocess.run(["setpriv", "--reuid=1001", "--regid=1001", f"--groups={groups}", "bash", "-ec",
+                    "echo v > a/f; mkdir a/d; mv a/f b/f; chgrp 3098 b/f; ls b; ! mkdir foreign/d"],
+                   cwd=node.mount, check=True, timeout=PATIENCE_S)
+    assert node.read("b/f") == "v\n" and os.stat(node.path("b/f")).st_gid == 3098
+
+
+def test_the_newest_of_too_many_snapshots_is_found(cluster):
+    cluster.start(1)
+    node = cluster.nodes[0]
+    top = f"{node.data}/snapshots"
+    for value in "old", "new":
+        node.write("key", value)
+        node.write(".raft/snapshot", "\n")
+    index = newest(node)["index"]
+    node.stop()
+    old, new = sorted(files(node), key=lambda name: os.stat(f"{top}/{name}").st_mtime_ns)
+    for i in range(300):
+        os.link(f"{top}/{old}", f"{top}/copy{i}.db")
+    last = os.listdir(top)[-1]  # whatever the directory's order, the newest is to come last
+    os.rename(f"{top}/{new}", f"{top}/{last}")
+    node.restart()
+    assert newest(node)["index"] == index
+
+
+def test_a_list_of_attributes_is_whole_or_fails(cluster):
+    cluster.start(1)
+    node = cluster.nodes[0]
+    node.wait_level()
+    node.write("key", "")
+    for i in range(256):
+        os.setxattr(node.path("key"), f"user.{i}".ljust(255, "x"), b"")
+    assert len(os.listxattr(node.path("key"))) == 256
+    entries = (1, 6, -1), (2, 4, 1001), (4, 0, -1), (16, 4, -1), (32, 0, -1)
+    acl = struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *entry) for entry in entries)
+    os.setxattr(node.path("key"), "system.posix_acl_access", acl)
+    with pytest.raises(OSError) as raised:
+        os.listxattr(node.path("key"))
+    assert raised.value.errno == errno.E2BIG
