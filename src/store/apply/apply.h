@@ -34,6 +34,10 @@ int apply_fallocate(struct txn *t, const struct command *c, struct store_result 
 int apply_setxattr(struct txn *t, const struct command *c, struct store_result *r);
 int apply_removexattr(struct txn *t, const struct command *c, struct store_result *r);
 
+/* The part of CREATE for a name that exists, for a caller that has read its rows already. */
+int apply_create_existing(struct txn *t, const struct command *c, const struct store_attr *dir,
+                          const struct inode *inode, struct store_result *r);
+
 /* The directory that a command names: -ESTALE if it is gone, -ENOTDIR if it is none. */
 int apply_get_dir(struct txn *t, uint64_t ino, struct inode *dir);
 

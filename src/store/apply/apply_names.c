@@ -112,6 +112,22 @@ static bool may_be_trap(const struct command *c, const struct store_attr *dir,
            found->uid != c->caller.uid && found->uid != dir->uid;
 }
 
+int apply_create_existing(struct txn *t, const struct command *c, const struct store_attr *dir,
+                          const struct inode *inode, struct store_result *r)
+{
+    if (S_ISDIR(inode->attr.mode))
+        return -EISDIR;
+    if (!S_ISREG(inode->attr.mode))
+        return -ESTALE; /* a symlink: the kernel walks the path again, and follows it */
+    if (t->level >= 1 && may_be_trap(c, dir, &inode->attr))
+        return c->flags & COMMAND_WITH_DATA ? -EACCES : -ESTALE; /* who walks again is checked */
+    r->attr = inode->attr;
+    if (!(c->flags & (COMMAND_WITH_DATA | COMMAND_TRUNCATE)))
+        return 0;
+    int error = permit_by_acl(t->sql, &c->caller, &inode->attr, PERMIT_WRITE);
+    return error ? error : apply_data(t, inode, c, r);
+}
+
 /* The name is there: made by another caller since this one looked. */
 static int create_found(struct txn *t, const struct command *c, const struct inode *dir,
                         uint64_t ino, struct store_result *r)
@@ -119,19 +135,7 @@ static int create_found(struct txn *t, const struct command *c, const struct ino
     struct inode inode;
     if (c->flags & COMMAND_EXCLUSIVE)
         return -EEXIST;
-    if (!tree_get(t, ino, &inode))
-        return -EUCLEAN;
-    if (S_ISDIR(inode.attr.mode))
-        return -EISDIR;
-    if (!S_ISREG(inode.attr.mode))
-        return -ESTALE; /* a symlink: the kernel walks the path again, and follows it */
-    if (t->level >= 1 && may_be_trap(c, &dir->attr, &inode.attr))
-        return c->flags & COMMAND_WITH_DATA ? -EACCES : -ESTALE; /* who walks again is checked */
-    r->attr = inode.attr;
-    if (!(c->flags & (COMMAND_WITH_DATA | COMMAND_TRUNCATE)))
-        return 0;
-    int error = permit_by_acl(t->sql, &c->caller, &inode.attr, PERMIT_WRITE);
-    return error ? error : apply_data(t, &inode, c, r);
+    return tree_get(t, ino, &inode) ? apply_create_existing(t, c, &dir->attr, &inode, r) : -EUCLEAN;
 }
 
 int apply_create(struct txn *t, const struct command *c, struct store_result *r)

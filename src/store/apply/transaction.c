@@ -29,7 +29,7 @@ struct run {
 
     /* The directory that was resolved last: the keys of a transaction usually share it. */
     struct slice dir_path;
-    uint64_t dir; /* 0: none */
+    struct store_attr dir; /* ino 0: none. No step changes its mode or owner */
 
     bool has_savepoint;
     struct txn saved;
@@ -77,7 +77,7 @@ static int resolve_dir(struct run *run, struct slice path)
 {
     struct inode dir;
     struct slice rest = path, name;
-    if (run->dir && path.bytes == run->dir_path.bytes &&
+    if (run->dir.ino && path.bytes == run->dir_path.bytes &&
         memcmp(path.data, run->dir_path.data, path.bytes) == 0)
         return 0;
     int error = tree_get(run->t, STORE_ROOT_INO, &dir) ? enter(run, &dir) : -EUCLEAN;
@@ -87,7 +87,7 @@ static int resolve_dir(struct run *run, struct slice path)
             error = enter(run, &dir);
     }
     run->dir_path = path;
-    run->dir = error ? 0 : dir.attr.ino;
+    run->dir = error ? (struct store_attr){0} : dir.attr;
     return error;
 }
 
@@ -112,7 +112,7 @@ static int resolve(struct run *run, struct slice path, struct target *target)
         resolve_dir(run, (struct slice){path.data, (size_t)(target->name.data - path.data)});
     if (error)
         return error;
-    target->dir = run->dir;
+    target->dir = run->dir.ino;
     error = find_child(run->t, target->dir, target->name, &target->inode);
     if (error)
         return error == -ENOENT ? 0 : error;
@@ -260,10 +260,13 @@ static int put(struct run *run, const struct step *step, const struct target *ta
         return error ? error : -EISDIR;
     struct command c = command_for(run, COMMAND_CREATE, target);
     c.flags = COMMAND_WITH_DATA | COMMAND_TRUNCATE | (c.caller.uid ? COMMAND_KILL_SUID : 0);
-    c.ino = target->exists ? 0 : new_ino(run->t);
-    c.mode = with_umask(run, 0666);
     c.data = step->argument.data;
     c.data_bytes = (uint32_t)step->argument.bytes;
+    if (target->exists)
+        return apply_create_existing(run->t, &c, &run->dir, &target->inode,
+                                     &(struct store_result){0});
+    c.ino = new_ino(run->t);
+    c.mode = with_umask(run, 0666);
     return apply_rule(run, &c);
 }
 
@@ -294,7 +297,7 @@ static int rename_path(struct run *run, const struct step *step, const struct ta
     c.new_parent = to.dir;
     c.new_name = to.name.data;
     c.new_name_bytes = (uint8_t)to.name.bytes;
-    run->dir = 0; /* its path may change */
+    run->dir.ino = 0; /* its path may change */
     return apply_rule(run, &c);
 }
 

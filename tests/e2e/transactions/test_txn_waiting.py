@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """What a transaction waits for: rewrites of the files that it names, and no other transaction."""
 import os
+import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -54,6 +55,34 @@ def test_it_gets_whole_values_and_its_turn_among_loops_of_writers(three, writers
         torn = group.finish()[3:]
     assert torn == [[], [], []] or rewrite_timeouts(three)  # a writer that was starved of CPU
     three.wait_equal()
+
+
+def test_waiting_ends_with_its_process_or_its_node(three):
+    """Neither leaves a turn behind that would hold the writers up."""
+    a, b, c = three.nodes
+    commit(a.mount, *(f"put {name} {'0' * 12}" for name in "xy"))
+
+    def start_waiting():
+        loop = "echo; while printf 'get x\\nget y\\ncommit' > .raft/txn; do :; done"
+        loops = [subprocess.Popen(["sh", "-c", loop], cwd=a.mount, stdout=subprocess.PIPE) for _ in range(4)]
+        for process in loops:
+            process.stdout.readline()
+        commit(a.mount, "get y", "get x")
+        return loops
+
+    with processes(three) as group:
+        group.python(b, rewrite, "x", "b")
+        group.python(c, rewrite, "y", "c")
+        for _ in range(5):
+            for process in start_waiting():
+                process.kill()
+                process.communicate()
+        loops = start_waiting()
+        a.stop()
+        for process in loops:
+            process.communicate()
+        group.finish()
+    commit(b.mount, "get x", "get y")
 
 
 def test_it_waits_until_an_idle_rewrite_ends(three):

@@ -230,6 +230,8 @@ static void every_directory_and_file_is_checked(void **state)
     assert_int_equal(alone(alice, STEP_PUT, "private/open/x", ""), 0);
     assert_int_equal(alone(bob, STEP_PUT, "bobs", ""), 0);
     assert_int_equal(attr_of(ino_of(ROOT, "bobs")).uid, bob.uid);
+    do_create(ROOT, "trap", alice, 0666); /* in a sticky directory */
+    assert_int_equal(alone(bob, STEP_PUT, "trap", "x"), -EACCES);
 }
 
 static void each_change_has_a_revision_of_its_own(void **state)
