@@ -18,9 +18,8 @@
  *
  * Should the transaction fail, nothing is lost that anybody has seen: its entries are kept until
  * they are saved, and the next one begins by applying them anew, which gives the same rows. That a
- * disk is full is no reason to fail: room for all that may be unsaved is made before. What reaches
- * beyond the transaction cannot be done twice, and is saved at once: a removal may make a copy for
- * those who have the inode open, and a configuration is asked for by name.
+ * disk is full is no reason to fail: room for all that may be unsaved is made before. Orphans
+ * outlive the transaction, so they are not made a second time. A configuration is saved at once.
  *
  * A command that cannot be decoded, or a higher feature level, is of a newer release: the batch
  * fails, and the entry waits for that release. At level 0 it changes nothing instead, as commit
@@ -117,8 +116,10 @@ static void prepare(struct store *s)
 static void apply_unsaved_anew(struct store *s)
 {
     struct store_result told;
+    s->txn.is_open = NULL; /* the orphans exist, and may have been written to since */
     for (uint32_t i = 0; i < s->unsaved.count && s->writer.error == 0; i++)
         apply_entry(s, &s->unsaved.entries[i], &told);
+    s->txn.is_open = s->options.is_open;
 }
 
 static void open_transaction(struct store *s)
@@ -292,6 +293,23 @@ static bool may_remove_by_end(struct store *s, const struct command *c)
 }
 
 /*
+ * Absence is not cached. But this node's kernel looks a name up just before it renames onto it, so
+ * for this node's own commands a name that is not cached is not there.
+ */
+static bool has_little_victim(struct store *s, const struct command *c)
+{
+    struct store_attr attr;
+    bool renames = c->op == COMMAND_RENAME;
+    if (cache_find_name(s->cache, cache_epoch(s->cache), renames ? c->new_parent : c->parent,
+                        renames ? c->new_name : c->name,
+                        renames ? c->new_name_bytes : c->name_bytes, &attr))
+        return attr.size_bytes <= LITTLE_FILE_BYTES && !attr.has_xattrs;
+    const struct session *session = session_table_find(&s->sessions, c->session);
+    return renames && c->new_name_bytes <= CACHE_NAME_BYTES && session &&
+           session->incarnation == s->options.incarnation;
+}
+
+/*
  * Whether it is little work, and likely to read nothing from the disk: to cut a large file means to
  * read the hashes of all its rows. Of a name that is made nothing is known, but it is hardly ever
  * there.
@@ -307,6 +325,8 @@ static bool is_little(struct store *s, const struct command *c)
         return false; /* the row is filled up to there */
     if (work == WORK_BY_INODE)
         return cache_find(s->cache, epoch, c->ino, &attr) && attr.size_bytes <= LITTLE_FILE_BYTES;
+    if (work == WORK_BY_VICTIM)
+        return has_little_victim(s, c);
     if (work == WORK_BY_NAME)
         return !cache_find_name(s->cache, epoch, c->parent, c->name, c->name_bytes, &attr) ||
                attr.size_bytes <= LITTLE_FILE_BYTES;

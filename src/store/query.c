@@ -602,7 +602,7 @@ int store_orphan_write(struct store *s, uint64_t ino, uint64_t offset, bool appe
                        const void *data, size_t bytes, struct store_attr *attr)
 {
     int error;
-    struct sql *sql = begin(s, &error);
+    struct sql *sql = begin_saved(s, &error);
     if (!sql)
         return error;
     return end(s, sql, orphans_write(s->orphans, sql, ino, offset, append, data, bytes, attr));
@@ -612,7 +612,7 @@ int store_orphan_fallocate(struct store *s, const struct command *fallocate,
                            struct store_attr *attr)
 {
     int error;
-    struct sql *sql = begin(s, &error);
+    struct sql *sql = begin_saved(s, &error);
     return sql ? end(s, sql, orphans_fallocate(s->orphans, sql, fallocate, attr)) : error;
 }
 

@@ -45,14 +45,17 @@ static const struct operation operations[] = {
 
     [COMMAND_UNLINK] = {.fields = {FIELD_PARENT, FIELD_NAME},
                         .apply = apply_unlink,
+                        .work = WORK_BY_VICTIM,
                         .frees_space = true},
 
     [COMMAND_RMDIR] = {.fields = {FIELD_PARENT, FIELD_NAME},
                        .apply = apply_rmdir,
+                       .work = WORK_BY_VICTIM,
                        .frees_space = true},
 
     [COMMAND_RENAME] = {.fields = {FIELD_PARENT, FIELD_NAME, FIELD_NEW_PARENT, FIELD_NEW_NAME},
-                        .apply = apply_rename},
+                        .apply = apply_rename,
+                        .work = WORK_BY_VICTIM},
 
     [COMMAND_LINK] = {.fields = {FIELD_INO, FIELD_PARENT, FIELD_NAME},
                       .apply = apply_link,
@@ -88,11 +91,13 @@ static const struct operation operations[] = {
 
     [COMMAND_SETXATTR] = {.fields = {FIELD_INO, FIELD_MODE, FIELD_ATTRIBUTE, FIELD_DATA},
                           .apply = apply_setxattr,
+                          .work = WORK_LITTLE,
                           .level = 1,
                           .refused_before = EOPNOTSUPP},
 
     [COMMAND_REMOVEXATTR] = {.fields = {FIELD_INO, FIELD_ATTRIBUTE},
                              .apply = apply_removexattr,
+                             .work = WORK_LITTLE,
                              .level = 1,
                              .refused_before = EOPNOTSUPP},
 

@@ -54,9 +54,10 @@ enum operation_field {
 enum operation_work {
     WORK_MUCH,
     WORK_LITTLE,
-    WORK_BY_INODE, /* little if the inode `ino` is a small file */
-    WORK_BY_NAME,  /* little unless the name stands for a large file */
-    WORK_BY_STEPS, /* as transaction_is_little() says */
+    WORK_BY_INODE,  /* little if the inode `ino` is a small file */
+    WORK_BY_NAME,   /* little unless the name stands for a large file */
+    WORK_BY_VICTIM, /* little if what it removes or replaces is known to be small */
+    WORK_BY_STEPS,  /* as transaction_is_little() says */
 };
 
 struct operation {

@@ -17,7 +17,7 @@ foreach name : ['acl', 'apply', 'batch', 'body', 'cache', 'cache-races', 'change
     dependencies: [cmocka, isal, sqlite, xxhash, threads])
   test('store-' + name, exe, timeout: 120,
     suite: name in ['events', 'locks', 'snapshot'] ? ['unit', 'slow'] : 'unit')
-  if name in ['apply', 'cache-races', 'content', 'events', 'expiry', 'full', 'links', 'locks', 'rewrites', 'session', 'transaction', 'xattrs']
+  if name in ['apply', 'cache-races', 'content', 'events', 'expiry', 'full', 'links', 'lock-queue', 'locks', 'rewrites', 'session', 'transaction', 'xattrs']
     test('store-' + name + '-unsaved', exe, suite: 'unit', timeout: 120,
       env: {'RAFTFS_TEST_UNSAVED': '1'})
   endif

@@ -170,14 +170,22 @@ static int unsaved_bytes(enum store_entry_kind kind, const void *data, uint32_t 
     return apply_unsaved(store, &entry, &result);
 }
 
+static uint64_t put_large(const char *name)
+{
+    static char large[20001];
+    memset(large, 'l', sizeof(large) - 1);
+    return put_saved(name, large);
+}
+
 /* Up to the first one that is none; it and what follows are left alone. */
 static void little_ones_go_together(void **state)
 {
     (void)state;
     enum { COUNT = 4 };
     put_saved("one", "");
+    put_large("large");
     struct buf *data[COUNT] = {encode(put_of("one", "1")), encode(put_of("two", "2")),
-                               encode(removal_of(COMMAND_UNLINK, "one")),
+                               encode(removal_of(COMMAND_UNLINK, "large")),
                                encode(put_of("three", "3"))};
     struct store_entry entries[COUNT];
     struct store_result results[COUNT] = {{0}};
@@ -194,24 +202,24 @@ static void little_ones_go_together(void **state)
     assert_string_equal(content_of(results[1].attr.ino), "2");
     assert_int_equal(store_apply_unsaved(store, entries + 2, 2, results + 2), -EAGAIN);
     assert_int_equal(store_apply(store, entries + 2, 2, results + 2), 0);
-    assert_int_equal(ino_of(ROOT, "one"), 0);
+    assert_int_equal(ino_of(ROOT, "large"), 0);
     check_fingerprint();
     for (uint32_t i = 0; i < COUNT; i++)
         buf_unref(data[i]);
 }
 
-static void a_removal_and_a_configuration_may_not(void **state)
+static void a_large_removal_and_a_configuration_may_not(void **state)
 {
     (void)state;
-    uint64_t key = put_saved("key", "value");
-    assert_int_equal(apply_by(apply_saved, mkdir_of("dir")), 0);
+    uint64_t key = put_large("key");
+    put_saved("small", "value");
     uint64_t index = store_applied_index(store), before = fingerprint();
     for (int with_others = 0; with_others < 2; with_others++) {
-        struct command rename = removal_of(COMMAND_RENAME, "key");
+        struct command rename = removal_of(COMMAND_RENAME, "small");
         rename.new_parent = ROOT;
-        rename.new_name = "other";
+        rename.new_name = "key";
         assert_int_equal(unsaved(removal_of(COMMAND_UNLINK, "key")), -EAGAIN);
-        assert_int_equal(unsaved(removal_of(COMMAND_RMDIR, "dir")), -EAGAIN);
+        assert_int_equal(unsaved(removal_of(COMMAND_UNLINK, "unknown")), -EAGAIN);
         assert_int_equal(unsaved(rename), -EAGAIN);
         assert_int_equal(unsaved_bytes(STORE_ENTRY_CONFIG, "members", 7), -EAGAIN);
         assert_int_equal(store_applied_index(store), index);
@@ -221,6 +229,43 @@ static void a_removal_and_a_configuration_may_not(void **state)
         index++;
         before = fingerprint();
     }
+    check_fingerprint();
+}
+
+static void small_removals_and_renames_may(void **state)
+{
+    (void)state;
+    uint64_t index = index_on_disk(), key = put_unsaved("key", "value");
+    put_unsaved("replaced", "value");
+    assert_int_equal(unsaved(mkdir_of("dir")), 0);
+    struct command rename = removal_of(COMMAND_RENAME, "key");
+    rename.new_parent = ROOT;
+    rename.new_name = "absent";
+    assert_int_equal(unsaved(rename), -EAGAIN); /* another node's: the target is unknown */
+    store->options.incarnation = session_table_find(&store->sessions, 1)->incarnation;
+    assert_int_equal(unsaved(rename), 0);
+    rename.name = "absent";
+    rename.new_name = "replaced";
+    assert_int_equal(unsaved(rename), 0);
+    assert_int_equal(ino_of(ROOT, "replaced"), key);
+    assert_int_equal(unsaved(removal_of(COMMAND_UNLINK, "replaced")), 0);
+    assert_int_equal(unsaved(removal_of(COMMAND_RMDIR, "dir")), 0);
+    assert_int_equal(index_on_disk(), index);
+    assert_int_equal(ino_of(ROOT, "key") + ino_of(ROOT, "replaced") + ino_of(ROOT, "dir"), 0);
+    check_fingerprint();
+}
+
+/* Its rows are in the open transaction only, and a write copies them first. */
+static void an_orphan_has_what_was_not_saved(void **state)
+{
+    (void)state;
+    struct store_attr attr;
+    small[3000] = '\0';
+    open_ino = put_unsaved("key", small);
+    assert_int_equal(unsaved(removal_of(COMMAND_UNLINK, "key")), 0);
+    assert_int_equal(store_orphan_write(store, open_ino, 0, false, "x", 1, &attr), 0);
+    small[0] = 'x';
+    assert_string_equal(content_of(open_ino), small);
     check_fingerprint();
 }
 
@@ -237,9 +282,7 @@ static void a_big_one_may_not(void **state)
 static void one_to_a_large_or_unknown_file_may_not(void **state)
 {
     (void)state;
-    static char large[20001];
-    memset(large, 'l', sizeof(large) - 1);
-    uint64_t file = put_saved("large", large), key = put_saved("key", "value");
+    uint64_t file = put_large("large"), key = put_saved("key", "value");
     assert_int_equal(unsaved(write_of(file, 0, "x")), -EAGAIN);
     assert_int_equal(unsaved(put_of("large", "x")), -EAGAIN); /* it would be cut */
     assert_int_equal(unsaved(write_of(key, 0, "x")), 0);
@@ -508,7 +551,9 @@ int main(void)
         T(a_new_directory_is_empty_and_there),
         T(the_directorys_attributes_are_of_the_last_entry),
         T(little_ones_go_together),
-        T(a_removal_and_a_configuration_may_not),
+        T(a_large_removal_and_a_configuration_may_not),
+        T(small_removals_and_renames_may),
+        T(an_orphan_has_what_was_not_saved),
         T(a_big_one_may_not),
         T(one_to_a_large_or_unknown_file_may_not),
         T(one_far_behind_the_end_may_not),

@@ -269,9 +269,26 @@ static int setup_replica(void **state)
     return replica_setup(30, BIG_BYTES);
 }
 
+static void an_orphan_outlives_the_transaction(void **state)
+{
+    (void)state;
+    struct store_attr attr;
+    struct command chmod = {.op = COMMAND_SETATTR, .set = COMMAND_SET_MODE, .mode = 0600};
+    open_ino = chmod.ino = put_unsaved("key", big + BIG_BYTES - 3000);
+    assert_int_equal(unsaved(removal_of(COMMAND_UNLINK, "key")), 0);
+    assert_int_equal(store_orphan_setattr(store, &chmod, &attr), 0);
+    assert_true(save_without_room() < 0);
+    assert_int_equal(store_save(store), 0);
+    assert_int_equal(attr_of(open_ino).mode, S_IFREG | 0600);
+    assert_string_equal(content_of(open_ino), big + BIG_BYTES - 3000);
+    check_fingerprint();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(an_orphan_outlives_the_transaction, setup,
+                                        harness_teardown),
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, harness_teardown)
         T(without_room_it_stays_visible_and_is_saved_later),
         T(an_entry_that_fails_takes_no_other_with_it),
