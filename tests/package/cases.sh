@@ -47,17 +47,30 @@ three_nodes_start() {
     ls /usr/share/doc/raftfs/{README.md,docs/{running.md,troubleshooting.md,performance/peers.svg}}
 }
 
-another_users_watcher_sees_remote_changes() {
-    mkdir -m 777 /mnt/node1/watched
+# watch_as_nobody NODE: changes that are made through node2.
+watch_as_nobody() {
+    mkdir -m 777 "/mnt/node2/on-$1"
     PYTHONPATH=/opt setpriv --reuid nobody --regid nogroup --clear-groups python3 -c '
-import inotify, os
-with inotify.Watcher("/mnt/node1/watched") as watcher:
-    with open("/mnt/node2/watched/a", "w") as f:
+import inotify, os, sys
+os.chdir(f"/mnt/node2/on-{sys.argv[1]}")
+with inotify.Watcher(f"/mnt/{sys.argv[1]}/on-{sys.argv[1]}") as watcher:
+    with open("a", "w") as f:
         f.write("value")
     watcher.wait(("create", "a"), ("close_write", "a"))
-    os.rename("/mnt/node2/watched/a", "/mnt/node2/watched/b")
-    watcher.wait(("moved_from", "a"), ("moved_to", "b"))'
+    os.rename("a", "b")
+    watcher.wait(("moved_from", "a"), ("moved_to", "b"))' "$1"
     await_healthy
+}
+
+# Replaying on a read-only mount needs other system calls.
+another_users_watcher_sees_remote_changes() {
+    watch_as_nobody node1
+    sed -i '/^OPTIONS=/s/$/ -o ro/' /etc/raftfs/node3.conf
+    systemctl restart raftfs@node3
+    fails touch /mnt/node3/key
+    watch_as_nobody node3
+    sed -i 's/ -o ro$//' /etc/raftfs/node3.conf
+    systemctl restart raftfs@node3
 }
 
 a_stricter_sandbox_is_reported() {
