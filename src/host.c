@@ -6,6 +6,7 @@
 #include <fcntl.h>
 #include <linux/capability.h>
 #include <linux/fs.h>
+#include <linux/kcmp.h>
 #include <linux/openat2.h>
 #include <mntent.h>
 #include <stdbool.h>
@@ -118,6 +119,12 @@ static bool has_own_proc(void)
     return readlink("/proc/self", self, sizeof(self) - 1) > 0 && strtol(self, NULL, 10) == getpid();
 }
 
+/* A kernel that was built without it leaves an operator nothing to do. */
+static bool is_kcmp_denied(void)
+{
+    return syscall(SYS_kcmp, getpid(), getpid(), KCMP_FILES, 0, 0) < 0 && errno != ENOSYS;
+}
+
 static void check_process_inspection(void)
 {
     static const char effect[] = "inotify watchers can miss changes made on other nodes, and "
@@ -132,6 +139,10 @@ static void check_process_inspection(void)
                      "the daemon lacks CAP_SYS_PTRACE, so %s. Grant it (--cap-add SYS_PTRACE) and "
                      "restart",
                      effect);
+    else if (is_kcmp_denied())
+        degraded_set(FEATURE_PROCESS_INSPECTION,
+                     "kcmp is denied, so after a lost lock other users of that file can get EIO. "
+                     "Allow that system call and restart");
 }
 
 /* Remote changes are replayed with openat2, but only once there is a watcher: try it now. */
