@@ -309,7 +309,7 @@ static struct mount *new_mount(const struct mount_options *options)
     sem_init(&m->begun, 0, 0);
     sem_init(&m->ended, 0, 0);
     pins_init(&m->pins);
-    list_init(&m->locks.waiting);
+    held_locks_init(&m->locks);
     fence_init(&m->fence);
     notify_init(m, options->cache_names);
     event_file_init(m);

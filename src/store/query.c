@@ -19,6 +19,7 @@
 #include "store/apply/expiry.h"
 #include "store/apply/permit.h"
 #include "store/apply/rewrites.h"
+#include "store/locks/lock_leases.h"
 #include "store/locks/locks.h"
 #include "store/store_state.h"
 #include "store/tables/content.h"
@@ -407,7 +408,11 @@ int store_find_lock(struct store *s, const struct command *lock, struct store_lo
 {
     int error;
     struct sql *sql = begin_saved(s, &error);
-    return sql ? end(s, sql, locks_find(sql, lock, found) ? 0 : -ENOENT) : error;
+    if (!sql)
+        return error;
+    if (!lock_leases_allow(&(struct txn){.sql = sql}, lock))
+        return end(s, sql, -EOWNERDEAD);
+    return end(s, sql, locks_find(sql, lock, found) ? 0 : -ENOENT);
 }
 
 int store_lock_holders(struct store *s, struct store_holder *holders, uint32_t room,

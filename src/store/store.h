@@ -429,7 +429,10 @@ struct store_lock {
     uint32_t pid;
 };
 
-/* 0 or -ENOENT: the first lock that keeps LOCK from being applied for this session now. */
+/*
+ * 0 or -ENOENT: the first lock that keeps LOCK from being applied for this session now.
+ * -EOWNERDEAD: the command names a lease that has ended.
+ */
 int store_find_lock(struct store *store, const struct command *lock, struct store_lock *found);
 
 /* Who holds locks, or files that go with their node, by what was saved last. */

@@ -14,7 +14,7 @@
 
 /* UNLOCK, CANCEL_WAIT, END_LEASE, or LOCK for what this node's table has: sent until it lands. */
 struct delivery {
-    struct delivery *next; /* in held_locks.sent */
+    struct list_link link; /* in held_locks.sent */
     struct mount *mount;
     struct command command;
     struct backend_change change;
@@ -22,6 +22,12 @@ struct delivery {
     uint32_t lost_leases; /* of the mount when it was begun */
     struct request *request;
 };
+
+void held_locks_init(struct held_locks *locks)
+{
+    list_init(&locks->waiting);
+    list_init(&locks->sent);
+}
 
 /* ---- Owners ---- */
 
@@ -117,10 +123,7 @@ static void send_again(struct delivery *d);
 
 static void free_delivery(struct delivery *d)
 {
-    struct delivery **at = &d->mount->locks.sent;
-    while (*at != d)
-        at = &(*at)->next;
-    *at = d->next;
+    list_remove(&d->link);
     timer_stop(&d->again);
     memory_free(d);
 }
@@ -201,8 +204,7 @@ static void deliver(struct mount *m, const struct command *command, struct reque
     d->again.expired = on_again;
     d->lost_leases = m->locks.lost_leases;
     d->request = r;
-    d->next = m->locks.sent;
-    m->locks.sent = d;
+    list_push_back(&m->locks.sent, &d->link);
     send_again(d);
 }
 
@@ -243,7 +245,8 @@ static bool could_end(const struct delivery *d, const struct command *lock)
 enum held_locks_unlock held_locks_last_unlock(const struct request *r)
 {
     enum held_locks_unlock last = UNLOCK_LANDED;
-    for (const struct delivery *d = r->mount->locks.sent; d; d = d->next) {
+    list_for_each (link, &r->mount->locks.sent) {
+        const struct delivery *d = list_entry(link, struct delivery, link);
         if (!could_end(d, &r->lock))
             continue;
         if (timer_runs(&d->again))
@@ -471,7 +474,7 @@ void held_locks_free(struct mount *m)
     for (struct handle *h = m->handles; h; h = h->next)
         while (h->inode->locks)
             clear_owner(m, &h->inode->locks);
-    while (m->locks.sent)
-        free_delivery(m->locks.sent);
+    list_for_each (link, &m->locks.sent)
+        free_delivery(list_entry(link, struct delivery, link));
     local_locks_close(m->locks.local);
 }

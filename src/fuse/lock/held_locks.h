@@ -34,7 +34,6 @@
 #include "fuse/request/timer.h"
 #include "store/apply/command.h"
 
-struct delivery;
 struct handle;
 struct local_locks;
 struct mount;
@@ -62,12 +61,14 @@ struct held_locks {
     uint64_t ticket;           /* the last one given to a waiter */
     struct list waiting;       /* lock_waiters.c's, */
     struct timer stall_timer;  /* as is this */
-    struct delivery *sent;     /* what has not landed yet */
+    struct list sent;          /* what has not landed yet */
     struct local_locks *local; /* NULL: it was never needed */
     uint64_t checked_us;       /* when a holder last checked its lock */
     bool stopping;             /* such checks fail */
     bool leaving;
 };
+
+void held_locks_init(struct held_locks *locks);
 
 /* The lease that a change which arrives now has to name. */
 static inline uint64_t held_locks_lease(const struct held_locks *locks)

@@ -217,6 +217,16 @@ static int find_query(struct request *r)
     return status == -ENOENT ? 0 : status;
 }
 
+/* The end of the lease may have come in a snapshot, which tells nobody. */
+static void reply_found(struct request *r)
+{
+    if (r->status == -EOWNERDEAD) {
+        held_locks_end(r->mount, r->lock.lease);
+        r->status = -EIO;
+    }
+    request_reply_lock(r);
+}
+
 static void find_lock(struct request *r)
 {
     int status;
@@ -226,7 +236,7 @@ static void find_lock(struct request *r)
     r->lock.session = backend->session(backend->ctx);
     r->found = (struct flock){.l_type = F_UNLCK};
     if (!held_locks_find(r, &status, &found_here)) {
-        request_ask(r, find_query, request_reply_lock);
+        request_ask(r, find_query, reply_found);
         return;
     }
     if (status == 0)
@@ -280,6 +290,7 @@ void op_getlk(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi, stru
         request_reply(r, -EIO);
     } else if (held_locks_through(r->handle)) {
         r->mount->locks.checked_us = clock_mono_us();
+        r->lock.lease = r->lease;
         request_confirm(r, check_lock);
     } else {
         request_look(r, find_lock);

@@ -207,6 +207,10 @@ static void test_a_change_ends_with_the_lease_that_it_names(void **state)
     assert_int_equal(result.ended_session, other_session);
     assert_int_equal(result.ended_lease, lease);
     assert_int_equal(result.unlocked, STORE_ANY_INO);
+    struct command query = {.ino = FILE_INO, .session = other_session, .lease = lease};
+    assert_int_equal(store_find_lock(store, &query, &(struct store_lock){0}), -EOWNERDEAD);
+    query.lease++;
+    assert_int_equal(store_find_lock(store, &query, &(struct store_lock){0}), -ENOENT);
     assert_int_equal(create(2, "b", lease), -EOWNERDEAD);
     assert_int_equal(ino_of(STORE_ROOT_INO, "b"), 0);
     assert_int_equal(create(2, "c", 0), 0);
