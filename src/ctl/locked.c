@@ -55,7 +55,8 @@ static int check_mount(const struct ctl *ctl, long *lease_ms)
                         "%s is a data directory, where a lock would exclude no other node; give a "
                         "mount point with -m",
                         ctl->mount);
-    if (strtol(facts_get(&facts, "feature_level"), NULL, 10) == 0)
+    bool has_peers = facts_member(&facts, 1, &(struct facts_member){0});
+    if (has_peers && strtol(facts_get(&facts, "feature_level"), NULL, 10) == 0)
         ctl_fail(CTL_DONE,
                  "warning: until all members are upgraded, a lock excludes only on this node");
     *lease_ms = strtol(facts_get(&facts, "lock_lease_ms"), NULL, 10);

@@ -199,6 +199,8 @@ int ctl_verify(const struct ctl *ctl)
     ctl_progress("%s", "");
     if (!answers)
         return ctl_fail(CTL_FAILED, "%s/.status: %s", ctl->mount, strerror(errno));
+    if (comparison.count == 0)
+        return ctl_fail(CTL_FAILED, "this node is not a member yet; run raftfsctl wait first");
     print(ctl, &comparison);
     return judge(ctl, &comparison);
 }

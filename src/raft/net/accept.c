@@ -161,7 +161,7 @@ static bool on_hello(struct net_conn *c, const uint8_t *body, size_t bytes)
     if (h.expected != net->identity.id || h.from == net->identity.id)
         return refuse(c,
                       "it expects %s with incarnation %016llx, but found %s with %016llx; a wiped "
-                      "node must rejoin with -join",
+                      "node must be started with -join, and if it was, this clears by itself",
                       h.expected_name, (unsigned long long)h.expected, net->identity.name,
                       (unsigned long long)net->identity.id);
     if (net->callbacks.is_removed(net->callbacks.ctx, h.from, h.config_index)) {

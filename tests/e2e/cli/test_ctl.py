@@ -308,3 +308,10 @@ def test_a_command_after_changes(cluster):
         assert runs.stdout.readline() == "begun\n"
         os.killpg(runs.pid, signal.SIGINT)  # as a terminal does
         assert runs.wait(PATIENCE_S) == -signal.SIGINT
+
+
+def test_verify_before_the_node_is_a_member(cluster):
+    node = cluster.add()
+    node.start(join=f"127.0.0.1:{free_port()}")
+    r = ctl("verify", node=node)
+    assert r.returncode == 1 and "not a member yet" in r.stderr and r.stdout == "", r
