@@ -29,6 +29,7 @@
  *                              expiry on its setter's authority (store/apply/setter.h);
  *                              CREATE may find the inode that it names (store/apply/apply.c);
  *                              the caller's capabilities in commands (store/apply/permit.h)
+ *                              follower read leases, and their messages (raft/core/grant.c)
  *
  * The level is part of the replicated configuration (struct raft_config). It starts at 0, and the
  * leader raises it, for good, once every member has greeted with a release that understands the
@@ -43,6 +44,7 @@ enum {
     LEVEL_REWRITES = 2,
     LEVEL_LOCK_QUEUES = 2,
     LEVEL_TRANSACTIONS = 2,
+    LEVEL_READ_LEASES = 2,
     LEVEL_HIGHEST = 2, /* that this program understands */
 };
 

@@ -131,6 +131,8 @@ enum raft_msg_kind {
     RAFT_MSG_TIMEOUT_NOW,
     RAFT_MSG_TRANSFER,
     RAFT_MSG_SNAPSHOT,
+    RAFT_MSG_RENEW, /* these two from feature level 2 on */
+    RAFT_MSG_GRANT,
 };
 
 /* What a member says of its disk with each answer to the leader. */
@@ -139,6 +141,10 @@ struct raft_disk_state {
     bool stalled; /* a write has made no progress for an election timeout */
 };
 
+/*
+ * In the `retired` fields, earlier releases ask for and grant a read lease of one millisecond. They
+ * are sent as 0, which means none, and ignored.
+ */
 struct raft_msg {
     enum raft_msg_kind kind;
     raft_id from;
@@ -174,21 +180,21 @@ struct raft_msg {
             uint64_t commit;   /* never above what the receiver is known to hold */
             uint64_t round;    /* echoed: proves contact at or after its start; 0: no answer */
             uint32_t lease_us; /* an echo promises to elect nobody else for so long; 0: none */
-            uint32_t grant_us; /* who has asked lately may read again by itself (grant.c); 0: not */
+            uint32_t retired;
         } heartbeat;
         struct {
             uint64_t round;
             struct raft_disk_state disk;
         } heartbeat_reply;
         struct {
-            uint64_t token;   /* READ: the asker's */
-            bool takes_grant; /* false: it shall not trust clocks (grant.c) */
+            uint64_t token; /* READ: the asker's */
+            bool retired;
         } read;
         struct {
             uint64_t token;
             uint64_t index;
-            bool ok;           /* false: not leader, or it stopped being it */
-            uint32_t grant_us; /* since it asked, the member may read by itself (grant.c); 0: not */
+            bool ok; /* false: not leader, or it stopped being it */
+            uint32_t retired;
         } read_reply;
         struct { /* TRANSFER: a member asks the leader to hand over */
             raft_id to;
@@ -197,6 +203,15 @@ struct raft_msg {
             uint64_t index;
             uint64_t term;
         } snapshot;
+        struct {               /* RENEW: a follower asks for a read lease (grant.c) */
+            uint64_t stamp;    /* echoed: tells the follower when it asked */
+            uint32_t every_us; /* it asks again after so long */
+        } renew;
+        struct { /* GRANT: the read lease */
+            uint64_t stamp;
+            uint64_t index;  /* reads under it wait for this entry */
+            uint32_t for_us; /* by the leader's clock, from when the request arrived */
+        } grant;
     };
 };
 
@@ -392,10 +407,11 @@ struct raft_options {
      * lapsing. 0: no node of this cluster ever does.
      */
     uint32_t lease_us;
-    bool lease; /* this node does; and it takes a grant from one that does (grant.c) */
-    /* How long a member that has asked such a leader may read by itself (grant.c); 0: not at all.
+    bool lease; /* this node does; and, following, it takes read leases (grant.c) */
+    /* A follower renews its read lease at most every renew_us, until idle_us after its last read.
      */
-    uint32_t grant_us;
+    uint32_t renew_us;
+    uint32_t idle_us;   /* 0: it takes none */
     uint32_t notice_us; /* how long the news of a commit may wait for the next append (notice.c) */
 };
 
@@ -432,13 +448,20 @@ uint64_t raft_base_index(const struct raft *r);
  */
 uint64_t raft_lease_until_us(const struct raft *r);
 
-/*
- * A member that does not lead: until when all that was acknowledged to anyone is within its commit
- * index (grant.c); 0: it does not know.
- */
-uint64_t raft_grant_until_us(const struct raft *r);
+/* A follower's read lease (grant.c). */
+struct raft_grant {
+    uint64_t until_us; /* before that, by the clock of the events, */
+    uint64_t index;    /* a local read is linearizable once this entry is committed and applied */
+};
 
-uint64_t raft_elections(const struct raft *r); /* leaders this node has seen take office */
+/* until_us is 0 if this node has none. */
+struct raft_grant raft_grant(const struct raft *r);
+
+/* The caller has read without RAFT_READ: a follower goes on renewing its lease. */
+void raft_note_read(struct raft *r, uint64_t now_us);
+
+uint64_t raft_elections(const struct raft *r);     /* leaders this node has seen take office */
+uint64_t raft_read_requests(const struct raft *r); /* sent to a leader, for a read index */
 uint64_t raft_dropped_messages(const struct raft *r);
 
 /* The term of an entry in [base_index, last_index]; 0 when it is outside or forgotten. */

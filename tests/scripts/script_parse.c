@@ -65,7 +65,7 @@ bool script_parse_link(const char *text, raft_id *from, raft_id *to)
 /* The kind with the name that the trace gives it; 0 if there is none. */
 static enum raft_msg_kind parse_kind(const char *word)
 {
-    for (enum raft_msg_kind kind = RAFT_MSG_PREVOTE; kind <= RAFT_MSG_SNAPSHOT; kind++) {
+    for (enum raft_msg_kind kind = RAFT_MSG_PREVOTE; kind <= RAFT_MSG_GRANT; kind++) {
         char text[SIM_TEXT_BYTES];
         sim_msg_text(text, &(struct raft_msg){.kind = kind});
         size_t length = strcspn(text, " ");

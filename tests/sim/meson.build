@@ -7,7 +7,8 @@ sim_args = ['-O2']
 sim_node = static_library('sim_node', 'sim_log.c', 'sim_node.c', 'sim_text.c',
   include_directories: inc, c_args: sim_args)
 
-sim_world = static_library('sim_world', 'sim_address.c', 'sim_check.c', 'sim_check_config.c', 'sim_client.c',
+sim_world = static_library('sim_world', 'sim_address.c', 'sim_check.c', 'sim_check_config.c',
+  'sim_check_lease.c', 'sim_client.c',
   'sim_faults.c', 'sim_links.c', 'sim_main.c', 'sim_map.c', 'sim_net.c', 'sim_past.c', 'sim_settle.c', 'sim_slow.c', 'sim_snapshot.c', 'sim_swarm.c',
   'sim_trace.c', 'sim_world.c',
   include_directories: inc, c_args: sim_args)
@@ -24,6 +25,8 @@ foreach seed : ['7412', '5006348']
   test('sim-seed-' + seed, raft_sim, args: ['--seed', seed], suite: 'sim')
 endforeach
 test('sim-slow', raft_sim, args: ['--slow', sanitized ? '1-5' : '1-50'],
+  suite: 'sim', timeout: 600)
+test('sim-leases', raft_sim, args: ['--leases', sanitized ? '1-200' : '1-2000'],
   suite: 'sim', timeout: 600)
 test('sim-links', raft_sim, args: ['--links', sanitized ? '1-5' : '1-50'],
   suite: 'sim', timeout: 600)

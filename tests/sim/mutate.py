@@ -9,7 +9,7 @@ piece of text replaced (mutants.txt: the mistakes that real implementations have
 must occur exactly once, blanks aside, so that a mutant cannot rot into a no-op when the code
 changes. Each mutant is compiled, linked with the simulator and run over some measured and slow
 worlds (sim_links.c, sim_slow.c), then over seeds 1 to N, and must fail; the code as it is goes the
-same way and must not.
+same way and must not. For mutants named grant-..., the seeds are those of raft-sim --leases.
 """
 
 import argparse
@@ -92,7 +92,9 @@ def build(args, name, mutant):
 def hunt(args, name, mutant):
     """The simulator's last words about this mutant, or None if it found nothing."""
     binary = build(args, name, mutant)
-    for worlds in ['--links', '1-5'], ['--slow', '1-20'], ['--seeds', f'1-{args.seeds}']:
+    seeds = f'1-{args.seeds}'
+    last = '--leases' if name.startswith('grant-') else '--seeds'
+    for worlds in ['--links', '1-5'], ['--slow', '1-20'], [last, seeds]:
         run = subprocess.run([str(binary), *worlds], capture_output=True, text=True,
                              errors='replace')
         if run.returncode != 0:

@@ -11,6 +11,7 @@
  * 11 an acknowledged operation is there once 12 elections count durable votes of members only
  * 13 limits                                  14 the same seed is the same run (sim_main.c)
  * 15 only a log that went back is taken for one (sim_past.c)
+ * 16 read leases (sim_check_lease.c)
  *
  * Log matching by induction: whoever appends (index, term) must append the payload, and behind the
  * term, that the first to do so did; then equal (index, term) means equal logs up to there.
@@ -175,6 +176,7 @@ void sim_check_send(struct sim_world *w, struct sim_slot *s, const struct raft_m
     if (m->from != s->node.id || m->to == s->node.id)
         sim_world_fail(w, "13: node %" PRIu64 " sends from %" PRIu64 " to %" PRIu64, s->node.id,
                        m->from, m->to);
+    sim_check_lease_send(w, s, m);
     switch (m->kind) {
     case RAFT_MSG_VOTE:
         check_last_is_durable(w, s, m);
@@ -219,6 +221,7 @@ static void check_new_leader(struct sim_world *w, const struct sim_slot *s)
     raft_id id = s->node.id;
     uint64_t term = raft_term(s->node.core);
     h->elections++;
+    sim_check_drained(w, s, term, "is elected");
     const struct sim_fact *leader = sim_map_put(&h->leaders, term, 0, id, 0);
     if (leader->x != id)
         sim_world_fail(w, "1: t%" PRIu64 " has two leaders, %" PRIu64 " and %" PRIu64, term,
@@ -294,6 +297,8 @@ static void commit_first(struct sim_world *w, const struct sim_slot *s, uint64_t
                        "6: node %" PRIu64 " commits %" PRIu64 " t%" PRIu64
                        ", which is not on a quorum's disks",
                        s->node.id, index, e->term);
+    if (e->kind == RAFT_ENTRY_CONFIG)
+        sim_check_drained(w, s, raft_term(s->node.core), "commits a configuration");
     if (e->payload) {
         const struct sim_fact *place = sim_map_put(&h->places, e->payload, 0, index, 0);
         if (place->x != index)

@@ -11,7 +11,8 @@
  * One thing makes reads stale: a clock that stands still while its machine is paused. When it goes
  * on, a leader there takes its lease for valid, though the others' promises have ended. That lasts
  * at most as long as a lease, so reads that are asked for within that time after such a pause may
- * be stale, and are counted; no other may. Without leases (-o lease=off) there is no such time.
+ * be stale, and are counted; no other may. The same holds for a follower's lease. If the paused
+ * node runs with -o lease=off, there is no such time.
  */
 #include <inttypes.h>
 #include <string.h>
@@ -33,6 +34,11 @@ static struct sim_op *new_op(struct sim_client *c, const struct sim_op *op)
 
 bool sim_client_propose(struct sim_world *w, struct sim_slot *s, uint32_t count)
 {
+    return sim_client_propose_from(w, s, count, 0);
+}
+
+bool sim_client_propose_from(struct sim_world *w, struct sim_slot *s, uint32_t count, raft_id from)
+{
     struct sim_entry entries[RAFT_MAX_PROPOSE];
     uint32_t bytes[RAFT_MAX_PROPOSE];
     struct sim_client *c = &w->client;
@@ -48,6 +54,7 @@ bool sim_client_propose(struct sim_world *w, struct sim_slot *s, uint32_t count)
     struct raft_event e = {.kind = RAFT_PROPOSE, .now_us = sim_slot_now(w, s)};
     e.propose.count = count;
     e.propose.bytes = bytes;
+    e.propose.from = from;
     e.propose.reserve = sim_chance(&w->rng, 100);
     sim_world_trace_event(w, s, &e);
     sim_node_step(&s->node, &e, entries);
@@ -115,7 +122,7 @@ void sim_client_read(struct sim_world *w, struct sim_slot *s)
             c->reads[i] = c->reads[--c->read_count];
 }
 
-static bool in_doubt(const struct sim_world *w, uint64_t at_us)
+bool sim_client_in_doubt(const struct sim_world *w, uint64_t at_us)
 {
     return w->swarm.lease_us && at_us < w->doubt_until_us;
 }
@@ -131,7 +138,7 @@ static void check_read(struct sim_world *w, struct sim_slot *s, const struct raf
         if (!done->ok)
             return;
         c->reads_done++;
-        if (done->index < read.floor && in_doubt(w, read.asked_at_us))
+        if (done->index < read.floor && sim_client_in_doubt(w, read.asked_at_us))
             c->reads_stale++;
         else if (done->index < read.floor)
             sim_world_fail(w,
@@ -150,25 +157,6 @@ void sim_client_reads_done(struct sim_world *w, struct sim_slot *s, const struct
 {
     for (uint32_t i = 0; i < out->read_count; i++)
         check_read(w, s, &out->reads[i]);
-}
-
-/* Whoever would answer a read at this moment, by a lease or a grant, knows of every commit. */
-void sim_client_would_read(struct sim_world *w)
-{
-    for (uint32_t i = 0; i < w->swarm.slots && !w->failed && !in_doubt(w, w->now_us); i++) {
-        struct sim_slot *s = &w->slots[i];
-        if (!s->node.up || s->paused_until_us > w->now_us)
-            continue;
-        const struct raft *r = s->node.core;
-        bool leads = raft_role(r) == RAFT_LEADER;
-        uint64_t until_us = leads ? raft_lease_until_us(r) : raft_grant_until_us(r);
-        if (sim_slot_now(w, s) < until_us && raft_commit_index(r) < w->history.commit)
-            sim_world_fail(w,
-                           "10: node %" PRIu64 " would read at %" PRIu64 " by its %s, but %" PRIu64
-                           " is committed",
-                           s->node.id, raft_commit_index(r), leads ? "lease" : "grant",
-                           w->history.commit);
-    }
 }
 
 void sim_client_lost(struct sim_world *w, struct sim_slot *s)
@@ -193,12 +181,12 @@ void sim_client_act(struct sim_world *w)
     sim_world_schedule(w, delay_us, (struct sim_event){.kind = SIM_CLIENT});
     struct sim_slot *s = &w->slots[sim_below(&w->rng, w->swarm.slots)];
     struct sim_slot *leader = sim_some_leader(w);
-    if (leader && sim_chance(&w->rng, 700))
+    if (leader && sim_chance(&w->rng, w->swarm.leader_per_mille))
         s = leader; /* or one that was: forwarding may end at either */
     if (!s->node.up || s->paused_until_us > w->now_us)
         return;
     uint32_t reads = sim_chance(&w->rng, 20) ? 100 : 1;
-    if (!sim_chance(&w->rng, w->swarm.read_per_mille))
+    if (!sim_chance(&w->rng, w->swarm.read_per_mille) && w->now_us >= w->reads_until_us)
         sim_client_propose(w, s, (uint32_t)sim_between(&w->rng, 1, w->swarm.batch));
     else
         while (reads-- && !w->failed)

@@ -115,7 +115,7 @@ static void freeze(struct sim_world *w, struct sim_slot *s)
     s->frozen_at_us = w->now_us;
     s->paused_until_us = w->now_us + some_time(w);
     uint64_t lease_us = w->swarm.lease_us + w->swarm.lease_us / RAFT_CLOCK_DRIFT;
-    if (w->doubt_until_us < s->paused_until_us + lease_us)
+    if (s->node.options.lease && w->doubt_until_us < s->paused_until_us + lease_us)
         w->doubt_until_us = w->hot_until_us = s->paused_until_us + lease_us;
 }
 
@@ -270,6 +270,87 @@ static void reboot_others(struct sim_world *w)
         sim_slot_boot(w, s);
     }
     w->hot_until_us = w->now_us + 2 * (uint64_t)w->swarm.lease_us;
+}
+
+/* ---- What a follower's lease must survive (core/grant.c) ---- */
+
+/* Or any slot, if there is none. */
+static struct sim_slot *some_holder(struct sim_world *w)
+{
+    struct sim_slot *s = some_slot(w);
+    for (uint32_t i = 0; i < w->swarm.slots && !sim_holds_lease(w, s); i++)
+        s = &w->slots[(s->index + 1) % w->swarm.slots];
+    return s;
+}
+
+/* The others elect as soon as they may, while the leader goes on answering the holder. */
+static void secede(struct sim_world *w)
+{
+    struct sim_slot *leader = sim_some_leader(w), *holder = some_holder(w);
+    for (uint32_t i = 0; leader && i < w->swarm.slots; i++) {
+        if (i == leader->index || i == holder->index)
+            continue;
+        cut_link(w, leader->index, i, CUT_BOTH, w->swarm.election_us);
+        cut_link(w, holder->index, i, CUT_BOTH, w->swarm.election_us);
+        notice_loss(w, &w->slots[i], leader);
+    }
+}
+
+/* Writes follow at once, to commit as early as the leader lets them. */
+static void cut_holder(struct sim_world *w)
+{
+    struct sim_slot *leader = sim_some_leader(w), *s = some_holder(w);
+    if (!leader || s == leader)
+        return;
+    cut_link(w, leader->index, s->index, CUT_BOTH, sim_between(&w->rng, 1, w->swarm.election_us));
+    notice_loss(w, leader, s);
+    sim_client_propose(w, leader, 1);
+}
+
+static void restart_leader(struct sim_world *w)
+{
+    struct sim_slot *leader = sim_some_leader(w);
+    if (!leader)
+        return;
+    isolate(w, leader->index, CUT_OUT_OF, sim_below(&w->rng, w->swarm.lease_us));
+    sim_slot_crash(w, leader);
+    sim_slot_boot(w, leader);
+}
+
+/* What any node answers to a message of an older term. */
+static void tell_term(struct sim_world *w, const struct sim_slot *from, struct sim_slot *to,
+                      uint64_t term)
+{
+    struct raft_msg m = {
+        .kind = RAFT_MSG_HEARTBEAT_REPLY, .from = from->node.id, .to = to->node.id, .term = term};
+    struct raft_event e = {.kind = RAFT_MESSAGE, .now_us = sim_slot_now(w, to), .message = &m};
+    sim_world_trace_event(w, to, &e);
+    sim_node_step(&to->node, &e, NULL);
+}
+
+/* As after an election that it began and nobody else heard of. It returns just before its next. */
+static void outbid(struct sim_world *w, struct sim_slot *s)
+{
+    struct sim_slot *leader = sim_some_leader(w);
+    if (!leader || s == leader || !s->node.up || s->paused_until_us > w->now_us || s->term == 0 ||
+        w->now_us < w->reads_until_us)
+        return;
+    tell_term(w, leader, s, s->term + 1);
+    uint64_t in_us = s->wake_at_us - sim_slot_now(w, s);
+    in_us = in_us * 1000000 / (uint64_t)(1000000 + s->drift_ppm);
+    in_us -= sim_below(&w->rng, in_us / 100 + 1);
+    isolate(w, s->index, CUT_BOTH, in_us);
+    w->deaf = s->index;
+    w->reads_until_us = w->now_us + in_us; /* or its log would be too old to win */
+    sim_world_schedule(w, in_us,
+                       (struct sim_event){.kind = SIM_NEMESIS, .fault = SIM_FAULT_DEPOSE});
+}
+
+static void depose(struct sim_world *w)
+{
+    struct sim_slot *leader = sim_some_leader(w), *s = &w->slots[w->deaf];
+    if (leader && leader != s && s->term > leader->term)
+        tell_term(w, s, leader, s->term);
 }
 
 /* ---- Members ---- */
@@ -458,6 +539,21 @@ void sim_fault_strike(struct sim_world *w, enum sim_fault fault)
         break;
     case SIM_FAULT_REBOOT:
         reboot_others(w);
+        break;
+    case SIM_FAULT_CUT_HOLDER:
+        cut_holder(w);
+        break;
+    case SIM_FAULT_SECEDE:
+        secede(w);
+        break;
+    case SIM_FAULT_RESTART:
+        restart_leader(w);
+        break;
+    case SIM_FAULT_OUTBID:
+        outbid(w, s);
+        break;
+    case SIM_FAULT_DEPOSE:
+        depose(w);
         break;
     case SIM_FAULTS:
         break;

@@ -5,6 +5,7 @@
  *     raft-sim --seeds 1-10000           search; prints the tail of the first failing seed's trace
  *     raft-sim --seed 17 [--trace]       one seed, with its whole trace if asked
  *     raft-sim --slow 1-50 [--trace]     nothing fails there, but much is late (sim_slow.c)
+ *     raft-sim --leases 1-2000 [--trace] as --seeds, with followers that hold read leases
  *     raft-sim --links 1-50 [--trace]    counts bytes and round trips over links (sim_links.c)
  *     raft-sim --same 1-100              plays each seed twice and compares the trace hashes
  *
@@ -35,6 +36,7 @@ struct family {
 
 static const struct family families[] = {
     {"--seeds", sim_world_play},
+    {"--leases", sim_world_play_leases},
     {"--slow", sim_slow},
     {"--links", sim_links},
 };
@@ -63,7 +65,7 @@ static void report(struct sim_world *w, uint64_t seed)
 
 struct totals {
     uint64_t seeds, steps, elections, commits, acked, reads, installed, went_back, proven, copies,
-        stale;
+        stale, grants;
 };
 
 static void add(struct totals *t, const struct sim_world *w)
@@ -78,6 +80,7 @@ static void add(struct totals *t, const struct sim_world *w)
     t->went_back += w->history.went_back;
     t->proven += w->history.proven;
     t->copies += w->history.copies;
+    t->grants += w->client.grants;
     t->stale += w->client.reads_stale;
 }
 
@@ -93,10 +96,11 @@ static int search(struct sim_world *w, uint64_t first, uint64_t last)
     }
     printf("%" PRIu64 " seeds, %" PRIu64 " steps: %" PRIu64 " elections, %" PRIu64
            " entries committed, %" PRIu64 " operations acknowledged, %" PRIu64 " reads, %" PRIu64
-           " snapshots installed, %" PRIu64 " logs put back, %" PRIu64 " found out, %" PRIu64
-           " copies refused, %" PRIu64 " reads stale after a clock stood still\n",
-           t.seeds, t.steps, t.elections, t.commits, t.acked, t.reads, t.installed, t.went_back,
-           t.proven, t.copies, t.stale);
+           " leases granted, %" PRIu64 " snapshots installed, %" PRIu64 " logs put back, %" PRIu64
+           " found out, %" PRIu64 " copies refused, %" PRIu64
+           " reads stale after a clock stood still\n",
+           t.seeds, t.steps, t.elections, t.commits, t.acked, t.reads, t.grants, t.installed,
+           t.went_back, t.proven, t.copies, t.stale);
     return 0;
 }
 
@@ -136,8 +140,8 @@ static bool parse_range(const char *text, uint64_t *first, uint64_t *last)
 
 static int usage(void)
 {
-    fprintf(stderr, "usage: raft-sim --seeds | --slow | --links | --same FIRST-LAST\n"
-                    "       raft-sim --seed | --slow | --links N [--trace]\n");
+    fprintf(stderr, "usage: raft-sim --seeds | --leases | --slow | --links | --same FIRST-LAST\n"
+                    "       raft-sim --seed | --leases | --slow | --links N [--trace]\n");
     return 2;
 }
 

@@ -36,13 +36,15 @@ static void draw_slow(struct sim_swarm *s, struct sim_rng *rng)
                             .heartbeat_us = 100 * 1000,
                             .election_us = 700 * 1000,
                             .lease_us = sim_chance(rng, 500) ? 130 * 1000 : 0,
+                            .lease_off_per_mille = 200,
                             .drift_ppm = 500,
                             .net_us = sim_between(rng, 100, 1000),
                             .disk_us = sim_between(rng, 100, 1000),
                             .client_us = 50 * 1000,
                             .batch = 4,
                             .entry_bytes = 1000,
-                            .read_per_mille = 300};
+                            .read_per_mille = 300,
+                            .leader_per_mille = 700};
     s->slots = s->founders;
 }
 

@@ -7,6 +7,7 @@
  * timers to be hit (delays around the heartbeat and the election timeout) and narrow where it has
  * none.
  */
+#include "base/level.h"
 #include "sim_world.h"
 
 /* The fastest clock against the slowest is then just within RAFT_CLOCK_DRIFT. */
@@ -36,9 +37,14 @@ static void draw_cluster(struct sim_swarm *s, struct sim_rng *rng)
         s->lease_us = s->heartbeat_us + (uint32_t)sim_below(rng, s->election_us / 4);
     if (s->lease_us > RAFT_MAX_LEASE_US)
         s->lease_us = RAFT_MAX_LEASE_US;
-    if (sim_chance(rng, 700))
-        s->grant_us =
-            sim_chance(rng, 700) ? s->lease_us : (uint32_t)sim_below(rng, s->lease_us + 1);
+    s->lease_off_per_mille = 200;
+    if (s->lease_us && sim_chance(rng, 700)) {
+        /* Few renewals, and more steps for them: they must not crowd the faults out. */
+        s->level = LEVEL_READ_LEASES;
+        s->renew_us = s->lease_us / 2;
+        s->idle_us = (uint32_t)sim_between(rng, 1, 2 * (uint64_t)s->lease_us);
+        s->steps += s->steps / 16;
+    }
 }
 
 static void draw_machines(struct sim_swarm *s, struct sim_rng *rng)
@@ -56,6 +62,7 @@ static void draw_clients(struct sim_swarm *s, struct sim_rng *rng)
     s->batch = sim_chance(rng, 200) ? RAFT_MAX_PROPOSE : (uint32_t)sim_between(rng, 1, 6);
     s->entry_bytes = sim_chance(rng, 200) ? RAFT_MAX_ENTRY_BYTES : 1000;
     s->read_per_mille = (uint32_t)sim_between(rng, 0, 700);
+    s->leader_per_mille = 700;
 }
 
 /* Few worlds have this (sim_address.c). It is drawn aside, so that the others stay as they are. */
@@ -85,4 +92,34 @@ void sim_swarm_draw(struct sim_swarm *s, struct sim_rng *rng)
     else
         s->fault_us[SIM_FAULT_DEAF] = s->fault_us[SIM_FAULT_RESET] = 0;
     draw_addresses(s, rng);
+}
+
+/*
+ * Followers read all the time, over links from a hundredth of a lease to more than half of one.
+ * Besides the usual faults there are those that a holder's lease must survive, and more often.
+ */
+void sim_swarm_draw_leases(struct sim_swarm *s, struct sim_rng *rng)
+{
+    static const enum sim_fault aimed[] = {
+        SIM_FAULT_CUT_HOLDER, SIM_FAULT_SECEDE, SIM_FAULT_RESTART, SIM_FAULT_OUTBID,
+        SIM_FAULT_DEAF,       SIM_FAULT_RESET,  SIM_FAULT_CHANGE,  SIM_FAULT_TRANSFER};
+    do
+        sim_swarm_draw(s, rng);
+    while (s->lease_us == 0 || s->founders == 1 || s->fault_us[SIM_FAULT_MOVE]);
+    s->learners = sim_chance(rng, 400) ? (uint32_t)sim_below(rng, s->founders) : 0;
+    s->level = LEVEL_READ_LEASES - sim_chance(rng, 100);
+    s->lease_off_per_mille = 50;
+    s->renew_us = s->lease_us / (uint32_t)sim_between(rng, 2, 16);
+    s->idle_us = s->lease_us * (uint32_t)sim_between(rng, 1, 10);
+    s->net_us = scaled(rng, s->lease_us / 200, s->lease_us / 3);
+    s->disk_us = scaled(rng, s->lease_us / 400, s->lease_us / 3);
+    s->batch = (uint32_t)sim_between(rng, 1, 6);
+    s->read_per_mille = sim_chance(rng, 300) ? 990 : (uint32_t)sim_between(rng, 300, 950);
+    s->leader_per_mille = 200;
+    for (int f = 0; f < SIM_FAULTS; f++)
+        if (sim_chance(rng, 500))
+            s->fault_us[f] = 0;
+    for (size_t i = 0; i < sizeof(aimed) / sizeof(aimed[0]); i++)
+        if (sim_chance(rng, 300))
+            s->fault_us[aimed[i]] = scaled(rng, s->election_us / 2, 4 * (uint64_t)s->election_us);
 }

@@ -43,6 +43,8 @@ static const char *const msg_names[] = {
     [RAFT_MSG_TIMEOUT_NOW] = "timeout-now",
     [RAFT_MSG_TRANSFER] = "transfer",
     [RAFT_MSG_SNAPSHOT] = "snapshot",
+    [RAFT_MSG_RENEW] = "renew",
+    [RAFT_MSG_GRANT] = "grant",
 };
 
 static void add_append_text(char out[SIM_TEXT_BYTES], const struct raft_msg *m)
@@ -98,6 +100,13 @@ void sim_msg_text(char out[SIM_TEXT_BYTES], const struct raft_msg *m)
         break;
     case RAFT_MSG_SNAPSHOT:
         add(out, " base %" PRIu64 ":%" PRIu64, m->snapshot.index, m->snapshot.term);
+        break;
+    case RAFT_MSG_RENEW:
+        add(out, " stamp %" PRIx64 " every %uus", m->renew.stamp, m->renew.every_us);
+        break;
+    case RAFT_MSG_GRANT:
+        add(out, " stamp %" PRIx64 " index %" PRIu64 " for %uus", m->grant.stamp, m->grant.index,
+            m->grant.for_us);
         break;
     }
 }

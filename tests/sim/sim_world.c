@@ -241,9 +241,11 @@ static void slot_start(struct sim_world *w, struct sim_slot *s)
                                    .heartbeat_us = w->swarm.heartbeat_us,
                                    .election_us = w->swarm.election_us,
                                    .lease_us = w->swarm.lease_us,
-                                   .grant_us = w->swarm.grant_us,
+                                   .renew_us = w->swarm.renew_us,
+                                   .idle_us = w->swarm.idle_us,
                                    .notice_us = w->swarm.heartbeat_us / 2,
-                                   .lease = w->swarm.lease_us && sim_chance(&w->rng, 800),
+                                   .lease = w->swarm.lease_us &&
+                                            !sim_chance(&w->rng, w->swarm.lease_off_per_mille),
                                    .term_run_capacity = 512,
                                    .entry_size_capacity = 4096};
     sim_node_init(&s->node, &options, &w->hooks, &w->configs, &w->effects);
@@ -433,7 +435,7 @@ bool sim_world_turn(struct sim_world *w)
     }
     if (!of_a_node || reaches(s, &e)) {
         take_event(w, &e);
-        sim_client_would_read(w);
+        sim_check_would_read(w);
     }
     if (e.kind == SIM_PACKET)
         memory_free(e.packet);
@@ -477,6 +479,7 @@ static void clear(struct sim_world *w)
     w->client.acked = 0;
     w->client.reads_done = 0;
     w->client.reads_stale = 0;
+    w->client.grants = 0;
     w->doubt_until_us = 0;
     w->addresses = 0;
     w->copy.of = NULL;
@@ -489,6 +492,7 @@ static void clear(struct sim_world *w)
     w->steps = 0;
     w->hash = 0;
     w->hot_until_us = 0;
+    w->reads_until_us = 0;
     w->settling = false;
     w->busy = false;
     w->failed = false;
@@ -511,7 +515,7 @@ void sim_world_free(struct sim_world *w)
 /* The founders share one committed entry, their configuration; the other slots are empty. */
 static void found_cluster(struct sim_world *w)
 {
-    struct raft_config config = {.count = w->swarm.founders};
+    struct raft_config config = {.level = w->swarm.level, .count = w->swarm.founders};
     for (uint32_t i = 0; i < w->swarm.slots; i++) {
         slot_start(w, &w->slots[i]);
         snprintf(w->slots[i].address, RAFT_ADDRESS_BYTES, "10.0.0.%u:8001", i + 1);
@@ -522,7 +526,7 @@ static void found_cluster(struct sim_world *w)
     }
     for (uint32_t i = 0; i < config.count; i++) {
         config.members[i] = sim_world_member(&w->slots[i]);
-        config.members[i].voter = true;
+        config.members[i].voter = i < config.count - w->swarm.learners;
     }
     uint8_t bytes[RAFT_MAX_CONFIG_BYTES];
     uint32_t length = (uint32_t)raft_config_encode(&config, bytes, sizeof(bytes));
@@ -555,11 +559,22 @@ void sim_world_found(struct sim_world *w, uint64_t seed,
         sim_world_schedule(w, w->swarm.election_us, (struct sim_event){.kind = SIM_CLIENT});
 }
 
-void sim_world_play(struct sim_world *w, uint64_t seed)
+static void play(struct sim_world *w)
 {
-    sim_world_found(w, seed, sim_swarm_draw);
     while (w->steps < w->swarm.steps && sim_world_turn(w))
         continue;
     if (!w->failed)
         sim_settle(w);
+}
+
+void sim_world_play(struct sim_world *w, uint64_t seed)
+{
+    sim_world_found(w, seed, sim_swarm_draw);
+    play(w);
+}
+
+void sim_world_play_leases(struct sim_world *w, uint64_t seed)
+{
+    sim_world_found(w, seed, sim_swarm_draw_leases);
+    play(w);
 }

@@ -52,17 +52,27 @@ enum sim_fault {
     SIM_FAULT_REBOOT, /* everybody but the leader and one follower starts anew, in no time */
     SIM_FAULT_MOVE,   /* machines come back under other addresses */
     SIM_FAULT_COPY,   /* a copied directory runs beside its original */
+    /* Only where sim_swarm_draw_leases() has drawn the world: */
+    SIM_FAULT_CUT_HOLDER, /* the leader loses its connection to a holder, which does not notice */
+    SIM_FAULT_SECEDE,     /* the leader and a holder lose their connections to all others */
+    SIM_FAULT_RESTART,    /* the leader starts anew, in no time */
+    SIM_FAULT_OUTBID,     /* a partitioned follower comes back with a higher term */
+    SIM_FAULT_DEPOSE,     /* follows OUTBID: the leader hears of that term */
     SIM_FAULTS,
 };
 
 struct sim_swarm {
     uint32_t steps; /* of the core, before everything heals */
     uint32_t founders;
+    uint32_t learners; /* of them */
+    uint32_t level;    /* the feature level at first */
     uint32_t slots;
     uint32_t heartbeat_us;
     uint32_t election_us;
-    uint32_t lease_us;  /* 0: none */
-    uint32_t grant_us;  /* 0: none */
+    uint32_t lease_us;            /* 0: none */
+    uint32_t lease_off_per_mille; /* of the nodes */
+    uint32_t renew_us;
+    uint32_t idle_us;   /* 0: no follower read leases */
     uint32_t drift_ppm; /* a clock is at most so much faster or slower than the world's */
     uint64_t net_us;    /* a typical one-way delay */
     uint32_t loss_per_mille;
@@ -73,10 +83,12 @@ struct sim_swarm {
     uint32_t batch;               /* most entries in a proposal */
     uint32_t entry_bytes;         /* most */
     uint32_t read_per_mille;
+    uint32_t leader_per_mille;     /* of operations go to a leader, the others to any node */
     uint64_t fault_us[SIM_FAULTS]; /* typical time between two of a kind; 0: never */
 };
 
 void sim_swarm_draw(struct sim_swarm *swarm, struct sim_rng *rng);
+void sim_swarm_draw_leases(struct sim_swarm *swarm, struct sim_rng *rng);
 
 /* ---- Events ---- */
 
@@ -229,6 +241,7 @@ struct sim_client {
     uint64_t acked;
     uint64_t reads_done;
     uint64_t reads_stale; /* in doubt only */
+    uint64_t grants;      /* follower read leases */
 };
 
 /* ---- The world ---- */
@@ -257,6 +270,7 @@ struct sim_world {
     uint64_t steps;
     uint64_t hash;           /* of everything that happened */
     uint64_t hot_until_us;   /* clients are in a hurry */
+    uint64_t reads_until_us; /* clients only read */
     uint64_t doubt_until_us; /* a lease may have outlived its promises (sim_client.c) */
     uint32_t deaf;           /* the slot that was made so last */
     bool settling;           /* no more faults */
@@ -291,6 +305,8 @@ void sim_world_found(struct sim_world *w, uint64_t seed,
 
 /* Plays one seed from the start; `failed` says whether an invariant broke. */
 void sim_world_play(struct sim_world *w, uint64_t seed);
+/* The same, in a world that is about follower read leases. */
+void sim_world_play_leases(struct sim_world *w, uint64_t seed);
 
 /* Takes the next event; false if the world has stopped. */
 bool sim_world_turn(struct sim_world *w);
@@ -371,10 +387,12 @@ struct sim_entry *sim_committed_prefix(const struct sim_world *w, uint64_t index
 /* sim_client.c */
 void sim_client_act(struct sim_world *w);
 bool sim_client_propose(struct sim_world *w, struct sim_slot *s, uint32_t count);
+/* As forwarded by the member `from`. */
+bool sim_client_propose_from(struct sim_world *w, struct sim_slot *s, uint32_t count, raft_id from);
 void sim_client_read(struct sim_world *w, struct sim_slot *s);
 void sim_client_applied(struct sim_world *w, struct sim_slot *s, uint64_t index);
 void sim_client_reads_done(struct sim_world *w, struct sim_slot *s, const struct raft_effects *out);
-void sim_client_would_read(struct sim_world *w);
+bool sim_client_in_doubt(const struct sim_world *w, uint64_t at_us);
 void sim_client_lost(struct sim_world *w, struct sim_slot *s); /* the process has died */
 
 /* sim_check.c, sim_check_config.c */
@@ -386,6 +404,15 @@ void sim_check_step(struct sim_world *w, struct sim_slot *s, const struct raft_e
 /* `s` is about to append the configuration `next` at `index`. */
 void sim_check_new_config(struct sim_world *w, struct sim_slot *s, uint64_t index,
                           const struct raft_config *next);
+
+/* sim_check_lease.c */
+bool sim_holds_lease(const struct sim_world *w, const struct sim_slot *s); /* as a follower */
+void sim_check_would_read(struct sim_world *w);
+void sim_check_lease_send(struct sim_world *w, const struct sim_slot *s,
+                          const struct raft_msg *msg);
+/* `s` does `what`, which must wait until no follower of `term` or an earlier one holds a lease. */
+void sim_check_drained(struct sim_world *w, const struct sim_slot *s, uint64_t term,
+                       const char *what);
 
 /* Whether the members for which `has` says so are a quorum of the configuration (of both halves).
  */

@@ -10,6 +10,7 @@
 
 #include <assert.h>
 
+#include "base/level.h"
 #include "raft/core/logview.h"
 #include "raft/core/patience.h"
 #include "raft/core/progress.h"
@@ -20,11 +21,30 @@ enum { MAX_READ_TOKENS = RAFT_MAX_READS, LEASE_ROUNDS = 64 };
 /* A read index asked for, on its way. */
 struct pending_read {
     uint64_t token;
-    raft_id from;      /* who asked: this node, or a follower that forwarded it */
-    uint64_t index;    /* leader: the commit index when it was registered */
-    uint64_t round;    /* leader: confirmed by a quorum's echo of this round or a later one */
-    uint64_t asked_us; /* follower: when it was forwarded */
-    bool takes_grant;  /* who asked does (grant.c) */
+    raft_id from; /* who asked: this node, or a follower that forwarded it */
+    /* Leader: the commit index when it was registered. Follower: its read lease's. 0: none yet. */
+    uint64_t index;
+    uint64_t round; /* leader: confirmed by a quorum's echo of this round or a later one */
+};
+
+/* A follower's read lease and its renewal (holder.c). */
+struct holder {
+    struct raft_grant grant;
+    uint64_t salt;       /* stamp = salt + time of the request */
+    uint64_t idle_at_us; /* renewals end then, unless there is another read */
+    uint64_t asked_us;   /* the last request */
+    uint64_t usable_us;  /* when a lease last arrived unexpired, or renewals began */
+    uint32_t every_us;
+};
+
+/* How fast the leader's quorum acknowledges entries (pace.c). */
+struct pace {
+    uint64_t index;       /* a quorum holds this much, */
+    uint64_t index_us;    /* since then */
+    uint64_t seen_index;  /* the end of the log at the last step */
+    uint64_t timed_index; /* one entry at a time is timed; 0: none */
+    uint64_t timed_us;
+    uint64_t latency_us; /* of the last one, from append to quorum */
 };
 
 struct raft {
@@ -45,14 +65,15 @@ struct raft {
     struct patience patience;     /* for the leader, or, leading, for a majority */
     struct patience disk_patience;
     uint64_t promise_until_us; /* before that no vote is given, save by the leader's word */
-    uint64_t granted_until_us; /* before that its own log tells what is committed (grant.c) */
-    bool leader_lost;          /* its connection broke, and no leader was heard since */
-    uint64_t election_at_us;   /* the next pre-vote starts then */
+    struct holder holder;
+    bool leader_lost;        /* its connection broke, and no leader was heard since */
+    uint64_t election_at_us; /* the next pre-vote starts then */
     uint64_t role_since_us;
     uint64_t wake_at_us; /* as the last step wanted it */
     uint64_t left_us;    /* when this node's last excused absence began, */
     uint64_t back_us;    /* and when it came back */
     uint64_t elections;
+    uint64_t read_requests;
     uint64_t dropped;
     bool had_quorum;
     enum raft_amnesia amnesia; /* proven: this node is silent */
@@ -86,6 +107,7 @@ struct raft {
     uint64_t round_us[LEASE_ROUNDS]; /* when the newest ones began */
     bool word_given;                 /* a TIMEOUT_NOW has left in this term */
     uint64_t grant_config_until_us;  /* of the grants from before the newest configuration */
+    struct pace pace;
     bool round_wanted;
     raft_id transfer_to;
     uint64_t transfer_until_us;
@@ -156,26 +178,36 @@ void read_ask(struct raft *r, uint64_t token);
 void read_on_request(struct raft *r, const struct raft_msg *m);
 void read_on_reply(struct raft *r, const struct raft_msg *m);
 void read_confirm(struct raft *r);
+void read_serve_by_lease(struct raft *r);
 void read_fail_all(struct raft *r);
 void read_tick(struct raft *r);
 
 /* ---- lease.c ---- */
 void lease_round_begins(struct raft *r);
+uint64_t lease_round_us(const struct raft *r); /* when the newest round began */
 uint32_t lease_wanted_us(const struct raft *r);
 bool lease_holds(const struct raft *r);
 void lease_promise(struct raft *r, uint32_t lease_us);
 bool lease_promised(const struct raft *r);
 
-/* ---- grant.c ---- */
-uint32_t grant_give(struct raft *r, raft_id to);             /* leader: for how long; 0: none */
-uint32_t grant_again(struct raft *r, struct progress *p);    /* the same, with a new commit */
+/* ---- grant.c: the leader's side of follower read leases ---- */
+void grant_on_renew(struct raft *r, const struct raft_msg *m);
+void grant_answer(struct raft *r);
 uint64_t grant_commit(const struct raft *r, uint64_t index); /* how much of it may be committed */
 uint64_t grant_next_end_us(const struct raft *r);            /* of those that are out; 0: none is */
-void grant_config_begins(struct raft *r); /* leader: another one is about to be in force */
-bool grant_is_wanted(const struct raft *r, const struct progress *p); /* it has asked lately */
-void grant_take(struct raft *r, uint64_t since_us, uint32_t grant_us);
-void grant_take_again(struct raft *r, uint64_t commit, uint32_t grant_us);
-bool grant_holds(const struct raft *r);
+void grant_config_begins(struct raft *r); /* another configuration is about to be in force */
+bool grant_is_held(const struct raft *r, const struct progress *p);
+
+/* ---- holder.c: the follower's side ---- */
+void holder_on_grant(struct raft *r, const struct raft_msg *m);
+void holder_renew(struct raft *r);                /* if it is time */
+uint64_t holder_next_us(const struct raft *r);    /* when it is; UINT64_MAX: never */
+uint64_t holder_read_index(const struct raft *r); /* 0: it holds no lease now */
+void holder_drop(struct raft *r);                 /* the term or the leader changes */
+
+/* ---- pace.c ---- */
+void pace_observe(struct raft *r, uint64_t quorum_index);
+bool pace_is_slow(const struct raft *r, const struct progress *p);
 
 /* ---- notice.c ---- */
 void notice_count_proposal(struct raft *r); /* before it is appended */

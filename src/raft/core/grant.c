@@ -1,83 +1,101 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * grant.c - a member that has read may read on by itself, for a moment.
+ * grant.c - follower read leases: the design, and the leader's side (holder.c is the follower's).
  *
- * What opens a file asks twice or three times in a row, and each question costs a follower a round
- * trip. So a leader that answers one, under a lease (lease.c), while nothing is on its way, grants
- * the asker grant_us:
+ * Each step of a path is a linearizable read, and asking the leader costs a round trip each time.
+ * So a follower that reads keeps asking for a read lease in the background (RENEW), and the leader
+ * grants it what is left of its own lease (GRANT; lease.c). Until that ends, the follower is a
+ * *holder*:
  *
- *     leader    until then commits nothing that the member has not acknowledged
- *     member    until then, counted from when it asked, sees whatever can have been acknowledged to
- *               anyone by looking at its own log: if all of that is committed and applied, it may
- *               look there
+ *     leader    commits no entry that a holder has not acknowledged
+ *     holder    reads locally once it has applied all that it may have acknowledged, and all that
+ *               the leader's log held at the grant
  *
- * Safe, because an entry that others have been told of was committed before the grant, and then the
- * answer's index covers it, or under it, and then the member holds it. Nobody else commits before
- * the grant ends:
- *  - it ends within the lease, so those who answered for that elect nobody else;
- *  - nor does the leader itself, deposed or not, which the lease need not ask of it: it ends with
- *    the leadership, a grant does not. Counterexample: voters 1 2 3, of which 3 was cut off and
- *    brings a higher term; 1, who has granted 2, votes for 3, and both commit around 2;
- *  - the leader's word to a successor, which no lease survives, waits until no grant is out;
- *  - a configuration is committed only once the grants from before it have ended. So a member that
- *    leaves with one in its hand is waited for, and no second configuration begins, whose quorums
- *    need not meet those of the lease any more;
- *  - a voter that starts keeps still for as long as the longest promise. The only voter owes nobody
- *    one, but keeps still for the longest grant, whoever its log says is left to have one.
- * The member counts a quarter less, by its own clock (RAFT_CLOCK_DRIFT); one that shall not trust
- * clocks (options.lease) takes no grant, and says so when it asks: nothing waits for it.
+ * So every committed entry is within the holder's read index: it was in the leader's log at the
+ * grant, or the holder has acknowledged it since. (The leader's commit index would do for the first
+ * part, but for a follower whose disk was rolled back after it acknowledged more.)
  *
- * Counterexample to counting from the answer: it waits in a socket for a second; the leader's time
- * is long over, entries were committed without the member, which then reads around them.
+ * No other leader is elected before the lease ends, so a new leader needs to know nothing:
+ *  - it ends within the leader's lease, so the voters that answered for that elect nobody else;
+ *  - nor does the leader itself, deposed or not. Its own lease ends with its leadership, a holder's
+ *    does not. Counterexample: voters 1 2 3, of which 3 was partitioned and brings a higher term;
+ * 1, which has granted 2 a lease, votes for 3, and both commit without 2;
+ *  - TIMEOUT_NOW, which overrides the voters' promises, waits until all leases have ended, and none
+ *    is granted during a transfer;
+ *  - a configuration is committed only once all leases have ended, and none is granted until then.
+ *    So a holder that is removed is waited for, and no second configuration begins, whose quorums
+ *    need not intersect those of the leader's lease;
+ *  - a voter that starts has forgotten what it promised and granted, and waits out the longest
+ * lease (step.c). That includes a sole voter, whose learners may be holders. Older releases do not,
+ * so leases wait for the feature level.
  *
- * A member that reads and writes, or reads what others write, need not ask after each change: for
- * as long as it has asked lately, the heartbeat that tells it of the change's commit grants it as
- * much again. The leader counts that from when it got the member's acknowledgement, the member from
- * when its own log was durable up to there, which was before it left.
+ * Only time ends a lease at the leader. A broken connection does not: the holder may be alive
+ * behind it. So a holder that falls silent stalls writes until its lease ends. pace.c keeps that
+ * from happening again and again.
  *
- * Counterexample to counting from when the log became durable up to wherever it ends now: the
- * heartbeat waits in a socket, while the next entry comes, is acknowledged and committed. So a
- * member takes it only while its log ends, on the disk, where the heartbeat says.
- *
- * The price: should the member fall silent, a write waits for the end of the grant, once; if it is
- * slow, the write after each one that it was granted with. That is why a grant is short, and only
- * given while the log rests: nothing is granted under a load of writes.
+ * A lease is worth what is left of it on arrival: the leader's lease, less a round trip to the
+ * quorum and one to the holder. So each request starts a heartbeat round, without waiting for
+ * earlier ones, and is answered as soon as the leader's lease extends beyond what the holder has.
  */
 #include "raft/core/core.h"
 
-enum { LATELY = 10 }; /* times grant_us: so long a member that has asked counts as one that reads */
+/* ---- Granting ---- */
 
-/* ---- Leader ---- */
-
-static uint32_t give(struct raft *r, struct progress *p, uint64_t since_us)
+static bool may_grant(const struct raft *r, const struct progress *p)
 {
-    uint64_t until_us = since_us + r->options.grant_us;
-    bool rests = r->commit_index == r->log.last_index;
-    if (until_us <= r->now_us || !rests || r->transfer_to || p->match < r->log.last_index ||
-        until_us > raft_lease_until_us(r))
-        return 0;
-    if (until_us > p->granted_until_us)
-        p->granted_until_us = until_us;
+    bool draining = r->transfer_to || r->config_index > r->commit_index;
+    return r->config.level >= LEVEL_READ_LEASES && lease_wanted_us(r) && !draining &&
+           !pace_is_slow(r, p);
+}
+
+void grant_on_renew(struct raft *r, const struct raft_msg *m)
+{
+    int slot = membership_slot(r, m->from);
+    if (r->role != RAFT_LEADER || slot < 0)
+        return;
+    struct progress *p = &r->peers[slot];
+    p->renew_us = r->now_us;
+    p->renew_stamp = m->renew.stamp;
+    /* Holders share rounds. */
+    if (may_grant(r, p) && r->now_us >= lease_round_us(r) + m->renew.every_us / 2)
+        r->round_wanted = true;
+}
+
+static void answer(struct raft *r, struct progress *p)
+{
+    uint64_t until_us = raft_lease_until_us(r), longest_us = p->renew_us + r->options.lease_us;
+    if (until_us > longest_us)
+        until_us = longest_us;
+    if (until_us <= r->now_us || until_us <= p->granted_until_us)
+        return;
+    p->granted_until_us = until_us;
     if (until_us > r->promise_until_us)
         r->promise_until_us = until_us;
-    return r->options.grant_us;
+    effects_send(r,
+                 &(struct raft_msg){.kind = RAFT_MSG_GRANT,
+                                    .to = p->id,
+                                    .term = r->hard.term,
+                                    .grant = {.stamp = p->renew_stamp,
+                                              .index = r->log.last_index,
+                                              .for_us = (uint32_t)(until_us - p->renew_us)}},
+                 0);
+    p->renew_us = 0;
 }
 
-uint32_t grant_give(struct raft *r, raft_id to)
+void grant_answer(struct raft *r)
 {
-    int slot = membership_slot(r, to);
-    return slot < 0 ? 0 : give(r, &r->peers[slot], r->now_us);
+    for (uint32_t i = 0; i < r->config.count; i++) {
+        struct progress *p = &r->peers[i];
+        if (p->renew_us && r->now_us < p->renew_us + r->options.lease_us && may_grant(r, p))
+            answer(r, p);
+    }
 }
 
-bool grant_is_wanted(const struct raft *r, const struct progress *p)
-{
-    uint64_t lately_us = LATELY * (uint64_t)r->options.grant_us;
-    return p->asked_us && r->now_us < p->asked_us + lately_us;
-}
+/* ---- What the leader owes the holders ---- */
 
-uint32_t grant_again(struct raft *r, struct progress *p)
+bool grant_is_held(const struct raft *r, const struct progress *p)
 {
-    return grant_is_wanted(r, p) ? give(r, p, p->progress_us) : 0;
+    return r->now_us < p->granted_until_us;
 }
 
 uint64_t grant_commit(const struct raft *r, uint64_t index)
@@ -85,7 +103,7 @@ uint64_t grant_commit(const struct raft *r, uint64_t index)
     if (r->now_us < r->grant_config_until_us)
         return r->commit_index;
     for (uint32_t i = 0; i < r->config.count; i++)
-        if (r->now_us < r->peers[i].granted_until_us && r->peers[i].match < index)
+        if (grant_is_held(r, &r->peers[i]) && r->peers[i].match < index)
             index = r->peers[i].match;
     return index;
 }
@@ -108,32 +126,4 @@ void grant_config_begins(struct raft *r)
     for (uint32_t i = 0; i < RAFT_MAX_MEMBERS; i++)
         if (r->peers[i].granted_until_us > r->grant_config_until_us)
             r->grant_config_until_us = r->peers[i].granted_until_us;
-}
-
-/* ---- Member ---- */
-
-void grant_take(struct raft *r, uint64_t since_us, uint32_t grant_us)
-{
-    if (!r->options.lease || grant_us > RAFT_MAX_LEASE_US)
-        return;
-    uint64_t until_us = since_us + grant_us - grant_us / RAFT_CLOCK_DRIFT;
-    if (until_us > r->granted_until_us)
-        r->granted_until_us = until_us;
-}
-
-void grant_take_again(struct raft *r, uint64_t commit, uint32_t grant_us)
-{
-    if (grant_us != 0 && commit == r->log.durable_index)
-        grant_take(r, r->log.durable_us, grant_us);
-}
-
-uint64_t raft_grant_until_us(const struct raft *r)
-{
-    bool rests = r->commit_index == r->log.last_index;
-    return r->role == RAFT_FOLLOWER && r->leader != 0 && rests ? r->granted_until_us : 0;
-}
-
-bool grant_holds(const struct raft *r)
-{
-    return r->now_us < raft_grant_until_us(r);
 }

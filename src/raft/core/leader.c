@@ -148,8 +148,7 @@ static void send_heartbeats(struct raft *r, bool round)
                                         .term = r->hard.term,
                                         .heartbeat = {.commit = commit,
                                                       .round = round ? r->round : 0,
-                                                      .lease_us = round ? lease_wanted_us(r) : 0,
-                                                      .grant_us = grant_again(r, p)}},
+                                                      .lease_us = round ? lease_wanted_us(r) : 0}},
                      0);
     }
 }
@@ -180,7 +179,9 @@ void leader_advance_commit(struct raft *r)
     uint32_t size;
     for (uint32_t i = 0; i < r->config.count; i++)
         match[i] = peer_is_self(r, r->peers[i].id) ? r->log.durable_index : r->peers[i].match;
-    uint64_t index = grant_commit(r, quorum_commit(&r->config, match));
+    uint64_t quorum_index = quorum_commit(&r->config, match);
+    pace_observe(r, quorum_index);
+    uint64_t index = grant_commit(r, quorum_index);
     if (index <= r->commit_index || logview_term(&r->log, index) != r->hard.term)
         return;
     for (uint64_t i = r->commit_index + 1; i <= index && r->uncommitted_bytes; i++)

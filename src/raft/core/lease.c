@@ -27,8 +27,8 @@
  * it is given, this leader has no lease for the rest of its term.
  *
  * Configurations need no care, since two that can both be in force have intersecting quorums; but a
- * leader that is no voter any more has no lease: the only voter left keeps still for none when it
- * starts, only for a grant (grant.c).
+ * leader that is no voter any more has no lease: the only voter left does not wait for a whole
+ * promise when it starts, only for the leases that it may have granted itself (grant.c).
  */
 #include "raft/core/core.h"
 
@@ -39,6 +39,11 @@ _Static_assert((LEASE_ROUNDS & (LEASE_ROUNDS - 1)) == 0, "a ring by the round's 
 void lease_round_begins(struct raft *r)
 {
     r->round_us[r->round % LEASE_ROUNDS] = r->now_us;
+}
+
+uint64_t lease_round_us(const struct raft *r)
+{
+    return r->round_us[r->round % LEASE_ROUNDS];
 }
 
 uint32_t lease_wanted_us(const struct raft *r)

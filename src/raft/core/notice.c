@@ -9,9 +9,10 @@
  * the burst has lasted: a writer that awaits each change on another replica loses little, and a
  * long burst needs no short timers, which cost the kernel more.
  *
- * No caller waits for it: a member is told at once of what it has proposed itself, and of all that
- * the log had when it asked for a read. Only a look at a replica as it is (local reads, events)
- * sees the end of a burst later. The member that has proposed last is sent to first.
+ * No caller waits for it: a member is told at once of what it has proposed itself, of all that the
+ * log had when it asked for a read, and of everything while it holds a read lease. Only a look at a
+ * replica as it is (local reads, events) sees the end of a burst later. The member that has
+ * proposed last is sent to first.
  */
 #include "raft/core/core.h"
 
@@ -55,7 +56,7 @@ bool notice_is_due(const struct raft *r, const struct progress *p)
 {
     if (notice_index(r, p) <= p->commit_told)
         return false;
-    bool awaited = p->commit_told < p->awaited_index || grant_is_wanted(r, p);
+    bool awaited = p->commit_told < p->awaited_index || grant_is_held(r, p);
     return awaited || r->now_us >= due_us(r);
 }
 

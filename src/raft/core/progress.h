@@ -45,7 +45,11 @@ struct progress {
     struct raft_disk_state disk; /* as it said then */
     uint64_t round;              /* the newest heartbeat round it echoed */
     uint64_t granted_until_us;   /* until then nothing commits without it (grant.c) */
-    uint64_t asked_us;           /* when it asked last, and took grants; 0: not */
+    uint64_t renew_us; /* when its unanswered request for a lease arrived; 0: there is none */
+    uint64_t renew_stamp;
+    uint64_t behind_index; /* a quorum holds this entry and it does not (pace.c); 0: none */
+    uint64_t behind_us;    /* since when */
+    uint64_t slow_until_us;
     uint64_t progress_us;    /* when match last moved, or later, if there was nothing to wait for */
     uint64_t catch_up_index; /* learner: the end of this round of catching up (thesis 4.2.1) */
     uint64_t catch_up_since_us;

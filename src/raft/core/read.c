@@ -9,14 +9,16 @@
  * committed it does not know what is (etcd #7331), so the index is noted only then. Followers
  * forward the question, and repeat it until there is an answer or another leader: a question may
  * get lost, but how long an answer may take is for the caller to say, over slow links above all.
- * While the leader's lease holds (lease.c) it answers at once, and a member that it has granted a
- * moment (grant.c) does not even ask.
+ * While the leader's lease holds (lease.c) it answers at once.
+ *
+ * A follower with a read lease (grant.c) answers by itself once the lease's index is committed. If
+ * that is not at once it asks the leader too, and the earlier answer counts: reads must not wait
+ * for entries that cannot commit because disks are stalled.
  */
 #include "raft/core/core.h"
 
 static void reply(struct raft *r, const struct pending_read *p, uint64_t index, bool ok)
 {
-    bool grant = ok && p->takes_grant;
     if (peer_is_self(r, p->from)) {
         effects_read_done(r, p->token, index, ok);
         return;
@@ -25,14 +27,11 @@ static void reply(struct raft *r, const struct pending_read *p, uint64_t index, 
                  &(struct raft_msg){.kind = RAFT_MSG_READ_REPLY,
                                     .to = p->from,
                                     .term = r->hard.term,
-                                    .read_reply = {.token = p->token,
-                                                   .index = index,
-                                                   .ok = ok,
-                                                   .grant_us = grant ? grant_give(r, p->from) : 0}},
+                                    .read_reply = {.token = p->token, .index = index, .ok = ok}},
                  0);
 }
 
-static bool add(struct raft *r, raft_id from, uint64_t token, bool takes_grant)
+static bool add(struct raft *r, raft_id from, uint64_t token)
 {
     if (r->read_count == MAX_READ_TOKENS)
         return false;
@@ -40,9 +39,7 @@ static bool add(struct raft *r, raft_id from, uint64_t token, bool takes_grant)
         (struct pending_read){.token = token,
                               .from = from,
                               .index = leader_settled(r) ? r->commit_index : 0,
-                              .round = r->round + 1,
-                              .asked_us = r->now_us,
-                              .takes_grant = takes_grant};
+                              .round = r->round + 1};
     if (r->role == RAFT_LEADER && !lease_holds(r))
         r->round_wanted = true;
     return true;
@@ -50,12 +47,12 @@ static bool add(struct raft *r, raft_id from, uint64_t token, bool takes_grant)
 
 static void ask_leader(struct raft *r, uint64_t token)
 {
-    effects_send(r,
-                 &(struct raft_msg){.kind = RAFT_MSG_READ,
-                                    .to = r->leader,
-                                    .term = r->hard.term,
-                                    .read = {.token = token, .takes_grant = r->options.lease}},
-                 0);
+    r->read_requests++;
+    effects_send(
+        r,
+        &(struct raft_msg){
+            .kind = RAFT_MSG_READ, .to = r->leader, .term = r->hard.term, .read = {.token = token}},
+        0);
 }
 
 void read_ask(struct raft *r, uint64_t token)
@@ -64,19 +61,18 @@ void read_ask(struct raft *r, uint64_t token)
         r->out->refusal = RAFT_NO_LEADER;
         return;
     }
-    if (grant_holds(r)) {
-        effects_read_done(r, token, r->commit_index, true);
-        return;
-    }
-    if (!add(r, r->options.id, token, false)) {
+    if (!add(r, r->options.id, token)) {
         r->out->refusal = RAFT_BUSY;
         return;
     }
     if (r->role == RAFT_LEADER)
         return;
+    raft_note_read(r, r->now_us);
+    holder_renew(r); /* before the question, so that the lease is there for the next read */
     if (r->read_count == 1)
         r->ask_again_us = r->now_us + r->options.election_us;
-    ask_leader(r, token);
+    if (holder_read_index(r) != r->commit_index || r->commit_index == 0)
+        ask_leader(r, token);
 }
 
 static bool is_pending(const struct raft *r, raft_id from, uint64_t token)
@@ -89,13 +85,10 @@ static bool is_pending(const struct raft *r, raft_id from, uint64_t token)
 
 void read_on_request(struct raft *r, const struct raft_msg *m)
 {
-    int slot = membership_slot(r, m->from);
     notice_awaited_by(r, m->from, false);
-    if (r->role == RAFT_LEADER && slot >= 0)
-        r->peers[slot].asked_us = m->read.takes_grant ? r->now_us : 0;
     if (r->role == RAFT_LEADER && is_pending(r, m->from, m->read.token))
         return; /* asked again: the answer is on its way */
-    if (r->role != RAFT_LEADER || !add(r, m->from, m->read.token, m->read.takes_grant))
+    if (r->role != RAFT_LEADER || !add(r, m->from, m->read.token))
         reply(r, &(struct pending_read){.token = m->read.token, .from = m->from}, 0, false);
 }
 
@@ -114,8 +107,6 @@ void read_on_reply(struct raft *r, const struct raft_msg *m)
         if (r->reads[k].token != m->read_reply.token)
             continue;
         effects_read_done(r, m->read_reply.token, m->read_reply.index, m->read_reply.ok);
-        if (m->read_reply.ok)
-            grant_take(r, r->reads[k].asked_us, m->read_reply.grant_us);
         drop(r, k);
         return;
     }
@@ -140,6 +131,23 @@ void read_confirm(struct raft *r)
     for (uint32_t k = done; done > 0 && k < r->read_count; k++)
         r->reads[k - done] = r->reads[k];
     r->read_count -= done;
+}
+
+/* A lease that holds at any moment after a read was asked for gives it its index. */
+void read_serve_by_lease(struct raft *r)
+{
+    uint64_t index = holder_read_index(r);
+    uint32_t kept = 0;
+    for (uint32_t k = 0; k < r->read_count; k++) {
+        struct pending_read *p = &r->reads[k];
+        if (p->index == 0)
+            p->index = index;
+        if (p->index && p->index <= r->commit_index)
+            reply(r, p, p->index, true);
+        else
+            r->reads[kept++] = *p;
+    }
+    r->read_count = kept;
 }
 
 void read_fail_all(struct raft *r)

@@ -32,11 +32,11 @@ struct raft *raft_init(void *memory, const struct raft_options *o)
     uint8_t *sizes = runs + align_up(o->term_run_capacity * sizeof(struct raft_term_run));
     assert(o->id != 0 && o->election_us > o->heartbeat_us && o->heartbeat_us > 0);
     assert(o->lease_us <= RAFT_MAX_LEASE_US && o->lease_us <= o->election_us);
-    assert(o->grant_us <= o->lease_us);
+    assert(o->idle_us == 0 || o->renew_us > 0);
     assert(o->term_run_capacity > 1 && o->entry_size_capacity > 0);
     memset(r, 0, sizeof(*r));
     r->options = *o;
-    r->rng = o->seed;
+    r->rng = r->holder.salt = o->seed;
     r->wake_at_us = UINT64_MAX;
     logview_init(&r->log, (struct raft_term_run *)(void *)runs, o->term_run_capacity,
                  (uint32_t *)(void *)sizes, o->entry_size_capacity);
@@ -81,9 +81,11 @@ static void start(struct raft *r, const struct raft_event *e)
     uint32_t voters = 0;
     for (uint32_t i = 0; i < r->config.count; i++)
         voters += r->config.members[i].voter || r->config.members[i].voter_out;
+    /* A sole voter whose log ends with the cluster's first entry has never led. */
+    uint64_t granted_us = v->last_index > 1 ? r->options.lease_us : 0;
     if (voters == 1 && membership_is_voter(r, r->options.id))
-        /* There is nobody to wait for, but for the end of what others were granted before. */
-        r->election_at_us = r->promise_until_us = r->now_us + r->options.grant_us;
+        /* There is nobody to wait for but learners that it may have granted read leases. */
+        r->election_at_us = r->promise_until_us = r->now_us + granted_us;
     else
         lease_promise(r, r->options.lease_us); /* what it promised before, it has forgotten */
 }
@@ -180,6 +182,12 @@ static void dispatch(struct raft *r, const struct raft_msg *m)
         break;
     case RAFT_MSG_SNAPSHOT:
         snapshot_on_offer(r, m);
+        break;
+    case RAFT_MSG_RENEW:
+        grant_on_renew(r, m);
+        break;
+    case RAFT_MSG_GRANT:
+        holder_on_grant(r, m);
         break;
     default:
         r->dropped++;
@@ -289,7 +297,8 @@ static uint64_t next_wake(const struct raft *r)
     } else if (r->read_count > 0 && r->ask_again_us < at_us) {
         at_us = r->ask_again_us;
     }
-    return at_us;
+    uint64_t renew_us = holder_next_us(r);
+    return renew_us < at_us ? renew_us : at_us;
 }
 
 static bool was_away(const struct raft *r)
@@ -324,7 +333,11 @@ void raft_step(struct raft *r, const struct raft_event *e, struct raft_effects *
     if (r->role == RAFT_LEADER) {
         leader_push_transfer(r);
         leader_flush(r);
+        grant_answer(r);
         read_confirm(r);
+    } else {
+        holder_renew(r);
+        read_serve_by_lease(r);
     }
     bool quorum = raft_has_quorum(r, r->now_us);
     if (quorum != r->had_quorum)
@@ -390,6 +403,11 @@ uint64_t raft_base_index(const struct raft *r)
 uint64_t raft_elections(const struct raft *r)
 {
     return r->elections;
+}
+
+uint64_t raft_read_requests(const struct raft *r)
+{
+    return r->read_requests;
 }
 
 uint64_t raft_dropped_messages(const struct raft *r)

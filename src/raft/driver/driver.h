@@ -179,11 +179,11 @@ enum raft_driver_sent raft_driver_propose(struct raft_driver *driver, uint64_t s
 bool raft_driver_read(struct raft_driver *driver, uint64_t token);
 
 /*
- * Whether this node leads under a lease, or has a leader's grant: then a state machine that has
- * applied *index shows everything that was acknowledged, anywhere, before the call.
- * Asks no other node.
+ * Whether this node has a lease, as leader or follower: then a state machine that has applied
+ * *index shows everything that was acknowledged, anywhere, before the call. Waits for no other
+ * node, but keeps a follower renewing its lease.
  */
-bool raft_driver_read_now(const struct raft_driver *driver, uint64_t *index);
+bool raft_driver_read_now(struct raft_driver *driver, uint64_t *index);
 
 /*
  * Changes the configuration, or asks the leader to: change_done() follows, unless it gets lost.
@@ -305,6 +305,7 @@ struct raft_driver_status {
     uint64_t term;
     raft_id leader;
     uint64_t elections;
+    uint64_t read_requests;
     uint64_t commit_index;
     uint64_t last_index;
     uint64_t base_index;

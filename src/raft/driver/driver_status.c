@@ -106,6 +106,7 @@ struct raft_driver_status *raft_driver_status(struct raft_driver *d)
         .term = raft_term(d->core),
         .leader = raft_leader(d->core),
         .elections = raft_elections(d->core),
+        .read_requests = raft_read_requests(d->core),
         .commit_index = raft_commit_index(d->core),
         .last_index = raft_last_index(d->core),
         .base_index = raft_base_index(d->core),

@@ -10,15 +10,20 @@ bool raft_driver_read(struct raft_driver *d, uint64_t token)
 }
 
 /*
- * The clock is read last: until the lease ends nobody else can have committed anything, and until a
- * grant ends nothing is committed that this member has not acknowledged.
+ * The clock is read after the call was made: until the leader's lease ends nobody else can have
+ * committed anything, and until a follower's ends nothing is committed beyond its index.
  */
-bool raft_driver_read_now(const struct raft_driver *d, uint64_t *index)
+bool raft_driver_read_now(struct raft_driver *d, uint64_t *index)
 {
-    uint64_t until_us = raft_role(d->core) == RAFT_LEADER ? raft_lease_until_us(d->core)
-                                                          : raft_grant_until_us(d->core);
-    *index = raft_commit_index(d->core);
-    return clock_boot_us() < until_us;
+    uint64_t now_us = clock_boot_us();
+    if (raft_role(d->core) == RAFT_LEADER) {
+        *index = raft_commit_index(d->core);
+        return now_us < raft_lease_until_us(d->core);
+    }
+    struct raft_grant grant = raft_grant(d->core);
+    raft_note_read(d->core, now_us);
+    *index = grant.index;
+    return now_us < grant.until_us;
 }
 
 void raft_driver_transfer(struct raft_driver *d, raft_id to)

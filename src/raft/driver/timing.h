@@ -12,8 +12,10 @@ enum {
      * leader is replaced only when it has ended.
      */
     RAFT_DRIVER_LEASE_US = 130 * 1000,
-    /* From one commit to the end of the next open(2), and no more: a write may have to wait. */
-    RAFT_DRIVER_GRANT_US = 1000,
+    /* Over a round trip of 40 ms, a follower's read lease has about 20 ms left when it arrives. */
+    RAFT_DRIVER_RENEW_US = 8 * 1000,
+    /* A program that reads once a second keeps its node's lease. */
+    RAFT_DRIVER_IDLE_US = 1200 * 1000,
     RAFT_DRIVER_NOTICE_US = 1000, /* libuv has no shorter timers */
 };
 

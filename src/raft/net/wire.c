@@ -120,7 +120,7 @@ size_t wire_put_message(uint8_t out[WIRE_MAX_HEAD_BYTES], const struct raft_msg 
         bytes_put_u64(&w, msg->heartbeat.commit);
         bytes_put_u64(&w, msg->heartbeat.round);
         bytes_put_u32(&w, msg->heartbeat.lease_us);
-        bytes_put_u32(&w, msg->heartbeat.grant_us);
+        bytes_put_u32(&w, msg->heartbeat.retired);
         break;
     case RAFT_MSG_HEARTBEAT_REPLY:
         bytes_put_u64(&w, msg->heartbeat_reply.round);
@@ -128,13 +128,13 @@ size_t wire_put_message(uint8_t out[WIRE_MAX_HEAD_BYTES], const struct raft_msg 
         break;
     case RAFT_MSG_READ:
         bytes_put_u64(&w, msg->read.token);
-        bytes_put_u8(&w, msg->read.takes_grant);
+        bytes_put_u8(&w, msg->read.retired);
         break;
     case RAFT_MSG_READ_REPLY:
         bytes_put_u64(&w, msg->read_reply.token);
         bytes_put_u64(&w, msg->read_reply.index);
         bytes_put_u8(&w, msg->read_reply.ok);
-        bytes_put_u32(&w, msg->read_reply.grant_us);
+        bytes_put_u32(&w, msg->read_reply.retired);
         break;
     case RAFT_MSG_TIMEOUT_NOW:
         break;
@@ -144,6 +144,15 @@ size_t wire_put_message(uint8_t out[WIRE_MAX_HEAD_BYTES], const struct raft_msg 
     case RAFT_MSG_SNAPSHOT:
         bytes_put_u64(&w, msg->snapshot.index);
         bytes_put_u64(&w, msg->snapshot.term);
+        break;
+    case RAFT_MSG_RENEW:
+        bytes_put_u64(&w, msg->renew.stamp);
+        bytes_put_u32(&w, msg->renew.every_us);
+        break;
+    case RAFT_MSG_GRANT:
+        bytes_put_u64(&w, msg->grant.stamp);
+        bytes_put_u64(&w, msg->grant.index);
+        bytes_put_u32(&w, msg->grant.for_us);
         break;
     }
     return finish(&w);
@@ -205,7 +214,7 @@ static void get_fields(struct bytes_reader *r, struct raft_msg *msg,
         msg->heartbeat.commit = bytes_get_u64(r);
         msg->heartbeat.round = bytes_get_u64(r);
         msg->heartbeat.lease_us = bytes_get_u32(r);
-        msg->heartbeat.grant_us = bytes_get_u32(r);
+        msg->heartbeat.retired = bytes_get_u32(r);
         return;
     case RAFT_MSG_HEARTBEAT_REPLY:
         msg->heartbeat_reply.round = bytes_get_u64(r);
@@ -213,13 +222,13 @@ static void get_fields(struct bytes_reader *r, struct raft_msg *msg,
         return;
     case RAFT_MSG_READ:
         msg->read.token = bytes_get_u64(r);
-        msg->read.takes_grant = bytes_get_bool(r);
+        msg->read.retired = bytes_get_bool(r);
         return;
     case RAFT_MSG_READ_REPLY:
         msg->read_reply.token = bytes_get_u64(r);
         msg->read_reply.index = bytes_get_u64(r);
         msg->read_reply.ok = bytes_get_bool(r);
-        msg->read_reply.grant_us = bytes_get_u32(r);
+        msg->read_reply.retired = bytes_get_u32(r);
         return;
     case RAFT_MSG_TIMEOUT_NOW:
         return;
@@ -229,6 +238,15 @@ static void get_fields(struct bytes_reader *r, struct raft_msg *msg,
     case RAFT_MSG_SNAPSHOT:
         msg->snapshot.index = bytes_get_u64(r);
         msg->snapshot.term = bytes_get_u64(r);
+        return;
+    case RAFT_MSG_RENEW:
+        msg->renew.stamp = bytes_get_u64(r);
+        msg->renew.every_us = bytes_get_u32(r);
+        return;
+    case RAFT_MSG_GRANT:
+        msg->grant.stamp = bytes_get_u64(r);
+        msg->grant.index = bytes_get_u64(r);
+        msg->grant.for_us = bytes_get_u32(r);
         return;
     }
     r->bad = true;

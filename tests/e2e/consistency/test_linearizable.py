@@ -8,7 +8,7 @@ import time
 
 import pytest
 
-from cluster import close_of_gone, write_until_done
+from cluster import close_of_gone, until_done, write_until_done
 from linearizable import Op, violation, violation_by_trial
 
 KEYS = 3
@@ -78,10 +78,10 @@ def test_the_checker_agrees_with_trying_all_orders():
 class Client(threading.Thread):
     """Reads and writes keys of its node, one operation after the other, and keeps the history."""
 
-    def __init__(self, node, number, history, stop, epoch):
+    def __init__(self, node, number, history, stop, epoch, reads):
         super().__init__(daemon=True)
         self.node, self.number, self.history = node, number, history
-        self.stop, self.epoch = stop, epoch
+        self.stop, self.epoch, self.reads = stop, epoch, reads
         self.dice = random.Random(number)
         self.failed = None
         self.root = None
@@ -101,7 +101,7 @@ class Client(threading.Thread):
             return
         op = Op("read", None, time.monotonic(), who=self.node.name)
         try:
-            if self.dice.random() < 0.5:
+            if self.dice.random() < self.reads:
                 op.value = self.read(key)
             else:
                 # Length tells nothing, and pieces of two values make none.
@@ -177,10 +177,38 @@ def cut_two(cluster, node, dice):
     cluster.mend(other)
 
 
+def hiccup(cluster, node, dice):
+    """Pauses of about a read lease."""
+    for _ in range(3):
+        node.pause()
+        time.sleep(dice.uniform(0.05, 0.2))
+        node.resume()
+        time.sleep(0.1)
+
+
+def transfer(cluster, node, dice):
+    successor = dice.choice(cluster.others(cluster.leader()))
+    until_done(lambda: node.write(".leader", successor.name))
+
+
 @pytest.mark.parametrize("seed", [1, 2, 3])
 def test_histories_are_linearizable(cluster, seed):
     dice = random.Random(seed)
     cluster.add_namespaces(3)
+    faults = (dice.choice([kill, kill, pause, cut, cut_two, kill_all]) for _ in range(FAULTS))
+    assert check_histories(cluster, dice, faults) > 1000
+
+
+@pytest.mark.parametrize("round_trip_ms", [2, 40])
+def test_histories_are_linearizable_over_delayed_links(cluster, links, round_trip_ms):
+    """Followers hold read leases, and hear of a commit long after its writer."""
+    links(3, round_trip_ms)
+    faults = [hiccup, transfer, kill, hiccup, transfer, pause]
+    assert check_histories(cluster, random.Random(round_trip_ms), faults, reads=0.9) > 500
+
+
+def check_histories(cluster, dice, faults, reads=0.5):
+    """Returns how many operations succeeded."""
     cluster.start_all(["-o", "timeout=2"])
     history, stop, epoch = [], threading.Event(), [0]
 
@@ -190,15 +218,15 @@ def test_histories_are_linearizable(cluster, seed):
         epoch[0] = number
 
     new_keys(0)
-    clients = [Client(node, 10 * i + c, history, stop, epoch)
+    clients = [Client(node, 10 * i + c, history, stop, epoch, reads)
                for i, node in enumerate(cluster.nodes) for c in range(CLIENTS_A_NODE)]
     for client in clients:
         client.start()
-    for fault in range(1, FAULTS + 1):
+    for number, fault in enumerate(faults, 1):
         victim = dice.choice(cluster.nodes + [cluster.leader()] * 2)
-        dice.choice([kill, kill, pause, cut, cut_two, kill_all])(cluster, victim, dice)
+        fault(cluster, victim, dice)
         cluster.wait_whole()
-        new_keys(fault)  # so that unknown outcomes do not pile up on one key
+        new_keys(number)  # so that unknown outcomes do not pile up on one key
         start = len(history)
         cluster.nodes[0].wait("the clients' progress", lambda _, start=start: sum(
             op.ret is not None for _, op in history[start:]) >= DONE_A_FAULT)
@@ -217,11 +245,11 @@ def test_histories_are_linearizable(cluster, seed):
         assert bad is None, f"{key}: {bad}"
     done = sum(op.ret is not None for _, op in history)
     unknown = len(history) - done
-    print(f"seed {seed}: {done} operations, {unknown} of unknown outcome, {len(by_key)} keys")
-    assert done > 1000
+    print(f"{done} operations, {unknown} of unknown outcome, {len(by_key)} keys")
     cluster.wait_equal()
     for key in by_key:
         assert len({node.read(key) for node in cluster.nodes}) == 1
+    return done
 
 
 # ---- Descriptors that looked before -------------------------------------------------------------

@@ -165,6 +165,6 @@ def test_a_follower_that_reads_on_need_not_ask_the_leader(two):
     for _ in range(2000):
         assert follower.read("key") == "value"
     calls, took_s = read_calls(leader) - calls, time.monotonic() - begun
-    # An answer is good for 0.75 ms (raft/core/grant.c), so only time can bring more questions.
+    # It renews its lease every 8 ms at most, and answers a heartbeat for that (raft/core/grant.c).
     # If each LOOKUP, GETATTR and OPEN asked, the leader would read some 10,000 times.
-    assert calls < 200 + 2 * took_s / 0.00075, took_s
+    assert calls < 200 + 4 * took_s / 0.008, took_s

@@ -1,22 +1,25 @@
 /* SPDX-License-Identifier: MIT */
-/* When a leader lets a member read by itself (test_granted.c), and what it owes it then. */
+/* When a leader grants a follower a read lease (test_holder.c), and what it owes it then. */
 #include "rig.h"
 
 enum {
     LEASE_US = 200000,
     GRANT_US = 40000,
+    EVERY_US = 10000,
     LAST = 11, /* the no-op of the leader of term 2 */
 };
 
 /* ---- The leader: node 1 of term 2, its lease has begun just now by what node 2 echoed ---- */
 
-static void lead_with(struct rig *g, const char *roles, bool lease, uint32_t grant_us)
+static void lead_with(struct rig *g, const char *roles, bool lease, uint32_t level)
 {
     struct raft_config config = rig_config(roles);
-    struct raft_options options = {
-        .id = 1, .lease_us = LEASE_US, .lease = lease, .grant_us = grant_us};
+    struct raft_options options = {.id = 1, .lease_us = LEASE_US, .lease = lease};
+    config.level = level;
     rig_start_with(g, options, 0, 10, 10, &config);
     rig_lead(g);
+    for (raft_id from = 3; from <= config.count; from++)
+        rig_answer(g, from, true, LAST, 0);
     rig_tick(g, RIG_HEARTBEAT_US);
     rig_echo(g, 2);
     assert_int_equal(raft_last_index(g->core), LAST);
@@ -24,34 +27,30 @@ static void lead_with(struct rig *g, const char *roles, bool lease, uint32_t gra
 
 static void lead(struct rig *g)
 {
-    lead_with(g, "vvv", true, GRANT_US);
-    rig_answer(g, 3, true, LAST, 0);
+    lead_with(g, "vvv", true, LEVEL_READ_LEASES);
 }
 
-static const struct raft_msg *ask_as(struct rig *g, raft_id from, bool takes_grant)
+static void renew(struct rig *g, raft_id from)
 {
-    static uint64_t token;
-    rig_message(g, (struct raft_msg){.kind = RAFT_MSG_READ,
+    rig_message(g, (struct raft_msg){.kind = RAFT_MSG_RENEW,
                                      .from = from,
                                      .term = 2,
-                                     .read = {.token = ++token, .takes_grant = takes_grant}});
-    const struct raft_send *answer = rig_sent(g, RAFT_MSG_READ_REPLY, from, 0);
-    return answer ? &answer->msg : NULL;
+                                     .renew = {.stamp = g->now_us, .every_us = EVERY_US}});
 }
 
-static const struct raft_msg *ask(struct rig *g, raft_id from)
+/* For how long the last step has granted it a lease; 0: it has not. */
+static uint32_t sent_grant(const struct rig *g, raft_id to)
 {
-    return ask_as(g, from, true);
+    const struct raft_send *s = rig_sent(g, RAFT_MSG_GRANT, to, 0);
+    if (s)
+        assert_int_equal(s->msg.grant.index, raft_last_index(g->core));
+    return s ? s->msg.grant.for_us : 0;
 }
 
-/* What it is granted with an answer that it gets at once. */
 static uint32_t granted(struct rig *g, raft_id to)
 {
-    const struct raft_msg *answer = ask(g, to);
-    assert_non_null(answer);
-    assert_true(answer->read_reply.ok);
-    assert_int_equal(answer->read_reply.index, raft_commit_index(g->core));
-    return answer->read_reply.grant_us;
+    renew(g, to);
+    return sent_grant(g, to);
 }
 
 static void propose(struct rig *g)
@@ -66,8 +65,8 @@ static void given_with_the_answer(void **state)
     (void)state;
     struct rig g;
     lead(&g);
-    assert_int_equal(granted(&g, 2), GRANT_US);
-    assert_int_equal(granted(&g, 3), GRANT_US); /* nor is it the only one */
+    assert_int_equal(granted(&g, 2), LEASE_US);
+    assert_int_equal(granted(&g, 3), LEASE_US); /* nor is it the only one */
     rig_stop(&g);
 }
 
@@ -75,9 +74,8 @@ static void a_learner_is_granted_too(void **state)
 {
     (void)state;
     struct rig g;
-    lead_with(&g, "vvl", true, GRANT_US);
-    rig_answer(&g, 3, true, LAST, 0);
-    assert_int_equal(granted(&g, 3), GRANT_US);
+    lead_with(&g, "vvl", true, LEVEL_READ_LEASES);
+    assert_int_equal(granted(&g, 3), LEASE_US);
     rig_stop(&g);
 }
 
@@ -85,12 +83,26 @@ static void none_without_a_lease(void **state)
 {
     (void)state;
     struct rig g;
-    lead_with(&g, "vvv", false, GRANT_US);
-    assert_null(ask(&g, 2)); /* it asks the others first */
-    rig_echo(&g, 2);
-    const struct raft_send *answer = rig_sent(&g, RAFT_MSG_READ_REPLY, 2, 0);
-    assert_true(answer->msg.read_reply.ok);
-    assert_int_equal(answer->msg.read_reply.grant_us, 0);
+    lead_with(&g, "vvv", false, LEVEL_READ_LEASES);
+    g.now_us += EVERY_US;
+    assert_int_equal(granted(&g, 2), 0);
+    assert_int_equal(g.out->send_count, 0); /* nor a round */
+    rig_stop(&g);
+}
+
+static void none_before_the_feature_level_is_committed(void **state)
+{
+    (void)state;
+    struct rig g;
+    lead_with(&g, "vvv", true, LEVEL_READ_LEASES - 1);
+    assert_int_equal(granted(&g, 2), 0);
+    rig_step(
+        &g, (struct raft_event){.kind = RAFT_CHANGE,
+                                .change = {.kind = RAFT_CHANGE_LEVEL, .level = LEVEL_READ_LEASES}});
+    rig_persist(&g);
+    assert_int_equal(granted(&g, 2), 0);
+    rig_answer(&g, 2, true, LAST + 1, 0);
+    assert_int_equal(sent_grant(&g, 2), LEASE_US);
     rig_stop(&g);
 }
 
@@ -101,51 +113,89 @@ static void none_when_the_lease_has_ended(void **state)
     struct rig g;
     lead(&g);
     g.now_us += LEASE_US;
-    assert_null(ask(&g, 2));
+    assert_int_equal(granted(&g, 2), 0);
     g.now_us += LEASE_US;
     rig_echo(&g, 3);
-    const struct raft_send *answer = rig_sent(&g, RAFT_MSG_READ_REPLY, 2, 0);
-    assert_true(answer->msg.read_reply.ok);
-    assert_int_equal(answer->msg.read_reply.grant_us, 0);
+    assert_int_equal(sent_grant(&g, 2), 0);
     rig_stop(&g);
 }
 
-static void none_that_would_outlive_the_lease(void **state)
+static void it_ends_with_the_leaders_lease(void **state)
 {
     (void)state;
     struct rig g;
     lead(&g);
-    g.now_us += LEASE_US - GRANT_US;
-    assert_int_equal(granted(&g, 2), GRANT_US);
-    g.now_us++;
-    assert_int_equal(granted(&g, 2), 0);
+    g.now_us += LEASE_US - 1;
+    assert_int_equal(granted(&g, 2), 1);
     rig_stop(&g);
 }
 
-static void none_while_an_entry_is_on_its_way(void **state)
+static void a_renewal_waits_for_the_round_that_it_starts(void **state)
+{
+    (void)state;
+    struct rig g;
+    lead(&g);
+    assert_int_equal(granted(&g, 2), LEASE_US);
+    assert_null(rig_sent(&g, RAFT_MSG_HEARTBEAT, 3, 0)); /* the last round is new enough */
+    g.now_us += EVERY_US;
+    uint64_t stamp = g.now_us;
+    assert_int_equal(granted(&g, 2), 0);
+    assert_non_null(rig_sent(&g, RAFT_MSG_HEARTBEAT, 3, 0));
+    g.now_us += EVERY_US / 4;
+    renew(&g, 3);
+    assert_null(rig_sent(&g, RAFT_MSG_HEARTBEAT, 3, 0)); /* holders share it */
+    rig_echo(&g, 3);
+    assert_int_equal(sent_grant(&g, 2), LEASE_US);
+    assert_int_equal(rig_sent(&g, RAFT_MSG_GRANT, 2, 0)->msg.grant.stamp, stamp);
+    rig_tick(&g, RIG_HEARTBEAT_US);
+    rig_echo(&g, 3);
+    assert_int_equal(sent_grant(&g, 2), 0); /* one answer for each request */
+    rig_stop(&g);
+}
+
+static void also_while_an_entry_is_on_its_way(void **state)
 {
     (void)state;
     struct rig g;
     lead(&g);
     propose(&g);
-    rig_answer(&g, 2, true, LAST + 1, 0); /* the asker has it; the leader's disk has not */
-    assert_int_equal(raft_commit_index(g.core), LAST);
-    assert_int_equal(granted(&g, 2), 0);
-    rig_persist(&g);
-    assert_int_equal(raft_commit_index(g.core), LAST + 1);
-    assert_int_equal(granted(&g, 2), GRANT_US);
+    assert_int_equal(granted(&g, 2), LEASE_US);
     rig_stop(&g);
 }
 
-static void none_to_who_is_behind(void **state)
+/* The quorum needs 1 ms for an entry, node 3 `lag_us` more. */
+static void write_with_lag(struct rig *g, uint64_t lag_us)
+{
+    propose(g);
+    rig_persist(g);
+    g->now_us += 1000;
+    rig_answer(g, 2, true, LAST + 1, 0);
+    rig_tick(g, lag_us);
+}
+
+static void a_small_lag_is_not_slow(void **state)
 {
     (void)state;
     struct rig g;
-    lead_with(&g, "vvv", true, GRANT_US);
-    rig_answer(&g, 3, true, LAST - 1, 0);
+    lead(&g);
+    write_with_lag(&g, 500);
+    rig_answer(&g, 3, true, LAST + 1, 0);
+    assert_int_not_equal(granted(&g, 3), 0);
+    rig_stop(&g);
+}
+
+static void a_slow_member_waits_until_the_log_is_idle(void **state)
+{
+    (void)state;
+    struct rig g;
+    lead(&g);
+    write_with_lag(&g, 2000);
     assert_int_equal(granted(&g, 3), 0);
-    rig_answer(&g, 3, true, LAST, 0);
-    assert_int_equal(granted(&g, 3), GRANT_US);
+    rig_answer(&g, 3, true, LAST + 1, 0);
+    rig_tick(&g, 15 * 2000 - 1);
+    assert_int_equal(granted(&g, 3), 0);
+    rig_tick(&g, 1);
+    assert_int_not_equal(sent_grant(&g, 3), 0);
     rig_stop(&g);
 }
 
@@ -164,27 +214,13 @@ static void none_while_it_hands_over(void **state)
     rig_stop(&g);
 }
 
-static void none_where_the_cluster_has_none(void **state)
-{
-    (void)state;
-    struct rig g;
-    lead_with(&g, "vvv", true, 0);
-    assert_int_equal(granted(&g, 2), 0);
-    propose(&g);
-    rig_persist(&g);
-    rig_answer(&g, 3, true, LAST + 1, 0);
-    assert_int_equal(raft_commit_index(g.core), LAST + 1);
-    rig_stop(&g);
-}
-
-static void none_to_who_takes_none(void **state)
+static void a_read_alone_is_granted_none(void **state)
 {
     (void)state;
     struct rig g;
     lead(&g);
-    const struct raft_msg *answer = ask_as(&g, 2, false);
-    assert_true(answer->read_reply.ok);
-    assert_int_equal(answer->read_reply.grant_us, 0);
+    rig_message(&g, (struct raft_msg){.kind = RAFT_MSG_READ, .from = 2, .term = 2, .read = {1}});
+    assert_true(rig_sent(&g, RAFT_MSG_READ_REPLY, 2, 0)->msg.read_reply.ok);
     propose(&g);
     rig_persist(&g);
     rig_answer(&g, 3, true, LAST + 1, 0); /* node 2 is not waited for */
@@ -201,12 +237,18 @@ static void none_to_who_is_no_member(void **state)
     rig_stop(&g);
 }
 
-/* ---- What it owes ---- */
+/* ---- What it owes: GRANT_US are left of its lease, and no heartbeat is due in them ---- */
+
+static void lead_late_with(struct rig *g, const char *roles)
+{
+    lead_with(g, roles, true, LEVEL_READ_LEASES);
+    rig_tick(g, LEASE_US - GRANT_US);
+}
 
 /* A quorum without node 2, which has a grant, has acknowledged one entry more. */
 static uint64_t write_around_2(struct rig *g)
 {
-    lead(g);
+    lead_late_with(g, "vvv");
     assert_int_equal(granted(g, 2), GRANT_US);
     uint64_t until_us = g->now_us + GRANT_US;
     assert_true(g->out->wake_at_us > until_us); /* while nothing waits for its end */
@@ -235,7 +277,7 @@ static void a_commit_waits_for_all_of_them(void **state)
 {
     (void)state;
     struct rig g;
-    lead_with(&g, "vvvl", true, GRANT_US);
+    lead_late_with(&g, "vvvl");
     rig_answer(&g, 4, true, LAST, 0);
     assert_int_equal(granted(&g, 2), GRANT_US);
     assert_int_equal(granted(&g, 4), GRANT_US);
@@ -254,7 +296,7 @@ static void a_commit_goes_as_far_as_the_last_of_them(void **state)
 {
     (void)state;
     struct rig g;
-    lead_with(&g, "vvvl", true, GRANT_US);
+    lead_late_with(&g, "vvvl");
     rig_answer(&g, 4, true, LAST, 0);
     assert_int_equal(granted(&g, 2), GRANT_US);
     assert_int_equal(granted(&g, 4), GRANT_US);
@@ -287,7 +329,7 @@ static void a_grant_commits_nothing_by_itself(void **state)
 {
     (void)state;
     struct rig g;
-    lead(&g);
+    lead_late_with(&g, "vvv");
     assert_int_equal(granted(&g, 2), GRANT_US);
     propose(&g);
     rig_answer(&g, 2, true, LAST + 1, 0); /* the leader's own disk has not said so */
@@ -301,7 +343,7 @@ static void a_deposed_leader_elects_nobody_before_the_end(void **state)
 {
     (void)state;
     struct rig g;
-    lead(&g);
+    lead_late_with(&g, "vvv");
     assert_int_equal(granted(&g, 2), GRANT_US);
     uint64_t until_us = g.now_us + GRANT_US;
     struct raft_msg vote = {
@@ -323,12 +365,11 @@ static void the_only_voter_starts_behind_the_end(void **state)
     (void)state;
     struct rig g;
     struct raft_config config = rig_config("vl");
-    struct raft_options options = {
-        .id = 1, .lease_us = LEASE_US, .lease = true, .grant_us = GRANT_US};
+    struct raft_options options = {.id = 1, .lease_us = LEASE_US, .lease = true};
     rig_start_with(&g, options, 0, 10, 10, &config);
     assert_int_equal(raft_role(g.core), RAFT_FOLLOWER);
-    assert_int_equal(g.out->wake_at_us, g.now_us + GRANT_US);
-    rig_tick(&g, GRANT_US);
+    assert_int_equal(g.out->wake_at_us, g.now_us + LEASE_US);
+    rig_tick(&g, LEASE_US);
     rig_persist(&g);
     assert_int_equal(raft_role(g.core), RAFT_LEADER);
     rig_stop(&g);
@@ -340,16 +381,35 @@ static void the_only_member_left_starts_behind_the_end_too(void **state)
     (void)state;
     struct rig g;
     struct raft_config config = rig_config("v");
-    struct raft_options options = {
-        .id = 1, .lease_us = LEASE_US, .lease = true, .grant_us = GRANT_US};
+    struct raft_options options = {.id = 1, .lease_us = LEASE_US, .lease = true};
     rig_start_with(&g, options, 0, 11, 10, &config);
     rig_persist(&g);
     rig_persist(&g);
     assert_int_equal(raft_commit_index(g.core), 10);
-    assert_int_equal(g.out->wake_at_us, g.now_us + GRANT_US);
-    rig_tick(&g, GRANT_US);
+    assert_int_equal(g.out->wake_at_us, g.now_us + LEASE_US);
+    rig_tick(&g, LEASE_US);
     rig_persist(&g);
     assert_int_equal(raft_role(g.core), RAFT_LEADER);
+    rig_stop(&g);
+}
+
+static void a_new_cluster_waits_for_none(void **state)
+{
+    (void)state;
+    struct rig g;
+    struct raft_config config = rig_config("v");
+    rig_start_with(&g, (struct raft_options){.id = 1, .lease_us = LEASE_US}, 0, 1, 0, &config);
+    assert_int_equal(raft_role(g.core), RAFT_CANDIDATE);
+    rig_stop(&g);
+}
+
+static void a_broken_connection_ends_none(void **state)
+{
+    (void)state;
+    struct rig g;
+    write_around_2(&g);
+    rig_step(&g, (struct raft_event){.kind = RAFT_PEER_LOST, .lost = {2}});
+    assert_int_equal(raft_commit_index(g.core), LAST);
     rig_stop(&g);
 }
 
@@ -359,8 +419,7 @@ static void nor_does_the_only_voter_elect_a_learner(void **state)
     (void)state;
     struct rig g;
     struct raft_config config = rig_config("vll");
-    struct raft_options options = {
-        .id = 1, .lease_us = LEASE_US, .lease = true, .grant_us = GRANT_US};
+    struct raft_options options = {.id = 1, .lease_us = LEASE_US, .lease = true};
     rig_start_with(&g, options, 0, 10, 10, &config);
     rig_message(&g, (struct raft_msg){.kind = RAFT_MSG_VOTE,
                                       .from = 2,
@@ -385,7 +444,7 @@ static void one_configuration_at_most_within_a_grant(void **state)
 {
     (void)state;
     struct rig g;
-    lead_with(&g, "vvvll", true, GRANT_US);
+    lead_late_with(&g, "vvvll");
     for (int round = 0; round < 4; round++)
         for (raft_id from = 3; from <= 5; from++)
             rig_answer(&g, from, true, LAST, 0);
@@ -403,11 +462,12 @@ static void a_commit_waits_for_the_one_that_it_needs(void **state)
 {
     (void)state;
     struct rig g;
-    lead(&g);
+    lead_late_with(&g, "vvv");
     assert_int_equal(granted(&g, 2), GRANT_US);
     uint64_t first_us = g.now_us + GRANT_US;
     g.now_us += GRANT_US / 2;
-    assert_int_equal(granted(&g, 3), GRANT_US);
+    rig_echo(&g, 3);
+    assert_true(granted(&g, 3) > GRANT_US);
     propose(&g);
     rig_persist(&g);
     rig_answer(&g, 3, true, LAST + 1, 0);
@@ -419,7 +479,7 @@ static void the_word_waits_for_the_end(void **state)
 {
     (void)state;
     struct rig g;
-    lead(&g);
+    lead_late_with(&g, "vvv");
     assert_int_equal(granted(&g, 2), GRANT_US);
     uint64_t until_us = g.now_us + GRANT_US;
     rig_step(&g, (struct raft_event){.kind = RAFT_TRANSFER, .transfer = {3}});
@@ -446,7 +506,7 @@ static void change(struct rig *g, enum raft_change_kind kind, raft_id id, raft_i
 /* Node 3, which has a grant, leaves by this; all who are left acknowledge that. */
 static uint64_t take_away_3(struct rig *g, const char *roles, enum raft_change_kind kind)
 {
-    lead_with(g, roles, true, GRANT_US);
+    lead_late_with(g, roles);
     rig_answer(g, 3, true, LAST, 0);
     assert_int_equal(granted(g, 3), GRANT_US);
     uint64_t until_us = g->now_us + GRANT_US;
@@ -524,7 +584,7 @@ static void a_later_term_owes_nothing(void **state)
 {
     (void)state;
     struct rig g;
-    lead(&g);
+    lead_late_with(&g, "vvv");
     assert_int_equal(granted(&g, 2), GRANT_US);
     lead_again(&g);
     acknowledge_in_term_4(&g, 3);
@@ -549,13 +609,15 @@ int main(void)
         cmocka_unit_test(given_with_the_answer),
         cmocka_unit_test(a_learner_is_granted_too),
         cmocka_unit_test(none_without_a_lease),
+        cmocka_unit_test(none_before_the_feature_level_is_committed),
         cmocka_unit_test(none_when_the_lease_has_ended),
-        cmocka_unit_test(none_that_would_outlive_the_lease),
-        cmocka_unit_test(none_while_an_entry_is_on_its_way),
-        cmocka_unit_test(none_to_who_is_behind),
+        cmocka_unit_test(it_ends_with_the_leaders_lease),
+        cmocka_unit_test(a_renewal_waits_for_the_round_that_it_starts),
+        cmocka_unit_test(also_while_an_entry_is_on_its_way),
+        cmocka_unit_test(a_small_lag_is_not_slow),
+        cmocka_unit_test(a_slow_member_waits_until_the_log_is_idle),
         cmocka_unit_test(none_while_it_hands_over),
-        cmocka_unit_test(none_where_the_cluster_has_none),
-        cmocka_unit_test(none_to_who_takes_none),
+        cmocka_unit_test(a_read_alone_is_granted_none),
         cmocka_unit_test(none_to_who_is_no_member),
         cmocka_unit_test(a_commit_waits_for_who_reads_by_itself),
         cmocka_unit_test(a_commit_waits_for_all_of_them),
@@ -565,6 +627,8 @@ int main(void)
         cmocka_unit_test(a_deposed_leader_elects_nobody_before_the_end),
         cmocka_unit_test(the_only_voter_starts_behind_the_end),
         cmocka_unit_test(the_only_member_left_starts_behind_the_end_too),
+        cmocka_unit_test(a_new_cluster_waits_for_none),
+        cmocka_unit_test(a_broken_connection_ends_none),
         cmocka_unit_test(nor_does_the_only_voter_elect_a_learner),
         cmocka_unit_test(one_configuration_at_most_within_a_grant),
         cmocka_unit_test(a_commit_waits_for_the_one_that_it_needs),

@@ -12,6 +12,7 @@
 
 #include <cmocka.h>
 
+#include "base/level.h"
 #include "base/memory.h"
 #include "raft/raft.h"
 
@@ -34,6 +35,7 @@ static uint64_t written; /* the newest write that was asked for */
 static struct raft_config config;
 static uint8_t config_data[RAFT_MAX_CONFIG_BYTES];
 static uint32_t config_bytes;
+static uint64_t stamp; /* of its last request for a read lease */
 
 static void step(struct raft_event e)
 {
@@ -41,6 +43,9 @@ static void step(struct raft_event e)
     raft_step(raft, &e, &effects);
     if (effects.write.id)
         written = effects.write.id;
+    for (uint32_t i = 0; i < effects.send_count; i++)
+        if (effects.sends[i].msg.kind == RAFT_MSG_RENEW)
+            stamp = effects.sends[i].msg.renew.stamp;
     const char *broken = raft_check(raft);
     if (broken)
         fail_msg("%s", broken);
@@ -66,7 +71,7 @@ static void random_message(void)
     static const enum raft_msg_kind wanted[] = {RAFT_MSG_APPEND, RAFT_MSG_PREVOTE_REPLY,
                                                 RAFT_MSG_VOTE_REPLY, RAFT_MSG_APPEND_REPLY};
     struct raft_entry_meta entries[RAFT_MAX_APPEND_ENTRIES];
-    struct raft_msg m = {.kind = (enum raft_msg_kind)below(RAFT_MSG_SNAPSHOT + 2),
+    struct raft_msg m = {.kind = (enum raft_msg_kind)below(RAFT_MSG_GRANT + 2),
                          .from = below(NODES + 2),
                          .to = 1,
                          .term = below(100) ? raft_term(raft) : near(raft_term(raft))};
@@ -106,12 +111,16 @@ static void random_message(void)
         break;
     case RAFT_MSG_READ:
         m.read.token = below(10);
-        m.read.takes_grant = below(2);
         break;
     case RAFT_MSG_READ_REPLY:
         m.read_reply.token = below(10);
         m.read_reply.index = near(last);
         m.read_reply.ok = below(2);
+        break;
+    case RAFT_MSG_GRANT:
+        m.grant.stamp = near(stamp);
+        m.grant.index = near(last);
+        m.grant.for_us = (uint32_t)below(300);
         break;
     default:
         words[0] = near(last);
@@ -198,11 +207,14 @@ static void begin(uint64_t seed)
                                          .heartbeat_us = 100,
                                          .election_us = 700,
                                          .lease_us = 200,
+                                         .renew_us = 10,
+                                         .idle_us = 1000,
                                          .lease = seed % 2,
                                          .term_run_capacity = 2 + (uint32_t)below(8),
                                          .entry_size_capacity = 1 + (uint32_t)below(64)};
     const struct raft_term_run run = {.first = 1, .term = 1};
     rng = seed;
+    config.level = (uint32_t)below(LEVEL_HIGHEST + 1);
     now_us = 1;
     written = 0;
     raft = raft_init(memory_alloc(raft_bytes(&options)), &options);

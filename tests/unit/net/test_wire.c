@@ -91,7 +91,9 @@ static void every_message_comes_back(void **state)
         {.kind = RAFT_MSG_READ_REPLY, .term = 5, .read_reply = {12, 9, true, 400}},
         {.kind = RAFT_MSG_TIMEOUT_NOW, .term = 5},
         {.kind = RAFT_MSG_TRANSFER, .term = 5, .transfer = {77}},
-        {.kind = RAFT_MSG_SNAPSHOT, .term = 5, .snapshot = {9, 4}}};
+        {.kind = RAFT_MSG_SNAPSHOT, .term = 5, .snapshot = {9, 4}},
+        {.kind = RAFT_MSG_RENEW, .term = 5, .renew = {13, 8000}},
+        {.kind = RAFT_MSG_GRANT, .term = 5, .grant = {13, 9, 90000}}};
     for (size_t i = 0; i < sizeof(messages) / sizeof(messages[0]); i++) {
         struct raft_msg back;
         struct buf *body = body_of(&messages[i], entries);

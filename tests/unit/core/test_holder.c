@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: MIT */
-/* How long a member that was granted it reads by itself (test_grant.c is of the leader). */
+/* How a follower gets a read lease, and how long it reads by it (test_grant.c is of the leader). */
 #include "rig.h"
 
 enum {
     LEASE_US = 200000,
     GRANT_US = 40000,
+    RENEW_US = 8000,
+    IDLE_US = 550000,
     COUNTED_US = GRANT_US - GRANT_US / RAFT_CLOCK_DRIFT, /* by the member */
 };
 
@@ -28,48 +30,55 @@ static bool reads_by_itself(struct rig *g)
     assert_true(asks != (g->out->read_count == 1));
     if (asks)
         return false;
-    assert_int_equal(g->out->send_count, 0);
     assert_int_equal(g->out->reads[0].token, token);
     assert_int_equal(g->out->reads[0].index, raft_commit_index(g->core));
     assert_true(g->out->reads[0].ok);
     return true;
 }
 
-/* A read, answered after a while; returns when it was asked. */
-static uint64_t take_grant_after(struct rig *g, uint64_t answered_us, uint32_t grant_us)
+static void grant(struct rig *g, uint64_t stamp, uint64_t index, uint32_t for_us)
 {
-    uint64_t token = 1000000 + g->now_us, asked_us = g->now_us;
-    rig_step(g, (struct raft_event){.kind = RAFT_READ, .read = {token}});
-    const struct raft_send *question = rig_sent(g, RAFT_MSG_READ, 2, 0);
-    assert_non_null(question);
-    assert_int_equal(question->msg.read.takes_grant, g->core->options.lease);
-    g->now_us += answered_us;
-    rig_message(g, (struct raft_msg){.kind = RAFT_MSG_READ_REPLY,
+    rig_message(g, (struct raft_msg){.kind = RAFT_MSG_GRANT,
                                      .from = 2,
                                      .term = raft_term(g->core),
-                                     .read_reply = {.token = token,
-                                                    .index = raft_commit_index(g->core),
-                                                    .ok = true,
-                                                    .grant_us = grant_us}});
-    assert_int_equal(g->out->read_count, 1);
-    return asked_us;
+                                     .grant = {.stamp = stamp, .index = index, .for_us = for_us}});
 }
 
-static uint64_t follow_with(struct rig *g, bool lease, uint32_t grant_us)
+/* A read that has to ask, and renews with that; returns the stamp. */
+static uint64_t ask(struct rig *g)
+{
+    assert_false(reads_by_itself(g));
+    assert_int_equal(g->out->sends[0].msg.kind, RAFT_MSG_RENEW);
+    return g->out->sends[0].msg.renew.stamp;
+}
+
+static void start(struct rig *g, bool lease, uint32_t level)
 {
     struct raft_config config = rig_config("vvv");
     struct raft_options options = {
-        .id = 1, .lease_us = LEASE_US, .lease = lease, .grant_us = GRANT_US};
+        .id = 1, .lease_us = LEASE_US, .lease = lease, .renew_us = RENEW_US, .idle_us = IDLE_US};
+    config.level = level;
     rig_start_with(g, options, 0, 10, 10, &config);
     hear(g, 2, 1, 10);
-    assert_int_equal(raft_grant_until_us(g->core), 0);
-    assert_false(reads_by_itself(g));
-    return take_grant_after(g, COUNTED_US / 2, grant_us);
+    assert_null(rig_sent(g, RAFT_MSG_RENEW, 2, 0));
+    assert_int_equal(raft_grant(g->core).until_us, 0);
+}
+
+/* Returns when it asked. */
+static uint64_t follow_with(struct rig *g, uint64_t answered_us, uint64_t index, uint32_t for_us)
+{
+    start(g, true, LEVEL_READ_LEASES);
+    uint64_t asked_us = g->now_us, stamp = ask(g);
+    g->now_us += answered_us;
+    grant(g, stamp, index, for_us);
+    return asked_us;
 }
 
 static uint64_t follow(struct rig *g)
 {
-    return follow_with(g, true, GRANT_US);
+    uint64_t asked_us = follow_with(g, COUNTED_US / 2, 10, GRANT_US);
+    assert_int_equal(g->out->read_count, 1); /* the lease has answered the read that waited */
+    return asked_us;
 }
 
 static void it_counts_from_when_it_asked(void **state)
@@ -77,7 +86,7 @@ static void it_counts_from_when_it_asked(void **state)
     (void)state;
     struct rig g;
     uint64_t asked_us = follow(&g);
-    assert_int_equal(raft_grant_until_us(g.core), asked_us + COUNTED_US);
+    assert_int_equal(raft_grant(g.core).until_us, asked_us + COUNTED_US);
     assert_true(reads_by_itself(&g));
     g.now_us = asked_us + COUNTED_US - 1;
     assert_true(reads_by_itself(&g));
@@ -86,33 +95,12 @@ static void it_counts_from_when_it_asked(void **state)
     rig_stop(&g);
 }
 
-static void an_answer_that_comes_too_late_grants_nothing(void **state)
+static void a_grant_that_comes_too_late_is_none(void **state)
 {
     (void)state;
     struct rig g;
-    uint64_t asked_us = follow(&g);
-    g.now_us = asked_us + COUNTED_US;
-    take_grant_after(&g, COUNTED_US, GRANT_US);
-    assert_false(reads_by_itself(&g));
-    rig_stop(&g);
-}
-
-static void an_answer_without_one_grants_nothing(void **state)
-{
-    (void)state;
-    struct rig g;
-    uint64_t asked_us = follow(&g);
-    g.now_us = asked_us + COUNTED_US;
-    take_grant_after(&g, 0, 0);
-    assert_false(reads_by_itself(&g));
-    rig_stop(&g);
-}
-
-static void turned_off_it_takes_none(void **state)
-{
-    (void)state;
-    struct rig g;
-    follow_with(&g, false, GRANT_US);
+    follow_with(&g, COUNTED_US, 10, GRANT_US);
+    assert_int_equal(g.out->read_count, 0);
     assert_false(reads_by_itself(&g));
     rig_stop(&g);
 }
@@ -121,8 +109,58 @@ static void it_takes_none_that_no_lease_covers(void **state)
 {
     (void)state;
     struct rig g;
-    follow_with(&g, true, RAFT_MAX_LEASE_US + 1);
+    follow_with(&g, 1, 10, LEASE_US + 1);
     assert_false(reads_by_itself(&g));
+    rig_stop(&g);
+}
+
+static void it_takes_none_that_it_has_not_asked_for(void **state)
+{
+    (void)state;
+    struct rig g;
+    start(&g, true, LEVEL_READ_LEASES);
+    grant(&g, ask(&g) + 1, 10, GRANT_US);
+    assert_false(reads_by_itself(&g));
+    rig_stop(&g);
+}
+
+static void it_asks_for_none_with_lease_off_or_before_the_level(void **state)
+{
+    (void)state;
+    for (uint32_t off = 0; off < 2; off++) {
+        struct rig g;
+        start(&g, !off, LEVEL_READ_LEASES - !off);
+        assert_false(reads_by_itself(&g));
+        assert_null(rig_sent(&g, RAFT_MSG_RENEW, 2, 0));
+        assert_true(g.out->wake_at_us > g.now_us + RIG_HEARTBEAT_US);
+        rig_stop(&g);
+    }
+}
+
+static uint32_t renewals_within(struct rig *g, uint64_t for_us)
+{
+    uint32_t count = 0;
+    uint64_t end_us = g->now_us + for_us;
+    while (g->out->wake_at_us < end_us) {
+        g->now_us = g->out->wake_at_us;
+        hear(g, 2, 1, 10);
+        count += rig_sent(g, RAFT_MSG_RENEW, 2, 0) != NULL;
+    }
+    g->now_us = end_us;
+    return count;
+}
+
+static void unanswered_renewals_slow_down_and_end(void **state)
+{
+    (void)state;
+    struct rig g;
+    start(&g, true, LEVEL_READ_LEASES);
+    ask(&g);
+    assert_int_equal(renewals_within(&g, LEASE_US + 1), LEASE_US / RENEW_US);
+    assert_int_equal(renewals_within(&g, LEASE_US), 2);
+    raft_note_read(g.core, g.now_us);
+    assert_int_equal(renewals_within(&g, IDLE_US), IDLE_US / (LEASE_US / 2));
+    assert_int_equal(renewals_within(&g, 10 * IDLE_US), 0);
     rig_stop(&g);
 }
 
@@ -140,19 +178,55 @@ static void append(struct rig *g, uint64_t prev)
     assert_int_equal(raft_last_index(g->core), prev + 1);
 }
 
-static void not_while_its_log_may_tell_of_a_commit(void **state)
+static void a_read_waits_for_what_it_has_acknowledged(void **state)
 {
     (void)state;
     struct rig g;
     follow(&g);
     append(&g, 10);
-    assert_int_equal(raft_grant_until_us(g.core), 0);
+    assert_true(reads_by_itself(&g)); /* the acknowledgement waits for the disk */
+    rig_persist(&g);
+    assert_int_equal(raft_grant(g.core).index, 11);
     assert_false(reads_by_itself(&g));
+    append(&g, 11); /* which commits 11 */
+    assert_int_equal(g.out->read_count, 1);
+    assert_int_equal(g.out->reads[0].index, 11);
+    assert_true(reads_by_itself(&g));
+    rig_stop(&g);
+}
+
+static void a_read_waits_for_the_grants_index(void **state)
+{
+    (void)state;
+    struct rig g;
+    follow_with(&g, 1, 11, GRANT_US);
+    assert_int_equal(g.out->read_count, 0);
+    append(&g, 10);
+    rig_persist(&g);
+    g.now_us += LEASE_US; /* it held while the read waited, which is enough */
+    hear(&g, 2, 1, 11);
+    assert_int_equal(g.out->read_count, 1);
+    assert_int_equal(g.out->reads[0].index, 11);
+    rig_stop(&g);
+}
+
+/* The other disks are stalled, so entry 11 is not committed for a long time. */
+static void the_leaders_answer_ends_the_wait(void **state)
+{
+    (void)state;
+    struct rig g;
+    follow(&g);
+    append(&g, 10);
     rig_persist(&g);
     assert_false(reads_by_itself(&g));
+    uint64_t token = rig_sent(&g, RAFT_MSG_READ, 2, 0)->msg.read.token;
+    rig_message(&g, (struct raft_msg){.kind = RAFT_MSG_READ_REPLY,
+                                      .from = 2,
+                                      .term = 1,
+                                      .read_reply = {.token = token, .index = 10, .ok = true}});
+    assert_int_equal(g.out->reads[0].index, 10);
     hear(&g, 2, 1, 11);
-    assert_int_equal(raft_commit_index(g.core), 11);
-    assert_true(reads_by_itself(&g)); /* what it was granted goes on */
+    assert_int_equal(g.out->read_count, 0);
     rig_stop(&g);
 }
 
@@ -162,7 +236,7 @@ static void another_leader_ends_it(void **state)
     struct rig g;
     follow(&g);
     hear(&g, 3, 2, 0);
-    assert_int_equal(raft_grant_until_us(g.core), 0);
+    assert_int_equal(raft_grant(g.core).until_us, 0);
     rig_step(&g, (struct raft_event){.kind = RAFT_READ, .read = {1}});
     assert_non_null(rig_sent(&g, RAFT_MSG_READ, 3, 0));
     rig_stop(&g);
@@ -174,11 +248,11 @@ static void a_higher_term_ends_it(void **state)
     struct rig g;
     follow(&g);
     rig_message(&g, (struct raft_msg){.kind = RAFT_MSG_READ, .from = 3, .term = 7});
-    assert_int_equal(raft_grant_until_us(g.core), 0);
+    assert_int_equal(raft_grant(g.core).until_us, 0);
     rig_step(&g, (struct raft_event){.kind = RAFT_READ, .read = {1}});
     assert_int_equal(g.out->refusal, RAFT_NO_LEADER);
     hear(&g, 2, 7, 10); /* the same one, but what it granted then is over */
-    assert_int_equal(raft_grant_until_us(g.core), 0);
+    assert_int_equal(raft_grant(g.core).until_us, 0);
     assert_false(reads_by_itself(&g));
     rig_stop(&g);
 }
@@ -189,7 +263,7 @@ static void the_same_leader_of_a_later_term_ends_it(void **state)
     struct rig g;
     follow(&g);
     hear(&g, 2, 2, 0);
-    assert_int_equal(raft_grant_until_us(g.core), 0);
+    assert_int_equal(raft_grant(g.core).until_us, 0);
     rig_stop(&g);
 }
 
@@ -199,7 +273,7 @@ static void a_lost_leader_ends_it(void **state)
     struct rig g;
     follow(&g);
     rig_step(&g, (struct raft_event){.kind = RAFT_PEER_LOST, .lost = {2}});
-    assert_int_equal(raft_grant_until_us(g.core), 0);
+    assert_int_equal(raft_grant(g.core).until_us, 0);
     rig_step(&g, (struct raft_event){.kind = RAFT_READ, .read = {1}});
     assert_int_equal(g.out->refusal, RAFT_NO_LEADER);
     rig_stop(&g);
@@ -211,10 +285,10 @@ static void a_leader_has_none(void **state)
     (void)state;
     struct rig g;
     follow(&g);
-    assert_int_not_equal(raft_grant_until_us(g.core), 0);
+    assert_int_not_equal(raft_grant(g.core).until_us, 0);
     rig_message(&g, (struct raft_msg){.kind = RAFT_MSG_TIMEOUT_NOW, .from = 2, .term = 1});
     assert_int_equal(raft_role(g.core), RAFT_CANDIDATE);
-    assert_int_equal(raft_grant_until_us(g.core), 0);
+    assert_int_equal(raft_grant(g.core).until_us, 0);
     rig_persist(&g);
     rig_message(&g, (struct raft_msg){.kind = RAFT_MSG_VOTE_REPLY,
                                       .from = 2,
@@ -224,7 +298,7 @@ static void a_leader_has_none(void **state)
     rig_persist(&g);
     rig_answer(&g, 2, true, 11, 0);
     assert_int_equal(raft_commit_index(g.core), 11); /* its log rests */
-    assert_int_equal(raft_grant_until_us(g.core), 0);
+    assert_int_equal(raft_grant(g.core).until_us, 0);
     rig_step(&g, (struct raft_event){.kind = RAFT_READ, .read = {1}});
     assert_int_equal(g.out->read_count, 0); /* it asks, since it has no lease */
     rig_stop(&g);
@@ -234,16 +308,19 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(it_counts_from_when_it_asked),
-        cmocka_unit_test(an_answer_that_comes_too_late_grants_nothing),
-        cmocka_unit_test(an_answer_without_one_grants_nothing),
-        cmocka_unit_test(turned_off_it_takes_none),
+        cmocka_unit_test(a_grant_that_comes_too_late_is_none),
         cmocka_unit_test(it_takes_none_that_no_lease_covers),
-        cmocka_unit_test(not_while_its_log_may_tell_of_a_commit),
+        cmocka_unit_test(it_takes_none_that_it_has_not_asked_for),
+        cmocka_unit_test(it_asks_for_none_with_lease_off_or_before_the_level),
+        cmocka_unit_test(unanswered_renewals_slow_down_and_end),
+        cmocka_unit_test(a_read_waits_for_what_it_has_acknowledged),
+        cmocka_unit_test(a_read_waits_for_the_grants_index),
+        cmocka_unit_test(the_leaders_answer_ends_the_wait),
         cmocka_unit_test(another_leader_ends_it),
         cmocka_unit_test(a_higher_term_ends_it),
         cmocka_unit_test(the_same_leader_of_a_later_term_ends_it),
         cmocka_unit_test(a_lost_leader_ends_it),
         cmocka_unit_test(a_leader_has_none),
     };
-    return cmocka_run_group_tests_name("granted", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("holder", tests, NULL, NULL);
 }
