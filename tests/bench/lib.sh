@@ -194,6 +194,23 @@ take_port() {
     port=$((port + 1))
 }
 
+# behind_link ADDRESS: $advertised is where peers reach it. If $round_trip_ms is set, that is a proxy
+# (link.c) which delays what is sent to ADDRESS by half of it, and counts in $work/link.PORT.
+declare -A link_to
+behind_link() {
+    local to=${1##*:}
+    if [ -n "${round_trip_ms:-}" ] && [ -z "${link_to[$1]:-}" ]; then
+        take_port
+        link_to[$1]=127.0.0.1:$free_port
+        "$build/tests/bench/raftfs-link" --round-trip-ms "$round_trip_ms" \
+            --counters "$work/link.$to" "$free_port:$to" >"$work/link$to.log" 2>&1 &
+        other_pid[link$to]=$!
+        disown
+        wait_for 20 "the start of raftfs-link" grep -q ready "$work/link$to.log"
+    fi
+    advertised=${link_to[$1]:-$1}
+}
+
 serves() { [ -e "${node_mount[$1]}/.status" ] || is_gone "${node_pid[$1]}"; }
 status_of() { sed -n "s/^$2: //p" "${node_mount[$1]}/.status"; }
 has_quorum() { grep -q "^quorum: yes $2/$2" "${node_mount[$1]}/.status"; }
@@ -223,6 +240,8 @@ node_start() {
         mounts+=("$work/$name")
         mkdir "$work/$name"
     fi
+    behind_link "${node_addr[$name]}"
+    [ "$advertised" = "${node_addr[$name]}" ] || set -- -advertise "$advertised" "$@"
     node_argv "$name" "$@"
     "${argv[@]}" &
     node_pid[$name]=$!
@@ -332,7 +351,8 @@ etcd_start() {
         etcd_peer[$i]=127.0.0.1:$free_port
         take_port
         etcd_client[$i]=127.0.0.1:$free_port
-        etcd_peers+=,e$i=http://${etcd_peer[$i]}
+        behind_link "${etcd_peer[$i]}"
+        etcd_peers+=,e$i=http://$advertised
         etcd_all+=,${etcd_client[$i]}
     done
     etcd_all=${etcd_all#,}
@@ -342,11 +362,12 @@ etcd_start() {
 
 # etcd_node N: starts it, for the first time or again.
 etcd_node() {
+    behind_link "${etcd_peer[$1]}"
     etcd --name "e$1" --data-dir "$work/etcd$1" --initial-cluster "${etcd_peers#,}" \
         --listen-client-urls "http://${etcd_client[$1]}" \
         --advertise-client-urls "http://${etcd_client[$1]}" \
         --listen-peer-urls "http://${etcd_peer[$1]}" \
-        --initial-advertise-peer-urls "http://${etcd_peer[$1]}" \
+        --initial-advertise-peer-urls "http://$advertised" \
         --logger zap --log-level error >>"$work/etcd$1.log" 2>&1 &
     other_pid[etcd$1]=$!
     disown
