@@ -54,15 +54,29 @@ static uint64_t silent_since_us(const struct raft *r, uint64_t heard_us)
  */
 void election_leader_heard(struct raft *r)
 {
-    if (r->leader_contact_term != r->hard.term)
+    bool was_steady = r->leader_contact_us >= r->leader_since_us + r->options.election_us;
+    if (r->leader_contact_term != r->hard.term) {
+        r->former_term = was_steady ? r->leader_contact_term : 0;
+        r->former_contact_us = r->leader_contact_us;
         r->leader_since_us = r->now_us;
-    else if (r->leader_contact_us >= r->leader_since_us + r->options.election_us)
+    } else if (was_steady) {
         patience_learn(&r->patience, r->now_us - silent_since_us(r, r->leader_contact_us),
                        r->options.election_us, r->now_us);
+    }
     r->leader_contact_us = r->now_us;
     r->leader_contact_term = r->hard.term;
     r->leader_lost = false;
     r->election_at_us = r->now_us + patience_us(r) + random_below(r, r->options.election_us);
+}
+
+/* It was replaced while alive. Where elections always win that race, nothing else would teach. */
+void election_former_leader_heard(struct raft *r, uint64_t term)
+{
+    if (term != r->former_term)
+        return;
+    patience_learn(&r->patience, r->now_us - silent_since_us(r, r->former_contact_us),
+                   r->options.election_us, r->now_us);
+    r->former_term = 0;
 }
 
 /* An answer to who led this term and gave up: too early. */

@@ -130,6 +130,19 @@ static void another_leader_teaches_nothing(void **state)
     rig_stop(&g);
 }
 
+static void a_replaced_leader_that_was_only_late_teaches(void **state)
+{
+    (void)state;
+    struct rig g;
+    follow(&g);
+    uint64_t term = raft_term(g.core);
+    silent_for(&g, 1200 * MS, 3);
+    rig_message(&g, (struct raft_msg){.kind = RAFT_MSG_HEARTBEAT, .from = 2, .term = term});
+    heartbeat(&g, 3);
+    assert_in_range(campaigns_after(&g), 2400 * MS, 3100 * MS);
+    rig_stop(&g);
+}
+
 static void a_stopped_follower_reads_before_it_asks(void **state)
 {
     (void)state;
@@ -302,6 +315,7 @@ int main(void)
         cmocka_unit_test(a_late_leader_is_given_time),
         cmocka_unit_test(a_false_alarm_teaches),
         cmocka_unit_test(another_leader_teaches_nothing),
+        cmocka_unit_test(a_replaced_leader_that_was_only_late_teaches),
         cmocka_unit_test(a_stopped_follower_reads_before_it_asks),
         cmocka_unit_test(it_is_excused_once),
         cmocka_unit_test(a_dead_leader_is_no_excuse),
