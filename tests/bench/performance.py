@@ -48,6 +48,7 @@ scripts also run on their own:
     examples/poc-report.sh                 # the proof-of-concept report
     tests/bench/pairs.py OLD NEW           # two builds of raftfs, alternately
     tests/bench/watching.py RAFTFS         # inotify latency, and its cost to writers
+    tests/bench/scrub.py RAFTFS            # a scrub's time and memory, and its cost to writers
 
 All measurements are taken by `raftfs-bench` (see its `--help`), which can measure any directory, etcd, and
 the limits of disk, network and FUSE, and prints text or JSON."""

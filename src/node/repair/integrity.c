@@ -101,7 +101,8 @@ static bool awaits_answers(const struct node *n, const struct raft_driver_status
 {
     for (uint32_t i = 0; i < raft->member_count; i++) {
         const struct raft_driver_member_status *m = &raft->members[i];
-        bool may_answer = m->up && (m->report_ms < 0 || m->report.scrub_result);
+        bool may_answer = m->up && m->member.id != n->dir.identity.id &&
+                          (m->report_ms < 0 || m->report.scrub_result);
         if (may_answer && m->report.scrub_answered < n->integrity.round)
             return true;
     }
@@ -146,7 +147,9 @@ void node_on_peer_report(void *ctx, raft_id from, const struct raft_net_report *
     struct raft_driver_status *raft = raft_driver_status(n->driver);
     struct replicas replicas = node_replicas(n, raft);
     scrubber_request(n->integrity.scrubber, report->scrub_requested);
-    if (compare(n, &replicas) && from == raft->leader)
+    bool follows_leader = compare(n, &replicas) && from == raft->leader;
+    /* A member that restarts would scrub again for as long as the round is announced. */
+    if (follows_leader || (n->integrity.announces && !awaits_answers(n, raft)))
         raft_driver_report_soon(n->driver);
     memory_free(raft);
 }
