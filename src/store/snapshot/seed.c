@@ -13,7 +13,9 @@
 #include <unistd.h>
 
 #include "base/file.h"
+#include "base/report.h"
 #include "store/apply/session.h"
+#include "store/scrub.h"
 #include "store/snapshot/install.h"
 #include "store/snapshot/snapshot_dir.h"
 #include "store/sqlite/vfs.h"
@@ -113,6 +115,17 @@ static const char *wrong_file_type(const char *path)
     return "it is not an SQLite file; give a snapshot, as written by raftfsctl backup";
 }
 
+/* It is restored all the same: it may be the only copy, and most of it may be right. */
+static void warn_of_mismatch(const char *path)
+{
+    static const atomic_bool never;
+    if (scrub_snapshot(path, &never) == SCRUB_MISMATCH)
+        report_warn("%s is corrupt: its rows do not match its fingerprint. The restored node stops "
+                    "serving at its first scrub. Restore another backup, or copy the files out of "
+                    ".raft/local into a new cluster",
+                    path);
+}
+
 int store_restore(const char *path, const char *dir, uint64_t incarnation,
                   char why[STORE_WHY_BYTES])
 {
@@ -144,6 +157,8 @@ int store_restore(const char *path, const char *dir, uint64_t incarnation,
         snprintf(why, STORE_WHY_BYTES, "%s cannot be restored into %s: %s%s", path, dir,
                  strerror(-status), advice(status));
         unlink(made);
+    } else {
+        warn_of_mismatch(path);
     }
     return status;
 }

@@ -4,10 +4,11 @@ import errno
 import fcntl
 import os
 import re
+import subprocess
 
 import pytest
 
-from cluster import until_done
+from cluster import RAFTFS, until_done
 from commands import CTL, fails
 from corruption import flip, scrub
 from orders import fails_with
@@ -137,6 +138,18 @@ def test_a_lone_node_stops_serving_and_discards_nothing(cluster):
     scrub(node)  # which withdraws the verdict
     assert node.read("k") == value("k", "new")
     assert node.status()["health"] == "ok"
+
+
+def test_restoring_a_corrupt_backup_warns(cluster):
+    cluster.start(1)
+    (node,) = cluster.nodes
+    lose_a_write(node, "k")
+    node.restart()
+    backup, new = f"{cluster.top}/backup.db", cluster.add()
+    subprocess.run([CTL, "-m", node.mount, "backup", backup], check=True)
+    r = subprocess.run([RAFTFS, "--restore", backup, "-id", new.name, "-addr", new.address,
+                        "-data", new.data], capture_output=True, text=True)
+    assert r.returncode == 0 and "rows do not match its fingerprint" in r.stderr, r
 
 
 def test_a_scrub_finds_a_bad_page_that_nobody_reads(three):
