@@ -112,6 +112,7 @@ struct node {
     struct serving *serving;
     struct fetching *fetching;
     struct integrity integrity;
+    uint64_t repair_started_us;
     atomic_bool catchup_news;  /* for one of the five parts above */
     uint64_t catchup_us;       /* when they had their last turn, */
     uint64_t catchup_again_us; /* and want the next */

@@ -58,9 +58,16 @@ static void on_received(void *ctx, const struct snapshot *received)
     snapshots_received(n->snapshots, received);
 }
 
+/*
+ * An outvoted node may instead be the last to hold writes that the majority has lost. The leader's
+ * first appends show that (raft/core/amnesia.c), so they get time to arrive before any snapshot.
+ */
 static bool allows_source(void *ctx, const struct raft_driver_status *raft, raft_id member)
 {
+    enum { FIRST_APPENDS_US = 1000 * 1000 };
     struct node *n = ctx;
+    if (n->integrity.majority.count && clock_mono_us() < n->repair_started_us + FIRST_APPENDS_US)
+        return false;
     struct replicas replicas = node_replicas(n, raft);
     return divergence_allows_source(&replicas, &n->integrity.majority, member);
 }
@@ -121,6 +128,8 @@ bool node_mend_store(struct node *n)
                     "which will restore it");
     else if (!n->mending)
         report_warn("store.db is corrupt: resynchronizing from the other members");
+    if (!n->mending)
+        n->repair_started_us = clock_mono_us();
     n->mending = true;
     return true;
 }
