@@ -4,7 +4,8 @@
  *
  * The command runs once at the start, when the events are open already: it takes
  * care of all earlier changes. While it runs no events are read. All that come meanwhile are read
- * at once afterwards, and the command runs once more for all of them.
+ * at once afterwards, and the command runs once more for all of them. It follows
+ * .raft/updates, so that a rewrite runs it once, at its end.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -157,7 +158,9 @@ static int watch_tree(const struct ctl *ctl, const char *path)
     static char text[TEXT_BYTES];
     size_t used = 0;
     ssize_t got;
-    int fd = ctl_open(ctl, ".raft/events", O_RDONLY);
+    int fd = ctl->exec ? ctl_open(ctl, ".raft/updates", O_RDONLY) : -1;
+    if (fd < 0) /* an earlier release's daemon lacks that file */
+        fd = ctl_open(ctl, ".raft/events", O_RDONLY);
     if (fd < 0)
         return ctl_fail(CTL_FAILED, "%s/.raft/events: %s", ctl->mount, strerror(errno));
     if (ctl->exec)

@@ -229,6 +229,7 @@ enum store_event_kind {
     STORE_EVENT_DELETE,
     STORE_EVENT_MOVED_FROM, /* MOVED_TO follows */
     STORE_EVENT_MOVED_TO,
+    STORE_EVENT_REWRITE_END,
     STORE_EVENT_SESSION_END, /* the node's, and its locks have ended with it */
 };
 
@@ -239,6 +240,7 @@ struct store_event {
     enum store_event_kind kind;
     uint64_t node; /* an incarnation: who has changed it; 0: not known, or it has expired */
     bool is_dir;
+    bool partial;     /* as store_change.partial */
     const char *path; /* from the root, with a leading slash; "": the root's, or there is none */
     uint32_t dir_count;
     uint64_t dirs[]; /* above it, up to the root */
@@ -269,7 +271,7 @@ struct store_result {
     struct store_turns turns;
     uint64_t ended_session; /* whose lease has ended; 0: none has */
     uint64_t ended_lease;
-    struct store_event *events; /* for store_free_events(); see store_tell_events() */
+    struct store_event *events; /* for store_free_events(); see store_start_events() */
 };
 
 /*
@@ -306,7 +308,7 @@ int store_save(struct store *store);
  * between: as long as *from is 0, call it again. Then it is the index of the first entry whose
  * events are told. Any thread; a query.
  */
-int store_tell_events(struct store *store, uint64_t *from);
+int store_start_events(struct store *store, uint64_t *from);
 
 /* They end when changes are saved, unless they are asked for by then. Any thread. */
 void store_end_events(struct store *store);

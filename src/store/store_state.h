@@ -56,7 +56,7 @@ struct store {
     struct change_set changes;           /* by the call that applies; its thread's */
     struct paths paths;
     _Atomic(uint64_t) events_from; /* 0: nobody has asked for events, or not all names are known */
-    atomic_bool events_wanted;     /* by store_tell_events() */
+    atomic_bool events_wanted;     /* by store_start_events() */
     atomic_bool paths_wanted;      /* by store_index_paths() */
 
     atomic_bool suspect;

@@ -6,6 +6,7 @@ Phases:
   turns       processes take turns; each result is compared with a model and a local file system
   concurrent  processes run at once; their histories are checked afterwards
   faults      the same while nodes are killed and paused
+  watchers    one node changes names and files; inotify on another must report the same
 
 A request that does not return is a failure. Needs root and /dev/fuse. RAFTFS names the daemon.
 """
@@ -25,6 +26,7 @@ sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "e2e/suppor
 import cluster  # noqa: E402
 import concurrent_phase  # noqa: E402
 import sequential_phase  # noqa: E402
+import watcher_phase  # noqa: E402
 from rig import Rig  # noqa: E402
 
 # Without injected faults no error is allowed, so a slow machine must not cause a timeout.
@@ -33,6 +35,7 @@ PHASES: dict[str, tuple[Callable[[Rig, int], None], str]] = {
     "turns": (sequential_phase.run_seed, CALM),
     "concurrent": (concurrent_phase.run_seed, CALM),
     "faults": (concurrent_phase.run_seed_with_faults, "timeout=2,lock_lease=3,snapshot=300"),
+    "watchers": (watcher_phase.run_seed, CALM),
 }
 
 
@@ -101,7 +104,7 @@ def run_phase(phase: str, seeds: Iterable[int], args: argparse.Namespace) -> int
 def seeds_for(phase: str, first: int, args: argparse.Namespace) -> Iterable[int]:
     names = concurrent_phase.WORKLOAD_NAMES
     seeds = (seed for seed in itertools.count(first)
-             if phase == "turns" or args.workload in (None, names[seed % len(names)]))
+             if phase in ("turns", "watchers") or args.workload in (None, names[seed % len(names)]))
     if not args.seconds:
         return itertools.islice(seeds, args.count)
     end = time.monotonic() + args.seconds / len(args.phase)

@@ -2,17 +2,17 @@
 #include "fuse/cache/kernel_cache.h"
 
 #include <string.h>
-#include <sys/queue.h>
 #include <sys/stat.h>
 #include <xxhash.h>
 
+#include "base/list.h"
 #include "base/memory.h"
 #include "fuse/nodeid.h"
 
 struct known_name {
     struct map_link link;
     struct known_inode *inode;
-    LIST_ENTRY(known_name) of_inode;
+    struct list_link of_inode;
     uint64_t dir;
     char text[];
 };
@@ -20,7 +20,7 @@ struct known_name {
 struct known_inode {
     struct map_link link; /* by nodeid */
     uint64_t lookups;     /* to be forgotten */
-    LIST_HEAD(, known_name) names;
+    struct list names;
     struct kernel_access access;
     bool is_dir;
 };
@@ -47,6 +47,11 @@ static struct known_name *find_name(const struct kernel_cache *cache, struct ker
     return NULL;
 }
 
+static struct known_name *name_of(const struct list_link *link)
+{
+    return list_entry(link, struct known_name, of_inode);
+}
+
 /* Returns the inode that it stood for; NULL for NULL. */
 static struct known_inode *remove_name(struct kernel_cache *cache, struct known_name *name)
 {
@@ -54,18 +59,15 @@ static struct known_inode *remove_name(struct kernel_cache *cache, struct known_
         return NULL;
     struct known_inode *inode = name->inode;
     map_remove(&cache->names, &name->link);
-    LIST_REMOVE(name, of_inode);
+    list_remove(&name->of_inode);
     memory_free(name);
     return inode;
 }
 
 static void remove_names(struct kernel_cache *cache, struct known_inode *inode)
 {
-    struct known_name *next;
-    for (struct known_name *name = LIST_FIRST(&inode->names); name; name = next) {
-        next = LIST_NEXT(name, of_inode);
-        remove_name(cache, name);
-    }
+    list_for_each (link, &inode->names)
+        remove_name(cache, name_of(link));
 }
 
 static void bind_name(struct kernel_cache *cache, struct known_inode *inode,
@@ -83,7 +85,7 @@ static void bind_name(struct kernel_cache *cache, struct known_inode *inode,
     known->dir = name.dir;
     memcpy(known->text, name.text, bytes);
     map_insert(&cache->names, hash_name(name), &known->link);
-    LIST_INSERT_HEAD(&inode->names, known, of_inode);
+    list_push_front(&inode->names, &known->of_inode);
 }
 
 bool kernel_cache_has_name(const struct kernel_cache *cache, struct kernel_name name,
@@ -115,9 +117,8 @@ void kernel_cache_take_names(struct kernel_cache *cache, uint64_t nodeid,
     struct known_inode *inode = find(cache, nodeid);
     if (!inode || inode->is_dir)
         return;
-    for (struct known_name *name = LIST_FIRST(&inode->names); name;
-         name = LIST_NEXT(name, of_inode))
-        each(ctx, (struct kernel_name){name->dir, name->text});
+    list_for_each (link, &inode->names)
+        each(ctx, (struct kernel_name){name_of(link)->dir, name_of(link)->text});
     remove_names(cache, inode);
 }
 
@@ -130,6 +131,7 @@ void kernel_cache_add(struct kernel_cache *cache, uint64_t nodeid, bool is_dir,
     if (!inode) {
         inode = memory_zalloc(sizeof(*inode));
         inode->is_dir = is_dir;
+        list_init(&inode->names);
         map_insert(&cache->inodes, nodeid, &inode->link);
     }
     inode->lookups++;
@@ -205,9 +207,8 @@ void kernel_cache_list(const struct kernel_cache *cache, kernel_cache_each_fn *e
         const struct known_inode *inode = map_entry(link, struct known_inode, link);
         if (nodeid_is_local(link->key))
             continue;
-        for (const struct known_name *name = LIST_FIRST(&inode->names); name;
-             name = LIST_NEXT(name, of_inode))
-            each(ctx, 0, (struct kernel_name){name->dir, name->text});
+        list_for_each (name, &inode->names)
+            each(ctx, 0, (struct kernel_name){name_of(name)->dir, name_of(name)->text});
         each(ctx, link->key, (struct kernel_name){0});
     }
 }

@@ -58,7 +58,7 @@ struct invalidation {
 /* One notification that is not caused by a batch. */
 struct notify_job {
     struct inbox_item item; /* back to the loop, with a request */
-    STAILQ_ENTRY(notify_job) link;
+    struct list_link link;
     struct request *request;
     uint64_t nodeid; /* the directory's, with a name */
     char name[];
@@ -288,14 +288,14 @@ void notify_everything(struct mount *m)
 /* ---- Jobs ---- */
 
 /* Under the lock. */
-static struct notify_job *add_job(struct notifier *n, struct notify_jobs *jobs, uint64_t nodeid,
+static struct notify_job *add_job(struct notifier *n, struct list *jobs, uint64_t nodeid,
                                   const char *name)
 {
     size_t bytes = strlen(name) + 1;
     struct notify_job *job = memory_zalloc(sizeof(*job) + bytes);
     job->nodeid = nodeid;
     memcpy(job->name, name, bytes);
-    STAILQ_INSERT_TAIL(jobs, job, link);
+    list_push_back(jobs, &job->link);
     pthread_cond_signal(&n->added);
     return job;
 }
@@ -367,13 +367,12 @@ static void notify(struct mount *m, const struct invalidation *item)
 }
 
 /* Under the lock, which it drops meanwhile. False: there was none. */
-static bool run_job(struct mount *m, struct notify_jobs *jobs)
+static bool run_job(struct mount *m, struct list *jobs)
 {
     struct notifier *n = &m->notifier;
-    struct notify_job *job = STAILQ_FIRST(jobs);
+    struct notify_job *job = list_entry(list_pop_front(jobs), struct notify_job, link);
     if (!job)
         return false;
-    STAILQ_REMOVE_HEAD(jobs, link);
     pthread_mutex_unlock(&n->lock);
     struct invalidation item = of_name(job->nodeid, job->name);
     item.pages = true;
@@ -444,8 +443,9 @@ static void *notifier_thread(void *arg)
     pthread_mutex_lock(&n->lock);
     for (;;) {
         /* Some of each in turn, so that none starves; awaited jobs after what was queued before. */
-        struct notify_jobs awaited = STAILQ_HEAD_INITIALIZER(awaited);
-        STAILQ_CONCAT(&awaited, &n->awaited);
+        struct list awaited;
+        list_init(&awaited);
+        list_splice(&awaited, &n->awaited);
         bool worked = has_work(n) && !n->closing;
         if (worked)
             work_off(m);
@@ -469,8 +469,8 @@ void notify_init(struct mount *m, bool caches_names)
     n->caches_names = caches_names;
     pthread_mutex_init(&n->lock, NULL);
     pthread_cond_init(&n->added, NULL);
-    STAILQ_INIT(&n->awaited);
-    STAILQ_INIT(&n->dropped);
+    list_init(&n->awaited);
+    list_init(&n->dropped);
     kernel_cache_init(&n->cache);
 }
 

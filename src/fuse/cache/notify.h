@@ -14,8 +14,8 @@
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdbool.h>
-#include <sys/queue.h>
 
+#include "base/list.h"
 #include "fuse/cache/kernel_cache.h"
 #include "fuse/cache/revocation.h"
 #include "store/store.h"
@@ -25,8 +25,6 @@ struct mount;
 struct request;
 
 enum { NOTIFY_DOOMED = 1024 };
-
-STAILQ_HEAD(notify_jobs, notify_job);
 
 struct notifier {
     bool caches_names; /* consistency=local */
@@ -39,8 +37,8 @@ struct notifier {
     uint32_t capacity;
     bool everything;                /* the tree was replaced, or the queue ran over */
     bool busy;                      /* with what was queued */
-    struct notify_jobs awaited;     /* pages, for which a request waits */
-    struct notify_jobs dropped;     /* names of removed files */
+    struct list awaited;            /* pages, for which a request waits */
+    struct list dropped;            /* names of removed files */
     uint64_t doomed[NOTIFY_DOOMED]; /* inodes that leave the tree without being kept, by number */
     atomic_bool closing;
     struct kernel_cache cache;

@@ -60,11 +60,8 @@ bool answers_scratch(fuse_req_t req, uint64_t parent, const char *name)
 
 /* ---- Names ---- */
 
-/*
- * Whether a name that has stood for this inode since `index`, at the earliest, is in use. A file
- * that was opened before then is open under another name, as a rotated log is.
- */
-static bool is_in_use(struct mount *m, const struct store_attr *attr, uint64_t index)
+/* A file that was opened before `index` is open under another name, as a rotated log is. */
+bool answers_is_in_use(struct mount *m, const struct store_attr *attr, uint64_t index)
 {
     pthread_mutex_lock(&m->notifier.lock);
     bool used = S_ISDIR(attr->mode) && kernel_cache_has(&m->notifier.cache, attr->ino);
@@ -96,8 +93,7 @@ static int show(struct request *r, uint64_t ino, uint32_t mode)
         r->attr = (struct store_attr){.ino = ino,
                                       .mode = (mode & S_IFMT ? mode & S_IFMT : S_IFREG) | 0700,
                                       .uid = r->mount->owner_uid,
-                                      .gid = r->mount->owner_gid,
-                                      .nlink = S_ISDIR(mode) ? 2 : 1};
+                                      .gid = r->mount->owner_gid};
         return 0;
     }
     return status;
@@ -122,12 +118,24 @@ static int show_if_harmless(struct request *r, uint64_t ino, uint32_t mode,
 {
     struct store_attr there;
     int status = store_getattr(r->mount->store, ino, &there);
-    if (status == 0 && S_ISDIR(there.mode) && there.nlink > 0 && is_in_use(r->mount, &there, 0)) {
+    if (status == 0 && S_ISDIR(there.mode) && there.nlink > 0 &&
+        answers_is_in_use(r->mount, &there, 0)) {
         status = find(r, ends, &there);
         if (status != -EAGAIN && (status < 0 || there.ino != ino))
             return AS_IT_IS;
     }
     return status == -EAGAIN ? status : show(r, ino, mode);
+}
+
+/*
+ * The kernel takes a link off an inode that loses a name, and raises IN_DELETE_SELF at 0. The
+ * store has taken that link off already.
+ */
+static int restore_link(struct request *r, int status, bool loses_name)
+{
+    if (status == 0 && (loses_name || r->attr.nlink == 0))
+        r->attr.nlink++;
+    return status;
 }
 
 /* 0: r->attr is there; -ENOENT: nothing; AS_IT_IS. */
@@ -145,12 +153,15 @@ static int look_query(struct request *r)
     bool moved_back = is_to && present.ino == c->ino && S_ISDIR(present.mode);
     bool exchanged = is_from && c->kind == STORE_CHANGE_EXCHANGE && present.ino == c->other &&
                      S_ISDIR(present.mode) && !is_cached_as(r, present.ino);
-    if (status == 0 && !moved_back && !exchanged && is_in_use(r->mount, &present, c->index))
+    if (status == 0 && !moved_back && !exchanged && answers_is_in_use(r->mount, &present, c->index))
         return AS_IT_IS;
-    if (is_to)
-        return c->other ? show_if_harmless(r, c->other, c->other_mode, &c->from) : -ENOENT;
-    status = show_if_harmless(r, c->ino, c->attr.mode, &c->name);
-    return status == 0 && c->kind == STORE_CHANGE_LINK ? -ENOENT : status;
+    if (is_to && !c->other)
+        return -ENOENT;
+    status = is_to ? show_if_harmless(r, c->other, c->other_mode, &c->from)
+                   : show_if_harmless(r, c->ino, c->attr.mode, &c->name);
+    if (status == 0 && c->kind == STORE_CHANGE_LINK)
+        return -ENOENT;
+    return restore_link(r, status, c->kind == (is_to ? STORE_CHANGE_MOVE : STORE_CHANGE_UNLINK));
 }
 
 static void note_shown(struct request *r)
@@ -194,7 +205,7 @@ void answers_look(struct request *r, request_fn *otherwise)
 static int made_query(struct request *r)
 {
     struct replay replay = current_replay(r->mount);
-    return show(r, replay.change.ino, replay.change.attr.mode);
+    return restore_link(r, show(r, replay.change.ino, replay.change.attr.mode), false);
 }
 
 static int attr_query(struct request *r)

@@ -17,6 +17,12 @@ enum { ANSWERS_SCRATCH_INO = STORE_ROOT_INO + 1 };
 /* Any LOOKUP. True: it was the replayer's, of the scratch directory, and is answered. */
 bool answers_scratch(fuse_req_t req, uint64_t parent, const char *name);
 
+/*
+ * Whether dropping the kernel's dentry of a name would harm a local program. The name has stood for
+ * this inode since `index` at the earliest. Any thread.
+ */
+bool answers_is_in_use(struct mount *m, const struct store_attr *attr, uint64_t index);
+
 /* LOOKUP of r->name: answers if it is a name of the change, or continues at `otherwise`. */
 void answers_look(struct request *r, request_fn *otherwise);
 

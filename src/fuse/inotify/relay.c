@@ -80,9 +80,12 @@ static bool lacks_name(const struct store_change *change)
     return change->name.bytes == 0 && change->ino != STORE_ROOT_INO;
 }
 
+/* Or may be: a change without a name keeps its place in the order until it has one. */
 static bool is_watched(const struct relay *relay, const struct store_change *change)
 {
     const struct watches *w = &relay->watches;
+    if (lacks_name(change))
+        return has_watches(relay);
     return watches_inode(w, change->name.dir) || watches_inode(w, change->from.dir) ||
            (!change->repeated && watches_inode(w, change->ino)) || watches_inode(w, change->other);
 }
@@ -143,7 +146,9 @@ static void sort(struct mount *m, struct backlog *changes, uint64_t lost_after)
         relay->sorted_us = clock_mono_us();
     while (backlog_take(changes, &change)) {
         follow_rewrite(relay, &change);
-        if (!lacks_name(&change) && is_watched(relay, &change))
+        if (store_change_is_of_inode(&change) && change.attr.nlink == 0)
+            continue; /* O_TMPFILE, or unlinked during its rewrite */
+        if (is_watched(relay, &change))
             add_due(m, &change);
         else
             add_or_lose(&relay->missed, &change, &relay->missed_after);
@@ -224,6 +229,7 @@ static void scan(struct mount *m)
     struct store_change change;
     uint64_t begun_us = thread_cpu_us();
     relay->scanned_us = clock_mono_us();
+    relay->scanned_index = store_applied_index(m->store);
     watches_scan(&relay->watches);
     m->tally.inotify_watches = relay->watches.inodes.count;
     if (has_watches(relay))
@@ -233,7 +239,7 @@ static void scan(struct mount *m)
     coalesce_lost(m);
     budget_spend(&relay->scanning, thread_cpu_us() - begun_us);
     while (backlog_take(&relay->missed, &change))
-        if (lacks_name(&change) ? has_watches(relay) : is_watched(relay, &change))
+        if (is_watched(relay, &change))
             add_due(m, &change);
 }
 
@@ -272,8 +278,11 @@ static void replay_oldest(struct mount *m)
     struct relay *relay = &m->relay;
     struct store_change change;
     uint64_t begun_us = clock_mono_us();
-    if (coalesced_take(&relay->coalesced, &change) || backlog_take(&relay->due, &change))
-        replay_change(m, &change);
+    if (!coalesced_take(&relay->coalesced, &change) && !backlog_take(&relay->due, &change))
+        return;
+    if (lacks_name(&change) && change.index > relay->scanned_index)
+        scan(m); /* it has bypassed `missed` */
+    replay_change(m, &change);
     budget_spend(&relay->replaying, clock_mono_us() - begun_us);
 }
 

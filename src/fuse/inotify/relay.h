@@ -70,7 +70,8 @@ struct relay {
     uint64_t all_missed_after; /* and all watches after this one */
     uint64_t sorted_us;        /* when changes were last taken from the queue */
     uint64_t scanned_us;
-    uint64_t watched_us; /* when a scan last found a watch */
+    uint64_t scanned_index; /* applied by then */
+    uint64_t watched_us;    /* when a scan last found a watch */
     struct budget scanning;
     struct budget replaying;
 };

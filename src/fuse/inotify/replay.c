@@ -204,19 +204,20 @@ static struct store_attr present_at(struct mount *m, const struct store_name *na
 }
 
 /* The kernel looks up only names that it has not cached. With a directory it would drop mounts. */
-static void invalidate_name(struct mount *m, const struct store_name *name)
+static void invalidate_name(struct mount *m, const struct store_name *name, uint64_t index)
 {
-    if (!S_ISDIR(present_at(m, name).mode))
+    struct store_attr present = present_at(m, name);
+    if (!S_ISDIR(present.mode) && !answers_is_in_use(m, &present, index))
         (void)fuse_lowlevel_notify_inval_entry(m->session, name->dir, name->text, name->bytes);
 }
 
 static void invalidate_names(struct mount *m, const struct store_change *change)
 {
     if (store_change_is_rename(change))
-        invalidate_name(m, &change->from);
+        invalidate_name(m, &change->from, change->index);
     if (store_change_is_of_inode(change) ? present_at(m, &change->name).ino != change->ino
                                          : change->kind != STORE_CHANGE_LINK)
-        invalidate_name(m, &change->name);
+        invalidate_name(m, &change->name, change->index);
 }
 
 /* 0: the kernel has raised the call's events. */
@@ -269,7 +270,7 @@ static void replay_on_inode(struct mount *m, enum replay_call what,
     if (change.name.bytes && replay(m, what, &change) == 0)
         return;
     change.name = scratch;
-    if (!source->repeated && is_watched(m, change.ino))
+    if (!source->repeated)
         (void)replay(m, what, &change);
 }
 
@@ -300,7 +301,7 @@ static void replay_delete_self(struct mount *m, uint64_t ino, uint32_t mode)
 {
     const struct store_change change = {
         .kind = STORE_CHANGE_UNLINK, .ino = ino, .attr.mode = mode, .name = scratch};
-    if (is_watched(m, ino) && replay_is_gone(m, ino))
+    if (ino && (!S_ISDIR(mode) || is_watched(m, ino)) && replay_is_gone(m, ino))
         (void)replay(m, REPLAY_REMOVE, &change);
 }
 
@@ -312,7 +313,7 @@ static void replay_move_self(struct mount *m, uint64_t ino, uint32_t mode)
                                         .attr.mode = mode,
                                         .from = scratch,
                                         .name = other_scratch};
-    if (is_watched(m, ino) && !S_ISDIR(mode))
+    if (!S_ISDIR(mode))
         (void)replay(m, REPLAY_MOVE, &change);
 }
 

@@ -8,7 +8,7 @@
  * names as they were before the change, so that its call succeeds. That is refused where it would
  * harm a local program; the nearest events that can be raised are raised instead. A file's own
  * watches need no real name: the replayer is shown the file in the *scratch directory*, which no
- * other process sees.
+ * other process sees. That is done for any file, since the last scan may have missed its watch.
  *
  * A write that is part of a rewrite gives IN_MODIFY, and the rewrite's end IN_CLOSE_WRITE. Any
  * other write gives both, because its close(2) is not replicated.

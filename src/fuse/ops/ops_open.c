@@ -72,7 +72,7 @@ static void abandon(struct request *r)
 static void open_handle(struct request *r, uint64_t nodeid)
 {
     r->handle = handle_open(r->mount, nodeid, r->fi.flags, r->caller);
-    if (!r->replays)
+    if (!r->replays && !nodeid_is_local(nodeid))
         inode_note_named(r->mount, handle_ino(r->handle));
     r->cleanup = abandon;
 }

@@ -121,10 +121,10 @@ struct request {
     request_fn *on_signal; /* ends REQUEST_WAITS */
     request_fn *cleanup;   /* runs when it is answered, however; NULL: nothing does */
 
-    struct request *next_held; /* among those that wait for events */
-    struct waiter waiter;      /* while it is parked */
-    int wait_status;           /* with which it was resumed */
-    bool fails_with_wait;      /* if that is an error, it is the reply */
+    struct list_link in_events; /* among those that wait for events */
+    struct waiter waiter;       /* while it is parked */
+    int wait_status;            /* with which it was resumed */
+    bool fails_with_wait;       /* if that is an error, it is the reply */
 
     struct {
         bool counted;

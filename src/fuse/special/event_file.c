@@ -20,13 +20,14 @@ enum {
     COMPACTED_BYTES = 40,
 };
 
-/* ---- Opening, and having the store tell events ---- */
+/* ---- Opening, and starting the store's events ---- */
 
 static struct event_reader *new_reader(struct mount *m, uint64_t nodeid)
 {
     const struct event_ring *ring = &m->events.ring;
     struct event_reader *reader = memory_zalloc(sizeof(*reader));
     uint64_t from = special_events_from(nodeid);
+    reader->skips = special_is_updates(nodeid) ? EVENT_NOT_IN_UPDATES : EVENT_NOT_IN_EVENTS;
     if (from == SPECIAL_EVENTS_NOW) {
         reader->place = ring->next;
     } else if (from >= ring->from) {
@@ -48,13 +49,13 @@ static void reply_opened(struct request *r)
         special_close(handle);
 }
 
-static int tell_query(struct request *r)
+static int start_query(struct request *r)
 {
-    return store_tell_events(r->mount->store, &r->offset);
+    return store_start_events(r->mount->store, &r->offset);
 }
 
 /* An OPEN or a READ may have to wait until many names are read: a signal ends that. */
-static void told(struct request *r)
+static void started(struct request *r)
 {
     struct events *events = &r->mount->events;
     bool opens = !r->handle->events, more = r->status == 0 && r->offset == 0;
@@ -65,7 +66,7 @@ static void told(struct request *r)
             special_close(r->handle);
         request_reply(r, r->status);
     } else if (more) {
-        request_ask(r, tell_query, told);
+        request_ask(r, start_query, started);
     } else {
         event_ring_miss(&events->ring, r->offset);
         if (opens)
@@ -86,7 +87,7 @@ void event_file_open(fuse_req_t req, uint64_t nodeid, struct fuse_file_info *fi)
         return;
     }
     r->mount->events.readers++;
-    request_ask(r, tell_query, told);
+    request_ask(r, start_query, started);
 }
 
 void event_file_release(struct handle *handle)
@@ -117,6 +118,11 @@ static void take_compacted(struct request *r, uint64_t from)
     memory_free(event);
 }
 
+static bool is_for(const struct event_reader *reader, const struct event *event)
+{
+    return event->index >= reader->from && event->hidden != reader->skips;
+}
+
 /* Copies events to r->out, r->taken_bytes of them. */
 static void take_events(struct request *r)
 {
@@ -131,7 +137,7 @@ static void take_events(struct request *r)
     }
     while ((event = event_ring_at(ring, reader->place)) &&
            r->taken_bytes + event_bytes(event) <= TAKEN_BYTES) {
-        if (event->index >= reader->from)
+        if (is_for(reader, event))
             take(r, event);
         reader->place++;
     }
@@ -229,10 +235,7 @@ static void shown(struct request *r)
 
 static void interrupt(struct request *r)
 {
-    struct request **at = &r->mount->events.waiting;
-    while (*at != r)
-        at = &(*at)->next_held;
-    *at = r->next_held;
+    list_remove(&r->in_events);
     request_reply(r, -EINTR);
 }
 
@@ -242,25 +245,29 @@ static void wait_for_more(struct request *r)
     if (events->ended) {
         request_reply_data(r); /* nothing: the end of the file */
     } else if (!store_events_from(r->mount->store)) {
-        request_ask(r, tell_query, told);
+        request_ask(r, start_query, started);
     } else if (r->fi.flags & O_NONBLOCK) {
         request_reply(r, -EAGAIN);
     } else {
-        r->next_held = events->waiting;
-        events->waiting = r;
+        list_push_back(&events->waiting, &r->in_events);
         r->on_signal = interrupt;
         request_wait(r, REQUEST_WAITS);
     }
 }
 
-static bool has_more(const struct mount *m, const struct event_reader *reader)
+/* Skips what is not for this reader, so that poll(2) does not promise a line. */
+static bool has_more(const struct mount *m, struct event_reader *reader)
 {
-    return reader->rest_start < reader->rest_bytes || reader->place < m->events.ring.next;
+    const struct event_ring *ring = &m->events.ring;
+    while (reader->place >= ring->first && reader->place < ring->next &&
+           !is_for(reader, event_ring_at(ring, reader->place)))
+        reader->place++;
+    return reader->rest_start < reader->rest_bytes || reader->place < ring->next;
 }
 
 void event_file_read(struct request *r)
 {
-    const struct event_reader *reader = r->handle->events;
+    struct event_reader *reader = r->handle->events;
     r->opcode = 0; /* the time that it waits for something to happen says nothing */
     memory_free(r->out);
     r->out = NULL;
@@ -277,7 +284,7 @@ void event_file_read(struct request *r)
     request_ask(r, show_query, shown);
 }
 
-bool event_file_is_ready(const struct mount *m, const struct event_reader *reader)
+bool event_file_is_ready(const struct mount *m, struct event_reader *reader)
 {
     return has_more(m, reader) || !store_events_from(m->store);
 }
@@ -286,11 +293,11 @@ bool event_file_is_ready(const struct mount *m, const struct event_reader *reade
 
 static void read_on(struct mount *m)
 {
-    struct request *waiting = m->events.waiting;
-    m->events.waiting = NULL;
-    while (waiting) {
-        struct request *r = waiting;
-        waiting = r->next_held;
+    struct list waiting;
+    list_init(&waiting);
+    list_splice(&waiting, &m->events.waiting);
+    for (struct list_link *link; (link = list_pop_front(&waiting));) {
+        struct request *r = list_entry(link, struct request, in_events);
         r->wait = REQUEST_RUNS;
         event_file_read(r);
     }
@@ -333,6 +340,7 @@ void event_file_leave(struct mount *m)
 void event_file_init(struct mount *m)
 {
     event_ring_init(&m->events.ring, RING_BYTES);
+    list_init(&m->events.waiting);
     m->events.wake.expired = on_wake;
 }
 

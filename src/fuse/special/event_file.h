@@ -4,6 +4,8 @@
  *
  *     mount_event() -> the ring -> READ, now or once there is something to read
  *
+ * .raft/updates is another view of the same ring, in which a rewrite has one line, at its end.
+ *
  * A descriptor has a place in the ring of its own. Where that is gone, the reader is told
  * `compacted INDEX`, and goes on with the first event that is still there. A READ gives whole lines
  * as far as there is room; what is left of them is the next one's.
@@ -29,6 +31,7 @@
 
 #include <fuse_lowlevel.h>
 
+#include "base/list.h"
 #include "fuse/request/timer.h"
 #include "fuse/special/event_ring.h"
 
@@ -38,18 +41,19 @@ struct request;
 
 struct events {
     struct event_ring ring;
-    struct request *waiting; /* READs */
-    struct timer wake;       /* see above */
-    uint32_t readers;        /* who have it open, or are about to */
-    uint64_t left;           /* the next place when the last of them closed it */
-    bool ended;              /* a READ waits no more */
+    struct list waiting; /* READs */
+    struct timer wake;   /* see above */
+    uint32_t readers;    /* who have it open, or are about to */
+    uint64_t left;       /* the next place when the last of them closed it */
+    bool ended;          /* a READ waits no more */
 };
 
 /* One descriptor. */
 struct event_reader {
     uint64_t from;  /* of lower indexes it wants to know nothing */
     uint64_t place; /* in the ring */
-    char *rest;     /* of lines that a READ had no room for */
+    enum event_hidden skips;
+    char *rest; /* of lines that a READ had no room for */
     size_t rest_bytes;
     size_t rest_start;
 };
@@ -62,7 +66,7 @@ void event_file_release(struct handle *handle);
 void event_file_read(struct request *r);
 
 /* Whether a READ need not wait; it may then find that its caller may see nothing of it. */
-bool event_file_is_ready(const struct mount *m, const struct event_reader *reader);
+bool event_file_is_ready(const struct mount *m, struct event_reader *reader);
 
 /* The mount ends: READs that wait get the end of the file. */
 void event_file_leave(struct mount *m);

@@ -7,7 +7,8 @@ enum { FIRST_CAPACITY = 64 };
 
 struct event *event_new(uint64_t index, uint32_t dir_count, uint32_t line_bytes)
 {
-    const struct event head = {.index = index, .dir_count = dir_count, .line_bytes = line_bytes};
+    const struct event head = {
+        .index = index, .dir_count = (uint16_t)dir_count, .line_bytes = line_bytes};
     struct event *event = memory_zalloc(event_bytes(&head));
     *event = head;
     return event;

@@ -17,10 +17,14 @@
 #include <stddef.h>
 #include <stdint.h>
 
+/* Which file leaves an event out (event_file.h). */
+enum event_hidden { EVENT_SHOWN, EVENT_NOT_IN_EVENTS, EVENT_NOT_IN_UPDATES };
+
 /* One allocation, of event_bytes(). */
 struct event {
     uint64_t index;
-    uint32_t dir_count; /* of those that one must be able to list to learn of it */
+    uint16_t hidden;    /* enum event_hidden */
+    uint16_t dir_count; /* of those that one must be able to list to learn of it */
     uint32_t line_bytes;
     uint64_t dirs[]; /* and then the line, with its newline */
 };

@@ -36,6 +36,7 @@ enum { STATUS = 1, LEADER, RAFT_DIR, MEMBERS_DIR, SNAPSHOT, SCRUB, METRICS };
 #define EVENTS_MARK  ((uint64_t)1 << 49) /* below both, an index */
 #define TXN_MARK     ((uint64_t)1 << 50) /* below all three, a counter */
 #define TXN          NODEID(TXN_MARK)
+#define UPDATES_MARK ((uint64_t)1 << 51) /* with EVENTS_MARK */
 #define EVENTS(from) (NODEID_SPECIAL | EVENTS_MARK | (from))
 
 struct special_file {
@@ -70,6 +71,7 @@ static const struct {
     {NODEID(RAFT_DIR), "snapshot", NODEID(SNAPSHOT)},
     {NODEID(RAFT_DIR), "snapshots", NODEID_SNAPSHOTS},
     {NODEID(RAFT_DIR), "txn", TXN},
+    {NODEID(RAFT_DIR), "updates", EVENTS(SPECIAL_EVENTS_NOW) | UPDATES_MARK},
 };
 
 /* FNV-1a, cut to 48 bits. */
@@ -100,6 +102,11 @@ static bool is_member(uint64_t nodeid)
 bool special_is_events(uint64_t nodeid)
 {
     return nodeid_is_special(nodeid) && (nodeid & EVENTS_MARK);
+}
+
+bool special_is_updates(uint64_t nodeid)
+{
+    return special_is_events(nodeid) && (nodeid & UPDATES_MARK);
 }
 
 uint64_t special_events_from(uint64_t nodeid)

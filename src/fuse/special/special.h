@@ -8,6 +8,7 @@
  *     .raft/metrics           for Prometheus
  *     .raft/events[@INDEX]    what happens, as it happens (event_file.h). Not even listed there, or
  *                             a program that reads all of .raft would never end
+ *     .raft/updates           likewise, with one line for each rewrite
  *     .raft/scrub             the last scrub; a write starts one on every member
  *     .raft/snapshot          the newest snapshot
  *     .raft/txn               transactions (txn_file.h). Not listed either; the rest of this
@@ -73,7 +74,8 @@ bool special_is_txn(uint64_t nodeid);
 
 /* .raft/events@INDEX, and the index; SPECIAL_EVENTS_NOW is that of .raft/events. */
 #define SPECIAL_EVENTS_NOW (((uint64_t)1 << 48) - 1)
-bool special_is_events(uint64_t nodeid);
+bool special_is_events(uint64_t nodeid); /* .raft/updates too */
+bool special_is_updates(uint64_t nodeid);
 uint64_t special_events_from(uint64_t nodeid);
 
 /* There is something new in .raft/events: as mount_state_changed(). */

@@ -14,7 +14,7 @@ static const char *const kinds[] = {
     [STORE_EVENT_CREATE] = "create",           [STORE_EVENT_MODIFY] = "modify",
     [STORE_EVENT_ATTRIB] = "attrib",           [STORE_EVENT_DELETE] = "delete",
     [STORE_EVENT_MOVED_FROM] = "moved_from",   [STORE_EVENT_MOVED_TO] = "moved_to",
-    [STORE_EVENT_SESSION_END] = "session_end",
+    [STORE_EVENT_SESSION_END] = "session_end", [STORE_EVENT_REWRITE_END] = "rewrite",
 };
 
 static bool is_wanted(const struct node *n)
@@ -30,6 +30,10 @@ static void put(struct node *n, uint64_t index, const char *text, const struct s
     size_t text_bytes = strlen(text);
     struct event *event = event_new(index, dirs, (uint32_t)(number_bytes + text_bytes + 1));
     char *line = event_line(event);
+    if (about && about->partial)
+        event->hidden = EVENT_NOT_IN_UPDATES;
+    else if (about && about->kind == STORE_EVENT_REWRITE_END)
+        event->hidden = EVENT_NOT_IN_EVENTS;
     if (dirs)
         memcpy(event->dirs, about->dirs, dirs * sizeof(event->dirs[0]));
     memcpy(line, number, (size_t)number_bytes);

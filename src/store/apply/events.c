@@ -36,7 +36,8 @@ static void add(struct txn *t, const struct store_change *change, enum store_eve
                 const struct store_name *name, uint32_t mode)
 {
     struct path path;
-    struct store_event head = {.kind = kind, .node = change->node, .is_dir = S_ISDIR(mode)};
+    struct store_event head = {
+        .kind = kind, .node = change->node, .is_dir = S_ISDIR(mode), .partial = change->partial};
     if (change->ino == STORE_ROOT_INO)
         append(t, &head, NULL);
     else if (name->bytes && paths_of_name(t->sql, name, &path))
@@ -50,7 +51,9 @@ void events_add(struct txn *t, const struct store_change *change)
         return;
     switch (change->kind) {
     case STORE_CHANGE_INODE:
+        break;
     case STORE_CHANGE_REWRITE_END:
+        add(t, change, STORE_EVENT_REWRITE_END, &change->name, mode);
         break;
     case STORE_CHANGE_WRITE:
         add(t, change, STORE_EVENT_MODIFY, &change->name, mode);

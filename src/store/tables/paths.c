@@ -234,7 +234,7 @@ uint64_t store_events_from(const struct store *s)
     return atomic_load(&s->events_from);
 }
 
-int store_tell_events(struct store *s, uint64_t *from)
+int store_start_events(struct store *s, uint64_t *from)
 {
     *from = store_events_from(s);
     if (*from && atomic_load(&s->events_wanted))

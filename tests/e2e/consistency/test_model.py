@@ -16,6 +16,8 @@ RUN = pathlib.Path(__file__).resolve().parents[2] / "model/run.py"
     ("concurrent", "local", 104, 6),
     ("faults", "linearizable", 8, 6),
     ("faults", "linearizable", 15, 1),  # transactions
+    ("watchers", "linearizable", 1, 3),
+    ("watchers", "local", 101, 2),
 ])
 def test_the_mounts_keep_the_contract(phase, consistency, first, count):
     argv = [sys.executable, RUN, "--phase", phase, "--seed", str(first), "--count", str(count)]

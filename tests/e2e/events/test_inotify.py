@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Who watches a directory on one node is told what the others change."""
 import contextlib
+import errno
 import os
 import select
 import signal
@@ -8,16 +9,9 @@ import subprocess
 
 import pytest
 
-import inotify
 from cluster import PATIENCE_S, SOAK_S
-from inotify import Watcher
+from inotify import Watcher, exchange
 from snapshots import OFTEN, fill
-
-
-def exchange(one, other):
-    at_cwd, rename_exchange = -100, 2
-    assert inotify.libc.renameat2(at_cwd, os.fsencode(one), at_cwd, os.fsencode(other),
-                                  rename_exchange) == 0
 
 
 @pytest.mark.parametrize("consistency", ["linearizable", "local"])
@@ -197,6 +191,91 @@ def test_what_is_watched_goes_out_of_reach(two):
             each.wait(("delete_self", ""))
 
 
+def test_a_log_that_is_open_is_rotated(two):
+    """As logrotate does it. Then the new log is opened before the events can be replayed."""
+    here, there = two
+    here.shell("mkdir dir; echo 1 >dir/log; echo 0 >dir/log.1")
+    with Watcher(here.path("dir")) as watcher, contextlib.ExitStack() as end:
+        for reopened in False, True:
+            log = end.enter_context(open(here.path("dir/log")))
+            itself = end.enter_context(Watcher(here.path("dir/log")))
+            with told_afterwards(here, there, watcher):
+                there.shell("cd dir; echo 2 >>log; mv log.1 log.2; mv log log.1; echo 1 >log")
+                wait_applied(here, there)
+                if reopened:
+                    here.shell("until [ dir/log -nt dir/log.1 ]; do :; done")
+                    new = end.enter_context(open(here.path("dir/log")))
+            itself.wait(("modify", ""), ("move_self", ""))
+            if reopened:
+                watcher.wait(("close_write", "log.1"), ("close_write", "log"))
+                assert os.readlink(f"/proc/self/fd/{new.fileno()}") == here.path("dir/log")
+            else:
+                watcher.wait(("close_write", "log"), ("moved_from", "log"), ("moved_to", "log.1"),
+                             ("create", "log"), ("close_write", "log"))
+            assert log.read() == "1\n2\n"
+            end.close()
+
+
+def test_a_watched_file_that_loses_another_name(two):
+    here, there = two
+    for i, lose in enumerate(["rm other", "mv new other"]):
+        here.shell(f"mkdir {i}; cd {i}; echo 1 | tee file new; ln file other")
+        wait_applied(there, here)
+        with Watcher(here.path(str(i)), here.path(f"{i}/file")) as watcher:
+            there.shell(f"cd {i}; {lose}; mkdir lost")
+            seen = watcher.wait(("create dir", "lost"))
+            there.shell(f"cd {i}; mv file moved; mkdir end")
+            seen = [what for what, *_ in seen + watcher.wait(("create dir", "end"))]
+            assert "move_self" in seen and "delete_self" not in seen
+            there.shell(f"rm {i}/moved")
+            watcher.wait(("delete_self", ""))
+
+
+def metric(node, name):
+    (line,) = (line for line in node.read(".raft/metrics").splitlines()
+               if line.startswith(f"raftfs_{name}{{"))
+    return int(line.split()[-1])
+
+
+def test_a_read_only_mount(cluster):
+    there, here = cluster.add(), cluster.add()
+    there.start()
+    here.start(join=there.address, options=["-o", "ro"])
+    cluster.wait_whole()
+    there.shell("mkdir dir")
+    with Watcher(here.path("dir")) as watcher:
+        there.shell("cd dir; echo 1 >new; chmod 600 new; mv new key; mkdir sub; rm key")
+        watcher.wait(("create", "new"), ("moved_from", "new"), ("moved_to", "key"),
+                     ("create dir", "sub"), ("delete", "key"))
+        there.shell("echo 1 >dir/key")
+        watcher.wait(("modify", "key"), ("close_write", "key"))
+    assert os.statvfs(here.mount).f_flag & os.ST_RDONLY
+    for change in (lambda: here.write("dir/key", "2"), lambda: os.mkdir(here.path("other")),
+                   lambda: os.unlink(here.path("dir/key")), lambda: here.write(".leader", here.name)):
+        with pytest.raises(OSError) as refused:
+            change()
+        assert refused.value.errno == errno.EROFS
+    assert not os.path.exists(here.path(".raft/replay"))
+
+
+def test_cost_is_linear_in_watched_directories(cluster):
+    cluster.start(2)
+    there, here = cluster.nodes
+    for count in 15, 150:
+        directories = [f"top{count}/{i}" for i in range(count)]
+        for directory in directories:
+            os.makedirs(there.path(directory))
+        with Watcher(*map(here.path, directories)) as watcher:
+            os.mkdir(there.path(f"{directories[0]}/first"))
+            watcher.wait(("create dir", "first"))
+            before = [metric(here, f"inotify_{name}_total") for name in ("replays", "names_read")]
+            for i, directory in enumerate(directories):
+                os.mkdir(there.path(f"{directory}/new{i}"))
+            watcher.wait(*(("create dir", f"new{i}") for i in range(count)))
+            assert metric(here, "inotify_replays_total") - before[0] == count
+            assert metric(here, "inotify_names_read_total") - before[1] == 2 * count  # their depth
+
+
 def test_own_changes_overtake(two):
     """What is told late undoes none of them, for a watcher or for the kernel."""
     here, there = two
@@ -238,16 +317,25 @@ def test_what_comes_with_a_snapshot(cluster):
     cluster.start_all(OFTEN)
     there = cluster.leader()
     here = cluster.others(there)[0]
-    here.shell("mkdir changed emptied; touch changed/key emptied/key")
-    with Watcher(here.path("changed")) as changed, Watcher(here.path("emptied")) as emptied:
-        cluster.cut(here)
+    here.shell("mkdir changed emptied rewritten; touch changed/key emptied/key gone")
+    with contextlib.ExitStack() as end:
+        changed, emptied, gone, rewritten = (end.enter_context(Watcher(here.path(path)))
+                                             for path in ("changed", "emptied", "gone", "rewritten"))
+        there.shell("mkdir rewritten/first")
+        rewritten.wait(("create dir", "first"))
+        with open(there.path("rewritten/key"), "wb", buffering=0) as file:  # only its end is missed
+            file.write(b"1")
+            rewritten.wait(("modify", "key"))
+            cluster.cut(here)
         there.wait("its absence", lambda s: s["quorum"] == "yes 2/3")
-        there.shell("echo 2 >changed/key; rm emptied/key")
+        there.shell("echo 2 >changed/key; rm emptied/key gone")
         fill(there, without=here)
         cluster.mend(here)
         here.hear("receiving the snapshot")
         changed.wait(("close_write", "key"))
         assert here.read("changed/key") == "2\n"
+        rewritten.wait(("close_write", "key"))
+        gone.wait(("delete_self", ""))
         while not {("attrib dir", ""), ("delete", "key")} & set(emptied.told()):
             assert emptied.take(PATIENCE_S), emptied.events
 

@@ -15,6 +15,12 @@ ALL = 0xfff & ~(0x1 | 0x10 | 0x20)  # but for reading, opening and closing what 
 libc = ctypes.CDLL(None, use_errno=True)
 
 
+def exchange(one, other):
+    at_cwd, rename_exchange = -100, 2
+    if libc.renameat2(at_cwd, os.fsencode(one), at_cwd, os.fsencode(other), rename_exchange) < 0:
+        raise OSError(ctypes.get_errno(), one)
+
+
 class Watcher:
     """Events as (what, name, cookie), e.g. ("create dir", "sub", 0)."""
 

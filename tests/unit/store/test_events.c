@@ -16,7 +16,7 @@ static char said[2048];
 /* The events of the last command, as "KIND PATH, KIND PATH"; they are freed. */
 static const char *events_of(uint64_t node)
 {
-    static const char kinds[] = " CMADFTS";
+    static const char kinds[] = " CMADFTRS";
     size_t used = 0;
     said[0] = '\0';
     for (const struct store_event *e = result.events; e; e = e->next) {
@@ -42,7 +42,7 @@ static const char *events(void)
 static bool tell_some(void)
 {
     uint64_t from;
-    assert_int_equal(store_tell_events(store, &from), 0);
+    assert_int_equal(store_start_events(store, &from), 0);
     assert_int_equal(from, from ? store_applied_index(store) + 1 : 0);
     return from;
 }

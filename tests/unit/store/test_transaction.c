@@ -467,7 +467,7 @@ static void a_failed_transaction_leaves_no_trace(void **state)
     for (int round = 0; round < ROUNDS; round++) {
         if (round == ROUNDS / 2)
             while (from == 0)
-                assert_int_equal(store_tell_events(store, &from), 0);
+                assert_int_equal(store_start_events(store, &from), 0);
         if (round % 100 == 99 && from == 0)
             grow_a_file();
         uint64_t before = hash_everything();

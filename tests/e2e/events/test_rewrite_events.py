@@ -1,0 +1,153 @@
+# SPDX-License-Identifier: MIT
+"""Watchers on other nodes see a rewrite as one change, at its end."""
+import contextlib
+import os
+import select
+import shlex
+import signal
+import subprocess
+import time
+
+import pytest
+
+from cluster import PATIENCE_S
+from commands import CTL
+from inotify import Watcher
+
+REWRITE = os.O_WRONLY | os.O_CREAT | os.O_TRUNC
+NOBODY = 65534
+
+
+def timeouts(cluster):
+    return sum(int(line.split()[-1]) for node in cluster.nodes
+               for line in node.read(".raft/metrics").splitlines()
+               if line.startswith("raftfs_rewrite_timeouts_total"))
+
+
+def in_time(cluster, rewrite):
+    """The result of a rewrite that did not end by time, as one may on a busy machine."""
+    end = time.monotonic() + 3 * PATIENCE_S
+    while time.monotonic() < end:
+        before = timeouts(cluster)
+        result = rewrite()
+        if timeouts(cluster) == before:
+            return result
+    raise AssertionError("every rewrite has ended by time")
+
+
+@pytest.fixture
+def pair(three):
+    """The node that watches and the one that writes."""
+    for node in three.nodes:
+        node.wait_level()
+    here, there = three.nodes[:2]
+    here.shell("mkdir dir; echo old >dir/conf")
+    return here, there
+
+
+def until_marker(watcher, there):
+    """The events up to a new directory's, which comes after the end of every earlier rewrite."""
+    name = f"marker{time.monotonic_ns()}"
+    os.mkdir(there.path(f"dir/{name}"))
+    return [event[:2] for event in watcher.wait(("create dir", name))[:-1]]
+
+
+def test_one_close_write_at_the_end(three, pair):
+    here, there = pair
+
+    def rewrite(name, end):
+        seen = []
+        with open(os.open(there.path(f"dir/{name}"), REWRITE, 0o644), "wb", buffering=0) as file:
+            for part in b"one ", b"two ", b"three":
+                file.write(part)
+                seen += watcher.wait(("modify", name))
+            end(file)
+            if not file.closed:
+                seen += watcher.wait(("close_write", name))
+        return [what for what, of, *_ in seen + until_marker(watcher, there) if of == name]
+
+    here.shell(f"echo >dir/theirs; chown {NOBODY} dir/theirs; echo >dir/link; ln dir/link other")
+    with Watcher(here.path("dir")) as watcher:
+        until_marker(watcher, there)
+        for name, end in [("conf", lambda file: file.close()),
+                          ("new", lambda file: file.close()),
+                          ("theirs", lambda file: file.close()),
+                          ("link", lambda file: file.close()),
+                          ("conf", os.fsync),
+                          ("conf", lambda file: file.write(bytes(1024 * 1024)))]:
+            events = in_time(three, lambda: rewrite(name, end))
+            assert events[-1] == "close_write" and set(events[:-1]) <= {"create", "modify"}, name
+    assert here.read("dir/theirs") == "one two three"
+
+
+def test_a_rewrite_that_is_never_closed(three, pair):
+    """Its writer idles, or its node dies."""
+    here, there = pair
+    with Watcher(here.path("dir")) as watcher:
+        until_marker(watcher, there)
+        with open(there.path("dir/conf"), "wb", buffering=0) as file:
+            file.write(b"idle")
+            watcher.wait(("modify", "conf"), ("close_write", "conf"))
+        until_marker(watcher, there)
+        with contextlib.suppress(OSError), open(there.path("dir/conf"), "wb", buffering=0) as file:
+            file.write(b"killed")
+            there.kill()
+        watcher.wait(("modify", "conf"), ("close_write", "conf"))
+    assert here.read("dir/conf") == "killed"
+    there.restart()
+
+
+def lines_until(stream, last):
+    lines = []
+    while not lines or not lines[-1].endswith(last):
+        assert select.select([stream], [], [], PATIENCE_S)[0], lines
+        lines.append(stream.readline().decode().rstrip("\n"))
+    return lines
+
+
+def test_updates_has_one_line_and_events_has_all(three, pair):
+    here, there = pair
+
+    def rewrite():
+        with open(there.path("dir/conf"), "wb", buffering=0) as file:
+            file.write(b"one")
+            os.fchmod(file.fileno(), 0o600)
+            file.write(b"two")
+        there.shell("echo more >>dir/conf; mkdir end; rmdir end")
+        return [[line.split(" ", 1)[1] for line in lines_until(stream, f"delete {there.name} /end/")
+                 if " /dir/conf" in line] for stream in (events, updates)]
+
+    three.wait_equal()
+    with open(here.path(".raft/events"), "rb", 0) as events, \
+            open(here.path(".raft/updates"), "rb", 0) as updates:
+        every, whole = in_time(three, rewrite)
+    whole = [line for line in whole if there.name in line]  # not the fixture's own end
+    assert whole == [f"{kind} {there.name} /dir/conf" for kind in ("rewrite", "modify")]
+    assert [line.split()[0] for line in every][-4:] == ["modify", "attrib", "modify", "modify"]
+    assert not any(line.startswith("rewrite") for line in every)
+    assert "updates" not in os.listdir(here.path(".raft"))
+
+
+def test_exec_runs_after_the_end(three, pair):
+    here, there = pair
+    # Local reads do not wait for a rewrite.
+    show = f"cat {shlex.quote(here.path('.raft/local/dir/conf'))}; echo"
+
+    def rewrite():
+        """What the command shows after its first run."""
+        there.shell("echo old >dir/conf; mkdir ended; rmdir ended")
+        three.wait_equal()
+        with open(here.path(".raft/events"), "rb", 0) as events, subprocess.Popen(
+                [CTL, "-m", here.mount, "watch", "dir/conf", "--exec", show], stdout=subprocess.PIPE,
+                bufsize=0, start_new_session=True) as runs:
+            try:
+                lines_until(runs.stdout, "old")
+                with open(there.path("dir/conf"), "wb", buffering=0) as file:
+                    for part in b"1 ", b"2 ", b"3 ", b"4 ", b"last":
+                        file.write(part)
+                        lines_until(events, f"modify {there.name} /dir/conf")
+                return [line for line in lines_until(runs.stdout, "last") if line]
+            finally:
+                os.killpg(runs.pid, signal.SIGKILL)
+
+    assert in_time(three, rewrite) == ["1 2 3 4 last"]
