@@ -205,7 +205,7 @@ ELSEWHERE = {
 }
 
 # No commands, or such as are only looked at.
-SHOWN = {"docs/architecture.md": ["The parts", "One write", "One read"],
+SHOWN = {"docs/architecture.md": ["The parts", "One write", "One read", "One lock"],
          "docs/running.md": ["Starting at boot"]}  # tests/package/cases.sh uses that drop-in
 
 
