@@ -107,6 +107,11 @@ static int take_lock(const struct ctl *ctl, int fd, const char *path)
     return error;
 }
 
+static int status_of(int error)
+{
+    return error == ETIMEDOUT || error == EROFS ? CTL_NO_QUORUM : CTL_FAILED;
+}
+
 int ctl_lock(const struct ctl *ctl)
 {
     char path[2 * CTL_PATH_BYTES];
@@ -123,9 +128,11 @@ int ctl_lock(const struct ctl *ctl)
     if (!is_in_mount(ctl, path))
         return ctl_fail(CTL_FAILED, "%s: there is no such directory in the raftfs at %s", path,
                         ctl->mount);
-    int fd = open(path, O_RDONLY | O_CREAT | O_NONBLOCK, 0666);
+    int fd = open(path, O_RDONLY | O_CREAT | O_NONBLOCK | O_NOFOLLOW, 0666);
+    if (fd < 0 && errno == ELOOP) /* a symlink's target is not created: it may be anywhere */
+        fd = open(path, O_RDONLY | O_NONBLOCK);
     if (fd < 0)
-        return ctl_fail(CTL_FAILED, "%s: %s", path, strerror(errno));
+        return ctl_fail(status_of(errno), "%s: %s", path, strerror(errno));
     if (!is_replicated(ctl, fd))
         return ctl_fail(CTL_FAILED,
                         "%s: a lock on it would exclude no other node; name a regular file in %s",
@@ -135,6 +142,6 @@ int ctl_lock(const struct ctl *ctl)
         return ctl_fail(CTL_LOCK_BUSY, "%s is still locked after %g s; the command was not run",
                         path, ctl->patience_s);
     if (error)
-        return ctl_fail(CTL_FAILED, "lock %s: %s", path, strerror(error));
+        return ctl_fail(status_of(error), "lock %s: %s", path, strerror(error));
     return supervisor_run(fd, path, lease_ms, command);
 }

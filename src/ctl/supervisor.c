@@ -16,11 +16,12 @@
 #include <unistd.h>
 
 #include "ctl/ctl.h"
+#include "ctl/job_tree.h"
 
 enum {
     CHECK_MS = 100,
     GRACE_MS = 250,
-    POLL_MS = 10,
+    POLL_MS = 50,
     CANNOT_RUN = 126, /* as shells say it */
     NO_SUCH_COMMAND = 127,
 };
@@ -101,14 +102,15 @@ static void run_command(char **command, const sigset_t *mask, pid_t supervisor)
 
 static bool start(struct job *job, char **command)
 {
-    static const int awaited[] = {SIGCHLD, SIGHUP,  SIGINT,  SIGQUIT, SIGTERM, SIGUSR1,
-                                  SIGUSR2, SIGALRM, SIGTSTP, SIGTTOU, SIGWINCH};
+    static const int awaited[] = {SIGCHLD, SIGHUP,  SIGINT,  SIGQUIT, SIGTERM,  SIGUSR1,
+                                  SIGUSR2, SIGALRM, SIGTSTP, SIGTTOU, SIGWINCH, SIGCONT};
     sigset_t before;
     pid_t supervisor = getpid();
     sigemptyset(&job->signals);
     for (size_t i = 0; i < sizeof(awaited) / sizeof(awaited[0]); i++)
         sigaddset(&job->signals, awaited[i]);
     signal(SIGCHLD, SIG_DFL);
+    prctl(PR_SET_CHILD_SUBREAPER, 1); /* so that orphans can still be found */
     sigprocmask(SIG_BLOCK, &job->signals, &before);
     job->pid = fork();
     if (job->pid == 0)
@@ -147,27 +149,63 @@ static void await_signal(struct job *job, int64_t ms)
     int signal = sigtimedwait(&job->signals, NULL, &timeout);
     if (signal > 0 && signal != SIGCHLD)
         kill(-job->pid, signal);
-    if (job->ended || waitpid(job->pid, &status, WNOHANG | WUNTRACED) != job->pid)
-        return;
-    if (WIFSTOPPED(status)) {
-        on_stopped(job, WSTOPSIG(status));
-    } else {
-        job->ended = true;
-        job->status = status;
+    for (pid_t pid; (pid = waitpid(-1, &status, WNOHANG | WUNTRACED)) > 0;) {
+        if (pid == job->pid && WIFSTOPPED(status)) {
+            on_stopped(job, WSTOPSIG(status));
+        } else if (pid == job->pid) {
+            job->ended = true;
+            job->status = status;
+        }
     }
 }
 
-static void terminate(struct job *job, int64_t kill_ms)
+/* SIGKILL is sent twice, for what was forked during the first search. */
+static void terminate(const struct job *job)
 {
+    int64_t kill_ms = lock.error ? now_ms() + GRACE_MS : lock.confirmed_ms + job->lease_ms * 3 / 4;
     if (now_ms() < kill_ms) {
-        kill(-job->pid, SIGTERM);
+        job_tree_signal(job->pid, SIGTERM);
         kill(-job->pid, SIGCONT);
     }
-    while (now_ms() < kill_ms && kill(-job->pid, 0) == 0) {
+    while (now_ms() < kill_ms && job_tree_signal(job->pid, 0) > 0)
         poll(NULL, 0, POLL_MS);
-        waitpid(job->pid, NULL, WNOHANG);
-    }
     kill(-job->pid, SIGKILL);
+    if (job_tree_signal(job->pid, SIGKILL) > 0)
+        job_tree_signal(job->pid, SIGKILL);
+}
+
+static bool is_certain(const struct job *job)
+{
+    return !lock.error && now_ms() < lock.confirmed_ms + job->lease_ms * 2 / 3;
+}
+
+static void start_checking(void)
+{
+    pthread_t thread;
+    int error = pthread_create(&thread, NULL, keep_checking, NULL);
+    if (error)
+        lock.error = error;
+    else
+        pthread_detach(thread);
+}
+
+/* What the command has left running in its group keeps the lock; the caller need not wait. */
+static void supervise_rest(const struct job *job)
+{
+    if (kill(-job->pid, 0) < 0 || fork() != 0)
+        return;
+    setsid();
+    for (int fd = 0; fd < lock.fd; fd++)
+        close(fd);
+    closefrom(lock.fd + 1);
+    start_checking();
+    for (unsigned i = 0; is_certain(job); i++) {
+        if (kill(-job->pid, 0) < 0 || (i % 20 == 0 && job_tree_signal(job->pid, 0) == 0))
+            _exit(0);
+        poll(NULL, 0, CHECK_MS / 2);
+    }
+    terminate(job);
+    _exit(0);
 }
 
 static int report_loss(const char *path, const char *consequence)
@@ -196,7 +234,6 @@ static int end_like(int status)
 
 int supervisor_run(int fd, const char *path, long lease_ms, char **command)
 {
-    pthread_t thread;
     struct job job = {.lease_ms = lease_ms};
     lock.fd = fd;
     lock.confirmed_ms = -lease_ms;
@@ -205,17 +242,16 @@ int supervisor_run(int fd, const char *path, long lease_ms, char **command)
     if (!start(&job, command))
         return ctl_fail(CANNOT_RUN, "%s: %s", *command, strerror(errno));
     job.terminal = open("/dev/tty", O_RDWR | O_CLOEXEC);
-    int error = pthread_create(&thread, NULL, keep_checking, NULL);
-    if (error) {
-        terminate(&job, 0);
-        return ctl_fail(CTL_FAILED, "cannot watch the lock: %s", strerror(error));
-    }
-    pthread_detach(thread);
-    while (!job.ended && !lock.error && now_ms() < lock.confirmed_ms + lease_ms * 2 / 3)
+    start_checking();
+    while (!job.ended && is_certain(&job))
         await_signal(&job, CHECK_MS / 2);
-    bool lost = !job.ended || lock.error || now_ms() > lock.confirmed_ms + lease_ms * 3 / 4;
-    if (lost)
-        terminate(&job, lock.error ? now_ms() + GRACE_MS : lock.confirmed_ms + lease_ms * 3 / 4);
     pass_terminal(&job, job.pid, getpgrp());
-    return lost ? report_loss(path, "terminated") : end_like(job.status);
+    /* A lock that is still held has never been lost. */
+    if (job.ended &&
+        (is_certain(&job) || (job_tree_signal(job.pid, 0) == 0 && confirm(lease_ms)))) {
+        supervise_rest(&job);
+        return end_like(job.status);
+    }
+    terminate(&job);
+    return report_loss(path, "terminated");
 }

@@ -8,6 +8,9 @@
  * gets SIGTERM after two thirds of that, and SIGKILL after three quarters. If a check finds the
  * lock lost, or the daemon gone, it gets SIGTERM at once and SIGKILL 250 ms later.
  *
+ * So do descendants in other groups (job_tree.h). If the command leaves processes in its group, a
+ * copy of the supervisor stays with them in the background.
+ *
  * Otherwise the supervisor stays out of the way: it passes signals on, hands the terminal over when
  * the command needs it, stops when the command does, and ends as the command ended.
  */

@@ -76,7 +76,8 @@ static bool are_pages_fenced(const struct inode *inode)
 static void examine_caller(uv_work_t *work)
 {
     struct check *check = work->data;
-    check->fenced = lost_descriptors_in(check->lost, check->origin.caller) == LOST_YES;
+    check->fenced =
+        lost_descriptors_in(check->lost, check->origin.caller, !check->origin.locks) == LOST_YES;
 }
 
 static void on_examined(uv_work_t *work, int status)
@@ -128,10 +129,12 @@ static void on_request_checked(void *ctx, int status)
 
 void fence_check_request(struct request *r, request_fn *then)
 {
-    bool writeback = r->fi.writepage;
+    const struct fence_origin origin = {.handle = r->handle,
+                                        .caller = r->fi.writepage || r->replays ? 0 : r->caller,
+                                        .writeback = r->fi.writepage,
+                                        .locks = r->lock.op != 0};
     r->then = then;
-    fence_check(r->mount, (struct fence_origin){r->handle, writeback ? 0 : r->caller, writeback},
-                on_request_checked, r);
+    fence_check(r->mount, origin, on_request_checked, r);
 }
 
 /* ---- A survey ---- */
@@ -170,7 +173,7 @@ static void examine_openers(uv_work_t *work)
         else if (lost_descriptors_opened_by(s->lost, o->thread))
             o->verdict = LOST_YES;
         else
-            o->verdict = lost_descriptors_in(s->lost, o->thread);
+            o->verdict = lost_descriptors_in(s->lost, o->thread, true);
     }
 }
 

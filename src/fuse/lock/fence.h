@@ -3,8 +3,9 @@
  * fence.h - a holder that has lost its lock changes nothing.
  *
  * The rule: when a lock is lost, the descriptor through which it was taken is *lost* until it is
- * closed. A process that has a lost descriptor is *fenced*: every change that it makes fails with
- * EIO, in whichever file.
+ * closed. A process that has a lost descriptor is *fenced*, with its descendants: every change that
+ * they make fails with EIO, in whichever file. A descendant without the descriptor may take the
+ * lock itself, and is then free, with its own descendants.
  *
  * Every change passes fence_check() before it is proposed. One that has passed already names the
  * lock lease, and is refused where it is applied (store/locks/lock_leases.h).
@@ -43,6 +44,7 @@ struct fence_origin {
     struct handle *handle; /* or NULL; stays open until `done` */
     pid_t caller;          /* thread id; 0: there is none, or it is in another PID namespace */
     bool writeback;
+    bool locks; /* it is a request for a lock */
 };
 
 /* Calls `done`, at once or later, with 0 or -EIO. */

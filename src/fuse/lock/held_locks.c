@@ -18,7 +18,8 @@ struct delivery {
     struct mount *mount;
     struct command command;
     struct backend_change change;
-    struct timer again;   /* runs: it did not get through */
+    struct timer again;
+    bool failed;          /* its last try did not get through */
     uint32_t lost_leases; /* of the mount when it was begun */
     struct request *request;
 };
@@ -166,6 +167,7 @@ static void on_delivered(struct backend_change *change, int status,
     uint64_t ino = d->command.op == COMMAND_END_LEASE ? STORE_ANY_INO : d->command.ino;
     struct request *r = d->request;
     d->request = NULL;
+    d->failed = status != 0;
     if (status == 0 && result->status == 0 && d->command.op == COMMAND_LOCK)
         move_to_cluster(m, &d->command, result->offset);
     if (status == 0 || is_needless(d))
@@ -181,16 +183,20 @@ static void on_delivered(struct backend_change *change, int status,
 static void on_again(struct timer *timer)
 {
     struct delivery *d = map_entry(timer, struct delivery, again);
-    if (is_needless(d))
-        free_delivery(d);
-    else
+    struct mount *m = d->mount;
+    if (!is_needless(d)) {
         send_again(d);
+        return;
+    }
+    free_delivery(d);
+    lock_waiters_resume(m, STORE_ANY_INO);
 }
 
 static void send_again(struct delivery *d)
 {
     const struct backend *backend = d->mount->backend;
     d->mount->running++;
+    d->failed = false;
     d->change =
         (struct backend_change){.command = command_encode(&d->command), .done = on_delivered};
     backend->change(backend->ctx, &d->change);
@@ -249,11 +255,22 @@ enum held_locks_unlock held_locks_last_unlock(const struct request *r)
         const struct delivery *d = list_entry(link, struct delivery, link);
         if (!could_end(d, &r->lock))
             continue;
-        if (timer_runs(&d->again))
+        if (d->failed)
             return UNLOCK_FAILED;
         last = UNLOCK_SENT;
     }
     return last;
+}
+
+void held_locks_retry_unlock(const struct request *r)
+{
+    list_for_each (link, &r->mount->locks.sent) {
+        struct delivery *d = list_entry(link, struct delivery, link);
+        if (d->failed && could_end(d, &r->lock)) {
+            d->failed = false;
+            timer_start(&r->mount->timers, &d->again, TIMER_NOW);
+        }
+    }
 }
 
 bool held_locks_has_any(const struct request *r)

@@ -85,6 +85,9 @@ bool held_locks_are_queued(const struct mount *m, uint64_t ino);
 enum held_locks_unlock { UNLOCK_LANDED, UNLOCK_SENT, UNLOCK_FAILED };
 enum held_locks_unlock held_locks_last_unlock(const struct request *r);
 
+/* One that has failed is sent again now, for the quorum may be back. */
+void held_locks_retry_unlock(const struct request *r);
+
 /* Whether the owner of r->lock holds anything of that file. */
 bool held_locks_has_any(const struct request *r);
 

@@ -21,6 +21,7 @@ struct open_file {
     int access;
     pid_t opener;
     bool lost;
+    bool locked;
 };
 
 struct lost_descriptors {
@@ -35,7 +36,8 @@ static void add_file(struct lost_descriptors *lost, const struct handle *h)
                                                     .ino = nodeid_tree(h->nodeid) | handle_ino(h),
                                                     .access = h->flags & O_ACCMODE,
                                                     .opener = h->opener,
-                                                    .lost = h->lost};
+                                                    .lost = h->lost,
+                                                    .locked = held_locks_through(h)};
 }
 
 struct lost_descriptors *lost_descriptors_collect(const struct mount *m)
@@ -181,14 +183,53 @@ static bool is_sound(const struct lost_descriptors *lost, const struct suspects 
     }
 }
 
-enum lost_verdict lost_descriptors_in(const struct lost_descriptors *lost, pid_t thread)
+/* ---- Ancestors ---- */
+
+/* The caller's process and its ancestors, as far as they have been examined. */
+struct lineage {
+    int count;
+    pid_t processes[256];
+};
+
+static bool is_locked_again(const struct lost_descriptors *lost, const struct lineage *below,
+                            const struct open_descriptor *d)
+{
+    for (const struct open_file *file = lost->files; file < lost->files + lost->count; file++) {
+        bool counts = file->locked && (d->ino == file->nodeid || d->ino == file->ino);
+        pid_t opener = counts && below->count ? process_of(file->opener) : 0;
+        for (int i = 0; opener && i < below->count; i++)
+            if (below->processes[i] == opener)
+                return true;
+    }
+    return false;
+}
+
+static enum lost_verdict examine(const struct lost_descriptors *lost, pid_t thread,
+                                 const struct lineage *below)
 {
     struct suspects own = find_suspects(lost, thread);
     if (own.count < 0)
         return lost_descriptors_opened_by(lost, thread) ? LOST_YES : LOST_UNKNOWN;
     int k = 0;
-    while (k < own.count && is_sound(lost, &own, k))
+    while (k < own.count &&
+           (is_locked_again(lost, below, &own.items[k]) || is_sound(lost, &own, k)))
         k++;
     memory_free(own.items);
     return k < own.count ? LOST_YES : LOST_NO;
+}
+
+enum lost_verdict lost_descriptors_in(const struct lost_descriptors *lost, pid_t thread,
+                                      bool ancestors)
+{
+    struct lineage below = {0};
+    const int most = sizeof(below.processes) / sizeof(below.processes[0]);
+    enum lost_verdict verdict = examine(lost, thread, &below);
+    pid_t process = ancestors ? process_of(thread) : 0;
+    while (verdict != LOST_YES && process && below.count < most) {
+        below.processes[below.count++] = process;
+        process = (pid_t)process_status(process, "PPid:", 10);
+        if (process && examine(lost, process, &below) == LOST_YES)
+            verdict = LOST_YES;
+    }
+    return verdict;
 }

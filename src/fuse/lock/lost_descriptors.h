@@ -27,8 +27,12 @@ void lost_descriptors_free(struct lost_descriptors *lost);
 
 enum lost_verdict { LOST_NO, LOST_YES, LOST_UNKNOWN };
 
-/* Whether the thread's process has one. Where /proc is closed, only an opener is known to. */
-enum lost_verdict lost_descriptors_in(const struct lost_descriptors *lost, pid_t thread);
+/*
+ * Whether the thread's process has one; or with `ancestors` one of those, unless a process below it
+ * holds a lock on the same file now. Where /proc is closed, only an opener is known to.
+ */
+enum lost_verdict lost_descriptors_in(const struct lost_descriptors *lost, pid_t thread,
+                                      bool ancestors);
 
 /* Whether the thread's process has opened one. */
 bool lost_descriptors_opened_by(const struct lost_descriptors *lost, pid_t thread);

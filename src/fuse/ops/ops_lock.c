@@ -144,6 +144,10 @@ static void ask_all(struct request *r)
 
 static void ask_unless_fenced(struct request *r)
 {
+    if (!r->lock_wait.retried && held_locks_last_unlock(r) == UNLOCK_FAILED) {
+        r->lock_wait.retried = true;
+        held_locks_retry_unlock(r);
+    }
     enum held_locks_unlock last = held_locks_last_unlock(r);
     if (r->mount->locks.leaving)
         give_up(r, -EINTR);

@@ -137,6 +137,7 @@ struct request {
         uint64_t place; /* in the cluster's queue, or 0 */
         uint32_t stalled_s;
         bool expected; /* counted by its owner (held_locks.h) */
+        bool retried;  /* it has had a failed UNLOCK sent again */
         bool recorded; /* a lock table knows that it waits */
     } lock_wait;       /* lock/lock_waiters.h */
 

@@ -109,12 +109,14 @@ def test_a_job_that_has_lost_its_lock_changes_nothing(scene):
         "created": "touch new-file",
         "child": "sh -c 'sh -c \"echo stale > child\"'",
     }
-    keys = [*scripts, "itself", "itself-slow", "itself-same-mode"]
+    keys = [*scripts, "closed", "other.lock", "itself", "itself-slow", "itself-same-mode"]
     for key in keys:
         other.write(key, "older\n")
     with Jobs(lost) as jobs:
         started = [jobs.locked(f"{key}.lock", script) for key, script in scripts.items()]
         started += [
+            jobs.start("flock", "-o", "closed.lock", "sh", "-c",
+                       "echo ready; read line; echo stale > closed || flock other.lock rm closed"),
             jobs.locked("itself", "echo stale > itself"),
             jobs.locked("itself-slow", "(sleep 1.2; echo stale) > itself-slow"),
             jobs.start("bash", "-c", "exec 9<> itself-same-mode; flock 9; echo ready; read line;"
@@ -179,3 +181,13 @@ def test_mapped_pages_of_a_lost_lock_are_never_written(scene):
     for node in lost, other:
         assert {key: node.read(key) for key in keys} == dict.fromkeys(keys, "newer\n")
     assert other.read("innocent") == "sound\n"
+
+
+def test_a_child_without_the_descriptor_is_free_once_it_has_the_lock(scene):
+    lost, other, lose = scene
+    with Jobs(lost) as jobs:
+        job = jobs.start("flock", "-o", "lock", "sh", "-c", "echo ready; read line;"
+                         "echo stale > data || flock lock sh -c 'echo fresh >> data'")
+        lose("lock", ["data"])
+        assert finish(job)[0] == 0
+    assert other.read("data") == "newer\nfresh\n"

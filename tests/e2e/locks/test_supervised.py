@@ -12,12 +12,13 @@ import pytest
 
 from cluster import PATIENCE_S
 from commands import CTL
-from locking import holder, opened
+from locking import holder, is_free, opened
 
 LOST, BUSY = 125, 124
 
-# A process group that ignores SIGTERM; its output ends when the last of it has gone.
-STUBBORN = "trap 'echo term' TERM; (trap '' TERM; sleep 300) & echo ready; while :; do wait; done"
+# Processes in two groups that ignore SIGTERM; the output ends when the last of them has gone.
+STUBBORN = ("trap 'echo term' TERM; (trap '' TERM; setsid sleep 300 & echo ready; sleep 300) &"
+            "while :; do wait; done")
 
 
 @contextlib.contextmanager
@@ -72,6 +73,17 @@ def test_the_command_is_gone_before_another_node_has_the_lock(cluster, fault, co
         assert job.returncode == LOST and "lost the lock" in err and out in ("term\n", ""), (out, err)
     if fault == "stop":
         assert lost.reap() == 0
+
+
+def test_what_the_command_leaves_running_is_supervised_too(cluster):
+    cluster.start(1)
+    node = cluster.nodes[0]
+    with locked(node, "sleep 300 & echo ready") as job:
+        assert job.wait(PATIENCE_S) == 0
+        with opened(node.path("job")) as fd:
+            assert not is_free(fd)
+        node.kill()
+        assert job.communicate(timeout=PATIENCE_S) == ("", "")
 
 
 def test_the_command_outlives_an_election(three):
