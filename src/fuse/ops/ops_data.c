@@ -140,7 +140,11 @@ void op_read(fuse_req_t req, fuse_ino_t nodeid, size_t bytes, off_t offset,
 {
     struct handle *handle = handle_of(fi);
     if (bytes > COMMAND_DATA_BYTES)
-        bytes = COMMAND_DATA_BYTES; /* of what INIT agreed on */
+        bytes = COMMAND_DATA_BYTES;           /* of what INIT agreed on */
+    if (handle->txn && fi->lock_owner == 0) { /* the page cache has no cursor: use read(2) */
+        fuse_reply_err(req, EINVAL);
+        return;
+    }
     if (handle->txn) {
         txn_file_read(handle->txn, req, (uint64_t)offset, bytes);
         return;

@@ -25,6 +25,7 @@ enum {
      * or cat(1), which copies as much as a file has, would leave off there.
      */
     SHOWN_BYTES = 4096,
+    TXN_SHOWN_BYTES = 2 << 20, /* or sendfile(2) would find an end of file without asking */
     DAY_S = 24 * 60 * 60,
 };
 
@@ -172,7 +173,7 @@ static void fill_stat(struct mount *m, uint64_t nodeid, struct stat *stat)
         return;
     stat->st_ino = TXN;
     stat->st_mode = S_IFREG | 0666;
-    stat->st_size = 0;
+    stat->st_size = TXN_SHOWN_BYTES;
 }
 
 /* Whether a caller has created it, and is about to write what it is. */

@@ -44,18 +44,45 @@ static void end_lease(struct leases *l, const struct store_holder *holder)
     changes_submit(l->changes, &l->end);
 }
 
-/* Of a node that this one has not heard since it leads, or that is no member: since then. */
-static uint64_t silence_us(const struct leases *l, const struct raft_driver_status *status,
-                           uint64_t node, uint64_t now_us)
+/* Its entry; a new one takes the place of the one that was examined longest ago. */
+static struct lease_contact *contact_of(struct leases *l, uint64_t node, uint64_t now_us)
 {
+    struct lease_contact *oldest = l->contacts;
+    for (struct lease_contact *c = l->contacts; c < l->contacts + LEASES_HOLDERS; c++) {
+        if (c->node == node)
+            return c;
+        if (c->examined_us < oldest->examined_us)
+            oldest = c;
+    }
+    *oldest = (struct lease_contact){.node = node};
+    oldest->heard_us = now_us;
+    return oldest;
+}
+
+/*
+ * Since this node began to lead, at most. A node that has been removed may have been heard until
+ * just now, and its holders count on the whole lease.
+ */
+static uint64_t silence_us(struct leases *l, const struct raft_driver_status *status, uint64_t node,
+                           uint64_t now_us)
+{
+    struct lease_contact *c = contact_of(l, node, now_us);
     uint64_t silent_us = now_us - l->led_from_us;
+    bool member = false;
     for (uint32_t i = 0; i < status->member_count; i++) {
         const struct raft_driver_member_status *m = &status->members[i];
+        member = member || m->member.id == node;
         if (m->member.id == node && m->contact_ms >= 0 &&
             (uint64_t)m->contact_ms * 1000 < silent_us)
             silent_us = (uint64_t)m->contact_ms * 1000;
     }
-    return silent_us;
+    if (member)
+        c->heard_us = now_us - silent_us;
+    else if (c->member || c->heard_us < l->led_from_us)
+        c->heard_us = now_us;
+    c->member = member;
+    c->examined_us = now_us;
+    return now_us - c->heard_us;
 }
 
 /* One at a time: the next is found in the next turn. */

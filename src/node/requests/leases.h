@@ -25,6 +25,14 @@ struct mount;
 
 enum { LEASES_HOLDERS = 256 }; /* looked at in one turn */
 
+/* What the leader knows of a node that holds something. */
+struct lease_contact {
+    uint64_t node;
+    uint64_t heard_us;
+    uint64_t examined_us;
+    bool member; /* then */
+};
+
 /* All zero but for what leases_init() sets. */
 struct leases {
     uint64_t length_us;
@@ -40,6 +48,7 @@ struct leases {
     uint64_t turned_us;   /* the loop's last turn */
     uint32_t holder_count;
     struct store_holder holders[LEASES_HOLDERS];
+    struct lease_contact contacts[LEASES_HOLDERS];
     struct backend_change end;
     bool ending;
 };

@@ -52,7 +52,8 @@ def descendants(pid):
 
 @pytest.mark.parametrize("fault, consistency", [
     ("partition", "linearizable"), ("partition", "local"), ("partition-leader", "linearizable"),
-    ("pause", "linearizable"), ("stop", "linearizable"), ("kill", "linearizable")])
+    ("pause", "linearizable"), ("stop", "linearizable"), ("kill", "linearizable"),
+    ("removal", "linearizable")])
 def test_the_command_is_gone_before_another_node_has_the_lock(cluster, fault, consistency):
     cluster.add_namespaces(3)
     cluster.start_all(("-o", f"lock_lease=6,consistency={consistency}"))
@@ -65,6 +66,8 @@ def test_the_command_is_gone_before_another_node_has_the_lock(cluster, fault, co
         assert len(group) >= 2
         stopper = {"pause": lost.pause, "stop": lost.process.terminate, "kill": lost.kill}
         stopper.get(fault, lambda: cluster.cut(lost))()
+        if fault == "removal":
+            os.unlink(other.path(f".raft/members/{lost.name}"))
         fcntl.flock(fd, fcntl.LOCK_EX)
         assert all(map(is_doomed, group))
         if fault == "pause":

@@ -1,9 +1,12 @@
 # SPDX-License-Identifier: MIT
 """raftfsctl get, put and txn."""
 import base64
+import errno
 import json
 import os
 import subprocess
+
+import pytest
 
 from cluster import PATIENCE_S
 from commands import CTL, fails
@@ -69,3 +72,13 @@ def test_bad_input(one):
         fails([CTL, "-m", one.mount, *args], status, words)
     ctl(one, "put", "k", stdin=b"x" * 1024 * 1024, status=1)
     assert not os.path.exists(one.path("k"))
+
+
+def test_sendfile_of_results_fails_so_that_programs_read(one, tmp_path):
+    """BusyBox's cat tries it first, and would take 0 for the end."""
+    with open(one.path(".raft/txn"), "r+b", buffering=0) as txn, open(tmp_path / "out", "wb") as out:
+        txn.write(b"get k\ncommit\n")
+        with pytest.raises(OSError) as e:
+            os.sendfile(out.fileno(), txn.fileno(), None, 4096)
+        assert e.value.errno == errno.EINVAL
+        assert txn.read().endswith(b"absent k\n")
