@@ -57,7 +57,8 @@ bool results_print_values(char *text, bool as_lines)
             fwrite(r.value.data, 1, r.value.bytes, stdout);
         else
             ctl_fail(CTL_FAILED, "get %.*s: no such key", (int)r.key.bytes, r.key.data);
-        if (as_lines && (r.value.bytes == 0 || r.value.data[r.value.bytes - 1] != '\n'))
+        bool ends_line = r.value.data && r.value.bytes && r.value.data[r.value.bytes - 1] == '\n';
+        if (as_lines && !ends_line)
             putchar('\n');
     }
     return all;

@@ -94,10 +94,10 @@ static void granted(struct request *r, const struct store_result *result)
 static void refused(struct request *r, const struct store_result *result)
 {
     r->lock_wait.recorded = true;
-    if (r->interrupted || r->mount->locks.leaving)
+    if (r->interrupted)
         give_up(r, -EINTR);
-    else if (result->replayed)
-        ask(r); /* its turn may have come since, unheard */
+    else if (result->replayed || r->mount->locks.leaving)
+        ask(r); /* its turn may have come since, unheard; or never will */
     else
         wait_for_others(r, result->status == LOCKS_QUEUED ? result->offset : 0);
 }
@@ -150,7 +150,7 @@ static void ask_unless_fenced(struct request *r)
     }
     enum held_locks_unlock last = held_locks_last_unlock(r);
     if (r->mount->locks.leaving)
-        give_up(r, -EINTR);
+        give_up(r, -ENOTCONN); /* without a signal, EINTR would reach the caller as ERESTARTSYS */
     else if (r->status < 0)
         fail(r, r->status, false);
     else if (last == UNLOCK_FAILED)

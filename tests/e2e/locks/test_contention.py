@@ -143,6 +143,17 @@ def test_a_waiter_that_is_gone_does_not_keep_its_turn(cluster, fault):
     assert waiters[1].wait(PATIENCE_S) == 0
 
 
+def test_a_waiter_on_a_node_that_stops_gets_a_real_errno(nodes):
+    a, b, _ = nodes
+    a.write("f", "")
+    with holder(a.path("f")):
+        waiter = enqueue(b, lambda: subprocess.Popen(["flock", b.path("f"), "true"], text=True,
+                                                     stderr=subprocess.PIPE))
+        b.stop()
+        said = waiter.communicate(timeout=PATIENCE_S)[1]
+    assert os.strerror(errno.ENOTCONN) in said or os.strerror(errno.ECONNABORTED) in said, said
+
+
 def test_a_waiter_outlives_its_nodes_lease_and_a_snapshot(cluster):
     cluster.start(3, ("-o", "lock_lease=3,snapshot=20"))
     leader = cluster.leader()

@@ -276,7 +276,8 @@ static void look_at_reports(const struct raft_net_report *report)
 static void only_news_is_reported(void **state)
 {
     (void)state;
-    struct raft_net_report report = {1000, 800, 5, 77};
+    struct raft_net_report report = {
+        .disk_total_bytes = 1000, .disk_free_bytes = 800, .index = 5, .fingerprint = 77};
     look_at_reports(&report);
     run_until(reported);
     assert_int_equal(sides[1].heard.disk_free_bytes, 800);
@@ -292,7 +293,8 @@ static void only_news_is_reported(void **state)
 
 static void who_comes_up_hears_the_last_report(void **state)
 {
-    look_at_reports(&(struct raft_net_report){1000, 800, 5, 77});
+    look_at_reports(&(struct raft_net_report){
+        .disk_total_bytes = 1000, .disk_free_bytes = 800, .index = 5, .fingerprint = 77});
     run_until(reported);
     a_broken_connection_is_no_death(state);
     run_until(reported_again);
