@@ -100,9 +100,17 @@ void sim_past(struct sim_world *w, struct sim_slot *s)
     }
 }
 
+static bool differs_from_committed(const struct sim_world *w, const struct sim_slot *s,
+                                   uint64_t index)
+{
+    return index > 0 && index <= w->history.commit && index <= s->node.disk.log.last &&
+           sim_log_term(&s->node.disk.log, index) != w->history.committed[index - 1].entry.term;
+}
+
 void sim_past_proven(struct sim_world *w, struct sim_slot *s, const struct raft_effects *out)
 {
-    bool lacks = s->node.disk.hard.term < s->lost_term || s->node.disk.log.last < s->lost_last;
+    bool lacks = s->node.disk.hard.term < s->lost_term || s->node.disk.log.last < s->lost_last ||
+                 differs_from_committed(w, s, out->amnesia_index);
     if (out->amnesia != RAFT_AMNESIA_OWN || !s->went_back || !lacks) {
         sim_world_fail(
             w, "15: node %" PRIu64 " finds that %s lacks entry %" PRIu64 ", which is not so",

@@ -34,7 +34,7 @@ static void put(struct node *n, uint64_t index, const char *text, const struct s
         event->hidden = EVENT_NOT_IN_UPDATES;
     else if (about && about->kind == STORE_EVENT_REWRITE_END)
         event->hidden = EVENT_NOT_IN_EVENTS;
-    if (dirs)
+    if (about && dirs)
         memcpy(event->dirs, about->dirs, dirs * sizeof(event->dirs[0]));
     memcpy(line, number, (size_t)number_bytes);
     memcpy(line + number_bytes, text, text_bytes);

@@ -9,7 +9,8 @@
  *  1. This node has forgotten. A leader tells a member of no commit above what that member has
  *     acknowledged in the leader's term, and an acknowledgement waits until term and entries are
  *     durable. So a heartbeat that tells of a commit above the durable log, or of any commit in a
- *     term that this node has never seen, answers an acknowledgement which is gone.
+ *     term that this node has never seen, answers an acknowledgement which is gone. So does one
+ *     that tells of a commit at which this log then turns out to differ from that leader's.
  *  2. The leader has forgotten, or those who elected it: its log differs from this node's at an
  *     entry that is committed. This node may be the last to have it.
  *
@@ -54,6 +55,17 @@ void amnesia_check_heartbeat(struct raft *r, const struct raft_msg *m)
     uint64_t acknowledged = m->term > r->hard.term ? 0 : r->log.durable_index;
     if (m->term >= r->hard.term && m->heartbeat.commit > acknowledged)
         found(r, RAFT_AMNESIA_OWN, m->heartbeat.commit);
+    if (m->term > r->acknowledged_term ||
+        (m->term == r->acknowledged_term && m->heartbeat.commit > r->acknowledged_index)) {
+        r->acknowledged_term = m->term;
+        r->acknowledged_index = m->heartbeat.commit;
+    }
+}
+
+void amnesia_check_mismatch(struct raft *r, const struct raft_msg *m)
+{
+    if (m->term == r->acknowledged_term && m->append.prev_index <= r->acknowledged_index)
+        found(r, RAFT_AMNESIA_OWN, r->acknowledged_index);
 }
 
 void amnesia_of_leader(struct raft *r, uint64_t index)

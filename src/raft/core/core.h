@@ -78,10 +78,12 @@ struct raft {
     uint64_t read_requests;
     uint64_t dropped;
     bool had_quorum;
-    enum raft_amnesia amnesia; /* proven: this node is silent */
-    bool disk_full;            /* this node's: a leader appends only what frees space */
-    bool disk_packed;          /* and a follower takes only what frees space */
-    bool disk_crowded;         /* no snapshot would find room */
+    enum raft_amnesia amnesia;   /* proven: this node is silent */
+    uint64_t acknowledged_index; /* what heartbeats say that this node has acknowledged, */
+    uint64_t acknowledged_term;  /* in this term */
+    bool disk_full;              /* this node's: a leader appends only what frees space */
+    bool disk_packed;            /* and a follower takes only what frees space */
+    bool disk_crowded;           /* no snapshot would find room */
 
     struct logview log;
     uint64_t commit_index;
@@ -168,6 +170,7 @@ void follower_acknowledge(struct raft *r, raft_id leader, uint64_t match);
 void amnesia_of_own(struct raft *r);
 void amnesia_check_heartbeat(struct raft *r, const struct raft_msg *m);
 /* The leader contradicts this node's log at `index`, which is committed. */
+void amnesia_check_mismatch(struct raft *r, const struct raft_msg *append);
 void amnesia_of_leader(struct raft *r, uint64_t index);
 
 /* ---- lagging.c ---- */

@@ -139,6 +139,9 @@ void follower_on_append(struct raft *r, const struct raft_msg *m)
             amnesia_of_leader(r, prev);
             return;
         }
+        amnesia_check_mismatch(r, m);
+        if (r->amnesia)
+            return;
         uint64_t hint = logview_last_at_most(&r->log, prev - 1, m->append.prev_term);
         reply(r, m->from, false, prev, hint, 0);
         return;
@@ -168,7 +171,12 @@ void follower_on_heartbeat(struct raft *r, const struct raft_msg *m)
         r->dropped++;
         return;
     }
-    follow_commit(r, m->heartbeat.commit, r->log.last_index);
+    /*
+     * Only a log that ends in the leader's term is known to match. One that was rolled back may be
+     * longer than what it had acknowledged, with an earlier leader's entries there.
+     */
+    if (logview_term(&r->log, r->log.last_index) == m->term)
+        follow_commit(r, m->heartbeat.commit, r->log.last_index);
     lease_promise(r, m->heartbeat.lease_us);
     if (m->heartbeat.round == 0)
         return; /* the news of a commit */
