@@ -28,6 +28,7 @@
 #include "node/identity/renamed.h"
 #include "node/node_state.h"
 #include "node/repair/damage.h"
+#include "store/snapshot/shed.h"
 
 /* ---- What the driver says ---- */
 
@@ -200,6 +201,9 @@ static void on_unknown(void *ctx, uint64_t index)
 static void on_damage(void *ctx)
 {
     struct node *n = ctx;
+    n->integrity.apply_failed = true;
+    if (!n->closing && !store_has_shed(n->store))
+        node_note_bad_page(n);
     if (n->closing || !node_mend_store(n))
         end_damaged(n);
 }

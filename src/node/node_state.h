@@ -53,6 +53,8 @@ struct integrity {
     struct scrubber *scrubber;
     atomic_bool news;         /* from the scrubber */
     bool needs_repair;        /* the store */
+    bool bad_page;            /* met outside a scrub */
+    bool apply_failed;        /* on a bad page: nothing is applied until a repair */
     struct majority majority; /* that has outvoted this node */
     bool logged_difference;
     uint64_t reported_index; /* applied when the last report was made */
@@ -246,6 +248,9 @@ bool node_mend_store(struct node *node);
 
 /* The same if a query or a scrub has found corruption, or this node is outvoted. */
 void node_look_at_damage(struct node *node);
+
+/* Remembers it until a repair or a scrub that passes, and tells the other members. */
+void node_note_bad_page(struct node *node);
 
 int node_open_snapshots(struct node *node);
 void node_open_catchup(struct node *node);

@@ -32,7 +32,7 @@ static void update_verdict(struct node *n)
     if (suspect && !store_is_suspect(n->store) && mount)
         mount_tree_replaced(mount); /* the kernel's caches were filled from it */
     store_set_suspect(n->store, suspect);
-    n->integrity.needs_repair = suspect || result == SCRUB_RESULT_CORRUPT;
+    n->integrity.needs_repair = suspect || result == SCRUB_RESULT_CORRUPT || n->integrity.bad_page;
 }
 
 static void publish(struct node *n)
@@ -47,14 +47,27 @@ static void publish(struct node *n)
 
 void node_check_integrity(struct node *n)
 {
-    if (n->integrity.news && atomic_exchange(&n->integrity.news, false))
-        publish(n);
+    struct integrity *in = &n->integrity;
+    if (!in->news || !atomic_exchange(&in->news, false))
+        return;
+    if (scrubber_state(in->scrubber).result == SCRUB_RESULT_OK && !in->apply_failed)
+        in->bad_page = false;
+    publish(n);
+}
+
+void node_note_bad_page(struct node *n)
+{
+    if (n->integrity.bad_page)
+        return;
+    n->integrity.bad_page = true;
+    publish(n);
 }
 
 void node_integrity_restored(struct node *n)
 {
     n->integrity.majority = (struct majority){0};
     n->integrity.logged_difference = false;
+    n->integrity.bad_page = n->integrity.apply_failed = false;
     publish(n);
 }
 
@@ -135,7 +148,8 @@ void node_fill_report(struct node *n, struct raft_net_report *report)
     memory_free(raft);
     report->index = mark.index;
     report->fingerprint = mark.fingerprint;
-    report->scrub_result = scrub.result;
+    bool scrub_is_outdated = in->bad_page && !scrub_found_corruption(scrub.result);
+    report->scrub_result = scrub_is_outdated ? SCRUB_RESULT_CORRUPT : scrub.result;
     report->scrub_percent = scrub.percent;
     report->scrub_requested = in->announces ? in->round : 0;
     report->scrub_answered = scrub.answered_round;

@@ -9,6 +9,8 @@
  *
  * A store that is damaged while it runs is mended so, too: the log has all that this node promised,
  * so it stays the member that it is. Its mount stays, and what has met the damage waits.
+ * Applying pauses for a repair, so a store that can still serve is repaired only while another
+ * member may be sound. Otherwise a bad page on each member would pause the whole cluster for good.
  */
 #include "base/build.h"
 #include "base/clock.h"
@@ -114,10 +116,42 @@ static void on_installed(void *ctx, uint64_t index, struct buf *config)
     node_rerun(n);
 }
 
+static bool can_serve(struct node *n)
+{
+    return !n->integrity.apply_failed && !store_is_suspect(n->store) && !n->shed &&
+           !store_has_shed(n->store);
+}
+
+static bool has_source(const struct node *n, const struct raft_driver_status *raft)
+{
+    for (uint32_t i = 0; i < raft->member_count; i++) {
+        const struct raft_driver_member_status *m = &raft->members[i];
+        if (m->member.id != n->dir.identity.id && m->up && !m->needs_snapshot &&
+            !scrub_found_corruption(m->report.scrub_result))
+            return true;
+    }
+    return false;
+}
+
+static void postpone_repair_without_source(struct node *n)
+{
+    struct raft_driver_status *status = raft_driver_status(n->driver);
+    bool postpone = can_serve(n) && !has_source(n, status);
+    memory_free(status);
+    if (!postpone || !fetching_cancel_mend(n->fetching, n->driver))
+        return;
+    report_warn("store.db cannot be repaired until a sound member is reachable: serving all but "
+                "its corrupt pages");
+    n->mending = false;
+    barriers_mended(n->barriers);
+    node_rerun(n);
+}
+
 bool node_mend_store(struct node *n)
 {
     struct raft_driver_status *status = raft_driver_status(n->driver);
-    bool can = status->quorum && status->member_count > 1;
+    bool can =
+        status->quorum && status->member_count > 1 && (!can_serve(n) || has_source(n, status));
     memory_free(status);
     if (!can)
         return n->mending;
@@ -138,8 +172,11 @@ bool node_mend_store(struct node *n)
 void node_look_at_damage(struct node *n)
 {
     node_check_integrity(n);
-    bool needed = store_has_shed(n->store) || n->integrity.needs_repair;
-    if (atomic_exchange(&n->damage_met, false) || (!n->mending && needed))
+    if (atomic_exchange(&n->damage_met, false) && can_serve(n))
+        node_note_bad_page(n);
+    if (n->mending)
+        postpone_repair_without_source(n);
+    else if (store_has_shed(n->store) || n->integrity.needs_repair)
         (void)node_mend_store(n);
 }
 

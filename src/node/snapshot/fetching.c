@@ -424,6 +424,15 @@ void fetching_mend(struct fetching *f, struct raft_driver *driver, uint64_t now_
     fetching_need(f, f->mend_index, now_us);
 }
 
+bool fetching_cancel_mend(struct fetching *f, struct raft_driver *driver)
+{
+    if (f->state == INSTALLING)
+        return false;
+    f->mend_index = 0;
+    raft_driver_pause_apply(driver, false);
+    return true;
+}
+
 static bool was_rejected(const struct fetching *f, uint64_t id)
 {
     for (int i = 0; i < RAFT_MAX_MEMBERS; i++)

@@ -171,6 +171,8 @@ static void take(struct snapshots *s)
     s->count = status == 0 ? count : s->count;
     s->begins = s->begins && status < 0;
     s->failed = status < 0;
+    if (status == -EUCLEAN)
+        s->wanted_index = 0; /* a retry would meet the same page */
     if (s->failed && !s->told && status != -ECANCELED)
         report_error("a snapshot cannot be taken in %s: %s. Free up space or repair the disk; this "
                      "node continues without it",

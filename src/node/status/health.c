@@ -132,14 +132,18 @@ static bool no_quorum(const struct health_facts *f, struct text *t)
 static bool own_replica(const struct health_facts *f, struct text *t)
 {
     bool suspect = f->outvoted || f->scrub.result == SCRUB_RESULT_MISMATCH;
-    if (!suspect && f->scrub.result != SCRUB_RESULT_CORRUPT)
+    bool scrubbed = f->scrub.result == SCRUB_RESULT_CORRUPT;
+    if (!suspect && !scrubbed && (!f->bad_page || f->mending))
         return false;
     text_add(t, "%s/store.db is corrupt: %s. ", f->data_dir,
              f->outvoted ? "it differs from the majority's"
              : suspect   ? "its rows do not match its fingerprint"
-                         : "a scrub found a bad page");
+             : scrubbed  ? "a scrub found a bad page"
+                         : "a page fails its checksum");
     if (suspect)
         text_add(t, "This node serves only .raft/local until it is repaired. ");
+    else if (!f->mending)
+        text_add(t, "Reading that page fails; the rest is served. ");
     if (f->raft->member_count > 1)
         text_add(t, "Waiting for a verified snapshot from another member; check this node's disk");
     else

@@ -116,12 +116,26 @@ static int result_of_read(struct vfs_file *f, int rc)
     return SQLITE_IOERR_READ;
 }
 
+/* Each scrub and snapshot opens the file anew, so a limit per connection is not enough. */
+static bool page_report_is_due(struct vfs_file *f, uint64_t page)
+{
+    static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+    static uint64_t last_page, reported_us;
+    pthread_mutex_lock(&lock);
+    if (page != last_page)
+        reported_us = 0;
+    last_page = page;
+    bool due = report_is_due(&f->damage_reported_us) && report_is_due(&reported_us);
+    pthread_mutex_unlock(&lock);
+    return due;
+}
+
 static int read_page(struct vfs_file *f, uint8_t page[VFS_PAGE_BYTES], sqlite3_int64 offset)
 {
     int rc = f->system->pMethods->xRead(f->system, page, VFS_PAGE_BYTES, offset);
     if (rc != SQLITE_OK || vfs_page_is_good(page, page_number(offset)))
         return result_of_read(f, rc);
-    if (waiting_is_allowed() && report_is_due(&f->damage_reported_us))
+    if (waiting_is_allowed() && page_report_is_due(f, (uint64_t)page_number(offset)))
         report_error("%s: page %lld does not match its checksum (disk corruption)", f->path,
                      (long long)page_number(offset));
     return SQLITE_IOERR_DATA;

@@ -5,6 +5,7 @@ import fcntl
 import os
 import re
 import subprocess
+import time
 
 import pytest
 
@@ -231,3 +232,45 @@ def test_the_only_sound_member_repairs_two_others(cluster, third):
     assert second.read("b") == value("b", "new")
     wait_healthy(cluster)
     assert int(sound.status()["term"]) - term <= 10
+
+
+def flip_in_value(node, key):
+    node.stop()
+    offset = page_with(node, value(key, "new"))[0] + 2000
+    flip(f"{node.data}/store.db", offset)
+    node.restart()
+    return offset
+
+
+@pytest.mark.parametrize("size, finder", [(2, "scrub"), (3, "scrub"), (2, "reader")])
+def test_a_bad_page_on_every_node_leaves_the_rest_served(cluster, size, finder):
+    started = time.monotonic()
+    cluster.start(size)
+    first = cluster.nodes[0]
+    for node in cluster.nodes:
+        first.write(node.name, value(node.name, "new"))
+    cluster.wait_equal()
+    offsets = [flip_in_value(node, node.name) for node in cluster.nodes]
+    cluster.wait_whole()
+    if finder == "scrub":
+        fails([CTL, "-m", first.mount, "verify", "--deep"], 5, "corruption on")
+    else:
+        fails_with(errno.EUCLEAN, first.read, first.name)  # the other finds its own by copying
+    for node in cluster.nodes:
+        node.wait("the verdict", lambda s: "the rest is served" in s["health"])
+    for node, other in zip(cluster.nodes, cluster.nodes[1:] + [first]):
+        until_done(lambda node=node: node.write("k", node.name))
+        assert until_done(lambda other=other: other.read("k")) == node.name
+        assert other.read(node.name) == value(node.name, "new")
+        fails_with(errno.EUCLEAN, node.read, node.name)
+        logged = sum("does not match its checksum" in line for line in node.lines)
+        assert logged <= 1 + (time.monotonic() - started) // 60
+    # One sound member is enough for all the others.
+    first.stop()
+    flip(f"{first.data}/store.db", offsets[0])
+    first.restart()
+    cluster.wait_whole()
+    subprocess.run([CTL, "-m", first.mount, "verify", "--deep"], capture_output=True)
+    wait_healthy(cluster)
+    for node in cluster.nodes:
+        assert until_done(lambda node=node: node.read(node.name)) == value(node.name, "new")
