@@ -204,7 +204,7 @@ static void on_damage(void *ctx)
     n->integrity.apply_failed = true;
     if (!n->closing && !store_has_shed(n->store))
         node_note_bad_page(n);
-    if (n->closing || !node_mend_store(n))
+    if (n->closing || !(node_mend_store(n) || node_strand_if_alone(n)))
         end_damaged(n);
 }
 

@@ -55,6 +55,7 @@ struct integrity {
     bool needs_repair;        /* the store */
     bool bad_page;            /* met outside a scrub */
     bool apply_failed;        /* on a bad page: nothing is applied until a repair */
+    bool stranded;            /* apply_failed, on the only member */
     struct majority majority; /* that has outvoted this node */
     bool logged_difference;
     uint64_t reported_index; /* applied when the last report was made */
@@ -251,6 +252,10 @@ void node_look_at_damage(struct node *node);
 
 /* Remembers it until a repair or a scrub that passes, and tells the other members. */
 void node_note_bad_page(struct node *node);
+
+/* Applying has failed for good: the only member stays up for .raft/local. False: it is not alone.
+ */
+bool node_strand_if_alone(struct node *node);
 
 int node_open_snapshots(struct node *node);
 void node_open_catchup(struct node *node);

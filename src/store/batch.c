@@ -104,6 +104,7 @@ static void prepare(struct store *s)
                           .orphans = s->orphans,
                           .scrub_cursor = s->scrub_cursor,
                           .paths = s->paths.state,
+                          .defer_deletes = s->defer_deletes,
                           .xattrs = &s->xattrs,
                           .is_open = s->options.is_open,
                           .has_readers = s->options.has_readers,
@@ -269,6 +270,10 @@ int store_apply(struct store *s, const struct store_entry *entries, uint32_t cou
     int error = batch_save_locked(s); /* so that no query has to wait for what follows */
     if (error == 0)
         error = apply_batch(s, entries, count, results);
+    if (error == -EUCLEAN && store_is_saved(s) && !s->defer_deletes) {
+        s->defer_deletes = true; /* the bad page may be in content that the batch only removes */
+        error = apply_batch(s, entries, count, results);
+    }
     pthread_mutex_unlock(&s->writer_lock);
     if (error)
         return error;
@@ -462,12 +467,18 @@ static int reclaim(struct store *s)
     if (error)
         return error;
     sql_begin(&s->writer, true);
-    enum garbage_left left = garbage_free_some(&s->writer, s->orphans);
+    unsigned corrupt = s->corrupt_garbage.count;
+    enum garbage_left left = garbage_free_some(&s->writer, s->orphans, &s->corrupt_garbage);
     if (left != GARBAGE_MORE && (body_move_some(&s->writer) || add_names(s)))
         left = GARBAGE_MORE;
     enum inode_names names = inode_names_state(&s->writer);
     store_measure(s);
     error = sql_end(&s->writer);
+    if (s->corrupt_garbage.count > corrupt) { /* the next piece skips it */
+        if (s->options.on_damage)
+            s->options.on_damage(s->options.ctx);
+        return 0;
+    }
     if (error)
         return error;
     s->names = names;

@@ -163,8 +163,7 @@ struct store_options {
      * disk space that a large file takes while a snapshot is installed. NULL: as is_open.
      */
     bool (*has_descriptor)(void *ctx, uint64_t ino);
-    /* A query or a snapshot has met damage (-EUCLEAN), on its thread; NULL: not called.
-     */
+    /* A query, a snapshot or store_reclaim() has met damage, on its thread; NULL: not called. */
     void (*on_damage)(void *ctx);
 
     /* No checkpoint is safe, so neither is installing a snapshot: close the store. Any thread. */

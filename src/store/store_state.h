@@ -14,6 +14,7 @@
 #include "store/sqlite/ballast.h"
 #include "store/sqlite/checkpoint.h"
 #include "store/sqlite/readers.h"
+#include "store/tables/garbage.h"
 #include "store/tables/paths.h"
 #include "store/tables/tree.h"
 #include "store/tables/xattrs.h"
@@ -51,9 +52,11 @@ struct store {
     uint32_t groups[COMMAND_MAX_GROUPS]; /* room for a decoded command */
     int wal_pages;                       /* the write-ahead log's length */
     _Atomic(bool) garbage;               /* there may be some */
-    unsigned freed_pieces;               /* of which the checkpoint has not heard */
-    _Atomic(enum inode_names) names;     /* of inodes, that are known */
-    struct change_set changes;           /* by the call that applies; its thread's */
+    bool defer_deletes;                  /* a batch has met a bad page (txn.defer_deletes) */
+    struct garbage_corrupt corrupt_garbage;
+    unsigned freed_pieces;           /* of which the checkpoint has not heard */
+    _Atomic(enum inode_names) names; /* of inodes, that are known */
+    struct change_set changes;       /* by the call that applies; its thread's */
     struct paths paths;
     _Atomic(uint64_t) events_from; /* 0: nobody has asked for events, or not all names are known */
     atomic_bool events_wanted;     /* by store_start_events() */

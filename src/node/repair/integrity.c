@@ -27,7 +27,8 @@ struct replicas node_replicas(struct node *n, const struct raft_driver_status *r
 static void update_verdict(struct node *n)
 {
     enum scrub_result result = scrubber_state(n->integrity.scrubber).result;
-    bool suspect = result == SCRUB_RESULT_MISMATCH || n->integrity.majority.count > 0;
+    bool suspect =
+        result == SCRUB_RESULT_MISMATCH || n->integrity.majority.count > 0 || n->integrity.stranded;
     struct mount *mount = n->mount;
     if (suspect && !store_is_suspect(n->store) && mount)
         mount_tree_replaced(mount); /* the kernel's caches were filled from it */
@@ -63,11 +64,26 @@ void node_note_bad_page(struct node *n)
     publish(n);
 }
 
+bool node_strand_if_alone(struct node *n)
+{
+    struct raft_driver_status *raft = raft_driver_status(n->driver);
+    bool alone = raft->member_count == 1;
+    memory_free(raft);
+    if (!alone)
+        return false;
+    report_error("%s/store.db is corrupt: a change needs a bad page, and there is no other member "
+                 "to repair it from. Copy the files out of .raft/local, or --restore a backup",
+                 n->dir.path);
+    n->integrity.stranded = true;
+    publish(n);
+    return true;
+}
+
 void node_integrity_restored(struct node *n)
 {
     n->integrity.majority = (struct majority){0};
     n->integrity.logged_difference = false;
-    n->integrity.bad_page = n->integrity.apply_failed = false;
+    n->integrity.bad_page = n->integrity.apply_failed = n->integrity.stranded = false;
     publish(n);
 }
 

@@ -131,15 +131,16 @@ static bool no_quorum(const struct health_facts *f, struct text *t)
 
 static bool own_replica(const struct health_facts *f, struct text *t)
 {
-    bool suspect = f->outvoted || f->scrub.result == SCRUB_RESULT_MISMATCH;
+    bool suspect = f->outvoted || f->stranded || f->scrub.result == SCRUB_RESULT_MISMATCH;
     bool scrubbed = f->scrub.result == SCRUB_RESULT_CORRUPT;
     if (!suspect && !scrubbed && (!f->bad_page || f->mending))
         return false;
     text_add(t, "%s/store.db is corrupt: %s. ", f->data_dir,
-             f->outvoted ? "it differs from the majority's"
-             : suspect   ? "its rows do not match its fingerprint"
-             : scrubbed  ? "a scrub found a bad page"
-                         : "a page fails its checksum");
+             f->outvoted   ? "it differs from the majority's"
+             : f->stranded ? "a change needs a bad page"
+             : suspect     ? "its rows do not match its fingerprint"
+             : scrubbed    ? "a scrub found a bad page"
+                           : "a page fails its checksum");
     if (suspect)
         text_add(t, "This node serves only .raft/local until it is repaired. ");
     else if (!f->mending)

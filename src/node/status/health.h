@@ -30,6 +30,7 @@ struct health_facts {
     bool key_dropped;             /* the directory has run with -key, and now runs without */
     bool directory_lost;          /* it was deleted, moved or replaced */
     bool bad_page;                /* met outside a scrub */
+    bool stranded;                /* the only member cannot apply a change */
     bool mending;                 /* the store, which is damaged */
     bool has_shed;                /* the store dropped its data to fit a snapshot */
     bool needs_snapshot;          /* this node, to catch up */

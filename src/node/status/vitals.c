@@ -76,6 +76,7 @@ void node_health(struct node *n, const struct raft_driver_status *raft, char out
             .key_dropped = n->key_dropped,
             .directory_lost = n->directory_lost,
             .mending = n->mending,
+            .stranded = n->integrity.stranded,
             .bad_page = n->integrity.bad_page,
             .has_shed = n->shed || store_has_shed(n->store),
             .needs_snapshot = fetching_is_needed(n->fetching, now_us),

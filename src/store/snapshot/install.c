@@ -190,6 +190,8 @@ static int replace(struct install *in, const char *path)
         if (status == 0) {
             s->half_installed = true;
             s->garbage = true; /* maybe */
+            s->defer_deletes = false;
+            s->corrupt_garbage.count = 0;
             s->names = NAMES_NONE;
             s->scrub_cursor = NULL;
             batch_saved(s, &in->state);

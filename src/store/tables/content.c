@@ -197,7 +197,7 @@ static uint64_t drop_rows(struct txn *t, uint64_t ino, uint64_t first, uint64_t 
         count++;
     }
     rows_end(&rows);
-    if (count > FEW_ROWS || (count > 0 && orphans_need_rows(t->orphans, ino)))
+    if (count > FEW_ROWS || (count > 0 && (t->defer_deletes || orphans_need_rows(t->orphans, ino))))
         garbage_add(t, ino, first, last);
     else
         for (uint64_t i = 0; i < count; i++)

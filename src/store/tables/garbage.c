@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 #include "store/tables/garbage.h"
 
+#include <errno.h>
+
 enum { PIECE_ROWS = 8 }; /* what a lone writer may have to wait for: half a MiB */
 
 struct range {
@@ -107,14 +109,23 @@ void garbage_walk_end(struct garbage_walk *w)
 
 /* ---- Freeing ---- */
 
-/* The first range that no orphan needs. */
-static bool find_free(struct sql *sql, struct orphans *orphans, struct range *out)
+static bool is_corrupt(const struct garbage_corrupt *corrupt, uint64_t ino)
+{
+    for (unsigned i = 0; i < corrupt->count; i++)
+        if (corrupt->inos[i] == ino)
+            return true;
+    return false;
+}
+
+/* The first range that is not corrupt and that no orphan needs; `orphans` may be NULL. */
+static bool find_free(struct sql *sql, struct orphans *orphans,
+                      const struct garbage_corrupt *corrupt, struct range *out)
 {
     bool found = false;
     sqlite3_stmt *s = sql_get(sql, SQL_GARBAGE_ANY);
     while (!found && sql_step(sql, s)) {
         *out = (struct range){.ino = sql_u64(s, 0), .first = sql_u64(s, 1), .last = sql_u64(s, 2)};
-        found = !orphans_need_rows(orphans, out->ino);
+        found = !is_corrupt(corrupt, out->ino) && !orphans_need_rows(orphans, out->ino);
     }
     sql_done(s);
     return found;
@@ -156,16 +167,18 @@ static unsigned free_rows(struct sql *sql, const struct range *range, unsigned m
     return rows;
 }
 
-enum garbage_left garbage_free_some(struct sql *sql, struct orphans *orphans)
+enum garbage_left garbage_free_some(struct sql *sql, struct orphans *orphans,
+                                    struct garbage_corrupt *corrupt)
 {
     struct range range;
     unsigned rows = 0, ranges = 0;
-    while (rows + ranges < PIECE_ROWS && find_free(sql, orphans, &range)) {
+    while (rows + ranges < PIECE_ROWS && find_free(sql, orphans, corrupt, &range)) {
         rows += free_rows(sql, &range, PIECE_ROWS - rows);
         ranges++;
+        if (sql->error == -EUCLEAN && corrupt->count < GARBAGE_MOST_CORRUPT)
+            corrupt->inos[corrupt->count++] = range.ino;
     }
     if (ranges)
         return GARBAGE_MORE;
-    bool any = read_range(sql, sql_get(sql, SQL_GARBAGE_ANY), &range);
-    return any ? GARBAGE_NEEDED : GARBAGE_NONE;
+    return find_free(sql, NULL, corrupt, &range) ? GARBAGE_NEEDED : GARBAGE_NONE;
 }

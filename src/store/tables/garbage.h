@@ -54,7 +54,18 @@ enum garbage_left {
     GARBAGE_MORE,   /* a piece was freed, and there may be more */
 };
 
-/* Frees a piece, which may be parts of several files. */
-enum garbage_left garbage_free_some(struct sql *sql, struct orphans *orphans);
+/* Inodes whose garbage has a bad page. SQLite cannot delete a row without reading its pages. */
+enum { GARBAGE_MOST_CORRUPT = 64 };
+struct garbage_corrupt {
+    uint64_t inos[GARBAGE_MOST_CORRUPT];
+    unsigned count;
+};
+
+/*
+ * Frees a piece, which may be parts of several files. It skips the inodes in `corrupt`; on a bad
+ * page the transaction fails, and that inode is added if there is room.
+ */
+enum garbage_left garbage_free_some(struct sql *sql, struct orphans *orphans,
+                                    struct garbage_corrupt *corrupt);
 
 #endif

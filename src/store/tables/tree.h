@@ -66,7 +66,8 @@ struct txn {
     uint32_t level;        /* the feature level in force for it (base/level.h) */
     enum inode_names names;
     enum paths_state paths;
-    bool garbage; /* some was made, or names are to be added: store_reclaim() */
+    bool defer_deletes; /* all removed content becomes garbage, which reads none of its pages */
+    bool garbage;       /* some was made, or names are to be added: store_reclaim() */
 };
 
 /*

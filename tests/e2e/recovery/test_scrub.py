@@ -274,3 +274,41 @@ def test_a_bad_page_on_every_node_leaves_the_rest_served(cluster, size, finder):
     wait_healthy(cluster)
     for node in cluster.nodes:
         assert until_done(lambda node=node: node.read(node.name)) == value(node.name, "new")
+
+
+def lone_node_with_a_bad_page(cluster, padding=0):
+    cluster.start(1)
+    (node,) = cluster.nodes
+    node.write("bad", value("bad", "new") + "x" * padding)
+    node.write("good", value("good", "new"))
+    flip_in_value(node, "bad")
+    return node
+
+
+@pytest.mark.parametrize("command, padding", [("rm bad", 0), ("rm bad", 2 << 20),
+                                              ("mv other bad", 0), ("echo v > bad", 0)])
+def test_a_lone_node_drops_content_with_a_bad_page(cluster, command, padding):
+    node = lone_node_with_a_bad_page(cluster, padding)
+    node.write("other", "v")
+    assert node.shell(command).returncode == 0
+    for when in "before a restart", "after it":
+        node.wait("the bad page", lambda s: "the rest is served" in s["health"])
+        node.write("k", when)
+        assert node.read("k") == when
+        assert node.read("good") == value("good", "new")
+        assert os.path.exists(node.path("bad")) == (command != "rm bad")
+        node.stop()
+        node.restart()
+    scrub(node)
+    node.write(".raft/snapshot", "now")
+
+
+def test_a_lone_node_that_cannot_apply_lets_its_files_be_copied(cluster):
+    node = lone_node_with_a_bad_page(cluster)
+    node.shell("printf x | dd of=bad bs=1 seek=20000 conv=notrunc")
+    for _ in "before a restart", "after it":
+        node.wait("the advice", lambda s: "a change needs a bad page" in s["health"])
+        assert sorted(os.listdir(node.path(".raft/local"))) == ["bad", "good"]
+        assert node.read(".raft/local/good") == value("good", "new")
+        node.stop()
+        node.restart()
