@@ -21,8 +21,8 @@ sanitized = sanitize != 'none'
 test('sim-seeds', raft_sim, args: ['--seeds', sanitized ? '1-1000' : '1-10000'],
   suite: 'sim', timeout: 600)
 # Seeds that once failed: a dead learner was promoted; a learner had a very long log to copy; a
-# rolled-back follower committed an earlier leader's entries.
-foreach seed : ['7412', '5006348', '18828']
+# rolled-back follower committed an earlier leader's entries; a moved member was never found.
+foreach seed : ['7412', '5006348', '18828', '19153']
   test('sim-seed-' + seed, raft_sim, args: ['--seed', seed], suite: 'sim')
 endforeach
 test('sim-slow', raft_sim, args: ['--slow', sanitized ? '1-5' : '1-50'],

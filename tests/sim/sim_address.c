@@ -164,14 +164,19 @@ static const char *filed_address(const struct sim_slot *by, raft_id id)
     return m ? m->address : NULL;
 }
 
-/* A node that was started with -join shows itself there, until it is filed for good where it is. */
+/*
+ * A node that was started with -join shows itself there, until it is filed for good where it is and
+ * can find the member that is there.
+ */
 static void join(struct sim_world *w, struct sim_slot *s)
 {
     uint64_t index;
     const struct raft_member *self =
         raft_config_find(raft_config(s->node.core, &index), s->node.id);
     bool filed = strcmp(self->address, s->address) == 0 && index <= raft_commit_index(s->node.core);
-    if (filed || !is_open(w, s, s->join))
+    bool finds = is_connected(s, s->join) ||
+                 strcmp(filed_address(s, s->join->node.id), s->join->address) == 0;
+    if ((filed && finds) || !is_open(w, s, s->join))
         return;
     read_config(w, s->join);
     if (is_known(&s->join->links[s->index]))

@@ -95,6 +95,32 @@ static bool on_file(const struct raft_driver_status *status, const struct raft_n
     return false;
 }
 
+/* Whether -join may name a member that has moved, and whose new address was never recorded. */
+static bool may_have_moved(const struct raft_driver_status *status, const char *join)
+{
+    for (uint32_t i = 0; join && i < status->member_count; i++)
+        if (strcmp(status->members[i].member.address, join) == 0)
+            return false;
+    return join && status->member_count > 1;
+}
+
+static void ignore_reply(void *ctx, const struct raft_net_join_reply *reply)
+{
+    (void)ctx;
+    (void)reply;
+}
+
+void joining_note_members(struct joining *j, struct raft_driver *driver,
+                          const struct raft_driver_status *status)
+{
+    for (uint32_t i = 0; i < status->member_count; i++)
+        if (!status->members[i].up)
+            return;
+    if (j->announcing)
+        raft_driver_join_stop(driver);
+    j->announcing = false;
+}
+
 bool joining_start(struct joining *j, struct raft_driver *driver, const struct datadir *dir,
                    const char *join, bool voter)
 {
@@ -103,21 +129,23 @@ bool joining_start(struct joining *j, struct raft_driver *driver, const struct d
     struct raft_driver_status *status = raft_driver_status(driver);
     known_addresses(status, self->id, join, dir->peers, addresses, sizeof(addresses));
     bool known = on_file(status, self), lost = status->member_count == 0 && addresses[0] == '\0';
+    j->announcing = known && may_have_moved(status, join);
     memory_free(status);
     if (lost) {
         snprintf(j->why, sizeof(j->why),
                  "no member is known: start this node with -join HOST:PORT of a running member");
         report_warn("cannot join: %s", j->why);
     }
-    if (known || addresses[0] == '\0')
+    if ((known && !j->announcing) || addresses[0] == '\0')
         return false;
     struct raft_net_join request = {.id = self->id, .voter = voter};
     if (dir->state == DATADIR_MEMBER)
         request.cluster = self->cluster;
     memcpy(request.name, self->name, sizeof(request.name));
     memcpy(request.address, self->address, sizeof(request.address));
-    raft_driver_join(driver, addresses, &request, on_reply, j);
-    return true;
+    raft_driver_join(driver, known ? join : addresses, &request, known ? ignore_reply : on_reply,
+                     j);
+    return !known;
 }
 
 void joining_why(struct joining *j, char out[JOINING_WHY_BYTES])

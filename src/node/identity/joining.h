@@ -4,6 +4,10 @@
  *
  * The request is repeated until the node is a member under its address. A refusal ends the node.
  *
+ * A recorded member still *announces* itself at a -join address that no member has, until all
+ * members are reachable. If all have moved, the one there may know nobody's new address, nor
+ * anybody its own. The replies do not matter.
+ *
  * Threads: the one that starts the node; the answers arrive on the loop's.
  */
 #ifndef RAFTFS_NODE_IDENTITY_JOINING_H
@@ -23,6 +27,7 @@ struct joining {
     bool heard;                   /* by a member, which has said why not */
     char why[RAFT_NET_WHY_BYTES]; /* of the last answer */
     uint64_t reported_us;
+    bool announcing;
 };
 
 void joining_init(struct joining *joining);
@@ -34,6 +39,10 @@ void joining_close(struct joining *joining);
  */
 bool joining_start(struct joining *joining, struct raft_driver *driver, const struct datadir *dir,
                    const char *join, bool voter);
+
+/* Members may have become reachable. The loop. */
+void joining_note_members(struct joining *joining, struct raft_driver *driver,
+                          const struct raft_driver_status *status);
 
 /* Why this node is not let in yet, and what to do. Any thread. */
 void joining_why(struct joining *joining, char out[JOINING_WHY_BYTES]);

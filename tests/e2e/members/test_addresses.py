@@ -51,6 +51,24 @@ def test_two_of_three_that_moved_are_enough(three):
     assert first.read("k") == "v"
 
 
+def test_a_member_that_moved_is_found_by_those_who_name_it(three):
+    """The others are recorded at their new addresses already, which it does not know."""
+    first, second, third = three.nodes
+    for node in three.nodes:
+        node.stop()
+        move(node)
+    start_together(second, [third])
+    for node in second, third:
+        node.wait("the new addresses", lambda s: all(
+            s[f"member.{m.name}"].startswith(f"{m.address} ") for m in (second, third)))
+        node.write("k", "v")
+    second.stop()
+    third.stop()
+    start_together(first, [second, third])
+    three.wait_whole()
+    assert first.read("k") == "v"
+
+
 def test_a_lone_founder_that_moved_can_be_joined(cluster):
     cluster.start(1)
     founder = cluster.nodes[0]
