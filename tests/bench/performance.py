@@ -44,6 +44,8 @@ scripts also run on their own:
     tests/bench/scale.sh                   # scaling with keys, values, members and writers
     tests/bench/snapshots.sh               # the effect of snapshots on writers
     tests/bench/transactions.sh            # compare-and-set and 100-key transactions, against etcd
+    tests/bench/work.py RAFTFS…            # tar, git, ls, cp and others, beside bindfs
+    tests/bench/locks.py RAFTFS            # a lock handover, beside a write
     tests/bench/links.sh                   # against etcd, with round trips of 1, 2 and 40 ms
     examples/poc-report.sh                 # the proof-of-concept report
     tests/bench/pairs.py OLD NEW           # two builds of raftfs, alternately
