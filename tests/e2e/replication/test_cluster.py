@@ -14,7 +14,8 @@ from cluster import PATIENCE_S, RAFTFS, Node, close_of_gone, free_port, write_un
 STATUS_KEYS = ["id", "address", "cluster", "version", "state", "term", "leader", "quorum",
                "elections", "commit_index", "applied_index", "last_index", "snapshot_index", "keys",
                "bytes", "fingerprint", "uptime_ms", "health", "feature_level",
-               "access", "lock_lease_ms"]
+               "access", "lock_lease_ms", "scrub_result", "scrub_time", "scrub_progress",
+               "stored_bytes"]
 
 
 def test_three_commands_form_a_cluster(three):
