@@ -10,6 +10,8 @@ import time
 
 import pytest
 
+from cluster import PATIENCE_S
+
 KERNEL = [int(number) for number in re.findall(r"\d+", os.uname().release)[:2]]
 WRITE_BYTES = 1044480  # one write(2) of it is one command, wherever the buffer lies
 
@@ -157,10 +159,20 @@ def read_calls(node):
         return int(next(line.split()[1] for line in f if line.startswith("syscr:")))
 
 
+def read_requests(node):
+    lines = node.read(".raft/metrics").splitlines()
+    return next(line for line in lines if line.startswith("raftfs_read_requests_total"))
+
+
 def test_a_follower_that_reads_on_need_not_ask_the_leader(two):
     leader = two.leader()
     follower, = two.others(leader)
     follower.write("key", "value")
+    # While it joined it lagged, so it gets no lease at first (raft/core/pace.c).
+    end, asked = time.monotonic() + PATIENCE_S, None
+    while asked != (asked := read_requests(follower)):
+        assert time.monotonic() < end
+        follower.read("key")
     begun, calls = time.monotonic(), read_calls(leader)
     for _ in range(2000):
         assert follower.read("key") == "value"
