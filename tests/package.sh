@@ -64,13 +64,13 @@ run build 'cd / && lintian --allow-root --fail-on error --info /*.changes'
 
 say "Installing"
 root use
-cp "$out"/raftfs_*.deb "$top/use/root/"
+cp "$out"/raftfs_*.deb "$top/use/opt/"
 run use 'apt-get update -q
-    apt-get install -y -q --no-install-recommends /root/raftfs_*.deb python3 systemd-sysv dbus' \
+    apt-get install -y -q --no-install-recommends /opt/raftfs_*.deb python3 systemd-sysv dbus' \
     >"$out/install.log" 2>&1 || die "$(tail -n 5 "$out/install.log")"
-run use 'cp /lib/systemd/system/raftfs@.service /root/raftfs@node1.service
-    systemd-analyze verify --man=no /root/raftfs@node1.service 2>&1 | tee /root/verify.log
-    [ ! -s /root/verify.log ]'
+run use 'cp /lib/systemd/system/raftfs@.service /opt/raftfs@node1.service
+    systemd-analyze verify --man=no /opt/raftfs@node1.service 2>&1 | tee /opt/verify.log
+    [ ! -s /opt/verify.log ]'
 
 say "Under systemd"
 umount "$top/use/dev" "$top/use/proc"

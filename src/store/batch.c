@@ -47,7 +47,6 @@
 #include "store/waiting.h"
 
 enum {
-    LITTLE_FILE_BYTES = 16 * 1024,
     UNSAVED_PAGES = UNSAVED_ENTRIES * 16, /* of the write-ahead log: they take no more */
     LOCK_NS = 1000 * 1000,
     NAME_BYTES = 128,   /* in the table of names and in the write-ahead log */
@@ -309,9 +308,8 @@ static bool has_little_victim(struct store *s, const struct command *c)
                         renames ? c->new_name : c->name,
                         renames ? c->new_name_bytes : c->name_bytes, &attr))
         return attr.size_bytes <= LITTLE_FILE_BYTES && !attr.has_xattrs;
-    const struct session *session = session_table_find(&s->sessions, c->session);
-    return renames && c->new_name_bytes <= CACHE_NAME_BYTES && session &&
-           session->incarnation == s->options.incarnation;
+    return renames && c->new_name_bytes <= CACHE_NAME_BYTES &&
+           session_table_node(&s->sessions, c->session) == s->options.incarnation;
 }
 
 /*

@@ -3,7 +3,7 @@
 # boot.sh ROOT - boots ROOT twice with systemd-nspawn, and runs cases.sh in it after each boot.
 #
 # ROOT is a disposable Debian root with raftfs, systemd and python3 installed, and the package as
-# /root/raftfs_*.deb. It gets a private network and a cgroup of its own. tests/package.sh runs this.
+# /opt/raftfs_*.deb. It gets a private network and a cgroup of its own. tests/package.sh runs this.
 set -euo pipefail
 
 root=$1
@@ -22,7 +22,7 @@ inside() {
 }
 
 has_booted() {
-    init=$(pgrep --parent "$nspawn" --exact systemd) && [ -S "/proc/$init/root/run/systemd/private" ]
+    init=$(pgrep --parent "$nspawn" --exact systemd) && nsenter --target "$init" --mount test -S /run/systemd/private
 }
 
 # Returns once systemctl works, which can be long before the boot is complete.
@@ -54,7 +54,7 @@ power_off() {
 
 run_cases() {
     boot
-    if ! inside bash /root/cases.sh "$1"; then
+    if ! inside bash /opt/cases.sh "$1"; then
         inside journalctl --boot --lines 80 --no-pager
         exit 1
     fi
@@ -62,7 +62,7 @@ run_cases() {
 }
 
 trap power_off EXIT
-cp "$tests/package/cases.sh" "$root/root/"
+cp "$tests/package/cases.sh" "$root/opt/"
 install -m 644 "$tests/e2e/support/inotify.py" "$root/opt/"
 run_cases first_boot
 run_cases second_boot

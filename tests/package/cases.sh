@@ -166,7 +166,7 @@ fstab_mounts_again_at_once() {
 an_upgrade_restarts_no_node() {
     local pid
     pid=$(systemctl show --property MainPID --value raftfs@node1)
-    dpkg -i /root/raftfs_*.deb
+    dpkg -i /opt/raftfs_*.deb
     has raftfs@node1 MainPID "$pid"
     for k in 1 2 3; do systemctl restart raftfs@node$k; done
     echo "before the reboot" >/mnt/node2/key
@@ -231,7 +231,7 @@ data_survives_a_purge() {
     apt-get purge -y -q raftfs
     [ ! -e /usr/bin/raftfs ]
     ls /var/lib/raftfs/node3/store.db /etc/raftfs/key /etc/raftfs/node1.conf
-    dpkg -i /root/raftfs_*.deb
+    dpkg -i /opt/raftfs_*.deb
     systemctl start raftfs@node{1,2,3}
     grep -qx "before the reboot" /mnt/node2/key
 }

@@ -85,7 +85,7 @@ void notify_drop_names(struct mount *m, uint64_t ino);
  * the loop.
  */
 void notify_drop_pages(struct request *r, uint64_t nodeid, void (*then)(struct request *r));
-void notify_drop_pages_later(struct mount *m, uint64_t nodeid); /* nobody waits */
+void notify_drop_pages_later(struct mount *m, uint64_t nodeid); /* asynchronous */
 
 /* `then` runs on the loop once all invalidations that are queued now are done. */
 void notify_drain(struct request *r, void (*then)(struct request *r));

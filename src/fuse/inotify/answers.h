@@ -2,7 +2,7 @@
 /*
  * answers.h - the answers to the replayer's requests (replayer.h).
  *
- * Its requests are known by its process ID, wait for nobody, and change nothing.
+ * Its requests are known by its process ID, never wait, and change nothing.
  *
  * Thread: the loop's.
  */

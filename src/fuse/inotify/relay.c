@@ -18,7 +18,7 @@ enum {
     SCANNING_SHARE = 200, /* one part of the time in so many */
     REPLAYING_SHARE = 10,
     SORTING_US = 1000,                /* changes that come within that time are sorted together */
-    QUIET_US = 20 * 1000,             /* without a change: nobody is kept from writing */
+    QUIET_US = 20 * 1000,             /* without a change: a replay then delays no writer */
     SCAN_AGAIN_US = 1000 * 1000,      /* for watches that have ended */
     RETRY_US = 100 * 1000,            /* after the store has failed */
     KEEP_PATHS_US = 60 * 1000 * 1000, /* `inotifywait` in a loop has no watch in between */

@@ -8,17 +8,15 @@
 #include <string.h>
 #include <sys/sysmacros.h>
 
-#include "base/memory.h"
 #include "fuse/file/handle.h"
 
 /* ---- Releasing ---- */
 
 static void add_mapped(struct request *r, uint64_t ino)
 {
-    if (r->mapped.count && r->mapped.inos[r->mapped.count - 1] == ino)
-        return;
-    r->mapped.inos = memory_realloc(r->mapped.inos, (r->mapped.count + 1) * sizeof(ino));
-    r->mapped.inos[r->mapped.count++] = ino;
+    struct array *inos = &r->mapped.inos;
+    if (inos->bytes == 0 || memcmp(inos->data + inos->bytes - sizeof(ino), &ino, sizeof(ino)) != 0)
+        array_append(inos, &ino, sizeof(ino));
 }
 
 /* If /proc does not tell which files the caller has mapped for writing, the locked one counts. */
@@ -50,8 +48,11 @@ static int find_mapped(struct request *r)
 /* The kernel writes dirty pages back before it invalidates them, and waits for that. */
 static void write_back_next(struct request *r)
 {
-    while (r->mapped.count) {
-        uint64_t ino = r->mapped.inos[--r->mapped.count];
+    struct array *inos = &r->mapped.inos;
+    while (inos->bytes) {
+        uint64_t ino;
+        inos->bytes -= sizeof(ino);
+        memcpy(&ino, inos->data + inos->bytes, sizeof(ino));
         const struct inode *inode = inode_find(r->mount, ino);
         if (inode && inode->paged && !inode->shared_memory) {
             notify_drop_pages(r, ino, write_back_next);

@@ -7,7 +7,7 @@
  *
  * The time is the file's mtime. The node is "-" if it is no member any more, or the change was made
  * before feature level 1. Both can be read by name and are in no list, so that programs which copy
- * attributes skip them; nobody can set them.
+ * attributes skip them; they are read-only.
  */
 #ifndef RAFTFS_FUSE_CHANGED_H
 #define RAFTFS_FUSE_CHANGED_H

@@ -221,7 +221,7 @@ static int find_query(struct request *r)
     return status == -ENOENT ? 0 : status;
 }
 
-/* The end of the lease may have come in a snapshot, which tells nobody. */
+/* A snapshot may have skipped the END_LEASE, and with it mount_locks_changed(). */
 static void reply_found(struct request *r)
 {
     if (r->status == -EOWNERDEAD) {

@@ -349,7 +349,7 @@ static void finish(struct request *r)
     buf_unref(r->value);
     memory_free(r->out);
     memory_free(r->kept);
-    memory_free(r->mapped.inos);
+    array_free(&r->mapped.inos);
     memory_free(r);
     mount_ran(m);
 }

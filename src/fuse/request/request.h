@@ -25,6 +25,7 @@
 
 #include <uv.h>
 
+#include "base/array.h"
 #include "fuse/mount_state.h"
 #include "fuse/request/caller.h"
 #include "fuse/request/waiter.h"
@@ -142,8 +143,7 @@ struct request {
     } lock_wait;       /* lock/lock_waiters.h */
 
     struct {
-        uint64_t *inos; /* still to be written back */
-        size_t count;
+        struct array inos; /* still to be written back */
         request_fn *again;
     } mapped; /* lock/mappings.c's */
 

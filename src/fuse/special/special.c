@@ -134,8 +134,8 @@ bool special_is_txn(uint64_t nodeid)
 }
 
 /*
- * The kernel sends one WRITE of an inode at a time. So each lookup of .raft/txn gets an inode that
- * nobody else uses; that of the last lookup is reused once it has been opened and closed.
+ * The kernel sends one WRITE of an inode at a time. So each lookup of .raft/txn gets an inode of
+ * its own; that of the last lookup is reused once it has been opened and closed.
  */
 static uint64_t take_txn_nodeid(struct mount *m)
 {

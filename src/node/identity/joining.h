@@ -5,8 +5,8 @@
  * The request is repeated until the node is a member under its address. A refusal ends the node.
  *
  * A recorded member still *announces* itself at a -join address that no member has, until all
- * members are reachable. If all have moved, the one there may know nobody's new address, nor
- * anybody its own. The replies do not matter.
+ * members are reachable. If all have moved, the member there may know no current address, and
+ * no other member may know its address. The replies do not matter.
  *
  * Threads: the one that starts the node; the answers arrive on the loop's.
  */

@@ -16,18 +16,18 @@
  * part, but for a follower whose disk was rolled back after it acknowledged more.)
  *
  * No other leader is elected before the lease ends, so a new leader needs to know nothing:
- *  - it ends within the leader's lease, so the voters that answered for that elect nobody else;
+ *  - it ends within the leader's lease, so the voters that answered for that elect no other leader;
  *  - nor does the leader itself, deposed or not. Its own lease ends with its leadership, a holder's
  *    does not. Counterexample: voters 1 2 3, of which 3 was partitioned and brings a higher term;
- * 1, which has granted 2 a lease, votes for 3, and both commit without 2;
+ *    then 1, which has granted 2 a lease, votes for 3, and both commit without 2;
  *  - TIMEOUT_NOW, which overrides the voters' promises, waits until all leases have ended, and none
  *    is granted during a transfer;
  *  - a configuration is committed only once all leases have ended, and none is granted until then.
  *    So a holder that is removed is waited for, and no second configuration begins, whose quorums
  *    need not intersect those of the leader's lease;
  *  - a voter that starts has forgotten what it promised and granted, and waits out the longest
- * lease (step.c). That includes a sole voter, whose learners may be holders. Older releases do not,
- * so leases wait for the feature level.
+ *    lease (step.c). That includes a sole voter, whose learners may be holders. Older releases do
+ *    not, so leases wait for the feature level.
  *
  * Only time ends a lease at the leader. A broken connection does not: the holder may be alive
  * behind it. So a holder that falls silent stalls writes until its lease ends. pace.c keeps that

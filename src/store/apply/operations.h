@@ -60,6 +60,8 @@ enum operation_work {
     WORK_BY_STEPS,  /* as transaction_is_little() says */
 };
 
+enum { LITTLE_FILE_BYTES = 16 * 1024 }; /* the largest file that counts as small */
+
 struct operation {
     uint8_t fields[OPERATION_FIELDS]; /* its own, in the order in which they are encoded; then 0 */
     int (*apply)(struct txn *t, const struct command *c, struct store_result *r);

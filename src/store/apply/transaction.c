@@ -16,7 +16,7 @@
 #include "store/tables/content.h"
 #include "store/waiting.h"
 
-enum { LITTLE_STEPS = 8, LITTLE_FILE_BYTES = 16 * 1024, NUMBER_TEXT_BYTES = 32 };
+enum { LITTLE_STEPS = 8, NUMBER_TEXT_BYTES = 32 };
 
 /* One transaction being applied. */
 struct run {

@@ -116,7 +116,7 @@ static int result_of_read(struct vfs_file *f, int rc)
     return SQLITE_IOERR_READ;
 }
 
-/* Each scrub and snapshot opens the file anew, so a limit per connection is not enough. */
+/* Each scrub and snapshot reopens the file, so a limit per connection is not enough. */
 static bool page_report_is_due(struct vfs_file *f, uint64_t page)
 {
     static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
