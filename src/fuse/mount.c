@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * mount.c - the FUSE session: its options, its beginning and its end.
+ * mount.c - the mount's beginning and its end.
  *
  * The loop reads requests from the first on (channel.h). The end, in this order, so that a caller
  * always gets an answer and nothing is lost:
@@ -12,137 +12,24 @@
 #include "fuse/mount.h"
 
 #include <errno.h>
-#include <fcntl.h>
-#include <linux/fuse.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/sysmacros.h>
-#include <sys/uio.h>
 #include <unistd.h>
 
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/report.h"
+#include "fuse/connection.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/handle.h"
 #include "fuse/file/kept.h"
 #include "fuse/guard.h"
 #include "fuse/mount_state.h"
 #include "fuse/mountpoint.h"
-#include "fuse/ops/ops.h"
 #include "fuse/special/special.h"
 
-enum {
-    OPTIONS_BYTES = 4096,
-    INIT_WAIT_S = 10,
-    CHECKED_US = 10 * 1000 * 1000,
-    /* RELEASE is a background request: it must not queue behind readahead. */
-    MAX_BACKGROUND = 64,
-    LINE_BYTES = 256,
-    DIRECT_IO_ALLOW_MMAP = 1 << 4, /* in flags2; since Linux 6.6 */
-};
-
-/* ---- INIT ---- */
-
-static void op_init(void *userdata, struct fuse_conn_info *conn)
-{
-    struct mount *m = userdata;
-    /* Acknowledges before a majority has it, and lets the kernel own sizes. */
-    conn->want &= ~(unsigned)FUSE_CAP_WRITEBACK_CACHE;
-    /* This libfuse cannot ask for it in the protocol: the kernel would trust us with too much. */
-    conn->want &= ~(unsigned)FUSE_CAP_HANDLE_KILLPRIV;
-    /* Lists are handed down where an inode is made, and count instead of the umask. */
-    conn->want |= conn->capable & (FUSE_CAP_POSIX_ACL | FUSE_CAP_DONT_MASK);
-    conn->max_write = COMMAND_DATA_BYTES;
-    conn->max_read = m->max_read; /* libfuse wants to hear it twice */
-    conn->max_background = MAX_BACKGROUND;
-    m->ready = true;
-    sem_post(&m->begun);
-}
-
-/* Of RELEASEDIR and FSYNCDIR nothing is left to do: whatever was acknowledged is durable. */
-static const struct fuse_lowlevel_ops operations = {
-    .init = op_init,
-    .lookup = op_lookup,
-    .forget = op_forget,
-    .forget_multi = op_forget_multi,
-    .getattr = op_getattr,
-    .readlink = op_readlink,
-    .statfs = op_statfs,
-    .opendir = op_opendir,
-    .readdir = op_readdir,
-    .readdirplus = op_readdirplus,
-    .open = op_open,
-    .create = op_create,
-    .flush = op_flush,
-    .release = op_release,
-    .fsync = op_fsync,
-    .poll = op_poll,
-    .getlk = op_getlk,
-    .setlk = op_setlk,
-    .flock = op_flock,
-    .read = op_read,
-    .write = op_write,
-    .copy_file_range = op_copy_file_range,
-    .mknod = op_mknod,
-    .mkdir = op_mkdir,
-    .symlink = op_symlink,
-    .link = op_link,
-    .unlink = op_unlink,
-    .rmdir = op_rmdir,
-    .rename = op_rename,
-    .setattr = op_setattr,
-    .fallocate = op_fallocate,
-    .lseek = op_lseek,
-    .setxattr = op_setxattr,
-    .getxattr = op_getxattr,
-    .listxattr = op_listxattr,
-    .removexattr = op_removexattr,
-};
-
-/*
- * This libfuse does not know all that is asked of the kernel, so these bits are put into the answer
- * to INIT on its way out; all else passes through.
- *
- *     PARALLEL_DIROPS      or it has one lookup at a time in a directory, each a round trip
- *     HANDLE_KILLPRIV_V2   or it asks for security.capability before each write, and takes setuid
- *                          and setgid away itself, by a chmod in the writer's name
- *     DIRECT_IO_ALLOW_MMAP or a file that is read by direct I/O cannot be mapped MAP_SHARED
- *
- * Nor does it know FUSE_TMPFILE, which has the form of CREATE, with a name that no file has: "/".
- * And it does not pass on these bits of INIT, nor that a WRITE is to clear setuid and setgid.
- */
-static ssize_t pass_read(int fd, void *out, size_t bytes, void *userdata)
-{
-    struct mount *m = userdata;
-    ssize_t got = read(fd, out, bytes);
-    struct fuse_in_header *in = out;
-    if (got >= (ssize_t)sizeof(*in) && in->opcode == FUSE_TMPFILE)
-        in->opcode = FUSE_CREATE;
-    const struct fuse_write_in *write = (const void *)(in + 1);
-    if (got >= (ssize_t)(sizeof(*in) + sizeof(*write)) && in->opcode == FUSE_WRITE)
-        m->write_kills_suid = write->write_flags & FUSE_WRITE_KILL_SUIDGID;
-    const struct fuse_init_in *init = (const void *)(in + 1);
-    if (got >= (ssize_t)(sizeof(*in) + sizeof(*init)) && in->opcode == FUSE_INIT)
-        m->maps_direct = (init->flags & FUSE_INIT_EXT) && (init->flags2 & DIRECT_IO_ALLOW_MMAP);
-    return got;
-}
-
-static ssize_t pass_write(int fd, struct iovec *iov, int count, void *userdata)
-{
-    struct mount *m = userdata;
-    if (m->ready && !m->answered && count == 2 &&
-        iov[1].iov_len >= offsetof(struct fuse_init_out, flags2) + sizeof(uint32_t)) {
-        struct fuse_init_out *out = iov[1].iov_base;
-        out->flags |= FUSE_PARALLEL_DIROPS | FUSE_HANDLE_KILLPRIV_V2 | FUSE_INIT_EXT;
-        out->flags2 |= DIRECT_IO_ALLOW_MMAP;
-        m->answered = true;
-    }
-    return writev(fd, iov, count);
-}
-
-static const struct fuse_custom_io custom_io = {.read = pass_read, .writev = pass_write};
+enum { INIT_WAIT_S = 10, CHECKED_US = 10 * 1000 * 1000 };
 
 /* Told once, and not if it is our doing. */
 void mount_session_gone(struct mount *m)
@@ -174,119 +61,6 @@ void mount_snapshot_installed(struct mount *m)
     relay_note_snapshot(&m->relay);
 }
 
-/* ---- The session ---- */
-
-/* What libfuse says; a line may come in pieces. While `kept`, it is for the caller to tell, in one.
- */
-static _Thread_local struct {
-    char text[LINE_BYTES];
-    bool ended; /* the line; the next piece begins another */
-    bool kept;
-} said;
-
-static void add_to_said(const char *piece)
-{
-    static const char prefix[] = "fuse: ";
-    bool begins = said.ended || !said.text[0];
-    if (said.kept && begins && strncmp(piece, prefix, strlen(prefix)) == 0)
-        piece += strlen(prefix); /* the caller says what of */
-    size_t used = strlen(said.text), bytes = strcspn(piece, "\n");
-    snprintf(said.text + used, sizeof(said.text) - used, "%s%.*s", said.ended ? "; " : "",
-             (int)bytes, piece);
-    said.ended = piece[bytes] == '\n';
-}
-
-static void on_fuse_log(enum fuse_log_level level, const char *format, va_list args)
-{
-    char piece[LINE_BYTES];
-    vsnprintf(piece, sizeof(piece), format, args);
-    add_to_said(piece);
-    bool whole = said.ended || strlen(said.text) == sizeof(said.text) - 1;
-    if (said.kept || !whole)
-        return;
-    if (level <= FUSE_LOG_ERR)
-        report_error("%s", said.text);
-    else
-        report_warn("%s", said.text);
-    said.text[0] = '\0';
-    said.ended = false;
-}
-
-static void keep_what_is_said(bool keep)
-{
-    said.text[0] = '\0';
-    said.ended = false;
-    said.kept = keep;
-}
-
-static bool has_option(const char *options, const char *name)
-{
-    size_t n = strlen(name);
-    for (const char *at = options; at; at = strchr(at, ',') ? strchr(at, ',') + 1 : NULL)
-        if (strcspn(at, ",") == n && strncmp(at, name, n) == 0)
-            return true;
-    return false;
-}
-
-/* The last one counts, as for libfuse; 0: there is none. */
-static unsigned max_read_option(const char *options)
-{
-    static const char name[] = "max_read=";
-    unsigned bytes = 0;
-    for (const char *at = options; at; at = strchr(at, ',') ? strchr(at, ',') + 1 : NULL)
-        if (strncmp(at, name, strlen(name)) == 0)
-            bytes = (unsigned)strtoul(at + strlen(name), NULL, 10);
-    return bytes;
-}
-
-/* Root serves everybody unless told otherwise; for others that is up to /etc/fuse.conf. */
-static struct fuse_session *new_session(const char *user_options, struct mount *m)
-{
-    char name[] = "raftfs", options[OPTIONS_BYTES];
-    bool everybody = geteuid() == 0 && !has_option(user_options, "allow_root") &&
-                     !has_option(user_options, "allow_other");
-    int n = snprintf(options, sizeof(options),
-                     "-odefault_permissions,fsname=raftfs,subtype=raftfs%s%s%s",
-                     everybody ? ",allow_other" : "", *user_options ? "," : "", user_options);
-    if (n >= (int)sizeof(options))
-        return NULL;
-    char *argv[] = {name, options, NULL};
-    struct fuse_args args = FUSE_ARGS_INIT(2, argv);
-    fuse_set_log_func(on_fuse_log);
-    struct fuse_session *session = fuse_session_new(&args, &operations, sizeof(operations), m);
-    fuse_opt_free_args(&args);
-    return session;
-}
-
-int mount_check_options(const char *user_options, char why[MOUNT_WHY_BYTES])
-{
-    keep_what_is_said(true);
-    struct fuse_session *session = new_session(user_options, NULL);
-    if (session)
-        fuse_session_destroy(session);
-    else
-        snprintf(why, MOUNT_WHY_BYTES, "%s (see raftfs --help)",
-                 said.text[0] ? said.text : "too many mount options");
-    keep_what_is_said(false);
-    return session ? 0 : -EINVAL;
-}
-
-/*
- * Closes the session's descriptor, which ends the connection. libfuse would then unmount the path
- * once more, and hit what may be there by now; it does not when its descriptor reports an error, as
- * the write end of a pipe without a reader does.
- */
-static void close_session(struct mount *m)
-{
-    int ends[2];
-    if (pipe2(ends, O_CLOEXEC) == 0) {
-        dup2(ends[1], fuse_session_fd(m->session));
-        close(ends[0]);
-        close(ends[1]);
-    }
-    fuse_session_unmount(m->session);
-}
-
 /* ---- Opening and closing ---- */
 
 static struct mount *new_mount(const struct mount_options *options)
@@ -302,7 +76,6 @@ static struct mount *new_mount(const struct mount_options *options)
     m->owner_gid = getegid();
     m->mounted_ns = (int64_t)clock_real_ns();
     m->mountpoint = memory_strdup(options->mountpoint);
-    m->max_read = max_read_option(options->fuse_options);
     m->on_unmounted = options->on_unmounted;
     m->ctx = options->ctx;
     pthread_mutex_init(&m->open_lock, NULL);
@@ -358,24 +131,6 @@ void mount_free(struct mount *m)
     memory_free(m);
 }
 
-/* libfuse has said why, or fusermount3, on standard error. */
-static const char *mount_advice(const char *user_options)
-{
-    if (!said.text[0] && geteuid() != 0 && has_option(user_options, "allow_other"))
-        return "-o allow_other is for root, unless user_allow_other stands in /etc/fuse.conf";
-    return "check the mount options; /dev/fuse must be there (modprobe fuse) and open to this "
-           "user; a user other than root needs fusermount3, and a container SYS_ADMIN";
-}
-
-static int fail_open(struct mount *m, const char *user_options, char why[MOUNT_WHY_BYTES])
-{
-    snprintf(why, MOUNT_WHY_BYTES, "%s cannot be mounted: %s: %s", m->mountpoint,
-             said.text[0] ? said.text : "see above", mount_advice(user_options));
-    keep_what_is_said(false);
-    mount_free(m);
-    return -EIO;
-}
-
 static void begin_serving(struct inbox_item *item)
 {
     struct mount *m = map_entry(item, struct mount, begin);
@@ -397,15 +152,14 @@ static bool begin(struct mount *m)
 int mount_open(const struct mount_options *options, struct mount **out, char why[MOUNT_WHY_BYTES])
 {
     struct mount *m = new_mount(options);
-    keep_what_is_said(true);
-    m->session = new_session(options->fuse_options, m);
-    if (!m->session || fuse_session_mount(m->session, m->mountpoint) != 0)
-        return fail_open(m, options->fuse_options, why);
-    keep_what_is_said(false);
+    int status = connection_mount(m, options->fuse_options, why);
+    if (status < 0) {
+        mount_free(m);
+        return status;
+    }
     unsigned major, minor;
     if (mountpoint_device(m->mountpoint, &major, &minor) == 0)
         m->device = makedev(major, minor);
-    int status = fuse_session_custom_io(m->session, &custom_io, fuse_session_fd(m->session));
     if (!begin(m))
         status = -EPROTO;
     m->guard = guard_start(m->mountpoint);
@@ -413,7 +167,7 @@ int mount_open(const struct mount_options *options, struct mount **out, char why
     *out = m;
     if (status == 0) {
         mountpoint_look_up_special(m->mountpoint);
-        relay_start(m, has_option(options->fuse_options, "ro"));
+        relay_start(m, connection_has_option(options->fuse_options, "ro"));
     } else {
         snprintf(why, MOUNT_WHY_BYTES, "%s cannot be served: %s", m->mountpoint, strerror(-status));
         mount_close(m);
@@ -483,6 +237,6 @@ void mount_close(struct mount *m)
     inbox_put(m->inbox, &m->end);
     while (sem_wait(&m->ended) != 0)
         continue; /* a signal */
-    close_session(m);
+    connection_close(m);
     guard_stop(m->guard);
 }

@@ -95,7 +95,7 @@ struct mount {
     bool txn_nodeid_is_free;
     struct events events; /* event_file.h */
 
-    struct fuse_session *session; /* from here on: mount.c's own */
+    struct fuse_session *session; /* from here on: mount.c's and connection.c's */
     char *mountpoint;
     struct guard *guard;
     unsigned max_read;                   /* 0: as much as the kernel likes */

@@ -374,7 +374,7 @@ static void created(struct request *r, int status, const struct store_result *re
     }
 }
 
-/* O_TMPFILE: see mount.c. */
+/* O_TMPFILE: see connection.c. */
 static bool is_nameless(const char *name)
 {
     return strcmp(name, "/") == 0;

@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * connection.h - the FUSE connection as libfuse sees it: mount options, INIT, the table of
+ * operations, and what this libfuse lacks. mount_check_options() of mount.h is here too.
+ *
+ * Thread: the one that opens and closes the mount.
+ */
+#ifndef RAFTFS_FUSE_CONNECTION_H
+#define RAFTFS_FUSE_CONNECTION_H
+
+#include "fuse/mount.h"
+
+/* Sets m->session and mounts it. 0, or a negative errno with a line in `why`. */
+int connection_mount(struct mount *m, const char *user_options, char why[MOUNT_WHY_BYTES]);
+
+/* Files that are still open give ENOTCONN from now on. */
+void connection_close(struct mount *m);
+
+/* Whether the comma-separated list has this word. */
+bool connection_has_option(const char *options, const char *name);
+
+#endif
