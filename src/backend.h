@@ -24,7 +24,7 @@
 #include "store/snapshot/history.h"
 #include "store/store.h"
 
-struct tally; /* fuse/request/tally.h */
+struct op_stats; /* fuse/request/op_stats.h */
 
 /* A singly linked hook by which the node queues a request; the mount leaves it alone. */
 struct backend_link {
@@ -134,7 +134,7 @@ struct backend {
     size_t (*snapshot_text)(void *ctx, char *out, size_t out_bytes);
     size_t (*scrub_text)(void *ctx, char *out, size_t out_bytes); /* .raft/scrub */
     /* That of .raft/metrics, with what the mount has counted. */
-    size_t (*metrics_text)(void *ctx, const struct tally *tally, char *out, size_t out_bytes);
+    size_t (*metrics_text)(void *ctx, const struct op_stats *op_stats, char *out, size_t out_bytes);
     /* Line k of .raft/members as (name, "ADDRESS voter|nonvoter"); false when there is none. */
     bool (*member)(void *ctx, unsigned k, char *name, size_t name_bytes, char *text,
                    size_t text_bytes);

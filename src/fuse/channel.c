@@ -9,7 +9,7 @@
 #include "base/clock.h"
 #include "fuse/mount_state.h"
 
-enum { TURN_REQUESTS = 16, TURN_REQUESTS_A_CHANGE = 8, TURN_MOST_REQUESTS = 256 };
+enum { ITERATION_REQUESTS = 16, REQUESTS_PER_CHANGE = 8, ITERATION_MAX_REQUESTS = 256 };
 
 /*
  * With more callers than one iteration serves, the queue may never be empty. It is FIFO with one
@@ -25,7 +25,7 @@ static int serve_one(struct mount *m)
         return 0;
     if (n <= 0)
         return -1;
-    m->tally.opcode = ((const struct fuse_in_header *)m->channel.buf.mem)->opcode;
+    m->op_stats.opcode = ((const struct fuse_in_header *)m->channel.buf.mem)->opcode;
     m->channel.requests++;
     fuse_session_process_buf(m->session, &m->channel.buf);
     return 1;
@@ -43,18 +43,18 @@ static void note_read(struct mount *m, int count, bool all)
         timers_all_read(&m->timers);
 }
 
-static bool turn_is_full(const struct mount *m, int count)
+static bool iteration_is_full(const struct mount *m, int count)
 {
-    return count >= TURN_MOST_REQUESTS ||
-           count >= TURN_REQUESTS + TURN_REQUESTS_A_CHANGE * (int)m->changing;
+    return count >= ITERATION_MAX_REQUESTS ||
+           count >= ITERATION_REQUESTS + REQUESTS_PER_CHANGE * (int)m->changing;
 }
 
 void channel_read(void *ctx)
 {
     struct mount *m = ctx;
     int count = 0, served = 1;
-    m->tally.woken_us = clock_mono_us();
-    while (m->channel.open && served > 0 && !turn_is_full(m, count)) {
+    m->op_stats.woken_us = clock_mono_us();
+    while (m->channel.open && served > 0 && !iteration_is_full(m, count)) {
         served = serve_one(m);
         count += served > 0;
     }

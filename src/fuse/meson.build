@@ -9,7 +9,7 @@ sources = files(
   'lock/mappings.c',
   'ops/changed.c', 'ops/ops_change.c', 'ops/ops_data.c', 'ops/ops_dir.c', 'ops/ops_lock.c',
   'ops/ops_look.c', 'ops/ops_open.c', 'ops/ops_xattr.c', 'ops/propose.c',
-  'request/caller.c', 'request/process.c', 'request/request.c', 'request/tally.c',
+  'request/caller.c', 'request/process.c', 'request/request.c', 'request/op_stats.c',
   'request/timer.c', 'request/waiter.c', 'request/walk.c', 'request/watchdog.c',
   'special/event_file.c', 'special/event_ring.c', 'special/special.c', 'special/txn_file.c',
   'special/txn_text.c', 'special/txn_turns.c',

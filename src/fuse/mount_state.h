@@ -26,7 +26,7 @@
 #include "fuse/lock/fence.h"
 #include "fuse/lock/held_locks.h"
 #include "fuse/mount.h"
-#include "fuse/request/tally.h"
+#include "fuse/request/op_stats.h"
 #include "fuse/request/timer.h"
 #include "fuse/request/walk.h"
 #include "fuse/request/watchdog.h"
@@ -62,7 +62,7 @@ struct mount {
     struct pins pins;
     struct notifier notifier;
     struct relay relay;
-    struct tally tally;
+    struct op_stats op_stats;
     struct watchdog watchdog;
 
     uint32_t running;       /* requests not yet answered, changes not yet settled */

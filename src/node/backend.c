@@ -216,7 +216,7 @@ static uint64_t backend_free_bytes(void *ctx)
     return space_writable(bytes, store_stored_bytes(n->store));
 }
 
-static size_t backend_metrics_text(void *ctx, const struct tally *tally, char *out,
+static size_t backend_metrics_text(void *ctx, const struct op_stats *op_stats, char *out,
                                    size_t out_bytes)
 {
     struct node *n = ctx;
@@ -242,7 +242,7 @@ static size_t backend_metrics_text(void *ctx, const struct tally *tally, char *o
                                     .log_took = &log_took,
                                     .overdue_rewrites = n->overdue.ended,
                                     .scrub = scrubber_state(n->integrity.scrubber),
-                                    .fuse = tally};
+                                    .fuse = op_stats};
     size_t used = metrics_format(&source, out, out_bytes);
     memory_free(raft);
     return used;

@@ -2,7 +2,7 @@ sources = files(
   'batch.c', 'query.c', 'scrub.c', 'store.c', 'waiting.c',
   'apply/acl.c', 'apply/apply.c', 'apply/apply_data.c', 'apply/apply_names.c',
   'apply/apply_xattrs.c', 'apply/change_set.c',
-  'apply/command.c', 'apply/elapsed.c', 'apply/setter.c', 'apply/events.c', 'apply/expiry.c', 'apply/nameless.c',
+  'apply/command.c', 'apply/elapsed.c', 'apply/setter.c', 'apply/events.c', 'apply/expiry.c', 'apply/tmpfile.c',
   'apply/operations.c', 'apply/permit.c', 'apply/rewrites.c',
   'apply/session.c', 'apply/session_table.c', 'apply/steps.c', 'apply/transaction.c',
   'cache/cache.c', 'cache/unsaved.c',

@@ -543,7 +543,7 @@ bool store_is_suspect(const struct store *store);
 
 /* ---- Orphans: unlinked, but open on this node ---- */
 
-/* nlink alone does not tell: a file that never had a name (nameless.h) is in the tree. */
+/* nlink alone does not tell: a file that never had a name (tmpfile.h) is in the tree. */
 bool store_is_orphan(struct store *store, uint64_t ino);
 bool store_is_removed_directory(struct store *store, uint64_t ino); /* an orphan that is one */
 

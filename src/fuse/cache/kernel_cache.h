@@ -5,9 +5,9 @@
  * Each reply that gives the kernel an inode counts it and binds its name; FORGET removes the inode.
  * Names follow what the kernel does to its own cache, not what happens in the tree. So the names of
  * a removed inode can be invalidated without hitting its successor, a change can be compared with
- * what the kernel goes by, and all of it can be invalidated when the whole tree was replaced.
+ * the kernel's cached state, and everything can be invalidated when the whole tree is replaced.
  *
- * No lock of its own: the notifier's guards it.
+ * No lock of its own: the notifier's lock protects it.
  */
 #ifndef RAFTFS_FUSE_KERNEL_CACHE_H
 #define RAFTFS_FUSE_KERNEL_CACHE_H

@@ -240,7 +240,7 @@ static void invalidate_names(struct notifier *n, const struct store_change *chan
 /* Under the lock. */
 static bool has_work(const struct notifier *n)
 {
-    return n->count > 0 || n->everything || n->revocations.told < n->revocations.queued;
+    return n->count > 0 || n->everything || n->revocations.invalidated < n->revocations.queued;
 }
 
 void notify_changes(struct mount *m, const struct store_change *items, uint32_t count)
@@ -431,9 +431,9 @@ static void work_off(struct mount *m)
         notify_open(m);
     pthread_mutex_lock(&n->lock);
     n->busy = false;
-    if (n->revocations.told < revoked)
-        n->revocations.told_us = clock_mono_us();
-    n->revocations.told = revoked;
+    if (n->revocations.invalidated < revoked)
+        n->revocations.invalidated_us = clock_mono_us();
+    n->revocations.invalidated = revoked;
 }
 
 static void *notifier_thread(void *arg)

@@ -51,7 +51,8 @@ bool revocation_is_recent(struct mount *m)
     if (!n->caches_names)
         return false;
     pthread_mutex_lock(&n->lock);
-    bool recent = r->told < r->made || (r->made && clock_mono_us() < r->told_us + RECENT_US);
+    bool recent =
+        r->invalidated < r->made || (r->made && clock_mono_us() < r->invalidated_us + RECENT_US);
     pthread_mutex_unlock(&n->lock);
     return recent;
 }

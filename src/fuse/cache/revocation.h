@@ -1,25 +1,25 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * revocation.h - permissions that are taken away while the kernel still goes by them.
+ * revocation.h - enforces revoked permissions while the kernel still has the old ones cached.
  *
- * The kernel checks permissions by the names and attributes that it has cached: the root's in any
- * mode, all of them with consistency=local. A change that forbids something takes the attributes
- * back before it is visible, so that they open no way to what is written afterwards. The names
- * of a directory that has moved have to wait (they need a lock), and a request may be on its way.
- * So until a moment after the kernel has forgotten all that, requests are checked here, too:
+ * The kernel checks permissions against its cached names and attributes: the root's in any mode,
+ * and all with consistency=local. A change that revokes access invalidates the attributes before it
+ * becomes visible, so that they give no access to later writes. But the names of a moved directory
+ * are invalidated later (that needs a lock), and a request may be in flight. So until shortly after
+ * all invalidations are complete, requests are also checked here:
  *
- *     OPEN, OPENDIR  fail with ESTALE. The kernel then walks the path anew and asks for each name
- *                    on it. What the same thread opens at the end of that walk was checked: it is
- *                    what was stale, or what the thread has just looked up. A walk that ends where
- *                    the caller may go no further opens nothing
- *     READ           fails with ESTALE if the file was opened just before this replica learned that
- *                    it was closed to the caller, and has been written to since
+ *     OPEN, OPENDIR  fail with ESTALE. The kernel then repeats the path walk and looks up each
+ *                    component. The open that ends this walk counts as checked if its inode is the
+ *                    stale one or the one that the thread has just looked up. A walk that ends at
+ *                    a directory which the caller may not search opens nothing
+ *     READ           fails with ESTALE if the file was opened just before this replica learned of
+ *                    the revocation, and has been written since
  *
  * A LOOKUP in a root that the caller may not search must not fail, or the kernel would drop the
- * name and what is mounted there: the request that follows it fails instead. Names and attributes
- * alone are shown to who was on the way to them at that moment.
+ * dentry and anything mounted on it: the following request fails instead. A path walk in progress
+ * at that moment can still see names and attributes, but no content.
  *
- * Thread: the loop's, save what says otherwise.
+ * Thread: the loop's, unless stated.
  */
 #ifndef RAFTFS_FUSE_REVOCATION_H
 #define RAFTFS_FUSE_REVOCATION_H
@@ -33,10 +33,10 @@ struct store_change;
 
 /* How many changes have forbidden something; under the notifier's lock. */
 struct revocations {
-    uint64_t made;    /* about to be visible, or visible */
-    uint64_t queued;  /* visible; the notifier knows what else is to be taken back */
-    uint64_t told;    /* the kernel has forgotten all of it */
-    uint64_t told_us; /* when the last of these was */
+    uint64_t made;           /* about to be visible, or visible */
+    uint64_t queued;         /* visible; the notifier knows what else is to be taken back */
+    uint64_t invalidated;    /* the kernel has forgotten all of it */
+    uint64_t invalidated_us; /* when the last of these was */
 };
 
 /* What was so when a user was let in to another's file. */

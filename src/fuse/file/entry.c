@@ -32,7 +32,7 @@ static bool try_reply(struct request *r, const struct store_attr *attr, bool unl
         return false;
     entry.entry_timeout = r->replays ? 0 : notify_entry_timeout(m, r->nodeid, r->name);
     if (request_reply_entry(r, &entry) && nodeid_is_in_snapshot(entry.ino))
-        history_told(m->history, nodeid_snapshot(entry.ino), 1);
+        history_add_lookups(m->history, nodeid_snapshot(entry.ino), 1);
     return true;
 }
 
@@ -72,7 +72,7 @@ void entry_note_listing(struct mount *m, uint64_t dir, const char *entries, size
 void entry_forget(struct mount *m, uint64_t nodeid, uint64_t lookups)
 {
     if (nodeid_is_in_snapshot(nodeid)) {
-        history_told(m->history, nodeid_snapshot(nodeid), -(int64_t)lookups);
+        history_add_lookups(m->history, nodeid_snapshot(nodeid), -(int64_t)lookups);
         return;
     }
     inode_remove_alias(m, nodeid); /* an alias was told once, by CREATE */

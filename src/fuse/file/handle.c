@@ -46,8 +46,8 @@ static void detach(struct handle *handle)
 {
     struct inode *inode = handle->inode;
     LIST_REMOVE(handle, of_inode);
-    if (--inode->opens == 0 && inode->nameless) {
-        inode->nameless = false;
+    if (--inode->opens == 0 && inode->is_tmpfile) {
+        inode->is_tmpfile = false;
         discard(inode->mount, inode->link.key);
     }
     inode_put(inode);

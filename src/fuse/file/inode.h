@@ -25,7 +25,7 @@ struct inode {
     atomic_uint opens;
     _Atomic(uint64_t) named_index; /* inode_note_named() */
     LIST_HEAD(, handle) handles;
-    bool nameless;            /* made by O_TMPFILE: discarded when it is closed */
+    bool is_tmpfile;          /* made by O_TMPFILE: discarded when it is closed */
     bool orphan;              /* it has left the tree, and its private copy answers */
     struct lock_owner *locks; /* who may hold some (held_locks.h) */
 

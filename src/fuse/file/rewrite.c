@@ -192,7 +192,7 @@ static void on_tick(struct timer *timer)
     w->age_ms += is_ageing(handle) ? TICK_MS : 0;
     if (w->idle_ms < IDLE_MS && w->age_ms < LONGEST_MS && !m->leaving)
         return;
-    m->tally.rewrite_timeouts += w->has_claim || w->displaced;
+    m->op_stats.rewrite_timeouts += w->has_claim || w->displaced;
     if (w->written)
         rewrite_end(handle);
     else
@@ -337,7 +337,7 @@ void rewrite_emptied(struct handle *handle, bool claimed, int status,
 {
     if (status == 0 && result) {
         rewrite_note_base(handle, result->attr.version);
-        handle->rewriter.cut_another = has_other_value(handle);
+        handle->rewriter.truncated_another = has_other_value(handle);
         note_version(handle, result);
     }
     if (claimed)
@@ -377,7 +377,7 @@ static bool meets_other_value(const struct handle *handle)
 {
     const struct rewriter *w = &handle->rewriter;
     return may_replace(handle) &&
-           (w->cut_another || handle->inode->emptied_version > w->base_version);
+           (w->truncated_another || handle->inode->emptied_version > w->base_version);
 }
 
 static bool replaces(const struct handle *handle)

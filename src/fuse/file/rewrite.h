@@ -56,7 +56,7 @@ struct rewriter {
     /* When the handle emptied the file. */
     uint64_t base_version;
     uint32_t base_plain_changes;
-    bool cut_another; /* which shares its turn, and goes on writing the rest of its value */
+    bool truncated_another; /* which shares its turn, and goes on writing the rest of its value */
 
     uint8_t *copy;
     size_t copy_bytes;

@@ -139,7 +139,7 @@ static int restore_link(struct request *r, int status, bool loses_name)
 }
 
 /* 0: r->attr is there; -ENOENT: nothing; AS_IT_IS. */
-static int look_query(struct request *r)
+static int lookup_query(struct request *r)
 {
     struct replay replay = current_replay(r->mount);
     const struct store_change *c = &replay.change;
@@ -175,7 +175,7 @@ static void note_shown(struct request *r)
     pthread_mutex_unlock(&relay->lock);
 }
 
-static void reply_look(struct request *r)
+static void reply_lookup(struct request *r)
 {
     if (r->status == AS_IT_IS) {
         r->then(r);
@@ -189,12 +189,12 @@ static void reply_look(struct request *r)
         request_reply(r, r->status);
 }
 
-void answers_look(struct request *r, request_fn *otherwise)
+void answers_lookup(struct request *r, request_fn *otherwise)
 {
     struct replay replay = current_replay(r->mount);
     if (is_asked(&replay.change.name, r) || is_asked(&replay.change.from, r)) {
         r->then = otherwise;
-        request_ask(r, look_query, reply_look);
+        request_ask(r, lookup_query, reply_lookup);
     } else {
         otherwise(r);
     }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* budget.h - work that may take a share of the time that passes, saved up to a limit. */
+/* budget.h - a token bucket that limits work to a share of elapsed time. */
 #ifndef RAFTFS_FUSE_INOTIFY_BUDGET_H
 #define RAFTFS_FUSE_INOTIFY_BUDGET_H
 

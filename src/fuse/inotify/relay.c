@@ -168,7 +168,7 @@ static bool add_if_newer(void *ctx, const char *name, size_t name_bytes, uint64_
 {
     const struct search *search = ctx;
     (void)name, (void)name_bytes, (void)cookie;
-    search->mount->tally.inotify_names_read++;
+    search->mount->op_stats.inotify_names_read++;
     if (attr->version > search->after)
         coalesced_add(&search->mount->relay.coalesced, attr->ino, STORE_CHANGE_WRITE);
     return true;
@@ -231,7 +231,7 @@ static void scan(struct mount *m)
     relay->scanned_us = clock_mono_us();
     relay->scanned_index = store_applied_index(m->store);
     watches_scan(&relay->watches);
-    m->tally.inotify_watches = relay->watches.inodes.count;
+    m->op_stats.inotify_watches = relay->watches.inodes.count;
     if (has_watches(relay))
         relay->watched_us = relay->scanned_us;
     else if (relay->scanned_us - relay->watched_us > KEEP_PATHS_US)
@@ -359,14 +359,14 @@ void relay_init(struct mount *m)
 void relay_start(struct mount *m, bool read_only)
 {
     struct relay *relay = &m->relay;
-    struct replay_order *order = memory_zalloc(sizeof(*order));
-    relay->order = order;
-    if (mountpoint_device(m->mountpoint, &order->device_major, &order->device_minor) < 0)
+    struct replay_task *task = memory_zalloc(sizeof(*task));
+    relay->task = task;
+    if (mountpoint_device(m->mountpoint, &task->device_major, &task->device_minor) < 0)
         return;
     relay->read_only = read_only;
     if (read_only)
         replay_prepare_read_only(m->mountpoint);
-    watches_init(&relay->watches, order->device_major, order->device_minor);
+    watches_init(&relay->watches, task->device_major, task->device_minor);
     budget_init(&relay->scanning, SCANNING_SHARE);
     budget_init(&relay->replaying, REPLAYING_SHARE);
     relay->closing = false;
@@ -398,7 +398,7 @@ void relay_free(struct mount *m)
     backlog_free(&relay->queue);
     backlog_free(&relay->missed);
     backlog_free(&relay->due);
-    memory_free(relay->order);
+    memory_free(relay->task);
     pthread_cond_destroy(&relay->added);
     pthread_mutex_destroy(&relay->lock);
 }

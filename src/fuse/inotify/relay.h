@@ -33,7 +33,7 @@
 #include "fuse/inotify/watches.h"
 
 struct mount;
-struct replay_order;
+struct replay_task;
 
 /* The change that is being replayed, and how far the kernel has asked for it. */
 struct replay {
@@ -60,7 +60,7 @@ struct relay {
 
     /* The thread's own. */
     int socket; /* to the replayer; -1: it is to be started */
-    struct replay_order *order;
+    struct replay_task *task;
     struct watches watches;
     struct backlog due;
     struct backlog missed;

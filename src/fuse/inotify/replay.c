@@ -62,7 +62,7 @@ void replay_stop(struct relay *relay)
 static int call(struct relay *relay)
 {
     int32_t status;
-    bool done = write(relay->socket, relay->order, sizeof(*relay->order)) > 0 &&
+    bool done = write(relay->socket, relay->task, sizeof(*relay->task)) > 0 &&
                 read(relay->socket, &status, sizeof(status)) == (ssize_t)sizeof(status);
     if (done)
         return status;
@@ -92,9 +92,9 @@ static bool has_reached(struct relay *relay)
 static int handshake(struct relay *relay)
 {
     set_replay(relay, &(struct replay){.handshake = true});
-    relay->order->call = REPLAY_HANDSHAKE;
-    snprintf(relay->order->dir, sizeof(relay->order->dir), REPLAYER_SCRATCH_PATH);
-    snprintf(relay->order->name, sizeof(relay->order->name), ".");
+    relay->task->call = REPLAY_HANDSHAKE;
+    snprintf(relay->task->dir, sizeof(relay->task->dir), REPLAYER_SCRATCH_PATH);
+    snprintf(relay->task->name, sizeof(relay->task->name), ".");
     int status = call(relay);
     if (has_reached(relay))
         return 0;
@@ -177,21 +177,21 @@ static int find_path(struct mount *m, uint64_t dir, char path[REPLAYER_PATH_BYTE
     path[0] = '.';
     int status = store_dir_path(m->store, dir, path + 1);
     for (const char *at = path; status == 0 && (at = strchr(at + 1, '/'));)
-        m->tally.inotify_names_read++;
+        m->op_stats.inotify_names_read++;
     return status;
 }
 
-static int set_order(struct mount *m, enum replay_call what, const struct store_change *change)
+static int set_task(struct mount *m, enum replay_call what, const struct store_change *change)
 {
-    struct replay_order *order = m->relay.order;
-    order->call = what;
-    order->ino = change->ino;
-    order->mode = change->attr.mode;
-    memcpy(order->name, change->name.text, sizeof(order->name));
-    memcpy(order->from_name, change->from.text, sizeof(order->from_name));
-    int status = find_path(m, change->name.dir, order->dir);
+    struct replay_task *task = m->relay.task;
+    task->call = what;
+    task->ino = change->ino;
+    task->mode = change->attr.mode;
+    memcpy(task->name, change->name.text, sizeof(task->name));
+    memcpy(task->from_name, change->from.text, sizeof(task->from_name));
+    int status = find_path(m, change->name.dir, task->dir);
     if (status == 0 && store_change_is_rename(change))
-        status = find_path(m, change->from.dir, order->from_dir);
+        status = find_path(m, change->from.dir, task->from_dir);
     return status;
 }
 
@@ -226,13 +226,13 @@ static int replay(struct mount *m, enum replay_call what, const struct store_cha
     struct relay *relay = &m->relay;
     int status = start_replayer(m);
     if (status == 0)
-        status = set_order(m, what, change);
+        status = set_task(m, what, change);
     if (status < 0)
         return status;
     set_replay(relay, &(struct replay){.change = *change});
     if (m->notifier.caches_names)
         invalidate_names(m, change);
-    m->tally.inotify_replays++;
+    m->op_stats.inotify_replays++;
     status = call(relay);
     return status == 0 && !has_reached(relay) && what != REPLAY_CLOSE ? -EEXIST : status;
 }
@@ -429,7 +429,7 @@ static void replay_unnamed(struct mount *m, struct store_change change)
     for (int i = 0;
          i < STORE_REPORTED_LINKS && store_next_name(m->store, change.ino, &change.name) == 0;
          i++) {
-        m->tally.inotify_names_read++;
+        m->op_stats.inotify_names_read++;
         if (is_watched(m, change.name.dir)) {
             replay_named(m, &change);
             replayed = true;

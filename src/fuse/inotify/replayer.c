@@ -22,7 +22,7 @@ static int open_beneath(int dir, const char *path, int flags)
 }
 
 /* -EXDEV: something else is mounted there. */
-static int open_root(const char *mountpoint, bool read_only, const struct replay_order *order)
+static int open_root(const char *mountpoint, bool read_only, const struct replay_task *task)
 {
     struct stat root;
     struct mount_attr writable = {.attr_clr = MOUNT_ATTR_RDONLY};
@@ -32,7 +32,7 @@ static int open_root(const char *mountpoint, bool read_only, const struct replay
         return -errno;
     int status = fstat(fd, &root) < 0 ? -errno : 0;
     if (status == 0 &&
-        (major(root.st_dev) != order->device_major || minor(root.st_dev) != order->device_minor))
+        (major(root.st_dev) != task->device_major || minor(root.st_dev) != task->device_minor))
         status = -EXDEV;
     if (status == 0 && read_only &&
         mount_setattr(fd, "", AT_EMPTY_PATH, &writable, sizeof(writable)) < 0)
@@ -43,24 +43,24 @@ static int open_root(const char *mountpoint, bool read_only, const struct replay
     return status;
 }
 
-static int make(int dir, const struct replay_order *order)
+static int make(int dir, const struct replay_task *task)
 {
-    if (S_ISDIR(order->mode))
-        return mkdirat(dir, order->name, order->mode & 0777);
-    if (S_ISLNK(order->mode))
-        return symlinkat("-", dir, order->name);
-    return mknodat(dir, order->name, order->mode & (S_IFMT | ALL_READ_WRITE), 0);
+    if (S_ISDIR(task->mode))
+        return mkdirat(dir, task->name, task->mode & 0777);
+    if (S_ISLNK(task->mode))
+        return symlinkat("-", dir, task->name);
+    return mknodat(dir, task->name, task->mode & (S_IFMT | ALL_READ_WRITE), 0);
 }
 
-static int move(int root, int dir, const struct replay_order *order)
+static int move(int root, int dir, const struct replay_task *task)
 {
-    int from = open_beneath(root, order->from_dir, O_DIRECTORY);
+    int from = open_beneath(root, task->from_dir, O_DIRECTORY);
     if (from < 0) {
         errno = -from;
         return -1;
     }
-    int result = renameat2(from, order->from_name, dir, order->name,
-                           order->call == REPLAY_EXCHANGE ? RENAME_EXCHANGE : 0);
+    int result = renameat2(from, task->from_name, dir, task->name,
+                           task->call == REPLAY_EXCHANGE ? RENAME_EXCHANGE : 0);
     int error = errno;
     close(from);
     errno = error;
@@ -103,50 +103,50 @@ static int raise_events(const char *path, const struct stat *file, enum replay_c
 }
 
 /* Through a descriptor, so that it is the inode that was checked. */
-static int change_inode(int dir, const struct replay_order *order)
+static int change_inode(int dir, const struct replay_task *task)
 {
     char path[64];
     struct stat file;
-    int fd = open_beneath(dir, order->name, 0);
+    int fd = open_beneath(dir, task->name, 0);
     if (fd < 0) {
         errno = -fd;
         return -1;
     }
     snprintf(path, sizeof(path), "/proc/self/fd/%d", fd);
     errno = ESTALE;
-    bool found = fstat(fd, &file) == 0 && file.st_ino == order->ino;
-    int result = found ? raise_events(path, &file, order->call) : -1;
+    bool found = fstat(fd, &file) == 0 && file.st_ino == task->ino;
+    int result = found ? raise_events(path, &file, task->call) : -1;
     int error = errno;
     close(fd);
     errno = error;
     return result;
 }
 
-static int call(int root, int dir, const struct replay_order *order)
+static int call(int root, int dir, const struct replay_task *task)
 {
     struct stat stat_now;
-    switch (order->call) {
+    switch (task->call) {
     case REPLAY_HANDSHAKE:
-        return fstatat(dir, order->name, &stat_now, AT_SYMLINK_NOFOLLOW);
+        return fstatat(dir, task->name, &stat_now, AT_SYMLINK_NOFOLLOW);
     case REPLAY_MAKE:
-        return make(dir, order);
+        return make(dir, task);
     case REPLAY_REMOVE:
-        return unlinkat(dir, order->name, S_ISDIR(order->mode) ? AT_REMOVEDIR : 0);
+        return unlinkat(dir, task->name, S_ISDIR(task->mode) ? AT_REMOVEDIR : 0);
     case REPLAY_MOVE:
     case REPLAY_EXCHANGE:
-        return move(root, dir, order);
+        return move(root, dir, task);
     default:
-        return change_inode(dir, order);
+        return change_inode(dir, task);
     }
 }
 
-static int replay(const char *mountpoint, bool read_only, const struct replay_order *order)
+static int replay(const char *mountpoint, bool read_only, const struct replay_task *task)
 {
-    int root = open_root(mountpoint, read_only, order);
+    int root = open_root(mountpoint, read_only, task);
     if (root < 0)
         return root;
-    int dir = open_beneath(root, order->dir, O_DIRECTORY);
-    int status = dir < 0 ? dir : call(root, dir, order) < 0 ? -errno : 0;
+    int dir = open_beneath(root, task->dir, O_DIRECTORY);
+    int status = dir < 0 ? dir : call(root, dir, task) < 0 ? -errno : 0;
     if (dir >= 0)
         close(dir);
     close(root);
@@ -155,10 +155,10 @@ static int replay(const char *mountpoint, bool read_only, const struct replay_or
 
 int replayer_main(const char *mountpoint, bool read_only)
 {
-    static struct replay_order order;
+    static struct replay_task task;
     umask(0);
-    while (read(STDIN_FILENO, &order, sizeof(order)) == (ssize_t)sizeof(order)) {
-        int32_t status = replay(mountpoint, read_only, &order);
+    while (read(STDIN_FILENO, &task, sizeof(task)) == (ssize_t)sizeof(task)) {
+        int32_t status = replay(mountpoint, read_only, &task);
         if (write(STDIN_FILENO, &status, sizeof(status)) < 0)
             break;
     }

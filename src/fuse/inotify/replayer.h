@@ -3,7 +3,7 @@
  * replayer.h - the process that replays other nodes' changes on the mount.
  *
  * The kernel raises inotify events only for system calls. So the daemon starts this program again,
- * as a child that makes the calls it is ordered to, one by one. answers.c answers their requests,
+ * as a child that makes the calls that it is sent, one by one. answers.c answers their requests,
  * and changes nothing.
  *
  * The child has no descriptor of the session, or the mount of a killed daemon would wait for it; it
@@ -43,7 +43,7 @@ enum replay_call {
     REPLAY_ATTRIB, /* IN_ATTRIB */
 };
 
-struct replay_order {
+struct replay_task {
     uint32_t call;
     uint32_t mode;
     uint64_t ino;
@@ -55,7 +55,7 @@ struct replay_order {
     char from_name[NAME_MAX + 1];
 };
 
-/* The child's main(): orders come from descriptor 0, and each result goes there. */
+/* The child's main(): tasks come from descriptor 0, and each result goes there. */
 int replayer_main(const char *mountpoint, bool read_only);
 
 #endif

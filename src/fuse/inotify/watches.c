@@ -88,7 +88,7 @@ static bool is_inotify(int descriptors, const char *name)
     return bytes == sizeof(inotify) - 1 && memcmp(target, inotify, sizeof(inotify) - 1) == 0;
 }
 
-static void look_at_process(struct watches *w, int process)
+static void scan_process(struct watches *w, int process)
 {
     int fd = openat(process, "fd", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     DIR *dir = fd < 0 ? NULL : fdopendir(fd);
@@ -112,7 +112,7 @@ void watches_scan(struct watches *w)
         int process = openat(dirfd(proc), entry->d_name, O_PATH | O_DIRECTORY | O_CLOEXEC);
         if (process < 0)
             continue;
-        look_at_process(w, process);
+        scan_process(w, process);
         close(process);
     }
     if (proc)

@@ -2,8 +2,8 @@
 /*
  * watches.h - the inodes of this mount that are watched with inotify(7).
  *
- * /proc/PID/fdinfo shows the watches of the processes that this one may look at: for root all, else
- * the user's own.
+ * /proc/PID/fdinfo shows the watches of the processes that the daemon may inspect: all of them for
+ * root, otherwise the user's own.
  *
  * Thread: the relay's.
  */

@@ -1,26 +1,26 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * held_locks.h - the locks that this mount's callers hold, and what becomes of them.
+ * held_locks.h - tracks the locks that this mount's callers hold, and releases them.
  *
- * The cluster decides who holds what (store/locks/locks.h). Kept here is who may hold something: an
- * entry for each owner and inode, made before LOCK is sent and removed when UNLOCK is. So close(2)
- * costs nothing where nothing is held, and no lock is forgotten that was granted as its caller
- * died.
+ * The cluster decides which owner holds a lock (store/locks/locks.h). This table records which
+ * owners *may* hold one: an entry per owner and inode, made before LOCK is sent and removed when
+ * UNLOCK is. So close(2) costs nothing if no lock is held, and a lock that was granted just as its
+ * caller died is not leaked.
  *
  *     fcntl(2)'s locks end with FLUSH, which names their owner
  *     those of open files (F_OFD_SETLK) and flock(2)'s with RELEASE, which has their handle
  *
- * An UNLOCK is sent until it lands, or the lease has ended. Until then its owner gets no new lock
- * of that file: the old UNLOCK could end it.
+ * An UNLOCK is retried until it is applied or the lock lease has ended. Until then its owner gets
+ * no new lock on that file, because the old UNLOCK could release it.
  *
- * The lease ends if this node was silent for long, or has no leader for nearly as long. Then its
- * holders are fenced (fence.h).
+ * The lock lease ends if this node was silent for long, or has had no leader for nearly as long.
+ * Its holders are then fenced (fence.h).
  *
- * Before feature level 1 nothing of this is replicated, and a table of this node decides
- * (store/locks/local_locks.h), as it always does for special files. Once the level rises, each lock
- * of that table is taken in the cluster, too, and only then leaves the table; until then it is in
- * the way of this node's callers, who ask both. One that another node has as well stays until it is
- * given up.
+ * Below feature level 1 locks are not replicated, and a node-local table decides
+ * (store/locks/local_locks.h), as it always does for special files. Once the level rises, each
+ * local lock is also taken in the cluster, and only then leaves that table; until then it blocks
+ * this node's callers, which check both. A local lock that another node also holds stays local
+ * until it is released.
  *
  * Thread: the loop's.
  */

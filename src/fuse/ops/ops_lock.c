@@ -1,18 +1,20 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * ops_lock.c - fcntl(2)'s locks and flock(2)'s.
+ * ops_lock.c - fcntl(2) and flock(2) locks.
  *
- *     asked -> [its deferred change is committed, its rewrite ends, mapped pages are written back]
- *           -> the fence -> LOCK or AWAIT_LOCK is applied
- *           -> held: stale copies are invalidated, then the caller goes on
- *           -> not held: EAGAIN, or it waits (lock_waiters.h) and asks again
+ *     request -> [its deferred change is committed, its rewrite ends, mapped pages are written
+ * back]
+ *             -> the fence -> LOCK or AWAIT_LOCK is applied
+ *             -> held: stale copies are invalidated, then the caller continues
+ *             -> not held: EAGAIN, or it waits (lock_waiters.h) and retries
  *
- * Any signal ends a wait, as the kernel wants it (the call is restarted, or gives EINTR). One that
- * comes while LOCK is on its way changes nothing if the lock is granted: the caller has it, and
- * signal handlers run before it learns so.
+ * Any signal ends a wait, as the kernel expects (the call is restarted, or fails with EINTR). A
+ * signal that arrives while LOCK is in flight changes nothing if the lock is granted: the caller
+ * holds it, and signal handlers run before the call returns.
  *
- * Who has a lock reads what was written under it before: LOCK is applied here behind all that, so
- * only copies have to go, the views of the caller's process (pins.h) and the kernel's pages.
+ * A holder reads everything that was written under the lock before. LOCK is applied here after
+ * those writes, so only cached copies must be dropped: the pinned versions of the caller's process
+ * (pins.h) and the kernel's pages.
  *
  * F_GETLK through a descriptor that holds a lock also *checks* that lock. It fails with EIO if the
  * lock is lost or the node is stopping. Otherwise a quorum has heard this node during the call, so

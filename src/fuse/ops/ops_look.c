@@ -110,7 +110,7 @@ void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
         if (!request_set_name(r, name))
             return;
         if (r->replays)
-            answers_look(r, lookup_start);
+            answers_lookup(r, lookup_start);
         else
             lookup_start(r);
     }

@@ -375,23 +375,23 @@ static void created(struct request *r, int status, const struct store_result *re
 }
 
 /* O_TMPFILE: see connection.c. */
-static bool is_nameless(const char *name)
+static bool is_tmpfile_name(const char *name)
 {
     return strcmp(name, "/") == 0;
 }
 
-static void nameless_created(struct request *r, int status, const struct store_result *result)
+static void tmpfile_created(struct request *r, int status, const struct store_result *result)
 {
-    r->handle->inode->nameless = status == 0;
+    r->handle->inode->is_tmpfile = status == 0;
     created(r, status, result);
 }
 
-static void create_nameless(struct request *r)
+static void create_tmpfile(struct request *r)
 {
     struct command command = {
-        .op = COMMAND_NAMELESS, .parent = r->nodeid, .ino = r->ino, .mode = request_new_mode(r)};
+        .op = COMMAND_TMPFILE, .parent = r->nodeid, .ino = r->ino, .mode = request_new_mode(r)};
     open_handle(r, r->ino);
-    propose_as_caller(r, &command, nameless_created);
+    propose_as_caller(r, &command, tmpfile_created);
 }
 
 static void create_now(struct request *r)
@@ -428,7 +428,7 @@ static void create_special(fuse_req_t req, uint64_t parent, const char *name,
 void op_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
                struct fuse_file_info *fi)
 {
-    if (nodeid_is_special(parent) && is_nameless(name)) {
+    if (nodeid_is_special(parent) && is_tmpfile_name(name)) {
         fuse_reply_err(req, EOPNOTSUPP);
         return;
     }
@@ -445,8 +445,8 @@ void op_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
     r->fi = *fi;
     r->mode = mode;
     bool deferred = is_write_only(fi->flags) && !(fi->flags & O_EXCL);
-    if (is_nameless(name))
-        request_number(r, create_nameless);
+    if (is_tmpfile_name(name))
+        request_number(r, create_tmpfile);
     else if (request_set_name(r, name))
         request_number(r, deferred ? create_deferred : create_now);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * propose.h - the way of a request's command into the log.
+ * propose.h - the path of a request's command into the log.
  *
  * A request of the inotify relay changes nothing (inotify/answers.h). Any other command names this
  * node's lock lease, passes the fence of lost locks (lock/fence.h), and takes along the end of

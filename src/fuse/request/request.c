@@ -19,8 +19,8 @@ struct request *request_new(fuse_req_t fuse, uint64_t nodeid)
     r->mount = m;
     r->store = m->store;
     r->fuse = fuse;
-    r->opcode = m->tally.opcode;
-    r->since_us = m->tally.woken_us;
+    r->opcode = m->op_stats.opcode;
+    r->since_us = m->op_stats.woken_us;
     r->caller = fuse_req_ctx(fuse)->pid;
     r->replays = relay_is_replayer(&m->relay, r->caller);
     r->nodeid = nodeid;
@@ -344,7 +344,7 @@ static void finish(struct request *r)
     if (r->cleanup)
         r->cleanup(r);
     watchdog_remove(&m->watchdog, r);
-    tally_add(&m->tally, r->opcode, r->since_us);
+    op_stats_add(&m->op_stats, r->opcode, r->since_us);
     buf_unref(r->sent);
     buf_unref(r->value);
     memory_free(r->out);
@@ -361,7 +361,7 @@ void request_reply(struct request *r, int status)
     if (status == -ESTALE)
         walk_note(&r->mount->retried, request_walker(r), r->nodeid);
     begin_end(r);
-    tally_status(&r->mount->tally, status);
+    op_stats_status(&r->mount->op_stats, status);
     fuse_reply_err(r->fuse, -status);
     finish(r);
 }

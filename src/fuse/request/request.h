@@ -57,7 +57,7 @@ struct request {
     struct store *store; /* that a query asks */
     fuse_req_t fuse;
     uint32_t opcode;      /* FUSE's number of the operation */
-    uint64_t since_us;    /* as tally.h has it */
+    uint64_t since_us;    /* as op_stats.h has it */
     pid_t caller;         /* thread id, 0 if unknown */
     bool replays;         /* the caller only replays another node's change (inotify/answers.h) */
     uint64_t just_looked; /* the nodeid of which the caller has just been told (walk.h) */

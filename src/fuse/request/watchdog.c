@@ -50,7 +50,7 @@ static bool has_no_deadline(const struct request *r)
 
 static const char *operation_name(uint32_t opcode)
 {
-    const char *name = tally_operation_name(opcode == FUSE_RENAME2 ? FUSE_RENAME : opcode);
+    const char *name = op_stats_operation_name(opcode == FUSE_RENAME2 ? FUSE_RENAME : opcode);
     return name ? name : "other";
 }
 

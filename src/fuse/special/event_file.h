@@ -1,28 +1,27 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * event_file.h - .raft/events and .raft/events@INDEX: a line for each event, for ever.
+ * event_file.h - .raft/events and .raft/events@INDEX: an endless stream with one line per event.
  *
  *     mount_event() -> the ring -> READ, now or once there is something to read
  *
  * .raft/updates is another view of the same ring, in which a rewrite has one line, at its end.
  *
- * A descriptor has a place in the ring of its own. Where that is gone, the reader is told
- * `compacted INDEX`, and goes on with the first event that is still there. A READ gives whole lines
- * as far as there is room; what is left of them is the next one's.
+ * Each descriptor has its own position in the ring. If that was evicted, the reader gets `compacted
+ * INDEX` and continues with the oldest remaining event. A READ returns as many lines as fit; the
+ * next READ returns the rest of a partial line.
  *
- * The store tells events once it has read all names. An OPEN starts that, and so does a
- * READ after a snapshot has taken the tree's place. While the file is not open, the store goes on
- * until the ring has nothing left that the last reader could come back for.
+ * The store emits events once it has built its index of names. An OPEN starts that, and so does a
+ * READ after a snapshot was installed. After the last close, the store keeps emitting events until
+ * the ring holds nothing that the last reader could resume from.
  *
- * Readers are woken 10 ms after an event, together with all that has come by then: a process that
- * wakes up for each change would take a third of a writer's speed on a small machine.
+ * Readers are woken 10 ms after an event, with all events that have arrived by then: a process that
+ * wakes up for each change would cost a writer a third of its speed on a small machine.
  *
- * Who reads learns of a path only if they could list it: all directories above it, as they are when
- * it is read. Of what was in a directory that is gone since, only root learns. To check that takes
- * a look into /proc and at the store, so another thread does it; root's lines need none.
+ * A reader sees a path only if it may list all directories above it, by their permissions at the
+ * time of the read. Only root sees paths in a directory that has since been removed. The check
+ * reads /proc and the store, so it runs on another thread; root needs no check.
  *
- * A READ that waits is answered with EINTR at any signal, and with the end of the file when the
- * mount ends.
+ * A blocked READ returns EINTR at any signal, and end of file at unmount.
  *
  * Thread: the loop's.
  */

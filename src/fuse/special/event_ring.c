@@ -14,10 +14,10 @@ struct event *event_new(uint64_t index, uint32_t dir_count, uint32_t line_bytes)
     return event;
 }
 
-void event_ring_init(struct event_ring *ring, size_t room_bytes)
+void event_ring_init(struct event_ring *ring, size_t max_bytes)
 {
     *ring = (struct event_ring){
-        .room_bytes = room_bytes, .capacity = FIRST_CAPACITY, .first = 1, .next = 1};
+        .max_bytes = max_bytes, .capacity = FIRST_CAPACITY, .first = 1, .next = 1};
     ring->slots = memory_zalloc(ring->capacity * sizeof(void *));
 }
 
@@ -65,7 +65,7 @@ void event_ring_add(struct event_ring *ring, struct event *event)
         memory_free(event);
         return;
     }
-    while (ring->first < ring->next && ring->bytes + bytes > ring->room_bytes)
+    while (ring->first < ring->next && ring->bytes + bytes > ring->max_bytes)
         drop_before(ring, (*slot(ring, ring->first))->index + 1);
     if (ring->next - ring->first == ring->capacity)
         grow(ring);

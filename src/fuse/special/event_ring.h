@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * event_ring.h - the events that happened last, for readers at their own pace.
+ * event_ring.h - a ring buffer of recent events, in which each reader has its own position.
  *
- * A ring has room for so many bytes: a new event takes the place of the oldest ones, also
- * before every reader has had them. So a slow reader delays no writer; it finds that its place is
- * gone, and from which index on the ring has everything.
+ * The ring has a size limit in bytes. A new event evicts the oldest ones, even if a reader has not
+ * seen them, so a slow reader never delays a writer. That reader finds its position (its *place*)
+ * gone, and learns from which index on the ring is complete.
  *
- * Events come in the order of their indexes, and several may have the same one. They go together.
+ * Events arrive in index order. Several may share an index, and are evicted together.
  *
- * Pure, but for the heap. Thread: the loop's.
+ * Pure, except for allocation. Thread: the loop's.
  */
 #ifndef RAFTFS_FUSE_EVENT_RING_H
 #define RAFTFS_FUSE_EVENT_RING_H
@@ -35,7 +35,7 @@ struct event_ring {
     uint64_t first; /* the oldest one's place; places only grow, and 0 is gone from the start */
     uint64_t next;
     size_t bytes;
-    size_t room_bytes;
+    size_t max_bytes;
     uint64_t from; /* all events from this index on are here, or are still to come */
 };
 
@@ -54,7 +54,7 @@ static inline size_t event_bytes(const struct event *event)
     return (bytes + 7) & ~(size_t)7;
 }
 
-void event_ring_init(struct event_ring *ring, size_t room_bytes);
+void event_ring_init(struct event_ring *ring, size_t max_bytes);
 void event_ring_close(struct event_ring *ring);
 
 /* Takes the event over. What is older than ring->from is dropped. */

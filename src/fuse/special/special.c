@@ -280,7 +280,7 @@ static void format(struct special_file *file)
         file->text_bytes = backend->scrub_text(backend->ctx, file->text, TEXT_BYTES);
     } else if (file->nodeid == NODEID(METRICS)) {
         file->text_bytes =
-            backend->metrics_text(backend->ctx, &m->tally, file->text, file->room_bytes);
+            backend->metrics_text(backend->ctx, &m->op_stats, file->text, file->room_bytes);
     } else if (is_member(file->nodeid)) {
         char name[NAME_MAX + 1], text[MEMBER_TEXT_BYTES];
         bool found = find_member(m, file->nodeid, name, text);

@@ -9,7 +9,7 @@
  * writes `commit`. Unless root has opened the file, every writer must have the opener's ids, or a
  * set-user-ID program could be made to print a transaction.
  *
- * Reads have a cursor of their own, since the file offset is behind what was written. The offset
+ * Reads have a cursor of their own, since the writes have advanced the file offset. The offset
  * matters only if it has moved back into the previous read, as after bash's `read`.
  *
  * Thread: the loop's.

@@ -168,7 +168,7 @@ static void add_members(struct page *p, const struct raft_driver_status *raft)
 
 static void add_counters(struct page *p, const struct metrics_source *s)
 {
-    const struct tally *fuse = s->fuse;
+    const struct op_stats *fuse = s->fuse;
     const struct number timeouts = {
         "rewrite_timeouts_total", "counter",
         "Rewrites that this node ended by time, so that readers may have seen part of a value.",
@@ -190,9 +190,9 @@ static void add_counters(struct page *p, const struct metrics_source *s)
     add_labelled(p, "messages_total", "priority", "error", said.errors);
     begin(p, "fuse_failures_total", "counter",
           "File operations that failed because of the cluster or a disk.");
-    for (int i = 0; i < TALLY_FAILURES; i++)
-        add_labelled(p, "fuse_failures_total", "error", tally_failure_name((enum tally_failure)i),
-                     fuse->failures[i]);
+    for (int i = 0; i < OP_STATS_FAILURES; i++)
+        add_labelled(p, "fuse_failures_total", "error",
+                     op_stats_failure_name((enum op_stats_failure)i), fuse->failures[i]);
 }
 
 /* `labels`: of this histogram alone, with a comma in front, or empty. */
@@ -231,11 +231,11 @@ static void add_histograms(struct page *p, const struct metrics_source *s)
           "Latency of Raft log writes, until durable.");
     add_histogram(p, "log_sync_duration_seconds", "", s->log_took);
     begin(p, "fuse_duration_seconds", "histogram", "Latency of file operations on this mount.");
-    for (uint32_t opcode = 0; opcode < TALLY_OPCODES; opcode++) {
+    for (uint32_t opcode = 0; opcode < OP_STATS_OPCODES; opcode++) {
         char label[64];
         if (is_empty(&s->fuse->took[opcode]))
             continue;
-        snprintf(label, sizeof(label), ",operation=\"%s\"", tally_operation_name(opcode));
+        snprintf(label, sizeof(label), ",operation=\"%s\"", op_stats_operation_name(opcode));
         add_histogram(p, "fuse_duration_seconds", label, &s->fuse->took[opcode]);
     }
 }

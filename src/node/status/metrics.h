@@ -11,7 +11,7 @@
 
 #include "base/file.h"
 #include "base/histogram.h"
-#include "fuse/request/tally.h"
+#include "fuse/request/op_stats.h"
 #include "node/repair/scrub_state.h"
 #include "raft/driver/driver.h"
 #include "store/snapshot/snapshot.h"
@@ -33,7 +33,7 @@ struct metrics_source {
     const struct histogram *log_took;
     uint64_t overdue_rewrites; /* ended by this node as the leader */
     struct scrub_state scrub;
-    const struct tally *fuse;
+    const struct op_stats *fuse;
 };
 
 /* Bytes written to `out`, at most out_bytes - 1 and then a NUL. */

@@ -10,7 +10,7 @@
 
 #include "base/memory.h"
 #include "base/report.h"
-#include "fuse/request/tally.h"
+#include "fuse/request/op_stats.h"
 #include "node/alarm.h"
 #include "node/node_state.h"
 
@@ -78,7 +78,7 @@ static void on_written(uv_work_t *work, int status)
 
 static void make_texts(struct node *n)
 {
-    static const struct tally no_mount;
+    static const struct op_stats no_mount;
     struct status_files *f = &n->status_files;
     struct backend backend = node_backend(n);
     f->status = memory_alloc(BACKEND_STATUS_BYTES);

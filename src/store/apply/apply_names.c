@@ -13,9 +13,9 @@
 #include "base/array.h"
 #include "store/apply/apply.h"
 #include "store/apply/expiry.h"
-#include "store/apply/nameless.h"
 #include "store/apply/permit.h"
 #include "store/apply/rewrites.h"
+#include "store/apply/tmpfile.h"
 #include "store/orphans/orphans.h"
 #include "store/tables/content.h"
 #include "store/tables/inode_names.h"
@@ -214,13 +214,13 @@ int apply_link(struct txn *t, const struct command *c, struct store_result *r)
         return error;
     if (S_ISDIR(before.attr.mode))
         return -EPERM;
-    if (before.attr.nlink == 0 && !nameless_is(t, c->ino))
+    if (before.attr.nlink == 0 && !tmpfile_exists(t, c->ino))
         return -ESTALE;
     if (before.attr.nlink >= STORE_MAX_LINKS)
         return -EMLINK;
     struct inode after = before;
     if (before.attr.nlink == 0)
-        nameless_end(t, &before);
+        tmpfile_end(t, &before);
     after.attr.nlink++;
     after.attr.ctime_ns = t->stamp;
     tree_update(t, &before, &after);
@@ -351,7 +351,7 @@ void apply_remove_inode(struct txn *t, struct inode *inode)
         tree_clear_mark(t, inode);
     }
     if (inode->attr.nlink == 0) {
-        nameless_end(t, inode);
+        tmpfile_end(t, inode);
         apply_drop_inode(t, inode);
         return;
     }

@@ -45,10 +45,10 @@ enum command_op {
     COMMAND_UNLINK,
     COMMAND_RMDIR,
     COMMAND_RENAME,
-    COMMAND_LINK,     /* gives the inode a name more, or its first one */
-    COMMAND_MKNOD,    /* FIFOs, sockets, devices */
-    COMMAND_NAMELESS, /* a regular file without a name (nameless.h) */
-    COMMAND_DISCARD,  /* one that nobody has open any more */
+    COMMAND_LINK,    /* gives the inode a name more, or its first one */
+    COMMAND_MKNOD,   /* FIFOs, sockets, devices */
+    COMMAND_TMPFILE, /* a regular file without a name (tmpfile.h) */
+    COMMAND_DISCARD, /* one that nobody has open any more */
     COMMAND_FALLOCATE,
     COMMAND_SETXATTR,
     COMMAND_REMOVEXATTR,

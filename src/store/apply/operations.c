@@ -7,8 +7,8 @@
 #include "store/apply/apply.h"
 #include "store/apply/elapsed.h"
 #include "store/apply/expiry.h"
-#include "store/apply/nameless.h"
 #include "store/apply/rewrites.h"
+#include "store/apply/tmpfile.h"
 #include "store/apply/transaction.h"
 #include "store/locks/lock_leases.h"
 #include "store/locks/locks.h"
@@ -70,15 +70,15 @@ static const struct operation operations[] = {
                        .refused_before = EPERM,
                        .makes_inode = true},
 
-    [COMMAND_NAMELESS] = {.fields = {FIELD_PARENT, FIELD_INO, FIELD_MODE},
-                          .apply = nameless_create,
-                          .work = WORK_LITTLE,
-                          .level = 1,
-                          .refused_before = EOPNOTSUPP,
-                          .makes_inode = true},
+    [COMMAND_TMPFILE] = {.fields = {FIELD_PARENT, FIELD_INO, FIELD_MODE},
+                         .apply = tmpfile_create,
+                         .work = WORK_LITTLE,
+                         .level = 1,
+                         .refused_before = EOPNOTSUPP,
+                         .makes_inode = true},
 
     [COMMAND_DISCARD] = {.fields = {FIELD_INO},
-                         .apply = nameless_discard,
+                         .apply = tmpfile_discard,
                          .level = 1,
                          .refused_before = EOPNOTSUPP,
                          .frees_space = true},

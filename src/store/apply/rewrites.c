@@ -4,8 +4,8 @@
 #include "base/level.h"
 #include "store/apply/apply.h"
 #include "store/apply/change_set.h"
-#include "store/apply/nameless.h"
 #include "store/apply/session_table.h"
+#include "store/apply/tmpfile.h"
 #include "store/tables/content.h"
 
 /* A row of the table `rewrite`. */
@@ -173,7 +173,7 @@ void rewrites_end(struct txn *t, uint64_t ino, uint64_t session, uint64_t number
         end.value = copy_for_readers(t, &inode);
     }
     change_set_rewrite_end(t, &end);
-    if (exists && inode.attr.nlink == 0 && !nameless_is(t, ino))
+    if (exists && inode.attr.nlink == 0 && !tmpfile_exists(t, ino))
         apply_drop_inode(t, &inode);
 }
 

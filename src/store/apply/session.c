@@ -10,8 +10,8 @@
 #include <errno.h>
 
 #include "base/level.h"
-#include "store/apply/nameless.h"
 #include "store/apply/rewrites.h"
+#include "store/apply/tmpfile.h"
 #include "store/apply/transaction.h"
 #include "store/locks/lock_leases.h"
 #include "store/locks/lock_queue.h"
@@ -64,7 +64,7 @@ static void forget_results(struct txn *t, struct session *session, uint64_t belo
 static void end_session(struct txn *t, struct session *session)
 {
     rewrites_end_session(t, session->id);
-    nameless_end_all(t, session->id);
+    tmpfile_end_all(t, session->id);
     lock_leases_end_session(t, session->id);
     forget_results(t, session, INT64_MAX);
     t->state.fingerprint -= session_hash(session);

@@ -205,7 +205,7 @@ void history_hold(struct history *h, unsigned tree)
     pthread_mutex_unlock(&h->lock);
 }
 
-void history_told(struct history *h, unsigned tree, int64_t times)
+void history_add_lookups(struct history *h, unsigned tree, int64_t times)
 {
     pthread_mutex_lock(&h->lock);
     h->trees[tree].told += times;

@@ -42,7 +42,7 @@ bool history_entry(struct history *history, unsigned k, char name[SNAPSHOT_TIME_
 int history_find(struct history *history, const char *name);
 
 /* The kernel was told so many times of something in the tree, or has forgotten it. */
-void history_told(struct history *history, unsigned tree, int64_t times);
+void history_add_lookups(struct history *history, unsigned tree, int64_t times);
 
 /* A file in the tree is being opened; it is closed, which waits for the disk. */
 void history_hold(struct history *history, unsigned tree);

@@ -47,7 +47,7 @@ bool paths_next_name(struct sql *sql, uint64_t ino, struct store_name *entry)
 {
     sqlite3_stmt *s = sql_get(sql, SQL_PATH_NEXT);
     sql_bind_u64(sql, s, 1, ino);
-    sql_bind_u64(sql, s, 2, entry->dir ? entry->dir : STORE_ROOT_INO); /* 0: see nameless.h */
+    sql_bind_u64(sql, s, 2, entry->dir ? entry->dir : STORE_ROOT_INO); /* 0: see tmpfile.h */
     sql_bind_blob(sql, s, 3, entry->text, entry->bytes);
     bool found = sql_step(sql, s);
     if (found)

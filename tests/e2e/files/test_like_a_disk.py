@@ -143,7 +143,7 @@ def mappings(here, there):
         yield m[:]
 
 
-def nameless(here, there):
+def tmpfile(here, there):
     fd = os.open(here, os.O_TMPFILE | os.O_RDWR, 0o640)
     yield os.write(fd, b"whole"), os.fstat(fd).st_nlink, os.listdir(there)
     again = os.open(f"/proc/self/fd/{fd}", os.O_RDONLY)
@@ -179,7 +179,7 @@ def removed_directories(here, there):
 
 
 @pytest.mark.parametrize("what", [links, nodes, attributes, lists, privileges, space, mappings,
-                                  nameless, removed_directories],
+                                  tmpfile, removed_directories],
                          ids=lambda what: what.__name__)
 def test_it_does_what_the_disk_does(cluster, top, what):
     cluster.start(2, options=["-o", "suid,dev"])

@@ -74,7 +74,7 @@ static void count_parked(struct solo *s)
 static void count_timeouts(struct solo *s)
 {
     struct mount *m = s->fs;
-    counted = m->tally.rewrite_timeouts;
+    counted = m->op_stats.rewrite_timeouts;
 }
 
 static void count_running(struct solo *s)

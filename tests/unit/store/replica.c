@@ -108,14 +108,14 @@ static void set_attribute(uint64_t ino, const char *name, const char *value)
 /* What there is from level 1 on, in tables and columns that were there before or not. */
 static void add_new_kinds(void)
 {
-    struct command nameless = {.op = COMMAND_NAMELESS, .parent = ROOT};
+    struct command create_tmpfile = {.op = COMMAND_TMPFILE, .parent = ROOT};
     assert_int_equal(apply_config("members", 1), 0);
     replica.config_index = store_applied_index(store);
     set_attribute(replica.kept_ino, "user.is", "new");
     set_attribute(replica.kept_ino, "user.raftfs.ttl", "1h");
     set_attribute(ino_of(ROOT, "new0"), "user.raftfs.lease", "");
-    assert_int_equal(apply(nameless), 0);
-    replica.nameless_ino = result.attr.ino;
+    assert_int_equal(apply(create_tmpfile), 0);
+    replica.tmpfile_ino = result.attr.ino;
 }
 
 static int make_new(unsigned files, unsigned file_bytes)
@@ -172,5 +172,5 @@ void replica_check_new(void)
     assert_int_equal(store_getxattr(store, replica.kept_ino, "user.is", &value), 0);
     assert_memory_equal(value->data, "new", 3);
     buf_unref(value);
-    assert_int_equal(attr_of(replica.nameless_ino).nlink, 0);
+    assert_int_equal(attr_of(replica.tmpfile_ino).nlink, 0);
 }

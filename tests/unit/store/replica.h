@@ -22,9 +22,9 @@ struct replica {
     uint64_t fingerprint; /* of the new state */
     uint64_t config_index;
     uint64_t gone_ino;
-    uint64_t kept_ino;     /* has an extended attribute in the new state, and expires */
-    uint64_t nameless_ino; /* only there */
-    uint64_t old_entries;  /* of the root directory */
+    uint64_t kept_ino;    /* has an extended attribute in the new state, and expires */
+    uint64_t tmpfile_ino; /* only there */
+    uint64_t old_entries; /* of the root directory */
     uint64_t new_entries;
 };
 

@@ -137,10 +137,10 @@ static void a_number_stays_while_the_kernel_knows_it(void **state)
 {
     (void)state;
     unsigned known = show(1), again = 0;
-    history_told(history, known, 3);
+    history_add_lookups(history, known, 3);
     for (unsigned i = 2; i < 3 * HISTORY_TREES; i++)
         assert_int_not_equal(show(i), known);
-    history_told(history, known, -3);
+    history_add_lookups(history, known, -3);
     for (unsigned i = 0; i < HISTORY_TREES; i++)
         again += show(1000 + i) == known;
     assert_int_equal(again, 1);

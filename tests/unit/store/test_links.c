@@ -33,10 +33,10 @@ static int do_mknod(const char *name, uint32_t mode, uint32_t rdev)
                                   .rdev = rdev});
 }
 
-static int do_nameless(uint64_t parent, struct command_caller who)
+static int do_tmpfile(uint64_t parent, struct command_caller who)
 {
     return apply(
-        (struct command){.op = COMMAND_NAMELESS, .parent = parent, .mode = 0600, .caller = who});
+        (struct command){.op = COMMAND_TMPFILE, .parent = parent, .mode = 0600, .caller = who});
 }
 
 static int do_discard(uint64_t ino)
@@ -173,11 +173,11 @@ static void nodes_keep_their_type_and_device(void **state)
 
 /* ---- Without a name ---- */
 
-static void a_nameless_file_appears_whole(void **state)
+static void a_tmpfile_appears_whole(void **state)
 {
     (void)state;
-    assert_int_equal(do_nameless(ROOT, alice), -EACCES);
-    assert_int_equal(do_nameless(ROOT, root_user), 0);
+    assert_int_equal(do_tmpfile(ROOT, alice), -EACCES);
+    assert_int_equal(do_tmpfile(ROOT, root_user), 0);
     uint64_t ino = result.attr.ino;
     assert_int_equal(result.attr.nlink, 0);
     assert_false(store_is_orphan(store, ino));
@@ -189,10 +189,10 @@ static void a_nameless_file_appears_whole(void **state)
     assert_int_equal(ino_of(ROOT, "a"), ino);
 }
 
-static void a_nameless_file_goes_when_it_is_closed(void **state)
+static void a_tmpfile_is_removed_at_close(void **state)
 {
     (void)state;
-    do_nameless(ROOT, root_user);
+    do_tmpfile(ROOT, root_user);
     uint64_t ino = result.attr.ino;
     do_write(ino, 0, "value", 5, 0);
     assert_int_equal(do_discard(ino), 0);
@@ -202,12 +202,12 @@ static void a_nameless_file_goes_when_it_is_closed(void **state)
 }
 
 /* Of this node alone, whose next boot opens another session. */
-static void nameless_files_go_with_their_session(void **state)
+static void tmpfiles_are_removed_with_their_session(void **state)
 {
     (void)state;
     struct command other = {.op = COMMAND_SESSION, .incarnation = 6, .boot = 1};
     assert_int_equal(apply_as_is(&other), 0);
-    struct command theirs = {.op = COMMAND_NAMELESS,
+    struct command theirs = {.op = COMMAND_TMPFILE,
                              .session = result.session,
                              .seq = 1,
                              .lowest_awaited = 1,
@@ -215,7 +215,7 @@ static void nameless_files_go_with_their_session(void **state)
                              .ino = result.session << 32 | 1};
     assert_int_equal(apply_as_is(&theirs), 0);
     for (int i = 0; i < 3; i++)
-        assert_int_equal(do_nameless(ROOT, root_user), 0);
+        assert_int_equal(do_tmpfile(ROOT, root_user), 0);
     do_link(result.attr.ino, ROOT, "kept", root_user);
     assert_int_equal(count_inodes(), 5);
     struct command next = {.op = COMMAND_SESSION, .incarnation = 5, .boot = 2};
@@ -254,10 +254,9 @@ int main(void)
                                         harness_teardown),
         cmocka_unit_test_setup_teardown(links_have_a_limit, setup, harness_teardown),
         cmocka_unit_test_setup_teardown(nodes_keep_their_type_and_device, setup, harness_teardown),
-        cmocka_unit_test_setup_teardown(a_nameless_file_appears_whole, setup, harness_teardown),
-        cmocka_unit_test_setup_teardown(a_nameless_file_goes_when_it_is_closed, setup,
-                                        harness_teardown),
-        cmocka_unit_test_setup_teardown(nameless_files_go_with_their_session, setup,
+        cmocka_unit_test_setup_teardown(a_tmpfile_appears_whole, setup, harness_teardown),
+        cmocka_unit_test_setup_teardown(a_tmpfile_is_removed_at_close, setup, harness_teardown),
+        cmocka_unit_test_setup_teardown(tmpfiles_are_removed_with_their_session, setup,
                                         harness_teardown),
         cmocka_unit_test_setup_teardown(at_level_0_nothing_new_happens, harness_setup,
                                         harness_teardown),

@@ -132,7 +132,7 @@ static void draw_file_op(struct command *c)
 static void draw_new_op(struct command *c)
 {
     static const enum command_op ops[] = {COMMAND_LINK,     COMMAND_LINK,       COMMAND_MKNOD,
-                                          COMMAND_NAMELESS, COMMAND_DISCARD,    COMMAND_FALLOCATE,
+                                          COMMAND_TMPFILE,  COMMAND_DISCARD,    COMMAND_FALLOCATE,
                                           COMMAND_SETXATTR, COMMAND_REMOVEXATTR};
     static const uint32_t modes[] = {0, FALLOC_FL_KEEP_SIZE, FALLOC_FL_ZERO_RANGE,
                                      FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE};

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "store/apply/nameless.h"
+#include "store/apply/tmpfile.h"
 
 #include <errno.h>
 #include <string.h>
@@ -18,7 +18,7 @@ static struct name name_of(uint64_t ino, char text[NUMBER_BYTES])
     return (struct name){.text = text, .bytes = NUMBER_BYTES};
 }
 
-int nameless_create(struct txn *t, const struct command *c, struct store_result *r)
+int tmpfile_create(struct txn *t, const struct command *c, struct store_result *r)
 {
     struct inode dir;
     char text[NUMBER_BYTES];
@@ -35,7 +35,7 @@ int nameless_create(struct txn *t, const struct command *c, struct store_result 
     return 0;
 }
 
-void nameless_end(struct txn *t, const struct inode *inode)
+void tmpfile_end(struct txn *t, const struct inode *inode)
 {
     uint64_t ino = inode->attr.ino;
     struct dentry dentry;
@@ -44,7 +44,7 @@ void nameless_end(struct txn *t, const struct inode *inode)
         tree_unlink(t, NOWHERE, name_of(ino, text), &dentry, inode);
 }
 
-bool nameless_is(struct txn *t, uint64_t ino)
+bool tmpfile_exists(struct txn *t, uint64_t ino)
 {
     struct dentry dentry;
     char text[NUMBER_BYTES];
@@ -53,11 +53,11 @@ bool nameless_is(struct txn *t, uint64_t ino)
 
 static void discard(struct txn *t, struct inode *inode)
 {
-    nameless_end(t, inode);
+    tmpfile_end(t, inode);
     apply_drop_inode(t, inode);
 }
 
-int nameless_discard(struct txn *t, const struct command *c, struct store_result *r)
+int tmpfile_discard(struct txn *t, const struct command *c, struct store_result *r)
 {
     struct inode inode;
     if (c->ino >> 32 != c->session)
@@ -83,7 +83,7 @@ static uint64_t find_from(struct txn *t, uint64_t ino)
     return found;
 }
 
-void nameless_end_all(struct txn *t, uint64_t session)
+void tmpfile_end_all(struct txn *t, uint64_t session)
 {
     struct inode inode;
     uint64_t ino;

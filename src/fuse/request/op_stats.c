@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "fuse/request/tally.h"
+#include "fuse/request/op_stats.h"
 
 #include <errno.h>
 #include <linux/fuse.h>
@@ -10,7 +10,7 @@
 
 enum { SLOW_US = 100 * 1000 };
 
-static const char *const operations[TALLY_OPCODES] = {
+static const char *const operations[OP_STATS_OPCODES] = {
     [FUSE_LOOKUP] = "lookup",
     [FUSE_GETATTR] = "getattr",
     [FUSE_SETATTR] = "setattr",
@@ -48,18 +48,18 @@ static const char *const operations[TALLY_OPCODES] = {
 static const struct {
     const char *name;
     int status;
-} failures[TALLY_FAILURES] = {
-    [TALLY_EIO] = {"EIO", -EIO},
-    [TALLY_ENOSPC] = {"ENOSPC", -ENOSPC},
-    [TALLY_EROFS] = {"EROFS", -EROFS},
-    [TALLY_ETIMEDOUT] = {"ETIMEDOUT", -ETIMEDOUT},
+} failures[OP_STATS_FAILURES] = {
+    [OP_STATS_EIO] = {"EIO", -EIO},
+    [OP_STATS_ENOSPC] = {"ENOSPC", -ENOSPC},
+    [OP_STATS_EROFS] = {"EROFS", -EROFS},
+    [OP_STATS_ETIMEDOUT] = {"ETIMEDOUT", -ETIMEDOUT},
 };
 
-void tally_add(struct tally *t, uint32_t opcode, uint64_t since_us)
+void op_stats_add(struct op_stats *t, uint32_t opcode, uint64_t since_us)
 {
     if (opcode == FUSE_RENAME2)
         opcode = FUSE_RENAME;
-    if (!tally_operation_name(opcode))
+    if (!op_stats_operation_name(opcode))
         return;
     uint64_t took_us = clock_mono_us() - since_us;
     histogram_add(&t->took[opcode], took_us);
@@ -67,18 +67,18 @@ void tally_add(struct tally *t, uint32_t opcode, uint64_t since_us)
         report_debug("slow request: %s took %ju ms", operations[opcode], (uintmax_t)took_us / 1000);
 }
 
-void tally_status(struct tally *t, int status)
+void op_stats_status(struct op_stats *t, int status)
 {
-    for (int i = 0; status < 0 && i < TALLY_FAILURES; i++)
+    for (int i = 0; status < 0 && i < OP_STATS_FAILURES; i++)
         t->failures[i] += failures[i].status == status;
 }
 
-const char *tally_operation_name(uint32_t opcode)
+const char *op_stats_operation_name(uint32_t opcode)
 {
-    return opcode < TALLY_OPCODES ? operations[opcode] : NULL;
+    return opcode < OP_STATS_OPCODES ? operations[opcode] : NULL;
 }
 
-const char *tally_failure_name(enum tally_failure failure)
+const char *op_stats_failure_name(enum op_stats_failure failure)
 {
     return failures[failure].name;
 }

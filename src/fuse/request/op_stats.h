@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * op_stats.h - operation statistics: the latency of FUSE requests by operation, and how many failed
+ * because of the cluster or the disk.
+ *
+ * A request is timed from the loop's wakeup to its reply, so the clock is read once per request and
+ * once per wakeup. FORGET, RELEASE and reads of special files are not counted.
+ *
+ * Thread: the loop's.
+ */
+#ifndef RAFTFS_FUSE_OP_STATS_H
+#define RAFTFS_FUSE_OP_STATS_H
+
+#include "base/histogram.h"
+
+enum { OP_STATS_OPCODES = 64 }; /* FUSE's own numbers, with some to come */
+
+/* Errors that a valid request can get. */
+enum op_stats_failure {
+    OP_STATS_EIO,
+    OP_STATS_ENOSPC,
+    OP_STATS_EROFS,
+    OP_STATS_ETIMEDOUT,
+    OP_STATS_FAILURES
+};
+
+struct op_stats {
+    uint64_t woken_us;
+    uint32_t opcode; /* of the request that is being read */
+    struct histogram took[OP_STATS_OPCODES];
+    uint64_t failures[OP_STATS_FAILURES];
+    /* Written by the relay's thread (inotify/relay.h). */
+    _Atomic(uint64_t) inotify_watches;
+    _Atomic(uint64_t) inotify_replays;
+    _Atomic(uint64_t) inotify_names_read;
+
+    uint64_t rewrite_timeouts; /* rewrites that this mount has ended by time (file/rewrite.h) */
+};
+
+void op_stats_add(struct op_stats *op_stats, uint32_t opcode, uint64_t since_us);
+
+/* A reply with this status, 0 or a negative errno. */
+void op_stats_status(struct op_stats *op_stats, int status);
+
+/* "lookup"; NULL: nothing that is counted has this number. */
+const char *op_stats_operation_name(uint32_t opcode);
+
+/* "EIO" */
+const char *op_stats_failure_name(enum op_stats_failure failure);
+
+#endif
