@@ -178,13 +178,13 @@ static int set_scrub(struct options *o, const char *value)
     return OPTIONS_RUN;
 }
 
-static int set_keeping(struct options *o, const char *value)
+static int set_retention(struct options *o, const char *value)
 {
-    if (!keeping_parse(&o->node.keeping, value))
+    if (!retention_parse(&o->node.retention, value))
         return fail(OPTIONS_USAGE,
                     "-o keep=%s: give the number of hourly, daily and weekly snapshots to keep, "
                     "such as 24h+7d+4w; at most %d in total",
-                    value, KEEPING_MOST);
+                    value, RETENTION_MAX_PERIODS);
     return OPTIONS_RUN;
 }
 
@@ -243,7 +243,7 @@ static int mount_option(struct options *o, char *option)
     if (strncmp(option, "scrub=", 6) == 0)
         return set_scrub(o, option + 6);
     if (strncmp(option, "keep=", 5) == 0)
-        return set_keeping(o, option + 5);
+        return set_retention(o, option + 5);
     if (strncmp(option, "consistency=", 12) == 0)
         return set_choice(&o->node.local_reads, "consistency", option + 12, "linearizable",
                           "local");

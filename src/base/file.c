@@ -35,25 +35,25 @@ void file_overwrite_in_place(int fd)
         ioctl(fd, FS_IOC_SETFLAGS, &(int){flags | FS_NOCOW_FL});
 }
 
-struct disk_room disk_room(const char *path)
+struct disk_space disk_space(const char *path)
 {
     struct statfs disk;
     if (statfs(path, &disk) < 0)
-        return (struct disk_room){0};
+        return (struct disk_space){0};
     /* What btrfs has free beyond f_bavail is for metadata, not for root's files. */
     bool has_reserve = geteuid() == 0 && (uint32_t)disk.f_type != BTRFS_SUPER_MAGIC;
     uint64_t free_blocks = has_reserve ? disk.f_bfree : disk.f_bavail;
-    return (struct disk_room){.total_bytes = (uint64_t)disk.f_blocks * disk.f_frsize,
-                              .free_bytes = free_blocks * disk.f_frsize};
+    return (struct disk_space){.total_bytes = (uint64_t)disk.f_blocks * disk.f_frsize,
+                               .free_bytes = free_blocks * disk.f_frsize};
 }
 
-struct disk_room disk_room_unreserved(int fd)
+struct disk_space disk_space_unreserved(int fd)
 {
     struct statvfs disk;
     if (fstatvfs(fd, &disk) < 0)
-        return (struct disk_room){0};
-    return (struct disk_room){.total_bytes = (uint64_t)disk.f_blocks * disk.f_frsize,
-                              .free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize};
+        return (struct disk_space){0};
+    return (struct disk_space){.total_bytes = (uint64_t)disk.f_blocks * disk.f_frsize,
+                               .free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize};
 }
 
 void file_raise_limit(void)

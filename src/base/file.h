@@ -24,13 +24,13 @@ void file_overwrite_in_place(int fd);
 void file_raise_limit(void);
 
 /* Of the file system that the path is on; all 0 if it does not say. Does not wait for the disk. */
-struct disk_room {
+struct disk_space {
     uint64_t total_bytes;
     uint64_t free_bytes; /* for this process */
 };
-struct disk_room disk_room(const char *path);
+struct disk_space disk_space(const char *path);
 
 /* The same for an open file, without the blocks that are reserved for root. */
-struct disk_room disk_room_unreserved(int fd);
+struct disk_space disk_space_unreserved(int fd);
 
 #endif

@@ -38,22 +38,22 @@ int64_t space_headroom(int64_t available_bytes, int64_t wal_unused_bytes, bool *
     return (bytes + (wal_unused_bytes > 0 ? wal_unused_bytes : 0)) / 2;
 }
 
-uint64_t space_wal_share(struct disk_room disk)
+uint64_t space_wal_share(struct disk_space disk)
 {
     return disk.total_bytes ? disk.total_bytes / 16 : UINT64_MAX;
 }
 
-bool space_allows_wal(struct disk_room disk, uint64_t bytes)
+bool space_allows_wal(struct disk_space disk, uint64_t bytes)
 {
     return disk.free_bytes / 4 >= bytes;
 }
 
-bool space_allows_ballast(struct disk_room disk, uint64_t bytes)
+bool space_allows_ballast(struct disk_space disk, uint64_t bytes)
 {
     return disk.free_bytes / 2 >= bytes;
 }
 
-uint64_t space_free_pages_kept(struct disk_room disk)
+uint64_t space_free_pages_kept(struct disk_space disk)
 {
     return min_of(disk.total_bytes ? disk.free_bytes / 8 : UINT64_MAX, 16 * SPACE_MIB);
 }
@@ -64,18 +64,18 @@ uint64_t space_log_share(uint64_t disk_bytes)
 }
 
 /* As much again stays free, for the store to apply it. */
-bool space_allows_segment(struct disk_room disk, uint64_t bytes)
+bool space_allows_segment(struct disk_space disk, uint64_t bytes)
 {
     return disk.total_bytes == 0 || disk.free_bytes > 2 * bytes;
 }
 
-bool space_allows_snapshot(struct disk_room disk, uint64_t tree_bytes)
+bool space_allows_snapshot(struct disk_space disk, uint64_t tree_bytes)
 {
     return disk.total_bytes == 0 || tree_bytes < disk.free_bytes;
 }
 
 /* The margin exceeds SPACE_COMPACT_BYTES, so that history goes before the log does. */
-bool space_allows_history(struct disk_room disk, uint64_t tree_bytes, uint64_t newest_bytes)
+bool space_allows_history(struct disk_space disk, uint64_t tree_bytes, uint64_t newest_bytes)
 {
     uint64_t margin_bytes = eighth_of(disk.total_bytes, 48 * SPACE_MIB);
     return disk.total_bytes == 0 ||

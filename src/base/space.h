@@ -15,7 +15,7 @@
  *     headroom below SPACE_FULL_BYTES                         changes other than deletes
  *     headroom below SPACE_PACKED_BYTES                       appending to the Raft log
  *
- * The callers measure (disk_room()) and act; this module only decides. A disk whose size is 0 has
+ * The callers measure (disk_space()) and act; this module only decides. A disk whose size is 0 has
  * not reported one, and counts as large enough.
  *
  * Pure; any thread.
@@ -52,16 +52,16 @@ enum {
 int64_t space_headroom(int64_t available_bytes, int64_t wal_unused_bytes, bool *is_low);
 
 /* The WAL's share of the disk. */
-uint64_t space_wal_share(struct disk_room disk);
+uint64_t space_wal_share(struct disk_space disk);
 
 /* Whether the WAL may be preallocated to this size. The rest is left to the Raft log. */
-bool space_allows_wal(struct disk_room disk, uint64_t bytes);
+bool space_allows_wal(struct disk_space disk, uint64_t bytes);
 
 /* Whether the ballast may grow by this much. */
-bool space_allows_ballast(struct disk_room disk, uint64_t bytes);
+bool space_allows_ballast(struct disk_space disk, uint64_t bytes);
 
 /* How much of SQLite's free pages stays allocated, ready for writers. */
-uint64_t space_free_pages_kept(struct disk_room disk);
+uint64_t space_free_pages_kept(struct disk_space disk);
 
 /* ---- The Raft log ---- */
 
@@ -69,15 +69,15 @@ uint64_t space_free_pages_kept(struct disk_room disk);
 uint64_t space_log_share(uint64_t disk_bytes);
 
 /* Whether a segment may be preallocated. */
-bool space_allows_segment(struct disk_room disk, uint64_t bytes);
+bool space_allows_segment(struct disk_space disk, uint64_t bytes);
 
 /* ---- Snapshots ---- */
 
 /* Whether it is worth starting one. */
-bool space_allows_snapshot(struct disk_room disk, uint64_t tree_bytes);
+bool space_allows_snapshot(struct disk_space disk, uint64_t tree_bytes);
 
 /* Whether those retained by -o keep may all stay. */
-bool space_allows_history(struct disk_room disk, uint64_t tree_bytes, uint64_t newest_bytes);
+bool space_allows_history(struct disk_space disk, uint64_t tree_bytes, uint64_t newest_bytes);
 
 /* How much must be freed before one can be received and installed. */
 uint64_t space_missing_to_install(uint64_t free_bytes, uint64_t snapshot_bytes);

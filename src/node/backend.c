@@ -211,7 +211,7 @@ static uint64_t backend_free_bytes(void *ctx)
 {
     struct node *n = ctx;
     struct raft_driver_status *raft = raft_driver_status(n->driver);
-    uint64_t bytes = majority_free_bytes(raft, disk_room(n->dir.path).free_bytes);
+    uint64_t bytes = majority_free_bytes(raft, disk_space(n->dir.path).free_bytes);
     memory_free(raft);
     return space_writable(bytes, store_stored_bytes(n->store));
 }
@@ -235,7 +235,7 @@ static size_t backend_metrics_text(void *ctx, const struct op_stats *op_stats, c
                                     .healthy = strcmp(health, "ok") == 0,
                                     .uptime_ms = (clock_mono_us() - n->started_us) / 1000,
                                     .log_bytes = raft_driver_log_bytes(n->driver),
-                                    .disk = disk_room(n->dir.path),
+                                    .disk = disk_space(n->dir.path),
                                     .stored_bytes = store_stored_bytes(n->store),
                                     .writable_bytes = backend_free_bytes(n),
                                     .changes_took = changes_took(n->changes),

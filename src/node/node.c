@@ -28,7 +28,7 @@
 #include "node/identity/renamed.h"
 #include "node/node_state.h"
 #include "node/repair/damage.h"
-#include "store/snapshot/shed.h"
+#include "store/snapshot/evict.h"
 
 /* ---- What the driver says ---- */
 
@@ -98,7 +98,7 @@ static void end_damaged(void *ctx)
 static void on_report(void *ctx, struct raft_net_report *report)
 {
     struct node *n = ctx;
-    struct disk_room disk = disk_room(n->dir.path);
+    struct disk_space disk = disk_space(n->dir.path);
     report->disk_total_bytes = disk.total_bytes;
     report->disk_free_bytes = disk.free_bytes;
     node_fill_report(n, report);
@@ -118,7 +118,7 @@ void node_fail(struct node *n, const char *format, ...)
 static int64_t on_room_bytes(void *ctx)
 {
     struct node *n = ctx;
-    return store_room_bytes(n->store);
+    return store_free_bytes(n->store);
 }
 
 /* What has been sent may be lost. */
@@ -203,7 +203,7 @@ static void on_damage(void *ctx)
 {
     struct node *n = ctx;
     n->integrity.apply_failed = true;
-    if (!n->closing && !store_has_shed(n->store))
+    if (!n->closing && !store_has_evicted(n->store))
         node_note_bad_page(n);
     if (n->closing || !(node_mend_store(n) || node_strand_if_alone(n)))
         end_damaged(n);

@@ -9,7 +9,7 @@
 #include <stdint.h>
 
 #include "raft/raft.h"
-#include "store/snapshot/keeping.h"
+#include "store/snapshot/retention.h"
 
 enum { NODE_WHY_BYTES = 1024 };
 
@@ -30,7 +30,7 @@ struct node_options {
     uint32_t timeout_ms;
     uint32_t lock_lease_ms;     /* how long a node may be silent and keep its locks */
     uint64_t snapshot_entries;  /* applied until the next snapshot; 0: none by itself */
-    struct keeping keeping;     /* of snapshots */
+    struct retention retention; /* of snapshots */
     uint64_t scrub_interval_ms; /* 0: only on request */
 };
 

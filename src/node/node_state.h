@@ -125,7 +125,7 @@ struct node {
     uint64_t lost_since_us; /* the quorum, as the log was told; 0: it is there */
     atomic_bool damage_met; /* by a query; not looked at yet */
     bool mending;           /* the store, from another member's snapshot */
-    bool shed;              /* the repair follows an eviction (store/snapshot/shed.h) */
+    bool evicted;           /* the repair follows an eviction (store/snapshot/evict.h) */
     atomic_int fault;       /* enum node_fault */
     struct starts starts;
     uint64_t last_start; /* before this one, as the directory knows it */

@@ -452,7 +452,7 @@ static void note_freed(struct store *s, enum garbage_left left)
 /* False: none are missing, or there is no room for all. */
 static bool add_names(struct store *s)
 {
-    if (s->names != NAMES_SOME || store_room_bytes(s) / NAME_BYTES < (int64_t)s->saved.inodes)
+    if (s->names != NAMES_SOME || store_free_bytes(s) / NAME_BYTES < (int64_t)s->saved.inodes)
         return false;
     inode_names_add_some(&s->writer);
     return true;

@@ -160,7 +160,9 @@ static int begin_step(struct scrub *scrub, struct store *store, const struct row
     int status = 0;
     if (store) {
         pthread_mutex_lock(&store->writer_lock);
-        status = !store->scrub_cursor ? -EAGAIN : store->shed ? -ENOSPC : batch_save_locked(store);
+        status = !store->scrub_cursor ? -EAGAIN
+                 : store->evicted     ? -ENOSPC
+                                      : batch_save_locked(store);
     }
     if (status == 0) {
         sql_begin(&scrub->sql, false);

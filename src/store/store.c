@@ -144,7 +144,7 @@ static int open_rest(struct store *s, char why[STORE_WHY_BYTES])
     int error = sql_end(&s->writer);
     if (error == 0)
         error = schema_read_meta(&s->writer, &meta);
-    s->shed = meta.format == SCHEMA_SHED_FORMAT;
+    s->evicted = meta.format == SCHEMA_EVICTED_FORMAT;
     if (s->level > LEVEL_HIGHEST) {
         snprintf(why, STORE_WHY_BYTES,
                  "%s has feature level %u, but this raftfs supports level %d; run the newer raftfs",
@@ -339,10 +339,10 @@ uint64_t store_tree_bytes(struct store *s)
     return stored_bytes < most_bytes ? stored_bytes : most_bytes;
 }
 
-int64_t store_room_bytes(const struct store *s)
+int64_t store_free_bytes(const struct store *s)
 {
     int64_t room_bytes = checkpoint_room_bytes(s->checkpoint);
-    return s->shed ? 0 : room_bytes;
+    return s->evicted ? 0 : room_bytes;
 }
 
 int store_sync(struct store *s)

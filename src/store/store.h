@@ -376,7 +376,7 @@ uint64_t store_stored_bytes(const struct store *store);
 uint64_t store_tree_bytes(struct store *store);
 
 /* How many bytes of changes there is room for on the disk; any thread, never waits for it. */
-int64_t store_room_bytes(const struct store *store);
+int64_t store_free_bytes(const struct store *store);
 
 /*
  * Gives a full disk a piece of the room that the store keeps (sqlite/ballast.h), for the last

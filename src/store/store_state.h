@@ -71,8 +71,8 @@ struct store {
     pthread_cond_t copy_changed;
     bool copying;
     _Atomic(bool) installing;
-    bool half_installed; /* that state shows, and is not synced yet */
-    _Atomic(bool) shed;  /* content, to make room for that state (snapshot/shed.h) */
+    bool half_installed;   /* that state shows, and is not synced yet */
+    _Atomic(bool) evicted; /* content, to make room for that state (snapshot/evict.h) */
 };
 
 static inline bool store_has_descriptor(const struct store *s, uint64_t ino)

@@ -8,7 +8,7 @@
 #include "base/report.h"
 #include "base/text.h"
 #include "node/reconcile.h"
-#include "store/snapshot/shed.h"
+#include "store/snapshot/evict.h"
 
 /* Nothing can be open on a node that does not run. */
 static bool is_open(void *ctx, uint64_t ino)
@@ -27,7 +27,7 @@ int offline_stand_alone(const struct datadir *dir, bool create, char why[NODE_WH
     int status = store_open(&options, &store, why);
     if (status < 0)
         return status;
-    if (store_has_shed(store)) {
+    if (store_has_evicted(store)) {
         snprintf(why, NODE_WHY_BYTES,
                  "%s lacks the content of large files, which was evicted to free space for a "
                  "snapshot: recover another member, or --restore a snapshot",

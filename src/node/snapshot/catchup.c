@@ -19,7 +19,7 @@
 #include "base/report.h"
 #include "base/space.h"
 #include "node/node_state.h"
-#include "store/snapshot/shed.h"
+#include "store/snapshot/evict.h"
 
 enum { LOOK_US = 10 * 1000 };
 
@@ -110,7 +110,7 @@ static void on_installed(void *ctx, uint64_t index, struct buf *config)
     changes_resend(n->changes);
     if (n->mending)
         report_info("store.db is repaired");
-    n->mending = n->shed = false;
+    n->mending = n->evicted = false;
     n->damage_met = false;
     barriers_mended(n->barriers);
     node_rerun(n);
@@ -118,8 +118,8 @@ static void on_installed(void *ctx, uint64_t index, struct buf *config)
 
 static bool can_serve(struct node *n)
 {
-    return !n->integrity.apply_failed && !store_is_suspect(n->store) && !n->shed &&
-           !store_has_shed(n->store);
+    return !n->integrity.apply_failed && !store_is_suspect(n->store) && !n->evicted &&
+           !store_has_evicted(n->store);
 }
 
 static bool has_source(const struct node *n, const struct raft_driver_status *raft)
@@ -156,8 +156,8 @@ bool node_mend_store(struct node *n)
     if (!can)
         return n->mending;
     barriers_damaged(n->barriers);
-    n->shed = n->shed || store_has_shed(n->store);
-    if (!n->mending && n->shed)
+    n->evicted = n->evicted || store_has_evicted(n->store);
+    if (!n->mending && n->evicted)
         report_warn("store.db: evicting the content of large files to free space for a snapshot, "
                     "which will restore it");
     else if (!n->mending)
@@ -176,7 +176,7 @@ void node_look_at_damage(struct node *n)
         node_note_bad_page(n);
     if (n->mending)
         postpone_repair_without_source(n);
-    else if (store_has_shed(n->store) || n->integrity.needs_repair)
+    else if (store_has_evicted(n->store) || n->integrity.needs_repair)
         (void)node_mend_store(n);
 }
 
@@ -196,7 +196,7 @@ int node_open_snapshots(struct node *n)
                           &(struct snapshots_options){.store = n->store,
                                                       .dir = path,
                                                       .entries = n->options->snapshot_entries,
-                                                      .keeping = n->options->keeping,
+                                                      .retention = n->options->retention,
                                                       .ctx = n,
                                                       .on_removed = on_removed,
                                                       .on_taken = on_wake},
@@ -207,7 +207,7 @@ void node_open_catchup(struct node *n)
 {
     char path[NODE_PATH_BYTES];
     node_path(n, "snapshots", path);
-    n->compaction = compaction_init(n->options->snapshot_entries, disk_room(path).total_bytes);
+    n->compaction = compaction_init(n->options->snapshot_entries, disk_space(path).total_bytes);
     compaction_applied(n->compaction, store_applied_index(n->store), 0);
     rescue_init(&n->rescue, n->store, n->snapshots);
     n->serving = serving_init(&(struct serving_options){.dir = path,
@@ -275,7 +275,7 @@ bool node_is_crowded(void *ctx)
 {
     struct node *n = ctx;
     uint64_t tree_bytes = store_tree_bytes(n->store);
-    uint64_t own_bytes = disk_room(n->dir.path).total_bytes;
+    uint64_t own_bytes = disk_space(n->dir.path).total_bytes;
     struct raft_driver_status *status = raft_driver_status(n->driver);
     bool crowded = false;
     for (uint32_t i = 0; i < status->member_count; i++) {

@@ -11,7 +11,7 @@
 #include "base/report.h"
 #include "base/thread.h"
 #include "store/scrub.h"
-#include "store/snapshot/shed.h"
+#include "store/snapshot/evict.h"
 #include "store/snapshot/snapshot_dir.h"
 #include "store/snapshot/snapshot_sink.h"
 #include "store/snapshot/snapshot_source.h"
@@ -48,15 +48,15 @@ static void make_room(struct intake *in, const struct snapshot *what, uint64_t r
 {
     struct snapshot all[SNAPSHOT_MOST_LISTED];
     char path[SNAPSHOT_PATH_BYTES];
-    struct disk_room disk = disk_room(in->dir);
+    struct disk_space disk = disk_space(in->dir);
     uint64_t free_bytes = disk.free_bytes + received_bytes;
     if (disk.total_bytes == 0 || what->bytes <= STORE_SPARE_BYTES)
         return;
-    int status = store_shed(in->store, what->bytes, free_bytes);
+    int status = store_evict(in->store, what->bytes, free_bytes);
     int count = status == -EFBIG ? snapshot_list(in->dir, all) : 0, kept = count;
     while (status == -EFBIG && kept > 0 && all[kept - 1].index < what->index) {
         free_bytes += all[--kept].bytes;
-        status = store_shed(in->store, what->bytes, free_bytes);
+        status = store_evict(in->store, what->bytes, free_bytes);
     }
     for (int i = kept; status == 0 && i < count; i++) {
         snapshot_path(path, in->dir, all[i].name);

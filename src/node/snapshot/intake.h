@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * intake.h - the disk's side of fetching.h: a thread that writes one incoming snapshot. On a full
- * disk the store that it is to replace gives room (store/snapshot/shed.h).
+ * disk the store that it is to replace gives room (store/snapshot/evict.h).
  *
  * Threads: one job at a time; intake_start() and intake_done() are the loop's and never wait.
  */

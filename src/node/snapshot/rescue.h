@@ -6,7 +6,7 @@
  * entries (core/disk.c), so it never reaches the removal that would empty its disk. The leader
  * therefore notes where the tree has shrunk. A full member that stands still before that entry is
  * offered a snapshot from behind it, if its disk is large enough for one. It makes room for that
- * (store/snapshot/shed.h), and installing it frees the rest.
+ * (store/snapshot/evict.h), and installing it frees the rest.
  *
  * Thread: the loop's.
  */

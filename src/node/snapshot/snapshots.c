@@ -41,7 +41,7 @@ struct snapshots {
     bool failed;
     bool arrived;        /* one was received: those that need not stay are to go */
     int count;           /* how many there are */
-    int64_t period;      /* the last one that was looked at (keeping_period()) */
+    int64_t period;      /* the last one that was looked at (retention_period()) */
     bool begins;         /* a period, and the one before has changed something */
     bool told;           /* that it failed, and none was taken since */
     struct queue asked;  /* for the next one */
@@ -91,7 +91,7 @@ void snapshots_answer(struct snapshots *s)
 
 static bool is_short_of_room(const struct snapshots *s)
 {
-    return !space_allows_history(disk_room(s->dir), store_tree_bytes(s->options.store),
+    return !space_allows_history(disk_space(s->dir), store_tree_bytes(s->options.store),
                                  s->newest.bytes);
 }
 
@@ -113,7 +113,7 @@ static int look_over(const struct snapshots *s, bool again, bool short_of_room)
     int count = snapshot_list(s->dir, all);
     if (count < 0)
         return 0; /* next time */
-    count = keeping_thin(&s->options.keeping, s->dir, all, count, again);
+    count = retention_prune(&s->options.retention, s->dir, all, count, again);
     if (short_of_room && count > SNAPSHOT_KEPT)
         remove_oldest(s, &all[--count]);
     history_set(s->history, all, count);
@@ -136,7 +136,7 @@ static void tidy(struct snapshots *s, bool short_of_room)
 /* With -o keep, every WATCH_S. Under the lock, which it may give up meanwhile. */
 static void watch(struct snapshots *s)
 {
-    int64_t period = keeping_period(&s->options.keeping, (int64_t)clock_real_ns());
+    int64_t period = retention_period(&s->options.retention, (int64_t)clock_real_ns());
     if (period != s->period)
         s->begins = s->applied_index > s->newest.index;
     s->period = period;
@@ -152,7 +152,7 @@ static int take_one(struct snapshots *s, const struct snapshot *newest, bool dam
 {
     bool same = newest->index > 0 && newest->index == store_applied_index(s->options.store);
     *taken = *newest;
-    if (same && !damaged && keeping_any(&s->options.keeping))
+    if (same && !damaged && retention_any(&s->options.retention))
         return 0;
     return snapshot_take(s->options.store, s->dir, &s->closing, taken);
 }
@@ -189,7 +189,7 @@ static void take(struct snapshots *s)
 /* Waits for something to do; after a failure, or to watch, not for ever. */
 static void wait_for_work(struct snapshots *s)
 {
-    bool watches = keeping_any(&s->options.keeping);
+    bool watches = retention_any(&s->options.retention);
     uint64_t until_us = clock_mono_us() + (s->failed ? RETRY_S : WATCH_S) * 1000000u;
     if (!thread_wait_until(&s->changed, &s->lock, s->failed || watches ? until_us : UINT64_MAX))
         s->failed = false;
@@ -232,7 +232,7 @@ int snapshots_init(struct snapshots **out, const struct snapshots_options *optio
     s->count = count;
     if (count > 0)
         s->newest = all[0];
-    s->period = keeping_period(&options->keeping, s->newest.made_ns);
+    s->period = retention_period(&options->retention, s->newest.made_ns);
     pthread_mutex_init(&s->lock, NULL);
     pthread_cond_init(&s->changed, NULL);
     queue_init(&s->asked);

@@ -18,7 +18,7 @@
 
 #include "backend.h"
 #include "store/snapshot/history.h"
-#include "store/snapshot/keeping.h"
+#include "store/snapshot/retention.h"
 
 struct snapshots;
 
@@ -26,7 +26,7 @@ struct snapshots_options {
     struct store *store;
     const char *dir;
     uint64_t entries; /* one is taken after that many; 0: only when ordered */
-    struct keeping keeping;
+    struct retention retention;
     void *ctx;
     void (*on_removed)(void *ctx, const char *name); /* see history_next_removed() */
     void (*on_taken)(void *ctx); /* snapshots_answer() is to be called; on the snapshot thread */

@@ -190,14 +190,14 @@ static bool trees_differ(const struct health_facts *f, struct text *t)
     return true;
 }
 
-static bool has_shed(const struct health_facts *f, struct text *t)
+static bool has_evicted(const struct health_facts *f, struct text *t)
 {
-    if (f->has_shed)
+    if (f->has_evicted)
         text_add(t,
                  "far behind: this node has evicted large files to free space for a snapshot. If "
                  "this persists, free up space for %s",
                  f->data_dir);
-    return f->has_shed;
+    return f->has_evicted;
 }
 
 static bool own_disk(const struct health_facts *f, struct text *t)
@@ -371,7 +371,7 @@ static bool feature_off(const struct health_facts *f, struct text *t)
 static bool (*const faults[])(const struct health_facts *facts, struct text *text) = {
     directory_lost,      founded_by_mistake, key_dropped,  former_member,
     ignored_join,        cannot_join,        no_quorum,    own_replica,
-    trees_differ,        has_shed,           own_disk,     own_store,
+    trees_differ,        has_evicted,        own_disk,     own_store,
     requests_stuck,      notifier_stuck,     far_behind,   member_down,
     member_far_behind,   member_corrupt,     scrub_failed, member_disk_full,
     member_disk_stalled, upgrade_not_over,   left_open,    feature_off,

@@ -32,7 +32,7 @@ struct health_facts {
     bool bad_page;                /* met outside a scrub */
     bool stranded;                /* the only member cannot apply a change */
     bool mending;                 /* the store, which is damaged */
-    bool has_shed;                /* the store dropped its data to fit a snapshot */
+    bool has_evicted;             /* the store dropped its data to fit a snapshot */
     bool needs_snapshot;          /* this node, to catch up */
     bool snapshot_failed;         /* the last one that this node has tried to take */
     bool unreadable;              /* the disk has failed to read the store lately */

@@ -26,7 +26,7 @@ struct metrics_source {
     bool healthy;
     uint64_t uptime_ms;
     uint64_t log_bytes;
-    struct disk_room disk;   /* of the data directory */
+    struct disk_space disk;  /* of the data directory */
     uint64_t stored_bytes;   /* in use in store.db */
     uint64_t writable_bytes; /* as `df` shows it */
     const struct histogram *changes_took;

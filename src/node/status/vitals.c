@@ -11,7 +11,7 @@
 #include "base/memory.h"
 #include "base/report.h"
 #include "node/node_state.h"
-#include "store/snapshot/shed.h"
+#include "store/snapshot/evict.h"
 #include "store/sqlite/vfs.h"
 
 enum {
@@ -78,7 +78,7 @@ void node_health(struct node *n, const struct raft_driver_status *raft, char out
             .mending = n->mending,
             .stranded = n->integrity.stranded,
             .bad_page = n->integrity.bad_page,
-            .has_shed = n->shed || store_has_shed(n->store),
+            .has_evicted = n->evicted || store_has_evicted(n->store),
             .needs_snapshot = fetching_is_needed(n->fetching, now_us),
             .snapshot_failed = snapshots_have_failed(n->snapshots),
             .unreadable = store_is_unreadable(now_us),

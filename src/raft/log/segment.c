@@ -58,7 +58,7 @@ static void name_path(const char *dir, const char *name, const char *suffix,
 /* A look at the free space, so that a full disk is not written to in vain again and again. */
 static bool has_room(const char *dir, uint32_t bytes)
 {
-    return space_allows_segment(disk_room(dir), bytes);
+    return space_allows_segment(disk_space(dir), bytes);
 }
 
 static int allocate(int fd, uint32_t bytes)
@@ -127,7 +127,7 @@ void raft_log_make_room(const char *dir)
 {
     static const char *const names[] = {SEGMENT_SPARE, SEGMENT_RESERVE};
     char path[SEGMENT_PATH_BYTES];
-    for (int i = 0; i < 2 && disk_room(dir).free_bytes < SPACE_START_BYTES; i++) {
+    for (int i = 0; i < 2 && disk_space(dir).free_bytes < SPACE_START_BYTES; i++) {
         name_path(dir, names[i], "", path);
         if (unlink(path) == 0)
             return; /* one is enough, though XFS and btrfs show its room only later */

@@ -14,7 +14,7 @@
 #include "base/memory.h"
 #include "store/apply/acl.h"
 #include "store/apply/permit.h"
-#include "store/orphans/remains.h"
+#include "store/orphans/orphan_data.h"
 #include "store/tables/content.h"
 #include "store/tables/xattrs.h"
 #include "store/waiting.h"
@@ -29,7 +29,7 @@ struct orphan {
     struct store_attr attr; /* changed under both locks */
 
     pthread_mutex_t content_lock; /* taken before the table's */
-    struct remains content;
+    struct orphan_data content;
 };
 
 struct orphans {
@@ -105,7 +105,7 @@ static void give_back(struct orphans *o, struct orphan *orphan)
     pthread_mutex_unlock(&o->lock);
     if (!last)
         return;
-    remains_free(&orphan->content);
+    orphan_data_free(&orphan->content);
     buf_unref(orphan->acl);
     pthread_mutex_destroy(&orphan->content_lock);
     memory_free(orphan);
@@ -206,7 +206,7 @@ static struct orphan *make(struct orphans *o, struct sql *sql, const struct inod
     orphan->attr.ctime_ns = ctime_ns;
     orphan->needs_rows = inode->attr.size_bytes > TREE_HEAD_BYTES;
     pthread_mutex_init(&orphan->content_lock, NULL);
-    remains_init(&orphan->content, o->dir_fd, sql, inode);
+    orphan_data_init(&orphan->content, o->dir_fd, sql, inode);
     return orphan;
 }
 
@@ -230,7 +230,7 @@ static int move(struct orphans *o, struct orphan *orphan, struct sql *sql)
     int status = 0;
     for (uint64_t n = 0; n < orphan->content.chunks && status == 0;) {
         pthread_mutex_lock(&orphan->content_lock);
-        status = remains_move_next(&orphan->content, sql, &n);
+        status = orphan_data_move_next(&orphan->content, sql, &n);
         pthread_mutex_unlock(&orphan->content_lock);
     }
     pthread_mutex_lock(&o->lock);
@@ -312,7 +312,8 @@ int orphans_read(struct orphans *o, struct sql *sql, uint64_t ino, uint64_t offs
     attr->rewriting = orphan->marked;
     uint64_t left = attr->size_bytes > offset ? attr->size_bytes - offset : 0;
     size_t n = left < bytes ? (size_t)left : bytes;
-    status = S_ISDIR(attr->mode) ? -EISDIR : remains_read(&orphan->content, sql, offset, n, out);
+    status =
+        S_ISDIR(attr->mode) ? -EISDIR : orphan_data_read(&orphan->content, sql, offset, n, out);
     if (status == 0)
         *got = n;
     end(o, orphan, attr);
@@ -341,7 +342,7 @@ int orphans_write(struct orphans *o, struct sql *sql, uint64_t ino, uint64_t off
     else if (at > STORE_MAX_FILE_BYTES || bytes > STORE_MAX_FILE_BYTES - at)
         status = -EFBIG;
     else
-        status = remains_write(&orphan->content, sql, at, data, bytes);
+        status = orphan_data_write(&orphan->content, sql, at, data, bytes);
     if (status == 0)
         touch(attr, at + bytes > attr->size_bytes ? at + bytes : attr->size_bytes);
     end(o, orphan, attr);
@@ -356,7 +357,7 @@ static int allocate(struct orphan *orphan, struct sql *sql, const struct command
     int status = content_check_range(c->mode, c->offset, c->size);
     if (status == 0 && (c->mode & (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE)) &&
         c->offset < kept)
-        status = remains_clear(&orphan->content, sql, c->offset, kept);
+        status = orphan_data_clear(&orphan->content, sql, c->offset, kept);
     bool grows = !(c->mode & FALLOC_FL_KEEP_SIZE) && end > attr->size_bytes;
     if (status == 0)
         touch(attr, grows ? end : attr->size_bytes);
@@ -384,7 +385,7 @@ static int set_size(struct orphan *orphan, struct store_attr *attr, uint64_t siz
         return -ESTALE;
     if (size_bytes > STORE_MAX_FILE_BYTES)
         return -EFBIG;
-    int status = remains_cut(&orphan->content, size_bytes);
+    int status = orphan_data_truncate(&orphan->content, size_bytes);
     if (status == 0)
         touch(attr, size_bytes);
     return status;

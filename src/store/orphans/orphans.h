@@ -2,9 +2,9 @@
 /*
  * orphans.h - files that are gone from the replicated tree, but open on this node.
  *
- * An orphan lives in this node's memory; its content is what remains.h says. It goes with the last
- * local handle, or with the process: its rows are garbage from the moment on at which the file left
- * the tree, so the next start frees them.
+ * An orphan lives in this node's memory; its content is what orphan_data.h says. It goes with the
+ * last local handle, or with the process: its rows are garbage from the moment on at which the file
+ * left the tree, so the next start frees them.
  *
  * Threads: orphans are added by the thread that applies; everything else is any thread's. No I/O is
  * done under the lock of the table, so a thread that never waits may ask for attributes; to read,

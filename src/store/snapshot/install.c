@@ -248,7 +248,7 @@ int store_install(struct store *s, const char *path, uint64_t *index, uint64_t *
             report_error("%s cannot be installed: %s", path, strerror(-status));
         return status;
     }
-    s->shed = false;
+    s->evicted = false;
     *index = s->saved.applied_index;
     *term = s->saved.applied_term;
     return 0;

@@ -35,7 +35,7 @@ static int must_end(const struct copying *c)
         return -ECANCELED;
     if (c->store->installing)
         return -EAGAIN;
-    return store_room_bytes(c->store) < SPACE_SNAPSHOT_BYTES ? -ENOSPC : 0;
+    return store_free_bytes(c->store) < SPACE_SNAPSHOT_BYTES ? -ENOSPC : 0;
 }
 
 /* No checkpoint ends before the copy does, and changes will wait for one that has much to move. */
@@ -58,7 +58,7 @@ static int copy(struct copying *c, struct sql *to, struct snapshot *out)
     status = schema_copy(to, c->store->path, out->id, snapshot_own_cluster());
     int end = must_end(c);
     sqlite3_progress_handler(to->db, 0, NULL, NULL);
-    if (c->store->shed)
+    if (c->store->evicted)
         return -ENOSPC;
     if (status < 0)
         return end ? end : status;
@@ -103,7 +103,7 @@ int snapshot_take(struct store *s, const char *dir, const atomic_bool *cancel, s
     do {
         store_begin_copying(s);
         status = batch_save(s);
-        if (status == 0 && !space_allows_snapshot(disk_room(dir), store_tree_bytes(s)))
+        if (status == 0 && !space_allows_snapshot(disk_space(dir), store_tree_bytes(s)))
             status = -ENOSPC;
         if (status == 0)
             status = make_new(&copying, dir, path, out);

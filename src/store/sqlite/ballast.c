@@ -43,7 +43,7 @@ int64_t ballast_bytes(const struct ballast *b)
     return b->bytes;
 }
 
-bool ballast_is_due(const struct ballast *b, struct disk_room disk)
+bool ballast_is_due(const struct ballast *b, struct disk_space disk)
 {
     int64_t missing = b->most_bytes - b->bytes;
     return missing > 0 && space_allows_ballast(disk, (uint64_t)missing);
@@ -52,7 +52,7 @@ bool ballast_is_due(const struct ballast *b, struct disk_room disk)
 /* Each piece is an extent of its own, since btrfs frees only whole extents. */
 static void fill(struct ballast *b)
 {
-    if (b->bytes >= b->most_bytes || !ballast_is_due(b, disk_room_unreserved(b->fd)))
+    if (b->bytes >= b->most_bytes || !ballast_is_due(b, disk_space_unreserved(b->fd)))
         return;
     while (b->bytes < b->most_bytes && fallocate(b->fd, 0, b->bytes, PIECE_BYTES) == 0)
         b->bytes += PIECE_BYTES;

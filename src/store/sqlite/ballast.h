@@ -28,7 +28,7 @@ void ballast_close(struct ballast *ballast); /* or NULL; the file stays */
 
 /* What it has, and whether some is missing for which the disk has room. Any thread; no waiting. */
 int64_t ballast_bytes(const struct ballast *ballast);
-bool ballast_is_due(const struct ballast *ballast, struct disk_room disk);
+bool ballast_is_due(const struct ballast *ballast, struct disk_space disk);
 
 /* So much waits for a checkpoint: the ballast shrinks to fit, or grows if that is due. */
 void ballast_cover(struct ballast *ballast, int64_t waiting_bytes);

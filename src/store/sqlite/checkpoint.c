@@ -270,7 +270,7 @@ static int open_connection(struct checkpoint *c, const char *path)
 
 int checkpoint_max_pages(const char *path)
 {
-    uint64_t pages = space_wal_share(disk_room(path)) / VFS_PAGE_BYTES;
+    uint64_t pages = space_wal_share(disk_space(path)) / VFS_PAGE_BYTES;
     if (pages > CHECKPOINT_MAX_PAGES)
         return CHECKPOINT_MAX_PAGES;
     return pages < CHECKPOINT_PAGES ? CHECKPOINT_PAGES : (int)pages;
@@ -310,7 +310,7 @@ void checkpoint_make_room(struct checkpoint *c, int pages)
         return;
     int more = pages + ROOM_PAGES;
     off_t bytes = (off_t)more * WAL_FRAME_BYTES;
-    if (!space_allows_wal(disk_room_unreserved(c->log_fd), (uint64_t)bytes))
+    if (!space_allows_wal(disk_space_unreserved(c->log_fd), (uint64_t)bytes))
         return; /* what is left is the Raft log's */
     if (fallocate(c->log_fd, FALLOC_FL_KEEP_SIZE, 0, bytes) == 0 || errno == EOPNOTSUPP)
         c->room_pages = more;
@@ -323,7 +323,7 @@ bool checkpoint_has_room(const struct checkpoint *c, int pages)
 
 int64_t checkpoint_room_bytes(struct checkpoint *c)
 {
-    struct disk_room disk = disk_room_unreserved(c->log_fd);
+    struct disk_space disk = disk_space_unreserved(c->log_fd);
     struct stat log;
     bool is_low;
     if (disk.total_bytes == 0 || fstat(c->log_fd, &log) != 0)

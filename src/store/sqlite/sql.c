@@ -177,7 +177,7 @@ static const char *const texts[SQL_STATEMENTS] = {
     [SQL_BODY_LEFT] = "SELECT data FROM body WHERE ino=?1 AND n=?2",
     [SQL_BODY_NEXT] = "SELECT n, length(data) FROM body WHERE ino=?1 AND n>=?2 "
                       "AND length(data)>1 ORDER BY n LIMIT 1",
-    [SQL_BODY_SHED] = "UPDATE body SET data=0 WHERE ino=?1 AND n=?2",
+    [SQL_BODY_EVICT] = "UPDATE body SET data=0 WHERE ino=?1 AND n=?2",
 
     [SQL_BODY_IS_OLD] = "SELECT 1 FROM sqlite_schema WHERE name='body' AND type='table' "
                         "AND sql LIKE '%WITHOUT ROWID'",

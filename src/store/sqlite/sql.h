@@ -134,7 +134,7 @@ enum sql_statement {
     SQL_BODY_IS_MOVED,
     SQL_BODY_LEFT,
     SQL_BODY_NEXT,
-    SQL_BODY_SHED,
+    SQL_BODY_EVICT,
     SQL_GARBAGE_ANY,
     SQL_GARBAGE_AT,
     SQL_GARBAGE_LIST,

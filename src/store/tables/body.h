@@ -36,7 +36,7 @@
     "CREATE VIEW chunk AS SELECT ino, 0 AS n, head AS data FROM inode WHERE length(head) > 0"    \
     " UNION ALL SELECT ino, n, data FROM content WHERE live;"
 
-/* A row's data and its length. What was shed (snapshot/shed.h) fails the transaction. */
+/* A row's data and its length. What was shed (snapshot/evict.h) fails the transaction. */
 const void *body_data(struct sql *sql, sqlite3_stmt *row, int column, size_t *bytes);
 
 /* Moves a piece. False: all is in the table of today. */

@@ -61,7 +61,7 @@ bool holes_are_due(int fd)
         return false;
     int64_t used = st.st_size - (int64_t)load(header + HEADER_FREE_PAGES_AT) * VFS_PAGE_BYTES;
     return (int64_t)st.st_blocks * 512 - used >
-           (int64_t)space_free_pages_kept(disk_room_unreserved(fd));
+           (int64_t)space_free_pages_kept(disk_space_unreserved(fd));
 }
 
 /* ---- The free list ---- */

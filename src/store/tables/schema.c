@@ -213,7 +213,7 @@ int schema_check(struct sql *sql, const char *path, uint64_t incarnation, char w
                  strerror(-status));
         return status;
     }
-    if (!schema_is_known(meta.format) && meta.format != SCHEMA_SHED_FORMAT) {
+    if (!schema_is_known(meta.format) && meta.format != SCHEMA_EVICTED_FORMAT) {
         snprintf(why, STORE_WHY_BYTES,
                  "%s has format %llu but this raftfs supports format %d; run the %s raftfs", path,
                  (unsigned long long)meta.format, SCHEMA_LEVEL_FORMAT,

@@ -48,8 +48,8 @@
 
 enum { SCHEMA_FORMAT = 3, SCHEMA_OLDEST_FORMAT = 2, SCHEMA_LEVEL_FORMAT = 4 };
 
-/* Format 4 while content is shed (snapshot/shed.h), which earlier releases would read as data. */
-enum { SCHEMA_SHED_FORMAT = 104 };
+/* Format 4 while content is shed (snapshot/evict.h), which earlier releases would read as data. */
+enum { SCHEMA_EVICTED_FORMAT = 104 };
 
 /* Before 3.45 SQLite would stop at 4 TiB; for each connection that makes a database grow. */
 #define SCHEMA_MOST_PAGES "PRAGMA max_page_count=4294967294"

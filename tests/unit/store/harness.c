@@ -7,7 +7,7 @@
 
 #include "store/apply/operations.h"
 #include "store/scrub.h"
-#include "store/snapshot/keeping.h"
+#include "store/snapshot/retention.h"
 #include "store/snapshot/snapshot_dir.h"
 #include "store/tables/tree.h"
 
@@ -342,9 +342,9 @@ uint64_t harness_steps(void)
 
 int thin_snapshots(const char *dir, bool again)
 {
-    const struct keeping newest = {0};
+    const struct retention newest = {0};
     static struct snapshot all[SNAPSHOT_MOST_LISTED];
     int count = snapshot_list(dir, all);
     assert_true(count >= 0);
-    return keeping_thin(&newest, dir, all, count, again);
+    return retention_prune(&newest, dir, all, count, again);
 }

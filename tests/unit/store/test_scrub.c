@@ -9,8 +9,8 @@
 
 #include "base/level.h"
 #include "store/scrub.h"
+#include "store/snapshot/evict.h"
 #include "store/snapshot/install.h"
-#include "store/snapshot/shed.h"
 #include "store/sqlite/sql.h"
 
 #define ROOT STORE_ROOT_INO
@@ -253,7 +253,7 @@ static void content_that_was_shed_is_no_corruption(void **state)
     for (uint64_t i = 0; i < 20; i++)
         assert_int_equal(do_write(ino_of(ROOT, "kept"), i * sizeof(data), data, sizeof(data), 0),
                          0);
-    assert_int_equal(store_shed(store, 1024 * 1024, 0), 0);
+    assert_int_equal(store_evict(store, 1024 * 1024, 0), 0);
     assert_int_equal(scrub(), -ENOSPC);
 }
 

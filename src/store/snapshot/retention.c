@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "store/snapshot/keeping.h"
+#include "store/snapshot/retention.h"
 
 #include <ctype.h>
 #include <stdlib.h>
@@ -8,22 +8,22 @@
 
 #include "store/snapshot/snapshot_dir.h"
 
-static const char letters[KEEPING_UNITS + 1] = "hdw";
+static const char letters[RETENTION_UNITS + 1] = "hdw";
 
 /* The epoch began on a Thursday. */
 static const struct {
     int64_t seconds;
     int64_t first_s;
-} units[KEEPING_UNITS] = {{3600, 0}, {86400, 0}, {7 * 86400, -3 * 86400}};
+} units[RETENTION_UNITS] = {{3600, 0}, {86400, 0}, {7 * 86400, -3 * 86400}};
 
-bool keeping_parse(struct keeping *k, const char *text)
+bool retention_parse(struct retention *k, const char *text)
 {
     uint32_t all = 0;
-    *k = (struct keeping){0};
+    *k = (struct retention){0};
     for (const char *at = text; at; at = *at ? at + 1 : NULL) {
         char *end = NULL;
         unsigned long periods = isdigit((unsigned char)*at) ? strtoul(at, &end, 10) : 0;
-        if (periods == 0 || periods > KEEPING_MOST)
+        if (periods == 0 || periods > RETENTION_MAX_PERIODS)
             return false;
         const char *letter = *end ? strchr(letters, *end) : NULL;
         if (!letter || k->periods[letter - letters] || (end[1] != '+' && end[1] != '\0'))
@@ -32,12 +32,12 @@ bool keeping_parse(struct keeping *k, const char *text)
         all += (uint32_t)periods;
         at = end + 1;
     }
-    return all <= KEEPING_MOST;
+    return all <= RETENTION_MAX_PERIODS;
 }
 
-bool keeping_any(const struct keeping *k)
+bool retention_any(const struct retention *k)
 {
-    return k->periods[KEEPING_HOURS] || k->periods[KEEPING_DAYS] || k->periods[KEEPING_WEEKS];
+    return k->periods[RETENTION_HOURS] || k->periods[RETENTION_DAYS] || k->periods[RETENTION_WEEKS];
 }
 
 static int64_t period(int unit, int64_t time_ns)
@@ -45,10 +45,10 @@ static int64_t period(int unit, int64_t time_ns)
     return (time_ns / 1000000000 - units[unit].first_s) / units[unit].seconds;
 }
 
-int64_t keeping_period(const struct keeping *k, int64_t time_ns)
+int64_t retention_period(const struct retention *k, int64_t time_ns)
 {
     int unit = 0;
-    while (k->periods[unit] == 0 && unit < KEEPING_UNITS - 1)
+    while (k->periods[unit] == 0 && unit < RETENTION_UNITS - 1)
         unit++;
     return period(unit, time_ns);
 }
@@ -62,15 +62,15 @@ static bool is_first(const struct snapshot *all, int count, int i, int unit)
     return older == count;
 }
 
-int keeping_thin(const struct keeping *k, const char *dir, struct snapshot *all, int count,
-                 bool again)
+int retention_prune(const struct retention *k, const char *dir, struct snapshot *all, int count,
+                    bool again)
 {
     char path[SNAPSHOT_PATH_BYTES];
     bool stays[SNAPSHOT_MOST_LISTED] = {false};
-    int newest = again && !keeping_any(k) ? 1 : SNAPSHOT_KEPT, left = 0;
+    int newest = again && !retention_any(k) ? 1 : SNAPSHOT_KEPT, left = 0;
     for (int i = 0; i < count && i < newest; i++)
         stays[i] = true;
-    for (int unit = 0; unit < KEEPING_UNITS; unit++)
+    for (int unit = 0; unit < RETENTION_UNITS; unit++)
         for (uint32_t i = 0, found = 0; i < (uint32_t)count && found < k->periods[unit]; i++)
             if (is_first(all, count, (int)i, unit)) {
                 stays[i] = true;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "store/orphans/remains.h"
+#include "store/orphans/orphan_data.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -13,12 +13,12 @@
 
 /* ---- Which chunks are in the database ---- */
 
-static bool is_moved(const struct remains *r, uint64_t n)
+static bool is_moved(const struct orphan_data *r, uint64_t n)
 {
     return n >= r->chunks || (r->moved && (r->moved[n / 8] >> n % 8 & 1));
 }
 
-static void set_moved(struct remains *r, uint64_t n)
+static void set_moved(struct orphan_data *r, uint64_t n)
 {
     if (!r->moved)
         r->moved = memory_zalloc(r->chunks / 8 + 1);
@@ -26,7 +26,7 @@ static void set_moved(struct remains *r, uint64_t n)
 }
 
 /* Rows that are garbage already are holes of the file, which need no copy. */
-static void skip_garbage(struct remains *r, struct sql *sql)
+static void skip_garbage(struct orphan_data *r, struct sql *sql)
 {
     sqlite3_stmt *s = sql_get(sql, SQL_GARBAGE_LIST);
     sql_bind_u64(sql, s, 1, r->ino);
@@ -36,21 +36,21 @@ static void skip_garbage(struct remains *r, struct sql *sql)
     sql_done(s);
 }
 
-void remains_init(struct remains *r, int dir_fd, struct sql *sql, const struct inode *inode)
+void orphan_data_init(struct orphan_data *r, int dir_fd, struct sql *sql, const struct inode *inode)
 {
     uint64_t bytes = inode->attr.size_bytes;
-    *r = (struct remains){.dir_fd = dir_fd,
-                          .ino = inode->attr.ino,
-                          .old_bytes = bytes,
-                          .chunks = (bytes + STORE_CHUNK_BYTES - 1) / STORE_CHUNK_BYTES,
-                          .head_bytes = inode->head_bytes};
+    *r = (struct orphan_data){.dir_fd = dir_fd,
+                              .ino = inode->attr.ino,
+                              .old_bytes = bytes,
+                              .chunks = (bytes + STORE_CHUNK_BYTES - 1) / STORE_CHUNK_BYTES,
+                              .head_bytes = inode->head_bytes};
     memcpy(r->head, inode->head, inode->head_bytes);
     skip_garbage(r, sql);
 }
 
 /* ---- The private file ---- */
 
-static int open_file(const struct remains *r, int flags)
+static int open_file(const struct orphan_data *r, int flags)
 {
     char name[24];
     snprintf(name, sizeof(name), "%" PRIu64, r->ino);
@@ -58,7 +58,7 @@ static int open_file(const struct remains *r, int flags)
     return fd < 0 ? -errno : fd;
 }
 
-static int open_to_write(struct remains *r)
+static int open_to_write(struct orphan_data *r)
 {
     int fd = open_file(r, O_RDWR | O_CREAT | (r->has_file ? 0 : O_TRUNC));
     if (fd >= 0)
@@ -66,7 +66,7 @@ static int open_to_write(struct remains *r)
     return fd;
 }
 
-void remains_free(struct remains *r)
+void orphan_data_free(struct orphan_data *r)
 {
     char name[24];
     snprintf(name, sizeof(name), "%" PRIu64, r->ino);
@@ -118,14 +118,14 @@ static struct piece first_piece(uint64_t offset, size_t bytes)
 }
 
 /* How much is left of what the chunk held when the file went. */
-static size_t old_bytes_of(const struct remains *r, uint64_t n)
+static size_t old_bytes_of(const struct orphan_data *r, uint64_t n)
 {
     uint64_t start = n * STORE_CHUNK_BYTES;
     uint64_t left = r->old_bytes > start ? r->old_bytes - start : 0;
     return left < STORE_CHUNK_BYTES ? (size_t)left : STORE_CHUNK_BYTES;
 }
 
-static void copy_piece(const struct remains *r, const struct piece *p, const void *chunk,
+static void copy_piece(const struct orphan_data *r, const struct piece *p, const void *chunk,
                        size_t chunk_bytes, uint8_t *out)
 {
     size_t end = old_bytes_of(r, p->n);
@@ -138,7 +138,7 @@ static void copy_piece(const struct remains *r, const struct piece *p, const voi
 }
 
 /* Of a chunk that was not moved. Returns how many of the chunk's bytes are stored. */
-static size_t read_old(const struct remains *r, struct sql *sql, const struct piece *p,
+static size_t read_old(const struct orphan_data *r, struct sql *sql, const struct piece *p,
                        uint8_t *out)
 {
     size_t bytes = 0;
@@ -158,7 +158,7 @@ static size_t read_old(const struct remains *r, struct sql *sql, const struct pi
     return bytes;
 }
 
-static int read_pieces(const struct remains *r, struct sql *sql, int fd, uint64_t offset,
+static int read_pieces(const struct orphan_data *r, struct sql *sql, int fd, uint64_t offset,
                        size_t bytes, uint8_t *out)
 {
     int status = 0;
@@ -177,8 +177,8 @@ static int read_pieces(const struct remains *r, struct sql *sql, int fd, uint64_
     return status;
 }
 
-int remains_read(const struct remains *r, struct sql *sql, uint64_t offset, size_t bytes,
-                 uint8_t *out)
+int orphan_data_read(const struct orphan_data *r, struct sql *sql, uint64_t offset, size_t bytes,
+                     uint8_t *out)
 {
     int fd = r->has_file ? open_file(r, O_RDONLY) : -1;
     if (r->has_file && fd < 0)
@@ -189,7 +189,7 @@ int remains_read(const struct remains *r, struct sql *sql, uint64_t offset, size
     return status;
 }
 
-static int move(struct remains *r, struct sql *sql, int fd, uint64_t n)
+static int move(struct orphan_data *r, struct sql *sql, int fd, uint64_t n)
 {
     uint8_t data[STORE_CHUNK_BYTES];
     struct piece whole = {.n = n, .bytes = old_bytes_of(r, n)};
@@ -205,7 +205,7 @@ static int move(struct remains *r, struct sql *sql, int fd, uint64_t n)
 }
 
 /* The first chunk from n on that may have content; r->chunks if there is none. */
-static uint64_t next_stored(const struct remains *r, struct sql *sql, uint64_t n)
+static uint64_t next_stored(const struct orphan_data *r, struct sql *sql, uint64_t n)
 {
     if (n == 0 && r->head_bytes)
         return 0;
@@ -217,7 +217,7 @@ static uint64_t next_stored(const struct remains *r, struct sql *sql, uint64_t n
     return found < r->chunks ? found : r->chunks;
 }
 
-int remains_move_next(struct remains *r, struct sql *sql, uint64_t *n)
+int orphan_data_move_next(struct orphan_data *r, struct sql *sql, uint64_t *n)
 {
     uint64_t stored = next_stored(r, sql, *n);
     if (sql->error)
@@ -235,8 +235,8 @@ int remains_move_next(struct remains *r, struct sql *sql, uint64_t *n)
     return status;
 }
 
-int remains_write(struct remains *r, struct sql *sql, uint64_t offset, const uint8_t *data,
-                  size_t bytes)
+int orphan_data_write(struct orphan_data *r, struct sql *sql, uint64_t offset, const uint8_t *data,
+                      size_t bytes)
 {
     int fd = open_to_write(r);
     if (fd < 0)
@@ -252,7 +252,7 @@ int remains_write(struct remains *r, struct sql *sql, uint64_t offset, const uin
 }
 
 /* No more in the database, nor in the private file. */
-static int clear_chunks(struct remains *r, uint64_t first, uint64_t end)
+static int clear_chunks(struct orphan_data *r, uint64_t first, uint64_t end)
 {
     int fd = open_to_write(r);
     if (fd < 0)
@@ -268,23 +268,24 @@ static int clear_chunks(struct remains *r, uint64_t first, uint64_t end)
     return status;
 }
 
-int remains_clear(struct remains *r, struct sql *sql, uint64_t from, uint64_t to)
+int orphan_data_clear(struct orphan_data *r, struct sql *sql, uint64_t from, uint64_t to)
 {
     static const uint8_t zeroes[STORE_CHUNK_BYTES];
     uint64_t first = (from + STORE_CHUNK_BYTES - 1) / STORE_CHUNK_BYTES;
     uint64_t end = to / STORE_CHUNK_BYTES;
     if (first > end) /* within one */
-        return remains_write(r, sql, from, zeroes, (size_t)(to - from));
+        return orphan_data_write(r, sql, from, zeroes, (size_t)(to - from));
     int status = first < end ? clear_chunks(r, first, end) : 0;
     if (status == 0 && from < first * STORE_CHUNK_BYTES)
-        status = remains_write(r, sql, from, zeroes, (size_t)(first * STORE_CHUNK_BYTES - from));
+        status =
+            orphan_data_write(r, sql, from, zeroes, (size_t)(first * STORE_CHUNK_BYTES - from));
     if (status == 0 && end * STORE_CHUNK_BYTES < to)
-        status = remains_write(r, sql, end * STORE_CHUNK_BYTES, zeroes,
-                               (size_t)(to - end * STORE_CHUNK_BYTES));
+        status = orphan_data_write(r, sql, end * STORE_CHUNK_BYTES, zeroes,
+                                   (size_t)(to - end * STORE_CHUNK_BYTES));
     return status;
 }
 
-int remains_cut(struct remains *r, uint64_t size_bytes)
+int orphan_data_truncate(struct orphan_data *r, uint64_t size_bytes)
 {
     if (r->has_file) {
         int fd = open_to_write(r);

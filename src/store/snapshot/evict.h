@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * shed.h - room for a snapshot, taken from the state that it is to replace.
+ * evict.h - room for a snapshot, taken from the state that it is to replace.
  *
  * A member whose disk a large file has filled needs a snapshot from behind that file's removal, and
  * has no room for it while it holds the file. So it sheds content, of its largest files first. The
@@ -11,8 +11,8 @@
  * number in place of its data, and reading it fails with -EUCLEAN (body_data()). The store's format
  * says so until a snapshot is installed, also after a crash.
  */
-#ifndef RAFTFS_STORE_SNAPSHOT_SHED_H
-#define RAFTFS_STORE_SNAPSHOT_SHED_H
+#ifndef RAFTFS_STORE_SNAPSHOT_EVICT_H
+#define RAFTFS_STORE_SNAPSHOT_EVICT_H
 
 #include "store/store.h"
 
@@ -21,9 +21,9 @@
  * soon after. Any thread that may wait. 0; -EFBIG: that would not be enough, and nothing is shed;
  * or another negative errno.
  */
-int store_shed(struct store *store, uint64_t snapshot_bytes, uint64_t free_bytes);
+int store_evict(struct store *store, uint64_t snapshot_bytes, uint64_t free_bytes);
 
 /* From then until store_install(); there is no room for changes or snapshots. Any thread. */
-bool store_has_shed(const struct store *store);
+bool store_has_evicted(const struct store *store);
 
 #endif

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "store/snapshot/keeping.h"
+#include "store/snapshot/retention.h"
 
 enum { HOUR_S = 3600, DAY_S = 24 * HOUR_S };
 
@@ -35,15 +35,15 @@ static int take(const char *keep, const int64_t *times_s, int count)
 {
     int left = 0;
     char path[128];
-    struct keeping keeping;
-    assert_true(keeping_parse(&keeping, keep));
+    struct retention retention;
+    assert_true(retention_parse(&retention, keep));
     for (int i = 0; i < count; i++) {
         memmove(all + 1, all, (size_t)left * sizeof(*all));
         all[0] = (struct snapshot){.index = (uint64_t)i + 1, .made_ns = times_s[i] * 1000000000};
         snprintf(all[0].name, sizeof(all[0].name), "1-%d.db", i + 1);
         snprintf(path, sizeof(path), "%s/%s", dir, all[0].name);
         close(open(path, O_CREAT | O_WRONLY, 0600));
-        left = keeping_thin(&keeping, dir, all, left + 1, false);
+        left = retention_prune(&retention, dir, all, left + 1, false);
     }
     for (int i = 0; i < left; i++) {
         snprintf(path, sizeof(path), "%s/%s", dir, all[i].name);
@@ -100,35 +100,35 @@ static void a_clock_that_jumps_removes_nothing(void **state)
 static void what_makes_no_sense_is_refused(void **state)
 {
     (void)state;
-    struct keeping k;
+    struct retention k;
     const char *const bad[] = {"",        "24",   "h",     "24h+",   "+24h",
                                "24h+7",   "24x",  "24h7d", "-1h",    "0h",
                                "1h+2h",   "24h ", " 24h",  "1.5h",   "201h",
                                "24H",     "yes",  "1h,",   "1h++1d", "99999999999999999999h",
                                "150h+60d"};
     for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++)
-        if (keeping_parse(&k, bad[i]))
+        if (retention_parse(&k, bad[i]))
             fail_msg("'%s' is taken", bad[i]);
-    assert_true(keeping_parse(&k, "4w+24h"));
-    assert_int_equal(k.periods[KEEPING_HOURS], 24);
-    assert_int_equal(k.periods[KEEPING_DAYS], 0);
-    assert_int_equal(k.periods[KEEPING_WEEKS], 4);
-    assert_true(keeping_parse(&k, "200d"));
+    assert_true(retention_parse(&k, "4w+24h"));
+    assert_int_equal(k.periods[RETENTION_HOURS], 24);
+    assert_int_equal(k.periods[RETENTION_DAYS], 0);
+    assert_int_equal(k.periods[RETENTION_WEEKS], 4);
+    assert_true(retention_parse(&k, "200d"));
 }
 
 static void the_shortest_period_counts(void **state)
 {
     (void)state;
-    struct keeping k;
+    struct retention k;
     const int64_t monday_ns = MONDAY_S * 1000000000;
     const char *const keep[] = {"1h+1w", "1d+1w", "1w"};
     const int64_t lengths_s[] = {HOUR_S, DAY_S, 7 * DAY_S};
     for (int i = 0; i < 3; i++) {
-        assert_true(keeping_parse(&k, keep[i]));
-        int64_t period = keeping_period(&k, monday_ns), end_ns = lengths_s[i] * 1000000000;
-        assert_int_equal(keeping_period(&k, monday_ns - 1), period - 1);
-        assert_int_equal(keeping_period(&k, monday_ns + end_ns - 1), period);
-        assert_int_equal(keeping_period(&k, monday_ns + end_ns), period + 1);
+        assert_true(retention_parse(&k, keep[i]));
+        int64_t period = retention_period(&k, monday_ns), end_ns = lengths_s[i] * 1000000000;
+        assert_int_equal(retention_period(&k, monday_ns - 1), period - 1);
+        assert_int_equal(retention_period(&k, monday_ns + end_ns - 1), period);
+        assert_int_equal(retention_period(&k, monday_ns + end_ns), period + 1);
     }
 }
 

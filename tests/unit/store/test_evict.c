@@ -3,8 +3,8 @@
  */
 #include "replica.h"
 
+#include "store/snapshot/evict.h"
 #include "store/snapshot/install.h"
-#include "store/snapshot/shed.h"
 
 enum { MIB = 1024 * 1024, BIG_MIB = 16 };
 
@@ -35,12 +35,12 @@ static int read_big(void)
 static void nothing_goes_without_need_or_in_vain(void **state)
 {
     (void)state;
-    assert_int_equal(store_shed(store, MIB, 10 * MIB), 0);
-    assert_int_equal(store_shed(store, BIG_MIB / 2 * MIB, 0), -EFBIG);
+    assert_int_equal(store_evict(store, MIB, 10 * MIB), 0);
+    assert_int_equal(store_evict(store, BIG_MIB / 2 * MIB, 0), -EFBIG);
     open_ino = big;
-    assert_int_equal(store_shed(store, MIB, 0), -EFBIG);
+    assert_int_equal(store_evict(store, MIB, 0), -EFBIG);
     open_ino = 0;
-    assert_false(store_has_shed(store));
+    assert_false(store_has_evicted(store));
     assert_int_equal(read_big(), 0);
 }
 
@@ -48,14 +48,14 @@ static void the_room_is_the_snapshots(void **state)
 {
     (void)state;
     uint64_t index, term;
-    assert_int_equal(store_shed(store, MIB, 0), 0);
-    assert_true(store_has_shed(store));
-    assert_int_equal(store_room_bytes(store), 0);
+    assert_int_equal(store_evict(store, MIB, 0), 0);
+    assert_true(store_has_evicted(store));
+    assert_int_equal(store_free_bytes(store), 0);
     assert_string_equal(content_of(ino_of(STORE_ROOT_INO, "kept")), "before");
     assert_int_equal(store_install(store, replica.file, &index, &term), 0);
-    assert_false(store_has_shed(store));
+    assert_false(store_has_evicted(store));
     harness_reopen();
-    assert_true(store_room_bytes(store) > 0);
+    assert_true(store_free_bytes(store) > 0);
     replica_check_new();
 }
 
@@ -63,13 +63,13 @@ static void what_is_shed_is_not_read_copied_or_counted_again(void **state)
 {
     (void)state;
     struct snapshot taken;
-    assert_int_equal(store_shed(store, MIB, 0), 0);
+    assert_int_equal(store_evict(store, MIB, 0), 0);
     assert_int_equal(read_big(), -EUCLEAN);
     harness_reopen();
     assert_int_equal(read_big(), -EUCLEAN);
-    assert_true(store_has_shed(store));
+    assert_true(store_has_evicted(store));
     assert_int_equal(snapshot_take(store, replica.dir, &never, &taken), -ENOSPC);
-    assert_int_equal(store_shed(store, MIB, 0), -EFBIG);
+    assert_int_equal(store_evict(store, MIB, 0), -EFBIG);
 }
 
 int main(void)
@@ -80,5 +80,5 @@ int main(void)
         T(the_room_is_the_snapshots),
         T(what_is_shed_is_not_read_copied_or_counted_again),
     };
-    return cmocka_run_group_tests_name("shed", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("evict", tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "store/snapshot/shed.h"
+#include "store/snapshot/evict.h"
 
 #include <errno.h>
 
@@ -62,12 +62,12 @@ static int choose(struct store *s, uint64_t wanted_bytes, struct choice *c)
 }
 
 /* The row that find_row() finds; returns its bytes. */
-static uint64_t shed_row(struct sql *sql, uint64_t ino, uint64_t *n)
+static uint64_t evict_row(struct sql *sql, uint64_t ino, uint64_t *n)
 {
     uint64_t bytes = find_row(sql, ino, n);
     if (bytes == 0)
         return 0;
-    sqlite3_stmt *s = sql_get(sql, SQL_BODY_SHED);
+    sqlite3_stmt *s = sql_get(sql, SQL_BODY_EVICT);
     sql_bind_u64(sql, s, 1, ino);
     sql_bind_u64(sql, s, 2, (*n)++);
     sql_run(sql, s);
@@ -77,17 +77,17 @@ static uint64_t shed_row(struct sql *sql, uint64_t ino, uint64_t *n)
 static void put_format(struct sql *sql)
 {
     sqlite3_stmt *s = sql_get(sql, SQL_LEVEL_PUT_FORMAT);
-    sql_bind_u64(sql, s, 1, SCHEMA_SHED_FORMAT);
+    sql_bind_u64(sql, s, 1, SCHEMA_EVICTED_FORMAT);
     sql_run(sql, s);
 }
 
 struct position {
     uint32_t file; /* of the choice */
     uint64_t n;
-    uint64_t shed_bytes;
+    uint64_t evicted_bytes;
 };
 
-static int shed_piece(struct store *s, const struct choice *c, struct position *at)
+static int evict_piece(struct store *s, const struct choice *c, struct position *at)
 {
     pthread_mutex_lock(&s->writer_lock);
     int error = batch_save_locked(s);
@@ -95,10 +95,10 @@ static int shed_piece(struct store *s, const struct choice *c, struct position *
         sql_begin(&s->writer, true);
         put_format(&s->writer);
         for (int i = 0; i < PIECE_ROWS && at->file < c->count; i++) {
-            uint64_t bytes = shed_row(&s->writer, c->inos[at->file], &at->n);
-            at->shed_bytes += bytes;
+            uint64_t bytes = evict_row(&s->writer, c->inos[at->file], &at->n);
+            at->evicted_bytes += bytes;
             if (bytes == 0)
-                *at = (struct position){.file = at->file + 1, .shed_bytes = at->shed_bytes};
+                *at = (struct position){.file = at->file + 1, .evicted_bytes = at->evicted_bytes};
         }
         error = sql_end(&s->writer);
     }
@@ -108,7 +108,7 @@ static int shed_piece(struct store *s, const struct choice *c, struct position *
 }
 
 /* Below feature level 1 free pages do not go back to the disk. */
-int store_shed(struct store *s, uint64_t snapshot_bytes, uint64_t free_bytes)
+int store_evict(struct store *s, uint64_t snapshot_bytes, uint64_t free_bytes)
 {
     uint64_t missing_bytes = space_missing_to_install(free_bytes, snapshot_bytes);
     if (missing_bytes == 0)
@@ -122,14 +122,14 @@ int store_shed(struct store *s, uint64_t snapshot_bytes, uint64_t free_bytes)
     if (error == 0 && c->bytes < missing_bytes)
         error = -EFBIG;
     if (error == 0)
-        s->shed = true;
-    while (error == 0 && at.file < c->count && at.shed_bytes < wanted_bytes)
-        error = shed_piece(s, c, &at);
+        s->evicted = true;
+    while (error == 0 && at.file < c->count && at.evicted_bytes < wanted_bytes)
+        error = evict_piece(s, c, &at);
     memory_free(c);
     return error;
 }
 
-bool store_has_shed(const struct store *s)
+bool store_has_evicted(const struct store *s)
 {
-    return s->shed;
+    return s->evicted;
 }

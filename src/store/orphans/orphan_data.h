@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * remains.h - the content of a file that has left the tree while it was open on this node.
+ * orphan_data.h - the content of a file that has left the tree while it was open on this node.
  *
  * Its rows stay where they are, as garbage (garbage.h) that is not freed before the file is closed:
  * nothing is copied when the file goes, however large it is. Chunks that are changed from then on
@@ -10,12 +10,12 @@
  *
  * Threads: one at a time. `sql` is any connection within a transaction that shows the rows.
  */
-#ifndef RAFTFS_STORE_REMAINS_H
-#define RAFTFS_STORE_REMAINS_H
+#ifndef RAFTFS_STORE_ORPHAN_DATA_H
+#define RAFTFS_STORE_ORPHAN_DATA_H
 
 #include "store/tables/tree.h"
 
-struct remains {
+struct orphan_data {
     int dir_fd; /* DIR/orphans */
     uint64_t ino;
     uint64_t old_bytes; /* nothing is left behind it of what the file held when it went */
@@ -27,21 +27,22 @@ struct remains {
 };
 
 /* What `inode`, which is still in the tree, leaves behind. */
-void remains_init(struct remains *r, int dir_fd, struct sql *sql, const struct inode *inode);
-void remains_free(struct remains *r); /* with the private file */
+void orphan_data_init(struct orphan_data *r, int dir_fd, struct sql *sql,
+                      const struct inode *inode);
+void orphan_data_free(struct orphan_data *r); /* with the private file */
 
 /*
  * Whole ranges; where nothing was written they read as zeroes. The file's size is the caller's
  * affair. 0 or a negative errno; an error of SQLite's stays in `sql`.
  */
-int remains_read(const struct remains *r, struct sql *sql, uint64_t offset, size_t bytes,
-                 uint8_t *out);
-int remains_write(struct remains *r, struct sql *sql, uint64_t offset, const uint8_t *data,
-                  size_t bytes);
-int remains_clear(struct remains *r, struct sql *sql, uint64_t from, uint64_t to);
-int remains_cut(struct remains *r, uint64_t size_bytes);
+int orphan_data_read(const struct orphan_data *r, struct sql *sql, uint64_t offset, size_t bytes,
+                     uint8_t *out);
+int orphan_data_write(struct orphan_data *r, struct sql *sql, uint64_t offset, const uint8_t *data,
+                      size_t bytes);
+int orphan_data_clear(struct orphan_data *r, struct sql *sql, uint64_t from, uint64_t to);
+int orphan_data_truncate(struct orphan_data *r, uint64_t size_bytes);
 
 /* Copies the first stored chunk from *n on, so that its row may go, and advances *n past it. */
-int remains_move_next(struct remains *r, struct sql *sql, uint64_t *n);
+int orphan_data_move_next(struct orphan_data *r, struct sql *sql, uint64_t *n);
 
 #endif
