@@ -37,8 +37,8 @@ struct backend_link {
  * the barrier was asked for (with consistency=local: at once). -ETIMEDOUT: no quorum answered.
  * -EINTR: cancelled. With need_session it also waits until backend->session() is not 0.
  *
- * With need_mended it waits for nothing but this: the store has met damage, and what is damaged is
- * replaced. done(0): it is, or never was; -EUCLEAN: not in time.
+ * With need_repaired it waits for nothing but this: the store has met damage, and what is damaged
+ * is replaced. done(0): it is, or never was; -EUCLEAN: not in time.
  */
 struct backend_barrier {
     struct backend_link link;
@@ -46,7 +46,7 @@ struct backend_barrier {
     uint64_t index;
     bool need_quorum; /* also with consistency=local */
     bool need_session;
-    bool need_mended;
+    bool need_repaired;
     void (*done)(struct backend_barrier *barrier, int status);
 };
 

@@ -140,7 +140,7 @@ int ctl_backup(const struct ctl *ctl)
             CTL_USAGE,
             "not writing a binary backup to a terminal: name a file, or redirect the output");
     catch_up(ctl);
-    int status = ctl_order(ctl, ".raft/snapshot", "now", "take a snapshot");
+    int status = ctl_admin_request(ctl, ".raft/snapshot", "now", "take a snapshot");
     if (status != CTL_DONE)
         return status;
     int snapshot = open_snapshot(ctl);

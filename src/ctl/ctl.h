@@ -7,7 +7,7 @@
  *     facts.c       .status, taken apart
  *     show.c        status, members, watch, wait
  *     watch.c       watch PATH
- *     order.c       lead, snapshot
+ *     admin.c       lead, snapshot
  *     members.c     members add, remove, promote, demote
  *     backup.c      backup
  *     verify.c      verify
@@ -43,7 +43,7 @@ struct ctl {
     char mount[CTL_PATH_BYTES];
     bool json;
     bool deep;               /* --deep */
-    double patience_s;       /* -t, or a negative number */
+    double timeout_s;        /* -t, or a negative number */
     const char *exec;        /* --exec, or NULL */
     const char *if_revision; /* or NULL */
     bool if_absent;
@@ -74,7 +74,8 @@ int ctl_find_mount(struct ctl *ctl);
 int ctl_open(const struct ctl *ctl, const char *name, int flags);
 
 /* Writes an order to a special file. `what` says what was to be done, for the message. */
-int ctl_order(const struct ctl *ctl, const char *name, const char *order, const char *what);
+int ctl_admin_request(const struct ctl *ctl, const char *name, const char *request,
+                      const char *what);
 
 /* Says why writing to the special file `name` failed with `error`; returns the exit status. */
 int ctl_refused(const char *name, const char *what, int error);

@@ -96,11 +96,11 @@ static int lock_within(int fd, double seconds)
 static int take_lock(const struct ctl *ctl, int fd, const char *path)
 {
     int error = flock(fd, LOCK_EX | LOCK_NB) == 0 ? 0 : errno;
-    if (error != EWOULDBLOCK || ctl->patience_s == 0)
+    if (error != EWOULDBLOCK || ctl->timeout_s == 0)
         return error;
     ctl_progress("waiting for the lock %s …", path);
-    if (ctl->patience_s > 0)
-        error = lock_within(fd, ctl->patience_s);
+    if (ctl->timeout_s > 0)
+        error = lock_within(fd, ctl->timeout_s);
     else
         error = flock(fd, LOCK_EX) == 0 ? 0 : errno;
     ctl_progress("%s", "");
@@ -140,7 +140,7 @@ int ctl_lock(const struct ctl *ctl)
     int error = take_lock(ctl, fd, path);
     if (error == EWOULDBLOCK)
         return ctl_fail(CTL_LOCK_BUSY, "%s is still locked after %g s; the command was not run",
-                        path, ctl->patience_s);
+                        path, ctl->timeout_s);
     if (error)
         return ctl_fail(status_of(error), "lock %s: %s", path, strerror(error));
     return supervisor_run(fd, path, lease_ms, command);

@@ -115,10 +115,10 @@ static int count(char **args)
     return n;
 }
 
-static int set_patience(struct ctl *ctl, const char *value)
+static int set_timeout(struct ctl *ctl, const char *value)
 {
-    if (!duration_parse_option(value, &ctl->patience_s) ||
-        !(ctl->patience_s >= 0 && ctl->patience_s < 1e6))
+    if (!duration_parse_option(value, &ctl->timeout_s) ||
+        !(ctl->timeout_s >= 0 && ctl->timeout_s < 1e6))
         return ctl_fail(CTL_USAGE, "-t %s: give seconds, or a duration such as 5min", value);
     return CTL_DONE;
 }
@@ -145,7 +145,7 @@ static int parse(struct ctl *ctl, char **argv, bool anywhere)
         if (option == 'm')
             ctl->given = optarg;
         else if (option == 't')
-            status = set_patience(ctl, optarg);
+            status = set_timeout(ctl, optarg);
         else if (option == 'o' && strcmp(optarg, "json") == 0)
             ctl->json = true;
         else if (option == 'o')
@@ -203,7 +203,7 @@ static int run(struct ctl *ctl, const struct command *command)
 
 int main(int argc, char **argv)
 {
-    struct ctl ctl = {.patience_s = -1};
+    struct ctl ctl = {.timeout_s = -1};
     (void)argc;
     int status = parse(&ctl, argv, false);
     if (status == CTL_DONE && !ctl.args[0])

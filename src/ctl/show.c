@@ -225,15 +225,14 @@ static bool has_quorum(const struct facts *f)
 int ctl_wait(const struct ctl *ctl)
 {
     static struct facts facts;
-    double end_s = now_s() + ctl->patience_s;
+    double end_s = now_s() + ctl->timeout_s;
     int fd, status = read_status(ctl, &fd, &facts);
     while (status == CTL_DONE && !has_quorum(&facts)) {
         double left_s = end_s - now_s();
-        if (ctl->patience_s >= 0 && left_s <= 0)
+        if (ctl->timeout_s >= 0 && left_s <= 0)
             return ctl_fail(CTL_NO_QUORUM, "%s", facts_get(&facts, "health"));
         ctl_progress("%s", facts_get(&facts, "health"));
-        await_change(fd,
-                     ctl->patience_s >= 0 && left_s < 1 ? (int)(left_s * 1000) + 1 : REFRESH_MS);
+        await_change(fd, ctl->timeout_s >= 0 && left_s < 1 ? (int)(left_s * 1000) + 1 : REFRESH_MS);
         if (!facts_read(fd, &facts))
             status = ctl_fail(CTL_FAILED, "%s: %s", ctl->mount, strerror(errno));
     }

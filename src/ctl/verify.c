@@ -89,7 +89,7 @@ static bool await_scrubs(const struct ctl *ctl, int fd, struct facts *facts, str
 {
     for (uint64_t polls = 0; facts_read(fd, facts); polls++) {
         double waited_s = (double)polls * POLL_MS / 1000;
-        bool timed_out = ctl->patience_s >= 0 && waited_s >= ctl->patience_s;
+        bool timed_out = ctl->timeout_s >= 0 && waited_s >= ctl->timeout_s;
         if (!is_scrubbing(c, facts, waited_s < PATIENCE_S) || timed_out)
             return true;
         usleep(POLL_MS * 1000);
@@ -180,15 +180,16 @@ int ctl_verify(const struct ctl *ctl)
 {
     static struct facts facts;
     static struct comparison comparison;
-    double patience_s = ctl->patience_s < 0 ? PATIENCE_S : ctl->patience_s;
-    int status = ctl->deep ? ctl_order(ctl, ".raft/scrub", "now", "start a scrub") : CTL_DONE;
+    double timeout_s = ctl->timeout_s < 0 ? PATIENCE_S : ctl->timeout_s;
+    int status =
+        ctl->deep ? ctl_admin_request(ctl, ".raft/scrub", "now", "start a scrub") : CTL_DONE;
     if (status != CTL_DONE)
         return status;
     int fd = ctl_open(ctl, ".status", O_RDONLY), open = 1;
     bool answers = fd >= 0 && (ctl->deep ? await_scrubs(ctl, fd, &facts, &comparison)
                                          : facts_read(fd, &facts));
     uint64_t since_index = answers ? strtoull(facts_get(&facts, "applied_index"), NULL, 10) : 0;
-    for (int turns = (int)(patience_s * 1000 / POLL_MS) + 1; answers && turns > 0; turns--) {
+    for (int turns = (int)(timeout_s * 1000 / POLL_MS) + 1; answers && turns > 0; turns--) {
         open = compare(ctl, &comparison, &facts, since_index);
         if (open == 0)
             break;

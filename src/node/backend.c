@@ -32,8 +32,8 @@ static bool backend_has_leader(void *ctx)
 static void backend_barrier(void *ctx, struct backend_barrier *barrier)
 {
     struct node *n = ctx;
-    if (barrier->need_mended)
-        node_look_at_damage(n);
+    if (barrier->need_repaired)
+        node_check_corruption(n);
     node_rerun(n);
     barriers_submit(n->barriers, barrier);
 }
@@ -42,7 +42,8 @@ static void backend_change(void *ctx, struct backend_change *change)
 {
     struct node *n = ctx;
     node_rerun(n);
-    if (store_is_suspect(n->store) && !n->mending) { /* during a repair it waits for the snapshot */
+    if (store_is_suspect(n->store) &&
+        !n->repairing) { /* during a repair it waits for the snapshot */
         buf_unref(change->command);
         change->command = NULL;
         change->done(change, -EROFS, NULL);
@@ -56,7 +57,7 @@ static struct orders *orders_for(struct node *n, const struct backend_order *ord
 {
     switch (order->kind) {
     case BACKEND_ORDER_TRANSFER:
-        return &n->handover.orders;
+        return &n->leader_transfer.orders;
     case BACKEND_ORDER_MEMBER:
     case BACKEND_ORDER_REMOVE:
     case BACKEND_ORDER_ADD:

@@ -32,7 +32,7 @@
 
 enum {
     HAND_OVER_MS = 1500,
-    TURN_PASSES = 3, /* then the loop polls, so that a chain of completions starves no event */
+    ITERATION_PASSES = 3, /* then the loop polls, so that a chain of completions starves no event */
 };
 
 /* ---- The end ---- */
@@ -43,7 +43,7 @@ static void on_driver_closed(void *ctx)
     uv_close((uv_handle_t *)&n->housekeeping, NULL);
     uv_close((uv_handle_t *)&n->watchdog, NULL);
     uv_close((uv_handle_t *)&n->status_files.timer, NULL);
-    uv_close((uv_handle_t *)&n->turn_end, NULL);
+    uv_close((uv_handle_t *)&n->iteration_end, NULL);
     uv_close((uv_handle_t *)&n->before_sleep, NULL);
     uv_close((uv_handle_t *)&n->rerun, NULL);
     uv_stop(&n->loop); /* the inbox stays, for the apply thread */
@@ -78,7 +78,7 @@ static void on_housekeeping(uv_timer_t *timer)
 static void arm_housekeeping(struct node *n, uint64_t now_us, uint64_t again_us)
 {
     bool waiting = n->hand_over_until_us || changes_pending(n->changes) ||
-                   barriers_pending(n->barriers) || !orders_empty(&n->handover.orders) ||
+                   barriers_pending(n->barriers) || !orders_empty(&n->leader_transfer.orders) ||
                    !orders_empty(members_orders(n->members)) || contact_is_lost(&n->contact);
     uint64_t in_ms = waiting ? CONTACT_LOOK_MS : ALARM_NEVER;
     if (again_us != UINT64_MAX) {
@@ -107,7 +107,8 @@ static void settle(struct node *n, uint64_t now_us)
         changes_us = changes_pump(n->changes, n->driver, now_us);
     again_us = earlier(again_us, changes_us);
     again_us = earlier(again_us, barriers_pump(n->barriers, n->driver, now_us));
-    again_us = earlier(again_us, handover_pump(&n->handover, n->driver, &n->view, now_us));
+    again_us =
+        earlier(again_us, leader_transfer_pump(&n->leader_transfer, n->driver, &n->view, now_us));
     again_us = earlier(again_us, members_pump(n->members, n->driver, &n->view, now_us));
     again_us = earlier(again_us, node_pump_catchup(n, now_us));
     again_us = earlier(again_us, node_watch_quorum(n, now_us));
@@ -153,7 +154,7 @@ static void run_pass(struct node *n)
         raft_driver_flush(n->driver, changes_pending(n->changes) || barriers_pending(n->barriers));
 }
 
-static void on_turn_end(uv_prepare_t *prepare)
+static void on_iteration_end(uv_prepare_t *prepare)
 {
     struct node *n = prepare->data;
     if (!n->running || n->closing) {
@@ -165,7 +166,7 @@ static void on_turn_end(uv_prepare_t *prepare)
     contact_look(&n->contact, n->pass_us);
     check_deadlines(n, n->pass_us);
     run_pass(n);
-    for (int i = 1; i < TURN_PASSES && will_rerun(n) && !n->closing; i++) {
+    for (int i = 1; i < ITERATION_PASSES && will_rerun(n) && !n->closing; i++) {
         n->pass_us = clock_mono_us();
         run_pass(n);
     }
@@ -236,17 +237,17 @@ void node_init_loop(struct node *n)
     uv_prepare_init(&n->loop, &n->before_sleep);
     n->before_sleep.data = n;
     uv_prepare_start(&n->before_sleep, on_before_sleep); /* started first, so it runs last */
-    uv_prepare_init(&n->loop, &n->turn_end);
-    n->turn_end.data = n;
-    uv_prepare_start(&n->turn_end, on_turn_end);
+    uv_prepare_init(&n->loop, &n->iteration_end);
+    n->iteration_end.data = n;
+    uv_prepare_start(&n->iteration_end, on_iteration_end);
 }
 
 void node_start_loop(struct node *n)
 {
     n->running = true;
     /* libuv runs the last started handle first: this now precedes the network's own flush. */
-    uv_prepare_stop(&n->turn_end);
-    uv_prepare_start(&n->turn_end, on_turn_end);
+    uv_prepare_stop(&n->iteration_end);
+    uv_prepare_start(&n->iteration_end, on_iteration_end);
     thread_start(&n->loop_thread, "loop", run_loop, n);
 }
 

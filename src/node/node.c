@@ -88,9 +88,9 @@ bool node_ends(struct node *n, enum node_fault fault)
 }
 
 /* Log or store cannot be read any more: the node starts over (damage.h). */
-static void end_damaged(void *ctx)
+static void end_corrupt(void *ctx)
 {
-    if (node_ends(ctx, FAULT_DAMAGED))
+    if (node_ends(ctx, FAULT_CORRUPT))
         report_error(
             "corrupt data on this node's disk: restarting to resynchronize from the other members");
 }
@@ -181,7 +181,7 @@ static void on_result(void *ctx, const struct store_result *result)
 {
     struct node *n = ctx;
     if (result->incarnation && result->status == 0)
-        node_hear_start(n, result->incarnation, result->boot);
+        node_note_boot_id(n, result->incarnation, result->boot);
     bool opened = changes_applied(n->changes, result);
     if (n->mount)
         mount_locks_changed(n->mount, result);
@@ -205,8 +205,8 @@ static void on_damage(void *ctx)
     n->integrity.apply_failed = true;
     if (!n->closing && !store_has_evicted(n->store))
         node_note_bad_page(n);
-    if (n->closing || !(node_mend_store(n) || node_strand_if_alone(n)))
-        end_damaged(n);
+    if (n->closing || !(node_repair_store(n) || node_strand_if_alone(n)))
+        end_corrupt(n);
 }
 
 static void on_applied(void *ctx, uint64_t index, uint64_t log_bytes)
@@ -233,12 +233,12 @@ static int init_driver(struct node *n)
                                               .frees_space = on_frees_space,
                                               .forward_done = on_forward_done,
                                               .change_done = on_change_done,
-                                              .twin = node_on_twin,
+                                              .duplicate = node_on_duplicate,
                                               .removed = node_on_removed,
-                                              .damaged = end_damaged,
+                                              .damaged = end_corrupt,
                                               .amnesia = node_on_amnesia,
-                                              .known_start = node_known_start,
-                                              .is_known_start = node_is_known_start,
+                                              .known_boot_id = node_known_boot_id,
+                                              .is_known_boot_id = node_is_known_boot_id,
                                               .need_snapshot = node_on_need_snapshot,
                                               .snapshot_ask = node_on_snapshot_ask,
                                               .snapshot_piece = node_on_snapshot_piece,
@@ -252,7 +252,7 @@ static int init_driver(struct node *n)
     struct raft_net_identity identity = n->dir.identity;
     memcpy(identity.address, n->options->advertise, sizeof(identity.address));
     memcpy(identity.listen, n->options->address, sizeof(identity.listen));
-    identity.start = n->dir.start;
+    identity.boot_id = n->dir.start;
     identity.build = build_text;
     identity.keyring = n->options->keyring;
     return raft_driver_init(&n->driver, &n->loop, &identity, &callbacks, n->why);
@@ -276,7 +276,7 @@ static void init_requests(struct node *n)
                                                         .on_unknown = on_unknown,
                                                         .on_applied = on_applied});
     view_init(&n->view);
-    orders_init(&n->handover.orders, &n->contact);
+    orders_init(&n->leader_transfer.orders, &n->contact);
     n->members = members_init(&n->contact);
     node_open_integrity(n);
     node_open_catchup(n);
@@ -352,7 +352,7 @@ static void serve(struct node *n, void (*on_serving)(void *ctx), void *ctx)
         else if (signal < 0)
             node_check_directory(n);
     }
-    if (n->fault != FAULT_DAMAGED && n->fault != FAULT_WENT_BACK) /* these restart in place */
+    if (n->fault != FAULT_CORRUPT && n->fault != FAULT_ROLLED_BACK) /* these restart in place */
         directory_lock_announce_exit(n->dir.path);
     report_info("stopping");
 }
@@ -427,7 +427,7 @@ static int run(struct node *n, void (*on_serving)(void *ctx), void *ctx)
 {
     int status = init_driver(n);
     if (status == 0)
-        status = node_find_twin(n);
+        status = node_find_duplicate(n);
     if (status == 0)
         status = node_open_directory(n);
     if (status == 0)
@@ -462,12 +462,12 @@ static int live(struct datadir *dir, const struct node_options *options, bool *s
     n->served = *served;
     n->persisting.copy = *dir;
     joining_init(&n->joining);
-    starts_init(&n->starts);
+    boot_ids_init(&n->boot_ids);
     int status = run(n, on_serving, ctx);
     *dir = n->dir;
     *served = n->served;
     *fault = dir->state == DATADIR_REMOVED ? FAULT_NONE : (enum node_fault)n->fault;
-    starts_close(&n->starts);
+    boot_ids_close(&n->boot_ids);
     joining_close(&n->joining);
     memory_free(n);
     return status;
@@ -498,11 +498,11 @@ int node_run(const struct node_options *options, void (*on_serving)(void *ctx), 
         return status;
     do {
         status = live(&dir, options, &served, &fault, on_serving, ctx, why);
-        over = fault == FAULT_DAMAGED || fault == FAULT_WENT_BACK;
+        over = fault == FAULT_CORRUPT || fault == FAULT_ROLLED_BACK;
         if (over && status < 0)
             report_error("%s", why);
         if (over)
-            status = damage_start_over(&dir, options, fault == FAULT_WENT_BACK, why);
+            status = damage_start_over(&dir, options, fault == FAULT_ROLLED_BACK, why);
     } while (over && status == 0);
     datadir_close(&dir);
     return status == -EINTR ? 0 : status;

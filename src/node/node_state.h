@@ -11,17 +11,17 @@
 #include "base/inbox.h"
 #include "fuse/mount.h"
 #include "node/applier.h"
+#include "node/identity/boot_ids.h"
 #include "node/identity/gaps.h"
 #include "node/identity/joining.h"
 #include "node/identity/persisting.h"
-#include "node/identity/starts.h"
 #include "node/node.h"
 #include "node/repair/divergence.h"
 #include "node/repair/scrubber.h"
 #include "node/requests/barriers.h"
 #include "node/requests/changes.h"
 #include "node/requests/expiring.h"
-#include "node/requests/handover.h"
+#include "node/requests/leader_transfer.h"
 #include "node/requests/leases.h"
 #include "node/requests/members.h"
 #include "node/requests/overdue.h"
@@ -40,9 +40,9 @@ enum { NODE_PATH_BYTES = 4096, NODE_WATCHED_FILES = 2 };
 /* Why this life of the node ends. */
 enum node_fault {
     FAULT_NONE = 0,
-    FAULT_DAMAGED,   /* log or store: it starts over */
-    FAULT_WENT_BACK, /* the directory was put back to an earlier state: likewise */
-    FAULT_FAILED,    /* it cannot go on, and `why` says why: everything is kept */
+    FAULT_CORRUPT,     /* log or store: it starts over */
+    FAULT_ROLLED_BACK, /* the directory was put back to an earlier state: likewise */
+    FAULT_FAILED,      /* it cannot go on, and `why` says why: everything is kept */
 };
 
 /* Of requests: see loop.c. */
@@ -86,7 +86,7 @@ struct node {
     uv_loop_t loop;
     pthread_t loop_thread;
     struct inbox inbox;
-    uv_prepare_t turn_end;
+    uv_prepare_t iteration_end;
     uv_prepare_t before_sleep;
     uv_idle_t rerun;         /* active: another pass is due (node_rerun()) */
     uint64_t pass_us;        /* when the last pass began */
@@ -107,7 +107,7 @@ struct node {
     struct overdue overdue;
     struct applier *applier;
     struct view view;
-    struct handover handover;
+    struct leader_transfer leader_transfer;
     struct members *members;
     struct snapshots *snapshots;
     struct compaction *compaction;
@@ -122,14 +122,14 @@ struct node {
     struct mount *_Atomic mount;
     uint64_t seen_term;
     raft_id seen_leader;
-    uint64_t lost_since_us; /* the quorum, as the log was told; 0: it is there */
-    atomic_bool damage_met; /* by a query; not looked at yet */
-    bool mending;           /* the store, from another member's snapshot */
-    bool evicted;           /* the repair follows an eviction (store/snapshot/evict.h) */
-    atomic_int fault;       /* enum node_fault */
-    struct starts starts;
-    uint64_t last_start; /* before this one, as the directory knows it */
-    struct gaps gaps;    /* including the one before this start; constant once loaded */
+    uint64_t lost_since_us;      /* the quorum, as the log was told; 0: it is there */
+    atomic_bool corruption_seen; /* by a query; not looked at yet */
+    bool repairing;              /* the store, from another member's snapshot */
+    bool evicted;                /* the repair follows an eviction (store/snapshot/evict.h) */
+    atomic_int fault;            /* enum node_fault */
+    struct boot_ids boot_ids;
+    uint64_t last_boot_id; /* before this one, as the directory knows it */
+    struct gaps gaps;      /* including the one before this start; constant once loaded */
     bool served;
 
     struct raft_config config; /* the one applied last; what follows is event_lines.c's, too */
@@ -176,19 +176,19 @@ void node_handle_missing_file(struct node *node);
 
 /* ---- rollback.c ---- */
 
-/* raft_driver_callbacks.amnesia, known_start, is_known_start. */
+/* raft_driver_callbacks.amnesia, known_boot_id, is_known_boot_id. */
 void node_on_amnesia(void *ctx, enum raft_amnesia whose, uint64_t index);
-uint64_t node_known_start(void *ctx, raft_id peer);
-bool node_is_known_start(void *ctx, uint64_t start);
+uint64_t node_known_boot_id(void *ctx, raft_id peer);
+bool node_is_known_boot_id(void *ctx, uint64_t boot_id);
 
 /* What the store's sessions say of starts; before the core runs. */
-void node_load_starts(struct node *node);
+void node_load_boot_ids(struct node *node);
 
 /* The same of a snapshot that took the store's place. */
-void node_hear_stored_starts(struct node *node);
+void node_note_stored_boot_ids(struct node *node);
 
 /* A session was opened. */
-void node_hear_start(struct node *node, uint64_t incarnation, uint64_t start);
+void node_note_boot_id(struct node *node, uint64_t incarnation, uint64_t boot_id);
 
 /* The path of a file in the data directory. */
 void node_path(const struct node *node, const char *name, char path[NODE_PATH_BYTES]);
@@ -231,10 +231,10 @@ int node_open_directory(struct node *node);
  * -EBUSY, with n->why, if this node runs already where its directory says, on another copy of that.
  * Before log and store are opened.
  */
-int node_find_twin(struct node *node);
+int node_find_duplicate(struct node *node);
 
-/* raft_driver_callbacks.twin: the same, found later. */
-void node_on_twin(void *ctx, const char *why);
+/* raft_driver_callbacks.duplicate: the same, found later. */
+void node_on_duplicate(void *ctx, const char *why);
 
 /* Recovers the log and starts the core on it, behind what the store has; likewise. */
 int node_start_driver(struct node *node);
@@ -245,10 +245,10 @@ int node_start_driver(struct node *node);
  * The store has met damage: has another member's snapshot take its place, while this node goes on.
  * False: there is no majority to have one from.
  */
-bool node_mend_store(struct node *node);
+bool node_repair_store(struct node *node);
 
 /* The same if a query or a scrub has found corruption, or this node is outvoted. */
-void node_look_at_damage(struct node *node);
+void node_check_corruption(struct node *node);
 
 /* Remembers it until a repair or a scrub that passes, and tells the other members. */
 void node_note_bad_page(struct node *node);

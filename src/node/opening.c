@@ -55,13 +55,13 @@ static void on_rewrite_ended(void *ctx, const struct store_rewrite_end *end)
 static void on_damaged_query(void *ctx)
 {
     struct node *n = ctx;
-    n->damage_met = true;
+    n->corruption_seen = true;
     node_wake(n);
 }
 
 static void on_wal_corruption(void *ctx)
 {
-    node_ends(ctx, FAULT_DAMAGED);
+    node_ends(ctx, FAULT_CORRUPT);
 }
 
 static void on_changes_pending(void *ctx, const struct store_change *items, uint32_t count)
@@ -157,7 +157,7 @@ int node_open_directory(struct node *n)
                   (n->dir.state == DATADIR_JOINING && n->dir.identity.cluster == 0);
     int status = unmade ? make_directory(n) : open_store(n, false);
     if (!unmade && (status == -EUCLEAN || status == -ENOENT))
-        n->fault = FAULT_DAMAGED;
+        n->fault = FAULT_CORRUPT;
     if (status < 0)
         return status;
     bool moved = strcmp(n->dir.identity.address, o->advertise) != 0;
@@ -181,12 +181,12 @@ int node_open_directory(struct node *n)
 
 struct search {
     bool done;
-    uint64_t start;
+    uint64_t boot_id;
 };
 
-static void on_found(void *ctx, uint64_t start)
+static void on_found(void *ctx, uint64_t boot_id)
 {
-    *(struct search *)ctx = (struct search){true, start};
+    *(struct search *)ctx = (struct search){true, boot_id};
 }
 
 /*
@@ -204,7 +204,7 @@ static int refuse_silent(struct node *n, const char *address)
     return -EBUSY;
 }
 
-int node_find_twin(struct node *n)
+int node_find_duplicate(struct node *n)
 {
     char why[RAFT_NET_WHY_BYTES];
     const char *address = n->dir.identity.address;
@@ -214,16 +214,16 @@ int node_find_twin(struct node *n)
     raft_driver_find_self(n->driver, address, on_found, &search);
     while (!search.done)
         uv_run(&n->loop, UV_RUN_ONCE);
-    if (search.start == 0 && n->dir.peers[0] == '\0' && raft_driver_self_is_silent(n->driver))
+    if (search.boot_id == 0 && n->dir.peers[0] == '\0' && raft_driver_self_is_silent(n->driver))
         return refuse_silent(n, address);
-    if (search.start == 0 || search.start == n->dir.start)
+    if (search.boot_id == 0 || search.boot_id == n->dir.start)
         return 0;
     snprintf(why, sizeof(why), "%s is already running at %s", n->dir.identity.name, address);
     snprintf(n->why, NODE_WHY_BYTES, RUNS_ELSEWHERE, why, n->dir.path);
     return -EBUSY;
 }
 
-void node_on_twin(void *ctx, const char *why)
+void node_on_duplicate(void *ctx, const char *why)
 {
     struct node *n = ctx;
     node_fail(n, RUNS_ELSEWHERE, why, n->dir.path);
@@ -236,11 +236,11 @@ int node_start_driver(struct node *n)
     struct reconcile standing;
     reconcile_init(&standing, n->store, n->dir.path);
     standing.start.lease = !n->options->no_lease;
-    node_load_starts(n);
+    node_load_boot_ids(n);
     barriers_applied(n->barriers, standing.start.applied_index);
     int status = raft_driver_start(n->driver, &standing.start, n->why);
     if (status == -EUCLEAN)
-        n->fault = FAULT_DAMAGED;
+        n->fault = FAULT_CORRUPT;
     barriers_applied(n->barriers, standing.start.applied_index); /* it may have been moved on */
     reconcile_close(&standing);
     return status;

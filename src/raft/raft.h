@@ -411,8 +411,9 @@ struct raft_options {
     /* A follower renews its read lease at most every renew_us, until idle_us after its last read.
      */
     uint32_t renew_us;
-    uint32_t idle_us;   /* 0: it takes none */
-    uint32_t notice_us; /* how long the news of a commit may wait for the next append (notice.c) */
+    uint32_t idle_us;          /* 0: it takes none */
+    uint32_t commit_notify_us; /* how long the news of a commit may wait for the next append
+                                  (commit_notify.c) */
 };
 
 /* The bytes that a core with these options needs, aligned as max_align_t. */

@@ -575,8 +575,8 @@ struct buf *store_config(struct store *s, uint64_t *index)
     return config;
 }
 
-void store_starts(struct store *s, void (*each)(void *ctx, const struct store_start *start),
-                  void *ctx)
+void store_boot_ids(struct store *s, void (*each)(void *ctx, const struct store_boot_id *start),
+                    void *ctx)
 {
     int error;
     struct sql *sql = begin_saved(s, &error);
@@ -584,7 +584,7 @@ void store_starts(struct store *s, void (*each)(void *ctx, const struct store_st
         return;
     sqlite3_stmt *q = sql_get(sql, SQL_SESSION_LIST);
     while (sql_step(sql, q))
-        each(ctx, &(struct store_start){.incarnation = sql_u64(q, 1), .boot = sql_u64(q, 2)});
+        each(ctx, &(struct store_boot_id){.incarnation = sql_u64(q, 1), .boot = sql_u64(q, 2)});
     sql_done(q);
     end(s, sql, 0);
 }

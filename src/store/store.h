@@ -350,12 +350,12 @@ uint32_t store_level(const struct store *store);
 struct buf *store_config(struct store *store, uint64_t *index);
 
 /* The last start of each incarnation that has a session. */
-struct store_start {
+struct store_boot_id {
     uint64_t incarnation;
     uint64_t boot;
 };
-void store_starts(struct store *store, void (*each)(void *ctx, const struct store_start *start),
-                  void *ctx);
+void store_boot_ids(struct store *store, void (*each)(void *ctx, const struct store_boot_id *start),
+                    void *ctx);
 
 /*
  * What would survive a power cut: the applied index read before the last checkpoint that succeeded.

@@ -4,12 +4,12 @@ if cc.has_argument(traced)
   fuzz = static_library('fuzz', 'fuzz.c', include_directories: [inc, include_directories('..')])
   source = '../../src'
   net = source / 'raft/net'
-  wire = files(net / 'greeting.c', net / 'names.c', net / 'wire.c')
+  wire = files(net / 'handshake.c', net / 'names.c', net / 'wire.c')
   fuzzed = { # name: the decoder, rounds of the test, what the decoder needs besides
     'entries': [files(source / 'store/apply/acl.c', source / 'store/apply/command.c',
       source / 'raft/core/config.c'), '1000000', [store_lib]],
     'frames': [wire, '1000000', []],
-    'greeting': [wire, '1000000', []],
+    'handshake': [wire, '1000000', []],
     'keys': [files(net / 'keys.c'), '500000', []],
     'log': [files(source / 'raft/log/format.c', source / 'raft/log/recovery.c'), '30000', []],
     'options': [files(source / 'absolute.c', source / 'options.c'), '200000', [raft_net, store_lib]],

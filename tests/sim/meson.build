@@ -9,7 +9,7 @@ sim_node = static_library('sim_node', 'sim_log.c', 'sim_node.c', 'sim_text.c',
 
 sim_world = static_library('sim_world', 'sim_address.c', 'sim_check.c', 'sim_check_config.c',
   'sim_check_lease.c', 'sim_client.c',
-  'sim_faults.c', 'sim_links.c', 'sim_main.c', 'sim_map.c', 'sim_net.c', 'sim_past.c', 'sim_settle.c', 'sim_slow.c', 'sim_snapshot.c', 'sim_swarm.c',
+  'sim_faults.c', 'sim_links.c', 'sim_main.c', 'sim_map.c', 'sim_net.c', 'sim_rollback.c', 'sim_settle.c', 'sim_slow.c', 'sim_snapshot.c', 'sim_swarm.c',
   'sim_trace.c', 'sim_world.c',
   include_directories: inc, c_args: sim_args)
 

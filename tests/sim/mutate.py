@@ -21,7 +21,7 @@ import subprocess
 import sys
 
 
-NET_RULES = 'route.c', 'start.c'
+NET_RULES = 'route.c', 'duplicate_rules.c'
 
 
 class Mutant:

@@ -4,7 +4,7 @@
  *
  * In these worlds a message arrives only over a connection, as the net (src/raft/net) has them. The
  * rules are the net's own, linked in: where a peer is looked for (route.h) and which start of it is
- * let in (start.h). Around them:
+ * let in (duplicate_rules.h). Around them:
  *
  *     a node dials      each peer that it knows and has no connection to, every so often, and at
  *                       once who greets it; a greeting names its sender's address
@@ -101,12 +101,12 @@ static bool is_let_in(struct sim_world *w, struct sim_slot *s, const struct sim_
 {
     struct sim_link *link = &s->links[peer->index];
     read_config(w, s);
-    if (is_known(link) && start_is_doubtful(&link->route, link->from_start, start, address)) {
+    if (is_known(link) && duplicate_is_possible(&link->route, link->from_start, start, address)) {
         uint64_t found = 0;
         const char *at = NULL;
-        while (!found && (at = start_ask_next(&link->route, at)) != NULL)
+        while (!found && (at = duplicate_next_address(&link->route, at)) != NULL)
             found = start_at(w, s, peer, at);
-        if (start_is_refused(found, start))
+        if (duplicate_is_found(found, start))
             return false;
     }
     link->from_start = start;

@@ -10,7 +10,7 @@
  *  9 configurations (sim_check_config.c)     10 reads (sim_client.c)
  * 11 an acknowledged operation is there once 12 elections count durable votes of members only
  * 13 limits                                  14 the same seed is the same run (sim_main.c)
- * 15 only a log that went back is taken for one (sim_past.c)
+ * 15 only a log that went back is taken for one (sim_rollback.c)
  * 16 read leases (sim_check_lease.c)
  *
  * Log matching by induction: whoever appends (index, term) must append the payload, and behind the
@@ -400,7 +400,7 @@ void sim_check_step(struct sim_world *w, struct sim_slot *s, const struct raft_e
     if (out->commit_index != raft_commit_index(core))
         sim_world_fail(w, "5: node %" PRIu64 " says two commit indexes", s->node.id);
     if (out->amnesia)
-        sim_past_proven(w, s, out);
+        sim_rollback_proven(w, s, out);
     check_limits(w, s, out);
     check_view(w, s);
     if (w->failed)

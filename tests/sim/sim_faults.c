@@ -528,8 +528,8 @@ void sim_fault_strike(struct sim_world *w, enum sim_fault fault)
         if (s->paused_until_us <= w->now_us)
             sim_fault_fill(w, s, !s->full);
         break;
-    case SIM_FAULT_PAST:
-        sim_past(w, s);
+    case SIM_FAULT_ROLLBACK:
+        sim_rollback(w, s);
         break;
     case SIM_FAULT_MOVE:
         sim_move(w);

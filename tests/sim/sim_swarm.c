@@ -74,7 +74,8 @@ static void draw_addresses(struct sim_swarm *s, const struct sim_rng *rng)
     s->fault_us[SIM_FAULT_MOVE] = scaled(&aside, s->election_us, 16 * (uint64_t)s->election_us);
     if (sim_chance(&aside, 500))
         s->fault_us[SIM_FAULT_COPY] = scaled(&aside, s->election_us, 8 * (uint64_t)s->election_us);
-    s->fault_us[SIM_FAULT_WIPE] = s->fault_us[SIM_FAULT_PAST] = s->fault_us[SIM_FAULT_CHANGE] = 0;
+    s->fault_us[SIM_FAULT_WIPE] = s->fault_us[SIM_FAULT_ROLLBACK] = s->fault_us[SIM_FAULT_CHANGE] =
+        0;
 }
 
 void sim_swarm_draw(struct sim_swarm *s, struct sim_rng *rng)

@@ -243,7 +243,7 @@ static void slot_start(struct sim_world *w, struct sim_slot *s)
                                    .lease_us = w->swarm.lease_us,
                                    .renew_us = w->swarm.renew_us,
                                    .idle_us = w->swarm.idle_us,
-                                   .notice_us = w->swarm.heartbeat_us / 2,
+                                   .commit_notify_us = w->swarm.heartbeat_us / 2,
                                    .lease = w->swarm.lease_us &&
                                             !sim_chance(&w->rng, w->swarm.lease_off_per_mille),
                                    .term_run_capacity = 512,
@@ -404,7 +404,7 @@ static void take_event(struct sim_world *w, const struct sim_event *e)
     case SIM_INSTALLED:
         sim_snapshot_installed(w, s, e->index);
         break;
-    case SIM_STARTS_OVER:
+    case SIM_RESYNCHRONIZES:
         sim_slot_wipe(w, s);
         break;
     case SIM_CLIENT:

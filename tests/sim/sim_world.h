@@ -17,7 +17,7 @@
 #ifndef RAFTFS_SIM_WORLD_H
 #define RAFTFS_SIM_WORLD_H
 
-#include "raft/net/start.h"
+#include "raft/net/duplicate_rules.h"
 #include "sim_map.h"
 #include "sim_node.h"
 #include "sim_rng.h"
@@ -48,10 +48,10 @@ enum sim_fault {
     SIM_FAULT_DEAF,  /* one follower does not hear the leader; then one of the next two */
     SIM_FAULT_RESET, /* everybody's connection to the leader breaks, which lives on, alone */
     SIM_FAULT_FULL,
-    SIM_FAULT_PAST,   /* a disk is backed up, or is again as it was then */
-    SIM_FAULT_REBOOT, /* everybody but the leader and one follower starts anew, in no time */
-    SIM_FAULT_MOVE,   /* machines come back under other addresses */
-    SIM_FAULT_COPY,   /* a copied directory runs beside its original */
+    SIM_FAULT_ROLLBACK, /* a disk is backed up, or is again as it was then */
+    SIM_FAULT_REBOOT,   /* everybody but the leader and one follower starts anew, in no time */
+    SIM_FAULT_MOVE,     /* machines come back under other addresses */
+    SIM_FAULT_COPY,     /* a copied directory runs beside its original */
     /* Only where sim_swarm_draw_leases() has drawn the world: */
     SIM_FAULT_CUT_HOLDER, /* the leader loses its connection to a holder, which does not notice */
     SIM_FAULT_SECEDE,     /* the leader and a holder lose their connections to all others */
@@ -100,7 +100,7 @@ enum sim_event_kind {
     SIM_BOOT,
     SIM_FETCHED,
     SIM_INSTALLED,
-    SIM_STARTS_OVER, /* a node that has found out that its log went back */
+    SIM_RESYNCHRONIZES, /* a node that has found out that its log went back */
     SIM_CLIENT,
     SIM_NEMESIS,
     SIM_REDIAL, /* each node tries whom it has no connection to */
@@ -363,9 +363,9 @@ uint64_t sim_config_in_force(const struct sim_world *w);
 bool sim_may_do_without(const struct sim_world *w, const struct sim_slot *s, sim_has has,
                         const void *ctx);
 
-/* sim_past.c */
-void sim_past(struct sim_world *w, struct sim_slot *s);
-void sim_past_proven(struct sim_world *w, struct sim_slot *s, const struct raft_effects *out);
+/* sim_rollback.c */
+void sim_rollback(struct sim_world *w, struct sim_slot *s);
+void sim_rollback_proven(struct sim_world *w, struct sim_slot *s, const struct raft_effects *out);
 
 /* sim_address.c */
 bool sim_address_reaches(const struct sim_world *w, const struct sim_slot *from,

@@ -194,7 +194,7 @@ static void take_answer(struct request *r)
     bool failed = r->status == -EUCLEAN || r->status == -EIO;
     if (failed && !r->asked_again && !nodeid_is_local(r->nodeid)) {
         r->asked_again = true;
-        ask_barrier(r, (struct backend_barrier){.need_mended = true}, ask_again);
+        ask_barrier(r, (struct backend_barrier){.need_repaired = true}, ask_again);
         return;
     }
     r->answered(r);

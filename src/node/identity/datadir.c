@@ -215,7 +215,7 @@ static int write_in_place(const struct datadir *dir)
     return status;
 }
 
-int datadir_count_start(struct datadir *dir)
+int datadir_record_boot_id(struct datadir *dir)
 {
     uint64_t last = dir->boot;
     dir->boot = dir->start;

@@ -47,7 +47,7 @@ struct datadir {
     bool fresh; /* made just now, or founding was never finished */
     enum datadir_state state;
     uint64_t boot;  /* the last start that may have opened a session, as on file; 0: none */
-    uint64_t start; /* this one; see datadir_count_start() */
+    uint64_t start; /* this one; see datadir_record_boot_id() */
     struct raft_net_identity identity;
     char peers[DATADIR_PEERS_BYTES]; /* addresses with commas between them */
 };
@@ -80,7 +80,7 @@ bool datadir_owner(const char *path, char name[RAFT_NAME_BYTES]);
  * Puts this start on file: before it opens a session, but after the other members have greeted this
  * node. They may know a later start than the directory does, and this would hide it.
  */
-int datadir_count_start(struct datadir *dir);
+int datadir_record_boot_id(struct datadir *dir);
 
 /* Puts dir->state and dir->identity on disk. 0 or a negative errno. */
 int datadir_save(const struct datadir *dir);

@@ -31,18 +31,18 @@ void gaps_load(struct gaps *gaps, const char *data_dir, uint64_t incarnation)
         close(fd);
 }
 
-void gaps_add(struct gaps *gaps, uint64_t previous_start, uint64_t start)
+void gaps_add(struct gaps *gaps, uint64_t previous_boot_id, uint64_t boot_id)
 {
     uint32_t slot = gaps->added++ % GAPS_KEPT;
-    gaps->ring[slot].after = previous_start;
-    gaps->ring[slot].before = start;
+    gaps->ring[slot].after = previous_boot_id;
+    gaps->ring[slot].before = boot_id;
     gaps->crc = checksum(gaps);
 }
 
-bool gaps_contain(const struct gaps *gaps, uint64_t start)
+bool gaps_contain(const struct gaps *gaps, uint64_t boot_id)
 {
     for (unsigned i = 0; i < GAPS_KEPT; i++)
-        if (gaps->ring[i].after < start && start < gaps->ring[i].before)
+        if (gaps->ring[i].after < boot_id && boot_id < gaps->ring[i].before)
             return true;
     return false;
 }

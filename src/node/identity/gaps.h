@@ -29,8 +29,8 @@ struct gaps {
 };
 
 void gaps_load(struct gaps *gaps, const char *data_dir, uint64_t incarnation);
-void gaps_add(struct gaps *gaps, uint64_t previous_start, uint64_t start);
-bool gaps_contain(const struct gaps *gaps, uint64_t start);
+void gaps_add(struct gaps *gaps, uint64_t previous_boot_id, uint64_t boot_id);
+bool gaps_contain(const struct gaps *gaps, uint64_t boot_id);
 
 /* Best effort: a node must start on a full disk, too. */
 void gaps_save(const struct gaps *gaps, const char *data_dir);

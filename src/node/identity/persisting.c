@@ -15,7 +15,7 @@ static void write_copy(uv_work_t *work)
     struct persisting *p = &n->persisting;
     if (p->has_boot_id)
         gaps_save(&n->gaps, p->copy.path);
-    p->status = p->has_boot_id ? datadir_count_start(&p->copy) : datadir_save(&p->copy);
+    p->status = p->has_boot_id ? datadir_record_boot_id(&p->copy) : datadir_save(&p->copy);
 }
 
 static void note_boot_id(struct node *n)

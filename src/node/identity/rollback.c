@@ -21,49 +21,50 @@
 
 /* ---- Boot IDs ---- */
 
-void node_load_starts(struct node *n)
+void node_load_boot_ids(struct node *n)
 {
-    starts_load(&n->starts, n->store);
+    boot_ids_load(&n->boot_ids, n->store);
     /* If only DIR/identity was rolled back, nothing is lost: the store has the later ID. */
-    uint64_t stored = starts_last(&n->starts, n->dir.identity.id);
-    n->last_start = stored > n->dir.boot ? stored : n->dir.boot;
+    uint64_t stored = boot_ids_last(&n->boot_ids, n->dir.identity.id);
+    n->last_boot_id = stored > n->dir.boot ? stored : n->dir.boot;
     gaps_load(&n->gaps, n->dir.path, n->dir.identity.id);
-    gaps_add(&n->gaps, n->last_start, n->dir.start);
+    gaps_add(&n->gaps, n->last_boot_id, n->dir.start);
 }
 
-uint64_t node_known_start(void *ctx, raft_id peer)
+uint64_t node_known_boot_id(void *ctx, raft_id peer)
 {
     struct node *n = ctx;
-    return starts_last(&n->starts, peer);
+    return boot_ids_last(&n->boot_ids, peer);
 }
 
 /* Once this run has a session, a later boot ID belongs to a duplicate instance. */
-bool node_is_known_start(void *ctx, uint64_t start)
+bool node_is_known_boot_id(void *ctx, uint64_t boot_id)
 {
     struct node *n = ctx;
-    if (gaps_contain(&n->gaps, start))
+    if (gaps_contain(&n->gaps, boot_id))
         return false;
-    return start <= n->last_start || start == n->dir.start || changes_session(n->changes) != 0;
+    return boot_id <= n->last_boot_id || boot_id == n->dir.start ||
+           changes_session(n->changes) != 0;
 }
 
 static void note_rollback(struct node *n, const char *what)
 {
-    if (node_ends(n, FAULT_WENT_BACK))
+    if (node_ends(n, FAULT_ROLLED_BACK))
         report_error("%s was rolled back to an earlier state (%s) and lacks entries that this node "
                      "acknowledged: resynchronizing from the other members",
                      n->dir.path, what);
 }
 
-void node_hear_start(struct node *n, uint64_t incarnation, uint64_t start)
+void node_note_boot_id(struct node *n, uint64_t incarnation, uint64_t boot_id)
 {
-    starts_note(&n->starts, incarnation, start);
-    if (incarnation == n->dir.identity.id && !node_is_known_start(n, start))
+    boot_ids_note(&n->boot_ids, incarnation, boot_id);
+    if (incarnation == n->dir.identity.id && !node_is_known_boot_id(n, boot_id))
         note_rollback(n, "the cluster has seen a later run of this node");
 }
 
-void node_hear_stored_starts(struct node *n)
+void node_note_stored_boot_ids(struct node *n)
 {
-    node_hear_start(n, n->dir.identity.id, starts_last(&n->starts, n->dir.identity.id));
+    node_note_boot_id(n, n->dir.identity.id, boot_ids_last(&n->boot_ids, n->dir.identity.id));
 }
 
 /* ---- Evidence from the core ---- */

@@ -73,7 +73,7 @@ static void on_reply(void *ctx, const struct raft_net_join_reply *reply)
     q->answered = reply->status != RAFT_JOIN_RETRY && reply->status != RAFT_JOIN_PENDING;
 }
 
-static void on_twin(void *ctx, const char *why)
+static void on_duplicate(void *ctx, const char *why)
 {
     struct question *q = ctx;
     q->reply.status = RAFT_JOIN_REFUSED;
@@ -124,7 +124,7 @@ static int ask(struct question *q, const char *addresses, const struct raft_net_
                                            .on_join = on_join,
                                            .on_invite = on_invite,
                                            .on_claim = on_claim,
-                                           .on_twin = on_twin};
+                                           .on_duplicate = on_duplicate};
     uv_loop_init(&q->loop);
     uv_timer_init(&q->loop, &q->deadline);
     q->deadline.data = q;
@@ -196,7 +196,7 @@ int damage_start_over(struct datadir *dir, const struct node_options *o, bool wa
     memcpy(join.name, dir->identity.name, sizeof(join.name));
     memcpy(join.address, o->advertise, sizeof(join.address));
     /* Of no cluster yet: no hello is accepted. */
-    struct raft_net_identity self = {.id = join.id, .start = dir->start, .keyring = o->keyring};
+    struct raft_net_identity self = {.id = join.id, .boot_id = dir->start, .keyring = o->keyring};
     memcpy(self.name, join.name, sizeof(self.name));
     memcpy(self.address, join.address, sizeof(self.address));
     memcpy(self.listen, o->address, sizeof(self.listen));

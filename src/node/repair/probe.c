@@ -45,7 +45,7 @@ static void on_reply(void *ctx, const struct raft_net_join_reply *reply)
                  reply->why, reply->wrong_key ? ". Pass the cluster's key with -key FILE" : "");
 }
 
-static void on_twin(void *ctx, const char *why)
+static void on_duplicate(void *ctx, const char *why)
 {
     struct probe *p = ctx;
     p->done = p->refused = true;
@@ -80,10 +80,10 @@ int probe_for_leader(const struct datadir *dir, struct keyring *keyring, char wh
     struct raft_net_identity self = dir->identity;
     struct probe p = {.request = {.id = self.id, .cluster = self.cluster}, .why = why};
     const struct raft_net_callbacks callbacks = {
-        .ctx = &p, .report = on_report_due, .on_twin = on_twin};
+        .ctx = &p, .report = on_report_due, .on_duplicate = on_duplicate};
     memcpy(p.request.name, self.name, sizeof(self.name));
     memcpy(p.request.address, self.address, sizeof(self.address));
-    self.start = dir->boot;
+    self.boot_id = dir->boot;
     self.keyring = keyring;
     self.dials_only = true;
     uv_loop_init(&p.loop);

@@ -32,7 +32,7 @@ struct barriers {
     struct queue applying;    /* the index is known, ascending, and not applied yet */
     struct queue sessionless; /* wait for nothing but the session */
     bool damaged;             /* the store */
-    struct queue mending;     /* wait for it to be mended */
+    struct queue repairing;   /* wait for it to be mended */
 };
 
 static struct backend_barrier *barrier_of(struct backend_link *link)
@@ -49,7 +49,7 @@ struct barriers *barriers_init(struct contact *contact, bool local)
     queue_init(&b->asked);
     queue_init(&b->applying);
     queue_init(&b->sessionless);
-    queue_init(&b->mending);
+    queue_init(&b->repairing);
     for (int i = 0; i < ROUNDS; i++)
         queue_init(&b->rounds[i].batch);
     return b;
@@ -80,10 +80,10 @@ static void index_known(struct barriers *b, struct backend_barrier *barrier, uin
         queue_push(&b->applying, &barrier->link);
 }
 
-static void wait_for_mending(struct barriers *b, struct backend_barrier *barrier)
+static void wait_for_repair(struct barriers *b, struct backend_barrier *barrier)
 {
     if (b->damaged)
-        queue_push(&b->mending, &barrier->link);
+        queue_push(&b->repairing, &barrier->link);
     else
         barrier->done(barrier, 0);
 }
@@ -92,8 +92,8 @@ void barriers_submit(struct barriers *b, struct backend_barrier *barrier)
 {
     bool local = b->local && !barrier->need_quorum;
     barrier->asked_us = clock_mono_us();
-    if (barrier->need_mended)
-        wait_for_mending(b, barrier);
+    if (barrier->need_repaired)
+        wait_for_repair(b, barrier);
     else if (local && (b->session_open || !barrier->need_session))
         barrier->done(barrier, 0);
     else if (contact_refuses(b->contact, barrier->asked_us))
@@ -200,16 +200,16 @@ void barriers_session_open(struct barriers *b)
         pass(b, barrier_of(link));
 }
 
-void barriers_damaged(struct barriers *b)
+void barriers_corrupt(struct barriers *b)
 {
     b->damaged = true;
 }
 
-void barriers_mended(struct barriers *b)
+void barriers_repaired(struct barriers *b)
 {
     b->damaged = false;
     struct backend_link *link;
-    while ((link = queue_pop(&b->mending)))
+    while ((link = queue_pop(&b->repairing)))
         barrier_of(link)->done(barrier_of(link), 0);
 }
 
@@ -236,10 +236,10 @@ static void expire_queue(struct barriers *b, struct queue *q, uint64_t now_us)
 }
 
 /* What the others have can be had from them: no loss of contact, so each waits for its own time. */
-static void expire_mending(struct barriers *b, uint64_t now_us)
+static void expire_repairing(struct barriers *b, uint64_t now_us)
 {
     struct backend_link *link;
-    while ((link = queue_first(&b->mending)) &&
+    while ((link = queue_first(&b->repairing)) &&
            now_us >= barrier_of(link)->asked_us + b->contact->timeout_us) {
         queue_remove(link);
         barrier_of(link)->done(barrier_of(link), -EUCLEAN);
@@ -248,7 +248,7 @@ static void expire_mending(struct barriers *b, uint64_t now_us)
 
 void barriers_expire(struct barriers *b, uint64_t now_us)
 {
-    expire_mending(b, now_us);
+    expire_repairing(b, now_us);
     for (int i = 0; i < ROUNDS; i++)
         expire_queue(b, &b->rounds[i].batch, now_us);
     expire_queue(b, &b->asked, now_us);
@@ -259,7 +259,7 @@ void barriers_expire(struct barriers *b, uint64_t now_us)
 bool barriers_pending(struct barriers *b)
 {
     bool pending = !queue_empty(&b->asked) || !queue_empty(&b->applying) ||
-                   !queue_empty(&b->sessionless) || !queue_empty(&b->mending);
+                   !queue_empty(&b->sessionless) || !queue_empty(&b->repairing);
     for (int i = 0; i < ROUNDS; i++)
         pending = pending || !queue_empty(&b->rounds[i].batch);
     return pending;

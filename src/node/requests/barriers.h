@@ -40,9 +40,9 @@ bool barriers_runnable(struct barriers *barriers, struct raft_driver *driver, ui
 void barriers_resend(struct barriers *barriers);
 void barriers_read_done(struct barriers *barriers, uint64_t token, uint64_t index, bool ok);
 
-/* The store has met damage, or is whole again: those with need_mended wait in between. */
-void barriers_damaged(struct barriers *barriers);
-void barriers_mended(struct barriers *barriers);
+/* The store has met damage, or is whole again: those with need_repaired wait in between. */
+void barriers_corrupt(struct barriers *barriers);
+void barriers_repaired(struct barriers *barriers);
 
 /* Lets those go whose index is applied; the session number, once there is one, likewise. */
 void barriers_applied(struct barriers *barriers, uint64_t index);

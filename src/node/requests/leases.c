@@ -86,7 +86,7 @@ static uint64_t silence_us(struct leases *l, const struct raft_driver_status *st
 }
 
 /* One at a time: the next is found in the next turn. */
-static void look_at_holders(struct leases *l, struct raft_driver *driver, uint64_t now_us)
+static void check_holders(struct leases *l, struct raft_driver *driver, uint64_t now_us)
 {
     struct raft_driver_status *status = raft_driver_status(driver);
     while (l->holder_count > 0 && !l->ending) {
@@ -116,7 +116,7 @@ static uint64_t lead(struct leases *l, struct raft_driver *driver, uint64_t now_
     if (l->led_from_us == 0)
         l->led_from_us = now_us;
     if (!l->asking && l->holder_count > 0)
-        look_at_holders(l, driver, now_us);
+        check_holders(l, driver, now_us);
     if (!l->asking && !l->closing && now_us >= l->look_us && l->holder_count == 0) {
         l->look_us = now_us + LOOK_US;
         l->asking = true;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * orders.h - a queue of pending admin requests (struct backend_order), which handover.c and
+ * orders.h - a queue of pending admin requests (struct backend_order), which leader_transfer.c and
  * members.c carry out.
  *
  * Thread: the loop's.

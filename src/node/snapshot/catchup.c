@@ -44,7 +44,7 @@ static void on_removed(void *ctx, const char *name)
 static void on_missing(void *ctx, uint64_t min_index)
 {
     struct node *n = ctx;
-    if (!n->mending && !n->integrity.needs_repair)
+    if (!n->repairing && !n->integrity.needs_repair)
         snapshots_want(n->snapshots, min_index);
 }
 
@@ -84,7 +84,7 @@ static void on_rejected(void *ctx)
 static void on_replaced(void *ctx)
 {
     struct node *n = ctx;
-    starts_load(&n->starts, n->store);
+    boot_ids_load(&n->boot_ids, n->store);
     scrubber_store_replaced(n->integrity.scrubber);
     snapshots_renew_if_gone(n->snapshots);
     applier_go_on(n->applier);
@@ -99,7 +99,7 @@ static void on_installed(void *ctx, uint64_t index, struct buf *config)
     struct node *n = ctx;
     node_integrity_restored(n);
     node_adopt_config(n, config);
-    node_hear_stored_starts(n);
+    node_note_stored_boot_ids(n);
     compaction_applied(n->compaction, index, 0);
     if (n->mount) {
         mount_snapshot_installed(n->mount);
@@ -108,11 +108,11 @@ static void on_installed(void *ctx, uint64_t index, struct buf *config)
     }
     barriers_applied(n->barriers, index);
     changes_resend(n->changes);
-    if (n->mending)
+    if (n->repairing)
         report_info("store.db is repaired");
-    n->mending = n->evicted = false;
-    n->damage_met = false;
-    barriers_mended(n->barriers);
+    n->repairing = n->evicted = false;
+    n->corruption_seen = false;
+    barriers_repaired(n->barriers);
     node_rerun(n);
 }
 
@@ -138,46 +138,46 @@ static void postpone_repair_without_source(struct node *n)
     struct raft_driver_status *status = raft_driver_status(n->driver);
     bool postpone = can_serve(n) && !has_source(n, status);
     memory_free(status);
-    if (!postpone || !fetching_cancel_mend(n->fetching, n->driver))
+    if (!postpone || !fetching_cancel_repair(n->fetching, n->driver))
         return;
     report_warn("store.db cannot be repaired until a sound member is reachable: serving all but "
                 "its corrupt pages");
-    n->mending = false;
-    barriers_mended(n->barriers);
+    n->repairing = false;
+    barriers_repaired(n->barriers);
     node_rerun(n);
 }
 
-bool node_mend_store(struct node *n)
+bool node_repair_store(struct node *n)
 {
     struct raft_driver_status *status = raft_driver_status(n->driver);
     bool can =
         status->quorum && status->member_count > 1 && (!can_serve(n) || has_source(n, status));
     memory_free(status);
     if (!can)
-        return n->mending;
-    barriers_damaged(n->barriers);
+        return n->repairing;
+    barriers_corrupt(n->barriers);
     n->evicted = n->evicted || store_has_evicted(n->store);
-    if (!n->mending && n->evicted)
+    if (!n->repairing && n->evicted)
         report_warn("store.db: evicting the content of large files to free space for a snapshot, "
                     "which will restore it");
-    else if (!n->mending)
+    else if (!n->repairing)
         report_warn("store.db is corrupt: resynchronizing from the other members");
-    if (!n->mending)
+    if (!n->repairing)
         n->repair_started_us = clock_mono_us();
-    n->mending = true;
+    n->repairing = true;
     return true;
 }
 
 /* Until the others are a majority, the store is left as it is, and served unless it is suspect. */
-void node_look_at_damage(struct node *n)
+void node_check_corruption(struct node *n)
 {
     node_check_integrity(n);
-    if (atomic_exchange(&n->damage_met, false) && can_serve(n))
+    if (atomic_exchange(&n->corruption_seen, false) && can_serve(n))
         node_note_bad_page(n);
-    if (n->mending)
+    if (n->repairing)
         postpone_repair_without_source(n);
     else if (store_has_evicted(n->store) || n->integrity.needs_repair)
-        (void)node_mend_store(n);
+        (void)node_repair_store(n);
 }
 
 static void on_unknown(void *ctx, uint64_t index)
@@ -243,13 +243,13 @@ static uint64_t pump(struct node *n, uint64_t now_us)
                                      .snapshot_index = newest.index,
                                      .snapshot_bytes = newest.bytes,
                                      .tree_bytes = store_tree_bytes(n->store),
-                                     .needs_room = raft_driver_needs_room(n->driver)};
+                                     .needs_room = raft_driver_needs_space(n->driver)};
     event_lines_snapshot(n, newest.index);
     snapshots_answer(n->snapshots);
     serving_pump(n->serving, n->driver);
     rescue_pump(&n->rescue, n->driver, now_us);
-    if (n->mending)
-        fetching_mend(n->fetching, n->driver, now_us);
+    if (n->repairing)
+        fetching_repair(n->fetching, n->driver, now_us);
     uint64_t fetch_us = fetching_pump(n->fetching, n->driver, now_us);
     uint64_t compact_us = compaction_pump(n->compaction, n->driver, &needs, now_us);
     return fetch_us < compact_us ? fetch_us : compact_us;
@@ -258,9 +258,9 @@ static uint64_t pump(struct node *n, uint64_t now_us)
 /* A write is a dozen turns of the loop, and hardly any of them concerns snapshots. */
 uint64_t node_pump_catchup(struct node *n, uint64_t now_us)
 {
-    node_look_at_damage(n);
+    node_check_corruption(n);
     bool due = now_us >= n->catchup_again_us || now_us >= n->catchup_us + LOOK_US;
-    if (due || n->catchup_news || n->mending) {
+    if (due || n->catchup_news || n->repairing) {
         n->catchup_news = false;
         n->catchup_us = now_us;
         n->catchup_again_us = pump(n, now_us);

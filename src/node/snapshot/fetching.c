@@ -35,7 +35,7 @@ struct fetching {
     uint64_t need_index;
     uint64_t needed_us; /* when it was said last */
     uint64_t
-        mend_index; /* the store is damaged: one at or above it takes its place; 0: it is not */
+        repair_index; /* the store is damaged: one at or above it takes its place; 0: it is not */
     uint64_t handed_over_us;
     uint32_t transfers; /* of leadership, tried since the store was found corrupt */
     uint64_t pause_until_us;
@@ -102,7 +102,7 @@ static void work(struct fetching *f, const struct intake_job *job)
 static bool would_help(const struct fetching *f, uint64_t index)
 {
     uint64_t applied_index = store_applied_index(f->options.store);
-    return index > applied_index || (f->mend_index && index == applied_index);
+    return index > applied_index || (f->repair_index && index == applied_index);
 }
 
 static void pause_for(struct fetching *f, uint64_t now_us, uint64_t us)
@@ -158,7 +158,7 @@ static void install(void *ctx)
     if (f->half_installed || would_help(f, f->what.index))
         status = store_install(f->options.store, path, &index, &term);
     /* A store that is mended stood there before: if the snapshot is damaged, it still is. */
-    bool untouched = status == -EALREADY || (f->mend_index && status == -EUCLEAN);
+    bool untouched = status == -EALREADY || (f->repair_index && status == -EUCLEAN);
     f->half_installed =
         status < 0 && !untouched && store_applied_index(f->options.store) >= f->what.index;
     struct buf *config = status == 0 ? store_config(f->options.store, &config_index) : NULL;
@@ -268,7 +268,7 @@ static void installed(struct fetching *f, struct raft_driver *driver, uint64_t n
         report_info("the snapshot of entry %" PRIu64 " is installed", f->installed_index);
         raft_driver_installed(driver, f->installed_index, f->installed_term, f->config_index,
                               f->config);
-        f->mend_index = 0;
+        f->repair_index = 0;
         f->transfers = 0;
         f->received = false;
         f->options.on_installed(f->options.ctx, f->installed_index, f->config);
@@ -281,7 +281,7 @@ static void installed(struct fetching *f, struct raft_driver *driver, uint64_t n
             failed(f, "a received snapshot cannot be installed", f->install_status, now_us);
         if (f->half_installed)
             return;
-        raft_driver_pause_apply(driver, f->mend_index != 0);
+        raft_driver_pause_apply(driver, f->repair_index != 0);
     }
     go_idle(f);
 }
@@ -409,26 +409,26 @@ static void transfer_leadership(struct fetching *f, struct raft_driver *driver)
         raft_driver_transfer(driver, others[(before_self + f->transfers++) % count]);
 }
 
-void fetching_mend(struct fetching *f, struct raft_driver *driver, uint64_t now_us)
+void fetching_repair(struct fetching *f, struct raft_driver *driver, uint64_t now_us)
 {
     if (f->state == INSTALLING)
         return; /* which may mend it */
-    if (!f->mend_index) {
+    if (!f->repair_index) {
         raft_driver_pause_apply(driver, true);
-        f->mend_index = raft_driver_commit_index(driver); /* no more was handed over */
+        f->repair_index = raft_driver_commit_index(driver); /* no more was handed over */
     }
     if (raft_driver_leads(driver) && now_us >= f->handed_over_us + FAILED_PAUSE_US) {
         f->handed_over_us = now_us;
         transfer_leadership(f, driver);
     }
-    fetching_need(f, f->mend_index, now_us);
+    fetching_need(f, f->repair_index, now_us);
 }
 
-bool fetching_cancel_mend(struct fetching *f, struct raft_driver *driver)
+bool fetching_cancel_repair(struct fetching *f, struct raft_driver *driver)
 {
     if (f->state == INSTALLING)
         return false;
-    f->mend_index = 0;
+    f->repair_index = 0;
     raft_driver_pause_apply(driver, false);
     return true;
 }

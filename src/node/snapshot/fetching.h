@@ -74,10 +74,10 @@ void fetching_close(struct fetching *fetching);
 void fetching_need(struct fetching *fetching, uint64_t index, uint64_t now_us);
 
 /* The store is damaged. Said again until on_installed(). */
-void fetching_mend(struct fetching *fetching, struct raft_driver *driver, uint64_t now_us);
+void fetching_repair(struct fetching *fetching, struct raft_driver *driver, uint64_t now_us);
 
 /* Resumes applying to the damaged store. False: too late, a snapshot is being installed. */
-bool fetching_cancel_mend(struct fetching *fetching, struct raft_driver *driver);
+bool fetching_cancel_repair(struct fetching *fetching, struct raft_driver *driver);
 
 /* An answer; the reference passes over. */
 void fetching_piece(struct fetching *fetching, raft_id from,

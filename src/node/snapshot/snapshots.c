@@ -89,7 +89,7 @@ void snapshots_answer(struct snapshots *s)
 
 /* ---- Which ones stay ---- */
 
-static bool is_short_of_room(const struct snapshots *s)
+static bool is_short_of_space(const struct snapshots *s)
 {
     return !space_allows_history(disk_space(s->dir), store_tree_bytes(s->options.store),
                                  s->newest.bytes);
@@ -107,14 +107,14 @@ static void remove_oldest(const struct snapshots *s, const struct snapshot *olde
 }
 
 /* Without the lock. Returns how many there are. */
-static int look_over(const struct snapshots *s, bool again, bool short_of_room)
+static int look_over(const struct snapshots *s, bool again, bool short_of_space)
 {
     struct snapshot all[SNAPSHOT_MOST_LISTED];
     int count = snapshot_list(s->dir, all);
     if (count < 0)
         return 0; /* next time */
     count = retention_prune(&s->options.retention, s->dir, all, count, again);
-    if (short_of_room && count > SNAPSHOT_KEPT)
+    if (short_of_space && count > SNAPSHOT_KEPT)
         remove_oldest(s, &all[--count]);
     history_set(s->history, all, count);
     char name[SNAPSHOT_TIME_BYTES];
@@ -124,11 +124,11 @@ static int look_over(const struct snapshots *s, bool again, bool short_of_room)
 }
 
 /* Under the lock, which it gives up meanwhile. */
-static void tidy(struct snapshots *s, bool short_of_room)
+static void tidy(struct snapshots *s, bool short_of_space)
 {
     s->arrived = false;
     pthread_mutex_unlock(&s->lock);
-    int count = look_over(s, false, short_of_room);
+    int count = look_over(s, false, short_of_space);
     pthread_mutex_lock(&s->lock);
     s->count = count;
 }
@@ -140,7 +140,7 @@ static void watch(struct snapshots *s)
     if (period != s->period)
         s->begins = s->applied_index > s->newest.index;
     s->period = period;
-    if (s->count > SNAPSHOT_KEPT && is_short_of_room(s))
+    if (s->count > SNAPSHOT_KEPT && is_short_of_space(s))
         tidy(s, true);
 }
 

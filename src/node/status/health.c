@@ -84,7 +84,7 @@ static bool add_members(struct text *t, const struct raft_driver_status *raft, i
 
 /* ---- Faults: each adds its text and returns true if it is there ---- */
 
-static bool founded_by_mistake(const struct health_facts *f, struct text *t)
+static bool bootstrapped_by_mistake(const struct health_facts *f, struct text *t)
 {
     if (!*f->claimed_at)
         return false;
@@ -133,7 +133,7 @@ static bool own_replica(const struct health_facts *f, struct text *t)
 {
     bool suspect = f->outvoted || f->stranded || f->scrub.result == SCRUB_RESULT_MISMATCH;
     bool scrubbed = f->scrub.result == SCRUB_RESULT_CORRUPT;
-    if (!suspect && !scrubbed && (!f->bad_page || f->mending))
+    if (!suspect && !scrubbed && (!f->bad_page || f->repairing))
         return false;
     text_add(t, "%s/store.db is corrupt: %s. ", f->data_dir,
              f->outvoted   ? "it differs from the majority's"
@@ -143,7 +143,7 @@ static bool own_replica(const struct health_facts *f, struct text *t)
                            : "a page fails its checksum");
     if (suspect)
         text_add(t, "This node serves only .raft/local until it is repaired. ");
-    else if (!f->mending)
+    else if (!f->repairing)
         text_add(t, "Reading that page fails; the rest is served. ");
     if (f->raft->member_count > 1)
         text_add(t, "Waiting for a verified snapshot from another member; check this node's disk");
@@ -215,14 +215,14 @@ static bool own_disk(const struct health_facts *f, struct text *t)
 
 static bool own_store(const struct health_facts *f, struct text *t)
 {
-    if (f->mending)
+    if (f->repairing)
         text_add(t,
                  "%s/store.db is corrupt: resynchronizing from the other members. Check this "
                  "node's disk",
                  f->data_dir);
     else if (f->unreadable)
         text_add(t, "%s cannot be read: check this node's disk", f->data_dir);
-    return f->mending || f->unreadable;
+    return f->repairing || f->unreadable;
 }
 
 static bool requests_stuck(const struct health_facts *f, struct text *t)
@@ -369,12 +369,30 @@ static bool feature_off(const struct health_facts *f, struct text *t)
 
 /* The most urgent first. */
 static bool (*const faults[])(const struct health_facts *facts, struct text *text) = {
-    directory_lost,      founded_by_mistake, key_dropped,  former_member,
-    ignored_join,        cannot_join,        no_quorum,    own_replica,
-    trees_differ,        has_evicted,        own_disk,     own_store,
-    requests_stuck,      notifier_stuck,     far_behind,   member_down,
-    member_far_behind,   member_corrupt,     scrub_failed, member_disk_full,
-    member_disk_stalled, upgrade_not_over,   left_open,    feature_off,
+    directory_lost,
+    bootstrapped_by_mistake,
+    key_dropped,
+    former_member,
+    ignored_join,
+    cannot_join,
+    no_quorum,
+    own_replica,
+    trees_differ,
+    has_evicted,
+    own_disk,
+    own_store,
+    requests_stuck,
+    notifier_stuck,
+    far_behind,
+    member_down,
+    member_far_behind,
+    member_corrupt,
+    scrub_failed,
+    member_disk_full,
+    member_disk_stalled,
+    upgrade_not_over,
+    left_open,
+    feature_off,
 };
 
 void health_describe(const struct health_facts *facts, char out[HEALTH_BYTES])

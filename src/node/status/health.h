@@ -31,7 +31,7 @@ struct health_facts {
     bool directory_lost;          /* it was deleted, moved or replaced */
     bool bad_page;                /* met outside a scrub */
     bool stranded;                /* the only member cannot apply a change */
-    bool mending;                 /* the store, which is damaged */
+    bool repairing;               /* the store, which is damaged */
     bool has_evicted;             /* the store dropped its data to fit a snapshot */
     bool needs_snapshot;          /* this node, to catch up */
     bool snapshot_failed;         /* the last one that this node has tried to take */

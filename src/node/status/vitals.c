@@ -75,7 +75,7 @@ void node_health(struct node *n, const struct raft_driver_status *raft, char out
             .former_member_at = former_member_at(n, now_us),
             .key_dropped = n->key_dropped,
             .directory_lost = n->directory_lost,
-            .mending = n->mending,
+            .repairing = n->repairing,
             .stranded = n->integrity.stranded,
             .bad_page = n->integrity.bad_page,
             .has_evicted = n->evicted || store_has_evicted(n->store),
@@ -94,7 +94,7 @@ void node_health(struct node *n, const struct raft_driver_status *raft, char out
 /* ---- The quorum ---- */
 
 /* False: this node has no cluster yet, and joining.c says why. */
-static bool tell_lost(struct node *n)
+static bool log_quorum_lost(struct node *n)
 {
     char line[HEALTH_BYTES];
     struct raft_driver_status *raft = node_raft_status(n);
@@ -119,7 +119,7 @@ uint64_t node_watch_quorum(struct node *n, uint64_t now_us)
     } else if (n->lost_since_us == 0) {
         if (now_us < since_us + LOST_AFTER_US)
             return since_us + LOST_AFTER_US;
-        if (!tell_lost(n))
+        if (!log_quorum_lost(n))
             return now_us + LOST_AFTER_US;
         n->lost_since_us = since_us;
     }

@@ -37,8 +37,8 @@ struct holder {
     uint32_t every_us;
 };
 
-/* How fast the leader's quorum acknowledges entries (pace.c). */
-struct pace {
+/* How fast the leader's quorum acknowledges entries (ack_latency.c). */
+struct ack_latency {
     uint64_t index;       /* a quorum holds this much, */
     uint64_t index_us;    /* since then */
     uint64_t seen_index;  /* the end of the log at the last step */
@@ -106,12 +106,12 @@ struct raft {
     uint64_t heartbeat_at_us;
     uint32_t first_slot;             /* of `peers`: is sent to first */
     uint64_t committed_us;           /* when commit_index moved last */
-    uint64_t burst;                  /* proposals in a row without a pause (notice.c) */
+    uint64_t burst;                  /* proposals in a row without a pause (commit_notify.c) */
     uint64_t round;                  /* the newest heartbeat round */
     uint64_t round_us[LEASE_ROUNDS]; /* when the newest ones began */
     bool word_given;                 /* a TIMEOUT_NOW has left in this term */
     uint64_t grant_config_until_us;  /* of the grants from before the newest configuration */
-    struct pace pace;
+    struct ack_latency ack_latency;
     bool round_wanted;
     raft_id transfer_to;
     uint64_t transfer_until_us;
@@ -211,18 +211,19 @@ uint64_t holder_next_us(const struct raft *r);    /* when it is; UINT64_MAX: nev
 uint64_t holder_read_index(const struct raft *r); /* 0: it holds no lease now */
 void holder_drop(struct raft *r);                 /* the term or the leader changes */
 
-/* ---- pace.c ---- */
-void pace_observe(struct raft *r, uint64_t quorum_index);
-bool pace_is_slow(const struct raft *r, const struct progress *p);
+/* ---- ack_latency.c ---- */
+void ack_latency_observe(struct raft *r, uint64_t quorum_index);
+bool ack_latency_is_slow(const struct raft *r, const struct progress *p);
 
-/* ---- notice.c ---- */
-void notice_count_proposal(struct raft *r); /* before it is appended */
-void notice_awaited_by(struct raft *r, raft_id member,
-                       bool proposes);                        /* all that the log has now */
-struct progress *notice_nth_peer(struct raft *r, uint32_t n); /* in the order of sending */
-uint64_t notice_index(const struct raft *r, const struct progress *p); /* committed, and held */
-bool notice_is_due(const struct raft *r, const struct progress *p);
-uint64_t notice_next_us(const struct raft *r); /* UINT64_MAX: none waits */
+/* ---- commit_notify.c ---- */
+void commit_notify_count_proposal(struct raft *r); /* before it is appended */
+void commit_notify_awaited_by(struct raft *r, raft_id member,
+                              bool proposes);                        /* all that the log has now */
+struct progress *commit_notify_nth_peer(struct raft *r, uint32_t n); /* in the order of sending */
+uint64_t commit_notify_index(const struct raft *r,
+                             const struct progress *p); /* committed, and held */
+bool commit_notify_is_due(const struct raft *r, const struct progress *p);
+uint64_t commit_notify_next_us(const struct raft *r); /* UINT64_MAX: none waits */
 
 /* ---- disk.c ---- */
 struct raft_disk_state disk_state(const struct raft *r);

@@ -30,8 +30,8 @@
  *    not, so leases wait for the feature level.
  *
  * Only time ends a lease at the leader. A broken connection does not: the holder may be alive
- * behind it. So a holder that falls silent stalls writes until its lease ends. pace.c keeps that
- * from happening again and again.
+ * behind it. So a holder that falls silent stalls writes until its lease ends. ack_latency.c keeps
+ * that from happening again and again.
  *
  * A lease is worth what is left of it on arrival: the leader's lease, less a round trip to the
  * quorum and one to the holder. So each request starts a heartbeat round, without waiting for
@@ -45,7 +45,7 @@ static bool may_grant(const struct raft *r, const struct progress *p)
 {
     bool draining = r->transfer_to || r->config_index > r->commit_index;
     return r->config.level >= LEVEL_READ_LEASES && lease_wanted_us(r) && !draining &&
-           !pace_is_slow(r, p);
+           !ack_latency_is_slow(r, p);
 }
 
 void grant_on_renew(struct raft *r, const struct raft_msg *m)

@@ -5,8 +5,8 @@
  * Entries go to the followers while this node's own disk writes them; the leader's copy counts,
  * like any other, when it is durable. A leader never truncates its own log (canonical/raft #320:
  * two entries with one index and term). An index is committed by counting only if its entry is of
- * the leader's own term (thesis 3.6.2, Figure 8); older ones follow. notice.c says when followers
- * hear of it.
+ * the leader's own term (thesis 3.6.2, Figure 8); older ones follow. commit_notify.c says when
+ * followers hear of it.
  */
 #include "raft/core/core.h"
 
@@ -54,7 +54,7 @@ void leader_propose(struct raft *r, uint32_t count, const uint32_t *bytes, bool 
         r->out->refusal = RAFT_BUSY;
     if (r->out->refusal != RAFT_ACCEPTED || count == 0)
         return;
-    notice_count_proposal(r);
+    commit_notify_count_proposal(r);
     r->out->first_index = r->log.last_index + 1;
     for (uint32_t i = 0; i < count; i++)
         logview_append(&r->log, r->hard.term, bytes[i]);
@@ -115,7 +115,7 @@ static bool send_append(struct raft *r, struct progress *p)
 static void replicate(struct raft *r)
 {
     for (uint32_t i = 0; i < r->config.count; i++) {
-        struct progress *p = notice_nth_peer(r, i);
+        struct progress *p = commit_notify_nth_peer(r, i);
         if (peer_is_self(r, p->id))
             continue;
         if (p->state != PROGRESS_SNAPSHOT && p->next <= logview_floor(&r->log))
@@ -135,12 +135,12 @@ static void replicate(struct raft *r)
 static void send_heartbeats(struct raft *r, bool round)
 {
     for (uint32_t i = 0; i < r->config.count; i++) {
-        struct progress *p = notice_nth_peer(r, i);
+        struct progress *p = commit_notify_nth_peer(r, i);
         if (peer_is_self(r, p->id))
             continue;
-        if (!round && !notice_is_due(r, p))
+        if (!round && !commit_notify_is_due(r, p))
             continue;
-        uint64_t commit = notice_index(r, p);
+        uint64_t commit = commit_notify_index(r, p);
         p->commit_told = commit;
         effects_send(r,
                      &(struct raft_msg){.kind = RAFT_MSG_HEARTBEAT,
@@ -180,7 +180,7 @@ void leader_advance_commit(struct raft *r)
     for (uint32_t i = 0; i < r->config.count; i++)
         match[i] = peer_is_self(r, r->peers[i].id) ? r->log.durable_index : r->peers[i].match;
     uint64_t quorum_index = quorum_commit(&r->config, match);
-    pace_observe(r, quorum_index);
+    ack_latency_observe(r, quorum_index);
     uint64_t index = grant_commit(r, quorum_index);
     if (index <= r->commit_index || logview_term(&r->log, index) != r->hard.term)
         return;

@@ -34,7 +34,7 @@ struct progress {
     enum progress_state state;
     uint64_t match;
     uint64_t commit_told;   /* the highest commit index it was sent */
-    uint64_t awaited_index; /* callers there wait for the commit of this entry (notice.c) */
+    uint64_t awaited_index; /* callers there wait for the commit of this entry (commit_notify.c) */
     uint64_t next;          /* the next index to send */
     uint64_t sent_index;    /* the last one in flight; 0: nothing was sent in this state */
     uint64_t waiting_us;    /* since when: the first append, the last progress or the last check */
@@ -47,7 +47,7 @@ struct progress {
     uint64_t granted_until_us;   /* until then nothing commits without it (grant.c) */
     uint64_t renew_us; /* when its unanswered request for a lease arrived; 0: there is none */
     uint64_t renew_stamp;
-    uint64_t behind_index; /* a quorum holds this entry and it does not (pace.c); 0: none */
+    uint64_t behind_index; /* a quorum holds this entry and it does not (ack_latency.c); 0: none */
     uint64_t behind_us;    /* since when */
     uint64_t slow_until_us;
     uint64_t progress_us;    /* when match last moved, or later, if there was nothing to wait for */

@@ -85,7 +85,7 @@ void become_leader(struct raft *r)
     r->heartbeat_at_us = r->now_us;
     r->word_given = false;
     r->grant_config_until_us = 0;
-    r->pace = (struct pace){0};
+    r->ack_latency = (struct ack_latency){0};
     r->led_term = r->hard.term;
     /* Entries of old terms commit only behind one of this term (thesis 3.6.2, Figure 8). */
     leader_append_own(r, RAFT_ENTRY_NOOP, NULL);

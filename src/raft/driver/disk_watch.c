@@ -42,7 +42,7 @@ static void report_full(struct raft_driver *d)
 
 static bool is_full(struct raft_driver *d)
 {
-    return atomic_load(&d->log_full) || d->short_of_room;
+    return atomic_load(&d->log_full) || d->short_of_space;
 }
 
 void raft_driver_tell_disk(struct raft_driver *d)
@@ -59,13 +59,13 @@ void raft_driver_tell_disk(struct raft_driver *d)
                      &(struct raft_event){.kind = RAFT_DISK, .disk = {full, !d->packed, crowded}});
 }
 
-bool raft_driver_needs_room(const struct raft_driver *d)
+bool raft_driver_needs_space(const struct raft_driver *d)
 {
     return d->told_full || d->nearly_short;
 }
 
 /* Called within a step, so the core hears of it by an event of its own. */
-static void watch_room(struct raft_driver *d, uint64_t now_us)
+static void watch_space(struct raft_driver *d, uint64_t now_us)
 {
     if (d->unlooked_bytes < LOOK_BYTES && now_us < d->looked_us + RAFT_DRIVER_FULL_US)
         return;
@@ -73,7 +73,7 @@ static void watch_room(struct raft_driver *d, uint64_t now_us)
     d->looked_us = now_us;
     int64_t room = d->callbacks.room_bytes(d->callbacks.ctx) -
                    (int64_t)raft_bytes_behind(d->core, d->applied_index);
-    d->short_of_room = room < (d->short_of_room ? SPACE_RESUME_BYTES : SPACE_FULL_BYTES);
+    d->short_of_space = room < (d->short_of_space ? SPACE_RESUME_BYTES : SPACE_FULL_BYTES);
     d->nearly_short = room < SPACE_COMPACT_BYTES;
     d->packed = room < SPACE_PACKED_BYTES || !raft_log_has_room(d->log, SPACE_PACKED_BYTES);
     d->nearly_packed =
@@ -110,7 +110,7 @@ void raft_driver_watch_disk(struct raft_driver *d, uint64_t now_us)
                (w->reported_us == 0 || now_us >= w->reported_us + REPORT_EVERY_US)) {
         report_still(d, now_us);
     }
-    watch_room(d, now_us);
+    watch_space(d, now_us);
     w->waits = waits;
     w->durable_write = d->durable_write;
 }

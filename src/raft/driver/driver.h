@@ -54,8 +54,8 @@ struct raft_driver_callbacks {
     /* What became of raft_driver_change(): accepted is appended, not committed yet. */
     void (*change_done)(void *ctx, uint64_t seq, enum raft_refusal refusal);
 
-    /* As raft_net_callbacks.on_twin. */
-    void (*twin)(void *ctx, const char *why);
+    /* As raft_net_callbacks.on_duplicate. */
+    void (*duplicate)(void *ctx, const char *why);
 
     /* A member says that this node was removed from the cluster. */
     void (*removed)(void *ctx, const char *by_name);
@@ -70,9 +70,9 @@ struct raft_driver_callbacks {
      */
     void (*amnesia)(void *ctx, enum raft_amnesia whose, uint64_t index);
 
-    /* As raft_net_callbacks.known_start and on_known_start. */
-    uint64_t (*known_start)(void *ctx, raft_id peer);
-    bool (*is_known_start)(void *ctx, uint64_t start);
+    /* As raft_net_callbacks.known_boot_id and on_known_boot_id. */
+    uint64_t (*known_boot_id)(void *ctx, raft_id peer);
+    bool (*is_known_boot_id)(void *ctx, uint64_t boot_id);
 
     /*
      * This node's log ends before the leader's begins: only a snapshot at or above index helps.
@@ -166,7 +166,7 @@ enum raft_driver_sent {
 uint64_t raft_driver_log_old_index(const struct raft_driver *driver);
 
 /* Its disk is full, or soon will be: what can go should. The loop's thread. */
-bool raft_driver_needs_room(const struct raft_driver *driver);
+bool raft_driver_needs_space(const struct raft_driver *driver);
 
 /*
  * Proposes `count` (at most RAFT_MAX_PROPOSE) payloads, or forwards them to the leader. `seq`
@@ -221,7 +221,7 @@ void raft_driver_admit_nobody(struct raft_driver *driver, const char *instead);
 
 /* As raft_net_find_self() and raft_net_self_is_silent(). */
 void raft_driver_find_self(struct raft_driver *driver, const char *address,
-                           void (*on_found)(void *ctx, uint64_t start), void *ctx);
+                           void (*on_found)(void *ctx, uint64_t boot_id), void *ctx);
 bool raft_driver_self_is_silent(const struct raft_driver *driver);
 
 void raft_driver_set_cluster(struct raft_driver *driver, uint64_t cluster);

@@ -67,7 +67,7 @@ struct raft_driver {
 
     struct raft *core; /* NULL until raft_driver_start() */
     struct raft_effects *out;
-    uint64_t known_start; /* the newest that others named before there was a core */
+    uint64_t known_boot_id; /* the newest that others named before there was a core */
     char joins_belong_at[RAFT_ADDRESS_BYTES]; /* not here; empty: here */
     uint64_t config_index;                    /* whose members the net knows */
     uint64_t committed_config_index;          /* whose removals the net has acted on */
@@ -92,7 +92,7 @@ struct raft_driver {
 
     /* disk_watch.c: how much room log and state machine have left; the first is true first. */
     bool nearly_short;       /* what can be removed should be */
-    bool short_of_room;      /* a leader appends only what frees space */
+    bool short_of_space;     /* a leader appends only what frees space */
     bool nearly_packed;      /* a follower forwards only what frees space */
     bool packed;             /* a follower appends only what frees space */
     uint64_t unlooked_bytes; /* appended since the room was measured */
@@ -132,7 +132,7 @@ struct raft_net_callbacks raft_driver_net_callbacks(struct raft_driver *driver);
 struct member_heard *raft_driver_heard(struct raft_driver *driver, raft_id peer);
 
 /* A member knows this start of this node. */
-bool raft_driver_on_known_start(void *ctx, uint64_t start);
+bool raft_driver_on_known_boot_id(void *ctx, uint64_t boot_id);
 
 /* ---- reading.c ---- */
 

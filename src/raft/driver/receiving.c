@@ -149,29 +149,29 @@ void raft_driver_report_soon(struct raft_driver *d)
         raft_net_report_soon(d->net);
 }
 
-static uint64_t known_start(void *ctx, raft_id peer)
+static uint64_t known_boot_id(void *ctx, raft_id peer)
 {
     struct raft_driver *d = ctx;
-    return d->callbacks.known_start(d->callbacks.ctx, peer);
+    return d->callbacks.known_boot_id(d->callbacks.ctx, peer);
 }
 
 /* From the step on the core is silent, so this is said once. */
-bool raft_driver_on_known_start(void *ctx, uint64_t start)
+bool raft_driver_on_known_boot_id(void *ctx, uint64_t boot_id)
 {
     struct raft_driver *d = ctx;
-    if (!d->core && start > d->known_start)
-        d->known_start = start; /* it is asked again when there is one */
-    if (!runs(d) || d->callbacks.is_known_start(d->callbacks.ctx, start))
+    if (!d->core && boot_id > d->known_boot_id)
+        d->known_boot_id = boot_id; /* it is asked again when there is one */
+    if (!runs(d) || d->callbacks.is_known_boot_id(d->callbacks.ctx, boot_id))
         return true;
     raft_driver_step(d, &(struct raft_event){.kind = RAFT_FORGOTTEN});
     return false;
 }
 
-static void on_twin(void *ctx, const char *why)
+static void on_duplicate(void *ctx, const char *why)
 {
     struct raft_driver *d = ctx;
     if (!d->closing)
-        d->callbacks.twin(d->callbacks.ctx, why);
+        d->callbacks.duplicate(d->callbacks.ctx, why);
 }
 
 static void on_removed(void *ctx, const char *by_name)
@@ -210,9 +210,9 @@ struct raft_net_callbacks raft_driver_net_callbacks(struct raft_driver *d)
                                        .report = report,
                                        .on_report = on_report,
                                        .is_removed = raft_driver_is_removed,
-                                       .known_start = known_start,
-                                       .on_known_start = raft_driver_on_known_start,
-                                       .on_twin = on_twin,
+                                       .known_boot_id = known_boot_id,
+                                       .on_known_boot_id = raft_driver_on_known_boot_id,
+                                       .on_duplicate = on_duplicate,
                                        .on_removed = on_removed,
                                        .on_join = raft_driver_on_join,
                                        .on_invite = on_invite,

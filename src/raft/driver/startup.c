@@ -202,7 +202,7 @@ static void init_core(struct raft_driver *d, bool lease)
                                    .lease_us = RAFT_DRIVER_LEASE_US,
                                    .renew_us = RAFT_DRIVER_RENEW_US,
                                    .idle_us = RAFT_DRIVER_IDLE_US,
-                                   .notice_us = RAFT_DRIVER_NOTICE_US,
+                                   .commit_notify_us = RAFT_DRIVER_COMMIT_NOTIFY_US,
                                    .lease = lease,
                                    .term_run_capacity = TERM_RUNS,
                                    .entry_size_capacity = ENTRY_SIZES};
@@ -270,7 +270,7 @@ int raft_driver_start(struct raft_driver *d, struct raft_driver_start *start,
     init_core(d, start->lease);
     raft_driver_step(d, &event);
     raft_driver_adopt_members(d);
-    raft_driver_on_known_start(d, d->known_start);
+    raft_driver_on_known_boot_id(d, d->known_boot_id);
     memory_free(configs);
     return 0;
 }

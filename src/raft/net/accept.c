@@ -47,7 +47,7 @@ refuse(struct net_conn *c, const char *format, ...)
     return answer_refused(c, why);
 }
 
-static bool refuse_twin(struct net_conn *c, raft_id id)
+static bool refuse_duplicate(struct net_conn *c, raft_id id)
 {
     struct raft_net *net = c->net;
     const struct net_peer *peer = net_peer_find(net, id);
@@ -58,7 +58,7 @@ static bool refuse_twin(struct net_conn *c, raft_id id)
     if (net_may_report(net, &net->bad_reported_ms))
         report_warn("a connection from %s is refused: %s, and this is a duplicate instance",
                     c->remote, why);
-    return answer_denied(c, WIRE_BY_TWIN, why);
+    return answer_denied(c, WIRE_BY_DUPLICATE, why);
 }
 
 /* Notes the newest protocol that both ends speak; false: there is none. */
@@ -171,10 +171,10 @@ static bool on_hello(struct net_conn *c, const uint8_t *body, size_t bytes)
     }
     if (net_is_outdated(net, &h.run, why))
         return refuse(c, "%s", why);
-    enum net_twin twin = net_look_for_twin(c, h.from, h.address, &h.run);
-    if (twin != NET_NO_TWIN)
-        return twin == NET_TWIN_SOUGHT || refuse_twin(c, h.from);
-    if (!net->callbacks.on_known_start(net->callbacks.ctx, h.known_start))
+    enum net_duplicate duplicate = net_find_duplicate(c, h.from, h.address, &h.run);
+    if (duplicate != NET_NO_DUPLICATE)
+        return duplicate == NET_DUPLICATE_PENDING || refuse_duplicate(c, h.from);
+    if (!net->callbacks.on_known_boot_id(net->callbacks.ctx, h.known_boot_id))
         return answer_refused(c, "its data directory was rolled back to an earlier state");
     struct net_peer *peer = net_peer_find(net, h.from);
     if (!peer && net->peer_count < NET_MAX_PEERS) /* members are added whatever the count */
@@ -182,7 +182,7 @@ static bool on_hello(struct net_conn *c, const uint8_t *body, size_t bytes)
     if (!peer)
         return refuse(c, "this node has too many peers; restart it once the others are healthy");
     peer->config_index = h.config_index;
-    peer->has_greeted = true;
+    peer->has_handshake = true;
     peer->run = h.run;
     if (is_usable(c, h.address))
         net_peer_name(peer, h.address);
@@ -229,9 +229,9 @@ static bool on_join(struct net_conn *c, const uint8_t *body, size_t bytes)
     if (join.cluster && join.cluster != net->identity.cluster)
         return answer_stray(c);
     raft_id known = join.replaces ? join.replaces : join.id;
-    enum net_twin twin = net_look_for_twin(c, known, join.address, &join.run);
-    if (twin != NET_NO_TWIN)
-        return twin == NET_TWIN_SOUGHT || refuse_twin(c, known);
+    enum net_duplicate duplicate = net_find_duplicate(c, known, join.address, &join.run);
+    if (duplicate != NET_NO_DUPLICATE)
+        return duplicate == NET_DUPLICATE_PENDING || refuse_duplicate(c, known);
     if (!is_usable(c, join.address) || (net_is_loopback(join.address) && spans_hosts(net)))
         return refuse_address(c, &join);
     struct net_peer *peer = net_peer_find(net, join.id);
@@ -273,12 +273,12 @@ static bool on_invite(struct net_conn *c, const uint8_t *body, size_t bytes)
 /* Whatever it wants: it is not read further than to the version, in which the answer is given. */
 static bool refuse_keyless(struct net_conn *c, const uint8_t *body, size_t bytes)
 {
-    uint16_t version = wire_greeting_version(body, bytes);
+    uint16_t version = wire_handshake_version(body, bytes);
     if (version == 0)
         return false;
     c->protocol = version;
-    net_refuse_stranger(c,
-                        "it has no key: to admit it, start it with -key and this node's key file");
+    net_refuse_unauthenticated(
+        c, "it has no key: to admit it, start it with -key and this node's key file");
     return answer_denied(c, WIRE_BY_KEY, "its cluster has a key: start this node with -key FILE");
 }
 
@@ -440,5 +440,5 @@ void net_on_connection(uv_stream_t *listener, int status)
         rc = net_conn_start(c);
     if (rc < 0)
         net_conn_close(c, rc);
-    net_make_room(net);
+    net_limit_accepted(net);
 }

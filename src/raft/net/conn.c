@@ -196,7 +196,7 @@ static void on_tls_failed(struct net_conn *c)
         return;
     }
     if (!c->role->dials)
-        net_refuse_stranger(c, tls_refusal(c->tls));
+        net_refuse_unauthenticated(c, tls_refusal(c->tls));
     net_conn_flush(c);
     net_conn_close(c, UV_EACCES);
 }

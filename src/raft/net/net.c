@@ -180,7 +180,7 @@ int raft_net_init(struct raft_net **out, uv_loop_t *loop, const struct raft_net_
     net->loop = loop;
     net->identity = *identity;
     net->callbacks = *callbacks;
-    net->run = (struct raft_net_run){.start = identity->start, .level = LEVEL_HIGHEST};
+    net->run = (struct raft_net_run){.boot_id = identity->boot_id, .level = LEVEL_HIGHEST};
     snprintf(net->run.build, sizeof(net->run.build), "%s",
              identity->build ? identity->build : RAFTFS_VERSION);
     net->keys.count = 1; /* `none`, unless there are others */
@@ -369,7 +369,7 @@ const char *raft_net_reached_at(const struct raft_net *net, raft_id peer)
 const struct raft_net_run *raft_net_peer_run(const struct raft_net *net, raft_id peer)
 {
     const struct net_peer *p = net_peer_find(net, peer);
-    return p && p->has_greeted ? &p->run : NULL;
+    return p && p->has_handshake ? &p->run : NULL;
 }
 
 int64_t raft_net_peer_level(const struct raft_net *net, raft_id peer)

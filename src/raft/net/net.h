@@ -47,14 +47,14 @@ struct raft_net_identity {
     char address[RAFT_ADDRESS_BYTES]; /* where peers reach this node */
     char listen[RAFT_ADDRESS_BYTES];  /* where it listens; empty: at `address` */
     bool dials_only;                  /* it does not listen */
-    uint64_t start;                   /* numbers the starts of this node */
+    uint64_t boot_id;                 /* numbers the starts of this node */
     const char *build;                /* what others are told of its release; NULL: the version */
     struct keyring *keyring;          /* outlives the net; NULL: everybody is let in */
 };
 
 /* Which start of a node greets, and of which release. All 0 and empty: it speaks protocol 5. */
 struct raft_net_run {
-    uint64_t start;
+    uint64_t boot_id;
     uint32_t level; /* the highest feature level that it understands (base/level.h) */
     char build[RAFT_NET_BUILD_BYTES];
 };
@@ -220,16 +220,16 @@ struct raft_net_callbacks {
     bool (*is_removed)(void *ctx, raft_id from, uint64_t config_index);
 
     /* The last start of that node which the cluster knows of; 0: none. */
-    uint64_t (*known_start)(void *ctx, raft_id peer);
+    uint64_t (*known_boot_id)(void *ctx, raft_id peer);
 
     /*
      * A member says so of this node. False: the data directory does not know that start, so what
      * this node had acknowledged is lost; nothing may pass between the two.
      */
-    bool (*on_known_start)(void *ctx, uint64_t start);
+    bool (*on_known_boot_id)(void *ctx, uint64_t boot_id);
 
     /* Another start of this node runs, from the same data directory or a copy: `why` says where. */
-    void (*on_twin)(void *ctx, const char *why);
+    void (*on_duplicate)(void *ctx, const char *why);
 
     /* A member said so of this node. */
     void (*on_removed)(void *ctx, const char *by_name);
@@ -360,7 +360,7 @@ void raft_net_invite_stop(struct raft_net *net);
  * answers, which may be this one; or 0, after about a second at the latest.
  */
 void raft_net_find_self(struct raft_net *net, const char *address,
-                        void (*on_found)(void *ctx, uint64_t start), void *ctx);
+                        void (*on_found)(void *ctx, uint64_t boot_id), void *ctx);
 
 /* After a 0: whether connections are taken there, but not answered. */
 bool raft_net_self_is_silent(const struct raft_net *net);

@@ -2,10 +2,10 @@
 /*
  * net_state.h - the net as its own files see it: net.c (the whole), conn.c (one connection),
  * tls.c (what is between it and the socket where nodes have a key), peers.c (what this node dials),
- * route.c (where it looks for a peer), accept.c (who dials this node), strangers.c (who is not let
- * in), twin.c and start.c (which start of a peer is let in), question.c (one question to an
- * address), join.c (asking to be let in), invite.c (asking who is there), greeting.c (their bytes),
- * local.c (which addresses mean this host).
+ * route.c (where it looks for a peer), accept.c (who dials this node), unauthenticated.c (who is
+ * not let in), duplicate.c and duplicate_rules.c (which start of a peer is let in), question.c (one
+ * question to an address), join.c (asking to be let in), invite.c (asking who is there),
+ * handshake.c (their bytes), local.c (which addresses mean this host).
  */
 #ifndef RAFTFS_RAFT_NET_NET_STATE_H
 #define RAFTFS_RAFT_NET_NET_STATE_H
@@ -20,7 +20,7 @@ enum {
     NET_MAX_ACCEPTED = 256,
     NET_REPORT_EVERY_MS = 60 * 1000,
     NET_SEALED_BYTES = 64 * 1024,
-    NET_STRANGERS = 16,
+    NET_REFUSED_HOSTS = 16,
     NET_MAX_PEERS = 2 * RAFT_MAX_MEMBERS, /* members, and those that greeted without being one */
 };
 
@@ -28,7 +28,7 @@ enum {
 struct net_question_role {
     enum wire_type type;
     enum wire_type answer;
-    uint32_t patience_ms; /* to connect, and again to be answered; 0: NET_GREETING_MS for both */
+    uint32_t timeout_ms; /* to connect, and again to be answered; 0: NET_GREETING_MS for both */
     size_t (*put)(void *owner, uint8_t out[WIRE_MAX_GREETING_BYTES], uint16_t protocol);
     bool (*on_answer)(void *owner, const uint8_t *body, size_t bytes); /* false: bad */
     void (*on_refused)(void *owner, const char *why);
@@ -56,7 +56,7 @@ struct net_search {
     struct net_question question;
     struct raft_net *net;
     raft_id sought;
-    void (*on_found)(void *ctx, uint64_t start); /* 0: none, or none that names its start */
+    void (*on_found)(void *ctx, uint64_t boot_id); /* 0: none, or none that names its start */
     void *ctx;
 };
 
@@ -69,7 +69,7 @@ struct net_peer {
     struct net_route route;
     bool member;           /* of the configuration; otherwise it greeted us */
     uint64_t config_index; /* as its hello said */
-    bool has_greeted;      /* and `run` is what it said */
+    bool has_handshake;    /* and `run` is what it said */
     struct raft_net_run run;
     struct net_conn *dialled[WIRE_LANES]; /* NULL: down */
     struct net_conn *accepted[WIRE_LANES];
@@ -83,10 +83,10 @@ struct net_peer {
     uint64_t dialled_ms;
     uint64_t reported_ms;
 
-    /* twin.c */
+    /* duplicate.c */
     struct net_search search;
-    bool searched; /* just now: greetings that waited for found_start are read again */
-    uint64_t found_start;
+    bool searched; /* just now: greetings that waited for found_boot_id are read again */
+    uint64_t found_boot_id;
 };
 
 struct net_join {
@@ -113,7 +113,7 @@ struct net_invite {
 };
 
 /* A host that was refused, and when the log said so. */
-struct net_stranger {
+struct net_refused_host {
     char host[48];
     uint64_t reported_ms;
 };
@@ -145,7 +145,7 @@ struct raft_net {
     atomic_uint_fast64_t bad_inputs;
     atomic_uint_fast64_t refusals; /* of strangers */
     uint64_t bad_reported_ms;
-    struct net_stranger strangers[NET_STRANGERS];
+    struct net_refused_host refused_hosts[NET_REFUSED_HOSTS];
 
     unsigned handles; /* of the net's own, not closed yet */
     bool closing;
@@ -227,13 +227,13 @@ bool net_is_outdated(const struct raft_net *net, const struct raft_net_run *run,
 
 void net_on_connection(uv_stream_t *listener, int status);
 
-/* ---- strangers.c ---- */
+/* ---- unauthenticated.c ---- */
 
 /* Who has dialled is not let in: counts it, and says so once a minute for each host. */
-void net_refuse_stranger(struct net_conn *c, const char *why);
+void net_refuse_unauthenticated(struct net_conn *c, const char *why);
 
 /* One more connection was accepted: if they are too many, one that has not greeted yet goes. */
-void net_make_room(struct raft_net *net);
+void net_limit_accepted(struct raft_net *net);
 
 /* ---- question.c ---- */
 
@@ -244,17 +244,17 @@ bool net_question_busy(const struct net_question *question);
 /* Nobody hears of it any more; it may stay busy for a while. */
 void net_question_drop(struct net_question *question);
 
-/* ---- twin.c ---- */
+/* ---- duplicate.c ---- */
 
-enum net_twin {
-    NET_NO_TWIN,     /* let it in */
-    NET_TWIN_SOUGHT, /* the greeting is held, and read again when the answer is there */
-    NET_TWIN_IS_THERE,
+enum net_duplicate {
+    NET_NO_DUPLICATE,      /* let it in */
+    NET_DUPLICATE_PENDING, /* the greeting is held, and read again when the answer is there */
+    NET_DUPLICATE_FOUND,
 };
 
 /* Whether another start of node `id` runs than the one that greets on `c`. */
-enum net_twin net_look_for_twin(struct net_conn *c, raft_id id, const char *address,
-                                const struct raft_net_run *run);
+enum net_duplicate net_find_duplicate(struct net_conn *c, raft_id id, const char *address,
+                                      const struct raft_net_run *run);
 
 /* ---- join.c ---- */
 

@@ -119,7 +119,7 @@ static void say_hello(struct net_conn *c)
         .lane = c->lane,
         .config_index = c->net->config_index,
         .run = c->net->run,
-        .known_start = c->net->callbacks.known_start(c->net->callbacks.ctx, c->peer->id)};
+        .known_boot_id = c->net->callbacks.known_boot_id(c->net->callbacks.ctx, c->peer->id)};
     memcpy(hello.name, self->name, sizeof(hello.name));
     memcpy(hello.address, self->address, sizeof(hello.address));
     memcpy(hello.expected_name, c->peer->name, sizeof(hello.expected_name));
@@ -195,8 +195,8 @@ static void on_refused(struct net_conn *c, const struct wire_denial *denial)
         net_conn_close(c, UV_EACCES);
         return;
     }
-    if (denial->reason == WIRE_BY_TWIN)
-        c->net->callbacks.on_twin(c->net->callbacks.ctx, denial->why);
+    if (denial->reason == WIRE_BY_DUPLICATE)
+        c->net->callbacks.on_duplicate(c->net->callbacks.ctx, denial->why);
     else if (net_may_report(c->net, &peer->reported_ms))
         report_warn("member %s at %s refuses this node: %s", peer->name,
                     route_address(&peer->route), denial->why);
@@ -366,7 +366,7 @@ void raft_net_set_level(struct raft_net *net, uint32_t level)
     char why[RAFT_NET_WHY_BYTES];
     net->level = level;
     for (struct net_peer *peer = net->peers; peer; peer = peer->next)
-        if (peer->has_greeted && net_is_outdated(net, &peer->run, why)) {
+        if (peer->has_handshake && net_is_outdated(net, &peer->run, why)) {
             hang_up(peer);
             hang_up_on(peer);
         }

@@ -41,8 +41,8 @@ static bool on_frame(struct net_conn *c, const struct wire_header *header, const
     if (header->type == WIRE_REFUSED && q->protocol > RAFT_NET_PROTOCOL_OLDEST) {
         q->protocol = RAFT_NET_PROTOCOL_OLDEST;
         ask(net, q);
-    } else if (denied && denial.reason == WIRE_BY_TWIN) {
-        net->callbacks.on_twin(net->callbacks.ctx, denial.why);
+    } else if (denied && denial.reason == WIRE_BY_DUPLICATE) {
+        net->callbacks.on_duplicate(net->callbacks.ctx, denial.why);
     } else if (denied) {
         q->role->on_refused(q->owner, denial.why);
     } else if (!q->role->on_answer(q->owner, body, header->body_bytes)) {
@@ -76,8 +76,8 @@ static const struct net_conn_role asking = {
 
 static void limit(struct net_conn *c, const struct net_question *q)
 {
-    if (q->role->patience_ms)
-        c->deadline_ms = uv_now(c->net->loop) + q->role->patience_ms;
+    if (q->role->timeout_ms)
+        c->deadline_ms = uv_now(c->net->loop) + q->role->timeout_ms;
 }
 
 static void on_connected(uv_connect_t *connect, int status)

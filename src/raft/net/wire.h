@@ -8,7 +8,7 @@
  *
  * Its first frame is a HELLO, answered with WELCOME or REMOVED; a JOIN, answered with JOIN_REPLY;
  * or an INVITE, answered with the JOIN of the node that is there, or with WELCOME if it only seeks
- * a member. Each may be DENIED instead, or REFUSED, as protocol 5 has it: greeting.c says how the
+ * a member. Each may be DENIED instead, or REFUSED, as protocol 5 has it: handshake.c says how the
  * two meet. After a WELCOME the dialler sends MESSAGE, FORWARD, CHANGE, SNAPSHOT_ASK, FOUND and the
  * answers to these, and the acceptor nothing more: its answers go over the connections that it
  * dialled itself.
@@ -67,14 +67,15 @@ struct wire_hello {
     uint64_t
         config_index; /* of the newest configuration that has the sender as a member; 0: none */
     struct raft_net_run run;
-    uint64_t known_start; /* the last one of the expected node that the cluster knows of; 0: none */
+    uint64_t
+        known_boot_id; /* the last one of the expected node that the cluster knows of; 0: none */
 };
 
 /* Why a greeting is refused, where that is more than a text. Unknown ones are read as texts. */
 enum wire_reason {
     WIRE_BY_TEXT = 0,
-    WIRE_BY_TWIN, /* another start of the same node runs */
-    WIRE_BY_KEY,  /* it was sent in clear, and this node wants a key */
+    WIRE_BY_DUPLICATE, /* another start of the same node runs */
+    WIRE_BY_KEY,       /* it was sent in clear, and this node wants a key */
 };
 
 struct wire_denial {
@@ -114,7 +115,7 @@ struct buf *wire_frame(enum wire_type type, const void *body, size_t body_bytes,
 /* ---- Bodies: encoders return the bytes written, which always fit ---- */
 
 /* Of any greeting, so that it can be refused in its own terms; 0: it is none. */
-uint16_t wire_greeting_version(const uint8_t *body, size_t bytes);
+uint16_t wire_handshake_version(const uint8_t *body, size_t bytes);
 
 size_t wire_put_hello(uint8_t out[WIRE_MAX_GREETING_BYTES], const struct wire_hello *hello);
 /*

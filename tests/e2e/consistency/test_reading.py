@@ -168,7 +168,7 @@ def test_a_follower_that_reads_on_need_not_ask_the_leader(two):
     leader = two.leader()
     follower, = two.others(leader)
     follower.write("key", "value")
-    # While it joined it lagged, so it gets no lease at first (raft/core/pace.c).
+    # While it joined it lagged, so it gets no lease at first (raft/core/ack_latency.c).
     end, asked = time.monotonic() + PATIENCE_S, None
     while asked != (asked := read_requests(follower)):
         assert time.monotonic() < end

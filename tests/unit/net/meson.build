@@ -7,9 +7,9 @@ exe = executable('test-net-peers', 'test_peers.c',
   include_directories: inc, link_with: [raft_net, raft_core, base], dependencies: [cmocka, isal, ssl, uv])
 test('net-peers', exe, suite: 'unit')
 
-exe = executable('test-net-greetings', 'test_greetings.c',
+exe = executable('test-net-handshake', 'test_handshake.c',
   include_directories: inc, link_with: [raft_net, raft_core, base], dependencies: [cmocka, isal, ssl, uv])
-test('net-greetings', exe, suite: 'unit')
+test('net-handshake', exe, suite: 'unit')
 
 exe = executable('test-net-route', 'test_route.c',
   include_directories: inc, link_with: [raft_net, base], dependencies: [cmocka, isal, ssl, uv])

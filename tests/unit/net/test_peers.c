@@ -65,14 +65,14 @@ static void on_peer_up(void *ctx, raft_id peer)
     ((struct side *)ctx)->ups++;
 }
 
-static uint64_t known_start(void *ctx, raft_id peer)
+static uint64_t known_boot_id(void *ctx, raft_id peer)
 {
     (void)ctx;
     (void)peer;
     return 0;
 }
 
-static bool on_known_start(void *ctx, uint64_t start)
+static bool on_known_boot_id(void *ctx, uint64_t start)
 {
     (void)ctx;
     return start == 0;
@@ -156,8 +156,8 @@ static int open_side(int k)
                                            .report = report,
                                            .on_report = on_report,
                                            .on_join = on_join,
-                                           .known_start = known_start,
-                                           .on_known_start = on_known_start,
+                                           .known_boot_id = known_boot_id,
+                                           .on_known_boot_id = on_known_boot_id,
                                            .on_peer_up = on_peer_up,
                                            .on_peer_down = on_peer_down,
                                            .on_peer_lost = on_peer_lost};

@@ -15,7 +15,7 @@
 #include "base/memory.h"
 #include "raft/net/tls.h"
 
-enum { GREETING_STEPS = 3 };
+enum { HANDSHAKE_STEPS = 3 };
 
 static const char first_text[] = "1111111111111111111111111111111111111111111111111111111111111111";
 static const char second_text[] =
@@ -176,9 +176,9 @@ static size_t change_byte(size_t at)
     size_t seen = 0, bytes;
     struct tls *ends[] = {tls_dial(&first.list[0]), tls_answer(&both)};
     ssize_t n = 0;
-    for (int step = 0; step <= GREETING_STEPS && n == 0; step++) {
-        int to = step == GREETING_STEPS ? 1 : (step + 1) % 2;
-        if (step == GREETING_STEPS && !(tls_is_open(ends[0]) && tls_write(ends[0], "word", 4)))
+    for (int step = 0; step <= HANDSHAKE_STEPS && n == 0; step++) {
+        int to = step == HANDSHAKE_STEPS ? 1 : (step + 1) % 2;
+        if (step == HANDSHAKE_STEPS && !(tls_is_open(ends[0]) && tls_write(ends[0], "word", 4)))
             break;
         uint8_t *sealed = take(ends[!to], &bytes);
         if (at >= seen && at < seen + bytes)

@@ -132,8 +132,8 @@ static void greetings_come_back(void **state)
                                .expected_name = "node2",
                                .lane = WIRE_BULK,
                                .config_index = 99,
-                               .run = {.start = 5, .level = 2, .build = "b"},
-                               .known_start = 4};
+                               .run = {.boot_id = 5, .level = 2, .build = "b"},
+                               .known_boot_id = 4};
     struct wire_hello back;
     size_t bytes = wire_put_hello(out, &hello);
     assert_true(wire_get_hello(&back, out, bytes));
@@ -145,10 +145,10 @@ static void greetings_come_back(void **state)
     assert_string_equal(back.expected_name, "node2");
     assert_int_equal(back.lane, WIRE_BULK);
     assert_int_equal(back.config_index, 99);
-    assert_int_equal(back.run.start, 5);
+    assert_int_equal(back.run.boot_id, 5);
     assert_int_equal(back.run.level, 2);
     assert_string_equal(back.run.build, "b");
-    assert_int_equal(back.known_start, 4);
+    assert_int_equal(back.known_boot_id, 4);
     for (size_t n = 0; n < bytes; n++)
         assert_false(n > 10 && wire_get_hello(&back, out, n));
     out[bytes] = 0; /* a later version's field */
@@ -156,7 +156,7 @@ static void greetings_come_back(void **state)
     hello.version = RAFT_NET_PROTOCOL_OLDEST;
     bytes = wire_put_hello(out, &hello);
     assert_true(wire_get_hello(&back, out, bytes));
-    assert_int_equal(back.run.start, 0);
+    assert_int_equal(back.run.boot_id, 0);
     assert_false(wire_get_hello(&back, out, bytes + 1));
     hello.version--; /* of an earlier one only the version is believed */
     bytes = wire_put_hello(out, &hello);

@@ -456,7 +456,7 @@ static void a_save_that_finds_damage_ends_it(void **state)
 }
 
 /* A snapshot has taken the store's place. */
-static void mend(void *ctx)
+static void repair(void *ctx)
 {
     SET(status, 0);
     SET(unsaved_status, 0);
@@ -471,7 +471,7 @@ static void a_store_that_is_mended_goes_on(void **state)
     SET(status, -EUCLEAN);
     add(1);
     WAIT_UNTIL(told.damages > 0);
-    applier_call(applier, mend, NULL);
+    applier_call(applier, repair, NULL);
     WAIT_UNTIL(store.calls > 0);
     add(1);
     assert_int_equal(told.index, 1);

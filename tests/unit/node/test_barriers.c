@@ -262,17 +262,17 @@ static void who_meets_damage_waits_until_it_is_mended(void **state)
 {
     (void)state;
     struct request early, waits, late;
-    early = waits = late = (struct request){.barrier = {.need_mended = true, .done = on_done}};
+    early = waits = late = (struct request){.barrier = {.need_repaired = true, .done = on_done}};
     barriers_submit(barriers, &early.barrier);
     is_done(&early, 0); /* it has been mended since */
-    barriers_damaged(barriers);
+    barriers_corrupt(barriers);
     barriers_submit(barriers, &waits.barrier);
     assert_true(barriers_pending(barriers));
     assert_int_equal(waits.done, 0);
-    barriers_mended(barriers);
+    barriers_repaired(barriers);
     is_done(&waits, 0);
 
-    barriers_damaged(barriers);
+    barriers_corrupt(barriers);
     barriers_submit(barriers, &late.barrier);
     uint64_t late_us = clock_mono_us() + TIMEOUT_US;
     barriers_expire(barriers, late_us);

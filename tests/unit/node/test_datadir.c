@@ -230,7 +230,7 @@ static uint64_t start_once(uint64_t *last)
     assert_int_equal(open_as(&dir, "node1", false), 0);
     *last = dir.boot;
     uint64_t start = dir.start;
-    assert_int_equal(datadir_count_start(&dir), 0);
+    assert_int_equal(datadir_record_boot_id(&dir), 0);
     datadir_close(&dir);
     return start;
 }

@@ -297,9 +297,9 @@ static void a_newer_need_starts_anew_only_where_nothing_comes(void **state)
 
 /* ---- A damaged store ---- */
 
-static void mend(void)
+static void repair(void)
 {
-    fetching_mend(fetching, NULL, world.now_us);
+    fetching_repair(fetching, NULL, world.now_us);
     pump();
 }
 
@@ -310,11 +310,11 @@ static void a_damaged_store_is_mended_by_a_snapshot_of_its_own_entry(void **stat
     world.applied_index = world.commit_index = whole.index;
     need(400); /* of no use to a store that is whole */
     assert_int_equal(pump(), UINT64_MAX);
-    mend();
+    repair();
     assert_true(world.paused);
     assert_false(world.leads);
     world.commit_index += 100; /* the others go on */
-    mend();
+    repair();
     do_job(INTAKE_LOOK, (struct intake_result){.status = -ENOENT});
     assert_int_equal(world.ask.min_index, whole.index);
     answer();
@@ -327,14 +327,14 @@ static void a_damaged_store_stays_paused_until_it_is_mended(void **state)
 {
     (void)state;
     world.applied_index = world.commit_index = whole.index;
-    mend();
+    repair();
     do_job(INTAKE_LOOK, (struct intake_result){.snapshot = whole, .whole = true});
     world.install_status = -EUCLEAN; /* it is damaged, too */
     run_install();
     assert_true(world.paused);
     do_job(INTAKE_CLOSE, (struct intake_result){0});
     world.now_us += 5 * SECOND_US;
-    mend();
+    repair();
     assert_int_equal(world.job.damaged_id, whole.id);
     do_job(INTAKE_LOOK, (struct intake_result){.status = -ENOENT});
     answer();
@@ -345,7 +345,7 @@ static void a_damaged_store_stays_paused_until_it_is_mended(void **state)
     assert_true(world.paused);
     world.install_status = 0;
     world.now_us += 5 * SECOND_US;
-    mend();
+    repair();
     check_installed();
 }
 
@@ -358,7 +358,7 @@ static void leadership_goes_to_each_voter_in_turn_and_comes_to_rest(void **state
         world.leads = true;
         world.transferred_to = 0;
         world.now_us += SECOND_US;
-        mend();
+        repair();
         assert_int_equal(world.transferred_to, targets[i]);
     }
 }
@@ -368,7 +368,7 @@ static void a_diverged_replica_is_no_source(void **state)
     (void)state;
     world.diverged[SELF] = world.diverged[LEADER] = true;
     world.applied_index = world.commit_index = whole.index;
-    mend();
+    repair();
     assert_true(world.job.only_partial);
     do_job(INTAKE_LOOK, (struct intake_result){.status = -ENOENT});
     assert_int_equal(world.asked, OTHER);

@@ -67,7 +67,7 @@ static void the_most_urgent_fault_is_told(void **state)
     expect("requests stuck: 3 unanswered, the oldest (read) for 3 min");
     raft.members[0].disk.full = true;
     expect("disk full: free up space for /d");
-    facts.has_evicted = facts.mending = true;
+    facts.has_evicted = facts.repairing = true;
     expect("has evicted large files");
     raft.quorum = false;
     facts.no_leader_ms = 7000;

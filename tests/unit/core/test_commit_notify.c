@@ -2,7 +2,7 @@
 /* When members hear of a commit: at once, but for those that await nothing in a burst. */
 #include "rig.h"
 
-enum { NOTICE_US = 1000, BURST = 16, LONGEST_US = 4 * NOTICE_US };
+enum { COMMIT_NOTIFY_US = 1000, BURST = 16, LONGEST_US = 4 * COMMIT_NOTIFY_US };
 
 static void propose(struct rig *g, raft_id from)
 {
@@ -38,10 +38,11 @@ static void write_some(struct rig *g, int count)
 static void lead(struct rig *g)
 {
     struct raft_config config = rig_config("vvv");
-    rig_start_with(g, (struct raft_options){.id = 1, .notice_us = NOTICE_US}, 0, 10, 10, &config);
+    rig_start_with(g, (struct raft_options){.id = 1, .commit_notify_us = COMMIT_NOTIFY_US}, 0, 10,
+                   10, &config);
     rig_lead(g);
     commit(g);
-    g->now_us += NOTICE_US;
+    g->now_us += COMMIT_NOTIFY_US;
 }
 
 static void in_a_burst_the_next_append_tells(void **state)
@@ -53,7 +54,7 @@ static void in_a_burst_the_next_append_tells(void **state)
     assert_true(is_told(&g, 2) && is_told(&g, 3));
     write_some(&g, 1);
     assert_int_equal(g.out->send_count, 0);
-    assert_int_equal(g.out->wake_at_us, g.now_us + NOTICE_US);
+    assert_int_equal(g.out->wake_at_us, g.now_us + COMMIT_NOTIFY_US);
     propose(&g, 0);
     assert_int_equal(g.out->send_count, 2);
     assert_int_equal(rig_sent(&g, RAFT_MSG_APPEND, 2, 0)->msg.append.commit,
@@ -112,5 +113,5 @@ int main(void)
         cmocka_unit_test(a_proposer_is_served_first_and_told_at_once),
         cmocka_unit_test(a_reader_is_told_at_once),
     };
-    return cmocka_run_group_tests_name("notice", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("commit_notify", tests, NULL, NULL);
 }

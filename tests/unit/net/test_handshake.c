@@ -59,17 +59,17 @@ static bool is_removed(void *ctx, raft_id from, uint64_t config_index)
     return false;
 }
 
-static uint64_t known_start(void *ctx, raft_id peer)
+static uint64_t known_boot_id(void *ctx, raft_id peer)
 {
     (void)ctx;
     (void)peer;
     return 0;
 }
 
-static bool on_known_start(void *ctx, uint64_t start)
+static bool on_known_boot_id(void *ctx, uint64_t boot_id)
 {
     (void)ctx;
-    return start == 0;
+    return boot_id == 0;
 }
 
 static void on_peer_down(void *ctx, raft_id peer)
@@ -110,11 +110,11 @@ static int open_net(void)
                                                .id = 1,
                                                .name = "node1",
                                                .address = "127.0.0.1:0",
-                                               .start = 300,
+                                               .boot_id = 300,
                                                .keyring = keyring};
     const struct raft_net_callbacks callbacks = {.is_removed = is_removed,
-                                                 .known_start = known_start,
-                                                 .on_known_start = on_known_start,
+                                                 .known_boot_id = known_boot_id,
+                                                 .on_known_boot_id = on_known_boot_id,
                                                  .on_peer_down = on_peer_down,
                                                  .on_join = on_join,
                                                  .report = report,
@@ -239,12 +239,12 @@ static void every_release_is_welcome(void **state)
         struct wire_header header = receive_frame(fd, body);
         assert_int_equal(header.type, WIRE_WELCOME);
         assert_int_equal(raft_net_peer_level(net, 2), sent[i].level);
-        assert_int_equal(raft_net_peer_run(net, 2)->start, sent[i].version == 5 ? 0 : 300);
+        assert_int_equal(raft_net_peer_run(net, 2)->boot_id, sent[i].version == 5 ? 0 : 300);
         if (sent[i].version == 5) {
             assert_int_equal(header.body_bytes, 0);
         } else {
             assert_true(wire_get_welcome(&run, 6, (uint8_t *)body, header.body_bytes));
-            assert_int_equal(run.start, 300);
+            assert_int_equal(run.boot_id, 300);
             assert_int_equal(run.level, LEVEL_HIGHEST);
         }
         close(fd);
@@ -407,7 +407,7 @@ static void an_old_node_is_asked_again_in_its_protocol(void **state)
 
 /* ---- Two starts of one node ---- */
 
-static const struct raft_net_run first_start = {.start = 300, .level = 1, .build = "build"};
+static const struct raft_net_run first_run = {.boot_id = 300, .level = 1, .build = "build"};
 
 /* Hears the question which start of node2 is at its address; other calls stay open. */
 static int hear_search(int listener)
@@ -434,7 +434,7 @@ static void answer_search(int listener, const struct raft_net_run *run)
 }
 
 /* Greets as start 300 + `later` of node2, from another address than the one on file. */
-static int greet_as_start(uint8_t later)
+static int greet_as_run(uint8_t later)
 {
     char body[WIRE_MAX_GREETING_BYTES];
     size_t bytes = hello(6, 1, body);
@@ -445,12 +445,12 @@ static int greet_as_start(uint8_t later)
 }
 
 /* Returns where node2 listens. */
-static int let_first_start_in(void)
+static int admit_first_run(void)
 {
     char body[WIRE_MAX_GREETING_BYTES];
     int listener = make_node2_a_member();
-    int first = greet_as_start(0);
-    answer_search(listener, &first_start);
+    int first = greet_as_run(0);
+    answer_search(listener, &first_run);
     assert_int_equal(receive_frame(first, body).type, WIRE_WELCOME);
     return listener;
 }
@@ -460,14 +460,14 @@ static void a_restarted_node_is_back_without_a_wait(void **state)
 {
     (void)state;
     char body[WIRE_MAX_GREETING_BYTES];
-    const struct raft_net_run second_start = {.start = 301, .level = 1, .build = "build"};
-    int listener = let_first_start_in();
+    const struct raft_net_run second_run = {.boot_id = 301, .level = 1, .build = "build"};
+    int listener = admit_first_run();
 
     uv_timer_stop(&net->tick);
-    int second = greet_as_start(1);
-    answer_search(listener, &second_start);
+    int second = greet_as_run(1);
+    answer_search(listener, &second_run);
     assert_int_equal(receive_frame(second, body).type, WIRE_WELCOME);
-    assert_int_equal(raft_net_peer_run(net, 2)->start, 301);
+    assert_int_equal(raft_net_peer_run(net, 2)->boot_id, 301);
     close(second);
     close(listener);
 }
@@ -477,16 +477,16 @@ static void a_second_start_is_refused_while_the_first_answers(void **state)
     (void)state;
     char body[WIRE_MAX_GREETING_BYTES];
     struct wire_denial denial;
-    int listener = let_first_start_in();
+    int listener = admit_first_run();
 
-    int second = greet_as_start(1), same = greet_as_start(0);
+    int second = greet_as_run(1), same = greet_as_run(0);
     assert_int_equal(receive_frame(same, body).type, WIRE_WELCOME); /* asks nobody */
-    answer_search(listener, &first_start);
+    answer_search(listener, &first_run);
     struct wire_header header = receive_frame(second, body);
     assert_int_equal(header.type, WIRE_DENIED);
     assert_true(wire_get_denial(&denial, &header, (uint8_t *)body));
-    assert_int_equal(denial.reason, WIRE_BY_TWIN);
-    assert_int_equal(raft_net_peer_run(net, 2)->start, 300);
+    assert_int_equal(denial.reason, WIRE_BY_DUPLICATE);
+    assert_int_equal(raft_net_peer_run(net, 2)->boot_id, 300);
     close(listener);
 }
 
@@ -495,13 +495,13 @@ static void a_first_start_that_is_slow_keeps_the_second_out(void **state)
 {
     (void)state;
     char body[WIRE_MAX_GREETING_BYTES];
-    int listener = let_first_start_in();
+    int listener = admit_first_run();
 
-    int second = greet_as_start(1);
+    int second = greet_as_run(1);
     hear_search(listener);
-    answer_search(listener, &first_start);
+    answer_search(listener, &first_run);
     assert_int_equal(receive_frame(second, body).type, WIRE_DENIED);
-    assert_int_equal(raft_net_peer_run(net, 2)->start, 300);
+    assert_int_equal(raft_net_peer_run(net, 2)->boot_id, 300);
     close(listener);
 }
 
@@ -509,11 +509,11 @@ static void a_second_start_is_let_in_when_the_first_is_gone(void **state)
 {
     (void)state;
     char body[WIRE_MAX_GREETING_BYTES];
-    int listener = let_first_start_in();
+    int listener = admit_first_run();
     close(listener);
-    int second = greet_as_start(1);
+    int second = greet_as_run(1);
     assert_int_equal(receive_frame(second, body).type, WIRE_WELCOME);
-    assert_int_equal(raft_net_peer_run(net, 2)->start, 301);
+    assert_int_equal(raft_net_peer_run(net, 2)->boot_id, 301);
 }
 
 static void a_start_is_let_in_where_there_is_no_way_to_the_address_on_file(void **state)
@@ -521,7 +521,7 @@ static void a_start_is_let_in_where_there_is_no_way_to_the_address_on_file(void 
     (void)state;
     char body[WIRE_MAX_GREETING_BYTES];
     make_node2_a_member_at("nowhere");
-    int fd = greet_as_start(0);
+    int fd = greet_as_run(0);
     assert_int_equal(receive_frame(fd, body).type, WIRE_WELCOME);
     close(fd);
 }
@@ -565,7 +565,7 @@ static void its_own_greeting_is_refused(void **state)
     while (peer->reported_ms == 0) /* that it was refused */
         uv_run(&loop, UV_RUN_ONCE);
     assert_int_equal(ups, 0);
-    assert_false(peer->has_greeted);
+    assert_false(peer->has_handshake);
     assert_int_equal(raft_net_refusals(net), 0); /* it has the key */
 }
 
@@ -786,5 +786,5 @@ int main(void)
                                         setup_with_a_key_file, teardown),
         cmocka_unit_test_setup_teardown(who_says_nothing_makes_room, setup, teardown),
     };
-    return cmocka_run_group_tests_name("greetings", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("handshake", tests, NULL, NULL);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * greeting.c - what two nodes say before they accept each other, and how two releases understand
+ * handshake.c - what two nodes say before they accept each other, and how two releases understand
  * each other.
  *
  *     protocol 5   exactly its fields; a node that speaks it refuses every other number
@@ -31,14 +31,14 @@ static bool ends(const struct bytes_reader *r, uint16_t version)
     return !r->bad && (version > RAFT_NET_PROTOCOL_OLDEST || bytes_left(r) == 0);
 }
 
-static void put_start(struct bytes_writer *w, uint16_t version)
+static void put_header(struct bytes_writer *w, uint16_t version)
 {
     bytes_put_u64(w, WIRE_MAGIC);
     bytes_put_u16(w, version);
 }
 
 /* Whether what follows can be read; if not, r->bad says whether this is a greeting at all. */
-static bool get_start(struct bytes_reader *r, uint16_t *version)
+static bool get_header(struct bytes_reader *r, uint16_t *version)
 {
     if (bytes_get_u64(r) != WIRE_MAGIC)
         r->bad = true;
@@ -46,11 +46,11 @@ static bool get_start(struct bytes_reader *r, uint16_t *version)
     return !r->bad && *version >= RAFT_NET_PROTOCOL_OLDEST;
 }
 
-uint16_t wire_greeting_version(const uint8_t *body, size_t bytes)
+uint16_t wire_handshake_version(const uint8_t *body, size_t bytes)
 {
     struct bytes_reader r = bytes_reader(body, bytes);
     uint16_t version;
-    get_start(&r, &version);
+    get_header(&r, &version);
     return r.bad ? 0 : version;
 }
 
@@ -58,7 +58,7 @@ static void put_run(struct bytes_writer *w, uint16_t version, const struct raft_
 {
     if (version <= RAFT_NET_PROTOCOL_OLDEST)
         return;
-    bytes_put_u64(w, run->start);
+    bytes_put_u64(w, run->boot_id);
     bytes_put_u32(w, run->level);
     bytes_put_string(w, run->build);
 }
@@ -67,7 +67,7 @@ static void get_run(struct bytes_reader *r, uint16_t version, struct raft_net_ru
 {
     if (version <= RAFT_NET_PROTOCOL_OLDEST)
         return;
-    run->start = bytes_get_u64(r);
+    run->boot_id = bytes_get_u64(r);
     run->level = bytes_get_u32(r);
     bytes_get_string(r, run->build, sizeof(run->build));
     for (char *c = run->build; *c; c++)
@@ -80,7 +80,7 @@ static void get_run(struct bytes_reader *r, uint16_t version, struct raft_net_ru
 size_t wire_put_hello(uint8_t out[WIRE_MAX_GREETING_BYTES], const struct wire_hello *h)
 {
     struct bytes_writer w = bytes_writer(out, WIRE_MAX_GREETING_BYTES);
-    put_start(&w, h->version);
+    put_header(&w, h->version);
     bytes_put_u64(&w, h->cluster);
     bytes_put_u64(&w, h->from);
     bytes_put_string(&w, h->name);
@@ -91,7 +91,7 @@ size_t wire_put_hello(uint8_t out[WIRE_MAX_GREETING_BYTES], const struct wire_he
     bytes_put_u64(&w, h->config_index);
     put_run(&w, h->version, &h->run);
     if (h->version > RAFT_NET_PROTOCOL_OLDEST)
-        bytes_put_u64(&w, h->known_start);
+        bytes_put_u64(&w, h->known_boot_id);
     return finish(&w);
 }
 
@@ -99,7 +99,7 @@ bool wire_get_hello(struct wire_hello *h, const uint8_t *body, size_t bytes)
 {
     struct bytes_reader r = bytes_reader(body, bytes);
     *h = (struct wire_hello){0};
-    if (!get_start(&r, &h->version))
+    if (!get_header(&r, &h->version))
         return !r.bad;
     h->cluster = bytes_get_u64(&r);
     h->from = bytes_get_u64(&r);
@@ -111,7 +111,7 @@ bool wire_get_hello(struct wire_hello *h, const uint8_t *body, size_t bytes)
     h->config_index = bytes_get_u64(&r);
     get_run(&r, h->version, &h->run);
     if (h->version > RAFT_NET_PROTOCOL_OLDEST)
-        h->known_start = bytes_get_u64(&r);
+        h->known_boot_id = bytes_get_u64(&r);
     return ends(&r, h->version) && h->from != 0 && h->cluster != 0 && h->lane < WIRE_LANES;
 }
 
@@ -137,7 +137,7 @@ size_t wire_put_join(uint8_t out[WIRE_MAX_GREETING_BYTES], uint16_t version,
                      const struct raft_net_join *join)
 {
     struct bytes_writer w = bytes_writer(out, WIRE_MAX_GREETING_BYTES);
-    put_start(&w, version);
+    put_header(&w, version);
     bytes_put_u64(&w, join->id);
     bytes_put_string(&w, join->name);
     bytes_put_string(&w, join->address);
@@ -153,7 +153,7 @@ bool wire_get_join(struct raft_net_join *join, uint16_t *version, const uint8_t 
 {
     struct bytes_reader r = bytes_reader(body, bytes);
     *join = (struct raft_net_join){0};
-    if (!get_start(&r, version))
+    if (!get_header(&r, version))
         return !r.bad;
     join->id = bytes_get_u64(&r);
     bytes_get_string(&r, join->name, sizeof(join->name));
@@ -171,7 +171,7 @@ size_t wire_put_invitation(uint8_t out[WIRE_MAX_GREETING_BYTES], uint16_t versio
                            const struct raft_net_invitation *invitation)
 {
     struct bytes_writer w = bytes_writer(out, WIRE_MAX_GREETING_BYTES);
-    put_start(&w, version);
+    put_header(&w, version);
     bytes_put_u64(&w, invitation->cluster);
     bytes_put_string(&w, invitation->name);
     if (version > RAFT_NET_PROTOCOL_OLDEST)
@@ -184,7 +184,7 @@ bool wire_get_invitation(struct raft_net_invitation *invitation, uint16_t *versi
 {
     struct bytes_reader r = bytes_reader(body, bytes);
     *invitation = (struct raft_net_invitation){0};
-    if (!get_start(&r, version))
+    if (!get_header(&r, version))
         return !r.bad;
     invitation->cluster = bytes_get_u64(&r);
     bytes_get_string(&r, invitation->name, sizeof(invitation->name));

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "node/requests/handover.h"
+#include "node/requests/leader_transfer.h"
 
 #include <errno.h>
 #include <string.h>
@@ -19,7 +19,7 @@ static raft_id voter_named(const struct raft_driver_status *status, const char *
 }
 
 /* What has become of an order: 1 while it has to wait. */
-static int outcome(const struct handover *h, const struct backend_order *order, bool current,
+static int outcome(const struct leader_transfer *h, const struct backend_order *order, bool current,
                    raft_id to, raft_id leader, uint64_t now_us)
 {
     if (current && to == 0)
@@ -31,12 +31,12 @@ static int outcome(const struct handover *h, const struct backend_order *order, 
 
 /* What is to be done for the orders that wait. */
 struct needs {
-    raft_id leader; /* who is to lead; 0: no handover is wanted */
+    raft_id leader; /* who is to lead; 0: no transfer is wanted */
     bool view;      /* a newer one is needed */
 };
 
 /* Answers all that can be. */
-static struct needs answer(struct handover *h, const struct raft_driver_status *status,
+static struct needs answer(struct leader_transfer *h, const struct raft_driver_status *status,
                            const struct view *view, uint64_t now_us)
 {
     struct needs needs = {0};
@@ -62,8 +62,8 @@ static struct needs answer(struct handover *h, const struct raft_driver_status *
     return needs;
 }
 
-uint64_t handover_pump(struct handover *h, struct raft_driver *driver, struct view *view,
-                       uint64_t now_us)
+uint64_t leader_transfer_pump(struct leader_transfer *h, struct raft_driver *driver,
+                              struct view *view, uint64_t now_us)
 {
     if (orders_empty(&h->orders))
         return UINT64_MAX;

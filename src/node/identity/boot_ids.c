@@ -1,22 +1,22 @@
 /* SPDX-License-Identifier: MIT */
-#include "node/identity/starts.h"
+#include "node/identity/boot_ids.h"
 
 #include "base/memory.h"
 
-void starts_init(struct starts *s)
+void boot_ids_init(struct boot_ids *s)
 {
-    *s = (struct starts){0};
+    *s = (struct boot_ids){0};
     pthread_mutex_init(&s->lock, NULL);
 }
 
-void starts_close(struct starts *s)
+void boot_ids_close(struct boot_ids *s)
 {
     memory_free(s->items);
     pthread_mutex_destroy(&s->lock);
 }
 
 /* Under the lock. NULL: none is known. */
-static struct store_start *find(struct starts *s, uint64_t incarnation)
+static struct store_boot_id *find(struct boot_ids *s, uint64_t incarnation)
 {
     for (uint32_t i = 0; i < s->count; i++)
         if (s->items[i].incarnation == incarnation)
@@ -24,37 +24,37 @@ static struct store_start *find(struct starts *s, uint64_t incarnation)
     return NULL;
 }
 
-void starts_note(struct starts *s, uint64_t incarnation, uint64_t boot)
+void boot_ids_note(struct boot_ids *s, uint64_t incarnation, uint64_t boot)
 {
     pthread_mutex_lock(&s->lock);
-    struct store_start *known = find(s, incarnation);
+    struct store_boot_id *known = find(s, incarnation);
     if (!known && s->count == s->capacity) {
         s->capacity = s->capacity ? 2 * s->capacity : 16;
         s->items = memory_realloc(s->items, s->capacity * sizeof(*s->items));
     }
     if (!known) {
         known = &s->items[s->count++];
-        *known = (struct store_start){.incarnation = incarnation};
+        *known = (struct store_boot_id){.incarnation = incarnation};
     }
     if (boot > known->boot)
         known->boot = boot;
     pthread_mutex_unlock(&s->lock);
 }
 
-static void on_start(void *ctx, const struct store_start *start)
+static void on_boot_id(void *ctx, const struct store_boot_id *boot_id)
 {
-    starts_note(ctx, start->incarnation, start->boot);
+    boot_ids_note(ctx, boot_id->incarnation, boot_id->boot);
 }
 
-void starts_load(struct starts *s, struct store *store)
+void boot_ids_load(struct boot_ids *s, struct store *store)
 {
-    store_starts(store, on_start, s);
+    store_boot_ids(store, on_boot_id, s);
 }
 
-uint64_t starts_last(struct starts *s, uint64_t incarnation)
+uint64_t boot_ids_last(struct boot_ids *s, uint64_t incarnation)
 {
     pthread_mutex_lock(&s->lock);
-    const struct store_start *known = find(s, incarnation);
+    const struct store_boot_id *known = find(s, incarnation);
     uint64_t boot = known ? known->boot : 0;
     pthread_mutex_unlock(&s->lock);
     return boot;

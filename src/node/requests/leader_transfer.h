@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * handover.h - leadership to the member that was named in .leader.
+ * leader_transfer.h - leadership to the member that was named in .leader.
  *
  * The leader is asked, again and again, until this node hears the named member lead. Proposals
  * wait meanwhile and fail no one: the leader refuses them before they are appended, and they go to
@@ -8,19 +8,19 @@
  *
  * Thread: the loop's.
  */
-#ifndef RAFTFS_NODE_REQUESTS_HANDOVER_H
-#define RAFTFS_NODE_REQUESTS_HANDOVER_H
+#ifndef RAFTFS_NODE_REQUESTS_LEADER_TRANSFER_H
+#define RAFTFS_NODE_REQUESTS_LEADER_TRANSFER_H
 
 #include "node/requests/orders.h"
 #include "node/requests/view.h"
 
-struct handover {
+struct leader_transfer {
     struct orders orders; /* order->name is the member's */
     uint64_t ask_at_us;
 };
 
 /* Asks, and answers; returns the time at which to call again, or UINT64_MAX. */
-uint64_t handover_pump(struct handover *handover, struct raft_driver *driver, struct view *view,
-                       uint64_t now_us);
+uint64_t leader_transfer_pump(struct leader_transfer *leader_transfer, struct raft_driver *driver,
+                              struct view *view, uint64_t now_us);
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* order.c - admin requests: writes to special files, and the meaning of their errors. */
+/* admin.c - admin requests: writes to special files, and the meaning of their errors. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -28,11 +28,12 @@ int ctl_refused(const char *name, const char *what, int error)
     return ctl_fail(CTL_FAILED, "%s: %s", what, strerror(error));
 }
 
-int ctl_order(const struct ctl *ctl, const char *name, const char *order, const char *what)
+int ctl_admin_request(const struct ctl *ctl, const char *name, const char *request,
+                      const char *what)
 {
     ctl_progress("%s …", what);
     int fd = ctl_open(ctl, name, O_WRONLY), error = 0;
-    if (fd < 0 || write(fd, order, strlen(order)) < 0)
+    if (fd < 0 || write(fd, request, strlen(request)) < 0)
         error = errno;
     if (fd >= 0)
         close(fd);
@@ -44,7 +45,7 @@ int ctl_lead(const struct ctl *ctl)
 {
     char what[300];
     snprintf(what, sizeof(what), "transfer leadership to %.255s", ctl->args[0]);
-    return ctl_order(ctl, ".leader", ctl->args[0], what);
+    return ctl_admin_request(ctl, ".leader", ctl->args[0], what);
 }
 
 static int print_file(const struct ctl *ctl, const char *name)
@@ -61,6 +62,6 @@ static int print_file(const struct ctl *ctl, const char *name)
 
 int ctl_snapshot(const struct ctl *ctl)
 {
-    int status = ctl_order(ctl, ".raft/snapshot", "now", "take a snapshot");
+    int status = ctl_admin_request(ctl, ".raft/snapshot", "now", "take a snapshot");
     return status == CTL_DONE ? print_file(ctl, ".raft/snapshot") : status;
 }

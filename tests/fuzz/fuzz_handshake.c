@@ -67,7 +67,7 @@ void fuzz_one(const uint8_t *input, size_t bytes)
     if (bytes-- == 0 || bytes > WIRE_MAX_GREETING_BYTES)
         return;
     const uint8_t *body = input + 1;
-    (void)wire_greeting_version(body, bytes);
+    (void)wire_handshake_version(body, bytes);
     if (*input == WIRE_HELLO)
         on_hello(body, bytes);
     else if (*input == WIRE_JOIN)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * twin.c - one start of a node at a time.
+ * duplicate.c - one start of a node at a time.
  *
  * A copied data directory has the identity of its original. If both ran, each would vote and
  * acknowledge for the other, and move its address away. What tells them apart is the number of
@@ -12,18 +12,18 @@
  * Nothing is asked where a greeting cannot surprise: the same start comes with its second
  * connection or again, or the first one comes from the address on file. A node that was restarted
  * answers for itself; one that moved away has left a closed port, or a machine that does not answer
- * within PATIENCE_MS. Only a start that was heard less than SILENCE_MS ago is asked again, since it
- * may just be slow. If it lost its place for that, the two would each be refused by some of the
- * members, and both end. Protocol 5 names no starts: who speaks it is let in.
+ * within PROBE_TIMEOUT_MS. Only a start that was heard less than SILENCE_MS ago is asked again,
+ * since it may just be slow. If it lost its place for that, the two would each be refused by some
+ * of the members, and both end. Protocol 5 names no starts: who speaks it is let in.
  */
 #include <string.h>
 
+#include "raft/net/duplicate_rules.h"
 #include "raft/net/net_state.h"
-#include "raft/net/start.h"
 
 enum {
-    PATIENCE_MS = 500, /* to connect, and again to answer */
-    SILENCE_MS = 3000, /* longer than of any member that runs (raft/core/patience.h) */
+    PROBE_TIMEOUT_MS = 500, /* to connect, and again to answer */
+    SILENCE_MS = 3000,      /* longer than of any member that runs (raft/core/patience.h) */
 };
 
 /* ---- Which start of a node is at an address ---- */
@@ -43,7 +43,7 @@ static bool on_answer(void *owner, const uint8_t *body, size_t bytes)
     struct raft_net_run run;
     if (!wire_get_welcome(&run, s->question.protocol, body, bytes))
         return false;
-    s->on_found(s->ctx, run.start);
+    s->on_found(s->ctx, run.boot_id);
     return true;
 }
 
@@ -56,14 +56,14 @@ static void on_nothing(void *owner, const char *why)
 
 static const struct net_question_role searching = {.type = WIRE_INVITE,
                                                    .answer = WIRE_WELCOME,
-                                                   .patience_ms = PATIENCE_MS,
+                                                   .timeout_ms = PROBE_TIMEOUT_MS,
                                                    .put = put,
                                                    .on_answer = on_answer,
                                                    .on_refused = on_nothing,
                                                    .on_unreachable = on_nothing};
 
 static void search(struct raft_net *net, struct net_search *s, raft_id sought, const char *address,
-                   void (*on_found)(void *ctx, uint64_t start), void *ctx)
+                   void (*on_found)(void *ctx, uint64_t boot_id), void *ctx)
 {
     s->net = net;
     s->sought = sought;
@@ -75,7 +75,7 @@ static void search(struct raft_net *net, struct net_search *s, raft_id sought, c
 }
 
 void raft_net_find_self(struct raft_net *net, const char *address,
-                        void (*on_found)(void *ctx, uint64_t start), void *ctx)
+                        void (*on_found)(void *ctx, uint64_t boot_id), void *ctx)
 {
     search(net, &net->self, net->identity.id, address, on_found, ctx);
 }
@@ -94,43 +94,45 @@ static bool may_be_slow(const struct net_peer *peer)
     return c && peer->search.question.silent && uv_now(peer->net->loop) < c->heard_ms + SILENCE_MS;
 }
 
-static void on_found(void *ctx, uint64_t start)
+static void on_found(void *ctx, uint64_t boot_id)
 {
     struct net_peer *peer = ctx;
     const char *asked = may_be_slow(peer) ? NULL : peer->search.question.address;
-    const char *next = start ? NULL : start_ask_next(&peer->route, asked);
+    const char *next = boot_id ? NULL : duplicate_next_address(&peer->route, asked);
     if (next) {
         search(peer->net, &peer->search, peer->id, next, on_found, peer);
         return;
     }
     peer->searched = true;
-    peer->found_start = start;
+    peer->found_boot_id = boot_id;
     for (struct net_conn *c = peer->net->conns; c; c = c->next)
         if (c->held_for == peer->id)
             net_conn_resume(c);
     peer->searched = false;
 }
 
-static enum net_twin judge(const struct net_peer *peer, const struct raft_net_run *run)
+static enum net_duplicate judge(const struct net_peer *peer, const struct raft_net_run *run)
 {
-    return start_is_refused(peer->found_start, run->start) ? NET_TWIN_IS_THERE : NET_NO_TWIN;
+    return duplicate_is_found(peer->found_boot_id, run->boot_id) ? NET_DUPLICATE_FOUND
+                                                                 : NET_NO_DUPLICATE;
 }
 
-enum net_twin net_look_for_twin(struct net_conn *c, raft_id id, const char *address,
-                                const struct raft_net_run *run)
+enum net_duplicate net_find_duplicate(struct net_conn *c, raft_id id, const char *address,
+                                      const struct raft_net_run *run)
 {
     struct raft_net *net = c->net;
     struct net_peer *peer = net_peer_find(net, id);
     if (id == net->identity.id)
-        return run->start && run->start != net->run.start ? NET_TWIN_IS_THERE : NET_NO_TWIN;
-    if (!peer || !start_is_doubtful(&peer->route, peer->run.start, run->start, address))
-        return NET_NO_TWIN;
+        return run->boot_id && run->boot_id != net->run.boot_id ? NET_DUPLICATE_FOUND
+                                                                : NET_NO_DUPLICATE;
+    if (!peer || !duplicate_is_possible(&peer->route, peer->run.boot_id, run->boot_id, address))
+        return NET_NO_DUPLICATE;
     if (peer->searched)
         return judge(peer, run);
     if (!net_question_busy(&peer->search.question))
-        search(net, &peer->search, id, start_ask_next(&peer->route, NULL), on_found, peer);
+        search(net, &peer->search, id, duplicate_next_address(&peer->route, NULL), on_found, peer);
     if (!net_question_busy(&peer->search.question))
         return judge(peer, run); /* there is no way to that address */
     c->held_for = id;
-    return NET_TWIN_SOUGHT;
+    return NET_DUPLICATE_PENDING;
 }

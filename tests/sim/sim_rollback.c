@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * sim_past.c - directories that return from the past: a backup is taken, and put back later.
+ * sim_rollback.c - directories that return from the past: a backup is taken, and put back later.
  *
  * What the node has acknowledged since then is gone, and so are its votes. Consensus survives that
  * only while the others do not need them, so a backup is put back only if
@@ -87,7 +87,7 @@ static void put_back(struct sim_world *w, struct sim_slot *s)
     w->history.went_back++;
 }
 
-void sim_past(struct sim_world *w, struct sim_slot *s)
+void sim_rollback(struct sim_world *w, struct sim_slot *s)
 {
     if (!s->node.up)
         return;
@@ -107,7 +107,7 @@ static bool differs_from_committed(const struct sim_world *w, const struct sim_s
            sim_log_term(&s->node.disk.log, index) != w->history.committed[index - 1].entry.term;
 }
 
-void sim_past_proven(struct sim_world *w, struct sim_slot *s, const struct raft_effects *out)
+void sim_rollback_proven(struct sim_world *w, struct sim_slot *s, const struct raft_effects *out)
 {
     bool lacks = s->node.disk.hard.term < s->lost_term || s->node.disk.log.last < s->lost_last ||
                  differs_from_committed(w, s, out->amnesia_index);
@@ -121,5 +121,5 @@ void sim_past_proven(struct sim_world *w, struct sim_slot *s, const struct raft_
     sim_world_schedule(
         w, sim_below(&w->rng, w->swarm.election_us),
         (struct sim_event){
-            .kind = SIM_STARTS_OVER, .slot = s->index, .life = s->life, .boot = s->boots});
+            .kind = SIM_RESYNCHRONIZES, .slot = s->index, .life = s->life, .boot = s->boots});
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * pace.c - which members are too slow to hold a read lease while there are writes.
+ * ack_latency.c - which members are too slow to hold a read lease while there are writes.
  *
  * Commits wait for every holder (grant.c), so a distant, overloaded or stopped one would set the
  * writers' pace. A member's *lag* is how long after the quorum it acknowledges an entry; it is
@@ -24,18 +24,18 @@ static uint64_t at_most(uint64_t us, uint64_t most_us)
 /* The limit is for a latency that was measured across an outage. */
 static bool is_late(const struct raft *r, const struct progress *p)
 {
-    uint64_t allowed_us = at_most(r->pace.latency_us, r->options.lease_us) / 2;
+    uint64_t allowed_us = at_most(r->ack_latency.latency_us, r->options.lease_us) / 2;
     return p->behind_index && r->now_us > p->behind_us + allowed_us;
 }
 
-bool pace_is_slow(const struct raft *r, const struct progress *p)
+bool ack_latency_is_slow(const struct raft *r, const struct progress *p)
 {
     return is_late(r, p) || r->now_us < p->slow_until_us;
 }
 
 static void observe_quorum(struct raft *r, uint64_t index)
 {
-    struct pace *q = &r->pace;
+    struct ack_latency *q = &r->ack_latency;
     if (index > q->index) {
         q->index = index;
         q->index_us = r->now_us;
@@ -56,18 +56,18 @@ static void observe_member(struct raft *r, struct progress *p)
     if (p->behind_index && p->match >= p->behind_index) {
         /* No holder delays a commit for longer than a lease. */
         uint64_t lag_us = at_most(r->now_us - p->behind_us, r->options.lease_us);
-        uint64_t until_us = r->pace.index_us + PENALTY * lag_us;
+        uint64_t until_us = r->ack_latency.index_us + PENALTY * lag_us;
         if (is_late(r, p) && until_us > p->slow_until_us)
             p->slow_until_us = until_us;
         p->behind_index = 0;
     }
-    if (p->behind_index == 0 && p->match < r->pace.index) {
-        p->behind_index = r->pace.index;
-        p->behind_us = r->pace.index_us;
+    if (p->behind_index == 0 && p->match < r->ack_latency.index) {
+        p->behind_index = r->ack_latency.index;
+        p->behind_us = r->ack_latency.index_us;
     }
 }
 
-void pace_observe(struct raft *r, uint64_t quorum_index)
+void ack_latency_observe(struct raft *r, uint64_t quorum_index)
 {
     observe_quorum(r, quorum_index);
     for (uint32_t i = 0; i < r->config.count; i++)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * starts.h - the last boot ID of each member, as recorded in the cluster's sessions.
+ * boot_ids.h - the last boot ID of each member, as recorded in the cluster's sessions.
  *
  * Each run of a node opens a session under its own boot ID (datadir.h). The handshake tells a
  * member the last one that its peer knows. If the member's directory does not know that ID, it was
@@ -9,30 +9,30 @@
  *
  * Any thread.
  */
-#ifndef RAFTFS_NODE_IDENTITY_STARTS_H
-#define RAFTFS_NODE_IDENTITY_STARTS_H
+#ifndef RAFTFS_NODE_IDENTITY_BOOT_IDS_H
+#define RAFTFS_NODE_IDENTITY_BOOT_IDS_H
 
 #include <pthread.h>
 
 #include "store/store.h"
 
-struct starts {
+struct boot_ids {
     pthread_mutex_t lock;
-    struct store_start *items;
+    struct store_boot_id *items;
     uint32_t count;
     uint32_t capacity;
 };
 
-void starts_init(struct starts *starts);
-void starts_close(struct starts *starts);
+void boot_ids_init(struct boot_ids *boot_ids);
+void boot_ids_close(struct boot_ids *boot_ids);
 
 /* Adds the boot IDs of the store's sessions. */
-void starts_load(struct starts *starts, struct store *store);
+void boot_ids_load(struct boot_ids *boot_ids, struct store *store);
 
 /* Adds the boot ID of one session, unless a later one is known. */
-void starts_note(struct starts *starts, uint64_t incarnation, uint64_t boot);
+void boot_ids_note(struct boot_ids *boot_ids, uint64_t incarnation, uint64_t boot);
 
 /* 0: none is known. */
-uint64_t starts_last(struct starts *starts, uint64_t incarnation);
+uint64_t boot_ids_last(struct boot_ids *boot_ids, uint64_t incarnation);
 
 #endif
