@@ -10,7 +10,7 @@
 #include "fuse/request/request.h"
 #include "store/apply/permit.h"
 
-/* A request may wait to be read, and its node have stood still. */
+/* A request may be queued in the kernel while this node is stalled. */
 enum { RECENT_US = 1000 * 1000 };
 
 /* ---- Counting (any thread) ---- */

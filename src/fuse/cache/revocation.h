@@ -31,17 +31,17 @@ struct mount;
 struct request;
 struct store_change;
 
-/* How many changes have forbidden something; under the notifier's lock. */
+/* Counts of changes that revoked access; under the notifier's lock. */
 struct revocations {
     uint64_t made;           /* about to be visible, or visible */
-    uint64_t queued;         /* visible; the notifier knows what else is to be taken back */
+    uint64_t queued;         /* visible; the other invalidations are queued */
     uint64_t invalidated;    /* the kernel has forgotten all of it */
     uint64_t invalidated_us; /* when the last of these was */
 };
 
-/* What was so when a user was let in to another's file. */
+/* The state at the time when a user opened another user's file. */
 struct admission {
-    uint64_t at_us;       /* 0: it is the user's own, or root's doing, or was read since */
+    uint64_t at_us;       /* 0: opened by its owner or root, or read since */
     uint64_t revocations; /* made until then */
     uint64_t version;     /* of the data */
 };
@@ -49,7 +49,7 @@ struct admission {
 /* A batch is about to be visible. The applying thread. */
 void revocation_note_changes(struct mount *m, const struct store_change *items, uint32_t count);
 
-/* Whether a request may have come by what is forbidden now. Any thread. */
+/* Whether a request may have passed a check against revoked permissions. Any thread. */
 bool revocation_is_recent(struct mount *m);
 
 /* ---- LOOKUP, GETATTR ---- */

@@ -143,9 +143,9 @@ static void take_events(struct request *r)
     }
 }
 
-/* ---- What of it the caller may see ---- */
+/* ---- Filtering by the caller's permissions ---- */
 
-/* 0, -EACCES, or another errno: it cannot be told. The kernel has checked nothing of this. */
+/* 0, -EACCES, or another errno if that is unknown. The kernel has checked none of this. */
 static int check_dirs(struct store *store, const struct command_caller *caller,
                       const struct event *event)
 {
@@ -160,8 +160,8 @@ static int check_dirs(struct store *store, const struct command_caller *caller,
 }
 
 /*
- * Leaves in r->out the lines alone, r->out_bytes of them. They take less room than the events, so
- * none is overwritten before it was looked at. After an error it goes on where it was.
+ * Compacts r->out to the visible lines, r->out_bytes in all. A line is shorter than its event, so
+ * no event is overwritten before it is read. After an error it resumes where it stopped.
  */
 static int keep_lines(struct request *r, const struct command_caller *caller)
 {
@@ -268,7 +268,7 @@ static bool has_more(const struct mount *m, struct event_reader *reader)
 void event_file_read(struct request *r)
 {
     struct event_reader *reader = r->handle->events;
-    r->opcode = 0; /* the time that it waits for something to happen says nothing */
+    r->opcode = 0; /* waiting for an event is not latency */
     memory_free(r->out);
     r->out = NULL;
     r->out_bytes = 0;

@@ -42,17 +42,17 @@ struct events {
     struct event_ring ring;
     struct list waiting; /* READs */
     struct timer wake;   /* see above */
-    uint32_t readers;    /* who have it open, or are about to */
+    uint32_t readers;    /* open descriptors, and OPENs in progress */
     uint64_t left;       /* the next place when the last of them closed it */
     bool ended;          /* a READ waits no more */
 };
 
 /* One descriptor. */
 struct event_reader {
-    uint64_t from;  /* of lower indexes it wants to know nothing */
+    uint64_t from;  /* events with a lower index are skipped */
     uint64_t place; /* in the ring */
     enum event_hidden skips;
-    char *rest; /* of lines that a READ had no room for */
+    char *rest; /* lines that did not fit into the last READ */
     size_t rest_bytes;
     size_t rest_start;
 };
@@ -64,10 +64,10 @@ void event_file_open(fuse_req_t req, uint64_t nodeid, struct fuse_file_info *fi)
 void event_file_release(struct handle *handle);
 void event_file_read(struct request *r);
 
-/* Whether a READ need not wait; it may then find that its caller may see nothing of it. */
+/* Whether a READ would not block; it may still find no event that its caller may see. */
 bool event_file_is_ready(const struct mount *m, struct event_reader *reader);
 
-/* The mount ends: READs that wait get the end of the file. */
+/* At unmount: blocked READs get end of file. */
 void event_file_leave(struct mount *m);
 
 #endif

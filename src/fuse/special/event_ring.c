@@ -33,7 +33,7 @@ static void drop_first(struct event_ring *ring)
     memory_free(event);
 }
 
-/* With all that has the index of the last one. */
+/* Also drops the other events with the last one's index. */
 static void drop_before(struct event_ring *ring, uint64_t from)
 {
     while (ring->first < ring->next && (*slot(ring, ring->first))->index < from)

@@ -24,7 +24,7 @@ enum event_hidden { EVENT_SHOWN, EVENT_NOT_IN_EVENTS, EVENT_NOT_IN_UPDATES };
 struct event {
     uint64_t index;
     uint16_t hidden;    /* enum event_hidden */
-    uint16_t dir_count; /* of those that one must be able to list to learn of it */
+    uint16_t dir_count; /* directories that a reader must be able to list */
     uint32_t line_bytes;
     uint64_t dirs[]; /* and then the line, with its newline */
 };
@@ -57,12 +57,12 @@ static inline size_t event_bytes(const struct event *event)
 void event_ring_init(struct event_ring *ring, size_t max_bytes);
 void event_ring_close(struct event_ring *ring);
 
-/* Takes the event over. What is older than ring->from is dropped. */
+/* Takes ownership of the event. One that is older than ring->from is dropped. */
 void event_ring_add(struct event_ring *ring, struct event *event);
 
 /*
- * Some events before this index were missed: who has not read up to here finds that its place is
- * gone. Does nothing if that is known.
+ * Events before this index were missed: readers that are not past it lose their place. Does nothing
+ * if that is already known.
  */
 void event_ring_miss(struct event_ring *ring, uint64_t from);
 

@@ -1,38 +1,37 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * amnesia.c - a log that was put back to an earlier state: a restored backup or machine snapshot, a
- * disk that lied about a sync.
+ * amnesia.c - detects a log that was rolled back: a restored backup or VM snapshot, or a disk that
+ * lied about a sync.
  *
- * Raft rests on votes and acknowledgements that are not forgotten. A log that went back looks
- * sound, so only what other members say can prove the loss, and only these two facts do:
+ * Raft assumes that votes and acknowledgements are never forgotten. A rolled-back log looks intact,
+ * so only other members' messages can prove the loss. There are two proofs:
  *
- *  1. This node has forgotten. A leader tells a member of no commit above what that member has
- *     acknowledged in the leader's term, and an acknowledgement waits until term and entries are
- *     durable. So a heartbeat that tells of a commit above the durable log, or of any commit in a
- *     term that this node has never seen, answers an acknowledgement which is gone. So does one
- *     that tells of a commit at which this log then turns out to differ from that leader's.
- *  2. The leader has forgotten, or those who elected it: its log differs from this node's at an
- *     entry that is committed. This node may be the last to have it.
+ *  1. This node lost entries. A leader never sends a member a commit index above what that member
+ *     has acknowledged in the leader's term, and an acknowledgement waits until term and entries
+ *     are durable. So a heartbeat with a commit index above the durable log, or with any commit in
+ *     a term that this node has never seen, answers an acknowledgement that was lost. So does one
+ *     with a commit index at which this log then turns out to differ from that leader's.
+ *  2. The leader, or those who elected it, lost entries: its log differs from this node's at a
+ *     committed entry. This node may have the last copy.
  *
- * Neither happens to a healthy member: a write on its way was not acknowledged, a restart keeps
- * what is durable, and a log begins anew only behind a snapshot of committed entries. No proof is a
- * refusal, which may be late, nor what an earlier leader knew of this node's log (`match`).
+ * Neither happens to a healthy member: a write in flight was not acknowledged, a restart keeps what
+ * is durable, and a log is reset only after a snapshot of committed entries. A rejection is no
+ * proof, since it may be late; nor is an earlier leader's `match` for this node.
  *
- * With either proof the core falls silent: it neither votes, acknowledges, leads nor installs
- * anything until it is started anew. What becomes of the directory is for the node to decide.
+ * After either proof the core goes silent: it does not vote, acknowledge, lead or install anything
+ * until it is restarted. The node decides what happens to the directory.
  *
- * What cannot be known here: a leader that took office while this node was down has no
- * acknowledgement of it, so its heartbeats prove nothing. It sends the lost entries again, which
- * mends the log. But a vote that is given before that may elect a leader without entries that only
- * this node and one that is down had acknowledged. Where the others know of a start of this node
- * that its directory does not, they say so before they exchange anything else, and the caller steps
- * RAFT_FORGOTTEN; where the backup was taken during the last start, they cannot. Then the entries
- * are still on the node that was down, which finds the second proof, save in what the leader has
- * compacted.
+ * What cannot be detected here: a leader that was elected while this node was down has no
+ * acknowledgement from it, so its heartbeats prove nothing. It resends the lost entries, which
+ * repairs the log. But a vote before that may elect a leader that lacks entries which only this
+ * node and a stopped one had acknowledged. If the others know a boot ID of this node that its
+ * directory does not, they say so in the handshake, and the caller steps RAFT_FORGOTTEN; if the
+ * backup was taken during the last run, they cannot. The entries are then still on the stopped
+ * node, which finds the second proof, except in the part of the log that the leader has compacted.
  *
- * A majority that went back at once may elect in a term that it has had before. Entries of that
- * term have the same index and term in both histories, and look the same. Then it is the members'
- * fingerprints that differ, once their trees have reached the same index.
+ * A majority that was rolled back together may elect a leader in a term that it has used before.
+ * Entries of that term then have the same index and term in both histories. The members'
+ * fingerprints reveal this once their trees reach the same index.
  */
 #include "raft/core/core.h"
 

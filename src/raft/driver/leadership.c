@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* leadership.c - asks the leader for read indexes, and hands leadership over. */
+/* leadership.c - asks the leader for read indexes, and transfers leadership. */
 #include "base/clock.h"
 #include "raft/driver/driver_state.h"
 

@@ -1,11 +1,9 @@
 /* SPDX-License-Identifier: MIT */
-/*
- * receiving.c - what the net brings: messages are events of the core, all else is for the node.
- */
+/* receiving.c - the net's callbacks: Raft messages go to the core, everything else to the node. */
 #include "base/clock.h"
 #include "raft/driver/driver_state.h"
 
-/* Otherwise the core is not there yet, or not any more. */
+/* False before the core has started, and after it has stopped. */
 static bool runs(const struct raft_driver *d)
 {
     return d->core && !d->closing;
@@ -74,7 +72,7 @@ static void on_peer_up(void *ctx, raft_id peer)
     d->callbacks.peer_changed(d->callbacks.ctx, peer);
 }
 
-/* Maybe while something is being sent, so nothing else moves. */
+/* May be called during a send, so it must do nothing else. */
 static void on_peer_down(void *ctx, raft_id peer)
 {
     struct raft_driver *d = ctx;
@@ -155,12 +153,12 @@ static uint64_t known_boot_id(void *ctx, raft_id peer)
     return d->callbacks.known_boot_id(d->callbacks.ctx, peer);
 }
 
-/* From the step on the core is silent, so this is said once. */
+/* The core is silent after this step, so it is reported once. */
 bool raft_driver_on_known_boot_id(void *ctx, uint64_t boot_id)
 {
     struct raft_driver *d = ctx;
     if (!d->core && boot_id > d->known_boot_id)
-        d->known_boot_id = boot_id; /* it is asked again when there is one */
+        d->known_boot_id = boot_id; /* checked again once the core runs */
     if (!runs(d) || d->callbacks.is_known_boot_id(d->callbacks.ctx, boot_id))
         return true;
     raft_driver_step(d, &(struct raft_event){.kind = RAFT_FORGOTTEN});

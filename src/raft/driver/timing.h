@@ -8,8 +8,8 @@ enum {
     RAFT_DRIVER_HEARTBEAT_US = 100 * 1000,
     RAFT_DRIVER_ELECTION_US = 700 * 1000,
     /*
-     * Of all nodes. A heartbeat and a little, so that it does not lapse; no more, because a dead
-     * leader is replaced only when it has ended.
+     * The same on all nodes. Slightly longer than a heartbeat interval, so that it does not lapse;
+     * no longer, because a dead leader is replaced only after its lease has ended.
      */
     RAFT_DRIVER_LEASE_US = 130 * 1000,
     /* Over a round trip of 40 ms, a follower's read lease has about 20 ms left when it arrives. */

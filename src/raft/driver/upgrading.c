@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * upgrading.c - while members run different releases, until the feature level is this one's.
+ * upgrading.c - raises the feature level during a rolling upgrade.
  *
- * Each node notes what the members' greetings say that they understand. The leader raises the level
- * (base/level.h) to what all of them do. A member that has not greeted holds it back, and nothing
- * else; without it, once it is removed, the others go on.
+ * Each node records the highest level that each member announced in its handshake. The leader
+ * raises the cluster's level (base/level.h) to the lowest of these. A member that has not completed
+ * a handshake holds the level back until it does, or is removed; it blocks nothing else.
  */
 #include "base/level.h"
 #include "base/report.h"

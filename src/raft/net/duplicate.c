@@ -1,20 +1,20 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * duplicate.c - one start of a node at a time.
+ * duplicate.c - admits only one running instance of a node.
  *
  * A copied data directory has the identity of its original. If both ran, each would vote and
- * acknowledge for the other, and move its address away. What tells them apart is the number of
- * their start, which greetings carry. A member is the start that answers at the address on file, or
- * else where it was last: a greeting from another start waits until these have been asked, and is
- * refused if yet another start is there. All members ask the same address first, so that they
- * refuse the same one of two.
+ * acknowledge for the other, and change its address. Their boot IDs, which handshakes carry, tell
+ * them apart. The member is the instance that answers at the recorded address, or else at its last
+ * known one. A handshake with another boot ID waits until those addresses have been probed, and is
+ * refused if a different instance answers. All members probe the same address first, so they all
+ * refuse the same one of the two.
  *
- * Nothing is asked where a greeting cannot surprise: the same start comes with its second
- * connection or again, or the first one comes from the address on file. A node that was restarted
- * answers for itself; one that moved away has left a closed port, or a machine that does not answer
- * within PROBE_TIMEOUT_MS. Only a start that was heard less than SILENCE_MS ago is asked again,
- * since it may just be slow. If it lost its place for that, the two would each be refused by some
- * of the members, and both end. Protocol 5 names no starts: who speaks it is let in.
+ * No probe is needed if the boot ID is already admitted, or if the first instance seen connects
+ * from the recorded address. A restarted node answers the probe itself; one that has moved leaves a
+ * closed port, or a host that does not answer within PROBE_TIMEOUT_MS. An instance that was heard
+ * less than SILENCE_MS ago is probed again, since it may just be slow. If it were displaced for
+ * that, each instance would be refused by some members, and both would exit. Protocol 5 has no boot
+ * IDs, so its handshakes are always admitted.
  */
 #include <string.h>
 
@@ -23,10 +23,10 @@
 
 enum {
     PROBE_TIMEOUT_MS = 500, /* to connect, and again to answer */
-    SILENCE_MS = 3000,      /* longer than of any member that runs (raft/core/patience.h) */
+    SILENCE_MS = 3000,      /* longer than any live member is silent (raft/core/patience.h) */
 };
 
-/* ---- Which start of a node is at an address ---- */
+/* ---- Probing which instance is at an address ---- */
 
 static size_t put(void *owner, uint8_t out[WIRE_MAX_GREETING_BYTES], uint16_t protocol)
 {
@@ -85,9 +85,9 @@ bool raft_net_self_is_silent(const struct raft_net *net)
     return net->self.question.silent;
 }
 
-/* ---- Greetings that wait for it ---- */
+/* ---- Handshakes that wait for a probe ---- */
 
-/* The start that was let in last takes connections and answers nothing, but was heard just now. */
+/* The admitted instance accepts connections without answering, but was heard recently. */
 static bool may_be_slow(const struct net_peer *peer)
 {
     const struct net_conn *c = peer->accepted[WIRE_CONTROL];
@@ -132,7 +132,7 @@ enum net_duplicate net_find_duplicate(struct net_conn *c, raft_id id, const char
     if (!net_question_busy(&peer->search.question))
         search(net, &peer->search, id, duplicate_next_address(&peer->route, NULL), on_found, peer);
     if (!net_question_busy(&peer->search.question))
-        return judge(peer, run); /* there is no way to that address */
+        return judge(peer, run); /* that address is unreachable */
     c->held_for = id;
     return NET_DUPLICATE_PENDING;
 }

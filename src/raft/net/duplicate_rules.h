@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * duplicate_rules.h - which start of a peer is let in: the rules of duplicate.c, without its
- * questions.
+ * duplicate_rules.h - which instance of a peer is admitted: the rules of duplicate.c, without I/O.
  *
  * Pure; the loop's thread.
  */
@@ -11,16 +10,16 @@
 #include "raft/net/route.h"
 
 /*
- * Whether the start that greets from `address` may be another than the one that runs, so that this
- * must be asked first. `known`: the start that was let in last. 0: none, or one without a number.
+ * Whether the instance that connects from `address` with `boot_id` may be a duplicate, so that a
+ * probe is needed. `known` is the boot ID that was admitted last. A boot ID of 0 is unknown.
  */
 bool duplicate_is_possible(const struct net_route *route, uint64_t known, uint64_t boot_id,
                            const char *address);
 
-/* Where to ask after `asked` (NULL: nowhere yet) had no answer; NULL: it runs nowhere else. */
+/* The address to probe after `asked` (NULL: none yet) did not answer; NULL: there is no other. */
 const char *duplicate_next_address(const struct net_route *route, const char *asked);
 
-/* Whether `found`, which answers (0: none does), keeps the start that greets out. */
+/* Whether the instance that answered the probe (`found`; 0: none) makes `boot_id` a duplicate. */
 bool duplicate_is_found(uint64_t found, uint64_t boot_id);
 
 #endif

@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * handshake.c - what two nodes say before they accept each other, and how two releases understand
- * each other.
+ * handshake.c - encodes the handshake, and negotiates the protocol between releases.
  *
- *     protocol 5   exactly its fields; a node that speaks it refuses every other number
- *     protocol 6   adds, to HELLO, WELCOME and JOIN, which start of the node and which release
- *                  sends it (struct raft_net_run), to HELLO also which start of the receiver was
- *                  the last one known, to JOIN whose member its sender was; an INVITE may just
- *                  seek a member; refusals have a frame of their own, DENIED
- *     later ones   may add fields at the end, which are skipped here
+ *     protocol 5   exactly its fields; a node that speaks it refuses every other version
+ *     protocol 6   HELLO, WELCOME and JOIN also carry the sender's boot ID and release (struct
+ *                  raft_net_run); HELLO the receiver's last known boot ID; JOIN the cluster that
+ *                  its sender belonged to. An INVITE may only probe for a member. Refusals have
+ *                  their own frame, DENIED
+ *     later ones   may append fields, which are skipped here
  *
- * So a greeting is of the newest protocol, and a REFUSED in answer to it comes from a node that
- * speaks only 5: it is greeted as that at once. To a greeting of 5 the answer is of 5 as well.
+ * A handshake starts in the newest protocol. A REFUSED in reply comes from a node that speaks only
+ * protocol 5, and the handshake is repeated in that at once. A handshake in protocol 5 is answered
+ * in protocol 5.
  */
 #include <assert.h>
 #include <stdio.h>
@@ -37,7 +37,7 @@ static void put_header(struct bytes_writer *w, uint16_t version)
     bytes_put_u16(w, version);
 }
 
-/* Whether what follows can be read; if not, r->bad says whether this is a greeting at all. */
+/* Whether the version is supported; if not, r->bad tells whether this is a handshake at all. */
 static bool get_header(struct bytes_reader *r, uint16_t *version)
 {
     if (bytes_get_u64(r) != WIRE_MAGIC)
@@ -71,7 +71,7 @@ static void get_run(struct bytes_reader *r, uint16_t version, struct raft_net_ru
     run->level = bytes_get_u32(r);
     bytes_get_string(r, run->build, sizeof(run->build));
     for (char *c = run->build; *c; c++)
-        if (*c < ' ' || *c > '~') /* it goes into lines of text */
+        if (*c < ' ' || *c > '~') /* it is printed */
             r->bad = true;
 }
 
@@ -131,7 +131,7 @@ bool wire_get_welcome(struct raft_net_run *run, uint16_t version, const uint8_t 
     return ends(&r, version);
 }
 
-/* ---- Nodes that want to be one ---- */
+/* ---- Joining and probing ---- */
 
 size_t wire_put_join(uint8_t out[WIRE_MAX_GREETING_BYTES], uint16_t version,
                      const struct raft_net_join *join)

@@ -28,7 +28,7 @@ static int fail(int status, const char *path, const char *reason, char why[KEYRI
     return status;
 }
 
-/* All that an open file holds; at most FILE_BYTES. */
+/* Reads the whole file, up to FILE_BYTES. */
 static ssize_t read_all(int fd, char text[FILE_BYTES])
 {
     size_t have = 0;
@@ -110,7 +110,7 @@ void keyring_close(struct keyring *ring)
 
 uint64_t keyring_get(struct keyring *ring, struct keys *keys)
 {
-    uint64_t version = ring->version; /* before the keys: what is newer is noticed later */
+    uint64_t version = ring->version; /* read first: a newer one is noticed next time */
     pthread_mutex_lock(&ring->lock);
     *keys = ring->keys;
     pthread_mutex_unlock(&ring->lock);

@@ -51,7 +51,7 @@ void key_name(const struct key *key, char name[KEY_NAME_BYTES])
         to_hex(name, key->id, sizeof(key->id));
 }
 
-/* ---- Their text ---- */
+/* ---- Parsing ---- */
 
 static int hex_digit(char c)
 {
@@ -77,7 +77,7 @@ static bool parse_key(struct key *key, const char *word, size_t bytes)
     return true;
 }
 
-/* What is left of a line without its comment and the blanks around it. */
+/* Strips a line's comment and surrounding blanks. */
 static size_t trim(const char **line, size_t bytes)
 {
     const char *comment = memchr(*line, '#', bytes);
@@ -133,7 +133,7 @@ bool keys_parse(struct keys *keys, const char *text, size_t bytes, char why[KEYS
     return keys->count > 0;
 }
 
-/* ---- All of them ---- */
+/* ---- Key sets ---- */
 
 const struct key *keys_find(const struct keys *keys, const uint8_t id[KEY_ID_BYTES])
 {

@@ -1,16 +1,15 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * keys.h - the keys of a cluster: a node that has one of them is let in.
+ * keys.h - the cluster's pre-shared keys: a node authenticates with any one of them.
  *
- * Their text has one key a line, as `raftfs --new-key` prints it: 64 hexadecimal digits. The word
- * `none` stands for no key at all: nodes without one are let in, and spoken to in clear. Spaces,
- * empty lines and what follows a '#' do not matter.
+ * The text has one key per line, as `raftfs --new-key` prints it: 64 hexadecimal digits. The word
+ * `none` stands for no key: nodes without one are admitted, over plaintext. Spaces, empty lines and
+ * `#` comments are ignored.
  *
- * A node speaks with the first key and accepts all. So a running cluster gets another key in three
- * steps, each of them on all nodes before the next: add the new line, move it to the front, remove
- * the old one.
+ * A node dials with the first key and accepts all. So key rotation takes three steps, each on all
+ * nodes before the next: add the new line, move it to the front, remove the old one.
  *
- * A key has a public id, which greetings and messages name: a hash that says nothing of the key.
+ * A key has a public ID for handshakes and log messages: a hash that reveals nothing of the key.
  *
  * Pure; any thread.
  */
@@ -41,7 +40,7 @@ struct keys {
     struct key list[KEYS_MAX];
 };
 
-/* Draws a key; 0 or a negative errno. */
+/* Generates a random key; 0 or a negative errno. */
 int key_new(char text[KEY_TEXT_BYTES]);
 
 bool key_is_none(const struct key *key);
@@ -49,13 +48,13 @@ bool key_is_none(const struct key *key);
 /* Its id in hexadecimal digits, or "none". */
 void key_name(const struct key *key, char name[KEY_NAME_BYTES]);
 
-/* False: `why` names the line that is no key. */
+/* False: `why` names the invalid line. */
 bool keys_parse(struct keys *keys, const char *text, size_t bytes, char why[KEYS_WHY_BYTES]);
 
-/* The one with this id, all 0 meaning `none`; NULL: it is not among them. */
+/* The key with this ID, all zeroes meaning `none`; NULL if there is no such key. */
 const struct key *keys_find(const struct keys *keys, const uint8_t id[KEY_ID_BYTES]);
 
-/* Nodes without a key are let in. */
+/* Whether nodes without a key are admitted. */
 bool keys_take_none(const struct keys *keys);
 
 #endif

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * local.c - which addresses mean this host, and which of its addresses others can use.
+ * local.c - recognizes this host's addresses, and chooses one to advertise.
  *
- * A node may listen on a wildcard, and then has to say where others reach it: dialled by another
- * node, a wildcard or a loopback address is that other node.
+ * A node that listens on a wildcard must advertise another address: a peer that dialled a wildcard
+ * or loopback address would reach itself.
  */
 #include <arpa/inet.h>
 #include <ifaddrs.h>
@@ -55,7 +55,7 @@ bool net_is_bound_to_loopback(const uv_tcp_t *tcp)
            is_loopback((struct sockaddr *)&at);
 }
 
-/* An address in numbers, without its port. */
+/* Formats a numeric address, without its port. */
 static bool host_text(const struct sockaddr *address, char out[NI_MAXHOST])
 {
     socklen_t bytes =
@@ -77,7 +77,7 @@ bool net_conn_is_local(const struct net_conn *c)
             host_text((struct sockaddr *)&there, there_text) && strcmp(here_text, there_text) == 0);
 }
 
-/* How well others can use an address of this host: a link-local one needs the link's name. */
+/* Ranks this host's addresses for advertising: a link-local one needs the link's name. */
 static int worth(const struct ifaddrs *found)
 {
     const struct sockaddr *a = found->ifa_addr;

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * route.h - where a peer is looked for.
+ * route.h - chooses the address at which a peer is dialled.
  *
- * A peer is known by its id and may come back under any address. Two addresses can be right: the
- * one in the configuration, and the one that the peer itself names (in a greeting, when it asks to
- * join, or through a third node). Each may be a host name with several addresses. They are tried in
- * turn until the peer answers at one; that one is then tried first, for as long as it works. Only
- * the peer itself can answer there, since a greeting names the id that it expects.
+ * A peer is identified by its ID and may return under any address. There are two candidates: the
+ * address in the configuration, and the one that the peer advertises (in a handshake, in a join
+ * request, or through a third node). Each may be a host name with several addresses. They are tried
+ * in turn until the peer answers, and that one is then preferred for as long as it works. No other
+ * node can answer in its place, since the handshake names the expected ID.
  *
  * Pure; the loop's thread.
  */
@@ -17,24 +17,24 @@
 
 struct net_route {
     char filed[RAFT_ADDRESS_BYTES]; /* in the configuration */
-    char named[RAFT_ADDRESS_BYTES]; /* by the peer, or filed before; empty: none but `filed` */
+    char named[RAFT_ADDRESS_BYTES]; /* advertised, or recorded earlier; empty: only `filed` */
     bool at_named;                  /* which of them is being tried */
-    unsigned nth;                   /* of the addresses that its host name stands for, from 0 */
+    unsigned nth;                   /* index among the addresses of its host name */
 };
 
 /* The address being tried. */
 const char *route_address(const struct net_route *route);
 
-/* The peer did not answer there: the next address of the same host name is to be tried. */
+/* The peer did not answer: tries the next address of the same host name. */
 void route_failed(struct net_route *route);
 
-/* The host name has no address `nth`: the other HOST:PORT is to be tried, from its first one on. */
+/* The host name has no address `nth`: tries the other HOST:PORT, from its first address. */
 void route_exhausted(struct net_route *route);
 
-/* The configuration says so. True: the address being tried is another now. */
+/* Sets the address from the configuration. True if the address being tried has changed. */
 bool route_file(struct net_route *route, const char *address);
 
-/* The peer says so. True: the address being tried is another now. */
+/* Sets the address that the peer advertises. True if the address being tried has changed. */
 bool route_name(struct net_route *route, const char *address);
 
 #endif

@@ -11,7 +11,7 @@
 #include "base/report.h"
 
 enum {
-    /* AES-GCM is good for 2^24 records under one key. To take the next one costs microseconds. */
+    /* AES-GCM is safe for 2^24 records per key. A key update costs microseconds. */
     RECORDS_A_KEY = 1 << 16,
 };
 
@@ -23,7 +23,7 @@ struct flow {
 
 struct tls {
     SSL *ssl;
-    const struct keys *keys; /* of which who dialled must have one; NULL: this node has dialled */
+    const struct keys *keys; /* that a client may use; NULL: this node is the client */
     struct key key;          /* that is spoken */
     bool open;
     const char *refusal;
@@ -101,7 +101,7 @@ static int offer_key(SSL *ssl, const EVP_MD *hash, const unsigned char **id, siz
     return *session != NULL;
 }
 
-/* Without a session the handshake fails: there is no certificate to go on with. */
+/* Without a session the handshake fails: there is no certificate to fall back on. */
 static int find_key(SSL *ssl, const unsigned char *id, size_t bytes, SSL_SESSION **session)
 {
     struct tls *t = SSL_get_app_data(ssl);
@@ -172,7 +172,7 @@ struct tls *tls_dial(const struct key *key)
     t->key = *key;
     SSL_set_verify(t->ssl, SSL_VERIFY_PEER, NULL); /* a certificate in place of the key: refused */
     SSL_set_connect_state(t->ssl);
-    SSL_do_handshake(t->ssl); /* wants to read, behind its first message */
+    SSL_do_handshake(t->ssl); /* writes ClientHello, then wants to read */
     return t;
 }
 
@@ -218,7 +218,7 @@ void tls_feed(struct tls *t, const void *sealed, size_t bytes)
     t->in_bytes = bytes;
 }
 
-/* Whether it goes on; the greeting is over once the key was proved, and only by that. */
+/* False if the connection has failed. Only proof of the key completes the handshake. */
 static bool check_open(struct tls *t)
 {
     if (!t->open && SSL_is_init_finished(t->ssl))

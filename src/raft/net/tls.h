@@ -1,30 +1,29 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * tls.h - two nodes that have a key of the cluster speak TLS 1.3 with it.
+ * tls.h - TLS 1.3 between nodes, authenticated by a cluster key.
  *
- *     dialler                                                    who is dialled
- *     ClientHello: key share, id of the key                     ->
+ *     client (dials)                                             server (accepts)
+ *     ClientHello: key share, ID of the key                     ->
  *                                <-  ServerHello: key share, Finished
- *     Finished; then frames (wire.h), as in clear                ->
+ *     Finished; then frames (wire.h), as in plaintext           ->
  *
- * The key is an external pre-shared key (RFC 8446, 4.2.11; psk_dhe_ke). It proves both ends to each
- * other; there are no certificates. The bytes are encrypted under keys that are drawn anew for each
- * connection, so a key that leaks later opens no recorded one. One cipher is spoken,
- * TLS_AES_128_GCM_SHA256, which processors do in hardware. Nothing is resumed and there is no early
- * data: what was recorded cannot be played back.
+ * The key is an external pre-shared key (RFC 8446, 4.2.11; psk_dhe_ke). It authenticates both ends;
+ * there are no certificates. Traffic keys are ephemeral, which gives forward secrecy. The only
+ * cipher is TLS_AES_128_GCM_SHA256, which processors implement in hardware. There is no session
+ * resumption and no early data, so recorded traffic cannot be replayed.
  *
- * Clear and TLS share a port. A frame begins with its length; read as one, the first bytes of TLS
- * are far beyond that of any greeting.
+ * Plaintext and TLS share a port. A frame begins with its length, and the first bytes of TLS, read
+ * as a length, are far too large for a handshake frame.
  *
- * Having the key says "a member of this cluster, or one that may become it", not which one. So the
- * greetings inside name both ends, and are checked as in clear (accept.c): a connection that was
- * led to another node than was meant, or back to the dialler, is refused there.
+ * The key proves that the peer is a member or may become one, but not which one. So the raftfs
+ * handshake inside names both ends, and is checked as in plaintext (accept.c): it refuses a
+ * connection that was redirected to another node, or reflected to the client.
  *
- * The dialler offers one key. If the other end does not take that, it hangs up with an alert, and
- * the dialler goes on to its next key (conn.h).
+ * The client offers one key. If the server does not have it, it closes with an alert, and the
+ * client tries its next key (conn.h).
  *
- * Nothing here touches a socket: bytes are fed in and taken out. OpenSSL's own buffers are spared
- * by a BIO that copies straight from and to those of this file. Used by one thread at a time.
+ * This module does no socket I/O: bytes are fed in and taken out. A custom BIO copies directly
+ * between its buffers and OpenSSL. One thread at a time.
  */
 #ifndef RAFTFS_RAFT_NET_TLS_H
 #define RAFTFS_RAFT_NET_TLS_H
@@ -42,7 +41,7 @@ enum {
 
 bool tls_begins(const uint8_t first[TLS_FIRST_BYTES]);
 
-/* The keys have to stay where they are. */
+/* The keys must outlive the connection. */
 struct tls *tls_dial(const struct key *key);
 struct tls *tls_answer(const struct keys *keys);
 void tls_free(struct tls *tls);
@@ -50,24 +49,24 @@ void tls_free(struct tls *tls);
 /* Both ends have proved that they have the key; before that nothing may be written. */
 bool tls_is_open(const struct tls *tls);
 
-/* The id of the key that is spoken. */
+/* The ID of the key in use. */
 const uint8_t *tls_key_id(const struct tls *tls);
 
-/* These bytes have come. They have to stay until tls_read() has returned less than it might. */
+/* Supplies received bytes. They must stay valid until tls_read() returns a short count. */
 void tls_feed(struct tls *tls, const void *sealed, size_t bytes);
 
-/* What they say. Less than `bytes`: more has to come; -1: the other end is none of the cluster. */
+/* Decrypts. Less than `bytes`: more input is needed; -1: the peer failed to authenticate. */
 ssize_t tls_read(struct tls *tls, void *out, size_t bytes);
 
-/* Why tls_read() said so of who dialled. */
+/* Why tls_read() refused the client. */
 const char *tls_refusal(const struct tls *tls);
 
 /* Seals at most TLS_RECORD_BYTES as one record. False: the connection has failed. */
 bool tls_write(struct tls *tls, const void *data, size_t bytes);
 
 /*
- * What is to be sent; NULL: nothing. It stays where it is until tls_sent() has been told of all of
- * it, whatever else happens meanwhile.
+ * The bytes to send, or NULL. They stay valid and in place until all of them have been reported to
+ * tls_sent().
  */
 const void *tls_sealed(struct tls *tls, size_t *bytes);
 void tls_sent(struct tls *tls, size_t bytes);

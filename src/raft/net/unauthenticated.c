@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * unauthenticated.c - who dials this node without a right to.
+ * unauthenticated.c - limits and logs unauthenticated connections.
  *
- * Anybody can open connections, and everybody has a moment to greet (NET_GREETING_MS). So that many
- * who say nothing keep no member out, there is a limit, beyond which the oldest of them makes room
- * for the newest: a member greets within a round trip or two.
+ * Anyone can connect, and has NET_GREETING_MS to complete the handshake. So that idle connections
+ * cannot lock members out, their number is limited, and beyond the limit the oldest is closed. A
+ * member needs only a round trip or two.
  *
- * A refusal is one line in the log for each host and minute; NET_REFUSED_HOSTS hosts have a line of
- * their own, more are only counted.
+ * Refusals are logged once per host and minute, for up to NET_REFUSED_HOSTS hosts; the rest are
+ * only counted.
  */
 #include <stdio.h>
 #include <string.h>
@@ -15,7 +15,7 @@
 #include "base/report.h"
 #include "raft/net/net_state.h"
 
-/* The place of this host, or one whose minute is over; NULL: all are taken. */
+/* This host's slot, or one whose minute is over; NULL if all are in use. */
 static struct net_refused_host *find_place(struct raft_net *net, const char *host)
 {
     struct net_refused_host *free = NULL;

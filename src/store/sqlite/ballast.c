@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * It gives little at a time, so that another program which waits for room gets as little as can be
- * of it. A file system with a journal has the room only once that is committed, hence the sync.
+ * The ballast shrinks in small pieces, so that other programs which wait for space get as little of
+ * it as possible. A journalling filesystem frees the space only at its next commit, hence the sync.
  *
- * Each page in the write-ahead log may need new room in the database, and a checkpoint that cannot
- * end frees nothing. So the ballast has room for all of them, for CHECKPOINT_PAGES at least, beside
- * what the log needs for removals.
+ * Each page in the write-ahead log may need new space in the database, and a checkpoint that cannot
+ * finish frees nothing. So the ballast covers all those pages, at least CHECKPOINT_PAGES, plus the
+ * log space that deletes need.
  */
 #include "store/sqlite/ballast.h"
 
@@ -26,7 +26,7 @@
 enum {
     LOG_BYTES = 4 * 1024 * 1024,
     LEAST_BYTES = CHECKPOINT_PAGES * VFS_PAGE_BYTES + LOG_BYTES,
-    /* More waits only during a snapshot. To cover it all would take the Raft log's room. */
+    /* The WAL is larger only during a snapshot. Covering that would take the Raft log's space. */
     COVERED_BYTES = CHECKPOINT_MAX_PAGES * VFS_PAGE_BYTES * 3 / 2,
     PIECE_BYTES = 1024 * 1024,
 };
@@ -105,7 +105,7 @@ void ballast_close(struct ballast *b)
     memory_free(b);
 }
 
-/* False: it has no more than is to be left. */
+/* False if it is already down to what must be left. */
 static bool give(struct ballast *b, int64_t leave_bytes)
 {
     pthread_mutex_lock(&b->lock);
