@@ -13,6 +13,7 @@ static const char *const names[FEATURE_COUNT] = {
     [FEATURE_REMOTE_INOTIFY] = "inotify across nodes",
     [FEATURE_CONNECTION_GUARD] = "the FUSE connection guard",
     [FEATURE_MOUNTPOINT_PROTECTION] = "mount point protection",
+    [FEATURE_LOCK_RECORD] = "fencing across restarts",
     [FEATURE_BALLAST] = "the disk space reserve",
     [FEATURE_DIRECT_LOG_WRITES] = "direct I/O for the log",
 };

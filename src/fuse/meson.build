@@ -6,7 +6,7 @@ sources = files(
   'inotify/answers.c', 'inotify/backlog.c', 'inotify/budget.c', 'inotify/coalesced.c',
   'inotify/relay.c', 'inotify/replay.c', 'inotify/replayer.c', 'inotify/watches.c',
   'lock/fence.c', 'lock/held_locks.c', 'lock/lock_waiters.c', 'lock/lost_descriptors.c',
-  'lock/mappings.c',
+  'lock/lock_record.c', 'lock/mappings.c', 'lock/survivors.c',
   'ops/changed.c', 'ops/ops_change.c', 'ops/ops_data.c', 'ops/ops_dir.c', 'ops/ops_lock.c',
   'ops/ops_look.c', 'ops/ops_open.c', 'ops/ops_xattr.c', 'ops/propose.c',
   'request/caller.c', 'request/process.c', 'request/request.c', 'request/op_stats.c',

@@ -112,6 +112,7 @@ static void close_handles(struct mount *m)
 
 void mount_free(struct mount *m)
 {
+    fence_close(&m->fence);
     held_locks_free(m);
     close_handles(m);
     if (m->session)
@@ -135,6 +136,7 @@ static void begin_serving(struct inbox_item *item)
 {
     struct mount *m = map_entry(item, struct mount, begin);
     timers_init(&m->timers, m->loop, channel_read, m);
+    fence_open(m);
     channel_open(m);
 }
 

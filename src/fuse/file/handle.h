@@ -59,6 +59,7 @@ struct handle {
     struct rewriter rewriter;     /* rewrite.h */
     bool lost;                    /* its lock was (lock/fence.h) */
     bool fenced;                  /* its deferred change and its pages are refused (likewise) */
+    uint32_t record_slot;         /* 0, or its entry in the lock record (lock/lock_record.h) */
     struct deferred *deferred;    /* its pending change, or NULL (deferred.h) */
     struct special_file *special; /* special.h */
     struct event_reader *events;  /* of such a one: event_file.h; or NULL */

@@ -4,15 +4,57 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "base/clock.h"
 #include "base/memory.h"
+#include "base/report.h"
 #include "fuse/file/handle.h"
+#include "fuse/lock/lock_record.h"
 #include "fuse/lock/lost_descriptors.h"
+#include "fuse/lock/survivors.h"
 #include "fuse/request/request.h"
+
+enum { SWEEP_INTERVAL_US = 1000 * 1000 };
 
 void fence_init(struct fence *fence)
 {
     *fence = (struct fence){0};
     TAILQ_INIT(&fence->waiting);
+}
+
+void fence_open(struct mount *m)
+{
+    m->fence.record = lock_record_open(m->mountpoint, m->device);
+    m->fence.survivors = survivors_load(m->mountpoint);
+    m->fence.has_survivors = m->fence.survivors != NULL;
+    for (struct handle *h = m->handles; h; h = h->next)
+        fence_record(h);
+}
+
+void fence_close(struct fence *fence)
+{
+    lock_record_close(fence->record);
+    survivors_free(fence->survivors);
+    fence_init(fence);
+}
+
+void fence_record(struct handle *handle)
+{
+    struct lock_record *record = handle->mount->fence.record;
+    bool belongs =
+        handle->lost || (held_locks_any_through(handle) && !nodeid_is_own(handle->nodeid));
+    if (!record || belongs == (handle->record_slot != 0))
+        return;
+    if (belongs) {
+        const struct lock_record_entry entry = {.nodeid = handle->nodeid,
+                                                .ino = nodeid_tree(handle->nodeid) |
+                                                       handle_ino(handle),
+                                                .access = handle->flags & O_ACCMODE,
+                                                .opener = handle->opener};
+        handle->record_slot = lock_record_add(record, &entry);
+    } else {
+        lock_record_remove(record, handle->record_slot);
+        handle->record_slot = 0;
+    }
 }
 
 void fence_lose(struct handle *handle)
@@ -27,6 +69,7 @@ void fence_release(struct handle *handle)
     handle->fenced = handle->fenced || handle->lost; /* its deferred change outlives it */
     handle->lost = false;
     handle->released = true;
+    fence_record(handle);
 }
 
 bool fence_file_is_lost(const struct handle *handle)
@@ -35,12 +78,56 @@ bool fence_file_is_lost(const struct handle *handle)
          h = LIST_NEXT(h, of_inode))
         if (h->lost)
             return true;
-    return false;
+    const struct fence *fence = &handle->mount->fence;
+    return fence->has_survivors && survivors_had_locked(fence->survivors, handle_ino(handle));
 }
 
 static bool may_be_mapped(const struct handle *handle)
 {
     return (handle->flags & O_ACCMODE) == O_RDWR;
+}
+
+/* ---- A sweep ---- */
+
+struct sweep {
+    uv_work_t work;
+    struct mount *mount;
+    pid_t survivor;
+};
+
+static void find_survivor(uv_work_t *work)
+{
+    struct sweep *s = work->data;
+    s->survivor = survivors_find(s->mount->fence.survivors, s->survivor);
+}
+
+static void on_swept(uv_work_t *work, int status)
+{
+    (void)status;
+    struct sweep *s = work->data;
+    struct mount *m = s->mount;
+    if (s->survivor && !m->fence.survivor)
+        report_warn("process %d lost a lock when the previous daemon exited: it and its "
+                    "descendants get EIO until it closes the locked file, as do other such holders",
+                    (int)s->survivor);
+    else if (!s->survivor && m->fence.survivor)
+        report_info("the previous daemon's lock holders are gone");
+    m->fence.survivor = s->survivor;
+    m->fence.has_survivors = s->survivor != 0;
+    m->fence.next_sweep_us = clock_mono_us() + SWEEP_INTERVAL_US;
+    memory_free(s);
+    mount_ran(m);
+}
+
+static void sweep_if_due(struct mount *m)
+{
+    if (!m->fence.has_survivors || clock_mono_us() < m->fence.next_sweep_us)
+        return;
+    struct sweep *s = memory_alloc(sizeof(*s));
+    *s = (struct sweep){.work.data = s, .mount = m, .survivor = m->fence.survivor};
+    m->fence.next_sweep_us = UINT64_MAX;
+    m->running++;
+    uv_queue_work(m->loop, &s->work, find_survivor, on_swept);
 }
 
 /* ---- A check ---- */
@@ -76,8 +163,7 @@ static bool are_pages_fenced(const struct inode *inode)
 static void examine_caller(uv_work_t *work)
 {
     struct check *check = work->data;
-    check->fenced =
-        lost_descriptors_in(check->lost, check->origin.caller, !check->origin.locks) == LOST_YES;
+    check->fenced = lost_descriptors_in(check->lost, check->origin.caller, !check->origin.locks);
 }
 
 static void on_examined(uv_work_t *work, int status)
@@ -106,7 +192,8 @@ void fence_check(struct mount *m, struct fence_origin origin, void (*done)(void 
         .mount = m, .origin = origin, .done = done, .ctx = ctx, .waiter.resume = on_surveys_done};
     if (handle && handle->lost) {
         done(ctx, -EIO);
-    } else if (origin.caller && m->fence.lost_handles) {
+    } else if (origin.caller && (m->fence.lost_handles || m->fence.has_survivors)) {
+        sweep_if_due(m);
         struct check *kept = keep(&check);
         kept->lost = lost_descriptors_collect(m);
         uv_queue_work(m->loop, &kept->work, examine_caller, on_examined);
@@ -162,7 +249,6 @@ static bool is_surveyed(const struct handle *handle)
     return may_be_mapped(handle) || handle->deferred;
 }
 
-/* Who has opened a lost descriptor may have closed it since the loss. */
 static void examine_openers(uv_work_t *work)
 {
     struct survey *s = work->data;
@@ -170,10 +256,8 @@ static void examine_openers(uv_work_t *work)
     for (struct opener *o = s->openers; o < s->openers + s->count; o++) {
         if (o > s->openers && o[-1].thread == o->thread)
             o->verdict = o[-1].verdict;
-        else if (lost_descriptors_opened_by(s->lost, o->thread))
-            o->verdict = LOST_YES;
         else
-            o->verdict = lost_descriptors_in(s->lost, o->thread, true);
+            o->verdict = lost_descriptors_at_loss(s->lost, o->thread);
     }
 }
 

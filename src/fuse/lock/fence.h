@@ -3,9 +3,12 @@
  * fence.h - a holder that has lost its lock changes nothing.
  *
  * The rule: when a lock is lost, the descriptor through which it was taken is *lost* until it is
- * closed. A process that has a lost descriptor is *fenced*, with its descendants: every change that
- * they make fails with EIO, in whichever file. A descendant without the descriptor may take the
- * lock itself, and is then free, with its own descendants.
+ * closed and unmapped. A process that has a lost descriptor is *fenced*, with its descendants:
+ * every change that they make fails with EIO, in whichever file. A descendant without the
+ * descriptor may take the lock itself, and is then free, with its own descendants.
+ *
+ * Locks are also lost when the daemon ends. The next daemon at the mount point fences those holders
+ * (survivors.h). While changes arrive, it *sweeps* /proc once a second to learn when they are gone.
  *
  * Every change passes fence_check() before it is proposed. One that has passed already names the
  * lock lease, and is refused where it is applied (store/locks/lock_leases.h).
@@ -27,17 +30,33 @@
 #include "fuse/request/waiter.h"
 
 struct handle;
+struct lock_record;
 struct mount;
 struct request;
+struct survivors;
 
 /* A mount's. */
 struct fence {
     uint32_t lost_handles; /* that are still open */
     uint32_t surveys;      /* that are running */
     struct waiters waiting;
+    struct lock_record *record;  /* NULL: the mount is not served */
+    struct survivors *survivors; /* NULL: earlier mounts have left no lock */
+    bool has_survivors;          /* as far as is known */
+    pid_t survivor;              /* that the last sweep found */
+    uint64_t next_sweep_us;      /* UINT64_MAX while one runs */
 };
 
 void fence_init(struct fence *fence);
+
+/* Before the first request is read: finds earlier mounts' locks, and records the handles' own. */
+void fence_open(struct mount *m);
+
+/* Before the handles are closed, so that their holders stay recorded for the next daemon. */
+void fence_close(struct fence *fence);
+
+/* The handle may have got its first lock, or given up its last: updates the lock record. */
+void fence_record(struct handle *handle);
 
 /* Where a change comes from. */
 struct fence_origin {
@@ -58,7 +77,7 @@ void fence_check_request(struct request *r, void (*then)(struct request *r));
 void fence_lose(struct handle *handle);
 void fence_survey(struct mount *m);
 
-/* Whether any descriptor of the handle's file is lost. */
+/* Whether any descriptor of the handle's file is lost, also on an earlier mount. */
 bool fence_file_is_lost(const struct handle *handle);
 
 /* RELEASE. */

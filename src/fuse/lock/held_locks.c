@@ -45,13 +45,23 @@ static struct lock_owner **find_of(const struct request *r)
     return find(r->handle->inode, r->lock.owner, r->lock.mode & COMMAND_LOCK_WHOLE);
 }
 
+static void set_handle(struct lock_owner *o, struct handle *handle)
+{
+    struct handle *before = o->handle;
+    o->handle = handle;
+    if (before && before != handle)
+        fence_record(before);
+    if (handle)
+        fence_record(handle);
+}
+
 /* The owner holds nothing any more. Its entry stays while one of its threads asks for a lock. */
 static void clear_owner(struct mount *m, struct lock_owner **at)
 {
     struct lock_owner *o = *at;
     m->locks.holders -= o->replicated;
     o->replicated = o->local = o->replicating = o->unsure = false;
-    o->handle = NULL;
+    set_handle(o, NULL);
     if (o->asking == 0) {
         *at = o->next;
         memory_free(o);
@@ -287,6 +297,14 @@ bool held_locks_through(const struct handle *handle)
     return o != NULL;
 }
 
+bool held_locks_any_through(const struct handle *handle)
+{
+    const struct lock_owner *o = handle->inode->locks;
+    while (o && !(o->handle == handle && (o->replicated || o->local)))
+        o = o->next;
+    return o != NULL;
+}
+
 void held_locks_expect(struct request *r)
 {
     struct lock_owner **at = find_of(r);
@@ -303,11 +321,11 @@ void held_locks_grant(struct request *r, uint64_t lease)
 {
     struct lock_owner *o = *find_of(r);
     o->asking--;
-    o->handle = r->handle;
     if (lease)
         set_replicated(r->mount, o, lease);
     else
         o->local = true;
+    set_handle(o, r->handle);
 }
 
 static void cancel_wait(struct request *r)

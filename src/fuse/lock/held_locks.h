@@ -94,6 +94,9 @@ bool held_locks_has_any(const struct request *r);
 /* Whether a lock is held in the cluster through this handle. */
 bool held_locks_through(const struct handle *handle);
 
+/* Likewise, or in this node's table. */
+bool held_locks_any_through(const struct handle *handle);
+
 /* r->lock is about to be asked for; held_locks_grant() or held_locks_fail() follows. */
 void held_locks_expect(struct request *r);
 

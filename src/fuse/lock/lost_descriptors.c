@@ -1,15 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/lock/lost_descriptors.h"
 
-#include <linux/kcmp.h>
-#include <stdio.h>
-#include <sys/stat.h>
-#include <sys/syscall.h>
-#include <sys/sysmacros.h>
-#include <unistd.h>
-
 #include "base/memory.h"
 #include "fuse/file/handle.h"
+#include "fuse/lock/survivors.h"
 #include "fuse/request/caller.h"
 #include "fuse/request/process.h"
 
@@ -26,6 +20,8 @@ struct open_file {
 
 struct lost_descriptors {
     dev_t device;
+    const struct survivors *survivors; /* or NULL */
+    bool any;                          /* of the files is lost */
     size_t count;
     struct open_file *files;
 };
@@ -47,6 +43,8 @@ struct lost_descriptors *lost_descriptors_collect(const struct mount *m)
         handles++;
     struct lost_descriptors *lost = memory_zalloc(sizeof(*lost));
     lost->device = m->device;
+    lost->survivors = m->fence.has_survivors ? m->fence.survivors : NULL;
+    lost->any = m->fence.lost_handles > 0;
     lost->files = memory_alloc(handles * sizeof(*lost->files));
     for (const struct handle *h = m->handles; h; h = h->next) {
         if (h != LIST_FIRST(&h->inode->handles) || !fence_file_is_lost(h))
@@ -64,10 +62,14 @@ void lost_descriptors_free(struct lost_descriptors *lost)
     memory_free(lost);
 }
 
+static bool is_of(const struct open_file *file, uint64_t ino)
+{
+    return ino == file->nodeid || ino == file->ino;
+}
+
 static bool may_be(const struct open_descriptor *d, const struct open_file *file)
 {
-    return (d->ino == file->nodeid || d->ino == file->ino) && !(d->flags & O_PATH) &&
-           (d->flags & O_ACCMODE) == file->access;
+    return is_of(file, d->ino) && !(d->flags & O_PATH) && (d->flags & O_ACCMODE) == file->access;
 }
 
 static pid_t process_of(pid_t thread)
@@ -75,7 +77,12 @@ static pid_t process_of(pid_t thread)
     return thread > 0 ? (pid_t)process_status(thread, "Tgid:", 10) : 0;
 }
 
-bool lost_descriptors_opened_by(const struct lost_descriptors *lost, pid_t thread)
+static pid_t parent_of(pid_t thread)
+{
+    return (pid_t)process_status(thread, "PPid:", 10);
+}
+
+static bool has_opened_any(const struct lost_descriptors *lost, pid_t thread)
 {
     pid_t process = process_of(thread), last = 0;
     for (size_t i = 0; process && i < lost->count; i++) {
@@ -97,14 +104,10 @@ struct suspects {
     struct open_descriptor *items;
 };
 
-/* Other nodes' mounts on this machine have the same inode numbers. This sends no FUSE request. */
-static bool is_elsewhere(pid_t thread, int number, dev_t device)
+/* Other nodes' mounts on this machine have the same inode numbers. */
+static bool is_elsewhere(const struct lost_descriptors *lost, dev_t device)
 {
-    char path[64];
-    struct statx st;
-    snprintf(path, sizeof(path), "/proc/%d/fd/%d", (int)thread, number);
-    return device && statx(AT_FDCWD, path, AT_STATX_DONT_SYNC, 0, &st) == 0 &&
-           makedev(st.stx_dev_major, st.stx_dev_minor) != device;
+    return lost->device && device && device != lost->device;
 }
 
 static bool looks_lost(const struct lost_descriptors *lost, const struct open_descriptor *d)
@@ -121,7 +124,8 @@ static struct suspects find_suspects(const struct lost_descriptors *lost, pid_t 
     int all = caller_list_descriptors(thread, &s.items);
     s.count = all < 0 ? all : 0;
     for (int i = 0; i < all; i++)
-        if (looks_lost(lost, &s.items[i]) && !is_elsewhere(thread, s.items[i].number, lost->device))
+        if (looks_lost(lost, &s.items[i]) &&
+            !is_elsewhere(lost, caller_device_of(thread, s.items[i].number)))
             s.items[s.count++] = s.items[i];
     return s;
 }
@@ -138,8 +142,8 @@ static int find_same(const struct suspects *of, int k, const struct suspects *in
 {
     for (int i = 0; i < in->count; i++)
         if (are_alike(&of->items[k], &in->items[i]) &&
-            syscall(SYS_kcmp, of->thread, in->thread, KCMP_FILE, of->items[k].number,
-                    in->items[i].number) == 0)
+            caller_compare_descriptors(of->thread, of->items[k].number, in->thread,
+                                       in->items[i].number) == 0)
             return i;
     return -1;
 }
@@ -168,8 +172,7 @@ static bool is_sound(const struct lost_descriptors *lost, const struct suspects 
 {
     struct suspects child = *own;
     for (;;) {
-        pid_t parent_id = (pid_t)process_status(child.thread, "PPid:", 10);
-        struct suspects parent = find_suspects(lost, parent_id);
+        struct suspects parent = find_suspects(lost, parent_of(child.thread));
         int inherited = find_same(&child, k, &parent);
         bool sound = inherited < 0 && has_opened_enough(lost, &child, k, &parent);
         if (child.items != own->items)
@@ -183,19 +186,64 @@ static bool is_sound(const struct lost_descriptors *lost, const struct suspects 
     }
 }
 
+/* ---- Mappings ---- */
+
+static bool may_map(const struct open_file *file, const struct file_mapping *mapping)
+{
+    return is_of(file, mapping->ino) && file->access != O_WRONLY;
+}
+
+static bool mapping_looks_lost(const struct lost_descriptors *lost,
+                               const struct file_mapping *mapping)
+{
+    for (size_t i = 0; i < lost->count; i++)
+        if (lost->files[i].lost && may_map(&lost->files[i], mapping))
+            return !is_elsewhere(lost, mapping->device);
+    return false;
+}
+
+static bool has_mapping(pid_t process, const struct file_mapping *mapping)
+{
+    struct file_mapping *all;
+    int count = caller_list_mappings(process, &all), i = 0;
+    while (i < count && !(all[i].address == mapping->address && all[i].ino == mapping->ino))
+        i++;
+    memory_free(all);
+    return i < count;
+}
+
+static bool is_mapping_sound(const struct lost_descriptors *lost, pid_t thread,
+                             const struct file_mapping *mapping)
+{
+    bool sound = false;
+    pid_t root = process_of(thread);
+    for (pid_t parent; has_mapping(parent = parent_of(root), mapping);)
+        root = parent;
+    for (const struct open_file *file = lost->files; file < lost->files + lost->count; file++) {
+        if (!may_map(file, mapping) || process_of(file->opener) != root)
+            continue;
+        if (file->lost)
+            return false;
+        sound = true;
+    }
+    return sound;
+}
+
 /* ---- Ancestors ---- */
 
 /* The caller's process and its ancestors, as far as they have been examined. */
 struct lineage {
+    const struct lost_descriptors *lost;
     int count;
     pid_t processes[256];
 };
 
-static bool is_locked_again(const struct lost_descriptors *lost, const struct lineage *below,
-                            const struct open_descriptor *d)
+static bool is_locked_again(const void *lineage, uint64_t ino)
 {
+    const struct lineage *below = lineage;
+    const struct lost_descriptors *lost = below->lost;
     for (const struct open_file *file = lost->files; file < lost->files + lost->count; file++) {
-        bool counts = file->locked && (d->ino == file->nodeid || d->ino == file->ino);
+        bool counts = file->locked && is_of(file, ino);
         pid_t opener = counts && below->count ? process_of(file->opener) : 0;
         for (int i = 0; opener && i < below->count; i++)
             if (below->processes[i] == opener)
@@ -204,32 +252,69 @@ static bool is_locked_again(const struct lost_descriptors *lost, const struct li
     return false;
 }
 
-static enum lost_verdict examine(const struct lost_descriptors *lost, pid_t thread,
-                                 const struct lineage *below)
+static enum lost_verdict examine_descriptors(const struct lineage *below, pid_t thread)
 {
+    const struct lost_descriptors *lost = below->lost;
     struct suspects own = find_suspects(lost, thread);
     if (own.count < 0)
-        return lost_descriptors_opened_by(lost, thread) ? LOST_YES : LOST_UNKNOWN;
+        return has_opened_any(lost, thread) ? LOST_YES : LOST_UNKNOWN;
     int k = 0;
-    while (k < own.count &&
-           (is_locked_again(lost, below, &own.items[k]) || is_sound(lost, &own, k)))
+    while (k < own.count && (is_locked_again(below, own.items[k].ino) || is_sound(lost, &own, k)))
         k++;
     memory_free(own.items);
     return k < own.count ? LOST_YES : LOST_NO;
 }
 
-enum lost_verdict lost_descriptors_in(const struct lost_descriptors *lost, pid_t thread,
-                                      bool ancestors)
+static bool has_lost_mapping(const struct lineage *below, pid_t thread)
 {
-    struct lineage below = {0};
+    struct file_mapping *all;
+    int count = caller_list_mappings(thread, &all), i = 0;
+    while (i < count &&
+           (!mapping_looks_lost(below->lost, &all[i]) || is_locked_again(below, all[i].ino) ||
+            is_mapping_sound(below->lost, thread, &all[i])))
+        i++;
+    memory_free(all);
+    return i < count;
+}
+
+static enum lost_verdict examine_now(const struct lineage *below, pid_t thread)
+{
+    const struct lost_descriptors *lost = below->lost;
+    if (lost->survivors && survivors_include(lost->survivors, thread, is_locked_again, below))
+        return LOST_YES;
+    if (!lost->any)
+        return LOST_NO;
+    return has_lost_mapping(below, thread) ? LOST_YES : examine_descriptors(below, thread);
+}
+
+static enum lost_verdict examine_at_loss(const struct lineage *below, pid_t thread)
+{
+    return has_opened_any(below->lost, thread) ? LOST_YES : examine_descriptors(below, thread);
+}
+
+static enum lost_verdict
+examine_lineage(const struct lost_descriptors *lost, pid_t thread, bool ancestors,
+                enum lost_verdict (*examine)(const struct lineage *below, pid_t thread))
+{
+    struct lineage below = {.lost = lost};
     const int most = sizeof(below.processes) / sizeof(below.processes[0]);
-    enum lost_verdict verdict = examine(lost, thread, &below);
+    enum lost_verdict verdict = examine(&below, thread);
     pid_t process = ancestors ? process_of(thread) : 0;
     while (verdict != LOST_YES && process && below.count < most) {
         below.processes[below.count++] = process;
-        process = (pid_t)process_status(process, "PPid:", 10);
-        if (process && examine(lost, process, &below) == LOST_YES)
+        process = parent_of(process);
+        if (process && examine(&below, process) == LOST_YES)
             verdict = LOST_YES;
     }
     return verdict;
+}
+
+bool lost_descriptors_in(const struct lost_descriptors *lost, pid_t thread, bool ancestors)
+{
+    return examine_lineage(lost, thread, ancestors, examine_now) == LOST_YES;
+}
+
+enum lost_verdict lost_descriptors_at_loss(const struct lost_descriptors *lost, pid_t thread)
+{
+    return examine_lineage(lost, thread, true, examine_at_loss);
 }

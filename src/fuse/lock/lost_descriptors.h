@@ -10,6 +10,10 @@
  * What cannot be traced counts as lost: a descriptor that came over a socket, or whose opener has
  * exited or closed its copy.
  *
+ * A mapping keeps its handle open too, but kcmp(2) cannot compare mappings. So a mapping of a file
+ * with a lost handle is traced to the highest ancestor that has it at the same address, and is
+ * sound if that one has opened a sound handle of the file, and no lost one.
+ *
  * Thread: lost_descriptors_collect() the loop's; the questions any other, for they read /proc.
  */
 #ifndef RAFTFS_FUSE_LOCK_LOST_DESCRIPTORS_H
@@ -25,16 +29,20 @@ struct mount;
 struct lost_descriptors *lost_descriptors_collect(const struct mount *m);
 void lost_descriptors_free(struct lost_descriptors *lost);
 
+/*
+ * Whether the thread's process has one, here or on an earlier mount (survivors.h); or with
+ * `ancestors` one of those, unless a process below it holds a lock on the same file now. Where
+ * /proc is closed, only an opener is known to.
+ */
+bool lost_descriptors_in(const struct lost_descriptors *lost, pid_t thread, bool ancestors);
+
 enum lost_verdict { LOST_NO, LOST_YES, LOST_UNKNOWN };
 
 /*
- * Whether the thread's process has one; or with `ancestors` one of those, unless a process below it
- * holds a lock on the same file now. Where /proc is closed, only an opener is known to.
+ * Whether the process or an ancestor had one when the locks were lost, a moment ago. An opener
+ * counts even without the descriptor: it may have closed it since, or have only a mapping. Mappings
+ * are not read, because munmap(2) blocks that while its writeback waits for this answer.
  */
-enum lost_verdict lost_descriptors_in(const struct lost_descriptors *lost, pid_t thread,
-                                      bool ancestors);
-
-/* Whether the thread's process has opened one. */
-bool lost_descriptors_opened_by(const struct lost_descriptors *lost, pid_t thread);
+enum lost_verdict lost_descriptors_at_loss(const struct lost_descriptors *lost, pid_t thread);
 
 #endif

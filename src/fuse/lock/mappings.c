@@ -2,13 +2,10 @@
 #include "fuse/lock/mappings.h"
 
 #include <errno.h>
-#include <inttypes.h>
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
-#include <sys/sysmacros.h>
 
 #include "fuse/file/handle.h"
+#include "fuse/request/caller.h"
 
 /* ---- Releasing ---- */
 
@@ -22,26 +19,16 @@ static void add_mapped(struct request *r, uint64_t ino)
 /* If /proc does not tell which files the caller has mapped for writing, the locked one counts. */
 static int find_mapped(struct request *r)
 {
-    char path[64], access[5], *line = NULL;
-    size_t line_bytes = 0;
+    struct file_mapping *all;
     if (!r->may_wait)
         return -EAGAIN;
-    snprintf(path, sizeof(path), "/proc/%d/maps", (int)r->caller);
-    FILE *maps = fopen(path, "re");
-    if (!maps) {
+    int count = caller_list_mappings(r->caller, &all);
+    if (count < 0)
         add_mapped(r, r->nodeid);
-        return 0;
-    }
-    while (getline(&line, &line_bytes, maps) > 0) {
-        unsigned major, minor;
-        uint64_t ino;
-        if (sscanf(line, "%*s %4s %*s %x:%x %" SCNu64, access, &major, &minor, &ino) == 4 &&
-            access[1] == 'w' && access[3] == 's' &&
-            (!r->mount->device || makedev(major, minor) == r->mount->device))
-            add_mapped(r, ino);
-    }
-    free(line);
-    fclose(maps);
+    for (int i = 0; i < count; i++)
+        if (all[i].writes && (!r->mount->device || all[i].device == r->mount->device))
+            add_mapped(r, all[i].ino);
+    memory_free(all);
     return 0;
 }
 

@@ -4,15 +4,20 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <limits.h>
 #include <linux/capability.h>
+#include <linux/kcmp.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
+#include <sys/sysmacros.h>
 #include <unistd.h>
 
+#include "base/array.h"
 #include "base/memory.h"
 #include "fuse/mount_state.h"
 #include "fuse/request/process.h"
@@ -245,6 +250,48 @@ int caller_list_descriptors(pid_t thread, struct open_descriptor **list)
     }
     closedir(dir);
     return count;
+}
+
+dev_t caller_device_of(pid_t thread, int number)
+{
+    char path[PATH_BYTES];
+    struct statx st;
+    snprintf(path, sizeof(path), "/proc/%d/fd/%d", (int)thread, number);
+    if (statx(AT_FDCWD, path, AT_STATX_DONT_SYNC, 0, &st) < 0)
+        return 0;
+    return makedev(st.stx_dev_major, st.stx_dev_minor);
+}
+
+int caller_compare_descriptors(pid_t thread, int number, pid_t other, int other_number)
+{
+    return (int)syscall(SYS_kcmp, thread, other, KCMP_FILE, number, other_number);
+}
+
+int caller_list_mappings(pid_t thread, struct file_mapping **list)
+{
+    char path[PATH_BYTES], access[5], *line = NULL;
+    size_t line_bytes = 0;
+    struct array all = {0};
+    snprintf(path, sizeof(path), "/proc/%d/maps", (int)thread);
+    FILE *maps = fopen(path, "re");
+    *list = NULL;
+    if (!maps)
+        return -EACCES;
+    while (getline(&line, &line_bytes, maps) > 0) {
+        unsigned major, minor;
+        struct file_mapping m = {0};
+        if (sscanf(line, "%" SCNx64 "-%*x %4s %*s %x:%x %" SCNu64, &m.address, access, &major,
+                   &minor, &m.ino) != 5 ||
+            m.ino == 0)
+            continue;
+        m.device = makedev(major, minor);
+        m.writes = access[1] == 'w' && access[3] == 's';
+        array_append(&all, &m, sizeof(m));
+    }
+    free(line);
+    fclose(maps);
+    *list = (struct file_mapping *)(void *)all.data;
+    return (int)(all.bytes / sizeof(**list));
 }
 
 static bool is_like(const struct open_descriptor *d, const struct caller_descriptor *like)

@@ -75,6 +75,23 @@ struct open_descriptor {
  */
 int caller_list_descriptors(pid_t thread, struct open_descriptor **list);
 
+/* The device of that descriptor's file, or 0. Sends no FUSE request. */
+dev_t caller_device_of(pid_t thread, int number);
+
+/* 0 if both are the same open file, positive if not, negative if kcmp(2) does not tell. */
+int caller_compare_descriptors(pid_t thread, int number, pid_t other, int other_number);
+
+/* What /proc/TID/maps says of a mapped file. */
+struct file_mapping {
+    uint64_t address;
+    dev_t device;
+    uint64_t ino;
+    bool writes; /* it is shared and writable */
+};
+
+/* As caller_list_descriptors(). Waits while another thread of the process is in munmap(2). */
+int caller_list_mappings(pid_t thread, struct file_mapping **list);
+
 /* A descriptor as far as /proc shows it. */
 struct caller_descriptor {
     uint64_t nodeid;

@@ -2,6 +2,7 @@
 """A holder that has lost its lock changes nothing, and hinders nobody."""
 import contextlib
 import errno
+import glob
 import os
 import signal
 import subprocess
@@ -10,7 +11,8 @@ import sys
 import pytest
 
 from cluster import PATIENCE_S, until_done
-from locking import opened, release, wait_free
+from commands import CTL
+from locking import holder, opened, release, wait_free
 
 LEASE = ("-o", "lock_lease=3")
 
@@ -45,6 +47,33 @@ pages[:5] = b"sound"
 pages.flush()
 """
 
+# Only a mapping keeps its lock open (Python's mmap module would keep a descriptor too). Prints the
+# errno of a write while it is mapped, and of one afterwards. An orphan has only inherited it.
+MAPPED = """
+import ctypes, fcntl, mmap, os, sys
+libc = ctypes.CDLL(None)
+libc.mmap.restype = ctypes.c_void_p
+lock = os.open(sys.argv[1], os.O_RDONLY)
+if sys.argv[3] != "unlocked":
+    fcntl.flock(lock, fcntl.LOCK_EX)
+address = libc.mmap(None, 1, mmap.PROT_READ, mmap.MAP_PRIVATE, lock, 0)
+os.close(lock)
+if sys.argv[3] == "orphan" and os.fork():
+    os._exit(0)
+def append(text):
+    try:
+        with open(sys.argv[2], "a") as f:
+            f.write(text)
+        return 0
+    except OSError as e:
+        return e.errno
+print("ready", flush=True)
+sys.stdin.readline()
+first = append("mapped\\n")
+libc.munmap(ctypes.c_void_p(address), 1)
+print(first, append("unmapped\\n"))
+"""
+
 
 class Jobs(contextlib.ExitStack):
     """Processes on one node, each of which says "ready" and then waits for a line."""
@@ -65,8 +94,9 @@ class Jobs(contextlib.ExitStack):
 
     @staticmethod
     def kill(job):
-        if job.poll() is None:
-            os.killpg(job.pid, signal.SIGKILL)
+        if not job.stdout.closed:
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(job.pid, signal.SIGKILL)
             job.communicate()
 
 
@@ -191,3 +221,103 @@ def test_a_child_without_the_descriptor_is_free_once_it_has_the_lock(scene):
         lose("lock", ["data"])
         assert finish(job)[0] == 0
     assert other.read("data") == "newer\nfresh\n"
+
+
+def start_mapped(jobs):
+    """A bystander maps the same file as a holder."""
+    node = jobs.node
+    for key in "holder.lock", "orphan.lock":
+        node.write(key, "x")
+    cases = [("holder.lock", "holder"), ("orphan.lock", "orphan"), ("holder.lock", "unlocked")]
+    started = [jobs.start(sys.executable, "-c", MAPPED, node.path(lock), node.path(how), how)
+               for lock, how in cases]
+    assert started[1].wait(PATIENCE_S) == 0
+    return started
+
+
+def check_mapped(node, started):
+    assert [finish(job)[1] for job in reversed(started)] == ["0 0\n", *[f"{errno.EIO} 0\n"] * 2]
+    assert node.read("holder") == node.read("orphan") == "unmapped\n"
+
+
+@pytest.mark.parametrize("scene", ["pause"], indirect=True)
+def test_a_lock_that_only_a_mapping_keeps_open(scene):
+    lost, other, lose = scene
+    with Jobs(lost) as jobs:
+        started = start_mapped(jobs)
+        lose("holder.lock", [])
+        check_mapped(other, started)
+
+
+@pytest.mark.parametrize("ends", [["kill"], ["stop"], ["kill", "stop"]], ids="-".join)
+def test_a_job_that_outlives_its_daemon_changes_nothing(cluster, ends):
+    cluster.start(1)
+    node = cluster.nodes[0]
+    node.wait_level()
+    wait = f"echo ready; read line; cd {node.mount} || exit 0;"
+    lockf = "import fcntl, os, sys; fcntl.lockf(9, fcntl.LOCK_EX); os.system(sys.argv[1]) and exit(1)"
+    with Jobs(node) as jobs:
+        stale = [
+            jobs.start("flock", "a", "sh", "-c", wait + "echo stale > data"),
+            jobs.start("flock", "-o", "b", "sh", "-c", wait + "rm data || mkdir new || : > data"),
+            jobs.start("flock", "c", "sh", "-c", wait + "echo stale > c"),
+            jobs.start("flock", "d", "sh", "-c", wait + f"{CTL} put data stale"),
+            jobs.start("sh", "-c", 'exec "$@" 9<> e', "-", sys.executable, "-c", lockf,
+                       wait + "echo stale >> data")]
+        orphan = jobs.start("flock", "f", "sh", "-c", f"exec 8<&0; ({wait} rm data; echo $?) <&8 &")
+        assert orphan.wait(PATIENCE_S) == 0
+        sound = [
+            jobs.start("sh", "-c", "exec 9< a;" + wait + "echo 1 > bystander"),
+            jobs.start("sh", "-c", "exec 9> g; flock 9; flock -u 9;" + wait + "echo 1 > released"),
+            jobs.start("bash", "-c", "exec 9> h; flock 9;" + wait + "echo stale > data && exit 1;"
+                       "exec 9> h; flock 9 && echo 1 > reopened"),
+            jobs.start("flock", "-o", "i", "sh", "-c", wait + "flock i sh -c 'echo 1 > child'")]
+        mapped = start_mapped(jobs)
+        for end in ends:
+            getattr(node, end)()
+            node.restart()
+            node.wait_quorum(1)
+        for key in "data", "c":
+            node.write(key, "newer\n")
+        node.hear("lost a lock when the previous daemon exited")
+        assert finish(jobs.locked("a", "echo 1 > next")) == (0, "", "")
+        for job in sound:
+            assert finish(job)[0] == 0, job.args
+        check_mapped(node, mapped)
+        for job in stale:
+            assert finish(job)[0] != 0, job.args
+        assert finish(orphan)[1] == "1\n"
+    assert node.read("data") == node.read("c") == "newer\n" and not os.path.exists(node.path("new"))
+    for key in "bystander", "released", "reopened", "child", "next":
+        assert node.read(key) == "1\n"
+
+    def has_noticed(_):
+        node.write("data", "changes make it look for holders")
+        return any("lock holders are gone" in line for line in node.lines)
+    node.wait("the end of fencing", has_noticed)
+
+
+@pytest.mark.parametrize("scene", ["pause"], indirect=True)
+def test_a_job_that_lost_its_lock_stays_fenced_on_a_replaced_node(scene, cluster):
+    lost, other, lose = scene
+    with Jobs(lost) as jobs:
+        job = jobs.locked("lock", f"echo stale > {lost.path('data')}")
+        lose("lock", ["data"])
+        lost.kill()
+        os.rename(lost.data, f"{lost.data}.old")
+        lost.start(join=other.address, options=LEASE)
+        until_done(lambda: lost.write("unrelated", "the new node serves"))
+        status, _, err = finish(job)
+        assert status != 0 and "Input/output error" in err
+    assert other.read("data") == "newer\n"
+
+
+def test_a_node_that_stops_without_holders_leaves_no_record(cluster):
+    cluster.start(1)
+    node = cluster.nodes[0]
+    node.write("lock", "")
+    with holder(node.path("lock"), "lockf"):
+        record, = glob.glob(f"/dev/shm/raftfs-locks.{os.stat(node.mount).st_dev}.*")
+        assert os.stat(record).st_mode & 0o777 == 0o600
+    node.stop()
+    assert not os.path.exists(record)

@@ -46,6 +46,20 @@ def test_the_proc_of_another_pid_namespace():
     """)
 
 
+def test_a_lock_without_dev_shm():
+    run_on_machine("""
+        mkdir -p /mnt/raft /dev/shm
+        mount -t tmpfs -o ro tmpfs /dev/shm
+        raftfs /mnt/raft -id node1
+        raftfsctl wait
+        flock /mnt/raft/lock true
+        until grep '^health: degraded: fencing across restarts is off' /mnt/raft/.status; do sleep 0.1; done
+        mount -o remount,rw /dev/shm
+        flock /mnt/raft/lock true
+        while grep 'fencing across restarts' /mnt/raft/.status; do sleep 0.1; done
+    """)
+
+
 def test_inotify_returns_when_its_helper_reaches_the_mount_again(cluster):
     cluster.start(2)
     here, there = cluster.nodes
