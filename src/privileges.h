@@ -1,19 +1,18 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * privileges.h - what the daemon keeps of root's power.
+ * privileges.h - the capabilities that the daemon keeps when it runs as root.
  *
- *     CAP_SYS_ADMIN         to mount, to unmount, and to answer for everybody's files
- *     CAP_SYS_PTRACE        to read in /proc the groups and open files of those who ask, and under
- *                           hidepid= that they are there
- *     CAP_DAC_OVERRIDE      to use a data directory, or a key file, that another user owns
+ *     CAP_SYS_ADMIN         to mount, to unmount, and to serve all users
+ *     CAP_SYS_PTRACE        to read callers' groups and open files in /proc, also under hidepid=
+ *     CAP_DAC_OVERRIDE      to use a data directory or a key file that another user owns
  *     CAP_NET_BIND_SERVICE  to listen on a port below 1024
- *     CAP_SYS_RESOURCE      to use the blocks that a file system keeps for root, as ever
+ *     CAP_SYS_RESOURCE      to use the blocks that a filesystem reserves for root
  *
- * The replayer (fuse/inotify/replayer.h) keeps CAP_DAC_OVERRIDE to replay changes in
- * everybody's directories, and on a read-only mount CAP_SYS_ADMIN to clone it.
+ * The replayer (fuse/inotify/replayer.h) keeps CAP_DAC_OVERRIDE to replay changes in all users'
+ * directories, and on a read-only mount CAP_SYS_ADMIN to clone it.
  *
- * All else is dropped, for good, and so is what a program could win by being executed. An ordinary
- * user's daemon has nothing to drop, and needs fusermount3's power.
+ * All others are dropped permanently, and cannot be regained by executing a program. An ordinary
+ * user's daemon has nothing to drop, and needs the set-user-ID fusermount3.
  */
 #ifndef RAFTFS_PRIVILEGES_H
 #define RAFTFS_PRIVILEGES_H

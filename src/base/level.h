@@ -15,11 +15,11 @@
  *                              CREATE leaves another user's file in a sticky directory to a
  *                              caller whom the kernel has checked (store/apply/apply_names.c);
  *                              the operations whose rows say so (store/apply/operations.c);
- *                              directories hand their default lists down (store/apply/acl.h);
+ *                              default ACLs are inherited (store/apply/acl.h);
  *                              holes are counted (store/tables/content.c)
  *                              locks, and a lease in commands (store/locks/locks.h);
  *                              files that expire (store/apply/expiry.h);
- *                              who has changed a file last (store/tables/tree.h)
+ *                              the node that last changed a file (store/tables/tree.h)
  *     2      version 0.2.0     rewrites (store/apply/rewrites.h);
  *                              queues of lock waiters (store/locks/lock_queue.h);
  *                              LMDB is one node's at a time (store/locks/shm_names.h);
@@ -32,7 +32,7 @@
  *                              follower read leases, and their messages (raft/core/grant.c)
  *
  * The level is part of the replicated configuration (struct raft_config). It starts at 0, and the
- * leader raises it, for good, once every member has greeted with a release that understands the
+ * leader raises it, permanently, once every member has announced a release that supports the
  * next one. A rule that a level changes asks for the level in force where it is applied:
  *
  *     if (t->level >= 1)

@@ -4,7 +4,7 @@
  *
  *     raftfsctl.c   the command line and the table of commands
  *     find.c        which mount is meant
- *     facts.c       .status, taken apart
+ *     facts.c       parses .status
  *     show.c        status, members, watch, wait
  *     watch.c       watch PATH
  *     admin.c       lead, snapshot
@@ -61,7 +61,7 @@ int ctl_list_members(const struct ctl *ctl);
 /* Checks the arguments of `members`, which needs no mount. */
 int ctl_check_members(const struct ctl *ctl);
 
-/* Says why on standard error, and returns `status`. */
+/* Prints the reason on standard error, and returns `status`. */
 int ctl_fail(int status, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
 /* Whether the path is that directory, or in it. */
@@ -73,7 +73,7 @@ int ctl_find_mount(struct ctl *ctl);
 /* Opens a special file of the mount, such as ".leader"; -1 with errno. */
 int ctl_open(const struct ctl *ctl, const char *name, int flags);
 
-/* Writes an order to a special file. `what` says what was to be done, for the message. */
+/* Writes an admin request to a special file. `what` names the action, for the error message. */
 int ctl_admin_request(const struct ctl *ctl, const char *name, const char *request,
                       const char *what);
 
@@ -81,8 +81,8 @@ int ctl_admin_request(const struct ctl *ctl, const char *name, const char *reque
 int ctl_refused(const char *name, const char *what, int error);
 
 /*
- * What is being done, on a line of its own that the next call replaces and "" removes. Only where
- * standard error is a terminal.
+ * Shows a progress line, which the next call replaces and "" removes. Only if standard error is a
+ * terminal.
  */
 void ctl_progress(const char *format, ...) __attribute__((format(printf, 1, 2)));
 

@@ -15,7 +15,7 @@
 #include "ctl/ctl.h"
 #include "ctl/results.h"
 
-/* More than .raft/txn accepts or answers: a longer text is cut here, and refused there. */
+/* More than .raft/txn accepts or answers: a longer text is truncated here, and refused there. */
 enum { TEXT_BYTES = 2 * 1024 * 1024 };
 
 static struct {

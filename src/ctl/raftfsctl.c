@@ -124,9 +124,9 @@ static int set_timeout(struct ctl *ctl, const char *value)
 }
 
 /*
- * Reads options up to the first word or, if they may stand `anywhere`, all, and leaves the words in
- * ctl->args, of which argv[0] is none. CTL_DONE to go on, or the exit status; -1: --help or
- * --version was answered.
+ * Parses options up to the first other word or, with `anywhere`, all of them. Leaves the other
+ * words, without argv[0], in ctl->args. Returns CTL_DONE to continue, an exit status, or -1 after
+ * --help or --version.
  */
 static int parse(struct ctl *ctl, char **argv, bool anywhere)
 {

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * watch.c - changes of the tree, or a command that runs after them.
+ * watch.c - prints changes of the tree, or runs a command after them.
  *
- * The command runs once at the start, when the events are open already: it takes
- * care of all earlier changes. While it runs no events are read. All that come meanwhile are read
- * at once afterwards, and the command runs once more for all of them. It follows
+ * The command runs once at the start, after the event stream is open, and so covers all earlier
+ * changes. Events that arrive while it runs are coalesced into one more run. It follows
  * .raft/updates, so that a rewrite runs it once, at its end.
  */
 #include <errno.h>
@@ -24,7 +23,7 @@ enum { TEXT_BYTES = 256 * 1024 };
 
 enum { GIVEN_BYTES = PATH_MAX + CTL_PATH_BYTES };
 
-/* As realpath(3), but what is at the end may still be made. */
+/* As realpath(3), but the last components need not exist. */
 static bool resolve(const char *given, char out[PATH_MAX])
 {
     char there[GIVEN_BYTES];
@@ -42,7 +41,7 @@ static bool resolve(const char *given, char out[PATH_MAX])
     return true;
 }
 
-/* Of a path that they could not list people are told nothing. */
+/* Users get no events for a path that they may not list. */
 static int check_dirs(const char *path, size_t mount_bytes)
 {
     char dir[PATH_MAX];
@@ -57,7 +56,7 @@ static int check_dirs(const char *path, size_t mount_bytes)
     return CTL_DONE;
 }
 
-/* As events have it: from the root on, without a slash at the end; the root's is "". */
+/* The path as events have it: from the root, without a trailing slash; "" for the root. */
 static int path_in_mount(const struct ctl *ctl, char out[PATH_MAX])
 {
     char mount[PATH_MAX], given[GIVEN_BYTES];
@@ -80,7 +79,7 @@ static int path_in_mount(const struct ctl *ctl, char out[PATH_MAX])
     return status;
 }
 
-/* The byte that stands at `escaped`, as it is or as \ooo; behind it afterwards. */
+/* Decodes one byte, literal or \ooo, and advances `escaped` past it. */
 static char read_byte(const char **escaped)
 {
     unsigned value = 0;
@@ -106,7 +105,7 @@ static void read_path(const char *escaped, char out[PATH_MAX])
     *end = '\0';
 }
 
-/* What happens to a directory happens to all beneath it. */
+/* An event on a directory concerns everything beneath it. */
 static bool concerns(const char *escaped, const char *watched)
 {
     char changed[PATH_MAX];
@@ -125,7 +124,7 @@ static bool is_wanted(const char *line, const char *path)
 
 static void run(const char *command)
 {
-    int status = system(command); /* meanwhile the terminal's signals are the command's alone */
+    int status = system(command); /* meanwhile only the command gets the terminal's signals */
     if (WIFSIGNALED(status) && (WTERMSIG(status) == SIGINT || WTERMSIG(status) == SIGQUIT))
         raise(WTERMSIG(status));
     if (status == -1)

@@ -36,7 +36,7 @@ enum {
 /*
  * Starts a scrub or continues it, by about `rows` small rows or fewer large ones. SCRUB_MORE, with
  * an estimate in *percent. Anything else ends the scrub: 0, the store is sound; SCRUB_MISMATCH;
- * -EUCLEAN, a page is corrupt; -ENOSPC, content was shed (snapshot/evict.h); another negative
+ * -EUCLEAN, a page is corrupt; -ENOSPC, content was evicted (snapshot/evict.h); another negative
  * errno.
  */
 int store_scrub_step(struct store *store, uint32_t rows, unsigned *percent);

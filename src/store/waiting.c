@@ -28,8 +28,8 @@ static bool is_in_memory(int fd)
 }
 
 /*
- * Some file systems, as overlayfs, cannot tell whether a page is in memory: there each counts as
- * being on the disk. All of tmpfs is in memory.
+ * Some filesystems, such as overlayfs, cannot tell whether a page is cached: there every page
+ * counts as uncached. All of tmpfs is cached.
  */
 static ssize_t read_at(int fd, void *out, size_t bytes, off_t offset)
 {

@@ -1,19 +1,18 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * waiting.h - which threads may wait for a disk, or for others who do.
+ * waiting.h - which threads may block on the disk, or on locks that are held during I/O.
  *
- * By default all may. One that runs an event loop may not (store_never_wait() in store.h): whatever
- * it would have to wait for ends its call with -EAGAIN, and a thread that may wait makes the same
- * call again. So it
+ * By default all may. An event loop's thread may not (store_never_wait() in store.h): a call that
+ * would block returns -EAGAIN, and is repeated on a thread that may block. Such a thread
  *
- * - reads only pages that are in the kernel's page cache. SQLite cannot tell beforehand which ones
- *   it will need, so the read of another one fails, and with it the transaction. SQLite's own VFS
- *   has a seam for its system calls; pread(2) is replaced there;
- * - writes nothing, so it cannot commit a transaction either;
- * - takes a lock under which others may do I/O only if it is free, and never sleeps until SQLite's
- *   locks are: SQLite's own attempts follow one another at once, and soon end.
+ * - reads only pages that are in the kernel's page cache. SQLite cannot tell beforehand which it
+ *   needs, so reading any other page fails, and with it the transaction. This is done by replacing
+ *   pread(2) through the system call hook of SQLite's VFS;
+ * - writes nothing, so it cannot commit a transaction;
+ * - takes a lock under which others do I/O only if it is free, and never sleeps for SQLite's locks:
+ *   SQLite's own retries are immediate and few.
  *
- * Errors mean nothing to it. Another thread will meet the same one, and report it.
+ * It does not report errors: the thread that repeats the call gets the same one, and reports it.
  */
 #ifndef RAFTFS_STORE_WAITING_H
 #define RAFTFS_STORE_WAITING_H
@@ -24,7 +23,7 @@
 /* Whether the calling thread may. */
 bool waiting_is_allowed(void);
 
-/* Makes SQLite's VFS for Unix read as the calling thread may. Once, before it opens a file. */
+/* Hooks the reads of SQLite's Unix VFS. Call once, before it opens a file. */
 int waiting_watch_reads(sqlite3_vfs *system);
 
 #endif

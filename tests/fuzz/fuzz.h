@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * fuzz.h - tries a decoder with inputs that nobody thought of.
+ * fuzz.h - a small coverage-guided fuzzer for decoders.
  *
  *     fuzz-NAME CORPUS ROUNDS [SEED]
  *
- * Inputs of the corpus are changed at random, each of them in a block of its exact size, so that
- * the sanitizers see a byte too far. What reaches code that no input has reached before is changed
- * further, and printed as a line for the corpus; so is, on standard error, what makes the decoder
- * abort. The seed alone decides the run. What is tried is
- * compiled with -fsanitize-coverage=trace-pc (meson.build).
+ * Inputs from the corpus are mutated at random. Each is in an allocation of its exact size, so that
+ * the sanitizers catch an overrun by one byte. An input that reaches new code is mutated further,
+ * and printed as a corpus line; one that makes the decoder abort is printed on standard error. The
+ * seed determines the run. The code under test is compiled with -fsanitize-coverage=trace-pc
+ * (meson.build).
  *
- * A corpus has one input a line, in hexadecimal digits; spaces, and what follows a '#', do not
- * matter. To look for more, and keep what is found:
+ * A corpus has one input per line, in hexadecimal; spaces and `#` comments are ignored. To extend
+ * it:
  *
  *     timeout 600 fuzz-frames corpus/frames.hex 1000000000000 7 >> corpus/frames.hex
  */

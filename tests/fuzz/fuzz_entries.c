@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The payload of a log entry, behind its kind: a command, or a configuration. What is decoded is
- * encoded again, to the same bytes.
+ * A log entry's kind, then its payload: a command or a configuration. Decoding and encoding must
+ * give the same bytes.
  */
 #include <stdlib.h>
 

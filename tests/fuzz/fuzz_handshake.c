@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * What a node reads of somebody whom it does not know yet, and the answers to its own greetings:
- * their type, and the body. What is decoded is encoded again; later protocols may have more behind
- * it.
+ * Handshake frames from an unauthenticated peer, and the replies to this node's own: type, then
+ * body. Decoding and encoding must give the same bytes, except for fields that later protocols
+ * append.
  */
 #include <stdlib.h>
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* The text of a key file: whatever it holds, there are keys, or a reason why there are none. */
+/* The text of a key file: any input gives keys or an error message. */
 #include <stdlib.h>
 #include <string.h>
 

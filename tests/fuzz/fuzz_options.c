@@ -1,8 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/*
- * The command line: its words, each ended by a 0. Whatever they are, there is something that a node
- * can run with, or a line that says why there is not.
- */
+/* The command line, each word ended by a NUL: any input gives valid options or an error message. */
 #include <getopt.h>
 #include <stdio.h>
 #include <stdlib.h>

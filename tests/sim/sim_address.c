@@ -1,22 +1,22 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * sim_address.c - where nodes are: machines that move, and copies that run beside their original.
+ * sim_address.c - addresses: machines that move, and duplicate instances of a node.
  *
- * In these worlds a message arrives only over a connection, as the net (src/raft/net) has them. The
- * rules are the net's own, linked in: where a peer is looked for (route.h) and which start of it is
- * let in (duplicate_rules.h). Around them:
+ * In these worlds a message needs a connection, as in src/raft/net. The net's own rules are linked
+ * in: at which address a peer is dialled (route.h), and which instance is admitted
+ * (duplicate_rules.h). The rest is simulated:
  *
- *     a node dials      each peer that it knows and has no connection to, every so often, and at
- *                       once who greets it; a greeting names its sender's address
- *     a node introduces whom it has reached where the configuration does not have it
- *     the leader files  where it has reached a member
+ *     a node dials        each known peer without a connection, periodically, and at once a peer
+ *                         that has dialled it; a handshake carries its sender's address
+ *     a node introduces   a peer that it has reached at an address that is not in the configuration
+ *     the leader records  the address at which it has reached a member
  *
- * Some machines move at once, once all know where all are. If none stays, the operator starts all
- * but one with -join. Nobody is wiped or removed here (sim_swarm.c): it could be the only node that
- * knows the way to the others, and then a person has to say it.
+ * Once all nodes know all addresses, several machines may move at once. If none stays, the operator
+ * starts all but one with -join. No node is wiped or removed here (sim_swarm.c): it could be the
+ * only one that knows the others' addresses, and then an operator would have to step in.
  *
- * A copy starts while its original answers everyone, so it must be refused at the first greeting,
- * and end. It has no core: if it is let in, the messages for its original go to it and are lost.
+ * A duplicate starts while its original is reachable by all, so it must be refused at its first
+ * handshake, and exit. It has no core: if it is admitted, messages for its original are lost.
  */
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,18 +1,18 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * sim_rollback.c - directories that return from the past: a backup is taken, and put back later.
+ * sim_rollback.c - rolled-back directories: a backup is taken, and restored later.
  *
- * What the node has acknowledged since then is gone, and so are its votes. Consensus survives that
- * only while the others do not need them, so a backup is put back only if
+ * The node loses its votes and acknowledgements since the backup. Consensus survives that only
+ * while the others do not need them, so a backup is restored only if
  *
  *     every configuration that matters has a majority of disks without this one,
  *     such a majority holds all that this disk holds,
  *     the backup knows the configuration that is in force,
- *     and each other disk has seen this one's term, in which nobody stands for election any more.
+ *     and each other disk has seen this one's term, in which there is no candidate any more.
  *
- * Then the node catches up as any other, or a heartbeat proves the loss (core/amnesia.c). Once it
- * is proven the node starts over under another id, as a wiped one does. Which of the two happens is
- * for the core to say, but it must not hang between them, and no other node may be taken for one.
+ * Then the node either catches up normally, or a heartbeat proves the loss (core/amnesia.c) and it
+ * resynchronizes under a new ID, like a wiped node. The core decides which, but the node must not
+ * hang between the two, and no other node may be mistaken for a rolled-back one.
  */
 #include <inttypes.h>
 

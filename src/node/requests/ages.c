@@ -5,7 +5,7 @@
 
 enum { PRECISION = 64 };
 
-/* Whether its neighbours are close enough to each other, for their age, to do without it. */
+/* Whether its neighbours are close enough, for their age, to drop it. */
 static bool is_needless(const struct age *kept, const struct age *next, uint64_t now_us)
 {
     return next->at_us - kept->at_us <= (now_us - next->at_us) / PRECISION;

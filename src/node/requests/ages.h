@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * ages.h - how long ago which index had been applied, by a clock that only grows.
+ * ages.h - how long ago a log index was applied, by a monotonic clock.
  *
- * It keeps samples: by then, all up to this index had been applied. So of each entry it knows a
- * moment at which that was applied already, and what it says is never too old. To leave samples out
- * only makes entries seem younger, so the older they are the fewer are kept: an age is too small by
- * a sample's distance, or by a 64th.
+ * Each sample says that by some time all entries up to some index had been applied. An age derived
+ * from them is therefore never too high. Dropping samples only makes entries seem younger, so old
+ * ones are thinned out: an age is too low by at most the sampling interval, or by 1/64.
  *
  * Pure; the owner's thread.
  */
@@ -14,7 +13,7 @@
 
 #include <stdint.h>
 
-enum { AGES_SAMPLES = 4096 }; /* for some centuries, with one a second */
+enum { AGES_SAMPLES = 4096 }; /* enough for centuries, at one per second */
 
 struct ages {
     uint32_t count;
@@ -24,7 +23,7 @@ struct ages {
     } samples[AGES_SAMPLES];
 };
 
-/* All up to `index` is applied, and now is after that. */
+/* Records that all entries up to `index` were applied before now. */
 void ages_note(struct ages *ages, uint64_t index, uint64_t now_us);
 
 /* The newest index that is known to have been applied that long ago; 0: none is. */

@@ -7,7 +7,7 @@ enum {
     NOTE_US = 100 * 1000,
     LOOK_US = 1000 * 1000,
     TICK_FRACTION = 8,
-    CLOCK_ERROR = 8, /* a clock is not faster than it should be by more than an eighth */
+    CLOCK_ERROR = 8, /* a clock is fast by at most an eighth */
 };
 
 void expiring_init(struct expiring *e, struct store *store, struct changes *changes,
@@ -31,14 +31,14 @@ void expiring_close(struct expiring *e)
 
 /* ---- Removing ---- */
 
-/* What failed is found again, in the next look. */
+/* If it failed, the next query finds the file again. */
 static void on_removed(struct backend_change *change, int status, const struct store_result *result)
 {
     struct expiring *e = queue_entry(change, struct removal, change)->expiring;
     (void)result;
     e->pending--;
     if (status == 0 && e->found_count == EXPIRING_AT_ONCE) /* there may be more */
-        e->look_us = 0;
+        e->check_us = 0;
 }
 
 static void remove_found(struct expiring *e)
@@ -149,12 +149,12 @@ uint64_t expiring_pump(struct expiring *e, bool leads, uint64_t now_us)
 {
     note(e, now_us);
     if (!leads || e->asking || e->closing || e->pending)
-        return UINT64_MAX; /* what ends that has its own turn */
-    if (now_us < e->look_us)
-        return e->look_us;
-    e->look_us = now_us + LOOK_US;
+        return UINT64_MAX; /* its completion wakes the loop */
+    if (now_us < e->check_us)
+        return e->check_us;
+    e->check_us = now_us + LOOK_US;
     if (store_level(e->store) < 1)
-        return e->look_us;
+        return e->check_us;
     e->asking = true;
     e->asked_us = now_us;
     uv_queue_work(e->loop, &e->query, find, on_found);

@@ -1,24 +1,23 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * expiring.h - which files are due: the leader proposes that they expire (store/apply/expiry.h).
+ * expiring.h - the leader finds the files that are due, and proposes EXPIRE (store/apply/expiry.h).
  *
- * Nothing is kept of any file. Each node notes how far it had applied the log at which time
- * (ages.h), by its monotonic clock. So it knows which index is as old as a ttl, and the store has
- * the files with that ttl in the order of their last changes: once a second the leader asks it for
- * those that were not changed since. That costs as much as is due, however many files there are.
+ * There is no state per file. Each node samples its applied index against its monotonic clock
+ * (ages.h), and so knows which index is one TTL old. The store orders the files of each TTL by
+ * their last change, and once a second the leader queries those unchanged since that index. The
+ * cost depends only on the number of files that are due.
  *
- * A node has noted nothing of the time before it started. So, from feature level 2, the leader also
- * replicates elapsed time in ticks (store/apply/elapsed.h), and an index is as old as the greater
- * of the two says. Ticks are proposed only while files have a TTL.
+ * A node has no samples from before it started. So, from feature level 2, the leader also
+ * replicates elapsed time in ticks (store/apply/elapsed.h), and an index has the greater of the two
+ * ages. Ticks are proposed only while files have a TTL.
  *
- * A file goes late rather than early: clocks may be fast, so the leader counts longer. An election
- * sets nothing back. A leader that was paused, or is none any more, names a change in its command
- * that is not the last one by then.
+ * A file expires late rather than early: the leader allows for a fast clock. An election resets
+ * nothing. EXPIRE from a paused or deposed leader does nothing if the file has changed since.
  *
- * Many files that are due at once, as those of a node that is gone, go in parts: the next ones are
- * looked for when these are gone, and other changes come in between.
+ * When many files are due at once, as after a node's death, they expire in batches, one at a time,
+ * so that other changes can run in between.
  *
- * Thread: the loop's, but for the query.
+ * Thread: the loop's, except for the query.
  */
 #ifndef RAFTFS_NODE_REQUESTS_EXPIRING_H
 #define RAFTFS_NODE_REQUESTS_EXPIRING_H
@@ -36,19 +35,19 @@ struct removal {
     struct expiring *expiring;
 };
 
-/* All zero but for what expiring_init() sets. */
+/* All zero except for what expiring_init() sets. */
 struct expiring {
     struct store *store;
     struct changes *changes;
     uv_loop_t *loop;
     uv_work_t query;
-    bool asking; /* `ages`, `asked_us`, `elapsed` and what is found are the query's */
+    bool asking; /* the query owns `ages`, `asked_us`, `elapsed` and the results */
     bool closing;
     struct ages ages;
-    uint64_t applied_index; /* as the last turn left it */
-    uint64_t note_us;       /* when to note the next one */
+    uint64_t applied_index; /* as of the last loop iteration */
+    uint64_t note_us;       /* when to take the next sample */
     uint64_t asked_us;
-    uint64_t look_us; /* when to ask the store next */
+    uint64_t check_us; /* when to query the store next */
     struct store_elapsed elapsed;
     uint64_t since_tick_us;     /* from the newest of those until `asked_us` */
     struct backend_change tick; /* is pending while it has a command */
@@ -64,7 +63,7 @@ void expiring_init(struct expiring *expiring, struct store *store, struct change
 /* Before `changes` is closed. The memory is needed until the loop is closed, too. */
 void expiring_close(struct expiring *expiring);
 
-/* Once a turn: returns when to call again. */
+/* Once per loop iteration; returns when to call again. */
 uint64_t expiring_pump(struct expiring *expiring, bool leads, uint64_t now_us);
 
 #endif

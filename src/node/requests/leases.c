@@ -29,7 +29,7 @@ void leases_close(struct leases *l)
 
 static void on_ended(struct backend_change *change, int status, const struct store_result *result)
 {
-    (void)status; /* what failed is found again */
+    (void)status; /* if it failed, the next check finds it again */
     (void)result;
     struct leases *l = queue_entry(change, struct leases, end);
     l->ending = false;
@@ -44,7 +44,7 @@ static void end_lease(struct leases *l, const struct store_holder *holder)
     changes_submit(l->changes, &l->end);
 }
 
-/* Its entry; a new one takes the place of the one that was examined longest ago. */
+/* The node's entry; a new one replaces the least recently checked. */
 static struct lease_contact *contact_of(struct leases *l, uint64_t node, uint64_t now_us)
 {
     struct lease_contact *oldest = l->contacts;
@@ -85,7 +85,7 @@ static uint64_t silence_us(struct leases *l, const struct raft_driver_status *st
     return now_us - c->heard_us;
 }
 
-/* One at a time: the next is found in the next turn. */
+/* Ends one lease at a time: the next check finds the next. */
 static void check_holders(struct leases *l, struct raft_driver *driver, uint64_t now_us)
 {
     struct raft_driver_status *status = raft_driver_status(driver);
@@ -117,15 +117,15 @@ static uint64_t lead(struct leases *l, struct raft_driver *driver, uint64_t now_
         l->led_from_us = now_us;
     if (!l->asking && l->holder_count > 0)
         check_holders(l, driver, now_us);
-    if (!l->asking && !l->closing && now_us >= l->look_us && l->holder_count == 0) {
-        l->look_us = now_us + LOOK_US;
+    if (!l->asking && !l->closing && now_us >= l->check_us && l->holder_count == 0) {
+        l->check_us = now_us + LOOK_US;
         l->asking = true;
         uv_queue_work(l->loop, &l->query, ask_for_holders, on_holders);
     }
-    return l->look_us > now_us ? l->look_us : now_us + LOOK_US;
+    return l->check_us > now_us ? l->check_us : now_us + LOOK_US;
 }
 
-/* ---- This node's own ---- */
+/* ---- This node's own lease ---- */
 
 static bool is_alone(struct raft_driver *driver)
 {
@@ -138,7 +138,7 @@ static bool is_alone(struct raft_driver *driver)
 static bool is_doubtful(const struct leases *l, const struct contact *contact, uint64_t now_us)
 {
     uint64_t trusted_us = l->length_us - l->length_us / 4, since_us = contact->no_leader_since_us;
-    return (l->turned_us && now_us >= l->turned_us + trusted_us) ||
+    return (l->iteration_us && now_us >= l->iteration_us + trusted_us) ||
            (since_us && now_us >= since_us + trusted_us);
 }
 
@@ -147,7 +147,7 @@ uint64_t leases_pump(struct leases *l, struct raft_driver *driver, const struct 
 {
     if (mount && is_doubtful(l, contact, now_us) && !is_alone(driver))
         mount_doubt_lease(mount);
-    l->turned_us = now_us;
+    l->iteration_us = now_us;
     if (raft_driver_leads(driver))
         return lead(l, driver, now_us);
     l->led_from_us = 0;

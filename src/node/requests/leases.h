@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * leases.h - whose locks are at an end, and files that go with their node (store/apply/expiry.h):
- * of nodes that died, or were cut off.
+ * leases.h - ends the lock leases of dead or partitioned nodes, which releases their locks and
+ * deletes their ephemeral files (store/apply/expiry.h).
  *
- * A node keeps its lease by being heard: the leader counts the silence of each node that holds
- * any, from when it began to lead at the earliest, and has END_LEASE applied once that is as long
- * as a lease. Nothing is sent for it that is not sent anyway, and nothing is written.
+ * Any message to the leader renews a node's lease, so renewal costs no extra messages or writes.
+ * The leader measures the silence of each node that holds something, at most from when it became
+ * leader, and proposes END_LEASE once that is as long as a lease.
  *
- * The node itself trusts its lease less long, by a quarter: without a leader, or found to have been
- * stopped for that time, it takes its locks for lost. A cluster of one node has nobody who could
- * end a lease, and a stop does not matter there.
+ * The node itself trusts its lease for a quarter less: if it has had no leader or was paused for
+ * that long, it treats its locks as lost. In a cluster of one node nobody could end the lease, so a
+ * pause does not matter there.
  *
- * Thread: the loop's, but for the query of who holds locks.
+ * Thread: the loop's, except for the query of lock holders.
  */
 #ifndef RAFTFS_NODE_REQUESTS_LEASES_H
 #define RAFTFS_NODE_REQUESTS_LEASES_H
@@ -23,7 +23,7 @@
 
 struct mount;
 
-enum { LEASES_HOLDERS = 256 }; /* looked at in one turn */
+enum { LEASES_HOLDERS = 256 }; /* examined in one check */
 
 /* What the leader knows of a node that holds something. */
 struct lease_contact {
@@ -33,7 +33,7 @@ struct lease_contact {
     bool member; /* then */
 };
 
-/* All zero but for what leases_init() sets. */
+/* All zero except for what leases_init() sets. */
 struct leases {
     uint64_t length_us;
     struct store *store;
@@ -42,10 +42,10 @@ struct leases {
     uv_work_t query;
     bool asking;
     bool closing;
-    uint64_t self;        /* this node's incarnation */
-    uint64_t led_from_us; /* 0: this node does not lead */
-    uint64_t look_us;     /* when to look at the holders next */
-    uint64_t turned_us;   /* the loop's last turn */
+    uint64_t self;         /* this node's incarnation */
+    uint64_t led_from_us;  /* 0: this node does not lead */
+    uint64_t check_us;     /* when to check the holders next */
+    uint64_t iteration_us; /* the loop's last iteration */
     uint32_t holder_count;
     struct store_holder holders[LEASES_HOLDERS];
     struct lease_contact contacts[LEASES_HOLDERS];
@@ -59,7 +59,7 @@ void leases_init(struct leases *leases, uint64_t length_us, struct store *store,
 /* Before `changes` is closed. The memory is needed until the loop is closed, too. */
 void leases_close(struct leases *leases);
 
-/* Once a turn: returns when to call again. `mount` may be NULL. */
+/* Once per loop iteration; returns when to call again. `mount` may be NULL. */
 uint64_t leases_pump(struct leases *leases, struct raft_driver *driver,
                      const struct contact *contact, struct mount *mount, uint64_t now_us);
 

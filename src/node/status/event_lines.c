@@ -42,7 +42,9 @@ static void put(struct node *n, uint64_t index, const char *text, const struct s
     mount_event(n->mount, event);
 }
 
-/* What no entry of the log says. It may come before the first entry whose events are told. */
+/*
+ * A local event, which has no log entry. It may precede the first entry whose events are emitted.
+ */
 static void put_here(struct node *n, const char *text)
 {
     uint64_t from = store_events_from(n->store);

@@ -55,14 +55,14 @@ static bool is_corrupt(const struct raft_driver_member_status *m)
     return m->up && scrub_found_corruption(m->report.scrub_result);
 }
 
-/* One that has not greeted yet, but is connected, is about to. */
+/* A member that is connected but has no handshake yet is about to send one. */
 static bool is_outdated(const struct raft_driver_member_status *m)
 {
     return m->up && m->level >= 0 && m->level < LEVEL_HIGHEST;
 }
 
 /*
- * "node2 at ADDRESS, node3 at ADDRESS": the members of which it is so; false: there are none. A
+ * Appends "node2 at ADDRESS, node3 at ADDRESS" for the members that match; false: there are none. A
  * long list ends with "and N more", to leave space for the remedy.
  */
 static bool add_members(struct text *t, const struct raft_driver_status *raft, is_so_fn *is_so)
@@ -298,7 +298,7 @@ static bool member_disk_stalled(const struct health_facts *f, struct text *t)
     return true;
 }
 
-/* A member that cannot be reached holds the upgrade up, too: that is said before. */
+/* An unreachable member also holds up the upgrade, but an earlier row reports it. */
 static bool upgrade_not_over(const struct health_facts *f, struct text *t)
 {
     if (f->raft->level >= LEVEL_HIGHEST || !add_members(t, f->raft, is_outdated))

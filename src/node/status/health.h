@@ -22,16 +22,16 @@ struct health_facts {
     const struct raft_net_identity *self;
     const struct raft_driver_status *raft;
     const char *data_dir;
-    const char *claimed_at;       /* founded by mistake: where its cluster is; empty: it was not */
-    const char *cannot_join;      /* why joining fails; empty for a member */
-    const char *open_key_file;    /* that lets nodes without a key in; NULL: there is none such */
-    const char *ignored_join;     /* -join of a node that is its cluster's only member; or NULL */
+    const char *claimed_at;    /* bootstrapped by mistake: the real cluster's address, or "" */
+    const char *cannot_join;   /* why joining fails; empty for a member */
+    const char *open_key_file; /* that admits nodes without a key; or NULL */
+    const char *ignored_join;  /* -join of a node that is its cluster's only member; or NULL */
     const char *former_member_at; /* a running member from before --recover; or NULL */
     bool key_dropped;             /* the directory has run with -key, and now runs without */
     bool directory_lost;          /* it was deleted, moved or replaced */
     bool bad_page;                /* met outside a scrub */
     bool stranded;                /* the only member cannot apply a change */
-    bool repairing;               /* the store, which is damaged */
+    bool repairing;               /* the store, which is corrupt */
     bool has_evicted;             /* the store dropped its data to fit a snapshot */
     bool needs_snapshot;          /* this node, to catch up */
     bool snapshot_failed;         /* the last one that this node has tried to take */

@@ -132,7 +132,7 @@ static void add_node(struct page *p, const struct metrics_source *s)
         add_labelled(p, "role", "role", roles[i], strcmp(roles[i], status_role(s->raft)) == 0);
 }
 
-/* While a member is being replaced two have its name: shown is the one that still counts. */
+/* While a member is being replaced, two have its name: shows the one that still counts. */
 static bool is_shown(const struct raft_driver_member_status *m)
 {
     return m->member.replaces == 0;
@@ -221,7 +221,7 @@ static bool is_empty(const struct histogram *h)
     return count == 0;
 }
 
-/* Operations that were never used have no lines, which would be most of the text. */
+/* Omits operations that were never used, which would be most of the text. */
 static void add_histograms(struct page *p, const struct metrics_source *s)
 {
     begin(p, "change_duration_seconds", "histogram",

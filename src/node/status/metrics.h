@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * metrics.h - the text of .raft/metrics, as Prometheus reads it.
+ * metrics.h - formats .raft/metrics in the Prometheus text format.
  *
- * Each line names the cluster and the node, so that several nodes of one host can be read by one
- * collector. Names are only ever added to, because dashboards and alerts use them. Nothing here
- * waits for a quorum. Any thread.
+ * Each line names the cluster and the node, so that one collector can read several nodes of a host.
+ * Metrics are only ever added, because dashboards and alerts use their names. Nothing here waits
+ * for a quorum. Any thread.
  */
 #ifndef RAFTFS_NODE_METRICS_H
 #define RAFTFS_NODE_METRICS_H
@@ -17,7 +17,7 @@
 #include "store/snapshot/snapshot.h"
 #include "store/store.h"
 
-/* What the text is made of: copies, or the calling thread's own. */
+/* The inputs: copies, or owned by the calling thread. */
 struct metrics_source {
     const struct raft_net_identity *identity;
     const struct raft_driver_status *raft;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * vitals.c - how this node is: the facts for its `health:` line, and the log's word when the quorum
- * is lost and when it is back. An election is no loss: that takes a few seconds without a leader.
+ * vitals.c - collects the facts for the `health:` line, and logs the loss and return of the quorum.
+ * An election does not count as a loss: that takes a few seconds without a leader.
  */
 #include <stdio.h>
 #include <string.h>
@@ -26,7 +26,7 @@ struct raft_driver_status *node_raft_status(struct node *n)
     struct raft_driver_status *out = raft_driver_status(n->driver);
     if (!n->claimed)
         return out;
-    /* What it leads is no cluster. */
+    /* It leads only a cluster that was bootstrapped by mistake. */
     out->role = RAFT_FOLLOWER;
     out->voter = false;
     out->quorum = false;

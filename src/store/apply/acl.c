@@ -67,7 +67,7 @@ static struct acl_entry *find(const struct acl *acl, enum tag tag)
     return NULL;
 }
 
-/* What the mode's group bits stand for. */
+/* The entry that the mode's group bits stand for. */
 static struct acl_entry *find_group_class(const struct acl *acl)
 {
     struct acl_entry *mask = find(acl, MASK);

@@ -10,13 +10,13 @@
 #include "store/locks/lock_leases.h"
 
 /*
- * A stamp is the leader's clock in microseconds, and below them the entry's index. So the stamps of
- * two changes differ, wherever the clocks of two leaders stood, and with them the mtime and ctime
- * by which the kernel and others tell that a file has changed. Nobody may count on their order:
- * what must grow is the index (store_attr.version).
+ * A stamp is the leader's clock in microseconds, with the entry's index in the digits below. So two
+ * changes have different stamps whatever their leaders' clocks said, and hence different mtimes and
+ * ctimes, by which the kernel and programs detect a change. Stamps are not ordered: what always
+ * grows is the index (store_attr.version).
  *
- * They follow the clock, so one that was wrong leaves no trace once it is right. But leaders'
- * clocks differ a little, which make(1) must not see: by less than a second stamps do not go back.
+ * Stamps follow the clock, so a wrong clock leaves no trace once it is corrected. But make(1) must
+ * not see the small skew between leaders, so stamps never go back by less than a second.
  */
 static uint64_t follow_clock(const struct txn *t, uint64_t time_ns)
 {
@@ -26,14 +26,14 @@ static uint64_t follow_clock(const struct txn *t, uint64_t time_ns)
     return behind ? t->state.last_stamp + 1 : stamp;
 }
 
-/* Before feature level 1 stamps only grew: one clock that was ahead dated all that followed. */
+/* Below feature level 1 stamps only grow: one fast clock affects all later ones. */
 static uint64_t grow(const struct txn *t, uint64_t time_ns)
 {
     uint64_t next_ns = t->state.last_stamp + 1;
     return time_ns > next_ns ? time_ns : next_ns;
 }
 
-/* A clock that is off by centuries must not use the range up. */
+/* A clock that is off by centuries must not exhaust the range. */
 static void stamp(struct txn *t, const struct command *c)
 {
     const uint64_t latest_ns = INT64_MAX / 2;
@@ -42,7 +42,7 @@ static void stamp(struct txn *t, const struct command *c)
     t->stamp = (int64_t)t->state.last_stamp;
 }
 
-/* A new inode's number must come out of the caller's own session, or it could be taken already. */
+/* A new inode's number must be from the caller's own session, or it could be taken already. */
 static bool ino_is_fresh(struct txn *t, const struct command *c)
 {
     struct inode taken;

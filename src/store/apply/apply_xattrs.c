@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * SETXATTR and REMOVEXATTR, and what other rules owe to attributes that mean something: access
- * control lists are handed down and follow the mode, and capabilities do not outlive a change.
+ * SETXATTR and REMOVEXATTR, and the attributes that affect other rules: default ACLs are inherited,
+ * ACLs follow the mode, and a change of content clears file capabilities.
  *
- * The kernel has checked who may use the namespaces `trusted` and `security`, which rests on the
- * caller's capabilities alone.
+ * The kernel has checked access to the namespaces `trusted` and `security`, which depends only on
+ * the caller's capabilities.
  */
 #include <errno.h>
 #include <string.h>
@@ -83,7 +83,7 @@ void apply_follow_mode(struct txn *t, struct inode *inode)
     put_acl(t, inode, ACL_ACCESS, &acl);
 }
 
-/* What the mode says by itself is not kept. */
+/* An ACL that is equivalent to the mode is not stored. */
 static void set_access(struct txn *t, const struct command *c, struct inode *inode,
                        const struct acl *acl)
 {

@@ -25,8 +25,8 @@ struct change_set {
     uint64_t incarnation; /* this node's */
     struct store_change *items;
     uint32_t count;
-    uint32_t sealed;  /* so many are final: nothing is merged into them */
-    uint32_t visible; /* so many are visible to queries */
+    uint32_t sealed;  /* this many are final: nothing is merged into them */
+    uint32_t visible; /* this many are visible to queries */
     uint32_t capacity;
 
     struct store_event **next_event; /* the end of the entry's events; NULL: none are wanted */

@@ -54,7 +54,7 @@ struct scrubbed_row expiry_scrub_row(struct sql *sql, sqlite3_stmt *s)
     return (struct scrubbed_row){.hash = row_hash(&row)};
 }
 
-/* False: the inode has none, and *row says so. */
+/* False: the inode has no row, and *row is empty. */
 static bool get(struct txn *t, uint64_t ino, struct row *row)
 {
     sqlite3_stmt *s = sql_get(t->sql, SQL_EXPIRY_GET);
@@ -81,7 +81,7 @@ static void put(struct txn *t, const struct row *row)
     sql_bind_u64(t->sql, s, 5, row->lease);
     sql_run(t->sql, s);
     count_row(t, row, 1);
-    inode_names_want(t); /* with which it goes */
+    inode_names_want(t); /* expiry needs its names */
 }
 
 void expiry_forget(struct txn *t, uint64_t ino)
@@ -208,7 +208,7 @@ static bool has(struct txn *t, const struct inode *inode, const char *attribute)
            xattrs_get(t->sql, inode->attr.ino, xattrs_name(attribute), NULL, 0) >= 0;
 }
 
-/* By 1/32 at the most: what is due is looked for ttl by ttl, so there must be few. */
+/* Rounds up by at most 1/32: each distinct TTL costs a query, so there must be few. */
 static uint64_t round_up(uint64_t ttl_s)
 {
     uint64_t step_s = 1;
@@ -262,9 +262,9 @@ void expiry_inherit(struct txn *t, const struct inode *dir, struct inode *inode)
         expiry_follow(t, inode, true);
 }
 
-/* ---- The end ---- */
+/* ---- Deleting ---- */
 
-/* The setter may not delete the file: the attribute goes instead. */
+/* The setter may not delete the file: removes the attribute instead. */
 static void withdraw(struct txn *t, const struct inode *before, struct name attribute)
 {
     struct inode after = *before;
@@ -276,7 +276,7 @@ static void withdraw(struct txn *t, const struct inode *before, struct name attr
     change_set_classify(t, STORE_CHANGE_ATTRIB, &after);
 }
 
-/* The row goes first, since losing a name would count as a change that keeps the file. */
+/* Deletes the row first, since losing a name would count as a change that renews the file. */
 static void expire(struct txn *t, uint64_t ino, const char *cause)
 {
     struct inode inode;
@@ -311,9 +311,9 @@ bool expiry_end_lease(struct txn *t, uint64_t session, uint64_t lease)
     return count > 0;
 }
 
-/* ---- What is due ---- */
+/* ---- Finding files that are due ---- */
 
-/* What is found, by statements that give an inode and its last change. */
+/* Results of the statements that return an inode and its last change. */
 struct findings {
     struct sql *sql;
     struct store_expired *items;
@@ -332,7 +332,7 @@ static void find(struct findings *f, enum sql_statement which, uint64_t first, u
     sql_done(s);
 }
 
-/* Goes on to the next lease under which files are held. False: there is none. */
+/* Advances to the next lease under which files are held. False: there is none. */
 static bool next_lease(struct sql *sql, uint64_t *session, uint64_t *lease, bool *runs)
 {
     sqlite3_stmt *s = sql_get(sql, SQL_EXPIRY_NEXT_LEASE);

@@ -1,24 +1,25 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * expiry.h - files that go by themselves: some time after their last change, or with their node.
+ * expiry.h - files that expire: some time after their last change, or when their node dies.
  *
- * Two extended attributes ask for it:
+ * Two extended attributes request it:
  *
- *     user.raftfs.ttl     30s, 5m, 2h, …: the file goes when it has not been changed for so long
- *     user.raftfs.lease   it goes when the node is gone that set this, as locks do (lock_leases.h)
+ *     user.raftfs.ttl     30s, 5m, 2h, …: the file is deleted once it is unchanged for that long
+ *     user.raftfs.lease   an *ephemeral* file: it is deleted when the lock lease of the node that
+ *                         set the attribute ends (lock_leases.h)
  *
- * A directory hands both down to the files and directories that are made in it, and stays itself.
- * A file that has one of them has a row besides: its ttl, the index of its last change, and the
- * lease under which a session holds it. What goes is the inode, with all its names. If the
- * attribute's setter may not delete it (setter.h), the file stays and loses the attribute.
+ * Files and directories inherit both from the directory in which they are created; a directory
+ * never expires. An expiring file also has a row with its TTL, the index of its last change, and
+ * the lock lease under which a session holds it. Expiry deletes the inode with all its names. If
+ * the attribute's setter may not delete it (setter.h), the file stays and loses the attribute.
  *
- * No rule may ask a clock. So the leader finds out what has had its time (node/requests/expiring.h)
- * and proposes EXPIRE, which names the last change that it knows of, and does nothing if there was
- * a later one.
+ * Rules must not read a clock. So the leader finds the files that are due
+ * (node/requests/expiring.h) and proposes EXPIRE, which names the last change that the leader
+ * knows, and does nothing if there was a later one.
  *
- * What a session holds goes in the command that ends its lease, or the session. Nothing else is
- * applied meanwhile, so these are only so many files; the leader finds the rest, too. If one of
- * those is changed before it goes, it stays, held by the session that has changed it.
+ * A session's ephemeral files are deleted by the command that ends its lease or the session. That
+ * blocks other commands, so it deletes at most EXPIRY_AT_ONCE; the leader expires the rest. If one
+ * of those is changed first, it stays, held by the session that changed it.
  */
 #ifndef RAFTFS_STORE_APPLY_EXPIRY_H
 #define RAFTFS_STORE_APPLY_EXPIRY_H
@@ -39,23 +40,26 @@
 int expiry_expire(struct txn *t, const struct command *c, struct store_result *r);
 int expiry_renew(struct txn *t, const struct command *c, struct store_result *r);
 
-/* A ttl as people write it, in seconds; 0: it makes no sense. */
+/* Parses a TTL into seconds; 0 if it is invalid. */
 uint64_t expiry_parse_ttl(const char *text, size_t bytes);
 
-/* Whether SETXATTR may give the inode this attribute out of EXPIRY_SPACE: 0 or a negative errno. */
+/* Whether SETXATTR may set this attribute of EXPIRY_SPACE: 0 or a negative errno. */
 int expiry_check(struct txn *t, const struct command *c, const struct inode *inode);
 
-/* Such an attribute was set or removed. `takes`: it is the lease, which is the caller's now. */
+/* Call after such an attribute was set or removed. `takes`: the caller now holds the lease. */
 void expiry_follow(struct txn *t, const struct inode *inode, bool takes);
 
-/* The new inode gets what `dir` hands down. */
+/* The new inode inherits the attributes of `dir`. */
 void expiry_inherit(struct txn *t, const struct inode *dir, struct inode *inode);
 
-/* An inode that has extended attributes is changed, or goes. */
+/* Call when an inode with extended attributes is changed or deleted. */
 void expiry_note_change(struct txn *t, const struct inode *inode);
 void expiry_forget(struct txn *t, uint64_t ino);
 
-/* What the session holds under this lease goes, or is due from now on. False: it held nothing. */
+/*
+ * Deletes the files that the session holds under this lease, or makes them due. False: it held
+ * none.
+ */
 enum { EXPIRY_AT_ONCE = 64 };
 bool expiry_end_lease(struct txn *t, uint64_t session, uint64_t lease);
 

@@ -14,7 +14,7 @@
 #include "store/locks/locks.h"
 
 static const struct operation operations[] = {
-    /* Has no rule among the others: it opens what they need (session.h). */
+    /* Has no ordinary rule: it opens the session that the others need (session.h). */
     [COMMAND_SESSION] = {.fields = {FIELD_INCARNATION, FIELD_BOOT},
                          .frees_space = true /* a removal needs it */},
 

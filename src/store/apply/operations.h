@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * operations.h - all that can be replicated, an operation a row.
+ * operations.h - the table of replicated operations.
  *
- * What is particular to an operation stands in its row (operations.c), its rule (apply.h) and the
- * request that sends it (fuse/), and nowhere else: how its commands are encoded, who may apply them
- * when, and what is done for them by the way follows from the row. The names that an operation
- * touches are its fields NAME and NEW_NAME.
+ * An operation is defined by its row (operations.c), its rule (apply.h) and the request that sends
+ * it (fuse/), and nowhere else. The row determines how its commands are encoded, which thread may
+ * apply them, from which feature level, and which common steps run for them. The names that an
+ * operation touches are its fields NAME and NEW_NAME.
  *
  * Pure; any thread.
  */
@@ -50,7 +50,7 @@ enum operation_field {
     OPERATION_FIELDS
 };
 
-/* How much it is to apply: little work reads next to nothing from the disk, and holds nobody up. */
+/* The cost of applying: little work reads almost nothing from the disk, and delays nobody. */
 enum operation_work {
     WORK_MUCH,
     WORK_LITTLE,
@@ -63,13 +63,13 @@ enum operation_work {
 enum { LITTLE_FILE_BYTES = 16 * 1024 }; /* the largest file that counts as small */
 
 struct operation {
-    uint8_t fields[OPERATION_FIELDS]; /* its own, in the order in which they are encoded; then 0 */
+    uint8_t fields[OPERATION_FIELDS]; /* in encoding order; then 0 */
     int (*apply)(struct txn *t, const struct command *c, struct store_result *r);
     enum operation_work work;
-    uint8_t level;      /* the feature level from which on it is known */
+    uint8_t level;      /* the feature level that introduced it */
     int refused_before; /* with this errno */
-    bool makes_inode;   /* `ino` is its number, out of the caller's session */
-    bool frees_space;   /* so it is taken while disks are full */
+    bool makes_inode;   /* `ino` is its number, from the caller's session */
+    bool frees_space;   /* so it is accepted while disks are full */
 };
 
 /* NULL: this program does not know it. */

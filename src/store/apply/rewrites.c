@@ -14,7 +14,7 @@ struct claim {
     uint64_t place;   /* the index at which it joined the queue */
     uint64_t session; /* 0: there is no such claim */
     uint64_t number;
-    uint64_t since; /* the index from which it has been first, under this number; 0: it waits */
+    uint64_t since; /* the index at which it became first, under this number; 0: it waits */
 };
 
 /* The parts of a file's queue that concern one session. */

@@ -70,7 +70,7 @@ int tmpfile_discard(struct txn *t, const struct command *c, struct store_result 
     return 0;
 }
 
-/* The first one from this number on; 0: there is none. */
+/* The first one with this number or a higher one; 0: there is none. */
 static uint64_t find_from(struct txn *t, uint64_t ino)
 {
     char text[NUMBER_BYTES];

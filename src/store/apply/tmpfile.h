@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * tmpfile.h - files that have no name, as open(2) makes them with O_TMPFILE.
+ * tmpfile.h - unnamed files, as created by open(2) with O_TMPFILE.
  *
- * Such a file has an inode like any other, so that a link can give it a name: it appears there
- * whole, at once and on all nodes. Until then it belongs to the session that made it, which is the
- * upper half of its number, and lives for as long as that node has it open: the node discards it
- * when the last descriptor is closed, and the end of the session does if the node cannot.
+ * Such a file has an ordinary inode, so that link(2) can give it a name: it then appears complete,
+ * atomically and on all nodes. Until then it belongs to the session that created it, which is the
+ * upper half of its inode number. Its node discards it at the last close; if the node cannot, the
+ * end of the session does.
  *
- * To be found by that, it has an entry in a directory that does not exist, number 0: the entry's
- * name is the file's number, big-endian, so those of a session stand together.
+ * So that a session's files can be found, each has an entry in the nonexistent directory 0. The
+ * entry's name is the inode number, big-endian, so those of one session are adjacent.
  */
 #ifndef RAFTFS_STORE_APPLY_TMPFILE_H
 #define RAFTFS_STORE_APPLY_TMPFILE_H
@@ -20,13 +20,13 @@
 int tmpfile_create(struct txn *t, const struct command *c, struct store_result *r);
 int tmpfile_discard(struct txn *t, const struct command *c, struct store_result *r);
 
-/* The file is about to get its first name, or to go. */
+/* The file is about to get its first name, or to be deleted. */
 void tmpfile_end(struct txn *t, const struct inode *inode);
 
-/* The session ends, and its files with it. */
+/* Deletes the files of a session that ends. */
 void tmpfile_end_all(struct txn *t, uint64_t session);
 
-/* Whether it is such a file. One that was removed during a rewrite has no name either. */
+/* Whether it is an unnamed O_TMPFILE. nlink is also 0 for a file removed during a rewrite. */
 bool tmpfile_exists(struct txn *t, uint64_t ino);
 
 #endif

@@ -31,7 +31,7 @@ bool conflicts_find_holder(struct sql *sql, const struct lock_row *wanted, struc
 
 /* ---- Deadlocks ---- */
 
-/* Owners that are waited for, each once. A chain with more of them is not followed to its end. */
+/* The set of owners that are waited for. A longer chain is not followed to its end. */
 struct awaited {
     uint32_t count;
     struct lock_row owners[64];

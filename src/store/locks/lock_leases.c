@@ -75,7 +75,7 @@ bool lock_leases_allow(struct txn *t, const struct command *c)
     return c->lease == 0 || lock_leases_run(t, c->session, c->lease);
 }
 
-/* Waits, too. False: it neither held anything nor was queued. */
+/* Also removes its waiters. False: it neither held anything nor was queued. */
 static bool remove_all(struct txn *t, uint64_t session)
 {
     struct lock_row l;

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * lock_leases.h - how long a node's locks stand, and files that go with it (expiry.h): until it has
+ * lock_leases.h - lock leases: a node keeps its locks and ephemeral files (expiry.h) until it has
  * been silent for too long.
  *
- * A session's locks stand under a lease, which is a number. It ends with END_LEASE, while the
- * session and its exactly-once results go on. A change names the lease under which it arrived at
- * its node, and does nothing if that has ended: -EOWNERDEAD. So what a node sends that has lost its
- * locks overwrites nothing of their new holder.
+ * A session holds its locks under a numbered lease. END_LEASE ends the lease, while the session and
+ * its exactly-once results continue. Each change names the lease under which its node received it,
+ * and fails with -EOWNERDEAD if that has ended. This is the fencing: a node that has lost its locks
+ * cannot overwrite their new holder's data.
  */
 #ifndef RAFTFS_STORE_APPLY_LOCK_LEASES_H
 #define RAFTFS_STORE_APPLY_LOCK_LEASES_H
@@ -14,19 +14,19 @@
 #include "store/apply/command.h"
 #include "store/tables/tree.h"
 
-/* The lease under which the session's locks stand; its first one begins now. */
+/* The lease under which the session holds its locks; starts its first one if necessary. */
 uint64_t lock_leases_begin(struct txn *t, uint64_t session);
 
-/* Whether it is the session's still. */
+/* Whether this is still the session's lease. */
 bool lock_leases_run(struct txn *t, uint64_t session, uint64_t lease);
 
-/* Whether the lease that the change names is the session's still, or it names none. */
+/* Whether the change names the session's current lease, or none. */
 bool lock_leases_allow(struct txn *t, const struct command *c);
 
-/* END_LEASE, a rule as in apply.h: all that a session holds goes, if it holds anything. */
+/* The rule of END_LEASE (apply.h): releases everything that the session holds. */
 int lock_leases_end(struct txn *t, const struct command *c, struct store_result *r);
 
-/* The session ends, and all that it holds goes. */
+/* Releases everything that a session holds, at its end. */
 void lock_leases_end_session(struct txn *t, uint64_t session);
 
 /* The sum of the hashes of all leases (scrub.h). */

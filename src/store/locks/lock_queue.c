@@ -5,7 +5,7 @@
 #include "store/locks/conflicts.h"
 #include "store/locks/shm_names.h"
 
-/* Added to the entry's index for all but those that go ahead. */
+/* Added to the entry's index, except for waiters that jump the queue. */
 #define ORDINARY_PLACE ((uint64_t)1 << 62)
 
 /* ---- Rows ---- */

@@ -25,7 +25,7 @@ struct lock_waiter {
     uint64_t ticket;
 };
 
-/* A place that is behind only those who have their turn. */
+/* The front of the queue, after only those that have their turn. */
 enum { LOCK_QUEUE_FRONT = 0 };
 
 /* The place of a waiter that arrives with the entry being applied. */

@@ -29,8 +29,7 @@ static struct lock_row row_of(const struct command *c)
 }
 
 /*
- * The owner holds nothing of the range any more; what reaches beyond it stays. False: it held
- * nothing of it before.
+ * Releases the owner's locks within the range, and keeps the parts outside it. False: it held none.
  */
 static bool release(struct txn *t, const struct lock_row *range)
 {
@@ -53,7 +52,7 @@ static bool release(struct txn *t, const struct lock_row *range)
     return any;
 }
 
-/* Whether release() would leave two ranges of one. */
+/* Whether release() would split a range in two. */
 static bool splits(struct sql *sql, const struct lock_row *range)
 {
     struct lock_row own;
@@ -61,7 +60,7 @@ static bool splits(struct sql *sql, const struct lock_row *range)
            own.first < range->first && own.last > range->last;
 }
 
-/* Ranges that touch become one, so an owner that locks record by record has few rows. */
+/* Merges adjacent ranges, so an owner that locks record by record has few rows. */
 static void add_merged(struct txn *t, struct lock_row range)
 {
     struct lock_row own;
@@ -126,13 +125,13 @@ static int begin_wait(struct txn *t, const struct command *c)
 
 /* ---- LOCK and UNLOCK ---- */
 
-/* With those of a -shm file those of its database go, too. */
+/* Unlocking a -shm file also unblocks its database. */
 static void note_unlocked(struct txn *t, uint64_t ino, struct store_result *r)
 {
     r->unlocked = shm_names_has(t->sql, ino) ? STORE_ANY_INO : ino;
 }
 
-/* `place`: the waiters before it go first. */
+/* Waiters before `place` have priority. */
 static int take(struct txn *t, const struct command *c, uint64_t place, struct store_result *r)
 {
     struct lock_row held, wanted = row_of(c);
@@ -141,7 +140,7 @@ static int take(struct txn *t, const struct command *c, uint64_t place, struct s
         return -EINVAL;
     if (waits)
         end_wait(t, wanted);
-    /* flock(2) gives the old lock up before it asks for another: two that share one may both. */
+    /* flock(2) drops the old lock before it takes the new one, so two sharers can both upgrade. */
     if (wanted.kind == LOCK_WHOLE && release(t, &wanted))
         note_unlocked(t, c->ino, r);
     if (is_excluded(t->sql, &wanted, place, &held))

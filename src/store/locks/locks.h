@@ -38,7 +38,7 @@ int locks_cancel_wait(struct txn *t, const struct command *c, struct store_resul
 /* LOCK without a lease, as for a table that only one node has (local_locks.h). */
 int locks_take(struct txn *t, const struct command *c, struct store_result *r);
 
-/* What keeps LOCK from being applied; for queries. */
+/* Finds the lock that blocks this LOCK; for queries. */
 bool locks_find(struct sql *sql, const struct command *lock, struct store_lock *found);
 
 #endif

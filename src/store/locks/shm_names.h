@@ -24,7 +24,7 @@
 
 #include "store/locks/lock_table.h"
 
-/* The inode has this name from now on, or has lost it. */
+/* Call when the inode gains or loses this name. */
 void shm_names_note(struct txn *t, uint64_t parent, struct name name, uint64_t ino, bool added);
 
 /* The feature level has risen from `before`: notes the names that count from now on. */
@@ -39,7 +39,7 @@ bool shm_names_guards(struct sql *sql, const struct lock_row *wanted);
 /* Whether `wanted` is LMDB's, and another session uses the database. */
 bool shm_names_refuses(struct sql *sql, const struct lock_row *wanted);
 
-/* A lock on a -shm file that keeps `wanted` from being given on its database. */
+/* Finds a lock on a -shm file that blocks `wanted` on its database. */
 bool shm_names_find_user(struct sql *sql, const struct lock_row *wanted, struct lock_row *held);
 
 #endif

@@ -117,7 +117,7 @@ static struct piece first_piece(uint64_t offset, size_t bytes)
     return p;
 }
 
-/* How much is left of what the chunk held when the file went. */
+/* How many of the chunk's bytes from before the unlink are still valid. */
 static size_t old_bytes_of(const struct orphan_data *r, uint64_t n)
 {
     uint64_t start = n * STORE_CHUNK_BYTES;
@@ -137,7 +137,7 @@ static void copy_piece(const struct orphan_data *r, const struct piece *p, const
         memcpy(out, (const uint8_t *)chunk + p->at, end - p->at);
 }
 
-/* Of a chunk that was not moved. Returns how many of the chunk's bytes are stored. */
+/* Reads a chunk that was not moved. Returns how many of its bytes are stored. */
 static size_t read_old(const struct orphan_data *r, struct sql *sql, const struct piece *p,
                        uint8_t *out)
 {
@@ -251,7 +251,7 @@ int orphan_data_write(struct orphan_data *r, struct sql *sql, uint64_t offset, c
     return status;
 }
 
-/* No more in the database, nor in the private file. */
+/* Drops the chunks from both the database and the private file. */
 static int clear_chunks(struct orphan_data *r, uint64_t first, uint64_t end)
 {
     int fd = open_to_write(r);

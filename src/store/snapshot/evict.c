@@ -11,7 +11,7 @@
 enum {
     MOST_FILES = 256 * 1024,
     PIECE_ROWS = 64, /* in one transaction, for which a full disk has only the ballast */
-    TAKEN_BYTES = 64 * 1024 * 1024, /* of new room, by the Raft log's segments and the ballast */
+    TAKEN_BYTES = 64 * 1024 * 1024, /* of freed space, by the Raft log and the ballast */
 };
 
 struct choice {
@@ -20,7 +20,7 @@ struct choice {
     uint64_t inos[MOST_FILES];
 };
 
-/* Moves *n on to a row of the file that has data. Its bytes; 0: there is none. */
+/* Advances *n to a row of the file that has data. Returns its bytes; 0: there is none. */
 static uint64_t find_row(struct sql *sql, uint64_t ino, uint64_t *n)
 {
     uint64_t bytes = 0;
@@ -61,7 +61,7 @@ static int choose(struct store *s, uint64_t wanted_bytes, struct choice *c)
     return error ? error : end;
 }
 
-/* The row that find_row() finds; returns its bytes. */
+/* Evicts the row that find_row() finds; returns its bytes. */
 static uint64_t evict_row(struct sql *sql, uint64_t ino, uint64_t *n)
 {
     uint64_t bytes = find_row(sql, ino, n);
@@ -107,7 +107,7 @@ static int evict_piece(struct store *s, const struct choice *c, struct position 
     return error ? error : store_save(s);
 }
 
-/* Below feature level 1 free pages do not go back to the disk. */
+/* Below feature level 1, free pages are not returned to the filesystem. */
 int store_evict(struct store *s, uint64_t snapshot_bytes, uint64_t free_bytes)
 {
     uint64_t missing_bytes = space_missing_to_install(free_bytes, snapshot_bytes);

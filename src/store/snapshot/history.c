@@ -12,11 +12,11 @@ struct tree {
     struct snapshot snapshot; /* index 0: there never was one */
     char name[SNAPSHOT_TIME_BYTES];
     bool gone;
-    bool invalidated;    /* history_next_removed() has given it */
-    int64_t told;        /* times that the kernel has not forgotten */
+    bool invalidated;    /* history_next_removed() has returned it */
+    int64_t lookups;     /* the kernel's references */
     uint32_t files;      /* open ones */
     uint32_t queries;    /* running */
-    uint64_t used;       /* when it was last: history.uses */
+    uint64_t used;       /* history.uses at its last use */
     struct store *store; /* NULL: not open; changes under both locks */
 };
 
@@ -54,7 +54,7 @@ static bool is_there(const struct tree *t)
     return t->snapshot.index && !t->gone;
 }
 
-/* ---- Which there are (under the lock) ---- */
+/* ---- The list of trees (under the lock) ---- */
 
 static bool is_same(const struct snapshot *a, const struct snapshot *b)
 {
@@ -73,7 +73,7 @@ static void remove_missing(struct history *h, const struct snapshot *all, int co
 
 static bool is_free(const struct tree *t)
 {
-    return !is_there(t) && t->told == 0 && t->files == 0 && t->queries == 0 && !t->store;
+    return !is_there(t) && t->lookups == 0 && t->files == 0 && t->queries == 0 && !t->store;
 }
 
 /* Without a free number, a snapshot is not shown. */
@@ -95,7 +95,7 @@ static void add(struct history *h, const struct snapshot *snapshot)
 
 /* ---- Opening and closing (under h->opening) ---- */
 
-/* Takes a store out that is to be closed, or returns NULL. */
+/* Detaches a store that should be closed, or returns NULL. */
 static struct store *take_idle(struct history *h, unsigned most)
 {
     unsigned idle = 0;
@@ -170,7 +170,7 @@ int history_begin(struct history *h, unsigned tree, bool held, struct store **st
     return status;
 }
 
-/* What a removed snapshot takes on the disk is free once it is closed. */
+/* A removed snapshot's disk space is freed once it is closed. */
 static void close_gone(struct history *h)
 {
     pthread_mutex_lock(&h->opening);
@@ -208,7 +208,7 @@ void history_hold(struct history *h, unsigned tree)
 void history_add_lookups(struct history *h, unsigned tree, int64_t times)
 {
     pthread_mutex_lock(&h->lock);
-    h->trees[tree].told += times;
+    h->trees[tree].lookups += times;
     pthread_mutex_unlock(&h->lock);
 }
 
@@ -217,7 +217,7 @@ bool history_next_removed(struct history *h, char name[SNAPSHOT_TIME_BYTES])
     bool found = false;
     pthread_mutex_lock(&h->lock);
     for (struct tree *t = h->trees; t < h->trees + HISTORY_TREES && !found; t++) {
-        found = t->gone && t->told > 0 && !t->invalidated;
+        found = t->gone && t->lookups > 0 && !t->invalidated;
         if (found) {
             t->invalidated = true;
             memcpy(name, t->name, SNAPSHOT_TIME_BYTES);

@@ -1,14 +1,13 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * history.h - the trees that the snapshots in DIR/snapshots hold, for queries.
+ * history.h - read-only access to the trees of the snapshots in DIR/snapshots.
  *
- * Each tree has a number, of which the mount makes inode numbers. It is another's only once the
- * kernel has forgotten all that it knew by it. A snapshot is opened by the first query that needs
- * it, as a store that nobody changes, and closed again once HISTORY_IDLE others were used since;
- * not while a file in it is open. So such a file can be read to its end even if the snapshot is
- * removed meanwhile. All else in a removed one is gone.
+ * Each tree has a number, from which the mount derives inode numbers. A number is reused only after
+ * the kernel has forgotten all its inodes. The first query opens a snapshot as a read-only store.
+ * It is closed once HISTORY_IDLE others have been used since, but not while a file in it is open.
+ * So an open file stays readable even if its snapshot is removed; the rest of that tree does not.
  *
- * Threads: any. What waits for the disk says so, all else holds a lock for microseconds.
+ * Threads: any. Functions that wait for the disk say so; the others hold a lock for microseconds.
  */
 #ifndef RAFTFS_STORE_SNAPSHOT_HISTORY_H
 #define RAFTFS_STORE_SNAPSHOT_HISTORY_H
@@ -23,14 +22,14 @@ enum {
 };
 
 struct history *history_open(const char *dir);
-void history_close(struct history *history); /* nobody asks any more */
+void history_close(struct history *history); /* after the last query */
 
-/* These snapshots are there, newest first, and no others. Waits for the disk. */
+/* Sets the list of snapshots, newest first. Waits for the disk. */
 void history_set(struct history *history, const struct snapshot *all, int count);
 
 /*
- * Gives the name of a removed tree that the kernel still knows, once; false: there is none. Its
- * number stays in use until the kernel is told to forget that name.
+ * Returns, once, the name of a removed tree that the kernel still caches; false: there is none. Its
+ * number stays in use until that name has been invalidated.
  */
 bool history_next_removed(struct history *history, char name[SNAPSHOT_TIME_BYTES]);
 
@@ -41,10 +40,10 @@ bool history_entry(struct history *history, unsigned k, char name[SNAPSHOT_TIME_
 /* The tree's number, or -ENOENT. */
 int history_find(struct history *history, const char *name);
 
-/* The kernel was told so many times of something in the tree, or has forgotten it. */
+/* Adjusts the kernel's lookup count for the tree: up after a reply, down after FORGET. */
 void history_add_lookups(struct history *history, unsigned tree, int64_t times);
 
-/* A file in the tree is being opened; it is closed, which waits for the disk. */
+/* Call when a file in the tree is opened, and when it is closed; the latter waits for the disk. */
 void history_hold(struct history *history, unsigned tree);
 void history_release(struct history *history, unsigned tree);
 

@@ -53,7 +53,7 @@ int64_t retention_period(const struct retention *k, int64_t time_ns)
     return period(unit, time_ns);
 }
 
-/* Whether none of the older ones lies in the same period. */
+/* Whether no older snapshot is in the same period. */
 static bool is_first(const struct snapshot *all, int count, int i, int unit)
 {
     int older = i + 1;

@@ -16,18 +16,18 @@
 #include "store/tables/schema.h"
 
 enum {
-    STEPS = 256, /* of SQLite's machine, a few rows, between two looks at what has come */
+    STEPS = 256, /* SQLite VM steps, a few rows, between progress checks */
 };
 
 struct copying {
     struct store *store;
     const atomic_bool *cancel;
-    atomic_bool hurry; /* the copy does not rest (sqlite/pace.h) */
+    atomic_bool hurry; /* the copy is not throttled (sqlite/pace.h) */
 };
 
 /*
- * Why the copy ends before its time: -ECANCELED, -EAGAIN because another state comes, or -ENOSPC:
- * what is left is for changes.
+ * Why the copy must stop early: -ECANCELED; -EAGAIN, a snapshot is being installed; or -ENOSPC, the
+ * remaining space is reserved for changes.
  */
 static int must_end(const struct copying *c)
 {
@@ -38,7 +38,7 @@ static int must_end(const struct copying *c)
     return store_free_bytes(c->store) < SPACE_SNAPSHOT_BYTES ? -ENOSPC : 0;
 }
 
-/* No checkpoint ends before the copy does, and changes will wait for one that has much to move. */
+/* No checkpoint can finish before the copy does, and a large one will delay changes. */
 static int on_progress(void *ctx)
 {
     struct copying *c = ctx;

@@ -5,7 +5,7 @@
 
 #define PIECE_ROWS "8" /* as garbage.c's: what a lone writer may have to wait for */
 
-/* Views are made anew around each change of a table's name, or SQLite would change them, too. */
+/* Views are recreated around each table rename, or SQLite would rewrite them too. */
 static const char begin[] =
     "DROP VIEW chunk; DROP VIEW content;"
     "ALTER TABLE body RENAME TO body_before;"

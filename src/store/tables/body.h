@@ -1,19 +1,19 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * body.h - the table of content, and how that of earlier releases becomes it.
+ * body.h - the table of file content, and its online migration from the first release's layout.
  *
- * Rows of `body` have 64 KiB. Until release 7478b5e it was a WITHOUT ROWID table: SQLite compares
- * whole rows there to find one, which reads some 200 pages where the table of today reads 21. Both
- * have the same columns, and the same statements work on both. So the store's format is the same,
- * and the earlier releases read and write either.
+ * Rows of `body` hold up to 64 KiB. In release 7478b5e it was a WITHOUT ROWID table, in which
+ * SQLite compares whole rows during a lookup: about 200 pages are read, against 21 in the current
+ * table. Both have the same columns and work with the same statements. So the store's format is
+ * unchanged, and earlier releases read and write either.
  *
- * A store that has the old table keeps it as `body_before`, and gets `body_today` and, in place of
- * the table, a view of both named `body`, whose triggers keep what is written in `body_today` and
- * nowhere else. The rows are moved in pieces, each in a transaction of its own, while the store
- * serves; at the end `body_today` becomes `body`. How far that is, is to be seen from the tables
- * alone: it goes on after a crash, in a copy, and after another release has had the store.
+ * During the migration the old table is `body_before`, the new one is `body_today`, and `body` is a
+ * view of both, whose triggers put written rows into `body_today` only. Rows are moved in small
+ * transactions while the store serves; at the end `body_today` is renamed to `body`. The tables
+ * alone show the progress, so the migration resumes after a crash, in a copy, and after another
+ * release has used the store.
  *
- * Threads: the one that has the writer's transaction; body_data() any one within a transaction.
+ * Threads: the one with the writer's transaction; body_data() any, within a transaction.
  */
 #ifndef RAFTFS_STORE_BODY_H
 #define RAFTFS_STORE_BODY_H
@@ -21,8 +21,8 @@
 #include "store/sqlite/sql.h"
 
 /*
- * To cut a large file is to add up the hashes of its rows, and no other change is applied
- * meanwhile. The second index holds 150 of them on a page, the table one.
+ * Truncating a large file sums the hashes of its rows, and blocks other changes meanwhile. The
+ * second index holds 150 hashes per page, the table one.
  */
 #define BODY_COLUMNS                                                    \
     "(ino INTEGER NOT NULL, n INTEGER NOT NULL, hash INTEGER NOT NULL," \
@@ -36,10 +36,10 @@
     "CREATE VIEW chunk AS SELECT ino, 0 AS n, head AS data FROM inode WHERE length(head) > 0"    \
     " UNION ALL SELECT ino, n, data FROM content WHERE live;"
 
-/* A row's data and its length. What was shed (snapshot/evict.h) fails the transaction. */
+/* A row's data and its length. An evicted row (snapshot/evict.h) fails the transaction. */
 const void *body_data(struct sql *sql, sqlite3_stmt *row, int column, size_t *bytes);
 
-/* Moves a piece. False: all is in the table of today. */
+/* Moves a few rows. False: the migration is complete. */
 bool body_move_some(struct sql *sql);
 
 #endif

@@ -19,7 +19,7 @@ enum {
     BLOCKS_A_PAGE = PAGE_BYTES / 512,
 };
 
-/* A chunk as it is in the store: `bytes` of it are there. */
+/* A stored chunk, of which `bytes` exist. */
 struct chunk {
     uint64_t n;
     bool in_body;
@@ -54,8 +54,8 @@ void content_count_blocks(struct inode *inode)
 }
 
 /*
- * Chunks without content have come or gone. Before feature level 1 nobody counted them, so a file
- * of that time may have more than it knows.
+ * Adjusts the count of holes. It was not kept below feature level 1, so an older file may have more
+ * holes than its count.
  */
 static void count_holes(const struct txn *t, struct inode *inode, uint64_t come, uint64_t gone)
 {
@@ -144,7 +144,7 @@ static void delete_row(struct txn *t, uint64_t ino, uint64_t n)
     sql_run(t->sql, s);
 }
 
-/* The rows of an inode that are no garbage, in order of their numbers. */
+/* An inode's rows, without garbage, in chunk order. */
 struct rows {
     struct sql *sql;
     uint64_t ino;
@@ -161,7 +161,7 @@ static void rows_begin(struct rows *rows, struct sql *sql, uint64_t ino, uint64_
     sql_bind_u64(sql, rows->s, 2, first);
 }
 
-/* False: there is none up to the last of these. */
+/* False: there is none up to the last chunk. */
 static bool rows_next(struct rows *rows, uint64_t last, uint64_t *n, uint64_t *hash)
 {
     while (sql_step(rows->sql, rows->s) && sql_u64(rows->s, 0) == rows->ino) {
@@ -182,8 +182,8 @@ static void rows_end(struct rows *rows)
 }
 
 /*
- * Chunks from the first to the last of these go; returns how many there were. A few rows are
- * deleted at once, unless this node has the removed file open.
+ * Drops an inclusive range of chunks; returns how many were stored. A few rows are deleted at once,
+ * unless this node has the removed file open.
  */
 static uint64_t drop_rows(struct txn *t, uint64_t ino, uint64_t first, uint64_t last)
 {
@@ -221,7 +221,7 @@ static void put_in_body(struct txn *t, const struct chunk *chunk, uint64_t ino)
     count_row(t, ino, chunk->n, hash - chunk->hash);
 }
 
-/* The first one goes into the head, or out of it, by its size. */
+/* The first chunk is stored inline or in a row, depending on its size. */
 static void put_chunk(struct txn *t, const struct chunk *chunk, struct inode *inode)
 {
     bool fits = chunk->n == 0 && chunk->bytes <= TREE_HEAD_BYTES;
@@ -238,7 +238,7 @@ static void put_chunk(struct txn *t, const struct chunk *chunk, struct inode *in
     }
 }
 
-/* Chunks from the first to the last of these go; the head is chunk 0's. */
+/* Drops an inclusive range of chunks, with the inline data if it includes chunk 0. */
 static void drop_chunks(struct txn *t, struct inode *inode, uint64_t first, uint64_t last)
 {
     uint64_t dropped = has_body(inode, first) ? drop_rows(t, inode->attr.ino, first, last) : 0;
@@ -286,7 +286,7 @@ void content_write(struct txn *t, struct inode *inode, uint64_t offset, const vo
     content_count_blocks(inode);
 }
 
-/* What chunk n holds from `from` to `to` becomes zeroes; at its end, the chunk becomes shorter. */
+/* Zeroes chunk n from `from` to `to`; a range at its end shortens the chunk. */
 static void clear_piece(struct txn *t, struct inode *inode, uint64_t n, size_t from, size_t to)
 {
     struct chunk chunk;
@@ -328,10 +328,7 @@ void content_punch(struct txn *t, struct inode *inode, uint64_t from, uint64_t t
     content_count_blocks(inode);
 }
 
-/*
- * Nothing is set aside for what will be written. To move content would mean to write all that lies
- * behind it anew.
- */
+/* No space is preallocated. Modes that shift content would have to rewrite all that follows. */
 int content_check_range(uint32_t mode, uint64_t offset, uint64_t size_bytes)
 {
     if (mode & ~(uint32_t)(FALLOC_FL_KEEP_SIZE | FALLOC_FL_ZERO_RANGE) &&
@@ -343,7 +340,7 @@ int content_check_range(uint32_t mode, uint64_t offset, uint64_t size_bytes)
 
 void content_resize(struct txn *t, struct inode *inode, uint64_t size_bytes)
 {
-    /* What lies behind the new end must not show again when the file grows, so it is cut off. */
+    /* Data after the new end must not reappear when the file grows, so it is truncated. */
     if (size_bytes < inode->attr.size_bytes) {
         uint64_t kept = chunks_of(size_bytes), chunks = chunks_of(inode->attr.size_bytes);
         content_punch(t, inode, size_bytes, inode->attr.size_bytes);
@@ -355,7 +352,7 @@ void content_resize(struct txn *t, struct inode *inode, uint64_t size_bytes)
 
 /* ---- Looking ---- */
 
-/* The first chunk from n on that is there; with `hole`, that is not. */
+/* The first stored chunk from n on; with `hole`, the first missing one. */
 static uint64_t seek_chunk(struct sql *sql, const struct inode *inode, uint64_t n, bool hole)
 {
     uint64_t found, hash, end = chunks_of(inode->attr.size_bytes);
@@ -405,7 +402,7 @@ static void take_from(const struct wanted *w, uint64_t start, const uint8_t *dat
         memcpy(w->out + (from - w->offset), data + (from - start), (size_t)(to - from));
 }
 
-/* What no chunk holds is zero. SQLite is not asked for what is small. */
+/* Unstored bytes read as zeroes. Small content is read without SQLite. */
 void content_read(struct sql *sql, const struct inode *inode, uint64_t offset, size_t bytes,
                   void *out)
 {

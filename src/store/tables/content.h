@@ -1,18 +1,18 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * content.h - what a file or symlink holds, in chunks of STORE_CHUNK_BYTES.
+ * content.h - the content of files and symlinks, in chunks of STORE_CHUNK_BYTES.
  *
- * The first chunk stands in the inode's row as long as it is short (its head), all others in rows
- * of `body`, where the hash of each stands too, so that dropping one need not read it. A chunk is
- * as long as what was written to it; the rest reads as zeroes, and one that was never written, or
- * was punched out, is not there at all. No chunk reaches beyond the file's size: what the table
- * still holds there, as in some holes, is garbage (garbage.h).
+ * A short first chunk is stored inline in the inode's row (`head`). All others are rows of `body`,
+ * each with its hash, so that dropping a chunk need not read it. A chunk is only as long as what
+ * was written to it, and the rest reads as zeroes; one that was never written, or was punched out,
+ * has no row. No chunk extends beyond the file's size: rows that the table still has there, or in
+ * some holes, are garbage (garbage.h).
  *
- * So the cost of a change grows with what is stored where it is made, and not with its range.
+ * So the cost of a change depends on the data that is stored in its range, not on the range's size.
  *
- * Size, holes and head change in memory: the caller adds or updates the inode afterwards.
+ * Size, hole count and inline data change in memory: the caller then adds or updates the inode.
  *
- * Threads: the one that has the writer's transaction; content_seek() any one within a transaction.
+ * Threads: the one with the writer's transaction; content_seek() any, within a transaction.
  */
 #ifndef RAFTFS_STORE_CONTENT_H
 #define RAFTFS_STORE_CONTENT_H
@@ -26,16 +26,16 @@ void content_resize(struct txn *t, struct inode *inode, uint64_t size_bytes);
 /* Bytes from the first up to the second offset read as zeroes, and whole chunks are freed. */
 void content_punch(struct txn *t, struct inode *inode, uint64_t from, uint64_t to);
 
-/* Whether fallocate(2) with this mode can be had for this range: 0, -EOPNOTSUPP or -EFBIG. */
+/* Whether fallocate(2) supports this mode and range: 0, -EOPNOTSUPP or -EFBIG. */
 int content_check_range(uint32_t mode, uint64_t offset, uint64_t size_bytes);
 
-/* Where data, or a hole, begins at or behind `offset`, which is within the file: by chunks. */
+/* SEEK_DATA or SEEK_HOLE from `offset`, which is within the file, at chunk granularity. */
 uint64_t content_seek(struct sql *sql, const struct inode *inode, uint64_t offset, bool hole);
 
 /* Sets attr.blocks by size and holes. */
 void content_count_blocks(struct inode *inode);
 
-/* What a chunk counts for in the fingerprint. */
+/* A chunk's contribution to the fingerprint. */
 uint64_t content_hash(uint64_t ino, uint64_t n, const void *data, size_t bytes);
 tree_scrub_fn content_scrub_row;
 

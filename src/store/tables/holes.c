@@ -80,7 +80,7 @@ static int add_leaves(struct map *map, const uint8_t trunk[VFS_PAGE_BYTES])
     return 0;
 }
 
-/* A list that is damaged may be a ring: it has no more trunks than the file has pages. */
+/* A corrupt list may have a cycle: a valid one has no more trunks than the file has pages. */
 static int read_free_list(int fd, struct map *map)
 {
     uint8_t page[VFS_PAGE_BYTES];

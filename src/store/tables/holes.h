@@ -1,21 +1,20 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * holes.h - gives the disk back what store.db does not need.
+ * holes.h - returns the free pages of store.db to the filesystem by punching holes.
  *
- * SQLite never makes a database smaller: pages that are freed go on its free list and are used
- * again. On the disk they are given back as holes in the file. It keeps its size, as `ls -l` shows
- * it, and takes as much room as it has content.
+ * SQLite does not shrink the database: freed pages go on its freelist for reuse. Punching them out
+ * leaves the file's size (`ls -l`) unchanged, but it occupies only as much disk as it has content.
  *
- * Only pages that SQLite never reads before it has written them are given back: the leaves of the
- * free list, whose numbers stand in its trunk pages. So no page that is read is ever a hole, and
- * the checksums of vfs.h need no exception.
+ * Only freelist leaf pages are punched, whose numbers are in the trunk pages. SQLite never reads
+ * one before writing it. So no page that is read is a hole, and the checksums of vfs.h need no
+ * exception.
  *
- * The list is read from the file itself, which is right at one time only: the write-ahead log has
- * been copied into it whole, and nothing is copied until this is done. Whatever the writer commits
- * meanwhile is in that log. Then nobody reads an older state, in which such a page had content
- * (SQLite had waited for those readers), and no crash brings one back (the log was synced first).
+ * The freelist is read from the file itself. That is correct only after the whole write-ahead log
+ * has been checkpointed, and before the next checkpoint; what the writer commits meanwhile is in
+ * that log. At that time no reader sees an older state in which such a page had content (SQLite has
+ * waited for them), and no crash can bring one back (the log was synced first).
  *
- * Where the file system has no holes the pages are kept, and only SQLite can use them again.
+ * If the filesystem does not support holes, the pages stay allocated for SQLite to reuse.
  */
 #ifndef RAFTFS_STORE_HOLES_H
 #define RAFTFS_STORE_HOLES_H
@@ -29,12 +28,12 @@
  */
 bool holes_need_small_extents(int fd);
 
-/* Whether it is worth the work; any time, since a wrong answer does no harm. */
+/* Whether punching is worthwhile. May be called at any time: a wrong answer does no harm. */
 bool holes_are_due(int fd);
 
 /*
- * Makes them, in pieces, until *stop is set. 0, -EAGAIN if it was, or another negative errno:
- * -EOPNOTSUPP from file systems without holes. Nothing is lost by an error.
+ * Punches holes, in pieces, until *stop is set. 0; -EAGAIN if it was stopped; or another negative
+ * errno, such as -EOPNOTSUPP from a filesystem without holes. An error loses no data.
  */
 int holes_make(int fd, const atomic_bool *stop);
 

@@ -1,20 +1,19 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * inode_names.h - from an inode to its names.
+ * inode_names.h - the index from an inode to its names, on disk.
  *
- * The tree leads from names to inodes. A file that expires is known by its inode, and goes with all
- * its names. So where files expire there is a table with the way back, `names`.
+ * The tree maps names to inodes. An expiring file is known by its inode, and must lose all its
+ * names. So a store with expiring files has the reverse index, the table `names`.
  *
- * It is filled in pieces, between batches (store_reclaim()). A row for inode 0, which does not
- * exist, has the name that this has reached, in the order of `dentry`. Once that row is there, each
- * change of a name is noted in the table, too: so at the end it has them all. Until then names are
- * found by reading all of `dentry`.
+ * It is built incrementally, between batches (store_reclaim()). A row for the nonexistent inode 0
+ * records the last name that was indexed, in the order of `dentry`. Once that row exists, every
+ * change of a name also updates the table, so it is complete at the end. Until then, names are
+ * found by scanning `dentry`.
  *
- * Each node does this for itself. The table is no part of the replicated state, and no command
- * comes out differently without it. A snapshot only says that it is wanted. Watchers use the index
- * in memory instead (paths.h).
+ * Each node builds its own. The table is not replicated state, and no command's result depends on
+ * it. A snapshot records only that it is wanted. Watchers use the in-memory index (paths.h).
  *
- * Threads: the one that has the writer's transaction; a query may ask for the state.
+ * Threads: the one with the writer's transaction; a query may ask for the state.
  */
 #ifndef RAFTFS_STORE_INODE_NAMES_H
 #define RAFTFS_STORE_INODE_NAMES_H
@@ -23,13 +22,13 @@
 
 enum inode_names inode_names_state(struct sql *sql);
 
-/* There are to be all names in the table, soon. */
+/* Requests that the index be built. */
 void inode_names_want(struct txn *t);
 
-/* Adds a piece where there are some. */
+/* Indexes some more names, if any are left. */
 void inode_names_add_some(struct sql *sql);
 
-/* The inode has this name from now on, or has lost it. */
+/* Call when the inode gains or loses this name. */
 void inode_names_note(struct txn *t, uint64_t parent, struct name name, uint64_t ino, bool added);
 
 /* A statement that gives the inode's names in order, each as its directory and the name. */

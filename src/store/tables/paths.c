@@ -96,7 +96,7 @@ bool paths_of_name(struct sql *sql, const struct store_name *name, struct path *
 
 /* ---- Lookups by other threads ---- */
 
-/* Under writer_lock, where a transaction may be open: an error here is not that one's. */
+/* Under writer_lock, where a transaction may be open: an error here must not fail it. */
 static int end_lookup(struct store *s, bool found)
 {
     int error = s->writer.error;
@@ -175,8 +175,8 @@ static int find_some(struct store *s)
 }
 
 /*
- * To set temp_store closes the temporary database, which alone gives its memory back. Should that
- * fail, begin() empties the table.
+ * Setting temp_store closes the temporary database, which is the only way to free its memory. If
+ * that fails, begin() empties the table.
  */
 void paths_forget(struct store *s)
 {

@@ -33,7 +33,7 @@ struct paths {
 void paths_forget(struct store *store);
 void paths_forget_unwanted(struct store *store);
 
-/* The inode has this name from now on, or has lost it. */
+/* Call when the inode gains or loses this name. */
 void paths_note(struct txn *t, uint64_t dir, struct name name, uint64_t ino, bool added);
 
 /* Replaces `name`, zeroed at first, with the inode's next one. False: it has no more. */

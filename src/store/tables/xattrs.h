@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * xattrs.h - extended attributes, a row each.
+ * xattrs.h - extended attributes, one row each.
  *
- * An inode that has some says so itself (store_attr.has_xattrs), so nobody looks for those of any
- * other. The caller keeps that in step, and adds or updates the inode.
+ * store_attr.has_xattrs tells whether an inode has any, which saves the lookup for all others. The
+ * caller maintains that flag, and adds or updates the inode.
  *
- * Threads: any that has a transaction; to change, the one that applies.
+ * Threads: reads any, within a transaction; changes the one that applies.
  */
 #ifndef RAFTFS_STORE_XATTRS_H
 #define RAFTFS_STORE_XATTRS_H
@@ -14,7 +14,7 @@
 
 #include "store/tables/tree.h"
 
-/* As Linux has them, but for the last, which is what all of one inode may take. */
+/* Linux's limits, except for the last, which is the total per inode. */
 enum {
     XATTRS_VALUE_BYTES = 65536,
     XATTRS_NAMES_BYTES = 65536, /* in a list of all */

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: MIT */
-/* Changes that come faster than they are told take bounded memory, and the last ones stay. */
+/*
+ * Changes that arrive faster than they are replayed take bounded memory, and the newest are kept.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

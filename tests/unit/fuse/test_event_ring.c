@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* The ring of events: what is in it, what had to go, and how a reader learns of that. */
+/* The event ring: what it holds, what it evicts, and how a reader learns of that. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdint.h>

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * One thread serves everybody: who waits delays nobody, however many do, and no answer is lost.
+ * One thread serves all callers: any number of blocked requests delays no other, and no reply is
+ * lost.
  */
 #include <dirent.h>
 #include <errno.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* All of a map is reached, once, also while it is emptied and filled. */
+/* Iterating over a map visits each entry once, also while entries are removed and added. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

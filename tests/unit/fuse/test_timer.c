@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: MIT */
-/* Timers that expire behind the requests that wait; the test reads those in the channel's place. */
+/*
+ * Timers that expire only after the queued requests were read; the test stands in for the channel.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* Where a peer is looked for, and in which order. */
+/* The order in which a peer's addresses are tried. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdint.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* Two ends in memory: who has the key is understood, and nothing that was changed on the way. */
+/* Two TLS ends in memory: a peer with the key is accepted, and altered bytes are refused. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Three nodes that lead by turns over one store, with the clocks of the simulator (sim_world.h):
- * they started at different times, are fast or slow, and may stand still while their node is
- * paused. One that leads no more may not know it yet, and what it has proposed is applied late, or
- * never. The test knows when each file was changed: none goes early, and in the end all are gone.
+ * Three nodes take turns as leader over one store, with the simulator's clocks (sim_world.h): these
+ * start at different times, drift, and may stop while their node is paused. A deposed leader may
+ * not know it yet, and its proposals are applied late or never. No file may expire early, and in
+ * the end all have expired.
  */
 #include "../store/harness.h"
 

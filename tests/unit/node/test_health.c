@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* health.c: of several faults at once the most urgent is told, in one line that says what to do. */
+/* health.c: of several faults the most urgent is reported, in one line that says what to do. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Access control lists mean what they mean to Linux: random ones are given to a file in the store
- * and to one beside it, on the system's own file system, and both are asked the same. Needs root,
- * and a /tmp that knows such lists; what cannot be had here is reported as skipped.
+ * ACLs mean what they mean to Linux: random ones are set on a file in the store and on one in /tmp,
+ * and access is compared. Needs root and ACL support in /tmp; without them the tests are reported
+ * as skipped.
  */
 #include "harness.h"
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* What content costs, in pages of the store; and that of an earlier release's on its way here. */
+/* The cost of content in database pages, and the migration of an earlier release's table. */
 #include "replica.h"
 
 #include <stdio.h>

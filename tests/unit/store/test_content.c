@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* Files with holes: against a flat file that knows which chunks it was given. */
+/* Sparse files, compared with a flat model that tracks which chunks were written. */
 #include "harness.h"
 
 #include <fcntl.h>

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* Content that makes way for a snapshot: only where that helps, and never read as something else.
- */
+/* Content is evicted for a snapshot only if that helps, and is never read as other data. */
 #include "replica.h"
 
 #include "store/snapshot/evict.h"

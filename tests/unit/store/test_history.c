@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* The trees of snapshots: found by time, asked like a store, and readable while a file is open. */
+/* Snapshot trees: found by time, queried like a store, and readable while a file is open. */
 #include "harness.h"
 
 #include <dirent.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* Inodes with several names, with none, and those that are no files. */
+/* Hard links, O_TMPFILE, and special files. */
 #include "harness.h"
 
 #include <stdio.h>

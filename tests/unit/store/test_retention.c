@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* Which snapshots stay, by the times at which they were taken. */
+/* Which snapshots are retained, by the times at which they were taken. */
 #include "harness.h"
 
 #include <fcntl.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * A thread that never waits: what is in memory it gets, a page that is not ends its call in
- * -EAGAIN, and nothing that was applied is lost by that.
+ * A thread that must not block: it reads cached pages, gets -EAGAIN for others, and loses nothing
+ * that was applied.
  */
 #include "cold.h"
 #include "lone.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* Extended attributes, and what some of them mean: access control lists and capabilities. */
+/* Extended attributes, including ACLs and file capabilities. */
 #include "harness.h"
 
 #include <stdio.h>
