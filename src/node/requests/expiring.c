@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "node/requests/expiring.h"
 
-#include "node/requests/queue.h"
+#include "base/map.h"
 
 enum {
     NOTE_US = 100 * 1000,
@@ -34,7 +34,7 @@ void expiring_close(struct expiring *e)
 /* If it failed, the next query finds the file again. */
 static void on_removed(struct backend_change *change, int status, const struct store_result *result)
 {
-    struct expiring *e = queue_entry(change, struct removal, change)->expiring;
+    struct expiring *e = map_entry(change, struct removal, change)->expiring;
     (void)result;
     e->pending--;
     if (status == 0 && e->found_count == EXPIRING_AT_ONCE) /* there may be more */

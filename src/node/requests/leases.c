@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 #include "node/requests/leases.h"
 
+#include "base/map.h"
 #include "base/memory.h"
 #include "fuse/mount.h"
-#include "node/requests/queue.h"
 
 enum { LOOK_US = 1000 * 1000 };
 
@@ -31,7 +31,7 @@ static void on_ended(struct backend_change *change, int status, const struct sto
 {
     (void)status; /* if it failed, the next check finds it again */
     (void)result;
-    struct leases *l = queue_entry(change, struct leases, end);
+    struct leases *l = map_entry(change, struct leases, end);
     l->ending = false;
 }
 

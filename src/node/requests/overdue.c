@@ -2,7 +2,7 @@
 #include "node/requests/overdue.h"
 
 #include "base/level.h"
-#include "node/requests/queue.h"
+#include "base/map.h"
 
 void overdue_init(struct overdue *o, struct store *store, struct changes *changes, uv_loop_t *loop)
 {
@@ -25,7 +25,7 @@ static void on_ended(struct backend_change *change, int status, const struct sto
 {
     (void)status;
     (void)result;
-    queue_entry(change, struct overdue_end, change)->overdue->pending--;
+    map_entry(change, struct overdue_end, change)->overdue->pending--;
 }
 
 static void end_claim(struct overdue *o, struct overdue_end *end, const struct store_claim *claim)
