@@ -25,8 +25,7 @@ int privileges_drop(uint64_t kept)
         return 0;
     for (int bit = 0; prctl(PR_CAPBSET_READ, bit) >= 0; bit++)
         if (!(kept >> bit & 1))
-            (void)prctl(PR_CAPBSET_DROP,
-                        bit); /* a container may forbid this, but grants less anyway */
+            (void)prctl(PR_CAPBSET_DROP, bit); /* a container may not let us, and has less anyway */
     if (syscall(SYS_capget, &header, sets) < 0)
         return -errno;
     for (int i = 0; i < 2; i++) {

@@ -22,10 +22,10 @@ struct health_facts {
     const struct raft_net_identity *self;
     const struct raft_driver_status *raft;
     const char *data_dir;
-    const char *claimed_at;    /* bootstrapped by mistake: the real cluster's address, or "" */
-    const char *cannot_join;   /* why joining fails; empty for a member */
-    const char *open_key_file; /* that admits nodes without a key; or NULL */
-    const char *ignored_join;  /* -join of a node that is its cluster's only member; or NULL */
+    const char *claimed_at;       /* bootstrapped by mistake: the real cluster; or "" */
+    const char *cannot_join;      /* why joining fails; empty for a member */
+    const char *open_key_file;    /* that admits nodes without a key; or NULL */
+    const char *ignored_join;     /* -join of a node that is its cluster's only member; or NULL */
     const char *former_member_at; /* a running member from before --recover; or NULL */
     bool key_dropped;             /* the directory has run with -key, and now runs without */
     bool directory_lost;          /* it was deleted, moved or replaced */

@@ -7,9 +7,11 @@ exe = executable('test-net-peers', 'test_peers.c',
   include_directories: inc, link_with: [raft_net, raft_core, base], dependencies: [cmocka, isal, ssl, uv])
 test('net-peers', exe, suite: 'unit')
 
-exe = executable('test-net-handshake', 'test_handshake.c',
-  include_directories: inc, link_with: [raft_net, raft_core, base], dependencies: [cmocka, isal, ssl, uv])
-test('net-handshake', exe, suite: 'unit')
+foreach name : ['authentication', 'duplicate', 'handshake', 'limits']
+  exe = executable('test-net-' + name, 'test_' + name + '.c', 'raw_peer.c',
+    include_directories: inc, link_with: [raft_net, raft_core, base], dependencies: [cmocka, isal, ssl, uv])
+  test('net-' + name, exe, suite: 'unit')
+endforeach
 
 exe = executable('test-net-route', 'test_route.c',
   include_directories: inc, link_with: [raft_net, base], dependencies: [cmocka, isal, ssl, uv])

@@ -11,16 +11,25 @@ foreach name : ['capabilities', 'command', 'gather', 'shm', 'shm-others', 'unsav
   test('store-' + name, exe, suite: 'unit')
 endforeach
 
-foreach name : ['acl', 'apply', 'batch', 'body', 'cache', 'cache-races', 'change-set', 'content', 'events', 'evict', 'expiry', 'full', 'garbage', 'garbage-whenever', 'history', 'install', 'links', 'lock-queue', 'locks', 'open', 'orphans', 'retention', 'rewrites', 'rot', 'saved-later', 'scrub', 'session', 'snapshot', 'transaction', 'transfer', 'unsavable', 'unsaved-races', 'vfs', 'waiting', 'wal-reset', 'xattrs']
+foreach name : ['acl', 'apply', 'batch', 'body', 'cache', 'cache-races', 'change-set', 'content', 'events', 'evict', 'full', 'garbage', 'garbage-whenever', 'history', 'install', 'links', 'lock-queue', 'locks', 'open', 'orphans', 'retention', 'rewrites', 'rot', 'saved-later', 'scrub', 'session', 'snapshot', 'transaction', 'transfer', 'unsavable', 'unsaved-races', 'vfs', 'waiting', 'wal-reset', 'xattrs']
   exe = executable('test-store-' + name, 'test_' + name.underscorify() + '.c',
     include_directories: inc, link_whole: [store_cold, store_harness], link_with: [store_lib, base],
     dependencies: [cmocka, isal, sqlite, xxhash, threads])
   test('store-' + name, exe, timeout: 120,
     suite: name in ['events', 'evict', 'locks', 'snapshot'] ? ['unit', 'slow'] : 'unit')
-  if name in ['apply', 'cache-races', 'content', 'events', 'evict', 'expiry', 'full', 'links', 'lock-queue', 'locks', 'retention', 'rewrites', 'session', 'transaction', 'xattrs']
+  if name in ['apply', 'cache-races', 'content', 'events', 'evict', 'full', 'links', 'lock-queue', 'locks', 'retention', 'rewrites', 'session', 'transaction', 'xattrs']
     test('store-' + name + '-unsaved', exe, suite: 'unit', timeout: 120,
       env: {'RAFTFS_TEST_UNSAVED': '1'})
   endif
+endforeach
+
+foreach name : ['ephemeral', 'expiry', 'setter']
+  exe = executable('test-store-' + name, 'test_' + name + '.c', 'expiry_fixture.c',
+    include_directories: inc, link_whole: [store_cold, store_harness], link_with: [store_lib, base],
+    dependencies: [cmocka, isal, sqlite, xxhash, threads])
+  test('store-' + name, exe, suite: 'unit', timeout: 120)
+  test('store-' + name + '-unsaved', exe, suite: 'unit', timeout: 120,
+    env: {'RAFTFS_TEST_UNSAVED': '1'})
 endforeach
 
 exe = executable('test-store-crash', 'test_crash.c', 'disk.c',
