@@ -1,0 +1,295 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * handover.h - the state that a daemon passes to its successor when it restarts in place.
+ *
+ * The successor is the next binary in the same process (node/restart/successor.h). It continues the
+ * same boot: session, locks, O_TMPFILE and ephemeral files are replicated and stay as they are, and
+ * the tree is in the store. The *handover* has the rest: what the kernel and programs hold, and the
+ * counters that must not repeat. It lives in a memfd, and never leaves the machine.
+ *
+ * This header is a released format. A handover is a sequence of records:
+ *
+ *     type, size of the fields, size of the data     three 64-bit numbers
+ *     the fields                                     one of the structs below
+ *     the data, then 1 to 8 NULs                     up to a multiple of 8
+ *
+ * Every field has 64 bits, in the machine's byte order. Times named _us are CLOCK_MONOTONIC. The
+ * order of records counts only within one type.
+ *
+ * To change it, append a field or a type: a field that a record lacks reads as 0, and what a reader
+ * does not know is ignored. If an earlier release must not ignore it, raise HANDOVER_VERSION too; a
+ * successor refuses versions above its own, and accepts all below.
+ *
+ * A module writes its records in NAME_save(), and reads them in NAME_restore(). One thread at a
+ * time.
+ */
+#ifndef RAFTFS_BASE_HANDOVER_H
+#define RAFTFS_BASE_HANDOVER_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/array.h"
+
+enum { HANDOVER_VERSION = 1 };
+
+enum handover_type {
+    HANDOVER_PROCESS = 1,
+    HANDOVER_TEXT,
+    HANDOVER_FORMATS,
+    HANDOVER_NODE,
+    HANDOVER_ORPHAN,
+    HANDOVER_SNAPSHOT,
+    HANDOVER_MOUNT,
+    HANDOVER_REQUEST,
+    HANDOVER_WALK,
+    HANDOVER_KERNEL_INODE,
+    HANDOVER_KERNEL_NAME,
+    HANDOVER_INVALIDATION,
+    HANDOVER_CHANGE,
+    HANDOVER_ALIAS,
+    HANDOVER_HANDLE,
+    HANDOVER_INODE,
+    HANDOVER_VIEW,
+    HANDOVER_REWRITE,
+    HANDOVER_DEFERRED,
+    HANDOVER_LOCK_OWNER,
+    HANDOVER_LOCK_COMMAND,
+    HANDOVER_SPECIAL_FILE,
+    HANDOVER_EVENT_READER,
+    HANDOVER_TRANSACTION,
+};
+
+/* ---- The process. The preflight gets these three types alone. ---- */
+
+struct handover_process {
+    uint64_t version;
+    uint64_t restarts, failures; /* as in .status */
+    uint64_t debug_log;
+};
+
+/* Options are parsed again, but what they meant at the first start stays. */
+enum handover_text_key {
+    HANDOVER_TEXT_BINARY = 1,
+    HANDOVER_TEXT_NAME,
+    HANDOVER_TEXT_ADVERTISE,
+    HANDOVER_TEXT_DATA_DIR,
+    HANDOVER_TEXT_MOUNTPOINT,
+    HANDOVER_TEXT_KEY_FILE,
+    HANDOVER_TEXT_RESTART_ERROR,
+    HANDOVER_TEXT_UNPROTECTED, /* why -o protect=on has failed; it cannot be tried again */
+};
+
+/* Data: the text. */
+struct handover_text {
+    uint64_t key;
+};
+
+/* Of the data directory, which the preflight must not open. */
+struct handover_formats {
+    uint64_t store, log, feature_level;
+};
+
+/* ---- The node and its store ---- */
+
+struct handover_node {
+    uint64_t lock_fd; /* DIR/lock, still locked */
+    uint64_t boot;
+    uint64_t session, next_seq; /* node/requests/changes.h */
+    uint64_t heard_us;          /* until then it had a leader: the age of its lock lease */
+};
+
+struct handover_attr {
+    uint64_t ino, mode, uid, gid, nlink, size_bytes;
+    int64_t atime_ns, mtime_ns, ctime_ns;
+    uint64_t version, blocks, rdev, has_xattrs, rewriting, ordinal;
+};
+
+/* store/orphans/. Data: head, ACL, bitmap of moved chunks. DIR/orphans/INO stays on disk. */
+struct handover_orphan {
+    struct handover_attr attr;
+    uint64_t expired, marked, needs_rows, old_bytes, chunks, has_file;
+    uint64_t head_bytes, acl_bytes, moved_bytes;
+};
+
+/* store/snapshot/history.h: a number that the kernel knows. Data: the snapshot's file name. */
+struct handover_snapshot {
+    uint64_t tree, lookups, has_open_files;
+    uint64_t id, index;
+    int64_t made_ns;
+};
+
+/* ---- The mount: missing with -nomount ---- */
+
+/* Data: the kernel's INIT request. */
+struct handover_mount {
+    uint64_t fuse_fd;
+    int64_t mounted_ns;
+    uint64_t handle_counter, inode_counter, claim_counter, state_counter, txn_nodeid;
+    uint64_t lock_lease, lost_leases, lock_ticket, lock_checked_us, needs_survey;
+    uint64_t revocations_made, revocations_told, revocations_told_us;
+    uint64_t invalidate_everything;
+    uint64_t changes_lost_after; /* fuse/inotify/relay.h */
+};
+
+/* A request that was waiting, to be served afresh. Data: as the kernel sent it. */
+struct handover_request {
+    uint64_t lock_ticket; /* of its place in the cluster's queue, or 0 */
+};
+
+/* fuse/request/walk.h */
+struct handover_walk {
+    uint64_t table; /* 0: looked, 1: retried, 2: refused */
+    uint64_t thread, nodeid;
+};
+
+/* ---- The kernel's caches (fuse/cache/), and inotify ---- */
+
+/* The root has no lookups. */
+struct handover_kernel_inode {
+    uint64_t nodeid, lookups, is_dir;
+    uint64_t mode, uid, gid, has_xattrs;
+};
+
+/* Data: the name. */
+struct handover_kernel_name {
+    uint64_t nodeid, dir;
+};
+
+/* Not sent yet. Data: a name in the directory `nodeid`, or none. */
+struct handover_invalidation {
+    uint64_t nodeid, pages;
+};
+
+/* A store_change that is not replayed yet. Data: its name, then the former name. */
+struct handover_change {
+    struct handover_attr attr;
+    uint64_t kind, index, node, ino, partial, repeated, other, other_mode;
+    uint64_t dir, name_bytes, from_dir, from_bytes;
+    uint64_t coalesced; /* then only `kind` and `ino` count */
+};
+
+/* ---- Open files (fuse/file/). `handle` is the id that the kernel has in fi->fh. ---- */
+
+struct handover_alias {
+    uint64_t nodeid, ino;
+};
+
+struct handover_handle {
+    uint64_t handle, nodeid, ino, flags, opener;
+    uint64_t flushed, copied, lost, fenced;
+    uint64_t admitted_us, admitted_revocations, admitted_version;
+};
+
+/* Of some handle. */
+struct handover_inode {
+    uint64_t ino, named_index, is_tmpfile, orphan;
+    uint64_t paged, counted, shared_memory, locked_version, changed_version, emptied_version;
+    uint64_t claimed, marked, orphan_marked, plain_changes, rewritten_version, whole_version;
+};
+
+/* Data: the pinned value, with the first view that has it. */
+struct handover_view {
+    uint64_t handle, ino, thread, files, version, size_bytes, read_start, read_end;
+};
+
+/* Data: its copy of what it has written. */
+struct handover_rewrite {
+    uint64_t handle, is_rewrite, written, has_turn, has_claim, displaced;
+    uint64_t base_version, base_plain_changes, cut_another, copy_lost, thread, files, age_ms;
+};
+
+enum { HANDOVER_ID_RANGES = 5 };
+
+struct handover_id_range {
+    uint64_t first, count;
+};
+
+/* Data: the caller's groups, 32 bits each, then the name to be created. */
+struct handover_deferred {
+    uint64_t handle, failed, unreported, lease, version;
+    uint64_t uid, gid, group_count, capabilities;
+    struct handover_id_range mapped_uids[HANDOVER_ID_RANGES], mapped_gids[HANDOVER_ID_RANGES];
+    uint64_t is_creation, parent, mode;
+    struct handover_attr attr;
+};
+
+/* ---- Locks (fuse/lock/held_locks.h) ---- */
+
+struct handover_lock_owner {
+    uint64_t handle, owner, whole, replicated, local, unsure;
+};
+
+/* LOCK: a row of the node's own table. Any other command has not landed yet, and is sent again. */
+struct handover_lock_command {
+    uint64_t op, mode, ino, owner, offset, size, pid, ticket, ended;
+};
+
+/* ---- Special files (fuse/special/) ---- */
+
+/* Data: the member to be added and the last refusal, each with a NUL; then the text being read. */
+struct handover_special_file {
+    uint64_t handle, seen;
+};
+
+/* It is told `compacted` after its data: the rest of the lines that it was reading. */
+struct handover_event_reader {
+    uint64_t handle, from;
+};
+
+/* Data: the encoded steps (store/apply/steps.h), the incomplete line, the results. */
+struct handover_transaction {
+    uint64_t handle, uid, gid;
+    int64_t error;
+    uint64_t kinds, committed, lines, text_bytes, in_comment;
+    uint64_t output_lost, cursor, read_start, read_end;
+    uint64_t steps_bytes, line_bytes, output_bytes;
+};
+
+/* ---- Writing and reading ---- */
+
+/* All zero is an empty one. */
+struct handover {
+    struct array records;
+    size_t last; /* where the last record starts */
+};
+
+void handover_add_record(struct handover *h, enum handover_type type, const void *fields,
+                         size_t bytes);
+#define handover_add(h, type, record) handover_add_record(h, type, &(record), sizeof(record))
+
+/* Appends to the data of the last record. */
+void handover_add_data(struct handover *h, const void *data, size_t bytes);
+
+/* Adds nothing for NULL, which is also what a missing text reads as. */
+void handover_add_text(struct handover *h, enum handover_text_key key, const char *text);
+const char *handover_text(const struct handover *h, enum handover_text_key key);
+
+struct handover_cursor {
+    const struct handover *handover;
+    size_t next;
+    const char *data; /* of the current record; a NUL follows it */
+    size_t data_bytes;
+};
+
+/* Copies the next record of this type to `fields`; false: there is none. */
+bool handover_next(struct handover_cursor *cursor, enum handover_type type, void *fields,
+                   size_t bytes);
+
+#define handover_for_each(cursor, h, type, record)        \
+    for (struct handover_cursor cursor = {.handover = h}; \
+         handover_next(&cursor, type, &(record), sizeof(record));)
+
+/* The first record of a type. */
+#define handover_get(h, type, record) \
+    handover_next(&(struct handover_cursor){.handover = h}, type, &(record), sizeof(record))
+
+/* A new close-on-exec memfd with the records, or a negative errno. */
+int handover_write(const struct handover *h);
+
+/* 0, -EBADMSG if the file does not consist of records, or another negative errno. */
+int handover_read(struct handover *h, int fd);
+
+void handover_free(struct handover *h);
+
+#endif
