@@ -7,6 +7,8 @@
 #include <sys/stat.h>
 
 #include "background.h"
+#include "base/build.h"
+#include "base/degraded.h"
 #include "base/file.h"
 #include "base/memory.h"
 #include "base/report.h"
@@ -17,6 +19,7 @@
 #include "node/node.h"
 #include "node/repair/recover.h"
 #include "node/repair/restore.h"
+#include "node/restart/successor.h"
 #include "options.h"
 #include "privileges.h"
 #include "raft/net/keyring.h"
@@ -47,6 +50,31 @@ static int prepare_paths(const struct options *options, char why[NODE_WHY_BYTES]
     return host_check_data_disk(options->node.data_dir, why, NODE_WHY_BYTES);
 }
 
+/* The records of a handover that do not change while the node runs. */
+static void save_settings(const struct options *options, struct handover *h)
+{
+    char reason[DEGRADED_BYTES];
+    options_save(options, h);
+    if (degraded_reason(FEATURE_MOUNTPOINT_PROTECTION, reason))
+        handover_add_text(h, HANDOVER_TEXT_UNPROTECTED, reason);
+}
+
+static int run_node(struct options *options, struct node_handovers *handovers,
+                    char why[NODE_WHY_BYTES])
+{
+    int status = privileges_drop(privileges_of_daemon);
+    save_settings(options, &handovers->successor);
+    if (status < 0)
+        snprintf(why, NODE_WHY_BYTES, "%s", strerror(-status));
+    else
+        status = node_run(&options->node, handovers, on_serving, NULL, why);
+    if (status == NODE_RESTARTS)
+        successor_exec(&handovers->successor);
+    handover_free(&handovers->successor);
+    keyring_close(options->node.keyring);
+    return status < 0 ? fail(why, OPTIONS_FAILED) : 0;
+}
+
 static int run(struct options *options, char why[NODE_WHY_BYTES])
 {
     if (mount_check_options(options->node.fuse_options, why) < 0)
@@ -60,14 +88,56 @@ static int run(struct options *options, char why[NODE_WHY_BYTES])
     if (options->node.mountpoint)
         host_check_sandbox();
     int status = options->foreground ? 0 : background_start();
+    if (status < 0) {
+        keyring_close(options->node.keyring);
+        return fail(strerror(-status), OPTIONS_FAILED);
+    }
+    return run_node(options, &(struct node_handovers){0}, why);
+}
+
+/* The process is set up already. Nothing here may touch the mount, which nobody serves now. */
+static int run_successor(int argc, char **argv, struct node_handovers *handovers,
+                         char why[NODE_WHY_BYTES])
+{
+    struct options options;
+    const char *unprotected = handover_text(&handovers->predecessor, HANDOVER_TEXT_UNPROTECTED);
+    if (options_parse_again(&options, argc, argv, &handovers->predecessor) != OPTIONS_RUN)
+        return OPTIONS_FAILED;
+    report_set_node(options.node.name);
+    if (!options.foreground)
+        report_to_syslog();
+    if (keyring_open(&options.node.keyring, options.key_file, why) < 0)
+        return fail(why, OPTIONS_FAILED);
+    if (options.node.mountpoint)
+        host_check_sandbox();
+    if (unprotected)
+        degraded_set(FEATURE_MOUNTPOINT_PROTECTION, "%s", unprotected);
+    return run_node(&options, handovers, why);
+}
+
+static int check_preflight(int argc, char **argv, struct handover *h, char why[NODE_WHY_BYTES])
+{
+    struct options options;
+    if (successor_read_preflight(h, why) < 0 ||
+        options_parse_again(&options, argc, argv, h) != OPTIONS_RUN ||
+        mount_check_options(options.node.fuse_options, why) < 0 ||
+        keyring_open(&options.node.keyring, options.key_file, why) < 0)
+        return -1;
+    keyring_close(options.node.keyring);
+    return node_preflight(&options.node, h, why);
+}
+
+/* argv[0] is the preflight's option. */
+static int run_preflight(int argc, char **argv, char why[NODE_WHY_BYTES])
+{
+    struct handover h = {0};
+    int status = check_preflight(argc, argv, &h, why);
+    handover_free(&h);
     if (status == 0)
-        status = privileges_drop(privileges_of_daemon);
-    if (status < 0)
-        snprintf(why, NODE_WHY_BYTES, "%s", strerror(-status));
-    else
-        status = node_run(&options->node, on_serving, NULL, why);
-    keyring_close(options->node.keyring);
-    return status < 0 ? fail(why, OPTIONS_FAILED) : 0;
+        printf("raftfs %s\n", build_text);
+    else if (why[0])
+        fprintf(stderr, "raftfs: %s\n", why);
+    return status == 0 ? 0 : OPTIONS_FAILED;
 }
 
 static int run_offline(struct options *options, char why[NODE_WHY_BYTES])
@@ -94,6 +164,12 @@ int main(int argc, char **argv)
     }
     memory_init();
     umask(S_IRWXG | S_IRWXO); /* what it stores is its own */
+    if (argc > 1 && strcmp(argv[1], SUCCESSOR_PREFLIGHT) == 0)
+        return run_preflight(argc - 1, argv + 1, why);
+    successor_init(argc, argv);
+    struct node_handovers handovers = {0};
+    if (successor_take_over(&handovers.predecessor))
+        return run_successor(argc, argv, &handovers, why);
     const char *unit_conf = getenv("RAFTFS_UNIT_CONF");
     if (unit_conf && !unit_conf_is_valid(unit_conf))
         return OPTIONS_USAGE;

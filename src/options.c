@@ -536,7 +536,7 @@ static int set_host_name(struct options *o)
     return set_name(o, host);
 }
 
-int options_parse(struct options *o, int argc, char **argv)
+static int parse_words(struct options *o, int argc, char **argv)
 {
     *o = (struct options){.node = {.address = "127.0.0.1:8001",
                                    .fuse_options = fuse_options,
@@ -556,6 +556,12 @@ int options_parse(struct options *o, int argc, char **argv)
             return fail(OPTIONS_USAGE, "%s needs a value", argv[optind - 1]);
         status = one_option(o, option);
     }
+    return status;
+}
+
+int options_parse(struct options *o, int argc, char **argv)
+{
+    int status = parse_words(o, argc, argv);
     if (status != OPTIONS_RUN)
         return status;
     if ((status = complete_address(o)) != OPTIONS_RUN)
@@ -577,4 +583,34 @@ int options_parse(struct options *o, int argc, char **argv)
     if ((status = set_data(o)) != OPTIONS_RUN || o->no_mount)
         return status;
     return set_mountpoint(o, argv[optind]);
+}
+
+/* ---- A restart in place ---- */
+
+void options_save(const struct options *o, struct handover *h)
+{
+    handover_add_text(h, HANDOVER_TEXT_NAME, o->node.name);
+    handover_add_text(h, HANDOVER_TEXT_ADVERTISE, o->node.advertise);
+    handover_add_text(h, HANDOVER_TEXT_DATA_DIR, o->node.data_dir);
+    handover_add_text(h, HANDOVER_TEXT_MOUNTPOINT, o->node.mountpoint);
+    handover_add_text(h, HANDOVER_TEXT_KEY_FILE, o->key_file);
+}
+
+static const char *restore_text(const struct handover *h, enum handover_text_key key, char *out,
+                                size_t out_bytes)
+{
+    const char *text = handover_text(h, key);
+    snprintf(out, out_bytes, "%s", text ? text : "");
+    return text ? out : NULL;
+}
+
+int options_parse_again(struct options *o, int argc, char **argv, const struct handover *h)
+{
+    int status = parse_words(o, argc, argv);
+    restore_text(h, HANDOVER_TEXT_NAME, o->node.name, sizeof(o->node.name));
+    restore_text(h, HANDOVER_TEXT_ADVERTISE, o->node.advertise, sizeof(o->node.advertise));
+    o->node.data_dir = restore_text(h, HANDOVER_TEXT_DATA_DIR, data_path, PATH_BYTES);
+    o->node.mountpoint = restore_text(h, HANDOVER_TEXT_MOUNTPOINT, mount_path, PATH_BYTES);
+    o->key_file = restore_text(h, HANDOVER_TEXT_KEY_FILE, key_path, PATH_BYTES);
+    return status;
 }

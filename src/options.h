@@ -28,4 +28,11 @@ struct options {
  */
 int options_parse(struct options *options, int argc, char **argv);
 
+/*
+ * The same in a restart in place. Names and paths are taken from the handover, as options_save()
+ * has put them there: the working directory is another, and the mount point must not be touched.
+ */
+int options_parse_again(struct options *options, int argc, char **argv, const struct handover *h);
+void options_save(const struct options *options, struct handover *h);
+
 #endif

@@ -8,6 +8,8 @@
 
 #include "base/report.h"
 
+#define IS_OFF " is off: "
+
 static const char *const names[FEATURE_COUNT] = {
     [FEATURE_PROCESS_INSPECTION] = "process inspection",
     [FEATURE_REMOTE_INOTIFY] = "inotify across nodes",
@@ -35,7 +37,7 @@ static bool replace_line(enum feature feature, const char *line)
 void degraded_set(enum feature feature, const char *format, ...)
 {
     char line[DEGRADED_BYTES];
-    int used = snprintf(line, sizeof(line), "degraded: %s is off: ", names[feature]);
+    int used = snprintf(line, sizeof(line), "degraded: %s" IS_OFF, names[feature]);
     va_list args;
     va_start(args, format);
     vsnprintf(line + used, sizeof(line) - (size_t)used, format, args);
@@ -58,4 +60,13 @@ bool degraded_describe(char out[DEGRADED_BYTES])
         memcpy(out, lines[feature], DEGRADED_BYTES);
     pthread_mutex_unlock(&lock);
     return out[0];
+}
+
+bool degraded_reason(enum feature feature, char out[DEGRADED_BYTES])
+{
+    pthread_mutex_lock(&lock);
+    const char *text = strstr(lines[feature], IS_OFF);
+    snprintf(out, DEGRADED_BYTES, "%s", text ? text + strlen(IS_OFF) : "");
+    pthread_mutex_unlock(&lock);
+    return text;
 }

@@ -34,4 +34,7 @@ void degraded_clear(enum feature feature);
 /* "degraded: FEATURE is off: TEXT" for the first feature that is off. False: all are on. */
 bool degraded_describe(char out[DEGRADED_BYTES]);
 
+/* The text that degraded_set() was given. False: the feature is on. */
+bool degraded_reason(enum feature feature, char out[DEGRADED_BYTES]);
+
 #endif

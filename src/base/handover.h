@@ -114,7 +114,7 @@ struct handover_orphan {
 
 /* store/snapshot/history.h: a number that the kernel knows. Data: the snapshot's file name. */
 struct handover_snapshot {
-    uint64_t tree, lookups, has_open_files;
+    uint64_t tree, lookups, files;
     uint64_t id, index;
     int64_t made_ns;
 };
@@ -127,7 +127,7 @@ struct handover_mount {
     int64_t mounted_ns;
     uint64_t handle_counter, inode_counter, claim_counter, state_counter, txn_nodeid;
     uint64_t lock_lease, lost_leases, lock_ticket, lock_checked_us, needs_survey;
-    uint64_t revocations_made, revocations_told, revocations_told_us;
+    uint64_t revocations_made, revocations_invalidated, revocations_invalidated_us;
     uint64_t invalidate_everything;
     uint64_t changes_lost_after; /* fuse/inotify/relay.h */
 };
@@ -196,7 +196,7 @@ struct handover_view {
 /* Data: its copy of what it has written. */
 struct handover_rewrite {
     uint64_t handle, is_rewrite, written, has_turn, has_claim, displaced;
-    uint64_t base_version, base_plain_changes, cut_another, copy_lost, thread, files, age_ms;
+    uint64_t base_version, base_plain_changes, truncated_another, copy_lost, thread, files, age_ms;
 };
 
 enum { HANDOVER_ID_RANGES = 5 };

@@ -17,6 +17,21 @@ enum { ITERATION_REQUESTS = 16, REQUESTS_PER_CHANGE = 8, ITERATION_MAX_REQUESTS 
  */
 enum { LONGEST_QUEUE = 4096 };
 
+static void process(struct mount *m, const struct fuse_buf *buf)
+{
+    m->channel.request = buf->mem;
+    m->op_stats.opcode = m->channel.request->opcode;
+    m->channel.requests++;
+    fuse_session_process_buf(m->session, buf);
+}
+
+void channel_serve(struct mount *m, const void *request, size_t bytes)
+{
+    const struct fuse_buf buf = {.mem = (void *)request, .size = bytes};
+    m->op_stats.woken_us = clock_mono_us();
+    process(m, &buf);
+}
+
 /* 1: one was served; 0: none is there; -1: the kernel has ended the session. */
 static int serve_one(struct mount *m)
 {
@@ -25,9 +40,7 @@ static int serve_one(struct mount *m)
         return 0;
     if (n <= 0)
         return -1;
-    m->op_stats.opcode = ((const struct fuse_in_header *)m->channel.buf.mem)->opcode;
-    m->channel.requests++;
-    fuse_session_process_buf(m->session, &m->channel.buf);
+    process(m, &m->channel.buf);
     return 1;
 }
 
@@ -53,6 +66,8 @@ void channel_read(void *ctx)
 {
     struct mount *m = ctx;
     int count = 0, served = 1;
+    if (m->channel.paused)
+        return;
     m->op_stats.woken_us = clock_mono_us();
     while (m->channel.open && served > 0 && !iteration_is_full(m, count)) {
         served = serve_one(m);
@@ -81,6 +96,20 @@ void channel_open(struct mount *m)
     uv_poll_start(&c->poll, UV_READABLE, on_event);
     c->poll.data = m;
     c->open = true;
+}
+
+void channel_set_paused(struct mount *m, bool paused)
+{
+    struct channel *c = &m->channel;
+    if (c->paused == paused)
+        return;
+    c->paused = paused;
+    if (paused) {
+        uv_poll_stop(&c->poll);
+        return;
+    }
+    uv_poll_start(&c->poll, UV_READABLE, on_event);
+    channel_read(m); /* for the timers that have become due meanwhile */
 }
 
 void channel_close(struct mount *m)

@@ -23,12 +23,19 @@ struct mount;
 struct channel {
     uv_poll_t poll;
     struct fuse_buf buf;
-    uint32_t read_since_due; /* requests read since a timer became due */
-    uint64_t requests;       /* read so far */
+    const struct fuse_in_header *request; /* that is being served */
+    uint32_t read_since_due;              /* requests read since a timer became due */
+    uint64_t requests;                    /* read so far */
     bool open;
+    bool paused; /* requests wait in the kernel, and their callers are not idle (suspension.h) */
 };
 
 void channel_open(struct mount *m);
+
+void channel_set_paused(struct mount *m, bool paused);
+
+/* Serves a request that the predecessor has read. */
+void channel_serve(struct mount *m, const void *request, size_t bytes);
 
 /* Stops reading and closes the libuv handle. */
 void channel_close(struct mount *m);

@@ -81,6 +81,14 @@ static const struct fuse_lowlevel_ops operations = {
     .removexattr = op_removexattr,
 };
 
+static void note_init(struct mount *m, const struct fuse_in_header *in)
+{
+    const struct fuse_init_in *init = (const void *)(in + 1);
+    array_append(&m->init_request, in, in->len);
+    m->maps_direct = in->len >= sizeof(*in) + sizeof(*init) && (init->flags & FUSE_INIT_EXT) &&
+                     (init->flags2 & DIRECT_IO_ALLOW_MMAP);
+}
+
 /*
  * This libfuse does not know all that is asked of the kernel, so these bits are put into the answer
  * to INIT on its way out; all else passes through.
@@ -103,9 +111,8 @@ static ssize_t pass_read(int fd, void *out, size_t bytes, void *userdata)
     const struct fuse_write_in *write = (const void *)(in + 1);
     if (got >= (ssize_t)(sizeof(*in) + sizeof(*write)) && in->opcode == FUSE_WRITE)
         m->write_kills_suid = write->write_flags & FUSE_WRITE_KILL_SUIDGID;
-    const struct fuse_init_in *init = (const void *)(in + 1);
-    if (got >= (ssize_t)(sizeof(*in) + sizeof(*init)) && in->opcode == FUSE_INIT)
-        m->maps_direct = (init->flags & FUSE_INIT_EXT) && (init->flags2 & DIRECT_IO_ALLOW_MMAP);
+    if (got >= (ssize_t)sizeof(*in) && in->opcode == FUSE_INIT)
+        note_init(m, in);
     return got;
 }
 
@@ -134,6 +141,8 @@ static ssize_t write_or_report(int fd, const struct iovec *iov, int count)
 static ssize_t pass_write(int fd, struct iovec *iov, int count, void *userdata)
 {
     struct mount *m = userdata;
+    if (m->mutes_replies)
+        return 0;
     if (m->ready && !m->answered && count == 2 &&
         iov[1].iov_len >= offsetof(struct fuse_init_out, flags2) + sizeof(uint32_t)) {
         struct fuse_init_out *out = iov[1].iov_base;
@@ -282,4 +291,17 @@ int connection_mount(struct mount *m, const char *user_options, char why[MOUNT_W
         return -EIO;
     (void)fuse_session_custom_io(m->session, &custom_io, fuse_session_fd(m->session));
     return 0;
+}
+
+int connection_resume(struct mount *m, const char *user_options, int fd, const void *init)
+{
+    m->max_read = max_read_option(user_options);
+    m->session = new_session(user_options, m);
+    if (!m->session || fuse_session_custom_io(m->session, &custom_io, fd) != 0)
+        return -EIO;
+    note_init(m, init);
+    m->mutes_replies = m->answered = true;
+    channel_serve(m, m->init_request.data, m->init_request.bytes);
+    m->mutes_replies = false;
+    return m->ready ? 0 : -EPROTO;
 }

@@ -13,6 +13,12 @@
 /* Sets m->session and mounts it. 0, or a negative errno with a line in `why`. */
 int connection_mount(struct mount *m, const char *user_options, char why[MOUNT_WHY_BYTES]);
 
+/*
+ * Sets m->session up for a descriptor that is mounted already. libfuse serves nothing before INIT,
+ * so that is replayed, and its reply dropped. 0 or a negative errno.
+ */
+int connection_resume(struct mount *m, const char *user_options, int fd, const void *init);
+
 /* Files that are still open give ENOTCONN from now on. */
 void connection_close(struct mount *m);
 

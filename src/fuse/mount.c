@@ -25,6 +25,7 @@
 #include "fuse/file/handle.h"
 #include "fuse/file/kept.h"
 #include "fuse/guard.h"
+#include "fuse/mount_handover.h"
 #include "fuse/mount_state.h"
 #include "fuse/mountpoint.h"
 #include "fuse/special/special.h"
@@ -88,6 +89,7 @@ static struct mount *new_mount(const struct mount_options *options)
     event_file_init(m);
     relay_init(m);
     watchdog_init(&m->watchdog);
+    map_init(&m->handle_ids);
     map_init(&m->inodes);
     map_init(&m->kept);
     TAILQ_INIT(&m->endings.lingering);
@@ -121,6 +123,8 @@ void mount_free(struct mount *m)
     map_close(&m->aliases);
     map_close(&m->kept);
     map_close(&m->inodes);
+    map_close(&m->handle_ids);
+    array_free(&m->init_request);
     relay_free(m);
     notify_free(m);
     event_file_close(m);
@@ -151,6 +155,13 @@ static bool begin(struct mount *m)
     return sem_clockwait(&m->begun, CLOCK_MONOTONIC, &until) == 0;
 }
 
+static void find_device(struct mount *m)
+{
+    unsigned major, minor;
+    if (mountpoint_device(m->mountpoint, &major, &minor) == 0)
+        m->device = makedev(major, minor);
+}
+
 int mount_open(const struct mount_options *options, struct mount **out, char why[MOUNT_WHY_BYTES])
 {
     struct mount *m = new_mount(options);
@@ -159,9 +170,7 @@ int mount_open(const struct mount_options *options, struct mount **out, char why
         mount_free(m);
         return status;
     }
-    unsigned major, minor;
-    if (mountpoint_device(m->mountpoint, &major, &minor) == 0)
-        m->device = makedev(major, minor);
+    find_device(m);
     if (!begin(m))
         status = -EPROTO;
     m->guard = guard_start(m->mountpoint);
@@ -241,4 +250,54 @@ void mount_close(struct mount *m)
         continue; /* a signal */
     connection_close(m);
     guard_stop(m->guard);
+}
+
+/* ---- A restart in place ---- */
+
+/* The replayer needs answers, and the guard would take exec for the daemon's death. */
+int mount_suspend(struct mount *m, char why[MOUNT_WHY_BYTES])
+{
+    relay_suspend(m);
+    if (suspension_wait(m)) {
+        guard_stop(m->guard);
+        return 0;
+    }
+    relay_resume(m);
+    snprintf(why, MOUNT_WHY_BYTES,
+             "requests were still in progress after %d s, such as a snapshot; try again later",
+             SUSPENSION_LIMIT_S);
+    return -EBUSY;
+}
+
+struct mount *mount_restore(const struct mount_options *options, const struct handover *h)
+{
+    struct handover_mount record;
+    struct handover_cursor cursor = {.handover = h};
+    struct mount *m = new_mount(options);
+    handover_next(&cursor, HANDOVER_MOUNT, &record, sizeof(record));
+    int status = connection_resume(m, options->fuse_options, (int)record.fuse_fd, cursor.data);
+    if (status < 0)
+        report_fatal("%s cannot be served: %s; start the node again", m->mountpoint,
+                     strerror(-status));
+    find_device(m);
+    timers_init(&m->timers, m->loop, channel_read, m);
+    channel_open(m);
+    mount_handover_restore(m, h);
+    return m;
+}
+
+void mount_resume(struct mount *m, const struct mount_options *options)
+{
+    m->guard = guard_start(m->mountpoint);
+    notify_start(m);
+    relay_start(m, connection_has_option(options->fuse_options, "ro"));
+}
+
+void mount_abandon(const char *mountpoint, const struct handover *h)
+{
+    struct handover_mount record;
+    if (!handover_get(h, HANDOVER_MOUNT, record))
+        return;
+    close((int)record.fuse_fd);
+    (void)mountpoint_detach(mountpoint); /* or the next start does it */
 }

@@ -15,6 +15,7 @@
 #include "base/inbox.h"
 
 struct event;
+struct handover;
 struct mount;
 
 enum { MOUNT_WHY_BYTES = 512 };
@@ -108,6 +109,27 @@ void mount_rewrite_ended(struct mount *mount, const struct store_rewrite_end *en
  * mount_free().
  */
 void mount_close(struct mount *mount);
+
+/* ---- A restart in place (base/handover.h) ---- */
+
+/*
+ * Instead of mount_close(): finishes the running requests, and leaves new ones waiting in the
+ * kernel. 0; or -EBUSY with a line in `why`, and the mount serves as before.
+ */
+int mount_suspend(struct mount *mount, char why[MOUNT_WHY_BYTES]);
+
+/* Instead of mount_free(). Nothing is freed or closed, since exec follows. */
+void mount_save(struct mount *mount, struct handover *h);
+
+/*
+ * Instead of mount_open(), and before the loop runs, so that the mount misses no change. Once it
+ * runs, mount_resume() follows.
+ */
+struct mount *mount_restore(const struct mount_options *options, const struct handover *h);
+void mount_resume(struct mount *mount, const struct mount_options *options);
+
+/* Nobody will serve the mount of this handover: detaches it, and fails its requests. */
+void mount_abandon(const char *mountpoint, const struct handover *h);
 
 /* Once the loop has ended and no other thread knows it. The store must still be there. */
 void mount_free(struct mount *mount);

@@ -16,6 +16,7 @@
 #include <sys/queue.h>
 
 #include "backend.h"
+#include "base/handover.h"
 #include "base/inbox.h"
 #include "base/map.h"
 #include "fuse/cache/notify.h"
@@ -31,6 +32,7 @@
 #include "fuse/request/walk.h"
 #include "fuse/request/watchdog.h"
 #include "fuse/special/event_file.h"
+#include "fuse/suspension.h"
 
 struct handle;
 struct request;
@@ -58,6 +60,7 @@ struct mount {
     int64_t mounted_ns;
     bool write_kills_suid; /* of the WRITE that is being read: its caller lacks CAP_FSETID */
     struct channel channel;
+    struct suspension suspension;
     struct timers timers;
     struct pins pins;
     struct notifier notifier;
@@ -69,6 +72,8 @@ struct mount {
     uint32_t changing;      /* requests that wait for the result of their change */
     uint32_t inode_counter; /* the low half of the last inode number given */
     struct handle *handles;
+    struct map handle_ids;
+    uint64_t handle_counter;        /* the last id */
     struct map creations;           /* pending ones, by parent (deferred.h) */
     LIST_HEAD(, deferred) released; /* pending changes of closed handles */
     struct map kept;                /* removed inodes, by number (kept.h) */
@@ -96,9 +101,11 @@ struct mount {
     struct events events; /* event_file.h */
 
     struct fuse_session *session; /* from here on: mount.c's and connection.c's */
+    struct array init_request;    /* the kernel's, for a successor */
     char *mountpoint;
     struct guard *guard;
     unsigned max_read;                   /* 0: as much as the kernel likes */
+    bool mutes_replies;                  /* while INIT is replayed */
     bool ready;                          /* INIT is being answered */
     bool answered;                       /* INIT was answered */
     atomic_bool gone;                    /* the mount was taken away, or is being so; any thread */

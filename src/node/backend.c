@@ -137,6 +137,7 @@ static size_t backend_status_text(void *ctx, char *out, size_t out_bytes)
                                    .lock_lease_ms = n->options->lock_lease_ms,
                                    .scrub = scrubber_state(n->integrity.scrubber),
                                    .scrub_round = n->integrity.round,
+                                   .restart = successor_history(),
                                    .health = health,
                                    .access = access};
     size_t used = status_format(&source, out, out_bytes);

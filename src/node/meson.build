@@ -9,6 +9,7 @@ sources = files(
   'requests/expiring.c', 'requests/leader_transfer.c', 'requests/leases.c', 'requests/members.c',
   'requests/orders.c', 'requests/overdue.c',
   'requests/view.c', 'requests/member_spec.c',
+  'restart/node_handover.c', 'restart/successor.c',
   'snapshot/catchup.c', 'snapshot/compaction.c', 'snapshot/fetching.c', 'snapshot/intake.c',
   'snapshot/rescue.c', 'snapshot/serving.c', 'snapshot/snapshots.c',
   'status/event_lines.c', 'status/health.c', 'status/metrics.c', 'status/status.c',

@@ -28,6 +28,7 @@
 #include "node/identity/renamed.h"
 #include "node/node_state.h"
 #include "node/repair/damage.h"
+#include "node/restart/node_handover.h"
 #include "store/snapshot/evict.h"
 
 /* ---- What the driver says ---- */
@@ -288,19 +289,23 @@ static void on_unmounted(void *ctx)
     kill(getpid(), SIGTERM);
 }
 
-static int open_mount(struct node *n, const struct backend *backend)
+static struct mount_options mount_options_of(struct node *n)
 {
-    struct mount_options options = {.mountpoint = n->options->mountpoint,
-                                    .fuse_options = n->options->fuse_options,
-                                    .cache_names = n->options->local_reads,
-                                    .special_hidden = n->options->special_hidden,
-                                    .loop = &n->loop,
-                                    .inbox = &n->inbox,
-                                    .backend = backend,
-                                    .on_unmounted = on_unmounted,
-                                    .ctx = n};
+    return (struct mount_options){.mountpoint = n->options->mountpoint,
+                                  .fuse_options = n->options->fuse_options,
+                                  .cache_names = n->options->local_reads,
+                                  .special_hidden = n->options->special_hidden,
+                                  .loop = &n->loop,
+                                  .inbox = &n->inbox,
+                                  .backend = &n->backend,
+                                  .on_unmounted = on_unmounted,
+                                  .ctx = n};
+}
+
+static int open_mount(struct node *n, const struct mount_options *options)
+{
     struct mount *mount = NULL;
-    int status = mount_open(&options, &mount, n->why);
+    int status = mount_open(options, &mount, n->why);
     n->mount = mount;
     if (mount)
         mount_tree_replaced(mount); /* it was not told of what was touched meanwhile */
@@ -326,16 +331,23 @@ static void toggle_debug_log(void)
     report_info("debug logging is %s", on ? "on" : "off");
 }
 
-static void serve(struct node *n, void (*on_serving)(void *ctx), void *ctx)
+static sigset_t handled_signals(void)
 {
-    char access[KEYRING_TEXT_BYTES];
     sigset_t signals;
-    int signal = 0;
     sigemptyset(&signals);
     sigaddset(&signals, SIGHUP);
     sigaddset(&signals, SIGUSR1);
+    sigaddset(&signals, SIGUSR2);
     sigaddset(&signals, SIGTERM);
     sigaddset(&signals, SIGINT);
+    return signals;
+}
+
+static void serve(struct node *n, void (*on_serving)(void *ctx), void *ctx)
+{
+    char access[KEYRING_TEXT_BYTES];
+    sigset_t signals = handled_signals();
+    int signal = 0;
     if (!n->served)
         on_serving(ctx);
     n->served = true;
@@ -343,16 +355,20 @@ static void serve(struct node *n, void (*on_serving)(void *ctx), void *ctx)
     report_info("serves %s", mountpoint ? mountpoint : "the other members, without a mount");
     keyring_describe(n->options->keyring, access);
     report_info("access: %s", access);
-    while (signal != SIGTERM && signal != SIGINT) {
+    while (signal != SIGTERM && signal != SIGINT && !n->restarts) {
         signal = sigtimedwait(&signals, NULL, &(struct timespec){.tv_sec = 1});
         if (signal == SIGHUP)
             reread_keys(n);
         else if (signal == SIGUSR1)
             toggle_debug_log();
+        else if (signal == SIGUSR2)
+            n->restarts = node_prepare_restart(n);
         else if (signal < 0)
             node_check_directory(n);
     }
-    if (n->fault != FAULT_CORRUPT && n->fault != FAULT_ROLLED_BACK) /* these restart in place */
+    if (n->restarts)
+        return;
+    if (n->fault != FAULT_CORRUPT && n->fault != FAULT_ROLLED_BACK) /* these start over */
         directory_lock_announce_exit(n->dir.path);
     report_info("stopping");
 }
@@ -372,29 +388,52 @@ static void check_join_option(struct node *n)
             n->dir.path);
 }
 
+static int start_serving(struct node *n, const struct mount_options *mount, bool asks_to_join)
+{
+    bool joins = n->dir.state == DATADIR_JOINING;
+    node_start_loop(n);
+    if (asks_to_join && joins)
+        joining_await_answer(&n->joining);
+    int status = joining_check_refusal(&n->joining, n->why);
+    return status == 0 && mount->mountpoint ? open_mount(n, mount) : status;
+}
+
+/* Everything is restored before the loop runs, and with it before anything is applied. */
+static void resume_serving(struct node *n, const struct mount_options *mount)
+{
+    node_restore_session(n);
+    if (mount->mountpoint)
+        n->mount = mount_restore(mount, n->predecessor);
+    handover_free(n->predecessor);
+    n->predecessor = NULL;
+    node_start_loop(n);
+    if (mount->mountpoint)
+        mount_resume(n->mount, mount);
+    report_info("restarted in place");
+}
+
 /* From the loop's thread on up: everything that may run only while it does. */
 static int run_threads(struct node *n, void (*on_serving)(void *ctx), void *ctx)
 {
-    struct backend backend = node_backend(n);
+    n->backend = node_backend(n);
+    const struct mount_options mount = mount_options_of(n);
+    int status = 0;
     keyed_record(n->dir.path, n->options->keyring);
     node_check_directory(n);
     node_adopt_stored_config(n);
     bool asks =
         joining_start(&n->joining, n->driver, &n->dir, n->options->join, !n->options->nonvoter);
-    bool joins = n->dir.state == DATADIR_JOINING;
     check_join_option(n);
     if (!n->options->mountpoint)
         status_files_start(n);
-    node_start_loop(n);
-    if (asks && joins)
-        joining_await_answer(&n->joining);
-    int status = joining_check_refusal(&n->joining, n->why);
-    if (status == 0 && n->options->mountpoint)
-        status = open_mount(n, &backend);
+    if (n->predecessor)
+        resume_serving(n, &mount);
+    else
+        status = start_serving(n, &mount, asks);
     if (status == 0) {
         serve(n, on_serving, ctx);
         snapshots_stop(n->snapshots); /* no request may wait for one any more */
-        if (n->mount)
+        if (n->mount && !n->restarts)
             mount_close(n->mount);
     }
     node_stop_loop(n);
@@ -412,7 +451,9 @@ static void close_requests(struct node *n)
     scrubber_close(n->integrity.scrubber);
     node_close_catchup(n);
     inbox_deliver(&n->inbox); /* the intake thread asks the mount what is open, too */
-    if (n->mount)
+    if (n->restarts)
+        node_save(n);
+    else if (n->mount)
         mount_free(n->mount); /* now that no other thread calls it */
     n->mount = NULL;
     members_close(n->members);
@@ -442,7 +483,7 @@ static int run(struct node *n, void (*on_serving)(void *ctx), void *ctx)
     if (n->snapshots)
         snapshots_close(n->snapshots);
     node_close_loop(n);
-    if (!n->options->mountpoint)
+    if (!n->options->mountpoint && !n->restarts)
         status_files_remove(n);
     if (n->store)
         store_close(n->store);
@@ -450,9 +491,9 @@ static int run(struct node *n, void (*on_serving)(void *ctx), void *ctx)
 }
 
 /* One life of the node on its directory, whose state it hands back, and the fault that ended it. */
-static int live(struct datadir *dir, const struct node_options *options, bool *served,
-                enum node_fault *fault, void (*on_serving)(void *ctx), void *ctx,
-                char why[NODE_WHY_BYTES])
+static int live(struct datadir *dir, const struct node_options *options,
+                struct node_handovers *handovers, bool *served, enum node_fault *fault,
+                void (*on_serving)(void *ctx), void *ctx, char why[NODE_WHY_BYTES])
 {
     struct node *n = memory_zalloc(sizeof(*n));
     n->options = options;
@@ -460,10 +501,17 @@ static int live(struct datadir *dir, const struct node_options *options, bool *s
     n->started_us = clock_mono_us();
     n->dir = *dir;
     n->served = *served;
+    n->predecessor = handovers->predecessor.records.bytes ? &handovers->predecessor : NULL;
+    n->successor = &handovers->successor;
     n->persisting.copy = *dir;
     joining_init(&n->joining);
     boot_ids_init(&n->boot_ids);
+    size_t own_bytes = n->successor->records.bytes;
     int status = run(n, on_serving, ctx);
+    if (n->restarts && status == 0 && n->fault == FAULT_NONE)
+        status = NODE_RESTARTS;
+    else
+        node_abandon_handovers(n, own_bytes);
     *dir = n->dir;
     *served = n->served;
     *fault = dir->state == DATADIR_REMOVED ? FAULT_NONE : (enum node_fault)n->fault;
@@ -473,16 +521,22 @@ static int live(struct datadir *dir, const struct node_options *options, bool *s
     return status;
 }
 
-int node_run(const struct node_options *options, void (*on_serving)(void *ctx), void *ctx,
-             char why[NODE_WHY_BYTES])
+static int open_directory(struct datadir *dir, const struct node_options *o,
+                          const struct handover *predecessor, char why[NODE_WHY_BYTES])
+{
+    struct handover_node record;
+    if (handover_get(predecessor, HANDOVER_NODE, record))
+        return datadir_continue(dir, o->data_dir, o->name, (int)record.lock_fd, record.boot, why);
+    if (o->named_by_host && renamed_check(o->data_dir, o->name, why) < 0)
+        return -EEXIST;
+    return datadir_open(dir, o->data_dir, o->name, o->advertise, o->join != NULL, why);
+}
+
+int node_run(const struct node_options *options, struct node_handovers *handovers,
+             void (*on_serving)(void *ctx), void *ctx, char why[NODE_WHY_BYTES])
 {
     /* Every thread inherits this: signals are for sigwait() alone. */
-    sigset_t signals;
-    sigemptyset(&signals);
-    sigaddset(&signals, SIGHUP);
-    sigaddset(&signals, SIGUSR1);
-    sigaddset(&signals, SIGTERM);
-    sigaddset(&signals, SIGINT);
+    sigset_t signals = handled_signals();
     pthread_sigmask(SIG_BLOCK, &signals, NULL);
     signal(SIGPIPE, SIG_IGN);
 
@@ -490,20 +544,19 @@ int node_run(const struct node_options *options, void (*on_serving)(void *ctx), 
     bool served = false, over;
     enum node_fault fault;
     why[0] = '\0';
-    if (options->named_by_host && renamed_check(options->data_dir, options->name, why) < 0)
-        return -EEXIST;
-    int status = datadir_open(&dir, options->data_dir, options->name, options->advertise,
-                              options->join != NULL, why);
+    int status = open_directory(&dir, options, &handovers->predecessor, why);
     if (status < 0)
         return status;
     do {
-        status = live(&dir, options, &served, &fault, on_serving, ctx, why);
+        status = live(&dir, options, handovers, &served, &fault, on_serving, ctx, why);
         over = fault == FAULT_CORRUPT || fault == FAULT_ROLLED_BACK;
         if (over && status < 0)
             report_error("%s", why);
         if (over)
             status = damage_start_over(&dir, options, fault == FAULT_ROLLED_BACK, why);
     } while (over && status == 0);
+    if (status == NODE_RESTARTS)
+        return status; /* with the directory locked */
     datadir_close(&dir);
     return status == -EINTR ? 0 : status;
 }

@@ -8,6 +8,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "base/handover.h"
 #include "raft/raft.h"
 #include "store/snapshot/retention.h"
 
@@ -34,12 +35,25 @@ struct node_options {
     uint64_t scrub_interval_ms; /* 0: only on request */
 };
 
+enum { NODE_RESTARTS = 1 };
+
+/* Both sides of a restart in place (restart/successor.h). */
+struct node_handovers {
+    struct handover predecessor; /* empty at an ordinary start; freed once it is restored */
+    struct handover successor;   /* the caller's own records at first */
+};
+
 /*
- * Runs a node on the calling thread and those it makes, until SIGTERM, SIGINT or an unmount.
- * on_serving is called once the mount answers. Returns 0 after a clean end, or a negative errno
- * with a line in `why`. Call it once a process, with no other thread running.
+ * Runs a node on the calling thread and those it makes, until SIGTERM, SIGINT, SIGUSR2 or an
+ * unmount. on_serving is called once the mount answers. Returns 0 after a clean end, NODE_RESTARTS
+ * if the successor is to be executed, or a negative errno with a line in `why`. Call it once a
+ * process, with no other thread running.
  */
-int node_run(const struct node_options *options, void (*on_serving)(void *ctx), void *ctx,
-             char why[NODE_WHY_BYTES]);
+int node_run(const struct node_options *options, struct node_handovers *handovers,
+             void (*on_serving)(void *ctx), void *ctx, char why[NODE_WHY_BYTES]);
+
+/* Whether this binary could run that node. Changes nothing. 0, or a negative errno with `why`. */
+int node_preflight(const struct node_options *options, const struct handover *h,
+                   char why[NODE_WHY_BYTES]);
 
 #endif

@@ -119,6 +119,7 @@ struct node {
     atomic_bool catchup_news;  /* for one of the five parts above */
     uint64_t catchup_us;       /* when they had their last turn, */
     uint64_t catchup_again_us; /* and want the next */
+    struct backend backend;
     struct mount *_Atomic mount;
     uint64_t seen_term;
     raft_id seen_leader;
@@ -137,6 +138,10 @@ struct node {
     uint64_t event_snapshot;   /* the newest one that was told */
 
     struct joining joining;
+
+    struct handover *predecessor; /* NULL: there is none, or it is restored */
+    struct handover *successor;
+    bool restarts; /* in place, instead of stopping */
 
     atomic_bool stopping;
     uint64_t hand_over_until_us;

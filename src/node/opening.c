@@ -85,6 +85,7 @@ static int open_store(struct node *n, bool create)
     struct store_options options = {.dir = n->dir.path,
                                     .incarnation = n->dir.identity.id,
                                     .create = create,
+                                    .handover = n->predecessor,
                                     .ctx = n,
                                     .is_open = is_open,
                                     .has_descriptor = has_descriptor,

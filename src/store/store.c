@@ -165,7 +165,7 @@ static int open_rest(struct store *s, char why[STORE_WHY_BYTES])
     char dir[4096];
     snprintf(dir, sizeof(dir), "%s/orphans", s->options.dir);
     if (error == 0)
-        error = orphans_open(&s->orphans, dir);
+        error = orphans_open(&s->orphans, dir, s->options.handover);
     if (error)
         snprintf(why, STORE_WHY_BYTES, "%s: cannot be opened: %s", s->path, strerror(-error));
     return error;
@@ -220,6 +220,11 @@ int store_open_snapshot(const char *path, struct store **out)
     else
         *out = s;
     return error;
+}
+
+void store_save_orphans(struct store *s, struct handover *h)
+{
+    orphans_save(s->orphans, h);
 }
 
 void store_close(struct store *s)

@@ -148,10 +148,13 @@ struct store_rewrite_end {
     uint64_t next_session; /* whose turn it is now; 0: no other claim waits */
 };
 
+struct handover;
+
 struct store_options {
     const char *dir;      /* DIR/store.db, and DIR/orphans for files unlinked while open */
     uint64_t incarnation; /* the data directory's; must match the database's */
     bool create;          /* make an empty one; otherwise it must be there */
+    const struct handover *handover; /* has the orphans; read by store_open() alone. Or NULL */
     void *ctx;
     /*
      * Whether this node has the inode open: then its content stays when it leaves the tree. Once
@@ -191,6 +194,9 @@ int store_open(const struct store_options *options, struct store **out, char why
  * the file is removed. 0 or a negative errno.
  */
 int store_open_snapshot(const char *path, struct store **out);
+
+/* Adds the orphans to a handover; only store_close() may follow. */
+void store_save_orphans(struct store *store, struct handover *h);
 
 /* Checkpoints and frees. No query may be running. */
 void store_close(struct store *store);

@@ -227,3 +227,52 @@ void kernel_cache_close(struct kernel_cache *cache)
     map_close(&cache->names);
     map_close(&cache->inodes);
 }
+
+/* ---- A restart in place ---- */
+
+static void save_inode(uint64_t nodeid, const struct known_inode *inode, struct handover *h)
+{
+    const struct handover_kernel_inode record = {.nodeid = nodeid,
+                                                 .lookups = inode->lookups,
+                                                 .is_dir = inode->is_dir,
+                                                 .mode = inode->access.mode,
+                                                 .uid = inode->access.uid,
+                                                 .gid = inode->access.gid,
+                                                 .has_xattrs = inode->access.has_xattrs};
+    handover_add(h, HANDOVER_KERNEL_INODE, record);
+}
+
+void kernel_cache_save(const struct kernel_cache *cache, struct handover *h)
+{
+    save_inode(STORE_ROOT_INO, &(struct known_inode){.access = cache->root}, h);
+    map_for_each (link, &cache->inodes)
+        save_inode(link->key, map_entry(link, struct known_inode, link), h);
+    map_for_each (link, &cache->names) {
+        const struct known_name *name = map_entry(link, struct known_name, link);
+        const struct handover_kernel_name record = {.nodeid = name->inode->link.key,
+                                                    .dir = name->dir};
+        handover_add(h, HANDOVER_KERNEL_NAME, record);
+        handover_add_data(h, name->text, strlen(name->text));
+    }
+}
+
+void kernel_cache_restore(struct kernel_cache *cache, const struct handover *h)
+{
+    struct handover_kernel_inode record;
+    struct handover_kernel_name name;
+    handover_for_each (cursor, h, HANDOVER_KERNEL_INODE, record) {
+        struct kernel_access *access = &cache->root;
+        if (record.lookups) {
+            kernel_cache_add(cache, record.nodeid, record.is_dir, (struct kernel_name){0});
+            struct known_inode *inode = find(cache, record.nodeid);
+            inode->lookups = record.lookups;
+            access = &inode->access;
+        }
+        *access = (struct kernel_access){.mode = (uint32_t)record.mode,
+                                         .uid = (uint32_t)record.uid,
+                                         .gid = (uint32_t)record.gid,
+                                         .has_xattrs = (uint32_t)record.has_xattrs};
+    }
+    handover_for_each (cursor, h, HANDOVER_KERNEL_NAME, name)
+        bind_name(cache, find(cache, name.nodeid), (struct kernel_name){name.dir, cursor.data});
+}

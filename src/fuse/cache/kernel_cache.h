@@ -15,6 +15,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "base/handover.h"
 #include "base/map.h"
 #include "store/store.h"
 
@@ -73,5 +74,8 @@ bool kernel_cache_has_dir_access(struct kernel_cache *cache, uint64_t ino);
 /* All inodes of the replicated tree, with no name, and all their names, with the nodeid 0. */
 typedef void kernel_cache_each_fn(void *ctx, uint64_t nodeid, struct kernel_name name);
 void kernel_cache_list(const struct kernel_cache *cache, kernel_cache_each_fn *each, void *ctx);
+
+void kernel_cache_save(const struct kernel_cache *cache, struct handover *h);
+void kernel_cache_restore(struct kernel_cache *cache, const struct handover *h);
 
 #endif

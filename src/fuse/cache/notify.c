@@ -201,7 +201,7 @@ static bool merge(struct notifier *n, const struct invalidation *item)
 static void enqueue(struct notifier *n, struct invalidation item)
 {
     pthread_mutex_lock(&n->lock);
-    if (n->count == QUEUE_MAX)
+    if (n->count >= QUEUE_MAX)
         n->everything = true;
     else if (!n->closing && !merge(n, &item))
         append(n, &item);
@@ -441,7 +441,7 @@ static void *notifier_thread(void *arg)
     struct mount *m = arg;
     struct notifier *n = &m->notifier;
     pthread_mutex_lock(&n->lock);
-    for (;;) {
+    while (!n->suspended) {
         /* Some of each in turn, so that none starves; awaited jobs after what was queued before. */
         struct list awaited;
         list_init(&awaited);
@@ -454,8 +454,10 @@ static void *notifier_thread(void *arg)
         worked = run_job(m, &n->dropped) || worked;
         if (!worked && n->closing)
             break;
-        if (!worked)
+        n->sleeps = !worked;
+        if (n->sleeps)
             pthread_cond_wait(&n->added, &n->lock);
+        n->sleeps = false;
     }
     pthread_mutex_unlock(&n->lock);
     return NULL;
@@ -498,4 +500,48 @@ void notify_free(struct mount *m)
     memory_free(n->queue);
     pthread_cond_destroy(&n->added);
     pthread_mutex_destroy(&n->lock);
+}
+
+/* ---- A restart in place ---- */
+
+bool notify_suspend(struct mount *m)
+{
+    struct notifier *n = &m->notifier;
+    pthread_mutex_lock(&n->lock);
+    bool suspended = n->suspended = n->suspended || n->sleeps;
+    if (suspended)
+        pthread_cond_signal(&n->added);
+    pthread_mutex_unlock(&n->lock);
+    return suspended;
+}
+
+static void save_invalidation(uint64_t nodeid, bool pages, const char *name, struct handover *h)
+{
+    const struct handover_invalidation record = {.nodeid = nodeid, .pages = pages};
+    handover_add(h, HANDOVER_INVALIDATION, record);
+    handover_add_data(h, name, strlen(name));
+}
+
+void notify_save(struct mount *m, struct handover *h)
+{
+    struct notifier *n = &m->notifier;
+    pthread_join(n->thread, NULL);
+    for (uint32_t i = 0; i < n->count; i++)
+        save_invalidation(n->queue[i].nodeid, n->queue[i].pages, n->queue[i].name, h);
+    list_for_each (link, &n->dropped) {
+        const struct notify_job *job = list_entry(link, struct notify_job, link);
+        save_invalidation(job->nodeid, true, job->name, h);
+    }
+    kernel_cache_save(&n->cache, h);
+}
+
+void notify_restore(struct mount *m, const struct handover *h)
+{
+    struct handover_invalidation record;
+    handover_for_each (cursor, h, HANDOVER_INVALIDATION, record) {
+        struct invalidation item = of_name(record.nodeid, cursor.data);
+        item.pages = record.pages;
+        append(&m->notifier, &item);
+    }
+    kernel_cache_restore(&m->notifier.cache, h);
 }

@@ -40,6 +40,8 @@ struct notifier {
     struct list awaited;            /* pages, for which a request waits */
     struct list dropped;            /* names of removed files */
     uint64_t doomed[NOTIFY_DOOMED]; /* inodes that leave the tree without being kept, by number */
+    bool sleeps;
+    bool suspended; /* the thread exits, and what is queued stays */
     atomic_bool closing;
     struct kernel_cache cache;
     struct revocations revocations;
@@ -54,6 +56,16 @@ void notify_start(struct mount *m);
  */
 void notify_stop(struct mount *m);
 void notify_free(struct mount *m);
+
+/*
+ * Ends the thread for a restart in place, unless it is at work: then false. Invalidations are still
+ * queued, for the successor. No request may be running.
+ */
+bool notify_suspend(struct mount *m);
+
+/* What is queued, and what the kernel has cached. */
+void notify_save(struct mount *m, struct handover *h);
+void notify_restore(struct mount *m, const struct handover *h);
 
 /* Invalidates what these visible changes have outdated; or all that is cached. Any thread. */
 void notify_changes(struct mount *m, const struct store_change *items, uint32_t count);

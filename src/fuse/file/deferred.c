@@ -43,6 +43,7 @@
 #include "fuse/file/holder.h"
 #include "fuse/request/caller.h"
 #include "store/apply/permit.h"
+#include "store/handover_attr.h"
 
 enum state { WAITING, COMMITTING, KEPT };
 
@@ -560,4 +561,86 @@ void deferred_commit_all(struct mount *m)
     struct deferred *d;
     while ((d = any_waiting(m)))
         commit_alone(d);
+}
+
+/* ---- A restart in place ---- */
+
+_Static_assert((int)COMMAND_ID_RANGES == (int)HANDOVER_ID_RANGES, "the handover has them all");
+
+static void save_ids(struct handover_id_range *out, const struct command_ids *ids)
+{
+    for (int i = 0; i < HANDOVER_ID_RANGES; i++)
+        out[i] = (struct handover_id_range){ids->ranges[i].first, ids->ranges[i].count};
+}
+
+static void restore_ids(struct command_ids *ids, const struct handover_id_range *in)
+{
+    for (int i = 0; i < HANDOVER_ID_RANGES; i++) {
+        ids->ranges[i].first = (uint32_t)in[i].first;
+        ids->ranges[i].count = (uint32_t)in[i].count;
+    }
+}
+
+static void save(const struct deferred *d, struct handover *h)
+{
+    struct handover_deferred record = {.handle = d->handle->id.key,
+                                       .failed = d->state == KEPT,
+                                       .unreported = d->unreported,
+                                       .lease = d->lease,
+                                       .version = d->version,
+                                       .uid = d->caller.uid,
+                                       .gid = d->caller.gid,
+                                       .group_count = d->caller.group_count,
+                                       .capabilities = d->caller.capabilities,
+                                       .is_creation = d->is_creation,
+                                       .parent = d->creation.key,
+                                       .mode = d->mode,
+                                       .attr = handover_attr_save(&d->attr)};
+    assert(d->state != COMMITTING && !d->released);
+    save_ids(record.mapped_uids, &d->caller.mapped_uids);
+    save_ids(record.mapped_gids, &d->caller.mapped_gids);
+    handover_add(h, HANDOVER_DEFERRED, record);
+    handover_add_data(h, d->caller.groups, d->caller.group_count * sizeof(uint32_t));
+    handover_add_data(h, d->name, strlen(d->name));
+}
+
+void deferred_save_all(struct mount *m, struct handover *h)
+{
+    for (const struct handle *handle = m->handles; handle; handle = handle->next)
+        if (handle->deferred)
+            save(handle->deferred, h);
+}
+
+static void restore(struct handle *handle, const struct handover_deferred *record, const char *data)
+{
+    size_t group_bytes = record->group_count * sizeof(uint32_t);
+    const struct store_attr attr = handover_attr_restore(&record->attr);
+    struct command_caller caller = {
+        .uid = (uint32_t)record->uid,
+        .gid = (uint32_t)record->gid,
+        .group_count = (uint16_t)record->group_count,
+        .groups = group_bytes ? memcpy(memory_alloc(group_bytes), data, group_bytes) : NULL,
+        .capabilities = (uint32_t)record->capabilities};
+    restore_ids(&caller.mapped_uids, record->mapped_uids);
+    restore_ids(&caller.mapped_gids, record->mapped_gids);
+    if (record->is_creation)
+        deferred_creation(handle, record->parent, data + group_bytes, (uint32_t)record->mode,
+                          &caller, &attr);
+    else
+        add(handle, &caller, TIMER_1_S);
+    struct deferred *d = handle->deferred;
+    d->unreported = record->unreported;
+    d->lease = record->lease;
+    d->version = record->version;
+    if (record->failed) {
+        d->state = KEPT;
+        timer_stop(&d->deadline);
+    }
+}
+
+void deferred_restore_all(struct mount *m, const struct handover *h)
+{
+    struct handover_deferred record;
+    handover_for_each (cursor, h, HANDOVER_DEFERRED, record)
+        restore(handle_find(m, record.handle), &record, cursor.data);
 }

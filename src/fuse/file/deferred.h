@@ -87,4 +87,9 @@ void deferred_abandon(struct handle *handle);
 /* The mount goes: commits whatever is pending; it counts as running until then. */
 void deferred_commit_all(struct mount *m);
 
+/* Changes stay pending, with a new deadline. None is being committed. Restored after the handles.
+ */
+void deferred_save_all(struct mount *m, struct handover *h);
+void deferred_restore_all(struct mount *m, const struct handover *h);
+
 #endif

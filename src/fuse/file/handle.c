@@ -53,18 +53,26 @@ static void detach(struct handle *handle)
     inode_put(inode);
 }
 
-struct handle *handle_open(struct mount *m, uint64_t nodeid, int flags, pid_t opener)
+static struct handle *add(struct mount *m, uint64_t id, uint64_t nodeid, uint64_t ino)
 {
     struct handle *handle = memory_zalloc(sizeof(*handle));
     handle->mount = m;
     handle->nodeid = nodeid;
-    handle->flags = flags;
-    handle->opener = opener;
-    attach(handle, nodeid_is_in_snapshot(nodeid) ? nodeid : inode_resolve(m, nodeid));
+    attach(handle, ino);
+    map_insert(&m->handle_ids, id, &handle->id);
     handle->next = m->handles;
     if (m->handles)
         m->handles->prev = handle;
     m->handles = handle;
+    return handle;
+}
+
+struct handle *handle_open(struct mount *m, uint64_t nodeid, int flags, pid_t opener)
+{
+    uint64_t ino = nodeid_is_in_snapshot(nodeid) ? nodeid : inode_resolve(m, nodeid);
+    struct handle *handle = add(m, ++m->handle_counter, nodeid, ino);
+    handle->flags = flags;
+    handle->opener = opener;
     return handle;
 }
 
@@ -74,6 +82,7 @@ void handle_close(struct handle *handle)
     assert(!handle->deferred && !handle->rewriter.has_turn);
     pins_drop(&m->pins, &handle->view);
     detach(handle);
+    map_remove(&m->handle_ids, &handle->id);
     if (handle->next)
         handle->next->prev = handle->prev;
     *(handle->prev ? &handle->prev->next : &m->handles) = handle->next;
@@ -115,4 +124,56 @@ void handle_note_transaction(struct mount *m, uint64_t index, pid_t thread)
             sees_change(&view->reader, &(struct process){.thread = thread}, true))
             pins_drop(&m->pins, view);
     }
+}
+
+/* ---- A restart in place ---- */
+
+void handle_save_all(struct mount *m, struct handover *h)
+{
+    for (struct handle *handle = m->handles; handle; handle = handle->next) {
+        const struct handover_handle record = {.handle = handle->id.key,
+                                               .nodeid = handle->nodeid,
+                                               .ino = handle->inode->link.key,
+                                               .flags = (uint32_t)handle->flags,
+                                               .opener = (uint32_t)handle->opener,
+                                               .flushed = handle->flushed,
+                                               .copied = handle->copied,
+                                               .lost = handle->lost,
+                                               .fenced = handle->fenced,
+                                               .admitted_us = handle->admission.at_us,
+                                               .admitted_revocations =
+                                                   handle->admission.revocations,
+                                               .admitted_version = handle->admission.version};
+        handover_add(h, HANDOVER_HANDLE, record);
+        if (handle->view.active)
+            pins_save_view(&handle->view, handle->id.key, handle_ino(handle), h);
+    }
+    inode_save_all(m, h);
+}
+
+void handle_restore_all(struct mount *m, const struct handover *h)
+{
+    struct handover_handle record;
+    struct handover_view view;
+    handover_for_each (cursor, h, HANDOVER_HANDLE, record) {
+        bool held_twice = nodeid_is_in_snapshot(record.ino) && !inode_find(m, record.ino);
+        struct handle *handle = add(m, record.handle, record.nodeid, record.ino);
+        if (held_twice) /* the history has restored its own count */
+            history_release(m->history, nodeid_snapshot(record.ino));
+        handle->flags = (int)record.flags;
+        handle->opener = (pid_t)record.opener;
+        handle->opened = true;
+        handle->flushed = record.flushed;
+        handle->copied = record.copied;
+        handle->fenced = record.fenced;
+        handle->admission = (struct admission){.at_us = record.admitted_us,
+                                               .revocations = record.admitted_revocations,
+                                               .version = record.admitted_version};
+        if (record.lost)
+            fence_lose(handle);
+    }
+    handover_for_each (cursor, h, HANDOVER_VIEW, view)
+        pins_restore_view(&m->pins, &handle_find(m, view.handle)->view, &view, cursor.data,
+                          cursor.data_bytes);
+    inode_restore_all(m, h);
 }

@@ -3,7 +3,7 @@
  * handle.h - the life of an open file.
  *
  * A *handle* is one open(2), shared by all descriptors that were duplicated or inherited from it.
- * FUSE carries its address in fi->fh. It is counted on its inode (inode.h) before the store is
+ * FUSE carries its id in fi->fh. It is counted on its inode (inode.h) before the store is
  * asked anything, so that the content outlives an unlink (kept.h). Every read(2) and write(2) comes
  * here, whatever the file's size and the open mode: only mappings, sendfile(2) and splice(2) use
  * the kernel's page cache.
@@ -43,6 +43,7 @@ struct special_file;
 struct txn_file;
 
 struct handle {
+    struct map_link id; /* in mount->handle_ids; never reused */
     struct mount *mount;
     struct handle *prev; /* in mount->handles */
     struct handle *next;
@@ -84,9 +85,18 @@ void handle_note_change(struct mount *m, uint64_t ino, struct process process, b
 /* Likewise for the files that a thread's transaction has replaced at this index. */
 void handle_note_transaction(struct mount *m, uint64_t index, pid_t thread);
 
-static inline struct handle *handle_of(const struct fuse_file_info *fi)
+/* Handles, with their inodes and views; the modules that own their other parts save those. */
+void handle_save_all(struct mount *m, struct handover *h);
+void handle_restore_all(struct mount *m, const struct handover *h);
+
+static inline struct handle *handle_find(const struct mount *m, uint64_t id)
 {
-    return (struct handle *)(uintptr_t)fi->fh;
+    return map_entry(map_find(&m->handle_ids, id), struct handle, id);
+}
+
+static inline struct handle *handle_of(fuse_req_t req, const struct fuse_file_info *fi)
+{
+    return handle_find(fuse_req_userdata(req), fi->fh);
 }
 
 /* The store's number beneath a handle, which may change once: see handle_move(). */

@@ -117,3 +117,62 @@ void inode_remove_alias(struct mount *m, uint64_t nodeid)
     pthread_mutex_unlock(&m->open_lock);
     memory_free(alias);
 }
+
+/* ---- A restart in place ---- */
+
+void inode_save_all(struct mount *m, struct handover *h)
+{
+    map_for_each (link, &m->inodes) {
+        const struct inode *inode = map_entry(link, struct inode, link);
+        const struct handover_inode record = {.ino = link->key,
+                                              .named_index = inode->named_index,
+                                              .is_tmpfile = inode->is_tmpfile,
+                                              .orphan = inode->orphan,
+                                              .paged = inode->paged,
+                                              .counted = inode->counted,
+                                              .shared_memory = inode->shared_memory,
+                                              .locked_version = inode->locked_version,
+                                              .changed_version = inode->changed_version,
+                                              .emptied_version = inode->emptied_version,
+                                              .claimed = inode->claimed,
+                                              .marked = inode->marked,
+                                              .orphan_marked = inode->orphan_marked,
+                                              .plain_changes = inode->plain_changes,
+                                              .rewritten_version = inode->rewritten_version,
+                                              .whole_version = inode->whole_version};
+        assert(inode->opens > 0); /* other references are of running requests and commands */
+        handover_add(h, HANDOVER_INODE, record);
+    }
+    map_for_each (link, &m->aliases) {
+        const struct handover_alias record = {.nodeid = link->key,
+                                              .ino = map_entry(link, struct alias, link)->ino};
+        handover_add(h, HANDOVER_ALIAS, record);
+    }
+}
+
+void inode_restore_all(struct mount *m, const struct handover *h)
+{
+    struct handover_inode record;
+    struct handover_alias alias;
+    handover_for_each (cursor, h, HANDOVER_INODE, record) {
+        struct inode *inode = inode_find(m, record.ino);
+        inode->named_index = record.named_index;
+        inode->is_tmpfile = record.is_tmpfile;
+        inode->orphan = record.orphan;
+        inode->paged = record.paged;
+        inode->counted = record.counted;
+        m->paged_inodes += inode->counted;
+        inode->shared_memory = record.shared_memory;
+        inode->locked_version = record.locked_version;
+        inode->changed_version = record.changed_version;
+        inode->emptied_version = record.emptied_version;
+        inode->claimed = record.claimed;
+        inode->marked = record.marked;
+        inode->orphan_marked = record.orphan_marked;
+        inode->plain_changes = (uint32_t)record.plain_changes;
+        inode->rewritten_version = record.rewritten_version;
+        inode->whole_version = record.whole_version;
+    }
+    handover_for_each (cursor, h, HANDOVER_ALIAS, alias)
+        inode_add_alias(m, alias.nodeid, alias.ino);
+}

@@ -87,4 +87,8 @@ uint64_t inode_resolve(struct mount *m, uint64_t nodeid);
 void inode_add_alias(struct mount *m, uint64_t nodeid, uint64_t ino);
 void inode_remove_alias(struct mount *m, uint64_t nodeid); /* if it is one */
 
+/* With the aliases. Restored after the handles, which make the inodes. */
+void inode_save_all(struct mount *m, struct handover *h);
+void inode_restore_all(struct mount *m, const struct handover *h);
+
 #endif

@@ -129,3 +129,10 @@ bool mount_is_open(struct mount *m, uint64_t ino)
     inbox_put(m->inbox, &k->item);
     return true;
 }
+
+void kept_restore(struct mount *m, const struct handover *h)
+{
+    struct handover_orphan record;
+    handover_for_each (cursor, h, HANDOVER_ORPHAN, record)
+        on_kept(&new_kept(m, record.attr.ino)->item);
+}

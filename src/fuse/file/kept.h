@@ -18,6 +18,7 @@
 
 #include <stdint.h>
 
+struct handover;
 struct mount;
 
 /* The kernel has been given a name of the inode. */
@@ -28,5 +29,8 @@ void kept_unused(struct mount *m, uint64_t ino);
 
 /* At the end, when every handle is closed. */
 void kept_release_all(struct mount *m);
+
+/* Keeps the orphans of a handover, once handles and the kernel's inodes are restored. */
+void kept_restore(struct mount *m, const struct handover *h);
 
 #endif

@@ -10,6 +10,7 @@ struct pin {
     struct map_link link; /* by inode number */
     uint64_t version;
     uint32_t refs;
+    bool saved; /* in the handover */
     size_t bytes;
     uint8_t data[];
 };
@@ -52,6 +53,7 @@ static struct pin *share(struct pins *pins, const struct store_attr *attr, const
         pin = memory_alloc(sizeof(*pin) + attr->size_bytes);
         pin->version = attr->version;
         pin->refs = 0;
+        pin->saved = false;
         pin->bytes = attr->size_bytes;
         memcpy(pin->data, data, pin->bytes);
         pins->bytes += pin->bytes;
@@ -118,4 +120,32 @@ bool pins_read(struct pins *pins, struct view *view, uint64_t offset, size_t byt
     *got = view->read_end - offset;
     memcpy(out, view->pin->data + offset, *got);
     return true;
+}
+
+void pins_save_view(const struct view *view, uint64_t handle, uint64_t ino, struct handover *h)
+{
+    const struct handover_view record = {.handle = handle,
+                                         .ino = ino,
+                                         .thread = (uint32_t)view->reader.thread,
+                                         .files = view->reader.files,
+                                         .version = view->version,
+                                         .size_bytes = view->size_bytes,
+                                         .read_start = view->read_start,
+                                         .read_end = view->read_end};
+    handover_add(h, HANDOVER_VIEW, record);
+    if (view->pin && !view->pin->saved) {
+        handover_add_data(h, view->pin->data, view->pin->bytes);
+        view->pin->saved = true;
+    }
+}
+
+void pins_restore_view(struct pins *pins, struct view *view, const struct handover_view *record,
+                       const void *data, size_t bytes)
+{
+    const struct process reader = {.thread = (pid_t)record->thread, .files = record->files};
+    const struct store_attr attr = {
+        .ino = record->ino, .version = record->version, .size_bytes = record->size_bytes};
+    pins_look_at(pins, view, reader, &attr, 0, bytes ? data : NULL);
+    view->read_start = record->read_start;
+    view->read_end = record->read_end;
 }

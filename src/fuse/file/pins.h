@@ -25,6 +25,7 @@
 #include <stdint.h>
 #include <sys/queue.h>
 
+#include "base/handover.h"
 #include "base/map.h"
 #include "fuse/request/process.h"
 #include "store/store.h"
@@ -75,5 +76,9 @@ void pins_drop(struct pins *pins, struct view *view);
 
 /* Drops the views of a process that has taken a lock. */
 void pins_drop_all_of(struct pins *pins, struct process process);
+
+void pins_save_view(const struct view *view, uint64_t handle, uint64_t ino, struct handover *h);
+void pins_restore_view(struct pins *pins, struct view *view, const struct handover_view *record,
+                       const void *data, size_t bytes);
 
 #endif

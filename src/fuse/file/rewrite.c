@@ -186,7 +186,7 @@ static void on_tick(struct timer *timer)
     struct mount *m = handle->mount;
     struct rewriter *w = &handle->rewriter;
     timer_start(&m->timers, &w->tick, TIMER_50_MS);
-    if (w->claiming || !handle->opened || !TAILQ_EMPTY(&handle->inode->claims))
+    if (w->claiming || !handle->opened || !TAILQ_EMPTY(&handle->inode->claims) || m->channel.paused)
         return;
     w->idle_ms = is_idle(handle) ? w->idle_ms + TICK_MS : 0;
     w->age_ms += is_ageing(handle) ? TICK_MS : 0;
@@ -461,4 +461,54 @@ bool rewrite_written(struct handle *handle, bool claimed, int status,
     if (status == 0 && (!w->has_turn || result->attr.size_bytes > STORE_VALUE_BYTES))
         rewrite_end(handle);
     return again && w->is_rewrite;
+}
+
+/* ---- A restart in place ---- */
+
+void rewrite_save_all(struct mount *m, struct handover *h)
+{
+    for (const struct handle *handle = m->handles; handle; handle = handle->next) {
+        const struct rewriter *w = &handle->rewriter;
+        const struct handover_rewrite record = {.handle = handle->id.key,
+                                                .is_rewrite = w->is_rewrite,
+                                                .written = w->written,
+                                                .has_turn = w->has_turn,
+                                                .has_claim = w->has_claim,
+                                                .displaced = w->displaced,
+                                                .base_version = w->base_version,
+                                                .base_plain_changes = w->base_plain_changes,
+                                                .truncated_another = w->truncated_another,
+                                                .copy_lost = w->copy_lost,
+                                                .thread = (uint32_t)w->thread,
+                                                .files = w->files,
+                                                .age_ms = w->age_ms};
+        if (!handle_writes(handle) && !w->is_rewrite)
+            continue;
+        handover_add(h, HANDOVER_REWRITE, record);
+        handover_add_data(h, w->copy, w->copy_bytes);
+    }
+}
+
+void rewrite_restore_all(struct mount *m, const struct handover *h)
+{
+    struct handover_rewrite record;
+    handover_for_each (cursor, h, HANDOVER_REWRITE, record) {
+        struct handle *handle = handle_find(m, record.handle);
+        struct rewriter *w = &handle->rewriter;
+        add_to_copy(
+            w, &(struct command){.data = cursor.data, .data_bytes = (uint32_t)cursor.data_bytes});
+        if (record.has_turn)
+            take_turn(handle);
+        w->is_rewrite = record.is_rewrite;
+        w->written = record.written;
+        w->has_claim = record.has_claim;
+        w->displaced = record.displaced;
+        w->base_version = record.base_version;
+        w->base_plain_changes = (uint32_t)record.base_plain_changes;
+        w->truncated_another = record.truncated_another;
+        w->copy_lost = record.copy_lost;
+        w->thread = (pid_t)record.thread;
+        w->files = record.files;
+        w->age_ms = (uint32_t)record.age_ms;
+    }
 }

@@ -136,4 +136,8 @@ void rewrite_end(struct handle *handle);
 /* The mount goes. */
 void rewrite_end_all(struct mount *m);
 
+/* A rewrite in progress goes on, and keeps its claim. Restored after the handles. */
+void rewrite_save_all(struct mount *m, struct handover *h);
+void rewrite_restore_all(struct mount *m, const struct handover *h);
+
 #endif

@@ -13,6 +13,7 @@
 #include "fuse/inotify/replayer.h"
 #include "fuse/mount_state.h"
 #include "fuse/mountpoint.h"
+#include "store/handover_attr.h"
 
 enum {
     SCANNING_SHARE = 200, /* one part of the time in so many */
@@ -304,23 +305,25 @@ static uint64_t idle_us(struct relay *relay)
     return us;
 }
 
-/* Takes over the queue; false if the mount is closing. */
+/* Takes over the queue; false if the thread is to exit. */
 static bool wait_for_work(struct relay *relay, struct backlog *changes, uint64_t *lost_after)
 {
     uint64_t us;
     pthread_mutex_lock(&relay->lock);
-    while (!relay->closing && (us = idle_us(relay)) > 0) {
+    while (!relay->closing && !relay->suspended && (us = idle_us(relay)) > 0) {
         relay->sleeps = us == FOREVER || (us > SORTING_US && has_watches(relay));
         thread_wait_until(&relay->added, &relay->lock, us == FOREVER ? us : clock_mono_us() + us);
     }
     relay->sleeps = false;
-    *changes = relay->queue;
-    relay->queue = (struct backlog){0};
-    *lost_after = relay->lost_after;
-    relay->lost_after = NONE_LOST;
-    bool closing = relay->closing;
+    bool runs = !relay->closing && !relay->suspended;
+    if (runs) {
+        *changes = relay->queue;
+        relay->queue = (struct backlog){0};
+        *lost_after = relay->lost_after;
+        relay->lost_after = NONE_LOST;
+    }
     pthread_mutex_unlock(&relay->lock);
-    return !closing;
+    return runs;
 }
 
 static void *relay_thread(void *arg)
@@ -329,6 +332,8 @@ static void *relay_thread(void *arg)
     struct relay *relay = &m->relay;
     struct backlog changes;
     uint64_t lost_after;
+    if (has_due(relay))
+        scan(m); /* a successor knows no watches yet */
     while (wait_for_work(relay, &changes, &lost_after)) {
         sort(m, &changes, lost_after);
         if (has_due(relay) && replay_wait_us(relay) == 0 && has_paths(m))
@@ -336,7 +341,6 @@ static void *relay_thread(void *arg)
         if (is_time_to_scan(relay))
             scan(m);
     }
-    backlog_free(&changes);
     replay_stop(relay);
     return NULL;
 }
@@ -369,9 +373,30 @@ void relay_start(struct mount *m, bool read_only)
     watches_init(&relay->watches, task->device_major, task->device_minor);
     budget_init(&relay->scanning, SCANNING_SHARE);
     budget_init(&relay->replaying, REPLAYING_SHARE);
-    relay->closing = false;
-    thread_start(&relay->thread, "relay", relay_thread, m);
     relay->started = true;
+    relay_resume(m);
+}
+
+void relay_resume(struct mount *m)
+{
+    struct relay *relay = &m->relay;
+    if (!relay->started)
+        return;
+    pthread_mutex_lock(&relay->lock);
+    relay->closing = relay->suspended = false;
+    pthread_mutex_unlock(&relay->lock);
+    thread_start(&relay->thread, "relay", relay_thread, m);
+}
+
+void relay_suspend(struct mount *m)
+{
+    struct relay *relay = &m->relay;
+    pthread_mutex_lock(&relay->lock);
+    relay->suspended = true;
+    pthread_cond_signal(&relay->added);
+    pthread_mutex_unlock(&relay->lock);
+    if (relay->started)
+        pthread_join(relay->thread, NULL);
 }
 
 void relay_stop(struct mount *m)
@@ -401,4 +426,67 @@ void relay_free(struct mount *m)
     memory_free(relay->task);
     pthread_cond_destroy(&relay->added);
     pthread_mutex_destroy(&relay->lock);
+}
+
+/* ---- A restart in place ---- */
+
+static void save_change(const struct store_change *c, bool coalesced, struct handover *h)
+{
+    const struct handover_change record = {.attr = handover_attr_save(&c->attr),
+                                           .kind = c->kind,
+                                           .index = c->index,
+                                           .node = c->node,
+                                           .ino = c->ino,
+                                           .partial = c->partial,
+                                           .repeated = c->repeated,
+                                           .other = c->other,
+                                           .other_mode = c->other_mode,
+                                           .dir = c->name.dir,
+                                           .name_bytes = c->name.bytes,
+                                           .from_dir = c->from.dir,
+                                           .from_bytes = c->from.bytes,
+                                           .coalesced = coalesced};
+    handover_add(h, HANDOVER_CHANGE, record);
+    handover_add_data(h, c->name.text, c->name.bytes);
+    handover_add_data(h, c->from.text, c->from.bytes);
+}
+
+uint64_t relay_save(struct mount *m, struct handover *h)
+{
+    struct relay *relay = &m->relay;
+    struct store_change change;
+    while (coalesced_take(&relay->coalesced, &change))
+        save_change(&change, true, h);
+    while (backlog_take(&relay->due, &change) || backlog_take(&relay->missed, &change) ||
+           backlog_take(&relay->queue, &change))
+        save_change(&change, false, h);
+    return lower(relay->lost_after, relay->all_missed_after);
+}
+
+void relay_restore(struct mount *m, const struct handover *h, uint64_t lost_after)
+{
+    struct relay *relay = &m->relay;
+    struct handover_change record;
+    relay->closing = false;
+    relay->lost_after = lost_after;
+    handover_for_each (cursor, h, HANDOVER_CHANGE, record) {
+        struct store_change c = {
+            .attr = handover_attr_restore(&record.attr),
+            .kind = (enum store_change_kind)record.kind,
+            .index = record.index,
+            .node = record.node,
+            .ino = record.ino,
+            .partial = record.partial,
+            .repeated = record.repeated,
+            .other = record.other,
+            .other_mode = (uint32_t)record.other_mode,
+            .name = {.dir = record.dir, .bytes = (uint8_t)record.name_bytes},
+            .from = {.dir = record.from_dir, .bytes = (uint8_t)record.from_bytes}};
+        memcpy(c.name.text, cursor.data, c.name.bytes);
+        memcpy(c.from.text, cursor.data + c.name.bytes, c.from.bytes);
+        if (record.coalesced)
+            coalesced_add(&relay->coalesced, c.ino, c.kind);
+        else
+            add_or_lose(&relay->queue, &c, &relay->lost_after);
+    }
 }

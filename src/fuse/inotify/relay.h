@@ -32,6 +32,7 @@
 #include "fuse/inotify/coalesced.h"
 #include "fuse/inotify/watches.h"
 
+struct handover;
 struct mount;
 struct replay_task;
 
@@ -54,6 +55,7 @@ struct relay {
     uint64_t index;      /* of the last change */
     uint64_t lost_after; /* the queue lacks changes after this index; UINT64_MAX: none */
     bool sleeps;         /* the thread is to be woken for a change */
+    bool suspended;      /* the thread exits, and changes stay queued */
     bool closing;
     struct replay replay;
     _Atomic(pid_t) replayer; /* 0: there is none */
@@ -92,8 +94,18 @@ void relay_init(struct mount *m);
 /* Once the mount is there; it does without a relay where /proc does not show it. */
 void relay_start(struct mount *m, bool read_only);
 
-/* While the loop still answers. */
+/* While the loop still answers. Suspending lets the current replay finish. */
 void relay_stop(struct mount *m);
+void relay_suspend(struct mount *m);
+void relay_resume(struct mount *m);
+
+/* The changes that are not replayed yet. Returns after which index some are lost; else UINT64_MAX.
+ */
+uint64_t relay_save(struct mount *m, struct handover *h);
+
+/* Before anything is applied. relay_start() follows. */
+void relay_restore(struct mount *m, const struct handover *h, uint64_t lost_after);
+
 void relay_free(struct mount *m);
 
 #endif

@@ -205,6 +205,8 @@ static void on_again(struct timer *timer)
 static void send_again(struct delivery *d)
 {
     const struct backend *backend = d->mount->backend;
+    if (d->mount->suspension.done)
+        return; /* the successor sends it */
     d->mount->running++;
     d->failed = false;
     d->change =
@@ -512,4 +514,110 @@ void held_locks_free(struct mount *m)
     list_for_each (link, &m->locks.sent)
         free_delivery(list_entry(link, struct delivery, link));
     local_locks_close(m->locks.local);
+}
+
+/* ---- A restart in place ---- */
+
+void held_locks_suspend_wait(struct request *r)
+{
+    lock_waiters_remove(r);
+    if (!r->lock_wait.expected)
+        return;
+    struct lock_owner **at = find_of(r), *o = *at;
+    if (--o->asking == 0 && !o->handle)
+        clear_owner(r->mount, at);
+}
+
+void held_locks_resume_wait(struct request *r, uint64_t ticket)
+{
+    r->lock.op = COMMAND_AWAIT_LOCK;
+    r->lock.ino = r->handle->inode->link.key;
+    r->lock.ticket = ticket;
+    r->lock_wait.recorded = true;
+    held_locks_expect(r);
+}
+
+static void save_command(const struct command *c, struct handover *h)
+{
+    const struct handover_lock_command record = {.op = c->op,
+                                                 .mode = c->mode,
+                                                 .ino = c->ino,
+                                                 .owner = c->owner,
+                                                 .offset = c->offset,
+                                                 .size = c->size,
+                                                 .pid = c->pid,
+                                                 .ticket = c->ticket,
+                                                 .ended = c->ended};
+    handover_add(h, HANDOVER_LOCK_COMMAND, record);
+}
+
+static void save_owner(struct mount *m, const struct lock_owner *o, struct handover *h)
+{
+    const struct handover_lock_owner record = {.handle = o->handle->id.key,
+                                               .owner = o->owner,
+                                               .whole = o->whole,
+                                               .replicated = o->replicated,
+                                               .local = o->local,
+                                               .unsure = o->unsure};
+    struct command lock = unlock_all(o->handle->inode, o);
+    handover_add(h, HANDOVER_LOCK_OWNER, record);
+    for (bool more = o->local; more && local_locks_last(m->locks.local, &lock);) {
+        save_command(&lock, h);
+        more = lock.offset > 0;
+        lock.size = lock.offset - 1;
+    }
+}
+
+/* A LOCK that replicates this node's table is not saved: the successor begins that afresh. */
+void held_locks_save(struct mount *m, struct handover *h)
+{
+    map_for_each (link, &m->inodes)
+        for (const struct lock_owner *o = map_entry(link, struct inode, link)->locks; o;
+             o = o->next)
+            save_owner(m, o, h);
+    list_for_each (link, &m->locks.sent) {
+        const struct delivery *d = list_entry(link, struct delivery, link);
+        if (d->command.op != COMMAND_LOCK && !is_needless(d))
+            save_command(&d->command, h);
+    }
+}
+
+static void restore_owner(struct mount *m, const struct handover_lock_owner *record)
+{
+    struct handle *handle = handle_find(m, record->handle);
+    struct lock_owner *o = memory_alloc(sizeof(*o));
+    *o = (struct lock_owner){.next = handle->inode->locks,
+                             .handle = handle,
+                             .owner = record->owner,
+                             .unsure = record->unsure,
+                             .whole = record->whole,
+                             .replicated = record->replicated,
+                             .local = record->local};
+    handle->inode->locks = o;
+    m->locks.holders += o->replicated;
+}
+
+void held_locks_restore(struct mount *m, const struct handover *h)
+{
+    bool fewer;
+    struct handover_lock_owner owner;
+    struct handover_lock_command record;
+    handover_for_each (cursor, h, HANDOVER_LOCK_OWNER, owner)
+        restore_owner(m, &owner);
+    handover_for_each (cursor, h, HANDOVER_LOCK_COMMAND, record) {
+        const struct command command = {.op = (enum command_op)record.op,
+                                        .mode = (uint32_t)record.mode,
+                                        .ino = record.ino,
+                                        .owner = record.owner,
+                                        .offset = record.offset,
+                                        .size = record.size,
+                                        .pid = (uint32_t)record.pid,
+                                        .ticket = record.ticket,
+                                        .ended = record.ended};
+        if (command.op == COMMAND_LOCK)
+            apply_here(m, &command, &fewer);
+        else
+            deliver(m, &command, NULL);
+    }
+    held_locks_replicate(m);
 }

@@ -35,6 +35,7 @@
 #include "store/apply/command.h"
 
 struct handle;
+struct handover;
 struct local_locks;
 struct mount;
 struct request;
@@ -141,5 +142,17 @@ void held_locks_end(struct mount *m, uint64_t lease);
 void held_locks_leave(struct mount *m);
 void held_locks_end_all(struct mount *m);
 void held_locks_free(struct mount *m);
+
+/* ---- A restart in place ---- */
+
+/* r, which waits for a lock, is handed over. Its place in the cluster's queue stays. */
+void held_locks_suspend_wait(struct request *r);
+
+/* r is such a request, served afresh. */
+void held_locks_resume_wait(struct request *r, uint64_t ticket);
+
+/* Restored after the handles and the lease; what has not landed is sent again. */
+void held_locks_save(struct mount *m, struct handover *h);
+void held_locks_restore(struct mount *m, const struct handover *h);
 
 #endif

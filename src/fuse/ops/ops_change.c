@@ -438,7 +438,7 @@ void op_setattr(fuse_req_t req, fuse_ino_t nodeid, struct stat *stat, int to_set
     struct request *r = request_new(req, nodeid);
     r->stat = *stat;
     r->flags = (uint32_t)to_set;
-    r->handle = fi ? handle_of(fi) : NULL;
+    r->handle = fi ? handle_of(req, fi) : NULL;
     r->keep_sent = true;
     setattr_start(r);
 }

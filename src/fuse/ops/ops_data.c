@@ -138,7 +138,7 @@ static void read_special(fuse_req_t req, size_t bytes, off_t offset, struct hand
 void op_read(fuse_req_t req, fuse_ino_t nodeid, size_t bytes, off_t offset,
              struct fuse_file_info *fi)
 {
-    struct handle *handle = handle_of(fi);
+    struct handle *handle = handle_of(req, fi);
     if (bytes > COMMAND_DATA_BYTES)
         bytes = COMMAND_DATA_BYTES;           /* of what INIT agreed on */
     if (handle->txn && fi->lock_owner == 0) { /* the page cache has no cursor: use read(2) */
@@ -278,7 +278,7 @@ void op_write(fuse_req_t req, fuse_ino_t nodeid, const char *data, size_t bytes,
         return;
     }
     struct request *r = request_new(req, nodeid);
-    r->handle = handle_of(fi);
+    r->handle = handle_of(req, fi);
     r->fi = *fi; /* its flags are the descriptor's of now: fcntl(2) may have set O_APPEND */
     bool kills_suid = fuse_req_ctx(req)->uid && r->mount->write_kills_suid;
     r->flags = (kills_suid ? COMMAND_KILL_SUID : 0) | (fi->flags & O_APPEND ? COMMAND_APPEND : 0);
@@ -342,7 +342,7 @@ void op_copy_file_range(fuse_req_t req, fuse_ino_t from, off_t from_offset,
                         struct fuse_file_info *from_fi, fuse_ino_t to, off_t to_offset,
                         struct fuse_file_info *to_fi, size_t bytes, int flags)
 {
-    struct handle *source = handle_of(from_fi);
+    struct handle *source = handle_of(req, from_fi);
     bool ordinary = !nodeid_is_own(from) && !nodeid_is_own(to) && !flags;
     if (!ordinary || handle_writes(source)) {
         fuse_reply_err(req, EOPNOTSUPP);
@@ -352,7 +352,7 @@ void op_copy_file_range(fuse_req_t req, fuse_ino_t from, off_t from_offset,
     r->handle = source;
     r->offset = (uint64_t)from_offset;
     r->bytes = bytes < COMMAND_DATA_BYTES ? bytes : COMMAND_DATA_BYTES;
-    r->target = handle_of(to_fi);
+    r->target = handle_of(req, to_fi);
     r->target_offset = (uint64_t)to_offset;
     r->on_read = copy_what_was_read;
     read_content(r);
@@ -404,7 +404,7 @@ static void fallocate_start(struct request *r)
 void op_fallocate(fuse_req_t req, fuse_ino_t nodeid, int mode, off_t offset, off_t bytes,
                   struct fuse_file_info *fi)
 {
-    struct handle *handle = handle_of(fi);
+    struct handle *handle = handle_of(req, fi);
     if (handle->special) {
         fuse_reply_err(req, EOPNOTSUPP);
         return;
@@ -434,7 +434,7 @@ static void seek_start(struct request *r)
 void op_lseek(fuse_req_t req, fuse_ino_t nodeid, off_t offset, int whence,
               struct fuse_file_info *fi)
 {
-    struct handle *handle = handle_of(fi);
+    struct handle *handle = handle_of(req, fi);
     if (handle->special) {
         fuse_reply_err(req, EINVAL);
         return;

@@ -263,7 +263,7 @@ static void check_lock(struct request *r)
 static struct request *new_request(fuse_req_t req, uint64_t nodeid, struct fuse_file_info *fi)
 {
     struct request *r = request_new(req, nodeid);
-    r->handle = handle_of(fi);
+    r->handle = handle_of(req, fi);
     r->fi = *fi;
     r->lock = (struct command){.op = COMMAND_LOCK, .owner = fi->lock_owner, .size = INT64_MAX};
     return r;
@@ -283,6 +283,8 @@ static void begin_lock(struct request *r, bool unlock, bool waits)
         r->lock.op = COMMAND_UNLOCK;
     else if (waits)
         r->lock.mode |= COMMAND_LOCK_WAITS;
+    if (r->mount->suspension.lock_ticket)
+        held_locks_resume_wait(r, r->mount->suspension.lock_ticket);
     begin(r);
 }
 

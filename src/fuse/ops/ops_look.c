@@ -205,7 +205,7 @@ void op_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
     struct stat stat;
     if (!nodeid_is_special(nodeid)) {
         struct request *r = request_new(req, nodeid);
-        r->handle = fi ? handle_of(fi) : NULL; /* lseek(2) gives one, fstat(2) does not */
+        r->handle = fi ? handle_of(req, fi) : NULL; /* lseek(2) gives one, fstat(2) does not */
         getattr_start(r);
         return;
     }

@@ -83,7 +83,7 @@ static struct handle *hand_over(struct request *r, uint64_t size_bytes)
     struct handle *handle = r->handle;
     readers_leave(r);
     r->cleanup = NULL;
-    r->fi.fh = (uint64_t)(uintptr_t)handle;
+    r->fi.fh = handle->id.key;
     r->fi.direct_io = !needs_page_cache(r, size_bytes);
     if (!r->fi.direct_io)
         inode_note_paged(handle->inode);
@@ -248,7 +248,7 @@ static void open_special(fuse_req_t req, uint64_t nodeid, struct fuse_file_info 
     }
     if (special_is_txn(nodeid))
         handle->txn = txn_file_open(fuse_req_ctx(req));
-    fi->fh = (uint64_t)(uintptr_t)handle;
+    fi->fh = handle->id.key;
     fi->direct_io = true;
     if (fuse_reply_open(req, fi) != 0)
         special_close(handle);
@@ -419,7 +419,7 @@ static void create_special(fuse_req_t req, uint64_t parent, const char *name,
         fuse_reply_err(req, -status);
         return;
     }
-    fi->fh = (uint64_t)(uintptr_t)handle;
+    fi->fh = handle->id.key;
     fi->direct_io = true;
     if (fuse_reply_create(req, &entry, fi) != 0)
         special_close(handle);
@@ -485,7 +485,7 @@ static void commit_if_closed(struct request *r)
  */
 void op_flush(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
-    struct handle *handle = handle_of(fi);
+    struct handle *handle = handle_of(req, fi);
     handle->flushed = true;
     if (!handle->inode->locks && !handle->deferred) {
         fuse_reply_err(req, 0);
@@ -507,7 +507,7 @@ void op_flush(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 void op_release(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
     (void)nodeid;
-    struct handle *handle = handle_of(fi);
+    struct handle *handle = handle_of(req, fi);
     held_locks_release(handle);
     if (handle->special)
         special_close(handle);
@@ -531,7 +531,7 @@ void op_fsync(fuse_req_t req, fuse_ino_t nodeid, int datasync, struct fuse_file_
 {
     (void)datasync;
     struct request *r = request_new(req, nodeid);
-    r->handle = handle_of(fi);
+    r->handle = handle_of(req, fi);
     fsync_start(r);
 }
 
@@ -540,7 +540,7 @@ void op_poll(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi,
              struct fuse_pollhandle *ph)
 {
     (void)nodeid;
-    struct handle *handle = handle_of(fi);
+    struct handle *handle = handle_of(req, fi);
     if (handle->special) {
         fuse_reply_poll(req, special_poll(handle, ph));
         return;

@@ -12,6 +12,14 @@
 
 static void on_interrupt_timer(struct timer *timer);
 
+static void keep_raw(struct request *r, const struct fuse_in_header *in)
+{
+    bool may_be_handed_over =
+        in->opcode == FUSE_OPEN || in->opcode == FUSE_READ || in->opcode == FUSE_SETLKW;
+    if (may_be_handed_over && in->len <= sizeof(r->raw))
+        memcpy(&r->raw, in, in->len);
+}
+
 struct request *request_new(fuse_req_t fuse, uint64_t nodeid)
 {
     struct mount *m = fuse_req_userdata(fuse);
@@ -19,6 +27,7 @@ struct request *request_new(fuse_req_t fuse, uint64_t nodeid)
     r->mount = m;
     r->store = m->store;
     r->fuse = fuse;
+    keep_raw(r, m->channel.request);
     r->opcode = m->op_stats.opcode;
     r->since_us = m->op_stats.woken_us;
     r->caller = fuse_req_ctx(fuse)->pid;
@@ -363,6 +372,13 @@ void request_reply(struct request *r, int status)
     begin_end(r);
     op_stats_status(&r->mount->op_stats, status);
     fuse_reply_err(r->fuse, -status);
+    finish(r);
+}
+
+void request_drop(struct request *r)
+{
+    begin_end(r);
+    fuse_reply_none(r->fuse);
     finish(r);
 }
 

@@ -22,6 +22,7 @@
 
 #include <fcntl.h>
 #include <limits.h>
+#include <linux/fuse.h>
 
 #include <uv.h>
 
@@ -63,6 +64,16 @@ struct request {
     uint64_t just_looked; /* the nodeid of which the caller has just been told (walk.h) */
 
     uint64_t lease; /* of this node's locks, when it arrived (held_locks.h) */
+
+    /* As the kernel sent it, if it can be handed over while it waits (suspension.h); else all 0. */
+    struct {
+        struct fuse_in_header header;
+        union {
+            struct fuse_open_in open;
+            struct fuse_read_in read;
+            struct fuse_lk_in lock;
+        };
+    } raw;
 
     /* The arguments, as far as the operation has them. */
     uint64_t nodeid; /* the parent's where there is a name */
@@ -234,6 +245,9 @@ static inline pid_t request_walker(const struct request *r)
 void request_reply(struct request *r, int status);
 void request_reply_changed(struct request *r, int status, const struct store_result *result);
 void request_reply_written(struct request *r); /* r->bytes */
+
+/* Frees it without a reply, which is left to the successor. */
+void request_drop(struct request *r);
 
 /* What the store has answered, or r->status if that is an error. */
 void request_reply_attr(struct request *r);      /* r->attr */

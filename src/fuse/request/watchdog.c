@@ -28,6 +28,11 @@ void watchdog_remove(struct watchdog *w, struct request *r)
     TAILQ_REMOVE(&w->live, r, in_watchdog);
 }
 
+struct request *watchdog_newest(struct watchdog *w)
+{
+    return TAILQ_LAST(&w->live, live_requests);
+}
+
 void watchdog_notify_begin(struct watchdog *w)
 {
     w->notify_since_us = clock_mono_us();

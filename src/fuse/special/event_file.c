@@ -41,7 +41,7 @@ static void reply_opened(struct request *r)
 {
     struct handle *handle = r->handle;
     handle->events = new_reader(r->mount, r->nodeid);
-    r->fi.fh = (uint64_t)(uintptr_t)handle;
+    r->fi.fh = handle->id.key;
     r->fi.direct_io = true;
     r->fi.nonseekable = true;
     r->fi.noflush = true;
@@ -276,6 +276,11 @@ void event_file_read(struct request *r)
         reply_rest(r);
         return;
     }
+    /* A restored reader cannot be told from where the ring has all until events are started. */
+    if (r->mount->events.ring.from == 0 && !r->mount->events.ended) {
+        request_ask(r, start_query, started);
+        return;
+    }
     if (!has_more(r->mount, reader)) {
         wait_for_more(r);
         return;
@@ -347,4 +352,30 @@ void event_file_init(struct mount *m)
 void event_file_close(struct mount *m)
 {
     event_ring_close(&m->events.ring);
+}
+
+/* ---- A restart in place ---- */
+
+void event_file_save(const struct handle *handle, struct handover *h)
+{
+    const struct event_reader *reader = handle->events;
+    const struct handover_event_reader record = {.handle = handle->id.key, .from = reader->from};
+    handover_add(h, HANDOVER_EVENT_READER, record);
+    if (reader->rest)
+        handover_add_data(h, reader->rest + reader->rest_start,
+                          reader->rest_bytes - reader->rest_start);
+}
+
+void event_file_restore_all(struct mount *m, const struct handover *h)
+{
+    struct handover_event_reader record;
+    handover_for_each (cursor, h, HANDOVER_EVENT_READER, record) {
+        struct handle *handle = handle_find(m, record.handle);
+        handle->events = new_reader(m, handle->nodeid);
+        handle->events->from = record.from;
+        handle->events->place = 0;
+        if (cursor.data_bytes)
+            keep_rest(handle->events, cursor.data, cursor.data_bytes);
+        m->events.readers++;
+    }
 }

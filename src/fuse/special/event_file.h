@@ -35,6 +35,7 @@
 #include "fuse/special/event_ring.h"
 
 struct handle;
+struct handover;
 struct mount;
 struct request;
 
@@ -69,5 +70,9 @@ bool event_file_is_ready(const struct mount *m, struct event_reader *reader);
 
 /* At unmount: blocked READs get end of file. */
 void event_file_leave(struct mount *m);
+
+/* The ring is not handed over, so each reader is told `compacted`. */
+void event_file_save(const struct handle *handle, struct handover *h);
+void event_file_restore_all(struct mount *m, const struct handover *h);
 
 #endif

@@ -288,9 +288,10 @@ static void format(struct special_file *file)
     }
 }
 
-static struct handle *open_file(struct mount *m, uint64_t nodeid, int flags, const char *new_member)
+static struct special_file *add_file(struct handle *handle, const char *new_member)
 {
-    struct handle *handle = handle_open(m, nodeid, flags, 0);
+    struct mount *m = handle->mount;
+    uint64_t nodeid = handle->nodeid;
     size_t room_bytes = nodeid == NODEID(METRICS) ? METRICS_BYTES
                         : special_is_txn(nodeid)  ? 0
                                                   : TEXT_BYTES;
@@ -299,12 +300,18 @@ static struct handle *open_file(struct mount *m, uint64_t nodeid, int flags, con
     file->mount = m;
     file->nodeid = nodeid;
     snprintf(file->new_member, sizeof(file->new_member), "%s", new_member);
-    format(file);
     handle->special = file;
     file->next = m->special_files;
     if (file->next)
         file->next->prev = file;
     m->special_files = file;
+    return file;
+}
+
+static struct handle *open_file(struct mount *m, uint64_t nodeid, int flags, const char *new_member)
+{
+    struct handle *handle = handle_open(m, nodeid, flags, 0);
+    format(add_file(handle, new_member));
     return handle;
 }
 
@@ -484,4 +491,47 @@ void mount_state_changed(struct mount *m)
 void special_wake_event_pollers(struct mount *m)
 {
     wake_pollers(m, true);
+}
+
+void special_wake_all_pollers(struct mount *m)
+{
+    wake_pollers(m, false);
+    wake_pollers(m, true);
+}
+
+/* ---- A restart in place ---- */
+
+void special_save_all(struct mount *m, struct handover *h)
+{
+    for (const struct handle *handle = m->handles; handle; handle = handle->next) {
+        const struct special_file *file = handle->special;
+        if (!file)
+            continue;
+        const struct handover_special_file record = {.handle = handle->id.key, .seen = file->seen};
+        handover_add(h, HANDOVER_SPECIAL_FILE, record);
+        handover_add_data(h, file->new_member, strlen(file->new_member) + 1);
+        handover_add_data(h, file->refusal, strlen(file->refusal) + 1);
+        handover_add_data(h, file->text, file->text_bytes);
+        if (handle->events)
+            event_file_save(handle, h);
+        if (handle->txn)
+            txn_file_save(handle, h);
+    }
+}
+
+void special_restore_all(struct mount *m, const struct handover *h)
+{
+    struct handover_special_file record;
+    handover_for_each (cursor, h, HANDOVER_SPECIAL_FILE, record) {
+        const char *refusal = cursor.data + strlen(cursor.data) + 1;
+        const char *text = refusal + strlen(refusal) + 1;
+        size_t bytes = cursor.data_bytes - (size_t)(text - cursor.data);
+        struct special_file *file = add_file(handle_find(m, record.handle), cursor.data);
+        snprintf(file->refusal, sizeof(file->refusal), "%s", refusal);
+        file->seen = record.seen;
+        file->text_bytes = bytes < file->room_bytes ? bytes : file->room_bytes;
+        memcpy(file->text, text, file->text_bytes);
+    }
+    event_file_restore_all(m, h);
+    txn_file_restore_all(m, h);
 }

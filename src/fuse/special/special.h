@@ -85,4 +85,11 @@ void special_wake_event_pollers(struct mount *m);
 bool special_entry(struct mount *m, uint64_t dir, unsigned k, char name[NAME_MAX + 1],
                    struct fuse_entry_param *entry);
 
+/* Has everybody who polls ask again: the successor cannot wake them. */
+void special_wake_all_pollers(struct mount *m);
+
+/* With their event readers and transactions. Restored after the handles. */
+void special_save_all(struct mount *m, struct handover *h);
+void special_restore_all(struct mount *m, const struct handover *h);
+
 #endif

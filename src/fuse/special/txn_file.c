@@ -52,7 +52,7 @@ void txn_file_close(struct txn_file *file)
 /* r->handle is another one while the request waits for a turn. */
 static struct txn_file *file_of(const struct request *r)
 {
-    return handle_of(&r->fi)->txn;
+    return handle_of(r->fuse, &r->fi)->txn;
 }
 
 /* ---- The outcome ---- */
@@ -174,7 +174,7 @@ static void attempt(struct request *r)
     bool grows = creates || txn_text_has(text, STEP_RENAME) || parsed_bytes > NO_GROWTH_BYTES;
     struct command command = {.op = grows ? COMMAND_TRANSACTION : COMMAND_TRANSACTION_NO_GROWTH,
                               .mode = creates ? process_umask(r->caller) : 0};
-    r->handle = handle_of(&r->fi);
+    r->handle = handle_of(r->fuse, &r->fi);
     caller_init(&command.caller, r->fuse);
     txn_turns_add(&file->turns, &command, &text->steps);
     command.data = text->steps.data;
@@ -267,4 +267,57 @@ void txn_file_read(struct txn_file *file, fuse_req_t req, uint64_t offset, size_
     file->cursor += got;
     file->read_start = offset;
     file->read_end = offset + got;
+}
+
+/* ---- A restart in place ---- */
+
+void txn_file_save(const struct handle *handle, struct handover *h)
+{
+    const struct txn_file *file = handle->txn;
+    const struct txn_text *text = &file->text;
+    const struct handover_transaction record = {.handle = handle->id.key,
+                                                .uid = file->uid,
+                                                .gid = file->gid,
+                                                .error = file->error,
+                                                .kinds = text->kinds,
+                                                .committed = text->committed,
+                                                .lines = text->lines,
+                                                .text_bytes = text->bytes,
+                                                .in_comment = text->in_comment,
+                                                .output_lost = file->output_lost,
+                                                .cursor = file->cursor,
+                                                .read_start = file->read_start,
+                                                .read_end = file->read_end,
+                                                .steps_bytes = text->steps.bytes,
+                                                .line_bytes = text->line.bytes,
+                                                .output_bytes = file->output.bytes};
+    handover_add(h, HANDOVER_TRANSACTION, record);
+    handover_add_data(h, text->steps.data, text->steps.bytes);
+    handover_add_data(h, text->line.data, text->line.bytes);
+    handover_add_data(h, file->output.data, file->output.bytes);
+}
+
+void txn_file_restore_all(struct mount *m, const struct handover *h)
+{
+    struct handover_transaction record;
+    handover_for_each (cursor, h, HANDOVER_TRANSACTION, record) {
+        struct txn_file *file = memory_alloc(sizeof(*file));
+        const char *line = cursor.data + record.steps_bytes;
+        *file = (struct txn_file){.uid = (uid_t)record.uid,
+                                  .gid = (gid_t)record.gid,
+                                  .text = {.kinds = (unsigned)record.kinds,
+                                           .committed = record.committed,
+                                           .lines = (uint32_t)record.lines,
+                                           .bytes = record.text_bytes,
+                                           .in_comment = record.in_comment},
+                                  .error = (int)record.error,
+                                  .output_lost = record.output_lost,
+                                  .cursor = record.cursor,
+                                  .read_start = record.read_start,
+                                  .read_end = record.read_end};
+        array_append(&file->text.steps, cursor.data, record.steps_bytes);
+        array_append(&file->text.line, line, record.line_bytes);
+        array_append(&file->output, line + record.line_bytes, record.output_bytes);
+        handle_find(m, record.handle)->txn = file;
+    }
 }

@@ -19,6 +19,9 @@
 
 #include <fuse_lowlevel.h>
 
+struct handle;
+struct handover;
+struct mount;
 struct request;
 struct txn_file;
 
@@ -28,5 +31,8 @@ void txn_file_close(struct txn_file *file); /* NULL is allowed */
 /* Both reply. */
 void txn_file_write(struct request *r);
 void txn_file_read(struct txn_file *file, fuse_req_t req, uint64_t offset, size_t bytes);
+
+void txn_file_save(const struct handle *handle, struct handover *h);
+void txn_file_restore_all(struct mount *m, const struct handover *h);
 
 #endif

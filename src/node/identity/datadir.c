@@ -298,6 +298,21 @@ int datadir_open(struct datadir *dir, const char *path, const char *name, const 
     return status;
 }
 
+int datadir_continue(struct datadir *dir, const char *path, const char *name, int lock_fd,
+                     uint64_t boot, char why[DATADIR_WHY_BYTES])
+{
+    *dir = (struct datadir){.path = memory_strdup(path), .lock_fd = lock_fd, .start = boot};
+    int status = load(dir, why);
+    if (status == -ENOENT)
+        snprintf(why, DATADIR_WHY_BYTES, "%s/identity is missing: restore the data directory",
+                 path);
+    if (status == 0)
+        status = check_owner(dir, name, why);
+    if (status < 0)
+        datadir_close(dir);
+    return status;
+}
+
 int datadir_open_existing(struct datadir *dir, const char *path, const char *name,
                           char why[DATADIR_WHY_BYTES])
 {

@@ -71,6 +71,13 @@ int datadir_open_existing(struct datadir *dir, const char *path, const char *nam
  */
 int datadir_open_empty(struct datadir *dir, const char *path, const char *name, const char *address,
                        char why[DATADIR_WHY_BYTES]);
+
+/*
+ * The same in a restart in place: the directory is locked already, and the boot goes on. With a
+ * lock_fd of -1 it only checks the identity.
+ */
+int datadir_continue(struct datadir *dir, const char *path, const char *name, int lock_fd,
+                     uint64_t boot, char why[DATADIR_WHY_BYTES]);
 void datadir_close(struct datadir *dir);
 
 /* Whose directory that is; false: nobody's, or of one that was removed from its cluster. */

@@ -80,6 +80,17 @@ uint64_t changes_session(struct changes *c)
     return c->session;
 }
 
+uint64_t changes_next_seq(const struct changes *c)
+{
+    return c->next;
+}
+
+void changes_continue(struct changes *c, uint64_t session, uint64_t next_seq)
+{
+    c->session = session;
+    c->lowest = c->next = c->send_from = next_seq;
+}
+
 static void finish(struct backend_change *change, int status, const struct store_result *result)
 {
     buf_unref(change->command);

@@ -29,6 +29,12 @@ struct changes;
 struct changes *changes_init(struct contact *contact, uint64_t incarnation, uint64_t boot);
 void changes_close(struct changes *changes);
 
+/* For a restart in place, with nothing pending: the number of the next change. */
+uint64_t changes_next_seq(const struct changes *changes);
+
+/* Continues the predecessor's session, or with 0 opens it as usual. */
+void changes_continue(struct changes *changes, uint64_t session, uint64_t next_seq);
+
 /* It leaves with the next changes_pump(). */
 void changes_submit(struct changes *changes, struct backend_change *change);
 void changes_cancel(struct changes *changes, struct backend_change *change);

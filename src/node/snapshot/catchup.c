@@ -190,11 +190,14 @@ static void on_unknown(void *ctx, uint64_t index)
 
 int node_open_snapshots(struct node *n)
 {
-    char path[NODE_PATH_BYTES];
+    char path[NODE_PATH_BYTES], links[NODE_PATH_BYTES];
     node_path(n, "snapshots", path);
+    node_path(n, "orphans", links);
     return snapshots_init(&n->snapshots,
                           &(struct snapshots_options){.store = n->store,
                                                       .dir = path,
+                                                      .links_dir = links,
+                                                      .handover = n->predecessor,
                                                       .entries = n->options->snapshot_entries,
                                                       .retention = n->options->retention,
                                                       .ctx = n,

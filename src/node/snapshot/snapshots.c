@@ -227,7 +227,9 @@ int snapshots_init(struct snapshots **out, const struct snapshots_options *optio
     s->options = *options;
     s->dir = memory_strdup(options->dir);
     s->applied_index = store_applied_index(options->store);
-    s->history = history_open(s->dir);
+    s->history = history_open(s->dir, options->links_dir);
+    if (options->handover)
+        history_restore(s->history, options->handover);
     history_set(s->history, all, count);
     s->count = count;
     if (count > 0)

@@ -25,7 +25,9 @@ struct snapshots;
 struct snapshots_options {
     struct store *store;
     const char *dir;
-    uint64_t entries; /* one is taken after that many; 0: only when ordered */
+    const char *links_dir;           /* for history_open() */
+    const struct handover *handover; /* or NULL; read by snapshots_init() alone */
+    uint64_t entries;                /* one is taken after that many; 0: only when ordered */
     struct retention retention;
     void *ctx;
     void (*on_removed)(void *ctx, const char *name); /* see history_next_removed() */

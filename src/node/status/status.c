@@ -118,6 +118,15 @@ static void add_replica(struct text *t, const struct status_source *source,
     text_add(t, "\n");
 }
 
+static void add_restarts(struct text *t, const struct restart_history *history)
+{
+    text_add(t, "pid: %" PRIu64 "\n", history->pid);
+    text_add(t, "pid_start_ticks: %" PRIu64 "\n", history->pid_start_ticks);
+    text_add(t, "restarts: %" PRIu64 "\n", history->restarts);
+    text_add(t, "restart_failures: %" PRIu64 "\n", history->failures);
+    text_add(t, "restart_error: %s\n", history->error[0] ? history->error : "-");
+}
+
 size_t status_format(const struct status_source *source, char *out, size_t out_bytes)
 {
     const struct raft_driver_status *raft = source->raft;
@@ -146,6 +155,7 @@ size_t status_format(const struct status_source *source, char *out, size_t out_b
     text_add(&t, "lock_lease_ms: %" PRIu32 "\n", source->lock_lease_ms);
     add_scrub(&t, &source->scrub);
     text_add(&t, "stored_bytes: %" PRIu64 "\n", store_stored_bytes(source->replica));
+    add_restarts(&t, &source->restart);
     for (uint32_t i = 0; i < raft->member_count; i++)
         if (!is_successor(raft, i))
             add_member(&t, source, &raft->members[i]);

@@ -11,6 +11,7 @@
 #include <stddef.h>
 
 #include "node/repair/scrub_state.h"
+#include "node/restart/successor.h"
 #include "raft/driver/driver.h"
 #include "store/store.h"
 
@@ -25,6 +26,7 @@ struct status_source {
     uint32_t lock_lease_ms;
     const char *health; /* health.h */
     const char *access; /* who is let in (raft/net/keyring.h) */
+    struct restart_history restart;
     struct scrub_state scrub;
     uint64_t scrub_round; /* the last that was requested on this node; 0: none */
 };

@@ -14,6 +14,7 @@
 #include "base/memory.h"
 #include "store/apply/acl.h"
 #include "store/apply/permit.h"
+#include "store/handover_attr.h"
 #include "store/orphans/orphan_data.h"
 #include "store/tables/content.h"
 #include "store/tables/xattrs.h"
@@ -57,14 +58,16 @@ static int empty_dir(int dir_fd)
     return 0;
 }
 
-int orphans_open(struct orphans **out, const char *dir)
+static void restore(struct orphans *o, const struct handover *h);
+
+int orphans_open(struct orphans **out, const char *dir, const struct handover *handover)
 {
     if (mkdir(dir, 0700) != 0 && errno != EEXIST)
         return -errno;
     int dir_fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (dir_fd < 0)
         return -errno;
-    int error = empty_dir(dir_fd);
+    int error = handover ? 0 : empty_dir(dir_fd);
     if (error) {
         close(dir_fd);
         return error;
@@ -73,6 +76,8 @@ int orphans_open(struct orphans **out, const char *dir)
     pthread_mutex_init(&o->lock, NULL);
     o->dir_fd = dir_fd;
     map_init(&o->table);
+    if (handover)
+        restore(o, handover);
     *out = o;
     return 0;
 }
@@ -274,6 +279,59 @@ void orphans_move_all(struct orphans *o, struct sql *sql)
         give_back(o, orphan);
     }
     memory_free(numbers);
+}
+
+/* ---- A restart in place ---- */
+
+void orphans_save(struct orphans *o, struct handover *h)
+{
+    map_for_each (link, &o->table) {
+        struct orphan *orphan = map_entry(link, struct orphan, link);
+        struct orphan_data *content = &orphan->content;
+        const struct handover_orphan record = {.attr = handover_attr_save(&orphan->attr),
+                                               .expired = orphan->expired,
+                                               .marked = orphan->marked,
+                                               .needs_rows = orphan->needs_rows,
+                                               .old_bytes = content->old_bytes,
+                                               .chunks = content->chunks,
+                                               .has_file = content->has_file,
+                                               .head_bytes = content->head_bytes,
+                                               .acl_bytes = orphan->acl ? orphan->acl->bytes : 0,
+                                               .moved_bytes =
+                                                   content->moved ? content->chunks / 8 + 1 : 0};
+        handover_add(h, HANDOVER_ORPHAN, record);
+        handover_add_data(h, content->head, record.head_bytes);
+        handover_add_data(h, orphan->acl ? orphan->acl->data : NULL, record.acl_bytes);
+        handover_add_data(h, content->moved, record.moved_bytes);
+        content->has_file = false;
+    }
+}
+
+static void restore(struct orphans *o, const struct handover *h)
+{
+    struct handover_orphan record;
+    handover_for_each (cursor, h, HANDOVER_ORPHAN, record) {
+        struct orphan *orphan = memory_zalloc(sizeof(*orphan));
+        const char *acl = cursor.data + record.head_bytes;
+        orphan->users = 1;
+        orphan->attr = handover_attr_restore(&record.attr);
+        orphan->acl = record.acl_bytes ? buf_copy(acl, (uint32_t)record.acl_bytes) : NULL;
+        orphan->expired = record.expired;
+        orphan->marked = record.marked;
+        orphan->needs_rows = record.needs_rows;
+        pthread_mutex_init(&orphan->content_lock, NULL);
+        orphan->content = (struct orphan_data){.dir_fd = o->dir_fd,
+                                               .ino = record.attr.ino,
+                                               .old_bytes = record.old_bytes,
+                                               .chunks = record.chunks,
+                                               .has_file = record.has_file,
+                                               .head_bytes = (uint16_t)record.head_bytes};
+        memcpy(orphan->content.head, cursor.data, record.head_bytes);
+        if (record.moved_bytes)
+            orphan->content.moved = memcpy(memory_alloc(record.moved_bytes), acl + record.acl_bytes,
+                                           record.moved_bytes);
+        add(o, orphan);
+    }
 }
 
 /* ---- Content and attributes ---- */

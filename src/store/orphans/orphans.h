@@ -20,8 +20,11 @@
 
 struct orphans;
 
-/* Empties DIR/orphans, or makes it. 0 or a negative errno. */
-int orphans_open(struct orphans **out, const char *dir);
+/* Makes DIR/orphans. Empties it, unless a handover has its files. 0 or a negative errno. */
+int orphans_open(struct orphans **out, const char *dir, const struct handover *handover);
+
+/* The private files belong to the successor from now on; only orphans_close() may follow. */
+void orphans_save(struct orphans *o, struct handover *h);
 void orphans_close(struct orphans *o);
 
 /*

@@ -3,9 +3,13 @@
 
 #include <errno.h>
 #include <pthread.h>
+#include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
+#include "base/handover.h"
 #include "base/memory.h"
+#include "base/report.h"
 #include "store/snapshot/snapshot_dir.h"
 
 struct tree {
@@ -22,6 +26,7 @@ struct tree {
 
 struct history {
     char *dir;
+    char *links_dir;
     pthread_mutex_t opening; /* held while a snapshot is opened or closed; taken first */
     pthread_mutex_t lock;    /* of what follows */
     uint64_t uses;
@@ -29,22 +34,40 @@ struct history {
     struct tree trees[HISTORY_TREES];
 };
 
-struct history *history_open(const char *dir)
+struct history *history_open(const char *dir, const char *links_dir)
 {
     struct history *h = memory_zalloc(sizeof(*h));
     h->dir = memory_strdup(dir);
+    h->links_dir = memory_strdup(links_dir);
     pthread_mutex_init(&h->opening, NULL);
     pthread_mutex_init(&h->lock, NULL);
     return h;
 }
 
+static void link_path(const struct history *h, const struct tree *t, char path[SNAPSHOT_PATH_BYTES])
+{
+    snprintf(path, SNAPSHOT_PATH_BYTES, "%s/snapshot-%td", h->links_dir, t - h->trees);
+}
+
+static void remove_link(const struct history *h, const struct tree *t)
+{
+    char path[SNAPSHOT_PATH_BYTES];
+    link_path(h, t, path);
+    unlink(path);
+}
+
+/* Files are still open only in a restart in place. */
 void history_close(struct history *h)
 {
-    for (unsigned i = 0; i < HISTORY_TREES; i++)
-        if (h->trees[i].store)
-            store_close(h->trees[i].store);
+    for (const struct tree *t = h->trees; t < h->trees + HISTORY_TREES; t++) {
+        if (t->store)
+            store_close(t->store);
+        if (t->store && t->files == 0)
+            remove_link(h, t);
+    }
     pthread_mutex_destroy(&h->lock);
     pthread_mutex_destroy(&h->opening);
+    memory_free(h->links_dir);
     memory_free(h->dir);
     memory_free(h);
 }
@@ -115,6 +138,8 @@ static struct store *take_idle(struct history *h, unsigned most)
         oldest->store = NULL;
     }
     pthread_mutex_unlock(&h->lock);
+    if (store)
+        remove_link(h, oldest);
     return store;
 }
 
@@ -127,13 +152,16 @@ static void close_idle(struct history *h, unsigned most)
 
 static int open_tree(struct history *h, struct tree *t)
 {
-    char path[SNAPSHOT_PATH_BYTES];
+    char path[SNAPSHOT_PATH_BYTES], second[SNAPSHOT_PATH_BYTES];
     struct store *store;
     close_idle(h, HISTORY_IDLE - 1);
     snapshot_path(path, h->dir, t->snapshot.name);
     int status = store_open_snapshot(path, &store);
     if (status < 0)
         return status == -ENOENT ? -ESTALE : status;
+    link_path(h, t, second);
+    if (link(path, second) < 0)
+        report_debug("cannot link %s to %s: %s", path, second, strerror(errno));
     pthread_mutex_lock(&h->lock);
     t->store = store;
     pthread_mutex_unlock(&h->lock);
@@ -194,6 +222,44 @@ void history_release(struct history *h, unsigned tree)
     h->trees[tree].files--;
     pthread_mutex_unlock(&h->lock);
     close_gone(h);
+}
+
+/* ---- A restart in place ---- */
+
+void history_save(struct history *history, struct handover *h)
+{
+    for (unsigned n = 0; n < HISTORY_TREES; n++) {
+        const struct tree *t = &history->trees[n];
+        const struct handover_snapshot record = {.tree = n,
+                                                 .lookups = (uint64_t)t->told,
+                                                 .files = t->files,
+                                                 .id = t->snapshot.id,
+                                                 .index = t->snapshot.index,
+                                                 .made_ns = t->snapshot.made_ns};
+        if (t->told == 0 && t->files == 0)
+            continue;
+        handover_add(h, HANDOVER_SNAPSHOT, record);
+        handover_add_data(h, t->snapshot.name, strlen(t->snapshot.name));
+    }
+}
+
+/* A snapshot without a link is opened by its name when it is needed, if it is still there. */
+void history_restore(struct history *history, const struct handover *h)
+{
+    char path[SNAPSHOT_PATH_BYTES];
+    struct handover_snapshot record;
+    handover_for_each (cursor, h, HANDOVER_SNAPSHOT, record) {
+        struct tree *t = &history->trees[record.tree];
+        t->snapshot =
+            (struct snapshot){.id = record.id, .index = record.index, .made_ns = record.made_ns};
+        snprintf(t->snapshot.name, sizeof(t->snapshot.name), "%s", cursor.data);
+        snapshot_time(&t->snapshot, t->name);
+        t->told = (int64_t)record.lookups;
+        t->files = (uint32_t)record.files;
+        link_path(history, t, path);
+        if (t->files)
+            (void)store_open_snapshot(path, &t->store);
+    }
 }
 
 /* ---- The mount ---- */

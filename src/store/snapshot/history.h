@@ -6,6 +6,7 @@
  * the kernel has forgotten all its inodes. The first query opens a snapshot as a read-only store.
  * It is closed once HISTORY_IDLE others have been used since, but not while a file in it is open.
  * So an open file stays readable even if its snapshot is removed; the rest of that tree does not.
+ * An open snapshot has a second hard link, by which a restart in place can then open it again.
  *
  * Threads: any. Functions that wait for the disk say so; the others hold a lock for microseconds.
  */
@@ -14,6 +15,7 @@
 
 #include "store/snapshot/snapshot.h"
 
+struct handover;
 struct history;
 
 enum {
@@ -21,8 +23,13 @@ enum {
     HISTORY_IDLE = 4, /* that many stay open */
 };
 
-struct history *history_open(const char *dir);
+/* The links go into `links_dir`, which an ordinary start empties. */
+struct history *history_open(const char *dir, const char *links_dir);
 void history_close(struct history *history); /* after the last query */
+
+/* The numbers that the kernel knows. Restoring precedes history_set(), and waits for the disk. */
+void history_save(struct history *history, struct handover *h);
+void history_restore(struct history *history, const struct handover *h);
 
 /* Sets the list of snapshots, newest first. Waits for the disk. */
 void history_set(struct history *history, const struct snapshot *all, int count);

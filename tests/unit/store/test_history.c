@@ -11,7 +11,7 @@
 
 enum { LARGE_BYTES = 3 * STORE_CHUNK_BYTES + 17 };
 
-static char dir[128];
+static char dir[128], links[128];
 static struct history *history;
 static uint8_t large[LARGE_BYTES], got[LARGE_BYTES];
 
@@ -21,7 +21,8 @@ static int setup(void **state)
     char why[STORE_WHY_BYTES];
     int error = harness_setup(state);
     snprintf(dir, sizeof(dir), "%s/snapshots", top);
-    history = history_open(dir);
+    snprintf(links, sizeof(links), "%s/orphans", top);
+    history = history_open(dir, links);
     return error ? error : snapshot_open_dir(dir, found, why);
 }
 

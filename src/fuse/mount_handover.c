@@ -1,0 +1,101 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/mount_handover.h"
+
+#include "fuse/file/deferred.h"
+#include "fuse/file/kept.h"
+#include "fuse/special/special.h"
+
+enum { WALK_TABLES = 3 };
+
+static struct walk *walk_table(struct mount *m, uint64_t table)
+{
+    return table == 0 ? &m->looked : table == 1 ? &m->retried : &m->refused;
+}
+
+static void save_walks(struct mount *m, struct handover *h)
+{
+    for (unsigned table = 0; table < WALK_TABLES; table++) {
+        const struct walk *walk = walk_table(m, table);
+        for (unsigned i = 0; i < WALK_THREADS; i++) {
+            const struct handover_walk record = {table, (uint32_t)walk->last[i].thread,
+                                                 walk->last[i].nodeid};
+            if (record.thread)
+                handover_add(h, HANDOVER_WALK, record);
+        }
+    }
+}
+
+void mount_save(struct mount *m, struct handover *h)
+{
+    const struct revocations *revocations = &m->notifier.revocations;
+    notify_save(m, h);
+    uint64_t changes_lost_after = relay_save(m, h);
+    const struct handover_mount record = {.fuse_fd = (uint64_t)fuse_session_fd(m->session),
+                                          .mounted_ns = m->mounted_ns,
+                                          .handle_counter = m->handle_counter,
+                                          .inode_counter = m->inode_counter,
+                                          .claim_counter = m->claim_counter,
+                                          .state_counter = m->state_counter,
+                                          .txn_nodeid = m->txn_nodeid,
+                                          .lock_lease = m->locks.lease,
+                                          .lost_leases = m->locks.lost_leases,
+                                          .lock_ticket = m->locks.ticket,
+                                          .lock_checked_us = m->locks.checked_us,
+                                          .needs_survey = m->fence.surveys > 0,
+                                          .revocations_made = revocations->made,
+                                          .revocations_invalidated = revocations->invalidated,
+                                          .revocations_invalidated_us = revocations->invalidated_us,
+                                          .invalidate_everything = m->notifier.everything,
+                                          .changes_lost_after = changes_lost_after};
+    handover_add(h, HANDOVER_MOUNT, record);
+    handover_add_data(h, m->init_request.data, m->init_request.bytes);
+    save_walks(m, h);
+    handle_save_all(m, h);
+    rewrite_save_all(m, h);
+    deferred_save_all(m, h);
+    held_locks_save(m, h);
+    special_save_all(m, h);
+    suspension_save(m, h);
+}
+
+static void restore_counters(struct mount *m, const struct handover_mount *record)
+{
+    m->mounted_ns = record->mounted_ns;
+    m->handle_counter = record->handle_counter;
+    m->inode_counter = (uint32_t)record->inode_counter;
+    m->claim_counter = record->claim_counter;
+    m->state_counter = record->state_counter + 1; /* .status has changed */
+    m->txn_nodeid = record->txn_nodeid;
+    m->locks.lease = record->lock_lease;
+    m->locks.lost_leases = (uint32_t)record->lost_leases;
+    m->locks.ticket = record->lock_ticket;
+    m->locks.checked_us = record->lock_checked_us;
+    m->notifier.revocations =
+        (struct revocations){.made = record->revocations_made,
+                             .queued = record->revocations_made,
+                             .invalidated = record->revocations_invalidated,
+                             .invalidated_us = record->revocations_invalidated_us};
+    m->notifier.everything = record->invalidate_everything;
+}
+
+void mount_handover_restore(struct mount *m, const struct handover *h)
+{
+    struct handover_mount record;
+    struct handover_walk walk;
+    handover_get(h, HANDOVER_MOUNT, record);
+    restore_counters(m, &record);
+    handover_for_each (cursor, h, HANDOVER_WALK, walk)
+        walk_note(walk_table(m, walk.table), (pid_t)walk.thread, walk.nodeid);
+    notify_restore(m, h);
+    relay_restore(m, h, record.changes_lost_after);
+    handle_restore_all(m, h);
+    rewrite_restore_all(m, h);
+    deferred_restore_all(m, h);
+    held_locks_restore(m, h);
+    fence_open(m);
+    special_restore_all(m, h);
+    kept_restore(m, h);
+    if (record.needs_survey)
+        fence_survey(m);
+    suspension_restore(m, h);
+}

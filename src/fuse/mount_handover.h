@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * mount_handover.h - the mount's part of a handover (base/handover.h): which modules have one, and
+ * in which order they are restored. mount_save() of mount.h is here too.
+ *
+ * Thread: the one that opens and closes the mount, while neither the loop nor any other runs.
+ */
+#ifndef RAFTFS_FUSE_MOUNT_HANDOVER_H
+#define RAFTFS_FUSE_MOUNT_HANDOVER_H
+
+#include "fuse/mount_state.h"
+
+/* Into a new mount with a session, timers and a channel. */
+void mount_handover_restore(struct mount *m, const struct handover *h);
+
+#endif

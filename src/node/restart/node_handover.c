@@ -1,0 +1,141 @@
+/* SPDX-License-Identifier: MIT */
+#include "node/restart/node_handover.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <signal.h>
+#include <stdio.h>
+
+#include "base/build.h"
+#include "base/level.h"
+#include "base/report.h"
+#include "node/restart/successor.h"
+#include "raft/log/format.h"
+#include "store/tables/schema.h"
+
+/* ---- The preflight ---- */
+
+/* Below feature level 1 the store keeps the format that the first release can open. */
+static struct handover_formats formats_at(uint32_t level)
+{
+    return (struct handover_formats){.store = level ? SCHEMA_LEVEL_FORMAT : SCHEMA_FORMAT,
+                                     .log = FORMAT_VERSION,
+                                     .feature_level = level};
+}
+
+static int check_format(const char *what, uint64_t found, uint64_t supported,
+                        char why[NODE_WHY_BYTES])
+{
+    if (found <= supported)
+        return 0;
+    snprintf(why, NODE_WHY_BYTES,
+             "the data directory has %s %" PRIu64 ", but this raftfs supports %" PRIu64
+             ": install a newer raftfs",
+             what, found, supported);
+    return -EPROTO;
+}
+
+int node_preflight(const struct node_options *options, const struct handover *h,
+                   char why[NODE_WHY_BYTES])
+{
+    struct datadir dir;
+    struct handover_formats found, supported = formats_at(LEVEL_HIGHEST);
+    handover_get(h, HANDOVER_FORMATS, found);
+    int status = check_format("feature level", found.feature_level, supported.feature_level, why);
+    if (status == 0)
+        status = check_format("store format", found.store, supported.store, why);
+    if (status == 0)
+        status = check_format("log format", found.log, supported.log, why);
+    if (status == 0)
+        status = datadir_continue(&dir, options->data_dir, options->name, -1, 0, why);
+    if (status == 0)
+        datadir_close(&dir);
+    return status;
+}
+
+static int ask_successor(struct node *n, char answer[SUCCESSOR_TEXT_BYTES])
+{
+    struct handover h = {0};
+    const struct handover_formats formats = formats_at(store_level(n->store));
+    array_append(&h.records, n->successor->records.data, n->successor->records.bytes);
+    handover_add(&h, HANDOVER_FORMATS, formats);
+    int status = successor_ask(&h, answer);
+    handover_free(&h);
+    return status;
+}
+
+struct failure {
+    struct inbox_item item;
+    struct node *node;
+};
+
+static void announce_failure(struct inbox_item *item)
+{
+    struct node *n = ((struct failure *)item)->node;
+    memory_free(item);
+    if (n->mount)
+        mount_state_changed(n->mount);
+    status_files_changed(n);
+}
+
+_Static_assert((int)MOUNT_WHY_BYTES <= (int)SUCCESSOR_TEXT_BYTES, "one buffer takes either reason");
+
+bool node_prepare_restart(struct node *n)
+{
+    char answer[SUCCESSOR_TEXT_BYTES];
+    if (ask_successor(n, answer) == 0) {
+        report_info("restarting in place: raftfs %s to %s", build_text, answer);
+        if (!n->mount || mount_suspend(n->mount, answer) == 0)
+            return true;
+    }
+    successor_note_failure(answer);
+    struct failure *failure = memory_alloc(sizeof(*failure));
+    *failure = (struct failure){.item.deliver = announce_failure, .node = n};
+    inbox_put(&n->inbox, &failure->item);
+    return false;
+}
+
+/* ---- The handover ---- */
+
+void node_save(struct node *n)
+{
+    uint64_t leaderless_us = n->contact.no_leader_since_us;
+    const struct handover_node record = {.lock_fd = (uint64_t)n->dir.lock_fd,
+                                         .boot = n->dir.start,
+                                         .session = changes_session(n->changes),
+                                         .next_seq = changes_next_seq(n->changes),
+                                         .heard_us =
+                                             leaderless_us ? leaderless_us : n->leases.turned_us};
+    handover_add(n->successor, HANDOVER_NODE, record);
+    store_save_orphans(n->store, n->successor);
+    history_save(snapshots_history(n->snapshots), n->successor);
+    if (n->mount)
+        mount_save(n->mount, n->successor);
+}
+
+void node_restore_session(struct node *n)
+{
+    struct handover_node record;
+    handover_get(n->predecessor, HANDOVER_NODE, record);
+    changes_continue(n->changes, record.session, record.next_seq);
+    if (record.session)
+        barriers_session_open(n->barriers);
+    n->persisting.boot_id_recorded = n->dir.boot == n->dir.start;
+    n->contact.no_leader_since_us = record.heard_us;
+}
+
+void node_abandon_handovers(struct node *n, size_t own_bytes)
+{
+    sigset_t sigterm;
+    if (n->predecessor) {
+        mount_abandon(n->options->mountpoint, n->predecessor);
+        handover_free(n->predecessor);
+    }
+    if (!n->restarts)
+        return;
+    mount_abandon(n->options->mountpoint, n->successor);
+    n->successor->records.bytes = own_bytes;
+    sigemptyset(&sigterm);
+    sigaddset(&sigterm, SIGTERM); /* node_ends() has sent it, and it would stop the next run */
+    sigtimedwait(&sigterm, NULL, &(struct timespec){0});
+}

@@ -1,0 +1,285 @@
+/* SPDX-License-Identifier: MIT */
+#include "node/restart/successor.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <pthread.h>
+#include <signal.h>
+#include <spawn.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/auxv.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/report.h"
+
+#define HANDOVER_VARIABLE "RAFTFS_HANDOVER"
+
+enum { PREFLIGHT_LIMIT_S = 10, POLL_US = 1000 };
+
+static char binary[2 * PATH_MAX];
+
+/* argv with the preflight's option inserted: name, option, the rest. */
+static char **arguments;
+
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* of changes of the history */
+static struct restart_history history;
+
+/* ---- This process ---- */
+
+/* Field 22 of /proc/self/stat. The second is the name, which may hold anything. */
+static uint64_t read_start_ticks(void)
+{
+    char text[1024] = "";
+    int fd = open("/proc/self/stat", O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return 0;
+    const char *at = read(fd, text, sizeof(text) - 1) > 0 ? strrchr(text, ')') : NULL;
+    close(fd);
+    for (int field = 2; at && field < 22; field++)
+        at = strchr(at + 1, ' ');
+    return at ? strtoull(at, NULL, 10) : 0;
+}
+
+/* Symlinks stay unresolved: an upgrade may point one elsewhere. */
+void successor_init(int argc, char **argv)
+{
+    char here[PATH_MAX] = "";
+    const char *path = (const char *)getauxval(AT_EXECFN); /* NOLINT(performance-no-int-to-ptr) */
+    bool relative = path[0] != '/' && getcwd(here, sizeof(here));
+    snprintf(binary, sizeof(binary), "%s%s%s", here, relative ? "/" : "", path);
+    arguments = memory_zalloc(((size_t)argc + 2) * sizeof(*arguments));
+    arguments[0] = memory_strdup(argv[0]);
+    arguments[1] = memory_strdup(SUCCESSOR_PREFLIGHT);
+    for (int i = 1; i < argc; i++)
+        arguments[i + 1] = memory_strdup(argv[i]);
+}
+
+/* The daemon forks to the background after successor_init(). */
+struct restart_history successor_history(void)
+{
+    pthread_mutex_lock(&lock);
+    if (history.pid == 0) {
+        history.pid = (uint64_t)getpid();
+        history.pid_start_ticks = read_start_ticks();
+    }
+    struct restart_history copy = history;
+    pthread_mutex_unlock(&lock);
+    return copy;
+}
+
+void successor_note_failure(const char *why)
+{
+    report_error("not restarted: %s", why);
+    pthread_mutex_lock(&lock);
+    history.failures++;
+    snprintf(history.error, sizeof(history.error), "%s", why);
+    for (char *at = history.error; *at; at++) /* one line of .status */
+        if ((unsigned char)*at < ' ')
+            *at = ' ';
+    pthread_mutex_unlock(&lock);
+}
+
+/* ---- The handover ---- */
+
+/* A descriptor, or a negative errno. `h` is as before. */
+static int write_handover(struct handover *h, bool succeeds)
+{
+    size_t bytes = h->records.bytes;
+    const struct handover_process record = {.version = HANDOVER_VERSION,
+                                            .restarts = history.restarts + succeeds,
+                                            .failures = history.failures,
+                                            .debug_log = report_debugging()};
+    handover_add(h, HANDOVER_PROCESS, record);
+    handover_add_text(h, HANDOVER_TEXT_BINARY, binary);
+    handover_add_text(h, HANDOVER_TEXT_RESTART_ERROR, succeeds ? "" : history.error);
+    int fd = handover_write(h);
+    h->records.bytes = bytes;
+    return fd;
+}
+
+static int read_handover(struct handover *h, int fd, char why[SUCCESSOR_TEXT_BYTES])
+{
+    struct handover_process record;
+    int status = handover_read(h, fd);
+    if (status < 0 || !handover_get(h, HANDOVER_PROCESS, record)) {
+        snprintf(why, SUCCESSOR_TEXT_BYTES, "no state was handed over (%s): use raftfsctl restart",
+                 strerror(status < 0 ? -status : ENODATA));
+        return -EBADMSG;
+    }
+    if (record.version > HANDOVER_VERSION) {
+        snprintf(why, SUCCESSOR_TEXT_BYTES,
+                 "the running daemon's state has version %" PRIu64
+                 ", but this raftfs supports %d: stop and start the node instead",
+                 record.version, HANDOVER_VERSION);
+        return -EPROTO;
+    }
+    return 0;
+}
+
+int successor_read_preflight(struct handover *h, char why[SUCCESSOR_TEXT_BYTES])
+{
+    return read_handover(h, STDIN_FILENO, why);
+}
+
+/* No child may inherit them: it would keep the mount or the directory after the daemon's death. */
+static void set_descriptor_flags(const struct handover *h, int flags)
+{
+    struct handover_node node;
+    struct handover_mount mount;
+    if (handover_get(h, HANDOVER_NODE, node))
+        fcntl((int)node.lock_fd, F_SETFD, flags);
+    if (handover_get(h, HANDOVER_MOUNT, mount))
+        fcntl((int)mount.fuse_fd, F_SETFD, flags);
+}
+
+bool successor_take_over(struct handover *h)
+{
+    char why[SUCCESSOR_TEXT_BYTES];
+    struct handover_process record;
+    const char *number = getenv(HANDOVER_VARIABLE);
+    if (!number)
+        return false;
+    int fd = (int)strtol(number, NULL, 10);
+    unsetenv(HANDOVER_VARIABLE);
+    if (read_handover(h, fd, why) < 0)
+        report_fatal("%s", why);
+    close(fd);
+    set_descriptor_flags(h, FD_CLOEXEC);
+    handover_get(h, HANDOVER_PROCESS, record);
+    history.restarts = record.restarts;
+    history.failures = record.failures;
+    snprintf(history.error, sizeof(history.error), "%s",
+             handover_text(h, HANDOVER_TEXT_RESTART_ERROR));
+    snprintf(binary, sizeof(binary), "%s", handover_text(h, HANDOVER_TEXT_BINARY));
+    report_set_debug(record.debug_log);
+    prctl(PR_SET_NAME, basename(binary)); /* "exe" after the fallback */
+    return true;
+}
+
+/* ---- The preflight ---- */
+
+static int spawn_preflight(pid_t *child, int input, int output)
+{
+    posix_spawn_file_actions_t actions;
+    posix_spawn_file_actions_init(&actions);
+    posix_spawn_file_actions_adddup2(&actions, input, STDIN_FILENO);
+    posix_spawn_file_actions_adddup2(&actions, output, STDOUT_FILENO);
+    posix_spawn_file_actions_adddup2(&actions, output, STDERR_FILENO);
+    posix_spawn_file_actions_addclosefrom_np(&actions, STDERR_FILENO + 1);
+    int status = posix_spawn(child, binary, &actions, NULL, arguments, environ);
+    posix_spawn_file_actions_destroy(&actions);
+    return -status;
+}
+
+/* False: it was killed, since it took too long. */
+static bool wait_for_preflight(pid_t child, int *wait_status)
+{
+    uint64_t until_us = clock_mono_us() + PREFLIGHT_LIMIT_S * 1000000ull;
+    while (waitpid(child, wait_status, WNOHANG) == 0) {
+        if (clock_mono_us() > until_us) {
+            kill(child, SIGKILL);
+            waitpid(child, wait_status, 0);
+            return false;
+        }
+        usleep(POLL_US);
+    }
+    return true;
+}
+
+static int judge(int wait_status, const char *output, char answer[SUCCESSOR_TEXT_BYTES])
+{
+    static const char accepted[] = "raftfs ", refused[] = "raftfs: ";
+    if (wait_status == 0 && strncmp(output, accepted, strlen(accepted)) == 0) {
+        snprintf(answer, SUCCESSOR_TEXT_BYTES, "%.200s", output + strlen(accepted));
+        return 0;
+    }
+    if (WIFSIGNALED(wait_status))
+        snprintf(answer, SUCCESSOR_TEXT_BYTES, "%.200s was killed by signal %d (%s)", binary,
+                 WTERMSIG(wait_status), strsignal(WTERMSIG(wait_status)));
+    else if (strstr(output, "unknown option " SUCCESSOR_PREFLIGHT))
+        snprintf(answer, SUCCESSOR_TEXT_BYTES,
+                 "%.200s is too old to take over a running node: stop and start the node instead",
+                 binary);
+    else if (strncmp(output, refused, strlen(refused)) == 0)
+        snprintf(answer, SUCCESSOR_TEXT_BYTES, "%.150s refuses: %.350s", binary,
+                 output + strlen(refused));
+    else
+        snprintf(answer, SUCCESSOR_TEXT_BYTES,
+                 "%.150s does not answer like raftfs (exit status %d)%s%.300s", binary,
+                 WEXITSTATUS(wait_status), *output ? ": " : "", output);
+    return -EPROTO;
+}
+
+static int run_preflight(int input, int output, char answer[SUCCESSOR_TEXT_BYTES])
+{
+    char line[SUCCESSOR_TEXT_BYTES] = "";
+    pid_t child;
+    int wait_status = -1, status = spawn_preflight(&child, input, output);
+    if (status < 0) {
+        snprintf(answer, SUCCESSOR_TEXT_BYTES, "%.300s cannot be run: %s", binary,
+                 strerror(-status));
+        return status;
+    }
+    if (!wait_for_preflight(child, &wait_status)) {
+        snprintf(answer, SUCCESSOR_TEXT_BYTES, "%.300s has not answered within %d s", binary,
+                 PREFLIGHT_LIMIT_S);
+        return -ETIMEDOUT;
+    }
+    if (pread(output, line, sizeof(line) - 1, 0) > 0)
+        line[strcspn(line, "\n")] = '\0';
+    return judge(wait_status, line, answer);
+}
+
+int successor_ask(struct handover *h, char answer[SUCCESSOR_TEXT_BYTES])
+{
+    int input = write_handover(h, true);
+    int output = input < 0 ? -1 : memfd_create("raftfs-preflight", MFD_CLOEXEC);
+    int status = input < 0 ? input : output < 0 ? -errno : 0;
+    if (status < 0)
+        snprintf(answer, SUCCESSOR_TEXT_BYTES, "cannot create a memory file: %s",
+                 strerror(-status));
+    else
+        status = run_preflight(input, output, answer);
+    if (input >= 0)
+        close(input);
+    if (output >= 0)
+        close(output);
+    return status;
+}
+
+/* ---- exec ---- */
+
+/* Returns only with a negative errno. */
+static int execute(const char *path, struct handover *h, bool succeeds)
+{
+    char number[16];
+    int fd = write_handover(h, succeeds);
+    if (fd < 0)
+        return fd;
+    snprintf(number, sizeof(number), "%d", fd);
+    if (fcntl(fd, F_SETFD, 0) == 0 && setenv(HANDOVER_VARIABLE, number, 1) == 0)
+        execv(path, arguments + 1);
+    int status = -errno;
+    close(fd);
+    return status;
+}
+
+void successor_exec(struct handover *h)
+{
+    char why[SUCCESSOR_TEXT_BYTES];
+    arguments[1] = arguments[0];
+    set_descriptor_flags(h, 0);
+    int status = execute(binary, h, true);
+    snprintf(why, sizeof(why), "%.300s cannot be run: %s", binary, strerror(-status));
+    successor_note_failure(why);
+    status = execute("/proc/self/exe", h, false);
+    report_fatal("the running binary cannot be executed either: %s; start the node again",
+                 strerror(-status));
+}

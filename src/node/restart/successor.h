@@ -1,0 +1,57 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * successor.h - restart in place: the daemon executes the binary that is now at its path.
+ *
+ *     SIGUSR2 -> preflight -> the mount comes to rest (fuse/suspension.h) -> leadership is
+ * transferred
+ *             -> threads stop -> the handover is written (base/handover.h) -> log and store close
+ *             -> exec -> the *successor* opens them, restores the handover, and serves
+ *
+ * The *preflight* is a child that runs `BINARY --preflight ARGUMENTS`, with the first records of
+ * the handover as its standard input. It opens neither store nor mount. It prints "raftfs VERSION"
+ * and exits 0, or prints why not. A release that cannot be a successor rejects the option.
+ *
+ * The successor gets the same arguments, and in RAFTFS_HANDOVER the number of the handover's
+ * descriptor. Besides it, only /dev/fuse and DIR/lock stay open. If exec fails after all, the
+ * daemon executes its own image instead. If the successor dies, those descriptors close, so callers
+ * get ENOTCONN as after any crash.
+ *
+ * The state belongs to the process. Thread: the main one, except successor_history().
+ */
+#ifndef RAFTFS_NODE_RESTART_SUCCESSOR_H
+#define RAFTFS_NODE_RESTART_SUCCESSOR_H
+
+#include "base/handover.h"
+
+#define SUCCESSOR_PREFLIGHT "--preflight"
+
+enum { SUCCESSOR_TEXT_BYTES = 512 };
+
+/* Before the arguments are parsed, which changes them, and before the working directory changes. */
+void successor_init(int argc, char **argv);
+
+/* Whether this process is one; then `h` is filled in. Exits if the handover is unusable. */
+bool successor_take_over(struct handover *h);
+
+/* The preflight reads its handover. 0, or a negative errno with a line in `why`. */
+int successor_read_preflight(struct handover *h, char why[SUCCESSOR_TEXT_BYTES]);
+
+/* Runs the preflight on `h`. 0 with the new version in `answer`, or a negative errno with why not.
+ */
+int successor_ask(struct handover *h, char answer[SUCCESSOR_TEXT_BYTES]);
+
+/* With no other thread at work. */
+void successor_exec(struct handover *h) __attribute__((noreturn));
+
+/* Logs and counts a restart that did not happen. */
+void successor_note_failure(const char *why);
+
+/* For .status. */
+struct restart_history {
+    uint64_t pid, pid_start_ticks; /* which together identify the process, also after pid reuse */
+    uint64_t restarts, failures;
+    char error[SUCCESSOR_TEXT_BYTES]; /* of the last attempt, or empty */
+};
+struct restart_history successor_history(void);
+
+#endif
