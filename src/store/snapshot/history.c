@@ -231,12 +231,12 @@ void history_save(struct history *history, struct handover *h)
     for (unsigned n = 0; n < HISTORY_TREES; n++) {
         const struct tree *t = &history->trees[n];
         const struct handover_snapshot record = {.tree = n,
-                                                 .lookups = (uint64_t)t->told,
+                                                 .lookups = (uint64_t)t->lookups,
                                                  .files = t->files,
                                                  .id = t->snapshot.id,
                                                  .index = t->snapshot.index,
                                                  .made_ns = t->snapshot.made_ns};
-        if (t->told == 0 && t->files == 0)
+        if (t->lookups == 0 && t->files == 0)
             continue;
         handover_add(h, HANDOVER_SNAPSHOT, record);
         handover_add_data(h, t->snapshot.name, strlen(t->snapshot.name));
@@ -254,7 +254,7 @@ void history_restore(struct history *history, const struct handover *h)
             (struct snapshot){.id = record.id, .index = record.index, .made_ns = record.made_ns};
         snprintf(t->snapshot.name, sizeof(t->snapshot.name), "%s", cursor.data);
         snapshot_time(&t->snapshot, t->name);
-        t->told = (int64_t)record.lookups;
+        t->lookups = (int64_t)record.lookups;
         t->files = (uint32_t)record.files;
         link_path(history, t, path);
         if (t->files)
