@@ -156,6 +156,7 @@ void inode_restore_all(struct mount *m, const struct handover *h)
     struct handover_alias alias;
     handover_for_each (cursor, h, HANDOVER_INODE, record) {
         struct inode *inode = inode_find(m, record.ino);
+        assert(inode); /* its handles are restored first */
         inode->named_index = record.named_index;
         inode->is_tmpfile = record.is_tmpfile;
         inode->orphan = record.orphan;

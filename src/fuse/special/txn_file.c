@@ -49,10 +49,10 @@ void txn_file_close(struct txn_file *file)
     memory_free(file);
 }
 
-/* r->handle is another one while the request waits for a turn. */
+/* r->handle is another one while the request waits for a turn; r->fuse is freed by the reply. */
 static struct txn_file *file_of(const struct request *r)
 {
-    return handle_of(r->fuse, &r->fi)->txn;
+    return handle_find(r->mount, r->fi.fh)->txn;
 }
 
 /* ---- The outcome ---- */
@@ -174,7 +174,7 @@ static void attempt(struct request *r)
     bool grows = creates || txn_text_has(text, STEP_RENAME) || parsed_bytes > NO_GROWTH_BYTES;
     struct command command = {.op = grows ? COMMAND_TRANSACTION : COMMAND_TRANSACTION_NO_GROWTH,
                               .mode = creates ? process_umask(r->caller) : 0};
-    r->handle = handle_of(r->fuse, &r->fi);
+    r->handle = handle_find(r->mount, r->fi.fh);
     caller_init(&command.caller, r->fuse);
     txn_turns_add(&file->turns, &command, &text->steps);
     command.data = text->steps.data;
