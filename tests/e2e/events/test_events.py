@@ -14,7 +14,7 @@ import pytest
 
 from cluster import PATIENCE_S
 from commands import CTL
-from snapshots import OFTEN, fill
+from snapshots import OFTEN, fill, pause_for_snapshot
 
 NOBODY = 65534
 
@@ -285,8 +285,8 @@ def test_a_snapshot_takes_the_trees_place(cluster):
     leader = cluster.leader()
     lags = cluster.others(leader)[0]
     with reading(lags) as reader:
-        lags.pause()
-        fill(leader, without=lags)
+        sent = pause_for_snapshot(lags, leader)
+        fill(leader, without=lags, beyond=sent)
         lags.resume()
         while not reader.line().startswith("compacted "):
             pass

@@ -10,7 +10,7 @@ import time
 import pytest
 
 from cluster import PATIENCE_S
-from snapshots import LEFT_BEHIND, OFTEN, fill, newest
+from snapshots import LEFT_BEHIND, OFTEN, fill, newest, pause_for_snapshot
 from writers import Writer, Writers
 
 
@@ -141,7 +141,7 @@ def test_files_that_are_open_meanwhile(cluster, consistency):
     writer = Writer(lags, "its own")
     writer.start()
     writer.wait_progress(3)
-    lags.pause()
+    sent = pause_for_snapshot(lags, leader)
     for name in "small", "written", "mapped":
         leader.write(name, f"new {name}")
     os.unlink(leader.path("gone"))
@@ -150,7 +150,7 @@ def test_files_that_are_open_meanwhile(cluster, consistency):
     f = os.open(leader.path("large"), os.O_WRONLY)
     os.pwrite(f, b"b" * 5, 0)
     os.close(f)
-    fill(leader, without=lags)
+    fill(leader, without=lags, beyond=sent)
     lags.resume()
     lags.hear("is installed")
     writer.wait_progress(3)

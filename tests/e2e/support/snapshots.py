@@ -8,6 +8,7 @@ import time
 from cluster import PATIENCE_S
 
 WRITERS = 16
+MAX_INFLIGHT = 64  # RAFT_MAX_INFLIGHT in src/raft/raft.h
 
 # A snapshot after so many entries, and as many kept behind it; ten times as many for one that has
 # just gone silent.
@@ -42,14 +43,27 @@ def newest(node):
     return dict(line.split(": ", 1) for line in node.read(".raft/snapshot").splitlines())
 
 
-def fill(leader, pad=1000, without=None):
-    """More than a log keeps, until the leader has cut its own, though a member is not there."""
+def pause_for_snapshot(node, leader):
+    """
+    Pauses a follower, and returns the last index that may be waiting in its socket.
+
+    The leader goes on sending appends until MAX_INFLIGHT are unanswered, and under load each can
+    carry hundreds of entries. These writes use them up, so that no later change reaches the node.
+    """
+    node.pause()
+    for i in range(MAX_INFLIGHT):
+        leader.write("count", str(i))
+    return int(leader.status()["last_index"])
+
+
+def fill(leader, pad=1000, without=None, beyond=0):
+    """Writes until the leader's log is compacted past `beyond`, and past what `without` has."""
     put_many(leader, LEFT_BEHIND, pad="x" * pad)
     leader.write(".raft/snapshot", "\n")
     if without:  # a leader waits a while for one who may be back at once
         leader.wait(f"silence of {without.name}", lambda s: silent_ms(s, without) > 4200)
     end = time.monotonic() + PATIENCE_S
-    while first_index(leader) <= (match(leader.status(), without) if without else 0) + 1:
+    while first_index(leader) <= max(beyond, match(leader.status(), without) if without else 0) + 1:
         assert time.monotonic() < end, leader.status()
         leader.write("after", "x" * 500000)  # only what a checkpoint has synced is cut
 
