@@ -341,7 +341,7 @@ struct raft_write {
     uint32_t count; /* entries; from the proposal or the append message's tail, or own */
     uint32_t skip;  /* the message's (or proposal's) entry number `skip` is entry `first` */
     uint64_t term;  /* of proposed and own entries; those of a message have their own */
-    bool reserve;   /* may use the room that the log keeps for when the disk is full */
+    bool reserve;   /* allowed on a full disk; the simulator checks that no other write is made */
     bool has_hard;
     struct raft_hard_state hard;
     /* The one entry that the core made itself (then count is 1), or kind 0. */

@@ -75,10 +75,10 @@ static void watch_space(struct raft_driver *d, uint64_t now_us)
                    (int64_t)raft_bytes_behind(d->core, d->applied_index);
     d->short_of_space = room < (d->short_of_space ? SPACE_RESUME_BYTES : SPACE_FULL_BYTES);
     d->nearly_short = room < SPACE_COMPACT_BYTES;
-    d->packed = room < SPACE_PACKED_BYTES || !raft_log_has_room(d->log, SPACE_PACKED_BYTES);
-    d->nearly_packed =
-        room < SPACE_NEARLY_PACKED_BYTES ||
-        (atomic_load(&d->log_full) && !raft_log_has_room(d->log, SPACE_NEARLY_PACKED_BYTES));
+    /* A segment that is merely late holds up no more than the leader's RAFT_MAX_INFLIGHT_BYTES. */
+    int64_t log_room = atomic_load(&d->log_full) ? raft_log_room_bytes(d->log) : INT64_MAX;
+    d->packed = room < SPACE_PACKED_BYTES || log_room < SPACE_PACKED_BYTES;
+    d->nearly_packed = room < SPACE_NEARLY_PACKED_BYTES || log_room < SPACE_NEARLY_PACKED_BYTES;
     if (is_full(d) != d->told_full || d->packed != d->told_packed)
         uv_async_send(&d->log_async);
 }

@@ -138,16 +138,14 @@ static void write_log(struct raft_driver *d, struct payload_source source)
         d->unlooked_bytes += entries[k].payload ? entries[k].payload->bytes : 0;
         raft_entry_cache_append(&d->cache, &entries[k]);
     }
-    raft_log_submit(
-        d->log, &(struct raft_log_write){.id = w->id,
-                                         .restart_index = w->restart_index,
-                                         .restart_term = w->restart_term,
-                                         .truncate_from = w->truncate_from,
-                                         .count = w->count,
-                                         .entries = entries,
-                                         .has_hard = w->has_hard,
-                                         .hard = w->hard,
-                                         .reserve = w->reserve || w->has_hard || w->restart_index});
+    raft_log_submit(d->log, &(struct raft_log_write){.id = w->id,
+                                                     .restart_index = w->restart_index,
+                                                     .restart_term = w->restart_term,
+                                                     .truncate_from = w->truncate_from,
+                                                     .count = w->count,
+                                                     .entries = entries,
+                                                     .has_hard = w->has_hard,
+                                                     .hard = w->hard});
     uint64_t durable = raft_durable_index(d->core);
     raft_entry_cache_evict(&d->cache, d->handed_index < durable ? d->handed_index : durable);
 }

@@ -17,12 +17,18 @@ enum raft_driver_sent raft_driver_append(struct raft_driver *d, raft_id from,
 {
     uint32_t bytes[RAFT_MAX_PROPOSE];
     assert(count <= RAFT_MAX_PROPOSE);
+    bool reserve = free_space(d, payloads, count);
+    /*
+     * An appended entry cannot be refused any more. So a burst waits here until the next segment
+     * exists, or until the core has heard that the disk is full.
+     */
+    if (!reserve && !d->told_full && raft_log_room_bytes(d->log) < 0)
+        return RAFT_SENT_NOWHERE;
     for (uint32_t i = 0; i < count; i++) {
         if (!d->callbacks.stamp(d->callbacks.ctx, payloads[i]))
             return RAFT_SENT_NOWHERE;
         bytes[i] = payloads[i]->bytes;
     }
-    bool reserve = free_space(d, payloads, count);
     raft_driver_step_with(
         d, &(struct raft_event){.kind = RAFT_PROPOSE, .propose = {count, bytes, reserve, from}},
         (struct payload_source){.payloads = payloads});

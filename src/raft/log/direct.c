@@ -181,7 +181,7 @@ static uint64_t finish(struct raft_log *log, const struct io_event *event)
         return 0;
     }
     log_finish_batch(log, &d->batch);
-    log_free_jobs(log, d->jobs);
+    log_free_jobs(d->jobs);
     d->jobs = NULL;
     pthread_mutex_lock(&log->lock);
     log->writing = false;

@@ -9,9 +9,8 @@
  * Two files are made ahead, so that the writer never waits for zeroes: first the reserve, which
  * only a full disk needs (roll.c), then, once the segment at hand is filling up, a spare, which is
  * the next one. A node with nothing to write makes neither again. When the spare cannot be made, or
- * the reserve had to be begun, the log is full: on_space() says so while there is still room for
- * what is on its way, and says so again once both are there. Until then it is tried every second,
- * and at once when a segment was removed.
+ * the reserve had to be begun, the log is full: on_space() says so, and says so again once both
+ * are there. Until then it is tried every second, and at once when a segment was removed.
  */
 #include <errno.h>
 

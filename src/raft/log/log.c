@@ -161,7 +161,7 @@ static uint64_t entry_bytes(const struct raft_entry *e)
 static struct log_job *new_job(const struct raft_log *log, const struct raft_log_write *write,
                                uint32_t from)
 {
-    struct raft_log_write w = {.reserve = write->reserve};
+    struct raft_log_write w = {0};
     if (from == 0)
         w = *write;
     uint64_t stream_bytes =
@@ -193,14 +193,16 @@ static struct log_job *new_job(const struct raft_log *log, const struct raft_log
 void raft_log_submit(struct raft_log *log, const struct raft_log_write *write)
 {
     struct log_job *first = new_job(log, write, 0), *last = first;
-    uint32_t jobs = 1;
-    for (uint32_t from = first->write.count; from < write->count; from += last->write.count, jobs++)
+    uint64_t bytes = first->stream_bytes;
+    for (uint32_t from = first->write.count; from < write->count; from += last->write.count) {
         last = last->next = new_job(log, write, from);
+        bytes += last->stream_bytes;
+    }
     last->write.id = write->id;
     pthread_mutex_lock(&log->lock);
     *log->jobs_end = first;
     log->jobs_end = &last->next;
-    log->reserve_jobs += write->reserve ? jobs : 0;
+    log->queued_bytes += bytes;
     if (!log->options.direct)
         pthread_cond_signal(&log->writer_wanted);
     pthread_mutex_unlock(&log->lock);
@@ -208,11 +210,10 @@ void raft_log_submit(struct raft_log *log, const struct raft_log_write *write)
 
 void raft_log_restart(struct raft_log *log, uint64_t index, uint64_t term)
 {
-    const struct raft_log_write write = {
-        .restart_index = index, .restart_term = term, .reserve = true};
+    const struct raft_log_write write = {.restart_index = index, .restart_term = term};
     struct log_job *job = new_job(log, &write, 0);
     pthread_mutex_lock(&log->lock);
-    log->reserve_jobs++;
+    log->queued_bytes += job->stream_bytes;
     pthread_mutex_unlock(&log->lock);
     log_write(log, job, LOG_BATCH_OVERHEAD_BYTES + job->stream_bytes);
 }
@@ -236,14 +237,6 @@ void raft_log_compact(struct raft_log *log, uint64_t index)
         pthread_cond_signal(&log->keeper_wanted);
     }
     pthread_mutex_unlock(&log->lock);
-}
-
-bool raft_log_has_room(struct raft_log *log, uint32_t bytes)
-{
-    pthread_mutex_lock(&log->lock);
-    bool has_room = log_find_room(log, format_sectors(bytes)) != LOG_ROOM_NONE;
-    pthread_mutex_unlock(&log->lock);
-    return has_room;
 }
 
 uint64_t raft_log_old_index(struct raft_log *log)

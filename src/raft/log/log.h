@@ -44,7 +44,7 @@ struct raft_log_options {
     void (*on_durable)(void *ctx, uint64_t write_id);
     /*
      * The disk has no room for the log's next segment, or has again; at first it has. While it has
-     * not, writes without `reserve` may wait. The keeper's thread; NULL: nobody asks.
+     * not, writes may use the reserve segment. The keeper's thread; NULL: nobody asks.
      */
     void (*on_space)(void *ctx, bool full);
 };
@@ -84,9 +84,8 @@ void raft_log_make_room(const char *dir);
  * (restart_index, restart_term) with the hard state that it had. A crash leaves the old log whole,
  * or that beginning.
  *
- * A full disk takes writes only as far as the segments go that were made ahead; what finds no room
- * waits, and what comes behind waits with it. `reserve` is for writes that free space or that the
- * cluster cannot do without: they, and what waits before them, may use a segment kept for this.
+ * A full disk takes writes only as far as the preallocated segments go, the reserve included. A
+ * write that finds no space waits, and so do all later ones. See raft_log_room_bytes().
  */
 struct raft_log_write {
     uint64_t id;
@@ -97,7 +96,6 @@ struct raft_log_write {
     const struct raft_entry *entries;
     bool has_hard;
     struct raft_hard_state hard;
-    bool reserve;
 };
 void raft_log_submit(struct raft_log *log, const struct raft_log_write *write);
 
@@ -135,8 +133,11 @@ void raft_log_read(struct raft_log *log, const struct raft_log_read *read);
  */
 void raft_log_compact(struct raft_log *log, uint64_t index);
 
-/* Whether so much can be written without another segment than those that are there. Any thread. */
-bool raft_log_has_room(struct raft_log *log, uint32_t bytes);
+/*
+ * How much more can be submitted and is sure to be written without the reserve: the space in the
+ * preallocated segments, less what is queued. It may be negative. Any thread.
+ */
+int64_t raft_log_room_bytes(struct raft_log *log);
 
 /* The last entry that is not in the newest two segments; 0: there are no more. Any thread. */
 uint64_t raft_log_old_index(struct raft_log *log);

@@ -35,7 +35,8 @@ struct log_batch {
     uint32_t sectors;
     uint32_t chain;
     uint64_t since_us;
-    uint64_t last_id; /* of a write that ends in it; 0: none does */
+    uint64_t job_bytes; /* the sum of its jobs' stream_bytes */
+    uint64_t last_id;   /* of a write that ends in it; 0: none does */
 };
 
 /* direct.c: a batch that the kernel writes. The loop's thread, but for fd. */
@@ -79,7 +80,7 @@ struct raft_log {
     uint32_t segment_capacity;    /* lock */
     uint64_t oldest_file;         /* lock; number of a segment; those before the first one go */
     uint64_t compact_index;       /* lock; entries up to here are no longer needed */
-    uint32_t reserve_jobs;        /* lock; submitted and not written, that may use the reserve */
+    uint64_t queued_bytes;        /* lock; stream_bytes of the jobs that are not written yet */
     bool has_spare;               /* lock; SEGMENT_SPARE is there */
     bool has_reserve;             /* lock; SEGMENT_RESERVE is there */
     bool in_reserve;              /* lock; the segment at hand was it, and there is no other yet */
@@ -128,7 +129,7 @@ void log_build_batch(struct raft_log *log, const struct log_job *jobs, uint32_t 
 /* It is on the disk: what it holds can be read back. */
 void log_finish_batch(struct raft_log *log, const struct log_batch *batch);
 
-void log_free_jobs(struct raft_log *log, struct log_job *jobs);
+void log_free_jobs(struct log_job *jobs);
 
 /* Says so, if it was not said within the last minute: *reported_us is when. */
 void log_report_failure(const struct raft_log *log, uint64_t *reported_us, const char *what,

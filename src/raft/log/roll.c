@@ -5,10 +5,11 @@
  * A segment is begun with a header from which the log can be recovered without the older ones, and
  * becomes part of the log in one moment, by the rename that gives it its name.
  *
- * The files are made ahead (keeper.c). When the disk is full there is one more, the reserve, for
- * writes that free space or keep the cluster alive, and for those only: what was submitted before
- * such a write goes with it, since a log has an order. Where not even a reserve could be made, the
- * last part of each segment is kept for them.
+ * The files are preallocated (keeper.c). One more, the reserve, is used only once the disk is full.
+ * A submitted write cannot be withdrawn, and all later ones wait for it, so any write may use it.
+ * It is the caller that keeps the reserve for deletes and elections, by submitting nothing else
+ * once raft_log_room_bytes() is used up. Without a reserve, that figure excludes the last part of
+ * the segment instead.
  */
 #include <string.h>
 #include <unistd.h>
@@ -74,19 +75,25 @@ void log_drop_segments(struct raft_log *log, uint64_t index)
 
 enum log_room log_find_room(const struct raft_log *log, uint32_t sectors)
 {
-    uint32_t left = (log->options.segment_bytes - log->offset) / FORMAT_SECTOR_BYTES;
-    uint32_t kept = log->options.segment_bytes / FORMAT_SECTOR_BYTES / KEPT_DIVISOR;
-    bool reserve = log->reserve_jobs > 0;
-    bool here = sectors <= left;
-    if (here && !reserve && log->in_reserve)
-        return LOG_ROOM_NONE;
-    if (here && !reserve && !log->has_reserve && log->offset > FORMAT_SECTOR_BYTES)
-        here = left - sectors >= kept;
-    if (here)
+    if (sectors <= (log->options.segment_bytes - log->offset) / FORMAT_SECTOR_BYTES)
         return LOG_ROOM_HERE;
     if (log->has_spare)
         return LOG_ROOM_SPARE;
-    return reserve && log->has_reserve ? LOG_ROOM_RESERVE : LOG_ROOM_NONE;
+    return log->full && log->has_reserve ? LOG_ROOM_RESERVE : LOG_ROOM_NONE;
+}
+
+int64_t raft_log_room_bytes(struct raft_log *log)
+{
+    int64_t segment_bytes = log->options.segment_bytes;
+    pthread_mutex_lock(&log->lock);
+    int64_t bytes = log->in_reserve ? 0 : segment_bytes - log->offset;
+    if (log->has_spare)
+        bytes += segment_bytes - FORMAT_SECTOR_BYTES;
+    if (!log->has_reserve)
+        bytes -= segment_bytes / KEPT_DIVISOR;
+    bytes = bytes / FORMAT_SECTOR_BYTES * FORMAT_STREAM_BYTES - (int64_t)log->queued_bytes;
+    pthread_mutex_unlock(&log->lock);
+    return bytes;
 }
 
 void log_want_spare(struct raft_log *log)

@@ -144,6 +144,7 @@ void log_build_batch(struct raft_log *log, const struct log_job *jobs, uint32_t 
     format_batch_begin(&format, log->batch, sectors, log->next_batch, log->chain);
     for (const struct log_job *job = jobs; job; job = job->next) {
         add_job(log, &format, job, &batch->records);
+        batch->job_bytes += job->stream_bytes;
         batch->last_id = job->write.id ? job->write.id : batch->last_id;
     }
     batch->sectors = format_batch_end(&format);
@@ -171,25 +172,21 @@ void log_finish_batch(struct raft_log *log, const struct log_batch *batch)
             log_index_append(&log->index, r->term, &place);
     }
     log->offset += batch->sectors * FORMAT_SECTOR_BYTES;
+    log->queued_bytes -= batch->job_bytes;
     log_want_spare(log);
     pthread_mutex_unlock(&log->lock);
     log->next_batch++;
     log->chain = batch->chain;
 }
 
-void log_free_jobs(struct raft_log *log, struct log_job *jobs)
+void log_free_jobs(struct log_job *jobs)
 {
-    uint32_t reserve_jobs = 0;
     for (struct log_job *next; jobs; jobs = next) {
         next = jobs->next;
-        reserve_jobs += jobs->write.reserve;
         for (uint32_t i = 0; i < jobs->write.count; i++)
             buf_unref(jobs->entries[i].payload);
         memory_free(jobs);
     }
-    pthread_mutex_lock(&log->lock);
-    log->reserve_jobs -= reserve_jobs;
-    pthread_mutex_unlock(&log->lock);
 }
 
 /* False if the log is being closed and could not be written to. */
@@ -212,7 +209,7 @@ void log_write(struct raft_log *log, struct log_job *jobs, uint64_t stream_bytes
 {
     /* A log has no gap: what follows a batch that was given up is given up, too. */
     log->given_up = log->given_up || !write_jobs(log, jobs, stream_bytes);
-    log_free_jobs(log, jobs);
+    log_free_jobs(jobs);
 }
 
 void *log_writer_run(void *arg)

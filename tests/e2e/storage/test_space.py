@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """test_space.py - trees that fill their own disks: removing files makes room, by itself and soon."""
+import contextlib
 import errno
 import filecmp
 import glob
@@ -10,9 +11,10 @@ from concurrent.futures import ThreadPoolExecutor, wait
 
 import pytest
 
-from cluster import PATIENCE_S, until_done
+from cluster import PATIENCE_S, run, until_done
 from disks import IMAGE_MIB, MIB, MKFS_OPTIONS, small_disks
-from snapshots import OFTEN, fill
+from faults import FaultyDisk
+from snapshots import OFTEN, fill, pause_for_snapshot
 
 DISK_MIB = 160
 PIECE_MIB = 16
@@ -103,12 +105,10 @@ def test_an_open_deleted_sparse_file_stays_sparse_when_a_snapshot_is_installed(c
             for offset, data in pieces.items():
                 os.pwrite(f.fileno(), data, offset)
         with open(lagging.path("sparse"), "rb", buffering=0) as f:
-            lagging.pause()
             try:
+                sent = pause_for_snapshot(lagging, leader)
                 os.unlink(leader.path("sparse"))
-                for i in range(64):  # the appends that wait in its socket carry one entry each
-                    leader.write("count", str(i))
-                fill(leader, pad=10, without=lagging)
+                fill(leader, pad=10, without=lagging, beyond=sent)
             finally:
                 lagging.resume()
             cluster.wait_equal()
@@ -205,6 +205,39 @@ def test_a_burst_fills_a_real_disk(real):
     with ThreadPoolExecutor(WRITERS) as pool:
         values = dict(zip(keys, pool.map(lambda key: fill_key(node, key), keys)))
     check_emptied(node, values)
+
+
+def test_a_burst_finds_no_next_log_segment(cluster):
+    """Only the log's disk is small, so nothing warns of it until a segment cannot be created."""
+    node = cluster.add()
+    disk = FaultyDisk(node, "log/")
+    keys = [f"k{i}" for i in range(2 * WRITERS)]
+    cluster.start_all(["-o", f"timeout={PATIENCE_S}"])
+    for key in keys:
+        node.write(key, "")
+    node.write("first", "x" * 3 * MIB)  # too little of the segment for the next one to be due
+    node.stop()
+    log = f"{node.data}/log"
+    os.rename(log, f"{log}.moved")
+    os.mkdir(log)
+    run("mount", "-t", "tmpfs", "-o", "size=56m", "tmpfs", log)
+    try:
+        shutil.copytree(f"{log}.moved", log, dirs_exist_ok=True)
+        node.restart()
+        node.write("first", "")
+        with contextlib.ExitStack() as stack, ThreadPoolExecutor(len(keys)) as pool:
+            files = [stack.enter_context(open(node.path(key), "r+b", 0)) for key in keys]
+            before = int(node.status()["last_index"])
+            with disk.stall():
+                writes = [pool.submit(f.write, b"x" * 1000000) for f in files]
+                node.wait("a burst", lambda s: int(s["last_index"]) >= before + 10)
+            errors = [write.exception() for write in writes]
+        assert {e.errno for e in errors if e} == {errno.ENOSPC}
+        for key, error in zip(keys, errors):
+            assert node.read(key) == ("" if error else "x" * 1000000)
+            os.unlink(node.path(key))
+    finally:
+        run("umount", "-l", log)
 
 
 def test_another_program_fills_a_real_disk(real):

@@ -234,8 +234,7 @@ uint64_t fixture_submit(struct fixture *f, const struct fixture_write *w)
                                                      .count = w->count,
                                                      .entries = entries,
                                                      .has_hard = w->hard.term != 0,
-                                                     .hard = w->hard,
-                                                     .reserve = w->reserve});
+                                                     .hard = w->hard});
     for (uint32_t i = 0; i < w->count; i++)
         buf_unref(entries[i].payload);
     memory_free(entries);

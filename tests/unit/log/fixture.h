@@ -85,7 +85,6 @@ struct fixture_write {
     const uint32_t *bytes;
     enum raft_entry_kind kind;   /* 0: a command */
     struct raft_hard_state hard; /* term 0: none */
-    bool reserve;
 };
 uint64_t fixture_submit(struct fixture *f, const struct fixture_write *write);
 void fixture_model(struct model *model, const struct fixture_write *write);

@@ -10,6 +10,7 @@
 
 #include "disk.h"
 #include "fixture.h"
+#include "raft/log/log_state.h"
 
 enum { SEGMENT = 16 * 1024, ENTRY = 1000 };
 
@@ -39,29 +40,38 @@ static bool exists(struct fixture *f, const char *name)
     return access(path, F_OK) == 0;
 }
 
-static uint64_t submit(struct fixture *f, bool reserve)
+static uint64_t submit(struct fixture *f)
 {
-    return fixture_submit(
-        f, &(struct fixture_write){.term = 1, .count = 1, .bytes = entry, .reserve = reserve});
+    return fixture_submit(f, &(struct fixture_write){.term = 1, .count = 1, .bytes = entry});
 }
 
-static bool is_durable(struct fixture *f, uint64_t id)
+/* As the driver does: writes while the log has room, and one more. */
+static void use_up_room(struct fixture *f)
 {
-    static uint64_t ids[FIXTURE_MAX_DURABLE];
-    uint32_t count = fixture_durable(f, ids);
-    return count > 0 && ids[count - 1] >= id;
+    while (raft_log_room_bytes(f->log) >= ENTRY)
+        fixture_wait_durable(f, submit(f));
+    fixture_wait_durable(f, submit(f));
 }
 
-/* An ordinary write that finds no room: its id. Everything before it is durable. */
+/* Whether another entry can be written, if only to the reserve. Waits for the preallocator. */
+static bool has_place(struct raft_log *log)
+{
+    uint32_t sectors = format_sectors(LOG_BATCH_OVERHEAD_BYTES + format_record_bytes(ENTRY));
+    for (;; a_moment()) {
+        pthread_mutex_lock(&log->lock);
+        bool has = log_find_room(log, sectors) != LOG_ROOM_NONE, full = log->full;
+        pthread_mutex_unlock(&log->lock);
+        if (has || full)
+            return has;
+    }
+}
+
+/* A write that finds no place: its id. Everything before it is durable. */
 static uint64_t fill(struct fixture *f)
 {
-    for (;;) {
-        uint64_t id = submit(f, false);
-        for (uint32_t i = 0; i < 100 && !is_durable(f, id); i++)
-            a_moment();
-        if (!is_durable(f, id))
-            return id;
-    }
+    while (has_place(f->log))
+        fixture_wait_durable(f, submit(f));
+    return submit(f);
 }
 
 static void open_with_reserve(struct fixture *f)
@@ -109,29 +119,23 @@ static void idle_logs_write_nothing(void **state)
     fixture_reopen(f);
 }
 
-static void only_the_reserve_passes_on_a_full_disk(struct fixture *f, enum disk_kind kind)
+static void the_reserve_is_used_on_a_full_disk(struct fixture *f, enum disk_kind kind)
 {
     open_with_reserve(f);
     disk_set_room(kind, 0);
-    uint64_t stuck = fill(f);
+    while (raft_log_room_bytes(f->log) >= 2 * ENTRY)
+        fixture_wait_durable(f, submit(f));
     fixture_wait_space(f, true);
     assert_true(exists(f, "reserve"));
     assert_false(exists(f, "spare"));
 
-    uint64_t id = submit(f, true); /* takes along what waits before it */
-    fixture_wait_durable(f, id);
-    assert_true(is_durable(f, stuck));
+    for (uint32_t i = 0; i < 6; i++)
+        fixture_wait_durable(f, submit(f));
     assert_false(exists(f, "reserve"));
-    stuck = submit(f, false); /* and there the segment is the reserve's: nothing else goes in */
-    for (uint32_t i = 0; i < 50; i++)
-        a_moment();
-    assert_false(is_durable(f, stuck));
-    for (uint32_t i = 0; i < 4; i++)
-        fixture_wait_durable(f, submit(f, true));
-    assert_true(is_durable(f, stuck));
+    assert_true(raft_log_room_bytes(f->log) < 0); /* though the reserve is not used up */
 
-    stuck = submit(f, false);
-    disk_set_room(kind, 2);
+    uint64_t stuck = fill(f);
+    disk_set_room(kind, 3);
     fixture_wait_space(f, false);
     fixture_wait_durable(f, stuck);
     assert_true(exists(f, "reserve"));
@@ -145,17 +149,17 @@ static void only_the_reserve_passes_on_a_full_disk(struct fixture *f, enum disk_
 
 static void a_full_disk(void **state)
 {
-    only_the_reserve_passes_on_a_full_disk(*state, DISK_PLAIN);
+    the_reserve_is_used_on_a_full_disk(*state, DISK_PLAIN);
 }
 
 static void a_quota(void **state)
 {
-    only_the_reserve_passes_on_a_full_disk(*state, DISK_QUOTA);
+    the_reserve_is_used_on_a_full_disk(*state, DISK_QUOTA);
 }
 
 static void a_full_disk_that_cannot_allocate(void **state)
 {
-    only_the_reserve_passes_on_a_full_disk(*state, DISK_NO_ALLOCATE);
+    the_reserve_is_used_on_a_full_disk(*state, DISK_NO_ALLOCATE);
 }
 
 static void without_even_a_reserve_the_end_of_the_segment_is_kept(void **state)
@@ -164,18 +168,34 @@ static void without_even_a_reserve_the_end_of_the_segment_is_kept(void **state)
     f->segment_bytes = SEGMENT;
     disk_set_room(DISK_PLAIN, 1);
     fixture_open(f, true);
-    uint64_t stuck = fill(f);
+    use_up_room(f);
     fixture_wait_space(f, true);
     assert_false(exists(f, "reserve"));
-    fixture_wait_durable(f,
-                         fixture_submit(f, &(struct fixture_write){.hard = {.term = 2, .vote = 1},
-                                                                   .reserve = true}));
-    assert_true(is_durable(f, stuck));
-    stuck = submit(f, false);
-    disk_set_room(DISK_PLAIN, 2);
+    fixture_wait_durable(
+        f, fixture_submit(f, &(struct fixture_write){.hard = {.term = 2, .vote = 1}}));
+    uint64_t stuck = fill(f);
+    disk_set_room(DISK_PLAIN, 3);
     fixture_wait_space(f, false);
     fixture_wait_durable(f, stuck);
     fixture_reopen(f);
+}
+
+/* It is submitted before the log has tried to make its next segment. */
+static void a_burst_within_the_room_is_written(void **state)
+{
+    struct fixture *f = *state;
+    uint64_t id = 0;
+    uint32_t count = 0;
+    open_with_reserve(f);
+    disk_set_room(DISK_PLAIN, 0);
+    for (; raft_log_room_bytes(f->log) >= 0; count++)
+        id = submit(f);
+    assert_in_range(count, 2, SEGMENT / ENTRY + 1);
+    fixture_wait_durable(f, id);
+    fixture_wait_space(f, true);
+    fixture_wait_durable(f, submit(f)); /* as a delete would be */
+    fixture_reopen(f);
+    disk_set_room(DISK_PLAIN, UINT32_MAX);
 }
 
 static void dropped_segments_make_room(void **state)
@@ -202,9 +222,8 @@ static void a_restart_may_use_the_reserve(void **state)
     for (uint32_t i = 0; i < 60; i++)
         fixture_append(f, 1, RAFT_ENTRY_COMMAND, ENTRY);
     disk_set_room(DISK_PLAIN, 0);
-    fill(f);
-    fixture_submit(
-        f, &(struct fixture_write){.restart_index = 500, .restart_term = 1, .reserve = true});
+    use_up_room(f);
+    fixture_submit(f, &(struct fixture_write){.restart_index = 500, .restart_term = 1});
     uint64_t id = fixture_submit(f, &(struct fixture_write){.term = 2, .count = 8, .bytes = much});
     fixture_wait_durable(f, id); /* the old segments went, and made room */
     fixture_segments(f, &first, &last);
@@ -237,7 +256,7 @@ static void closing_gives_up_all_behind_a_write_that_fails(void **state)
     fixture_submit(f, &(struct fixture_write){.term = 1, .count = 8, .bytes = much});
     while (disk_failures() == 0)
         a_moment();
-    submit(f, false);
+    submit(f);
     fixture_close(f);
     disk_fail_writes(UINT32_MAX);
     f->model.last_index -= 9;
@@ -273,6 +292,7 @@ int main(void)
         TEST(a_quota),
         TEST(a_full_disk_that_cannot_allocate),
         TEST(without_even_a_reserve_the_end_of_the_segment_is_kept),
+        TEST(a_burst_within_the_room_is_written),
         TEST(dropped_segments_make_room),
         TEST(a_restart_may_use_the_reserve),
         TEST(closing_gives_up_what_finds_no_room),
