@@ -4,6 +4,7 @@
 RAFTFS_REWRITES is the number of rewrites by each kind of writer (default 32; try 1000).
 """
 import errno
+import itertools
 import os
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -87,7 +88,10 @@ def test_readers_get_whole_values_and_nobody_starves(cluster, writer):
     share = min(MOST_PER_BATCH, max(1, REWRITES // (2 * len(sizes))))
     batches = max(len(sizes), -(-REWRITES // (2 * share)))
     checked = 0
-    for batch in range(batches):
+    end = time.monotonic() + 3 * PATIENCE_S
+    for batch in itertools.count():
+        if batch >= batches and (checked or time.monotonic() > end):
+            break
         lines = sizes[batch % len(sizes)]
         nodes = ((a, b), (c, c), (b, c))[batch % 3]
         before = rewrite_timeouts(cluster)
@@ -96,7 +100,7 @@ def test_readers_get_whole_values_and_nobody_starves(cluster, writer):
         if rewrite_timeouts(cluster) == before:
             assert not wrong, f"partial or mixed values of {lines} lines"
             checked += 1
-    print(f"{checked} of {batches} batches had no rewrite that ended by time")
+    print(f"{checked} of {batch} batches had no rewrite that ended by time")
     assert checked
 
 

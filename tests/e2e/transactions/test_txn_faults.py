@@ -156,6 +156,8 @@ def test_results_that_a_snapshot_overtook(cluster):
         other.resume()
         until_done(lambda: leader.write("later", "v"))
         fill(cluster.leader(), pad=0, without=sender)
+        # An open connection would still deliver the commit index, ahead of the snapshot.
+        sender.wait("its isolation", lambda s: sum("up=no" in v for v in s.values()) == 2)
         cluster.mend(sender)
         assert writing.result() is None
         with pytest.raises(OSError, match="Stale file handle"):
