@@ -2,10 +2,9 @@
 /*
  * verify.c - whether all nodes hold the same tree.
  *
- * Each node tells the others every few seconds which fingerprint its tree had behind which entry,
- * and this one remembers its own for a while. So each member is compared at an entry that both have
- * had; once nothing changes any more, that is the same one for all. What a member said before this
- * command began does not count if there is something newer to come.
+ * Each node reports its fingerprint at some index every few seconds, and this node remembers its
+ * own for a while. So each member is compared at an index of its own. A report counts only if it
+ * covers all that this node had applied when the command began.
  *
  * Those are stored fingerprints. With --deep every node first scrubs its store: it recomputes its
  * fingerprint from the data (store/scrub.h).
@@ -116,12 +115,12 @@ static int compare(const struct ctl *ctl, struct comparison *c, const struct fac
         known->up = m.up;
         if (!ctl->deep)
             memcpy(known->scrub, m.scrub, sizeof(known->scrub));
-        if (!is_known(known) && m.tree_index + ENTRIES_BETWEEN_MARKS > since_index) {
+        if (!is_known(known) && m.tree_index >= since_index) {
             known->index = m.tree_index;
             memcpy(known->fingerprint, m.fingerprint, sizeof(known->fingerprint));
             memcpy(known->agrees, m.agrees, sizeof(known->agrees));
         }
-        open += m.up && !is_known(known);
+        open += m.up && !is_known(known) && !is_corrupt(known); /* which may apply no more */
     }
     return open;
 }
@@ -176,6 +175,14 @@ static int judge(const struct ctl *ctl, const struct comparison *c)
     return CTL_DONE;
 }
 
+/* Below feature level 2, a member that is applying changes reports only every 64th index. */
+static uint64_t index_to_cover(const struct facts *f)
+{
+    uint64_t index = strtoull(facts_get(f, "applied_index"), NULL, 10);
+    bool exact = strtoul(facts_get(f, "feature_level"), NULL, 10) >= 2;
+    return exact ? index : index - index % ENTRIES_BETWEEN_MARKS;
+}
+
 int ctl_verify(const struct ctl *ctl)
 {
     static struct facts facts;
@@ -188,7 +195,7 @@ int ctl_verify(const struct ctl *ctl)
     int fd = ctl_open(ctl, ".status", O_RDONLY), open = 1;
     bool answers = fd >= 0 && (ctl->deep ? await_scrubs(ctl, fd, &facts, &comparison)
                                          : facts_read(fd, &facts));
-    uint64_t since_index = answers ? strtoull(facts_get(&facts, "applied_index"), NULL, 10) : 0;
+    uint64_t since_index = answers ? index_to_cover(&facts) : 0;
     for (int turns = (int)(timeout_s * 1000 / POLL_MS) + 1; answers && turns > 0; turns--) {
         open = compare(ctl, &comparison, &facts, since_index);
         if (open == 0)

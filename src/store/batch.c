@@ -87,7 +87,7 @@ static void apply_entry(struct store *s, const struct store_entry *entry,
         t->sql->error = -EPROTO;
     t->state.applied_index = entry->index;
     t->state.applied_term = entry->term;
-    if (entry->index % STORE_MARK_ENTRIES == 0 && t->sql->error == 0)
+    if (t->sql->error == 0)
         store_set_mark(s, &t->state);
 }
 

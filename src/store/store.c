@@ -391,9 +391,13 @@ static struct store_mark *mark_of(struct store *s, uint64_t index)
 
 void store_set_mark(struct store *s, const struct store_state *state)
 {
+    struct store_mark mark = {state->applied_index, state->fingerprint};
     pthread_mutex_lock(&s->published_lock);
-    s->newest_mark = state->applied_index;
-    *mark_of(s, s->newest_mark) = (struct store_mark){s->newest_mark, state->fingerprint};
+    s->recent[mark.index % STORE_MARKS] = mark;
+    if (mark.index % STORE_MARK_ENTRIES == 0) {
+        s->newest_mark = mark.index;
+        *mark_of(s, mark.index) = mark;
+    }
     pthread_mutex_unlock(&s->published_lock);
 }
 
@@ -401,6 +405,7 @@ void store_forget_marks(struct store *s)
 {
     pthread_mutex_lock(&s->published_lock);
     memset(s->marks, 0, sizeof(s->marks));
+    memset(s->recent, 0, sizeof(s->recent));
     s->newest_mark = 0;
     pthread_mutex_unlock(&s->published_lock);
 }
@@ -416,7 +421,8 @@ struct store_mark store_mark(struct store *s)
 bool store_fingerprint_at(struct store *s, uint64_t index, uint64_t *fingerprint)
 {
     pthread_mutex_lock(&s->published_lock);
-    const struct store_mark *mark = mark_of(s, index);
+    const struct store_mark *mark =
+        index % STORE_MARK_ENTRIES ? &s->recent[index % STORE_MARKS] : mark_of(s, index);
     bool now = index == s->published.applied_index, marked = index == mark->index;
     if (now || marked)
         *fingerprint = now ? s->published.fingerprint : mark->fingerprint;

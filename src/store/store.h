@@ -529,9 +529,9 @@ void store_totals(struct store *store, struct store_totals *totals); /* never wa
 
 /*
  * To compare replicas, which are hardly ever at one index while there are writes: the fingerprint
- * behind each STORE_MARK_ENTRIES-th entry is remembered for a while. store_mark() is the newest of
- * these, index 0 if there is none yet; store_fingerprint_at() is false where it is not known.
- * Neither waits for a disk.
+ * after each entry is remembered briefly, and after each STORE_MARK_ENTRIES-th for much longer.
+ * store_mark() is the newest of the latter, index 0 if there is none yet; store_fingerprint_at() is
+ * false where it is not known. Neither waits for a disk.
  */
 struct store_mark {
     uint64_t index;

@@ -33,8 +33,9 @@ struct store {
     /* What the last batch left: the apply thread writes it, everybody reads it. */
     pthread_mutex_t published_lock;
     struct store_state published;
-    struct store_mark marks[STORE_MARKS]; /* by index / STORE_MARK_ENTRIES, modulo their number */
-    uint64_t newest_mark;                 /* its index; 0: there is none */
+    struct store_mark marks[STORE_MARKS];  /* by index / STORE_MARK_ENTRIES, modulo their number */
+    struct store_mark recent[STORE_MARKS]; /* of every entry, by index modulo their number */
+    uint64_t newest_mark;                  /* its index; 0: there is none */
     _Atomic(uint64_t) applied_index;
     _Atomic(uint64_t) saved_index;  /* what SQLite shows */
     _Atomic(uint64_t) stored_bytes; /* store_measure() */

@@ -140,15 +140,19 @@ static bool awaits_answers(const struct node *n, const struct raft_driver_status
 
 /* ---- Reports ---- */
 
-/* Where nothing has changed since the last report, the others are at that index, too. */
-static struct store_mark comparable_mark(struct node *n)
+/*
+ * Never older than what was applied at the previous report. Under load it is a mark that the others
+ * remember for longer. Releases before feature level 2 remember only those, and their own index.
+ */
+static struct store_mark comparable_mark(struct node *n, const struct raft_driver_status *raft)
 {
     struct store_totals totals;
     store_totals(n->store, &totals);
-    bool idle = totals.applied_index == n->integrity.reported_index;
+    uint64_t applied = totals.applied_index - n->integrity.reported_index;
     n->integrity.reported_index = totals.applied_index;
-    return idle ? (struct store_mark){totals.applied_index, totals.fingerprint}
-                : store_mark(n->store);
+    if (applied == 0 || (applied < STORE_MARK_ENTRIES && raft->level >= 2))
+        return (struct store_mark){totals.applied_index, totals.fingerprint};
+    return store_mark(n->store);
 }
 
 void node_fill_report(struct node *n, struct raft_net_report *report)
@@ -156,7 +160,7 @@ void node_fill_report(struct node *n, struct raft_net_report *report)
     struct integrity *in = &n->integrity;
     struct raft_driver_status *raft = raft_driver_status(n->driver);
     struct replicas replicas = node_replicas(n, raft);
-    struct store_mark mark = comparable_mark(n);
+    struct store_mark mark = comparable_mark(n, raft);
     struct scrub_state scrub = scrubber_state(in->scrubber);
     compare(n, &replicas);
     divergence_follow_leader(&replicas, &mark);

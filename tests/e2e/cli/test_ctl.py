@@ -7,6 +7,7 @@ import select
 import shlex
 import signal
 import subprocess
+from concurrent.futures import ThreadPoolExecutor, wait
 
 import pytest
 
@@ -115,6 +116,20 @@ def test_fingerprints_of_all(three):
     rest.wait("a member that is down", lambda s: last.name in s["health"])
     r = ctl("verify", node=rest)
     assert r.returncode == 1 and f"{last.name} " in r.stdout and "down" in r.stdout, r
+
+
+def test_verify_covers_the_last_change_while_more_trickle_in(three):
+    one = three.nodes[0]
+    one.wait_level()
+    done("verify", node=one)
+    one.write("key", "value")
+    written = int(one.status()["applied_index"])
+    with ThreadPoolExecutor(1) as pool:
+        verifying = pool.submit(done, "verify", "-t", str(PATIENCE_S), node=one)
+        while not wait([verifying], timeout=0.5).done:
+            one.write("other", "value")
+    rows = [line.split() for line in verifying.result().splitlines()[1:]]
+    assert len(rows) == 3 and all(int(row[1]) >= written for row in rows), (written, rows)
 
 
 def test_a_backup_makes_a_new_cluster(cluster, top):
