@@ -171,7 +171,7 @@ static void on_changed(void *ctx)
         resend(n);
         contact_leader(&n->contact, status->leader != 0, clock_mono_us());
     }
-    joining_note_members(&n->joining, n->driver, status);
+    joining_note_members(&n->joining, status);
     memory_free(status);
     tell_of_change(n);
 }

@@ -47,6 +47,33 @@ static void report(struct joining *j, const struct raft_net_join_reply *reply)
                     how_to_join(reply->cluster != 0));
 }
 
+static void ignore_reply(void *ctx, const struct raft_net_join_reply *reply)
+{
+    (void)ctx;
+    (void)reply;
+}
+
+/* Whether -join may name a member that has moved, and whose new address was never recorded. */
+static bool may_have_moved(const struct raft_driver_status *status, const char *join)
+{
+    bool any_down = false;
+    for (uint32_t i = 0; i < status->member_count; i++) {
+        if (strcmp(status->members[i].member.address, join) == 0)
+            return false;
+        any_down = any_down || !status->members[i].up;
+    }
+    return any_down;
+}
+
+static void announce(struct joining *j)
+{
+    struct raft_driver_status *status = raft_driver_status(j->driver);
+    j->announcing = j->join && may_have_moved(status, j->join);
+    memory_free(status);
+    if (j->announcing)
+        raft_driver_join(j->driver, j->join, &j->request, ignore_reply, j);
+}
+
 static void on_reply(void *ctx, const struct raft_net_join_reply *reply)
 {
     struct joining *j = ctx;
@@ -63,6 +90,8 @@ static void on_reply(void *ctx, const struct raft_net_join_reply *reply)
         kill(getpid(), SIGTERM);
     else if (reply->status == RAFT_JOIN_RETRY)
         report(j, reply);
+    else if (reply->status == RAFT_JOIN_OK && j->request.cluster)
+        announce(j);
 }
 
 /* The addresses under which the cluster may be found: -join, the peers on file, the log's members.
@@ -95,29 +124,13 @@ static bool on_file(const struct raft_driver_status *status, const struct raft_n
     return false;
 }
 
-/* Whether -join may name a member that has moved, and whose new address was never recorded. */
-static bool may_have_moved(const struct raft_driver_status *status, const char *join)
-{
-    for (uint32_t i = 0; join && i < status->member_count; i++)
-        if (strcmp(status->members[i].member.address, join) == 0)
-            return false;
-    return join && status->member_count > 1;
-}
-
-static void ignore_reply(void *ctx, const struct raft_net_join_reply *reply)
-{
-    (void)ctx;
-    (void)reply;
-}
-
-void joining_note_members(struct joining *j, struct raft_driver *driver,
-                          const struct raft_driver_status *status)
+void joining_note_members(struct joining *j, const struct raft_driver_status *status)
 {
     for (uint32_t i = 0; i < status->member_count; i++)
         if (!status->members[i].up)
             return;
     if (j->announcing)
-        raft_driver_join_stop(driver);
+        raft_driver_join_stop(j->driver);
     j->announcing = false;
 }
 
@@ -129,23 +142,25 @@ bool joining_start(struct joining *j, struct raft_driver *driver, const struct d
     struct raft_driver_status *status = raft_driver_status(driver);
     known_addresses(status, self->id, join, dir->peers, addresses, sizeof(addresses));
     bool known = on_file(status, self), lost = status->member_count == 0 && addresses[0] == '\0';
-    j->announcing = known && may_have_moved(status, join);
     memory_free(status);
     if (lost) {
         snprintf(j->why, sizeof(j->why),
                  "no member is known: start this node with -join HOST:PORT of a running member");
         report_warn("cannot join: %s", j->why);
     }
-    if ((known && !j->announcing) || addresses[0] == '\0')
-        return false;
-    struct raft_net_join request = {.id = self->id, .voter = voter};
+    j->driver = driver;
+    j->join = join;
+    j->request = (struct raft_net_join){.id = self->id, .voter = voter};
     if (dir->state == DATADIR_MEMBER)
-        request.cluster = self->cluster;
-    memcpy(request.name, self->name, sizeof(request.name));
-    memcpy(request.address, self->address, sizeof(request.address));
-    raft_driver_join(driver, known ? join : addresses, &request, known ? ignore_reply : on_reply,
-                     j);
-    return !known;
+        j->request.cluster = self->cluster;
+    memcpy(j->request.name, self->name, sizeof(j->request.name));
+    memcpy(j->request.address, self->address, sizeof(j->request.address));
+    if (known)
+        announce(j);
+    if (known || addresses[0] == '\0')
+        return false;
+    raft_driver_join(driver, addresses, &j->request, on_reply, j);
+    return true;
 }
 
 void joining_why(struct joining *j, char out[JOINING_WHY_BYTES])

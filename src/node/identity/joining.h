@@ -4,9 +4,9 @@
  *
  * The request is repeated until the node is a member under its address. A refusal ends the node.
  *
- * A recorded member still *announces* itself at a -join address that no member has, until all
- * members are reachable. If all have moved, the member there may know no current address, and
- * no other member may know its address. The replies do not matter.
+ * A member that is recorded under its address, at its start or later, goes on to *announce* itself
+ * at a -join address that no member has, until all members are reachable. If all have moved, the
+ * one there may know nobody's new address, nor anybody its own. The replies do not matter.
  *
  * Threads: the one that starts the node; the answers arrive on the loop's.
  */
@@ -28,6 +28,9 @@ struct joining {
     char why[RAFT_NET_WHY_BYTES]; /* of the last answer */
     uint64_t reported_us;
     bool announcing;
+    struct raft_driver *driver;
+    const char *join; /* the option, which outlives this; NULL: not given */
+    struct raft_net_join request;
 };
 
 void joining_init(struct joining *joining);
@@ -41,8 +44,7 @@ bool joining_start(struct joining *joining, struct raft_driver *driver, const st
                    const char *join, bool voter);
 
 /* Members may have become reachable. The loop. */
-void joining_note_members(struct joining *joining, struct raft_driver *driver,
-                          const struct raft_driver_status *status);
+void joining_note_members(struct joining *joining, const struct raft_driver_status *status);
 
 /* Why this node is not let in yet, and what to do. Any thread. */
 void joining_why(struct joining *joining, char out[JOINING_WHY_BYTES]);

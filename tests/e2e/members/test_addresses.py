@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: MIT
 """Nodes know each other by identity: they are found wherever they are."""
+import time
+
 import pytest
 
-from cluster import RAFTFS, free_port, run
+from cluster import RAFTFS, free_port, run, until_done
 
 
 def move(node):
@@ -65,6 +67,25 @@ def test_a_member_that_moved_is_found_by_those_who_name_it(three):
     second.stop()
     third.stop()
     start_together(first, [second, third])
+    three.wait_whole()
+    assert first.read("k") == "v"
+
+
+def test_a_member_that_moved_is_found_by_one_that_another_has_readmitted(three):
+    first, second, third = three.nodes
+    for node in first, second:
+        node.stop()
+        move(node)
+    second.start()
+    third.wait("a new address", lambda s: s[f"member.{second.name}"].startswith(f"{second.address} "))
+    until_done(lambda: third.write("k", "old"))
+    third.stop()
+    move(third)
+    third.start(join=first.address)
+    second.wait("a new address", lambda s: s[f"member.{third.name}"].startswith(f"{third.address} "))
+    until_done(lambda: third.write("k", "v"))
+    time.sleep(2)  # nothing shows that it has been told that it is a member, and has stopped asking
+    first.start()
     three.wait_whole()
     assert first.read("k") == "v"
 
