@@ -255,6 +255,9 @@ bool node_repair_store(struct node *node);
 /* The same if a query or a scrub has found corruption, or this node is outvoted. */
 void node_check_corruption(struct node *node);
 
+/* Whether another member is reachable and reports no corruption. */
+bool node_has_repair_source(const struct node *node, const struct raft_driver_status *raft);
+
 /* Remembers it until a repair or a scrub that passes, and tells the other members. */
 void node_note_bad_page(struct node *node);
 

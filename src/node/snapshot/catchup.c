@@ -122,7 +122,7 @@ static bool can_serve(struct node *n)
            !store_has_evicted(n->store);
 }
 
-static bool has_source(const struct node *n, const struct raft_driver_status *raft)
+bool node_has_repair_source(const struct node *n, const struct raft_driver_status *raft)
 {
     for (uint32_t i = 0; i < raft->member_count; i++) {
         const struct raft_driver_member_status *m = &raft->members[i];
@@ -136,7 +136,7 @@ static bool has_source(const struct node *n, const struct raft_driver_status *ra
 static void postpone_repair_without_source(struct node *n)
 {
     struct raft_driver_status *status = raft_driver_status(n->driver);
-    bool postpone = can_serve(n) && !has_source(n, status);
+    bool postpone = can_serve(n) && !node_has_repair_source(n, status);
     memory_free(status);
     if (!postpone || !fetching_cancel_repair(n->fetching, n->driver))
         return;
@@ -150,8 +150,8 @@ static void postpone_repair_without_source(struct node *n)
 bool node_repair_store(struct node *n)
 {
     struct raft_driver_status *status = raft_driver_status(n->driver);
-    bool can =
-        status->quorum && status->member_count > 1 && (!can_serve(n) || has_source(n, status));
+    bool can = status->quorum && status->member_count > 1 &&
+               (!can_serve(n) || node_has_repair_source(n, status));
     memory_free(status);
     if (!can)
         return n->repairing;

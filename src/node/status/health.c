@@ -131,22 +131,27 @@ static bool no_quorum(const struct health_facts *f, struct text *t)
 
 static bool own_replica(const struct health_facts *f, struct text *t)
 {
-    bool suspect = f->outvoted || f->stranded || f->scrub.result == SCRUB_RESULT_MISMATCH;
+    bool stuck = f->cannot_apply && !f->has_repair_source;
+    bool suspect = f->outvoted || stuck || f->scrub.result == SCRUB_RESULT_MISMATCH;
     bool scrubbed = f->scrub.result == SCRUB_RESULT_CORRUPT;
     if (!suspect && !scrubbed && (!f->bad_page || f->repairing))
         return false;
     text_add(t, "%s/store.db is corrupt: %s. ", f->data_dir,
-             f->outvoted   ? "it differs from the majority's"
-             : f->stranded ? "a change needs a bad page"
-             : suspect     ? "its rows do not match its fingerprint"
-             : scrubbed    ? "a scrub found a bad page"
-                           : "a page fails its checksum");
+             f->outvoted ? "it differs from the majority's"
+             : stuck     ? "a change needs a bad page"
+             : suspect   ? "its rows do not match its fingerprint"
+             : scrubbed  ? "a scrub found a bad page"
+                         : "a page fails its checksum");
     if (suspect)
         text_add(t, "This node serves only .raft/local until it is repaired. ");
     else if (!f->repairing)
         text_add(t, "Reading that page fails; the rest is served. ");
-    if (f->raft->member_count > 1)
+    if (f->has_repair_source)
         text_add(t, "Waiting for a verified snapshot from another member; check this node's disk");
+    else if (f->raft->member_count > 1)
+        text_add(t, "Waiting for a verified snapshot, but no sound member is reachable: start one. "
+                    "If all are corrupt, remove the files that cannot be read on one that serves, "
+                    "then run raftfsctl verify --deep");
     else
         text_add(t, "There is no other member to repair it from: copy the files out of "
                     ".raft/local, or --restore a backup");

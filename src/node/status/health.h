@@ -30,9 +30,10 @@ struct health_facts {
     bool key_dropped;             /* the directory has run with -key, and now runs without */
     bool directory_lost;          /* it was deleted, moved or replaced */
     bool bad_page;                /* met outside a scrub */
-    bool stranded;                /* the only member cannot apply a change */
     bool repairing;               /* the store, which is corrupt */
     bool has_evicted;             /* the store dropped its data to fit a snapshot */
+    bool cannot_apply;            /* a change needs a bad page */
+    bool has_repair_source;       /* another member is reachable and reports no corruption */
     bool needs_snapshot;          /* this node, to catch up */
     bool snapshot_failed;         /* the last one that this node has tried to take */
     bool unreadable;              /* the disk has failed to read the store lately */

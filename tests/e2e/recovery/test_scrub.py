@@ -312,3 +312,30 @@ def test_a_lone_node_that_cannot_apply_lets_its_files_be_copied(cluster):
         assert node.read(".raft/local/good") == value("good", "new")
         node.stop()
         node.restart()
+
+
+def test_the_advice_frees_a_node_that_cannot_apply_while_no_member_is_sound(cluster):
+    cluster.start(2)
+    stuck, other = cluster.nodes
+    for node in cluster.nodes:
+        stuck.write(node.name, value(node.name, "new"))
+    cluster.wait_equal()
+    for node in cluster.nodes:
+        flip_in_value(node, node.name)
+    cluster.wait_whole()
+    fails([CTL, "-m", other.mount, "verify", "--deep"], 5, "corruption on")
+    for node in cluster.nodes:
+        node.wait("the verdict", lambda s: "the rest is served" in s["health"])
+    assert other.shell(f"printf x | dd of={stuck.name} bs=1 seek=20000 conv=notrunc").returncode == 0
+    stuck.wait("the advice", lambda s: "a change needs a bad page" in s["health"]
+               and "remove the files that cannot be read" in s["health"])
+    fails_with(errno.EUCLEAN, other.read, other.name)
+    saved = stuck.read(f".raft/local/{other.name}")
+    os.unlink(other.path(other.name))
+    while not any("store.db is repaired" in line for line in stuck.lines):
+        other.write(".raft/scrub", "now")  # again if freeing that file's space met the page later
+        time.sleep(0.5)
+    until_done(lambda: stuck.write(other.name, saved))
+    wait_healthy(cluster)
+    assert until_done(lambda: other.read(other.name)) == value(other.name, "new")
+    assert stuck.read(stuck.name)[20000] == "x"
