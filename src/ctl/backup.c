@@ -52,7 +52,9 @@ static int copy(int from, int to)
                 n = -1;
                 break;
             }
-        done += n > 0 ? n : 0;
+        if (n < 0)
+            break; /* showing the progress would overwrite errno */
+        done += n;
         ctl_progress("copied %jd of %jd MiB", (intmax_t)done >> 20, (intmax_t)stat.st_size >> 20);
     }
     int error = n < 0 ? errno : 0;

@@ -72,6 +72,9 @@ int node_recover(const struct node_options *o, bool force, char why[NODE_WHY_BYT
                     "acknowledged is gone",
                     dir.identity.name);
         offline_report_next_steps(&dir, given ? o->address : dir.identity.address, key_file);
+        if (!given)
+            report_info("if this node ran with -advertise %s, keep that option and its -addr",
+                        dir.identity.address);
     }
     datadir_close(&dir);
     return status;

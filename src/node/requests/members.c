@@ -229,8 +229,10 @@ static int outcome(const struct members *m, const struct backend_order *order,
     return !late ? 1 : nobody ? -EHOSTUNREACH : -ETIMEDOUT;
 }
 
-static const char *explain(const struct members *m, int status)
+static const char *explain(const struct members *m, const struct backend_order *order, int status)
 {
+    if (status == -EINVAL && strstr(order->text, "://"))
+        return "give HOST:PORT, not a URL; nodes do not speak HTTP";
     switch (status) {
     case -EINVAL:
         return "invalid name, address or role: give HOST:PORT, voter or nonvoter, or both; a new "
@@ -263,9 +265,10 @@ static bool answer(struct members *m, const struct raft_driver_status *status,
             break;
         queue_remove(link);
         if (state < 0)
-            report_warn("cannot change .raft/members/%s: %s", order->name, explain(m, state));
+            report_warn("cannot change .raft/members/%s: %s", order->name,
+                        explain(m, order, state));
         if (state < 0 && order->why)
-            snprintf(order->why, BACKEND_WHY_BYTES, "%s", explain(m, state));
+            snprintf(order->why, BACKEND_WHY_BYTES, "%s", explain(m, order, state));
         work_on(m, NULL);
         order->done(order, state);
     }

@@ -105,9 +105,12 @@ static const char *wrong_file_type(const char *path)
     FILE *file = fopen(path, "re");
     if (!file)
         return NULL;
-    bool unreadable = fread(header, 1, sizeof(header), file) == 0 && ferror(file);
+    int error = fread(header, 1, sizeof(header), file) == 0 && ferror(file) ? errno : 0;
     fclose(file);
-    if (unreadable || memcmp(header, sqlite, sizeof(sqlite)) == 0)
+    if (error == EISDIR)
+        return "it is a directory; give a file, such as the newest in a data directory's "
+               "snapshots/";
+    if (error || memcmp(header, sqlite, sizeof(sqlite)) == 0)
         return NULL;
     for (size_t i = 0; i < sizeof(compressed) / sizeof(compressed[0]); i++)
         if (memcmp(header, compressed[i], strlen(compressed[i])) == 0)

@@ -95,3 +95,21 @@ def test_restoring_another_kind_of_file_does_not_blame_the_disk(top, compress, c
         f.write(compress(b"".join(b"%d" % (i * i) for i in range(10000))))
     done = run(RAFTFS, "--restore", f"{top}/backup", "-id", "n", "-data", f"{top}/data", check=False)
     assert done.returncode == 1 and cause in done.stderr and "disk" not in done.stderr, done
+
+
+@pytest.mark.needs_no_mount
+def test_restoring_a_directory_does_not_blame_the_disk(top):
+    done = run(RAFTFS, "--restore", top, "-id", "n", "-data", f"{top}/data", check=False)
+    assert done.returncode == 1 and "is a directory" in done.stderr and "disk" not in done.stderr, done
+
+
+def test_a_full_backup_target_and_a_url_as_a_member_name_their_cause(cluster):
+    cluster.start(1)
+    node = cluster.nodes[0]
+    node.write("k", "v")
+    with open("/dev/full", "w") as full:
+        done = subprocess.run([CTL, "-m", node.mount, "backup", "-"], stdout=full, stderr=subprocess.PIPE,
+                              text=True)
+    assert done.returncode == 1 and "No space left" in done.stderr, done
+    done = run(CTL, "-m", node.mount, "members", "add", "new", f"http://{node.address}", check=False)
+    assert done.returncode == 1 and "not a URL" in done.stderr, done
