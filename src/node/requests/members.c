@@ -79,12 +79,13 @@ static bool missing(const struct raft_member *known, const struct member_spec *s
     return (spec->role == ROLE_VOTER && !votes) || (spec->role == ROLE_NONVOTER && votes);
 }
 
-static bool is_full(const struct raft_driver_status *status, bool voter)
+/* `pending`: learners that are waiting for promotion count as voters. */
+static bool voters_are_full(const struct raft_driver_status *status, bool pending)
 {
     uint32_t voters = 0;
     for (uint32_t i = 0; i < status->member_count; i++)
-        voters += status->members[i].member.voter || status->members[i].member.promote;
-    return status->member_count == RAFT_MAX_MEMBERS || (voter && voters >= RAFT_MAX_VOTERS);
+        voters += status->members[i].member.voter || (pending && status->members[i].member.promote);
+    return voters >= RAFT_MAX_VOTERS;
 }
 
 /* What is missing of a member that is none yet; who it is, is to be found out. */
@@ -95,7 +96,8 @@ static int examine_new(const struct backend_order *order, const struct raft_driv
         return -ENOENT;
     if (!raft_net_is_name(order->name) || spec->address[0] == '\0')
         return -EINVAL;
-    if (is_full(status, spec->role == ROLE_VOTER))
+    if (status->member_count == RAFT_MAX_MEMBERS ||
+        (spec->role == ROLE_VOTER && voters_are_full(status, true)))
         return -ENOSPC;
     change->kind = RAFT_CHANGE_ADD;
     change->promote = spec->role != ROLE_NONVOTER;
@@ -128,10 +130,12 @@ static int examine(const struct backend_order *order, const struct raft_driver_s
         return examine_new(order, status, &spec, change);
     if (missing(known, &spec, change)) {
         bool votes = change->kind == RAFT_CHANGE_PROMOTE;
-        return votes && is_full(status, true) ? -ENOSPC : 1;
+        return votes && voters_are_full(status, true) ? -ENOSPC : 1;
     }
     change->kind = 0;
     bool awaits_promotion = spec.role == ROLE_VOTER && !known->voter;
+    if (awaits_promotion && !known->replaces && voters_are_full(status, false))
+        return -ENOSPC; /* it joined a cluster with all its voters, and votes once one leaves */
     return status->config_committed && !awaits_promotion ? 0 : 1;
 }
 

@@ -9,6 +9,7 @@ import subprocess
 import pytest
 
 from cluster import PATIENCE_S
+from orders import fails_with, order
 from snapshots import files, newest
 
 
@@ -22,12 +23,30 @@ def test_status_shows_every_member_and_the_remedy(cluster):
         node.start_argv = node.argv(first.address, options)[:-1]
         node.restart()
         first.wait("its joining", lambda s: f"member.{node.name}" in s)
+        if i == 62:  # the limit on members does not limit promotions
+            order(first, node.name, "voter")
+            order(first, node.name, "nonvoter")
         node.kill()
         shutil.rmtree(node.data)
     status = first.wait("their loss", lambda s: sum("up=no" in v for v in s.values()) == 63 and
                         " more cannot be reached" in s["health"])
     assert "rm .raft/members/NAME" in status["health"]
     assert all(f"member.{n.name}" in status and f"replica.{n.name}" in status for n in cluster.nodes)
+
+
+def test_a_tenth_voter_is_refused_until_one_leaves(cluster):
+    cluster.start(1)
+    first = cluster.nodes[0]
+    for count in range(2, 11):
+        node = cluster.add()
+        node.start_argv = node.argv(first.address, ["-nomount"])[:-1]
+        node.restart()
+        first.wait("its joining", lambda s: f"member.{node.name}" in s)
+        first.wait_quorum(min(count, 9))
+    fails_with(errno.ENOSPC, order, first, "node10", "voter")
+    order(first, "node9", "nonvoter")
+    order(first, "node10", "voter")
+    fails_with(errno.ENOSPC, order, first, "node9", "voter")
 
 
 def test_a_group_beyond_the_first_1024_counts(cluster):
