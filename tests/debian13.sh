@@ -3,7 +3,7 @@
 # debian13.sh - builds the store in a Debian 13 root and runs its unit tests there.
 #
 # SQLite 3.45 and later read the content of large values past the page cache, in parts of pages.
-# Debian 12 has 3.40, Debian 13 has 3.46. The root is made anew each time, in memory, in a mount
+# Debian 12 has 3.40, Debian 13 has 3.46. The root is recreated each time, in memory, in a mount
 # namespace of its own, and is gone with it; the build stays in build/debian13. Needs root, the
 # package mmdebstrap, and the Debian mirror that apt uses here.
 set -euo pipefail

@@ -20,7 +20,7 @@ enum {
 
 static uint8_t segment[SEGMENT_BYTES];
 
-/* The batch whose records are being told. */
+/* The batch whose records are being reported. */
 static struct format_batch batch;
 static uint32_t batch_at;
 static uint8_t encoded[SEGMENT_BYTES];

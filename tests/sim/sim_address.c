@@ -56,7 +56,7 @@ static bool is_known(const struct sim_link *link)
     return link->route.filed[0] != '\0';
 }
 
-/* As the net is told of each new configuration. */
+/* As the net does for each new configuration. */
 static void read_config(struct sim_world *w, struct sim_slot *s)
 {
     uint64_t index;
@@ -95,7 +95,7 @@ static uint64_t start_at(const struct sim_world *w, const struct sim_slot *s,
     return is_open(w, s, peer) && strcmp(peer->address, address) == 0 ? peer->boots : 0;
 }
 
-/* A start of `peer` greets `s` from this address; false: it is refused. */
+/* An instance of `peer` connects to `s` from this address; false: it is refused. */
 static bool is_let_in(struct sim_world *w, struct sim_slot *s, const struct sim_slot *peer,
                       const char *address, uint64_t start)
 {
@@ -165,8 +165,8 @@ static const char *filed_address(const struct sim_slot *by, raft_id id)
 }
 
 /*
- * A node that was started with -join shows itself there, until it is filed for good where it is and
- * can find the member that is there.
+ * A node that was started with -join keeps contacting that address, until its own is recorded and
+ * it can find the member there.
  */
 static void join(struct sim_world *w, struct sim_slot *s)
 {
@@ -263,7 +263,7 @@ void sim_move(struct sim_world *w)
     }
 }
 
-/* The copy greets all; the first that refuses it ends it. */
+/* The copy connects to all members, and exits at the first refusal. */
 static void greet_as_copy(struct sim_world *w)
 {
     for (uint32_t i = 0; i < w->swarm.founders && w->copy.of; i++) {

@@ -166,7 +166,7 @@ def test_a_slow_writer_that_opened_within_the_ttl_keeps_the_key(three):
             value = b.read(key)
         except OSError as e:
             value = errno.errorcode[e.errno]
-        if time.monotonic() - start < ttl_s:  # otherwise it may have expired anew
+        if time.monotonic() - start < ttl_s:  # otherwise it may have expired again
             assert (done.stderr, value) == ("", "new\n")
 
     with ThreadPoolExecutor(8) as pool:

@@ -126,7 +126,7 @@ def test_a_value_of_another_node_does_not_mix(three, key):
 
 
 def test_time_that_a_node_has_missed_is_no_timeout(cluster):
-    """A write waits for a quorum; its node stands still for longer than the timeout, and goes on."""
+    """A write waits for a quorum; its node is paused for longer than the timeout, and resumes."""
     cluster.start(3, options=["-o", "timeout=2"])
     node = cluster.others(cluster.leader())[0]
     others = cluster.others(node)

@@ -11,7 +11,7 @@ from cluster import PATIENCE_S, Node, free_port, run, until_done
 
 
 def copy_of(node, top, netns=None, address=None):
-    """A copy of its directory, taken while it is down or stands still, that is to listen elsewhere."""
+    """A copy of its directory, taken while it is down or paused, which will listen elsewhere."""
     copy = Node(f"{top}/copy", node.name, address or f"127.0.0.1:{free_port()}", netns)
     shutil.copytree(node.data, copy.data)
     return copy
@@ -111,7 +111,7 @@ def test_members_refuse_what_cannot_see_its_original(cluster, damaged):
 
 
 def test_both_start_with_the_cluster(three):
-    """Neither is known to the others yet: all of them let in the same one of the two."""
+    """Neither is known to the others yet: all of them admit the same one of the two."""
     original = three.nodes[2]
     original.stop()
     copy = copy_of(original, three.top)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""A data directory that comes back from the past: a restored backup or machine snapshot."""
+"""A data directory that was rolled back: a restored backup or machine snapshot."""
 import os
 import shutil
 import socket
@@ -59,7 +59,7 @@ def test_it_starts_over_from_the_others(three, who):
     node.hear("quarantined in")
     hear_serves_again(node)
     three.wait_whole()
-    write_until_done(node, "k0", "v0")  # under a session of its own, not answered from the past
+    write_until_done(node, "k0", "v0")  # under a session of its own, not from an old result
     three.wait_equal()
     assert all(has_keys(n, 200) for n in three.nodes)
 

@@ -45,7 +45,7 @@ def eventually(condition):
 
 
 def removed_and_open(node):
-    """Snapshots whose room the disk does not have back."""
+    """Snapshots whose disk space is not freed yet."""
     top = f"/proc/{node.process.pid}/fd"
     paths = []
     for fd in os.listdir(top):
@@ -195,7 +195,7 @@ def put_back(node, hours):
 
 
 def counts(node):
-    """What the file `count` was, from the oldest snapshot on that was put back."""
+    """What the file `count` was, from the oldest snapshot on that was restored."""
     an_hour_ago = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() - HOUR_S / 2))
     found = []
     for then in times(node):

@@ -209,7 +209,7 @@ def test_strangers_on_the_port(cluster):
         try:
             s.sendall(hello(dice) if i % 2 else dice.randbytes(dice.randrange(1, 3000)))
         except OSError:
-            pass  # it made room for others
+            pass  # it was evicted for a newer connection
     back = cluster.others(leader)[0]
     back.kill()
     back.restart()

@@ -102,7 +102,7 @@ for line in sys.stdin:
 
 @pytest.mark.parametrize("mode", ["linearizable", "local"])
 def test_what_was_closed_before_a_secret_came_stays_closed(cluster, mode):
-    """The user's node has stood still meanwhile, and its kernel knows the old permissions."""
+    """The user's node was paused meanwhile, and its kernel knows the old permissions."""
     cluster.start(3, options=["-o", f"consistency={mode}"])
     a = cluster.leader()
     b = cluster.others(a)[0]

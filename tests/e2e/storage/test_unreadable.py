@@ -42,7 +42,7 @@ def test_one_failed_read(cluster):
 
 
 def test_who_waits_for_the_disk_delays_nobody(cluster):
-    """One file's content has to come from a disk that stands still; everybody else goes on."""
+    """One file's content has to come from a stalled disk; other requests continue."""
     node, disk = start(cluster, "store.db")
     node.write("hot", "0")
     with disk.stall("stall-read"), concurrent.futures.ThreadPoolExecutor() as pool:

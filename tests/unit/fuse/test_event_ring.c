@@ -64,7 +64,7 @@ static void what_was_missed_takes_every_place(void **state)
     struct event_ring ring;
     event_ring_init(&ring, ROOM_BYTES);
     add(&ring, 1, 10);
-    uint64_t place = ring.next; /* of who has read all */
+    uint64_t place = ring.next; /* of a reader that has read all */
     event_ring_miss(&ring, 9);
     assert_true(place < ring.first);
     assert_int_equal(ring.from, 9);
@@ -76,7 +76,7 @@ static void what_was_missed_takes_every_place(void **state)
     event_ring_close(&ring);
 }
 
-/* Whatever comes: it keeps within its room, and has all events from ring.from on. */
+/* For any input it stays within its size limit, and has all events from ring.from on. */
 static void any_events(void **state)
 {
     (void)state;

@@ -364,7 +364,7 @@ static void look_whether_it_leaves(struct solo *s)
     leaving = fs->leaving;
 }
 
-/* No request is read any more when they come, but who asked still waits. */
+/* They arrive after the mount has stopped reading requests, while their callers still wait. */
 static void unmounting_waits_for_answers(void **state)
 {
     NEEDS_MOUNT(s);

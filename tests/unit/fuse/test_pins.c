@@ -17,7 +17,7 @@ static int open_pins(void **state)
     return 0;
 }
 
-/* What is dropped takes no room. */
+/* A dropped version uses no memory. */
 static int close_pins(void **state)
 {
     (void)state;
@@ -105,7 +105,7 @@ static void views_of_one_version_share_it(void **state)
     pins_drop(&pins, &c);
 }
 
-/* Without room for a copy a reader may fail, but never sees a mixture. */
+/* Without memory for a copy a reader may fail, but never sees a mixture. */
 static void a_version_without_a_copy_is_never_mixed(void **state)
 {
     (void)state;

@@ -167,8 +167,8 @@ static void a_record_counts_once(void **state)
 }
 
 /*
- * A greeting and a record, of which byte `at` is changed on its way: either that ends it, or, where
- * TLS gives a byte no meaning, what was sent is read. Returns how many bytes there were.
+ * A handshake and a record, with byte `at` altered in transit: either the connection fails or,
+ * where TLS ignores that byte, the data is read intact. Returns how many bytes there were.
  */
 static size_t change_byte(size_t at)
 {

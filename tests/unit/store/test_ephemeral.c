@@ -75,7 +75,10 @@ static void a_file_is_deleted_with_the_node_that_made_it(void **state)
     check_fingerprint();
 }
 
-/* What is changed before it goes is of the node that has changed it, here after a restart. */
+/*
+ * A file that is changed before it expires passes to the node that changed it, here after a
+ * restart.
+ */
 static void many_files_of_a_node_expire_in_batches(void **state)
 {
     (void)state;

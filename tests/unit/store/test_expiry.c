@@ -106,7 +106,7 @@ static void check_all_names_are_known(void)
                      0);
 }
 
-/* Before and behind what was reached. */
+/* Before and after the last name that was indexed. */
 static void change_names(int from)
 {
     assert_int_equal(do_unlink(ROOT, numbered(from), root_user), 0);

@@ -119,7 +119,7 @@ static void test_a_range_that_makes_no_sense_is_refused(void **state)
     assert_int_equal(run(0, range(COMMAND_UNLOCK, FILE_INO, 0, UINT64_MAX, 0)), -EINVAL);
 }
 
-/* One byte of two, until there is no more room. */
+/* Every other byte, until the limit is reached. */
 static int fill(int owner, uint64_t ino)
 {
     int status = 0;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Removed files that are open here behave as files of their own: random changes and reads are
- * compared with the same ones of a buffer. Nothing is copied when one goes, and nothing is left of
- * it when it is closed, or after the process was killed.
+ * Unlinked files that are open here behave as private files: random changes and reads are compared
+ * with those of a buffer. The unlink copies nothing, and nothing is left after the close, or after
+ * the process was killed.
  */
 #include "replica.h"
 

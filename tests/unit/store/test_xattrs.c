@@ -67,7 +67,7 @@ static const char *value_of(uint64_t ino, const char *name)
     return text;
 }
 
-/* All names, with a space behind each. */
+/* All names, each followed by a space. */
 static const char *names_of(uint64_t ino, bool trusted)
 {
     static char text[256];
