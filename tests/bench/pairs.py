@@ -35,15 +35,19 @@ def free_address() -> str:
 
 
 class Cluster:
-    def __init__(self, program: str, top: pathlib.Path) -> None:
+    """With a round trip, the nodes reach each other through raftfs-link, which is beside $BENCH."""
+
+    def __init__(self, program: str, top: pathlib.Path, round_trip_ms: float = 0) -> None:
         self.mounts = [top / f"node{i}" for i in range(1, NODES + 1)]
         self.processes: list[subprocess.Popen[str]] = []
+        self.links: list[subprocess.Popen[str]] = []
         first = ""
         for mount in self.mounts:
             mount.mkdir(parents=True)
             address = free_address()
             argv = [*shlex.split(program), "-f", "-id", mount.name, "-addr", address,
-                    "-data", f"{mount}.data", "-o", "spin=off"]
+                    "-data", f"{mount}.data"]
+            argv += ["-advertise", self.link_to(address, round_trip_ms)] if round_trip_ms else []
             argv += ["-join", first] if first else []
             first = first or address
             process = subprocess.Popen([*argv, str(mount)], stderr=subprocess.PIPE, text=True)
@@ -52,9 +56,26 @@ class Cluster:
             for line in process.stderr:
                 if "serves" in line:
                     break
+        self.wait_for_voters()
         leader = (self.mounts[0] / ".leader").read_text().split()[0]
         self.leader = next(m for m in self.mounts if m.name == leader)
         self.follower = next(m for m in self.mounts if m.name != leader)
+
+    def link_to(self, address: str, round_trip_ms: float) -> str:
+        proxy = free_address()
+        ports = ":".join(a.partition(":")[2] for a in (proxy, address))
+        link = subprocess.Popen([pathlib.Path(BENCH).with_name("raftfs-link"), "--round-trip-ms",
+                                 str(round_trip_ms), ports], stdout=subprocess.PIPE, text=True)
+        self.links.append(link)
+        assert link.stdout and link.stdout.readline() == "ready\n"
+        return proxy
+
+    def wait_for_voters(self) -> None:
+        end_s = time.monotonic() + 60
+        while f"quorum: yes {NODES}/{NODES}" not in (self.mounts[0] / ".status").read_text():
+            if time.monotonic() > end_s:
+                raise TimeoutError("the nodes did not all become voters")
+            time.sleep(0.02)
 
     def cpu_s(self) -> float:
         """Processor time of all its nodes. /proc counts in ticks, too coarse for a short round."""
@@ -67,10 +88,11 @@ class Cluster:
         return total_s
 
     def close(self) -> None:
-        for process in self.processes:
-            process.terminate()
-        for process in self.processes:
-            process.wait()
+        for processes in self.processes, self.links:
+            for process in processes:
+                process.terminate()
+            for process in processes:
+                process.wait()
 
 
 BESIDE_READERS = "write beside 16 readers"

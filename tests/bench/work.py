@@ -129,6 +129,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--on", nargs="+", choices=("leader", "follower", "bindfs"),
                         default=["leader", "follower", "bindfs"])
     parser.add_argument("--scale", type=float, default=1, help="of the numbers of files and bytes")
+    parser.add_argument("--round-trip-ms", type=float, default=0, help="between nodes; see pairs.py")
     parser.add_argument("--json", action="store_true", help="a line for each work and target")
     args = parser.parse_args()
     if args.rounds < 1 or args.scale <= 0:
@@ -151,7 +152,7 @@ def main() -> int:
         env = {**os.environ, "SOURCE": work, "FILES": str(max(1, int(2000 * args.scale)))}
         targets = {"bindfs": end.enter_context(bindfs(top))} if "bindfs" in args.on else {}
         for number, program in enumerate(args.programs, 1):
-            cluster = Cluster(program, top / str(number))
+            cluster = Cluster(program, top / str(number), args.round_trip_ms)
             end.callback(cluster.close)
             mounts = {"leader": cluster.leader, "follower": cluster.follower}
             targets |= {f"{number} {role}": mounts[role] for role in mounts if role in args.on}
