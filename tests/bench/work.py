@@ -160,6 +160,8 @@ def main() -> int:
         for n in range(args.rounds):
             for target in list(targets)[::-1 if n % 2 else 1]:
                 rounds[target].append(run_round(targets[target], names, env))
+                print(f"round {n + 1}, {target}:",
+                      *(f"{sample.seconds:.3f}" for sample in rounds[target][-1].values()), file=sys.stderr)
         report(rounds, names, args.json)
     return 0
 
