@@ -15,7 +15,6 @@ enum {
     OUT_PIECES = 64,          /* at first */
     WRITE_PIECES = 256,       /* in one write */
     SEALED_BYTES = 64 * 1024, /* or little more, likewise */
-    DELAY_ACKS_READS = 16,
     /*
      * Data that nobody acknowledges breaks the connection, and it is dialled again. Without this a
      * partition that heals would be noticed only when TCP's backed-off retransmission says so.
@@ -263,18 +262,6 @@ bool net_conn_next_key(const struct net_conn *c, int status, unsigned *nth)
 
 /* ---- From the socket ---- */
 
-/*
- * Data goes one way on a connection, so TCP's acknowledgements have nothing to travel with, and the
- * kernel sends one within each read(2): a twelfth of a small write's processor time. It delays them
- * when told to, until one has waited in vain. So it is told again now and then.
- */
-static void delay_acknowledgements(struct net_conn *c)
-{
-    const int at_once = 0;
-    if (++c->reads % DELAY_ACKS_READS == 0)
-        setsockopt(c->fd, IPPROTO_TCP, TCP_QUICKACK, &at_once, sizeof(at_once));
-}
-
 static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
 {
     struct net_conn *c = stream->data;
@@ -285,7 +272,6 @@ static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
     if (n == 0 || c->last || c->closing)
         return;
     c->heard_ms = uv_now(c->net->loop);
-    delay_acknowledgements(c);
     if (c->tls) {
         take_sealed(c, buf->base, (size_t)n);
         return;

@@ -71,7 +71,6 @@ struct net_conn {
     size_t in_bytes;
     size_t in_capacity;
     uint64_t heard_ms; /* when bytes came last */
-    uint32_t reads;
 
     TAILQ_ENTRY(net_conn) in_unflushed;
     bool is_unflushed;
