@@ -279,7 +279,6 @@ struct raft_event {
             uint32_t count; /* at most RAFT_MAX_PROPOSE; all are appended, or none */
             const uint32_t *bytes;
             bool reserve; /* frees space (a removal): accepted when disks are full, too */
-            raft_id from; /* the member that has forwarded them; 0: none */
         } propose;
         struct raft_change change;
         struct {
@@ -411,9 +410,7 @@ struct raft_options {
     /* A follower renews its read lease at most every renew_us, until idle_us after its last read.
      */
     uint32_t renew_us;
-    uint32_t idle_us;          /* 0: it takes none */
-    uint32_t commit_notify_us; /* how long the news of a commit may wait for the next append
-                                  (commit_notify.c) */
+    uint32_t idle_us; /* 0: it takes none */
 };
 
 /* The bytes that a core with these options needs, aligned as max_align_t. */

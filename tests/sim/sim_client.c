@@ -34,11 +34,6 @@ static struct sim_op *new_op(struct sim_client *c, const struct sim_op *op)
 
 bool sim_client_propose(struct sim_world *w, struct sim_slot *s, uint32_t count)
 {
-    return sim_client_propose_from(w, s, count, 0);
-}
-
-bool sim_client_propose_from(struct sim_world *w, struct sim_slot *s, uint32_t count, raft_id from)
-{
     struct sim_entry entries[RAFT_MAX_PROPOSE];
     uint32_t bytes[RAFT_MAX_PROPOSE];
     struct sim_client *c = &w->client;
@@ -54,7 +49,6 @@ bool sim_client_propose_from(struct sim_world *w, struct sim_slot *s, uint32_t c
     struct raft_event e = {.kind = RAFT_PROPOSE, .now_us = sim_slot_now(w, s)};
     e.propose.count = count;
     e.propose.bytes = bytes;
-    e.propose.from = from;
     e.propose.reserve = sim_chance(&w->rng, 100);
     sim_world_trace_event(w, s, &e);
     sim_node_step(&s->node, &e, entries);

@@ -161,7 +161,7 @@ static uint64_t write_once(struct sim_world *w, struct sim_slot *leader, const s
     uint64_t begun_us = w->now_us;
     if (s != leader)
         pass(w, w->wires[s->index][leader->index].delay_us);
-    if (!w->failed && !sim_client_propose_from(w, leader, 1, s == leader ? 0 : s->node.id))
+    if (!w->failed && !sim_client_propose(w, leader, 1))
         sim_world_fail(w, "links: a proposal was refused");
     wait_for_commit(w, s, leader->node.log.last);
     return w->now_us - begun_us;

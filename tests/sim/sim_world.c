@@ -243,7 +243,6 @@ static void slot_start(struct sim_world *w, struct sim_slot *s)
                                    .lease_us = w->swarm.lease_us,
                                    .renew_us = w->swarm.renew_us,
                                    .idle_us = w->swarm.idle_us,
-                                   .commit_notify_us = w->swarm.heartbeat_us / 2,
                                    .lease = w->swarm.lease_us &&
                                             !sim_chance(&w->rng, w->swarm.lease_off_per_mille),
                                    .term_run_capacity = 512,

@@ -387,8 +387,6 @@ struct sim_entry *sim_committed_prefix(const struct sim_world *w, uint64_t index
 /* sim_client.c */
 void sim_client_act(struct sim_world *w);
 bool sim_client_propose(struct sim_world *w, struct sim_slot *s, uint32_t count);
-/* As forwarded by the member `from`. */
-bool sim_client_propose_from(struct sim_world *w, struct sim_slot *s, uint32_t count, raft_id from);
 void sim_client_read(struct sim_world *w, struct sim_slot *s);
 void sim_client_applied(struct sim_world *w, struct sim_slot *s, uint64_t index);
 void sim_client_reads_done(struct sim_world *w, struct sim_slot *s, const struct raft_effects *out);

@@ -104,9 +104,6 @@ struct raft {
     /* Leader. */
     struct progress peers[RAFT_MAX_MEMBERS]; /* by member of `config`; own slot unused */
     uint64_t heartbeat_at_us;
-    uint32_t first_slot;             /* of `peers`: is sent to first */
-    uint64_t committed_us;           /* when commit_index moved last */
-    uint64_t burst;                  /* proposals in a row without a pause (commit_notify.c) */
     uint64_t round;                  /* the newest heartbeat round */
     uint64_t round_us[LEASE_ROUNDS]; /* when the newest ones began */
     bool word_given;                 /* a TIMEOUT_NOW has left in this term */
@@ -202,7 +199,6 @@ void grant_answer(struct raft *r);
 uint64_t grant_commit(const struct raft *r, uint64_t index); /* how much of it may be committed */
 uint64_t grant_next_end_us(const struct raft *r);            /* of those that are out; 0: none is */
 void grant_config_begins(struct raft *r); /* another configuration is about to be in force */
-bool grant_is_held(const struct raft *r, const struct progress *p);
 
 /* ---- holder.c: the follower's side ---- */
 void holder_on_grant(struct raft *r, const struct raft_msg *m);
@@ -214,16 +210,6 @@ void holder_drop(struct raft *r);                 /* the term or the leader chan
 /* ---- ack_latency.c ---- */
 void ack_latency_observe(struct raft *r, uint64_t quorum_index);
 bool ack_latency_is_slow(const struct raft *r, const struct progress *p);
-
-/* ---- commit_notify.c ---- */
-void commit_notify_count_proposal(struct raft *r); /* before it is appended */
-void commit_notify_awaited_by(struct raft *r, raft_id member,
-                              bool proposes);                        /* all that the log has now */
-struct progress *commit_notify_nth_peer(struct raft *r, uint32_t n); /* in the order of sending */
-uint64_t commit_notify_index(const struct raft *r,
-                             const struct progress *p); /* committed, and held */
-bool commit_notify_is_due(const struct raft *r, const struct progress *p);
-uint64_t commit_notify_next_us(const struct raft *r); /* UINT64_MAX: none waits */
 
 /* ---- disk.c ---- */
 struct raft_disk_state disk_state(const struct raft *r);

@@ -93,7 +93,7 @@ void grant_answer(struct raft *r)
 
 /* ---- What the leader owes the holders ---- */
 
-bool grant_is_held(const struct raft *r, const struct progress *p)
+static bool grant_is_held(const struct raft *r, const struct progress *p)
 {
     return r->now_us < p->granted_until_us;
 }

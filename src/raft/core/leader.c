@@ -5,8 +5,8 @@
  * Entries go to the followers while this node's own disk writes them; the leader's copy counts,
  * like any other, when it is durable. A leader never truncates its own log (canonical/raft #320:
  * two entries with one index and term). An index is committed by counting only if its entry is of
- * the leader's own term (thesis 3.6.2, Figure 8); older ones follow. commit_notify.c says when
- * followers hear of it.
+ * the leader's own term (thesis 3.6.2, Figure 8); older ones follow. Followers are notified of a
+ * commit at once, by the next append or by a heartbeat.
  */
 #include "raft/core/core.h"
 
@@ -24,7 +24,6 @@ void leader_append_own(struct raft *r, enum raft_entry_kind kind, const struct r
 {
     struct raft_write *w = &r->out->write;
     assert(r->role == RAFT_LEADER && w->count == 0);
-    r->burst = 0;
     w->own_kind = kind;
     w->own_bytes = 0;
     if (config) {
@@ -54,7 +53,6 @@ void leader_propose(struct raft *r, uint32_t count, const uint32_t *bytes, bool 
         r->out->refusal = RAFT_BUSY;
     if (r->out->refusal != RAFT_ACCEPTED || count == 0)
         return;
-    commit_notify_count_proposal(r);
     r->out->first_index = r->log.last_index + 1;
     for (uint32_t i = 0; i < count; i++)
         logview_append(&r->log, r->hard.term, bytes[i]);
@@ -115,7 +113,7 @@ static bool send_append(struct raft *r, struct progress *p)
 static void replicate(struct raft *r)
 {
     for (uint32_t i = 0; i < r->config.count; i++) {
-        struct progress *p = commit_notify_nth_peer(r, i);
+        struct progress *p = &r->peers[i];
         if (peer_is_self(r, p->id))
             continue;
         if (p->state != PROGRESS_SNAPSHOT && p->next <= logview_floor(&r->log))
@@ -135,12 +133,12 @@ static void replicate(struct raft *r)
 static void send_heartbeats(struct raft *r, bool round)
 {
     for (uint32_t i = 0; i < r->config.count; i++) {
-        struct progress *p = commit_notify_nth_peer(r, i);
+        struct progress *p = &r->peers[i];
         if (peer_is_self(r, p->id))
             continue;
-        if (!round && !commit_notify_is_due(r, p))
+        uint64_t commit = p->match < r->commit_index ? p->match : r->commit_index;
+        if (!round && commit <= p->commit_told)
             continue;
-        uint64_t commit = commit_notify_index(r, p);
         p->commit_told = commit;
         effects_send(r,
                      &(struct raft_msg){.kind = RAFT_MSG_HEARTBEAT,
@@ -190,7 +188,6 @@ void leader_advance_commit(struct raft *r)
     r->commit_index = index;
     if (index == r->log.last_index)
         r->uncommitted_bytes = 0;
-    r->committed_us = r->now_us;
 }
 
 /*

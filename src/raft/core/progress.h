@@ -33,12 +33,11 @@ struct progress {
     raft_id id;
     enum progress_state state;
     uint64_t match;
-    uint64_t commit_told;   /* the highest commit index it was sent */
-    uint64_t awaited_index; /* callers there wait for the commit of this entry (commit_notify.c) */
-    uint64_t next;          /* the next index to send */
-    uint64_t sent_index;    /* the last one in flight; 0: nothing was sent in this state */
-    uint64_t waiting_us;    /* since when: the first append, the last progress or the last check */
-    uint32_t checks;        /* since match last moved */
+    uint64_t commit_told; /* the highest commit index it was sent */
+    uint64_t next;        /* the next index to send */
+    uint64_t sent_index;  /* the last one in flight; 0: nothing was sent in this state */
+    uint64_t waiting_us;  /* since when: the first append, the last progress or the last check */
+    uint32_t checks;      /* since match last moved */
     bool check_due;
     bool checked;                /* a check was sent in this state */
     uint64_t contact_us;         /* of its last answer in this term; 0: none */

@@ -85,7 +85,6 @@ static bool is_pending(const struct raft *r, raft_id from, uint64_t token)
 
 void read_on_request(struct raft *r, const struct raft_msg *m)
 {
-    commit_notify_awaited_by(r, m->from, false);
     if (r->role == RAFT_LEADER && is_pending(r, m->from, m->read.token))
         return; /* asked again: the answer is on its way */
     if (r->role != RAFT_LEADER || !add(r, m->from, m->read.token))

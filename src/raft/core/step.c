@@ -241,7 +241,6 @@ static void handle(struct raft *r, const struct raft_event *e)
         break;
     case RAFT_PROPOSE:
         leader_propose(r, e->propose.count, e->propose.bytes, e->propose.reserve);
-        commit_notify_awaited_by(r, e->propose.from, true);
         break;
     case RAFT_CHANGE:
         membership_change(r, &e->change);
@@ -294,8 +293,6 @@ static uint64_t next_wake(const struct raft *r)
         uint64_t granted_us = grant_next_end_us(r); /* which may be all that is waited for */
         if (granted_us && granted_us < at_us && (waits_for_commit(r) || r->transfer_to))
             at_us = granted_us;
-        uint64_t commit_notify_us = commit_notify_next_us(r);
-        at_us = commit_notify_us < at_us ? commit_notify_us : at_us;
     } else if (r->read_count > 0 && r->ask_again_us < at_us) {
         at_us = r->ask_again_us;
     }

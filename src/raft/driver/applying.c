@@ -17,14 +17,11 @@
 #include "base/report.h"
 #include "raft/driver/driver_state.h"
 
-enum { GATHER_ENTRIES = 32, GATHER_MS = 5 };
-
 static void hand_over_entries(struct raft_driver *d, const struct raft_entry *entries,
                               uint32_t count)
 {
     assert(count > 0 && entries[0].index == d->handed_index + 1);
     d->handed_index = entries[count - 1].index;
-    d->handed_ms = uv_now(d->loop);
     d->callbacks.apply(d->callbacks.ctx, entries, count);
 }
 
@@ -42,17 +39,6 @@ void raft_driver_apply_fetched(struct raft_driver *d, struct fetch *f)
         raft_driver_drop_fetched(f); /* what the disk has failed to read is fetched again */
 }
 
-/*
- * Several small entries in a row take much less time each than one after every sleep, when the
- * processor's caches are cold. No timer is needed: a commit or a heartbeat turns the loop again.
- */
-bool raft_driver_gathers(const struct raft_driver *d)
-{
-    uint64_t commit = raft_commit_index(d->core);
-    return commit < raft_last_index(d->core) && commit < d->handed_index + GATHER_ENTRIES &&
-           uv_now(d->loop) < d->handed_ms + GATHER_MS;
-}
-
 static bool can_feed(const struct raft_driver *d)
 {
     return d->handed_index < raft_commit_index(d->core) && !d->apply_fetching && !d->apply_paused &&
@@ -61,8 +47,7 @@ static bool can_feed(const struct raft_driver *d)
 
 bool raft_driver_runnable(const struct raft_driver *d)
 {
-    return d->core && !d->closing &&
-           (d->pushed_write != d->last_write || (can_feed(d) && !raft_driver_gathers(d)));
+    return d->core && !d->closing && (d->pushed_write != d->last_write || can_feed(d));
 }
 
 void raft_driver_feed(struct raft_driver *d)

@@ -308,8 +308,7 @@ void raft_driver_flush(struct raft_driver *d, bool awaited)
     if (d->core) {
         d->pushed_write = d->last_write;
         raft_log_push(d->log);
-        if (awaited || !raft_driver_gathers(d))
-            raft_driver_feed(d);
+        raft_driver_feed(d);
     }
 }
 

@@ -80,7 +80,6 @@ struct raft_driver {
     uint64_t pushed_write;  /* last_write at the end of the last turn */
     uint64_t durable_write; /* stepped as RAFT_PERSISTED */
 
-    uint64_t handed_ms;    /* when entries were handed over last */
     uint64_t handed_index; /* given to the node to apply */
     uint64_t applied_index;
     bool apply_fetching;
@@ -121,8 +120,8 @@ void raft_driver_step_with(struct raft_driver *driver, struct raft_event *event,
                            struct payload_source source);
 
 /* proposing.c: stamps and proposes, on the leader. */
-enum raft_driver_sent raft_driver_append(struct raft_driver *driver, raft_id from,
-                                         struct buf *const *payloads, uint32_t count);
+enum raft_driver_sent raft_driver_append(struct raft_driver *driver, struct buf *const *payloads,
+                                         uint32_t count);
 
 /* ---- receiving.c ---- */
 
@@ -148,8 +147,6 @@ void raft_driver_drop_fetched(struct fetch *fetched);
 
 /* Gives the node what is committed, as long as it does not fall too far behind. */
 void raft_driver_feed(struct raft_driver *driver);
-/* More is about to be committed: what no caller awaits is handed over together with that. */
-bool raft_driver_gathers(const struct raft_driver *driver);
 /* The entries of a fetch without a message; their references pass over. */
 void raft_driver_apply_fetched(struct raft_driver *driver, struct fetch *fetched);
 

@@ -12,8 +12,8 @@ static bool free_space(struct raft_driver *d, struct buf *const *payloads, uint3
     return true;
 }
 
-enum raft_driver_sent raft_driver_append(struct raft_driver *d, raft_id from,
-                                         struct buf *const *payloads, uint32_t count)
+enum raft_driver_sent raft_driver_append(struct raft_driver *d, struct buf *const *payloads,
+                                         uint32_t count)
 {
     uint32_t bytes[RAFT_MAX_PROPOSE];
     assert(count <= RAFT_MAX_PROPOSE);
@@ -30,7 +30,7 @@ enum raft_driver_sent raft_driver_append(struct raft_driver *d, raft_id from,
         bytes[i] = payloads[i]->bytes;
     }
     raft_driver_step_with(
-        d, &(struct raft_event){.kind = RAFT_PROPOSE, .propose = {count, bytes, reserve, from}},
+        d, &(struct raft_event){.kind = RAFT_PROPOSE, .propose = {count, bytes, reserve}},
         (struct payload_source){.payloads = payloads});
     return d->out->refusal == RAFT_ACCEPTED   ? RAFT_SENT_APPENDED
            : d->out->refusal == RAFT_NO_SPACE ? RAFT_SENT_FULL
@@ -41,7 +41,7 @@ enum raft_driver_sent raft_driver_propose(struct raft_driver *d, uint64_t seq,
                                           struct buf *const *payloads, uint32_t count)
 {
     if (raft_role(d->core) == RAFT_LEADER)
-        return raft_driver_append(d, 0, payloads, count);
+        return raft_driver_append(d, payloads, count);
     /* What needs room might not be applied here, and its caller waits for that. */
     if (d->nearly_packed && !free_space(d, payloads, count))
         return RAFT_SENT_FULL;

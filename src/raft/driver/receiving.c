@@ -37,7 +37,7 @@ static void on_forward(void *ctx, raft_id from, uint64_t seq, struct buf **paylo
     struct raft_driver *d = ctx;
     enum raft_driver_sent sent = RAFT_SENT_NOWHERE;
     if (runs(d) && raft_role(d->core) == RAFT_LEADER)
-        sent = raft_driver_append(d, from, payloads, count);
+        sent = raft_driver_append(d, payloads, count);
     if (sent != RAFT_SENT_APPENDED)
         raft_net_forward_reply(d->net, from, seq, count,
                                sent == RAFT_SENT_FULL ? RAFT_FORWARD_FULL : RAFT_FORWARD_REFUSED);

@@ -202,7 +202,6 @@ static void init_core(struct raft_driver *d, bool lease)
                                    .lease_us = RAFT_DRIVER_LEASE_US,
                                    .renew_us = RAFT_DRIVER_RENEW_US,
                                    .idle_us = RAFT_DRIVER_IDLE_US,
-                                   .commit_notify_us = RAFT_DRIVER_COMMIT_NOTIFY_US,
                                    .lease = lease,
                                    .term_run_capacity = TERM_RUNS,
                                    .entry_size_capacity = ENTRY_SIZES};

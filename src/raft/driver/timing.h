@@ -16,7 +16,6 @@ enum {
     RAFT_DRIVER_RENEW_US = 8 * 1000,
     /* A program that reads once a second keeps its node's lease. */
     RAFT_DRIVER_IDLE_US = 1200 * 1000,
-    RAFT_DRIVER_COMMIT_NOTIFY_US = 1000, /* libuv has no shorter timers */
 };
 
 #endif
