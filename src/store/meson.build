@@ -12,7 +12,7 @@ sources = files(
   'snapshot/history.c', 'snapshot/install.c', 'snapshot/retention.c', 'snapshot/seed.c',
   'snapshot/evict.c', 'snapshot/snapshot.c', 'snapshot/snapshot_dir.c', 'snapshot/snapshot_sink.c',
   'snapshot/snapshot_source.c',
-  'sqlite/ballast.c', 'sqlite/checkpoint.c', 'sqlite/gather.c', 'sqlite/pace.c', 'sqlite/readers.c',
+  'sqlite/ballast.c', 'sqlite/checkpoint.c', 'sqlite/pace.c', 'sqlite/readers.c',
   'sqlite/shm.c', 'sqlite/sql.c', 'sqlite/vfs.c', 'sqlite/wal.c',
   'tables/body.c', 'tables/content.c', 'tables/garbage.c', 'tables/holes.c', 'tables/inode_names.c',
   'tables/paths.c', 'tables/schema.c', 'tables/tree.c', 'tables/xattrs.c',

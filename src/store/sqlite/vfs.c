@@ -9,7 +9,7 @@
  * page is then read and checked; and a few bytes of the file's header, without a lock, so that they
  * cannot be checked. Those it reads again with page one. Pages on their way through the write-ahead
  * log bear no checksum of ours, since SQLite has summed up their frames before the VFS sees them;
- * SQLite's own are checked (wal.h). The frames of one transaction are written together (gather.h).
+ * SQLite's own are checked (wal.h).
  *
  * All other files go straight through.
  */
@@ -24,7 +24,6 @@
 #include "base/clock.h"
 #include "base/report.h"
 #include "store/sqlite/ballast.h"
-#include "store/sqlite/gather.h"
 #include "store/sqlite/pace.h"
 #include "store/sqlite/shm.h"
 #include "store/sqlite/wal.h"
@@ -44,8 +43,7 @@ struct vfs_file {
     struct shm_link shm;
     bool resets_wal; /* and holds the checkpoint lock for that */
     struct wal_watch wal;
-    struct ballast *ballast; /* of the database's; NULL: none */
-    struct gather gather;    /* of the write-ahead log's */
+    struct ballast *ballast; /* NULL: none */
 };
 
 /* Numbers of our own for xFileControl; SQLite leaves those above 100 to applications. */
@@ -243,7 +241,7 @@ static int file_control(sqlite3_file *file, int op, void *arg)
         f->unsynced_bytes = 0;
         return SQLITE_OK;
     case CONTROL_BALLAST:
-        f->ballast = f->gather.ballast = arg;
+        f->ballast = arg;
         return SQLITE_OK;
     case CONTROL_EXTENTS:
         f->extent_fd = *(int *)arg;
@@ -326,23 +324,13 @@ static const sqlite3_io_methods methods = {
 
 /* ---- The write-ahead log ---- */
 
-/* Before anything else is done with it. */
-static int wal_flush(sqlite3_file *file)
-{
-    struct vfs_file *f = (struct vfs_file *)file;
-    return gather_flush(&f->gather, f->system);
-}
-
 static int wal_read(sqlite3_file *file, void *out, int bytes, sqlite3_int64 offset)
 {
     struct vfs_file *f = (struct vfs_file *)file;
     int64_t frame = wal_frame_of_page(bytes, offset);
-    int rc = wal_flush(file);
-    if (rc != SQLITE_OK)
-        return rc;
     if (frame < 0 || f->blind || !wal_is_settled(&f->wal, frame))
         return result_of_read(f, f->system->pMethods->xRead(f->system, out, bytes, offset));
-    rc = wal_read_page(f->system, frame, out);
+    int rc = wal_read_page(f->system, frame, out);
     if (rc == SQLITE_IOERR_DATA && waiting_is_allowed() && report_is_due(&f->damage_reported_us))
         report_error("%s: frame %lld does not match its checksum; check this node's disk", f->path,
                      (long long)frame + 1);
@@ -354,44 +342,20 @@ static int wal_write(sqlite3_file *file, const void *data, int bytes, sqlite3_in
     struct vfs_file *f = (struct vfs_file *)file;
     if (!waiting_is_allowed())
         return SQLITE_IOERR_WRITE;
-    int rc = gather_write(&f->gather, f->system, data, bytes, offset);
+    int rc = ballast_write_log(f->ballast, f->system, data, bytes, offset);
     if (rc == SQLITE_OK)
         wal_watch_write(&f->wal, data, bytes, offset);
     return rc;
 }
 
-static int wal_close(sqlite3_file *file)
-{
-    gather_free(&((struct vfs_file *)file)->gather);
-    return file_close(file);
-}
-
-static int wal_truncate(sqlite3_file *file, sqlite3_int64 bytes)
-{
-    int rc = wal_flush(file);
-    return rc == SQLITE_OK ? file_truncate(file, bytes) : rc;
-}
-
-static int wal_sync(sqlite3_file *file, int flags)
-{
-    int rc = wal_flush(file);
-    return rc == SQLITE_OK ? file_sync(file, flags) : rc;
-}
-
-static int wal_size(sqlite3_file *file, sqlite3_int64 *bytes)
-{
-    int rc = wal_flush(file);
-    return rc == SQLITE_OK ? file_size(file, bytes) : rc;
-}
-
 static const sqlite3_io_methods wal_methods = {
     .iVersion = 1,
-    .xClose = wal_close,
+    .xClose = file_close,
     .xRead = wal_read,
     .xWrite = wal_write,
-    .xTruncate = wal_truncate,
-    .xSync = wal_sync,
-    .xFileSize = wal_size,
+    .xTruncate = file_truncate,
+    .xSync = file_sync,
+    .xFileSize = file_size,
     .xLock = file_lock,
     .xUnlock = file_unlock,
     .xCheckReservedLock = file_check_reserved_lock,
@@ -412,7 +376,6 @@ static int vfs_open(sqlite3_vfs *vfs, const char *path, sqlite3_file *file, int 
     if (f->system->pMethods)
         f->base.pMethods = flags & SQLITE_OPEN_WAL ? &wal_methods : &methods;
     wal_watch_init(&f->wal);
-    gather_init(&f->gather);
     return rc;
 }
 

@@ -42,12 +42,8 @@ void wal_watch_init(struct wal_watch *w);
 /* This has been written to the file. */
 void wal_watch_write(struct wal_watch *w, const uint8_t *data, int bytes, int64_t offset);
 
-/* Which frame's page, or header, such a read or write is for, from 0; -1: it is none. */
+/* Which frame's page such a read or write is for, from 0; -1: it is none. */
 int64_t wal_frame_of_page(int bytes, int64_t offset);
-int64_t wal_frame_of_header(int bytes, int64_t offset);
-
-/* Whether the frame with this header is the last one of a transaction. */
-bool wal_frame_commits(const uint8_t header[WAL_FRAME_HEADER_BYTES]);
 
 /* Whether the frame's sum has to be right: it is none of the transaction under way. */
 bool wal_is_settled(const struct wal_watch *w, int64_t frame);

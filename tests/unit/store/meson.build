@@ -4,7 +4,7 @@ store_harness = static_library('harness', 'harness.c', 'replica.c',
 store_cold = static_library('cold', 'cold.c', 'lone.c',
   include_directories: inc, dependencies: [cmocka, sqlite])
 
-foreach name : ['capabilities', 'command', 'gather', 'shm', 'shm-others', 'unsaved']
+foreach name : ['capabilities', 'command', 'shm', 'shm-others', 'unsaved']
   exe = executable('test-store-' + name, 'test_' + name.underscorify() + '.c',
     include_directories: inc, link_with: [store_lib, base],
     dependencies: [cmocka, isal, sqlite, xxhash, threads])
