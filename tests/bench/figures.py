@@ -3,8 +3,8 @@
 """figures.py - what figures mean: read from raftfs-bench's lines of JSON, compared, told.
 
   figures.py short         one line from standard input, in short
-  figures.py compare DIR   the figures of DIR/*.jsonl with their bars; DIR/compare.json gets the
-                           same. Exit status 1 when a bar is missed or was not measured.
+  figures.py compare DIR   the figures of DIR/*.jsonl with their targets. Exit status 1 when one is
+                           missed or was not measured.
 
 A figure that was measured in several rounds counts with the median of them.
 """
@@ -75,45 +75,26 @@ class Figures:
         return max(field_of(f, field) for f in self.rounds[name])
 
 
-class Bar:
-    """A figure, and what it must not exceed (or fall below): so many times a peer's, or fixed."""
+def ratio(a, b):
+    return None if a is None or not b else a / b
 
-    def __init__(self, f, what, unit, figure, factor, peer=None, basis="fixed", least=False):
-        self.what, self.unit, self.factor, self.basis, self.least = what, unit, factor, basis, least
-        self.figure = f.get(*figure)
-        self.peer = f.get(*peer) if peer else None
-        if peer:
-            self.limit = None if self.peer is None else factor * self.peer
-        else:
-            self.limit = factor
 
-    def measured(self):
-        return self.figure is not None and self.limit is not None
+class Target:
+    """A figure (None: not measured), and what it must not exceed, or with `least` fall below."""
+
+    def __init__(self, what, figure, limit, unit="", least=False, above=False):
+        self.what, self.figure, self.limit, self.unit, self.least = what, figure, limit, unit, least
+        self.above = above  # the page shows this figure in another section
 
     def passed(self):
-        if not self.measured():
+        if self.figure is None:
             return False
         return self.figure >= self.limit if self.least else self.figure <= self.limit
 
-    def verdict(self):
-        return "pass" if self.passed() else "MISS" if self.measured() else "----"
-
-    def ratio(self):
-        """To the peer, or to the fixed bar."""
-        to = self.limit if self.peer is None else self.peer
-        return self.figure / to if self.measured() and to else None
-
-    def as_json(self):
-        return {"what": self.what, "unit": self.unit, "figure": self.figure, "bar": self.limit,
-                "bar_is": self.factor, "of": self.basis, "peer": self.peer,
-                "at": "least" if self.least else "most", "ratio": self.ratio(),
-                "measured": self.measured(), "passed": self.passed()}
-
     def as_text(self):
-        of = "" if self.peer is None else f"{number(self.factor)} x {self.basis}"
-        return f"{self.verdict()}  {self.what:58} {number(self.figure):>9} " \
-               f"{'>=' if self.least else '<='} {number(self.limit):>9} {self.unit:8} " \
-               f"{number(self.ratio()):>6}  {of}"
+        verdict = "pass" if self.passed() else "----" if self.figure is None else "MISS"
+        return f"{verdict}  {self.what:72} {number(self.figure):>7} {'>=' if self.least else '<='} " \
+               f"{number(self.limit)} {self.unit}"
 
 
 def number(n):
@@ -122,93 +103,54 @@ def number(n):
     return f"{n:.0f}" if n >= 100 or n == int(n) else f"{n:.3g}"
 
 
-ETCD_PUT, ETCD_GET = ("etcd-put", "p50_us"), ("etcd-get-follower", "p50_us")
-
-BARS = (
-    ("overwrite 16 B, one client, leader, p50", "us", ("raftfs-put", "p50_us"), 0.45, ETCD_PUT,
-     "etcd's put"),
-    ("the same", "us", ("raftfs-put", "p50_us"), 1, ("bindfs-put", "p50_us"), "bindfs with fsync"),
-    ("a new key each time, p50", "us", ("raftfs-put-new", "p50_us"), 0.55, ETCD_PUT, "etcd's put"),
-    ("overwrite through a follower, p50", "us", ("raftfs-put-follower", "p50_us"), 0.75, ETCD_PUT,
-     "etcd's put"),
-    ("overwrite on the leader, p99", "us", ("raftfs-put", "p99_us"), 1, ("etcd-put", "p99_us"),
-     "etcd's p99"),
-    ("64 writers, distinct keys", "writes/s", ("raftfs-put-64", "ops_per_s"), 1.5,
-     ("etcd-put-64", "ops_per_s"), "etcd's", True),
-    ("linearizable open+read+close on a follower, p50", "us", ("raftfs-get-follower", "p50_us"),
-     1.2, ETCD_GET, "etcd's linearizable read"),
-    ("the same with consistency=local, p50", "us", ("raftfs-get-local", "p50_us"), 0.35, ETCD_GET,
-     "etcd's linearizable read"),
-    ("stat of a cached path, consistency=local, p50", "us", ("raftfs-stat-local", "p50_us"), 5,
-     ("ext4-stat", "p50_us"), "a local file's"),
-    ("replication lag, mean", "us", ("raftfs-lag", "mean_us"), 1, ("etcd-lag", "mean_us"),
-     "etcd's"),
-    ("kill -9 of the leader to the next write", "s", ("raftfs-failover", "seconds"), 0.3),
-    ("its network pulled, the same", "s", ("raftfs-pulled", "seconds"), 1.5),
-    ("false elections under load, every core busy", "", ("false-elections",), 0),
-    ("restart with 10,000 keys until the mount serves", "s", ("raftfs-restart", "seconds"), 0.5),
-    ("resident memory with 10,000 small keys, largest node", "MB", ("raftfs-idle", "rss_mb"), 40),
-    ("64 MiB file in 128 KiB writes", "MiB/s", ("raftfs-file", "mib_per_s"), 0.25,
-     ("bindfs-file", "mib_per_s"), "bindfs with fsync", True),
-    ("idle CPU, busiest node", "%", ("raftfs-idle", "cpu_percent"), 0.5),
-)
+def changes(f):
+    """Each small change's mean as a multiple of an overwrite's."""
+    overwrite = f.get("change overwrite, 1", "mean_us")
+    return {name.removeprefix("change ").removesuffix(", 1"): ratio(f.get(name, "mean_us"), overwrite)
+            for name in f.rounds if name.startswith("change ")}
 
 
-def bars(f):
-    return [Bar(f, *bar) for bar in BARS]
-
-
-AIMS = """
-put, p50 {put:.0f} us = libraft's put {libraft:.0f} + an empty FUSE write {fuse:.0f} + {rest:.0f}
-an empty filesystem that has libraft put each write: {floor:.0f} us, put is {to_floor:.2f} times that
-p99 of it is {tail:.1f} x its p50
-64 writers: {many:.0f}/s, libraft's {libraft_many:.0f}/s; over all three mounts {all:.0f}/s
-"""
-
-
-def aims(f):
-    """How far a write is from what its parts cost alone; empty when one was not measured."""
-    names = "raftfs-put", "libraft-put", "fuse-uncached", "fuse-libraft-put", "raftfs-put-64", \
-        "libraft-put-64", "raftfs-put-64-all"
-    if not all(name in f.rounds for name in names):
-        return ""
-    put, libraft, fuse, floor = (f.get(name, "p50_us") for name in names[:4])
-    many, libraft_many, at_all = (f.get(name, "ops_per_s") for name in names[4:])
-    return AIMS.format(put=put, libraft=libraft, fuse=fuse, rest=put - libraft - fuse,
-                       floor=floor, to_floor=put / floor,
-                       tail=f.get("raftfs-put", "p99_us") / put, many=many,
-                       libraft_many=libraft_many, all=at_all)
-
-
-def all_figures(f):
-    """Medians of everything that was measured by the bench, a line each."""
-    for name, rounds in f.rounds.items():
-        if "value" not in rounds[0]:
-            yield name, len(rounds), {field: f.get(name, field) for field in (
-                "ops_per_s", "mean_us", "p50_us", "p95_us", "p99_us", "max_us", "mib_per_s")}
+def targets(f):
+    def of(a, b, field):
+        return ratio(f.get(a, field), f.get(b, field))
+    tail = ratio(*(f.get("change overwrite, 1", field) for field in ("p99_us", "p50_us")))
+    return [
+        Target("reads per second on a follower at 2 ms, divided by etcd's",
+               of("2-raftfs-get-follower", "2-etcd-get-follower", "ops_per_s"), 10, least=True),
+        Target("the write that a stopped lease holder stalls", f.get("stopped-holder-first-s"), 0.2, "s"),
+        Target("a writer's rate while a nonvoter 40 ms away reads, divided by its usual rate",
+               of("far-reading", "far-idle", "ops_per_s"), 0.9, least=True),
+        Target("bytes sent at 1 MB/s, divided by those necessary", f.get("slow-overhead"), 1.3),
+        Target("the slowest small change, divided by an overwrite (means)",
+               max(changes(f).values(), default=None), 1.5,
+               above=True),
+        Target("an overwrite's p99, divided by its median", tail, 3),
+        Target("compare-and-set, divided by etcd's (medians)", of("raftfs-cas", "etcd-cas", "p50_us"), 1),
+        Target("a transaction of 100 keys, divided by etcd's (medians)",
+               of("raftfs-txn", "etcd-txn", "p50_us"), 1),
+        Target("a lock handover, divided by a write (means)", of("lock handover", "lock write", "mean_us"), 3),
+        Target("from kill -9 of the leader to the next write", f.get("raftfs-failover", "seconds"), 0.3, "s",
+               above=True),
+        Target("from a partition of the leader to the next write", f.get("raftfs-pulled", "seconds"), 1.5, "s",
+               above=True),
+        Target("spurious elections under load", f.get("false-elections"), 0,
+               above=True),
+        Target("restart with 10,000 keys", f.get("raftfs-restart", "seconds"), 0.5, "s",
+               above=True),
+        Target("resident memory with 10,000 keys", f.get("raftfs-idle", "rss_mb"), 40, "MB",
+               above=True),
+        Target("idle CPU", f.get("raftfs-idle", "cpu_percent"), 0.5, "%",
+               above=True),
+    ]
 
 
 def compare(folder):
-    f = Figures(folder)
-    judged = bars(f)
-    print(f"{'figure':22} {'rounds':>6} {'ops/s':>9} {'mean':>9} {'p50':>9} {'p95':>9} {'p99':>9} "
-          f"{'max':>9} us  (medians of the rounds)")
-    for name, rounds, m in all_figures(f):
-        print(f"{name:22} {rounds:6} {m['ops_per_s']:9.0f}" + "".join(
-            f" {m[k]:9.0f}" for k in ("mean_us", "p50_us", "p95_us", "p99_us", "max_us")))
-    print()
-    for bar in judged:
-        print(bar.as_text())
-    print(aims(f))
-    passed = sum(bar.passed() for bar in judged)
-    unknown = sum(not bar.measured() for bar in judged)
-    print(f"{passed} of {len(judged)} bars passed" +
-          (f", {unknown} not measured" if unknown else ""))
-    with open(os.path.join(folder, "compare.json"), "w") as file:
-        json.dump({"bars": [bar.as_json() for bar in judged],
-                   "figures": {name: dict(m, rounds=n) for name, n, m in all_figures(f)}},
-                  file, indent=1)
-        file.write("\n")
+    judged = targets(Figures(folder))
+    for target in judged:
+        print(target.as_text())
+    passed = sum(target.passed() for target in judged)
+    unknown = sum(target.figure is None for target in judged)
+    print(f"{passed} of {len(judged)} targets met" + (f", {unknown} not measured" if unknown else ""))
     return 0 if passed == len(judged) else 1
 
 

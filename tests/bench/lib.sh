@@ -82,11 +82,10 @@ one_by_one() {
 # peer_versions: of those that are installed.
 peer_versions() {
     local name version
-    for name in etcd bindfs libraft; do
+    for name in etcd bindfs; do
         case $name in
         etcd) version=$(etcd --version 2>/dev/null | awk 'NR == 1 { print $NF }') ;;
         bindfs) version=$(bindfs --version 2>/dev/null | awk '{ print $NF }') ;;
-        libraft) version=$(pkg-config --modversion raft 2>/dev/null) ;;
         esac || true
         [ -z "$version" ] || printf '%s %s, ' "$name" "$version"
     done
@@ -195,14 +194,15 @@ take_port() {
 }
 
 # behind_link ADDRESS: $advertised is where peers reach it. If $round_trip_ms is set, that is a proxy
-# (link.c) which delays what is sent to ADDRESS by half of it, and counts in $work/link.PORT.
+# (link.c) which delays what is sent to ADDRESS by half of it, limits it to $link_rate bytes a second,
+# and counts in $work/link.PORT.
 declare -A link_to
 behind_link() {
     local to=${1##*:}
     if [ -n "${round_trip_ms:-}" ] && [ -z "${link_to[$1]:-}" ]; then
         take_port
         link_to[$1]=127.0.0.1:$free_port
-        "$build/tests/bench/raftfs-link" --round-trip-ms "$round_trip_ms" \
+        "$build/tests/bench/raftfs-link" --round-trip-ms "$round_trip_ms" --rate "${link_rate:-0}" \
             --counters "$work/link.$to" "$free_port:$to" >"$work/link$to.log" 2>&1 &
         other_pid[link$to]=$!
         disown
@@ -389,31 +389,4 @@ etcd_roles() {
     etcd_leader=$(sed -n 's/^\([^,]*\),.*, true, false, .*/\1/p' <<<"$list")
     etcd_follower=$(sed -n 's/^\([^,]*\),.*, false, false, .*/\1/p' <<<"$list" | head -n 1)
     [ -n "$etcd_leader" ] && [ -n "$etcd_follower" ]
-}
-
-# libraft_start: three servers; $libraft is the bench's name for them.
-libraft_start() {
-    local server=$build/tests/bench/libraft-server base i
-    [ -x "$server" ] || die "install this Debian package first: apt-get install libraft-dev;" \
-        "then remove $build, or configure it anew"
-    take_port
-    base=$free_port port=$((port + 20))
-    for i in 1 2 3; do
-        mkdir "$work/libraft$i"
-        "$server" "$work/libraft$i" "$i" "$base" >"$work/libraft$i.log" 2>&1 &
-        other_pid[libraft$i]=$!
-        disown
-    done
-    libraft=raft:$((base + 11)),$((base + 12)),$((base + 13))
-}
-
-# bindfs_start: a passthrough of $work/bindfs.ext4 at $work/bindfs.
-bindfs_start() {
-    need bindfs:bindfs
-    mkdir "$work/bindfs" "$work/bindfs.ext4"
-    mounts+=("$work/bindfs")
-    bindfs -f "$work/bindfs.ext4" "$work/bindfs" >"$work/bindfs.log" 2>&1 &
-    other_pid[bindfs]=$!
-    disown
-    wait_for 20 "the mount of bindfs" mountpoint -q "$work/bindfs"
 }

@@ -1,28 +1,31 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: MIT
-# links.sh [SECONDS [OUTDIR [ROUND_TRIP_MS...]]] - raftfs and etcd over delayed links.
+# links.sh [SECONDS [OUTDIR [PART...]]] - raftfs and etcd over delayed links.
 #
-# For each round trip (1, 2 and 40 ms), three nodes of each reach their peers through raftfs-link.
-# Clients are on their node's machine, so only traffic between nodes is delayed. Each figure runs for
-# SECONDS (5) and goes to OUTDIR/links-ROUND_TRIP_MS.jsonl; OUTDIR is the current directory.
+# A PART is a round trip in milliseconds (1, 2 and 40), `holders` or `slow`. Three nodes of each system
+# reach their peers through raftfs-link. Clients are on their node's machine, so only traffic between
+# nodes is delayed. Each figure runs for SECONDS (5) and goes to OUTDIR/links-PART.jsonl; OUTDIR is the
+# current directory.
 #
-#   put, get          16 bytes, one client, on the leader and on a follower
-#   cat, ls, echo     commands on a follower, after idling and again
-#   far reader        a writer alone, and while a nonvoter 40 ms away reads
-#   stopped holder    the longest write while a follower with a read lease is stopped
+#   a round trip  put and get of 16 bytes, one client, on the leader and on a follower;
+#                 cat, ls and echo on a follower, after idling and again
+#   holders       what read leases cost a writer, at 2 ms: a follower that reads, a holder that is
+#                 stopped, and a nonvoter 40 ms away that reads
+#   slow          two writes of 1 MB over links of 1 MB/s
 #
 # Beside each time are counts per operation: bytes between nodes and, for raftfs, commands, reads
 # that asked the leader, and FUSE requests.
-# shellcheck disable=SC1091,SC2154 # lib.sh sets the variables
+# shellcheck disable=SC1091,SC2154,SC2317 # lib.sh sets the variables; parts are called by name
 source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 seconds=${1:-5} out=$(mkdir -p "${2:-.}" && cd "${2:-.}" && pwd)
 parts=("${@:3}")
-[ ${#parts[@]} -gt 0 ] || parts=(1 2 40)
-for number in "$seconds" "${parts[@]}"; do
-    [[ $number =~ ^[0-9]+(\.[0-9]+)?$ ]] || die "usage: $me [SECONDS [OUTDIR [ROUND_TRIP_MS...]]]"
-done
+[ ${#parts[@]} -gt 0 ] || parts=(1 2 40 holders slow)
+usage="usage: $me [SECONDS [OUTDIR [ROUND_TRIP_MS | holders | slow]...]]"
+[[ $seconds =~ ^[0-9]+(\.[0-9]+)?$ ]] || die "$usage"
+for part in "${parts[@]}"; do [[ $part =~ ^([0-9]+|holders|slow)$ ]] || die "$usage"; done
 need python3:python3 awk:mawk
-idle_s=3 far_ms=40
+idle_s=1.5 # a follower has stopped renewing its lease by then
+far_ms=40
 
 # ---- Counts ------------------------------------------------------------------------------------
 
@@ -61,10 +64,10 @@ load() {
 side_by_side() {
     local command follower=${followers[0]}
     for command in put get; do
-        load "etcd-$command-leader" "$command" "etcd:$etcd_leader"
-        load "raftfs-$command-leader" "$command" "${node_mount[$leader]}" "$leader"
-        load "etcd-$command-follower" "$command" "etcd:$etcd_follower"
-        load "raftfs-$command-follower" "$command" "${node_mount[$follower]}" "$follower"
+        load "$round_trip_ms-etcd-$command-leader" "$command" "etcd:$etcd_leader"
+        load "$round_trip_ms-raftfs-$command-leader" "$command" "${node_mount[$leader]}" "$leader"
+        load "$round_trip_ms-etcd-$command-follower" "$command" "etcd:$etcd_follower"
+        load "$round_trip_ms-raftfs-$command-follower" "$command" "${node_mount[$follower]}" "$follower"
     done
 }
 
@@ -94,9 +97,9 @@ commands() {
     mkdir -p "$at/a/b/c" "$at/twenty"
     for i in a/b/c/file key twenty/{1..20}; do echo v >"$at/$i"; done
     at=${node_mount[${followers[0]}]}
-    after_idling raftfs-cat cat "$at/a/b/c/file"
-    after_idling raftfs-ls ls -l "$at/twenty"
-    after_idling raftfs-echo echo_value "$at/key"
+    after_idling "$round_trip_ms-cat" cat "$at/a/b/c/file"
+    after_idling "$round_trip_ms-ls" ls -l "$at/twenty"
+    after_idling "$round_trip_ms-echo" echo_value "$at/key"
 }
 
 # reader_start NODE: stat(2) ten times a second keeps its lease, and takes no processor time.
@@ -104,7 +107,7 @@ reader_start() {
     while sleep 0.1; do [ -e "${node_mount[$1]}/key" ] || true; done &
     other_pid[reader]=$!
     disown
-    sleep "$idle_s"
+    sleep 0.5
 }
 
 other_stop() {
@@ -113,40 +116,68 @@ other_stop() {
     unset "other_pid[$1]"
 }
 
+# beside_reader NAME NODE: a writer on the leader, alone and while that node reads, in turns.
+beside_reader() {
+    for _ in 1 2 3; do
+        sleep "$idle_s"
+        bench "$1-idle" put "${node_mount[$leader]}" -t "$seconds" -w 0
+        reader_start "$2"
+        bench "$1-reading" put "${node_mount[$leader]}" -t "$seconds" -w 0
+        other_stop reader
+    done
+}
+
 stopped_holder() {
     local holder=${node_pid[${followers[0]}]}
     reader_start "${followers[0]}"
-    load raftfs-put-beside-reader put "${node_mount[$leader]}" "$leader"
-    sleep "$idle_s"
     kill -STOP "$holder"
-    once raftfs-put-stopped-holder-first echo_value "${node_mount[$leader]}/key"
-    once raftfs-put-stopped-holder-next echo_value "${node_mount[$leader]}/key"
+    once stopped-holder-first echo_value "${node_mount[$leader]}/key"
+    bench stopped-holder-next put "${node_mount[$leader]}" -n 100 -w 0
     kill -CONT "$holder"
     other_stop reader
 }
 
-# The way back crosses the leader's proxy, so the way there makes up the rest.
-far_reader() {
-    round_trip_ms=$(awk "BEGIN { print 2 * $far_ms - $round_trip_ms }") \
-        node_start far -nonvoter -join "${node_addr[$leader]}"
-    sleep "$idle_s"
-    bench raftfs-put-far-idle put "${node_mount[$leader]}" -t "$seconds" -w 0
-    reader_start far
-    bench raftfs-put-far-reader put "${node_mount[$leader]}" -t "$seconds" -w 0
-    other_stop reader
+holders() {
+    echo_value "${node_mount[$leader]}/key"
+    beside_reader follower "${followers[0]}"
+    stopped_holder
+    # The way back crosses the leader's proxy, so the way there makes up the rest.
+    round_trip_ms=$((2 * far_ms - round_trip_ms)) node_start far -nonvoter -join "${node_addr[$leader]}"
+    beside_reader far far
+}
+
+write_megabytes() {
+    for name in first second; do head -c 1000000 /dev/urandom >"${node_mount[$leader]}/$name"; done
+    echo_value "${node_mount[$leader]}/key"
+    for name in "${followers[@]}"; do cat "${node_mount[$name]}/key"; done
+}
+
+# Two values go to two followers.
+slow() {
+    local before
+    before=$(link_bytes)
+    once slow write_megabytes
+    value slow-overhead "$(awk "BEGIN { print ($(link_bytes) - $before) / 4000000 }")"
+}
+
+beside_etcd() {
+    etcd_start
+    side_by_side
+    for name in etcd1 etcd2 etcd3; do other_stop "$name"; done
+    commands
 }
 
 if [ ${#parts[@]} -gt 1 ]; then
     one_by_one "$seconds" "$out"
     exit
 fi
-round_trip_ms=${parts[0]}
-lib_start "$out/links-$round_trip_ms.jsonl"
+# shellcheck disable=SC2034 # lib.sh reads link_rate
+case ${parts[0]} in
+holders) round_trip_ms=2 run=holders ;;
+slow) round_trip_ms=2 link_rate=1000000 run=slow ;;
+*) round_trip_ms=${parts[0]} run=beside_etcd ;;
+esac
+lib_start "$out/links-${parts[0]}.jsonl"
 cluster_start n1 n2 n3
 roles n1 n2 n3
-etcd_start
-side_by_side
-for name in etcd1 etcd2 etcd3; do other_stop "$name"; done
-commands
-stopped_holder
-if [ "${round_trip_ms%.*}" -lt "$far_ms" ]; then far_reader; fi
+"$run"

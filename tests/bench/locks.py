@@ -1,13 +1,15 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: MIT
-"""locks.py PROGRAM [ROUNDS] - what it takes to hand a lock to a waiter, beside a write.
+"""What it takes to hand a lock to a waiter, beside a write.
 
 Six contenders on three nodes take one flock in turns and do nothing under it, so the time from one
 grant to the next is one handover. In between, in the same run, one process overwrites a key on each of
 the nodes in turn.
 """
+import argparse
 import fcntl
 import itertools
+import json
 import multiprocessing
 import os
 import pathlib
@@ -50,27 +52,38 @@ def writes(mount: pathlib.Path) -> list[float]:
     return took
 
 
+def report(figures: dict[str, list[float]], as_json: bool) -> None:
+    if not as_json:
+        print(f"{'':10}{'count':>8}{'mean us':>10}{'median':>10}{'p99':>10}")
+    for name, took in figures.items():
+        f = {"ops": len(took), "mean_us": statistics.mean(took) * 1e6,
+             "p50_us": statistics.median(took) * 1e6, "p99_us": sorted(took)[len(took) * 99 // 100] * 1e6}
+        print(json.dumps({"name": f"lock {name}", **f}) if as_json else
+              f"{name:10}{f['ops']:8}{f['mean_us']:10.0f}{f['p50_us']:10.0f}{f['p99_us']:10.0f}")
+
+
 def main() -> int:
-    if not 2 <= len(sys.argv) <= 3 or not all(word.isdigit() and int(word) for word in sys.argv[2:]):
-        print(__doc__, file=sys.stderr)
-        return 2
+    parser = argparse.ArgumentParser(description=__doc__,
+                                     formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("program", metavar="PROGRAM")
+    parser.add_argument("rounds", metavar="ROUNDS", type=int, nargs="?", default=5)
+    parser.add_argument("--round-trip-ms", type=float, default=0, help="between nodes; see pairs.py")
+    parser.add_argument("--json", action="store_true", help="a line for each figure")
+    args = parser.parse_args()
+    if args.rounds < 1 or args.round_trip_ms < 0:
+        parser.error("ROUNDS must be positive, and --round-trip-ms not negative")
     figures: dict[str, list[float]] = {"handover": [], "write": []}
     with tempfile.TemporaryDirectory(prefix="raftfs-locks-") as work:
-        cluster = Cluster(sys.argv[1], pathlib.Path(work))
+        cluster = Cluster(args.program, pathlib.Path(work), args.round_trip_ms)
         try:
             (cluster.leader / "lock").touch()
-            for _ in range(int(sys.argv[2]) if len(sys.argv) > 2 else 5):
+            for _ in range(args.rounds):
                 figures["handover"] += handovers(cluster)
                 for mount in cluster.mounts:
                     figures["write"] += writes(mount)
         finally:
             cluster.close()
-    print(f"{'':10}{'count':>8}{'mean us':>10}{'median':>10}{'p99':>10}")
-    for name, took in figures.items():
-        print(f"{name:10}{len(took):8}{statistics.mean(took) * 1e6:10.0f}"
-              f"{statistics.median(took) * 1e6:10.0f}{sorted(took)[len(took) * 99 // 100] * 1e6:10.0f}")
-    print(f"a handover takes {statistics.mean(figures['handover']) / statistics.mean(figures['write']):.2f}"
-          " writes' time (means)")
+    report(figures, args.json)
     return 0
 
 

@@ -11,7 +11,6 @@ $BENCH is raftfs-bench (build/none/tests/bench/raftfs-bench).
 """
 import contextlib
 import ctypes
-import itertools
 import json
 import os
 import pathlib
@@ -22,7 +21,6 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
 
 BENCH = os.environ.get("BENCH", "build/none/tests/bench/raftfs-bench")
 NODES = 3
@@ -95,41 +93,14 @@ class Cluster:
                 process.wait()
 
 
-BESIDE_READERS = "write beside 16 readers"
-ECHO = "echo in a shell"
-ECHO_CAT = "echo, cat on a follower"
-ECHO_READ = "echo, read on a follower"
-
-# What a shell does after each echo; $2 is a follower's mount. `read` starts no process.
-AFTER_ECHO = {ECHO: ":", ECHO_CAT: 'cat "$2/key" >/dev/null', ECHO_READ: 'read -r v <"$2/key"; ((v == i))'}
-
 # Figure: operations, on the leader or a follower, further options.
 FIGURES: dict[str, tuple[str, int, bool, list[str]]] = {
     "write on the leader": ("put", 400, True, []),
-    ECHO: ("put", 400, True, []),
-    ECHO_CAT: ("put", 200, True, []),
-    ECHO_READ: ("put", 400, True, []),
     "write of a new key": ("put", 400, True, ["--new"]),
     "write through a follower": ("put", 400, False, []),
     "read on a follower": ("get", 1000, False, []),
     "64 writers": ("put", 12000, True, ["-c", "64"]),
-    "16 readers on a follower": ("get", 12000, False, ["-c", "16"]),
-    "128 KiB of a large file": ("file-write", 512, True, ["-b", "131072"]),
-    BESIDE_READERS: ("put", 1000, True, []),
 }
-
-
-@contextlib.contextmanager
-def readers(mount: pathlib.Path) -> Iterator[None]:
-    """Sixteen of them read without end, and are under way when this begins."""
-    reading = subprocess.Popen([BENCH, "get", "-c", "16", "-t", "600", str(mount)],
-                               stdout=subprocess.DEVNULL)
-    try:
-        time.sleep(0.2)
-        yield
-    finally:
-        reading.terminate()
-        reading.wait()
 
 
 def bench(command: str, ops: int, options: list[str], mount: pathlib.Path) -> dict[str, float]:
@@ -138,32 +109,24 @@ def bench(command: str, ops: int, options: list[str], mount: pathlib.Path) -> di
     return {"p50_us": result["p50_us"], "p99_us": result["p99_us"], "per_s": result["ops_per_s"]}
 
 
-def echo(ops: int, cluster: Cluster, then: str) -> dict[str, float]:
-    """A shell that redirects closes the file twice, which a program does not."""
-    script = ("for ((i = 0; i <= $1; i++)); do echo $i >key; " + then +
-              "; at+=(${EPOCHREALTIME/[.,]}); done; echo ${at[@]}")
-    told = subprocess.check_output(["bash", "-ec", script, "bash", str(ops), cluster.follower],
-                                   cwd=cluster.leader)
-    took_us = sorted(b - a for a, b in itertools.pairwise(map(int, told.split())))
-    return {"p50_us": took_us[ops // 2], "p99_us": took_us[ops * 99 // 100],
-            "per_s": 1e6 / statistics.mean(took_us)}
-
-
 def measure(cluster: Cluster, figure: str) -> dict[str, float]:
     command, ops, leads, options = FIGURES[figure]
     target = cluster.leader if leads else cluster.follower
     before_s = cluster.cpu_s()
-    with readers(target) if figure == BESIDE_READERS else contextlib.nullcontext():
-        result = (echo(ops, cluster, AFTER_ECHO[figure]) if figure in AFTER_ECHO
-                  else bench(command, ops, options, target))
+    result = bench(command, ops, options, target)
     return {**result, "cpu_us": (cluster.cpu_s() - before_s) * 1e6 / ops}
 
 
-def compare(clusters: list[Cluster], figure: str, rounds: int) -> None:
+def in_turns(clusters: list[Cluster], figure: str, rounds: int) -> list[list[dict[str, float]]]:
     taken: list[list[dict[str, float]]] = [[], []]
     for n in range(rounds):
         for k in (0, 1) if n % 2 else (1, 0):
             taken[k].append(measure(clusters[k], figure))
+    return taken
+
+
+def compare(clusters: list[Cluster], figure: str, rounds: int) -> None:
+    taken = in_turns(clusters, figure, rounds)
     for unit in taken[0][0]:
         old, new = ([m[unit] for m in side] for side in taken)
         ratio = statistics.median(b / a for a, b in zip(old, new) if a)

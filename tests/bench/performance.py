@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: MIT
 """performance.py DIR - docs/performance.md, to standard output, from the figures in DIR/*.jsonl.
 
-Tables, plots (SVG, into DIR) and what bounds each. What was not measured is said to be missing.
+Tables, and plots (SVG, into DIR). Each figure appears once; what was not measured is said to be missing.
 Sentences with numbers are made from the figures; those without hold whatever the figures are.
 """
 import os
@@ -13,55 +13,51 @@ import tempfile
 import textwrap
 
 import figures
-from figures import number
+from figures import number, ratio
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 
 HEAD = """# Performance
 
-This page compares raftfs with similar systems and with the limits of the machine, and shows how the cost of
-an operation scales with keys, values, members and writers. `tests/bench/publish.sh` took the measurements
-and generated the page; the raw data is in [performance/](performance/), as JSON lines.
+This page compares raftfs with etcd over delayed links and with bindfs on real programs, and shows how costs
+grow with writers, values, members and keys. `tests/bench/publish.sh` took the measurements and generated
+the page; the raw data is in [performance/](performance/), as JSON lines.
+
+## Method
 
 {machines}
 
-All nodes and clients share one machine, so only the ratios carry over to other hardware. Clients run in a
-closed loop: each performs one operation at a time, as a shell script would. Percentiles are of single
-operations, and a figure measured in several rounds is the median of the rounds. Times are in microseconds
-unless a unit is given."""
+A cluster has three nodes. They reach each other through a proxy that delays TCP, with a round trip of 1 ms
+unless a section says otherwise. Clients are on their node's machine, use the leader unless a row says
+follower, and perform one operation at a time. Values have 16 bytes. A write is open, write, close, and a read
+is open, read, close; all reads are linearizable. etcd is driven through gRPC by a C client, over the same
+kind of links. A figure that was measured in several rounds is the median of the rounds.
+
+All nodes, proxies and clients share one machine's cores and disk. So figures that are bound by round trips
+carry over to other hardware, and of the others only the ratios do. The runs last seconds, so a p99 may rest on
+a few samples, and at 40 ms it is the maximum."""
 
 HOW = """## How to repeat it
 
-    tests/bench/publish.sh                 # measure everything: half an hour on a quiet machine
+    tests/bench/publish.sh                 # measure everything: a quarter of an hour on a quiet machine
     tests/bench/publish.sh writers         # measure one part and regenerate this page
     tests/bench/publish.sh page            # only regenerate this page
 
-The parts are {parts}. They need root, /dev/fuse and the Debian packages of the other systems. Each builds
-what it needs, runs in a temporary directory, cleans up, and names any missing packages. The underlying
-scripts also run on their own:
+The parts are {parts}; `report` writes [docs/report/](report/report.md). They need root, /dev/fuse and the
+Debian packages etcd-server, etcd-client, bindfs, git, inotify-tools and gnuplot-nox. Each builds what it needs,
+runs in a temporary directory and cleans up. publish.sh shows the script behind each part. These take any
+builds of the daemon, and measure them in turns:
 
-    tests/bench/compare.sh                 # against etcd, libraft, bindfs, ext4 and the machine's limits
-    tests/bench/scale.sh                   # scaling with keys, values, members and writers
-    tests/bench/snapshots.sh               # the effect of snapshots on writers
-    tests/bench/transactions.sh            # compare-and-set and 100-key transactions, against etcd
-    tests/bench/work.py RAFTFS…            # tar, git, ls, cp and others, beside bindfs
-    tests/bench/locks.py RAFTFS            # a lock handover, beside a write
-    tests/bench/links.sh                   # against etcd, with round trips of 1, 2 and 40 ms
-    examples/poc-report.sh                 # the proof-of-concept report
-    tests/bench/pairs.py OLD NEW           # two builds of raftfs, alternately
-    tests/bench/watching.py RAFTFS         # inotify latency, and its cost to writers
+    tests/bench/work.py OLD NEW            # tar, git, ls, cp and others, beside bindfs
+    tests/bench/changes.py OLD NEW         # each kind of small change
+    tests/bench/pairs.py OLD NEW           # writes and reads, with their CPU time
     tests/bench/scrub.py RAFTFS            # a scrub's time and memory, and its cost to writers
 
-All measurements are taken by `raftfs-bench` (see its `--help`), which can measure any directory, etcd, and
-the limits of disk, network and FUSE, and prints text or JSON."""
+`raftfs-bench` (see its `--help`) measures any directory or etcd, and prints text or JSON."""
 
-PARTS = {
-    "side-by-side": "comparison with other systems", "killed": "failover after kill -9",
-    "pulled": "failover after a partition", "ten-thousand": "restart, memory, idle CPU",
-    "busy": "spurious elections", "writers": "1 to 1,000", "members": "1 to 7",
-    "values": "16 B to 1 MiB", "keys": "1,000 to 1,000,000", "snapshots": "their cost",
-    "report": "docs/report/",
-}
+PARTS = ("links", "work", "changes", "transactions", "locks", "watching", "killed", "pulled",
+         "ten-thousand", "busy", "writers", "values", "members", "keys", "snapshots")
+ROUND_TRIPS_MS = (1, 2, 40)
 
 
 def missing(part):
@@ -76,20 +72,24 @@ def digits(n, unit=1.0, places=2):
     return "-" if n is None else f"{n / unit:.{places}f}"
 
 
-def table(head, rows, align=None):
-    align = align or ["---:"] * len(head)
-    lines = [head, align, *rows]
+def table(head, rows):
+    """The first column names the row; the others are numbers."""
+    lines = [head, ["---"] + ["---:"] * (len(head) - 1), *rows]
     return "\n".join("| " + " | ".join(map(str, line)) + " |" for line in lines)
 
 
-def times(a, b):
-    """a as a multiple of b."""
-    return "-" if not a or not b else f"{a / b:.2g}" if a / b < 10 else f"{a / b:,.0f}"
+def ms(f, name, field):
+    return number(ratio(f.get(name, field), 1000))
 
 
-def as_long(a, b):
-    """Completes "takes ..."."""
-    return "about as long" if times(a, b) == "1" else f"{times(a, b)} times as long"
+def latency(f, name):
+    return [ms(f, name, field) for field in ("mean_us", "p50_us", "p99_us")]
+
+
+def series(f, part, marker):
+    """The sizes that a part has figures of: those of names PART-SIZE-marker."""
+    pattern = re.compile(rf"{part}-(\d+){marker}$")
+    return sorted(int(m[1]) for m in map(pattern.match, f.rounds) if m)
 
 
 def plot_rows(before, rows, after):
@@ -101,9 +101,9 @@ def plot_rows(before, rows, after):
         subprocess.run([os.path.join(HERE, "plots.sh"), *before, data.name, *after], check=True)
 
 
-def plot(path, title, x, y, rows, curves, log=False):
+def plot(path, title, x, y, rows, curves):
     """Rows' first column against those of `curves` (number: name)."""
-    plot_rows(["plot_curves", *(["-y"] if log else []), path, title, x, y], rows,
+    plot_rows(["plot_curves", path, title, x, y], rows,
               [f"{column}:{name}" for column, name in curves.items()])
 
 
@@ -121,314 +121,208 @@ def machines(f):
     return "\n\n".join(texts)
 
 
-# ---- Beside others ------------------------------------------------------------------------------
+# ---- Over links ---------------------------------------------------------------------------------
 
-PEERS = (
-    ("raftfs", "raftfs"), ("etcd", "etcd"), ("libraft, no FUSE, a map in memory", "libraft"),
-    ("bindfs on ext4, one machine", "bindfs"), ("ext4, one machine", "ext4"),
-)
-
-PEER_FIGURES = (
-    ("overwrite, p50, us", "put", "p50_us"), ("overwrite, p99, us", "put", "p99_us"),
-    ("overwrite, CPU of all nodes, us", "put", "cpu_us_per_op"),
-    ("new key, p50, us", "put-new", "p50_us"), ("new key, CPU, us", "put-new", "cpu_us_per_op"),
-    ("overwrite through a follower, p50, us", "put-follower", "p50_us"),
-    ("overwrite through a follower, CPU, us", "put-follower", "cpu_us_per_op"),
-    ("64 writers, writes/s", "put-64", "ops_per_s"),
-    ("64 writers, CPU per write, us", "put-64", "cpu_us_per_op"),
-    ("linearizable read on a follower, p50, us", "get-follower", "p50_us"),
-    ("linearizable read on a follower, CPU, us", "get-follower", "cpu_us_per_op"),
-    ("replication lag, mean, us", "lag", "mean_us"),
-    ("64 MiB file in 128 KiB writes, MiB/s", "file", "mib_per_s"),
-    ("kill -9 of the leader to the next write, s", "failover", "seconds"),
-    ("restart with 10,000 keys, s", "restart", "seconds"),
-    ("resident memory with 10,000 keys, largest node, MB", "idle", "rss_mb"),
-    ("idle CPU with 10,000 keys, busiest node, %", "idle", "cpu_percent"),
-)
-
-LIMITS = (
-    ("fdatasync of 4 KiB, one writer", "fdatasync-1", "a write on one disk"),
-    ("the same, three at once", "fdatasync-3", "three nodes on one disk"),
-    ("a round trip of 64 B over loopback TCP", "tcp", "a request and its reply"),
-    ("open, write, close on an empty FUSE filesystem", "fuse", "any filesystem in user space"),
-    ("the same without FLUSH", "fuse-noflush", "a FUSE filesystem without locks"),
-    ("open, write, close, with the same FUSE requests as raftfs", "fuse-uncached",
-     "a filesystem that shows remote changes: LOOKUP, GETATTR, OPEN, GETXATTR, WRITE, FLUSH"),
-    ("the same, each WRITE a libraft put", "fuse-libraft-put", "such a mount on a Raft cluster"),
-    ("open, read, close, with the same FUSE requests as raftfs", "fuse-get", "a read without a round trip"),
-    ("stat of a cached path on ext4", "ext4-stat", "the kernel alone"),
-)
+OPERATIONS = (("write", "put-leader"), ("write, follower", "put-follower"), ("read", "get-leader"),
+              ("read, follower", "get-follower"))
+COMMANDS = (("`cat a/b/c/file`", "cat"), ("`ls -l`, 20 files", "ls"), ("`echo v > key`", "echo"))
 
 
-def peers(f):
-    rows = [[what, *(number(f.get(f"{name}-{figure}", field)) for _, name in PEERS)]
-            for what, figure, field in PEER_FIGURES]
-    return table(["", *(who for who, _ in PEERS)], rows, ["---"] + ["---:"] * len(PEERS))
+def links(f, folder):
+    rows = [[what, trip, *latency(f, f"{trip}-raftfs-{name}"), *latency(f, f"{trip}-etcd-{name}")]
+            for what, name in OPERATIONS for trip in ROUND_TRIPS_MS]
+    plot_rows(["plot_bars", f"{folder}/peers.svg", "One client, round trip 2 ms, mean", "microseconds"],
+              [[what, *(f.get(f"2-{system}-{name}", "mean_us") for system in ("raftfs", "etcd"))]
+               for what, name in OPERATIONS], ["raftfs", "etcd"])
+    commands = [[what, trip, *(number(ratio(f.get(f"{trip}-{name}-{when}-s"), 0.001))
+                               for when in ("after-idling", "again")),
+                 *(digits(f.get(f"{trip}-{name}-again-{count}"), 1, 1)
+                   for count in ("read-requests", "commands", "fuse-requests"))]
+                for what, name in COMMANDS for trip in ROUND_TRIPS_MS[1:]]
+    return f"""Times are in milliseconds.
+
+{table(["", "round trip", "raftfs mean", "median", "p99", "etcd mean", "median", "p99"], rows)}
+
+![Latency of one client, raftfs and etcd](performance/peers.svg)
+
+In both systems a write takes one round trip on the leader and two on a follower, and so does a read of etcd.
+raftfs reads under a [lease](consistency.md#how-a-read-is-made-current), without a round trip. A follower that has
+not read for a second has no lease, and its first request asks the leader. The next table shows single runs of
+commands on a follower, including the start of the program, and the counts per repeated run.
+
+{table(["", "round trip", "after idling, ms", "again, ms", "reads sent to the leader", "Raft commands",
+        "FUSE requests"], commands)}
+
+A commit waits for every follower that holds a lease. At 2 ms, a writer beside a reading follower reached
+{digits(ratio(*(f.get(f"follower-{state}", "ops_per_s") for state in ("reading", "idle"))))} times its usual rate.
+A holder that stops stalls one write (see [Targets](#targets)); the slowest of the next 100 took
+{ms(f, "stopped-holder-next", "max_us")} ms. Over links of 1 MB/s, two writes of 1 MB reached both followers in
+{digits(f.get("slow-s"), 1, 1)} s."""
 
 
-PLOTTED = (("overwrite", "put"), ("new key", "put-new"), ("overwrite, follower", "put-follower"),
-           ("read, follower", "get-follower"))
+# ---- Real work ----------------------------------------------------------------------------------
+
+def work(f, _):
+    names = [rounds[0]["work"] for name, rounds in f.rounds.items() if name.endswith(", 1 leader")]
+    rows = [[name, digits(f.get(f"work {name}, bindfs", "mean_s")),
+             *(digits(f.get(f"work {name}, 1 {role}", field))
+               for role in ("leader", "follower") for field in ("mean_s", "max_s")),
+             *(whole(f.get(f"work {name}, 1 leader", count)) for count in ("commands", "requests"))]
+            for name in names]
+    return f"""The tree has 84 source files in 73 directories; `touch` and `ls -l` work on 200 files, and `cp` and `cat`
+on one of 25 MiB (`work.py --scale 0.1`). "cp inside" copies within the mount. Times are in seconds, the mean and
+the maximum of three rounds. bindfs passes each request to the local ext4: it neither syncs nor replicates, and
+the kernel caches its names and attributes.
+
+{table(["", "bindfs", "leader", "max", "follower", "max", "Raft commands", "FUSE requests"], rows)}
+
+These programs make one change at a time, and each change is durable on a majority before its system call
+returns. So their time is mostly the number of commands times the time of a write. The kernel caches no names in
+linearizable mode, so each step of a path is a FUSE request. The counts do not depend on the machine, and a test
+limits them."""
 
 
-def plot_peers(f, folder):
-    """Against the one peer that does all of it."""
-    rows = [[what, *(f.get(f"{name}-{figure}", "p50_us") for name in ("raftfs", "etcd"))]
-            for what, figure in PLOTTED]
-    if any(None in row for row in rows):
-        return ""
-    plot_rows(["plot_bars", f"{folder}/peers.svg", "One client, p50", "microseconds"], rows,
-              ["raftfs", "etcd"])
-    return "\n\n![Latency of one client, raftfs and etcd](performance/peers.svg)"
+def changes(f, _):
+    multiples = figures.changes(f)
+    slowest = max(multiples, key=multiples.get)
+    rows = [[name, *(digits(ratio(f.get(f"change {name}, 1", field), f.get("change overwrite, 1", "mean_us")))
+                     for field in ("mean_us", "p50_us", "p99_us"))] for name in multiples]
+    return f"""Each change was made {whole(f.get(f"change {slowest}, 1", "ops"))} times. Times are multiples of the mean
+of a 16-byte overwrite.
+
+{table(["", "mean", "median", "p99"], rows)}"""
 
 
-def limits(f):
-    return table(["limit of this machine", "p50, us", "lower bound for"],
-                 [[what, number(f.get(name, "p50_us")), of] for what, name, of in LIMITS],
-                 ["---", "---:", "---"])
+def transactions(f, _):
+    rows = [[what, system, *latency(f, f"{system}-{name}"), whole(f.get(f"{system}-{name}-16", "ops_per_s"))]
+            for what, name in (("compare-and-set", "cas"), ("100 keys", "txn")) for system in ("raftfs", "etcd")]
+    return f"""One request to `.raft/txn`, or one Txn of etcd. Times are those of one client, in milliseconds.
+
+{table(["", "", "mean", "median", "p99", "16 clients, per second"], rows)}"""
 
 
-def verdict(bar):
-    return "pass" if bar.passed() else "**missed**" if bar.measured() else "not measured"
+def locks(f, _):
+    mean, median, p99 = latency(f, "lock handover")
+    return f"""Six processes on three nodes take turns at one flock. From one grant to the next took {mean} ms (median
+{median}, p99 {p99})."""
 
 
-def bar_row(bar):
-    sign = "≥" if bar.least else "≤"
-    is_fixed = bar.basis == "fixed"
-    bar_is = f"{sign} {number(bar.factor)} {bar.unit if is_fixed else ''}".strip()
-    return [bar.what, f"{number(bar.figure)} {bar.unit}".strip(),
-            "" if is_fixed else f"{bar.basis}: {number(bar.peer)}",
-            "" if is_fixed else digits(bar.ratio()), bar_is, verdict(bar)]
+def watching(f, _):
+    first, median, slowest = (number(f.get("watch-event", f"{which}_ms")) for which in ("first", "median", "max"))
+    return f"""An event on a follower arrived {median} ms after the write began on the leader (the median of 100; the
+slowest after {slowest} ms, a new watch's first after {first} ms). With that directory watched on every node, 64
+writers elsewhere in the tree reached {digits(f.get("watch-writers"))} times their unwatched rate. Watching 300
+directories and reporting a write in each took a follower {whole(f.get("watch-300-cpu-ms"))} ms of CPU, and 3,000
+took {whole(f.get("watch-3000-cpu-ms"))} ms."""
 
 
-def floor(f, judged):
-    """What the first bars ask for, beside the least that such a write can cost here."""
-    floor_us, put = (f.get(name, "p50_us") for name in ("fuse-libraft-put", "raftfs-put"))
-    limits_us = [bar.limit for bar in judged[:2]]
-    if None in (floor_us, put, *limits_us):
-        return ""
-    return f""" An empty filesystem that turns each write into a libraft put takes {number(floor_us)} us; raftfs
-takes {as_long(put, floor_us)}. The first two targets below correspond to
-{times(limits_us[0], floor_us)} and {times(limits_us[1], floor_us)} times that figure."""
+# ---- Failures -----------------------------------------------------------------------------------
 
-
-def parts_of_a_write(f, judged):
-    put, libraft, fuse = (f.get(n, "p50_us") for n in ("raftfs-put", "libraft-put", "fuse-uncached"))
-    if None in (put, libraft, fuse):
-        return ""
-    return f"""
-A write consists of replication and FUSE overhead. libraft, which replicates to disk but has no filesystem,
-takes {number(libraft)} us for a put. An empty filesystem that handles the same FUSE requests takes {number(fuse)} us. raftfs does
-both in {number(put)} us, {as_long(put, libraft + fuse)} as the two together.{floor(f, judged)}
-"""
-
-
-def of_events(f):
-    """How often what happens once was made to happen."""
+def failures(f, _):
     def count(name):
         return len(f.rounds.get(name, []))
-    def slowest(name):
-        return f"{number(f.worst(name, 'seconds'))} s"
-    if not count("raftfs-failover") or not count("raftfs-pulled"):
-        return ""
-    minutes = f.get("busy-minutes")
-    busy = "" if minutes is None else f" False elections were counted over {number(minutes)} minutes, " \
-        "with 64 writers on all mounts and a busy loop on each core."
-    return f"\n\nThe raftfs leader was killed {count('raftfs-failover')} times (slowest " \
-           f"{slowest('raftfs-failover')}) and partitioned {count('raftfs-pulled')} " \
-           f"times (slowest {slowest('raftfs-pulled')}); the etcd leader was killed " \
-           f"{count('etcd-failover')} times.{busy}"
+    rows = [[what, *(number(f.get(f"{system}-{name}", field)) for system in ("raftfs", "etcd"))]
+            for what, name, field in (
+                ("kill -9 of the leader to the next write, s", "failover", "seconds"),
+                ("partition of the leader to the next write, s", "pulled", "seconds"),
+                ("restart with 10,000 keys, s", "restart", "seconds"),
+                ("resident memory with 10,000 keys, largest node, MB", "idle", "rss_mb"),
+                ("idle CPU with 10,000 keys, busiest node, %", "idle", "cpu_percent"))]
+    return f"""These were measured without added delay.
 
+{table(["", "raftfs", "etcd"], rows)}
 
-def beside(f, folder):
-    judged = figures.bars(f)
-    passed = sum(bar.passed() for bar in judged)
-    rows = table(["figure", "measured", "reference", "ratio", "target", ""], map(bar_row, judged),
-                 ["---", "---:", "---:", "---:", "---", "---"])
-    return f"""## Comparison with other systems
-
-The systems ran in turn on one machine (rounds: {len(f.rounds.get("raftfs-put", []))}). Clients use the leader unless a row says
-follower, and values are 16 bytes. etcd is driven through gRPC by a C client with negligible overhead, one
-connection per client; libraft by a small server written for this benchmark. On a filesystem, a write is
-open, write, close, and a read is open, read, close; bindfs and ext4 also need an fsync to be as durable as
-raftfs. A restart is complete when the mount serves requests, or when etcd answers a local read. etcd's
-failover is measured with etcdctl and includes that program's startup.
-
-{peers(f)}{plot_peers(f, folder)}
-
-{limits(f)}
-{parts_of_a_write(f, judged)}
-### Targets
-
-Of the project's performance targets, {passed} of {len(judged)} are met. The ratio is raftfs's figure divided by the
-reference. A target with a unit is absolute; the others limit the ratio.
-
-{rows}{of_events(f)}"""
+The raftfs leader was killed {count("raftfs-failover")} times (slowest {number(f.worst("raftfs-failover", "seconds"))} s)
+and partitioned {count("raftfs-pulled")} times (slowest {number(f.worst("raftfs-pulled", "seconds"))} s). The etcd
+leader was killed {count("etcd-failover")} times; its figure includes the start of etcdctl. A restart is complete
+when the mount serves requests, or when etcd answers a local read. With 64 writers on all mounts and a busy loop on
+each core, there were {whole(f.get("false-elections"))} elections in {number(ratio(f.get("busy-minutes"), 1 / 60))} s."""
 
 
 # ---- As things grow -----------------------------------------------------------------------------
 
-def series(f, part, marker):
-    """The sizes that a part has figures of: those of names PART-SIZE-marker."""
-    pattern = re.compile(rf"{part}-(\d+){marker}$")
-    return sorted(int(m[1]) for m in map(pattern.match, f.rounds) if m)
-
-
-def column(f, part, sizes, figure, field="value"):
-    return [f.get(f"{part}-{n}{figure}", field) for n in sizes]
-
-
-def by_keys(f, folder):
-    sizes = series(f, "keys", "-restart")
-    if not sizes:
-        return missing("keys")
-    def of(figure, field="value"):
-        return column(f, "keys", sizes, figure, field)
-    put, new, get, stat = (of(name, "p50_us") for name in ("-put", "-new", "-get", "-stat"))
-    listing, restart, snapshot = of("-list", "seconds"), of("-restart", "seconds"), of("-snapshot")
-    rss = of("-use", "rss_mb")
-    rows = list(zip(map(whole, sizes), map(whole, put), map(whole, of("-put", "p99_us")),
-                    map(whole, new), map(whole, get), map(whole, stat),
-                    map(whole, of("-put", "cpu_us_per_op")),
-                    (digits(n, 1000, 1) for n in of("-put", "disk_bytes_per_op")), map(whole, rss),
-                    map(digits, listing), map(digits, snapshot), map(digits, restart)))
-    plot(f"{folder}/keys.svg", "An operation as keys grow, p50", "keys", "microseconds",
-         list(zip(sizes, put, new, get, stat)),
-         {2: "overwrite", 3: "new key", 4: "read on a follower", 5: "stat on a follower"})
-    few = "" if sizes[-1] >= 1000000 else \
-        f"\nKey creation stopped at {whole(sizes[-1])}, at its time limit or the requested count.\n"
-    head = ["keys", "overwrite", "p99", "new key", "read", "stat", "CPU", "disk, kB", "memory, MB",
-            "list, s", "snapshot, s", "restart, s"]
-    return f"""{table(head, rows)}
-
-![An operation as keys grow](performance/keys.svg)
-{few}
-From {whole(sizes[0])} to {whole(sizes[-1])} keys ({times(sizes[-1], sizes[0])} times as
-many), an overwrite takes {as_long(put[-1], put[0])}, creating a key {as_long(new[-1], new[0])}, and
-a read {as_long(get[-1], get[0])}. Each operation walks SQLite's B-trees, whose depth is logarithmic in the
-number of keys; once the state outgrows SQLite's cache, random access also rereads pages. Memory grew by a
-factor of {times(rss[-1], rss[0])}: the state is on disk, and memory holds only SQLite's cache and a cache of
-names and attributes, both of fixed size. A listing and a snapshot visit every key. A restart visits none: it
-opens the database and replays the rest of the log."""
-
-
-def by_values(f, folder):
-    sizes = series(f, "values", "-ext4")
-    if not sizes:
-        return missing("values")
-    def of(figure, field):
-        return column(f, "values", sizes, figure, field)
-    put, get, ext4 = (of(name, "p50_us") for name in ("-put", "-get", "-ext4"))
-    disk, rate = of("-put", "disk_bytes_per_op"), of("-put-8", "mib_per_s")
-    rows = list(zip(map(whole, sizes), map(whole, put), map(whole, of("-put", "p99_us")),
-                    map(whole, of("-put", "cpu_us_per_op")), map(whole, get), map(digits, rate), (digits(n, 1000, 1) for n in disk),
-                    map(whole, ext4)))
-    plot(f"{folder}/values.svg", "An operation as values grow, p50", "bytes of a value",
-         "microseconds", list(zip(sizes, put, get, ext4)),
-         {2: "overwrite", 3: "read on a follower", 4: "ext4 with fsync"}, log=True)
-    head = ["bytes", "overwrite", "p99", "CPU", "read", "8 writers, MiB/s", "disk, kB", "ext4+fsync"]
-    return f"""{table(head, rows)}
-
-![An operation as values grow](performance/values.svg)
-
-The cost of a small value is dominated by round trips and fdatasync, that of a large one by its size. Here
-three logs and three databases share one disk, and each stores the whole value. Overwriting
-{whole(sizes[-1])} bytes therefore writes {times(disk[-1], sizes[-1])} times that much to disk, and
-takes {as_long(put[-1], put[0])} as overwriting {whole(sizes[0])} bytes (on plain ext4,
-{as_long(ext4[-1], ext4[0])}). A 1 MiB value takes two commands, because one carries at most 1,044,480 bytes."""
-
-
-def by_members(f, folder):
-    sizes = series(f, "members", "-put-64")
-    if not sizes:
-        return missing("members")
-    def of(figure, field):
-        return column(f, "members", sizes, figure, field)
-    put, put99, cpu = (of("-put", name) for name in ("p50_us", "p99_us", "cpu_us_per_op"))
-    rate, busy = of("-put-64", "ops_per_s"), of("-put-64", "busy_cores")
-    rows = list(zip(sizes, map(whole, put), map(whole, put99), map(whole, cpu), map(whole, rate),
-                    map(digits, busy), map(whole, of("-put-64", "rss_mb"))))
-    plot(f"{folder}/members.svg", "A write as members grow", "members", "microseconds",
-         list(zip(sizes, put, put99)), {2: "p50", 3: "p99"})
-    head = ["members", "one writer", "p99", "CPU", "64 writers, /s", "cores busy", "memory, MB"]
-    return f"""{table(head, rows)}
-
-![A write as members grow](performance/members.svg)
-
-A single member needs no network. With two or more, a write waits for one round trip and for the slowest
-disk of the fastest majority, so on separate machines each further member costs the leader little more than
-one message. Here all members share {cores(f)} cores and one disk: with {sizes[-1]} members
-a write uses {times(cpu[-1], cpu[0])} times the CPU that it uses with {sizes[0]}, takes
-{as_long(put[-1], put[0])}, and 64 writers get {times(rate[-1], rate[0])} times the throughput."""
-
-
-def cores(f):
-    return next((m["cores"] for m in f.machines.values()), "the same")
-
-
-def what_is_full(f, sizes, rate, busy):
-    best = max(range(len(sizes)), key=lambda i: rate[i])
-    text = f"peak, {whole(rate[best])} writes/s, was reached with {whole(sizes[best])} writers, when " \
-           f"{digits(busy[best])} of {cores(f)} cores were busy (nodes and clients together). "
-    if busy[best] >= 0.85 * float(cores(f)):
-        return text + "CPU is the bottleneck."
-    return text + "CPU is not the bottleneck: writers wait for the disk and for each other."
-
-
-def by_writers(f, folder):
-    sizes = series(f, "writers", "")
-    if not sizes:
-        return missing("writers")
-    def of(field):
-        return column(f, "writers", sizes, "", field)
-    rate, p50, p99, busy = (of(n) for n in ("ops_per_s", "p50_us", "p99_us", "busy_cores"))
-    cpu, disk = of("cpu_us_per_op"), of("disk_bytes_per_op")
-    rows = list(zip(map(whole, sizes), map(whole, rate), (digits(n, 1000) for n in p50),
-                    (digits(n, 1000) for n in p99), map(whole, cpu), map(digits, busy),
-                    (digits(n, 1000, 1) for n in disk)))
+def writers(f, folder):
+    sizes, systems = series(f, "writers", "-raftfs"), ("raftfs", "etcd")
+    rows = [[whole(n), *(cell for system in systems for cell in (
+        whole(f.get(f"writers-{n}-{system}", "ops_per_s")), *latency(f, f"writers-{n}-{system}")[1:]))]
+            for n in sizes]
     plot(f"{folder}/writers.svg", "Throughput as writers grow", "writers", "writes/s",
-         list(zip(sizes, rate)), {2: "writes/s"})
-    plot(f"{folder}/latency.svg", "Latency as writers grow", "writers", "milliseconds",
-         [(n, a / 1000, b / 1000) for n, a, b in zip(sizes, p50, p99)], {2: "p50", 3: "p99"},
-         log=True)
-    head = ["writers", "writes/s", "p50, ms", "p99, ms", "CPU", "cores busy", "disk, kB"]
-    return f"""{table(head, rows)}
+         [[n, *(f.get(f"writers-{n}-{system}", "ops_per_s") for system in systems)] for n in sizes],
+         {2: "raftfs", 3: "etcd"})
+    return f"""Each writer overwrites its own key. Writes that arrive during one sync share the next (group commit).
 
-![Throughput as writers grow](performance/writers.svg)
+{table(["writers", "raftfs, writes/s", "median, ms", "p99", "etcd, writes/s", "median, ms", "p99"], rows)}
 
-![Latency as writers grow](performance/latency.svg)
-
-A single writer waits for each fdatasync and round trip in turn. Writes that arrive during one sync share
-the next (group commit). Disk traffic per write was {digits(disk[0], 1000, 1)} kB with the fewest writers and
-{digits(disk[-1], 1000, 1)} kB with the most. The {what_is_full(f, sizes, rate, busy)} Beyond the peak, more
-writers only add latency."""
+![Throughput as writers grow](performance/writers.svg)"""
 
 
-SCALE = """## Keys
+def values(f, _):
+    rows = [[whole(n), *latency(f, f"values-{n}-put"), ms(f, f"values-{n}-get", "mean_us"),
+             digits(f.get(f"values-{n}-put", "disk_bytes_per_op"), n, 1)] for n in series(f, "values", "-get")]
+    return f"""Times are in milliseconds. The last column counts all three nodes. Each writes a value to its log, to
+SQLite's write-ahead log and to the database, unless it is overwritten before that.
 
-The keys are spread over eight directories and have 16-byte values. One client overwrites, reads and stats
-random keys; reads and stats are linearizable and run on a follower. "CPU" is the sum over all nodes and
-"disk" the bytes written, both per overwrite. "memory" is that of the largest node, and "list" reads every name.
+{table(["bytes", "write, mean", "median", "p99", "read on a follower, mean", "bytes to disk per byte"], rows)}"""
 
-{keys}
 
-## Values
+def members(f, _):
+    rows = [[n, *latency(f, f"members-{n}-put"), ms(f, f"members-{n}-put", "cpu_us_per_op")]
+            for n in series(f, "members", "-put")]
+    return f"""All members vote. A single member needs no network. With more, a write waits for one round trip and for
+the slowest disk of the fastest majority. Times are in milliseconds.
 
-One client overwrites and reads one key; throughput is measured with eight. The last column is the same write
-with fsync on the local ext4.
+{table(["members", "write, mean", "median", "p99", "CPU of all nodes"], rows)}"""
 
-{values}
 
-## Members
+def keys(f, _):
+    rows = [[whole(n), *(whole(f.get(f"keys-{n}-{name}", "p50_us")) for name in ("put", "new", "get", "stat")),
+             whole(f.get(f"keys-{n}-use", "rss_mb")),
+             *(digits(f.get(f"keys-{n}-{name}", "seconds")) for name in ("list", "snapshot", "restart"))]
+            for n in series(f, "keys", "-restart")]
+    return f"""This section and the next measure the store, without added delay. The keys are spread over eight
+directories. One client overwrites random keys, and reads them on a follower; those times are medians in
+microseconds. Memory is that of the largest node.
 
-All members vote. One writer, or 64 on distinct keys, write through the leader's mount.
+{table(["keys", "overwrite", "new key", "read", "stat", "memory, MB", "list all, s", "snapshot, s", "restart, s"],
+       rows)}
 
-{members}
+The state is on disk, and memory holds only caches of fixed size. A listing and a snapshot visit every key. A
+restart visits none: it opens the database and replays the rest of the log."""
 
-## Writers
 
-Each writer has its own key and writes through the leader's mount.
+def targets(f):
+    """The measured figure is shown only where no other section has it."""
+    judged = figures.targets(f)
+    rows = [[t.what, f"{'≥' if t.least else '≤'} {number(t.limit)} {t.unit}".strip(),
+             "not measured" if t.figure is None else
+             ("met" if t.passed() else "**missed**") + ("" if t.above else f": {number(t.figure)} {t.unit}".rstrip())]
+            for t in judged]
+    return f"""## Targets
 
-{writers}"""
+Of the project's performance targets, {sum(t.passed() for t in judged)} of {len(judged)} are met.
+
+{table(["", "target", "result"], rows)}"""
+
+
+# Heading, text, and for each part that it needs one of the part's figures.
+SECTIONS = (
+    ("Writes and reads over a network", links, {"links": "slow-s"}),
+    ("Real programs", work, {"work": "work untar, 1 leader"}),
+    ("Small changes", changes, {"changes": "change overwrite, 1"}),
+    ("Transactions", transactions, {"transactions": "raftfs-txn-16"}),
+    ("Locks", locks, {"locks": "lock handover"}),
+    ("inotify", watching, {"watching": "watch-3000-cpu-ms"}),
+    ("Failover, restart and memory", failures, {"killed": "raftfs-failover", "pulled": "raftfs-pulled"}),
+    ("Writers", writers, {"writers": "writers-4-raftfs"}),
+    ("Large values", values, {"values": "values-65536-get"}),
+    ("Members", members, {"members": "members-1-put"}),
+    ("Keys", keys, {"keys": "keys-100000-restart"}),
+)
+
+
+def section(f, folder, heading, text, needs):
+    absent = [part for part, name in needs.items() if name not in f.rounds]
+    return f"## {heading}\n\n{missing(' '.join(absent)) if absent else text(f, folder)}"
 
 
 def snapshots(folder):
@@ -448,12 +342,9 @@ def wrapped(text):
 
 def page(folder):
     f = figures.Figures(folder)
-    parts = ", ".join(f"`{part}` ({what})" for part, what in PARTS.items())
     text = "\n\n".join((
-        HEAD.format(machines=machines(f)), beside(f, folder),
-        SCALE.format(keys=by_keys(f, folder), values=by_values(f, folder),
-                     members=by_members(f, folder), writers=by_writers(f, folder)),
-        snapshots(folder), HOW.format(parts=parts)))
+        HEAD.format(machines=machines(f)), *(section(f, folder, *row) for row in SECTIONS),
+        snapshots(folder), targets(f), HOW.format(parts=", ".join(f"`{part}`" for part in PARTS))))
     return wrapped(re.sub("\n\n\n+", "\n\n", text))
 
 

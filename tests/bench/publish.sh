@@ -1,27 +1,39 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: MIT
-# publish.sh [-m MINUTES] [PART...] - measures everything and writes docs/: report, performance.
+# publish.sh [-m MINUTES] [PART...] - measures everything and writes docs/performance.md.
 #
-# For a quiet machine; takes about half an hour, MINUTES (10) of them a load under which no election
-# may happen. PARTs are those of compare.sh and scale.sh, `snapshots` (snapshots.sh), `report`
-# (poc-report.sh) and `page`, which makes docs/performance.md of the figures that are there; it comes
-# by itself at the end. Each part stands for itself: one that fails takes no other with it, keeps what
-# it has measured, and can be repeated by its name.
+# For a quiet machine; takes about a quarter of an hour, MINUTES (1) of them a load under which no
+# election may happen. Each PART has its figures in docs/performance/; `page` only makes
+# docs/performance.md of the figures that are there, as every run does at its end. A part that fails
+# takes no other with it, keeps what it has measured, and can be repeated by its name.
+# shellcheck disable=SC1091,SC2154 # lib.sh sets the variables
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-docs=$here/../../docs minutes=10
+docs=$here/../../docs minutes=1
 if [ "${1:-}" = -m ]; then
     minutes=$2
     shift 2
 fi
 parts=("$@")
-[ $# -gt 0 ] || parts=(report side-by-side killed pulled ten-thousand writers members values keys
-    snapshots busy)
+[ $# -gt 0 ] || parts=(links work changes transactions locks watching killed pulled ten-thousand busy
+    writers members values keys snapshots)
+
+# tool NAME ARGUMENT...: NAME.py, with the daemon as its first argument.
+tool() (
+    source "$here/lib.sh"
+    lib_start "$docs/performance/$1.jsonl"
+    BENCH=$bench_exe "$here/$1.py" "$raftfs" "${@:2}" >>"$results"
+)
 
 run() {
     case $1 in
-    side-by-side | killed | pulled | ten-thousand | busy)
-        "$here/compare.sh" 3 "$minutes" "$docs/performance" "$1" ;;
+    links) "$here/links.sh" 2 "$docs/performance" ;;
+    work) tool work --round-trip-ms 1 --scale 0.1 --json ;;
+    changes) tool changes --round-trip-ms 1 --rounds 5 --json ;;
+    locks) tool locks 2 --round-trip-ms 1 --json ;;
+    watching) tool watching 3 ;;
+    transactions) "$here/transactions.sh" 3 "$docs/performance" ;;
+    killed | pulled | ten-thousand | busy) "$here/compare.sh" 3 "$minutes" "$docs/performance" "$1" ;;
     keys | values | members | writers) "$here/scale.sh" "$docs/performance" "$1" ;;
     snapshots) "$here/snapshots.sh" "$docs/performance" ;;
     report) "$here/../../examples/poc-report.sh" "$docs/report" ;;
@@ -39,6 +51,6 @@ for part in "${parts[@]}"; do
     [ "$status" = 0 ] || failed+=("$part")
     echo "== $part: $((SECONDS - start)) s" >&2
 done
-"$here/figures.py" compare "$docs/performance" || true # the bars that are missed are in the page
+"$here/figures.py" compare "$docs/performance" || true # the targets that are missed are in the page
 "$here/performance.py" "$docs/performance" >"$docs/performance.md"
 [ ${#failed[@]} = 0 ] || { echo "publish.sh: failed: ${failed[*]}" >&2; exit 1; }

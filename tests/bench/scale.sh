@@ -2,13 +2,14 @@
 # SPDX-License-Identifier: MIT
 # scale.sh [OUTDIR [PART...]] - what an operation costs as keys, values, members and writers grow.
 #
-#   keys      1,000 to 1,000,000 of them, in eight directories. RAFTFS_BENCH_MAX_KEYS bounds them, and
+#   keys      100,000 and 1,000,000 of them, in eight directories. RAFTFS_BENCH_MAX_KEYS bounds them, and
 #             so does the time that making them takes, RAFTFS_BENCH_FILL_S (240): what has been
 #             reached by then is measured
-#   values    of 16 B to 1 MiB
-#   members   1 to 7
-#   writers   1 to 1,000
+#   values    of 64 KiB and 1 MiB; changes.py has the small ones
+#   members   1, 5 and 7; links.sh has three
+#   writers   4 to 1,000, beside etcd; links.sh has one
 #
+# Nodes are a round trip of 1 ms apart, except for keys, which measures the store.
 # Each on a fresh cluster; figures go to OUTDIR/PART.jsonl (OUTDIR: the current directory), tables and
 # plots of them are made by performance.py.
 source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
@@ -66,7 +67,7 @@ by_keys() {
     local n i filled=0 spent=0
     start s1 s2 s3
     for i in $(seq 0 $((dirs - 1))); do mkdir "$mount/d$i"; done
-    for n in 1000 10000 100000 1000000; do
+    for n in 100000 1000000; do
         [ "$n" -le "$max_keys" ] && below "$spent" "$fill_s" || break
         fill_to "$n"
         keys_figures "$filled"
@@ -77,25 +78,21 @@ by_keys() {
 by_values() {
     local bytes n
     start s4 s5 s6
-    mkdir "$work/ext4"
-    for bytes in 16 256 4096 65536 1048576; do
-        n=$((bytes > 65536 ? 100 : 1000))
+    for bytes in 65536 1048576; do
+        n=$((bytes > 65536 ? 100 : 500))
         bench "values-$bytes-put" put -b "$bytes" -n "$n" "${uses[@]}" "$mount"
         bench "values-$bytes-get" get -b "$bytes" -n "$n" "${node_mount[s5]}"
-        bench "values-$bytes-put-8" put -b "$bytes" -c 8 -t 3 "$mount"
-        bench "values-$bytes-ext4" put --sync -b "$bytes" -n "$n" "$work/ext4"
     done
     cluster_stop "${nodes[@]}"
 }
 
 by_members() {
     local n i all
-    for n in 1 2 3 5 7; do
+    for n in 1 5 7; do
         all=()
         for i in $(seq "$n"); do all+=("m$n$i"); done
         start "${all[@]}"
-        bench "members-$n-put" put -n 2000 "${uses[@]}" "$mount"
-        bench "members-$n-put-64" put -c 64 -t 3 "${uses[@]}" "$mount"
+        bench "members-$n-put" put -n 1000 "${uses[@]}" "$mount"
         cluster_stop "${nodes[@]}"
     done
 }
@@ -103,8 +100,10 @@ by_members() {
 by_writers() {
     local n
     start s7 s8 s9
-    for n in 1 2 4 8 16 32 64 128 256 512 1000; do
-        bench "writers-$n" put -c "$n" -w 2 -t 3 "${uses[@]}" "$mount"
+    etcd_start
+    for n in 4 16 64 256 1000; do
+        bench "writers-$n-raftfs" put -c "$n" -w 2 -t 2 "$mount"
+        bench "writers-$n-etcd" put -c "$n" -w 2 -t 2 "etcd:$etcd_leader"
     done
     cluster_stop "${nodes[@]}"
 }
@@ -118,5 +117,6 @@ case ${parts[0]} in
 keys | values | members | writers) ;;
 *) die "there is no part ${parts[0]}" ;;
 esac
+[ "${parts[0]}" = keys ] || round_trip_ms=1
 lib_start "$out/${parts[0]}.jsonl"
 "by_${parts[0]}"

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: MIT
 # snapshots.sh [OUTDIR [GIB]] - what snapshots cost those who write meanwhile, and what a large state does.
 #
-#   1. 200,000 keys: latency of four writers without snapshots, and while one node after the
+#   1. 100,000 keys: latency of four writers without snapshots, and while one node after the
 #      other takes one, without a pause
 #   2. a node that was stopped during 50,000 writes catches up, by a snapshot, while writing goes on
 #   3. resident memory of empty nodes, with a state of GIB GiB (1), and of a new node that fetches it
@@ -11,7 +11,7 @@
 # performance.py takes it in, and snapshots.jsonl beside it. RAFTFS_BENCH_MAX_KEYS bounds the keys.
 source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 out=$(mkdir -p "${1:-.}" && cd "${1:-.}" && pwd) gib=${2:-1}
-seconds=10 keys=200000 writes=50000 dirs=8 # one would hold the makers of keys up
+seconds=5 keys=100000 writes=50000 dirs=8 # one would hold the makers of keys up
 [ "${RAFTFS_BENCH_MAX_KEYS:-$keys}" -ge $keys ] || keys=$RAFTFS_BENCH_MAX_KEYS
 need awk:mawk
 lib_start "$out/snapshots.jsonl"
@@ -62,7 +62,6 @@ with_and_without() {
     end_of "${other_pid[snapshots]}"
     unset "other_pid[snapshots]"
     taken=$(sort -u "$work/taken" | wc -l)
-    latency after "no snapshot, afterwards" $seconds
 }
 
 catching_up() {

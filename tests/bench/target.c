@@ -9,8 +9,8 @@
 #include <unistd.h>
 
 /* Directories come last: they have no prefix. */
-static const struct target_kind *const kinds[] = {&target_etcd, &target_libraft, &target_disk,
-                                                  &target_tcp,  &target_fuse,    &target_files};
+static const struct target_kind *const kinds[] = {&target_etcd, &target_disk, &target_tcp,
+                                                  &target_files};
 
 int target_open(struct target *t, const struct options *o, const char *name)
 {

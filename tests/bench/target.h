@@ -4,10 +4,8 @@
  *
  *   DIR            files of a directory: a raftfs mount, ext4, bindfs …
  *   etcd:H:P       etcd's own gRPC interface                     (target_etcd.c)
- *   raft:P[,P…]    the server on canonical's libraft, loopback   (target_libraft.c)
  *   disk:DIR       the limit of a disk: fdatasync                (target_limits.c)
  *   tcp:           the limit of a network: ping-pong             (target_limits.c)
- *   fuse:[WHICH]   the limit of FUSE: an empty filesystem        (target_fuse.c)
  *
  * A target is opened once by the main thread; each client thread then connects to it and is the
  * only one to use its connection. Functions give 0 (get: the number of bytes) or a negative errno;
@@ -65,8 +63,7 @@ struct client {
     void *own;
 };
 
-extern const struct target_kind target_files, target_etcd, target_libraft, target_disk, target_tcp,
-    target_fuse;
+extern const struct target_kind target_files, target_etcd, target_disk, target_tcp;
 
 /* Finds the kind by its prefix, and opens the target. Complains. */
 int target_open(struct target *t, const struct options *o, const char *name);

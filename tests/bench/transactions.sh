@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: MIT
-# transactions.sh [ROUNDS [OUTDIR]] - .raft/txn beside etcd's Txn, three nodes each, in one run.
+# transactions.sh [ROUNDS [OUTDIR]] - .raft/txn beside etcd's Txn, three nodes each, 1 ms apart.
 #
 #   cas   compare one key's value and set it: one request in both systems
 #   txn   set 100 keys
@@ -8,7 +8,7 @@
 # Each is measured with one client and with 16, on the leader, for both systems in turn, ROUNDS
 # times (3). The medians are printed, and all figures kept in OUTDIR/transactions.jsonl (the current
 # directory). Exit status 1 if raftfs is slower in any of them.
-# shellcheck disable=SC1091,SC2154,SC2317 # lib.sh sets the variables and calls back
+# shellcheck disable=SC1091,SC2034,SC2154,SC2317 # lib.sh sets the variables and calls back
 source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 rounds=${1:-3}
 [[ $rounds =~ ^[1-9][0-9]*$ && $# -le 2 ]] || die "usage: $me [ROUNDS [OUTDIR]]"
@@ -37,6 +37,7 @@ verdict() {
 
 has_transactions() { [ "$(status_of t1 feature_level)" -ge 2 ]; }
 
+round_trip_ms=1
 lib_start "$out/transactions.jsonl"
 etcd_start
 cluster_start t1 t2 t3
@@ -45,10 +46,10 @@ for round in $(seq "$rounds"); do
     say "-- round $round of $rounds"
     lead t1 t1 t2 t3
     etcd_roles "$etcd_all"
-    both cas cas -n 2000
-    both txn txn -n 300
-    both cas-16 cas -c 16 -t 3
-    both txn-16 txn -c 16 -t 3
+    both cas cas -t 1
+    both txn txn -t 1
+    both cas-16 cas -c 16 -w 2 -t 1
+    both txn-16 txn -c 16 -w 2 -t 1
 done
 missed=0
 for name in cas txn; do

@@ -2,13 +2,19 @@
 # SPDX-License-Identifier: MIT
 """watching.py RAFTFS [ROUNDS] - how soon inotify tells of another node's write, and what that costs.
 
-Two clusters of three nodes, as pairs.py starts them. In one of them inotifywait (inotify-tools) watches a
-directory of NAMES files on every node. Printed: the time from the start of a write on the leader to its
-event on a follower, on an idle cluster; and what 64 writers outside that directory do, in turns on both.
+Clusters of three nodes, 1 ms apart, are watched with inotifywait (inotify-tools). Prints a line of JSON
+for each figure:
+
+    watch-event           from the start of a write on the leader to its event on a follower, which
+                          watches a directory of NAMES files
+    watch-writers         the rate of 64 writers outside that directory, watched on every node, divided by
+                          their rate on an unwatched cluster; a line for each of ROUNDS (5)
+    watch-N-cpu-ms        processor time of a follower that watches N directories, from the first watch
+                          until it has reported one write in each
 """
 import contextlib
+import json
 import pathlib
-import re
 import statistics
 import subprocess
 import sys
@@ -18,13 +24,14 @@ from typing import IO
 
 import pairs
 
-NAMES = 20000
+NAMES = 1000
 WRITES = 100
+ROUND_TRIP_MS = 1
 
 
 def watch(directory: pathlib.Path, end: contextlib.ExitStack) -> IO[str]:
     """A line for each file that was written."""
-    watcher = end.enter_context(subprocess.Popen(["inotifywait", "-m", "-e", "close_write", directory],
+    watcher = end.enter_context(subprocess.Popen(["inotifywait", "-mr", "-e", "close_write", directory],
                                                  stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True))
     end.callback(watcher.terminate)
     assert watcher.stdout and watcher.stderr
@@ -40,36 +47,64 @@ def told_ms(file: pathlib.Path, events: IO[str]) -> float:
     return (time.monotonic() - since_s) * 1000
 
 
-def resident_mb(cluster: pairs.Cluster) -> float:
-    """Of its largest node."""
-    statuses = "".join(pathlib.Path(f"/proc/{p.pid}/status").read_text() for p in cluster.processes)
-    return max(map(int, re.findall(r"VmRSS:\s*(\d+)", statuses))) / 1000
+def tell(name: str, **fields: float) -> None:
+    print(json.dumps({"name": name, **fields}), flush=True)
+
+
+def cpu_ms(pid: int) -> float:
+    """With its children, of which one replays the events."""
+    total_ms = 0.0
+    for task in pathlib.Path(f"/proc/{pid}/task").iterdir():
+        total_ms += int((task / "schedstat").read_text().split()[0]) / 1e6
+        total_ms += sum(cpu_ms(int(child)) for child in (task / "children").read_text().split())
+    return total_ms
+
+
+def many_directories(cluster: pairs.Cluster, count: int) -> None:
+    top = f"tree{count}"
+    for i in range(count):
+        (cluster.leader / top / f"{i // 100}/{i}").mkdir(parents=True)
+    daemon = cluster.processes[cluster.mounts.index(cluster.follower)].pid
+    with contextlib.ExitStack() as end:
+        before_ms = cpu_ms(daemon)
+        events = watch(cluster.follower / top, end)
+        for i in range(count):
+            (cluster.leader / top / f"{i // 100}/{i}/key").write_text("value\n")
+        seen: set[str] = set()
+        while len(seen) < count:
+            seen.add(next(events))
+        tell(f"watch-{count}-cpu-ms", value=cpu_ms(daemon) - before_ms)
+
+
+def one_directory(clusters: list[pairs.Cluster], rounds: int) -> None:
+    watched = clusters[1]
+    for cluster in clusters:
+        (cluster.leader / "dir").mkdir()
+        pairs.bench("fill", NAMES, ["--keys", str(NAMES), "-c", "16"], cluster.leader / "dir")
+    with contextlib.ExitStack() as end:
+        events = {mount: watch(mount / "dir", end) for mount in watched.mounts}
+        took_ms = []
+        for i in range(WRITES + 1):
+            took_ms.append(told_ms(watched.leader / f"dir/told{i % 10}", events[watched.follower]))
+            time.sleep(0.02)
+        tell("watch-event", first_ms=took_ms.pop(0), median_ms=statistics.median(took_ms),
+             max_ms=max(took_ms))
+        for without, with_watch in zip(*pairs.in_turns(clusters, "64 writers", rounds)):
+            tell("watch-writers", value=with_watch["per_s"] / without["per_s"])
 
 
 def main() -> int:
-    if len(sys.argv) not in (2, 3):
+    if len(sys.argv) not in (2, 3) or not all(word.isdigit() for word in sys.argv[2:]):
         print(__doc__, file=sys.stderr)
         return 2
     with tempfile.TemporaryDirectory(prefix="raftfs-watching-") as work, contextlib.ExitStack() as end:
         clusters = []
         for name in "unwatched", "watched":
-            clusters.append(pairs.Cluster(sys.argv[1], pathlib.Path(work) / name))
+            clusters.append(pairs.Cluster(sys.argv[1], pathlib.Path(work) / name, ROUND_TRIP_MS))
             end.callback(clusters[-1].close)
-            (clusters[-1].leader / "dir").mkdir()
-            pairs.bench("fill", NAMES, ["--keys", str(NAMES), "-c", "16"], clusters[-1].leader / "dir")
-        watched = clusters[1]
-        time.sleep(2)  # the nodes come to rest
-        events = {mount: watch(mount / "dir", end) for mount in watched.mounts}
-        took_ms = []
-        for i in range(WRITES + 1):
-            took_ms.append(told_ms(watched.leader / f"dir/told{i % 10}", events[watched.follower]))
-            time.sleep(0.1)
-        print(f"event after, ms: the first {took_ms.pop(0):.1f}, then median "
-              f"{statistics.median(took_ms):.1f}, slowest {max(took_ms):.1f}")
-        print(f"{'':34}{'unwatched':>10}{'watched':>10}{'ratio':>9}")
-        for _ in range(2):
-            pairs.compare(clusters, "64 writers", int(sys.argv[2]) if len(sys.argv) == 3 else 9)
-            print(f"{'resident then':26}{'MB':8}", *(f"{resident_mb(c):10.0f}" for c in clusters), sep="")
+        one_directory(clusters, int(sys.argv[2]) if len(sys.argv) == 3 else 5)
+        for count in 300, 3000:
+            many_directories(clusters[1], count)
     return 0
 
 

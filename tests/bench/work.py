@@ -114,7 +114,7 @@ def report(rounds: dict[str, list[dict[str, Sample]]], names: list[str], as_json
     for name in names:
         for target, taken in rounds.items():
             f = summarize([samples[name] for samples in taken])
-            print(json.dumps({"work": name, "target": target, **f}) if as_json else
+            print(json.dumps({"name": f"work {name}, {target}", "work": name, "target": target, **f}) if as_json else
                   f"{name:12}{target:14}{f['mean_s']:9.3f}{f['median_s']:9.3f}{f['max_s']:9.3f}"
                   f"{f['commands']:10.0f}{f['requests']:10.0f}")
 
@@ -132,8 +132,8 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--round-trip-ms", type=float, default=0, help="between nodes; see pairs.py")
     parser.add_argument("--json", action="store_true", help="a line for each work and target")
     args = parser.parse_args()
-    if args.rounds < 1 or args.scale <= 0:
-        parser.error("--rounds and --scale must be positive")
+    if args.rounds < 1 or args.scale <= 0 or args.round_trip_ms < 0:
+        parser.error("--rounds and --scale must be positive, and --round-trip-ms not negative")
     if "bindfs" in args.on and not shutil.which("bindfs"):
         parser.error("bindfs is missing: install it, or use --on leader follower")
     return args

@@ -1,18 +1,14 @@
 # SPDX-License-Identifier: MIT
 """raftfs-bench measures what it says: every command once, tiny, on a cluster of one or of three."""
-import errno
 import json
 import os
 import select
 import signal
-import socketserver
-import struct
 import subprocess
-import threading
 
 import pytest
 
-from cluster import PATIENCE_S, RAFTFS, free_port
+from cluster import PATIENCE_S, RAFTFS
 
 BENCH = os.path.join(os.path.dirname(os.path.abspath(RAFTFS)), "../tests/bench/raftfs-bench")
 
@@ -106,46 +102,8 @@ def test_what_happens_to_a_cluster(three):
 
 
 def test_the_limits_of_the_machine(top):
-    for target in f"disk:{top}", "tcp:", "fuse:", "fuse:noflush", "fuse:uncached":
+    for target in f"disk:{top}", "tcp:":
         check_times(bench("put", target, "-n", 20, "-c", 2), 20)
-    for target in "fuse:", "fuse:uncached":
-        check_times(bench("get", target, "-n", 20), 20)
-    assert "fuse:wrong cannot be used" in bench("put", "fuse:wrong", status=1)
-
-
-class LibraftServer(socketserver.ThreadingTCPServer):
-    """Answers as libraft-server's leader does; the tests do not install libraft itself."""
-    daemon_threads = True
-
-    def __init__(self):
-        super().__init__(("127.0.0.1", 0), LibraftClient)
-        self.puts, self.refuses = [], False
-        threading.Thread(target=self.serve_forever, daemon=True).start()
-
-    def target(self, prefix):
-        return f"{prefix}{free_port()},{self.server_address[1]}"
-
-
-class LibraftClient(socketserver.StreamRequestHandler):
-    def handle(self):
-        while sizes := self.rfile.read(8):
-            key, value = (self.rfile.read(n).decode() for n in struct.unpack("=II", sizes))
-            self.server.puts.append((key, value))
-            refused = self.server.refuses and key != "leader"
-            self.wfile.write(struct.pack("=i", -errno.EAGAIN if refused else 0))
-
-
-def test_each_write_waits_for_libraft():
-    with LibraftServer() as server:
-        check_times(bench("put", server.target("raft:"), "-n", 5, "-w", 0, "-b", 3), 5)
-        values = ["?", "...", *(f"{i}.." for i in range(5))]  # "?" is the search for the leader
-        assert [value for _, value in server.puts] == values
-        server.puts.clear()
-        check_times(bench("put", server.target("fuse:libraft:"), "-n", 5, "-w", 0, "-b", 3), 5)
-        assert [value for _, value in server.puts] == values
-        server.refuses = True
-        assert "unavailable" in bench("put", server.target("fuse:libraft:"), status=1)
-        server.shutdown()
 
 
 def test_what_cannot_be_measured_is_an_error(top):
@@ -157,26 +115,32 @@ def test_what_cannot_be_measured_is_an_error(top):
         assert "number" in bench("put", top, "-n", number, status=2)
 
 
-# Peers for which raftfs just passes each bar with the figures of test_a_missed_bar_is_told.
-NAMES = ("fdatasync-1 fdatasync-3 tcp fuse fuse-noflush fuse-uncached fuse-libraft-put ext4-stat "
-         "ext4-put bindfs-put bindfs-file etcd-put etcd-put-64 etcd-get-follower etcd-lag "
-         "libraft-put libraft-put-64 raftfs-put raftfs-put-new raftfs-put-follower raftfs-put-64 "
-         "raftfs-put-64-all raftfs-get-follower raftfs-get-local raftfs-stat-local raftfs-lag "
-         "raftfs-file raftfs-failover raftfs-pulled raftfs-restart raftfs-idle").split()
+def measured(us, **fields):
+    figure = dict.fromkeys(("mean_us", "p50_us", "p99_us", "max_us"), us)
+    processes = [{"cpu_us_per_op": 9, "cpu_percent": 0.1, "rss_bytes": 3e7}] * 3
+    return figure | {"ops": 100, "ops_per_s": 1e6 / us, "seconds": 0.1, "processes": processes} | fields
 
 
-def write_figures(path, **changed):
-    """Every figure of a comparison; etcd takes 1000 us and does 1000 a second, raftfs 300 and 2000."""
-    with open(path, "w") as f:
-        for name in NAMES:
-            raftfs = name.startswith("raftfs")
-            us, rate = (300, 2000) if raftfs else (1000, 1000)
-            figure = {"name": name, "ops_per_s": rate, "mib_per_s": rate, "seconds": 0.1}
-            figure |= dict.fromkeys(("mean_us", "p50_us", "p95_us", "p99_us", "max_us"), us)
-            figure["processes"] = [{"cpu_us_per_op": 9, "cpu_percent": 0.1, "rss_bytes": 3e7}] * 3
-            for value in changed.get(name.replace("-", "_"), [{}]):
-                f.write(json.dumps(figure | value) + "\n")
-        f.write('{"name":"false-elections","value":0}\n')
+# Every target is met, most of them only just.
+FIGURES = {
+    "2-raftfs-get-follower": measured(100), "2-etcd-get-follower": measured(1000),
+    "stopped-holder-first-s": {"value": 0.2}, "far-idle": measured(900), "far-reading": measured(1000),
+    "slow-overhead": {"value": 1.3}, "slow-s": {"value": 2}, "false-elections": {"value": 0},
+    "change overwrite, 1": measured(100, p99_us=300), "change rename, 1": measured(150),
+    "lock handover": measured(300), "lock write": measured(100),
+    **{f"{system}-{name}": measured(100) for system in ("raftfs", "etcd")
+       for name in ("cas", "txn", "failover", "pulled", "restart", "idle")},
+}
+
+
+def write_figures(top, changed):
+    """`changed` has the rounds of figures that differ from FIGURES."""
+    with open(f"{top}/figures.jsonl", "w") as f:
+        f.write('{"name":"machine","date":"2000-01-01","cores":2,"cpu":"abacus","linux":"6.1",'
+                '"memory_bytes":4e9,"disk":"/dev/sda (ext4)","commit":"abc","raftfs":"1.0",'
+                '"peers":"etcd 3"}\n')
+        for name, rounds in ({name: [figure] for name, figure in FIGURES.items()} | changed).items():
+            f.writelines(json.dumps({"name": name, **figure}) + "\n" for figure in rounds)
 
 
 BENCH_SCRIPTS = os.path.join(os.path.dirname(__file__), "../../bench")
@@ -187,43 +151,30 @@ def run_script(name, *argv, **options):
                           timeout=PATIENCE_S, **options)
 
 
-def compare(top, **changed):
-    write_figures(f"{top}/figures.jsonl", **changed)
+def compare(top, changed):
+    write_figures(top, changed)
     r = run_script("figures.py", "compare", top)
-    with open(f"{top}/compare.json") as f:
-        return r.returncode, r.stdout, json.load(f)
+    return r.returncode, r.stdout
 
 
 @pytest.mark.needs_no_mount
 def test_a_missed_bar_is_told(top):
-    status, text, figures = compare(top)
-    assert (status, text.count("pass  "), text.count("MISS  ")) == (0, 17, 0), text
-    assert all(bar["passed"] for bar in figures["bars"])
-    # The median of the rounds counts: one bad round does not miss a bar, two do.
-    status, text, _ = compare(top, raftfs_put_new=[{"p50_us": 551}, {}, {}])
+    status, text = compare(top, {})
+    assert (status, text.count("pass  "), text.count("MISS  ")) == (0, 15, 0), text
+    # The median of the rounds counts: one bad round does not miss a target, two do.
+    good, bad = measured(100), measured(101)
+    status, text = compare(top, {"raftfs-cas": [bad, good, good]})
     assert status == 0, text
-    status, text, _ = compare(top, raftfs_put_new=[{"p50_us": 551}, {"p50_us": 551}, {}])
-    assert status == 1 and "MISS  a new key" in text
-    status, text, _ = compare(top, raftfs_put_64=[{"ops_per_s": 1499}])
-    assert status == 1 and "MISS  64 writers" in text
+    status, text = compare(top, {"raftfs-cas": [bad, bad, good]})
+    assert status == 1 and "MISS  compare-and-set" in text
+    status, text = compare(top, {"2-raftfs-get-follower": [bad]})
+    assert status == 1 and "MISS  reads per second" in text
+    status, text = compare(top, {"change unlink, 1": [measured(151)]})
+    assert status == 1 and "MISS  the slowest small change" in text
     # What was not measured is no pass.
-    status, text, figures = compare(top, raftfs_put_new=[])
-    assert status == 1 and "16 of 17 bars passed, 1 not measured" in text
-    assert [bar["what"] for bar in figures["bars"] if not bar["measured"]] == \
-        ["a new key each time, p50"]
-
-
-def write_series(top, part, *figures):
-    with open(f"{top}/{part}.jsonl", "w") as f:
-        f.write('{"name":"machine","date":"2000-01-01","cores":2,"cpu":"abacus","linux":"6.1",'
-                '"memory_bytes":4e9,"disk":"/dev/sda (ext4)","commit":"abc","raftfs":"1.0",'
-                '"peers":"etcd 3"}\n')
-        for name, us in figures:
-            figure = dict.fromkeys(("mean_us", "p50_us", "p95_us", "p99_us", "max_us"), us)
-            figure |= {"name": name, "ops_per_s": 1e6 / us, "seconds": us / 1e6, "mib_per_s": 1,
-                       "busy_cores": us / 1000, "disk_bytes_per_op": 4096}
-            figure["processes"] = [{"cpu_us_per_op": us, "cpu_percent": 1, "rss_bytes": 3e7}] * 3
-            f.write(json.dumps(figure) + "\n")
+    status, text = compare(top, {"etcd-txn": []})
+    assert status == 1 and "14 of 15 targets met, 1 not measured" in text
+    assert "----  a transaction of 100 keys" in text
 
 
 @pytest.fixture
@@ -236,31 +187,26 @@ def no_plots(top):
     return dict(os.environ, PATH=f"{top}/bin:{os.environ['PATH']}")
 
 
+def page(folder, env):
+    r = run_script("performance.py", folder, env=env)
+    assert r.returncode == 0, r.stderr
+    return r.stdout
+
+
 @pytest.mark.needs_no_mount
 def test_the_page_is_made_of_what_was_measured(top, no_plots):
-    def page():
-        r = run_script("performance.py", top, env=no_plots)
-        assert r.returncode == 0, r.stderr
-        return r.stdout
-    text = page()
-    for part in "keys", "values", "members", "writers", "snapshots":
+    text = page(top, no_plots)
+    for part in "links", "work", "keys", "values", "members", "writers", "snapshots":
         assert f"`tests/bench/publish.sh {part}` does it" in text
-    assert "0 of 17 are met" in text and text.count("not measured") == 17
+    assert "0 of 15 are met" in text and text.count("not measured") == 15
 
-    write_figures(f"{top}/side-by-side.jsonl", raftfs_put=[{"p50_us": 450}],
-                  raftfs_put_new=[{"p50_us": 551}])
-    write_series(top, "writers", ("writers-1", 1000), ("writers-64", 500), ("writers-8", 1900))
-    write_series(top, "members", *((f"members-{n}-put{many}", 100 * n)
-                                   for n in (1, 7) for many in ("", "-64")))
-    text = page()
-    assert "2 cores of abacus" in text and "16 of 17 are met" in text
-    assert "| overwrite 16 B, one client, leader, p50 | 450 us | etcd's put: 1000 | 0.45 |" in text
-    assert "| ≤ 0.45 | pass |" in text and "| ≤ 1 | pass |" in text
-    assert "raftfs takes 0.45 times as long. The first two targets below correspond to 0.45 and 1 " \
-        "times that figure" in " ".join(text.split())
-    rows = [line.split("|")[1].strip() for line in text.split("## Writers")[1].splitlines()
+    write_figures(top, {"raftfs-cas": [measured(200)],
+                        **{f"writers-{n}-raftfs": [measured(n * 100)] for n in (64, 4, 8)}})
+    text = page(top, no_plots)
+    assert "2 cores of abacus" in text and "14 of 15 are met" in text
+    assert "| compare-and-set, divided by etcd's (medians) | ≤ 1 | **missed**: 2 |" in text
+    assert "| read, follower | 2 | 0.1 | 0.1 | 0.1 | 1 | 1 | 1 |" in text
+    assert "| rename | 1.50 | 1.50 | 1.50 |" in text
+    rows = [line.split(" | ")[:2] for line in text.split("## Writers")[1].split("##")[0].splitlines()
             if line.startswith("|")][2:]
-    assert rows == ["1", "8", "64"]  # by number, however they were measured
-    assert "peak, 2,000 writes/s, was reached with 64 writers" in " ".join(text.split())
-    assert "CPU is not the bottleneck" in " ".join(text.split())
-    assert "with 7 members a write uses 7 times the CPU" in " ".join(text.split())
+    assert rows == [["| 4", "2,500"], ["| 8", "1,250"], ["| 64", "156"]]  # however they were measured
