@@ -3,8 +3,8 @@
 """Real programs on raftfs, on the leader and on a follower, beside bindfs and other builds.
 
 Each PROGRAM is a raftfs daemon, with options of its own if they stand in the same quotes, and gets a
-cluster of three nodes. In each round every target does all the work in turn, so that what the machine
-does meanwhile meets them all. The tree has 917 entries; the flat directory has 2,000 files. Beside the
+cluster of three nodes. The targets take turns at each piece of work, so that what the machine does
+meanwhile meets them all. The tree has 917 entries; the flat directory has 2,000 files. Beside the
 seconds stand two counts that do not depend on the machine: Raft commands, and FUSE requests (without
 RELEASE and FORGET). Needs root, git and bindfs.
 """
@@ -75,17 +75,25 @@ def counts(mount: pathlib.Path) -> tuple[int, int]:
     return (total("raftfs_change_duration_seconds_count"), total("raftfs_fuse_duration_seconds_count"))
 
 
-def run_round(mount: pathlib.Path, names: list[str], env: dict[str, str]) -> dict[str, Sample]:
-    samples = {}
-    directory = mount / "work"
-    directory.mkdir()
+def run(mount: pathlib.Path, directory: str, name: str, env: dict[str, str]) -> Sample:
+    before, began = counts(mount), time.monotonic()
+    subprocess.run(["sh", "-ec", WORK[name]], cwd=mount / directory, env=env, check=True,
+                   stdout=subprocess.DEVNULL)
+    seconds, after = time.monotonic() - began, counts(mount)
+    return Sample(seconds, after[0] - before[0], after[1] - before[1])
+
+
+def run_round(targets: list[tuple[str, pathlib.Path]], names: list[str],
+              env: dict[str, str]) -> dict[str, dict[str, Sample]]:
+    """By target and work."""
+    samples: dict[str, dict[str, Sample]] = {target: {} for target, _ in targets}
+    for target, mount in targets:
+        (mount / target).mkdir()
     for name in names:
-        before, began = counts(mount), time.monotonic()
-        subprocess.run(["sh", "-ec", WORK[name]], cwd=directory, env=env, check=True,
-                       stdout=subprocess.DEVNULL)
-        seconds, after = time.monotonic() - began, counts(mount)
-        samples[name] = Sample(seconds, after[0] - before[0], after[1] - before[1])
-    shutil.rmtree(directory)
+        for target, mount in targets:
+            samples[target][name] = run(mount, target, name, env)
+    for target, mount in targets:
+        shutil.rmtree(mount / target)
     return samples
 
 
@@ -158,10 +166,11 @@ def main() -> int:
             targets |= {f"{number} {role}": mounts[role] for role in mounts if role in args.on}
         rounds: dict[str, list[dict[str, Sample]]] = {target: [] for target in targets}
         for n in range(args.rounds):
-            for target in list(targets)[::-1 if n % 2 else 1]:
-                rounds[target].append(run_round(targets[target], names, env))
-                print(f"round {n + 1}, {target}:",
-                      *(f"{sample.seconds:.3f}" for sample in rounds[target][-1].values()), file=sys.stderr)
+            order = list(targets.items())[::-1 if n % 2 else 1]
+            for target, samples in run_round(order, names, env).items():
+                rounds[target].append(samples)
+                print(f"round {n + 1}, {target}: {sum(s.seconds for s in samples.values()):.3f} s",
+                      file=sys.stderr)
         report(rounds, names, args.json)
     return 0
 
