@@ -7,12 +7,10 @@
 
 #include "base/report.h"
 
-enum { LARGE_BYTES = 256 * 1024 };
-
 void memory_init(void)
 {
     /* Setting it also stops glibc from raising it to the size of what was freed last. */
-    mallopt(M_MMAP_THRESHOLD, LARGE_BYTES);
+    mallopt(M_MMAP_THRESHOLD, MEMORY_LARGE_BYTES);
 }
 
 static void *present(void *p, size_t bytes)

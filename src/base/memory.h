@@ -11,7 +11,7 @@
 
 #include <stddef.h>
 
-enum { MEMORY_PAGE_BYTES = 4096 };
+enum { MEMORY_PAGE_BYTES = 4096, MEMORY_LARGE_BYTES = 256 * 1024 };
 
 /*
  * Large blocks go back to the system as soon as they are freed: an idle node does not keep the room

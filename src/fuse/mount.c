@@ -129,6 +129,7 @@ void mount_free(struct mount *m)
     notify_free(m);
     event_file_close(m);
     pins_close(&m->pins);
+    memory_free(m->spare_out);
     sem_destroy(&m->ended);
     sem_destroy(&m->begun);
     pthread_mutex_destroy(&m->open_lock);

@@ -63,6 +63,7 @@ struct mount {
     struct suspension suspension;
     struct timers timers;
     struct pins pins;
+    char *spare_out; /* of the last large read (request_alloc_content()); NULL: none */
     struct notifier notifier;
     struct relay relay;
     struct op_stats op_stats;

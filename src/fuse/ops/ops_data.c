@@ -77,7 +77,9 @@ static bool take_view(struct request *r, const void *data, size_t bytes)
         bytes == size)
         return true;
     pins_drop(&r->mount->pins, &r->handle->view);
-    r->out = memory_realloc(r->out, r->bytes > PINS_VALUE_BYTES ? r->bytes : PINS_VALUE_BYTES);
+    _Static_assert((int)PINS_VALUE_BYTES == (int)COMMAND_DATA_BYTES,
+                   "a large r->out keeps its size");
+    r->out = memory_realloc(r->out, PINS_VALUE_BYTES);
     request_ask(r, read_whole_query, await_value);
     return false;
 }
@@ -118,7 +120,7 @@ static void read_content(struct request *r)
 {
     struct view *view = &r->handle->view;
     bool direct = !is_for_page_cache(r);
-    r->out = memory_alloc(r->bytes ? r->bytes : 1);
+    request_alloc_content(r);
     if (direct && pins_read(&r->mount->pins, view, r->offset, r->bytes, r->out, &r->out_bytes)) {
         r->on_read(r);
         return;

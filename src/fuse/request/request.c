@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/request/request.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <linux/fuse.h>
 #include <string.h>
@@ -62,6 +63,21 @@ bool request_set_name(struct request *r, const char *name)
 bool request_set_new_name(struct request *r, const char *name)
 {
     return copy_name(r, r->new_name, name);
+}
+
+/* A large block would be mapped anew for each read, and its page faults cost a third of the read.
+ */
+void request_alloc_content(struct request *r)
+{
+    struct mount *m = r->mount;
+    r->out_is_large = r->bytes >= MEMORY_LARGE_BYTES;
+    if (!r->out_is_large) {
+        r->out = memory_alloc(r->bytes ? r->bytes : 1);
+        return;
+    }
+    assert(r->bytes <= COMMAND_DATA_BYTES);
+    r->out = m->spare_out ? m->spare_out : memory_alloc(COMMAND_DATA_BYTES);
+    m->spare_out = NULL;
 }
 
 void request_keep_data(struct request *r)
@@ -356,7 +372,10 @@ static void finish(struct request *r)
     op_stats_add(&m->op_stats, r->opcode, r->since_us);
     buf_unref(r->sent);
     buf_unref(r->value);
-    memory_free(r->out);
+    if (r->out_is_large && !m->spare_out)
+        m->spare_out = r->out;
+    else
+        memory_free(r->out);
     memory_free(r->kept);
     array_free(&r->mapped.inos);
     memory_free(r);

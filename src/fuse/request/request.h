@@ -103,6 +103,7 @@ struct request {
     uint64_t writer;        /* store_writer()'s */
     char *out;              /* content, a listing or a target; freed with the request */
     size_t out_bytes;
+    bool out_is_large;     /* of request_alloc_content(): COMMAND_DATA_BYTES */
     bool forbidden;        /* the caller may not have come here */
     bool dead_end;         /* the caller may go no further */
     uint64_t stale;        /* revocation_take_stale()'s */
@@ -192,6 +193,9 @@ bool request_set_new_name(struct request *r, const char *name);
 
 /* Copies what `data` points to, so that it outlives the operation's first function. */
 void request_keep_data(struct request *r);
+
+/* Allocates r->out for r->bytes of content, which are at most COMMAND_DATA_BYTES. */
+void request_alloc_content(struct request *r);
 
 /* `then` runs once a query may look: after a barrier, or at once in .raft/local. */
 void request_look(struct request *r, request_fn *then);
