@@ -63,6 +63,14 @@ lib_start() {
     raftfs=$build/src/raftfs bench_exe=$build/tests/bench/raftfs-bench
     [ -x "$raftfs" ] && [ -x "$bench_exe" ] || die "$build holds no raftfs and raftfs-bench"
     machine >"$results"
+    ticks_at_start=$(head -n 1 /proc/stat)
+}
+
+# steal_percent: of the processors' time since lib_start, what a virtual machine's host gave to others.
+steal_percent() {
+    { echo "$ticks_at_start"; head -n 1 /proc/stat; } | awk '
+        { for (i = 2; i <= 9; i++) all += NR == 1 ? -$i : $i; stolen += NR == 1 ? -$9 : $9 }
+        END { printf "%.1f", all ? 100 * stolen / all : 0 }'
 }
 
 # one_by_one ARGUMENT...: this script once for each of $parts, with those arguments before it. One that
@@ -111,6 +119,7 @@ lib_end() {
     local status=$? pid
     set +e
     trap '' INT TERM
+    [ -z "${ticks_at_start:-}" ] || value steal-percent "$(steal_percent)"
     for pid in "${node_pid[@]}" "${other_pid[@]}"; do kill "$pid" 2>/dev/null; done
     for pid in "${node_pid[@]}" "${other_pid[@]}"; do end_of "$pid"; done
     for mount in "${mounts[@]}"; do umount -l "$mount" 2>/dev/null; done

@@ -118,7 +118,11 @@ def machines(f):
         texts.append(f"{which} on {date}, raftfs {m['raftfs']}, commit {commit}: {m['cores']} cores "
                      f"of {m['cpu']}, {m['memory_bytes'] / 1e9:.0f} GB of memory, Linux {m['linux']}, "
                      f"disk {m['disk']}. Compared with {m['peers']}.")
-    return "\n\n".join(texts)
+    steal = f.get("steal-percent")
+    noise = "" if not steal else \
+        f" It is a virtual machine, whose host took {number(steal)} % of the CPU time in the median part " \
+        f"of the run and {number(f.worst('steal-percent'))} % in the worst; that inflates means and tails."
+    return "\n\n".join(texts) + noise
 
 
 # ---- Over links ---------------------------------------------------------------------------------
