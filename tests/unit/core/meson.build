@@ -4,7 +4,7 @@ if get_option('b_sanitize') == 'none'
   test('core-is-pure', find_program('pure.sh'), args: raft_core, suite: 'unit')
 endif
 
-foreach name : ['config', 'disk', 'grant', 'holder', 'hostile', 'lease', 'logview', 'membership', 'patience', 'progress', 'quorum', 'snapshot', 'stalled']
+foreach name : ['config', 'disk', 'grant', 'holder', 'hostile', 'lease', 'logview', 'membership', 'patience', 'progress', 'quorum', 'rollback', 'snapshot', 'stalled']
   exe = executable('test-core-' + name, 'test_' + name + '.c',
     include_directories: inc, link_with: [raft_core, base], dependencies: cmocka)
   test('core-' + name, exe, suite: 'unit')
