@@ -17,7 +17,10 @@
 #include "base/report.h"
 #include "store/tables/schema.h"
 
-enum { NS_A_SECOND = 1000000000 };
+enum {
+    NS_A_SECOND = 1000000000,
+    ORDERED_S = 300, /* a later time is that of a wrong clock, and is not followed */
+};
 
 static _Atomic(uint64_t) own_cluster;
 
@@ -187,13 +190,13 @@ void snapshot_time(const struct snapshot *s, char out[SNAPSHOT_TIME_BYTES])
     strftime(out, SNAPSHOT_TIME_BYTES, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&made_s, &utc));
 }
 
-static bool is_taken(DIR *d, time_t second)
+static bool has_time_within(DIR *d, time_t first_s, time_t last_s)
 {
     struct stat st;
     rewinddir(d);
     for (struct dirent *e; (e = readdir(d));)
         if (is_snapshot(e->d_name) && fstatat(dirfd(d), e->d_name, &st, 0) == 0 &&
-            st.st_mtim.tv_sec == second)
+            st.st_mtim.tv_sec >= first_s && st.st_mtim.tv_sec <= last_s)
             return true;
     return false;
 }
@@ -204,7 +207,8 @@ int snapshot_set_time(const char *dir, int fd, int64_t time_ns)
     if (!d)
         return -errno;
     struct timespec time = {.tv_sec = time_ns / NS_A_SECOND, .tv_nsec = time_ns % NS_A_SECOND};
-    while (is_taken(d, time.tv_sec))
+    time_t horizon_s = time.tv_sec + ORDERED_S;
+    while (has_time_within(d, time.tv_sec, time.tv_sec > horizon_s ? time.tv_sec : horizon_s))
         time.tv_sec++;
     closedir(d);
     const struct timespec times[] = {time, time};

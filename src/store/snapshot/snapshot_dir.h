@@ -20,7 +20,10 @@ int snapshot_look(const char *path, struct snapshot *out);
 /* All that can be read, newest first: their number or a negative errno. Others are reported. */
 int snapshot_list(const char *dir, struct snapshot out[SNAPSHOT_MOST_LISTED]);
 
-/* Gives the file this time, or one as many seconds later as others in `dir` have. 0 or an errno. */
+/*
+ * Gives the file this time or, so that names are unique and in order, the second after those that
+ * others in `dir` have within the next five minutes. 0 or an errno.
+ */
 int snapshot_set_time(const char *dir, int fd, int64_t time_ns);
 
 /*

@@ -349,3 +349,12 @@ def test_reading_from_more_snapshots_than_there_are_tree_numbers(cluster):
         second = 1_000_000_000 + i
         os.utime(newest(node)["file"], (second, second))
         previous = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(second))
+
+
+def test_the_newest_of_snapshots_in_quick_succession_is_listed_last(cluster):
+    cluster.start(1)
+    node = cluster.nodes[0]
+    for i in range(12):
+        node.write("key", str(i))
+        take(node)
+        assert node.read(f"{TOP}/{times(node)[-1]}/key") == str(i)
