@@ -7,14 +7,16 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/magic.h>
-#include <signal.h>
+#include <pthread.h>
+#include <semaphore.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
-#include <sys/time.h>
 #include <sys/vfs.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "ctl/ctl.h"
@@ -23,6 +25,8 @@
 
 /* The default of releases whose .status does not say. */
 enum { DEFAULT_LEASE_MS = 10000 };
+
+enum { FIRST_ANSWER_S = 1 };
 
 /* A name beneath the mount or, with a leading slash, a path. */
 static void path_of(const struct ctl *ctl, const char *file, char out[2 * CTL_PATH_BYTES])
@@ -38,6 +42,7 @@ static bool is_in_mount(const struct ctl *ctl, const char *path)
     struct stat parent, mount;
     char dir[2 * CTL_PATH_BYTES];
     snprintf(dir, sizeof(dir), "%.*s", (int)(strrchr(path, '/') - path) + 1, path);
+    errno = 0;
     return stat(dir, &parent) == 0 && stat(ctl->mount, &mount) == 0 &&
            parent.st_dev == mount.st_dev;
 }
@@ -69,47 +74,118 @@ static int check_mount(const struct ctl *ctl, long *lease_ms)
 static bool is_replicated(const struct ctl *ctl, int fd)
 {
     struct stat file, mount;
+    errno = 0;
     return fstat(fd, &file) == 0 && stat(ctl->mount, &mount) == 0 && file.st_dev == mount.st_dev &&
            S_ISREG(file.st_mode) && file.st_ino >> 63 == 0;
 }
 
-static void on_alarm(int signal)
+/* ---- The time limit ---- */
+
+/*
+ * Only a fatal signal ends a request that waits for a quorum, so a thread ends the process instead.
+ * A limit too short for a round trip would fail on a free lock: the first answer gets a second.
+ */
+struct time_limit {
+    double seconds;
+    const char *path;
+    atomic_bool contended; /* the cluster has answered that another process has the lock */
+    sem_t lifted;
+    pthread_t thread;
+};
+
+static int fail_busy(const char *path, double seconds)
 {
-    (void)signal;
+    return ctl_fail(CTL_LOCK_BUSY, "%s is still locked after %g s; the command was not run", path,
+                    seconds);
 }
 
-/* The alarm repeats, in case the first one comes before flock(2) waits. */
-static int lock_within(int fd, double seconds)
+/* Whether the limit was lifted within that time of `start`. */
+static bool is_lifted(struct time_limit *limit, struct timespec start, double seconds)
 {
-    struct sigaction before, interrupt = {.sa_handler = on_alarm};
-    long us = (long)(seconds * 1e6) + 1;
-    struct itimerval alarm = {.it_value = {us / 1000000, us % 1000000}, .it_interval = {0, 50000}};
-    sigaction(SIGALRM, &interrupt, &before);
-    setitimer(ITIMER_REAL, &alarm, NULL);
-    int error = flock(fd, LOCK_EX) == 0 ? 0 : errno;
-    setitimer(ITIMER_REAL, &(struct itimerval){0}, NULL);
-    sigaction(SIGALRM, &before, NULL);
-    return error == EINTR ? EWOULDBLOCK : error;
+    long long ns = start.tv_nsec + (long long)(seconds * 1e9);
+    struct timespec until = {.tv_sec = start.tv_sec + ns / 1000000000, .tv_nsec = ns % 1000000000};
+    while (sem_clockwait(&limit->lifted, CLOCK_MONOTONIC, &until) < 0)
+        if (errno != EINTR)
+            return false;
+    return true;
 }
 
-/* 0 or an errno: EWOULDBLOCK if the time is up. */
-static int take_lock(const struct ctl *ctl, int fd, const char *path)
+static void *enforce(void *arg)
 {
-    int error = flock(fd, LOCK_EX | LOCK_NB) == 0 ? 0 : errno;
-    if (error != EWOULDBLOCK || ctl->timeout_s == 0)
-        return error;
+    struct time_limit *limit = arg;
+    struct timespec start;
+    clock_gettime(CLOCK_MONOTONIC, &start);
+    for (int polls = 0;; polls++) {
+        double seconds = limit->seconds + polls * 0.01;
+        if (is_lifted(limit, start, seconds))
+            return NULL;
+        if (limit->contended)
+            _exit(fail_busy(limit->path, limit->seconds));
+        if (seconds >= FIRST_ANSWER_S)
+            _exit(ctl_fail(CTL_LOCK_BUSY,
+                           "lock %s: no answer from a quorum within %g s; the command was not run",
+                           limit->path, seconds));
+    }
+}
+
+/* ---- Locking ---- */
+
+static int fail(const struct ctl *ctl, const char *path, int error)
+{
+    if (error == ENOTCONN || error == ECONNABORTED)
+        return ctl_fail(CTL_NO_MOUNT,
+                        "lock %s: the daemon of %s has exited; the command was not run", path,
+                        ctl->mount);
+    if (error == ETIMEDOUT || error == EROFS)
+        return ctl_fail(CTL_NO_QUORUM, "lock %s: %s", path, strerror(error));
+    return ctl_fail(CTL_FAILED, "lock %s: %s", path, strerror(error));
+}
+
+/* Returns the exit status. */
+static int take_lock(const struct ctl *ctl, const char *path, struct time_limit *limit, int *fd)
+{
+    if (!is_in_mount(ctl, path))
+        return errno == ETIMEDOUT
+                   ? fail(ctl, path, errno)
+                   : ctl_fail(CTL_FAILED, "%s: there is no such directory in the raftfs at %s",
+                              path, ctl->mount);
+    *fd = open(path, O_RDONLY | O_CREAT | O_NONBLOCK | O_NOFOLLOW, 0666);
+    if (*fd < 0 && errno == ELOOP) /* a symlink's target is not created: it may be anywhere */
+        *fd = open(path, O_RDONLY | O_NONBLOCK);
+    if (*fd < 0)
+        return fail(ctl, path, errno);
+    if (!is_replicated(ctl, *fd))
+        return errno == ETIMEDOUT
+                   ? fail(ctl, path, errno)
+                   : ctl_fail(
+                         CTL_FAILED,
+                         "%s: a lock on it would exclude no other node; name a regular file in %s",
+                         path, ctl->mount);
+    if (flock(*fd, LOCK_EX | LOCK_NB) == 0)
+        return CTL_DONE;
+    if (errno != EWOULDBLOCK)
+        return fail(ctl, path, errno);
+    if (limit->seconds == 0)
+        return fail_busy(path, 0);
     ctl_progress("waiting for the lock %s …", path);
-    if (ctl->timeout_s > 0)
-        error = lock_within(fd, ctl->timeout_s);
-    else
-        error = flock(fd, LOCK_EX) == 0 ? 0 : errno;
-    ctl_progress("%s", "");
-    return error;
+    limit->contended = true;
+    return flock(*fd, LOCK_EX) == 0 ? CTL_DONE : fail(ctl, path, errno);
 }
 
-static int status_of(int error)
+static int take_lock_in_time(const struct ctl *ctl, const char *path, int *fd)
 {
-    return error == ETIMEDOUT || error == EROFS ? CTL_NO_QUORUM : CTL_FAILED;
+    struct time_limit limit = {.seconds = ctl->timeout_s, .path = path};
+    if (limit.seconds <= 0)
+        return take_lock(ctl, path, &limit, fd);
+    sem_init(&limit.lifted, 0, 0);
+    int error = pthread_create(&limit.thread, NULL, enforce, &limit);
+    if (error)
+        return fail(ctl, path, error);
+    int status = take_lock(ctl, path, &limit, fd);
+    sem_post(&limit.lifted);
+    pthread_join(limit.thread, NULL);
+    sem_destroy(&limit.lifted);
+    return status;
 }
 
 int ctl_lock(const struct ctl *ctl)
@@ -125,23 +201,8 @@ int ctl_lock(const struct ctl *ctl)
     if (status != CTL_DONE)
         return status;
     path_of(ctl, ctl->args[0], path);
-    if (!is_in_mount(ctl, path))
-        return ctl_fail(CTL_FAILED, "%s: there is no such directory in the raftfs at %s", path,
-                        ctl->mount);
-    int fd = open(path, O_RDONLY | O_CREAT | O_NONBLOCK | O_NOFOLLOW, 0666);
-    if (fd < 0 && errno == ELOOP) /* a symlink's target is not created: it may be anywhere */
-        fd = open(path, O_RDONLY | O_NONBLOCK);
-    if (fd < 0)
-        return ctl_fail(status_of(errno), "%s: %s", path, strerror(errno));
-    if (!is_replicated(ctl, fd))
-        return ctl_fail(CTL_FAILED,
-                        "%s: a lock on it would exclude no other node; name a regular file in %s",
-                        path, ctl->mount);
-    int error = take_lock(ctl, fd, path);
-    if (error == EWOULDBLOCK)
-        return ctl_fail(CTL_LOCK_BUSY, "%s is still locked after %g s; the command was not run",
-                        path, ctl->timeout_s);
-    if (error)
-        return ctl_fail(status_of(error), "lock %s: %s", path, strerror(error));
-    return supervisor_run(fd, path, lease_ms, command);
+    int fd = -1;
+    status = take_lock_in_time(ctl, path, &fd);
+    ctl_progress("%s", "");
+    return status == CTL_DONE ? supervisor_run(fd, path, lease_ms, command) : status;
 }

@@ -189,22 +189,40 @@ static void start_checking(void)
         pthread_detach(thread);
 }
 
-/* What the command has left running in its group keeps the lock; the caller need not wait. */
-static void supervise_rest(const struct job *job)
+/* Until the group is empty, or the lock is in doubt: then false. */
+static bool await_group(struct job *job)
 {
-    if (kill(-job->pid, 0) < 0 || fork() != 0)
-        return;
+    for (unsigned i = 0; is_certain(job); i++) {
+        if (kill(-job->pid, 0) < 0 || (i % 20 == 0 && job_tree_signal(job->pid, 0) == 0))
+            return true;
+        await_signal(job, CHECK_MS / 2);
+    }
+    return false;
+}
+
+/*
+ * What the command has left running in its group keeps the lock; the caller need not wait, unless
+ * no other process can supervise it. False: the lock has been lost meanwhile.
+ */
+static bool supervise_rest(struct job *job)
+{
+    pid_t copy = kill(-job->pid, 0) < 0 ? 1 : fork();
+    if (copy > 0)
+        return true;
+    if (copy < 0) {
+        ctl_fail(CTL_DONE,
+                 "warning: cannot fork: %s; waiting for the processes that the command has left "
+                 "running",
+                 strerror(errno));
+        return await_group(job);
+    }
     setsid();
     for (int fd = 0; fd < lock.fd; fd++)
         close(fd);
     closefrom(lock.fd + 1);
     start_checking();
-    for (unsigned i = 0; is_certain(job); i++) {
-        if (kill(-job->pid, 0) < 0 || (i % 20 == 0 && job_tree_signal(job->pid, 0) == 0))
-            _exit(0);
-        poll(NULL, 0, CHECK_MS / 2);
-    }
-    terminate(job);
+    if (!await_group(job))
+        terminate(job);
     _exit(0);
 }
 
@@ -247,11 +265,10 @@ int supervisor_run(int fd, const char *path, long lease_ms, char **command)
         await_signal(&job, CHECK_MS / 2);
     pass_terminal(&job, job.pid, getpgrp());
     /* A lock that is still held has never been lost. */
-    if (job.ended &&
-        (is_certain(&job) || (job_tree_signal(job.pid, 0) == 0 && confirm(lease_ms)))) {
-        supervise_rest(&job);
+    bool held =
+        job.ended && (is_certain(&job) || (job_tree_signal(job.pid, 0) == 0 && confirm(lease_ms)));
+    if (held && supervise_rest(&job))
         return end_like(job.status);
-    }
     terminate(&job);
     return report_loss(path, "terminated");
 }

@@ -151,7 +151,7 @@ static void ask_unless_fenced(struct request *r)
         held_locks_retry_unlock(r);
     }
     enum held_locks_unlock last = held_locks_last_unlock(r);
-    if (r->mount->locks.leaving)
+    if (r->mount->locks.leaving || (r->mount->locks.stopping && r->lock_wait.recorded))
         give_up(r, -ENOTCONN); /* without a signal, EINTR would reach the caller as ERESTARTSYS */
     else if (r->status < 0)
         fail(r, r->status, false);

@@ -5,6 +5,7 @@ import fcntl
 import os
 import pty
 import select
+import shutil
 import signal
 import subprocess
 
@@ -12,7 +13,7 @@ import pytest
 
 from cluster import PATIENCE_S
 from commands import CTL
-from locking import holder, is_free, opened
+from locking import applied, holder, is_free, opened
 
 LOST, BUSY = 125, 124
 
@@ -147,3 +148,47 @@ def test_a_time_limit_and_locks_that_would_exclude_nobody(cluster, tmp_path):
     for name in "link", ".status":
         status, out, err = lock(node.mount, name)
         assert (status, out) == (1, "") and "exclude no other node" in err
+
+
+def test_the_time_limit_holds_without_a_quorum(cluster):
+    cluster.start(3, ("-o", f"timeout={2 * PATIENCE_S},lease=off"))
+    node = cluster.others(cluster.leader())[0]
+    node.write("job", "")
+    for other in cluster.others(node):
+        other.kill()
+    for name in "job", "new", "dir/new":
+        r = subprocess.run([CTL, "-m", node.mount, "-t", "0.1", "lock", name, "--", "echo", "ran"],
+                           capture_output=True, text=True, timeout=PATIENCE_S)
+        assert (r.returncode, r.stdout) == (BUSY, "") and "no answer from a quorum" in r.stderr, r
+    node.kill()
+
+
+@pytest.mark.parametrize("end", ["stop", "kill"])
+def test_a_waiter_whose_daemon_exits_has_lost_nothing(cluster, end):
+    cluster.start(1)
+    node = cluster.nodes[0]
+    node.wait_level()
+    with locked(node, "echo ready; exec sleep 300") as job:
+        before = applied(node)
+        waiter = subprocess.Popen([CTL, "-m", node.mount, "lock", "job", "--", "echo", "ran"],
+                                  text=True, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+        node.wait("its try, then its place", lambda s: int(s["applied_index"]) >= before + 2)
+        getattr(node, end)()
+        out, err = waiter.communicate(timeout=PATIENCE_S)
+        assert (waiter.returncode, out) == (3, "") and "has exited; the command was not run" in err, err
+        assert job.wait(PATIENCE_S) == LOST
+
+
+def test_a_supervisor_that_cannot_fork_stays_in_the_foreground(cluster, top):
+    cluster.start(1)
+    node = cluster.nodes[0]
+    node.write("job", "")
+    script = ("until [ $(ls /proc/$PPID/task | wc -l) -ge 2 ]; do sleep 0.01; done;"  # it is checking
+              "sleep 300 & exec prlimit --pid $PPID --nproc=0")
+    os.chmod(top, 0o755)
+    as_nobody = ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", shutil.copy(CTL, top)]
+    with subprocess.Popen([*as_nobody, "-m", node.mount, "lock", "job", "--", "sh", "-c", script],
+                          text=True, cwd="/", stderr=subprocess.PIPE) as job:
+        assert "cannot fork" in job.stderr.readline()
+        node.kill()
+        assert "lost the lock" in job.communicate(timeout=PATIENCE_S)[1] and job.returncode == LOST
