@@ -154,24 +154,31 @@ static void print(const struct ctl *ctl, const struct comparison *c)
 
 static int judge(const struct ctl *ctl, const struct comparison *c)
 {
-    int differ = 0, unknown = 0, unscrubbed = 0;
+    int differ = 0, unknown = 0;
+    char corrupt_names[1024], unscrubbed_names[1024];
+    struct text corrupt = {.out = corrupt_names, .bytes = sizeof(corrupt_names)};
+    struct text unscrubbed = {.out = unscrubbed_names, .bytes = sizeof(unscrubbed_names)};
     for (const struct compared *m = c->all; m < c->all + c->count; m++) {
         if (is_corrupt(m) || (ctl->deep && strcmp(m->scrub, "repaired") == 0))
-            return ctl_fail(CTL_UNHEALTHY,
-                            "a scrub found corruption on %s. It repairs itself if another member "
-                            "is sound: see `health:` there, and check its disk",
-                            m->name);
+            text_add(&corrupt, "%s%s", corrupt.used ? ", " : "", m->name);
         differ += is_known(m) && strcmp(m->agrees, "no") == 0;
         unknown += !is_known(m);
-        unscrubbed += ctl->deep && strcmp(m->scrub, "ok") != 0;
+        if (ctl->deep && strcmp(m->scrub, "ok") != 0)
+            text_add(&unscrubbed, "%s%s%s", unscrubbed.used ? ", " : "", m->name,
+                     m->scrub[0] ? "" : " (which needs raftfs 0.2.0 or later)");
     }
+    if (corrupt.used)
+        return ctl_fail(CTL_UNHEALTHY,
+                        "a scrub found corruption on %s. A node repairs itself if another member "
+                        "is sound: see `health:` there, and check its disk",
+                        corrupt_names);
     if (differ)
         return ctl_fail(CTL_UNHEALTHY,
                         "the nodes hold different trees: see `health:` in %s/.status", ctl->mount);
     if (unknown)
         return ctl_fail(CTL_FAILED, "not all nodes could be compared");
-    if (unscrubbed)
-        return ctl_fail(CTL_FAILED, "not all nodes completed a scrub: see raftfsctl status");
+    if (unscrubbed.used)
+        return ctl_fail(CTL_FAILED, "not all nodes completed a scrub: %s", unscrubbed_names);
     return CTL_DONE;
 }
 

@@ -9,7 +9,7 @@ import sqlite3
 import pytest
 
 from cluster import PATIENCE_S, RAFTFS, Node, free_port
-from commands import fails
+from commands import CTL, fails
 
 
 @pytest.mark.needs_no_mount
@@ -204,3 +204,9 @@ def test_a_founder_that_others_know_is_told_to_join(three):
     node.start(join=three.nodes[0].address)
     node.wait("membership", lambda s: s["quorum"].startswith("yes"))
     assert os.listdir(node.mount) == os.listdir(three.nodes[0].mount)
+
+
+def test_admin_requests_on_a_read_only_mount(cluster):
+    cluster.start(1, ("-o", "ro"))
+    for args in ["verify", "--deep"], ["snapshot"], ["lead", "node1"]:
+        fails([CTL, "-m", cluster.nodes[0].mount, *args], 1, "the mount is read-only")

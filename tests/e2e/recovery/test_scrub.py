@@ -9,7 +9,7 @@ import time
 
 import pytest
 
-from cluster import RAFTFS, until_done
+from cluster import RAFTFS, run, until_done
 from commands import CTL, fails
 from corruption import flip, scrub
 from orders import fails_with
@@ -253,7 +253,10 @@ def test_a_bad_page_on_every_node_leaves_the_rest_served(cluster, size, finder):
     offsets = [flip_in_value(node, node.name) for node in cluster.nodes]
     cluster.wait_whole()
     if finder == "scrub":
-        fails([CTL, "-m", first.mount, "verify", "--deep"], 5, "corruption on")
+        r = run(CTL, "-m", first.mount, "verify", "--deep", check=False)
+        found = [row[0] for row in map(str.split, r.stdout.splitlines())
+                 if row[-1] in ("corrupt", "mismatch", "repaired")]
+        assert r.returncode == 5 and f"corruption on {', '.join(found)}." in r.stderr, r
     else:
         fails_with(errno.EUCLEAN, first.read, first.name)  # the other finds its own by copying
     for node in cluster.nodes:

@@ -11,6 +11,7 @@ from functools import partial
 import pytest
 
 from cluster import PATIENCE_S, RAFTFS, until_done
+from commands import CTL, fails
 from corruption import scrub
 from locking import COUNT, finish, holder, is_free, opened, python, wait_free
 from released import FIRST, LEVELS, SECOND, released
@@ -291,6 +292,7 @@ def test_old_and_new_nodes_share_ordinary_work_at_level_1(cluster):
     """Whichever release leads. Level 2 comes with the last node, also to files that are open."""
     start_old(cluster, released(SECOND), 3)
     first, second, last = cluster.nodes
+    fails([CTL, "-m", last.mount, "verify", "--deep"], 1, "this node needs raftfs 0.2.0")
     for node in first, second:
         run_instead(node, RAFTFS)
         cluster.wait_whole()
