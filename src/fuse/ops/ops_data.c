@@ -13,6 +13,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/memory.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/handle.h"
@@ -21,10 +22,13 @@
 #include "fuse/nodeid.h"
 #include "fuse/ops/ops.h"
 #include "fuse/ops/propose.h"
+#include "fuse/request/caller.h"
 #include "fuse/request/request.h"
 #include "fuse/special/event_file.h"
 #include "fuse/special/special.h"
 #include "fuse/special/txn_file.h"
+
+enum { FAULT_WAIT_US = 1000 * 1000 }; /* for a caller that has sent a READ to go to sleep */
 
 /* ---- READ ---- */
 
@@ -137,21 +141,38 @@ static void read_special(fuse_req_t req, size_t bytes, off_t offset, struct hand
     memory_free(out);
 }
 
+/*
+ * The page cache shares one text among all readers, and cuts it at the file's size. So sendfile(2)
+ * and splice(2) get EINVAL, on which programs use read(2). A mapping would get SIGBUS, so it is
+ * served; in whole pages, because a short read would shrink the file.
+ */
+static void read_special_pages(struct request *r)
+{
+    enum caller_activity activity = caller_activity(r->caller);
+    if (activity == CALLER_RUNS && clock_mono_us() < r->since_us + FAULT_WAIT_US) {
+        request_delay(r, read_special_pages);
+    } else if (activity == CALLER_FAULTS) {
+        r->out = memory_zalloc(r->bytes);
+        r->out_bytes = r->bytes;
+        special_read(r->handle, r->offset, r->bytes, r->out);
+        request_reply_data(r);
+    } else {
+        request_reply(r, -EINVAL);
+    }
+}
+
 void op_read(fuse_req_t req, fuse_ino_t nodeid, size_t bytes, off_t offset,
              struct fuse_file_info *fi)
 {
     struct handle *handle = handle_of(req, fi);
     if (bytes > COMMAND_DATA_BYTES)
-        bytes = COMMAND_DATA_BYTES;           /* of what INIT agreed on */
-    if (handle->txn && fi->lock_owner == 0) { /* the page cache has no cursor: use read(2) */
-        fuse_reply_err(req, EINVAL);
-        return;
-    }
-    if (handle->txn) {
+        bytes = COMMAND_DATA_BYTES; /* of what INIT agreed on */
+    bool direct = fi->lock_owner != 0;
+    if (direct && handle->txn) {
         txn_file_read(handle->txn, req, (uint64_t)offset, bytes);
         return;
     }
-    if (handle->special && !handle->events) {
+    if (direct && handle->special && !handle->events) {
         read_special(req, bytes, offset, handle);
         return;
     }
@@ -161,7 +182,9 @@ void op_read(fuse_req_t req, fuse_ino_t nodeid, size_t bytes, off_t offset,
     r->bytes = bytes;
     r->offset = (uint64_t)offset;
     r->on_read = request_reply_data;
-    if (handle->events)
+    if (handle->special && !direct)
+        read_special_pages(r);
+    else if (handle->events)
         event_file_read(r);
     else
         read_content(r);

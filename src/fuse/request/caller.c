@@ -323,15 +323,32 @@ bool caller_has_as(pid_t thread, int number, const struct caller_descriptor *lik
     return is_like(&d, like);
 }
 
-/* The thread is in fcntl(2) still: its system call's number, descriptor and command are there. */
-bool caller_locks_open_file(pid_t thread)
+/* ---- System calls ---- */
+
+/* "running"; or the call's number, -1 outside of one, and its arguments. Empty if unknown. */
+static void read_system_call(pid_t thread, char line[LINE_BYTES])
 {
     char path[PATH_BYTES];
-    unsigned long command = 0;
     snprintf(path, sizeof(path), "/proc/%d/syscall", (int)thread);
     FILE *file = fopen(path, "re");
-    bool read = file && fscanf(file, "%*s %*x %lx", &command) == 1;
+    if (!file || !fgets(line, LINE_BYTES, file))
+        line[0] = '\0';
     if (file)
         fclose(file);
-    return read && command == F_OFD_SETLKW;
+}
+
+enum caller_activity caller_activity(pid_t thread)
+{
+    char line[LINE_BYTES];
+    read_system_call(thread, line);
+    return line[0] == 'r' ? CALLER_RUNS : line[0] == '-' ? CALLER_FAULTS : CALLER_CALLS;
+}
+
+/* The thread is in fcntl(2) still. */
+bool caller_locks_open_file(pid_t thread)
+{
+    char line[LINE_BYTES];
+    unsigned long command;
+    read_system_call(thread, line);
+    return sscanf(line, "%*s %*x %lx", &command) == 1 && command == F_OFD_SETLKW;
 }

@@ -107,6 +107,11 @@ int caller_has_descriptor(pid_t thread, const struct caller_descriptor *like);
 /* Whether the descriptor with this number is such a one. Takes microseconds. */
 bool caller_has_as(pid_t thread, int number, const struct caller_descriptor *like);
 
+/* Where the thread sleeps: in a page fault of its own code, or elsewhere (or /proc does not tell).
+ */
+enum caller_activity { CALLER_RUNS, CALLER_FAULTS, CALLER_CALLS };
+enum caller_activity caller_activity(pid_t thread);
+
 /* Whether the lock for which the thread waits is to be an open file's (F_OFD_SETLKW). */
 bool caller_locks_open_file(pid_t thread);
 

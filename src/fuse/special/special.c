@@ -21,11 +21,11 @@ enum {
     METRICS_BYTES = 1024 * 1024, /* with all members; what is not written to takes no memory */
     MEMBER_TEXT_BYTES = 256,
     /*
-     * st_size, as for sysfs attributes: the text is made when it is read. What has no end shows 0,
-     * or cat(1), which copies as much as a file has, would leave off there.
+     * st_size, as for sysfs attributes: the text is made when it is read. Never 0, or sendfile(2)
+     * would find an end of file without asking.
      */
     SHOWN_BYTES = 4096,
-    TXN_SHOWN_BYTES = 2 << 20, /* or sendfile(2) would find an end of file without asking */
+    TXN_SHOWN_BYTES = 2 << 20, /* its results are read at the offset after its text */
     DAY_S = 24 * 60 * 60,
 };
 
@@ -164,7 +164,7 @@ static void fill_stat(struct mount *m, uint64_t nodeid, struct stat *stat)
                           .st_nlink = dir ? 2 : 1,
                           .st_uid = m->owner_uid,
                           .st_gid = m->owner_gid,
-                          .st_size = dir || special_is_events(nodeid) ? 0 : SHOWN_BYTES,
+                          .st_size = dir ? 0 : SHOWN_BYTES,
                           .st_blksize = SHOWN_BYTES,
                           .st_atim = since,
                           .st_mtim = since,
@@ -205,7 +205,7 @@ static int fill_entry(struct mount *m, uint64_t nodeid, struct fuse_entry_param 
     if (!is_member(nodeid))
         entry->entry_timeout = DAY_S;
     if (nodeid != LOCAL_ROOT) {
-        entry->attr_timeout = entry->entry_timeout;
+        entry->attr_timeout = is_writable(nodeid) ? 0 : entry->entry_timeout; /* O_TRUNC leaves 0 */
         return special_getattr(m, nodeid, &entry->attr);
     }
     struct store_attr attr;
