@@ -67,6 +67,9 @@ int ctl_fail(int status, const char *format, ...) __attribute__((format(printf, 
 /* Whether the path is that directory, or in it. */
 bool ctl_is_beneath(const char *path, const char *dir);
 
+/* Replaces a path under the mount point by its key. Fails on one in another raftfs. */
+int ctl_to_key(const struct ctl *ctl, char **path);
+
 /* Fills in ctl->mount. */
 int ctl_find_mount(struct ctl *ctl);
 

@@ -13,10 +13,13 @@
 
 #include "base/escape.h"
 #include "ctl/ctl.h"
+#include "ctl/large_values.h"
 #include "ctl/results.h"
 
 /* More than .raft/txn accepts or answers: a longer text is truncated here, and refused there. */
 enum { TEXT_BYTES = 2 * 1024 * 1024 };
+
+enum { TOLERATED = -1, LARGE_ATTEMPTS = 50 };
 
 static struct {
     char data[TEXT_BYTES + 1];
@@ -43,14 +46,8 @@ static void add_escaped(char byte)
     add(escaped, (size_t)(escape_encode(escaped, &byte, 1) - escaped));
 }
 
-/* A path under the mount point stands for its key. */
-static void add_key(const struct ctl *ctl, const char *keyword, const char *key)
+static void add_key(const char *keyword, const char *key)
 {
-    size_t mount_bytes = strlen(ctl->mount);
-    while (mount_bytes > 0 && ctl->mount[mount_bytes - 1] == '/')
-        mount_bytes--;
-    if (key[0] == '/' && strncmp(key, ctl->mount, mount_bytes) == 0 && key[mount_bytes] == '/')
-        key += mount_bytes + 1;
     add_text(keyword);
     add_text(*key ? " " : " /"); /* an empty word would make the value the key */
     for (; *key; key++)
@@ -136,15 +133,19 @@ static int report(const char *what, int error, bool with_line)
     return ctl_fail(status, "%s: %s%.*s", what, place, (int)strcspn(why, "\n"), why);
 }
 
-static int run(const struct ctl *ctl, const char *what, bool with_line)
+/* Unless it is `tolerated`, an error of the transaction is reported. One that is, gives TOLERATED.
+ */
+static int run(const struct ctl *ctl, const char *what, bool with_line, int tolerated)
 {
     int fd = ctl_open(ctl, ".raft/txn", O_RDWR);
     if (fd < 0)
         return fail_open(ctl, what);
+    answer.bytes = 0;
     int error = write_text(fd), read_error = read_answer(fd);
+    answer.data[answer.bytes] = '\0';
     close(fd);
     if (error)
-        return report(what, error, with_line);
+        return error == tolerated ? TOLERATED : report(what, error, with_line);
     if (read_error)
         return ctl_fail(
             CTL_FAILED, "%s: the transaction was applied, but its results are lost: %s", what,
@@ -163,21 +164,62 @@ static int flush_output(int status)
 
 /* ---- The commands ---- */
 
-int ctl_get(const struct ctl *ctl)
+static int print_values(const struct ctl *ctl, char *results)
 {
+    int status = CTL_DONE;
+    if (ctl->json)
+        results_print_json(results);
+    else if (!results_print_values(results, ctl->args[1] || isatty(STDOUT_FILENO)))
+        status = CTL_FAILED;
+    return flush_output(status);
+}
+
+/* Reads the files, then has a transaction confirm that all are still the same. */
+static int try_large_get(const struct ctl *ctl, struct large_values *values)
+{
+    text.bytes = 0;
     for (char **key = ctl->args; *key; key++) {
-        add_key(ctl, "get", *key);
+        char revision[LARGE_VALUES_REVISION_BYTES];
+        int status = large_values_read(values, ctl, *key, revision);
+        if (status != CTL_DONE)
+            return status;
+        add_key("if", *key);
+        add_text(*revision ? " revision " : " absent");
+        add_text(revision);
         add_text("\n");
     }
     add_text("commit\n");
-    int status = run(ctl, "get", false);
-    if (status != CTL_DONE)
-        return status;
-    if (ctl->json)
-        results_print_json(answer.data);
-    else if (!results_print_values(answer.data, ctl->args[1] || isatty(STDOUT_FILENO)))
-        status = CTL_FAILED;
-    return flush_output(status);
+    int status = run(ctl, "get", false, ECANCELED);
+    return status == CTL_DONE ? print_values(ctl, large_values_text(values, answer.data)) : status;
+}
+
+static int get_large(const struct ctl *ctl)
+{
+    for (int i = 0; i < LARGE_ATTEMPTS; i++) {
+        struct large_values values = {0};
+        int status = try_large_get(ctl, &values);
+        large_values_free(&values);
+        if (status != TOLERATED)
+            return status;
+    }
+    return ctl_fail(CTL_FAILED, "get: the values exceed 1 MiB, and changed during each of %d reads",
+                    LARGE_ATTEMPTS);
+}
+
+int ctl_get(const struct ctl *ctl)
+{
+    for (char **key = ctl->args; *key; key++) {
+        int status = ctl_to_key(ctl, key);
+        if (status != CTL_DONE)
+            return status;
+        add_key("get", *key);
+        add_text("\n");
+    }
+    add_text("commit\n");
+    int status = run(ctl, "get", false, E2BIG);
+    if (status == TOLERATED)
+        return get_large(ctl);
+    return status == CTL_DONE ? print_values(ctl, answer.data) : status;
 }
 
 static int add_condition(const struct ctl *ctl)
@@ -190,12 +232,12 @@ static int add_condition(const struct ctl *ctl)
         size_t digits = strspn(revision, "0123456789");
         if (digits == 0 || revision[digits + strspn(revision + digits, " \t\r\n")])
             return ctl_fail(CTL_USAGE, "--if-revision: give the number that get -o json shows");
-        add_key(ctl, "if", ctl->args[0]);
+        add_key("if", ctl->args[0]);
         add_text(" revision ");
         add(revision, digits);
         add_text("\n");
     } else if (ctl->if_absent) {
-        add_key(ctl, "if", ctl->args[0]);
+        add_key("if", ctl->args[0]);
         add_text(" absent\n");
     }
     return CTL_DONE;
@@ -204,8 +246,10 @@ static int add_condition(const struct ctl *ctl)
 int ctl_put(const struct ctl *ctl)
 {
     const char *value = ctl->args[1];
-    int status = add_condition(ctl);
-    add_key(ctl, "put", ctl->args[0]);
+    int status = ctl_to_key(ctl, ctl->args);
+    if (status == CTL_DONE)
+        status = add_condition(ctl);
+    add_key("put", ctl->args[0]);
     add_text(" ");
     if (value)
         add_value(value, strlen(value));
@@ -213,7 +257,7 @@ int ctl_put(const struct ctl *ctl)
         status = add_input(NULL, add_value);
     add_text("\ncommit\n");
     if (status == CTL_DONE)
-        status = run(ctl, "put", false);
+        status = run(ctl, "put", false, 0);
     if (status == CTL_DONE && ctl->json)
         results_print_json(answer.data);
     return flush_output(status);
@@ -223,7 +267,7 @@ int ctl_txn(const struct ctl *ctl)
 {
     int status = add_input(ctl->args[0], add);
     if (status == CTL_DONE)
-        status = run(ctl, "txn", true);
+        status = run(ctl, "txn", true, 0);
     if (status != CTL_DONE)
         return status;
     if (ctl->json)

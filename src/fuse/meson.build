@@ -13,7 +13,7 @@ sources = files(
   'request/caller.c', 'request/process.c', 'request/request.c', 'request/op_stats.c',
   'request/timer.c', 'request/waiter.c', 'request/walk.c', 'request/watchdog.c',
   'special/event_file.c', 'special/event_ring.c', 'special/special.c', 'special/txn_file.c',
-  'special/txn_text.c', 'special/txn_turns.c',
+  'special/txn_executables.c', 'special/txn_text.c', 'special/txn_turns.c',
 )
 daemon_sources += sources
 mount_lib = static_library('mount', sources,

@@ -32,6 +32,7 @@
 #include "fuse/request/walk.h"
 #include "fuse/request/watchdog.h"
 #include "fuse/special/event_file.h"
+#include "fuse/special/txn_executables.h"
 #include "fuse/suspension.h"
 
 struct handle;
@@ -99,6 +100,7 @@ struct mount {
     struct special_file *special_files;
     uint64_t txn_nodeid; /* the last one that .raft/txn was given */
     bool txn_nodeid_is_free;
+    struct txn_executables executables;
     struct events events; /* event_file.h */
 
     struct fuse_session *session; /* from here on: mount.c's and connection.c's */

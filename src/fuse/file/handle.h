@@ -110,6 +110,13 @@ static inline bool handle_reads(const struct handle *handle)
     return (handle->flags & O_ACCMODE) != O_WRONLY;
 }
 
+/* execve(2) says so by a flag of the kernel's own. The handle stays open while the program runs. */
+static inline bool handle_executes(const struct handle *handle)
+{
+    const int fmode_exec = 040;
+    return handle->flags & fmode_exec;
+}
+
 static inline bool handle_writes(const struct handle *handle)
 {
     return (handle->flags & O_ACCMODE) != O_RDONLY;

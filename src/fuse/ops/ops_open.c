@@ -33,20 +33,17 @@
 #include "fuse/special/txn_file.h"
 #include "store/apply/permit.h"
 
-enum { FMODE_EXEC = 040 };
-
 static bool is_write_only(int flags)
 {
     return (flags & O_ACCMODE) == O_WRONLY;
 }
 
-/* To run a file needs no right to read it; the kernel says so by a flag of its own. */
-static unsigned wanted_access(int flags)
+/* To run a file needs no right to read it. */
+static unsigned wanted_access(const struct handle *handle)
 {
-    if (flags & FMODE_EXEC)
+    if (handle_executes(handle))
         return PERMIT_EXECUTE;
-    bool reads = (flags & O_ACCMODE) != O_WRONLY, writes = (flags & O_ACCMODE) != O_RDONLY;
-    return (reads ? PERMIT_READ : 0) | (writes ? PERMIT_WRITE : 0);
+    return (handle_reads(handle) ? PERMIT_READ : 0) | (handle_writes(handle) ? PERMIT_WRITE : 0);
 }
 
 /*
@@ -162,7 +159,7 @@ static int open_query(struct request *r)
         status = store_has_ttl(r->store, r->ino, &r->has_ttl);
     if (status < 0 || !revocation_is_recent(r->mount))
         return status;
-    return caller_access(r->fuse, r->store, &r->attr, wanted_access(r->fi.flags));
+    return caller_access(r->fuse, r->store, &r->attr, wanted_access(r->handle));
 }
 
 static void open_for_truncation(struct request *r)
@@ -274,6 +271,8 @@ void op_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
     open_handle(r, nodeid);
     if (writes && !r->replays)
         fence_check_request(r, open_unless_fenced);
+    else if (handle_executes(r->handle))
+        txn_executables_open(r, open_start);
     else
         open_start(r);
 }
@@ -351,7 +350,7 @@ static void create_deferred(struct request *r)
 static bool may_open_found(struct request *r, const struct store_attr *attr)
 {
     const struct command_caller caller = {.uid = fuse_req_ctx(r->fuse)->uid};
-    return caller.uid == attr->uid && permit_access(&caller, attr, wanted_access(r->fi.flags)) == 0;
+    return caller.uid == attr->uid && permit_access(&caller, attr, wanted_access(r->handle)) == 0;
 }
 
 /* CREATE must not wait: if another node is rewriting what it found, the truncation is deferred. */

@@ -44,7 +44,7 @@ void propose(struct request *r, const struct command *command, request_changed_f
         return;
     }
     struct command leased = *command;
-    leased.lease = r->lease;
+    leased.lease = r->reads_only ? 0 : r->lease;
     int refusal = command_refusal(command->op, store_level(r->mount->store));
     r->claims = command->claim;
     r->ending = ending_board(r->mount, &leased);
@@ -60,7 +60,10 @@ void propose(struct request *r, const struct command *command, request_changed_f
     }
     r->changed = changed;
     r->change = (struct backend_change){.command = encoded, .done = on_change};
-    if (r->lock.op) /* it has passed the fence, and no UNLOCK may overtake it */
+    if (r->reads_only)
+        r->status = 0;
+    /* A lock has passed the fence, and no UNLOCK may overtake it. */
+    if (r->reads_only || r->lock.op)
         send_unless_fenced(r);
     else
         fence_check_request(r, send_unless_fenced);

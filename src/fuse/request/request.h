@@ -168,6 +168,7 @@ struct request {
     bool begins_rewrite;   /* a SETATTR that has made its handle one */
     bool looked;           /* a WRITE that has passed a barrier */
     bool carries;          /* a WRITE that also does what its handle had pending */
+    bool reads_only;       /* its command changes nothing, so it is not fenced */
     bool claims;           /* its command starts a rewrite */
     struct ending *ending; /* rides on its command */
 

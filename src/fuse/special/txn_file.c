@@ -22,6 +22,7 @@ struct txn_file {
     gid_t gid;
     struct txn_text text;
     struct txn_turns turns;
+    struct txn_flight flight;
     int error; /* which every further write returns */
 
     /* The outcome, once there is one. */
@@ -100,7 +101,7 @@ static void fail(struct request *r, int error, uint64_t line, const char *why)
     request_reply(r, error);
 }
 
-static const char *explain(int error)
+static const char *explain(const struct request *r, int error)
 {
     switch (-error) {
     case ECANCELED:
@@ -109,6 +110,8 @@ static const char *explain(int error)
         return "symbolic links are not followed";
     case ENXIO:
         return "not a regular file";
+    case ETXTBSY:
+        return "it is running on this node; put another file and rename it";
     case E2BIG:
         return "the results exceed 1 MiB";
     case EOPNOTSUPP:
@@ -117,9 +120,10 @@ static const char *explain(int error)
     case EROFS:
         return "no quorum; nothing was changed";
     case ETIMEDOUT:
-        return "no answer from a quorum; the transaction may have been applied";
+        return r->reads_only ? "no answer from a quorum"
+                             : "no answer from a quorum; the transaction may have been applied";
     case EINTR:
-        return "interrupted; the transaction may have been applied";
+        return r->reads_only ? "interrupted" : "interrupted; the transaction may have been applied";
     case EIO:
         return "the process has lost a lock, or this node's disk has failed";
     default:
@@ -149,6 +153,7 @@ static void on_result(struct request *r, int status, const struct store_result *
 {
     struct txn_turns *turns = &file_of(r)->turns;
     txn_turns_answered(turns);
+    txn_executables_answered(&file_of(r)->flight);
     if (status == 0)
         succeed(r, result);
     else if (status == REWRITES_QUEUED)
@@ -158,7 +163,7 @@ static void on_result(struct request *r, int status, const struct store_result *
     else if (status == TRANSACTION_BLOCKED)
         attempt(r); /* a replayed result, and the file is gone */
     else
-        fail(r, status, result ? result->offset : 0, explain(status));
+        fail(r, status, result ? result->offset : 0, explain(r, status));
 }
 
 /*
@@ -177,6 +182,8 @@ static void attempt(struct request *r)
     r->handle = handle_find(r->mount, r->fi.fh);
     caller_init(&command.caller, r->fuse);
     txn_turns_add(&file->turns, &command, &text->steps);
+    if (txn_text_has(text, STEP_PUT))
+        txn_executables_add(r->mount, &file->flight, &text->steps);
     command.data = text->steps.data;
     command.data_bytes = (uint32_t)text->steps.bytes;
     text->steps.bytes = parsed_bytes;
@@ -211,7 +218,7 @@ static void await_deferred(struct request *r)
 
 static void fail_without_quorum(struct request *r)
 {
-    fail(r, -EROFS, 0, explain(-EROFS));
+    fail(r, -EROFS, 0, explain(r, -EROFS));
 }
 
 /* Only a caller that is killed while it waits leaves no outcome. */
@@ -219,12 +226,15 @@ static void on_replied(struct request *r)
 {
     struct txn_file *file = file_of(r);
     if (file->output.bytes == 0)
-        note_error(file, -EINTR, 0, explain(-EINTR));
+        note_error(file, -EINTR, 0, explain(r, -EINTR));
     txn_turns_free(&file->turns);
 }
 
 static void commit(struct request *r)
 {
+    const struct txn_text *text = &file_of(r)->text;
+    r->reads_only = !txn_text_has(text, STEP_PUT) && !txn_text_has(text, STEP_DELETE) &&
+                    !txn_text_has(text, STEP_MKDIR) && !txn_text_has(text, STEP_RENAME);
     r->data = NULL; /* it is parsed, and need not be kept */
     r->cleanup = on_replied;
     if (store_level(r->mount->store) >= LEVEL_TRANSACTIONS) {

@@ -93,7 +93,7 @@ bool steps_next(struct bytes_reader *steps, struct step *step)
         step->number = bytes_get_u64(steps);
     else
         step->argument = take(steps, argument_bytes);
-    if (step->kind < STEP_IF_EXISTS || step->kind > STEP_HOLDS ||
+    if (step->kind < STEP_IF_EXISTS || step->kind > STEP_EXECUTING ||
         (has_number(step->kind) && argument_bytes != NUMBER_BYTES))
         steps->bad = true;
     return !steps->bad;
@@ -105,7 +105,7 @@ bool steps_are_valid(const void *data, size_t bytes)
     struct step step;
     uint16_t line = 0;
     while (steps_next(&steps, &step)) {
-        if (step.kind == STEP_HOLDS)
+        if (step.kind >= STEP_HOLDS)
             continue;
         if (step.line <= line || step.line >= STEPS_MAX_LINES || steps_check_path(step.path) < 0 ||
             (step.kind == STEP_RENAME && steps_check_path(step.argument) < 0))

@@ -33,8 +33,9 @@ enum step_kind {
     STEP_PUT, /* argument: the value */
     STEP_DELETE,
     STEP_MKDIR,
-    STEP_RENAME, /* argument: the new path */
-    STEP_HOLDS,  /* no line or path; argument: a file whose rewrite the caller holds */
+    STEP_RENAME,    /* argument: the new path */
+    STEP_HOLDS,     /* no line or path; argument: a file whose rewrite the caller holds */
+    STEP_EXECUTING, /* likewise; argument: the u64 numbers of files that run on its node */
 };
 
 /* Borrowed bytes; not NUL-terminated. */

@@ -24,8 +24,9 @@ struct run {
     const struct command *c;
     struct store_result *result;
     struct array output;
-    struct array value;   /* scratch */
-    struct array dropped; /* inode numbers (txn.dropped) */
+    struct array value;     /* scratch */
+    struct array dropped;   /* inode numbers (txn.dropped) */
+    struct slice executing; /* STEP_EXECUTING's argument */
 
     /* The directory that was resolved last: the keys of a transaction usually share it. */
     struct slice dir_path;
@@ -253,9 +254,19 @@ static int apply_rule(struct run *run, const struct command *c)
     return operation_find(c->op)->apply(run->t, c, &result);
 }
 
+static int require_writable(struct run *run, const struct inode *inode)
+{
+    struct bytes_reader executing = bytes_reader(run->executing.data, run->executing.bytes);
+    int error = require_file(inode);
+    while (error == 0 && bytes_left(&executing) >= sizeof(uint64_t))
+        if (bytes_get_u64(&executing) == inode->attr.ino)
+            return permit(run, inode, PERMIT_WRITE) ? -EACCES : -ETXTBSY;
+    return error;
+}
+
 static int put(struct run *run, const struct step *step, const struct target *target)
 {
-    int error = target->exists ? require_file(&target->inode) : 0;
+    int error = target->exists ? require_writable(run, &target->inode) : 0;
     if (error || target->wants_dir)
         return error ? error : -EISDIR;
     struct command c = command_for(run, COMMAND_CREATE, target);
@@ -357,6 +368,8 @@ static int check_conditions(struct run *run)
     int error = 0;
     while (error == 0 && steps_next(&steps, &step)) {
         run->result->offset = step.line;
+        if (step.kind == STEP_EXECUTING)
+            run->executing = step.argument;
         error = step_is_condition(&step) ? check_condition(run, &step) : 0;
     }
     return error;
@@ -398,7 +411,7 @@ static int run_atomically(struct run *run)
 
 int transaction_apply(struct txn *t, const struct command *c, struct store_result *r)
 {
-    struct run run = {.t = t, .c = c, .result = r};
+    struct run run = {.t = t, .c = c, .result = r, .executing = {"", 0}};
     if (!steps_are_valid(c->data, c->data_bytes))
         return -EINVAL;
     int error = rewrites_reserve(t, c);

@@ -271,6 +271,7 @@ def test_a_job_that_outlives_its_daemon_changes_nothing(cluster, ends):
             jobs.start("sh", "-c", "exec 9> g; flock 9; flock -u 9;" + wait + "echo 1 > released"),
             jobs.start("bash", "-c", "exec 9> h; flock 9;" + wait + "echo stale > data && exit 1;"
                        "exec 9> h; flock 9 && echo 1 > reopened"),
+            jobs.start("flock", "j", "sh", "-c", wait + f"{CTL} get data"),
             jobs.start("flock", "-o", "i", "sh", "-c", wait + "flock i sh -c 'echo 1 > child'")]
         mapped = start_mapped(jobs)
         for end in ends:

@@ -4,13 +4,15 @@ import base64
 import errno
 import json
 import os
+import random
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 from cluster import PATIENCE_S
 from commands import CTL, fails
-from transactions import revision
+from transactions import commit, revision
 
 
 def ctl(node, *args, status=0, stdin=b""):
@@ -52,7 +54,7 @@ def test_conditions_have_an_exit_status_of_their_own(one):
 
 
 def test_bad_input(one):
-    one.shell("mkdir d; truncate -s 3M big; echo put k v > open; printf 'get k\nsell k\ncommit' > bad")
+    one.shell("mkdir d; truncate -s 65M big; echo put k v > open; printf 'get k\nsell k\ncommit' > bad")
     for args, status, words in [
         (["get"], 2, "missing argument"),
         (["put", "k", "v", "w"], 2, "unexpected argument"),
@@ -63,7 +65,7 @@ def test_bad_input(one):
         (["put", "", "v"], 1, "below the root"),
         (["put", "none/k", "v"], 1, "put: none/k: No such file"),
         (["get", "d"], 1, "get: d: Is a directory"),
-        (["get", "big"], 1, "exceed 1 MiB"),
+        (["get", "big"], 1, "exceed 64 MiB"),
         (["txn", one.path("big")], 1, "limited to 1 MiB"),
         (["txn", one.path("none")], 1, "No such file"),
         (["txn", one.path("open")], 1, "must be 'commit'"),
@@ -82,3 +84,39 @@ def test_sendfile_of_results_fails_so_that_programs_read(one, tmp_path):
             os.sendfile(out.fileno(), txn.fileno(), None, 4096)
         assert e.value.errno == errno.EINVAL
         assert txn.read().endswith(b"absent k\n")
+
+
+def test_get_reads_whatever_put_stores(one):
+    for value in bytes(1000000), random.Random(1).randbytes(1000000):
+        ctl(one, "put", "k", stdin=value)
+        assert ctl(one, "get", "k") == value
+    one.shell("truncate -s 3M big; touch empty; ln -s k link; mkfifo fifo; mkdir d; ln -s . via")
+    keys = json.loads(ctl(one, "get", "-o", "json", "k", "none", "big", "empty", "k/none"))["keys"]
+    assert base64.b64decode(keys[0]["value_base64"]) == value
+    assert [key["value"] for key in keys[1:]] == [None, "\0" * (3 << 20), "", None]
+    assert keys[2]["revision"] == revision(one.path("big"))
+    for key, words in [("link", "not followed"), ("via/k", "not followed"), ("fifo", "not a regular"),
+                       ("d", "Is a directory")]:
+        fails([CTL, "-m", one.mount, "get", "big", key], 1, words)
+
+
+def test_large_values_are_of_one_moment(one):
+    one.shell("truncate -s 2M big")
+    commit(one.mount, "put a 0", "put b 0")
+    with ThreadPoolExecutor(1) as pool:
+        for i in range(10):
+            getting = pool.submit(ctl, one, "get", "a", "big", "b")
+            for k in range(40):  # fewer than its attempts
+                commit(one.mount, f"put a {i}.{k}", f"put b {i}.{k}")
+            a, _, b = getting.result().split()
+            assert a == b
+
+
+def test_a_path_in_another_mount_is_not_taken_for_a_key(three):
+    one, other = three.nodes[:2]
+    one.write("k", "v")
+    fails([CTL, "get", one.path("k"), other.path("k")], 2, f"is in the mount {other.mount}")
+    fails([CTL, "-m", one.mount, "put", other.path("k"), "w"], 2, f"is in the mount {other.mount}")
+    relative = subprocess.run([CTL, "-m", ".", "get", one.path("k"), "/k"], cwd=one.mount,
+                              capture_output=True, timeout=PATIENCE_S)
+    assert (relative.returncode, relative.stdout) == (0, b"v\nv\n")

@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * txn_executables.h - a transaction's `put` does not overwrite a program that runs on this node.
+ *
+ * The kernel refuses to open such a file for writing, but it never sees a transaction's paths. So
+ * the command lists the files that execve(2) has open here, and a `put` to one of them fails with
+ * ETXTBSY when it is applied. An execve(2) that comes while such commands are *in flight* waits for
+ * their results. As with write(2), programs that run on other nodes are not protected.
+ *
+ * Thread: the loop's.
+ */
+#ifndef RAFTFS_FUSE_TXN_EXECUTABLES_H
+#define RAFTFS_FUSE_TXN_EXECUTABLES_H
+
+#include <sys/queue.h>
+
+#include "base/array.h"
+#include "fuse/request/waiter.h"
+
+struct mount;
+struct request;
+
+/* A transaction's. All zero: it is not in flight. */
+struct txn_flight {
+    LIST_ENTRY(txn_flight) link;
+    struct waiters executions;
+    bool in_flight;
+};
+
+/* A mount's. All zero is always correct while nothing is in flight. */
+struct txn_executables {
+    LIST_HEAD(, txn_flight) in_flight; /* newest first */
+    bool none;                         /* no handle is execve(2)'s: saves searching them */
+};
+
+/* Adds the list to the steps of a command with a `put`; txn_executables_answered() follows. */
+void txn_executables_add(struct mount *m, struct txn_flight *flight, struct array *steps);
+void txn_executables_answered(struct txn_flight *flight);
+
+/* The OPEN of an execve(2), whose handle exists: `then` runs at once or later. */
+void txn_executables_open(struct request *r, void (*then)(struct request *r));
+
+#endif
