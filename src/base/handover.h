@@ -276,13 +276,13 @@ struct handover_cursor {
 bool handover_next(struct handover_cursor *cursor, enum handover_type type, void *fields,
                    size_t bytes);
 
-#define handover_for_each(cursor, h, type, record)        \
-    for (struct handover_cursor cursor = {.handover = h}; \
-         handover_next(&cursor, type, &(record), sizeof(record));)
+#define handover_for_each(cursor, h, type, record)          \
+    for (struct handover_cursor cursor = {.handover = (h)}; \
+         handover_next(&(cursor), type, &(record), sizeof(record));)
 
 /* The first record of a type. */
 #define handover_get(h, type, record) \
-    handover_next(&(struct handover_cursor){.handover = h}, type, &(record), sizeof(record))
+    handover_next(&(struct handover_cursor){.handover = (h)}, type, &(record), sizeof(record))
 
 /* A new close-on-exec memfd with the records, or a negative errno. */
 int handover_write(const struct handover *h);

@@ -177,7 +177,8 @@ static void add_to_said(const char *piece)
     said.ended = piece[bytes] == '\n';
 }
 
-static void on_fuse_log(enum fuse_log_level level, const char *format, va_list args)
+__attribute__((format(printf, 2, 0))) static void on_fuse_log(enum fuse_log_level level,
+                                                              const char *format, va_list args)
 {
     char piece[LINE_BYTES];
     vsnprintf(piece, sizeof(piece), format, args);

@@ -258,6 +258,10 @@ void mount_close(struct mount *m)
 /* The replayer needs answers, and the guard would take exec for the daemon's death. */
 int mount_suspend(struct mount *m, char why[MOUNT_WHY_BYTES])
 {
+    if (m->gone) {
+        snprintf(why, MOUNT_WHY_BYTES, "%s was unmounted", m->mountpoint);
+        return -EBUSY;
+    }
     relay_suspend(m);
     if (suspension_wait(m)) {
         guard_stop(m->guard);

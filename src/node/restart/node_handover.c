@@ -104,8 +104,8 @@ void node_save(struct node *n)
                                          .boot = n->dir.start,
                                          .session = changes_session(n->changes),
                                          .next_seq = changes_next_seq(n->changes),
-                                         .heard_us =
-                                             leaderless_us ? leaderless_us : n->leases.iteration_us};
+                                         .heard_us = leaderless_us ? leaderless_us
+                                                                   : n->leases.iteration_us};
     handover_add(n->successor, HANDOVER_NODE, record);
     store_save_orphans(n->store, n->successor);
     history_save(snapshots_history(n->snapshots), n->successor);

@@ -13,6 +13,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/mount.h>
 #include <time.h>
 #include <unistd.h>
@@ -417,6 +418,29 @@ static void unmounting_commits_what_is_opened_meanwhile(void **state)
     assert_string_equal(solo_value(s, "f0"), "");
 }
 
+/* Before the loop has read that the connection is gone. */
+static void unmount_and_invalidate(struct solo *s)
+{
+    umount2(s->mount, MNT_FORCE);
+    mount_tree_replaced(s->fs);
+}
+
+/* Recent kernels refuse it with EINVAL, which libfuse would print past the log. */
+static void an_invalidation_after_the_unmount_prints_nothing(void **state)
+{
+    NEEDS_MOUNT(s);
+    if (geteuid() != 0)
+        skip();
+    int saved = dup(STDERR_FILENO), captured = memfd_create("stderr", MFD_CLOEXEC);
+    dup2(captured, STDERR_FILENO);
+    solo_on_loop(s, unmount_and_invalidate);
+    dup2(saved, STDERR_FILENO);
+    assert_int_equal(lseek(captured, 0, SEEK_END), 0);
+    close(captured);
+    close(saved);
+    assert_true(solo_was_unmounted(s));
+}
+
 /* As /sys/fs/fuse/connections/N/abort does. */
 static void a_session_that_is_cut_off_is_noticed(void **state)
 {
@@ -450,6 +474,7 @@ int main(void)
         ON_A_MOUNT(unmounting_loses_no_answer),
         ON_A_MOUNT(unmounting_waits_for_answers),
         ON_A_MOUNT(unmounting_commits_what_is_opened_meanwhile),
+        ON_A_MOUNT(an_invalidation_after_the_unmount_prints_nothing),
         ON_A_MOUNT(a_session_that_is_cut_off_is_noticed),
     };
     return cmocka_run_group_tests_name("loop", tests, NULL, NULL);
