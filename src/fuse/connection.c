@@ -17,8 +17,13 @@
 
 enum {
     OPTIONS_BYTES = 4096,
-    /* RELEASE is a background request: it must not queue behind readahead. */
-    MAX_BACKGROUND = 64,
+    /*
+     * RELEASE is a background request, and must not wait in the kernel behind readahead or other
+     * RELEASEs. Its thread's next OPEN would overtake it, find the rewrite still in progress, and
+     * search all descriptors of the process (file/holder.h).
+     */
+    MAX_BACKGROUND = 4096,
+    CONGESTION_THRESHOLD = 48, /* background requests from which the kernel reads no more ahead */
     LINE_BYTES = 256,
     DIRECT_IO_ALLOW_MMAP = 1 << 4, /* in flags2; since Linux 6.6 */
 };
@@ -37,6 +42,7 @@ static void op_init(void *userdata, struct fuse_conn_info *conn)
     conn->max_write = COMMAND_DATA_BYTES;
     conn->max_read = m->max_read; /* libfuse wants to hear it twice */
     conn->max_background = MAX_BACKGROUND;
+    conn->congestion_threshold = CONGESTION_THRESHOLD;
     m->ready = true;
     sem_post(&m->begun);
 }
