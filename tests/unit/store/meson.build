@@ -16,7 +16,7 @@ foreach name : ['acl', 'apply', 'batch', 'body', 'cache', 'cache-races', 'change
     include_directories: inc, link_whole: [store_cold, store_harness], link_with: [store_lib, base],
     dependencies: [cmocka, isal, sqlite, xxhash, threads])
   test('store-' + name, exe, timeout: 120,
-    suite: name in ['events', 'evict', 'locks', 'snapshot'] ? ['unit', 'slow'] : 'unit')
+    suite: name in ['events', 'evict', 'install', 'locks', 'rot', 'snapshot'] ? ['unit', 'slow'] : 'unit')
   if name in ['apply', 'cache-races', 'content', 'events', 'evict', 'full', 'links', 'lock-queue', 'locks', 'retention', 'rewrites', 'session', 'transaction', 'xattrs']
     test('store-' + name + '-unsaved', exe, suite: 'unit', timeout: 120,
       env: {'RAFTFS_TEST_UNSAVED': '1'})
