@@ -9,14 +9,15 @@
  *     watch.c       watch PATH
  *     admin.c       lead, snapshot
  *     members.c     members add, remove, promote, demote
+ *     restart.c     restart
  *     backup.c      backup
  *     verify.c      verify
  *     locked.c      lock; supervisor.c runs its command
  *     keys.c        get, put, txn
  *     results.c     what .raft/txn answers, as text or JSON
  *
- * The tool knows nothing that the files do not say, and does nothing that `cat` and `echo` could
- * not do. Each command is one function, which returns the exit status.
+ * The tool knows nothing that the files do not say, and does nothing that `cat`, `echo` and
+ * `kill` could not do. Each command is one function, which returns the exit status.
  */
 #ifndef RAFTFS_CTL_H
 #define RAFTFS_CTL_H
@@ -53,7 +54,7 @@ struct ctl {
 typedef int ctl_command_fn(const struct ctl *ctl);
 
 ctl_command_fn ctl_status, ctl_members, ctl_watch, ctl_wait, ctl_lead, ctl_snapshot, ctl_backup,
-    ctl_verify, ctl_lock, ctl_get, ctl_put, ctl_txn;
+    ctl_verify, ctl_lock, ctl_get, ctl_put, ctl_txn, ctl_restart;
 
 int ctl_watch_status(const struct ctl *ctl);
 int ctl_list_members(const struct ctl *ctl);

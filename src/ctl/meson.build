@@ -1,5 +1,5 @@
 raftfsctl = executable('raftfsctl', 'backup.c', 'facts.c', 'find.c', 'keys.c', 'job_tree.c',
   'large_values.c', 'locked.c', 'members.c',
-  'admin.c', 'raftfsctl.c', 'results.c', 'show.c', 'supervisor.c',
+  'admin.c', 'raftfsctl.c', 'restart.c', 'results.c', 'show.c', 'supervisor.c',
   'verify.c', 'watch.c', '../base/duration.c', '../base/escape.c', '../base/text.c', build_c,
   include_directories: inc, dependencies: threads, install: true)

@@ -31,6 +31,8 @@ static const char usage[] =
     "                      run COMMAND once at the start and again after changes\n"
     "  wait                wait until there is a quorum\n"
     "  lead NAME           transfer leadership to the node NAME\n"
+    "  restart             replace this node's daemon by the installed binary; programs keep\n"
+    "                      their open files and locks\n"
     "  snapshot            take a snapshot of this node now\n"
     "  backup FILE         take a snapshot and copy it to FILE (-: standard output)\n"
     "  verify [--deep]     compare the fingerprints of all replicas; with --deep, first have\n"
@@ -40,14 +42,14 @@ static const char usage[] =
     "\n"
     "  -m DIR              the mount point (default: the mount that contains the working\n"
     "                      directory, or the only one)\n"
-    "  -t SECONDS          time limit for wait and lock (default: none) and verify (15;\n"
-    "                      none for the scrubs of --deep)\n"
+    "  -t SECONDS          time limit for wait, lock and restart (default: none) and\n"
+    "                      verify (15; none for the scrubs of --deep)\n"
     "  -o json             print JSON (status, members, watch, get, put, txn)\n"
     "  --help, --version\n"
     "\n"
     "Exit status: 0 success, 1 failed or refused, 2 usage error, 3 no mount or several mounts,\n"
-    "4 timed out without a quorum, 5 unhealthy (status) or replicas differ or are corrupt\n"
-    "(verify), 6 a condition is false (put, txn).\n"
+    "4 timed out (no quorum, or restart -t), 5 unhealthy (status) or replicas differ or are\n"
+    "corrupt (verify), 6 a condition is false (put, txn).\n"
     "lock exits with the status of COMMAND; 124 if -t has passed, 125 if the lock was lost.\n";
 
 enum { ANY = -1, PERHAPS_ONE = -2, UP_TO_FOUR = -3, ONE_OR_TWO = -4, SOME = -5 };
@@ -62,6 +64,7 @@ static const struct command {
     {"watch", PERHAPS_ONE, ctl_watch},
     {"wait", 0, ctl_wait},
     {"lead", 1, ctl_lead},
+    {"restart", 0, ctl_restart},
     {"snapshot", 0, ctl_snapshot},
     {"backup", 1, ctl_backup},
     {"verify", 0, ctl_verify},

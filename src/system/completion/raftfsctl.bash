@@ -31,7 +31,7 @@ _raftfsctl() {
     -m:*) mapfile -t COMPREPLY < <(compgen -d -- "$word") && return ;;
     -o:*) words=json ;;
     -t:* | --if-revision:*) return ;;
-    *:) words='get put txn status members watch wait lead snapshot backup verify lock -m -o -t --help --version' ;;
+    *:) words='get put txn status members watch wait lead restart snapshot backup verify lock -m -o -t --help --version' ;;
     *:lead) words=$(_raftfsctl_members "$mount") ;;
     *:members)
         case ${#args[@]}:${args[0]-} in
@@ -40,6 +40,7 @@ _raftfsctl() {
         *:add) [[ $before != *[0-9] || ${#args[@]} -lt 3 ]] || words='voter nonvoter' ;;
         esac
         ;;
+    *:restart) words='-m -t' ;;
     *:verify) words='--deep -m -t' ;;
     *:get | *:put)
         if [[ $command:$word == put:-* ]]; then
