@@ -32,13 +32,15 @@ WORKLOADS: tuple[Callable[[Setting], Workload], ...] = (Values, Log, Counters, B
 WORKLOAD_NAMES = [workload.__name__.lower() for workload in WORKLOADS]
 LEAST_S = 0.4
 MOST_S = 8  # to wait for slow jobs
+IDLE_S = 0.25  # after which a rewrite may end by time
 
 
 class Round:
-    def __init__(self, rig: Rig, seed: int, faults: bool) -> None:
+    def __init__(self, rig: Rig, seed: int, faults: bool, restarts: bool) -> None:
         rng = random.Random(seed)
         self.rig = rig
         self.seed = seed
+        self.restarts = restarts
         self.setting = Setting(rng, rig.local, faults)
         self.workload = WORKLOADS[seed % len(WORKLOADS)](self.setting)
         spread = rng.sample(range(NODES), rng.choice((1, 1, 2, 3, 3, 3)))
@@ -63,6 +65,8 @@ class Round:
         @functools.cache
         def excused() -> bool:
             """A killed node takes its metric with it, and a failed writer leaves what it wrote."""
+            if self.restarts:  # which reset the metric too
+                return any(e.end - e.start > IDLE_S for e in events)
             interrupted = self.fault and (self.fault.action == "kill" or any(
                 e.error for e in events if e.kind == "write"))
             if interrupted or rig.eventually(lambda: rig.rewrite_timeouts() > timeouts):
@@ -120,8 +124,8 @@ class Round:
         return contents[0]
 
 
-def run_seed(rig: Rig, seed: int, faults: bool = False) -> None:
-    round = Round(rig, seed, faults)
+def run_seed(rig: Rig, seed: int, faults: bool = False, restarts: bool = False) -> None:
+    round = Round(rig, seed, faults, restarts)
     try:
         round.play()
     except (AssertionError, OSError) as e:

@@ -7,6 +7,7 @@ Phases:
   concurrent  processes run at once; their histories are checked afterwards
   faults      the same while nodes are killed and paused
   watchers    one node changes names and files; inotify on another must report the same
+  restarts    turns and concurrent, while the nodes restart in place 100 times
 
 A request that does not return is a failure. Needs root and /dev/fuse. RAFTFS names the daemon.
 """
@@ -25,6 +26,7 @@ sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "e2e/suppor
 
 import cluster  # noqa: E402
 import concurrent_phase  # noqa: E402
+import restart_phase  # noqa: E402
 import sequential_phase  # noqa: E402
 import watcher_phase  # noqa: E402
 from rig import Rig  # noqa: E402
@@ -36,6 +38,7 @@ PHASES: dict[str, tuple[Callable[[Rig, int], None], str]] = {
     "concurrent": (concurrent_phase.run_seed, CALM),
     "faults": (concurrent_phase.run_seed_with_faults, "timeout=2,lock_lease=3,snapshot=300"),
     "watchers": (watcher_phase.run_seed, CALM),
+    "restarts": (restart_phase.run_seed, CALM),
 }
 
 
@@ -104,7 +107,8 @@ def run_phase(phase: str, seeds: Iterable[int], args: argparse.Namespace) -> int
 def seeds_for(phase: str, first: int, args: argparse.Namespace) -> Iterable[int]:
     names = concurrent_phase.WORKLOAD_NAMES
     seeds = (seed for seed in itertools.count(first)
-             if phase in ("turns", "watchers") or args.workload in (None, names[seed % len(names)]))
+             if phase in ("turns", "watchers", "restarts")
+             or args.workload in (None, names[seed % len(names)]))
     if not args.seconds:
         return itertools.islice(seeds, args.count)
     end = time.monotonic() + args.seconds / len(args.phase)

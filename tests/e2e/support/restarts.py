@@ -1,0 +1,73 @@
+# SPDX-License-Identifier: MIT
+"""restarts.py - restarts nodes in place, and inspects what their processes hold."""
+import contextlib
+import glob
+import os
+import subprocess
+import time
+
+from cluster import PATIENCE_S, Timeout
+from commands import CTL
+
+
+def try_restart(directory, *options):
+    return subprocess.run([CTL, "-m", directory, "restart", *options], capture_output=True, text=True,
+                          timeout=2 * PATIENCE_S)
+
+
+def restart(node):
+    r = try_restart(node.mount)
+    assert r.returncode == 0 and r.stdout.startswith(f"restarted {node.name}: ") and not r.stderr, r
+
+
+def restart_twice(node):
+    """The second time, a leader has become a follower, and hands over what it was handed."""
+    restart(node)
+    restart(node)
+
+
+def eventually(what, condition):
+    """For states that no event announces."""
+    end = time.monotonic() + PATIENCE_S
+    while not condition():
+        if time.monotonic() > end:
+            raise Timeout(f"{what} does not happen")
+        time.sleep(0.005)
+
+
+def proc_text(path):
+    """Empty if the process or thread has exited."""
+    with contextlib.suppress(FileNotFoundError, ProcessLookupError), open(path) as f:
+        return f.read()
+    return ""
+
+
+def await_request(process, path):
+    """Until it has that file open and sleeps, as it does while it waits for the daemon."""
+    eventually("a request", lambda: path in descriptors(process.pid)
+               and "State:\tS" in proc_text(f"/proc/{process.pid}/status"))
+
+
+def children(pid):
+    """Zombies included."""
+    return [int(child) for path in glob.glob(f"/proc/{pid}/task/*/children")
+            for child in proc_text(path).split()]
+
+
+def descriptors(pid):
+    """What each one refers to."""
+    targets = []
+    for path in glob.glob(f"/proc/{pid}/fd/*"):
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            targets.append(os.readlink(path))
+    return sorted(targets)
+
+
+@contextlib.contextmanager
+def bind_mount(source, target):
+    os.mkdir(target)
+    subprocess.run(["mount", "--bind", source, target], check=True)
+    try:
+        yield target
+    finally:
+        subprocess.run(["umount", "--lazy", target], check=True)

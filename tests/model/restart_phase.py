@@ -1,0 +1,143 @@
+# SPDX-License-Identifier: MIT
+"""restart_phase.py - restarts the nodes in place, in turn, under the other phases' workloads.
+
+No call may fail. *Bystanders* run from the first restart to the last: SQLite on every node, a log
+that `tail -F` follows, a lock with its waiters, and a program in a bind mount.
+"""
+import concurrent.futures
+import itertools
+import os
+import sqlite3
+import subprocess
+import threading
+
+import concurrent_phase
+import sequential_phase
+from cluster import Node
+from locking import enqueue
+from processes import Processes, iterations, processes
+from restarts import bind_mount, children, descriptors, restart
+from rig import Rig
+
+RESTARTS = 100
+SPARE_DESCRIPTORS = 12  # for connections, log segments and the like; a leak would be 33
+
+
+def insert_rows() -> int:
+    import sqlite3
+    import time
+    db = sqlite3.connect("db", timeout=600, isolation_level=None)
+    for count in iterations(1):
+        db.execute("INSERT INTO t VALUES (randomblob(100))")
+        time.sleep(0.1)
+    return count + 1
+
+
+def append_lines() -> int:
+    import time
+    with open("log", "a") as log:
+        for count in iterations(1):
+            print(count, file=log, flush=True)
+            time.sleep(0.02)
+    return count + 1
+
+
+def hold_lock(name: str) -> None:
+    import fcntl
+    import time
+    with open("lock", "a") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        print(f"{name} locks", file=lock, flush=True)
+        for _ in iterations(1):
+            time.sleep(0.1)
+        print(f"{name} unlocks", file=lock, flush=True)
+
+
+def count_in(directory: str) -> None:
+    import time
+    os.chdir(directory)
+    for count in iterations(1):
+        with open("count", "w") as f:
+            f.write(str(count))
+        with open(f"{directory}/count") as f:
+            assert f.read() == str(count)
+        time.sleep(0.02)
+
+
+def restart_in_turn(rig: Rig, stop: threading.Event) -> None:
+    for node in itertools.islice(itertools.cycle(rig.cluster.nodes), RESTARTS):
+        if not stop.is_set():
+            restart(node)
+            rig.counts["restarts"] += 1
+
+
+def run_workloads(rig: Rig, seed: int) -> None:
+    stop = threading.Event()
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        restarts = pool.submit(restart_in_turn, rig, stop)
+        try:
+            for each in itertools.takewhile(lambda _: not restarts.done(), itertools.count(1000 * seed)):
+                concurrent_phase.run_seed(rig, each, restarts=True)
+                sequential_phase.run_seed(rig, each)
+        finally:
+            stop.set()
+        restarts.result()
+
+
+def start_bystanders(group: Processes, nodes: list[Node], bound: str) -> list["subprocess.Popen[str]"]:
+    """Returns those that wait for the lock."""
+    db = sqlite3.connect(nodes[0].path("db"))
+    db.execute("CREATE TABLE t (value)")
+    db.close()
+    for node in nodes:
+        group.python(node, insert_rows)
+    group.python(nodes[0], append_lines)
+    group.python(nodes[2], count_in, bound)
+    group.python(nodes[0], hold_lock, "holder")
+    group.wait_done()
+    return [enqueue(node, lambda: subprocess.Popen(["flock", "lock", "sh", "-c", "echo waiter >>lock"],
+                                                   cwd=node.mount)) for node in nodes[:2]]
+
+
+def check_bystanders(group: Processes, nodes: list[Node], waiters: list["subprocess.Popen[str]"],
+                     tail: "subprocess.Popen[str]") -> None:
+    *rows, lines, _, _ = group.stop()
+    db = sqlite3.connect(nodes[1].path("db"))
+    assert db.execute("PRAGMA integrity_check").fetchall() == [("ok",)], "the database is corrupt"
+    assert db.execute("SELECT count(*) FROM t").fetchone() == (sum(rows),), "rows were lost"
+    db.close()
+    assert tail.stdout
+    for count in range(lines):
+        line = tail.stdout.readline()
+        assert line == f"{count}\n", f"tail -F printed {line!r} for line {count}"
+    assert [waiter.wait() for waiter in waiters] == [0, 0], "a wait for the lock failed"
+    order = nodes[2].read("lock")
+    assert order == "holder locks\nholder unlocks\nwaiter\nwaiter\n", f"the lock was lost: {order!r}"
+
+
+def check_leaks(node: Node, before: list[str]) -> None:
+    """Its children are the guard, and the process that replays changes for inotify."""
+    after = descriptors(node.process.pid)
+    assert len(after) <= len(before) + SPARE_DESCRIPTORS, f"{node.name} had {before}, and has {after}"
+    assert len(children(node.process.pid)) <= 2, f"{node.name} has leaked children"
+
+
+def run_seed(rig: Rig, seed: int) -> None:
+    nodes = rig.cluster.nodes
+    before = [descriptors(node.process.pid) for node in nodes]
+    nodes[0].write("log", "")
+    os.mkdir(nodes[0].path("shared"))
+    assert rig.eventually(lambda: all(os.path.isdir(node.path("shared")) for node in nodes))
+    with (bind_mount(nodes[2].path("shared"), f"{rig.top}/bound{seed}") as bound,
+          processes(rig.cluster) as group,
+          subprocess.Popen(["tail", "-F", "-n", "+1", "-s", "0.1", nodes[1].path("log")],
+                           stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as tail):
+        try:
+            waiters = start_bystanders(group, nodes, bound)
+            run_workloads(rig, seed)
+            check_bystanders(group, nodes, waiters, tail)
+        finally:
+            tail.kill()
+    subprocess.run(["rm", "-r", "db", "log", "lock", "shared"], cwd=nodes[0].mount, check=True)
+    for node, had in zip(nodes, before):
+        check_leaks(node, had)
