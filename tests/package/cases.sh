@@ -25,8 +25,8 @@ status_has() { grep -qs "^$2" "/mnt/$1/.status"; }
 
 await_healthy() {
     for node in node1 node2 node3; do
-        await status_has $node 'quorum: yes 3/3'
-        await status_has $node 'health: ok'
+        await status_has "$node" 'quorum: yes 3/3'
+        await status_has "$node" 'health: ok'
     done
 }
 
@@ -172,6 +172,48 @@ an_upgrade_restarts_no_node() {
     echo "before the reboot" >/mnt/node2/key
 }
 
+# The processes of the nodes and of the service that depends on one, with their binaries.
+processes() {
+    local unit pid
+    for unit in raftfs@node{1,2,3} app; do
+        pid=$(systemctl show --property MainPID --value "$unit")
+        echo "$pid $(readlink "/proc/$pid/exe")"
+    done
+}
+
+an_upgrade_in_place_keeps_files_and_locks() {
+    local before node
+    await_healthy
+    await has app SubState running
+    before=$(processes)
+    exec 8>>/mnt/node1/held 9>>/mnt/node4/held
+    flock 8
+    dpkg -i /opt/raftfs_*.deb 8>&- 9>&-
+    [[ $(processes) == *"(deleted)"* ]]
+    for node in node1 node2 node3 node4; do
+        raftfsctl -m "/mnt/$node" restart
+        await_healthy
+    done
+    [ "$before" = "$(processes)" ]
+    has raftfs@node1 SubState running
+    has mnt-node4.mount SubState mounted
+    await logged raftfs@node1 'restarted in place'
+    fails flock --nonblock /mnt/node2/held true
+    echo one >&8
+    echo four >&9
+    exec 8>&- 9>&-
+    [ "$(flock /mnt/node2/held xargs -a /mnt/node2/held)" = "one four" ]
+    rm -r /mnt/node2/on-node1
+    watch_as_nobody node1
+}
+
+the_watchdog_is_fed_after_a_restart() {
+    local fed
+    raftfsctl -m /mnt/node1 restart
+    fed=$(systemctl show --property WatchdogTimestampMonotonic --value raftfs@node1)
+    await fails has raftfs@node1 WatchdogTimestampMonotonic "$fed"
+}
+
 # From the next boot on, node1's default data directory and node2's -data are on disks that appear
 # only when /run/disks-ready does.
 data_moves_to_late_disks() {
@@ -198,7 +240,8 @@ FSTAB
 first_boot=(three_nodes_start another_users_watcher_sees_remote_changes a_stricter_sandbox_is_reported
     a_mistyped_name_fails a_skipped_setting_fails writes_fail_while_a_node_is_down
     reload_rereads_the_keys a_killed_node_is_restarted a_service_follows_its_mount
-    fstab_mounts_again_at_once an_upgrade_restarts_no_node data_moves_to_late_disks)
+    fstab_mounts_again_at_once an_upgrade_restarts_no_node an_upgrade_in_place_keeps_files_and_locks
+    the_watchdog_is_fed_after_a_restart data_moves_to_late_disks)
 
 # ---- Second boot: of the voters, only node3 has its data ----
 
