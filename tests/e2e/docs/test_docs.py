@@ -127,6 +127,12 @@ SCRIPTS = {
             await "quorum: yes 2/2"
             grep value /mnt/raft/key
             """,
+        "Upgrading": THREE + """
+            exec 3>/mnt/raft/key
+            BLOCK 0
+            echo value >&3
+            grep -x "restarts: 1" /mnt/raft/.status
+            """,
         "Snapshots": ONE + """
             echo value >/mnt/raft/key
             raftfsctl backup backup.db
