@@ -210,10 +210,13 @@ void op_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
         return;
     }
     int status = special_getattr(fuse_req_userdata(req), nodeid, &stat);
-    if (status < 0)
+    if (status < 0) {
         fuse_reply_err(req, -status);
-    else
-        fuse_reply_attr(req, &stat, 0);
+        return;
+    }
+    if (fi && S_ISREG(stat.st_mode))
+        special_adjust_size(handle_of(req, fi), &stat);
+    fuse_reply_attr(req, &stat, 0);
 }
 
 /* ---- The rest: what never changes, and totals ---- */

@@ -205,8 +205,10 @@ static int fill_entry(struct mount *m, uint64_t nodeid, struct fuse_entry_param 
     if (!is_member(nodeid))
         entry->entry_timeout = DAY_S;
     if (nodeid != LOCAL_ROOT) {
-        entry->attr_timeout = is_writable(nodeid) ? 0 : entry->entry_timeout; /* O_TRUNC leaves 0 */
-        return special_getattr(m, nodeid, &entry->attr);
+        /* A file's size is never cached: O_TRUNC leaves 0, and lseek(2) needs the text's. */
+        int status = special_getattr(m, nodeid, &entry->attr);
+        entry->attr_timeout = S_ISDIR(entry->attr.st_mode) ? entry->entry_timeout : 0;
+        return status;
     }
     struct store_attr attr;
     int status = store_getattr(m->store, STORE_ROOT_INO, &attr);
@@ -375,6 +377,12 @@ size_t special_read(struct handle *handle, uint64_t offset, size_t bytes, void *
         memcpy(out, file->text + offset, got);
     }
     return got;
+}
+
+void special_adjust_size(const struct handle *handle, struct stat *stat)
+{
+    if ((off_t)handle->special->text_bytes > stat->st_size)
+        stat->st_size = (off_t)handle->special->text_bytes;
 }
 
 /* ---- Writing ---- */

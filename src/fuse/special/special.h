@@ -57,6 +57,9 @@ int special_create(struct mount *m, uint64_t parent, const char *name, int flags
 /* A copy of up to `bytes` bytes at `offset` into `out`; returns their number. */
 size_t special_read(struct handle *handle, uint64_t offset, size_t bytes, void *out);
 
+/* For lseek(2): tail(1) must find the end of a text that is longer than the nominal size. */
+void special_adjust_size(const struct handle *handle, struct stat *stat);
+
 /* Carries out what r writes, and replies. */
 void special_write(struct request *r);
 

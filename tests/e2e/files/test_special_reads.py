@@ -8,7 +8,7 @@ import subprocess
 
 import pytest
 
-from cluster import PATIENCE_S
+from cluster import PATIENCE_S, run
 
 TEXTS = [".status", ".leader", ".raft/metrics", ".raft/members/node1", ".raft/scrub", ".raft/snapshot"]
 STREAMS = [".raft/events", ".raft/updates", ".raft/events@0"]
@@ -67,3 +67,10 @@ def test_cat_copies_events_into_a_file_of_the_mount(node):
             finally:
                 cat.kill()
                 cat.wait(PATIENCE_S)
+
+
+def test_tail_finds_the_end_of_a_long_text(node):
+    for name in ".raft/metrics", ".raft/members/node1":
+        last = run("tail", "-n", "1", node.path(name)).stdout
+        assert last.endswith("\n") and node.read(name).splitlines()[-1].startswith(last[:12])
+        assert os.path.getsize(node.path(name)) == 4096

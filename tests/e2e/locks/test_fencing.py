@@ -249,7 +249,8 @@ def test_a_lock_that_only_a_mapping_keeps_open(scene):
         check_mapped(other, started)
 
 
-@pytest.mark.parametrize("ends", [["kill"], ["stop"], ["kill", "stop"]], ids="-".join)
+@pytest.mark.parametrize("ends", [["kill"], ["stop"], ["kill", "stop"], ["in-place", "kill", "in-place"]],
+                         ids="-".join)
 def test_a_job_that_outlives_its_daemon_changes_nothing(cluster, ends):
     cluster.start(1)
     node = cluster.nodes[0]
@@ -275,6 +276,10 @@ def test_a_job_that_outlives_its_daemon_changes_nothing(cluster, ends):
             jobs.start("flock", "-o", "i", "sh", "-c", wait + "flock i sh -c 'echo 1 > child'")]
         mapped = start_mapped(jobs)
         for end in ends:
+            if end == "in-place":
+                node.process.send_signal(signal.SIGUSR2)
+                node.wait("the restart", lambda s: s["restarts"] == "1")
+                continue
             getattr(node, end)()
             node.restart()
             node.wait_quorum(1)

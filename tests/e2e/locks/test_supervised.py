@@ -183,12 +183,14 @@ def test_a_supervisor_that_cannot_fork_stays_in_the_foreground(cluster, top):
     cluster.start(1)
     node = cluster.nodes[0]
     node.write("job", "")
-    script = ("until [ $(ls /proc/$PPID/task | wc -l) -ge 2 ]; do sleep 0.01; done;"  # it is checking
+    # The supervisor unblocks its signals in sigtimedwait(2), once it has started its thread.
+    script = ("until grep -q '^SigBlk:.0*$' /proc/$PPID/status; do sleep 0.01; done;"
               "sleep 300 & exec prlimit --pid $PPID --nproc=0")
     os.chmod(top, 0o755)
+    no_leak_check = os.environ | {"ASAN_OPTIONS": "detect_leaks=0"}  # which forks
     as_nobody = ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", shutil.copy(CTL, top)]
     with subprocess.Popen([*as_nobody, "-m", node.mount, "lock", "job", "--", "sh", "-c", script],
-                          text=True, cwd="/", stderr=subprocess.PIPE) as job:
+                          env=no_leak_check, text=True, cwd="/", stderr=subprocess.PIPE) as job:
         assert "cannot fork" in job.stderr.readline()
         node.kill()
         assert "lost the lock" in job.communicate(timeout=PATIENCE_S)[1] and job.returncode == LOST
