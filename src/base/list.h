@@ -56,6 +56,11 @@ static inline struct list_link *list_first(const struct list *list)
     return list_next(list, &list->head);
 }
 
+static inline struct list_link *list_last(const struct list *list)
+{
+    return list_is_empty(list) ? NULL : list->head.prev;
+}
+
 static inline void list_insert_before(struct list_link *position, struct list_link *link)
 {
     link->next = position;
@@ -110,5 +115,12 @@ static inline void list_splice(struct list *to, struct list *from)
 #define list_for_each(link, list)                                    \
     for (struct list_link * (link) = list_first(list), *link##_next; \
          (link) && (link##_next = list_next(list, link), 1); (link) = link##_next)
+
+/* The objects, first to last. The body must not remove the current one. */
+/* NOLINTBEGIN(bugprone-macro-parentheses): a type and a member cannot have any */
+#define list_for_each_entry(type, item, list, member)                   \
+    for (type *item = list_entry(list_first(list), type, member); item; \
+         item = list_entry(list_next(list, &item->member), type, member))
+/* NOLINTEND(bugprone-macro-parentheses) */
 
 #endif

@@ -89,10 +89,15 @@ static struct mount *new_mount(const struct mount_options *options)
     event_file_init(m);
     relay_init(m);
     watchdog_init(&m->watchdog);
+    list_init(&m->handles);
+    list_init(&m->released);
+    list_init(&m->rewriters);
+    list_init(&m->special_files);
+    list_init(&m->executables.in_flight);
     map_init(&m->handle_ids);
     map_init(&m->inodes);
     map_init(&m->kept);
-    TAILQ_INIT(&m->endings.lingering);
+    list_init(&m->endings.lingering);
     map_init(&m->aliases);
     map_init(&m->creations);
     m->state_counter = 1;
@@ -101,11 +106,11 @@ static struct mount *new_mount(const struct mount_options *options)
 
 static void close_handles(struct mount *m)
 {
-    while (m->handles) {
-        if (m->handles->special)
-            special_close(m->handles);
+    for (struct handle *h; (h = list_entry(list_first(&m->handles), struct handle, of_mount));) {
+        if (h->special)
+            special_close(h);
         else
-            deferred_abandon(m->handles);
+            deferred_abandon(h);
     }
     kept_release_all(m);
     for (struct map_link *alias; (alias = map_any(&m->aliases));)

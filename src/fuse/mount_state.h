@@ -13,11 +13,11 @@
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
-#include <sys/queue.h>
 
 #include "backend.h"
 #include "base/handover.h"
 #include "base/inbox.h"
+#include "base/list.h"
 #include "base/map.h"
 #include "fuse/cache/notify.h"
 #include "fuse/channel.h"
@@ -37,7 +37,6 @@
 
 struct handle;
 struct request;
-struct special_file;
 
 enum { MOUNT_ACTIVITY_SLOTS = 4096 };
 
@@ -73,14 +72,14 @@ struct mount {
     uint32_t running;       /* requests not yet answered, changes not yet settled */
     uint32_t changing;      /* requests that wait for the result of their change */
     uint32_t inode_counter; /* the low half of the last inode number given */
-    struct handle *handles;
+    struct list handles;    /* newest first */
     struct map handle_ids;
-    uint64_t handle_counter;        /* the last id */
-    struct map creations;           /* pending ones, by parent (deferred.h) */
-    LIST_HEAD(, deferred) released; /* pending changes of closed handles */
-    struct map kept;                /* removed inodes, by number (kept.h) */
-    LIST_HEAD(, handle) rewriters;  /* that have a turn (rewrite.h) */
-    uint64_t claim_counter;         /* the number of the last claim */
+    uint64_t handle_counter; /* the last id */
+    struct map creations;    /* pending ones, by parent (deferred.h) */
+    struct list released;    /* pending changes of closed handles */
+    struct map kept;         /* removed inodes, by number (kept.h) */
+    struct list rewriters;   /* that have a turn (rewrite.h) */
+    uint64_t claim_counter;  /* the number of the last claim */
     struct endings endings;
     struct held_locks locks;
     struct fence fence;
@@ -97,7 +96,7 @@ struct mount {
     struct map aliases;        /* by the number that the kernel uses */
 
     uint64_t state_counter; /* grows when .status or .leader change (special.h) */
-    struct special_file *special_files;
+    struct list special_files;
     uint64_t txn_nodeid; /* the last one that .raft/txn was given */
     bool txn_nodeid_is_free;
     struct txn_executables executables;

@@ -35,8 +35,7 @@ struct census {
 static struct census take_census(const struct mount *m)
 {
     struct census census = {0};
-    for (const struct request *r = TAILQ_FIRST(&m->watchdog.live); r;
-         r = TAILQ_NEXT(r, in_watchdog)) {
+    list_for_each_entry (const struct request, r, &m->watchdog.live, in_watchdog) {
         census.waiting += can_hand_over(r);
         census.parked += !can_hand_over(r) && r->wait == REQUEST_PARKED;
         census.orders += r->wait == REQUEST_ORDERS;

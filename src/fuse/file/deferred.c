@@ -55,8 +55,8 @@ struct deferred {
     bool unreported; /* the deadline began its last commit, whose result no request takes */
     bool delayed;    /* at the last deadline, its write could not have come */
     struct timer deadline;
-    LIST_ENTRY(deferred) of_mount; /* once it is released */
-    struct waiters held;
+    struct list_link of_mount; /* once it is released */
+    struct list held;
     uint64_t lease; /* of this node's locks, when the file was opened */
     struct command_caller caller;
     uint64_t version; /* a truncation's: what its open found */
@@ -90,7 +90,7 @@ static struct deferred *add(struct handle *handle, const struct command_caller *
     d->caller = *caller;
     d->lease = held_locks_lease(&handle->mount->locks);
     d->turn.resume = on_turn;
-    TAILQ_INIT(&d->held);
+    list_init(&d->held);
     d->deadline = (struct timer){.expired = on_deadline, .behind_requests = true};
     timer_start(&handle->mount->timers, &d->deadline, deadline);
     d->next = handle->inode->pending;
@@ -109,12 +109,12 @@ static void unlink_from_inode(struct deferred *d)
 
 static void remove_and_free(struct deferred *d)
 {
-    assert(TAILQ_EMPTY(&d->held));
+    assert(list_is_empty(&d->held));
     unlink_from_inode(d);
     d->handle->deferred = NULL;
     timer_stop(&d->deadline);
     if (d->released)
-        LIST_REMOVE(d, of_mount);
+        list_remove(&d->of_mount);
     if (d->is_creation)
         map_remove(&d->handle->mount->creations, &d->creation);
     caller_close(&d->caller);
@@ -190,7 +190,7 @@ static void finish_commit(struct deferred *d, int status)
 {
     struct handle *handle = d->handle;
     struct mount *m = handle->mount;
-    struct waiters held;
+    struct list held;
     bool released = d->released;
     assert(d->state == COMMITTING);
     waiters_move(&d->held, &held);
@@ -237,7 +237,7 @@ static void finish_alone(struct deferred *d, int status, const struct store_resu
         finish_commit(d, status);
         return;
     }
-    struct waiters held; /* lookups of a creation's name need not wait for a truncation */
+    struct list held; /* lookups of a creation's name need not wait for a truncation */
     waiters_move(&d->held, &held);
     rewrite_await_turn(d->handle, &d->turn);
     waiters_resume(&held, 0);
@@ -337,10 +337,10 @@ static bool is_write_delayed(const struct deferred *d)
 {
     const struct backend *backend = d->handle->mount->backend;
     const struct inode *inode = d->handle->inode;
-    for (struct handle *h = LIST_FIRST(&inode->handles); h; h = LIST_NEXT(h, of_inode))
+    list_for_each_entry (struct handle, h, &inode->handles, of_inode)
         if (h->rewriter.writing || (h->deferred && h->deferred->state == COMMITTING))
             return true;
-    return !TAILQ_EMPTY(&inode->claims) || !backend->has_leader(backend->ctx);
+    return !list_is_empty(&inode->claims) || !backend->has_leader(backend->ctx);
 }
 
 static void on_deadline(struct timer *timer)
@@ -418,7 +418,8 @@ bool deferred_hold_name(struct request *r, uint64_t parent, const char *name, re
 bool deferred_hold_paths(struct request *r, bool (*may_name)(struct request *r, const char *name),
                          request_fn *again)
 {
-    struct deferred *awaited = LIST_FIRST(&r->mount->released);
+    struct deferred *awaited =
+        list_entry(list_first(&r->mount->released), struct deferred, of_mount);
     if (!awaited && r->mount->creations.count == 0)
         return false;
     map_for_each (link, &r->mount->creations) {
@@ -515,7 +516,7 @@ bool deferred_concerns_close(const struct handle *handle)
 static void note_released(struct deferred *d)
 {
     d->released = true;
-    LIST_INSERT_HEAD(&d->handle->mount->released, d, of_mount);
+    list_push_front(&d->handle->mount->released, &d->of_mount);
 }
 
 void deferred_release(struct handle *handle)
@@ -534,7 +535,8 @@ void deferred_release(struct handle *handle)
 void deferred_abandon(struct handle *handle)
 {
     struct deferred *d = handle->deferred;
-    struct waiters held = TAILQ_HEAD_INITIALIZER(held);
+    struct list held;
+    list_init(&held);
     if (d && d->state == COMMITTING) {
         note_released(d);
         return;
@@ -550,7 +552,7 @@ void deferred_abandon(struct handle *handle)
 /* Some change that waits for its write, or NULL. */
 static struct deferred *any_waiting(struct mount *m)
 {
-    for (struct handle *handle = m->handles; handle; handle = handle->next)
+    list_for_each_entry (struct handle, handle, &m->handles, of_mount)
         if (handle->deferred && handle->deferred->state == WAITING)
             return handle->deferred;
     return NULL;
@@ -606,7 +608,7 @@ static void save(const struct deferred *d, struct handover *h)
 
 void deferred_save_all(struct mount *m, struct handover *h)
 {
-    for (const struct handle *handle = m->handles; handle; handle = handle->next)
+    list_for_each_entry (const struct handle, handle, &m->handles, of_mount)
         if (handle->deferred)
             save(handle->deferred, h);
 }

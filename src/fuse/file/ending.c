@@ -8,12 +8,17 @@
 enum { LONGEST_LINGER_US = 4000 };
 
 struct ending {
-    TAILQ_ENTRY(ending) link; /* in mount->endings, while it lingers */
+    struct list_link link; /* in mount->endings, while it lingers */
     struct inode *inode;
     uint64_t claim;
     uint64_t since_us;
     struct backend_change change;
 };
+
+static struct ending *oldest(const struct mount *m)
+{
+    return list_entry(list_first(&m->endings.lingering), struct ending, link);
+}
 
 static void finish(struct ending *e)
 {
@@ -43,7 +48,7 @@ static void send_alone(struct ending *e)
 
 static void stop_lingering(struct ending *e)
 {
-    TAILQ_REMOVE(&e->inode->mount->endings.lingering, e, link);
+    list_remove(&e->link);
     e->inode->ending = NULL;
 }
 
@@ -62,8 +67,7 @@ static void on_timer(struct timer *timer)
     bool quiet = m->endings.requests == m->channel.requests;
     uint64_t now_us = clock_mono_us();
     struct ending *e;
-    while ((e = TAILQ_FIRST(&m->endings.lingering)) &&
-           (quiet || now_us >= e->since_us + LONGEST_LINGER_US)) {
+    while ((e = oldest(m)) && (quiet || now_us >= e->since_us + LONGEST_LINGER_US)) {
         stop_lingering(e);
         send_alone(e);
     }
@@ -78,7 +82,7 @@ void ending_begin(struct inode *inode)
         struct ending *e = memory_zalloc(sizeof(*e));
         e->inode = inode_get(m, inode->link.key);
         e->since_us = clock_mono_us();
-        TAILQ_INSERT_TAIL(&m->endings.lingering, e, link);
+        list_push_back(&m->endings.lingering, &e->link);
         if (!timer_runs(&m->endings.timer))
             start_timer(m);
         inode->ending = e;
@@ -89,10 +93,10 @@ void ending_begin(struct inode *inode)
 
 struct ending *ending_board(struct mount *m, struct command *command)
 {
-    if (TAILQ_EMPTY(&m->endings.lingering))
+    if (list_is_empty(&m->endings.lingering))
         return NULL;
     const struct inode *own = inode_find(m, command->ino);
-    struct ending *e = own && own->ending ? own->ending : TAILQ_FIRST(&m->endings.lingering);
+    struct ending *e = own && own->ending ? own->ending : oldest(m);
     stop_lingering(e);
     command->ends_ino = e->inode->link.key;
     command->ends_claim = e->claim;

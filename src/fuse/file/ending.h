@@ -13,8 +13,7 @@
 #ifndef RAFTFS_FUSE_ENDING_H
 #define RAFTFS_FUSE_ENDING_H
 
-#include <sys/queue.h>
-
+#include "base/list.h"
 #include "fuse/request/timer.h"
 #include "store/apply/command.h"
 
@@ -24,7 +23,7 @@ struct mount;
 
 /* A mount's. */
 struct endings {
-    TAILQ_HEAD(, ending) lingering; /* oldest first */
+    struct list lingering; /* oldest first */
     struct timer timer;
     uint64_t requests; /* that the channel had read when the timer was started */
 };

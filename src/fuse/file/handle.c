@@ -39,13 +39,13 @@ static void attach(struct handle *handle, uint64_t ino)
 {
     handle->inode = inode_get(handle->mount, ino);
     handle->inode->opens++;
-    LIST_INSERT_HEAD(&handle->inode->handles, handle, of_inode);
+    list_push_front(&handle->inode->handles, &handle->of_inode);
 }
 
 static void detach(struct handle *handle)
 {
     struct inode *inode = handle->inode;
-    LIST_REMOVE(handle, of_inode);
+    list_remove(&handle->of_inode);
     if (--inode->opens == 0 && inode->is_tmpfile) {
         inode->is_tmpfile = false;
         discard(inode->mount, inode->link.key);
@@ -60,10 +60,7 @@ static struct handle *add(struct mount *m, uint64_t id, uint64_t nodeid, uint64_
     handle->nodeid = nodeid;
     attach(handle, ino);
     map_insert(&m->handle_ids, id, &handle->id);
-    handle->next = m->handles;
-    if (m->handles)
-        m->handles->prev = handle;
-    m->handles = handle;
+    list_push_front(&m->handles, &handle->of_mount);
     return handle;
 }
 
@@ -83,9 +80,7 @@ void handle_close(struct handle *handle)
     pins_drop(&m->pins, &handle->view);
     detach(handle);
     map_remove(&m->handle_ids, &handle->id);
-    if (handle->next)
-        handle->next->prev = handle->prev;
-    *(handle->prev ? &handle->prev->next : &m->handles) = handle->next;
+    list_remove(&handle->of_mount);
     memory_free(handle);
 }
 
@@ -108,17 +103,17 @@ static bool sees_change(struct process *reader, struct process *writer, bool rew
 void handle_note_change(struct mount *m, uint64_t ino, struct process process, bool rewrite)
 {
     const struct inode *inode = inode_find(m, ino);
-    for (struct handle *h = inode ? LIST_FIRST(&inode->handles) : NULL; h;
-         h = LIST_NEXT(h, of_inode))
+    if (!inode)
+        return;
+    list_for_each_entry (struct handle, h, &inode->handles, of_inode)
         if (h->view.active && sees_change(&h->view.reader, &process, rewrite))
             pins_drop(&m->pins, &h->view);
 }
 
 void handle_note_transaction(struct mount *m, uint64_t index, pid_t thread)
 {
-    struct view *next;
-    for (struct view *view = LIST_FIRST(&m->pins.views); view; view = next) {
-        next = LIST_NEXT(view, link);
+    list_for_each (link, &m->pins.views) {
+        struct view *view = list_entry(link, struct view, link);
         if (map_entry(view, struct handle, view)->inode->emptied_version == index &&
             view->version < index &&
             sees_change(&view->reader, &(struct process){.thread = thread}, true))
@@ -130,7 +125,7 @@ void handle_note_transaction(struct mount *m, uint64_t index, pid_t thread)
 
 void handle_save_all(struct mount *m, struct handover *h)
 {
-    for (struct handle *handle = m->handles; handle; handle = handle->next) {
+    list_for_each_entry (struct handle, handle, &m->handles, of_mount) {
         const struct handover_handle record = {.handle = handle->id.key,
                                                .nodeid = handle->nodeid,
                                                .ino = handle->inode->link.key,

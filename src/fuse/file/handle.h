@@ -45,13 +45,12 @@ struct txn_file;
 struct handle {
     struct map_link id; /* in mount->handle_ids; never reused */
     struct mount *mount;
-    struct handle *prev; /* in mount->handles */
-    struct handle *next;
+    struct list_link of_mount;
     uint64_t nodeid; /* as the kernel calls the file */
     int flags;       /* open(2)'s */
     pid_t opener;    /* thread id */
     struct inode *inode;
-    LIST_ENTRY(handle) of_inode;
+    struct list_link of_inode;
     bool opened;                  /* OPEN or CREATE is answered */
     bool released;                /* RELEASE has come */
     bool flushed;                 /* one of its descriptors was closed */

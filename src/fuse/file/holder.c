@@ -36,7 +36,7 @@ static enum request_holder to_holder(int found, enum request_holder otherwise)
 static unsigned count_lookalikes(const struct request *r, const struct handle *held)
 {
     unsigned count = 0;
-    for (struct handle *h = LIST_FIRST(&held->inode->handles); h; h = LIST_NEXT(h, of_inode))
+    list_for_each_entry (struct handle, h, &held->inode->handles, of_inode)
         count += looks_alike(h, held) && !is_held(h) && (h == r->handle || h->opener == r->caller);
     return count;
 }
@@ -58,7 +58,7 @@ bool holder_ask(struct request *r, const struct inode *inode, request_fn *again)
     bool opener = false;
     if (r->holder != HOLDER_UNKNOWN)
         return false;
-    for (struct handle *h = LIST_FIRST(&inode->handles); h; h = LIST_NEXT(h, of_inode)) {
+    list_for_each_entry (struct handle, h, &inode->handles, of_inode) {
         if (!is_held(h))
             continue;
         bool own = r->caller && h->opener == r->caller;
@@ -107,7 +107,7 @@ static int remaining_query(struct request *r)
 void holder_ask_after_close(struct request *r, request_fn *then)
 {
     const struct handle *handle = r->handle;
-    for (struct handle *h = LIST_FIRST(&handle->inode->handles); h; h = LIST_NEXT(h, of_inode)) {
+    list_for_each_entry (struct handle, h, &handle->inode->handles, of_inode) {
         if (looks_alike(h, handle) && !h->flushed && r->caller && h->opener == r->caller) {
             r->holder = HOLDER_NO; /* /proc would take that one for this */
             then(r);

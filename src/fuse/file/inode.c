@@ -18,9 +18,11 @@ static struct inode *add(struct mount *m, uint64_t ino)
 {
     struct inode *inode = memory_zalloc(sizeof(*inode));
     inode->mount = m;
-    TAILQ_INIT(&inode->openers);
-    TAILQ_INIT(&inode->claims);
-    TAILQ_INIT(&inode->readers);
+    list_init(&inode->handles);
+    list_init(&inode->rewriters);
+    list_init(&inode->openers);
+    list_init(&inode->claims);
+    list_init(&inode->readers);
     pthread_mutex_lock(&m->open_lock);
     map_insert(&m->inodes, ino, &inode->link);
     pthread_mutex_unlock(&m->open_lock);
@@ -44,8 +46,8 @@ void inode_put(struct inode *inode)
     uint64_t ino = inode->link.key;
     if (--inode->refs > 0)
         return;
-    assert(!inode->pending && !inode->ending && LIST_EMPTY(&inode->rewriters));
-    assert(TAILQ_EMPTY(&inode->openers) && TAILQ_EMPTY(&inode->claims) && !inode->reader_count);
+    assert(!inode->pending && !inode->ending && list_is_empty(&inode->rewriters));
+    assert(list_is_empty(&inode->openers) && list_is_empty(&inode->claims) && !inode->reader_count);
     pthread_mutex_lock(&m->open_lock);
     map_remove(&m->inodes, &inode->link);
     pthread_mutex_unlock(&m->open_lock);

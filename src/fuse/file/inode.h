@@ -13,8 +13,8 @@
 #define RAFTFS_FUSE_INODE_H
 
 #include <stdatomic.h>
-#include <sys/queue.h>
 
+#include "base/list.h"
 #include "fuse/mount_state.h"
 #include "fuse/request/waiter.h"
 
@@ -24,7 +24,7 @@ struct inode {
     uint32_t refs;
     atomic_uint opens;
     _Atomic(uint64_t) named_index; /* inode_note_named() */
-    LIST_HEAD(, handle) handles;
+    struct list handles;
     bool is_tmpfile;          /* made by O_TMPFILE: discarded when it is closed */
     bool orphan;              /* it has left the tree, and its private copy answers */
     struct lock_owner *locks; /* who may hold some (held_locks.h) */
@@ -41,11 +41,11 @@ struct inode {
     struct deferred *pending; /* deferred.h */
 
     /* rewrite.h */
-    LIST_HEAD(, handle) rewriters; /* which have this node's turn */
-    struct waiters openers;        /* OPENs that wait for it */
-    struct waiters claims;         /* commands that wait for the cluster's turn */
-    bool claimed;                  /* the store may have a claim that this node has to end */
-    bool marked;                   /* and has granted it */
+    struct list rewriters; /* which have this node's turn */
+    struct list openers;   /* OPENs that wait for it */
+    struct list claims;    /* commands that wait for the cluster's turn */
+    bool claimed;          /* the store may have a claim that this node has to end */
+    bool marked;           /* and has granted it */
     bool orphan_marked;
     uint32_t turns;             /* how often the store has given this node its turn */
     uint32_t plain_changes;     /* of the content, by this node, outside of rewrites */
@@ -54,7 +54,7 @@ struct inode {
 
     /* readers.h */
     atomic_uint reader_count;
-    struct waiters readers;
+    struct list readers;
     struct store_rewrite_end end; /* the last one, while it has readers */
     uint64_t whole_version;       /* left by this node's last rewrite, though it may be marked */
 };

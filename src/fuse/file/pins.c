@@ -19,7 +19,7 @@ void pins_init(struct pins *pins)
 {
     map_init(&pins->map);
     pins->bytes = 0;
-    LIST_INIT(&pins->views);
+    list_init(&pins->views);
 }
 
 void pins_close(struct pins *pins)
@@ -67,16 +67,15 @@ static struct pin *share(struct pins *pins, const struct store_attr *attr, const
 void pins_drop(struct pins *pins, struct view *view)
 {
     if (view->active)
-        LIST_REMOVE(view, link);
+        list_remove(&view->link);
     unref(pins, view->pin);
     *view = (struct view){0};
 }
 
 void pins_drop_all_of(struct pins *pins, struct process process)
 {
-    struct view *next;
-    for (struct view *view = LIST_FIRST(&pins->views); view; view = next) {
-        next = LIST_NEXT(view, link);
+    list_for_each (link, &pins->views) {
+        struct view *view = list_entry(link, struct view, link);
         if (process_is_same(&view->reader, &process))
             pins_drop(pins, view);
     }
@@ -98,7 +97,7 @@ bool pins_look_at(struct pins *pins, struct view *view, struct process reader,
                           .size_bytes = attr->size_bytes,
                           .pin = share(pins, attr, data)};
     note_read(view, 0, bytes);
-    LIST_INSERT_HEAD(&pins->views, view, link);
+    list_push_front(&pins->views, &view->link);
     return view->pin != NULL;
 }
 

@@ -23,9 +23,9 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
-#include <sys/queue.h>
 
 #include "base/handover.h"
+#include "base/list.h"
 #include "base/map.h"
 #include "fuse/request/process.h"
 #include "store/store.h"
@@ -40,7 +40,7 @@ struct pin;
 /* All zero: the descriptor has none. */
 struct view {
     bool active;
-    LIST_ENTRY(view) link; /* in pins->views */
+    struct list_link link; /* in pins->views */
     struct process reader;
     uint64_t version;
     uint64_t size_bytes;
@@ -52,7 +52,7 @@ struct view {
 struct pins {
     struct map map; /* by inode number */
     size_t bytes;
-    LIST_HEAD(, view) views;
+    struct list views;
 };
 
 void pins_init(struct pins *pins);

@@ -22,11 +22,6 @@ struct news {
     struct store_rewrite_end end;
 };
 
-static struct handle *next_rewriter(const struct handle *handle)
-{
-    return LIST_NEXT(handle, rewriter.of_inode);
-}
-
 bool rewrite_by_flags(int flags, bool created)
 {
     bool exclusive = created && (flags & O_EXCL) && (flags & O_ACCMODE) == O_WRONLY;
@@ -50,8 +45,8 @@ static void take_turn(struct handle *handle)
     if (w->has_turn)
         return;
     w->has_turn = true;
-    LIST_INSERT_HEAD(&handle->inode->rewriters, handle, rewriter.of_inode);
-    LIST_INSERT_HEAD(&m->rewriters, handle, rewriter.of_mount);
+    list_push_front(&handle->inode->rewriters, &handle->rewriter.of_inode);
+    list_push_front(&m->rewriters, &handle->rewriter.of_mount);
     w->tick.expired = on_tick;
     timer_start(&m->timers, &w->tick, TIMER_50_MS);
 }
@@ -59,7 +54,7 @@ static void take_turn(struct handle *handle)
 /* The claim ends when no value is being written under it. */
 static void end_unused_claim(struct inode *inode)
 {
-    for (struct handle *h = LIST_FIRST(&inode->rewriters); h; h = next_rewriter(h))
+    list_for_each_entry (struct handle, h, &inode->rewriters, rewriter.of_inode)
         if (h->rewriter.has_claim || h->rewriter.claiming)
             return;
     if (inode->orphan_marked)
@@ -75,10 +70,10 @@ static void end_unused_claim(struct inode *inode)
 
 static void pass_turn(struct inode *inode)
 {
-    struct waiter *next = TAILQ_FIRST(&inode->openers);
+    struct waiter *next = waiters_first(&inode->openers);
     if (inode->mount->leaving) {
         waiters_resume(&inode->openers, 0);
-    } else if (next && LIST_EMPTY(&inode->rewriters)) {
+    } else if (next && list_is_empty(&inode->rewriters)) {
         rewrite_begin(map_entry(next, struct request, waiter)->handle);
         waiter_resume(next, 0);
     }
@@ -90,8 +85,8 @@ static void give_up_turn(struct handle *handle)
     if (!w->has_turn)
         return;
     w->has_turn = w->has_claim = w->displaced = false;
-    LIST_REMOVE(handle, rewriter.of_inode);
-    LIST_REMOVE(handle, rewriter.of_mount);
+    list_remove(&handle->rewriter.of_inode);
+    list_remove(&handle->rewriter.of_mount);
     timer_stop(&w->tick);
     end_unused_claim(handle->inode);
     pass_turn(handle->inode);
@@ -110,7 +105,7 @@ bool rewrite_hold_open(struct request *r, request_fn *again)
     struct inode *inode = r->handle->inode;
     if (r->handle->rewriter.is_rewrite)
         return false;
-    if (!LIST_EMPTY(&inode->rewriters) && !r->mount->leaving) {
+    if (!list_is_empty(&inode->rewriters) && !r->mount->leaving) {
         if (holder_ask(r, inode, again))
             return true;
         if (r->holder == HOLDER_NO) {
@@ -152,11 +147,8 @@ void rewrite_end(struct handle *handle)
 
 void rewrite_end_all(struct mount *m)
 {
-    struct handle *next;
-    for (struct handle *h = LIST_FIRST(&m->rewriters); h; h = next) {
-        next = LIST_NEXT(h, rewriter.of_mount);
-        rewrite_end(h);
-    }
+    list_for_each (link, &m->rewriters)
+        rewrite_end(list_entry(link, struct handle, rewriter.of_mount));
 }
 
 static bool is_idle(struct handle *handle)
@@ -186,7 +178,8 @@ static void on_tick(struct timer *timer)
     struct mount *m = handle->mount;
     struct rewriter *w = &handle->rewriter;
     timer_start(&m->timers, &w->tick, TIMER_50_MS);
-    if (w->claiming || !handle->opened || !TAILQ_EMPTY(&handle->inode->claims) || m->channel.paused)
+    if (w->claiming || !handle->opened || !list_is_empty(&handle->inode->claims) ||
+        m->channel.paused)
         return;
     w->idle_ms = is_idle(handle) ? w->idle_ms + TICK_MS : 0;
     w->age_ms += is_ageing(handle) ? TICK_MS : 0;
@@ -237,7 +230,7 @@ static bool is_same_writer(const struct rewriter *a, const struct rewriter *b)
 /* One thread with two descriptors does not race itself: it gets what a local disk would give. */
 static void displace_others(struct handle *handle)
 {
-    for (struct handle *h = LIST_FIRST(&handle->inode->rewriters); h; h = next_rewriter(h)) {
+    list_for_each_entry (struct handle, h, &handle->inode->rewriters, rewriter.of_inode) {
         struct rewriter *w = &h->rewriter;
         w->displaced = h != handle && w->written && !is_same_writer(w, &handle->rewriter);
         w->has_claim = h == handle;
@@ -246,7 +239,7 @@ static void displace_others(struct handle *handle)
 
 static bool has_other_value(const struct handle *handle)
 {
-    for (struct handle *h = LIST_FIRST(&handle->inode->rewriters); h; h = next_rewriter(h))
+    list_for_each_entry (struct handle, h, &handle->inode->rewriters, rewriter.of_inode)
         if (h != handle && h->rewriter.written && !is_same_writer(&h->rewriter, &handle->rewriter))
             return true;
     return false;
@@ -467,7 +460,7 @@ bool rewrite_written(struct handle *handle, bool claimed, int status,
 
 void rewrite_save_all(struct mount *m, struct handover *h)
 {
-    for (const struct handle *handle = m->handles; handle; handle = handle->next) {
+    list_for_each_entry (const struct handle, handle, &m->handles, of_mount) {
         const struct rewriter *w = &handle->rewriter;
         const struct handover_rewrite record = {.handle = handle->id.key,
                                                 .is_rewrite = w->is_rewrite,

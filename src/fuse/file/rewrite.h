@@ -34,8 +34,7 @@
 #ifndef RAFTFS_FUSE_REWRITE_H
 #define RAFTFS_FUSE_REWRITE_H
 
-#include <sys/queue.h>
-
+#include "base/list.h"
 #include "fuse/request/request.h"
 
 /* A handle's part. */
@@ -45,8 +44,8 @@ struct rewriter {
     bool has_turn;  /* this node's */
     bool has_claim; /* the store's claim, granted or queued, is for this handle's value */
     bool displaced;
-    LIST_ENTRY(handle) of_inode; /* with the turn */
-    LIST_ENTRY(handle) of_mount;
+    struct list_link of_inode; /* with the turn */
+    struct list_link of_mount;
 
     /* The claiming command that is in flight. */
     uint32_t claiming;

@@ -18,7 +18,7 @@ enum { SWEEP_INTERVAL_US = 1000 * 1000 };
 void fence_init(struct fence *fence)
 {
     *fence = (struct fence){0};
-    TAILQ_INIT(&fence->waiting);
+    list_init(&fence->waiting);
 }
 
 void fence_open(struct mount *m)
@@ -26,7 +26,7 @@ void fence_open(struct mount *m)
     m->fence.record = lock_record_open(m->mountpoint, m->device);
     m->fence.survivors = survivors_load(m->mountpoint);
     m->fence.has_survivors = m->fence.survivors != NULL;
-    for (struct handle *h = m->handles; h; h = h->next)
+    list_for_each_entry (struct handle, h, &m->handles, of_mount)
         fence_record(h);
 }
 
@@ -74,8 +74,7 @@ void fence_release(struct handle *handle)
 
 bool fence_file_is_lost(const struct handle *handle)
 {
-    for (const struct handle *h = LIST_FIRST(&handle->inode->handles); h;
-         h = LIST_NEXT(h, of_inode))
+    list_for_each_entry (const struct handle, h, &handle->inode->handles, of_inode)
         if (h->lost)
             return true;
     const struct fence *fence = &handle->mount->fence;
@@ -154,7 +153,7 @@ static struct check *keep(const struct check *check)
 /* Mappings share their pages, and the kernel writes them through any one of the handles. */
 static bool are_pages_fenced(const struct inode *inode)
 {
-    for (const struct handle *h = LIST_FIRST(&inode->handles); h; h = LIST_NEXT(h, of_inode))
+    list_for_each_entry (const struct handle, h, &inode->handles, of_inode)
         if (may_be_mapped(h) && (h->lost || h->fenced))
             return true;
     return false;
@@ -267,7 +266,7 @@ static void on_surveyed(uv_work_t *work, int status)
     (void)status;
     struct survey *s = work->data;
     struct mount *m = s->mount;
-    for (struct handle *h = m->handles; h; h = h->next) {
+    list_for_each_entry (struct handle, h, &m->handles, of_mount) {
         const struct opener key = {.thread = h->opener};
         const struct opener *o = bsearch(&key, s->openers, s->count, sizeof(key), compare_openers);
         if (o && is_surveyed(h) &&
@@ -284,7 +283,7 @@ static void on_surveyed(uv_work_t *work, int status)
 void fence_survey(struct mount *m)
 {
     size_t count = 0;
-    for (const struct handle *h = m->handles; h; h = h->next)
+    list_for_each_entry (const struct handle, h, &m->handles, of_mount)
         count += is_surveyed(h);
     if (count == 0)
         return;
@@ -292,7 +291,7 @@ void fence_survey(struct mount *m)
     s->work.data = s;
     s->mount = m;
     s->lost = lost_descriptors_collect(m);
-    for (const struct handle *h = m->handles; h; h = h->next)
+    list_for_each_entry (const struct handle, h, &m->handles, of_mount)
         if (is_surveyed(h))
             s->openers[s->count++].thread = h->opener;
     m->fence.surveys++;

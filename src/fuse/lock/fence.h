@@ -39,7 +39,7 @@ struct survivors;
 struct fence {
     uint32_t lost_handles; /* that are still open */
     uint32_t surveys;      /* that are running */
-    struct waiters waiting;
+    struct list waiting;
     struct lock_record *record;  /* NULL: the mount is not served */
     struct survivors *survivors; /* NULL: earlier mounts have left no lock */
     bool has_survivors;          /* as far as is known */

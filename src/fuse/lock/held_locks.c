@@ -374,7 +374,7 @@ void held_locks_replicate(struct mount *m)
 {
     if (!m->locks.local || store_level(m->store) == 0)
         return;
-    for (struct handle *h = m->handles; h; h = h->next) {
+    list_for_each_entry (struct handle, h, &m->handles, of_mount) {
         bool shared = !nodeid_is_own(h->inode->link.key);
         for (struct lock_owner *o = shared ? h->inode->locks : NULL; o; o = o->next)
             if (o->local && !o->replicating)
@@ -445,7 +445,7 @@ void held_locks_end(struct mount *m, uint64_t lease)
     if (lease == 0 || m->locks.lease != lease)
         return;
     uint32_t owners = m->locks.holders;
-    for (struct handle *h = m->handles; h; h = h->next)
+    list_for_each_entry (struct handle, h, &m->handles, of_mount)
         lose(m, h->inode);
     m->locks.lease = 0;
     m->locks.lost_leases++;
@@ -508,7 +508,7 @@ void held_locks_end_all(struct mount *m)
 
 void held_locks_free(struct mount *m)
 {
-    for (struct handle *h = m->handles; h; h = h->next)
+    list_for_each_entry (struct handle, h, &m->handles, of_mount)
         while (h->inode->locks)
             clear_owner(m, &h->inode->locks);
     list_for_each (link, &m->locks.sent)

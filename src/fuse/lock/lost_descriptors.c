@@ -39,17 +39,17 @@ static void add_file(struct lost_descriptors *lost, const struct handle *h)
 struct lost_descriptors *lost_descriptors_collect(const struct mount *m)
 {
     size_t handles = 1;
-    for (const struct handle *h = m->handles; h; h = h->next)
+    list_for_each_entry (const struct handle, h, &m->handles, of_mount)
         handles++;
     struct lost_descriptors *lost = memory_zalloc(sizeof(*lost));
     lost->device = m->device;
     lost->survivors = m->fence.has_survivors ? m->fence.survivors : NULL;
     lost->any = m->fence.lost_handles > 0;
     lost->files = memory_alloc(handles * sizeof(*lost->files));
-    for (const struct handle *h = m->handles; h; h = h->next) {
-        if (h != LIST_FIRST(&h->inode->handles) || !fence_file_is_lost(h))
+    list_for_each_entry (const struct handle, h, &m->handles, of_mount) {
+        if (&h->of_inode != list_first(&h->inode->handles) || !fence_file_is_lost(h))
             continue;
-        for (const struct handle *same = h; same; same = LIST_NEXT(same, of_inode))
+        list_for_each_entry (const struct handle, same, &h->inode->handles, of_inode)
             if (same->opened && !same->released)
                 add_file(lost, same);
     }

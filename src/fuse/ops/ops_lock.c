@@ -88,7 +88,7 @@ static void granted(struct request *r, const struct store_result *result)
     pins_drop_all_of(&m->pins,
                      (struct process){.thread = r->caller, .files = r->caller ? 0 : r->lock.owner});
     if (!r->caller && (r->lock.mode & COMMAND_LOCK_WHOLE))
-        for (struct handle *h = LIST_FIRST(&inode->handles); h; h = LIST_NEXT(h, of_inode))
+        list_for_each_entry (struct handle, h, &inode->handles, of_inode)
             pins_drop(&m->pins, &h->view);
     mappings_refresh(r, &result->attr, reply_granted);
 }

@@ -155,7 +155,7 @@ void request_prepare_park(struct request *r, request_fn *then)
     request_wait(r, REQUEST_PARKED);
 }
 
-void request_park(struct request *r, struct waiters *queue, request_fn *then)
+void request_park(struct request *r, struct list *queue, request_fn *then)
 {
     request_prepare_park(r, then);
     waiters_add(queue, &r->waiter);
@@ -368,7 +368,7 @@ static void finish(struct request *r)
     activity->finished++;
     if (r->cleanup)
         r->cleanup(r);
-    watchdog_remove(&m->watchdog, r);
+    watchdog_remove(r);
     op_stats_add(&m->op_stats, r->opcode, r->since_us);
     buf_unref(r->sent);
     buf_unref(r->value);

@@ -183,7 +183,7 @@ struct request {
     bool interrupted; /* by any signal */
     enum request_wait wait;
     struct timer interrupt;
-    TAILQ_ENTRY(request) in_watchdog;
+    struct list_link in_watchdog;
 };
 
 struct request *request_new(fuse_req_t fuse, uint64_t nodeid);
@@ -226,7 +226,7 @@ void request_order(struct request *r);
 void request_wait(struct request *r, enum request_wait wait);
 
 /* `then` runs once the request is resumed (waiter.h). A fatal signal fails it with EINTR. */
-void request_park(struct request *r, struct waiters *queue, request_fn *then);
+void request_park(struct request *r, struct list *queue, request_fn *then);
 void request_prepare_park(struct request *r, request_fn *then); /* the caller queues r->waiter */
 void request_delay(struct request *r, request_fn *then);        /* for a moment */
 

@@ -6,11 +6,10 @@
 
 #include "base/map.h"
 
-void waiters_add(struct waiters *queue, struct waiter *w)
+void waiters_add(struct list *queue, struct waiter *w)
 {
-    assert(!w->queue);
-    w->queue = queue;
-    TAILQ_INSERT_TAIL(queue, w, link);
+    assert(!list_is_linked(&w->link));
+    list_push_back(queue, &w->link);
 }
 
 static void on_poll(struct timer *timer)
@@ -26,9 +25,8 @@ void waiter_poll(struct waiter *w, struct timers *timers, enum timer_delay delay
 
 void waiter_remove(struct waiter *w)
 {
-    if (w->queue)
-        TAILQ_REMOVE(w->queue, w, link);
-    w->queue = NULL;
+    if (list_is_linked(&w->link))
+        list_remove(&w->link);
     timer_stop(&w->poll);
 }
 
@@ -38,18 +36,16 @@ void waiter_resume(struct waiter *w, int status)
     w->resume(w, status);
 }
 
-void waiters_move(struct waiters *from, struct waiters *to)
+void waiters_move(struct list *from, struct list *to)
 {
-    TAILQ_INIT(to);
-    TAILQ_CONCAT(to, from, link);
-    for (struct waiter *w = TAILQ_FIRST(to); w; w = TAILQ_NEXT(w, link))
-        w->queue = to;
+    list_init(to);
+    list_splice(to, from);
 }
 
-void waiters_resume(struct waiters *queue, int status)
+void waiters_resume(struct list *queue, int status)
 {
-    struct waiters taken;
+    struct list taken;
     waiters_move(queue, &taken);
-    while (!TAILQ_EMPTY(&taken))
-        waiter_resume(TAILQ_FIRST(&taken), status);
+    while (!list_is_empty(&taken))
+        waiter_resume(waiters_first(&taken), status);
 }

@@ -2,8 +2,8 @@
 /*
  * waiter.h - first-in, first-out queues of things that wait for an event on the loop.
  *
- * A waiter is embedded in its owner, and is in at most one queue. Resuming takes it off the queue
- * first, so it may free its owner, free the queue, or wait again.
+ * A queue is a list of base/list.h. A waiter is embedded in its owner, and is in at most one queue.
+ * Resuming takes it off the queue first, so it may free its owner, free the queue, or wait again.
  *
  * Thread: the loop's.
  */
@@ -11,20 +11,23 @@
 #define RAFTFS_FUSE_WAITER_H
 
 #include <stdbool.h>
-#include <sys/queue.h>
 
+#include "base/list.h"
 #include "fuse/request/timer.h"
 
-TAILQ_HEAD(waiters, waiter); /* TAILQ_INIT() before use */
-
 struct waiter {
-    TAILQ_ENTRY(waiter) link;
-    struct waiters *queue; /* NULL: it does not wait */
+    struct list_link link;
     struct timer poll;
     void (*resume)(struct waiter *waiter, int status);
 };
 
-void waiters_add(struct waiters *queue, struct waiter *waiter);
+void waiters_add(struct list *queue, struct waiter *waiter);
+
+/* NULL: there is none. */
+static inline struct waiter *waiters_first(const struct list *queue)
+{
+    return list_entry(list_first(queue), struct waiter, link);
+}
 
 /*
  * Also resumes the waiter with -ETIME after `delay`. For events of other nodes, which never come
@@ -39,9 +42,9 @@ void waiter_remove(struct waiter *waiter);
 void waiter_resume(struct waiter *waiter, int status);
 
 /* Those that are in the queue now, in order. */
-void waiters_resume(struct waiters *queue, int status);
+void waiters_resume(struct list *queue, int status);
 
 /* Moves all of `from` to `to`, which need not be initialized. */
-void waiters_move(struct waiters *from, struct waiters *to);
+void waiters_move(struct list *from, struct list *to);
 
 #endif

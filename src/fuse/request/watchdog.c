@@ -14,23 +14,23 @@ enum {
 
 void watchdog_init(struct watchdog *w)
 {
-    TAILQ_INIT(&w->live);
+    list_init(&w->live);
     w->notify_since_us = 0;
 }
 
 void watchdog_add(struct watchdog *w, struct request *r)
 {
-    TAILQ_INSERT_TAIL(&w->live, r, in_watchdog);
+    list_push_back(&w->live, &r->in_watchdog);
 }
 
-void watchdog_remove(struct watchdog *w, struct request *r)
+void watchdog_remove(struct request *r)
 {
-    TAILQ_REMOVE(&w->live, r, in_watchdog);
+    list_remove(&r->in_watchdog);
 }
 
 struct request *watchdog_newest(struct watchdog *w)
 {
-    return TAILQ_LAST(&w->live, live_requests);
+    return list_entry(list_last(&w->live), struct request, in_watchdog);
 }
 
 void watchdog_notify_begin(struct watchdog *w)
@@ -71,7 +71,7 @@ static uint64_t stuck_ms(const struct mount *m, uint64_t since_us, uint64_t now_
 struct mount_stuck mount_stuck(struct mount *m, uint64_t now_us)
 {
     struct mount_stuck stuck = {.notifier_ms = stuck_ms(m, m->watchdog.notify_since_us, now_us)};
-    for (struct request *r = TAILQ_FIRST(&m->watchdog.live); r; r = TAILQ_NEXT(r, in_watchdog)) {
+    list_for_each_entry (struct request, r, &m->watchdog.live, in_watchdog) {
         uint64_t age_ms = stuck_ms(m, r->since_us, now_us);
         if (age_ms == 0)
             break;

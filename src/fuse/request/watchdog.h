@@ -16,19 +16,20 @@
 
 #include <stdatomic.h>
 #include <stdint.h>
-#include <sys/queue.h>
+
+#include "base/list.h"
 
 struct request;
 
 struct watchdog {
-    TAILQ_HEAD(live_requests, request) live; /* linked by request.in_watchdog, oldest first */
-    _Atomic uint64_t notify_since_us;        /* 0: no invalidation is in progress */
+    struct list live;                 /* linked by request.in_watchdog, oldest first */
+    _Atomic uint64_t notify_since_us; /* 0: no invalidation is in progress */
 };
 
 void watchdog_init(struct watchdog *watchdog);
 
 void watchdog_add(struct watchdog *watchdog, struct request *r);
-void watchdog_remove(struct watchdog *watchdog, struct request *r);
+void watchdog_remove(struct request *r);
 
 /* NULL: there is none. */
 struct request *watchdog_newest(struct watchdog *watchdog);

@@ -41,8 +41,7 @@ enum { STATUS = 1, LEADER, RAFT_DIR, MEMBERS_DIR, SNAPSHOT, SCRUB, METRICS };
 #define EVENTS(from) (NODEID_SPECIAL | EVENTS_MARK | (from))
 
 struct special_file {
-    struct special_file *prev; /* in mount->special_files */
-    struct special_file *next;
+    struct list_link link; /* in mount->special_files */
     struct mount *mount;
     uint64_t nodeid;
     char new_member[NAME_MAX + 1];   /* that is to be made, or empty */
@@ -179,10 +178,10 @@ static void fill_stat(struct mount *m, uint64_t nodeid, struct stat *stat)
 /* Whether a caller has created it, and is about to write what it is. */
 static bool is_new_member(struct mount *m, uint64_t nodeid)
 {
-    const struct special_file *file = m->special_files;
-    while (file && !(file->nodeid == nodeid && file->new_member[0]))
-        file = file->next;
-    return file != NULL;
+    list_for_each_entry (const struct special_file, file, &m->special_files, link)
+        if (file->nodeid == nodeid && file->new_member[0])
+            return true;
+    return false;
 }
 
 int special_getattr(struct mount *m, uint64_t nodeid, struct stat *stat)
@@ -303,10 +302,7 @@ static struct special_file *add_file(struct handle *handle, const char *new_memb
     file->nodeid = nodeid;
     snprintf(file->new_member, sizeof(file->new_member), "%s", new_member);
     handle->special = file;
-    file->next = m->special_files;
-    if (file->next)
-        file->next->prev = file;
-    m->special_files = file;
+    list_push_front(&m->special_files, &file->link);
     return file;
 }
 
@@ -349,9 +345,7 @@ void special_close(struct handle *handle)
 {
     struct mount *m = handle->mount;
     struct special_file *file = handle->special;
-    if (file->next)
-        file->next->prev = file->prev;
-    *(file->prev ? &file->prev->next : &m->special_files) = file->next;
+    list_remove(&file->link);
     if (file->poll)
         fuse_pollhandle_destroy(file->poll);
     if (special_is_events(file->nodeid))
@@ -481,7 +475,7 @@ unsigned special_poll(struct handle *handle, struct fuse_pollhandle *ph)
 /* The kernel only wakes up who polls, so this waits for nothing. One notification uses one up. */
 static void wake_pollers(struct mount *m, bool of_events)
 {
-    for (struct special_file *file = m->special_files; file; file = file->next) {
+    list_for_each_entry (struct special_file, file, &m->special_files, link) {
         if (!file->poll || special_is_events(file->nodeid) != of_events)
             continue;
         fuse_lowlevel_notify_poll(file->poll);
@@ -511,7 +505,7 @@ void special_wake_all_pollers(struct mount *m)
 
 void special_save_all(struct mount *m, struct handover *h)
 {
-    for (const struct handle *handle = m->handles; handle; handle = handle->next) {
+    list_for_each_entry (const struct handle, handle, &m->handles, of_mount) {
         const struct special_file *file = handle->special;
         if (!file)
             continue;

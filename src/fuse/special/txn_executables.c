@@ -12,10 +12,10 @@ static bool is_listed(const struct handle *handle)
 {
     if (!handle_executes(handle) || nodeid_is_own(handle->nodeid))
         return false;
-    const struct handle *first = LIST_FIRST(&handle->inode->handles);
-    while (!handle_executes(first))
-        first = LIST_NEXT(first, of_inode);
-    return first == handle;
+    list_for_each_entry (const struct handle, h, &handle->inode->handles, of_inode)
+        if (handle_executes(h))
+            return h == handle;
+    return false;
 }
 
 void txn_executables_add(struct mount *m, struct txn_flight *flight, struct array *steps)
@@ -23,39 +23,41 @@ void txn_executables_add(struct mount *m, struct txn_flight *flight, struct arra
     char inos[MOST_LISTED * sizeof(uint64_t)];
     size_t count = 0;
     struct bytes_writer list = bytes_writer(inos, sizeof(inos));
-    for (const struct handle *h = m->executables.none ? NULL : m->handles; h; h = h->next)
-        if (count < MOST_LISTED && is_listed(h)) {
+    list_for_each_entry (const struct handle, h, &m->handles, of_mount) {
+        if (m->executables.none || count == MOST_LISTED)
+            break;
+        if (is_listed(h)) {
             bytes_put_u64(&list, handle_ino(h));
             count++;
         }
+    }
     m->executables.none = count == 0;
     if (count)
         steps_add(steps, &(struct step){.kind = STEP_EXECUTING,
                                         .argument = {inos, count * sizeof(uint64_t)}});
-    flight->in_flight = true;
-    TAILQ_INIT(&flight->executions);
-    LIST_INSERT_HEAD(&m->executables.in_flight, flight, link);
+    flight->queue = &m->executables.in_flight;
+    list_init(&flight->executions);
+    list_push_front(flight->queue, &flight->link);
 }
 
 /* Executions wait for all that was in flight when they came, and for nothing newer. */
 void txn_executables_answered(struct txn_flight *flight)
 {
-    if (!flight->in_flight)
+    if (!list_is_linked(&flight->link))
         return;
-    struct txn_flight *older = LIST_NEXT(flight, link);
-    flight->in_flight = false;
-    LIST_REMOVE(flight, link);
-    for (struct waiter *w; older && (w = TAILQ_FIRST(&flight->executions));) {
-        waiter_remove(w);
-        waiters_add(&older->executions, w);
-    }
+    struct txn_flight *older =
+        list_entry(list_next(flight->queue, &flight->link), struct txn_flight, link);
+    list_remove(&flight->link);
+    if (older)
+        list_splice(&older->executions, &flight->executions);
     waiters_resume(&flight->executions, 0);
 }
 
 void txn_executables_open(struct request *r, request_fn *then)
 {
     struct txn_executables *executables = &r->mount->executables;
-    struct txn_flight *newest = LIST_FIRST(&executables->in_flight);
+    struct txn_flight *newest =
+        list_entry(list_first(&executables->in_flight), struct txn_flight, link);
     executables->none = false;
     if (newest)
         request_park(r, &newest->executions, then);

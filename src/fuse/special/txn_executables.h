@@ -12,9 +12,8 @@
 #ifndef RAFTFS_FUSE_TXN_EXECUTABLES_H
 #define RAFTFS_FUSE_TXN_EXECUTABLES_H
 
-#include <sys/queue.h>
-
 #include "base/array.h"
+#include "base/list.h"
 #include "fuse/request/waiter.h"
 
 struct mount;
@@ -22,15 +21,15 @@ struct request;
 
 /* A transaction's. All zero: it is not in flight. */
 struct txn_flight {
-    LIST_ENTRY(txn_flight) link;
-    struct waiters executions;
-    bool in_flight;
+    struct list_link link;
+    struct list executions;
+    struct list *queue; /* that it is in */
 };
 
 /* A mount's. All zero is always correct while nothing is in flight. */
 struct txn_executables {
-    LIST_HEAD(, txn_flight) in_flight; /* newest first */
-    bool none;                         /* no handle is execve(2)'s: saves searching them */
+    struct list in_flight; /* newest first */
+    bool none;             /* no handle is execve(2)'s: saves searching them */
 };
 
 /* Adds the list to the steps of a command with a `put`; txn_executables_answered() follows. */

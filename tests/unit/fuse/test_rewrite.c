@@ -67,7 +67,7 @@ static void count_parked(struct solo *s)
 {
     struct mount *m = s->fs;
     counted = 0;
-    for (struct request *r = TAILQ_FIRST(&m->watchdog.live); r; r = TAILQ_NEXT(r, in_watchdog))
+    list_for_each_entry (struct request, r, &m->watchdog.live, in_watchdog)
         counted += r->wait == REQUEST_PARKED;
 }
 
