@@ -5,11 +5,11 @@ No call may fail. *Bystanders* run from the first restart to the last: SQLite on
 that `tail -F` follows, a lock with its waiters, and a program in a bind mount.
 """
 import concurrent.futures
-import itertools
+import functools
 import os
 import sqlite3
 import subprocess
-import threading
+import time
 
 import concurrent_phase
 import sequential_phase
@@ -17,15 +17,15 @@ from cluster import Node
 from locking import enqueue
 from processes import Processes, iterations, processes
 from restarts import bind_mount, children, descriptors, restart
-from rig import Rig
+from rig import NODES, Rig
 
-RESTARTS = 100
+RESTARTS_PER_WORKLOAD = 10
+REST_S = 0.1  # between restarts; without it the workloads hardly advance
 SPARE_DESCRIPTORS = 12  # for connections, log segments and the like; a leak would be 33
 
 
 def insert_rows() -> int:
     import sqlite3
-    import time
     db = sqlite3.connect("db", timeout=600, isolation_level=None)
     for count in iterations(1):
         db.execute("INSERT INTO t VALUES (randomblob(100))")
@@ -34,7 +34,6 @@ def insert_rows() -> int:
 
 
 def append_lines() -> int:
-    import time
     with open("log", "a") as log:
         for count in iterations(1):
             print(count, file=log, flush=True)
@@ -44,7 +43,6 @@ def append_lines() -> int:
 
 def hold_lock(name: str) -> None:
     import fcntl
-    import time
     with open("lock", "a") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         print(f"{name} locks", file=lock, flush=True)
@@ -54,7 +52,6 @@ def hold_lock(name: str) -> None:
 
 
 def count_in(directory: str) -> None:
-    import time
     os.chdir(directory)
     for count in iterations(1):
         with open("count", "w") as f:
@@ -64,24 +61,26 @@ def count_in(directory: str) -> None:
         time.sleep(0.02)
 
 
-def restart_in_turn(rig: Rig, stop: threading.Event) -> None:
-    for node in itertools.islice(itertools.cycle(rig.cluster.nodes), RESTARTS):
-        if not stop.is_set():
-            restart(node)
-            rig.counts["restarts"] += 1
+def restart_in_turn(rig: Rig) -> None:
+    for _ in range(RESTARTS_PER_WORKLOAD):
+        time.sleep(REST_S)
+        restart(rig.cluster.nodes[rig.counts["restarts"] % NODES])
+        rig.counts["restarts"] += 1
 
 
 def run_workloads(rig: Rig, seed: int) -> None:
-    stop = threading.Event()
+    """Every concurrent workload, then two programs of turns: 100 restarts in all."""
+    kinds = len(concurrent_phase.WORKLOADS)
+    runs = [functools.partial(concurrent_phase.run_seed, rig, seed * kinds + i, restarts=True)
+            for i in range(kinds)]
+    runs += [functools.partial(sequential_phase.run_seed, rig, 2 * seed + i) for i in range(2)]
     with concurrent.futures.ThreadPoolExecutor() as pool:
-        restarts = pool.submit(restart_in_turn, rig, stop)
-        try:
-            for each in itertools.takewhile(lambda _: not restarts.done(), itertools.count(1000 * seed)):
-                concurrent_phase.run_seed(rig, each, restarts=True)
-                sequential_phase.run_seed(rig, each)
-        finally:
-            stop.set()
-        restarts.result()
+        for run in runs:
+            restarts = pool.submit(restart_in_turn, rig)
+            run()
+            while not restarts.done():
+                run()
+            restarts.result()
 
 
 def start_bystanders(group: Processes, nodes: list[Node], bound: str) -> list["subprocess.Popen[str]"]:
