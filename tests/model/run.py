@@ -6,6 +6,7 @@ Phases:
   turns       processes take turns; each result is compared with a model and a local file system
   concurrent  processes run at once; their histories are checked afterwards
   faults      the same while nodes are killed and paused
+  fencing     a holder loses its lock with its node, and then tries every kind of change
   watchers    one node changes names and files; inotify on another must report the same
   restarts    turns and concurrent, while the nodes restart in place 100 times
 
@@ -26,6 +27,7 @@ sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "e2e/suppor
 
 import cluster  # noqa: E402
 import concurrent_phase  # noqa: E402
+import fencing_phase  # noqa: E402
 import restart_phase  # noqa: E402
 import sequential_phase  # noqa: E402
 import watcher_phase  # noqa: E402
@@ -37,6 +39,7 @@ PHASES: dict[str, tuple[Callable[[Rig, int], None], str]] = {
     "turns": (sequential_phase.run_seed, CALM),
     "concurrent": (concurrent_phase.run_seed, CALM),
     "faults": (concurrent_phase.run_seed_with_faults, "timeout=2,lock_lease=3,snapshot=300"),
+    "fencing": (fencing_phase.run_seed, "timeout=2,lock_lease=3"),
     "watchers": (watcher_phase.run_seed, CALM),
     "restarts": (restart_phase.run_seed, CALM),
 }
@@ -107,7 +110,7 @@ def run_phase(phase: str, seeds: Iterable[int], args: argparse.Namespace) -> int
 def seeds_for(phase: str, first: int, args: argparse.Namespace) -> Iterable[int]:
     names = concurrent_phase.WORKLOAD_NAMES
     seeds = (seed for seed in itertools.count(first)
-             if phase in ("turns", "watchers", "restarts")
+             if phase not in ("concurrent", "faults")
              or args.workload in (None, names[seed % len(names)]))
     if not args.seconds:
         return itertools.islice(seeds, args.count)

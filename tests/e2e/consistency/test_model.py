@@ -16,6 +16,7 @@ RUN = pathlib.Path(__file__).resolve().parents[2] / "model/run.py"
     ("concurrent", "local", 104, 6),
     ("faults", "linearizable", 8, 6),
     ("faults", "linearizable", 15, 1),  # transactions
+    ("fencing", "linearizable", 1, 3),
     ("watchers", "linearizable", 1, 3),
     ("watchers", "local", 101, 2),
 ])
