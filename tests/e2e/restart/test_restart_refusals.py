@@ -11,18 +11,7 @@ import pytest
 from cluster import PATIENCE_S, RAFTFS
 from commands import CTL, fails
 from released import SECOND, released
-from restarts import children, eventually, restart, try_restart
-
-
-def install(path, program=None, script=None, mode=0o755):
-    """By rename, as a package manager does."""
-    if program:
-        os.symlink(os.path.abspath(program), f"{path}.new")
-    else:
-        with open(f"{path}.new", "w") as f:
-            f.write(f"#!/bin/sh\n{script}\n")
-        os.chmod(f"{path}.new", mode)
-    os.rename(f"{path}.new", path)
+from restarts import children, eventually, install, restart, try_restart
 
 
 @pytest.fixture

@@ -3,6 +3,7 @@
 import contextlib
 import glob
 import os
+import signal
 import subprocess
 import time
 
@@ -24,6 +25,29 @@ def restart_twice(node):
     """The second time, a leader has become a follower, and hands over what it was handed."""
     restart(node)
     restart(node)
+
+
+def install(path, program=None, script=None, mode=0o755):
+    """By rename, as a package manager does."""
+    if program:
+        os.symlink(os.path.abspath(program), f"{path}.new")
+    else:
+        with open(f"{path}.new", "w") as f:
+            f.write(f"#!/bin/sh\n{script}\n")
+        os.chmod(f"{path}.new", mode)
+    os.rename(f"{path}.new", path)
+
+
+@contextlib.contextmanager
+def slow_restart(node, real):
+    """The new binary starts when the block ends. The node was started through an install()ed link."""
+    fifo = f"{node.program}.go"
+    os.mkfifo(fifo)
+    install(node.program, script=f'[ "$1" = --preflight ] || read line <{fifo}\nexec {real} "$@"')
+    node.process.send_signal(signal.SIGUSR2)
+    with open(fifo, "w"):
+        yield
+    node.hear("restarted in place")
 
 
 def eventually(what, condition):
