@@ -209,9 +209,17 @@ an_upgrade_in_place_keeps_files_and_locks() {
 
 the_watchdog_is_fed_after_a_restart() {
     local fed
+    mkdir /etc/systemd/system/raftfs@node1.service.d
+    printf '[Service]\nWatchdogSec=20s\n' >/etc/systemd/system/raftfs@node1.service.d/watchdog.conf
+    systemctl daemon-reload
+    systemctl restart raftfs@node1
     raftfsctl -m /mnt/node1 restart
-    fed=$(systemctl show --property WatchdogTimestampMonotonic --value raftfs@node1)
-    await fails has raftfs@node1 WatchdogTimestampMonotonic "$fed"
+    for _ in 1 2; do
+        fed=$(systemctl show --property WatchdogTimestampMonotonic --value raftfs@node1)
+        await fails has raftfs@node1 WatchdogTimestampMonotonic "$fed"
+    done
+    status_has node1 'restarts: 1'
+    systemctl revert raftfs@node1
 }
 
 # From the next boot on, node1's default data directory and node2's -data are on disks that appear
