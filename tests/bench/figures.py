@@ -41,6 +41,7 @@ def short(f):
 # Of all processes of a run: of the largest or busiest one, or added up.
 OF_PROCESSES = {
     "rss_mb": lambda all: max(p["rss_bytes"] for p in all) / 1e6,
+    "least_rss_mb": lambda all: min(p["rss_bytes"] for p in all) / 1e6,
     "cpu_percent": lambda all: max(p["cpu_percent"] for p in all),
     "cpu_us_per_op": lambda all: sum(p["cpu_us_per_op"] for p in all),
 }

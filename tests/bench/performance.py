@@ -55,7 +55,7 @@ builds of the daemon, and measure them in turns:
 
 `raftfs-bench` (see its `--help`) measures any directory or etcd, and prints text or JSON."""
 
-PARTS = ("links", "work", "changes", "transactions", "locks", "watching", "killed", "pulled",
+PARTS = ("links", "work", "changes", "transactions", "locks", "watching", "killed", "pulled", "flapping",
          "ten-thousand", "busy", "writers", "values", "members", "keys", "snapshots")
 ROUND_TRIPS_MS = (1, 2, 40)
 
@@ -120,8 +120,8 @@ def machines(f):
                      f"disk {m['disk']}. Compared with {m['peers']}.")
     steal = f.get("steal-percent")
     noise = "" if not steal else \
-        f" It is a virtual machine, whose host took {number(steal)} % of the CPU time in the median part " \
-        f"of the run and {number(f.worst('steal-percent'))} % in the worst; that inflates means and tails."
+        f" It is a virtual machine, whose host took {steal:.0f} % of the CPU time in the median part " \
+        f"of the run and {f.worst('steal-percent'):.0f} % in the worst; that inflates means and tails."
     return "\n\n".join(texts) + noise
 
 
@@ -149,7 +149,7 @@ def links(f, folder):
 
 ![Latency of one client, raftfs and etcd](performance/peers.svg)
 
-In both systems a write takes one round trip on the leader and two on a follower, and so does a read of etcd.
+In both systems a write takes one round trip on the leader and two on a follower. So does a read in etcd;
 raftfs reads under a [lease](consistency.md#how-a-read-is-made-current), without a round trip. A follower that has
 not read for a second has no lease, and its first request asks the leader. The next table shows single runs of
 commands on a follower, including the start of the program, and the counts per repeated run.
@@ -229,6 +229,7 @@ def failures(f, _):
             for what, name, field in (
                 ("kill -9 of the leader to the next write, s", "failover", "seconds"),
                 ("partition of the leader to the next write, s", "pulled", "seconds"),
+                ("the same, if each partition heals at once, s", "flapping", "seconds"),
                 ("restart with 10,000 keys, s", "restart", "seconds"),
                 ("resident memory with 10,000 keys, largest node, MB", "idle", "rss_mb"),
                 ("idle CPU with 10,000 keys, busiest node, %", "idle", "cpu_percent"))]
@@ -237,8 +238,9 @@ def failures(f, _):
 {table(["", "raftfs", "etcd"], rows)}
 
 The raftfs leader was killed {count("raftfs-failover")} times (slowest {number(f.worst("raftfs-failover", "seconds"))} s)
-and partitioned {count("raftfs-pulled")} times (slowest {number(f.worst("raftfs-pulled", "seconds"))} s). The etcd
-leader was killed {count("etcd-failover")} times; its figure includes the start of etcdctl. A restart is complete
+and partitioned {count("raftfs-pulled")} times (slowest {number(f.worst("raftfs-pulled", "seconds"))} s). Those partitions last
+about 3 s. A leader that returns within 1.4 s counts as slow, and the
+[election timeout rises](members.md#elections) for up to two minutes. The etcd leader was killed {count("etcd-failover")} times; its figure includes the start of etcdctl. A restart is complete
 when the mount serves requests, or when etcd answers a local read. With 64 writers on all mounts and a busy loop on
 each core, there were {whole(f.get("false-elections"))} elections in {number(ratio(f.get("busy-minutes"), 1 / 60))} s."""
 
@@ -280,17 +282,18 @@ the slowest disk of the fastest majority. Times are in milliseconds.
 
 def keys(f, _):
     rows = [[whole(n), *(whole(f.get(f"keys-{n}-{name}", "p50_us")) for name in ("put", "new", "get", "stat")),
-             whole(f.get(f"keys-{n}-use", "rss_mb")),
+             *(whole(f.get(f"keys-{n}-use", field)) for field in ("rss_mb", "least_rss_mb")),
              *(digits(f.get(f"keys-{n}-{name}", "seconds")) for name in ("list", "snapshot", "restart"))]
             for n in series(f, "keys", "-restart")]
     return f"""This section and the next measure the store, without added delay. The keys are spread over eight
 directories. One client overwrites random keys, and reads them on a follower; those times are medians in
-microseconds. Memory is that of the largest node.
+microseconds. Memory is that of the node through which the keys were made, and of the smallest one.
 
-{table(["keys", "overwrite", "new key", "read", "stat", "memory, MB", "list all, s", "snapshot, s", "restart, s"],
-       rows)}
+{table(["keys", "overwrite", "new key", "read", "stat", "memory, MB", "smallest", "list all, s", "snapshot, s",
+        "restart, s"], rows)}
 
-The state is on disk, and memory holds only caches of fixed size. A listing and a snapshot visit every key. A
+The state is on disk, and its caches have fixed sizes. Beyond those, a node keeps about 200 bytes for each file
+that its kernel has cached, until the kernel evicts it. A listing and a snapshot visit every key. A
 restart visits none: it opens the database and replays the rest of the log."""
 
 
