@@ -122,7 +122,8 @@ def report(rounds: dict[str, list[dict[str, Sample]]], names: list[str], as_json
     for name in names:
         for target, taken in rounds.items():
             f = summarize([samples[name] for samples in taken])
-            print(json.dumps({"name": f"work {name}, {target}", "work": name, "target": target, **f}) if as_json else
+            print(json.dumps({"name": f"work {name}, {target}", "work": name, "target": target, **f})
+                  if as_json else
                   f"{name:12}{target:14}{f['mean_s']:9.3f}{f['median_s']:9.3f}{f['max_s']:9.3f}"
                   f"{f['commands']:10.0f}{f['requests']:10.0f}")
 
