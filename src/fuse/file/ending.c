@@ -93,10 +93,12 @@ void ending_begin(struct inode *inode)
 
 struct ending *ending_board(struct mount *m, struct command *command)
 {
-    if (list_is_empty(&m->endings.lingering))
+    struct ending *e = oldest(m);
+    if (!e)
         return NULL;
     const struct inode *own = inode_find(m, command->ino);
-    struct ending *e = own && own->ending ? own->ending : oldest(m);
+    if (own && own->ending)
+        e = own->ending;
     stop_lingering(e);
     command->ends_ino = e->inode->link.key;
     command->ends_claim = e->claim;
