@@ -11,7 +11,7 @@ import pytest
 from cluster import PATIENCE_S, RAFTFS
 from commands import CTL, fails
 from released import SECOND, released
-from restarts import children, eventually, install, restart, try_restart
+from restarts import children, eventually, install, proc_text, restart, try_restart
 
 
 @pytest.fixture
@@ -53,6 +53,36 @@ def test_binaries_that_cannot_take_over(node, held):
     restart(node)
     os.write(fd, b"x")
     assert node.read("log") == "xxxxxx" and node.status()["restart_error"] == "-"
+
+
+def test_a_binary_that_vanishes_after_the_preflight(node, held):
+    """The daemon has given everything up by then, and executes its own image."""
+    fd = held.open(node.path("log"), os.O_WRONLY | os.O_CREAT | os.O_APPEND)
+    os.write(fd, b"x")
+    install(node.program, script=f'rm "$0"; exec {node.real} "$@"')
+    refused(node, node.program, "No such file")
+    os.write(fd, b"x")
+    install(node.program, node.real)
+    restart(node)
+    os.write(fd, b"x")
+    assert node.read("log") == "xxx"
+
+
+def test_a_request_that_does_not_finish(cluster, held):
+    cluster.start(2, ["-o", "timeout=300"])
+    one, two = cluster.nodes
+    fd = held.open(one.path("log"), os.O_WRONLY | os.O_CREAT | os.O_APPEND)
+    os.write(fd, b"1\n")
+    two.kill()
+    with subprocess.Popen(["echo", "2"], stdout=fd) as writer:
+        try:
+            eventually("the write", lambda: proc_text(f"/proc/{writer.pid}/syscall").split()[1:4:2]
+                       == ["0x1", "0x2"])
+            refused(one, "still in progress")
+        finally:
+            two.restart()
+    assert writer.returncode == 0 and two.read("log") == "1\n2\n"
+    restart(one)
 
 
 def test_a_binary_that_hangs(node, top):
