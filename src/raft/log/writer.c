@@ -77,14 +77,25 @@ static bool make_room(struct raft_log *log, uint32_t sectors)
     }
 }
 
+static bool fits_here(const struct raft_log *log, uint64_t stream_bytes)
+{
+    return log_find_room(log, format_sectors(stream_bytes)) == LOG_ROOM_HERE;
+}
+
+/*
+ * A batch that can begin in this segment ends there. Otherwise a burst would skip the space that
+ * raft_log_room_bytes() has promised it, and fill the reserve, which deletes need.
+ */
 struct log_job *log_take_jobs(struct raft_log *log, uint64_t *stream_bytes)
 {
     struct log_job *first = log->jobs, *last = first;
     *stream_bytes = LOG_BATCH_OVERHEAD_BYTES + first->stream_bytes;
-    while (last->next &&
-           *stream_bytes + last->next->stream_bytes <= LOG_BATCH_OVERHEAD_BYTES + log->job_bytes) {
-        last = last->next;
-        *stream_bytes += last->stream_bytes;
+    bool here = fits_here(log, *stream_bytes);
+    for (; last->next; last = last->next) {
+        uint64_t bytes = *stream_bytes + last->next->stream_bytes;
+        if (bytes > LOG_BATCH_OVERHEAD_BYTES + log->job_bytes || (here && !fits_here(log, bytes)))
+            break;
+        *stream_bytes = bytes;
     }
     log->jobs = last->next;
     if (!log->jobs)

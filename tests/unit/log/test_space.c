@@ -138,7 +138,7 @@ static void the_reserve_is_used_on_a_full_disk(struct fixture *f, enum disk_kind
     disk_set_room(kind, 3);
     fixture_wait_space(f, false);
     fixture_wait_durable(f, stuck);
-    assert_true(exists(f, "reserve"));
+    wait_for(f, "reserve"); /* that write may have taken the first new one */
     fixture_read_all(f);
     fixture_reopen(f);
     disk_set_room(DISK_PLAIN, UINT32_MAX);
