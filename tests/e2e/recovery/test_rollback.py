@@ -152,11 +152,14 @@ def test_the_only_voter_hears_of_it_late(cluster, starts):
             voter.stop()
         voter.restart()
         write_until_done(voter, "k", "new")
+    for node in cluster.nodes:  # they do differ, and a fingerprint may arrive before the proof
+        node.never_said.remove("different trees")
     nonvoter.restart()
     voter.hear("has seen a later run")
     voter.hear("waiting for a majority")
     assert not os.path.ismount(voter.mount)
     assert not os.path.exists(f"{voter.data}/corrupt-1")
+    assert nonvoter.read(".raft/local/k") == "old"
 
 
 def test_the_one_that_has_what_the_others_lost_keeps_it(three):
