@@ -95,7 +95,7 @@ static int run(struct options *options, char why[NODE_WHY_BYTES])
     return run_node(options, &(struct node_handovers){0}, why);
 }
 
-/* The process is set up already. Nothing here may touch the mount, which nobody serves now. */
+/* The process is set up already. Nothing here may touch the mount, which is not served yet. */
 static int run_successor(int argc, char **argv, struct node_handovers *handovers,
                          char why[NODE_WHY_BYTES])
 {

@@ -28,7 +28,7 @@
 
 enum { POLL_MS = 10, EXIT_MS = 1000, START_TICKS_FIELD = 22 };
 
-/* Opens the file anew, since a -nomount node replaces it. 0 or an errno. */
+/* Reopens the file, since a -nomount node replaces it. 0 or an errno. */
 static int read_status(const struct ctl *ctl, struct facts *facts)
 {
     int fd = ctl_open(ctl, ".status", O_RDONLY);

@@ -128,7 +128,7 @@ void mount_save(struct mount *mount, struct handover *h);
 struct mount *mount_restore(const struct mount_options *options, const struct handover *h);
 void mount_resume(struct mount *mount, const struct mount_options *options);
 
-/* Nobody will serve the mount of this handover: detaches it, and fails its requests. */
+/* No daemon will serve the mount of this handover: detaches it, and fails its requests. */
 void mount_abandon(const char *mountpoint, const struct handover *h);
 
 /* Once the loop has ended and no other thread knows it. The store must still be there. */

@@ -65,8 +65,7 @@ bool request_set_new_name(struct request *r, const char *name)
     return copy_name(r, r->new_name, name);
 }
 
-/* A large block would be mapped anew for each read, and its page faults cost a third of the read.
- */
+/* A new large block for each read would cost a third of the read in page faults. */
 void request_alloc_content(struct request *r)
 {
     struct mount *m = r->mount;

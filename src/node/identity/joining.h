@@ -6,7 +6,7 @@
  *
  * A member that is recorded under its address, at its start or later, goes on to *announce* itself
  * at a -join address that no member has, until all members are reachable. If all have moved, the
- * one there may know nobody's new address, nor anybody its own. The replies do not matter.
+ * member there may know no new address, and no member its own. The replies do not matter.
  *
  * Threads: the one that starts the node; the answers arrive on the loop's.
  */

@@ -32,7 +32,7 @@ struct barriers {
     struct queue applying;    /* the index is known, ascending, and not applied yet */
     struct queue sessionless; /* wait for nothing but the session */
     bool damaged;             /* the store */
-    struct queue repairing;   /* wait for it to be mended */
+    struct queue repairing;   /* wait for its repair */
 };
 
 static struct backend_barrier *barrier_of(struct backend_link *link)

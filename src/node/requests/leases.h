@@ -8,7 +8,7 @@
  * leader, and proposes END_LEASE once that is as long as a lease.
  *
  * The node itself trusts its lease for a quarter less: if it has had no leader or was paused for
- * that long, it treats its locks as lost. In a cluster of one node nobody could end the lease, so a
+ * that long, it treats its locks as lost. A single node has no peer that could end the lease, so a
  * pause does not matter there.
  *
  * Thread: the loop's, except for the query of lock holders.

@@ -44,7 +44,7 @@ struct raft_log_options {
     void (*on_durable)(void *ctx, uint64_t write_id);
     /*
      * The disk has no room for the log's next segment, or has again; at first it has. While it has
-     * not, writes may use the reserve segment. The keeper's thread; NULL: nobody asks.
+     * not, writes may use the reserve segment. The keeper's thread; NULL: not called.
      */
     void (*on_space)(void *ctx, bool full);
 };

@@ -202,7 +202,7 @@ static void set_name(struct store_name *out, uint64_t dir, struct name name)
 void change_set_name(struct txn *t, enum store_change_kind kind, uint64_t dir, struct name name,
                      const struct inode *inode)
 {
-    if (!t->changes || dir == 0) /* nobody sees the names there (tmpfile.h) */
+    if (!t->changes || dir == 0) /* no path leads to those names (tmpfile.h) */
         return;
     struct store_change *change = add(t, kind, inode->attr.ino);
     change->attr = inode->attr;

@@ -48,7 +48,7 @@ enum command_op {
     COMMAND_LINK,    /* gives the inode a name more, or its first one */
     COMMAND_MKNOD,   /* FIFOs, sockets, devices */
     COMMAND_TMPFILE, /* a regular file without a name (tmpfile.h) */
-    COMMAND_DISCARD, /* one that nobody has open any more */
+    COMMAND_DISCARD, /* such a file after its last close */
     COMMAND_FALLOCATE,
     COMMAND_SETXATTR,
     COMMAND_REMOVEXATTR,

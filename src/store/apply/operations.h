@@ -50,7 +50,7 @@ enum operation_field {
     OPERATION_FIELDS
 };
 
-/* The cost of applying: little work reads almost nothing from the disk, and delays nobody. */
+/* The cost of applying: little work reads almost nothing from the disk, and delays no request. */
 enum operation_work {
     WORK_MUCH,
     WORK_LITTLE,
