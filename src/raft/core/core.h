@@ -60,11 +60,9 @@ struct raft {
     uint64_t leader_contact_us;   /* when one was heard last; ends stickiness when too long ago, */
     uint64_t leader_contact_term; /* and the term that it led; */
     uint64_t leader_since_us;     /* when it was heard first in that term */
-    uint64_t former_term;         /* of the leader before that one; 0: nothing to learn from it */
-    uint64_t former_contact_us;
-    uint64_t quorum_contact_us; /* leader: when a majority had answered, as of the last look */
-    uint64_t led_term;          /* the last one that this node led; 0: and has learnt from */
-    struct patience patience;   /* for the leader, or, leading, for a majority */
+    uint64_t quorum_contact_us;   /* leader: when a majority had answered, as of the last look */
+    uint64_t led_term;            /* the last one that this node led; 0: and has learnt from */
+    struct patience patience;     /* for the leader, or, leading, for a majority */
     struct patience disk_patience;
     uint64_t promise_until_us; /* before that no vote is given, save by the leader's word */
     struct holder holder;
@@ -130,7 +128,6 @@ void set_leader(struct raft *r, raft_id leader);
 void election_tick(struct raft *r);
 void election_reset_timer(struct raft *r);
 void election_leader_heard(struct raft *r);
-void election_former_leader_heard(struct raft *r, uint64_t term);
 void election_excuse_absence(struct raft *r);
 /* How long nothing was heard since heard_us, this node's own absence not counted. */
 uint64_t election_silence_us(const struct raft *r, uint64_t heard_us, uint64_t now_us);

@@ -54,29 +54,15 @@ static uint64_t silent_since_us(const struct raft *r, uint64_t heard_us)
  */
 void election_leader_heard(struct raft *r)
 {
-    bool was_steady = r->leader_contact_us >= r->leader_since_us + r->options.election_us;
-    if (r->leader_contact_term != r->hard.term) {
-        r->former_term = was_steady ? r->leader_contact_term : 0;
-        r->former_contact_us = r->leader_contact_us;
+    if (r->leader_contact_term != r->hard.term)
         r->leader_since_us = r->now_us;
-    } else if (was_steady) {
+    else if (r->leader_contact_us >= r->leader_since_us + r->options.election_us)
         patience_learn(&r->patience, r->now_us - silent_since_us(r, r->leader_contact_us),
                        r->options.election_us, r->now_us);
-    }
     r->leader_contact_us = r->now_us;
     r->leader_contact_term = r->hard.term;
     r->leader_lost = false;
     r->election_at_us = r->now_us + patience_us(r) + random_below(r, r->options.election_us);
-}
-
-/* It was replaced while alive. Where elections always win that race, nothing else would teach. */
-void election_former_leader_heard(struct raft *r, uint64_t term)
-{
-    if (term != r->former_term)
-        return;
-    patience_learn(&r->patience, r->now_us - silent_since_us(r, r->former_contact_us),
-                   r->options.election_us, r->now_us);
-    r->former_term = 0;
 }
 
 /* An answer to who led this term and gave up: too early. */
@@ -96,7 +82,12 @@ uint64_t election_silence_us(const struct raft *r, uint64_t heard_us, uint64_t n
     return now_us > heard_us + away_us ? now_us - heard_us - away_us : 0;
 }
 
-/* This node comes a heartbeat or more too late to what it wanted to wake up for. */
+/*
+ * This node comes a heartbeat or more too late to what it wanted to wake up for. A leader learns
+ * from its own stall, since followers that have replaced it meanwhile do not: where the election
+ * wins that race every time, one leader after the other would be deposed. They cannot learn from
+ * its late messages either, which look the same as those of a partition that has healed.
+ */
 void election_excuse_absence(struct raft *r)
 {
     uint64_t heard_us = r->role == RAFT_LEADER ? r->quorum_contact_us : r->leader_contact_us;
@@ -105,7 +96,9 @@ void election_excuse_absence(struct raft *r)
     r->left_us = r->wake_at_us;
     r->back_us = r->now_us;
     r->transfer_until_us += r->back_us - r->left_us;
-    if (r->role != RAFT_LEADER)
+    if (r->role == RAFT_LEADER)
+        patience_learn(&r->patience, r->back_us - r->left_us, r->options.election_us, r->now_us);
+    else
         election_reset_timer(r);
 }
 

@@ -123,8 +123,6 @@ static bool settle_term(struct raft *r, const struct raft_msg *m)
     if (about_votes(m->kind))
         return true;
     if (m->term < r->hard.term) {
-        if (from_leader(m->kind))
-            election_former_leader_heard(r, m->term);
         answer_old_term(r, m);
         return false;
     }

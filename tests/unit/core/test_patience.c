@@ -130,7 +130,8 @@ static void another_leader_teaches_nothing(void **state)
     rig_stop(&g);
 }
 
-static void a_replaced_leader_that_was_only_late_teaches(void **state)
+/* A short partition must not slow down the next failover. */
+static void a_replaced_leader_teaches_nothing(void **state)
 {
     (void)state;
     struct rig g;
@@ -139,7 +140,7 @@ static void a_replaced_leader_that_was_only_late_teaches(void **state)
     silent_for(&g, 1200 * MS, 3);
     rig_message(&g, (struct raft_msg){.kind = RAFT_MSG_HEARTBEAT, .from = 2, .term = term});
     heartbeat(&g, 3);
-    assert_in_range(campaigns_after(&g), 2400 * MS, 3100 * MS);
+    assert_in_range(campaigns_after(&g), BASE_US, 2 * BASE_US);
     rig_stop(&g);
 }
 
@@ -306,6 +307,18 @@ static void a_stopped_leader_asks_before_it_goes(void **state)
     rig_stop(&g);
 }
 
+static void a_stalled_leader_is_patient_with_its_successor(void **state)
+{
+    (void)state;
+    struct rig g;
+    lead(&g);
+    g.now_us = g.out->wake_at_us + 1000 * MS;
+    heartbeat(&g, raft_term(g.core) + 1);
+    assert_int_equal(raft_role(g.core), RAFT_FOLLOWER);
+    assert_in_range(campaigns_after(&g), 2000 * MS, 2700 * MS);
+    rig_stop(&g);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -315,7 +328,7 @@ int main(void)
         cmocka_unit_test(a_late_leader_is_given_time),
         cmocka_unit_test(a_false_alarm_teaches),
         cmocka_unit_test(another_leader_teaches_nothing),
-        cmocka_unit_test(a_replaced_leader_that_was_only_late_teaches),
+        cmocka_unit_test(a_replaced_leader_teaches_nothing),
         cmocka_unit_test(a_stopped_follower_reads_before_it_asks),
         cmocka_unit_test(it_is_excused_once),
         cmocka_unit_test(a_dead_leader_is_no_excuse),
@@ -325,6 +338,7 @@ int main(void)
         cmocka_unit_test(a_leader_that_gave_up_too_early_learns),
         cmocka_unit_test(only_a_majority_is_waited_for),
         cmocka_unit_test(a_stopped_leader_asks_before_it_goes),
+        cmocka_unit_test(a_stalled_leader_is_patient_with_its_successor),
     };
     return cmocka_run_group_tests_name("patience", tests, NULL, NULL);
 }
