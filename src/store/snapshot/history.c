@@ -157,8 +157,14 @@ static int open_tree(struct history *h, struct tree *t)
     close_idle(h, HISTORY_IDLE - 1);
     snapshot_path(path, h->dir, t->snapshot.name);
     int status = store_open_snapshot(path, &store);
+    if (status == -ENOENT) { /* before history_set() says so: the kernel's retry finds no name */
+        pthread_mutex_lock(&h->lock);
+        t->gone = true;
+        pthread_mutex_unlock(&h->lock);
+        return -ESTALE;
+    }
     if (status < 0)
-        return status == -ENOENT ? -ESTALE : status;
+        return status;
     link_path(h, t, second);
     if (link(path, second) < 0)
         report_debug("cannot link %s to %s: %s", path, second, strerror(errno));

@@ -188,6 +188,17 @@ def test_what_is_open_outlives_its_snapshot(cluster):
     eventually(lambda: not removed_and_open(node))
 
 
+def test_a_snapshot_that_is_being_deleted_has_no_name(cluster):
+    """Its file goes first, and the list of snapshots is updated afterwards."""
+    cluster.start(1)
+    (node,) = cluster.nodes
+    node.write("key", "value")
+    then = take(node)
+    os.unlink(newest(node)["file"])
+    fails_with(errno.ENOENT, open, f"{then}/key")
+    assert times(node) == []
+
+
 def put_back(node, hours):
     """As if the newest snapshot had been taken so many hours ago."""
     at = time.time() - hours * HOUR_S
