@@ -155,19 +155,21 @@ def stored_bytes(node):
 
 @pytest.mark.parametrize("options", ["consistency=linearizable", "consistency=local"])
 def test_deleting_frees_space_though_every_kernel_has_seen_the_file(cluster, options):
+    """Up to 16 MiB of free pages stay allocated, so each file is larger than that."""
     cluster.start(3, ["-o", options])
     a = cluster.nodes[0]
     for name in ("removed", "replaced"):
         with open(a.path(name), "wb") as f:
-            f.write(os.urandom(16 * MIB))
+            f.write(os.urandom(24 * MIB))
     a.write("small", "value")
     for node in cluster.nodes:
         node.wait("the files' arrival",
-                  lambda _: os.path.exists(node.path("small")) and stored_bytes(node) > 24 * MIB)
+                  lambda _: os.path.exists(node.path("small")) and stored_bytes(node) > 40 * MIB)
         for name in ("removed", "replaced"):
             with open(node.path(name), "rb") as f:
                 assert len(f.read(100)) == 100
     os.unlink(a.path("removed"))
     os.rename(a.path("small"), a.path("replaced"))
     for node in cluster.nodes:
-        node.wait("freeing the space", lambda _: disk_bytes(node) < 12 * MIB)
+        node.wait("freeing the space",
+                  lambda s: int(s["stored_bytes"]) < MIB and disk_bytes(node) < 18 * MIB)
