@@ -5,7 +5,6 @@
 #include <sys/stat.h>
 #include <xxhash.h>
 
-#include "base/list.h"
 #include "base/memory.h"
 #include "fuse/nodeid.h"
 
@@ -19,10 +18,11 @@ struct known_name {
 
 struct known_inode {
     struct map_link link; /* by nodeid */
-    uint64_t lookups;     /* to be forgotten */
+    struct list_link by_use;
+    uint64_t lookups : 63; /* to be forgotten */
+    bool is_dir : 1;
     struct list names;
     struct kernel_access access;
-    bool is_dir;
 };
 
 static struct known_inode *find(const struct kernel_cache *cache, uint64_t ino)
@@ -133,7 +133,10 @@ void kernel_cache_add(struct kernel_cache *cache, uint64_t nodeid, bool is_dir,
         inode->is_dir = is_dir;
         list_init(&inode->names);
         map_insert(&cache->inodes, nodeid, &inode->link);
+    } else {
+        list_remove(&inode->by_use);
     }
+    list_push_back(&cache->by_use, &inode->by_use);
     inode->lookups++;
     if (name.text)
         bind_name(cache, inode, name);
@@ -149,6 +152,7 @@ void kernel_cache_forget(struct kernel_cache *cache, uint64_t nodeid, uint64_t l
         return;
     }
     map_remove(&cache->inodes, &inode->link);
+    list_remove(&inode->by_use);
     remove_names(cache, inode);
     memory_free(inode);
 }
@@ -156,6 +160,13 @@ void kernel_cache_forget(struct kernel_cache *cache, uint64_t nodeid, uint64_t l
 bool kernel_cache_has(const struct kernel_cache *cache, uint64_t nodeid)
 {
     return find(cache, nodeid);
+}
+
+uint64_t kernel_cache_rotate(struct kernel_cache *cache)
+{
+    struct list_link *oldest = list_pop_front(&cache->by_use);
+    list_push_back(&cache->by_use, oldest);
+    return list_entry(oldest, struct known_inode, by_use)->link.key;
 }
 
 /* ---- Permissions ---- */
@@ -217,6 +228,7 @@ void kernel_cache_init(struct kernel_cache *cache)
 {
     map_init(&cache->inodes);
     map_init(&cache->names);
+    list_init(&cache->by_use);
 }
 
 void kernel_cache_close(struct kernel_cache *cache)

@@ -16,6 +16,7 @@
 #include <stdint.h>
 
 #include "base/handover.h"
+#include "base/list.h"
 #include "base/map.h"
 #include "store/store.h"
 
@@ -29,6 +30,7 @@ struct kernel_access {
 
 struct kernel_cache {
     struct map inodes;         /* by nodeid */
+    struct list by_use;        /* the same, least recently used first */
     struct map names;          /* by a hash of directory and name */
     struct kernel_access root; /* which is never looked up or forgotten */
 };
@@ -48,6 +50,9 @@ void kernel_cache_forget(struct kernel_cache *cache, uint64_t nodeid, uint64_t l
 bool kernel_cache_has(const struct kernel_cache *cache, uint64_t nodeid);
 bool kernel_cache_has_name(const struct kernel_cache *cache, struct kernel_name name,
                            uint64_t nodeid);
+
+/* The least recently used inode, which becomes the most recent. There must be one. */
+uint64_t kernel_cache_rotate(struct kernel_cache *cache);
 
 /* The kernel drops the name; or moves it, or exchanges two. */
 void kernel_cache_unlink(struct kernel_cache *cache, struct kernel_name name);

@@ -30,6 +30,7 @@
  */
 #include "fuse/cache/notify.h"
 
+#include <errno.h>
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
@@ -37,6 +38,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/thread.h"
+#include "fuse/cache/prune.h"
 #include "fuse/file/inode.h"
 #include "fuse/mount_state.h"
 #include "fuse/nodeid.h"
@@ -77,6 +79,19 @@ double notify_entry_timeout(const struct mount *m, uint64_t parent, const char *
                                                                                   : 0;
 }
 
+/* Under the lock: the cache had `before` inodes. */
+static void count_inodes(struct mount *m, size_t before)
+{
+    struct notifier *n = &m->notifier;
+    size_t count = m->op_stats.kernel_inodes = n->cache.inodes.count;
+    if (count <= PRUNE_KEPT)
+        n->prune_due = 0;
+    else if (n->prunes && count > before)
+        n->prune_due += PRUNE_PER_INODE;
+    if (n->prune_due >= PRUNE_BATCH)
+        pthread_cond_signal(&n->added);
+}
+
 bool notify_told(struct mount *m, uint64_t parent, const char *name, uint64_t nodeid, bool is_dir,
                  bool unless_doomed)
 {
@@ -85,9 +100,11 @@ bool notify_told(struct mount *m, uint64_t parent, const char *name, uint64_t no
     bool named = *name && !is_dots(name);
     pthread_mutex_lock(&n->lock);
     bool told = !unless_doomed || n->doomed[ino % NOTIFY_DOOMED] != ino;
+    size_t before = n->cache.inodes.count;
     if (told)
         kernel_cache_add(&n->cache, nodeid, is_dir,
                          (struct kernel_name){parent, named ? name : NULL});
+    count_inodes(m, before);
     pthread_mutex_unlock(&n->lock);
     return told;
 }
@@ -96,7 +113,9 @@ void notify_forgotten(struct mount *m, uint64_t nodeid, uint64_t lookups)
 {
     struct notifier *n = &m->notifier;
     pthread_mutex_lock(&n->lock);
+    size_t before = n->cache.inodes.count;
     kernel_cache_forget(&n->cache, nodeid, lookups);
+    count_inodes(m, before);
     pthread_mutex_unlock(&n->lock);
 }
 
@@ -436,6 +455,25 @@ static void work_off(struct mount *m)
     n->revocations.invalidated = revoked;
 }
 
+/* Under the lock, which it drops meanwhile. False: no batch was due. */
+static bool prune(struct mount *m)
+{
+    struct notifier *n = &m->notifier;
+    uint64_t nodeids[PRUNE_BATCH];
+    if (!n->prunes || n->prune_due < PRUNE_BATCH || n->closing)
+        return false;
+    n->prune_due -= PRUNE_BATCH;
+    for (int i = 0; i < PRUNE_BATCH; i++)
+        nodeids[i] = kernel_cache_rotate(&n->cache);
+    pthread_mutex_unlock(&n->lock);
+    watchdog_notify_begin(&m->watchdog);
+    int status = prune_send(fuse_session_fd(m->session), nodeids);
+    watchdog_notify_end(&m->watchdog);
+    pthread_mutex_lock(&n->lock);
+    n->prunes = status != -EINVAL;
+    return true;
+}
+
 static void *notifier_thread(void *arg)
 {
     struct mount *m = arg;
@@ -452,6 +490,7 @@ static void *notifier_thread(void *arg)
         while (run_job(m, &awaited))
             worked = true;
         worked = run_job(m, &n->dropped) || worked;
+        worked = prune(m) || worked;
         if (!worked && n->closing)
             break;
         n->sleeps = !worked;
@@ -469,6 +508,7 @@ void notify_init(struct mount *m, bool caches_names)
 {
     struct notifier *n = &m->notifier;
     n->caches_names = caches_names;
+    n->prunes = !caches_names;
     pthread_mutex_init(&n->lock, NULL);
     pthread_cond_init(&n->added, NULL);
     list_init(&n->awaited);
@@ -544,4 +584,5 @@ void notify_restore(struct mount *m, const struct handover *h)
         append(&m->notifier, &item);
     }
     kernel_cache_restore(&m->notifier.cache, h);
+    m->op_stats.kernel_inodes = m->notifier.cache.inodes.count;
 }

@@ -40,6 +40,8 @@ struct notifier {
     struct list awaited;            /* pages, for which a request waits */
     struct list dropped;            /* names of removed files */
     uint64_t doomed[NOTIFY_DOOMED]; /* inodes that leave the tree without being kept, by number */
+    bool prunes;                    /* prune.h */
+    uint64_t prune_due;             /* inodes */
     bool sleeps;
     bool suspended; /* the thread exits, and what is queued stays */
     atomic_bool closing;

@@ -174,6 +174,11 @@ static void add_counters(struct page *p, const struct metrics_source *s)
         "Rewrites that this node ended by time, so that readers may have seen part of a value.",
         fuse->rewrite_timeouts + s->overdue_rewrites};
     add_numbers(p, &timeouts, 1);
+    const struct number cached = {
+        "kernel_inodes", "gauge",
+        "Inodes of this mount that the kernel has cached; each takes memory in the daemon.",
+        fuse->kernel_inodes};
+    add_numbers(p, &cached, 1);
     const struct number inotify[] = {
         {"inotify_watches", "gauge",
          "Inodes of this mount that were watched with inotify at the last scan.",

@@ -231,12 +231,6 @@ def test_a_watched_file_that_loses_another_name(two):
             watcher.wait(("delete_self", ""))
 
 
-def metric(node, name):
-    (line,) = (line for line in node.read(".raft/metrics").splitlines()
-               if line.startswith(f"raftfs_{name}{{"))
-    return int(line.split()[-1])
-
-
 def test_a_read_only_mount(cluster):
     there, here = cluster.add(), cluster.add()
     there.start()
@@ -268,12 +262,12 @@ def test_cost_is_linear_in_watched_directories(cluster):
         with Watcher(*map(here.path, directories)) as watcher:
             os.mkdir(there.path(f"{directories[0]}/first"))
             watcher.wait(("create dir", "first"))
-            before = [metric(here, f"inotify_{name}_total") for name in ("replays", "names_read")]
+            before = [here.metric(f"inotify_{name}_total") for name in ("replays", "names_read")]
             for i, directory in enumerate(directories):
                 os.mkdir(there.path(f"{directory}/new{i}"))
             watcher.wait(*(("create dir", f"new{i}") for i in range(count)))
-            assert metric(here, "inotify_replays_total") - before[0] == count
-            assert metric(here, "inotify_names_read_total") - before[1] == 2 * count  # their depth
+            assert here.metric("inotify_replays_total") - before[0] == count
+            assert here.metric("inotify_names_read_total") - before[1] == 2 * count  # their depth
 
 
 def test_own_changes_overtake(two):

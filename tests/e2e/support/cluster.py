@@ -209,6 +209,12 @@ class Node:
         with open(self.path(".leader")) as f:
             return f.read().split(" ")[0]
 
+    def metric(self, name):
+        """The value of raftfs_NAME, which must have only one series."""
+        (line,) = (line for line in self.read(".raft/metrics").splitlines()
+                   if line.startswith(f"raftfs_{name}{{"))
+        return int(line.split()[-1])
+
     def wait(self, what, condition):
         """Waits until condition(status) holds, waking up when .status says that it changed."""
         end = time.monotonic() + PATIENCE_S
