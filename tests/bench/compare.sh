@@ -3,8 +3,7 @@
 # compare.sh [ROUNDS [MINUTES [OUTDIR [PART...]]]] - failover, restart and memory, beside etcd.
 #
 #   killed        from kill -9 of a leader to the next write, raftfs's and etcd's
-#   pulled        from the loss of a leader's network to the next write; it stays lost for 2 s more
-#   flapping      the same, but it returns at once, which makes the nodes lengthen their timeouts
+#   pulled        from the loss of a leader's network to the next write
 #   ten-thousand  restart, memory and idling with 10,000 keys, raftfs's and etcd's
 #   busy          false elections within MINUTES (10) of 64 writers with every core busy
 #
@@ -45,7 +44,6 @@ pull_leader() {
     bench "$1" failover --shell "ip link set ${link_of[$leader]} down" "${at[@]}"
 }
 pull_leader_over() {
-    sleep "$down_s"
     ip link set "${link_of[$leader]}" up
 }
 
@@ -125,14 +123,11 @@ killed() {
     others_stop
 }
 
-pulled() { down_s=2 partitions raftfs-pulled; }
-flapping() { down_s=0 partitions raftfs-flapping; }
-
-partitions() {
+pulled() {
     nodes=(p1 p2 p3)
     net_start "${nodes[@]}"
     cluster_start "${nodes[@]}"
-    fail "$1" pull_leader
+    fail raftfs-pulled pull_leader
     cluster_stop "${nodes[@]}"
 }
 
@@ -166,12 +161,12 @@ busy() {
 }
 
 if [ ${#parts[@]} != 1 ]; then
-    [ ${#parts[@]} -gt 0 ] || parts=(killed pulled flapping ten-thousand busy)
+    [ ${#parts[@]} -gt 0 ] || parts=(killed pulled ten-thousand busy)
     one_by_one "$rounds" "$minutes" "$out"
     exit
 fi
 case ${parts[0]} in
-killed | pulled | flapping | ten-thousand | busy) ;;
+killed | pulled | ten-thousand | busy) ;;
 *) die "there is no part ${parts[0]}" ;;
 esac
 lib_start "$out/${parts[0]}.jsonl"

@@ -55,7 +55,7 @@ builds of the daemon, and measure them in turns:
 
 `raftfs-bench` (see its `--help`) measures any directory or etcd, and prints text or JSON."""
 
-PARTS = ("links", "work", "changes", "transactions", "locks", "watching", "killed", "pulled", "flapping",
+PARTS = ("links", "work", "changes", "transactions", "locks", "watching", "killed", "pulled",
          "ten-thousand", "busy", "writers", "values", "members", "keys", "snapshots")
 ROUND_TRIPS_MS = (1, 2, 40)
 
@@ -229,7 +229,6 @@ def failures(f, _):
             for what, name, field in (
                 ("kill -9 of the leader to the next write, s", "failover", "seconds"),
                 ("partition of the leader to the next write, s", "pulled", "seconds"),
-                ("the same, if each partition heals at once, s", "flapping", "seconds"),
                 ("restart with 10,000 keys, s", "restart", "seconds"),
                 ("resident memory with 10,000 keys, largest node, MB", "idle", "rss_mb"),
                 ("idle CPU with 10,000 keys, busiest node, %", "idle", "cpu_percent"))]
@@ -238,9 +237,8 @@ def failures(f, _):
 {table(["", "raftfs", "etcd"], rows)}
 
 The raftfs leader was killed {count("raftfs-failover")} times (slowest {number(f.worst("raftfs-failover", "seconds"))} s)
-and partitioned {count("raftfs-pulled")} times (slowest {number(f.worst("raftfs-pulled", "seconds"))} s). Those partitions last
-about 3 s. A leader that returns within 1.4 s counts as slow, and the
-[election timeout rises](members.md#elections) for up to two minutes. The etcd leader was killed {count("etcd-failover")} times; its figure includes the start of etcdctl. A restart is complete
+and partitioned {count("raftfs-pulled")} times (slowest {number(f.worst("raftfs-pulled", "seconds"))} s). Each
+partition heals after that write. The etcd leader was killed {count("etcd-failover")} times; its figure includes the start of etcdctl. A restart is complete
 when the mount serves requests, or when etcd answers a local read. With 64 writers on all mounts and a busy loop on
 each core, there were {whole(f.get("false-elections"))} elections in {number(ratio(f.get("busy-minutes"), 1 / 60))} s."""
 
@@ -292,8 +290,8 @@ microseconds. Memory is that of the node through which the keys were made, and o
 {table(["keys", "overwrite", "new key", "read", "stat", "memory, MB", "smallest", "list all, s", "snapshot, s",
         "restart, s"], rows)}
 
-The state is on disk, and its caches have fixed sizes. Beyond those, a node keeps about 200 bytes for each file
-that its kernel has cached, until the kernel evicts it. A listing and a snapshot visit every key. A
+The state is on disk, and its caches have fixed sizes. On Linux before 6.18 or with `consistency=local`, memory also
+grows with the [files that the kernel has cached](limits.md). A listing and a snapshot visit every key. A
 restart visits none: it opens the database and replays the rest of the log."""
 
 

@@ -15,7 +15,7 @@ if [ "${1:-}" = -m ]; then
     shift 2
 fi
 parts=("$@")
-[ $# -gt 0 ] || parts=(links work changes transactions locks watching killed pulled flapping
+[ $# -gt 0 ] || parts=(links work changes transactions locks watching killed pulled
     ten-thousand busy writers members values keys snapshots)
 
 # tool NAME ARGUMENT...: NAME.py, with the daemon as its first argument.
@@ -33,7 +33,7 @@ run() {
     locks) tool locks 2 --round-trip-ms 1 --json ;;
     watching) tool watching 3 ;;
     transactions) "$here/transactions.sh" 3 "$docs/performance" ;;
-    killed | pulled | flapping | ten-thousand | busy)
+    killed | pulled | ten-thousand | busy)
         "$here/compare.sh" 3 "$minutes" "$docs/performance" "$1" ;;
     keys | values | members | writers) "$here/scale.sh" "$docs/performance" "$1" ;;
     snapshots) "$here/snapshots.sh" "$docs/performance" ;;
