@@ -135,7 +135,8 @@ bool raft_driver_on_known_boot_id(void *ctx, uint64_t boot_id);
 
 /* ---- reading.c ---- */
 
-/* Has [first, last] read: for `msg`, the append that carries them, or (NULL) to be applied. */
+/* Has [first, last] read, as far as it is durable: for the append `msg`, or (NULL) to be applied.
+ */
 void raft_driver_fetch(struct raft_driver *driver, uint64_t first, uint64_t last,
                        const struct raft_msg *msg);
 /* What has been read, oldest first; the caller frees each one and what it refers to. */

@@ -28,9 +28,17 @@ static void on_log_read(void *ctx, int status, struct raft_entry *entries, uint3
     uv_async_send(&d->log_async);
 }
 
+/*
+ * After the durable index, the disk may still have entries that a pending write replaces. A former
+ * leader that restarts can hear in one append that its last entry is replaced and that this index
+ * is committed: reading up to there would apply the old entry.
+ */
 void raft_driver_fetch(struct raft_driver *d, uint64_t first, uint64_t last,
                        const struct raft_msg *msg)
 {
+    uint64_t durable = raft_durable_index(d->core);
+    if (last > durable)
+        last = durable;
     struct fetch *asked = memory_zalloc(sizeof(*asked));
     asked->driver = d;
     asked->first = first;

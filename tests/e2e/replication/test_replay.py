@@ -1,0 +1,45 @@
+# SPDX-License-Identifier: MIT
+"""A node applies from its log what its store lacks: only committed entries, in bounded memory."""
+import contextlib
+import os
+import subprocess
+
+from cluster import close_of_gone, write_until_done
+from faults import FaultyDisk
+from snapshots import match
+
+
+def test_an_overwritten_entry_is_not_applied(cluster):
+    """
+    The leader dies with two uncommitted entries, of which the others have the first. When it returns,
+    one append replaces the second and commits both, while its disk still has the old second one.
+    """
+    old, *others = (cluster.add() for _ in range(3))
+    disks = [FaultyDisk(node, "log/") for node in others]
+    cluster.start_all()
+    old.wait_level()
+    for key in "first", "second":
+        old.write(key, "committed")
+    cluster.wait_equal()
+    assert cluster.leader() is old
+    with contextlib.ExitStack() as stack:
+        fds = [os.open(old.path(key), os.O_WRONLY) for key in ("first", "second")]
+        for fd in fds:
+            stack.callback(close_of_gone, fd)
+        for disk in disks:
+            stack.enter_context(disk.stall())
+        for fd in fds:
+            last = int(old.status()["last_index"])
+            writer = subprocess.Popen(["echo", "uncommitted"], stdout=fd, stderr=subprocess.DEVNULL)
+            stack.callback(writer.wait)
+            old.wait("the append", lambda s: match(s, old) > last)
+            for disk in disks:
+                disk.wait_stalled()  # later entries stay in memory
+        for node in cluster.nodes:
+            node.kill()
+    for node in others:
+        node.restart()
+    write_until_done(others[0], "third", "value")
+    old.restart()
+    assert [node.read("second") for node in cluster.nodes] == ["committed"] * 3
+    cluster.wait_equal()
