@@ -3,7 +3,8 @@
  * applying.c - what is committed goes to the node, in order, without a gap.
  *
  * Entries come from the cache or, after a restart, from the log on disk. They are handed over only
- * as far as the node keeps up, so that memory stays bounded.
+ * as far as the node keeps up, so that memory stays bounded: after RAFT_DRIVER_APPLY_BYTES it must
+ * apply them all, and the rest of its backlog waits on disk.
  *
  * A snapshot that takes the state machine's place moves on what is handed over next: the node
  * pauses, installs it and says so. A read of the log that was begun before that comes back to
@@ -17,11 +18,15 @@
 #include "base/report.h"
 #include "raft/driver/driver_state.h"
 
+enum { ENTRY_BYTES = 1024 }; /* counted for each, beside its payload */
+
 static void hand_over_entries(struct raft_driver *d, const struct raft_entry *entries,
                               uint32_t count)
 {
     assert(count > 0 && entries[0].index == d->handed_index + 1);
     d->handed_index = entries[count - 1].index;
+    for (uint32_t i = 0; i < count; i++)
+        d->handed_bytes += ENTRY_BYTES + (entries[i].payload ? entries[i].payload->bytes : 0);
     d->callbacks.apply(d->callbacks.ctx, entries, count);
 }
 
@@ -42,7 +47,7 @@ void raft_driver_apply_fetched(struct raft_driver *d, struct fetch *f)
 static bool can_feed(const struct raft_driver *d)
 {
     return d->handed_index < raft_commit_index(d->core) && !d->apply_fetching && !d->apply_paused &&
-           d->handed_index - d->applied_index < RAFT_DRIVER_APPLY_BYTES / 1024;
+           d->handed_bytes < RAFT_DRIVER_APPLY_BYTES;
 }
 
 bool raft_driver_runnable(const struct raft_driver *d)
@@ -74,6 +79,8 @@ void raft_driver_applied(struct raft_driver *d, uint64_t index)
     if (d->apply_paused)
         return; /* raft_driver_installed() says where it stands */
     d->applied_index = index;
+    if (index >= d->handed_index)
+        d->handed_bytes = 0;
 }
 
 /* ---- Snapshots ---- */
@@ -94,6 +101,7 @@ void raft_driver_installed(struct raft_driver *d, uint64_t index, uint64_t term,
                      "Move the data directory away and restart this node with -join",
                      (uintmax_t)index);
     d->handed_index = d->applied_index = index;
+    d->handed_bytes = 0;
     d->apply_paused = false;
     raft_driver_step(d, &(struct raft_event){.kind = RAFT_INSTALLED,
                                              .installed = {.index = index,

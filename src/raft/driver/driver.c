@@ -146,8 +146,8 @@ static void write_log(struct raft_driver *d, struct payload_source source)
                                                      .entries = entries,
                                                      .has_hard = w->has_hard,
                                                      .hard = w->hard});
-    uint64_t durable = raft_durable_index(d->core);
-    raft_entry_cache_evict(&d->cache, d->handed_index < durable ? d->handed_index : durable);
+    uint64_t durable = raft_durable_index(d->core), commit = raft_commit_index(d->core);
+    raft_entry_cache_evict(&d->cache, commit < durable ? commit : durable);
 }
 
 static void on_wake(uv_timer_t *timer);

@@ -81,6 +81,7 @@ struct raft_driver {
     uint64_t durable_write; /* stepped as RAFT_PERSISTED */
 
     uint64_t handed_index; /* given to the node to apply */
+    uint64_t handed_bytes; /* since it had last applied them all */
     uint64_t applied_index;
     bool apply_fetching;
     uint64_t unreadable_us; /* when the log was last reported as unreadable */

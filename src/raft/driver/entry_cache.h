@@ -4,7 +4,7 @@
  *
  * A ring by index: everything from `first` to the last entry, without a gap. Replication and
  * applying take entries from here; only what lies further back is read from disk. Bounded by bytes,
- * but an entry that still has to be applied or made durable is never evicted (the core's own limits
+ * but an entry that is not yet committed and durable is never evicted (the core's own limits
  * bound those). Loop thread only.
  */
 #ifndef RAFTFS_RAFT_DRIVER_ENTRY_CACHE_H

@@ -3,7 +3,7 @@
  * reading.c - old entries, through the log's reader thread.
  *
  * The cache holds only the newest entries. Two kinds of work need older ones: appends for a member
- * far behind, and applying after a restart. on_read arrives on the log's thread; it only pushes to
+ * far behind, and applying a backlog. on_read arrives on the log's thread; it only pushes to
  * a list under a lock of its own and wakes the loop.
  */
 #include <string.h>

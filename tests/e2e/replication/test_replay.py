@@ -2,9 +2,11 @@
 """A node applies from its log what its store lacks: only committed entries, in bounded memory."""
 import contextlib
 import os
+import re
 import subprocess
 
 from cluster import close_of_gone, write_until_done
+from disks import MIB
 from faults import FaultyDisk
 from snapshots import match
 
@@ -42,4 +44,25 @@ def test_an_overwritten_entry_is_not_applied(cluster):
     write_until_done(others[0], "third", "value")
     old.restart()
     assert [node.read("second") for node in cluster.nodes] == ["committed"] * 3
+    cluster.wait_equal()
+
+
+def heap_bytes(node):
+    with open(f"/proc/{node.process.pid}/status") as f:
+        return int(re.search(r"RssAnon:\s*(\d+) kB", f.read())[1]) * 1024
+
+
+def test_a_stalled_store_leaves_its_backlog_on_disk(cluster):
+    """The follower soon applies nothing more, but goes on acknowledging."""
+    leader, slow = cluster.add(), cluster.add()
+    disk = FaultyDisk(slow, "store.db")
+    cluster.start_all()
+    piece = os.urandom(MIB)
+    with disk.stall():
+        with open(leader.path("large"), "wb") as f:
+            for _ in range(160):
+                f.write(piece)
+        status = slow.status()
+        assert int(status["commit_index"]) > int(status["applied_index"]) + 32
+        assert heap_bytes(slow) < 72 * MIB
     cluster.wait_equal()
