@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Forming, replicating, failing over, restarting."""
+import contextlib
 import os
 import signal
 import subprocess
@@ -252,8 +253,9 @@ def test_an_idle_cluster_writes_nothing(three):
         for node in three.nodes:
             for dir_, _, names in os.walk(node.data):
                 for name in names:
-                    st = os.stat(f"{dir_}/{name}")
-                    found.append((dir_, name, st.st_mtime_ns, st.st_size))
+                    with contextlib.suppress(FileNotFoundError):  # renamed meanwhile
+                        st = os.stat(f"{dir_}/{name}")
+                        found.append((dir_, name, st.st_mtime_ns, st.st_size))
         return sorted(found)
 
     def changes_within(ms):
@@ -262,8 +264,9 @@ def test_an_idle_cluster_writes_nothing(three):
         three.nodes[0].wait("a while", lambda s: int(s["uptime_ms"]) > uptime + ms)
         return set(files()) ^ set(before)
 
-    while changes_within(500): # what came last is put on file
-        continue
+    end = time.monotonic() + PATIENCE_S
+    while changed := changes_within(3000):  # what came last is put on file, and a sync may be slow
+        assert time.monotonic() < end, changed
     assert not changes_within(2000)
 
 
