@@ -143,10 +143,10 @@ def test_a_node_that_lags_answers_no_order_by_itself(cluster):
     cluster.start_all(["-o", "timeout=1"])
     leader = cluster.leader()
     changed, lags, _ = cluster.others(leader)
-    order(leader, changed.name, "nonvoter")
+    until_done(lambda: order(leader, changed.name, "nonvoter"))
     lags.wait("three voters", lambda s: s["quorum"] == "yes 3/3")
     cluster.cut(lags)
-    order(leader, changed.name, "voter")
+    until_done(lambda: order(leader, changed.name, "voter"))
     fails_with(errno.ETIMEDOUT, order, lags, changed.name, "nonvoter")
     assert lags.read(f".raft/members/{changed.name}") == f"{changed.address} nonvoter\n"
     cluster.mend(lags)

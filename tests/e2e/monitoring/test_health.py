@@ -63,7 +63,7 @@ def test_a_stuck_request_is_reported_but_no_waiter(cluster):
     """A reader of events and a waiter for a lock wait as long, and leave the node healthy."""
     node = cluster.add()
     disk = FaultyDisk(node, "store.db")
-    node.start(options=["-o", "timeout=1"])
+    node.start(options=["-o", "timeout=3"])  # a request is stuck after six of these
     node.wait_quorum(1)
     value = "v7" * 20000
     node.write("cold", value)

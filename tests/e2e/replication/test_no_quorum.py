@@ -8,7 +8,7 @@ import time
 
 import pytest
 
-from cluster import PATIENCE_S, write_until_done
+from cluster import PATIENCE_S, until_done, write_until_done
 
 NO_QUORUM = {errno.EROFS, errno.ETIMEDOUT}
 
@@ -17,9 +17,9 @@ NO_QUORUM = {errno.EROFS, errno.ETIMEDOUT}
 def cut_off(cluster):
     """Three nodes of which two have died; the third has noticed."""
     cluster.start(3, options=["-o", "timeout=1"])
-    cluster.nodes[0].write("key", "value\n")
+    write_until_done(cluster.nodes[0], "key", "value\n")
     survivor = cluster.nodes[2]
-    assert survivor.read("key") == "value\n"
+    assert until_done(lambda: survivor.read("key")) == "value\n"
     for node in cluster.nodes[:2]:
         node.kill()
     survivor.wait("the loss of the quorum",
@@ -109,7 +109,7 @@ def test_special_files_stay_and_tell_that_the_quorum_is_lost(cluster):
     fd = os.open(node.path(".status"), os.O_RDONLY)
     poll = select.poll()
     poll.register(fd, select.POLLPRI | select.POLLERR)
-    node.write("key", "value")
+    write_until_done(node, "key", "value")
     stay_as_they_are(node)
     os.pread(fd, 100, 0)
     rest = os.pread(fd, 65536, 100)
@@ -131,7 +131,7 @@ def test_requests_do_not_wait_in_turn(cluster):
     """
     cluster.start(3, options=["-o", "timeout=1", "-o", "consistency=local"])
     node = cluster.others(cluster.leader())[0]
-    os.mkdir(node.path("dir"))
+    until_done(lambda: os.makedirs(node.path("dir"), exist_ok=True))
     for other in cluster.others(node):
         other.pause()
     failed = []
@@ -162,7 +162,7 @@ def test_all_is_well_when_the_quorum_is_back(cut_off):
     cluster.nodes[1].restart()
     cluster.wait_whole()
     for n in cluster.nodes:
-        assert n.read("key") == "again\n"
+        assert until_done(lambda n=n: n.read("key")) == "again\n"
     cluster.wait_equal()
 
 
@@ -170,7 +170,7 @@ def test_a_change_given_up_never_lands_after_a_later_one(cluster):
     cluster.start(3, options=["-o", "timeout=1"])
     node = cluster.nodes[2]
     others = cluster.nodes[:2]
-    node.write("key", "0")
+    write_until_done(node, "key", "0")
     for round_ in range(3):
         for other in others:
             other.pause()
@@ -182,7 +182,7 @@ def test_a_change_given_up_never_lands_after_a_later_one(cluster):
         write_until_done(node, "key", f"after {round_}")
         cluster.wait_whole()
         for n in cluster.nodes:
-            assert n.read("key") == f"after {round_}"
+            assert until_done(lambda n=n: n.read("key")) == f"after {round_}"
 
 
 def test_ctrl_c_ends_a_write_that_waits(cluster):

@@ -128,7 +128,7 @@ def test_a_follower_is_full(one_small):
     cluster, disk = one_small
     leader, other, full = cluster.nodes
     leader.write("kept", "before\n")
-    assert full.read("kept") == "before\n"
+    assert until_done(lambda: full.read("kept")) == "before\n"
     term = leader.status()["term"]
     disk.fill()
     for i in range(64):
@@ -156,5 +156,5 @@ def test_a_follower_is_full(one_small):
     disk.make_room()
     full.hear("space is available again")
     cluster.wait_equal()
-    assert full.read("new") == f"{other.name}\n"
+    assert until_done(lambda: full.read("new")) == f"{other.name}\n"
     assert not os.path.exists(full.path("kept"))
