@@ -102,7 +102,8 @@ with inotify.Watcher("mnt/dir") as watcher:
     watcher.wait(("delete dir", "moved"))
 '
         fusermount3 -u there
-        stop ~/.local/state/raftfs/n1
+        fusermount3 -uz mnt  # it is busy until the last change has been replayed
+        flock -w 60 ~/.local/state/raftfs/n1/lock true
     """)
     assert r.returncode == 0, r
 
