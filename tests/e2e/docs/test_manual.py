@@ -15,6 +15,18 @@ from machine import run_on_machine
 
 PAGES = f"{SOURCE}/docs/man"
 
+# These two fail on a node that has just restarted and has not reached all members yet.
+WHEN_HEALTHY = """
+raftfsctl() {
+    local mount=()
+    if [ "$1" = -m ]; then mount=(-m "$2"); fi
+    case " $* " in
+    *" status "* | *" verify "*) until command raftfsctl "${mount[@]}" status; do sleep 0.1; done ;;
+    esac
+    command raftfsctl "$@"
+}
+"""
+
 
 def blocks(page):
     """(file or None, text) for each literal block of a page."""
@@ -41,7 +53,8 @@ def three_nodes():
 @pytest.mark.parametrize("page", sorted(os.listdir(PAGES)))
 def test_every_command(page):
     first = three_nodes()
-    script = first + "raftfsctl -m /mnt/node2 wait\n"
+    script = WHEN_HEALTHY + first + "raftfsctl -m /mnt/node2 wait\n"
+    script += "until grep -q 'quorum: yes 3/3' /mnt/node1/.status; do sleep 0.1; done\n"
     script += "until grep -q 'feature_level: 2' /mnt/node1/.status; do sleep 0.1; done\n"
     if page != "raftfs.8":
         script += "cd /mnt/node1\n"
