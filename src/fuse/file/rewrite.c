@@ -322,7 +322,7 @@ static void note_version(struct handle *handle, const struct store_result *resul
 void rewrite_empty(struct handle *handle, struct command *command)
 {
     if (handle->rewriter.is_rewrite && rewrite_is_enabled(handle->mount))
-        claim(handle, command, false);
+        claim(handle, command, true);
 }
 
 void rewrite_emptied(struct handle *handle, bool claimed, int status,

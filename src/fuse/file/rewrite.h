@@ -23,9 +23,10 @@
  * there, its first write at offset 0 empties the file again. It does not if the others have only
  * written parts, or if this node has: then the file is shared by ranges.
  * - *Restoring.* A rewrite that cannot wait shares this node's turn: one that starts with
- * ftruncate, with a late first write, or in a process that holds the running one. Its first write
- * *displaces* the others. Each keeps a copy of what it has written, and its next write restores
- * that. So the file always holds the start of one value, and the last writer's value stays.
+ * ftruncate, with a late first write, or in a process that holds the running one. Its truncation
+ * and its first write *displace* the others. Each keeps a copy of what it has written, and its next
+ * write restores that. So the file always holds the start of one value, and the last writer's value
+ * stays.
  *
  * Before feature level 2 there are no turns, and only the first of these rules applies.
  *

@@ -404,15 +404,26 @@ static void rewrites_that_cannot_wait_do_not_mix(void **state)
     end(reader);
 }
 
-static void a_mere_truncation_is_not_undone(void **state)
+/* truncate(1) is a rewrite with the empty value. truncate(2) is a plain change, and is not undone.
+ */
+static void a_truncation_without_a_write(void **state)
 {
     NEEDS_MOUNT(s);
     prepare(s);
-    struct solo_child *writer = start(s);
+    struct solo_child *writer = start(s), *other = start(s);
     ask(writer, "write(f := open('f', O_RDWR | O_TRUNC), b'log')");
-    assert_int_equal(solo_bash(s, "truncate -s 0 f"), 0);
+    ask(other, "ftruncate(f := open('f', O_WRONLY), 0), close(f)");
+    ask(writer, "write(f, b'!'), close(f)");
+    expect_at_rest(s, "log!");
+    ask(writer, "write(f := open('f', O_RDWR | O_TRUNC), b'log')");
+    ask(other, "ftruncate(f := open('f', O_WRONLY), 0), close(f)");
+    ask(writer, "close(f)");
+    expect_at_rest(s, "");
+    ask(writer, "write(f := open('f', O_RDWR | O_TRUNC), b'log')");
+    ask(other, "truncate('f', 0)");
     assert_string_equal(ask(writer, "write(f, b'!'), pread(f, 9, 0)"), "(1, b'\\x00\\x00\\x00!')");
     end(writer);
+    end(other);
 }
 
 /* ---- Early ends ---- */
@@ -608,7 +619,7 @@ int main(void)
         ON_A_MOUNT(rewriters_wait_for_another_node_and_are_not_overtaken),
         ON_A_MOUNT(a_creation_that_finds_a_rewrite_waits_in_its_write),
         ON_A_MOUNT(rewrites_that_cannot_wait_do_not_mix),
-        ON_A_MOUNT(a_mere_truncation_is_not_undone),
+        ON_A_MOUNT(a_truncation_without_a_write),
         ON_A_MOUNT(a_rewrite_becomes_a_stream),
         ON_A_MOUNT(an_idle_writer_and_a_slow_one_end_by_time),
         ON_A_MOUNT(a_late_first_write_replaces_a_value_but_not_ranges),
