@@ -21,7 +21,7 @@
 #include "ctl/ctl.h"
 #include "ctl/facts.h"
 
-enum { PATIENCE_S = 15, POLL_MS = 100, ENTRIES_BETWEEN_MARKS = 64 };
+enum { PATIENCE_S = 15, POLL_MS = 100, ENTRIES_BETWEEN_MARKS = 64, CONNECT_MS = 5000 };
 
 /* What is known of a member; kept once it has been compared. */
 struct compared {
@@ -104,12 +104,13 @@ static bool is_known(const struct compared *m)
     return m->up && (strcmp(m->agrees, "yes") == 0 || strcmp(m->agrees, "no") == 0);
 }
 
-/* Returns how many that answer are still to be compared. */
+/* Returns how many are still to be compared. A node that has just started is still connecting. */
 static int compare(const struct ctl *ctl, struct comparison *c, const struct facts *f,
                    uint64_t since_index)
 {
     struct facts_member m;
     int open = 0;
+    bool connecting = strtoull(facts_get(f, "uptime_ms"), NULL, 10) < CONNECT_MS;
     for (int k = 0; facts_member(f, k, &m); k++) {
         struct compared *known = find(c, m.name);
         known->up = m.up;
@@ -120,7 +121,8 @@ static int compare(const struct ctl *ctl, struct comparison *c, const struct fac
             memcpy(known->fingerprint, m.fingerprint, sizeof(known->fingerprint));
             memcpy(known->agrees, m.agrees, sizeof(known->agrees));
         }
-        open += m.up && !is_known(known) && !is_corrupt(known); /* which may apply no more */
+        /* A corrupt member may apply no more. */
+        open += (m.up || connecting) && !is_known(known) && !is_corrupt(known);
     }
     return open;
 }

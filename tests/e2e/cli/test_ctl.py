@@ -118,6 +118,20 @@ def test_fingerprints_of_all(three):
     assert r.returncode == 1 and f"{last.name} " in r.stdout and "down" in r.stdout, r
 
 
+def test_verify_waits_for_the_first_connections(three):
+    one, *others = three.nodes
+    one.kill()
+    for node in others:
+        node.pause()
+    one.restart()
+    with ThreadPoolExecutor(1) as pool:
+        verifying = pool.submit(ctl, "verify", node=one)
+        early = wait([verifying], timeout=0.5).done and int(one.status()["uptime_ms"]) < 5000
+        for node in others:
+            node.resume()
+    assert not early, verifying.result()
+
+
 def test_verify_covers_the_last_change_while_more_trickle_in(three):
     one = three.nodes[0]
     one.wait_level()
