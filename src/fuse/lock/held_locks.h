@@ -136,8 +136,8 @@ void held_locks_release(struct handle *handle);
 void held_locks_end(struct mount *m, uint64_t lease);
 
 /*
- * The mount goes. Nobody waits any more; when all changes are settled the lease is ended, once; and
- * when no timer runs any more, the rest is freed.
+ * Unmounting, in this order: ends all waits; ends the lock lease, once all changes are settled;
+ * frees the rest, once no timer runs.
  */
 void held_locks_leave(struct mount *m);
 void held_locks_end_all(struct mount *m);

@@ -10,7 +10,7 @@ bool raft_driver_read(struct raft_driver *d, uint64_t token)
 }
 
 /*
- * The clock is read after the call was made: until the leader's lease ends nobody else can have
+ * The clock is read after the call was made: until the leader's lease ends no other node can have
  * committed anything, and until a follower's ends nothing is committed beyond its index.
  */
 bool raft_driver_read_now(struct raft_driver *d, uint64_t *index)

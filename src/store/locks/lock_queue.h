@@ -4,9 +4,9 @@
  *
  * A *waiter* is a row of the table `lock_wait`. Its node names it by a *ticket*; its *place* is the
  * order of arrival. A waiter gets its *turn* once it conflicts with no holder and no waiter ahead.
- * The turn reserves the lock: nobody else gets it. The waiter's node then repeats the command, and
- * takes it. So a waiter costs two commands however long it waits, and one that gives up never holds
- * anything.
+ * The turn reserves the lock: no other owner gets it. The waiter's node then repeats the command,
+ * and takes it. So a waiter costs two commands however long it waits, and one that gives up never
+ * holds anything.
  *
  * An owner that holds what others wait for goes ahead of them: behind them it would wait for
  * itself, as when it upgrades a shared lock.

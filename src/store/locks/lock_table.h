@@ -34,7 +34,7 @@ enum lock_kind {
 struct lock_row {
     uint64_t ino;
     uint64_t kind;
-    uint64_t session; /* with `owner`: whose it is; 0 where it is nobody's */
+    uint64_t session; /* with `owner`: its holder; 0: none */
     uint64_t owner;
     uint64_t first;
     uint64_t last;

@@ -2,8 +2,8 @@
 /*
  * shm_names.h - files that processes map to share memory, which does not span hosts.
  *
- * A SQLite database in WAL mode has an index of its log in such a file, DATABASE-shm, and whoever
- * uses the database has locked a byte of it. So two rules make the database one node's at a time:
+ * A SQLite database in WAL mode has an index of its log in such a file, DATABASE-shm, and each user
+ * of the database has locked a byte of it. So two rules make the database one node's at a time:
  *
  *     on a file named *-shm   the locks of two sessions always conflict, shared ones too: no node
  *                             works with an index that another one changes unseen

@@ -53,7 +53,7 @@ static void run(struct sql *sql, const char *text)
         sql->error = sql_exec(sql, text);
 }
 
-/* Prepared anew each time, since most stores have no such table. */
+/* Prepared on each call, since most stores have no such table. */
 static bool has_rows_to_move(struct sql *sql)
 {
     sqlite3_stmt *s = NULL;
