@@ -131,6 +131,8 @@ static void write_log(struct raft_driver *d, struct payload_source source)
         raft_entry_cache_restart(&d->cache, w->restart_index);
     if (w->truncate_from)
         raft_entry_cache_truncate(&d->cache, w->truncate_from);
+    if (w->restart_index || (w->truncate_from && w->truncate_from <= d->config_index))
+        d->config_index = 0; /* another configuration may have that index now */
     struct raft_entry entries[RAFT_MAX_PROPOSE];
     assert(w->count <= RAFT_MAX_PROPOSE);
     for (uint32_t k = 0; k < w->count; k++) {
@@ -217,10 +219,9 @@ void raft_driver_step_with(struct raft_driver *d, struct raft_event *event,
         d->callbacks.read_done(d->callbacks.ctx, d->out->reads[i].token, d->out->reads[i].index,
                                d->out->reads[i].ok);
     arm_timer(d, event->now_us);
-    if (d->out->changed) {
-        raft_driver_adopt_members(d);
+    raft_driver_adopt_members(d);
+    if (d->out->changed)
         d->callbacks.changed(d->callbacks.ctx);
-    }
     settle_members(d);
     if (d->out->amnesia)
         d->callbacks.amnesia(d->callbacks.ctx, d->out->amnesia, d->out->amnesia_index);

@@ -1,11 +1,11 @@
 # SPDX-License-Identifier: MIT
-"""A node applies from its log what its store lacks: only committed entries, in bounded memory."""
+"""A node acts on its log's committed entries, not on replaced ones, and in bounded memory."""
 import contextlib
 import os
 import re
 import subprocess
 
-from cluster import close_of_gone, write_until_done
+from cluster import close_of_gone, until_done, write_until_done
 from disks import MIB
 from faults import FaultyDisk
 from snapshots import match
@@ -45,6 +45,54 @@ def test_an_overwritten_entry_is_not_applied(cluster):
     old.restart()
     assert [node.read("second") for node in cluster.nodes] == ["committed"] * 3
     cluster.wait_equal()
+
+
+def test_an_overwritten_configuration_is_dropped(cluster):
+    """One append replaces the uncommitted removal of a member by another removal, at the same index."""
+    old, *others = (cluster.add() for _ in range(3))
+    disks = [FaultyDisk(node, "log/") for node in others]
+    cluster.start_all()
+    stays, leaves = cluster.add(), cluster.add()
+    for node in stays, leaves:
+        node.start(join=old.address, options=["-nonvoter"])
+        node.hear("is a member now")
+    old.wait_level()
+    old.write("lock", "")
+    cluster.wait_equal()
+    assert cluster.leader() is old
+    stays.stop()
+    leaves.stop()
+    with contextlib.ExitStack() as stack:
+        for disk in disks:
+            stack.enter_context(disk.stall())
+        # Enough entries before the removal that the next leader's log is still shorter.
+        for argv in [["flock", "-s", "lock", "true"]] * 12 + [["rm", f".raft/members/{stays.name}"]]:
+            last = int(old.status()["last_index"])
+            program = subprocess.Popen(argv, cwd=old.mount, stderr=subprocess.DEVNULL)
+            stack.callback(program.wait)
+            old.wait("the append", lambda s: match(s, old) > last)
+            for disk in disks:
+                disk.wait_stalled()
+        index = int(old.wait("the removal", lambda s: f"member.{stays.name}" not in s)["last_index"])
+        program.kill()
+        program.wait()  # or the node would send the removal again
+        old.pause()
+        stack.callback(old.resume)
+        for node, disk in zip(others, disks):
+            node.kill()
+            disk.remove("stall")
+        for node in others:
+            node.restart()
+        for node in others:
+            write_until_done(node, "key", "value")
+        while (last := max(int(node.status()["last_index"]) for node in others)) < index - 1:
+            os.mkdir(others[0].path(f"padding{last}"))
+        os.unlink(others[0].path(f".raft/members/{leaves.name}"))
+    for _ in range(12):  # more than the entry cache holds
+        write_until_done(old, "large", "x" * MIB)
+    until_done(lambda: old.write(".leader", old.name))
+    stays.restart()
+    assert until_done(lambda: stays.read("key")) == "value"
 
 
 def heap_bytes(node):
