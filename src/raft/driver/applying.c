@@ -38,6 +38,9 @@ void raft_driver_apply_fetched(struct raft_driver *d, struct fetch *f)
         return;
     }
     d->apply_fetching = false;
+    d->apply_unreadable = wanted && f->status < 0;
+    if (d->apply_unreadable)
+        raft_driver_hand_over(d); /* a leader that cannot apply ends no lock lease and no TTL */
     if (wanted && f->status == 0)
         hand_over_entries(d, f->entries, f->count);
     else
@@ -102,7 +105,7 @@ void raft_driver_installed(struct raft_driver *d, uint64_t index, uint64_t term,
                      (uintmax_t)index);
     d->handed_index = d->applied_index = index;
     d->handed_bytes = 0;
-    d->apply_paused = false;
+    d->apply_paused = d->apply_unreadable = false;
     raft_driver_step(d, &(struct raft_event){.kind = RAFT_INSTALLED,
                                              .installed = {.index = index,
                                                            .term = term,

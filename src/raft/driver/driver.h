@@ -302,6 +302,7 @@ struct raft_driver_status {
     enum raft_role role;
     bool voter;
     bool quorum;
+    bool log_unreadable; /* where it has the next entry to apply */
     uint64_t term;
     raft_id leader;
     uint64_t elections;

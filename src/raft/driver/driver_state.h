@@ -84,6 +84,7 @@ struct raft_driver {
     uint64_t handed_bytes; /* since it had last applied them all */
     uint64_t applied_index;
     bool apply_fetching;
+    bool apply_unreadable;  /* the last such fetch has failed */
     uint64_t unreadable_us; /* when the log was last reported as unreadable */
     bool apply_paused;      /* a snapshot is taking the state machine's place */
 

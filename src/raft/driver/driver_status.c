@@ -103,6 +103,7 @@ struct raft_driver_status *raft_driver_status(struct raft_driver *d)
         .role = raft_role(d->core),
         .voter = self && (self->voter || self->voter_out),
         .quorum = raft_has_quorum(d->core, now_us),
+        .log_unreadable = d->apply_unreadable,
         .term = raft_term(d->core),
         .leader = raft_leader(d->core),
         .elections = raft_elections(d->core),

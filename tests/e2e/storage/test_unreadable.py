@@ -3,9 +3,11 @@
 import concurrent.futures
 import errno
 import os
+import shutil
 
 import pytest
 
+from cluster import until_done, write_until_done
 from corruption import incarnation
 from faults import FaultyDisk
 from orders import fails_with
@@ -67,6 +69,27 @@ def test_nothing_can_be_read(cluster):
     assert node.read("large") == VALUE
     check_kept(node, before)
     cluster.wait_equal()
+
+
+def test_the_entries_to_apply_cannot_be_read(cluster):
+    node, disk = start(cluster, "log/")
+    before = incarnation(node)
+    node.stop()
+    shutil.copy(f"{node.data}/store.db", f"{cluster.top}/synced.db")
+    node.restart()
+    write_until_done(node, "key", "value")
+    for member in cluster.nodes:
+        member.stop()
+    shutil.copy(f"{cluster.top}/synced.db", f"{node.data}/store.db")  # as after a power failure
+    node.restart()
+    disk.make("unreadable")
+    for other in cluster.nodes[:2]:
+        other.restart()
+    node.wait("the report", lambda s: "cannot be read" in s["health"] and s["state"] == "follower")
+    disk.remove("unreadable")
+    assert until_done(lambda: node.read("key")) == "value"
+    assert "cannot be read" not in node.status()["health"]
+    check_kept(node, before)
 
 
 @pytest.mark.parametrize("what", ["store.db", "log"])
