@@ -363,6 +363,11 @@ void applier_add(struct applier *a, const struct raft_entry *entries, uint32_t c
     pthread_cond_signal(&a->added); /* without the lock, which it would wake up to wait for */
 }
 
+bool applier_has_pending(const struct applier *a)
+{
+    return a->pending > 0;
+}
+
 void applier_call(struct applier *a, void (*call)(void *ctx), void *ctx)
 {
     pthread_mutex_lock(&a->lock);

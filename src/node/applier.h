@@ -40,6 +40,9 @@ struct applier *applier_init(const struct applier_options *options);
 /* Entries that follow the last ones without a gap; their references pass over. */
 void applier_add(struct applier *applier, const struct raft_entry *entries, uint32_t count);
 
+/* Whether entries were added whose callbacks have not run yet. */
+bool applier_has_pending(const struct applier *applier);
+
 /*
  * Runs `call` on the apply thread once all that was added is applied, unless it is closed before.
  * One at a time, and nothing is added until it has run.

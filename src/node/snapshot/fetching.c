@@ -291,6 +291,8 @@ static bool take_results(struct fetching *f, struct raft_driver *driver, uint64_
 {
     struct intake_result r;
     if (f->state == INSTALLING) {
+        if (applier_has_pending(f->options.applier))
+            return false; /* its configurations are older than the snapshot's */
         pthread_mutex_lock(&f->lock);
         bool done = f->install_done;
         f->install_done = false;

@@ -72,6 +72,12 @@ void raft_driver_installed(struct raft_driver *d, uint64_t index, uint64_t term,
     world.driver_installs++;
 }
 
+bool applier_has_pending(const struct applier *a)
+{
+    (void)a;
+    return world.results_pending;
+}
+
 void applier_call(struct applier *a, void (*call)(void *ctx), void *ctx)
 {
     (void)a;

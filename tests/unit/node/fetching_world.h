@@ -41,6 +41,7 @@ struct fetching_world {
     uint32_t rejections;
     uint64_t commit_index;
     bool paused;
+    bool results_pending; /* of batches, in the applier */
     void (*call)(void *ctx);
     void *call_ctx;
     int install_status;

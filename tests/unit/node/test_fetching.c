@@ -29,6 +29,19 @@ static void a_snapshot_comes_in_pieces_and_is_installed(void **state)
     check_installed();
 }
 
+static void the_results_of_earlier_batches_come_first(void **state)
+{
+    (void)state;
+    start_receiving();
+    receive_the_rest();
+    world.results_pending = true;
+    run_install();
+    assert_int_equal(world.driver_installs, 0);
+    world.results_pending = false;
+    pump();
+    assert_int_equal(world.driver_installs, 1);
+}
+
 static void what_an_earlier_try_left_goes_on(void **state)
 {
     (void)state;
@@ -505,6 +518,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(nothing_happens_without_a_need),
         TEST(a_snapshot_comes_in_pieces_and_is_installed),
+        TEST(the_results_of_earlier_batches_come_first),
         TEST(what_an_earlier_try_left_goes_on),
         TEST(a_whole_one_is_installed_without_asking),
         TEST(silence_sends_the_ask_to_the_next_member),
