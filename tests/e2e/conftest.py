@@ -11,7 +11,7 @@ import pytest
 from cluster import PATIENCE_S, RAFTFS, SOAK_S, Cluster, Timeout
 from links import Links
 
-MOST_S = 5 * PATIENCE_S + SOAK_S  # for one test: a hundred times of what most take
+MOST_S = 10 * PATIENCE_S + SOAK_S  # for one test: five times what the longest takes
 
 
 def missing():

@@ -5,6 +5,7 @@ import os
 import shutil
 import signal
 import subprocess
+import sys
 
 import pytest
 
@@ -74,10 +75,12 @@ def test_a_request_that_does_not_finish(cluster, held):
     fd = held.open(one.path("log"), os.O_WRONLY | os.O_CREAT | os.O_APPEND)
     os.write(fd, b"1\n")
     two.kill()
-    with subprocess.Popen(["echo", "2"], stdout=fd) as writer:
+    # Not echo, whose fstat(2) waits for a quorum once the leader lease has expired.
+    argv = [sys.executable, "-S", "-c", f"import os; os.write({fd}, b'2\\n')"]
+    with subprocess.Popen(argv, pass_fds=[fd]) as writer:
         try:
             eventually("the write", lambda: proc_text(f"/proc/{writer.pid}/syscall").split()[1:4:2]
-                       == ["0x1", "0x2"])
+                       == [hex(fd), "0x2"])
             refused(one, "still in progress")
         finally:
             two.restart()

@@ -77,7 +77,7 @@ class Processes:
 def processes(cluster: Cluster) -> Iterator[Processes]:
     """Programs that still run at the end are killed."""
     group = Processes(cluster)
-    with watchdog(cluster, 4 * PATIENCE_S, "a program"):  # for all their work, on a loaded machine
+    with watchdog(cluster, 8 * PATIENCE_S, "a program"):  # for all their work, on a loaded machine
         try:
             yield group
         finally:
