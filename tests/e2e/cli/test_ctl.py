@@ -326,6 +326,7 @@ def test_a_command_after_changes(cluster):
     cluster.start(1)
     node = cluster.nodes[0]
     node.write("conf", "old\n")
+    os.mkdir(node.path("ended"))  # follows the end of that rewrite, which would run the command again
     show = f"cat {shlex.quote(node.path('conf'))}"
     with watch("-m", node.mount, "conf", "--exec", show) as runs:
         assert runs.stdout.readline() == "old\n"

@@ -87,6 +87,7 @@ def test_every_change_is_told_on_all_nodes(three):
     one, two = three.nodes[:2]
     one.write("old", "1")
     os.mkdir(one.path("dir"))
+    os.listdir(two.mount)  # opening the events does not wait for the replica
     with reading(one) as near, reading(two) as far:
         # One command each, also where a shell takes long between its open(2) and write(2).
         one.shell("""
@@ -275,6 +276,7 @@ def test_nothing_is_missing_without_a_word(three):
                 assert node == writer.name
                 told.append(path[0][1:])
     assert told == written
+    os.listdir(killed.mount)  # it has applied that index
     with reading(killed, f"events@{index}") as reader:  # which has kept none before now
         compacted, start = reader.line().split()
         assert compacted == "compacted" and int(start) > int(index)
