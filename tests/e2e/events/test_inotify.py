@@ -260,7 +260,8 @@ def test_cost_is_linear_in_watched_directories(cluster):
         for directory in directories:
             os.makedirs(there.path(directory))
         with Watcher(*map(here.path, directories)) as watcher:
-            os.mkdir(there.path(f"{directories[0]}/first"))
+            # Once the last watch is known, all are, and nothing older is still to be replayed.
+            os.mkdir(there.path(f"{directories[-1]}/first"))
             watcher.wait(("create dir", "first"))
             before = [here.metric(f"inotify_{name}_total") for name in ("replays", "names_read")]
             for i, directory in enumerate(directories):
@@ -393,6 +394,13 @@ def is_guard(pid):
     return False
 
 
+def forget(watcher):
+    """Also the events that are still queued in the kernel."""
+    while watcher.take():
+        pass
+    watcher.events.clear()
+
+
 def test_a_killed_daemon_leaves_nothing(three):
     here, there = three.nodes[:2]
     here.shell("mkdir dir")
@@ -407,12 +415,12 @@ def test_a_killed_daemon_leaves_nothing(three):
             assert select.select([pidfd], [], [], PATIENCE_S)[0], "its repeater lives on"
             os.close(pidfd)
             here.restart()
-            watcher.events.clear()
+            forget(watcher)
             watcher.add(here.path("dir"))
             watcher.wait(("close_write", "5"))
             (repeater,) = children(here.process.pid)
             os.kill(repeater, 9)
-            watcher.events.clear()
+            forget(watcher)
             watcher.wait(("close_write", "5"))
             here.stop()
     finally:
