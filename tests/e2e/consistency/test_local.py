@@ -61,7 +61,7 @@ def test_attributes(two):
 def test_an_mtime_put_back(two):
     a, b = two
     a.write("same", "aaaa")
-    eventually(lambda: not missing(b.path("same")))
+    eventually(lambda: os.stat(b.path("same")).st_size == 4)
     with open(b.path("same"), "r+b") as f, mmap.mmap(f.fileno(), 4, prot=mmap.PROT_READ) as m:
         assert m[:] == b"aaaa"
         before = os.stat(a.path("same"))
@@ -76,7 +76,7 @@ def test_absent_names(two):
     for k in range(20):
         assert missing(b.path(f"new{k}"))
         a.write(f"new{k}", "here")
-        eventually(lambda: not missing(b.path(f"new{k}")))
+        eventually(lambda: os.stat(b.path(f"new{k}")).st_size)  # a late write follows its creation
         assert b.read(f"new{k}") == "here"
 
 
