@@ -13,17 +13,22 @@ import pytest
 from cluster import PATIENCE_S
 from locking import applied, enqueue, finish, holder, is_free, opened, python, release
 
-# Takes turns until the log has so many lines.
+# Takes turns at appending its pid until the log has so many lines. It keeps the lock until the others
+# sleep: one that is waiting for a processor has not asked yet, and is owed no turn.
 TURNS = """
-import fcntl, os, sys
-path, how, name, lines = sys.argv[1:]
+import fcntl, os, pathlib, sys, time
+path, how, lines = sys.argv[1:]
 lock = getattr(fcntl, how)
 fd = os.open(path, os.O_RDWR | os.O_APPEND)
 while True:
     lock(fd, fcntl.LOCK_EX)
-    if os.fstat(fd).st_size >= 2 * int(lines):
+    turns = [int(pid) for pid in os.pread(fd, 65536, 0).split()]
+    if len(turns) >= int(lines):
         break
-    os.write(fd, name.encode() + b"\\n")
+    os.write(fd, b"%d\\n" % os.getpid())
+    for pid in set(turns) - {os.getpid()}:
+        while "State:\\tS" not in pathlib.Path(f"/proc/{pid}/status").read_text():
+            time.sleep(0.001)
     lock(fd, fcntl.LOCK_UN)
 """
 
@@ -68,12 +73,11 @@ def nodes(three):
 def test_contenders_on_all_nodes_take_turns(nodes, how):
     nodes[0].write("log", "")
     with holder(nodes[0].path("log"), how):
-        workers = [enqueue(node, lambda: python(TURNS, node.path("log"), how, i, 120))
-                   for i, node in enumerate(nodes * 2)]
+        workers = [enqueue(node, lambda: python(TURNS, node.path("log"), how, 120)) for node in nodes * 2]
     for worker in workers:
         finish(worker)
     turns = nodes[0].read("log").split()
-    assert list(dict.fromkeys(turns)) == list("012345")
+    assert list(dict.fromkeys(turns)) == [str(worker.pid) for worker in workers]
     counts = collections.Counter(turns)
     assert 2 * min(counts.values()) >= max(counts.values()), counts
 
