@@ -193,7 +193,7 @@ def test_it_does_what_the_disk_does(cluster, top, what):
 
 
 def test_an_outage_leaves_what_is_mounted_on_a_directory(cluster):
-    cluster.start(3, options=["-o", "timeout=1"])
+    cluster.start(3)
     node = cluster.others(cluster.leader())[0]
     os.makedirs(node.path("d/mounted"))
     subprocess.run(["mount", "-t", "tmpfs", "none", node.path("d/mounted")], check=True)

@@ -281,7 +281,7 @@ def test_a_file_has_a_thousand_locks_at_most(three):
 
 def test_a_file_is_closed_without_a_quorum(cluster):
     """What was locked is given up, and nothing fails."""
-    cluster.start(3, ("-o", "timeout=1"))
+    cluster.start(3)
     node = cluster.others(cluster.leader())[0]
     node.write("f", "0")
     fds = [os.open(node.path("f"), os.O_RDWR) for _ in range(3)]

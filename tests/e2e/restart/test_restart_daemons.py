@@ -97,7 +97,7 @@ def test_without_a_quorum(cluster, held):
     node, other = cluster.nodes
     node.wait_level()
     until_done(lambda: node.write("key", "value"))
-    fd = held.open(node.path("key"), os.O_RDWR)
+    fd = until_done(lambda: held.open(node.path("key"), os.O_RDWR))
     until_done(lambda: fcntl.flock(fd, fcntl.LOCK_EX))
     other.kill()
     node.wait("the loss of its quorum", lambda s: s["quorum"].startswith("no"))
