@@ -150,7 +150,10 @@ def test_a_large_write_is_one_command(two):
                 assert write_unaligned(path, ord("A") + i) == WRITE_BYTES
         finally:
             stop.set()
-        assert all(len(values) == 1 and n == WRITE_BYTES for values, n in seen.result()), seen
+        found = seen.result()
+    if any(node.metric("rewrite_timeouts_total") for node in two.nodes):
+        found.discard((b"", 0))  # a write came over a second after its open
+    assert all(len(values) == 1 and n == WRITE_BYTES for values, n in found), found
 
 
 def read_calls(node):

@@ -3,6 +3,7 @@
 import os
 import subprocess
 import sys
+import time
 
 from cluster import PATIENCE_S
 
@@ -32,19 +33,35 @@ done
 """
 
 
-def overwrite(cluster, shell):
+def read_while_overwritten(cluster, shell):
+    """The exit status and output of each reader."""
     cluster.nodes[0].write("key", "1\n")
     readers = [subprocess.Popen(["dash", "-c", READER], cwd=n.mount, stdout=subprocess.PIPE,
                                 text=True) for n in cluster.nodes]
     writer = subprocess.run([shell, "-c", WRITER], cwd=cluster.nodes[1].mount,
                             timeout=3 * PATIENCE_S)
     cluster.nodes[0].write("stop", "")
-    for reader in readers:
-        out = reader.communicate(timeout=PATIENCE_S)[0]
-        assert reader.returncode == 0, out
-        assert int(out) > 0
+    outs = [reader.communicate(timeout=PATIENCE_S)[0] for reader in readers]
     os.unlink(cluster.nodes[0].path("stop"))
     assert writer.returncode == 0
+    return [(reader.returncode, out) for reader, out in zip(readers, outs)]
+
+
+def rewrite_timeouts(cluster):
+    return sum(node.metric("rewrite_timeouts_total") for node in cluster.nodes)
+
+
+def overwrite(cluster, shell):
+    """Until a round has no empty value, which only a rewrite that ended by time may show."""
+    end = time.monotonic() + 3 * PATIENCE_S
+    while True:
+        before = rewrite_timeouts(cluster)
+        results = read_while_overwritten(cluster, shell)
+        others = [(status, out) for status, out in results if out != "empty\n"]
+        assert all(status == 0 and int(out) > 0 for status, out in others), results
+        if others == results:
+            return
+        assert rewrite_timeouts(cluster) > before and time.monotonic() < end, results
 
 
 def test_readers_see_whole_values_of_bash(three):
@@ -63,6 +80,21 @@ def entries_of(three, node, script):
     return int(three.nodes[0].status()["applied_index"]) - before
 
 
+def check_entries(three, node, script, entries, value):
+    """Of a script that changes `fresh`. An election adds one, and so does a write that is a second late."""
+    end = time.monotonic() + PATIENCE_S
+    while True:
+        node.write("fresh", "old\n")
+        assert three.nodes[0].read("fresh") == "old\n"  # after the end of that rewrite
+        term, begun = node.status()["term"], time.monotonic()
+        counted = entries_of(three, node, script)
+        disturbed = time.monotonic() - begun >= 1 or three.nodes[0].status()["term"] != term
+        assert three.nodes[0].read("fresh") == value
+        if counted == entries:
+            return
+        assert disturbed and time.monotonic() < end, (script, counted)
+
+
 def test_one_echo_is_one_entry_and_its_end(three):
     node = three.nodes[1]
     late = 0
@@ -70,9 +102,8 @@ def test_one_echo_is_one_entry_and_its_end(three):
         os.unlink(node.path("fresh"))
         late += 1
         assert late < 10
-    for script, entries in ("echo again > fresh", 2), ("echo more >> fresh", 1):
-        assert entries_of(three, node, script) == entries, script
-    assert node.read("fresh") == "again\nmore\n"
+    check_entries(three, node, "echo again > fresh", 2, "again\n")
+    check_entries(three, node, "echo more >> fresh", 1, "old\nmore\n")
 
 
 CLOSES = """
@@ -107,14 +138,8 @@ os.write(fd, b"new")
 
 def test_a_child_that_ends_empties_nothing(three):
     """What a program opens is open in its children, too, which close it before it has written."""
-    node, other = three.nodes[:2]
-    for _ in range(5):
-        node.write("key", "old")
-        assert other.read("key") == "old"  # after the end of that rewrite
-        index = int(other.status()["applied_index"])
-        subprocess.run([sys.executable, "-c", BEARS, node.path("key")], check=True)
-        assert other.read("key") == "new"
-        assert int(other.status()["applied_index"]) == index + 2  # the write, and its end
+    for _ in range(5):  # two entries: the write, and its end
+        check_entries(three, three.nodes[1], f"{sys.executable} -c '{BEARS}' fresh", 2, "new")
 
 
 def test_scripts_that_people_write(three):

@@ -14,23 +14,27 @@ import pytest
 from cluster import PATIENCE_S
 
 STOPPED_S = 1.5  # what is pending for a truncation's write is given up after 1 s
+PROMPT_S = {"old": 0.9, "fresh": 0.018}  # just short of that deadline, and of a creation's
 
 CLIENT = """
-import os, sys
+import os, signal, sys, time
+begun = time.monotonic()
 fd = os.open(sys.argv[1], os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
-print("open", flush=True)
+for pid in sys.argv[2:]:
+    os.kill(int(pid), signal.SIGSTOP)
+print(time.monotonic() - begun, flush=True)
 sys.stdin.readline()
 os.write(fd, b"new\\n")
 """
 
 
 class Writer:
-    """`echo new > key`, held between its open(2) and its write(2)."""
+    """`echo new > key`, held between its open(2) and its write(2). With `stops`, it stops the node there."""
 
-    def __init__(self, node, key):
-        self.process = subprocess.Popen([sys.executable, "-c", CLIENT, node.path(key)], text=True,
-                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-        assert self.process.stdout.readline() == "open\n"
+    def __init__(self, node, key, stops=False):
+        argv = [sys.executable, "-c", CLIENT, node.path(key), *[str(node.process.pid)] * stops]
+        self.process = subprocess.Popen(argv, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        self.open_s = float(self.process.stdout.readline())
 
     def write(self):
         """Returns once the write waits for the node."""
@@ -70,9 +74,10 @@ def read_or_none(node, key):
 
 
 def stop_between(cluster, key, meanwhile=lambda: None):
+    """The values that readers saw afterwards, or None; and whether it was stopped before the deadline."""
     leader = cluster.leader()
     stopped, other = cluster.others(leader)
-    writer = Writer(stopped, key)
+    writer = Writer(stopped, key, stops=True)
     stopped.pause()
     writer.write()
     meanwhile()
@@ -80,14 +85,14 @@ def stop_between(cluster, key, meanwhile=lambda: None):
     if read_or_none(leader, key) == "":  # the deadline passed before the node was stopped
         stopped.resume()
         writer.wait()
-        return None
+        return None, False
     readers = [Reader(node, key) for node in (leader, other)]
     stopped.resume()
     writer.wait()
     for reader in readers:
         reader.join(PATIENCE_S)
     assert stopped.read(key) == "new\n"
-    return set.union(*[reader.seen for reader in readers])
+    return set.union(*[reader.seen for reader in readers]), writer.open_s < PROMPT_S[key]
 
 
 @pytest.mark.parametrize("key", ["old", "fresh"])
@@ -101,15 +106,17 @@ def test_nobody_sees_the_empty_value(three, key):
         for node in three.nodes:
             read_or_none(node, key)  # waits for the end of the last rewrite
         three.wait_equal()
-        index = int(three.leader().status()["applied_index"])
-        seen = stop_between(three, key)
-        if seen is None:
+        start = three.leader().status()
+        seen, prompt = stop_between(three, key)
+        end = three.leader().status()
+        entries = int(end["applied_index"]) - int(start["applied_index"])
+        if seen is not None and seen <= {before, "new\n"} and entries == 2:  # with its end
+            in_time += 1
+        else:
+            # A node that is stopped just after the deadline sends that command when it goes on.
+            assert not prompt or (seen <= {before, "new\n"} and end["term"] != start["term"]), (seen, entries)
             late += 1
             assert late < 20
-        else:
-            in_time += 1
-            assert seen <= {before, "new\n"}
-            assert int(three.leader().status()["applied_index"]) == index + 2  # with its end
         if before:
             three.nodes[0].write(key, before)
         else:
@@ -121,7 +128,7 @@ def test_a_value_of_another_node_does_not_mix(three, key):
     if key == "old":
         three.nodes[0].write(key, "value\n")
     leader = three.leader()
-    seen = stop_between(three, key, lambda: leader.write(key, "a longer value\n"))
+    seen, _ = stop_between(three, key, lambda: leader.write(key, "a longer value\n"))
     assert seen <= {"a longer value\n", "new\n"}
 
 
