@@ -136,7 +136,7 @@ def test_a_time_limit_and_locks_that_would_exclude_nobody(cluster, tmp_path):
         return r.returncode, r.stdout, r.stderr
 
     with holder(node.path("job")):
-        for limit in "0", "3":  # if the first answer takes longer, the message blames the quorum
+        for limit in "0", "2.5":  # if the first answer takes longer, the message blames the quorum
             status, out, err = lock(node.mount, "job", "-t", limit)
             assert (status, out) == (BUSY, "") and "still locked" in err
     assert lock(node.mount, "job", "-t", "30") == (0, "ran\n", "")
