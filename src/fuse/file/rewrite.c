@@ -233,7 +233,7 @@ static void displace_others(struct handle *handle)
     list_for_each_entry (struct handle, h, &handle->inode->rewriters, rewriter.of_inode) {
         struct rewriter *w = &h->rewriter;
         w->displaced = h != handle && w->written && !is_same_writer(w, &handle->rewriter);
-        w->has_claim = h == handle;
+        w->has_claim = h == handle || (w->has_claim && w->written && !w->displaced);
     }
 }
 

@@ -426,6 +426,28 @@ static void a_truncation_without_a_write(void **state)
     end(other);
 }
 
+static void a_second_descriptor_leaves_the_claim_to_the_first(void **state)
+{
+    NEEDS_MOUNT(s);
+    prepare(s);
+    struct solo_child *writer = start(s), *reader = start(s);
+    const char *seconds[] = {"close(open('f', O_RDWR | O_TRUNC))",
+                             "ftruncate(g := open('f', O_WRONLY), 0), close(g)",
+                             "write(g := open('f', O_WRONLY | O_TRUNC), b'x'), close(g)"};
+    for (size_t i = 0; i < sizeof(seconds) / sizeof(seconds[0]); i++) {
+        ask(writer, "write(f := open('f', O_RDWR | O_TRUNC), b'aaaa')");
+        ask(writer, seconds[i]);
+        ask(writer, "pwrite(f, b'AAAA', 0)");
+        solo_say(reader, "cat()");
+        await(s, count_parked, 1);
+        ask(writer, "pwrite(f, b'BBBB', 4), close(f)");
+        assert_string_equal(solo_hear(reader), "AAAABBBB");
+        expect_at_rest(s, "AAAABBBB");
+    }
+    end(writer);
+    end(reader);
+}
+
 /* ---- Early ends ---- */
 
 static void a_rewrite_becomes_a_stream(void **state)
@@ -620,6 +642,7 @@ int main(void)
         ON_A_MOUNT(a_creation_that_finds_a_rewrite_waits_in_its_write),
         ON_A_MOUNT(rewrites_that_cannot_wait_do_not_mix),
         ON_A_MOUNT(a_truncation_without_a_write),
+        ON_A_MOUNT(a_second_descriptor_leaves_the_claim_to_the_first),
         ON_A_MOUNT(a_rewrite_becomes_a_stream),
         ON_A_MOUNT(an_idle_writer_and_a_slow_one_end_by_time),
         ON_A_MOUNT(a_late_first_write_replaces_a_value_but_not_ranges),
