@@ -147,9 +147,13 @@ uint64_t leases_pump(struct leases *l, struct raft_driver *driver, const struct 
 {
     if (mount && is_doubtful(l, contact, now_us) && !is_alone(driver))
         mount_doubt_lease(mount);
+    if (now_us > l->iteration_us + 2 * LOOK_US)
+        l->led_from_us = 0; /* this node was paused, which is no silence of the others */
     l->iteration_us = now_us;
     if (raft_driver_leads(driver))
         return lead(l, driver, now_us);
+    if (l->ending)
+        changes_cancel(l->changes, &l->end); /* the next leader may have heard the holder */
     l->led_from_us = 0;
     l->holder_count = 0;
     return UINT64_MAX;

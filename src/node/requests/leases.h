@@ -5,7 +5,8 @@
  *
  * Any message to the leader renews a node's lease, so renewal costs no extra messages or writes.
  * The leader measures the silence of each node that holds something, at most from when it became
- * leader, and proposes END_LEASE once that is as long as a lease.
+ * leader or woke up from a pause, and proposes END_LEASE once that is as long as a lease. It does
+ * not forward that command once it is deposed.
  *
  * The node itself trusts its lease for a quarter less: if it has had no leader or was paused for
  * that long, it treats its locks as lost. A single node has no peer that could end the lease, so a

@@ -190,6 +190,27 @@ def test_who_was_cut_off_overwrites_nothing(cluster):
         wait_free(fd)
 
 
+def test_a_leader_that_wakes_up_deposed_ends_no_lease(cluster):
+    """As after a pause of its virtual machine: its network returns a moment after it does."""
+    cluster.add_namespaces(3)
+    cluster.start_all(["-o", "lock_lease=8"])
+    old = cluster.leader()
+    one, two = cluster.others(old)
+    one.write("f", "")
+    with opened(one.path("f")) as held, opened(two.path("f")) as other:
+        fcntl.flock(held, fcntl.LOCK_EX)
+        time.sleep(1.5)  # the leader looks for holders once a second
+        old.pause()
+        cluster.cut(old)
+        time.sleep(8.5)
+        old.resume()
+        old.wait("its step-down", lambda s: s["state"] != "leader")
+        cluster.mend(old)
+        until_done(lambda: old.write("g", "after all that it had proposed"))
+        assert not is_free(other)
+        assert os.write(held, b"x") == 1
+
+
 def test_who_was_stopped_overwrites_nothing(cluster):
     cluster.start(3, LEASE)
     stopped = cluster.others(cluster.leader())[0]
