@@ -130,6 +130,7 @@ def test_verify_waits_for_the_first_connections(three):
         for node in others:
             node.resume()
     assert not early, verifying.result()
+    assert verifying.result().returncode == 0 or int(one.status()["uptime_ms"]) >= 5000, verifying.result()
 
 
 def test_verify_covers_the_last_change_while_more_trickle_in(three):

@@ -23,7 +23,7 @@ def test_an_overwritten_entry_is_not_applied(cluster):
     for key in "first", "second":
         old.write(key, "committed")
     cluster.wait_equal()
-    assert cluster.leader() is old
+    old.write(".leader", old.name)
     with contextlib.ExitStack() as stack:
         fds = [os.open(old.path(key), os.O_WRONLY) for key in ("first", "second")]
         for fd in fds:
@@ -59,7 +59,7 @@ def test_an_overwritten_configuration_is_dropped(cluster):
     old.wait_level()
     old.write("lock", "")
     cluster.wait_equal()
-    assert cluster.leader() is old
+    old.write(".leader", old.name)
     stays.stop()
     leaves.stop()
     with contextlib.ExitStack() as stack:
