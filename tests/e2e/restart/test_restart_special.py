@@ -141,8 +141,9 @@ def test_files_of_snapshots_stay_open(lone, held):
     assert [os.pread(fd, 10, 0) for fd in fds[:2]] == [b"1", b"333"]
 
 
-# Makes a directory every few milliseconds until told to stop, and prints how many.
-MKDIRS = "n=0; until read -t 0.01; do mkdir $((n++)); done; echo $n"
+# Makes a directory every few milliseconds until told to stop, and prints how many. `read -t 0` only
+# polls: with a time limit, read can consume the line and still report a timeout.
+MKDIRS = "n=0; until read -t 0; do mkdir $((n++)); sleep 0.01; done; echo $n"
 
 
 def test_watchers_miss_no_remote_change(pair, held):
