@@ -155,6 +155,8 @@ build_e2e() {
 }
 
 run_e2e() {
+    # fusermount3 needs it to unmount for a user, and a system that has never booted lacks it.
+    [ -e /etc/mtab ] || [ "$(id -u)" != 0 ] || ln -sf ../proc/self/mounts /etc/mtab
     get_promtool
     phase build-e2e build_e2e
     phase e2e e2e address,undefined tests/e2e
