@@ -16,6 +16,11 @@ add_project_arguments(
     '-Wno-format-truncation'), # messages are cut, paths are checked
   language: 'c')
 
+# Test builds, which are those with a sanitizer, can be made to take rare paths (base/rare.h).
+if get_option('b_sanitize') != 'none'
+  add_project_arguments('-DRAFTFS_RARE_PATHS', language: 'c')
+endif
+
 threads = dependency('threads')
 uv = dependency('libuv')
 sqlite = dependency('sqlite3')

@@ -30,6 +30,9 @@
  *                              CREATE may find the inode that it names (store/apply/apply.c);
  *                              the caller's capabilities in commands (store/apply/permit.h)
  *                              follower read leases, and their messages (raft/core/grant.c)
+ *     3      version 0.3.0     rename keeps the cookie of a replaced name (store/tables/tree.h);
+ *                              root has only the capabilities that it lists (store/apply/permit.h);
+ *                              the close of a rewrite that ended early (store/apply/rewrites.h)
  *
  * The level is part of the replicated configuration (struct raft_config). It starts at 0, and the
  * leader raises it, permanently, once every member has announced a release that supports the
@@ -45,7 +48,10 @@ enum {
     LEVEL_LOCK_QUEUES = 2,
     LEVEL_TRANSACTIONS = 2,
     LEVEL_READ_LEASES = 2,
-    LEVEL_HIGHEST = 2, /* that this program understands */
+    LEVEL_STABLE_COOKIES = 3,
+    LEVEL_ROOT_CAPABILITIES = 3,
+    LEVEL_CLOSE_EVENTS = 3,
+    LEVEL_HIGHEST = 3, /* that this program understands */
 };
 
 #endif

@@ -4,9 +4,9 @@
 #include <errno.h>
 
 #include "base/clock.h"
+#include "fuse/caller/caller.h"
 #include "fuse/file/handle.h"
 #include "fuse/nodeid.h"
-#include "fuse/request/caller.h"
 #include "fuse/request/request.h"
 #include "store/apply/permit.h"
 

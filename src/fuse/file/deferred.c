@@ -39,9 +39,9 @@
 #include <string.h>
 
 #include "base/memory.h"
+#include "fuse/caller/caller.h"
 #include "fuse/file/ending.h"
 #include "fuse/file/holder.h"
-#include "fuse/request/caller.h"
 #include "store/apply/permit.h"
 #include "store/handover_attr.h"
 

@@ -5,9 +5,9 @@
 #include <linux/fuse.h>
 #include <unistd.h>
 
+#include "fuse/caller/caller.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/handle.h"
-#include "fuse/request/caller.h"
 
 /*
  * After closing a new file, only low descriptors are searched, which shells redirect to: to search

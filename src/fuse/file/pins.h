@@ -27,7 +27,7 @@
 #include "base/handover.h"
 #include "base/list.h"
 #include "base/map.h"
-#include "fuse/request/process.h"
+#include "fuse/caller/process.h"
 #include "store/store.h"
 
 enum {

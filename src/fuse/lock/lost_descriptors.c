@@ -2,10 +2,10 @@
 #include "fuse/lock/lost_descriptors.h"
 
 #include "base/memory.h"
+#include "fuse/caller/caller.h"
+#include "fuse/caller/process.h"
 #include "fuse/file/handle.h"
 #include "fuse/lock/survivors.h"
-#include "fuse/request/caller.h"
-#include "fuse/request/process.h"
 
 /* ---- What the mount knows ---- */
 

@@ -4,8 +4,8 @@
 #include <errno.h>
 #include <string.h>
 
+#include "fuse/caller/caller.h"
 #include "fuse/file/handle.h"
-#include "fuse/request/caller.h"
 
 /* ---- Releasing ---- */
 

@@ -8,9 +8,9 @@
 #include <unistd.h>
 
 #include "base/array.h"
+#include "fuse/caller/caller.h"
+#include "fuse/caller/process.h"
 #include "fuse/lock/lock_record.h"
-#include "fuse/request/caller.h"
-#include "fuse/request/process.h"
 
 struct dead_lock {
     struct lock_record_entry entry;

@@ -10,13 +10,13 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "fuse/caller/caller.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/entry.h"
 #include "fuse/file/handle.h"
 #include "fuse/nodeid.h"
 #include "fuse/ops/ops.h"
 #include "fuse/ops/propose.h"
-#include "fuse/request/caller.h"
 #include "fuse/request/request.h"
 #include "fuse/special/special.h"
 #include "store/apply/permit.h"

@@ -15,6 +15,7 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
+#include "fuse/caller/caller.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/handle.h"
 #include "fuse/file/pins.h"
@@ -22,7 +23,6 @@
 #include "fuse/nodeid.h"
 #include "fuse/ops/ops.h"
 #include "fuse/ops/propose.h"
-#include "fuse/request/caller.h"
 #include "fuse/request/request.h"
 #include "fuse/special/event_file.h"
 #include "fuse/special/special.h"

@@ -13,11 +13,11 @@
 #include <string.h>
 
 #include "base/memory.h"
+#include "fuse/caller/caller.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/entry.h"
 #include "fuse/nodeid.h"
 #include "fuse/ops/ops.h"
-#include "fuse/request/caller.h"
 #include "fuse/request/request.h"
 #include "fuse/special/special.h"
 #include "store/apply/permit.h"

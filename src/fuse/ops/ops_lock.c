@@ -25,6 +25,7 @@
 #include <sys/file.h>
 
 #include "base/clock.h"
+#include "fuse/caller/caller.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/handle.h"
 #include "fuse/lock/held_locks.h"
@@ -32,7 +33,6 @@
 #include "fuse/lock/mappings.h"
 #include "fuse/ops/ops.h"
 #include "fuse/ops/propose.h"
-#include "fuse/request/caller.h"
 #include "fuse/request/request.h"
 
 /* ---- Waiting ---- */

@@ -16,6 +16,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "fuse/caller/caller.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/entry.h"
 #include "fuse/file/handle.h"
@@ -26,7 +27,6 @@
 #include "fuse/nodeid.h"
 #include "fuse/ops/ops.h"
 #include "fuse/ops/propose.h"
-#include "fuse/request/caller.h"
 #include "fuse/request/request.h"
 #include "fuse/special/event_file.h"
 #include "fuse/special/special.h"

@@ -11,13 +11,13 @@
 #include <string.h>
 
 #include "base/memory.h"
+#include "fuse/caller/caller.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/handle.h"
 #include "fuse/nodeid.h"
 #include "fuse/ops/changed.h"
 #include "fuse/ops/ops.h"
 #include "fuse/ops/propose.h"
-#include "fuse/request/caller.h"
 #include "fuse/request/request.h"
 
 /* ---- Changes ---- */

@@ -3,10 +3,10 @@
 
 #include <errno.h>
 
+#include "fuse/caller/caller.h"
 #include "fuse/file/ending.h"
 #include "fuse/file/rewrite.h"
 #include "fuse/inotify/answers.h"
-#include "fuse/request/caller.h"
 
 static void on_change(struct backend_change *change, int status, const struct store_result *result)
 {

@@ -7,9 +7,9 @@
 #include <string.h>
 
 #include "base/memory.h"
+#include "fuse/caller/caller.h"
 #include "fuse/file/inode.h"
 #include "fuse/nodeid.h"
-#include "fuse/request/caller.h"
 
 static void on_interrupt_timer(struct timer *timer);
 

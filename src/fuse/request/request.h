@@ -27,8 +27,8 @@
 #include <uv.h>
 
 #include "base/array.h"
+#include "fuse/caller/caller.h"
 #include "fuse/mount_state.h"
-#include "fuse/request/caller.h"
 #include "fuse/request/waiter.h"
 #include "store/apply/command.h"
 

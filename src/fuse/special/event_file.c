@@ -7,9 +7,9 @@
 #include <string.h>
 
 #include "base/memory.h"
+#include "fuse/caller/caller.h"
 #include "fuse/file/handle.h"
 #include "fuse/mount_state.h"
-#include "fuse/request/caller.h"
 #include "fuse/request/request.h"
 #include "fuse/special/special.h"
 #include "store/apply/permit.h"

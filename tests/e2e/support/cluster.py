@@ -27,7 +27,7 @@ import zlib
 RAFTFS = os.environ.get("RAFTFS", "build/none/src/raftfs")
 PLAIN = os.environ.get("RAFTFS_PLAIN", RAFTFS)
 PATIENCE_S = int(os.environ.get("RAFTFS_PATIENCE_S", "60"))  # more under emulation
-LEVEL_HIGHEST = 2  # as in src/base/level.h
+LEVEL_HIGHEST = 3  # as in src/base/level.h
 SOAK_S = int(os.environ.get("RAFTFS_SOAK_S", "0"))  # how much longer test_all_at_once goes on
 TAGS = itertools.count()
 KEPT_PORTS = []

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "fuse/request/process.h"
+#include "fuse/caller/process.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "fuse/request/caller.h"
+#include "fuse/caller/caller.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -19,8 +19,8 @@
 
 #include "base/array.h"
 #include "base/memory.h"
+#include "fuse/caller/process.h"
 #include "fuse/mount_state.h"
-#include "fuse/request/process.h"
 #include "store/apply/permit.h"
 
 enum { LINE_BYTES = 256, PATH_BYTES = 64 };
