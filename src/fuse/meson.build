@@ -2,7 +2,7 @@ sources = files(
   'channel.c', 'connection.c', 'guard.c', 'mount.c', 'mount_handover.c',
   'suspension.c', 'mountpoint.c',
   'cache/kernel_cache.c', 'cache/notify.c', 'cache/prune.c', 'cache/revocation.c',
-  'caller/caller.c', 'caller/process.c',
+  'caller/caller.c', 'caller/credentials.c', 'caller/process.c',
   'file/deferred.c', 'file/ending.c', 'file/entry.c', 'file/handle.c', 'file/holder.c',
   'file/inode.c', 'file/kept.c', 'file/pins.c', 'file/readers.c', 'file/rewrite.c',
   'inotify/answers.c', 'inotify/backlog.c', 'inotify/budget.c', 'inotify/coalesced.c',
