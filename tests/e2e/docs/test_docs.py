@@ -155,7 +155,7 @@ SCRIPTS = {
     },
     "docs/transactions.md": {
         "Writing one": IN_MOUNT + """
-            await "feature_level: 2"
+            await "feature_level: [2-9]"
             mkdir app staging
             touch app/config app/old staging/cert.pem
             BLOCK 0
@@ -163,7 +163,7 @@ SCRIPTS = {
             grep -x port=5432 app/config
             """,
         "Results": IN_MOUNT + """
-            await "feature_level: 2"
+            await "feature_level: [2-9]"
             {
             BLOCK 0
             } | grep -x "absent app/frozen"
@@ -171,7 +171,7 @@ SCRIPTS = {
     },
     "docs/recipes.md": {
         "Compare-and-set": IN_MOUNT + """
-            await "feature_level: 2"
+            await "feature_level: [2-9]"
             count() {
             BLOCK 0
             }

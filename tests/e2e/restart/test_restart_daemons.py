@@ -246,7 +246,7 @@ def test_a_daemon_in_a_container():
         mount --make-shared /mnt
         unshare --mount --propagation unchanged --pid --fork --kill-child --mount-proc \\
             raftfs -f -id node1 -addr 127.0.0.1:8001 $mnt &
-        until grep -qs 'feature_level: 2' $mnt/.status; do sleep 0.1; done
+        until grep -qs 'feature_level: [2-9]' $mnt/.status; do sleep 0.1; done
         if raftfsctl restart 2>said; then exit 1; fi
         grep "PID namespace" said
         survives nsenter --mount=/proc/$!/ns/mnt --pid=/proc/$!/ns/pid_for_children raftfsctl restart
