@@ -13,7 +13,8 @@ import subprocess
 
 FIRST = "7478b5e"  # store format 3, log format 2, protocol 5
 SECOND = "0730486"  # store format 4, protocol 6
-LEVELS = {FIRST: 0, SECOND: 1}  # the highest feature level of each release, oldest first
+THIRD = "fa7cf65"  # version 0.2.0, the first that restarts in place
+LEVELS = {FIRST: 0, SECOND: 1, THIRD: 2}  # the highest feature level of each release, oldest first
 REPOSITORY = pathlib.Path(__file__).resolve().parents[3]
 
 

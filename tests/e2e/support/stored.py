@@ -20,11 +20,14 @@ import shutil
 import sqlite3
 import stat
 import struct
+import subprocess
 import tarfile
 import tempfile
 
 import released
 from cluster import Cluster
+from locking import enqueue
+from transactions import commit as commit_transaction
 
 STORED = pathlib.Path(__file__).resolve().parent / "stored"
 CHUNK = 64 * 1024
@@ -118,6 +121,30 @@ def hold_level_1(root):
     return files
 
 
+def fill_level_2(root):
+    """What a user may have from feature level 2 on."""
+    commit_transaction(root, "mkdir atomic", "put atomic/a one", "put atomic/b two", "put atomic/c three",
+                       "rename atomic/c atomic/a")
+    os.mkdir(f"{root}/spool")
+    os.chown(f"{root}/spool", 1000, 100)
+    subprocess.run(["setfattr", "-n", "user.raftfs.ttl", "-v", "800000h30m", "spool"], cwd=root, check=True,
+                   user=1000, group=100, extra_groups=[])
+    with open(f"{root}/spool/job", "w") as f:
+        f.write("expires on a user's authority\n")
+
+
+def go_on_level_2(root):
+    """Commands of feature level 2 in the log after the snapshot."""
+    commit_transaction(root, "if atomic/a equals three", "put atomic/d four", "rename atomic/d atomic/b")
+
+
+def begin_rewrite(path):
+    """The file stays marked for 250 ms."""
+    f = open(path, "wb", buffering=0)
+    f.write(b"half of a val")
+    return f
+
+
 def go_on(root):
     """Changes behind the snapshot."""
     os.rename(f"{root}/etc/app/body", f"{root}/etc/app/conf.d/moved")
@@ -130,12 +157,12 @@ def go_on(root):
         f.write(bytes(64 * CHUNK))
 
 
-def has_garbage(data):
+def has_rows(data, table):
     with tempfile.TemporaryDirectory() as copy:
         for path in glob.glob(f"{data}/store.db*"):
             shutil.copy(path, copy)
         with sqlite3.connect(f"{copy}/store.db") as db:
-            return db.execute("SELECT count(*) FROM garbage").fetchone()[0] > 0
+            return db.execute(f"SELECT count(*) FROM {table}").fetchone()[0] > 0
 
 
 def make(top, commit):
@@ -148,13 +175,21 @@ def make(top, commit):
     if level >= 1:
         node.wait_level(level)
         fill_level_1(node.mount)
+    if level >= 2:
+        fill_level_2(node.mount)
     expected = {"snapshot": describe(node.mount)}
     assert node.shell("echo > .raft/snapshot").returncode == 0
     node.kill()
     node.restart()
     go_on(node.mount)
     held = hold_level_1(node.mount) if level >= 1 else []
+    if level >= 2:
+        go_on_level_2(node.mount)
+        waiter = enqueue(node, lambda: subprocess.Popen(["flock", node.path("locked"), "true"]))
     expected["data"] = describe(node.mount)
+    if level >= 2:
+        held.append(begin_rewrite(node.path("rewritten")))
+        expected["data"]["rewritten"] = look(node.path("rewritten"))
     expected["data"].pop("ephemeral", None)
     del expected["data"]["large"]
     os.unlink(node.path("large"))  # its content is garbage, which is freed soon
@@ -163,8 +198,11 @@ def make(top, commit):
     for f in held:
         with contextlib.suppress(OSError):  # the mount is dead
             f.close()
+    if level >= 2:
+        waiter.wait()
     cluster.close()
-    assert has_garbage(node.data), "all garbage was freed before the end: try again"
+    for table in ["garbage"] + (["rewrite", "lock_wait", "tick"] if level >= 2 else []):
+        assert has_rows(node.data, table), f"the table {table} was empty at the end: try again"
     os.rename(node.data, f"{top}/data")
     with open(f"{top}/expected.json", "w") as f:
         json.dump(expected, f)

@@ -289,7 +289,7 @@ def do_ordinary_work(cluster):
 
 
 def test_old_and_new_nodes_share_ordinary_work_at_level_1(cluster):
-    """Whichever release leads. Level 2 comes with the last node, also to files that are open."""
+    """Whichever release leads. The next levels come with the last node, also to files that are open."""
     start_old(cluster, released(SECOND), 3)
     first, second, last = cluster.nodes
     fails([CTL, "-m", last.mount, "verify", "--deep"], 1, "this node needs raftfs 0.2.0")

@@ -1,0 +1,250 @@
+# SPDX-License-Identifier: MIT
+"""Version 0.2.0 restarts in place into this one. Its handover and its lock records are released formats."""
+import errno
+import fcntl
+import os
+import sys
+
+import pytest
+
+from cluster import PATIENCE_S, RAFTFS
+from locking import enqueue, is_free, release
+from released import LEVELS, THIRD, released
+from restarts import await_request, install, restart
+from transactions import read_text, write_text
+
+MIB = 1024 * 1024
+
+# Locks a file, appends its name, and exits when it is sent a line.
+LOCKER = """
+import fcntl, os, sys
+fd = os.open(sys.argv[1], os.O_RDWR | os.O_APPEND)
+getattr(fcntl, sys.argv[2])(fd, fcntl.LOCK_EX)
+os.write(fd, sys.argv[3].encode())
+print("locked", flush=True)
+sys.stdin.readline()
+"""
+
+# Rewrites a file line by line until it is sent a line. Prints the number of lines, and whether it
+# was too slow for the promise of a whole value.
+REWRITER = """
+import os, select, sys, time
+times = [time.monotonic()]
+fd = os.open(sys.argv[1], os.O_WRONLY | os.O_TRUNC)
+os.write(fd, b"line\\n")
+print("ready", flush=True)
+while not select.select([0], [], [], 0.01)[0]:
+    times.append(time.monotonic())
+    os.write(fd, b"line\\n")
+lines = len(times)
+os.write(fd, b"end\\n")
+os.close(fd)
+times.append(time.monotonic())
+print(lines, times[-1] - times[0] > 1.8 or any(b - a > 0.2 for a, b in zip(times, times[2:])))
+"""
+
+
+def start_released(cluster, count):
+    for _ in range(count):
+        node = cluster.add()
+        node.program = f"{cluster.top}/{node.name}.raftfs"
+        install(node.program, released(THIRD))
+    cluster.start_all(["-o", "timeout=30,lock_lease=60"])
+    for node in cluster.nodes:
+        node.wait_level(LEVELS[THIRD])
+    return cluster.nodes
+
+
+def upgrade(node):
+    assert node.status()["version"].startswith("0.2.0")
+    install(node.program, RAFTFS)
+    restart(node)
+    assert not node.status()["version"].startswith("0.2.0")
+
+
+def hold_changes(held, node, other):
+    """A deferred creation and truncation. Like the following, returns the check for afterwards."""
+    names = [f"{node.name}.{change}" for change in ("created", "truncated", "left-empty")]
+    for name in names[1:]:
+        node.write(name, "a long old value")
+    files = [held.enter_context(open(node.path(name), "wb", buffering=0)) for name in names]
+
+    def check():
+        for f in files[:2]:
+            f.write(b"new")
+        for f in files:
+            f.close()
+        assert [other.read(name) for name in names] == ["new", "new", ""]
+    return check
+
+
+def hold_rewrite(held, node, other):
+    name = f"{node.name}.rewritten"
+    node.write(name, "old")
+    writer = held.start(sys.executable, "-S", "-c", REWRITER, node.path(name))
+    assert writer.stdout.readline() == "ready\n"
+    readers = [held.start("cat", n.path(name)) for n in (node, other)]
+
+    def check():
+        readers.append(held.start("cat", node.path(name)))
+        release(writer)
+        lines, slow = writer.stdout.readline().split()
+        value = "line\n" * int(lines) + "end\n"
+        for reader in readers:
+            got = reader.communicate(timeout=PATIENCE_S)[0]
+            assert reader.returncode == 0 and (got == value or (slow == "True" and value.startswith(got)))
+        assert other.read(name) == value
+    return check
+
+
+def hold_view(held, node, other):
+    name, old = f"{node.name}.viewed", "old " * 50000
+    other.write(name, old)
+    fd = held.open(node.path(name))
+    head = os.read(fd, 1000).decode()
+
+    def check():
+        other.write(name, "new")
+        assert node.read(name) == "new" and head + read_text(fd) == old
+    return check
+
+
+def hold_orphan(held, node, other):
+    name, content = f"{node.name}.removed", os.urandom(MIB)
+    fd = held.open(node.path(name), os.O_RDWR | os.O_CREAT)
+    os.write(fd, content)
+    os.setxattr(fd, "user.lost", b"with its name")
+    os.unlink(other.path(name))
+    assert name not in os.listdir(node.mount)
+    os.pwrite(fd, b"since", 0)
+
+    def check():
+        os.write(fd, b"more")
+        assert os.fstat(fd).st_nlink == 0 and os.pread(fd, 2 * MIB, 0) == b"since" + content[5:] + b"more"
+    return check
+
+
+def hold_transactions(held, node, other):
+    name = f"{node.name}.put"
+    half, unread = (held.open(node.path(".raft/txn"), os.O_RDWR) for _ in range(2))
+    assert write_text(half, f"if {name} absent\nput {name} hal") is None
+    assert write_text(unread, f"get {name}\ncommit\n") is None
+
+    def check():
+        assert write_text(half, "ves\ncommit\n") is None and other.read(name) == "halves"
+        assert read_text(unread).splitlines()[1:] == [f"absent {name}"]
+    return check
+
+
+def hold_events(held, node, other):
+    reader = held.start("cat", node.path(".raft/events@1"))
+    assert reader.stdout.readline().startswith("compacted ")
+    await_request(reader, node.path(".raft/events@1"))
+
+    def check():
+        while not (line := reader.stdout.readline()).startswith("compacted "):
+            assert line
+        os.mkdir(other.path(f"{node.name}.after"))
+        while not (line := reader.stdout.readline()).endswith(f" create {other.name} /{node.name}.after/\n"):
+            assert line
+        reader.terminate()
+        reader.communicate()
+    return check
+
+
+def hold_listing(held, node, other):
+    top = f"{node.name}.listed"
+    names = [f"{i:03}" + "x" * 200 for i in range(200)]  # more than one getdents(2)
+    os.mkdir(node.path(top))
+    for name in names:
+        os.mknod(node.path(f"{top}/{name}"))
+    listing = held.enter_context(os.scandir(node.path(top)))
+    first = next(listing).name
+
+    def check():
+        assert [first, *(entry.name for entry in listing)] == names
+    return check
+
+
+def hold_locks(held, node, other):
+    """A holder here, and waiters on both nodes."""
+    lockers = {}
+    for how in "flock", "lockf":
+        name = f"{node.name}.{how}"
+        node.write(name, "")
+
+        def start(where, letter):
+            return held.start(sys.executable, "-S", "-c", LOCKER, where.path(name), how, letter)
+        lockers[how] = [start(node, "a")]
+        assert lockers[how][0].stdout.readline() == "locked\n"
+        for letter, where in zip("bcd", (node, other, node)):
+            lockers[how].append(enqueue(where, lambda: start(where, letter)))
+
+    def check():
+        for how, processes in lockers.items():
+            name = f"{node.name}.{how}"
+            for where in node, other:
+                assert not is_free(held.open(where.path(name), os.O_RDWR), getattr(fcntl, how))
+            assert other.read(name) == "a"
+            for process in processes:
+                release(process)
+            assert [process.wait(PATIENCE_S) for process in processes] == [0] * 4
+            assert other.read(name) == "abcd"
+    return check
+
+
+def test_a_rolling_upgrade_under_open_files_and_locks(cluster, held):
+    """The first node restarts beside the old release; the last one raises the level."""
+    nodes = start_released(cluster, 2)
+    for node, other in nodes, reversed(nodes):
+        assert node.status()["feature_level"] == str(LEVELS[THIRD])
+        holds = (hold_locks, hold_listing, hold_view, hold_orphan, hold_transactions, hold_events,
+                 hold_rewrite, hold_changes)  # what ends by itself comes last, and is checked first
+        checks = [hold(held, node, other) for hold in holds]
+        upgrade(node)
+        for check in reversed(checks):
+            check()
+    for node in nodes:
+        node.wait_level()
+    cluster.wait_equal()
+
+
+def test_the_way_back_is_open_until_the_level_rises(cluster, held):
+    node, other = start_released(cluster, 2)
+    upgrade(node)
+    holds = hold_locks, hold_listing, hold_view, hold_orphan, hold_transactions, hold_events, hold_changes
+    checks = [hold(held, node, other) for hold in holds]
+    install(node.program, released(THIRD))
+    restart(node)
+    assert node.status()["version"].startswith("0.2.0")
+    for check in reversed(checks):
+        check()
+    cluster.wait_equal()
+
+
+@pytest.mark.parametrize("ends", [["kill"], ["upgrade", "kill"]], ids="-".join)
+def test_a_lock_record_of_the_release_still_fences(cluster, held, ends):
+    node, = start_released(cluster, 1)
+    append = ("import sys\ntry: open(sys.argv[1], 'ab', 0).write(sys.argv[2].encode()); print(0)\n"
+              "except OSError as e: print(e.errno)")
+    script = 'echo ready; read line; "$0" -S -c "$1" "$2" "$3"'
+    lockf = "import fcntl, subprocess, sys; fcntl.lockf(9, fcntl.LOCK_EX); subprocess.run(sys.argv[1:])"
+
+    def start(text, *wrapper):
+        job = held.start(*wrapper, "sh", "-c", script, sys.executable, append, node.path("data"), text)
+        assert job.stdout.readline() == "ready\n"
+        return job
+
+    node.write("data", "")
+    stale = [start("flock", "flock", node.path("a")),
+             start("lockf", "sh", "-c", 'exec "$@" 9<> "$0"', node.path("b"), sys.executable, "-c", lockf)]
+    bystander = start("bystander", "sh", "-c", 'exec "$@" 9< "$0"', node.path("a"))
+    if "upgrade" in ends:
+        upgrade(node)
+    node.kill()
+    install(node.program, RAFTFS)
+    node.restart()
+    node.wait_level()
+    assert bystander.communicate("\n", PATIENCE_S)[0] == "0\n"
+    assert [job.communicate("\n", PATIENCE_S)[0] for job in stale] == [f"{errno.EIO}\n"] * 2
+    assert node.read("data") == "bystander"
