@@ -58,6 +58,7 @@ enum handover_type {
     HANDOVER_SPECIAL_FILE,
     HANDOVER_EVENT_READER,
     HANDOVER_TRANSACTION,
+    HANDOVER_OPENER,
 };
 
 /* ---- The process. The preflight gets these three types alone. ---- */
@@ -230,6 +231,12 @@ struct handover_lock_command {
 /* Data: the member to be added and the last refusal, each with a NUL; then the text being read. */
 struct handover_special_file {
     uint64_t handle, seen;
+};
+
+/* Of .raft/txn and the event files; version 0.2.0 wrote none. Data: its groups, 32 bits each. */
+struct handover_opener {
+    uint64_t handle, uid, gid, capabilities;
+    struct handover_id_range mapped_uids[HANDOVER_ID_RANGES], mapped_gids[HANDOVER_ID_RANGES];
 };
 
 /* It is told `compacted` after its data: the rest of the lines that it was reading. */

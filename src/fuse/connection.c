@@ -91,8 +91,19 @@ static void note_init(struct mount *m, const struct fuse_in_header *in)
 {
     const struct fuse_init_in *init = (const void *)(in + 1);
     array_append(&m->init_request, in, in->len);
+    m->async_dio = init->flags & FUSE_ASYNC_DIO;
     m->maps_direct = in->len >= sizeof(*in) + sizeof(*init) && (init->flags & FUSE_INIT_EXT) &&
                      (init->flags2 & DIRECT_IO_ALLOW_MMAP);
+}
+
+/*
+ * With FUSE_ASYNC_DIO a request can outlive its caller (caller/credentials.h). The offer is removed
+ * from INIT itself, which is handed over: so a successor knows whether its connection has it.
+ */
+static void decline_async_dio(struct fuse_in_header *in)
+{
+    struct fuse_init_in *init = (void *)(in + 1);
+    init->flags &= ~(uint32_t)FUSE_ASYNC_DIO;
 }
 
 /*
@@ -117,8 +128,10 @@ static ssize_t pass_read(int fd, void *out, size_t bytes, void *userdata)
     const struct fuse_write_in *write = (const void *)(in + 1);
     if (got >= (ssize_t)(sizeof(*in) + sizeof(*write)) && in->opcode == FUSE_WRITE)
         m->write_kills_suid = write->write_flags & FUSE_WRITE_KILL_SUIDGID;
-    if (got >= (ssize_t)sizeof(*in) && in->opcode == FUSE_INIT)
+    if (got >= (ssize_t)sizeof(*in) && in->opcode == FUSE_INIT) {
+        decline_async_dio(in);
         note_init(m, in);
+    }
     return got;
 }
 

@@ -2,28 +2,160 @@
 #include "fuse/caller/credentials.h"
 
 #include <errno.h>
-#include <limits.h>
 #include <linux/capability.h>
+#include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "base/array.h"
+#include "base/level.h"
 #include "base/memory.h"
 #include "fuse/mount_state.h"
 #include "store/apply/permit.h"
 
-enum { PATH_BYTES = 64 };
+enum {
+    PATH_BYTES = 64,
+    /* CAP_DAC_OVERRIDE implies CAP_DAC_READ_SEARCH, which containers usually lack. */
+    ROOT_CAPABILITIES = PERMIT_CAPABILITIES & ~(1 << CAP_DAC_READ_SEARCH),
+};
 
-/* ---- Capabilities ---- */
+static const struct command_ids all_ids = {.ranges = {{.count = UINT32_MAX}}};
 
-/* The first 32, in the thread's own user namespace; 0 if they cannot be read. */
-static uint32_t effective_capabilities(pid_t thread)
+static FILE *open_entry(pid_t thread, const char *name)
+{
+    char path[PATH_BYTES];
+    snprintf(path, sizeof(path), "/proc/%d/%s", (int)thread, name);
+    return fopen(path, "re");
+}
+
+static uint32_t level_of(fuse_req_t req)
+{
+    const struct mount *m = fuse_req_userdata(req);
+    return store_level(m->store);
+}
+
+/* ---- /proc/TID/status ---- */
+
+enum visibility {
+    VISIBLE,
+    HIDDEN, /* by a PID namespace, or by the mount options of /proc */
+    ABSENT, /* no thread with the request's ids was found */
+};
+
+struct status {
+    pid_t thread;
+    pid_t process;
+    uint32_t uid; /* for the file system */
+    uint32_t gid;
+    struct array groups;
+    uint32_t capabilities; /* the first 32 effective ones, in the thread's user namespace */
+    uint64_t blocked_signals;
+};
+
+/* False: there is no such thread. */
+static bool get_capabilities(pid_t thread, uint32_t *capabilities)
 {
     struct __user_cap_header_struct header = {_LINUX_CAPABILITY_VERSION_3, thread};
     struct __user_cap_data_struct data[_LINUX_CAPABILITY_U32S_3] = {0};
-    return thread > 0 && syscall(SYS_capget, &header, data) == 0 ? data[0].effective : 0;
+    bool found = syscall(SYS_capget, &header, data) == 0;
+    *capabilities = data[0].effective;
+    return found;
 }
+
+static void parse_groups(struct array *groups, const char *text)
+{
+    for (char *end;; text = end) {
+        uint32_t gid = (uint32_t)strtoul(text, &end, 10);
+        if (end == text)
+            return;
+        array_append(groups, &gid, sizeof(gid));
+    }
+}
+
+/* The last of the real, effective, saved and file system ids. */
+static uint32_t parse_fs_id(const char *text)
+{
+    const char *last = strrchr(text, '\t');
+    return last ? (uint32_t)strtoul(last, NULL, 10) : UINT32_MAX;
+}
+
+static const char *value_of(const char *line, const char *key)
+{
+    return strncmp(line, key, strlen(key)) == 0 ? line + strlen(key) : NULL;
+}
+
+/* True at the last line that is needed. */
+static bool parse_line(struct status *s, const char *line)
+{
+    const char *value;
+    if ((value = value_of(line, "Tgid:")))
+        s->process = (pid_t)strtol(value, NULL, 10);
+    if ((value = value_of(line, "Uid:")))
+        s->uid = parse_fs_id(value);
+    if ((value = value_of(line, "Gid:")))
+        s->gid = parse_fs_id(value);
+    if ((value = value_of(line, "Groups:")))
+        parse_groups(&s->groups, value);
+    if ((value = value_of(line, "SigBlk:")))
+        s->blocked_signals = strtoull(value, NULL, 16);
+    if ((value = value_of(line, "CapEff:")))
+        s->capabilities = (uint32_t)strtoull(value, NULL, 16);
+    return value != NULL;
+}
+
+/* The kernel formats the whole file at the first read. A hidden thread has its capabilities. */
+static enum visibility read_status(pid_t thread, struct status *s)
+{
+    char *line = NULL;
+    size_t line_bytes = 0;
+    bool complete = false;
+    *s = (struct status){.thread = thread};
+    FILE *file = open_entry(thread, "status");
+    if (!file) {
+        bool denied = errno == ENOENT || errno == EACCES || errno == EPERM;
+        return denied && get_capabilities(thread, &s->capabilities) ? HIDDEN : ABSENT;
+    }
+    while (!complete && getline(&line, &line_bytes, file) > 0)
+        complete = parse_line(s, line);
+    free(line);
+    fclose(file);
+    return complete ? VISIBLE : ABSENT;
+}
+
+/*
+ * A worker blocks every signal that can be blocked, which C libraries do not let a thread do. Its
+ * name can be changed, and reading its flags in /proc/TID/stat may block.
+ */
+static bool is_io_worker(const struct status *s)
+{
+    const uint64_t unblockable = 1u << (SIGKILL - 1) | 1u << (SIGSTOP - 1);
+    return s->thread != s->process && s->blocked_signals == ~unblockable;
+}
+
+/* s->groups is empty unless the caller is visible, and must be freed. */
+static enum visibility inspect(fuse_req_t req, struct status *s)
+{
+    const struct fuse_ctx *ctx = fuse_req_ctx(req);
+    *s = (struct status){.capabilities = UINT32_MAX};
+    enum visibility visibility = ctx->pid > 0 ? read_status(ctx->pid, s) : HIDDEN;
+    if (visibility == VISIBLE && is_io_worker(s)) {
+        array_free(&s->groups);
+        visibility = read_status(s->process, s);
+    }
+    if (visibility == VISIBLE && (s->uid != ctx->uid || s->gid != ctx->gid))
+        visibility = ABSENT;
+    if (visibility != VISIBLE)
+        array_free(&s->groups);
+    if (visibility == ABSENT || (visibility == HIDDEN && ctx->uid != 0))
+        s->capabilities = 0;
+    return visibility;
+}
+
+/* ---- User namespaces ---- */
 
 /* The first lines of a uid_map or gid_map: inner id, outer id, count. Zeros where it has none. */
 struct id_map {
@@ -32,15 +164,16 @@ struct id_map {
 
 static struct id_map read_id_map(pid_t thread, const char *name)
 {
-    char path[PATH_BYTES];
     struct id_map map = {0};
-    snprintf(path, sizeof(path), "/proc/%d/%s", (int)thread, name);
-    FILE *file = fopen(path, "re");
+    char line[PATH_BYTES];
+    FILE *file = open_entry(thread, name);
     if (!file)
         return map;
-    for (int i = 0; i < COMMAND_ID_RANGES; i++)
-        if (fscanf(file, "%u %u %u", &map.lines[i][0], &map.lines[i][1], &map.lines[i][2]) != 3)
-            break;
+    for (int i = 0; i < COMMAND_ID_RANGES && fgets(line, sizeof(line), file); i++) {
+        char *at = line;
+        for (int column = 0; column < 3; column++)
+            map.lines[i][column] = (uint32_t)strtoul(at, &at, 10);
+    }
     fclose(file);
     return map;
 }
@@ -52,74 +185,132 @@ static struct id_map read_id_map(pid_t thread, const char *name)
  */
 static struct command_ids mapped_ids(pid_t thread, const char *name)
 {
-    struct id_map map = read_id_map(thread, name), own = read_id_map(getpid(), name);
+    struct id_map map = read_id_map(thread, name);
     struct command_ids ids = {0};
-    if (map.lines[0][2] && memcmp(&map, &own, sizeof(map)) == 0) {
-        ids.ranges[0].count = UINT32_MAX;
-        return ids;
-    }
     for (int i = 0; i < COMMAND_ID_RANGES; i++) {
         ids.ranges[i].first = map.lines[i][1];
         ids.ranges[i].count = map.lines[i][2];
     }
-    return ids;
+    if (ids.ranges[0].count == 0 || command_ids_are_all(&ids))
+        return ids;
+    struct id_map own = read_id_map(getpid(), name);
+    return memcmp(&map, &own, sizeof(map)) == 0 ? all_ids : ids;
 }
 
-static void add_capabilities(struct command_caller *caller, pid_t thread)
+static struct command_ids common_ids(const struct command_ids *a, const struct command_ids *b)
 {
-    caller->capabilities = effective_capabilities(thread) & PERMIT_CAPABILITIES;
-    if (caller->capabilities == 0)
-        return;
-    caller->mapped_uids = mapped_ids(thread, "uid_map");
-    caller->mapped_gids = mapped_ids(thread, "gid_map");
-}
-
-bool caller_is_privileged(fuse_req_t req, int capability)
-{
-    const struct fuse_ctx *ctx = fuse_req_ctx(req);
-    return ctx->uid == 0 || ((effective_capabilities(ctx->pid) & 1u << capability) &&
-                             mapped_ids(ctx->pid, "uid_map").ranges[0].count == UINT32_MAX);
+    struct command_ids common = {0};
+    int count = 0;
+    for (int i = 0; i < COMMAND_ID_RANGES; i++) {
+        for (int k = 0; k < COMMAND_ID_RANGES && count < COMMAND_ID_RANGES; k++) {
+            uint32_t a_first = a->ranges[i].first, a_end = a_first + a->ranges[i].count;
+            uint32_t b_first = b->ranges[k].first, b_end = b_first + b->ranges[k].count;
+            uint32_t first = a_first > b_first ? a_first : b_first;
+            uint32_t end = a_end < b_end ? a_end : b_end;
+            if (first >= end)
+                continue;
+            common.ranges[count].first = first;
+            common.ranges[count++].count = end - first;
+        }
+    }
+    return common;
 }
 
 /* ---- Credentials ---- */
 
-/* False: they cannot be read. */
-static bool add_groups(struct command_caller *caller, fuse_req_t req)
+static bool has_root_capabilities(uint32_t capabilities)
+{
+    return (capabilities & ROOT_CAPABILITIES) == ROOT_CAPABILITIES;
+}
+
+/* Lists the capabilities also of root; abbreviate() makes that the form of a command. */
+static enum visibility read_credentials(struct command_caller *caller, fuse_req_t req)
 {
     const struct fuse_ctx *ctx = fuse_req_ctx(req);
-    uint32_t groups[COMMAND_MAX_GROUPS];
-    int count = fuse_req_getgroups(req, COMMAND_MAX_GROUPS, groups);
-    if (ctx->pid == 0 || count <= 0)
-        return ctx->pid != 0 && count == 0;
-    if (count > COMMAND_MAX_GROUPS)
-        count = COMMAND_MAX_GROUPS;
-    uint32_t *copy = memory_alloc((size_t)count * sizeof(*copy));
-    memcpy(copy, groups, (size_t)count * sizeof(*copy));
-    caller->groups = copy;
-    caller->group_count = (uint16_t)count;
-    return true;
+    struct status s;
+    enum visibility visibility = inspect(req, &s);
+    size_t count = s.groups.bytes / sizeof(uint32_t);
+    *caller = (struct command_caller){
+        .uid = ctx->uid,
+        .gid = ctx->gid,
+        .group_count = (uint16_t)(count < COMMAND_MAX_GROUPS ? count : COMMAND_MAX_GROUPS),
+        .groups = (const void *)s.groups.data,
+        .capabilities = s.capabilities & PERMIT_CAPABILITIES};
+    if (caller->capabilities) {
+        caller->mapped_uids = visibility == VISIBLE ? mapped_ids(s.thread, "uid_map") : all_ids;
+        caller->mapped_gids = visibility == VISIBLE ? mapped_ids(s.thread, "gid_map") : all_ids;
+    }
+    return visibility;
+}
+
+static void make_root(struct command_caller *caller)
+{
+    caller_close(caller);
+    *caller = (struct command_caller){.gid = caller->gid};
+}
+
+static void abbreviate(struct command_caller *caller)
+{
+    if (caller->uid != 0)
+        return;
+    if (has_root_capabilities(caller->capabilities) && command_ids_are_all(&caller->mapped_uids) &&
+        command_ids_are_all(&caller->mapped_gids))
+        make_root(caller);
+    else
+        caller->capabilities |= COMMAND_LIMITED_ROOT;
+}
+
+static void fit_level(struct command_caller *caller, uint32_t level)
+{
+    if (caller->uid == 0 && level < LEVEL_ROOT_CAPABILITIES)
+        make_root(caller);
+    if (level < 2)
+        caller->capabilities = 0;
+}
+
+void caller_close(struct command_caller *caller)
+{
+    memory_free((void *)caller->groups);
+    caller->groups = NULL;
+    caller->group_count = 0;
+}
+
+/* ---- Checked requests ---- */
+
+bool caller_init_exact(struct command_caller *caller, fuse_req_t req)
+{
+    bool known = read_credentials(caller, req) == VISIBLE;
+    if (!known && caller->uid == 0)
+        make_root(caller);
+    else
+        abbreviate(caller);
+    fit_level(caller, level_of(req));
+    return known || caller->uid == 0;
 }
 
 bool caller_init(struct command_caller *caller, fuse_req_t req)
 {
     const struct fuse_ctx *ctx = fuse_req_ctx(req);
-    const struct mount *m = fuse_req_userdata(req);
-    *caller = (struct command_caller){.uid = ctx->uid, .gid = ctx->gid};
-    if (ctx->uid == 0)
-        return true; /* root needs no groups, and asking costs a file of /proc */
-    if (store_level(m->store) >= 2)
-        add_capabilities(caller, ctx->pid);
-    return add_groups(caller, req);
+    uint32_t capabilities;
+    bool is_root =
+        ctx->uid == 0 &&
+        (ctx->pid == 0 || level_of(req) < LEVEL_ROOT_CAPABILITIES ||
+         (get_capabilities(ctx->pid, &capabilities) && has_root_capabilities(capabilities)));
+    if (!is_root)
+        return caller_init_exact(caller, req);
+    *caller = (struct command_caller){.gid = ctx->gid};
+    return true;
 }
 
 static bool is_member(fuse_req_t req, uint32_t gid)
 {
-    uint32_t *groups = memory_alloc(NGROUPS_MAX * sizeof(*groups));
-    int count = fuse_req_getgroups(req, NGROUPS_MAX, groups), i = 0;
-    while (i < count && groups[i] != gid)
-        i++;
-    memory_free(groups);
-    return i < count;
+    struct status s;
+    bool found = false;
+    inspect(req, &s);
+    for (size_t at = 0; at < s.groups.bytes && !found; at += sizeof(gid))
+        found = memcmp(s.groups.data + at, &gid, sizeof(gid)) == 0;
+    array_free(&s.groups);
+    return found;
 }
 
 /* At the front, so that the next call does not push it out. */
@@ -146,29 +337,158 @@ void caller_join(struct command_caller *caller, uint32_t gid)
     caller->group_count++;
 }
 
-void caller_close(struct command_caller *caller)
+bool caller_is_privileged(fuse_req_t req, int capability)
 {
-    memory_free((void *)caller->groups);
-    caller->groups = NULL;
-    caller->group_count = 0;
+    const struct fuse_ctx *ctx = fuse_req_ctx(req);
+    struct status s;
+    if (ctx->uid != 0 && ctx->pid > 0 && get_capabilities(ctx->pid, &s.capabilities) &&
+        !(s.capabilities & 1u << capability))
+        return false;
+    enum visibility visibility = inspect(req, &s);
+    array_free(&s.groups);
+    if (visibility != VISIBLE)
+        return ctx->uid == 0;
+    struct command_ids uids = mapped_ids(s.thread, "uid_map");
+    return (s.capabilities & 1u << capability) && command_ids_are_all(&uids);
+}
+
+/* For other users the command's capabilities decide. Root is inspected only where it matters. */
+uint16_t caller_suid_flag(fuse_req_t req, uint64_t ino)
+{
+    const struct mount *m = fuse_req_userdata(req);
+    struct store_attr attr;
+    if (fuse_req_ctx(req)->uid != 0)
+        return COMMAND_KILL_SUID;
+    if (level_of(req) < LEVEL_ROOT_CAPABILITIES ||
+        (store_getattr(m->store, ino, &attr) == 0 && !(attr.mode & (S_ISUID | S_ISGID))))
+        return 0;
+    return caller_is_privileged(req, CAP_FSETID) ? 0 : COMMAND_KILL_SUID;
+}
+
+uint16_t caller_write_suid_flag(fuse_req_t req)
+{
+    const struct mount *m = fuse_req_userdata(req);
+    bool counts = fuse_req_ctx(req)->uid != 0 || level_of(req) >= LEVEL_ROOT_CAPABILITIES;
+    return m->write_kills_suid && counts ? COMMAND_KILL_SUID : 0;
 }
 
 int caller_access(fuse_req_t req, struct store *store, const struct store_attr *attr, unsigned want)
 {
-    const struct fuse_ctx *ctx = fuse_req_ctx(req);
-    unsigned everybody = attr->mode & attr->mode >> 3 & attr->mode >> 6;
-    bool free_to_all = (want & ~everybody) == 0 && !attr->has_xattrs;
-    if (free_to_all || ctx->uid == 0 || ctx->pid == 0)
+    unsigned owner = attr->mode >> 6, all = owner & attr->mode >> 3 & attr->mode;
+    if ((!(want & ~all) && !attr->has_xattrs) ||
+        (!(want & ~owner) && fuse_req_ctx(req)->uid == attr->uid))
         return 0;
-    struct command_caller caller = {.uid = ctx->uid, .gid = ctx->gid};
-    if (ctx->uid != attr->uid)
-        add_groups(&caller, req);
+    struct command_caller caller;
+    if (read_credentials(&caller, req) != VISIBLE)
+        return 0;
+    abbreviate(&caller);
     caller_prefer(&caller, req, attr->gid);
     int status = store_access(store, &caller, attr, want);
-    if (status == -EACCES)
-        add_capabilities(&caller, ctx->pid);
-    if (caller.capabilities)
-        status = store_access(store, &caller, attr, want);
     caller_close(&caller);
     return status;
+}
+
+/* ---- Unchecked requests ---- */
+
+void caller_init_opener(struct command_caller *opener, fuse_req_t req)
+{
+    read_credentials(opener, req);
+    abbreviate(opener);
+}
+
+static void keep_common_groups(struct command_caller *caller, const struct command_caller *other)
+{
+    uint32_t *groups = (uint32_t *)caller->groups;
+    uint16_t count = 0;
+    for (uint16_t i = 0; i < caller->group_count; i++)
+        if (permit_in_group(other, groups[i]))
+            groups[count++] = groups[i];
+    caller->group_count = count;
+}
+
+static void keep_common_capabilities(struct command_caller *caller,
+                                     const struct command_caller *other)
+{
+    caller->capabilities &= other->capabilities;
+    caller->mapped_uids = common_ids(&caller->mapped_uids, &other->mapped_uids);
+    caller->mapped_gids = common_ids(&caller->mapped_gids, &other->mapped_gids);
+}
+
+static bool read_unchecked(struct command_caller *caller, fuse_req_t req,
+                           const struct command_caller *opener)
+{
+    const struct mount *m = fuse_req_userdata(req);
+    /* To go on without its groups would lift the restrictions that a group can stand for. */
+    if (read_credentials(caller, req) == ABSENT && m->async_dio)
+        return false;
+    /* A program with file capabilities keeps its ids, and root's handle sets it no limit. */
+    if (m->async_dio && caller->uid != 0 && caller->uid != opener->uid)
+        caller->capabilities = 0;
+    return true;
+}
+
+bool caller_init_reader(struct command_caller *caller, fuse_req_t req,
+                        const struct command_caller *opener)
+{
+    if (!read_unchecked(caller, req, opener))
+        return false;
+    abbreviate(caller);
+    return true;
+}
+
+bool caller_init_writer(struct command_caller *caller, fuse_req_t req,
+                        const struct command_caller *opener)
+{
+    const struct fuse_ctx *ctx = fuse_req_ctx(req);
+    if (!permit_may_act_as(opener, ctx->uid, ctx->gid) || !read_unchecked(caller, req, opener))
+        return false;
+    if (!command_caller_is_root(opener)) {
+        if (caller->uid == opener->uid) /* else the opener could have been in any group */
+            keep_common_groups(caller, opener);
+        keep_common_capabilities(caller, opener);
+    }
+    abbreviate(caller);
+    fit_level(caller, level_of(req));
+    return true;
+}
+
+_Static_assert((int)COMMAND_ID_RANGES == (int)HANDOVER_ID_RANGES, "the handover has them all");
+
+static void save_ids(struct handover_id_range *out, const struct command_ids *ids)
+{
+    for (int i = 0; i < HANDOVER_ID_RANGES; i++)
+        out[i] = (struct handover_id_range){ids->ranges[i].first, ids->ranges[i].count};
+}
+
+static void restore_ids(struct command_ids *ids, const struct handover_id_range *in)
+{
+    for (int i = 0; i < HANDOVER_ID_RANGES; i++) {
+        ids->ranges[i].first = (uint32_t)in[i].first;
+        ids->ranges[i].count = (uint32_t)in[i].count;
+    }
+}
+
+void caller_save_opener(const struct command_caller *opener, uint64_t handle, struct handover *h)
+{
+    struct handover_opener record = {.handle = handle,
+                                     .uid = opener->uid,
+                                     .gid = opener->gid,
+                                     .capabilities = opener->capabilities};
+    save_ids(record.mapped_uids, &opener->mapped_uids);
+    save_ids(record.mapped_gids, &opener->mapped_gids);
+    handover_add(h, HANDOVER_OPENER, record);
+    handover_add_data(h, opener->groups, opener->group_count * sizeof(uint32_t));
+}
+
+void caller_restore_opener(struct command_caller *opener, const struct handover_opener *record,
+                           const void *groups, size_t bytes)
+{
+    *opener =
+        (struct command_caller){.uid = (uint32_t)record->uid,
+                                .gid = (uint32_t)record->gid,
+                                .group_count = (uint16_t)(bytes / sizeof(uint32_t)),
+                                .groups = bytes ? memcpy(memory_alloc(bytes), groups, bytes) : NULL,
+                                .capabilities = (uint32_t)record->capabilities};
+    restore_ids(&opener->mapped_uids, record->mapped_uids);
+    restore_ids(&opener->mapped_gids, record->mapped_gids);
 }

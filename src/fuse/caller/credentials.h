@@ -1,6 +1,40 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * credentials.h - the rights of a request's caller. Any thread; no lock may be held.
+ * credentials.h - the rights of a request: those that its caller had when it made the call.
+ *
+ * A request carries the file system uid and gid under which it was made, and a thread id. Groups
+ * and capabilities come from one read of /proc/TID/status, which is believed only if it shows the
+ * request's ids. A thread that waits for its reply can neither exit nor change its credentials.
+ * These requests arrive without such a thread:
+ *
+ *     AIO              The thread may have exited, or executed a privileged program. A new mount
+ *                      makes AIO synchronous (connection.c), but one that version 0.2.0 made does
+ *                      not. Only READ and WRITE are affected, so see "unchecked" below.
+ *     io_uring worker  Its entry shows the credentials with which it was started, so that of the
+ *                      process's main thread is read instead.
+ *     overrides        A personality of io_uring, overlayfs, nfsd, access(2) and a core dump act
+ *                      with credentials that /proc does not show. If the ids differ, the caller is
+ *                      unknown. If not, the request counts as the thread's own.
+ *     writeback        has uid 0 and no thread. An ordinary WRITE needs only the handle, whose
+ *                      OPEN was checked; special files refuse it.
+ *     read-ahead       needs only the handle, too. It returns neither events nor the results of a
+ *                      transaction, which depend on the reader.
+ *     RELEASE, FORGET  use no credentials. A deferred change keeps those of its OPEN or CREATE, and
+ *                      expiry those of its setter (store/apply/setter.h).
+ *     a restart        The thread of a request that is handed over still waits. The credentials of
+ *                      openers are handed over with their handles.
+ *     no thread id     The caller is outside the daemon's PID namespace. It has no supplementary
+ *                      groups, and all capabilities if its uid is 0, else none.
+ *
+ * Most requests are *checked*: the kernel has tested the permission, and the test is repeated only
+ * to catch a change by another node. There an unknown caller must not fail: uid 0 counts as root,
+ * and other users get the groups of the files concerned (caller_join()).
+ *
+ * Transactions and the paths in .raft/events are *unchecked*: these credentials alone decide. There
+ * an unknown caller has only its ids, and no request has more rights than the file's opener had.
+ *
+ * Any thread, also the loop's: status, uid_map, gid_map and capget(2) take no lock that a caller
+ * can hold.
  */
 #ifndef RAFTFS_FUSE_CREDENTIALS_H
 #define RAFTFS_FUSE_CREDENTIALS_H
@@ -9,20 +43,23 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "base/handover.h"
 #include "store/apply/command.h"
 #include "store/store.h"
 
+/* Frees the groups that any of the functions below has allocated. */
+void caller_close(struct command_caller *caller);
+
+/* ---- Checked requests ---- */
+
 /*
- * Credentials for a command, with capabilities from feature level 2 on; give the groups back with
- * caller_close(). False: its supplementary groups cannot be read.
+ * Credentials for a command at the cluster's feature level. False: the groups are unknown. Root
+ * with its capabilities costs one capget(2), which does not show a user namespace.
  */
 bool caller_init(struct command_caller *caller, fuse_req_t req);
 
-/*
- * Whether the caller is root, or has this capability (CAP_...) outside any user namespace. Costs
- * root nothing, and a caller without the capability one system call.
- */
-bool caller_is_privileged(fuse_req_t req, int capability);
+/* The same without that shortcut, for decisions that the kernel leaves to the file system. */
+bool caller_init_exact(struct command_caller *caller, fuse_req_t req);
 
 /*
  * A command holds COMMAND_MAX_GROUPS groups, and Linux allows more. caller_prefer() makes sure that
@@ -34,19 +71,46 @@ static inline bool caller_is_truncated(const struct command_caller *caller)
 }
 void caller_prefer(struct command_caller *caller, fuse_req_t req, uint32_t gid);
 
-/*
- * Makes it a member: where groups cannot be read, the kernel's check has to do, which has found
- * that the caller may use what is this group's.
- */
+/* Adds a group to a caller whose groups are unknown. */
 void caller_join(struct command_caller *caller, uint32_t gid);
-void caller_close(struct command_caller *caller);
+
+/* Whether the caller has this capability (CAP_...) outside any user namespace. */
+bool caller_is_privileged(fuse_req_t req, int capability);
+
+/* COMMAND_KILL_SUID or 0, for a command that changes the content of this file. */
+uint16_t caller_suid_flag(fuse_req_t req, uint64_t ino);
+
+/* The same for the WRITE that is being read from the kernel, which has decided it. The loop. */
+uint16_t caller_write_suid_flag(fuse_req_t req);
 
 /*
  * Whether the caller may do `want` (permit_want) with what has these attributes: 0 or -EACCES, as
- * the kernel would find, capabilities included; 0 if that cannot be told. A query:
- * -EAGAIN on a thread that never waits.
+ * the kernel would find; 0 for an unknown caller. A query: -EAGAIN on a thread that never waits.
  */
 int caller_access(fuse_req_t req, struct store *store, const struct store_attr *attr,
                   unsigned want);
+
+/* ---- Unchecked requests ---- */
+
+/* The credentials of an OPEN, which limit the later requests of its handle. */
+void caller_init_opener(struct command_caller *opener, fuse_req_t req);
+
+/*
+ * The request's own rights; the opener's must be tested as well. False, and nothing to close: the
+ * request may have outlived its caller.
+ */
+bool caller_init_reader(struct command_caller *caller, fuse_req_t req,
+                        const struct command_caller *opener);
+
+/*
+ * For a command: the rights that both the request and the opener have. False also if the opener
+ * could not act under the request's ids (permit_may_act_as()).
+ */
+bool caller_init_writer(struct command_caller *caller, fuse_req_t req,
+                        const struct command_caller *opener);
+
+void caller_save_opener(const struct command_caller *opener, uint64_t handle, struct handover *h);
+void caller_restore_opener(struct command_caller *opener, const struct handover_opener *record,
+                           const void *groups, size_t bytes);
 
 #endif

@@ -186,8 +186,9 @@ static void put_capabilities(struct bytes_writer *w, const struct command_caller
 
 static void get_capabilities(struct bytes_reader *r, struct command_caller *caller)
 {
+    uint32_t known = PERMIT_CAPABILITIES | (caller->uid == 0 ? COMMAND_LIMITED_ROOT : 0);
     caller->capabilities = bytes_get_u32(r);
-    if (caller->capabilities == 0 || (caller->capabilities & ~(uint32_t)PERMIT_CAPABILITIES))
+    if (caller->capabilities == 0 || (caller->capabilities & ~known))
         r->bad = true;
     for (int i = 0; i < COMMAND_ID_RANGES; i++) {
         caller->mapped_uids.ranges[i].first = bytes_get_u32(r);

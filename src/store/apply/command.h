@@ -115,7 +115,15 @@ struct command_ids {
     } ranges[COMMAND_ID_RANGES];
 };
 
-/* Who asks; checked again when the command is applied. uid 0 may do anything. */
+static inline bool command_ids_are_all(const struct command_ids *ids)
+{
+    return ids->ranges[0].count == UINT32_MAX;
+}
+
+/* Among the capabilities of uid 0, from feature level 3 on: it has only those that are listed. */
+enum { COMMAND_LIMITED_ROOT = 1 << 30 };
+
+/* Who asks; checked again when the command is applied. */
 struct command_caller {
     uint32_t uid;
     uint32_t gid;
@@ -125,6 +133,12 @@ struct command_caller {
     struct command_ids mapped_uids; /* in its user namespace; only with capabilities */
     struct command_ids mapped_gids;
 };
+
+/* Whether it may do anything. */
+static inline bool command_caller_is_root(const struct command_caller *caller)
+{
+    return caller->uid == 0 && !(caller->capabilities & COMMAND_LIMITED_ROOT);
+}
 
 /*
  * A command in memory. Only the fields count that the operation's row lists (operations.c);

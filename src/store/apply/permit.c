@@ -33,7 +33,7 @@ static bool has(const struct command_caller *caller, int capability)
 static bool is_capable(const struct command_caller *caller, int capability,
                        const struct store_attr *attr)
 {
-    return caller->uid == 0 ||
+    return command_caller_is_root(caller) ||
            (has(caller, capability) && is_mapped(&caller->mapped_uids, attr->uid) &&
             is_mapped(&caller->mapped_gids, attr->gid));
 }
@@ -41,7 +41,7 @@ static bool is_capable(const struct command_caller *caller, int capability,
 /* As in Linux, the inode's group need not be mapped for this. */
 bool permit_is_owner(const struct command_caller *caller, const struct store_attr *attr)
 {
-    return caller->uid == 0 || caller->uid == attr->uid ||
+    return command_caller_is_root(caller) || caller->uid == attr->uid ||
            (has(caller, CAP_FOWNER) && is_mapped(&caller->mapped_uids, attr->uid));
 }
 
@@ -52,7 +52,21 @@ bool permit_keeps_sgid(const struct command_caller *caller, const struct store_a
 
 bool permit_keeps_suid(const struct command_caller *caller)
 {
-    return has(caller, CAP_FSETID) && caller->mapped_uids.ranges[0].count == UINT32_MAX;
+    return has(caller, CAP_FSETID) && command_ids_are_all(&caller->mapped_uids);
+}
+
+bool permit_reads_all(const struct command_caller *caller)
+{
+    return command_caller_is_root(caller) ||
+           ((has(caller, CAP_DAC_OVERRIDE) || has(caller, CAP_DAC_READ_SEARCH)) &&
+            command_ids_are_all(&caller->mapped_uids) && command_ids_are_all(&caller->mapped_gids));
+}
+
+bool permit_may_act_as(const struct command_caller *caller, uint32_t uid, uint32_t gid)
+{
+    const struct store_attr ids = {.uid = uid, .gid = gid};
+    return (caller->uid == uid && caller->gid == gid) ||
+           (caller->uid == 0 && is_capable(caller, CAP_DAC_OVERRIDE, &ids));
 }
 
 int permit_setattr(const struct command *c, const struct store_attr *attr)
@@ -102,7 +116,8 @@ int permit_by_acl(struct sql *sql, const struct command_caller *caller,
     ssize_t bytes = 0;
     if (overrides(caller, attr, want))
         return 0;
-    if (attr->has_xattrs && caller->uid != 0 && caller->uid != attr->uid && (attr->mode & 070))
+    if (attr->has_xattrs && !command_caller_is_root(caller) && caller->uid != attr->uid &&
+        (attr->mode & 070))
         bytes = xattrs_get(sql, attr->ino, xattrs_name(ACL_ACCESS), value, sizeof(value));
     if (bytes <= 0 || !acl_decode(&acl, value, (size_t)bytes))
         return permit_access(caller, attr, want);

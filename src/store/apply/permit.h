@@ -5,10 +5,11 @@
  * The kernel asks the same questions before it sends a request (default_permissions), but of the
  * attributes of that moment; these are asked when a command is applied.
  *
- * uid 0 has all capabilities. Another caller has those that its command lists, and they count only
- * for an inode whose owner and group are mapped in the caller's user namespace
- * (user_namespaces(7)). What rests on a capability alone, as making a device or setting a trusted
- * attribute, is left to the kernel's check: no other node can change the answer.
+ * uid 0 has all capabilities, unless it is marked COMMAND_LIMITED_ROOT. Other callers have those
+ * that their command lists, and they count only for an inode whose owner and group are mapped in
+ * the caller's user namespace (user_namespaces(7)). What rests on a capability alone, as making a
+ * device or setting a trusted attribute, is left to the kernel's check: no other node can change
+ * the answer.
  *
  * Any thread.
  */
@@ -39,6 +40,13 @@ bool permit_keeps_sgid(const struct command_caller *caller, const struct store_a
 
 /* Whether suid and sgid survive the caller's writes: CAP_FSETID, outside any user namespace. */
 bool permit_keeps_suid(const struct command_caller *caller);
+
+/* Whether capabilities let the caller read and search everything. */
+bool permit_reads_all(const struct command_caller *caller);
+
+/* Whether these are the caller's ids, or it is uid 0 and overrides the permissions of their files.
+ */
+bool permit_may_act_as(const struct command_caller *caller, uint32_t uid, uint32_t gid);
 
 /* Whether the caller may set the mode, owner and group that a SETATTR names: 0 or -EPERM. */
 int permit_setattr(const struct command *command, const struct store_attr *attr);

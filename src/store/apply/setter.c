@@ -71,7 +71,7 @@ void setter_record(struct txn *t, struct inode *inode, struct name attribute,
                    const struct command_caller *setter)
 {
     char text[NAME_BYTES];
-    if (t->level < 2 || setter->uid == 0) {
+    if (t->level < 2 || command_caller_is_root(setter)) {
         setter_forget(t, inode, attribute);
         return;
     }

@@ -11,8 +11,8 @@
  * descriptor. The lowest ancestor that it could not search then is its *boundary*; paths are
  * checked only below that.
  *
- * A record is an extended attribute in XATTRS_HIDDEN. There is none for root, and none was made
- * before feature level 2; without one, nothing is checked.
+ * A record is an extended attribute in XATTRS_HIDDEN. There is none for root with its capabilities,
+ * and none was made before feature level 2; without one, nothing is checked.
  *
  * Thread: the applying one.
  */

@@ -270,7 +270,8 @@ static int put(struct run *run, const struct step *step, const struct target *ta
     if (error || target->wants_dir)
         return error ? error : -EISDIR;
     struct command c = command_for(run, COMMAND_CREATE, target);
-    c.flags = COMMAND_WITH_DATA | COMMAND_TRUNCATE | (c.caller.uid ? COMMAND_KILL_SUID : 0);
+    c.flags = COMMAND_WITH_DATA | COMMAND_TRUNCATE |
+              (command_caller_is_root(&c.caller) ? 0 : COMMAND_KILL_SUID);
     c.data = step->argument.data;
     c.data_bytes = (uint32_t)step->argument.bytes;
     if (target->exists)

@@ -87,12 +87,40 @@ static void they_are_encoded_only_if_there_are_any(void **state)
     buf_unref(plain);
 }
 
+static void limited_root_is_an_ordinary_user(void **state)
+{
+    (void)state;
+    uint32_t groups[COMMAND_MAX_GROUPS];
+    const struct store_attr own = {.mode = S_IFREG | 0400};
+    const struct store_attr other = {.mode = S_IFREG | 0600, .uid = 100, .gid = 200};
+    struct command c = {.op = COMMAND_SETATTR, .set = COMMAND_SET_UID}, back;
+    assert_int_equal(permit_access(&c.caller, &other, PERMIT_WRITE), 0);
+    assert_true(permit_reads_all(&c.caller) && permit_may_act_as(&c.caller, 100, 200));
+
+    c.caller.capabilities = COMMAND_LIMITED_ROOT;
+    struct buf *limited = command_encode(&c);
+    assert_true(command_decode(&back, groups, limited->data, limited->bytes));
+    assert_int_equal(permit_access(&back.caller, &own, PERMIT_READ), 0);
+    assert_int_equal(permit_access(&back.caller, &own, PERMIT_WRITE), -EACCES);
+    assert_int_equal(permit_access(&back.caller, &other, PERMIT_READ), -EACCES);
+    assert_int_equal(permit_setattr(&back, &other), -EPERM);
+    assert_false(permit_is_owner(&back.caller, &other) || permit_keeps_sgid(&back.caller, &other));
+    assert_false(permit_reads_all(&back.caller) || permit_may_act_as(&back.caller, 100, 200));
+
+    c.caller.uid = 7;
+    struct buf *not_root = command_encode(&c);
+    assert_false(command_decode(&back, groups, not_root->data, not_root->bytes));
+    buf_unref(not_root);
+    buf_unref(limited);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(they_reach_mapped_ids_only),
         cmocka_unit_test(each_grants_its_own_part),
         cmocka_unit_test(they_are_encoded_only_if_there_are_any),
+        cmocka_unit_test(limited_root_is_an_ordinary_user),
     };
     return cmocka_run_group_tests_name("capabilities", tests, NULL, NULL);
 }
