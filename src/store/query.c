@@ -14,6 +14,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/level.h"
 #include "store/apply/acl.h"
 #include "store/apply/elapsed.h"
 #include "store/apply/expiry.h"
@@ -517,13 +518,21 @@ int store_readlink(struct store *s, uint64_t ino, struct buf **target)
     return status;
 }
 
-static void list(struct sql *sql, uint64_t dir, uint64_t cookie, store_dirent_fn *each, void *ctx)
+static uint64_t next_cookie(struct sql *sql)
+{
+    struct store_state state = {0};
+    tree_load_state(sql, &state);
+    return state.next_cookie;
+}
+
+static void list(struct sql *sql, uint64_t dir, uint64_t cookie, uint64_t end_cookie,
+                 store_dirent_fn *each, void *ctx)
 {
     sqlite3_stmt *q = sql_get(sql, SQL_DENTRY_LIST);
     sql_bind_u64(sql, q, 1, dir);
     sql_bind_u64(sql, q, 2, cookie);
     bool more = true;
-    while (more && sql_step(sql, q)) {
+    while (more && sql_step(sql, q) && sql_u64(q, 1) < end_cookie) {
         struct inode inode;
         tree_read_inode(q, 3, sql_u64(q, 2), &inode);
         more = each(ctx, sqlite3_column_blob(q, 0), (size_t)sqlite3_column_bytes(q, 0),
@@ -532,17 +541,26 @@ static void list(struct sql *sql, uint64_t dir, uint64_t cookie, store_dirent_fn
     sql_done(q);
 }
 
-int store_readdir(struct store *s, uint64_t dir, uint64_t cookie, store_dirent_fn *each, void *ctx)
+int store_list(struct store *s, uint64_t dir, uint64_t cookie, uint64_t *end_cookie,
+               store_dirent_fn *each, void *ctx)
 {
     int error;
+    bool stable = store_level(s) >= LEVEL_STABLE_COOKIES; /* first: the reader must not be older */
     struct sql *sql = begin_saved(s, &error);
     if (!sql)
         return error;
     struct inode inode;
     int status = get_dir(sql, dir, &inode);
+    if (status == 0 && *end_cookie == 0 && stable)
+        *end_cookie = next_cookie(sql);
     if (status == 0)
-        list(sql, dir, cookie, each, ctx);
+        list(sql, dir, cookie, *end_cookie ? *end_cookie : UINT64_MAX, each, ctx);
     return end(s, sql, status);
+}
+
+int store_readdir(struct store *s, uint64_t dir, uint64_t cookie, store_dirent_fn *each, void *ctx)
+{
+    return store_list(s, dir, cookie, &(uint64_t){UINT64_MAX}, each, ctx);
 }
 
 int store_parent(struct store *s, uint64_t dir, uint64_t *parent)

@@ -507,12 +507,20 @@ int store_seek(struct store *store, uint64_t ino, uint64_t offset, bool hole, ui
 
 /*
  * Names of `dir` behind `cookie` (0: from the first), in cookie order, until `each` returns false.
- * A cookie names the same entry for as long as that entry lives. No "." or "..".
+ * A name keeps its cookie for as long as it exists (store/tables/tree.h). No "." or "..".
  */
 typedef bool store_dirent_fn(void *ctx, const char *name, size_t name_bytes, uint64_t cookie,
                              const struct store_attr *attr);
 int store_readdir(struct store *store, uint64_t dir, uint64_t cookie, store_dirent_fn *each,
                   void *ctx);
+
+/*
+ * The same for a part of a listing, which leaves out cookies from *end_cookie on. If that is 0,
+ * it is set so that only the names that exist now are listed. It stays 0, and nothing is left out,
+ * below LEVEL_STABLE_COOKIES: there a name that is replaced moves to the end.
+ */
+int store_list(struct store *store, uint64_t dir, uint64_t cookie, uint64_t *end_cookie,
+               store_dirent_fn *each, void *ctx);
 
 /* The directory's parent (the root's is itself). */
 int store_parent(struct store *store, uint64_t dir, uint64_t *parent);

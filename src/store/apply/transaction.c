@@ -26,6 +26,7 @@ struct run {
     struct array output;
     struct array value;     /* scratch */
     struct array dropped;   /* inode numbers (txn.dropped) */
+    struct array vacated;   /* txn.vacated */
     struct slice executing; /* STEP_EXECUTING's argument */
 
     /* The directory that was resolved last: the keys of a transaction usually share it. */
@@ -222,7 +223,7 @@ static int get(struct run *run, const struct step *step)
 
 /* ---- Changing ---- */
 
-/* Cookies are never reused, and each new name takes one. */
+/* The counter of cookies never repeats, and each new name advances it. */
 static uint64_t new_ino(struct txn *t)
 {
     const uint64_t first = (uint64_t)TRANSACTION_FIRST_SESSION << 32;
@@ -398,12 +399,14 @@ static int run_atomically(struct run *run)
 {
     struct txn *t = run->t;
     t->dropped = &run->dropped;
+    t->vacated = &run->vacated;
     int error = run_operations(run);
     if (error && run->has_savepoint)
         roll_back(run);
     else if (run->has_savepoint)
         sql_release(t->sql, false);
     t->dropped = NULL;
+    t->vacated = NULL;
     t->ordinal = 0;
     if (error == 0)
         drop_inodes(run);
@@ -427,6 +430,7 @@ int transaction_apply(struct txn *t, const struct command *c, struct store_resul
     array_free(&run.output);
     array_free(&run.value);
     array_free(&run.dropped);
+    array_free(&run.vacated);
     return error;
 }
 

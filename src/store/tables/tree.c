@@ -7,6 +7,8 @@
 #include <sys/stat.h>
 #include <xxhash.h>
 
+#include "base/array.h"
+#include "base/level.h"
 #include "store/apply/change_set.h"
 #include "store/apply/expiry.h"
 #include "store/locks/shm_names.h"
@@ -378,9 +380,52 @@ bool tree_find(struct txn *t, uint64_t parent, struct name name, struct dentry *
     return found;
 }
 
-static void add_dentry(struct txn *t, uint64_t parent, struct name name, uint64_t ino)
+/* An item of txn.vacated; the name's text follows it. */
+struct vacated_name {
+    uint64_t parent;
+    uint64_t cookie;
+    size_t name_bytes;
+};
+
+static void note_vacated(struct txn *t, uint64_t parent, struct name name, uint64_t cookie)
 {
-    struct dentry dentry = {.ino = ino, .cookie = t->state.next_cookie++};
+    const struct vacated_name vacated = {parent, cookie, name.bytes};
+    if (!t->vacated)
+        return;
+    array_append(t->vacated, &vacated, sizeof(vacated));
+    array_append(t->vacated, name.text, name.bytes);
+}
+
+/* The cookie that the name had earlier in this transaction, or 0. */
+static uint64_t vacated_cookie(const struct txn *t, uint64_t parent, struct name name)
+{
+    struct vacated_name vacated;
+    for (size_t at = 0; t->vacated && at < t->vacated->bytes; at += vacated.name_bytes) {
+        memcpy(&vacated, t->vacated->data + at, sizeof(vacated));
+        at += sizeof(vacated);
+        if (vacated.parent == parent && vacated.name_bytes == name.bytes &&
+            memcmp(t->vacated->data + at, name.text, name.bytes) == 0)
+            return vacated.cookie;
+    }
+    return 0;
+}
+
+/* The counter moves on in any case, because transactions number their inodes by it. */
+static uint64_t take_cookie(struct txn *t, uint64_t parent, struct name name,
+                            const struct dentry *replaced)
+{
+    uint64_t fresh = t->state.next_cookie++;
+    if (t->level < LEVEL_STABLE_COOKIES)
+        return fresh;
+    uint64_t kept = replaced ? replaced->cookie : vacated_cookie(t, parent, name);
+    return kept ? kept : fresh;
+}
+
+/* `replaced`: what the name stood for until this rename, or NULL. */
+static void add_dentry(struct txn *t, uint64_t parent, struct name name, uint64_t ino,
+                       const struct dentry *replaced)
+{
+    struct dentry dentry = {.ino = ino, .cookie = take_cookie(t, parent, name, replaced)};
     sqlite3_stmt *s = sql_get(t->sql, SQL_DENTRY_PUT);
     sql_bind_u64(t->sql, s, 1, parent);
     sql_bind_blob(t->sql, s, 2, name.text, name.bytes);
@@ -401,6 +446,7 @@ static void delete_dentry(struct txn *t, uint64_t parent, struct name name,
     sql_bind_blob(t->sql, s, 2, name.text, name.bytes);
     sql_run(t->sql, s);
     count_dentry(t, parent, name, dentry, -1);
+    note_vacated(t, parent, name, dentry->cookie);
     shm_names_note(t, parent, name, dentry->ino, false);
     inode_names_note(t, parent, name, dentry->ino, false);
     paths_note(t, parent, name, dentry->ino, false);
@@ -408,7 +454,7 @@ static void delete_dentry(struct txn *t, uint64_t parent, struct name name,
 
 void tree_link(struct txn *t, uint64_t parent, struct name name, const struct inode *inode)
 {
-    add_dentry(t, parent, name, inode->attr.ino);
+    add_dentry(t, parent, name, inode->attr.ino, NULL);
     change_set_name(t, STORE_CHANGE_LINK, parent, name, inode);
 }
 
@@ -428,9 +474,9 @@ void tree_rename(struct txn *t, const struct rename_end *from, const struct rena
     delete_dentry(t, from->dir.attr.ino, from->name, &from->dentry);
     if (exchange) {
         delete_dentry(t, to->dir.attr.ino, to->name, &to->dentry);
-        add_dentry(t, from->dir.attr.ino, from->name, to->dentry.ino);
+        add_dentry(t, from->dir.attr.ino, from->name, to->dentry.ino, &from->dentry);
     }
-    add_dentry(t, to->dir.attr.ino, to->name, from->dentry.ino);
+    add_dentry(t, to->dir.attr.ino, to->name, from->dentry.ino, to->exists ? &to->dentry : NULL);
     change_set_rename(t, from, to, exchange);
 }
 

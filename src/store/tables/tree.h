@@ -11,6 +11,10 @@
  *
  * A scrub (scrub.h) recomputes it, with the same hash functions. A new table needs a row in one of
  * the lists of scrub.c; one that grows with the tree also uses tree_count_row().
+ *
+ * A name's *cookie* is its place in listings, and a new name gets a higher one than any before.
+ * From LEVEL_STABLE_COOKIES on, a name that exists before and after a command keeps its cookie,
+ * whatever inode it then stands for.
  */
 #ifndef RAFTFS_STORE_TREE_H
 #define RAFTFS_STORE_TREE_H
@@ -61,6 +65,7 @@ struct txn {
     uint64_t session;      /* which sent it */
     uint64_t node;         /* that of the session: an incarnation */
     struct array *dropped; /* within a transaction.h command: the inodes to drop at its end */
+    struct array *vacated; /* likewise: the names that it has removed, with their cookies */
     uint16_t ordinal;      /* of its step (store_attr.ordinal) */
     int64_t stamp;         /* its time, which no other one has (apply.c) */
     uint32_t level;        /* the feature level in force for it (base/level.h) */

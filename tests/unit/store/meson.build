@@ -11,7 +11,7 @@ foreach name : ['capabilities', 'command', 'shm', 'shm-others', 'unsaved']
   test('store-' + name, exe, suite: 'unit')
 endforeach
 
-foreach name : ['acl', 'apply', 'batch', 'body', 'cache', 'cache-races', 'change-set', 'content', 'events', 'evict', 'full', 'garbage', 'garbage-whenever', 'history', 'install', 'links', 'lock-queue', 'locks', 'open', 'orphans', 'retention', 'rewrites', 'rot', 'saved-later', 'scrub', 'session', 'snapshot', 'transaction', 'transfer', 'unsavable', 'unsaved-races', 'vfs', 'waiting', 'wal-reset', 'xattrs']
+foreach name : ['acl', 'apply', 'batch', 'body', 'cache', 'cache-races', 'change-set', 'content', 'events', 'evict', 'full', 'garbage', 'garbage-whenever', 'history', 'install', 'links', 'listings', 'lock-queue', 'locks', 'open', 'orphans', 'retention', 'rewrites', 'rot', 'saved-later', 'scrub', 'session', 'snapshot', 'transaction', 'transfer', 'unsavable', 'unsaved-races', 'vfs', 'waiting', 'wal-reset', 'xattrs']
   exe = executable('test-store-' + name, 'test_' + name.underscorify() + '.c',
     include_directories: inc, link_whole: [store_cold, store_harness], link_with: [store_lib, base],
     dependencies: [cmocka, isal, sqlite, xxhash, threads])
