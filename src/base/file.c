@@ -7,6 +7,7 @@
 #include <linux/magic.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <string.h>
 #include <sys/ioctl.h>
 #include <sys/resource.h>
 #include <sys/statvfs.h>
@@ -18,14 +19,36 @@
 /* Connections take the most: several hundred, if others open and do not use them. */
 enum { ENOUGH_DESCRIPTORS = 1024 };
 
+void file_sync_failed(const char *path, int status)
+{
+    report_fatal("sync failed in %s: %s. The state on disk is unknown: repair the disk and "
+                 "restart this node",
+                 path, strerror(-status));
+}
+
+void file_sync(int fd, const char *path)
+{
+    if (fsync(fd) < 0)
+        file_sync_failed(path, -errno);
+}
+
 int file_sync_dir(const char *path)
 {
     int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0)
         return -errno;
-    int status = fsync(fd) < 0 ? -errno : 0;
+    file_sync(fd, path);
     close(fd);
-    return status;
+    return 0;
+}
+
+void file_drop_cache(const char *path)
+{
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return;
+    (void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
+    close(fd);
 }
 
 void file_overwrite_in_place(int fd)

@@ -6,10 +6,23 @@
 #include <stdint.h>
 
 /*
- * Syncs a directory, so that the names made, renamed and removed in it survive a power cut. 0 or a
- * negative errno.
+ * When a sync fails, Linux marks the pages clean although they never reached the disk, and the next
+ * sync succeeds. So a sync is never retried: a file that is still being made is discarded, and for
+ * any other the process exits here. Any thread.
  */
-int file_sync_dir(const char *path); /* any thread */
+void file_sync_failed(const char *path, int status) __attribute__((noreturn));
+
+/* Syncs a file that is in use, or exits. */
+void file_sync(int fd, const char *path);
+
+/*
+ * Syncs a directory, or exits, so that the names made, renamed and removed in it survive a power
+ * cut. 0, or a negative errno if it cannot be opened.
+ */
+int file_sync_dir(const char *path);
+
+/* Drops a file's clean pages from the page cache, so that reads show what is on the disk. */
+void file_drop_cache(const char *path);
 
 /*
  * Turns btrfs's copy-on-write off (chattr +C) for an empty file, or for new files in a directory:

@@ -74,6 +74,17 @@ static void overwrite_in_place(const char *dir)
     close(fd);
 }
 
+/*
+ * After a failed sync the page cache holds frames that the disk lacks. A checkpoint of those could
+ * not be completed after a power cut. The database needs no such care: all frames are copied again.
+ */
+static void drop_cached_wal(const struct store *s)
+{
+    char path[sizeof(s->path) + 8];
+    snprintf(path, sizeof(path), "%s-wal", s->path);
+    file_drop_cache(path);
+}
+
 static int open_writer(struct store *s, char why[STORE_WHY_BYTES])
 {
     bool create = s->options.create;
@@ -200,6 +211,7 @@ int store_open(const struct store_options *options, struct store **out, char why
     s->options = *options;
     snprintf(s->path, sizeof(s->path), "%s/store.db", options->dir);
     overwrite_in_place(options->dir);
+    drop_cached_wal(s);
     error = open_writer(s, why);
     if (error == 0)
         error = open_rest(s, why);

@@ -6,16 +6,18 @@
  *     LD_PRELOAD=…/disk_faults.so  DISK_FAULTS=DIR  DISK_FAULTS_PATHS=PREFIX  program…
  *
  * Only syncs and reads of files whose absolute path begins with PREFIX are concerned, whichever
- * thread makes them. The switches are files in DIR, looked for at each of these:
+ * thread makes them; a PREFIX that ends in $ is the whole path. The switches are files in DIR,
+ * looked for at each of these:
  *
  *     DIR/stall       the sync waits until the file is gone, and makes DIR/stalled to say so
  *     DIR/fail        the sync takes the file away and fails with EIO: one sync for each such file
- *     DIR/fail-read   the same for pread(2)
+ *     DIR/lose        likewise, and until then pwrite(2) does nothing: the dirty pages are dropped
+ *     DIR/fail-read   one pread(2) fails with EIO
  *     DIR/unreadable  each pread(2) fails with EIO while the file is there
  *     DIR/stall-read  each pread(2) waits until the file is gone, and makes DIR/stalled
  *
  * While one of the last three is there, nothing is in the page cache for who asks by preadv2(2)
- * with RWF_NOWAIT.
+ * with RWF_NOWAIT. While DIR/early-eof is there, that call returns 0, as Linux 5.9 and 5.10 may.
  *
  * Everything else, writes too, works: the page cache takes what the disk would not. But while one
  * of the first two files is there, nothing is taken for asynchronous writing to such a file:
@@ -36,6 +38,7 @@
 
 typedef int sync_function(int fd);
 typedef ssize_t read_function(int fd, void *out, size_t bytes, off64_t offset);
+typedef ssize_t write_function(int fd, const void *data, size_t bytes, off64_t offset);
 typedef ssize_t look_function(int fd, const struct iovec *to, int count, off64_t offset, int flags);
 typedef int submit_function(io_context_t ctx, long count, struct iocb **iocbs);
 
@@ -51,10 +54,10 @@ static bool concerned(int fd)
     if (!prefix || !getenv("DISK_FAULTS"))
         return false;
     snprintf(link, sizeof(link), "/proc/self/fd/%d", fd);
-    ssize_t n = readlink(link, path, sizeof(path) - 1);
+    ssize_t n = readlink(link, path, sizeof(path) - 2);
     if (n < 0)
         return false;
-    path[n] = '\0';
+    memcpy(path + n, "$", 2);
     return strncmp(path, prefix, strlen(prefix)) == 0;
 }
 
@@ -85,7 +88,7 @@ static int sync_or_not(const char *name, int fd)
     *(void **)&real = dlsym(RTLD_NEXT, name);
     if (concerned(fd)) {
         wait_while("stall");
-        if (must_fail("fail")) {
+        if (must_fail("fail") || must_fail("lose")) {
             errno = EIO;
             return -1;
         }
@@ -124,6 +127,13 @@ ssize_t pread64(int fd, void *out, size_t bytes, off64_t offset)
     return real(fd, out, bytes, offset);
 }
 
+ssize_t pwrite64(int fd, const void *data, size_t bytes, off64_t offset)
+{
+    write_function *real;
+    *(void **)&real = dlsym(RTLD_NEXT, "pwrite64");
+    return concerned(fd) && has_switch("lose") ? (ssize_t)bytes : real(fd, data, bytes, offset);
+}
+
 ssize_t preadv64v2(int fd, const struct iovec *to, int count, off64_t offset, int flags)
 {
     look_function *real;
@@ -133,7 +143,7 @@ ssize_t preadv64v2(int fd, const struct iovec *to, int count, off64_t offset, in
         errno = EAGAIN;
         return -1;
     }
-    return real(fd, to, count, offset, flags);
+    return concerned(fd) && has_switch("early-eof") ? 0 : real(fd, to, count, offset, flags);
 }
 
 int io_submit(io_context_t ctx, long count, struct iocb **iocbs)

@@ -209,8 +209,8 @@ static int write_in_place(const struct datadir *dir)
     int status = fstat(fd, &st) < 0 || (size_t)st.st_size != bytes ? -ENOSPC : 0;
     if (status == 0 && pwrite(fd, text, bytes, 0) != (ssize_t)bytes)
         status = -ENOSPC;
-    if (status == 0 && fsync(fd) < 0)
-        status = -errno;
+    if (status == 0)
+        file_sync(fd, path);
     close(fd);
     return status;
 }

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/crc32c.h"
+#include "base/file.h"
 
 static int open_file(const char *data_dir, int flags)
 {
@@ -53,6 +54,6 @@ void gaps_save(const struct gaps *gaps, const char *data_dir)
     if (fd < 0)
         return;
     if (write(fd, gaps, sizeof(*gaps)) == sizeof(*gaps))
-        (void)fsync(fd);
+        file_sync(fd, data_dir);
     close(fd);
 }

@@ -35,8 +35,9 @@ void keyed_record(const char *data_dir, struct keyring *keyring)
         (keyed_lookup(data_dir, recorded) && strcmp(recorded, key_file) == 0))
         return;
     FILE *file = open_record(data_dir, "we");
-    bool written = file && fprintf(file, "%s\n", key_file) > 0 && fflush(file) == 0 &&
-                   fsync(fileno(file)) == 0;
+    bool written = file && fprintf(file, "%s\n", key_file) > 0 && fflush(file) == 0;
+    if (written)
+        file_sync(fileno(file), data_dir);
     int status = written ? file_sync_dir(data_dir) : -errno;
     if (file)
         fclose(file);

@@ -30,7 +30,7 @@ static void remove_oldest(struct raft_log *log)
     if (status == 0 || status == -ENOENT) {
         status = file_sync_dir(log->dir);
         if (status < 0)
-            log_sync_failed(log, status);
+            file_sync_failed(log->dir, status);
     } else {
         log_report_failure(log, &log->keeper_reported_us, "a segment cannot be removed", status);
         log_pause_before_retry();

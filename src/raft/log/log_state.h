@@ -176,9 +176,6 @@ void log_want_spare(struct raft_log *log);
 /* Begins the next segment at the log's present end. The writer's thread; 0 or a negative errno. */
 int log_begin_segment(struct raft_log *log, enum log_room room);
 
-/* A failed sync ends the process: the page cache may call clean what never reached the disk. */
-void log_sync_failed(const struct raft_log *log, int status) __attribute__((noreturn));
-
 /* Under the lock: changes of the index that the segments must know of. */
 void log_add_segment(struct raft_log *log, uint64_t number, uint64_t before);
 void log_truncate_index(struct raft_log *log, uint64_t from);

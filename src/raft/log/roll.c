@@ -16,7 +16,6 @@
 
 #include "base/file.h"
 #include "base/memory.h"
-#include "base/report.h"
 #include "raft/log/log_state.h"
 
 enum {
@@ -106,13 +105,6 @@ void log_want_spare(struct raft_log *log)
 
 /* ---- The next segment ---- */
 
-void log_sync_failed(const struct raft_log *log, int status)
-{
-    report_fatal("log: sync failed in %s: %s. The state on disk is unknown: repair the disk and "
-                 "restart this node",
-                 log->dir, strerror(-status));
-}
-
 /* Takes a file that was made ahead, or makes one. */
 static int take(struct raft_log *log, enum log_room room, const struct format_header *h)
 {
@@ -138,7 +130,7 @@ static int begin(struct raft_log *log, enum log_room room, uint64_t last_index, 
     int fd = take(log, room, &h);
     int status = fd < 0 ? fd : file_sync_dir(log->dir);
     if (fd >= 0 && status < 0)
-        log_sync_failed(log, status);
+        file_sync_failed(log->dir, status);
     pthread_mutex_lock(&log->lock);
     if (room == LOG_ROOM_SPARE)
         log->has_spare = false;

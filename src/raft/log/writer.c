@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/file.h"
 #include "base/memory.h"
 #include "base/report.h"
 #include "raft/log/log_state.h"
@@ -52,7 +53,7 @@ static bool write_batch(struct raft_log *log, uint32_t sectors)
         log_pause_before_retry();
     }
     if (fdatasync(log->fd) < 0)
-        log_sync_failed(log, -errno);
+        file_sync_failed(log->dir, -errno);
     return true;
 }
 

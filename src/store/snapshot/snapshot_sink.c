@@ -140,6 +140,15 @@ uint64_t snapshot_sink_offset(const struct snapshot_sink *sink)
 
 /* ---- Pieces ---- */
 
+/* Pages that the disk lacks would pass their checksums in the page cache: nothing is kept. */
+static int discard_unsynced(struct snapshot_sink *sink, int status)
+{
+    if (ftruncate(sink->fd, 0) < 0)
+        file_sync_failed(sink->dir, status);
+    sink->offset = 0;
+    return status;
+}
+
 int snapshot_sink_write(struct snapshot_sink *sink, uint64_t offset, const void *data,
                         uint32_t bytes)
 {
@@ -155,7 +164,7 @@ int snapshot_sink_write(struct snapshot_sink *sink, uint64_t offset, const void 
         put += (uint32_t)n;
     }
     if (fdatasync(sink->fd) < 0)
-        return -errno;
+        return discard_unsynced(sink, -errno);
     sink->offset += bytes;
     return 0;
 }
@@ -194,7 +203,7 @@ int snapshot_sink_finish(struct snapshot_sink *sink, struct snapshot *out)
         return -EINVAL;
     int status = check(sink);
     if (status == 0 && fsync(sink->fd) < 0)
-        status = -errno;
+        status = discard_unsynced(sink, -errno);
     if (status < 0)
         return status;
     *out = sink->what;

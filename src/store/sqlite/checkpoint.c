@@ -263,6 +263,8 @@ static int open_connection(struct checkpoint *c, const char *path)
     c->file_fd = open(path, O_RDWR | O_CLOEXEC);
     if (error == 0 && (c->log_fd < 0 || c->file_fd < 0))
         error = -errno;
+    if (error == 0)
+        error = file_sync_dir(c->options->dir); /* the log's name; SQLite ignores a failure */
     if (error)
         close_connection(c);
     return error;
@@ -281,13 +283,13 @@ int checkpoint_open(struct checkpoint **out, const char *path, const struct stor
                     const _Atomic(uint32_t) *level)
 {
     struct checkpoint *c = memory_zalloc(sizeof(*c));
+    c->options = options;
     int error = open_connection(c, path);
     if (error) {
         memory_free(c);
         return error;
     }
     c->max_pages = checkpoint_max_pages(path);
-    c->options = options;
     c->ballast = ballast;
     vfs_set_ballast(c->sql.db, ballast);
     if (holes_need_small_extents(c->file_fd))

@@ -22,6 +22,7 @@
 #include <xxhash.h>
 
 #include "base/clock.h"
+#include "base/file.h"
 #include "base/report.h"
 #include "store/sqlite/ballast.h"
 #include "store/sqlite/pace.h"
@@ -33,6 +34,7 @@ struct vfs_file {
     sqlite3_file base;
     const char *path;     /* SQLite's own; lives as long as the file */
     sqlite3_file *system; /* stands right behind this struct */
+    bool is_wal;
     bool blind;
     const atomic_bool *hurry; /* NULL: not paced */
     int unsynced_bytes;       /* while paced */
@@ -159,6 +161,21 @@ static int file_read(sqlite3_file *file, void *out, int bytes, sqlite3_int64 off
     return rc;
 }
 
+/*
+ * SQLite would go on after a failed sync: a checkpoint has counted its frames as copied by then.
+ * Only a database without a write-ahead log is still being made, and is discarded by its maker.
+ */
+static int sync_file(sqlite3_file *file, int flags)
+{
+    struct vfs_file *f = (struct vfs_file *)file;
+    int rc = f->system->pMethods->xSync(f->system, flags);
+    if (rc == SQLITE_OK || !(f->is_wal || f->shm.shm))
+        return rc;
+    int error = EIO;
+    f->system->pMethods->xFileControl(f->system, SQLITE_FCNTL_LAST_ERRNO, &error);
+    file_sync_failed(f->path, -error);
+}
+
 /* After each written page: syncs what has come together, and rests. */
 static int keep_pace(struct vfs_file *f)
 {
@@ -166,7 +183,7 @@ static int keep_pace(struct vfs_file *f)
     if (f->unsynced_bytes < PACE_PIECE_BYTES || *f->hurry)
         return SQLITE_OK;
     uint64_t since_us = clock_mono_us();
-    int rc = f->system->pMethods->xSync(f->system, SQLITE_SYNC_NORMAL | SQLITE_SYNC_DATAONLY);
+    int rc = sync_file(&f->base, SQLITE_SYNC_NORMAL | SQLITE_SYNC_DATAONLY);
     f->unsynced_bytes = 0;
     pace_rest(since_us);
     return rc;
@@ -197,12 +214,6 @@ static int file_truncate(sqlite3_file *file, sqlite3_int64 bytes)
 {
     sqlite3_file *sys = system_of(file);
     return sys->pMethods->xTruncate(sys, bytes);
-}
-
-static int file_sync(sqlite3_file *file, int flags)
-{
-    sqlite3_file *sys = system_of(file);
-    return sys->pMethods->xSync(sys, flags);
 }
 
 static int file_size(sqlite3_file *file, sqlite3_int64 *bytes)
@@ -308,7 +319,7 @@ static const sqlite3_io_methods methods = {
     .xRead = file_read,
     .xWrite = file_write,
     .xTruncate = file_truncate,
-    .xSync = file_sync,
+    .xSync = sync_file,
     .xFileSize = file_size,
     .xLock = file_lock,
     .xUnlock = file_unlock,
@@ -354,7 +365,7 @@ static const sqlite3_io_methods wal_methods = {
     .xRead = wal_read,
     .xWrite = wal_write,
     .xTruncate = file_truncate,
-    .xSync = file_sync,
+    .xSync = sync_file,
     .xFileSize = file_size,
     .xLock = file_lock,
     .xUnlock = file_unlock,
@@ -373,8 +384,9 @@ static int vfs_open(sqlite3_vfs *vfs, const char *path, sqlite3_file *file, int 
     struct vfs_file *f = (struct vfs_file *)file;
     *f = (struct vfs_file){.path = path, .system = (sqlite3_file *)(f + 1), .extent_fd = -1};
     int rc = system_vfs->xOpen(system_vfs, path, f->system, flags, out_flags);
+    f->is_wal = flags & SQLITE_OPEN_WAL;
     if (f->system->pMethods)
-        f->base.pMethods = flags & SQLITE_OPEN_WAL ? &wal_methods : &methods;
+        f->base.pMethods = f->is_wal ? &wal_methods : &methods;
     wal_watch_init(&f->wal);
     return rc;
 }

@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "store/snapshot/snapshot_sink.h"
@@ -22,6 +23,17 @@ static struct snapshot sent;
 static struct snapshot_source *source;
 static struct snapshot_sink *sink;
 static uint8_t piece[PIECE_BYTES];
+
+static bool next_sync_fails;
+
+int fdatasync(int fd)
+{
+    if (!next_sync_fails)
+        return (int)syscall(SYS_fdatasync, fd);
+    next_sync_fails = false;
+    errno = EIO;
+    return -1;
+}
 
 static void take(struct snapshot *out)
 {
@@ -306,6 +318,22 @@ static void what_was_not_announced_is_no_snapshot(void **state)
     assert_int_equal(snapshot_sink_open(&sink, to_dir, &bad), -EINVAL);
 }
 
+/* The page cache would show the piece to the next run, which would never write it again. */
+static void nothing_is_kept_after_a_failed_sync(void **state)
+{
+    (void)state;
+    open_sink();
+    send_until(PIECE_BYTES);
+    uint32_t bytes = read_piece(PIECE_BYTES);
+    next_sync_fails = true;
+    assert_int_equal(snapshot_sink_write(sink, PIECE_BYTES, piece, bytes), -EIO);
+    assert_int_equal(snapshot_sink_offset(sink), 0);
+    snapshot_sink_close(sink);
+    open_sink();
+    assert_int_equal(snapshot_sink_offset(sink), 0);
+    snapshot_sink_close(sink);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -316,6 +344,7 @@ int main(void)
         T(it_goes_on_where_it_was),
         T(another_one_starts_anew),
         T(a_torn_tail_is_cut),
+        T(nothing_is_kept_after_a_failed_sync),
         T(rot_in_what_has_come_is_fetched_again),
         T(rot_in_the_source_is_never_sent),
         T(a_bad_piece_is_refused),

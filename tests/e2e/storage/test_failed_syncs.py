@@ -1,0 +1,67 @@
+# SPDX-License-Identifier: MIT
+"""A failed sync is never retried: the node exits, or discards the file that it was making."""
+import contextlib
+import errno
+import os
+
+import pytest
+
+from cluster import until_done
+from corruption import scrub
+from faults import FaultyDisk
+from orders import fails_with
+
+MIB = 1024 * 1024
+
+
+def check_exit(node, path):
+    assert node.reap() == 1
+    assert any(f"sync failed in {path}: Input/output error" in line for line in node.lines), node.lines
+
+
+@pytest.mark.parametrize("name, switch", [("store.db", "lose"), ("store.db-wal", "fail")])
+def test_a_sync_of_the_store_fails(cluster, name, switch):
+    node = cluster.add()
+    disk = FaultyDisk(node, f"{name}$")
+    node.start()
+    node.write("key", "old" * 9000)
+    node.stop()
+    node.restart()
+    until_done(lambda: node.write("key", "new" * 9000))
+    root = node.open_root()
+    disk.make(switch)
+    with pytest.raises(OSError):
+        for i in range(80):  # beyond the size at which changes wait for a checkpoint
+            node.write(f"filler{i}", "x" * MIB, root)
+    os.close(root)
+    check_exit(node, f"{node.data}/{name}")
+    node.restart()
+    assert until_done(lambda: node.read("key")) == "new" * 9000
+    for acknowledged in range(i):
+        assert node.read(f"filler{acknowledged}") == "x" * MIB
+    scrub(node)
+
+
+def test_a_sync_of_a_directory_fails(cluster):
+    node = cluster.add()
+    disk = FaultyDisk(node, "snapshots$")
+    node.start()
+    node.write("key", "value")
+    disk.fail_once()
+    with contextlib.suppress(OSError):
+        node.write(".raft/snapshot", "now")
+    check_exit(node, f"{node.data}/snapshots")
+    node.restart()
+    assert until_done(lambda: node.read("key")) == "value"
+
+
+def test_a_new_snapshot_is_discarded(cluster):
+    node = cluster.add()
+    disk = FaultyDisk(node, "snapshots/")
+    node.start()
+    node.write("key", "x" * 2 * MIB)
+    disk.fail_once()
+    fails_with(errno.EIO, node.write, ".raft/snapshot", "now")
+    assert os.listdir(f"{node.data}/snapshots") == []
+    node.write(".raft/snapshot", "now")
+    assert len(os.listdir(f"{node.data}/snapshots")) == 1
