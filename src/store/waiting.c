@@ -29,7 +29,9 @@ static bool is_in_memory(int fd)
 
 /*
  * Some filesystems, such as overlayfs, cannot tell whether a page is cached: there every page
- * counts as uncached. All of tmpfs is cached.
+ * counts as uncached. All of tmpfs is cached. Linux 5.9 and 5.10 may return 0 before the end of the
+ * file (readv(2), BUGS), so only a read that may wait can tell the end. SQLite itself continues a
+ * partial read.
  */
 static ssize_t read_at(int fd, void *out, size_t bytes, off_t offset)
 {
@@ -37,9 +39,9 @@ static ssize_t read_at(int fd, void *out, size_t bytes, off_t offset)
     if (!never_waits)
         return pread(fd, out, bytes, offset);
     ssize_t got = preadv2(fd, &to, 1, offset, RWF_NOWAIT);
-    if (got >= 0 || errno != EOPNOTSUPP)
+    if (got > 0 || (got < 0 && errno != EOPNOTSUPP))
         return got;
-    if (is_in_memory(fd))
+    if (got < 0 && is_in_memory(fd))
         return pread(fd, out, bytes, offset);
     errno = EAGAIN;
     return -1;

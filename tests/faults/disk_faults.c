@@ -17,7 +17,8 @@
  *     DIR/stall-read  each pread(2) waits until the file is gone, and makes DIR/stalled
  *
  * While one of the last three is there, nothing is in the page cache for who asks by preadv2(2)
- * with RWF_NOWAIT. While DIR/early-eof is there, that call returns 0, as Linux 5.9 and 5.10 may.
+ * with RWF_NOWAIT. While DIR/early-eof is there, that call reads half a page and then returns 0,
+ * as Linux 5.9 and 5.10 may.
  *
  * Everything else, writes too, works: the page cache takes what the disk would not. But while one
  * of the first two files is there, nothing is taken for asynchronous writing to such a file:
@@ -143,7 +144,10 @@ ssize_t preadv64v2(int fd, const struct iovec *to, int count, off64_t offset, in
         errno = EAGAIN;
         return -1;
     }
-    return concerned(fd) && has_switch("early-eof") ? 0 : real(fd, to, count, offset, flags);
+    if (!concerned(fd) || !has_switch("early-eof"))
+        return real(fd, to, count, offset, flags);
+    size_t before_end = offset % 4096 < 2048 && to->iov_len > 2048 ? 2048 : 0;
+    return real(fd, &(struct iovec){to->iov_base, before_end}, 1, offset, flags);
 }
 
 int io_submit(io_context_t ctx, long count, struct iocb **iocbs)

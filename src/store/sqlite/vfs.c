@@ -130,9 +130,12 @@ static bool page_report_is_due(struct vfs_file *f, uint64_t page)
     return due;
 }
 
+/* SQLite accepts a short read, filled up with zeroes, so that is checked like any other page. */
 static int read_page(struct vfs_file *f, uint8_t page[VFS_PAGE_BYTES], sqlite3_int64 offset)
 {
     int rc = f->system->pMethods->xRead(f->system, page, VFS_PAGE_BYTES, offset);
+    if (rc == SQLITE_IOERR_SHORT_READ)
+        rc = SQLITE_OK;
     if (rc != SQLITE_OK || vfs_page_is_good(page, page_number(offset)))
         return result_of_read(f, rc);
     if (waiting_is_allowed() && page_report_is_due(f, (uint64_t)page_number(offset)))

@@ -123,7 +123,7 @@ int wal_read_page(sqlite3_file *file, int64_t frame, uint8_t page[VFS_PAGE_BYTES
     int header_at = (int)(frame_at(frame) - from);
     int rc = file->pMethods->xRead(file, piece, header_at + WAL_FRAME_BYTES, from);
     if (rc != SQLITE_OK)
-        return rc;
+        return rc == SQLITE_IOERR_SHORT_READ ? SQLITE_IOERR_DATA : rc; /* the file was truncated */
     const uint8_t *header = piece + header_at;
     memcpy(page, header + WAL_FRAME_HEADER_BYTES, VFS_PAGE_BYTES);
     return is_good(piece, header, page) ? SQLITE_OK : SQLITE_IOERR_DATA;

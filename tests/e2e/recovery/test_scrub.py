@@ -164,6 +164,26 @@ def test_a_scrub_finds_a_bad_page_that_nobody_reads(three):
     assert bad.read("k") == value("k", "new")
 
 
+@pytest.mark.parametrize("size", [1, 3])
+def test_a_truncated_store_is_never_served(cluster, size):
+    cluster.start(size)
+    bad = cluster.nodes[-1]
+    bad.write("k", value("k", "new"))
+    bad.stop()
+    with open(f"{bad.data}/store.db", "r+b") as f:
+        f.seek(-512, os.SEEK_END)
+        assert b"k-new" in f.read()
+        f.truncate(f.tell() - 512)
+    bad.restart()
+    cluster.wait_whole()
+    if size == 1:
+        fails_with(errno.EUCLEAN, bad.read, "k")
+        bad.wait("the bad page", lambda s: "is corrupt" in s["health"])
+    else:
+        assert until_done(lambda: bad.read("k")) == value("k", "new")
+        bad.hear("store.db is repaired")
+
+
 def test_a_corrupt_snapshot_repairs_nothing(three):
     """The only member that can be reached has lost another write, and does not know yet."""
     first, second, sound = three.nodes

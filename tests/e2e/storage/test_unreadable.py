@@ -43,6 +43,18 @@ def test_one_failed_read(cluster):
     check_kept(node, before)
 
 
+def test_a_read_that_must_not_wait_ends_early(cluster):
+    node, disk = start(cluster, "store.db")
+    before = incarnation(node)
+    disk.make("early-eof")
+    assert node.read("large") == VALUE
+    node.write("other", VALUE)
+    assert node.read("other") == VALUE
+    assert node.status()["health"] == "ok"
+    assert not [line for line in node.lines if "corrupt" in line]
+    check_kept(node, before)
+
+
 def test_who_waits_for_the_disk_delays_nobody(cluster):
     """One file's content has to come from a stalled disk; other requests continue."""
     node, disk = start(cluster, "store.db")
