@@ -370,7 +370,7 @@ int apply_may_remove(struct txn *t, const struct command_caller *caller, const s
 {
     struct inode dir;
     int error = 0;
-    if (caller->uid == 0 || inode->attr.nlink == 0)
+    if (command_caller_is_root(caller) || inode->attr.nlink == 0)
         return 0;
     sqlite3_stmt *s = inode_names_list(t, inode->attr.ino);
     while (error == 0 && sql_step(t->sql, s))
