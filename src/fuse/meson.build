@@ -6,6 +6,7 @@ sources = files(
   'file/deferred.c', 'file/ending.c', 'file/entry.c', 'file/handle.c', 'file/holder.c',
   'file/inode.c', 'file/kept.c', 'file/pins.c', 'file/readers.c', 'file/rewrite.c',
   'inotify/answers.c', 'inotify/backlog.c', 'inotify/budget.c', 'inotify/coalesced.c',
+  'inotify/evict.c',
   'inotify/relay.c', 'inotify/replay.c', 'inotify/replayer.c', 'inotify/watches.c',
   'lock/fence.c', 'lock/held_locks.c', 'lock/lock_waiters.c', 'lock/lost_descriptors.c',
   'lock/lock_record.c', 'lock/mappings.c', 'lock/survivors.c',

@@ -18,6 +18,7 @@
 enum {
     SCANNING_SHARE = 200, /* one part of the time in so many */
     REPLAYING_SHARE = 10,
+    EVICTING_SHARE = 10,
     SORTING_US = 1000,                /* changes that come within that time are sorted together */
     QUIET_US = 20 * 1000,             /* without a change: a replay then delays no writer */
     SCAN_AGAIN_US = 1000 * 1000,      /* for watches that have ended */
@@ -373,6 +374,7 @@ void relay_start(struct mount *m, bool read_only)
     watches_init(&relay->watches, task->device_major, task->device_minor);
     budget_init(&relay->scanning, SCANNING_SHARE);
     budget_init(&relay->replaying, REPLAYING_SHARE);
+    budget_init(&relay->evicting, EVICTING_SHARE);
     relay->started = true;
     relay_resume(m);
 }

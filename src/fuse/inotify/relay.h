@@ -76,6 +76,7 @@ struct relay {
     uint64_t watched_us;    /* when a scan last found a watch */
     struct budget scanning;
     struct budget replaying;
+    struct budget evicting; /* in vain (evict.h) */
 };
 
 /* Any thread. */

@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "fuse/inotify/answers.h"
+#include "fuse/inotify/evict.h"
 #include "fuse/inotify/replayer.h"
 #include "fuse/mount_state.h"
 
@@ -283,9 +284,24 @@ static enum replay_call call_for(const struct store_change *change)
 
 /* ---- Changes of a directory ---- */
 
+static int try_make(struct mount *m, const struct store_change *link)
+{
+    return replay(m, REPLAY_MAKE, link);
+}
+
+/* A watch keeps its inode in the kernel, but then the directory has been found already. */
+static int make(struct mount *m, const struct store_change *link)
+{
+    int status = try_make(m, link);
+    if (status != -EEXIST || !S_ISDIR(link->attr.mode) || is_watched(m, link->ino) ||
+        present_at(m, &link->name).ino != link->ino)
+        return status;
+    return evict_and_replay(m, link, try_make);
+}
+
 static void replay_link(struct mount *m, const struct store_change *change)
 {
-    if (replay(m, REPLAY_MAKE, change) < 0)
+    if (make(m, change) < 0)
         replay_on_inode(m, REPLAY_ATTRIB, change);
     if (!S_ISREG(change->attr.mode))
         return;
@@ -336,7 +352,7 @@ static void replay_if_back(struct mount *m, const struct store_name *name, uint6
     const struct store_change link = {
         .kind = STORE_CHANGE_LINK, .index = index, .ino = attr.ino, .attr = attr, .name = *name};
     if (attr.ino && !is_linked_later(m, name))
-        (void)replay(m, REPLAY_MAKE, &link);
+        (void)make(m, &link);
 }
 
 static void replay_unlink(struct mount *m, const struct store_change *change)

@@ -4,13 +4,12 @@ import contextlib
 import errno
 import os
 import select
-import signal
 import subprocess
 
 import pytest
 
 from cluster import PATIENCE_S, SOAK_S
-from inotify import Watcher, exchange
+from inotify import Watcher, children, exchange, told_afterwards, wait_applied
 from snapshots import OFTEN, fill
 
 
@@ -133,31 +132,10 @@ def test_a_directory_whose_name_another_has_taken(three):
         watcher.wait(("close_write", "key"))
 
 
-@contextlib.contextmanager
-def told_afterwards(here, there, watcher):
-    """What is changed meanwhile is told only when all of it is done. `dir` is watched."""
-    wait_applied(there, here)
-    there.shell("mkdir dir/first")
-    watcher.wait(("create dir", "first"))
-    (repeater,) = children(here.process.pid)
-    os.kill(repeater, signal.SIGSTOP)
-    try:
-        there.shell("rmdir dir/first")
-        yield
-        wait_applied(here, there)
-    finally:
-        os.kill(repeater, signal.SIGCONT)
-
-
 @pytest.fixture(params=["linearizable", "local"])
 def two(cluster, request):
     cluster.start(2, options=["-o", f"consistency={request.param}"])
     return cluster.nodes
-
-
-def wait_applied(here, there):
-    index = int(there.status()["applied_index"])
-    here.wait("the other's changes", lambda s: int(s["applied_index"]) >= index)
 
 
 def test_what_has_gone_before_it_is_told(two):
@@ -376,22 +354,6 @@ def test_all_at_once(cluster, consistency):
     trees = [subprocess.run(["ls", "-lR"], cwd=node.mount, capture_output=True, check=True).stdout
              for node in nodes]
     assert trees[0] == trees[1] == trees[2]
-
-
-def children(pid):
-    """Except the shell that guards the FUSE connection."""
-    with open(f"/proc/{pid}/task/{pid}/children") as f:
-        main = f.read().split()
-    for task in os.listdir(f"/proc/{pid}/task"):
-        with contextlib.suppress(FileNotFoundError), open(f"/proc/{pid}/task/{task}/children") as f:
-            main += f.read().split()
-    return {int(child) for child in main if not is_guard(child)}
-
-
-def is_guard(pid):
-    with contextlib.suppress(FileNotFoundError, ProcessLookupError), open(f"/proc/{pid}/cmdline") as f:
-        return f.read().startswith("fuse-guard")
-    return False
 
 
 def forget(watcher):

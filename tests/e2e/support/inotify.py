@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: MIT
 """inotify(7) for tests: what a program that watches a directory is told."""
+import contextlib
 import ctypes
 import os
 import select
+import signal
 import struct
 import time
 
@@ -68,3 +70,40 @@ class Watcher:
         seen = self.events[:at]
         self.events = self.events[at:]
         return seen
+
+
+def children(pid):
+    """Except the shell that guards the FUSE connection."""
+    with open(f"/proc/{pid}/task/{pid}/children") as f:
+        main = f.read().split()
+    for task in os.listdir(f"/proc/{pid}/task"):
+        with contextlib.suppress(FileNotFoundError), open(f"/proc/{pid}/task/{task}/children") as f:
+            main += f.read().split()
+    return {int(child) for child in main if not is_guard(child)}
+
+
+def is_guard(pid):
+    with contextlib.suppress(FileNotFoundError, ProcessLookupError), open(f"/proc/{pid}/cmdline") as f:
+        return f.read().startswith("fuse-guard")
+    return False
+
+
+def wait_applied(here, there):
+    index = int(there.status()["applied_index"])
+    here.wait("the other's changes", lambda s: int(s["applied_index"]) >= index)
+
+
+@contextlib.contextmanager
+def told_afterwards(here, there, watcher):
+    """What is changed meanwhile is told only when all of it is done. `dir` is watched."""
+    wait_applied(there, here)
+    there.shell("mkdir dir/first")
+    watcher.wait(("create dir", "first"))
+    (repeater,) = children(here.process.pid)
+    os.kill(repeater, signal.SIGSTOP)
+    try:
+        there.shell("rmdir dir/first")
+        yield
+        wait_applied(here, there)
+    finally:
+        os.kill(repeater, signal.SIGCONT)
