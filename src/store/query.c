@@ -466,6 +466,18 @@ int store_find_overdue(struct store *s, uint64_t index, struct store_claim *foun
     return sql ? end(s, sql, (int)rewrites_find_overdue(sql, index, found, room)) : error;
 }
 
+int store_list_streams(struct store *s, uint64_t ino, store_stream_fn *each, void *ctx)
+{
+    int error;
+    if (store_level(s) < LEVEL_CLOSE_EVENTS)
+        return 0;
+    struct sql *sql = begin_saved(s, &error);
+    if (!sql)
+        return error;
+    rewrites_list_streams(sql, ino, each, ctx);
+    return end(s, sql, 0);
+}
+
 int store_access(struct store *s, const struct command_caller *caller,
                  const struct store_attr *attr, unsigned want)
 {

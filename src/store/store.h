@@ -91,7 +91,7 @@ enum store_change_kind {
     STORE_CHANGE_INODE,       /* as a side effect: a directory's times, nlink, creation, removal */
     STORE_CHANGE_WRITE,       /* its content */
     STORE_CHANGE_ATTRIB,      /* its attributes or extended attributes */
-    STORE_CHANGE_REWRITE_END, /* only the mark, which is cleared (apply/rewrites.h) */
+    STORE_CHANGE_REWRITE_END, /* the mark is cleared, or a stream closed (apply/rewrites.h) */
 
     /* A directory has changed. */
     STORE_CHANGE_LINK,     /* the inode, new or not, has gained `name` */
@@ -112,6 +112,7 @@ struct store_change {
     struct store_attr attr; /* afterwards; ino 0: gone. With a name: at that moment */
     bool local;             /* made by a system call on this node, so the kernel has seen it */
     bool partial;           /* part of a rewrite by `node`: STORE_CHANGE_REWRITE_END will follow */
+    bool unclosed;          /* `node` keeps the file open: likewise, for inotify only */
     struct store_name name;
 
     /* Of an inode's row. */
@@ -491,6 +492,10 @@ struct store_claim {
 };
 int store_find_overdue(struct store *store, uint64_t index, struct store_claim *found,
                        uint32_t room);
+
+/* Calls `each` for every stream (apply/rewrites.h) of `ino`, or of any file if that is 0. */
+typedef void store_stream_fn(void *ctx, uint64_t ino);
+int store_list_streams(struct store *store, uint64_t ino, store_stream_fn *each, void *ctx);
 
 /*
  * 0 or -EACCES: whether the caller may do `want` (permit.h) with what has these attributes, by its

@@ -41,6 +41,11 @@ void coalesced_remove(struct coalesced *set, uint64_t ino)
     memory_free(entry);
 }
 
+bool coalesced_has(const struct coalesced *set, uint64_t ino)
+{
+    return find(set, ino);
+}
+
 bool coalesced_take(struct coalesced *set, struct store_change *change)
 {
     const struct entry *entry = map_entry(map_any(&set->inodes), struct entry, link);

@@ -24,6 +24,7 @@ void coalesced_free(struct coalesced *set);
 
 void coalesced_add(struct coalesced *set, uint64_t ino, enum store_change_kind kind);
 void coalesced_remove(struct coalesced *set, uint64_t ino); /* if it is there */
+bool coalesced_has(const struct coalesced *set, uint64_t ino);
 
 /* Removes any one, and returns it as a change with only `ino` and `kind`. False: it is empty. */
 bool coalesced_take(struct coalesced *set, struct store_change *change);

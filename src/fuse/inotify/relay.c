@@ -51,9 +51,12 @@ void relay_changes(struct relay *relay, const struct store_change *changes, uint
     pthread_mutex_lock(&relay->lock);
     for (const struct store_change *c = changes; c < changes + count && !relay->closing; c++) {
         relay->index = c->index;
-        if (c->local || c->kind == STORE_CHANGE_INODE)
+        if (c->local || c->kind == STORE_CHANGE_INODE ||
+            (c->kind == STORE_CHANGE_REWRITE_END && c->unclosed))
             continue;
-        add_or_lose(&relay->queue, c, &relay->lost_after);
+        struct store_change queued = *c;
+        queued.partial = c->partial || c->unclosed; /* from here on: a close will follow */
+        add_or_lose(&relay->queue, &queued, &relay->lost_after);
         if (relay->sleeps)
             pthread_cond_signal(&relay->added);
         relay->sleeps = false;
@@ -131,13 +134,17 @@ static void add_due(struct mount *m, const struct store_change *change)
         coalesce(m, &dropped);
 }
 
-/* The rewrite of a file that expires has no end. */
-static void follow_rewrite(struct relay *relay, const struct store_change *change)
+/* The close of a file that has lost its last name is not reported. */
+static void follow_unclosed(struct mount *m, const struct store_change *change)
 {
+    struct coalesced *unclosed = &m->relay.unclosed;
+    uint64_t unlinked = change->kind == STORE_CHANGE_UNLINK ? change->ino : change->other;
     if (change->partial && change->attr.nlink > 0)
-        coalesced_add(&relay->rewrites, change->ino, STORE_CHANGE_WRITE);
-    else if (change->kind == STORE_CHANGE_REWRITE_END || change->node == 0)
-        coalesced_remove(&relay->rewrites, change->ino);
+        coalesced_add(unclosed, change->ino, STORE_CHANGE_WRITE);
+    else if (change->kind == STORE_CHANGE_REWRITE_END)
+        coalesced_remove(unclosed, change->ino);
+    else if (coalesced_has(unclosed, unlinked) && replay_is_gone(m, unlinked))
+        coalesced_remove(unclosed, unlinked);
 }
 
 static void sort(struct mount *m, struct backlog *changes, uint64_t lost_after)
@@ -147,7 +154,7 @@ static void sort(struct mount *m, struct backlog *changes, uint64_t lost_after)
     if (changes->count)
         relay->sorted_us = clock_mono_us();
     while (backlog_take(changes, &change)) {
-        follow_rewrite(relay, &change);
+        follow_unclosed(m, &change);
         if (store_change_is_of_inode(&change) && change.attr.nlink == 0)
             continue; /* O_TMPFILE, or unlinked during its rewrite */
         if (is_watched(relay, &change))
@@ -192,19 +199,39 @@ static void search_watched(struct mount *m, uint64_t ino, uint64_t after)
     }
 }
 
+static void add_unclosed(void *ctx, uint64_t ino)
+{
+    coalesced_add(ctx, ino, STORE_CHANGE_WRITE);
+}
+
+/* Adds the streams that were opened while this node did not see it. */
+static void find_streams(struct mount *m)
+{
+    (void)store_list_streams(m->store, 0, add_unclosed, &m->relay.unclosed);
+}
+
+/* A close changes no version, so search_watched() does not find it. */
+static void coalesce_lost_closes(struct mount *m)
+{
+    struct relay *relay = &m->relay;
+    struct store_change write;
+    while (coalesced_take(&relay->unclosed, &write))
+        if (has_watches(relay))
+            coalesce(m, &write);
+    find_streams(m);
+}
+
 static void coalesce_lost(struct mount *m)
 {
     struct relay *relay = &m->relay;
-    struct store_change rewrite;
     map_for_each (link, &relay->watches.inodes) {
         bool is_new = map_entry(link, struct watch, link)->is_new;
         uint64_t after = lower(relay->all_missed_after, is_new ? relay->missed_after : NONE_LOST);
         if (after != NONE_LOST)
             search_watched(m, link->key, after);
     }
-    while (relay->all_missed_after != NONE_LOST && coalesced_take(&relay->rewrites, &rewrite))
-        if (has_watches(relay))
-            coalesce(m, &rewrite);
+    if (relay->all_missed_after != NONE_LOST)
+        coalesce_lost_closes(m);
     relay->missed_after = relay->all_missed_after = NONE_LOST;
 }
 
@@ -357,7 +384,8 @@ void relay_init(struct mount *m)
     relay->index = store_applied_index(m->store);
     relay->lost_after = relay->missed_after = relay->all_missed_after = NONE_LOST;
     coalesced_init(&relay->coalesced);
-    coalesced_init(&relay->rewrites);
+    coalesced_init(&relay->unclosed);
+    find_streams(m);
     relay->closing = true;
 }
 
@@ -421,7 +449,7 @@ void relay_free(struct mount *m)
     if (relay->started)
         watches_free(&relay->watches);
     coalesced_free(&relay->coalesced);
-    coalesced_free(&relay->rewrites);
+    coalesced_free(&relay->unclosed);
     backlog_free(&relay->queue);
     backlog_free(&relay->missed);
     backlog_free(&relay->due);

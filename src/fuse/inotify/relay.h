@@ -67,7 +67,7 @@ struct relay {
     struct backlog due;
     struct backlog missed;
     struct coalesced coalesced;
-    struct coalesced rewrites; /* remote ones in progress, whose ends may be lost */
+    struct coalesced unclosed; /* rewrites and streams, whose closes may be lost */
     uint64_t missed_after;     /* new watches have lost changes after this index, */
     uint64_t all_missed_after; /* and all watches after this one */
     uint64_t sorted_us;        /* when changes were last taken from the queue */

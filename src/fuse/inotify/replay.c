@@ -431,13 +431,27 @@ static void replay_named(struct mount *m, const struct store_change *change)
     }
 }
 
-/* A coalesced change has no attributes. If its file is being rewritten, the end is still to come.
- */
+static void note_stream(void *ctx, uint64_t ino)
+{
+    (void)ino;
+    *(bool *)ctx = true;
+}
+
+/* If that is unknown, a close too many is better than none. */
+static bool is_unclosed(struct mount *m, const struct store_attr *attr)
+{
+    bool found = attr->rewriting;
+    if (!found && S_ISREG(attr->mode))
+        (void)store_list_streams(m->store, attr->ino, note_stream, &found);
+    return found;
+}
+
+/* A coalesced change has no attributes, and the store says whether a close is still to come. */
 static void replay_unnamed(struct mount *m, struct store_change change)
 {
     bool coalesced = change.attr.ino == 0, replayed = false;
     if (coalesced && store_getattr(m->store, change.ino, &change.attr) == 0)
-        change.partial = change.attr.rewriting;
+        change.partial = is_unclosed(m, &change.attr);
     if (change.kind == STORE_CHANGE_UNLINK) {
         replay_delete_self(m, change.ino, change.attr.mode);
         return;

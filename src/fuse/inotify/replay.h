@@ -10,8 +10,8 @@
  * watches need no real name: the replayer is shown the file in the *scratch directory*, which no
  * other process sees. That is done for any file, since the last scan may have missed its watch.
  *
- * A write that is part of a rewrite gives IN_MODIFY, and the rewrite's end IN_CLOSE_WRITE. Any
- * other write gives both, because its close(2) is not replicated.
+ * A write that is part of a rewrite or of its stream (store/apply/rewrites.h) gives IN_MODIFY, and
+ * the close IN_CLOSE_WRITE. Any other write gives both, because its close(2) is not replicated.
  *
  * Thread: the relay's, which waits for the replayer and for the store.
  */

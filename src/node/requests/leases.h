@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * leases.h - ends the lock leases of dead or partitioned nodes, which releases their locks and
- * deletes their ephemeral files (store/apply/expiry.h).
+ * leases.h - ends the lock leases of dead or partitioned nodes, which releases their locks,
+ * deletes their ephemeral files (store/apply/expiry.h) and closes their streams (rewrites.h).
  *
  * Any message to the leader renews a node's lease, so renewal costs no extra messages or writes.
  * The leader measures the silence of each node that holds something, at most from when it became

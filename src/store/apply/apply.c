@@ -80,6 +80,8 @@ void apply_command(struct txn *t, const struct command *c, struct store_result *
     if (c->ends_claim)
         rewrites_end(t, c->ends_ino, c->session, c->ends_claim);
     r->status = lock_leases_allow(t, c) ? apply_op(t, c, r) : -EOWNERDEAD;
+    if (r->status == 0 && (c->flags & COMMAND_UNCLOSED))
+        rewrites_keep_open(t, c->ino);
     session_record(t, r);
     if (r->ended_session)
         events_add_session_end(t, session_table_node(t->sessions, r->ended_session));

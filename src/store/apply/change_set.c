@@ -143,12 +143,13 @@ void change_set_emptied(struct txn *t, const struct inode *inode)
 }
 
 /* The command does not say by which name its caller knows the inode, so each name is reported. */
-static void report_names(struct txn *t, struct store_change *first)
+static void report_names(struct txn *t, struct store_change *first, bool with_events)
 {
     struct store_name name = {0};
     if (paths_next_name(t->sql, first->ino, &name))
         first->name = name;
-    events_add(t, first);
+    if (with_events)
+        events_add(t, first);
     if (name.bytes == 0 || first->attr.nlink < 2 || first->ino == STORE_ROOT_INO)
         return;
     struct store_change again = *first;
@@ -156,23 +157,45 @@ static void report_names(struct txn *t, struct store_change *first)
     for (int i = 1; i < STORE_REPORTED_LINKS && paths_next_name(t->sql, again.ino, &again.name);
          i++) {
         *append(t->changes) = again;
-        events_add(t, &again);
+        if (with_events)
+            events_add(t, &again);
     }
 }
 
-void change_set_classify(struct txn *t, enum store_change_kind kind, const struct inode *inode)
+static void classify(struct txn *t, enum store_change_kind kind, const struct inode *inode,
+                     bool with_events)
 {
-    if (!t->changes)
-        return;
     struct store_change *change = record_of(t, inode->attr.ino);
     assert(change->attr.ino);
     change->kind = kind;
     change->node = t->node;
     change->local = is_local(t);
-    change->partial = is_partial(t, inode);
+    change->partial = kind != STORE_CHANGE_REWRITE_END && is_partial(t, inode);
     if (t->paths == PATHS_ALL)
-        report_names(t, change);
+        report_names(t, change, with_events);
     t->changes->sealed = t->changes->count;
+}
+
+void change_set_classify(struct txn *t, enum store_change_kind kind, const struct inode *inode)
+{
+    if (t->changes)
+        classify(t, kind, inode, true);
+}
+
+void change_set_close(struct txn *t, const struct inode *inode)
+{
+    if (!t->changes)
+        return;
+    change_set_inode(t, inode->attr.ino, inode, false);
+    classify(t, STORE_CHANGE_REWRITE_END, inode, false);
+}
+
+void change_set_unclosed(struct txn *t, enum store_change_kind kind, uint64_t ino)
+{
+    struct change_set *set = t->changes;
+    for (uint32_t i = set ? set->count : 0; i > 0 && set->items[i - 1].index == t->index; i--)
+        if (set->items[i - 1].ino == ino && set->items[i - 1].kind == kind)
+            set->items[i - 1].unclosed = true;
 }
 
 void change_set_rewrite_end(struct txn *t, const struct store_rewrite_end *end)

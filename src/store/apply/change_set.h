@@ -75,6 +75,12 @@ void change_set_emptied(struct txn *t, const struct inode *inode);
 /* `kind` is STORE_CHANGE_WRITE, STORE_CHANGE_ATTRIB or STORE_CHANGE_REWRITE_END. */
 void change_set_classify(struct txn *t, enum store_change_kind kind, const struct inode *inode);
 
+/* A stream is closed (rewrites.h). That is no event of .raft/events or .raft/updates. */
+void change_set_close(struct txn *t, const struct inode *inode);
+
+/* The entry's classified records of this kind and inode are not followed by a close yet. */
+void change_set_unclosed(struct txn *t, enum store_change_kind kind, uint64_t ino);
+
 /* For those who wait for a rewrite. Takes over the reference to the value. */
 void change_set_rewrite_end(struct txn *t, const struct store_rewrite_end *end);
 

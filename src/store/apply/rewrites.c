@@ -6,7 +6,11 @@
 #include "store/apply/change_set.h"
 #include "store/apply/session_table.h"
 #include "store/apply/tmpfile.h"
+#include "store/locks/lock_leases.h"
 #include "store/tables/content.h"
+
+/* A stream's place is this plus its session, beyond any index. sqlite/sql.c knows it too. */
+#define STREAM_PLACE (UINT64_C(1) << 62)
 
 /* A row of the table `rewrite`. */
 struct claim {
@@ -21,6 +25,7 @@ struct claim {
 struct queue {
     struct claim own;
     struct claim first_other;
+    struct claim stream; /* the session's own; its `number` and `since` are 0 */
 };
 
 /* ---- Rows ---- */
@@ -57,8 +62,8 @@ static struct queue read_queue(struct txn *t, uint64_t ino, uint64_t session)
                               .number = sql_u64(s, 2),
                               .since = sql_u64(s, 3)};
         if (claim.session == session)
-            queue.own = claim;
-        else if (!queue.first_other.session)
+            *(claim.place < STREAM_PLACE ? &queue.own : &queue.stream) = claim;
+        else if (claim.place < STREAM_PLACE && !queue.first_other.session)
             queue.first_other = claim;
     }
     sql_done(s);
@@ -124,6 +129,63 @@ bool rewrites_has_turn(struct txn *t, uint64_t ino, uint64_t session)
     return read_queue(t, ino, session).own.since != 0;
 }
 
+/* ---- Streams ---- */
+
+/* The lease is what ends the stream if its node dies (node/requests/leases.h). */
+static void open_stream(struct txn *t, uint64_t ino, uint64_t session)
+{
+    const struct claim stream = {.ino = ino, .place = STREAM_PLACE + session, .session = session};
+    put_claim(t, &(struct claim){0}, &stream);
+    lock_leases_begin(t, session);
+}
+
+/* Like an end, a close is the writing node's change, whichever node sent the command. */
+static void report_close(struct txn *t, uint64_t ino, uint64_t session)
+{
+    struct inode inode;
+    uint64_t sender = t->node;
+    if (!tree_get(t, ino, &inode))
+        return;
+    t->node = session_table_node(t->sessions, session);
+    change_set_close(t, &inode);
+    t->node = sender;
+}
+
+void rewrites_keep_open(struct txn *t, uint64_t ino)
+{
+    if (t->level < LEVEL_CLOSE_EVENTS)
+        return;
+    struct inode inode;
+    struct queue queue = read_queue(t, ino, t->session);
+    bool has_mark = queue.own.since && tree_get(t, ino, &inode) && inode.attr.rewriting;
+    if (!has_mark && !queue.stream.session)
+        open_stream(t, ino, t->session);
+    change_set_unclosed(t, STORE_CHANGE_WRITE, ino);
+}
+
+void rewrites_close_streams(struct txn *t, uint64_t session)
+{
+    if (t->level < LEVEL_CLOSE_EVENTS)
+        return;
+    for (uint64_t ino = 0; (ino = sql_number(t->sql, SQL_REWRITE_OF_SESSION, session, ino));) {
+        struct queue queue = read_queue(t, ino, session);
+        if (!queue.stream.session)
+            continue;
+        delete_claim(t, &queue.stream);
+        report_close(t, ino, session);
+    }
+}
+
+void rewrites_list_streams(struct sql *sql, uint64_t ino, store_stream_fn *each, void *ctx)
+{
+    sqlite3_stmt *s = sql_get(sql, SQL_REWRITE_STREAMS);
+    sql_bind_u64(sql, s, 1, ino);
+    sql_bind_u64(sql, s, 2, ino ? ino : INT64_MAX);
+    while (sql_step(sql, s))
+        each(ctx, sql_u64(s, 0));
+    sql_done(s);
+}
+
 /* ---- Ending ---- */
 
 /* The end is the rewriting node's change, whichever node sent the command. */
@@ -149,32 +211,53 @@ static struct buf *copy_for_readers(struct txn *t, const struct inode *inode)
     return value;
 }
 
-void rewrites_end(struct txn *t, uint64_t ino, uint64_t session, uint64_t number)
+/* Returns whether that has cleared the mark of a file that stays in the tree. */
+static bool end_claim(struct txn *t, const struct queue *queue)
 {
-    struct queue queue = read_queue(t, ino, session);
-    if (!queue.own.session || queue.own.number > number)
-        return;
-    delete_claim(t, &queue.own);
-    if (!queue.own.since)
-        return;
-    struct claim next = queue.first_other;
+    uint64_t ino = queue->own.ino;
+    delete_claim(t, &queue->own);
+    if (!queue->own.since)
+        return false;
+    struct claim next = queue->first_other;
     next.since = t->index;
     if (next.session)
-        put_claim(t, &queue.first_other, &next);
+        put_claim(t, &queue->first_other, &next);
 
     struct inode inode;
-    bool exists = tree_get(t, ino, &inode);
+    bool exists = tree_get(t, ino, &inode), marked = exists && inode.attr.rewriting;
     struct store_rewrite_end end = {
         .attr.ino = ino, .removed = !exists, .next_session = next.session};
-    if (exists && inode.attr.rewriting)
-        clear_mark(t, &inode, session);
+    if (marked)
+        clear_mark(t, &inode, queue->own.session);
     if (exists && t->changes) {
         end.attr = inode.attr;
         end.value = copy_for_readers(t, &inode);
     }
     change_set_rewrite_end(t, &end);
-    if (exists && inode.attr.nlink == 0 && !tmpfile_exists(t, ino))
+    bool drops = exists && inode.attr.nlink == 0 && !tmpfile_exists(t, ino);
+    if (drops)
         apply_drop_inode(t, &inode);
+    return marked && !drops;
+}
+
+void rewrites_end(struct txn *t, uint64_t ino, uint64_t session, uint64_t number)
+{
+    uint64_t flags = t->level >= LEVEL_CLOSE_EVENTS ? number & REWRITES_EARLY : 0;
+    struct queue queue = read_queue(t, ino, session);
+    if (queue.own.number > number - flags)
+        return;
+    bool unmarked = queue.own.session && end_claim(t, &queue);
+    bool had_stream = queue.stream.session, stays_open = flags & REWRITES_STILL_OPEN;
+    if (stays_open && unmarked && !had_stream)
+        open_stream(t, ino, session);
+    if (!stays_open && had_stream)
+        delete_claim(t, &queue.stream);
+
+    /* The record of a cleared mark stands for the close too. */
+    if (flags == REWRITES_EARLY && unmarked)
+        change_set_unclosed(t, STORE_CHANGE_REWRITE_END, ino);
+    if (flags != REWRITES_EARLY && !unmarked && had_stream)
+        report_close(t, ino, session);
 }
 
 int rewrites_apply_end(struct txn *t, const struct command *c, struct store_result *r)
@@ -186,10 +269,11 @@ int rewrites_apply_end(struct txn *t, const struct command *c, struct store_resu
 
 void rewrites_end_session(struct txn *t, uint64_t session)
 {
+    const uint64_t any_number = t->level >= LEVEL_CLOSE_EVENTS ? ~REWRITES_EARLY : UINT64_MAX;
     if (t->level < LEVEL_REWRITES)
         return;
     for (uint64_t ino = 0; (ino = sql_number(t->sql, SQL_REWRITE_OF_SESSION, session, ino));)
-        rewrites_end(t, ino, session, UINT64_MAX);
+        rewrites_end(t, ino, session, any_number);
 }
 
 void rewrites_note_removal(struct txn *t, const struct inode *inode)

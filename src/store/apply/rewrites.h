@@ -22,13 +22,27 @@
  * A marked file that loses its last name stays in the tree, with nlink 0, until the end. Otherwise
  * the rest of the value would go to its writer's orphan, and readers elsewhere would keep a part.
  *
- * Feature level 2. Thread: the one that applies, except rewrites_find_overdue().
+ * A rewrite that ends early leaves a *stream*: the session still has the file open, and watchers
+ * are owed one close. A stream is a row of the same table that is outside the queue, one per file
+ * and session. It restricts nothing, and a rewrite that ends with its close never has one.
+ *
+ *     an end with REWRITES_STILL_OPEN       turns the mark into a stream, or keeps the stream
+ *     a change with COMMAND_UNCLOSED        is reported without a close; outside the session's
+ *                                           turn it opens the stream, if that is missing
+ *     any other end, or that of the lease   closes the stream
+ *
+ * Feature level 2; streams 3. Thread: the one that applies, except where `sql` is given.
  */
 #ifndef RAFTFS_STORE_APPLY_REWRITES_H
 #define RAFTFS_STORE_APPLY_REWRITES_H
 
 #include "store/apply/command.h"
 #include "store/tables/tree.h"
+
+/* Flags in the number of an end, from LEVEL_CLOSE_EVENTS on. Without them it is the last close. */
+#define REWRITES_STILL_OPEN (UINT64_C(1) << 62) /* a descriptor that has rewritten the file is */
+#define REWRITES_NOT_CLOSED (UINT64_C(1) << 63) /* and none was closed: no close is reported */
+#define REWRITES_EARLY      (REWRITES_STILL_OPEN | REWRITES_NOT_CLOSED)
 
 /*
  * The last check of a rule that is about to empty or write `inode`. Queues the command's claim, if
@@ -49,12 +63,21 @@ void rewrites_end_session(struct txn *t, uint64_t session);
 /* The rule of END_REWRITE: see apply.h. */
 int rewrites_apply_end(struct txn *t, const struct command *c, struct store_result *r);
 
+/* After a command with COMMAND_UNCLOSED has changed the content of `ino`. */
+void rewrites_keep_open(struct txn *t, uint64_t ino);
+
+/* The session's lease ends. */
+void rewrites_close_streams(struct txn *t, uint64_t session);
+
 /* The marked inode expires or is discarded: its readers need not wait any more. */
 void rewrites_note_removal(struct txn *t, const struct inode *inode);
 
 /* For store_find_overdue(). */
 uint32_t rewrites_find_overdue(struct sql *sql, uint64_t index, struct store_claim *found,
                                uint32_t room);
+
+/* For store_list_streams(). */
+void rewrites_list_streams(struct sql *sql, uint64_t ino, store_stream_fn *each, void *ctx);
 
 /* The sum of the hashes of all claims (scrub.h). */
 uint64_t rewrites_scrub(struct sql *sql);

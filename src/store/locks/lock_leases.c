@@ -2,6 +2,7 @@
 #include "store/locks/lock_leases.h"
 
 #include "store/apply/expiry.h"
+#include "store/apply/rewrites.h"
 #include "store/apply/session_table.h"
 #include "store/locks/lock_queue.h"
 #include "store/locks/lock_table.h"
@@ -105,6 +106,7 @@ int lock_leases_end(struct txn *t, const struct command *c, struct store_result 
     struct lease before = get_lease(t, c->owner), after = before;
     if (before.number == 0 || before.number != c->ended)
         return 0;
+    rewrites_close_streams(t, c->owner); /* that fences nothing, so the lease may go on */
     bool held_locks = remove_all(t, c->owner), held_files = expiry_end_lease(t, c->owner, c->ended);
     if (!held_locks && !held_files)
         return 0;

@@ -118,10 +118,12 @@ static const char *const texts[SQL_STATEMENTS] = {
     [SQL_LOCK_SHM_USER] = "SELECT u.ino, u.kind, u.session, u.owner, u.first, u.last, "
                           "u.exclusive, u.pid FROM lock d CROSS JOIN lock u ON u.ino=d.owner "
                           "AND u.kind=0 AND u.session<>?2 WHERE d.ino=?1 AND d.kind=4 LIMIT 1",
-    [SQL_LOCK_HOLDERS] = "SELECT node, session, number FROM lease l WHERE EXISTS"
-                         "(SELECT 1 FROM lock WHERE session=l.session AND kind<2) OR EXISTS"
-                         "(SELECT 1 FROM lock_wait WHERE session=l.session) OR EXISTS"
-                         "(SELECT 1 FROM expiry WHERE session=l.session AND lease=l.number)",
+    [SQL_LOCK_HOLDERS] =
+        "SELECT node, session, number FROM lease l WHERE EXISTS"
+        "(SELECT 1 FROM lock WHERE session=l.session AND kind<2) OR EXISTS"
+        "(SELECT 1 FROM lock_wait WHERE session=l.session) OR EXISTS"
+        "(SELECT 1 FROM rewrite WHERE session=l.session AND place>=1<<62) OR EXISTS"
+        "(SELECT 1 FROM expiry WHERE session=l.session AND lease=l.number)",
     [SQL_LOCK_PUT] = "INSERT INTO lock(" LOCK_COLUMNS ") VALUES(?1,?2,?3,?4,?5,?6,?7,?8)",
     [SQL_LOCK_DELETE] = "DELETE FROM lock WHERE ino=?1 AND kind=?2 AND session=?3 AND owner=?4 "
                         "AND first=?5",
@@ -146,6 +148,7 @@ static const char *const texts[SQL_STATEMENTS] = {
     [SQL_REWRITE_OF_SESSION] =
         "SELECT ino FROM rewrite WHERE session=?1 AND ino>?2 ORDER BY ino LIMIT 1",
     [SQL_REWRITE_OVERDUE] = "SELECT ino, session, number FROM rewrite WHERE since BETWEEN 1 AND ?1",
+    [SQL_REWRITE_STREAMS] = "SELECT ino FROM rewrite WHERE ino BETWEEN ?1 AND ?2 AND place>=1<<62",
 
     [SQL_EXPIRY_GET] = "SELECT ttl, changed, session, lease FROM expiry WHERE ino=?1",
     [SQL_EXPIRY_PUT] = "INSERT INTO expiry(ino, ttl, changed, session, lease) "

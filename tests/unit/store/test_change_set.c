@@ -7,6 +7,7 @@
 #include "base/level.h"
 #include "store/apply/change_set.h"
 #include "store/apply/events.h"
+#include "store/apply/rewrites.h"
 
 #define ROOT STORE_ROOT_INO
 
@@ -38,7 +39,10 @@ static int setup(void **state)
     return complete ? 0 : -1;
 }
 
-/* The last command's records but for side effects: "KIND [FROM>]NAME", and "~" if partial. */
+/*
+ * The last command's records but for side effects: "KIND [FROM>]NAME", and "~" if partial, or else
+ * "+" if unclosed.
+ */
 static const char *records(void)
 {
     static const char *const kinds[] = {"",     "write",  "attrib", "end",
@@ -51,7 +55,10 @@ static const char *records(void)
         if (c->kind != STORE_CHANGE_INODE)
             used += (size_t)snprintf(text + used, sizeof(text) - used, "%s%s %s%s%s%s",
                                      used ? ", " : "", kinds[c->kind], c->from.text,
-                                     c->from.bytes ? ">" : "", c->name.text, c->partial ? "~" : "");
+                                     c->from.bytes ? ">" : "", c->name.text,
+                                     c->partial    ? "~"
+                                     : c->unclosed ? "+"
+                                                   : "");
     }
     seen_count = 0;
     return text;
@@ -138,6 +145,151 @@ static void only_the_rewriters_changes_are_partial(void **state)
     assert_string_equal(records(), "end a");
 }
 
+/* ---- Streams. Session 1 writes. ---- */
+
+static uint64_t file;
+
+static int setup_streams(void **state)
+{
+    if (setup(state) || apply_config("members", LEVEL_CLOSE_EVENTS) || do_put(ROOT, "a", "1"))
+        return -1;
+    file = ino_of(ROOT, "a");
+    return 0;
+}
+
+static const char *run(struct command command)
+{
+    seen_count = 0;
+    assert_int_equal(apply(command), 0);
+    const char *text = records();
+    check_fingerprint();
+    return text;
+}
+
+static const char *begin(uint64_t claim)
+{
+    return run((struct command){
+        .op = COMMAND_WRITE, .flags = COMMAND_TRUNCATE, .claim = claim, .ino = file});
+}
+
+static const char *write_with(uint16_t flags)
+{
+    return run((struct command){
+        .op = COMMAND_WRITE, .flags = flags, .ino = file, .data = "x", .data_bytes = 1});
+}
+
+static const char *end(uint64_t number)
+{
+    return run(
+        (struct command){.op = COMMAND_END_REWRITE, .ino = file, .owner = 1, .ended = number});
+}
+
+static void count_stream(void *ctx, uint64_t ino)
+{
+    assert_int_equal(ino, file);
+    ++*(int *)ctx;
+}
+
+/* Also checks that the leader watches the node's lease exactly while it has one. */
+static int count_streams(void)
+{
+    int all = 0, own = 0, others = 0;
+    uint32_t holders;
+    assert_int_equal(store_list_streams(store, 0, count_stream, &all), 0);
+    assert_int_equal(store_list_streams(store, file, count_stream, &own), 0);
+    assert_int_equal(store_list_streams(store, ROOT, count_stream, &others), 0);
+    assert_int_equal(store_lock_holders(store, &(struct store_holder){0}, 1, &holders), 0);
+    assert_true(own == all && others == 0 && (int)holders == all);
+    return all;
+}
+
+static void a_rewrite_that_ends_with_its_close_has_no_stream(void **state)
+{
+    (void)state;
+    assert_string_equal(begin(1), "write a~");
+    assert_string_equal(write_with(COMMAND_UNCLOSED), "write a~");
+    assert_int_equal(count_streams(), 0);
+    assert_string_equal(end(1), "end a");
+    assert_string_equal(end(1 | REWRITES_EARLY), ""); /* the leader's, which came too late */
+    assert_int_equal(count_streams(), 0);
+}
+
+static void an_early_end_is_closed_once(void **state)
+{
+    (void)state;
+    begin(1);
+    assert_string_equal(end(1 | REWRITES_EARLY), "end a+");
+    assert_false(attr_of(file).rewriting);
+    assert_int_equal(count_streams(), 1);
+    assert_int_equal(store_find_overdue(store, INT64_MAX, &(struct store_claim){0}, 1), 0);
+    assert_string_equal(end(1 | REWRITES_EARLY), "");
+    assert_string_equal(write_with(COMMAND_UNCLOSED), "write a+");
+    assert_string_equal(write_with(0), "write a");
+    assert_int_equal(do_rename(ROOT, "a", ROOT, "b", 0, root_user), 0);
+    assert_string_equal(end(1), "end b");
+    assert_string_equal(end(1), "");
+    assert_int_equal(count_streams(), 0);
+}
+
+static void a_stream_outlasts_other_closes(void **state)
+{
+    (void)state;
+    begin(1);
+    end(1 | REWRITES_EARLY);
+    assert_string_equal(begin(2), "write a~"); /* a stream is not in the queue */
+    assert_string_equal(end(1), "");
+    assert_string_equal(end(2 | REWRITES_STILL_OPEN), "end a");
+    assert_string_equal(end(2 | REWRITES_STILL_OPEN), "end a");
+    assert_int_equal(count_streams(), 1);
+    assert_string_equal(end(2), "end a");
+}
+
+static void a_stream_ends_with_its_lease_and_its_session(void **state)
+{
+    (void)state;
+    const struct command lease = {.op = COMMAND_END_LEASE, .owner = 1, .ended = 1};
+    begin(1);
+    end(1 | REWRITES_EARLY);
+    assert_string_equal(run(lease), "end a");
+    assert_int_equal(result.ended_session, 0); /* nothing is fenced */
+    assert_int_equal(count_streams(), 0);
+    assert_string_equal(write_with(COMMAND_UNCLOSED), "write a+"); /* the node is back */
+    assert_int_equal(count_streams(), 1);
+    struct command reboot = {.op = COMMAND_SESSION, .incarnation = 5, .boot = 99};
+    assert_int_equal(apply_as_is(&reboot), 0);
+    assert_string_equal(records(), "end a");
+    assert_int_equal(count_streams(), 0);
+    check_fingerprint();
+}
+
+static void a_removed_file_leaves_no_stream(void **state)
+{
+    (void)state;
+    begin(1);
+    end(1 | REWRITES_EARLY);
+    assert_int_equal(do_unlink(ROOT, "a", root_user), 0);
+    assert_string_equal(end(1), "");
+    assert_int_equal(count_streams(), 0);
+
+    assert_int_equal(do_put(ROOT, "a", "1"), 0);
+    file = ino_of(ROOT, "a");
+    begin(2);
+    assert_int_equal(do_unlink(ROOT, "a", root_user), 0);
+    end(2 | REWRITES_EARLY);
+    assert_int_equal(count_streams(), 0);
+}
+
+static void there_are_no_streams_below_their_level(void **state)
+{
+    (void)state;
+    assert_int_equal(do_put(ROOT, "a", "1"), 0);
+    file = ino_of(ROOT, "a");
+    begin(1);
+    assert_string_equal(end(1 | REWRITES_EARLY), "end a");
+    assert_string_equal(write_with(COMMAND_UNCLOSED), "write a");
+    assert_int_equal(count_streams(), 0);
+}
+
 static void directories_have_paths(void **state)
 {
     (void)state;
@@ -190,6 +342,14 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_write_has_a_record_for_each_name, setup,
                                         harness_teardown),
         cmocka_unit_test_setup_teardown(only_the_rewriters_changes_are_partial, setup,
+                                        harness_teardown),
+#define STREAMS(name) cmocka_unit_test_setup_teardown(name, setup_streams, harness_teardown)
+        STREAMS(a_rewrite_that_ends_with_its_close_has_no_stream),
+        STREAMS(an_early_end_is_closed_once),
+        STREAMS(a_stream_outlasts_other_closes),
+        STREAMS(a_stream_ends_with_its_lease_and_its_session),
+        STREAMS(a_removed_file_leaves_no_stream),
+        cmocka_unit_test_setup_teardown(there_are_no_streams_below_their_level, setup,
                                         harness_teardown),
         cmocka_unit_test_setup_teardown(directories_have_paths, setup, harness_teardown),
         cmocka_unit_test(truncating_restores_the_mark),
