@@ -198,6 +198,7 @@ struct handover_view {
 struct handover_rewrite {
     uint64_t handle, is_rewrite, written, has_turn, has_claim, displaced;
     uint64_t base_version, base_plain_changes, truncated_another, copy_lost, thread, files, age_ms;
+    uint64_t guessed;
 };
 
 enum { HANDOVER_ID_RANGES = 5 };

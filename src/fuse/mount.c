@@ -25,6 +25,7 @@
 #include "fuse/file/handle.h"
 #include "fuse/file/kept.h"
 #include "fuse/guard.h"
+#include "fuse/inotify/answers.h"
 #include "fuse/mount_handover.h"
 #include "fuse/mount_state.h"
 #include "fuse/mountpoint.h"
@@ -64,10 +65,34 @@ void mount_snapshot_installed(struct mount *m)
 
 /* ---- Opening and closing ---- */
 
+static uint32_t count_opens(struct mount *m, uint64_t nodeid)
+{
+    const struct inode *inode = inode_find(m, nodeid);
+    return inode ? inode->opens : 0;
+}
+
+static uint64_t lock_lease(const struct mount *m)
+{
+    return held_locks_lease(&m->locks);
+}
+
+static bool is_replayer(struct mount *m, pid_t thread)
+{
+    return relay_is_replayer(&m->relay, thread);
+}
+
+static const struct hooks hooks = {.count_opens = count_opens,
+                                   .lock_lease = lock_lease,
+                                   .end_lock_lease = held_locks_end,
+                                   .check_fence = fence_check,
+                                   .is_replayer = is_replayer,
+                                   .answer_replay = answers_change};
+
 static struct mount *new_mount(const struct mount_options *options)
 {
     struct mount *m = memory_zalloc(sizeof(*m));
     m->backend = options->backend;
+    m->hooks = &hooks;
     m->store = options->backend->store;
     m->history = options->backend->history;
     m->special_hidden = options->special_hidden;
@@ -97,7 +122,7 @@ static struct mount *new_mount(const struct mount_options *options)
     map_init(&m->handle_ids);
     map_init(&m->inodes);
     map_init(&m->kept);
-    list_init(&m->endings.lingering);
+    endings_init(&m->endings);
     map_init(&m->aliases);
     map_init(&m->creations);
     m->state_counter = 1;
@@ -121,6 +146,7 @@ void mount_free(struct mount *m)
 {
     fence_close(&m->fence);
     held_locks_free(m);
+    ending_drop_failed(m);
     close_handles(m);
     if (m->session)
         fuse_session_destroy(m->session);

@@ -27,6 +27,7 @@
 #include "fuse/lock/fence.h"
 #include "fuse/lock/held_locks.h"
 #include "fuse/mount.h"
+#include "fuse/request/hooks.h"
 #include "fuse/request/op_stats.h"
 #include "fuse/request/timer.h"
 #include "fuse/request/walk.h"
@@ -50,6 +51,7 @@ struct mount {
     uv_loop_t *loop;
     struct inbox *inbox;
     const struct backend *backend;
+    const struct hooks *hooks;
     struct store *store;
     struct history *history;
     bool special_hidden;

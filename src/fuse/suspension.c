@@ -3,6 +3,7 @@
 
 #include "base/clock.h"
 #include "fuse/lock/held_locks.h"
+#include "fuse/lock/lock_request.h"
 #include "fuse/request/request.h"
 #include "fuse/special/special.h"
 
@@ -46,12 +47,12 @@ static struct census take_census(const struct mount *m)
 static void hand_over(struct request *r)
 {
     struct mount *m = r->mount;
-    const struct waiting_request waiting = {.record.lock_ticket = r->lock.ticket, .raw = r->raw};
+    struct lock_request *lock = r->opcode == FUSE_SETLKW ? lock_request_of(r) : NULL;
+    const struct waiting_request waiting = {.record.lock_ticket = lock ? lock->lock.ticket : 0,
+                                            .raw = r->raw};
     array_append(&m->suspension.requests, &waiting, sizeof(waiting));
-    if (r->opcode == FUSE_SETLKW && r->wait == REQUEST_WAITS)
-        held_locks_suspend_wait(r);
-    else if (r->wait == REQUEST_WAITS)
-        list_remove(&r->in_events);
+    if (lock && r->wait == REQUEST_WAITS)
+        held_locks_suspend_wait(lock);
     if (r->just_looked)
         walk_note(&m->looked, r->caller, r->just_looked);
     if (r->stale)
@@ -84,6 +85,7 @@ static void finish(struct mount *m)
 {
     special_wake_all_pollers(m);
     channel_close(m);
+    ending_drop_failed(m);
     timers_close(&m->timers);
     m->suspension.done = true;
     sem_post(&m->suspension.ended);

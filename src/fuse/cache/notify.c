@@ -59,9 +59,10 @@ struct invalidation {
 
 /* One notification that is not caused by a batch. */
 struct notify_job {
-    struct inbox_item item; /* back to the loop, with a request */
+    struct inbox_item item; /* back to the loop, with `done` */
     struct list_link link;
-    struct request *request;
+    void (*done)(void *ctx);
+    void *ctx;
     uint64_t nodeid; /* the directory's, with a name */
     char name[];
 };
@@ -338,28 +339,37 @@ void notify_drop_names(struct mount *m, uint64_t ino)
 
 static void on_pages_dropped(struct inbox_item *item)
 {
-    struct request *r = ((struct notify_job *)item)->request;
+    struct notify_job job = *(struct notify_job *)item;
     memory_free(item);
-    r->then(r);
+    job.done(job.ctx);
 }
 
 /* With nodeid 0 the job only waits for its turn. */
-void notify_drop_pages(struct request *r, uint64_t nodeid, request_fn *then)
+void notify_drop_pages(struct mount *m, uint64_t nodeid, void (*done)(void *ctx), void *ctx)
 {
-    struct notifier *n = &r->mount->notifier;
-    r->then = then;
+    struct notifier *n = &m->notifier;
     pthread_mutex_lock(&n->lock);
     bool waits = !n->closing && (nodeid || n->busy || has_work(n));
-    if (waits)
-        add_job(n, &n->awaited, nodeid, "")->request = r;
+    if (waits) {
+        struct notify_job *job = add_job(n, &n->awaited, nodeid, "");
+        job->done = done;
+        job->ctx = ctx;
+    }
     pthread_mutex_unlock(&n->lock);
     if (!waits)
-        then(r);
+        done(ctx);
+}
+
+static void on_drained(void *ctx)
+{
+    struct request *r = ctx;
+    r->then(r);
 }
 
 void notify_drain(struct request *r, request_fn *then)
 {
-    notify_drop_pages(r, 0, then);
+    r->then = then;
+    notify_drop_pages(r->mount, 0, on_drained, r);
 }
 
 void notify_drop_pages_later(struct mount *m, uint64_t nodeid)
@@ -398,7 +408,7 @@ static bool run_job(struct mount *m, struct list *jobs)
     if (!n->closing && job->nodeid)
         notify(m, &item);
     job->item.deliver = on_pages_dropped;
-    if (job->request)
+    if (job->done)
         inbox_put(m->inbox, &job->item);
     else
         memory_free(job);

@@ -95,10 +95,10 @@ bool notify_holds(struct mount *m, uint64_t ino);
 void notify_drop_names(struct mount *m, uint64_t ino);
 
 /*
- * Invalidates the attributes and pages of `nodeid`, after all that is queued; then `then` runs on
+ * Invalidates the attributes and pages of `nodeid`, after all that is queued; then `done` runs on
  * the loop.
  */
-void notify_drop_pages(struct request *r, uint64_t nodeid, void (*then)(struct request *r));
+void notify_drop_pages(struct mount *m, uint64_t nodeid, void (*done)(void *ctx), void *ctx);
 void notify_drop_pages_later(struct mount *m, uint64_t nodeid); /* asynchronous */
 
 /* `then` runs on the loop once all invalidations that are queued now are done. */

@@ -67,7 +67,12 @@ static uint64_t made_until_now(struct mount *m)
 
 /* ---- LOOKUP, GETATTR ---- */
 
-static int check_root(struct request *r)
+enum {
+    LOOKUP_FORBIDDEN = 1 << 0, /* the caller may not have come here */
+    LOOKUP_DEAD_END = 1 << 1,  /* the caller may go no further */
+};
+
+static int check_root(const struct request *r, struct query_result *result)
 {
     struct store_attr root;
     if (fuse_req_ctx(r->fuse)->uid == 0)
@@ -75,27 +80,27 @@ static int check_root(struct request *r)
     int status = store_getattr(r->mount->store, STORE_ROOT_INO, &root);
     if (status == 0)
         status = caller_access(r->fuse, r->mount->store, &root, PERMIT_EXECUTE);
-    r->forbidden = status == -EACCES;
+    result->number |= status == -EACCES ? LOOKUP_FORBIDDEN : 0;
     return status == -EAGAIN ? status : 0;
 }
 
-int revocation_check_lookup(struct request *r)
+int revocation_check_lookup(const struct request *r, struct query_result *result)
 {
-    int status = r->nodeid == STORE_ROOT_INO ? check_root(r) : 0;
-    if (status || !S_ISDIR(r->attr.mode) || !revocation_is_recent(r->mount))
+    int status = r->nodeid == STORE_ROOT_INO ? check_root(r, result) : 0;
+    if (status || !S_ISDIR(result->attr.mode) || !revocation_is_recent(r->mount))
         return status;
-    status = caller_access(r->fuse, r->store, &r->attr, PERMIT_EXECUTE);
-    r->dead_end = status == -EACCES;
+    status = caller_access(r->fuse, r->store, &result->attr, PERMIT_EXECUTE);
+    result->number |= status == -EACCES ? LOOKUP_DEAD_END : 0;
     return status == -EAGAIN ? status : 0;
 }
 
 void revocation_looked_up(struct request *r)
 {
     struct mount *m = r->mount;
-    walk_note(&m->looked, r->caller, r->attr.ino);
-    if (r->forbidden)
-        walk_note(&m->refused, r->caller, r->attr.ino);
-    if (r->dead_end)
+    walk_note(&m->looked, r->caller, r->result.attr.ino);
+    if (r->result.number & LOOKUP_FORBIDDEN)
+        walk_note(&m->refused, r->caller, r->result.attr.ino);
+    if (r->result.number & LOOKUP_DEAD_END)
         walk_take(&m->retried, request_walker(r));
 }
 
@@ -125,8 +130,8 @@ void revocation_begin_open(struct request *r)
 void revocation_opened(struct request *r)
 {
     uint32_t uid = fuse_req_ctx(r->fuse)->uid;
-    r->handle->admission.version = r->attr.version;
-    if (uid != 0 && uid != r->attr.uid)
+    r->handle->admission.version = r->result.attr.version;
+    if (uid != 0 && uid != r->result.attr.uid)
         r->handle->admission.at_us = clock_mono_us();
 }
 
@@ -135,7 +140,7 @@ void revocation_check_read(struct request *r)
     struct admission *a = &r->handle->admission;
     if (r->status < 0 || a->at_us == 0)
         return;
-    if (r->attr.version != a->version && made_until_now(r->mount) != a->revocations &&
+    if (r->result.attr.version != a->version && made_until_now(r->mount) != a->revocations &&
         clock_mono_us() < a->at_us + RECENT_US)
         r->status = -ESTALE;
     else

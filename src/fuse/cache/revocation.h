@@ -28,6 +28,7 @@
 #include <stdint.h>
 
 struct mount;
+struct query_result;
 struct request;
 struct store_change;
 
@@ -54,8 +55,8 @@ bool revocation_is_recent(struct mount *m);
 
 /* ---- LOOKUP, GETATTR ---- */
 
-/* The end of a LOOKUP's query, which has found r->attr: 0 or -EAGAIN. Any thread. */
-int revocation_check_lookup(struct request *r);
+/* The end of a LOOKUP's query, which has found result->attr: 0 or -EAGAIN. Sets result->number. */
+int revocation_check_lookup(const struct request *r, struct query_result *result);
 
 /* The LOOKUP is about to be answered with that. */
 void revocation_looked_up(struct request *r);

@@ -2,11 +2,7 @@
 /*
  * deferred.c - the life of a pending truncation or creation.
  *
- *     open ──> WAITING ── the handle's first WRITE carries it, ──> COMMITTING ── applied ──> gone
- *                         or it is committed alone                  │      ^
- *                                                                 failed   │
- *                                                                   v      │
- *                                             RELEASE: gone <──── KEPT ────┘ the next WRITE, fsync
+ * The handle's first WRITE carries it, or it is committed alone. states.h has its states.
  *
  * It is committed alone by fsync, a lock call, the last close, a holder's read, any other change of
  * the inode by this node, and a deadline: 20 ms for a creation, for which lookups of its name wait,
@@ -25,12 +21,13 @@
  * the command acts on that file, and our number becomes an alias of it.
  *
  * A commit that failed (EROFS, EINTR: nothing happened; ETIMEDOUT: unknown; or refused when it was
- * applied) leaves the change KEPT: no timer runs, no request waits, the handle's next write carries
- * it again, and close drops it, unless no request has reported the failure. Carrying it again after
- * ETIMEDOUT is safe, because what timed out never lands after a later change of this node.
+ * applied) leaves the change FAILED: no timer runs, no request waits, the handle's next write
+ * carries it again, and close drops it, unless no request has reported the failure. Carrying it
+ * again after ETIMEDOUT is safe, because what timed out never lands after a later change of this
+ * node.
  *
  * An inode may have several pending truncations, each carried by its own handle's write. A pending
- * creation's inode has nothing else. A change that is COMMITTING is freed only by its completion.
+ * creation's inode has nothing else. A change that is being committed is freed only by its result.
  */
 #include "fuse/file/deferred.h"
 
@@ -40,20 +37,14 @@
 
 #include "base/memory.h"
 #include "fuse/caller/caller.h"
-#include "fuse/file/ending.h"
 #include "fuse/file/holder.h"
+#include "fuse/file/submit.h"
 #include "store/apply/permit.h"
 #include "store/handover_attr.h"
-
-enum state { WAITING, COMMITTING, KEPT };
 
 struct deferred {
     struct handle *handle;
     struct deferred *next; /* on the same inode */
-    enum state state;
-    bool released;   /* the handle is closed: every request waits for the commit */
-    bool unreported; /* the deadline began its last commit, whose result no request takes */
-    bool delayed;    /* at the last deadline, its write could not have come */
     struct timer deadline;
     struct list_link of_mount; /* once it is released */
     struct list held;
@@ -68,19 +59,29 @@ struct deferred {
     char name[NAME_MAX + 1];
 
     /* When it is committed alone. */
-    struct backend_change change;
     bool claims;
     uint64_t if_version;
-    struct ending *ending;
     struct waiter turn;
-    uv_work_t work; /* if the file has left the tree */
-    int orphan_status;
+    uint64_t queued_ms; /* for the cluster's turn, since the inode's progress was */
+    uint32_t progress;
 };
+
+enum { TURN_POLL_MS = 250 }; /* as rewrite_await_turn() has it */
 
 static void on_deadline(struct timer *timer);
 static void on_turn(struct waiter *waiter, int status);
 
 /* ---- Beginning and end ---- */
+
+static enum deferred_state state_of(const struct deferred *d)
+{
+    return d->handle->deferred_state;
+}
+
+static void step(struct deferred *d, enum deferred_event event)
+{
+    deferred_step(&d->handle->deferred_state, event);
+}
 
 static struct deferred *add(struct handle *handle, const struct command_caller *caller,
                             enum timer_delay deadline)
@@ -88,7 +89,7 @@ static struct deferred *add(struct handle *handle, const struct command_caller *
     struct deferred *d = memory_zalloc(sizeof(*d));
     d->handle = handle;
     d->caller = *caller;
-    d->lease = held_locks_lease(&handle->mount->locks);
+    d->lease = handle->mount->hooks->lock_lease(handle->mount);
     d->turn.resume = on_turn;
     list_init(&d->held);
     d->deadline = (struct timer){.expired = on_deadline, .behind_requests = true};
@@ -96,6 +97,7 @@ static struct deferred *add(struct handle *handle, const struct command_caller *
     d->next = handle->inode->pending;
     handle->inode->pending = d;
     handle->deferred = d;
+    step(d, DEFERRED_ON_OPEN);
     return d;
 }
 
@@ -109,11 +111,11 @@ static void unlink_from_inode(struct deferred *d)
 
 static void remove_and_free(struct deferred *d)
 {
-    assert(list_is_empty(&d->held));
+    assert(list_is_empty(&d->held) && state_of(d) == DEFERRED_NONE);
     unlink_from_inode(d);
     d->handle->deferred = NULL;
     timer_stop(&d->deadline);
-    if (d->released)
+    if (list_is_linked(&d->of_mount))
         list_remove(&d->of_mount);
     if (d->is_creation)
         map_remove(&d->handle->mount->creations, &d->creation);
@@ -147,10 +149,17 @@ void deferred_creation(struct handle *handle, uint64_t parent, const char *name,
 
 /* ---- Commits ---- */
 
+/* Its open(2) may have failed: see deferred_release(). */
+static bool may_be_refused(const struct deferred *d)
+{
+    return d->is_creation && state_of(d) == DEFERRED_CLOSING && !d->handle->flushed;
+}
+
 static struct command creation_command(const struct deferred *d)
 {
+    bool truncates = (d->handle->flags & O_TRUNC) && !may_be_refused(d);
     return (struct command){.op = COMMAND_CREATE,
-                            .flags = d->handle->flags & O_TRUNC ? COMMAND_TRUNCATE : 0,
+                            .flags = truncates ? COMMAND_TRUNCATE : 0,
                             .caller = d->caller,
                             .parent = d->creation.key,
                             .name = d->name,
@@ -162,7 +171,7 @@ static struct command creation_command(const struct deferred *d)
 static struct command truncation_command(const struct deferred *d)
 {
     return (struct command){.op = COMMAND_SETATTR,
-                            .flags = d->caller.uid ? COMMAND_KILL_SUID : 0,
+                            .flags = command_caller_is_root(&d->caller) ? 0 : COMMAND_KILL_SUID,
                             .caller = d->caller,
                             .ino = handle_ino(d->handle),
                             .set = COMMAND_SET_SIZE,
@@ -176,13 +185,18 @@ static bool is_overtaken(const struct deferred *d)
            d->handle->inode->emptied_version > d->version;
 }
 
-static void begin_commit(struct deferred *d)
+/* False: it is being committed already. */
+static bool begin_commit(struct deferred *d, enum deferred_event event)
 {
-    assert(d->state != COMMITTING);
-    d->state = COMMITTING;
-    d->unreported = false;
+    bool begun = deferred_is_committing(state_of(d));
+    step(d, event);
+    assert(deferred_is_committing(state_of(d)));
+    if (begun)
+        return false;
     timer_stop(&d->deadline);
+    d->queued_ms = 0;
     d->handle->mount->running++;
+    return true;
 }
 
 /* Alone or carried. A write whose claim was queued carries the change again later. */
@@ -191,13 +205,12 @@ static void finish_commit(struct deferred *d, int status)
     struct handle *handle = d->handle;
     struct mount *m = handle->mount;
     struct list held;
-    bool released = d->released;
-    assert(d->state == COMMITTING);
+    bool released = state_of(d) == DEFERRED_CLOSING;
     waiters_move(&d->held, &held);
-    if (status == 0 || released)
+    step(d, status == 0 ? DEFERRED_ON_SUCCESS : DEFERRED_ON_FAILURE);
+    if (state_of(d) == DEFERRED_NONE)
         remove_and_free(d);
-    else
-        d->state = KEPT;
+    states_check(handle);
     if (released)
         close_handle(handle);
     waiters_resume(&held, status == REWRITES_QUEUED ? 0 : status);
@@ -243,49 +256,18 @@ static void finish_alone(struct deferred *d, int status, const struct store_resu
     waiters_resume(&held, 0);
 }
 
-static void truncate_orphan(uv_work_t *work)
+static void on_alone(void *ctx, int status, const struct store_result *result)
 {
-    struct deferred *d = work->data;
-    struct command command = truncation_command(d);
-    d->orphan_status = store_orphan_setattr(d->handle->mount->store, &command, &d->attr);
-}
-
-static void on_orphan_truncated(uv_work_t *work, int status)
-{
-    (void)status;
-    struct deferred *d = work->data;
-    if (d->orphan_status == 0)
-        d->handle->inode->orphan = true;
-    finish_alone(d, d->orphan_status, &(struct store_result){.attr = d->attr});
-}
-
-static void on_alone(struct backend_change *change, int status, const struct store_result *result)
-{
-    struct deferred *d = map_entry(change, struct deferred, change);
-    struct mount *m = d->handle->mount;
-    ending_arrive(d->ending, status);
-    if (status == 0)
-        status = result->status;
-    if (status == -EOWNERDEAD) {
-        held_locks_end(m, d->lease);
-        status = -EIO;
-    }
+    struct deferred *d = ctx;
     /* Without O_TRUNC nothing was checked yet. If the loop cannot tell, the next write is. */
     if (is_found(d, status, result) && !(d->handle->flags & O_TRUNC) &&
-        store_access(m->store, &d->caller, &result->attr, PERMIT_WRITE) != 0)
+        store_access(d->handle->mount->store, &d->caller, &result->attr, PERMIT_WRITE) != 0)
         status = -EACCES;
     deferred_follow(d->handle, status, result);
-    if (status != -ESTALE || d->is_creation) {
-        finish_alone(d, status, result);
-        return;
-    }
-    /* The file has left the tree while it was open: its private copy is truncated instead. */
-    if (d->claims)
-        rewrite_mark_orphan(d->handle);
-    d->work.data = d;
-    uv_queue_work(m->loop, &d->work, truncate_orphan, on_orphan_truncated);
+    finish_alone(d, status, result);
 }
 
+/* The fence comes first, so that a holder hears of its lost lock even if it was overtaken. */
 static void send_unless_fenced(void *ctx, int status)
 {
     struct deferred *d = ctx;
@@ -295,38 +277,44 @@ static void send_unless_fenced(void *ctx, int status)
         return;
     }
     if (d->lease == 0) /* a lock may have been taken since the open */
-        d->lease = held_locks_lease(&m->locks);
+        d->lease = m->hooks->lock_lease(m);
     struct command command = d->is_creation ? creation_command(d) : truncation_command(d);
-    command.lease = d->lease;
-    rewrite_empty(d->handle, &command);
+    const struct submit_options options = {.target =
+                                               d->is_creation ? SUBMIT_TREE : SUBMIT_TREE_OR_ORPHAN,
+                                           .lease = d->lease,
+                                           .origin.handle = d->handle,
+                                           .passed_fence = true};
+    if (!may_be_refused(d))
+        rewrite_empty(d->handle, &command);
     d->claims = command.claim;
-    d->ending = ending_board(m, &command);
-    d->change = (struct backend_change){.command = command_encode(&command), .done = on_alone};
-    if (d->change.command)
-        m->backend->change(m->backend->ctx, &d->change);
-    else
-        on_alone(&d->change, -EINVAL, NULL);
+    submit_change(m, &command, &options, on_alone, d);
 }
 
 static void send_alone(struct deferred *d)
 {
-    fence_check(d->handle->mount, (struct fence_origin){.handle = d->handle}, send_unless_fenced,
-                d);
+    struct mount *m = d->handle->mount;
+    m->hooks->check_fence(m, (struct fence_origin){.handle = d->handle}, send_unless_fenced, d);
 }
 
+/* It has the deadline of a request that waits in line, which it may outlive. */
 static void on_turn(struct waiter *waiter, int status)
 {
-    (void)status;
-    send_alone(map_entry(waiter, struct deferred, turn));
+    struct deferred *d = map_entry(waiter, struct deferred, turn);
+    const struct inode *inode = d->handle->inode;
+    d->queued_ms = inode->progress == d->progress ? d->queued_ms : 0;
+    d->queued_ms += status == -ETIME ? TURN_POLL_MS : 0;
+    d->progress = inode->progress;
+    if (d->queued_ms > request_deadline_ms(inode->mount))
+        finish_commit(d, -ETIMEDOUT);
+    else
+        send_alone(d);
 }
 
 /* If it ends at once, the requests that it holds have gone on afterwards. */
-static void commit_alone(struct deferred *d)
+static void commit_alone(struct deferred *d, enum deferred_event event)
 {
-    if (d->state == COMMITTING)
-        return;
-    begin_commit(d);
-    send_alone(d);
+    if (begin_commit(d, event))
+        send_alone(d);
 }
 
 /*
@@ -338,7 +326,7 @@ static bool is_write_delayed(const struct deferred *d)
     const struct backend *backend = d->handle->mount->backend;
     const struct inode *inode = d->handle->inode;
     list_for_each_entry (struct handle, h, &inode->handles, of_inode)
-        if (h->rewriter.writing || (h->deferred && h->deferred->state == COMMITTING))
+        if (h->rewriter.writing || deferred_is_committing(h->deferred_state))
             return true;
     return !list_is_empty(&inode->claims) || !backend->has_leader(backend->ctx);
 }
@@ -346,32 +334,39 @@ static bool is_write_delayed(const struct deferred *d)
 static void on_deadline(struct timer *timer)
 {
     struct deferred *d = map_entry(timer, struct deferred, deadline);
-    bool was_delayed = d->delayed;
-    d->delayed = !d->is_creation && is_write_delayed(d);
-    if (d->delayed || was_delayed) { /* the delay may have ended just now */
-        timer_start(&d->handle->mount->timers, &d->deadline, TIMER_1_S);
+    bool delayed = !d->is_creation && is_write_delayed(d);
+    if (!delayed && state_of(d) == DEFERRED_WAITING) {
+        commit_alone(d, DEFERRED_ON_DEADLINE);
         return;
     }
-    begin_commit(d);
-    d->unreported = true;
-    send_alone(d);
+    step(d, delayed ? DEFERRED_ON_POSTPONE : DEFERRED_ON_DEADLINE);
+    timer_start(&d->handle->mount->timers, &d->deadline, TIMER_1_S);
 }
 
 /* ---- Waiting ---- */
 
-/* `needs_it`: the request fails if the commit does. */
-static void hold(struct deferred *d, struct request *r, bool needs_it, request_fn *again)
+static void hold(struct deferred *d, struct request *r, request_fn *again)
 {
-    request_park(r, &d->held, again);
+    if (d->is_creation)
+        request_park(r, &d->held, again);
+    else /* a truncation may be queued behind other nodes' rewrites */
+        request_park_in_line(r, &d->held, &d->handle->inode->progress, again);
+}
+
+/* `needs_it`: the request fails if the commit does. */
+static void hold_and_commit(struct deferred *d, struct request *r, bool needs_it, request_fn *again)
+{
+    hold(d, r, again);
     r->fails_with_wait = needs_it;
-    d->unreported = d->unreported && !needs_it;
+    commit_alone(d, needs_it ? DEFERRED_ON_NEED : DEFERRED_ON_PUSH);
 }
 
 static bool must_wait(const struct deferred *d, enum deferred_need need)
 {
-    if (d->state == KEPT)
+    if (deferred_has_failed(state_of(d)))
         return need == DEFERRED_CHANGE && d->is_creation;
-    return d->released || need == DEFERRED_CHANGE || (need == DEFERRED_LOOK && d->is_creation);
+    return state_of(d) == DEFERRED_CLOSING || need == DEFERRED_CHANGE ||
+           (need == DEFERRED_LOOK && d->is_creation);
 }
 
 static struct deferred *find_awaited(const struct inode *inode, enum deferred_need need)
@@ -391,14 +386,15 @@ bool deferred_hold(struct request *r, enum deferred_need need, uint64_t ino, req
         return true;
     /* The opener's other threads race with it like other processes: they must see no empty value.
      */
-    if (need == DEFERRED_CONTENT && r->holder == HOLDER_YES && !r->sibling)
+    if (need == DEFERRED_CONTENT && r->holder == HOLDER_YES)
         need = DEFERRED_CHANGE;
     struct deferred *d = find_awaited(inode, need);
     if (!d)
         return false;
-    hold(d, r, d->is_creation && need == DEFERRED_CHANGE, again);
     if (need == DEFERRED_CHANGE)
-        commit_alone(d);
+        hold_and_commit(d, r, d->is_creation, again);
+    else
+        hold(d, r, again);
     return true;
 }
 
@@ -408,7 +404,7 @@ bool deferred_hold_name(struct request *r, uint64_t parent, const char *name, re
     for (; link; link = map_next(link)) {
         struct deferred *d = map_entry(link, struct deferred, creation);
         if ((*name == '\0' || strcmp(d->name, name) == 0) && must_wait(d, DEFERRED_LOOK)) {
-            hold(d, r, false, again);
+            hold(d, r, again);
             return true;
         }
     }
@@ -428,7 +424,7 @@ bool deferred_hold_paths(struct request *r, bool (*may_name)(struct request *r, 
             awaited = d;
     }
     if (awaited)
-        hold(awaited, r, false, again);
+        hold(awaited, r, again);
     return awaited != NULL;
 }
 
@@ -450,14 +446,14 @@ bool deferred_shows(struct mount *m, uint64_t ino, struct store_attr *attr)
 static bool is_in_the_way(const struct handle *handle, const struct deferred *d)
 {
     if (d == handle->deferred)
-        return d->state == COMMITTING;
-    bool empties = handle->deferred || handle->rewriter.has_turn;
+        return deferred_is_committing(state_of(d));
+    bool empties = handle->deferred || rewrite_has_turn(handle->rewriter.state);
     return !(empties && !d->is_creation) && must_wait(d, DEFERRED_CHANGE);
 }
 
 static void carry(struct deferred *d, struct command *command)
 {
-    begin_commit(d);
+    begin_commit(d, DEFERRED_ON_NEED);
     if (!d->is_creation) {
         command->flags |= COMMAND_TRUNCATE;
         return;
@@ -478,15 +474,15 @@ bool deferred_hold_write(struct request *r, struct command *command, request_fn 
         d = d->next;
     if (d) {
         /* Its own change it can carry, if that fails. */
-        hold(d, r, d->is_creation && d != own, again);
-        commit_alone(d);
+        hold_and_commit(d, r, d->is_creation && d != own, again);
         return true;
     }
     bool starts_value = command->offset == 0 && !(command->flags & COMMAND_APPEND);
-    if (own && !starts_value && is_overtaken(own))
+    if (own && !starts_value && is_overtaken(own)) {
+        step(own, DEFERRED_ON_DROP);
         remove_and_free(own);
-    r->carries = handle->deferred;
-    if (r->carries)
+    }
+    if (handle->deferred)
         carry(handle->deferred, command);
     return false;
 }
@@ -503,33 +499,29 @@ bool deferred_hold_commit(struct request *r, request_fn *again)
     struct deferred *d = r->handle->deferred;
     if (!d)
         return false;
-    hold(d, r, true, again);
-    commit_alone(d);
+    hold_and_commit(d, r, true, again);
     return true;
 }
 
 bool deferred_concerns_close(const struct handle *handle)
 {
-    return handle->deferred && (handle->deferred->state != KEPT || handle->deferred->unreported);
+    return handle->deferred && handle->deferred_state != DEFERRED_FAILED;
 }
 
-static void note_released(struct deferred *d)
+static void release(struct deferred *d)
 {
-    d->released = true;
+    if (!deferred_is_committing(state_of(d)))
+        d->if_version = d->version;
     list_push_front(&d->handle->mount->released, &d->of_mount);
+    commit_alone(d, DEFERRED_ON_RELEASE);
 }
 
 void deferred_release(struct handle *handle)
 {
-    struct deferred *d = handle->deferred;
-    if (!deferred_concerns_close(handle)) {
+    if (deferred_concerns_close(handle) && (handle->flushed || handle->deferred->is_creation))
+        release(handle->deferred);
+    else
         deferred_abandon(handle);
-        return;
-    }
-    note_released(d);
-    if (d->state != COMMITTING)
-        d->if_version = d->version;
-    commit_alone(d);
 }
 
 void deferred_abandon(struct handle *handle)
@@ -537,12 +529,13 @@ void deferred_abandon(struct handle *handle)
     struct deferred *d = handle->deferred;
     struct list held;
     list_init(&held);
-    if (d && d->state == COMMITTING) {
-        note_released(d);
+    if (deferred_is_committing(handle->deferred_state)) {
+        release(d);
         return;
     }
     if (d) {
         waiters_move(&d->held, &held);
+        step(d, DEFERRED_ON_DROP);
         remove_and_free(d);
     }
     close_handle(handle);
@@ -553,7 +546,7 @@ void deferred_abandon(struct handle *handle)
 static struct deferred *any_waiting(struct mount *m)
 {
     list_for_each_entry (struct handle, handle, &m->handles, of_mount)
-        if (handle->deferred && handle->deferred->state == WAITING)
+        if (deferred_is_waiting(handle->deferred_state))
             return handle->deferred;
     return NULL;
 }
@@ -562,7 +555,7 @@ void deferred_commit_all(struct mount *m)
 {
     struct deferred *d;
     while ((d = any_waiting(m)))
-        commit_alone(d);
+        commit_alone(d, DEFERRED_ON_PUSH);
 }
 
 /* ---- A restart in place ---- */
@@ -586,8 +579,8 @@ static void restore_ids(struct command_ids *ids, const struct handover_id_range 
 static void save(const struct deferred *d, struct handover *h)
 {
     struct handover_deferred record = {.handle = d->handle->id.key,
-                                       .failed = d->state == KEPT,
-                                       .unreported = d->unreported,
+                                       .failed = deferred_has_failed(state_of(d)),
+                                       .unreported = state_of(d) == DEFERRED_UNREPORTED,
                                        .lease = d->lease,
                                        .version = d->version,
                                        .uid = d->caller.uid,
@@ -598,7 +591,7 @@ static void save(const struct deferred *d, struct handover *h)
                                        .parent = d->creation.key,
                                        .mode = d->mode,
                                        .attr = handover_attr_save(&d->attr)};
-    assert(d->state != COMMITTING && !d->released);
+    assert(!deferred_is_committing(state_of(d)));
     save_ids(record.mapped_uids, &d->caller.mapped_uids);
     save_ids(record.mapped_gids, &d->caller.mapped_gids);
     handover_add(h, HANDOVER_DEFERRED, record);
@@ -631,11 +624,11 @@ static void restore(struct handle *handle, const struct handover_deferred *recor
     else
         add(handle, &caller, TIMER_1_S);
     struct deferred *d = handle->deferred;
-    d->unreported = record->unreported;
     d->lease = record->lease;
     d->version = record->version;
     if (record->failed) {
-        d->state = KEPT;
+        step(d, record->unreported ? DEFERRED_ON_PUSH : DEFERRED_ON_NEED);
+        step(d, DEFERRED_ON_FAILURE);
         timer_stop(&d->deadline);
     }
 }

@@ -58,8 +58,8 @@ bool deferred_shows(struct mount *m, uint64_t ino, struct store_attr *attr);
 
 /*
  * The handle is about to write. Unless held, *command (a complete COMMAND_WRITE) becomes one that
- * also does what is pending; then r->carries is set, and the command's pointers stay valid until
- * deferred_written().
+ * also does what is pending, if the handle has a deferred change. The command's pointers then stay
+ * valid until deferred_written().
  */
 bool deferred_hold_write(struct request *r, struct command *command, request_fn *again);
 
@@ -78,7 +78,12 @@ bool deferred_hold_commit(struct request *r, request_fn *again);
 /* Whether the last close(2) has anything to commit. A failure that was reported is final. */
 bool deferred_concerns_close(const struct handle *handle);
 
-/* RELEASE: ends the handle's rewrite and closes it, now or once its change is committed. */
+/*
+ * RELEASE: ends the handle's rewrite and closes it, now or once its change is committed. Without a
+ * FLUSH before it, this was an io_uring direct descriptor, or open(2) has failed after OPEN: a
+ * security module allows no truncation, say. So a file is created, as on a local disk, but none is
+ * emptied.
+ */
 void deferred_release(struct handle *handle);
 
 /* The open has failed, or was never answered: the same, but nothing is committed. */

@@ -1,64 +1,97 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/file/ending.h"
 
+#include <assert.h>
+
 #include "base/clock.h"
 #include "base/memory.h"
+#include "base/rare.h"
 #include "fuse/file/inode.h"
+#include "fuse/file/states.h"
+#include "fuse/file/submit.h"
 
 enum { LONGEST_LINGER_US = 4000 };
 
+/* It counts as running while it lingers; afterwards its command does. */
 struct ending {
-    struct list_link link; /* in mount->endings, while it lingers */
+    enum ending_state state;
+    struct list_link link; /* in mount->endings, while it lingers or has failed */
     struct inode *inode;
     uint64_t claim;
     uint64_t since_us;
-    struct backend_change change;
 };
 
-static struct ending *oldest(const struct mount *m)
+static struct ending *first_of(const struct list *list)
 {
-    return list_entry(list_first(&m->endings.lingering), struct ending, link);
+    return list_entry(list_first(list), struct ending, link);
 }
 
-static void finish(struct ending *e)
-{
-    struct mount *m = e->inode->mount;
-    inode_put(e->inode);
-    memory_free(e);
-    mount_ran(m);
-}
-
-static void on_sent(struct backend_change *change, int status, const struct store_result *result)
-{
-    (void)status;
-    (void)result;
-    finish(map_entry(change, struct ending, change));
-}
+static void on_sent(void *ctx, int status, const struct store_result *result);
 
 static void send_alone(struct ending *e)
 {
-    const struct backend *backend = e->inode->mount->backend;
-    struct command end = {.op = COMMAND_END_REWRITE,
-                          .ino = e->inode->link.key,
-                          .owner = backend->session(backend->ctx),
-                          .ended = e->claim};
-    e->change = (struct backend_change){.command = command_encode(&end), .done = on_sent};
-    backend->change(backend->ctx, &e->change);
+    struct mount *m = e->inode->mount;
+    const struct command end = {.op = COMMAND_END_REWRITE,
+                                .ino = e->inode->link.key,
+                                .owner = m->backend->session(m->backend->ctx),
+                                .ended = e->claim};
+    submit(m, &end, on_sent, e);
 }
 
-static void stop_lingering(struct ending *e)
+static void enter_state(struct ending *e)
 {
-    list_remove(&e->link);
-    e->inode->ending = NULL;
+    struct mount *m = e->inode->mount;
+    switch (e->state) {
+    case ENDING_NONE:
+        inode_put(e->inode);
+        memory_free(e);
+        break;
+    case ENDING_LINGERING:
+        assert(!e->inode->ending);
+        e->inode->ending = e;
+        list_push_back(&m->endings.lingering, &e->link);
+        m->running++;
+        break;
+    case ENDING_SENT:
+        send_alone(e);
+        break;
+    case ENDING_FAILED:
+        list_push_back(&m->endings.failed, &e->link);
+        if (!timer_runs(&m->endings.retry))
+            timer_start(&m->timers, &m->endings.retry, TIMER_1_S);
+        break;
+    default:
+        break;
+    }
 }
 
-static void on_timer(struct timer *timer);
+/* `e` may be gone afterwards. */
+static void step(struct ending *e, enum ending_event event)
+{
+    struct mount *m = e->inode->mount;
+    bool lingered = e->state == ENDING_LINGERING;
+    assert(lingered == (e->inode->ending == e));
+    assert(list_is_linked(&e->link) == (lingered || e->state == ENDING_FAILED));
+    if (list_is_linked(&e->link))
+        list_remove(&e->link);
+    if (lingered)
+        e->inode->ending = NULL;
+    ending_step(&e->state, event);
+    enter_state(e);
+    if (lingered)
+        mount_ran(m);
+}
+
+static void on_sent(void *ctx, int status, const struct store_result *result)
+{
+    (void)status;
+    step(ctx, result ? ENDING_ON_SUCCESS : ENDING_ON_FAILURE);
+}
 
 static void start_timer(struct mount *m)
 {
     m->endings.requests = m->channel.requests;
-    m->endings.timer.expired = on_timer;
-    timer_start(&m->timers, &m->endings.timer, TIMER_150_US);
+    timer_start(&m->timers, &m->endings.timer, rare(RARE_EARLY_TIMER) ? TIMER_NOW : TIMER_150_US);
 }
 
 static void on_timer(struct timer *timer)
@@ -67,48 +100,75 @@ static void on_timer(struct timer *timer)
     bool quiet = m->endings.requests == m->channel.requests;
     uint64_t now_us = clock_mono_us();
     struct ending *e;
-    while ((e = oldest(m)) && (quiet || now_us >= e->since_us + LONGEST_LINGER_US)) {
-        stop_lingering(e);
-        send_alone(e);
-    }
+    while ((e = first_of(&m->endings.lingering)) &&
+           (quiet || now_us >= e->since_us + LONGEST_LINGER_US))
+        step(e, ENDING_ON_TIMER);
     if (e)
         start_timer(m);
+}
+
+static void step_failed(struct mount *m, enum ending_event event)
+{
+    struct list failed; /* one that fails at once waits for the next round */
+    waiters_move(&m->endings.failed, &failed);
+    list_for_each (link, &failed)
+        step(list_entry(link, struct ending, link), event);
+}
+
+/* A mount that is coming to rest would never get there without a quorum. */
+static void on_retry(struct timer *timer)
+{
+    struct mount *m = map_entry(timer, struct mount, endings.retry);
+    if (m->leaving || m->channel.paused || !m->backend->has_leader(m->backend->ctx))
+        timer_start(&m->timers, timer, TIMER_1_S);
+    else
+        step_failed(m, ENDING_ON_TIMER);
+}
+
+void endings_init(struct endings *endings)
+{
+    *endings = (struct endings){.timer.expired = on_timer, .retry.expired = on_retry};
+    list_init(&endings->lingering);
+    list_init(&endings->failed);
 }
 
 void ending_begin(struct inode *inode)
 {
     struct mount *m = inode->mount;
-    if (!inode->ending) {
-        struct ending *e = memory_zalloc(sizeof(*e));
-        e->inode = inode_get(m, inode->link.key);
-        e->since_us = clock_mono_us();
-        list_push_back(&m->endings.lingering, &e->link);
-        if (!timer_runs(&m->endings.timer))
-            start_timer(m);
-        inode->ending = e;
-        m->running++;
+    if (inode->ending) {
+        inode->ending->claim = m->claim_counter;
+        return;
     }
-    inode->ending->claim = m->claim_counter;
+    struct ending *e = memory_alloc(sizeof(*e));
+    *e = (struct ending){.inode = inode_get(m, inode->link.key),
+                         .claim = m->claim_counter,
+                         .since_us = clock_mono_us()};
+    if (!timer_runs(&m->endings.timer))
+        start_timer(m);
+    step(e, ENDING_ON_BEGIN);
 }
 
-struct ending *ending_board(struct mount *m, struct command *command)
+struct ending *ending_piggyback(struct mount *m, struct command *command)
 {
-    struct ending *e = oldest(m);
+    struct ending *e = first_of(&m->endings.lingering);
     if (!e)
         return NULL;
     const struct inode *own = inode_find(m, command->ino);
     if (own && own->ending)
         e = own->ending;
-    stop_lingering(e);
     command->ends_ino = e->inode->link.key;
     command->ends_claim = e->claim;
+    step(e, ENDING_ON_PIGGYBACK);
     return e;
 }
 
-void ending_arrive(struct ending *e, int status)
+void ending_note_carrier(struct ending *e, int status)
 {
-    if (e && status == 0)
-        finish(e);
-    else if (e)
-        send_alone(e);
+    if (e)
+        step(e, status == 0 ? ENDING_ON_SUCCESS : ENDING_ON_FAILURE);
+}
+
+void ending_drop_failed(struct mount *m)
+{
+    step_failed(m, ENDING_ON_DROP);
 }

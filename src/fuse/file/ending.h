@@ -2,11 +2,13 @@
 /*
  * ending.h - getting the end of a rewrite into the log (store/apply/rewrites.h).
  *
- * A command of its own would double the cost of `echo v > key`. So an end lingers, and *rides* on
- * the next command of this node, whatever that is. Requests that arrive may lead to one, so it is
- * sent alone once the mount has been quiet for a moment, or after a few milliseconds. It is also
- * sent alone if its carrier fails, as a write does on full disks. If that fails too, the leader
- * ends the claim.
+ * A command of its own would double the cost of `echo v > key`. So an end *lingers*, and is
+ * piggybacked on the next change of this node, whatever that is. Requests that arrive may lead to
+ * one, so it is sent alone once the mount has been quiet for a moment, or after a few milliseconds.
+ * It is also sent alone if its carrier fails, as a write does on full disks.
+ *
+ * If that fails too, it is retried each second, unless the leader has ended the claim first. An end
+ * keeps its inode, which tells this node's readers that the marked value is whole (readers.h).
  *
  * Thread: the loop's.
  */
@@ -26,7 +28,11 @@ struct endings {
     struct list lingering; /* oldest first */
     struct timer timer;
     uint64_t requests; /* that the channel had read when the timer was started */
+    struct list failed;
+    struct timer retry;
 };
+
+void endings_init(struct endings *endings);
 
 /* Ends the claims that this node has made on the inode until now. */
 void ending_begin(struct inode *inode);
@@ -35,9 +41,12 @@ void ending_begin(struct inode *inode);
  * Puts a lingering end into a command that is about to be encoded; NULL if there is none. One of
  * the command's own inode goes first: it must not land after a new claim.
  */
-struct ending *ending_board(struct mount *m, struct command *command);
+struct ending *ending_piggyback(struct mount *m, struct command *command);
 
 /* What became of its carrier: 0 if it was applied, whatever the result. NULL is allowed. */
-void ending_arrive(struct ending *ending, int status);
+void ending_note_carrier(struct ending *ending, int status);
+
+/* The mount goes, or is handed over: leaves the ends that have failed to the leader. */
+void ending_drop_failed(struct mount *m);
 
 #endif

@@ -43,12 +43,12 @@ void entry_reply(struct request *r, const struct store_attr *attr)
 
 void entry_reply_lookup(struct request *r, request_fn *again)
 {
-    if (try_reply(r, &r->attr, true))
+    if (try_reply(r, &r->result.attr, true))
         return;
     if (clock_mono_us() < r->since_us + REMOVAL_US)
         request_delay(r, again);
     else
-        entry_reply(r, &r->attr);
+        entry_reply(r, &r->result.attr);
 }
 
 bool entry_reply_create(struct request *r, const struct store_attr *attr)

@@ -4,35 +4,21 @@
 #include <assert.h>
 
 #include "base/memory.h"
+#include "fuse/file/submit.h"
 
-/* A file without a name is to be removed. */
-struct discard {
-    struct backend_change change;
-    struct mount *mount;
-};
-
-static void on_discarded(struct backend_change *change, int status,
-                         const struct store_result *result)
+/* What is left over goes with this node's session. */
+static void on_discarded(void *ctx, int status, const struct store_result *result)
 {
-    (void)status; /* what is left over goes with this node's session */
+    (void)ctx;
+    (void)status;
     (void)result;
-    struct discard *d = map_entry(change, struct discard, change);
-    struct mount *m = d->mount;
-    memory_free(d);
-    mount_ran(m);
 }
 
 /* A file without a name goes, unless it has got one. */
 static void discard(struct mount *m, uint64_t ino)
 {
-    const struct command command = {.op = COMMAND_DISCARD, .ino = ino};
-    if (!m->channel.open)
-        return; /* so does this node's session */
-    struct discard *d = memory_zalloc(sizeof(*d));
-    d->mount = m;
-    d->change = (struct backend_change){.command = command_encode(&command), .done = on_discarded};
-    m->running++;
-    m->backend->change(m->backend->ctx, &d->change);
+    if (m->channel.open) /* else so does this node's session */
+        submit(m, &(struct command){.op = COMMAND_DISCARD, .ino = ino}, on_discarded, NULL);
 }
 
 static void attach(struct handle *handle, uint64_t ino)
@@ -76,7 +62,8 @@ struct handle *handle_open(struct mount *m, uint64_t nodeid, int flags, pid_t op
 void handle_close(struct handle *handle)
 {
     struct mount *m = handle->mount;
-    assert(!handle->deferred && !handle->rewriter.has_turn);
+    states_check(handle);
+    assert(handle->deferred_state == DEFERRED_NONE && handle->rewriter.state == REWRITE_NONE);
     pins_drop(&m->pins, &handle->view);
     detach(handle);
     map_remove(&m->handle_ids, &handle->id);
@@ -164,8 +151,8 @@ void handle_restore_all(struct mount *m, const struct handover *h)
         handle->admission = (struct admission){.at_us = record.admitted_us,
                                                .revocations = record.admitted_revocations,
                                                .version = record.admitted_version};
-        if (record.lost)
-            fence_lose(handle);
+        handle->lost = record.lost;
+        m->fence.lost_handles += handle->lost;
     }
     handover_for_each (cursor, h, HANDOVER_VIEW, view)
         pins_restore_view(&m->pins, &handle_find(m, view.handle)->view, &view, cursor.data,

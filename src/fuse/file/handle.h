@@ -20,6 +20,8 @@
  *     FLUSH          comes with each close(2). The last one commits the deferred change.
  *     RELEASE        follows the last close(2), and ends the rewrite (ending.h).
  *
+ * states.h has the states of the deferred change and of the rewrite.
+ *
  * What may wait for what follows from the locks that the kernel holds during a request. WRITE,
  * SETATTR and FSYNC hold the inode's lock, which a rewriter on this node needs in order to finish:
  * they wait only for other nodes. CREATE holds the directory's lock, and a READ for the page cache
@@ -51,15 +53,16 @@ struct handle {
     pid_t opener;    /* thread id */
     struct inode *inode;
     struct list_link of_inode;
-    bool opened;                  /* OPEN or CREATE is answered */
-    bool released;                /* RELEASE has come */
-    bool flushed;                 /* one of its descriptors was closed */
-    bool copied;                  /* from, by copy_file_range(2) */
-    struct view view;             /* pins.h */
-    struct rewriter rewriter;     /* rewrite.h */
-    bool lost;                    /* its lock was (lock/fence.h) */
-    bool fenced;                  /* its deferred change and its pages are refused (likewise) */
-    uint32_t record_slot;         /* 0, or its entry in the lock record (lock/lock_record.h) */
+    bool opened;              /* OPEN or CREATE is answered */
+    bool released;            /* RELEASE has come */
+    bool flushed;             /* one of its descriptors was closed */
+    bool copied;              /* from, by copy_file_range(2) */
+    struct view view;         /* pins.h */
+    struct rewriter rewriter; /* rewrite.h */
+    bool lost;                /* its lock was (lock/fence.h) */
+    bool fenced;              /* its deferred change and its pages are refused (likewise) */
+    uint32_t record_slot;     /* 0, or its entry in the lock record (lock/lock_record.h) */
+    enum deferred_state deferred_state;
     struct deferred *deferred;    /* its pending change, or NULL (deferred.h) */
     struct special_file *special; /* special.h */
     struct event_reader *events;  /* of such a one: event_file.h; or NULL */

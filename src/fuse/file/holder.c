@@ -5,6 +5,7 @@
 #include <linux/fuse.h>
 #include <unistd.h>
 
+#include "base/memory.h"
 #include "fuse/caller/caller.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/handle.h"
@@ -17,7 +18,7 @@ enum { LOW_DESCRIPTORS = 32 };
 
 static bool is_held(const struct handle *h)
 {
-    return h->deferred || h->rewriter.has_turn;
+    return h->deferred || rewrite_has_turn(h->rewriter.state);
 }
 
 static bool looks_alike(const struct handle *a, const struct handle *b)
@@ -28,6 +29,31 @@ static bool looks_alike(const struct handle *a, const struct handle *b)
 static enum request_holder to_holder(int found, enum request_holder otherwise)
 {
     return found < 0 ? otherwise : found ? HOLDER_YES : HOLDER_NO;
+}
+
+/* A search of /proc, on a thread. */
+struct search {
+    uv_work_t work;
+    struct request *request;
+    request_fn *then;
+    pid_t opener;
+    struct caller_descriptor descriptor;
+};
+
+static void on_searched(uv_work_t *work, int status)
+{
+    (void)status;
+    struct search s = *(struct search *)work->data;
+    memory_free(work->data);
+    s.then(s.request);
+}
+
+static void start_search(struct search search, uv_work_cb run)
+{
+    struct search *s = memory_alloc(sizeof(*s));
+    *s = search;
+    s->work.data = s;
+    uv_queue_work(s->request->mount->loop, &s->work, run, on_searched);
 }
 
 /* ---- Any request ---- */
@@ -41,15 +67,15 @@ static unsigned count_lookalikes(const struct request *r, const struct handle *h
     return count;
 }
 
-static int holder_query(struct request *r)
+static void search_caller(uv_work_t *work)
 {
-    if (!r->may_wait)
-        return -EAGAIN;
-    r->holder = to_holder(caller_has_descriptor(r->caller, &r->descriptor), r->holder);
-    r->sibling = r->holder == HOLDER_YES && r->opener != r->caller &&
-                 process_is_same(&(struct process){.thread = r->caller},
-                                 &(struct process){.thread = r->opener});
-    return 0;
+    struct search *s = work->data;
+    struct request *r = s->request;
+    r->holder = to_holder(caller_has_descriptor(r->caller, &s->descriptor), r->holder);
+    if (r->holder == HOLDER_YES && s->opener != r->caller &&
+        process_is_same(&(struct process){.thread = r->caller},
+                        &(struct process){.thread = s->opener}))
+        r->holder = HOLDER_SIBLING;
 }
 
 bool holder_ask(struct request *r, const struct inode *inode, request_fn *again)
@@ -75,33 +101,31 @@ bool holder_ask(struct request *r, const struct inode *inode, request_fn *again)
     r->holder = opener ? HOLDER_YES : HOLDER_NO; /* unless /proc knows better */
     if (!held || !r->caller)
         return false;
-    r->opener = held->opener;
-    r->descriptor = (struct caller_descriptor){.nodeid = held->nodeid,
-                                               .flags = held->flags,
-                                               .lookalikes = count_lookalikes(r, held),
-                                               .among = UINT_MAX};
-    request_ask(r, holder_query, again);
+    const struct caller_descriptor like = {.nodeid = held->nodeid,
+                                           .flags = held->flags,
+                                           .lookalikes = count_lookalikes(r, held),
+                                           .among = UINT_MAX};
+    start_search(
+        (struct search){.request = r, .then = again, .opener = held->opener, .descriptor = like},
+        search_caller);
     return true;
 }
 
 /* ---- FLUSH ---- */
 
-/* The loop itself looks at standard output: by way of a thread, `echo` takes 7 % longer. */
-static int remaining_query(struct request *r)
+static void search_remaining(uv_work_t *work)
 {
-    int found = 0;
-    if (!r->may_wait && !caller_has_as(r->caller, STDOUT_FILENO, &r->descriptor))
-        return -EAGAIN;
-    found = r->may_wait ? caller_has_descriptor(r->caller, &r->descriptor) : 1;
-    if (found == 0 && r->handle->opener != r->caller) {
+    struct search *s = work->data;
+    struct request *r = s->request;
+    int found = caller_has_descriptor(r->caller, &s->descriptor);
+    if (found == 0 && s->opener != r->caller) {
         /* A child closes what it has inherited, whatever number that has in its parent. */
         if (!process_is_same(&(struct process){.thread = r->caller},
-                             &(struct process){.thread = r->handle->opener}))
-            r->descriptor.among = UINT_MAX;
-        found = caller_has_descriptor(r->handle->opener, &r->descriptor) == 1;
+                             &(struct process){.thread = s->opener}))
+            s->descriptor.among = UINT_MAX;
+        found = caller_has_descriptor(s->opener, &s->descriptor) == 1;
     }
     r->holder = to_holder(found, HOLDER_UNKNOWN);
-    return 0;
 }
 
 void holder_ask_after_close(struct request *r, request_fn *then)
@@ -115,9 +139,17 @@ void holder_ask_after_close(struct request *r, request_fn *then)
         }
     }
     bool creates = deferred_shows(r->mount, handle_ino(handle), &(struct store_attr){0});
-    r->descriptor = (struct caller_descriptor){.nodeid = handle->nodeid,
-                                               .flags = handle->flags,
-                                               .at_start = true,
-                                               .among = creates ? LOW_DESCRIPTORS : UINT_MAX};
-    request_ask(r, remaining_query, then);
+    const struct caller_descriptor like = {.nodeid = handle->nodeid,
+                                           .flags = handle->flags,
+                                           .at_start = true,
+                                           .among = creates ? LOW_DESCRIPTORS : UINT_MAX};
+    /* The loop itself looks at standard output: by way of a thread, `echo` takes 7 % longer. */
+    if (caller_has_as(r->caller, STDOUT_FILENO, &like)) {
+        r->holder = HOLDER_YES;
+        then(r);
+        return;
+    }
+    start_search(
+        (struct search){.request = r, .then = then, .opener = handle->opener, .descriptor = like},
+        search_remaining);
 }

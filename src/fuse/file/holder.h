@@ -17,9 +17,13 @@
 #include "fuse/file/inode.h"
 #include "fuse/request/request.h"
 
+static inline bool holder_is_caller(const struct request *r)
+{
+    return r->holder == HOLDER_YES || r->holder == HOLDER_SIBLING;
+}
+
 /*
- * Makes r->holder known. True: that takes a while, and the request goes on at `again`, without its
- * r->status.
+ * Makes r->holder known. True: that takes a while, and the request goes on at `again`.
  */
 bool holder_ask(struct request *r, const struct inode *inode, request_fn *again);
 

@@ -48,6 +48,7 @@ struct inode {
     bool marked;           /* and has granted it */
     bool orphan_marked;
     uint32_t turns;             /* how often the store has given this node its turn */
+    uint32_t progress;          /* how often a turn has passed, here or in the cluster */
     uint32_t plain_changes;     /* of the content, by this node, outside of rewrites */
     uint64_t rewritten_version; /* of the last change within a rewrite */
     struct ending *ending;      /* ending.h: one that waits for a ride */
@@ -56,6 +57,7 @@ struct inode {
     atomic_uint reader_count;
     struct list readers;
     struct store_rewrite_end end; /* the last one, while it has readers */
+    uint64_t overdue_version;     /* for which a local read has waited in vain */
     uint64_t whole_version;       /* left by this node's last rewrite, though it may be marked */
 };
 

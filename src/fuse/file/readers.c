@@ -4,28 +4,31 @@
 #include <errno.h>
 #include <linux/fuse.h>
 
+#include "base/clock.h"
 #include "fuse/file/handle.h"
 #include "fuse/file/holder.h"
 
+enum { POLL_US = 250 * 1000, LONGEST_LOCAL_WAIT_US = 3000 * 1000 };
+
 static bool may_wait(const struct request *r)
 {
-    return !nodeid_is_local(r->nodeid) && !r->mount->notifier.caches_names && !r->replays;
+    return !nodeid_is_local(r->nodeid) && !r->replays;
 }
 
-void readers_enter(struct request *r)
+void readers_enter(struct request *r, struct reader *reader)
 {
-    if (r->reader.counted || !may_wait(r))
+    if (reader->counted || !may_wait(r))
         return;
-    r->reader.counted = true;
+    reader->counted = true;
     r->handle->inode->reader_count++;
 }
 
-void readers_leave(struct request *r)
+void readers_leave(struct request *r, struct reader *reader)
 {
-    if (!r->reader.counted)
+    if (!reader->counted)
         return;
     struct inode *inode = r->handle->inode;
-    r->reader.counted = false;
+    reader->counted = false;
     if (--inode->reader_count > 0)
         return;
     buf_unref(inode->end.value);
@@ -41,51 +44,50 @@ bool mount_has_readers(struct mount *m, uint64_t ino)
     return has;
 }
 
-static void check(struct request *r);
-
-/* The barrier fails if there is no quorum, without which no end will come. */
-static void on_woken(struct request *r)
+/* A version is waited for once, or an OPEN and its READ would each take the whole time. */
+static bool local_read_gives_up(struct request *r)
 {
-    if (r->wait_status == -ETIME)
-        request_look(r, r->reader.again);
-    else
-        check(r);
+    const struct mount *m = r->mount;
+    struct inode *inode = r->handle->inode;
+    if (!m->notifier.caches_names)
+        return false;
+    if (clock_mono_us() + POLL_US > r->since_us + LONGEST_LOCAL_WAIT_US)
+        inode->overdue_version = r->result.attr.version;
+    return inode->overdue_version == r->result.attr.version ||
+           !m->backend->has_leader(m->backend->ctx);
 }
 
-static void check(struct request *r)
+enum reader_verdict readers_await(struct request *r, struct reader *reader, request_fn *again)
 {
     struct inode *inode = r->handle->inode;
     const struct store_rewrite_end *end = &inode->end;
-    /* An end that was announced late, and is older than what the query saw, would be stale. */
-    bool ended = !end->removed && end->attr.version >= r->attr.version;
-    bool own = inode->marked;
-    r->status = 0;
-    if (ended && (end->value || r->opcode == FUSE_OPEN)) {
-        r->attr = end->attr;
-        r->value = buf_ref(end->value);
-        r->reader.then(r);
-    } else if (inode->whole_version == r->attr.version || (own && r->holder == HOLDER_YES)) {
-        r->reader.then(r);
-    } else if (ended || (end->removed && !inode->orphan_marked) ||
-               inode->whole_version > r->attr.version) {
-        r->reader.again(r);
-    } else if (!own || r->holder != HOLDER_UNKNOWN) {
-        request_park(r, &inode->readers, on_woken);
-        waiter_poll(&r->waiter, &r->mount->timers, TIMER_250_MS);
-    } else if (!holder_ask(r, inode, check)) {
-        check(r);
-    }
-}
+    uint64_t version = r->result.attr.version;
+    bool polled = reader->parked && r->wait_status == -ETIME, own = inode->marked;
+    reader->parked = false;
+    if (r->status < 0 || !r->result.attr.rewriting || !reader->counted)
+        return READER_DONE;
+    if (polled)
+        return READER_LOOK_AGAIN;
 
-void readers_await(struct request *r, request_fn *again, request_fn *then)
-{
-    if (r->status < 0 || !r->attr.rewriting || !r->reader.counted) {
-        then(r);
-        return;
+    /* An end that was announced late, and is older than what the query saw, would be stale. */
+    bool ended = !end->removed && end->attr.version >= version;
+    if (ended && (end->value || r->opcode == FUSE_OPEN)) {
+        r->result.attr = end->attr;
+        r->result.value = buf_ref(end->value);
+        return READER_DONE;
     }
-    r->reader.again = again;
-    r->reader.then = then;
-    check(r);
+    if (inode->whole_version == version || (own && holder_is_caller(r)))
+        return READER_DONE;
+    if (ended || (end->removed && !inode->orphan_marked) || inode->whole_version > version)
+        return READER_ASK_AGAIN;
+    if (own && holder_ask(r, inode, again))
+        return READER_WAITS;
+    if ((own && holder_is_caller(r)) || local_read_gives_up(r))
+        return READER_DONE;
+    reader->parked = true;
+    request_park(r, &inode->readers, again);
+    waiter_poll(&r->waiter, &r->mount->timers, TIMER_250_MS);
+    return READER_WAITS;
 }
 
 void readers_wake(struct inode *inode)

@@ -7,8 +7,9 @@
  * of writers it would find the mark for ever. It takes the value as of the end, which the store
  * copies for inodes that have readers. So a reader is counted before its first query.
  *
- * These do not wait: the rewrite's holders (holder.h); local reads, which must work without a
- * quorum; and readers of a value that this node has just finished, whose end is still on its way.
+ * These do not wait: the rewrite's holders (holder.h); readers in .raft/local; and readers of a
+ * value that this node has just finished, whose end is still on its way. With consistency=local,
+ * reads must work without a quorum: they wait only while there is a leader, and for at most 3 s.
  *
  * Thread: the loop's, except mount_has_readers() and mount_rewrite_ended().
  */
@@ -18,16 +19,28 @@
 #include "fuse/file/inode.h"
 #include "fuse/request/request.h"
 
+/* A request's; all zero at first. */
+struct reader {
+    bool counted;
+    bool parked;
+};
+
+enum reader_verdict {
+    READER_WAITS,     /* the request goes on at `again`, which asks again; or it has failed */
+    READER_DONE,      /* r->result is a whole value, or r->status an error */
+    READER_ASK_AGAIN, /* the query is to be repeated, */
+    READER_LOOK_AGAIN /* after a barrier: that fails without a quorum, when no end can come */
+};
+
 /* Counts the request as a reader of its handle's inode, once; and no longer, if it was counted. */
-void readers_enter(struct request *r);
-void readers_leave(struct request *r);
+void readers_enter(struct request *r, struct reader *reader);
+void readers_leave(struct request *r, struct reader *reader);
 
 /*
- * A query has filled r->attr in. `then` runs once that is a whole value: as it is, or replaced by
- * that of an end, whose content a READ finds in r->value. `again` runs if the query is to be
- * repeated. Without a quorum the request fails.
+ * A query has filled r->result.attr in. That may be replaced by the attributes of an end, whose
+ * content a READ finds in r->result.value.
  */
-void readers_await(struct request *r, request_fn *again, request_fn *then);
+enum reader_verdict readers_await(struct request *r, struct reader *reader, request_fn *again);
 
 /* Something has changed that the inode's readers may be waiting for. */
 void readers_wake(struct inode *inode);

@@ -13,7 +13,7 @@
 #include "fuse/file/readers.h"
 
 /* Time is counted in ticks, so that a daemon that was stopped or starved blames no writer. */
-enum { TICK_MS = 50, IDLE_MS = 250, LONGEST_MS = 2000 };
+enum { TICK_MS = 50, IDLE_MS = 250, GUESSED_IDLE_MS = 1000, LONGEST_MS = 2000 };
 
 /* The store has ended a rewrite: on its way to the loop. */
 struct news {
@@ -42,9 +42,9 @@ static void take_turn(struct handle *handle)
     struct mount *m = handle->mount;
     struct rewriter *w = &handle->rewriter;
     w->idle_ms = w->age_ms = w->leaderless_ms = 0;
-    if (w->has_turn)
+    if (rewrite_has_turn(w->state))
         return;
-    w->has_turn = true;
+    rewrite_step(&w->state, REWRITE_ON_TURN);
     list_push_front(&handle->inode->rewriters, &handle->rewriter.of_inode);
     list_push_front(&m->rewriters, &handle->rewriter.of_mount);
     w->tick.expired = on_tick;
@@ -55,7 +55,7 @@ static void take_turn(struct handle *handle)
 static void end_unused_claim(struct inode *inode)
 {
     list_for_each_entry (struct handle, h, &inode->rewriters, rewriter.of_inode)
-        if (h->rewriter.has_claim || h->rewriter.claiming)
+        if (rewrite_has_claim(h->rewriter.state) || h->rewriter.claiming)
             return;
     if (inode->orphan_marked)
         store_orphan_mark(inode->mount->store, inode->link.key, false);
@@ -71,6 +71,7 @@ static void end_unused_claim(struct inode *inode)
 static void pass_turn(struct inode *inode)
 {
     struct waiter *next = waiters_first(&inode->openers);
+    inode->progress++;
     if (inode->mount->leaving) {
         waiters_resume(&inode->openers, 0);
     } else if (next && list_is_empty(&inode->rewriters)) {
@@ -82,9 +83,10 @@ static void pass_turn(struct inode *inode)
 static void give_up_turn(struct handle *handle)
 {
     struct rewriter *w = &handle->rewriter;
-    if (!w->has_turn)
+    if (!rewrite_has_turn(w->state))
         return;
-    w->has_turn = w->has_claim = w->displaced = false;
+    assert(!w->claiming);
+    rewrite_step(&w->state, REWRITE_ON_TURN_LOST);
     list_remove(&handle->rewriter.of_inode);
     list_remove(&handle->rewriter.of_mount);
     timer_stop(&w->tick);
@@ -94,23 +96,23 @@ static void give_up_turn(struct handle *handle)
 
 void rewrite_begin(struct handle *handle)
 {
-    handle->rewriter.is_rewrite = true;
+    rewrite_step(&handle->rewriter.state, REWRITE_ON_BEGIN);
     handle->rewriter.thread = handle->opener;
     if (rewrite_is_enabled(handle->mount))
         take_turn(handle);
+    states_check(handle);
 }
 
 bool rewrite_hold_open(struct request *r, request_fn *again)
 {
     struct inode *inode = r->handle->inode;
-    if (r->handle->rewriter.is_rewrite)
+    if (rewrite_is_active(r->handle->rewriter.state))
         return false;
     if (!list_is_empty(&inode->rewriters) && !r->mount->leaving) {
         if (holder_ask(r, inode, again))
             return true;
         if (r->holder == HOLDER_NO) {
-            r->queued = true;
-            request_park(r, &inode->openers, again);
+            request_park_in_line(r, &inode->openers, &inode->progress, again);
             return true;
         }
     }
@@ -120,12 +122,20 @@ bool rewrite_hold_open(struct request *r, request_fn *again)
 
 void rewrite_move(struct handle *handle, uint64_t ino)
 {
-    bool had_turn = handle->rewriter.has_turn;
+    struct rewriter *w = &handle->rewriter;
+    uint32_t claiming = w->claiming; /* that claim has gone to the file that was found */
+    bool had_turn = rewrite_has_turn(w->state), ending = w->state == REWRITE_ENDING;
+    w->claiming = 0;
     give_up_turn(handle);
     handle_move(handle, ino);
-    handle->rewriter.turns = handle->inode->turns - 1; /* a turn may have been missed: ask again */
-    if (had_turn)
-        take_turn(handle);
+    w->turns = handle->inode->turns - 1; /* a turn may have been missed: ask again */
+    w->claiming = claiming;
+    if (!had_turn)
+        return;
+    rewrite_step(&w->state, REWRITE_ON_BEGIN);
+    take_turn(handle);
+    if (ending)
+        rewrite_step(&w->state, REWRITE_ON_END);
 }
 
 /* ---- Ending ---- */
@@ -139,10 +149,11 @@ static void drop_copy(struct rewriter *w)
 
 void rewrite_end(struct handle *handle)
 {
-    handle->rewriter.is_rewrite = false;
+    rewrite_step(&handle->rewriter.state, REWRITE_ON_END);
     drop_copy(&handle->rewriter);
     if (!handle->rewriter.claiming) /* else its result does that */
         give_up_turn(handle);
+    states_check(handle);
 }
 
 void rewrite_end_all(struct mount *m)
@@ -183,9 +194,10 @@ static void on_tick(struct timer *timer)
         return;
     w->idle_ms = is_idle(handle) ? w->idle_ms + TICK_MS : 0;
     w->age_ms += is_ageing(handle) ? TICK_MS : 0;
-    if (w->idle_ms < IDLE_MS && w->age_ms < LONGEST_MS && !m->leaving)
+    uint32_t most_idle_ms = w->guessed && !w->written ? GUESSED_IDLE_MS : IDLE_MS;
+    if (w->idle_ms < most_idle_ms && w->age_ms < LONGEST_MS && !m->leaving)
         return;
-    m->op_stats.rewrite_timeouts += w->has_claim || w->displaced;
+    m->op_stats.rewrite_timeouts += w->state != REWRITE_TURN;
     if (w->written)
         rewrite_end(handle);
     else
@@ -197,7 +209,7 @@ static void on_tick(struct timer *timer)
 static void claim(struct handle *handle, struct command *command, bool displaces)
 {
     struct rewriter *w = &handle->rewriter;
-    if (!w->has_turn)
+    if (!rewrite_has_turn(w->state))
         take_turn(handle);
     w->claiming++;
     w->turns = handle->inode->turns;
@@ -213,7 +225,8 @@ void rewrite_reserve(struct handle *handle, struct command *command)
 void rewrite_reserved(struct handle *handle)
 {
     handle->rewriter.claiming--;
-    handle->inode->claimed = handle->rewriter.has_claim = true;
+    handle->inode->claimed = true;
+    rewrite_step(&handle->rewriter.state, REWRITE_ON_CLAIM);
 }
 
 void rewrite_mark_orphan(struct handle *handle)
@@ -232,8 +245,12 @@ static void displace_others(struct handle *handle)
 {
     list_for_each_entry (struct handle, h, &handle->inode->rewriters, rewriter.of_inode) {
         struct rewriter *w = &h->rewriter;
-        w->displaced = h != handle && w->written && !is_same_writer(w, &handle->rewriter);
-        w->has_claim = h == handle || (w->has_claim && w->written && !w->displaced);
+        if (h != handle && !w->written)
+            rewrite_step(&w->state, REWRITE_ON_SUPERSEDE);
+        else if (is_same_writer(w, &handle->rewriter))
+            rewrite_step(&w->state, REWRITE_ON_INTACT);
+        else
+            rewrite_step(&w->state, REWRITE_ON_DISPLACE);
     }
 }
 
@@ -250,17 +267,19 @@ static void note_claimed(struct handle *handle, int status, const struct store_r
     struct inode *inode = handle->inode;
     struct rewriter *w = &handle->rewriter;
     bool granted = status == 0 && result;
-    assert(w->claiming && w->has_turn);
+    assert(w->claiming && rewrite_has_turn(w->state));
     w->claiming--;
-    if (granted || status == REWRITES_QUEUED || status == -ETIMEDOUT || status == -EINTR)
-        inode->claimed = w->has_claim = true;
+    if (granted || status == REWRITES_QUEUED || status == -ETIMEDOUT || status == -EINTR) {
+        inode->claimed = true;
+        rewrite_step(&w->state, REWRITE_ON_CLAIM);
+    }
     if (granted && w->displaces)
         displace_others(handle);
     if (granted && !w->written)
         take_turn(handle); /* its time starts afresh */
     if (granted || status == REWRITES_QUEUED)
         inode->marked = granted;
-    if (!w->is_rewrite && !w->claiming)
+    if (w->state == REWRITE_ENDING && !w->claiming)
         give_up_turn(handle);
     end_unused_claim(inode);
     readers_wake(inode); /* holders among them */
@@ -282,6 +301,7 @@ static void on_news(struct inbox_item *item)
     const struct store_rewrite_end *end = &news->end;
     if (inode_find(m, end->attr.ino)) {
         struct inode *inode = inode_get(m, end->attr.ino);
+        inode->progress++;
         readers_note_end(inode, end);
         if (end->removed || end->next_session == m->backend->session(m->backend->ctx)) {
             inode->turns++;
@@ -315,13 +335,13 @@ void rewrite_note_base(struct handle *handle, uint64_t version)
 /* A replayed result has the attributes of now, which may be those of another rewrite. */
 static void note_version(struct handle *handle, const struct store_result *result)
 {
-    if (result && !result->replayed && handle->rewriter.has_turn)
+    if (result && !result->replayed && rewrite_has_turn(handle->rewriter.state))
         handle->inode->rewritten_version = result->attr.version;
 }
 
 void rewrite_empty(struct handle *handle, struct command *command)
 {
-    if (handle->rewriter.is_rewrite && rewrite_is_enabled(handle->mount))
+    if (rewrite_is_active(handle->rewriter.state) && rewrite_is_enabled(handle->mount))
         claim(handle, command, true);
 }
 
@@ -335,6 +355,7 @@ void rewrite_emptied(struct handle *handle, bool claimed, int status,
     }
     if (claimed)
         note_claimed(handle, status, result);
+    states_check(handle);
 }
 
 /* ---- Writing ---- */
@@ -351,7 +372,8 @@ void rewrite_note_plain_change(struct mount *m, uint64_t ino, struct handle *han
 static bool may_replace(const struct handle *handle)
 {
     const struct rewriter *w = &handle->rewriter;
-    return w->is_rewrite && !w->written && w->base_plain_changes == handle->inode->plain_changes;
+    return rewrite_is_active(w->state) && !w->written &&
+           w->base_plain_changes == handle->inode->plain_changes;
 }
 
 /* Its truncation was meant to go with its first write, and still does unless others have written.
@@ -401,7 +423,7 @@ void rewrite_write(struct request *r, struct command *command)
     struct rewriter *w = &handle->rewriter;
     if (command->flags & COMMAND_APPEND)
         rewrite_end(handle); /* fcntl(2) has set O_APPEND */
-    if (!w->is_rewrite) {
+    if (!rewrite_is_active(w->state)) {
         rewrite_note_plain_change(r->mount, handle_ino(handle), NULL);
         return;
     }
@@ -419,13 +441,13 @@ void rewrite_write(struct request *r, struct command *command)
         w->copy_lost = w->copy_lost && !(command->flags & COMMAND_TRUNCATE);
     }
     add_to_copy(w, command);
-    if (w->displaced && !w->copy_lost) {
+    if (rewrite_is_displaced(w->state) && !w->copy_lost) {
         command->flags |= COMMAND_TRUNCATE;
         command->offset = 0;
         command->data = w->copy;
         command->data_bytes = (uint32_t)w->copy_bytes;
     }
-    if (!w->written || w->displaced)
+    if (!w->written || rewrite_is_displaced(w->state))
         claim(handle, command, command->flags & COMMAND_TRUNCATE);
 }
 
@@ -437,7 +459,8 @@ bool rewrite_written(struct handle *handle, bool claimed, int status,
      * Another value may have landed while it was in flight: a sharer's, or after the leader has
      * ended the claim. The mark still hides the mixture, and restoring removes it.
      */
-    bool mixed = claimed ? w->expects_empty && meets_other_value(handle) : w->displaced;
+    bool mixed =
+        claimed ? w->expects_empty && meets_other_value(handle) : rewrite_is_displaced(w->state);
     bool again = status == 0 && mixed && !w->copy_lost;
     w->writing = false;
     if (status == 0)
@@ -446,14 +469,16 @@ bool rewrite_written(struct handle *handle, bool claimed, int status,
         note_claimed(handle, status, result);
     if (status == 0) {
         w->written = true;
-        w->displaced = again;
+        rewrite_step(&w->state,
+                     again && rewrite_is_active(w->state) ? REWRITE_ON_MIX : REWRITE_ON_INTACT);
         w->idle_ms = 0;
     } else if (status != REWRITES_QUEUED && w->written) {
         w->copy_lost = true;
     }
-    if (status == 0 && (!w->has_turn || result->attr.size_bytes > STORE_VALUE_BYTES))
+    if (status == 0 && (!rewrite_has_turn(w->state) || result->attr.size_bytes > STORE_VALUE_BYTES))
         rewrite_end(handle);
-    return again && w->is_rewrite;
+    states_check(handle);
+    return again && rewrite_is_active(w->state);
 }
 
 /* ---- A restart in place ---- */
@@ -463,23 +488,39 @@ void rewrite_save_all(struct mount *m, struct handover *h)
     list_for_each_entry (const struct handle, handle, &m->handles, of_mount) {
         const struct rewriter *w = &handle->rewriter;
         const struct handover_rewrite record = {.handle = handle->id.key,
-                                                .is_rewrite = w->is_rewrite,
+                                                .is_rewrite = rewrite_is_active(w->state),
                                                 .written = w->written,
-                                                .has_turn = w->has_turn,
-                                                .has_claim = w->has_claim,
-                                                .displaced = w->displaced,
+                                                .has_turn = rewrite_has_turn(w->state),
+                                                .has_claim = rewrite_has_claim(w->state),
+                                                .displaced = rewrite_is_displaced(w->state),
                                                 .base_version = w->base_version,
                                                 .base_plain_changes = w->base_plain_changes,
                                                 .truncated_another = w->truncated_another,
                                                 .copy_lost = w->copy_lost,
                                                 .thread = (uint32_t)w->thread,
                                                 .files = w->files,
-                                                .age_ms = w->age_ms};
-        if (!handle_writes(handle) && !w->is_rewrite)
+                                                .age_ms = w->age_ms,
+                                                .guessed = w->guessed};
+        if (!handle_writes(handle) && !rewrite_is_active(w->state))
             continue;
         handover_add(h, HANDOVER_REWRITE, record);
         handover_add_data(h, w->copy, w->copy_bytes);
     }
+}
+
+static void restore_state(struct handle *handle, const struct handover_rewrite *record)
+{
+    enum rewrite_state *state = &handle->rewriter.state;
+    if (!record->is_rewrite)
+        return;
+    rewrite_step(state, REWRITE_ON_BEGIN);
+    if (!record->has_turn)
+        return;
+    take_turn(handle);
+    if (record->displaced)
+        rewrite_step(state, REWRITE_ON_DISPLACE);
+    if (record->has_claim)
+        rewrite_step(state, REWRITE_ON_CLAIM);
 }
 
 void rewrite_restore_all(struct mount *m, const struct handover *h)
@@ -490,12 +531,9 @@ void rewrite_restore_all(struct mount *m, const struct handover *h)
         struct rewriter *w = &handle->rewriter;
         add_to_copy(
             w, &(struct command){.data = cursor.data, .data_bytes = (uint32_t)cursor.data_bytes});
-        if (record.has_turn)
-            take_turn(handle);
-        w->is_rewrite = record.is_rewrite;
         w->written = record.written;
-        w->has_claim = record.has_claim;
-        w->displaced = record.displaced;
+        w->guessed = record.guessed;
+        restore_state(handle, &record);
         w->base_version = record.base_version;
         w->base_plain_changes = (uint32_t)record.base_plain_changes;
         w->truncated_another = record.truncated_another;

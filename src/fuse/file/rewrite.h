@@ -15,7 +15,8 @@
  * A rewrite ends with its last close. It ends early at fsync, at a lock call and beyond
  * STORE_VALUE_BYTES, and *by time*: when its writer has been idle for IDLE_MS, or after LONGEST_MS.
  * The handle is an ordinary stream from then on, unless it has not written yet: then it only loses
- * its turn, and takes it again with its first write.
+ * its turn, and takes it again with its first write. One whose truncation was committed on a guess
+ * has GUESSED_IDLE_MS for that write, as long as its truncation would have stayed deferred.
  *
  * Two rules keep values from mixing where turns cannot:
  *
@@ -36,15 +37,14 @@
 #define RAFTFS_FUSE_REWRITE_H
 
 #include "base/list.h"
+#include "fuse/file/states.h"
 #include "fuse/request/request.h"
 
 /* A handle's part. */
 struct rewriter {
-    bool is_rewrite; /* and has not ended for good */
-    bool written;
-    bool has_turn;  /* this node's */
-    bool has_claim; /* the store's claim, granted or queued, is for this handle's value */
-    bool displaced;
+    enum rewrite_state state;
+    bool written;              /* the handle was, as a rewrite or not */
+    bool guessed;              /* it was committed at a close that may not have been the last */
     struct list_link of_inode; /* with the turn */
     struct list_link of_mount;
 

@@ -73,7 +73,7 @@ bool answers_is_in_use(struct mount *m, const struct store_attr *attr, uint64_t 
     return used;
 }
 
-static bool is_cached_as(struct request *r, uint64_t ino)
+static bool is_cached_as(const struct request *r, uint64_t ino)
 {
     struct notifier *n = &r->mount->notifier;
     pthread_mutex_lock(&n->lock);
@@ -86,14 +86,14 @@ static bool is_cached_as(struct request *r, uint64_t ino)
  * Attributes of an inode that is gone are made up. They name the replayer as its owner, so that it
  * may remove it from a sticky directory.
  */
-static int show(struct request *r, uint64_t ino, uint32_t mode)
+static int show(const struct request *r, uint64_t ino, uint32_t mode, struct store_attr *attr)
 {
-    int status = store_getattr(r->mount->store, ino, &r->attr);
+    int status = store_getattr(r->mount->store, ino, attr);
     if (status == -ESTALE) {
-        r->attr = (struct store_attr){.ino = ino,
-                                      .mode = (mode & S_IFMT ? mode & S_IFMT : S_IFREG) | 0700,
-                                      .uid = r->mount->owner_uid,
-                                      .gid = r->mount->owner_gid};
+        *attr = (struct store_attr){.ino = ino,
+                                    .mode = (mode & S_IFMT ? mode & S_IFMT : S_IFREG) | 0700,
+                                    .uid = r->mount->owner_uid,
+                                    .gid = r->mount->owner_gid};
         return 0;
     }
     return status;
@@ -104,7 +104,7 @@ static bool is_asked(const struct store_name *name, const struct request *r)
     return name->dir == r->nodeid && strcmp(name->text, r->name) == 0;
 }
 
-static int find(struct request *r, const struct store_name *name, struct store_attr *attr)
+static int find(const struct request *r, const struct store_name *name, struct store_attr *attr)
 {
     return store_lookup(r->mount->store, name->dir, name->text, name->bytes, attr);
 }
@@ -113,8 +113,8 @@ static int find(struct request *r, const struct store_name *name, struct store_a
  * The kernel moves a directory that it knows, with mounts and working directories, to the name
  * under which it is shown. So it is shown only if the call leaves it where the tree has it, `ends`.
  */
-static int show_if_harmless(struct request *r, uint64_t ino, uint32_t mode,
-                            const struct store_name *ends)
+static int show_if_harmless(const struct request *r, uint64_t ino, uint32_t mode,
+                            const struct store_name *ends, struct store_attr *attr)
 {
     struct store_attr there;
     int status = store_getattr(r->mount->store, ino, &there);
@@ -124,22 +124,22 @@ static int show_if_harmless(struct request *r, uint64_t ino, uint32_t mode,
         if (status != -EAGAIN && (status < 0 || there.ino != ino))
             return AS_IT_IS;
     }
-    return status == -EAGAIN ? status : show(r, ino, mode);
+    return status == -EAGAIN ? status : show(r, ino, mode, attr);
 }
 
 /*
  * The kernel takes a link off an inode that loses a name, and raises IN_DELETE_SELF at 0. The
  * store has taken that link off already.
  */
-static int restore_link(struct request *r, int status, bool loses_name)
+static int restore_link(struct store_attr *attr, int status, bool loses_name)
 {
-    if (status == 0 && (loses_name || r->attr.nlink == 0))
-        r->attr.nlink++;
+    if (status == 0 && (loses_name || attr->nlink == 0))
+        attr->nlink++;
     return status;
 }
 
-/* 0: r->attr is there; -ENOENT: nothing; AS_IT_IS. */
-static int lookup_query(struct request *r)
+/* 0: result->attr is there; -ENOENT: nothing; AS_IT_IS. */
+static int lookup_query(const struct request *r, struct query_result *result)
 {
     struct replay replay = current_replay(r->mount);
     const struct store_change *c = &replay.change;
@@ -157,11 +157,12 @@ static int lookup_query(struct request *r)
         return AS_IT_IS;
     if (is_to && !c->other)
         return -ENOENT;
-    status = is_to ? show_if_harmless(r, c->other, c->other_mode, &c->from)
-                   : show_if_harmless(r, c->ino, c->attr.mode, &c->name);
+    status = is_to ? show_if_harmless(r, c->other, c->other_mode, &c->from, &result->attr)
+                   : show_if_harmless(r, c->ino, c->attr.mode, &c->name, &result->attr);
     if (status == 0 && c->kind == STORE_CHANGE_LINK)
         return -ENOENT;
-    return restore_link(r, status, c->kind == (is_to ? STORE_CHANGE_MOVE : STORE_CHANGE_UNLINK));
+    return restore_link(&result->attr, status,
+                        c->kind == (is_to ? STORE_CHANGE_MOVE : STORE_CHANGE_UNLINK));
 }
 
 static void note_shown(struct request *r)
@@ -184,7 +185,7 @@ static void reply_lookup(struct request *r)
     if (r->status == 0 || r->status == -ENOENT)
         note_shown(r);
     if (r->status == 0)
-        entry_reply(r, &r->attr);
+        entry_reply(r, &r->result.attr);
     else
         request_reply(r, r->status);
 }
@@ -202,21 +203,22 @@ void answers_lookup(struct request *r, request_fn *otherwise)
 
 /* ---- Changes ---- */
 
-static int made_query(struct request *r)
+static int made_query(const struct request *r, struct query_result *result)
 {
     struct replay replay = current_replay(r->mount);
-    return restore_link(r, show(r, replay.change.ino, replay.change.attr.mode), false);
+    return restore_link(&result->attr,
+                        show(r, replay.change.ino, replay.change.attr.mode, &result->attr), false);
 }
 
-static int attr_query(struct request *r)
+static int attr_query(const struct request *r, struct query_result *result)
 {
-    return store_getattr(r->mount->store, r->ino, &r->attr);
+    return store_getattr(r->mount->store, r->ino, &result->attr);
 }
 
 /* Never -ESTALE: the operation would then change the private copy of a removed file. */
 static void reply_changed(struct request *r)
 {
-    struct store_result result = {.attr = r->attr};
+    struct store_result result = {.attr = r->result.attr};
     r->changed(r, r->status == -ESTALE ? -ENOENT : r->status, &result);
 }
 
@@ -242,12 +244,11 @@ static bool is_expected(const struct replay *replay, enum command_op op)
     }
 }
 
-void answers_change(struct request *r, const struct command *command, request_changed_fn *changed)
+void answers_change(struct request *r, const struct command *command)
 {
     struct replay replay = current_replay(r->mount);
-    r->changed = changed;
     if (!is_expected(&replay, command->op)) {
-        changed(r, -EPERM, NULL);
+        r->changed(r, -EPERM, NULL);
         return;
     }
     note_reached(r->mount);
@@ -256,5 +257,5 @@ void answers_change(struct request *r, const struct command *command, request_ch
     else if (replay.change.kind == STORE_CHANGE_LINK)
         request_ask(r, made_query, reply_changed);
     else
-        changed(r, 0, &(struct store_result){0});
+        r->changed(r, 0, &(struct store_result){0});
 }

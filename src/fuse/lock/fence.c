@@ -218,7 +218,8 @@ void fence_check_request(struct request *r, request_fn *then)
     const struct fence_origin origin = {.handle = r->handle,
                                         .caller = r->fi.writepage || r->replays ? 0 : r->caller,
                                         .writeback = r->fi.writepage,
-                                        .locks = r->lock.op != 0};
+                                        .locks =
+                                            r->opcode == FUSE_SETLK || r->opcode == FUSE_SETLKW};
     r->then = then;
     fence_check(r->mount, origin, on_request_checked, r);
 }

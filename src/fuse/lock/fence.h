@@ -27,6 +27,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+#include "fuse/request/hooks.h"
 #include "fuse/request/waiter.h"
 
 struct handle;
@@ -57,14 +58,6 @@ void fence_close(struct fence *fence);
 
 /* The handle may have got its first lock, or given up its last: updates the lock record. */
 void fence_record(struct handle *handle);
-
-/* Where a change comes from. */
-struct fence_origin {
-    struct handle *handle; /* or NULL; stays open until `done` */
-    pid_t caller;          /* thread id; 0: there is none, or it is in another PID namespace */
-    bool writeback;
-    bool locks; /* it is a request for a lock */
-};
 
 /* Calls `done`, at once or later, with 0 or -EIO. */
 void fence_check(struct mount *m, struct fence_origin origin, void (*done)(void *ctx, int status),

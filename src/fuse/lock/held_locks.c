@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/lock/held_locks.h"
 
+#include <assert.h>
 #include <errno.h>
 
 #include "base/level.h"
 #include "base/memory.h"
 #include "base/report.h"
 #include "fuse/file/handle.h"
+#include "fuse/file/submit.h"
 #include "fuse/lock/lock_waiters.h"
 #include "fuse/nodeid.h"
 #include "fuse/request/request.h"
@@ -17,7 +19,6 @@ struct delivery {
     struct list_link link; /* in held_locks.sent */
     struct mount *mount;
     struct command command;
-    struct backend_change change;
     struct timer again;
     bool failed;          /* its last try did not get through */
     uint32_t lost_leases; /* of the mount when it was begun */
@@ -40,9 +41,19 @@ static struct lock_owner **find(struct inode *inode, uint64_t owner, bool whole)
     return at;
 }
 
-static struct lock_owner **find_of(const struct request *r)
+static struct lock_owner **find_of(const struct lock_request *l)
 {
-    return find(r->handle->inode, r->lock.owner, r->lock.mode & COMMAND_LOCK_WHOLE);
+    return find(l->request.handle->inode, l->lock.owner, l->lock.mode & COMMAND_LOCK_WHOLE);
+}
+
+static void check_owner(const struct mount *m, const struct lock_owner *o)
+{
+    bool holds = o->replicated || o->local;
+    assert(o->asking || holds || o->unsure); /* or it would have been removed */
+    assert(!holds || o->handle);
+    assert(!o->replicating || o->local);
+    assert(!o->replicated || m->locks.holders > 0);
+    assert(!o->local || m->locks.local);
 }
 
 static void set_handle(struct lock_owner *o, struct handle *handle)
@@ -59,6 +70,7 @@ static void set_handle(struct lock_owner *o, struct handle *handle)
 static void clear_owner(struct mount *m, struct lock_owner **at)
 {
     struct lock_owner *o = *at;
+    assert(m->locks.holders >= o->replicated);
     m->locks.holders -= o->replicated;
     o->replicated = o->local = o->replicating = o->unsure = false;
     set_handle(o, NULL);
@@ -104,28 +116,28 @@ static int apply_here(struct mount *m, const struct command *command, bool *fewe
     return local_locks_apply(m->locks.local, command, fewer);
 }
 
-bool held_locks_decide(struct request *r, int *status)
+bool held_locks_decide(struct lock_request *l, int *status)
 {
     bool fewer;
     struct store_lock other;
-    struct mount *m = r->mount;
-    if (is_decided_here(m, r->lock.ino)) {
-        *status = apply_here(m, &r->lock, &fewer);
+    struct mount *m = l->request.mount;
+    if (is_decided_here(m, l->lock.ino)) {
+        *status = apply_here(m, &l->lock, &fewer);
         if (fewer)
-            lock_waiters_resume(m, r->lock.ino);
+            lock_waiters_resume(m, l->lock.ino);
         return true;
     }
     *status = -EAGAIN;
-    return m->locks.local && local_locks_find(m->locks.local, &r->lock, &other);
+    return m->locks.local && local_locks_find(m->locks.local, &l->lock, &other);
 }
 
-bool held_locks_find(const struct request *r, int *status, struct store_lock *found)
+bool held_locks_find(const struct lock_request *l, int *status, struct store_lock *found)
 {
-    struct mount *m = r->mount;
-    bool any = m->locks.local && local_locks_find(m->locks.local, &r->lock, found);
+    struct mount *m = l->request.mount;
+    bool any = m->locks.local && local_locks_find(m->locks.local, &l->lock, found);
     *status = any ? 0 : -ENOENT;
-    found->session = r->lock.session;
-    return any || is_decided_here(m, r->lock.ino);
+    found->session = l->lock.session;
+    return any || is_decided_here(m, l->lock.ino);
 }
 
 /* ---- Sending until it lands ---- */
@@ -169,25 +181,23 @@ static void move_to_cluster(struct mount *m, const struct command *lock, uint64_
         set_replicated(m, o, lease);
 }
 
-static void on_delivered(struct backend_change *change, int status,
-                         const struct store_result *result)
+static void on_delivered(void *ctx, int status, const struct store_result *result)
 {
-    struct delivery *d = map_entry(change, struct delivery, change);
+    struct delivery *d = ctx;
     struct mount *m = d->mount;
     uint64_t ino = d->command.op == COMMAND_END_LEASE ? STORE_ANY_INO : d->command.ino;
     struct request *r = d->request;
     d->request = NULL;
-    d->failed = status != 0;
-    if (status == 0 && result->status == 0 && d->command.op == COMMAND_LOCK)
+    d->failed = !result;
+    if (result && status == 0 && d->command.op == COMMAND_LOCK)
         move_to_cluster(m, &d->command, result->offset);
-    if (status == 0 || is_needless(d))
+    if (result || is_needless(d))
         free_delivery(d);
     else
         timer_start(&m->timers, &d->again, TIMER_1_S);
     if (r)
-        request_reply(r, status == 0 ? result->status : 0);
+        request_reply(r, result ? status : 0);
     lock_waiters_resume(m, ino);
-    mount_ran(m);
 }
 
 static void on_again(struct timer *timer)
@@ -204,14 +214,10 @@ static void on_again(struct timer *timer)
 
 static void send_again(struct delivery *d)
 {
-    const struct backend *backend = d->mount->backend;
     if (d->mount->suspension.done)
         return; /* the successor sends it */
-    d->mount->running++;
     d->failed = false;
-    d->change =
-        (struct backend_change){.command = command_encode(&d->command), .done = on_delivered};
-    backend->change(backend->ctx, &d->change);
+    submit(d->mount, &d->command, on_delivered, d);
 }
 
 static void deliver(struct mount *m, const struct command *command, struct request *r)
@@ -230,6 +236,7 @@ static void deliver(struct mount *m, const struct command *command, struct reque
 static void unlock(struct mount *m, const struct command *command, struct request *r)
 {
     bool fewer = false;
+    uint64_t ino = command->ino; /* the command may be the request's, and go with its reply */
     int status = m->locks.local ? apply_here(m, command, &fewer) : 0;
     if (!is_decided_here(m, command->ino)) {
         deliver(m, command, r);
@@ -238,13 +245,14 @@ static void unlock(struct mount *m, const struct command *command, struct reques
     if (r)
         request_reply(r, status);
     if (fewer)
-        lock_waiters_resume(m, command->ino);
+        lock_waiters_resume(m, ino);
 }
 
 /* All that the owner holds of the inode, or may hold. */
 static void give_up(struct mount *m, struct inode *inode, struct lock_owner **at, struct request *r)
 {
     struct command all = unlock_all(inode, *at);
+    check_owner(m, *at);
     clear_owner(m, at);
     unlock(m, &all, r);
 }
@@ -260,12 +268,12 @@ static bool could_end(const struct delivery *d, const struct command *lock)
             !(c->mode & COMMAND_LOCK_WAITS));
 }
 
-enum held_locks_unlock held_locks_last_unlock(const struct request *r)
+enum held_locks_unlock held_locks_last_unlock(const struct lock_request *l)
 {
     enum held_locks_unlock last = UNLOCK_LANDED;
-    list_for_each (link, &r->mount->locks.sent) {
+    list_for_each (link, &l->request.mount->locks.sent) {
         const struct delivery *d = list_entry(link, struct delivery, link);
-        if (!could_end(d, &r->lock))
+        if (!could_end(d, &l->lock))
             continue;
         if (d->failed)
             return UNLOCK_FAILED;
@@ -274,20 +282,20 @@ enum held_locks_unlock held_locks_last_unlock(const struct request *r)
     return last;
 }
 
-void held_locks_retry_unlock(const struct request *r)
+void held_locks_retry_unlock(const struct lock_request *l)
 {
-    list_for_each (link, &r->mount->locks.sent) {
+    list_for_each (link, &l->request.mount->locks.sent) {
         struct delivery *d = list_entry(link, struct delivery, link);
-        if (d->failed && could_end(d, &r->lock)) {
+        if (d->failed && could_end(d, &l->lock)) {
             d->failed = false;
-            timer_start(&r->mount->timers, &d->again, TIMER_NOW);
+            timer_start(&l->request.mount->timers, &d->again, TIMER_NOW);
         }
     }
 }
 
-bool held_locks_has_any(const struct request *r)
+bool held_locks_has_any(const struct lock_request *l)
 {
-    const struct lock_owner *o = *find_of(r);
+    const struct lock_owner *o = *find_of(l);
     return o && (o->replicated || o->local);
 }
 
@@ -307,56 +315,60 @@ bool held_locks_any_through(const struct handle *handle)
     return o != NULL;
 }
 
-void held_locks_expect(struct request *r)
+void held_locks_expect(struct lock_request *l)
 {
-    struct lock_owner **at = find_of(r);
+    struct lock_owner **at = find_of(l);
     if (!*at) {
         *at = memory_zalloc(sizeof(**at));
-        (*at)->owner = r->lock.owner;
-        (*at)->whole = r->lock.mode & COMMAND_LOCK_WHOLE;
+        (*at)->owner = l->lock.owner;
+        (*at)->whole = l->lock.mode & COMMAND_LOCK_WHOLE;
     }
-    (*at)->asking += !r->lock_wait.expected;
-    r->lock_wait.expected = true;
+    (*at)->asking += !l->expected;
+    l->expected = true;
+    check_owner(l->request.mount, *at);
 }
 
-void held_locks_grant(struct request *r, uint64_t lease)
+void held_locks_grant(struct lock_request *l, uint64_t lease)
 {
-    struct lock_owner *o = *find_of(r);
+    struct lock_owner *o = *find_of(l);
+    assert(l->expected && o->asking > 0);
     o->asking--;
     if (lease)
-        set_replicated(r->mount, o, lease);
+        set_replicated(l->request.mount, o, lease);
     else
         o->local = true;
-    set_handle(o, r->handle);
+    set_handle(o, l->request.handle);
+    check_owner(l->request.mount, o);
 }
 
-static void cancel_wait(struct request *r)
+static void cancel_wait(struct lock_request *l)
 {
-    struct command cancel = r->lock;
-    cancel.op = r->lock.ticket ? COMMAND_CANCEL_WAIT : COMMAND_UNLOCK;
-    if (r->lock.ticket)
-        deliver(r->mount, &cancel, NULL);
-    else if (!(r->lock.mode & COMMAND_LOCK_WHOLE))
-        unlock(r->mount, &cancel, NULL);
+    struct command cancel = l->lock;
+    cancel.op = l->lock.ticket ? COMMAND_CANCEL_WAIT : COMMAND_UNLOCK;
+    if (l->lock.ticket)
+        deliver(l->request.mount, &cancel, NULL);
+    else if (!(l->lock.mode & COMMAND_LOCK_WHOLE))
+        unlock(l->request.mount, &cancel, NULL);
 }
 
-void held_locks_fail(struct request *r, bool unsure)
+void held_locks_fail(struct lock_request *l, bool unsure)
 {
-    if (!r->lock_wait.expected)
+    if (!l->expected)
         return;
-    if ((r->lock.mode & COMMAND_LOCK_WAITS) && (unsure || r->lock_wait.recorded))
-        cancel_wait(r);
-    struct lock_owner **at = find_of(r), *o = *at;
+    if ((l->lock.mode & COMMAND_LOCK_WAITS) && (unsure || l->recorded))
+        cancel_wait(l);
+    struct lock_owner **at = find_of(l), *o = *at;
+    assert(o->asking > 0);
     o->asking--;
     o->unsure = o->unsure || unsure;
     if (unsure && !o->handle)
-        o->handle = r->handle;
+        o->handle = l->request.handle;
     if (o->asking || o->replicated || o->local)
         return; /* what it holds besides stays */
     if (o->unsure)
-        give_up(r->mount, r->handle->inode, at, NULL);
+        give_up(l->request.mount, l->request.handle->inode, at, NULL);
     else
-        clear_owner(r->mount, at);
+        clear_owner(l->request.mount, at);
 }
 
 static void replicate(struct mount *m, const struct inode *inode, struct lock_owner *o)
@@ -384,16 +396,16 @@ void held_locks_replicate(struct mount *m)
 
 /* ---- Unlocking ---- */
 
-void held_locks_unlock(struct request *r)
+void held_locks_unlock(struct lock_request *l)
 {
-    struct lock_owner **at = find_of(r);
-    bool all = r->lock.offset == 0 && r->lock.size == INT64_MAX;
+    struct lock_owner **at = find_of(l);
+    bool all = l->lock.offset == 0 && l->lock.size == INT64_MAX;
     if (!*at) {
-        request_reply(r, 0);
+        request_reply(&l->request, 0);
     } else if (all) {
-        give_up(r->mount, r->handle->inode, at, r);
+        give_up(l->request.mount, l->request.handle->inode, at, &l->request);
     } else {
-        unlock(r->mount, &r->lock, r);
+        unlock(l->request.mount, &l->lock, &l->request);
     }
 }
 
@@ -447,6 +459,7 @@ void held_locks_end(struct mount *m, uint64_t lease)
     uint32_t owners = m->locks.holders;
     list_for_each_entry (struct handle, h, &m->handles, of_mount)
         lose(m, h->inode);
+    assert(m->locks.holders == 0);
     m->locks.lease = 0;
     m->locks.lost_leases++;
     if (owners) {
@@ -518,23 +531,23 @@ void held_locks_free(struct mount *m)
 
 /* ---- A restart in place ---- */
 
-void held_locks_suspend_wait(struct request *r)
+void held_locks_suspend_wait(struct lock_request *l)
 {
-    lock_waiters_remove(r);
-    if (!r->lock_wait.expected)
+    lock_waiters_remove(l);
+    if (!l->expected)
         return;
-    struct lock_owner **at = find_of(r), *o = *at;
+    struct lock_owner **at = find_of(l), *o = *at;
     if (--o->asking == 0 && !o->handle)
-        clear_owner(r->mount, at);
+        clear_owner(l->request.mount, at);
 }
 
-void held_locks_resume_wait(struct request *r, uint64_t ticket)
+void held_locks_resume_wait(struct lock_request *l, uint64_t ticket)
 {
-    r->lock.op = COMMAND_AWAIT_LOCK;
-    r->lock.ino = r->handle->inode->link.key;
-    r->lock.ticket = ticket;
-    r->lock_wait.recorded = true;
-    held_locks_expect(r);
+    l->lock.op = COMMAND_AWAIT_LOCK;
+    l->lock.ino = l->request.handle->inode->link.key;
+    l->lock.ticket = ticket;
+    l->recorded = true;
+    held_locks_expect(l);
 }
 
 static void save_command(const struct command *c, struct handover *h)

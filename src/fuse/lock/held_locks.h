@@ -37,6 +37,7 @@
 struct handle;
 struct handover;
 struct local_locks;
+struct lock_request;
 struct mount;
 struct request;
 struct store_lock;
@@ -82,15 +83,15 @@ static inline uint64_t held_locks_lease(const struct held_locks *locks)
 /* Whether waiters for this file are queued in the cluster. */
 bool held_locks_are_queued(const struct mount *m, uint64_t ino);
 
-/* What has become of an UNLOCK that could end r->lock, too, if that were taken now. */
+/* What has become of an UNLOCK that could end l->lock, too, if that were taken now. */
 enum held_locks_unlock { UNLOCK_LANDED, UNLOCK_SENT, UNLOCK_FAILED };
-enum held_locks_unlock held_locks_last_unlock(const struct request *r);
+enum held_locks_unlock held_locks_last_unlock(const struct lock_request *l);
 
 /* One that has failed is sent again now, for the quorum may be back. */
-void held_locks_retry_unlock(const struct request *r);
+void held_locks_retry_unlock(const struct lock_request *l);
 
-/* Whether the owner of r->lock holds anything of that file. */
-bool held_locks_has_any(const struct request *r);
+/* Whether the owner of l->lock holds anything of that file. */
+bool held_locks_has_any(const struct lock_request *l);
 
 /* Whether a lock is held in the cluster through this handle. */
 bool held_locks_through(const struct handle *handle);
@@ -98,31 +99,31 @@ bool held_locks_through(const struct handle *handle);
 /* Likewise, or in this node's table. */
 bool held_locks_any_through(const struct handle *handle);
 
-/* r->lock is about to be asked for; held_locks_grant() or held_locks_fail() follows. */
-void held_locks_expect(struct request *r);
+/* l->lock is about to be asked for; held_locks_grant() or held_locks_fail() follows. */
+void held_locks_expect(struct lock_request *l);
 
 /*
  * Whether this node's own table decides: 0, and it is held; -EAGAIN, -EDEADLK, -ENOLCK. False: the
  * cluster does.
  */
-bool held_locks_decide(struct request *r, int *status);
+bool held_locks_decide(struct lock_request *l, int *status);
 
 /* GETLK: likewise. 0: `found` is in the way; -ENOENT: nothing is. */
-bool held_locks_find(const struct request *r, int *status, struct store_lock *found);
+bool held_locks_find(const struct lock_request *l, int *status, struct store_lock *found);
 
 /* It is held: under that lease, or with 0 in this node's table. */
-void held_locks_grant(struct request *r, uint64_t lease);
+void held_locks_grant(struct lock_request *l, uint64_t lease);
 
 /* It is neither held nor awaited any more; `unsure`: perhaps it is, and is undone. */
-void held_locks_fail(struct request *r, bool unsure);
+void held_locks_fail(struct lock_request *l, bool unsure);
 
 /* The feature level may have risen: what this node's table has is to be replicated. */
 void held_locks_replicate(struct mount *m);
 
 /* ---- Unlocking ---- */
 
-/* Gives up what r->lock says, and answers r. */
-void held_locks_unlock(struct request *r);
+/* Gives up what l->lock says, and answers it. */
+void held_locks_unlock(struct lock_request *l);
 
 /* FLUSH: if the owner holds locks there they are given up, r is answered, and this is true. */
 bool held_locks_flush(struct request *r);
@@ -145,11 +146,11 @@ void held_locks_free(struct mount *m);
 
 /* ---- A restart in place ---- */
 
-/* r, which waits for a lock, is handed over. Its place in the cluster's queue stays. */
-void held_locks_suspend_wait(struct request *r);
+/* l, which waits for a lock, is handed over. Its place in the cluster's queue stays. */
+void held_locks_suspend_wait(struct lock_request *l);
 
-/* r is such a request, served afresh. */
-void held_locks_resume_wait(struct request *r, uint64_t ticket);
+/* l is such a request, served afresh. */
+void held_locks_resume_wait(struct lock_request *l, uint64_t ticket);
 
 /* Restored after the handles and the lease; what has not landed is sent again. */
 void held_locks_save(struct mount *m, struct handover *h);

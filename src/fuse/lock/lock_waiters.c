@@ -7,47 +7,49 @@ enum { STALLED_S = 5 };
 
 static void on_second(struct timer *timer);
 
-static struct request *request_of(struct list_link *link)
+static struct lock_request *request_of(struct list_link *link)
 {
-    return list_entry(link, struct request, lock_wait.link);
+    return list_entry(link, struct lock_request, request.waiter.link);
 }
 
-void lock_waiters_add(struct request *r, uint64_t place)
+void lock_waiters_add(struct lock_request *l, uint64_t place)
 {
-    struct held_locks *locks = &r->mount->locks;
-    r->lock_wait.place = place;
-    r->lock_wait.stalled_s = 0;
-    list_push_back(&locks->waiting, &r->lock_wait.link);
-    request_wait(r, REQUEST_WAITS);
+    struct held_locks *locks = &l->request.mount->locks;
+    assert(l->request.wait == REQUEST_RUNS && (!place || l->lock.ticket));
+    l->place = place;
+    l->stalled_s = 0;
+    list_push_back(&locks->waiting, &l->request.waiter.link);
+    request_wait(&l->request, REQUEST_WAITS);
     locks->stall_timer.expired = on_second;
     if (place && !timer_runs(&locks->stall_timer))
-        timer_start(&r->mount->timers, &locks->stall_timer, TIMER_1_S);
+        timer_start(&l->request.mount->timers, &locks->stall_timer, TIMER_1_S);
 }
 
-void lock_waiters_remove(struct request *r)
+void lock_waiters_remove(struct lock_request *l)
 {
-    list_remove(&r->lock_wait.link);
-    r->wait = REQUEST_RUNS;
+    assert(l->request.wait == REQUEST_WAITS);
+    list_remove(&l->request.waiter.link);
+    l->request.wait = REQUEST_RUNS;
 }
 
 /* ---- Resuming ---- */
 
 /* Waiters are chosen first and run afterwards, because running one may resume others. */
-static void choose(struct request *r, struct list *chosen)
+static void choose(struct lock_request *l, struct list *chosen)
 {
-    lock_waiters_remove(r);
-    list_push_back(chosen, &r->lock_wait.link);
+    lock_waiters_remove(l);
+    list_push_back(chosen, &l->request.waiter.link);
 }
 
 static void run(struct list *chosen)
 {
-    for (struct request *r; (r = request_of(list_pop_front(chosen)));)
-        r->then(r);
+    for (struct lock_request *l; (l = request_of(list_pop_front(chosen)));)
+        l->request.then(&l->request);
 }
 
-static bool waits_for(const struct request *r, uint64_t ino)
+static bool waits_for(const struct lock_request *l, uint64_t ino)
 {
-    return ino == STORE_ANY_INO || r->lock.ino == ino;
+    return ino == STORE_ANY_INO || l->lock.ino == ino;
 }
 
 void lock_waiters_turns(struct mount *m, const struct store_turns *turns)
@@ -55,38 +57,37 @@ void lock_waiters_turns(struct mount *m, const struct store_turns *turns)
     struct list chosen;
     list_init(&chosen);
     list_for_each (link, &m->locks.waiting) {
-        struct request *r = request_of(link);
-        if (!waits_for(r, turns->ino) || r->lock_wait.place < turns->first)
+        struct lock_request *l = request_of(link);
+        if (!waits_for(l, turns->ino) || l->place < turns->first)
             continue;
-        r->lock_wait.stalled_s = 0;
-        if (r->lock_wait.place <= turns->last)
-            choose(r, &chosen);
+        l->stalled_s = 0;
+        if (l->place <= turns->last)
+            choose(l, &chosen);
     }
     run(&chosen);
 }
 
-/* Whether `r` is refused for certain while `first`, which asks before it, has or wants its lock. */
-static bool is_in_vain(const struct request *r, const struct request *first)
+/* Whether `l` is refused for certain while `first`, which asks before it, has or wants its lock. */
+static bool is_in_vain(const struct lock_request *l, const struct lock_request *first)
 {
-    const struct command *a = &first->lock, *b = &r->lock;
+    const struct command *a = &first->lock, *b = &l->lock;
     return a->ino == b->ino && (a->mode & b->mode & COMMAND_LOCK_EXCLUSIVE) &&
            (a->mode & COMMAND_LOCK_WHOLE) == (b->mode & COMMAND_LOCK_WHOLE) &&
-           b->offset <= a->offset && a->size <= b->size && !held_locks_has_any(r);
+           b->offset <= a->offset && a->size <= b->size && !held_locks_has_any(l);
 }
 
 static void resume(struct mount *m, uint64_t ino, bool in_vain_too)
 {
     struct list chosen;
-    const struct request *first = NULL;
+    const struct lock_request *first = NULL;
     list_init(&chosen);
     list_for_each (link, &m->locks.waiting) {
-        struct request *r = request_of(link);
-        if (r->lock_wait.place || !waits_for(r, ino) ||
-            (!in_vain_too && first && is_in_vain(r, first)))
+        struct lock_request *l = request_of(link);
+        if (l->place || !waits_for(l, ino) || (!in_vain_too && first && is_in_vain(l, first)))
             continue;
-        if (!first || first->lock.ino != r->lock.ino)
-            first = r;
-        choose(r, &chosen);
+        if (!first || first->lock.ino != l->lock.ino)
+            first = l;
+        choose(l, &chosen);
     }
     run(&chosen);
 }
@@ -132,10 +133,10 @@ static void find_holders(uv_work_t *work)
     s->count = unexcluded;
 }
 
-static bool may_overtake(const struct stalled *s, const struct request *r)
+static bool may_overtake(const struct stalled *s, const struct lock_request *l)
 {
-    for (size_t i = 0; r->lock_wait.place && i < s->count; i++)
-        if (s->locks[i].ticket == r->lock.ticket)
+    for (size_t i = 0; l->place && i < s->count; i++)
+        if (s->locks[i].ticket == l->lock.ticket)
             return true;
     return false;
 }
@@ -148,11 +149,11 @@ static void on_holders_found(uv_work_t *work, int status)
     struct list chosen;
     list_init(&chosen);
     list_for_each (link, &m->locks.waiting) {
-        struct request *r = request_of(link);
-        if (!may_overtake(s, r))
+        struct lock_request *l = request_of(link);
+        if (!may_overtake(s, l))
             continue;
-        r->lock.mode |= COMMAND_LOCK_OVERTAKES;
-        choose(r, &chosen);
+        l->lock.mode |= COMMAND_LOCK_OVERTAKES;
+        choose(l, &chosen);
     }
     memory_free(s);
     run(&chosen);
@@ -165,11 +166,11 @@ static void ask_about_stalled(struct mount *m, size_t count)
     s->work.data = s;
     s->mount = m;
     list_for_each (link, &m->locks.waiting) {
-        struct request *r = request_of(link);
-        if (r->lock_wait.stalled_s < STALLED_S)
+        struct lock_request *l = request_of(link);
+        if (l->stalled_s < STALLED_S)
             continue;
-        r->lock_wait.stalled_s = 0;
-        s->locks[s->count] = r->lock;
+        l->stalled_s = 0;
+        s->locks[s->count] = l->lock;
         s->locks[s->count++].session = m->backend->session(m->backend->ctx);
     }
     m->running++;
@@ -181,9 +182,9 @@ static void on_second(struct timer *timer)
     struct mount *m = map_entry(timer, struct mount, locks.stall_timer);
     size_t queued = 0, stalled = 0;
     list_for_each (link, &m->locks.waiting) {
-        struct request *r = request_of(link);
-        queued += r->lock_wait.place != 0;
-        stalled += r->lock_wait.place && ++r->lock_wait.stalled_s >= STALLED_S;
+        struct lock_request *l = request_of(link);
+        queued += l->place != 0;
+        stalled += l->place && ++l->stalled_s >= STALLED_S;
     }
     if (queued)
         timer_start(&m->timers, timer, TIMER_1_S);

@@ -15,11 +15,11 @@
 #ifndef RAFTFS_FUSE_LOCK_WAITERS_H
 #define RAFTFS_FUSE_LOCK_WAITERS_H
 
-#include "fuse/request/request.h"
+#include "fuse/lock/lock_request.h"
 
-/* The request goes on at r->then, or at r->on_signal. `place` is 0 unless it is queued. */
-void lock_waiters_add(struct request *r, uint64_t place);
-void lock_waiters_remove(struct request *r);
+/* The request goes on at its `then`, or its `on_signal`. `place` is 0 unless it is queued. */
+void lock_waiters_add(struct lock_request *l, uint64_t place);
+void lock_waiters_remove(struct lock_request *l);
 
 /* These queued waiters may have their turn. */
 void lock_waiters_turns(struct mount *m, const struct store_turns *turns);

@@ -17,10 +17,10 @@
 #include "fuse/request/request.h"
 
 /*
- * The caller may be about to release a lock of r->handle. True: its pages are being written back,
- * and the request goes on at `again`. A failure is for msync(2) or close(2) to report.
+ * The caller may be about to release a lock of r->handle: `then` runs once its pages are written
+ * back. A failure is for msync(2) or close(2) to report.
  */
-bool mappings_hold_release(struct request *r, request_fn *again);
+void mappings_write_back(struct request *r, request_fn *then);
 
 /* r->handle has got a lock: `then` runs once no page is stale. `attr` has no number if unknown. */
 void mappings_refresh(struct request *r, const struct store_attr *attr, request_fn *then);

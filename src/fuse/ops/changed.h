@@ -14,12 +14,13 @@
 
 #include <stdbool.h>
 
+struct query_result;
 struct request;
 
 bool changed_is_name(const char *attribute);
 
-/* A query (request_ask()), and making r->out of its answer on the loop. */
-int changed_query(struct request *r);
+/* A query (request_ask()), and making r->result.value of its answer on the loop. */
+int changed_query(const struct request *r, struct query_result *result);
 void changed_format(struct request *r);
 
 #endif

@@ -14,12 +14,18 @@
 #include "fuse/file/deferred.h"
 #include "fuse/file/entry.h"
 #include "fuse/file/handle.h"
+#include "fuse/file/propose.h"
 #include "fuse/nodeid.h"
 #include "fuse/ops/ops.h"
-#include "fuse/ops/propose.h"
 #include "fuse/request/request.h"
 #include "fuse/special/special.h"
 #include "store/apply/permit.h"
+
+struct name_request {
+    struct request request;
+    uint32_t mode; /* of what is made */
+    uint32_t rdev;
+};
 
 /* A request to change `name` in `parent`; NULL if it was refused already. */
 static struct request *request_for_name(fuse_req_t req, uint64_t parent, const char *name)
@@ -29,7 +35,7 @@ static struct request *request_for_name(fuse_req_t req, uint64_t parent, const c
         fuse_reply_err(req, -refusal);
         return NULL;
     }
-    struct request *r = request_new(req, parent);
+    struct request *r = &request_new_with(struct name_request, req, parent)->request;
     return request_set_name(r, name) ? r : NULL;
 }
 
@@ -49,26 +55,29 @@ static void made(struct request *r, int status, const struct store_result *resul
         entry_reply(r, &result->attr);
 }
 
-static void send_new(struct request *r, struct command *command)
+static void send_new(struct request *r, struct command *command, request_fn *again)
 {
+    if (!request_take_number(r, again))
+        return;
     command->ino = r->ino;
-    command->mode = request_new_mode(r);
-    propose_as_caller(r, command, made);
+    command->mode = request_new_mode(r, request_state(r, struct name_request)->mode);
+    propose_as_caller(r, command, SUBMIT_TREE, made);
 }
 
 static void mknod_send(struct request *r)
 {
-    bool regular = S_ISREG(r->mode);
+    const struct name_request *op = request_state(r, struct name_request);
+    bool regular = S_ISREG(op->mode);
     struct command command = command_for_name(r, regular ? COMMAND_CREATE : COMMAND_MKNOD);
     command.flags = regular ? COMMAND_EXCLUSIVE : 0;
-    command.rdev = (uint32_t)r->stat.st_rdev;
-    send_new(r, &command);
+    command.rdev = op->rdev;
+    send_new(r, &command, mknod_send);
 }
 
 static void mkdir_send(struct request *r)
 {
     struct command command = command_for_name(r, COMMAND_MKDIR);
-    send_new(r, &command);
+    send_new(r, &command, mkdir_send);
 }
 
 static void symlink_send(struct request *r)
@@ -76,7 +85,7 @@ static void symlink_send(struct request *r)
     struct command command = command_for_name(r, COMMAND_SYMLINK);
     command.data = r->data;
     command.data_bytes = (uint32_t)r->bytes;
-    send_new(r, &command);
+    send_new(r, &command, symlink_send);
 }
 
 /* A FIFO or a socket is there on all nodes; what goes through it stays on one. */
@@ -85,9 +94,9 @@ void op_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, 
     struct request *r = request_for_name(req, parent, name);
     if (!r)
         return;
-    r->mode = mode;
-    r->stat.st_rdev = device;
-    request_number(r, mknod_send);
+    request_state(r, struct name_request)->mode = mode;
+    request_state(r, struct name_request)->rdev = (uint32_t)device;
+    mknod_send(r);
 }
 
 void op_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
@@ -95,8 +104,8 @@ void op_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
     struct request *r = request_for_name(req, parent, name);
     if (!r)
         return;
-    r->mode = mode;
-    request_number(r, mkdir_send);
+    request_state(r, struct name_request)->mode = mode;
+    mkdir_send(r);
 }
 
 void op_symlink(fuse_req_t req, const char *target, fuse_ino_t parent, const char *name)
@@ -104,14 +113,14 @@ void op_symlink(fuse_req_t req, const char *target, fuse_ino_t parent, const cha
     struct request *r = request_for_name(req, parent, name);
     if (!r)
         return;
-    r->mode = 0777;
+    request_state(r, struct name_request)->mode = 0777;
     r->data = target;
     r->bytes = strlen(target);
     request_keep_data(r);
     if (r->bytes > COMMAND_TARGET_BYTES)
         request_reply(r, -ENAMETOOLONG);
     else
-        request_number(r, symlink_send);
+        symlink_send(r);
 }
 
 /* r->ino is what the kernel calls the file, which a creation that is waited for may change. */
@@ -122,7 +131,7 @@ static void link_send(struct request *r)
         return;
     struct command command = command_for_name(r, COMMAND_LINK);
     command.ino = ino;
-    propose_as_caller(r, &command, made);
+    propose_as_caller(r, &command, SUBMIT_TREE, made);
 }
 
 /* Between two trees there are no links. */
@@ -141,13 +150,6 @@ void op_link(fuse_req_t req, fuse_ino_t nodeid, fuse_ino_t parent, const char *n
 
 /* ---- Names that go ---- */
 
-static void unlink_special(fuse_req_t req, uint64_t dir, const char *name)
-{
-    struct request *r = request_new(req, dir);
-    if (request_set_name(r, name) && !special_unlink(r))
-        request_reply(r, nodeid_refusal(dir, name));
-}
-
 static void unlinked(struct request *r, int status, const struct store_result *result)
 {
     (void)result;
@@ -159,35 +161,107 @@ static void unlinked(struct request *r, int status, const struct store_result *r
 void op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     if (nodeid_is_special(parent)) {
-        unlink_special(req, parent, name);
+        special_unlink(req, parent, name);
         return;
     }
     struct request *r = request_for_name(req, parent, name);
     if (!r)
         return;
     struct command command = command_for_name(r, COMMAND_UNLINK);
-    propose_as_caller(r, &command, unlinked);
+    propose_as_caller(r, &command, SUBMIT_TREE, unlinked);
+}
+
+static void rmdir_send(struct request *r)
+{
+    if (deferred_hold_name(r, r->ino, "", rmdir_send))
+        return;
+    struct command command = command_for_name(r, COMMAND_RMDIR);
+    propose_as_caller(r, &command, SUBMIT_TREE, unlinked);
+}
+
+/*
+ * A directory with a pending creation is not empty. The kernel holds its lock, so no more arrive.
+ * Whether it is there at all is for the command to say.
+ */
+static int find_directory(struct store *store, uint64_t parent, const char *name,
+                          struct query_result *result)
+{
+    int status = store_lookup(store, parent, name, strlen(name), &result->attr);
+    result->number = status == 0 && S_ISDIR(result->attr.mode) ? result->attr.ino : 0;
+    return status == -ENOENT || status == -ESTALE || status == -ENOTDIR ? 0 : status;
+}
+
+static int removed_query(const struct request *r, struct query_result *result)
+{
+    return find_directory(r->store, r->nodeid, r->name, result);
+}
+
+static void rmdir_found(struct request *r)
+{
+    r->ino = r->result.number;
+    if (r->status < 0)
+        request_reply(r, r->status);
+    else
+        rmdir_send(r);
 }
 
 void op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     struct request *r = request_for_name(req, parent, name);
-    if (!r)
-        return;
-    struct command command = command_for_name(r, COMMAND_RMDIR);
-    propose_as_caller(r, &command, unlinked);
+    if (r && r->mount->creations.count)
+        request_ask(r, removed_query, rmdir_found);
+    else if (r)
+        rmdir_send(r);
 }
+
+struct rename_request {
+    struct request request; /* its `ino` is the directory that is replaced, or 0 */
+    uint64_t new_parent;
+    char new_name[NAME_MAX + 1];
+    unsigned flags;
+};
 
 static void renamed(struct request *r, int status, const struct store_result *result)
 {
+    const struct rename_request *op = request_state(r, struct rename_request);
     if (status == 0) {
         notify_renamed(r->mount, (struct kernel_name){r->nodeid, r->name},
-                       (struct kernel_name){r->ino, r->new_name}, r->flags & RENAME_EXCHANGE);
+                       (struct kernel_name){op->new_parent, op->new_name},
+                       op->flags & RENAME_EXCHANGE);
         inode_note_named(r->mount, result->attr.ino);
     }
-    if (status == -ESTALE && store_is_removed_directory(r->mount->store, r->ino))
+    if (status == -ESTALE && store_is_removed_directory(r->mount->store, op->new_parent))
         status = -ENOENT;
     request_reply(r, status);
+}
+
+static void rename_send(struct request *r)
+{
+    const struct rename_request *op = request_state(r, struct rename_request);
+    if (deferred_hold_name(r, r->ino, "", rename_send))
+        return;
+    struct command command = command_for_name(r, COMMAND_RENAME);
+    command.flags = (op->flags & RENAME_NOREPLACE ? COMMAND_NOREPLACE : 0) |
+                    (op->flags & RENAME_EXCHANGE ? COMMAND_EXCHANGE : 0);
+    command.new_parent = op->new_parent;
+    command.new_name = op->new_name;
+    command.new_name_bytes = (uint8_t)strlen(op->new_name);
+    propose_as_caller(r, &command, SUBMIT_TREE, renamed);
+}
+
+static int replaced_query(const struct request *r, struct query_result *result)
+{
+    const struct rename_request *op = request_state(r, struct rename_request);
+    return find_directory(r->store, op->new_parent, op->new_name, result);
+}
+
+static void rename_found(struct request *r)
+{
+    r->ino = r->result.number;
+    if (r->status < 0)
+        request_reply(r, r->status);
+    else
+        rename_send(r);
 }
 
 static int rename_refusal(uint64_t parent, const char *name, uint64_t new_parent,
@@ -200,7 +274,9 @@ static int rename_refusal(uint64_t parent, const char *name, uint64_t new_parent
         return -EXDEV;
     if (flags & ~(unsigned)(RENAME_NOREPLACE | RENAME_EXCHANGE))
         return -EINVAL;
-    return refusal ? refusal : other;
+    if (refusal || other)
+        return refusal ? refusal : other;
+    return strlen(new_name) > NAME_MAX ? -ENAMETOOLONG : 0;
 }
 
 void op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t new_parent,
@@ -211,21 +287,33 @@ void op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t n
         fuse_reply_err(req, -refusal);
         return;
     }
-    struct request *r = request_new(req, parent);
-    if (!request_set_name(r, name) || !request_set_new_name(r, new_name))
+    struct rename_request *op = request_new_with(struct rename_request, req, parent);
+    struct request *r = &op->request;
+    if (!request_set_name(r, name))
         return;
-    r->ino = new_parent;
-    r->flags = flags;
-    struct command command = command_for_name(r, COMMAND_RENAME);
-    command.flags = (flags & RENAME_NOREPLACE ? COMMAND_NOREPLACE : 0) |
-                    (flags & RENAME_EXCHANGE ? COMMAND_EXCHANGE : 0);
-    command.new_parent = new_parent;
-    command.new_name = r->new_name;
-    command.new_name_bytes = (uint8_t)strlen(r->new_name);
-    propose_as_caller(r, &command, renamed);
+    op->new_parent = new_parent;
+    memcpy(op->new_name, new_name, strlen(new_name) + 1);
+    op->flags = flags;
+    if (r->mount->creations.count && !flags)
+        request_ask(r, replaced_query, rename_found);
+    else
+        rename_send(r);
 }
 
 /* ---- Attributes ---- */
+
+struct setattr_request {
+    struct request request;
+    struct stat stat;
+    uint32_t to_set; /* FUSE's bits */
+    bool kills_suid; /* a chmod that is sent as an empty write: see kills_suid() */
+    bool claims;
+};
+
+static struct setattr_request *setattr_of(struct request *r)
+{
+    return request_state(r, struct setattr_request);
+}
 
 /* Clamped to what the store can hold, the years 1677 to 2262, as on a local filesystem. */
 static int64_t to_ns(struct timespec t)
@@ -264,14 +352,24 @@ static uint32_t to_set_bits(uint32_t to_set)
     return set;
 }
 
-/* The file has left the tree while it was open. */
-static int setattr_orphan_query(struct request *r)
+static struct command setattr_command(const struct setattr_request *op)
 {
-    struct command command;
-    uint32_t groups[COMMAND_MAX_GROUPS];
-    if (!command_decode(&command, groups, r->sent->data, r->sent->bytes))
-        return -ESTALE;
-    return store_orphan_setattr(r->mount->store, &command, &r->attr);
+    const struct request *r = &op->request;
+    bool sets_size = op->to_set & FUSE_SET_ATTR_SIZE;
+    bool by_path = !r->handle; /* truncate(2), which needs permission, unlike ftruncate(2) */
+    if (op->kills_suid)
+        return (struct command){.op = COMMAND_WRITE, .flags = COMMAND_KILL_SUID, .ino = r->ino};
+    return (struct command){.op = COMMAND_SETATTR,
+                            .flags = (sets_size ? caller_suid_flag(r->fuse, r->ino) : 0) |
+                                     (sets_size && by_path ? COMMAND_CHECK_WRITE : 0),
+                            .ino = r->ino,
+                            .set = to_set_bits(op->to_set),
+                            .mode = op->stat.st_mode & 07777,
+                            .uid = op->stat.st_uid,
+                            .gid = op->stat.st_gid,
+                            .size = (uint64_t)op->stat.st_size,
+                            .atime_ns = to_ns(op->stat.st_atim),
+                            .mtime_ns = to_ns(op->stat.st_mtim)};
 }
 
 /*
@@ -284,121 +382,99 @@ static bool may_be_misled(struct request *r)
            !revocation_take_stale(r);
 }
 
-static void reply_setattr(struct request *r)
+static void reply_setattr(struct request *r, int status, const struct store_result *result)
 {
-    if (r->status == 0 && (r->flags & FUSE_SET_ATTR_SIZE))
+    const struct setattr_request *op = setattr_of(r);
+    r->status = status;
+    if (status == 0)
+        r->result.attr = result->attr;
+    if (status == 0 && (op->to_set & FUSE_SET_ATTR_SIZE))
         handle_note_change(r->mount, r->ino, (struct process){.thread = r->caller},
-                           r->stat.st_size == 0);
-    request_reply_attr(r);
+                           op->stat.st_size == 0);
+    request_reply_attr(r, 0);
 }
 
 static void attributes_set(struct request *r, int status, const struct store_result *result)
 {
-    if (status == -ESTALE && !may_be_misled(r)) {
-        request_ask(r, setattr_orphan_query, reply_setattr);
+    if (status != -ESTALE || may_be_misled(r)) {
+        reply_setattr(r, status, result);
         return;
     }
-    r->status = status;
-    if (status == 0)
-        r->attr = result->attr;
-    reply_setattr(r);
+    struct command command = setattr_command(setattr_of(r));
+    propose_as_caller(r, &command, SUBMIT_ORPHAN, reply_setattr);
 }
 
 static void setattr_start(struct request *r);
 
 /* A truncation that has failed makes no rewrite, whose first write could empty the file. */
-static void note_emptied(struct request *r, int status, const struct store_result *result)
+static void end_unless_emptied(struct request *r)
 {
-    rewrite_emptied(r->handle, r->claims, status, result);
-    if (status < 0 && status != REWRITES_QUEUED && r->begins_rewrite)
+    if (r->status < 0)
         rewrite_end(r->handle);
-}
-
-static void orphan_emptied(struct request *r)
-{
-    note_emptied(r, r->status, &(struct store_result){.attr = r->attr});
-    reply_setattr(r);
 }
 
 static void emptied(struct request *r, int status, const struct store_result *result)
 {
-    if (status == -ESTALE) {
-        if (r->claims)
-            rewrite_mark_orphan(r->handle);
-        r->asked_again = true; /* a second try could fail without orphan_emptied() */
-        request_ask(r, setattr_orphan_query, orphan_emptied);
-        return;
-    }
-    note_emptied(r, status, result);
+    rewrite_emptied(r->handle, setattr_of(r)->claims, status, result);
     if (status == REWRITES_QUEUED)
         propose_later(r, setattr_start);
     else
-        attributes_set(r, status, result);
+        reply_setattr(r, status, result);
 }
 
 /* ftruncate(2) to 0 before the first write. */
-static bool starts_rewrite(const struct request *r)
+static bool starts_rewrite(const struct setattr_request *op)
 {
-    return r->handle && r->stat.st_size == 0 && !r->handle->rewriter.written &&
-           !(r->handle->flags & O_APPEND);
+    const struct handle *handle = op->request.handle;
+    return handle && op->stat.st_size == 0 && !handle->rewriter.written &&
+           !(handle->flags & O_APPEND);
 }
 
 /*
  * Before a write by another user than the owner the kernel takes suid and sgid away, by a chmod in
  * that user's name, which the owner alone may do. A write does the same, and so does an empty one.
  */
-static bool kills_suid(const struct request *r)
+static bool kills_suid(struct request *r)
 {
-    uint32_t had = r->attr.mode & 07777, mode = r->stat.st_mode & 07777, taken = had & ~mode;
-    if (!S_ISREG(r->attr.mode) || !taken || (mode | taken) != had || (taken & 01777))
+    uint32_t had = r->result.attr.mode & 07777, mode = setattr_of(r)->stat.st_mode & 07777,
+             taken = had & ~mode;
+    if (!S_ISREG(r->result.attr.mode) || !taken || (mode | taken) != had || (taken & 01777))
         return false;
     struct command_caller caller;
     caller_init(&caller, r->fuse);
-    bool may_chmod = permit_is_owner(&caller, &r->attr);
+    bool may_chmod = permit_is_owner(&caller, &r->result.attr);
     caller_close(&caller);
     return !may_chmod;
 }
 
-static int getattr_query(struct request *r)
+static int getattr_query(const struct request *r, struct query_result *result)
 {
-    return store_getattr(r->mount->store, r->ino, &r->attr);
+    return store_getattr(r->mount->store, r->ino, &result->attr);
 }
 
 static void setattr_send(struct request *r)
 {
-    bool sets_size = r->flags & FUSE_SET_ATTR_SIZE;
-    bool by_path = !r->handle; /* truncate(2), which needs permission, unlike ftruncate(2) */
-    bool user = fuse_req_ctx(r->fuse)->uid != 0;
-    struct command command = {.op = COMMAND_SETATTR,
-                              .flags = (sets_size && user ? COMMAND_KILL_SUID : 0) |
-                                       (sets_size && by_path ? COMMAND_CHECK_WRITE : 0),
-                              .ino = r->ino,
-                              .set = to_set_bits(r->flags),
-                              .mode = r->stat.st_mode & 07777,
-                              .uid = r->stat.st_uid,
-                              .gid = r->stat.st_gid,
-                              .size = (uint64_t)r->stat.st_size,
-                              .atime_ns = to_ns(r->stat.st_atim),
-                              .mtime_ns = to_ns(r->stat.st_mtim)};
-    if (sets_size && starts_rewrite(r)) {
-        r->begins_rewrite = r->begins_rewrite || !r->handle->rewriter.is_rewrite;
+    struct setattr_request *op = setattr_of(r);
+    struct command command = setattr_command(op);
+    bool sets_size = op->to_set & FUSE_SET_ATTR_SIZE;
+    if (sets_size && starts_rewrite(op)) {
+        if (!rewrite_is_active(r->handle->rewriter.state))
+            r->cleanup = end_unless_emptied;
         rewrite_begin(r->handle);
         rewrite_empty(r->handle, &command);
-        propose_as_caller(r, &command, emptied);
+        op->claims = command.claim;
+        propose_as_caller(r, &command, SUBMIT_TREE_OR_ORPHAN, emptied);
         return;
     }
     if (sets_size && !r->replays)
         rewrite_note_plain_change(r->mount, r->ino, r->handle);
-    propose_as_caller(r, &command, attributes_set);
+    propose_as_caller(r, &command, SUBMIT_TREE, attributes_set);
 }
 
 static void chmod_by_user(struct request *r)
 {
-    struct command write = {.op = COMMAND_WRITE, .flags = COMMAND_KILL_SUID, .ino = r->ino};
-    if (r->status == 0 && kills_suid(r))
-        propose_as_caller(r, &write, attributes_set);
-    else
-        setattr_send(r);
+    setattr_of(r)->kills_suid = r->status == 0 && kills_suid(r);
+    setattr_send(r);
 }
 
 static void setattr_start(struct request *r)
@@ -406,7 +482,7 @@ static void setattr_start(struct request *r)
     r->ino = inode_resolve(r->mount, r->nodeid);
     if (deferred_hold(r, DEFERRED_CHANGE, r->ino, setattr_start))
         return;
-    if (fuse_req_ctx(r->fuse)->uid != 0 && to_set_bits(r->flags) == COMMAND_SET_MODE)
+    if (fuse_req_ctx(r->fuse)->uid != 0 && to_set_bits(setattr_of(r)->to_set) == COMMAND_SET_MODE)
         request_ask(r, getattr_query, chmod_by_user);
     else
         setattr_send(r);
@@ -435,10 +511,10 @@ void op_setattr(fuse_req_t req, fuse_ino_t nodeid, struct stat *stat, int to_set
         fuse_reply_err(req, EROFS);
         return;
     }
-    struct request *r = request_new(req, nodeid);
-    r->stat = *stat;
-    r->flags = (uint32_t)to_set;
+    struct setattr_request *op = request_new_with(struct setattr_request, req, nodeid);
+    struct request *r = &op->request;
+    op->stat = *stat;
+    op->to_set = (uint32_t)to_set;
     r->handle = fi ? handle_of(req, fi) : NULL;
-    r->keep_sent = true;
     setattr_start(r);
 }

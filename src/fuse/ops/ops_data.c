@@ -19,10 +19,10 @@
 #include "fuse/file/deferred.h"
 #include "fuse/file/handle.h"
 #include "fuse/file/pins.h"
+#include "fuse/file/propose.h"
 #include "fuse/file/readers.h"
 #include "fuse/nodeid.h"
 #include "fuse/ops/ops.h"
-#include "fuse/ops/propose.h"
 #include "fuse/request/request.h"
 #include "fuse/special/event_file.h"
 #include "fuse/special/special.h"
@@ -30,17 +30,47 @@
 
 enum { FAULT_WAIT_US = 1000 * 1000 }; /* for a caller that has sent a READ to go to sleep */
 
+/* READ's and WRITE's. COPY_FILE_RANGE is first the one, then the other. */
+struct data_request {
+    struct request request;
+
+    struct reader reader;
+    uint64_t view_version; /* the only one that may be returned; 0: any (file/pins.h) */
+    struct handle *target; /* of a copy */
+    uint64_t target_offset;
+
+    uint16_t flags; /* of the write's command */
+    bool looked;    /* it has passed a barrier */
+    bool carries;   /* it also does what its handle had pending */
+    bool claims;
+};
+
+static struct data_request *data_of(struct request *r)
+{
+    return request_state(r, struct data_request);
+}
+
+static struct request *new_request(fuse_req_t req, uint64_t nodeid, const struct fuse_file_info *fi,
+                                   off_t offset, size_t bytes)
+{
+    struct request *r = &request_new_with(struct data_request, req, nodeid)->request;
+    r->handle = handle_of(req, fi);
+    r->offset = (uint64_t)offset;
+    r->bytes = bytes;
+    return r;
+}
+
 /* ---- READ ---- */
 
-static int read_query(struct request *r)
+static int read_query(const struct request *r, struct query_result *result)
 {
-    return store_read(r->store, r->ino, r->offset, r->bytes, r->out, &r->out_bytes, &r->attr);
+    return store_read(r->store, r->ino, r->offset, r->bytes, r->out, &result->bytes, &result->attr);
 }
 
 /* All of a value of which one read(2) holds a part only. */
-static int read_whole_query(struct request *r)
+static int read_whole_query(const struct request *r, struct query_result *result)
 {
-    return store_read(r->store, r->ino, 0, PINS_VALUE_BYTES, r->out, &r->out_bytes, &r->attr);
+    return store_read(r->store, r->ino, 0, PINS_VALUE_BYTES, r->out, &result->bytes, &result->attr);
 }
 
 static struct process process_of(const struct request *r)
@@ -54,12 +84,24 @@ static bool is_for_page_cache(const struct request *r)
     return r->opcode == FUSE_READ && r->fi.lock_owner == 0;
 }
 
+static void copy_what_was_read(struct request *r);
+
+/* r->out has the content. */
+static void finish_read(struct request *r)
+{
+    if (data_of(r)->target)
+        copy_what_was_read(r);
+    else
+        request_reply_data(r);
+}
+
 static void reply_read(struct request *r)
 {
+    uint64_t view_version = data_of(r)->view_version;
     revocation_check_read(r);
-    if (r->status == 0 && r->view_version && r->view_version != r->attr.version)
+    if (r->status == 0 && view_version && view_version != r->result.attr.version)
         r->status = -ESTALE;
-    r->on_read(r);
+    finish_read(r);
 }
 
 static void read_start(struct request *r);
@@ -67,16 +109,33 @@ static void read_first(struct request *r);
 
 static void await_value(struct request *r)
 {
-    readers_await(r, read_start, read_first);
+    switch (readers_await(r, &data_of(r)->reader, await_value)) {
+    case READER_WAITS:
+        break;
+    case READER_DONE:
+        read_first(r);
+        break;
+    case READER_ASK_AGAIN:
+        read_start(r);
+        break;
+    case READER_LOOK_AGAIN:
+        request_look(r, read_start);
+        break;
+    }
+}
+
+static void leave_readers(struct request *r)
+{
+    readers_leave(r, &data_of(r)->reader);
 }
 
 /* False: the view needs all of the value, and that is being read. */
 static bool take_view(struct request *r, const void *data, size_t bytes)
 {
-    uint64_t size = r->attr.size_bytes;
+    uint64_t size = r->result.attr.size_bytes;
     if (handle_writes(r->handle) || size == 0 || size > PINS_VALUE_BYTES)
         return true;
-    if (pins_look_at(&r->mount->pins, &r->handle->view, process_of(r), &r->attr, r->bytes,
+    if (pins_look_at(&r->mount->pins, &r->handle->view, process_of(r), &r->result.attr, r->bytes,
                      bytes == size ? data : NULL) ||
         bytes == size)
         return true;
@@ -90,15 +149,16 @@ static bool take_view(struct request *r, const void *data, size_t bytes)
 
 static void read_first(struct request *r)
 {
-    const void *data = r->value ? (const void *)r->value->data : r->out;
-    size_t bytes = r->value ? r->value->bytes : r->out_bytes;
+    const struct buf *value = r->result.value;
+    const void *data = value ? (const void *)value->data : r->out;
+    size_t bytes = value ? value->bytes : r->result.bytes;
     revocation_check_read(r);
     if (r->status == 0 && !take_view(r, data, bytes))
         return;
-    r->out_bytes = bytes < r->bytes ? bytes : r->bytes;
-    if (r->value)
-        memcpy(r->out, data, r->out_bytes);
-    r->on_read(r);
+    r->result.bytes = bytes < r->bytes ? bytes : r->bytes;
+    if (value)
+        memcpy(r->out, data, r->result.bytes);
+    finish_read(r);
 }
 
 static void read_start(struct request *r)
@@ -115,8 +175,8 @@ static void read_start(struct request *r)
         request_ask(r, read_query, reply_read);
         return;
     }
-    r->cleanup = readers_leave;
-    readers_enter(r);
+    r->cleanup = leave_readers;
+    readers_enter(r, &data_of(r)->reader);
     request_ask(r, read_query, await_value);
 }
 
@@ -125,11 +185,11 @@ static void read_content(struct request *r)
     struct view *view = &r->handle->view;
     bool direct = !is_for_page_cache(r);
     request_alloc_content(r);
-    if (direct && pins_read(&r->mount->pins, view, r->offset, r->bytes, r->out, &r->out_bytes)) {
-        r->on_read(r);
+    if (direct && pins_read(&r->mount->pins, view, r->offset, r->bytes, r->out, &r->result.bytes)) {
+        finish_read(r);
         return;
     }
-    r->view_version = direct ? view->version : 0;
+    data_of(r)->view_version = direct ? view->version : 0;
     read_start(r);
 }
 
@@ -153,7 +213,7 @@ static void read_special_pages(struct request *r)
         request_delay(r, read_special_pages);
     } else if (activity == CALLER_FAULTS) {
         r->out = memory_zalloc(r->bytes);
-        r->out_bytes = r->bytes;
+        r->result.bytes = r->bytes;
         special_read(r->handle, r->offset, r->bytes, r->out);
         request_reply_data(r);
     } else {
@@ -172,58 +232,36 @@ void op_read(fuse_req_t req, fuse_ino_t nodeid, size_t bytes, off_t offset,
         txn_file_read(handle->txn, req, (uint64_t)offset, bytes);
         return;
     }
-    if (direct && handle->special && !handle->events) {
+    if (direct && handle->events) {
+        event_file_read(req, nodeid, bytes, fi);
+        return;
+    }
+    if (direct && handle->special) {
         read_special(req, bytes, offset, handle);
         return;
     }
-    struct request *r = request_new(req, nodeid);
-    r->handle = handle;
+    struct request *r = new_request(req, nodeid, fi, offset, bytes);
     r->fi = *fi;
-    r->bytes = bytes;
-    r->offset = (uint64_t)offset;
-    r->on_read = request_reply_data;
     if (handle->special && !direct)
         read_special_pages(r);
-    else if (handle->events)
-        event_file_read(r);
     else
         read_content(r);
 }
 
 /* ---- WRITE ---- */
 
-static int truncate_orphan(struct store *store, uint64_t ino)
-{
-    struct store_attr attr;
-    struct command command = {.op = COMMAND_SETATTR, .ino = ino, .set = COMMAND_SET_SIZE};
-    return store_orphan_setattr(store, &command, &attr);
-}
-
-/* The file has left the tree: what was to be written, r->sent, goes to its private copy. */
-static int write_orphan_query(struct request *r)
-{
-    struct command write;
-    uint32_t groups[COMMAND_MAX_GROUPS];
-    struct store *store = r->mount->store;
-    if (!command_decode(&write, groups, r->sent->data, r->sent->bytes) || write.op != COMMAND_WRITE)
-        return -ESTALE;
-    int status = write.flags & COMMAND_TRUNCATE ? truncate_orphan(store, write.ino) : 0;
-    if (status < 0)
-        return status;
-    return store_orphan_write(store, write.ino, write.offset, write.flags & COMMAND_APPEND,
-                              write.data, write.data_bytes, &r->attr);
-}
-
 static void write_start(struct request *r);
 
-static void reply_write(struct request *r, int status, const struct store_result *result)
+static void written(struct request *r, int status, const struct store_result *result)
 {
+    const struct data_request *op = data_of(r);
     struct handle *handle = r->handle;
-    bool rewrite = handle->rewriter.is_rewrite || (handle->flags & (O_TRUNC | O_APPEND)) == O_TRUNC;
-    if (r->carries)
+    bool rewrite = rewrite_is_active(handle->rewriter.state) ||
+                   (handle->flags & (O_TRUNC | O_APPEND)) == O_TRUNC;
+    if (op->carries)
         deferred_follow(handle, status, result);
-    bool again = !r->fi.writepage && rewrite_written(handle, r->claims, status, result);
-    if (r->carries)
+    bool again = !r->fi.writepage && rewrite_written(handle, op->claims, status, result);
+    if (op->carries)
         deferred_written(handle, status);
     if (status == 0 && !r->fi.writepage)
         handle_note_change(r->mount, handle_ino(handle), process_of(r), rewrite);
@@ -239,60 +277,33 @@ static void reply_write(struct request *r, int status, const struct store_result
         request_reply_written(r);
 }
 
-static void orphan_written(struct request *r)
-{
-    if (r->status == 0)
-        r->handle->inode->orphan = true;
-    reply_write(r, r->status, &(struct store_result){.attr = r->attr});
-}
-
-static void write_orphan(struct request *r)
-{
-    if (r->claims)
-        rewrite_mark_orphan(r->handle);
-    r->asked_again = true; /* what failed half way may have been appended */
-    request_ask(r, write_orphan_query, orphan_written);
-}
-
-static void written(struct request *r, int status, const struct store_result *result)
-{
-    if (status == -ESTALE)
-        write_orphan(r);
-    else
-        reply_write(r, status, result);
-}
-
 static void write_start(struct request *r)
 {
+    struct data_request *op = data_of(r);
     const struct fuse_ctx *ctx = fuse_req_ctx(r->fuse);
     struct command command = {.op = COMMAND_WRITE,
-                              .flags = (uint16_t)r->flags,
+                              .flags = op->flags,
                               .caller = {.uid = ctx->uid, .gid = ctx->gid},
                               .ino = handle_ino(r->handle),
                               .offset = r->offset,
                               .data = r->data,
                               .data_bytes = (uint32_t)r->bytes};
-    r->carries = false;
+    op->carries = false;
     if (r->fi.writepage) {
         rewrite_note_plain_change(r->mount, command.ino, r->handle);
-    } else if (!r->looked && rewrite_needs_barrier(r->handle)) {
-        r->looked = true;
+    } else if (!op->looked && rewrite_needs_barrier(r->handle)) {
+        op->looked = true;
         r->unreached = write_start; /* which can say that nothing happened */
         request_look(r, write_start);
         return;
     } else if (deferred_hold_write(r, &command, write_start)) {
         return;
     } else {
+        op->carries = r->handle->deferred;
         rewrite_write(r, &command);
     }
-    if (r->handle->inode->orphan) {
-        buf_unref(r->sent);
-        r->sent = command_encode(&command);
-        r->claims = command.claim;
-        write_orphan(r);
-    } else {
-        propose(r, &command, written);
-    }
+    op->claims = command.claim;
+    propose(r, &command, r->handle->inode->orphan ? SUBMIT_ORPHAN : SUBMIT_TREE_OR_ORPHAN, written);
 }
 
 void op_write(fuse_req_t req, fuse_ino_t nodeid, const char *data, size_t bytes, off_t offset,
@@ -302,21 +313,19 @@ void op_write(fuse_req_t req, fuse_ino_t nodeid, const char *data, size_t bytes,
         fuse_reply_err(req, EINVAL);
         return;
     }
-    struct request *r = request_new(req, nodeid);
-    r->handle = handle_of(req, fi);
+    const struct handle *handle = handle_of(req, fi);
+    if (handle->special && !handle->txn) {
+        special_write(req, nodeid, data, bytes, fi);
+        return;
+    }
+    struct request *r = new_request(req, nodeid, fi, offset, bytes);
     r->fi = *fi; /* its flags are the descriptor's of now: fcntl(2) may have set O_APPEND */
-    bool kills_suid = fuse_req_ctx(req)->uid && r->mount->write_kills_suid;
-    r->flags = (kills_suid ? COMMAND_KILL_SUID : 0) | (fi->flags & O_APPEND ? COMMAND_APPEND : 0);
+    data_of(r)->flags = caller_write_suid_flag(req) | (fi->flags & O_APPEND ? COMMAND_APPEND : 0);
     r->data = data;
-    r->bytes = bytes;
-    r->offset = (uint64_t)offset;
-    r->keep_sent = !r->handle->special;
-    if (r->handle->rewriter.is_rewrite) /* it may have to wait, or be sent again */
+    if (rewrite_is_active(handle->rewriter.state)) /* it may have to wait, or be sent again */
         request_keep_data(r);
-    if (r->handle->txn)
+    if (handle->txn)
         txn_file_write(r);
-    else if (r->handle->special)
-        special_write(r);
     else
         write_start(r);
 }
@@ -326,15 +335,15 @@ void op_write(fuse_req_t req, fuse_ino_t nodeid, const char *data, size_t bytes,
 /* The request is a WRITE from here on. */
 static void write_copy(struct request *r)
 {
-    readers_leave(r);
-    r->handle = r->target;
-    r->nodeid = r->target->nodeid;
-    r->offset = r->target_offset;
+    struct data_request *op = data_of(r);
+    leave_readers(r);
+    r->handle = op->target;
+    r->nodeid = op->target->nodeid;
+    r->offset = op->target_offset;
     r->data = r->kept = r->out;
-    r->bytes = r->out_bytes;
+    r->bytes = r->result.bytes;
     r->out = NULL;
-    r->flags = fuse_req_ctx(r->fuse)->uid ? COMMAND_KILL_SUID : 0;
-    r->keep_sent = true;
+    op->flags = caller_suid_flag(r->fuse, handle_ino(r->handle));
     if (r->bytes)
         write_start(r);
     else
@@ -373,57 +382,51 @@ void op_copy_file_range(fuse_req_t req, fuse_ino_t from, off_t from_offset,
         fuse_reply_err(req, EOPNOTSUPP);
         return;
     }
-    struct request *r = request_new(req, from);
-    r->handle = source;
-    r->offset = (uint64_t)from_offset;
-    r->bytes = bytes < COMMAND_DATA_BYTES ? bytes : COMMAND_DATA_BYTES;
-    r->target = handle_of(req, to_fi);
-    r->target_offset = (uint64_t)to_offset;
-    r->on_read = copy_what_was_read;
+    struct request *r = new_request(req, from, from_fi, from_offset,
+                                    bytes < COMMAND_DATA_BYTES ? bytes : COMMAND_DATA_BYTES);
+    data_of(r)->target = handle_of(req, to_fi);
+    data_of(r)->target_offset = (uint64_t)to_offset;
     read_content(r);
 }
 
 /* ---- FALLOCATE, LSEEK ---- */
 
-static void reply_fallocate(struct request *r)
-{
-    if (r->status == 0)
-        handle_note_change(r->mount, handle_ino(r->handle), process_of(r), false);
-    request_reply(r, r->status);
-}
+struct range_request {
+    struct request request;
+    int mode; /* fallocate(2)'s, or lseek(2)'s `whence` */
+};
 
-static int fallocate_orphan_query(struct request *r)
+static struct request *new_range_request(fuse_req_t req, uint64_t nodeid, struct handle *handle,
+                                         off_t offset, int mode)
 {
-    struct command command;
-    uint32_t groups[COMMAND_MAX_GROUPS];
-    if (!command_decode(&command, groups, r->sent->data, r->sent->bytes))
-        return -ESTALE;
-    return store_orphan_fallocate(r->mount->store, &command, &r->attr);
+    struct range_request *op = request_new_with(struct range_request, req, nodeid);
+    op->request.handle = handle;
+    op->request.offset = (uint64_t)offset;
+    op->mode = mode;
+    return &op->request;
 }
 
 static void allocated(struct request *r, int status, const struct store_result *result)
 {
     (void)result;
-    r->status = status;
-    if (status == -ESTALE)
-        request_ask(r, fallocate_orphan_query, reply_fallocate);
-    else
-        reply_fallocate(r);
+    if (status == 0)
+        handle_note_change(r->mount, handle_ino(r->handle), process_of(r), false);
+    request_reply(r, status);
 }
 
 static void fallocate_start(struct request *r)
 {
     struct command command = {.op = COMMAND_FALLOCATE,
-                              .flags = fuse_req_ctx(r->fuse)->uid ? COMMAND_KILL_SUID : 0,
+                              .flags = caller_suid_flag(r->fuse, handle_ino(r->handle)),
                               .ino = handle_ino(r->handle),
-                              .mode = r->mode,
+                              .mode = (uint32_t)request_state(r, struct range_request)->mode,
                               .offset = r->offset,
                               .size = r->bytes};
     if (deferred_hold(r, DEFERRED_CHANGE, command.ino, fallocate_start))
         return;
     if (!r->replays)
         rewrite_note_plain_change(r->mount, command.ino, r->handle);
-    propose_as_caller(r, &command, allocated);
+    propose_as_caller(r, &command, SUBMIT_TREE_OR_ORPHAN, allocated);
 }
 
 void op_fallocate(fuse_req_t req, fuse_ino_t nodeid, int mode, off_t offset, off_t bytes,
@@ -434,18 +437,15 @@ void op_fallocate(fuse_req_t req, fuse_ino_t nodeid, int mode, off_t offset, off
         fuse_reply_err(req, EOPNOTSUPP);
         return;
     }
-    struct request *r = request_new(req, nodeid);
-    r->handle = handle;
-    r->mode = (uint32_t)mode;
-    r->offset = (uint64_t)offset;
+    struct request *r = new_range_request(req, nodeid, handle, offset, mode);
     r->bytes = (size_t)bytes;
-    r->keep_sent = true;
     fallocate_start(r);
 }
 
-static int seek_query(struct request *r)
+static int seek_query(const struct request *r, struct query_result *result)
 {
-    return store_seek(r->store, r->ino, r->offset, r->flags == SEEK_HOLE, &r->offset);
+    bool hole = request_state(r, struct range_request)->mode == SEEK_HOLE;
+    return store_seek(r->store, r->ino, r->offset, hole, &result->number);
 }
 
 static void seek_start(struct request *r)
@@ -464,9 +464,5 @@ void op_lseek(fuse_req_t req, fuse_ino_t nodeid, off_t offset, int whence,
         fuse_reply_err(req, EINVAL);
         return;
     }
-    struct request *r = request_new(req, nodeid);
-    r->handle = handle;
-    r->offset = (uint64_t)offset;
-    r->flags = (uint32_t)whence;
-    seek_start(r);
+    seek_start(new_range_request(req, nodeid, handle, offset, whence));
 }

@@ -31,16 +31,16 @@ enum {
 
 /* ---- Opening ---- */
 
-static int opendir_query(struct request *r)
+static int opendir_query(const struct request *r, struct query_result *result)
 {
-    int status = store_getattr(r->store, nodeid_ino(r->nodeid), &r->attr);
+    int status = store_getattr(r->store, nodeid_ino(r->nodeid), &result->attr);
     if (status < 0)
         return status;
-    if (!S_ISDIR(r->attr.mode))
+    if (!S_ISDIR(result->attr.mode))
         return -ENOTDIR;
     /* The kernel keeps the root's attributes. */
     return r->nodeid == STORE_ROOT_INO || revocation_is_recent(r->mount)
-               ? caller_access(r->fuse, r->store, &r->attr, PERMIT_READ)
+               ? caller_access(r->fuse, r->store, &result->attr, PERMIT_READ)
                : 0;
 }
 
@@ -73,58 +73,75 @@ void op_opendir(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 
 /* ---- Listing ---- */
 
+struct readdir_request {
+    struct request request;
+    bool plus;        /* with attributes */
+    size_t own_bytes; /* listed before the names that the store has */
+};
+
+/* The entries in r->out. */
+struct listing {
+    const struct request *request;
+    size_t bytes;
+};
+
 /* Lists an entry; false: there is no room. `offset` is where the listing goes on behind it. */
-static bool list(struct request *r, const char *name, const struct fuse_entry_param *entry,
+static bool list(struct listing *l, const char *name, const struct fuse_entry_param *entry,
                  off_t offset)
 {
-    char *at = r->out + r->out_bytes;
-    size_t room = r->bytes - r->out_bytes;
-    size_t need = r->plus ? fuse_add_direntry_plus(r->fuse, at, room, name, entry, offset)
-                          : fuse_add_direntry(r->fuse, at, room, name, &entry->attr, offset);
+    const struct request *r = l->request;
+    char *at = r->out + l->bytes;
+    size_t room = r->bytes - l->bytes;
+    size_t need = request_state(r, struct readdir_request)->plus
+                      ? fuse_add_direntry_plus(r->fuse, at, room, name, entry, offset)
+                      : fuse_add_direntry(r->fuse, at, room, name, &entry->attr, offset);
     if (need > room)
         return false;
-    r->out_bytes += need;
+    l->bytes += need;
     return true;
 }
 
 /* "." and ".." only have a type and a number; the kernel takes no reference to them. */
-static bool list_dot(struct request *r, const char *name, uint64_t ino, off_t offset)
+static bool list_dot(struct listing *l, const char *name, uint64_t ino, off_t offset)
 {
     struct fuse_entry_param entry = {.attr = {.st_ino = ino, .st_mode = S_IFDIR}};
-    return list(r, name, &entry, offset);
+    return list(l, name, &entry, offset);
 }
 
-static bool list_special(struct request *r, off_t from)
+static bool list_special(struct listing *l, off_t from)
 {
+    const struct request *r = l->request;
     char name[NAME_MAX + 1];
     struct fuse_entry_param entry;
     for (off_t offset = from; offset < FIRST_COOKIE; offset++) {
         unsigned k = (unsigned)(offset - DOT_DOT);
         if (!special_entry(r->mount, r->nodeid, k, name, &entry))
             return true;
-        if (!list(r, name, &entry, offset + 1))
+        if (!list(l, name, &entry, offset + 1))
             return false;
     }
     return true;
 }
 
 /* What no replica has to be asked for; false: it is full. */
-static bool list_own(struct request *r)
+static bool list_own(struct listing *l, uint64_t parent)
 {
+    const struct request *r = l->request;
     off_t offset = (off_t)r->offset;
-    if (offset < DOT && !list_dot(r, ".", r->nodeid, DOT))
+    if (offset < DOT && !list_dot(l, ".", r->nodeid, DOT))
         return false;
-    if (offset < DOT_DOT && !list_dot(r, "..", r->ino, DOT_DOT))
+    if (offset < DOT_DOT && !list_dot(l, "..", parent, DOT_DOT))
         return false;
     bool has_special = nodeid_is_special(r->nodeid) || r->nodeid == STORE_ROOT_INO;
     return !has_special || offset >= FIRST_COOKIE ||
-           list_special(r, offset < DOT_DOT ? DOT_DOT : offset);
+           list_special(l, offset < DOT_DOT ? DOT_DOT : offset);
 }
 
 static bool list_stored(void *ctx, const char *name, size_t name_bytes, uint64_t cookie,
                         const struct store_attr *attr)
 {
-    struct request *r = ctx;
+    struct listing *l = ctx;
+    const struct request *r = l->request;
     char text[NAME_MAX + 1];
     struct fuse_entry_param entry;
     memcpy(text, name, name_bytes);
@@ -133,30 +150,35 @@ static bool list_stored(void *ctx, const char *name, size_t name_bytes, uint64_t
     if (nodeid_is_in_snapshot(r->nodeid))
         entry.ino = 0; /* the kernel takes no reference, and asks for attributes anyway */
     entry.entry_timeout = notify_entry_timeout(r->mount, r->nodeid, text);
-    return list(r, text, &entry, FIRST_COOKIE + (off_t)cookie);
+    return list(l, text, &entry, FIRST_COOKIE + (off_t)cookie);
 }
 
-static int readdir_query(struct request *r)
+static int readdir_query(const struct request *r, struct query_result *result)
 {
     uint64_t cookie = r->offset > FIRST_COOKIE ? r->offset - FIRST_COOKIE : 0;
-    r->out_bytes = r->listed_bytes;
-    int status = store_readdir(r->store, nodeid_ino(r->nodeid), cookie, list_stored, r);
+    struct listing listing = {r, request_state(r, struct readdir_request)->own_bytes};
+    int status = store_readdir(r->store, nodeid_ino(r->nodeid), cookie, list_stored, &listing);
+    result->bytes = listing.bytes;
     /* What fails behind these entries is asked for next. */
-    return status != -EAGAIN && r->out_bytes > 0 ? 0 : status;
+    return status != -EAGAIN && listing.bytes > 0 ? 0 : status;
 }
 
 static void reply_readdir(struct request *r)
 {
-    if (r->status == 0 && r->plus && !nodeid_is_own(r->nodeid))
-        entry_note_listing(r->mount, r->nodeid, r->out + r->listed_bytes,
-                           r->out_bytes - r->listed_bytes);
+    const struct readdir_request *op = request_state(r, struct readdir_request);
+    if (r->status == 0 && op->plus && !nodeid_is_own(r->nodeid))
+        entry_note_listing(r->mount, r->nodeid, r->out + op->own_bytes,
+                           r->result.bytes - op->own_bytes);
     request_reply_data(r);
 }
 
+/* r->result.number is the parent, if that was asked for and is known. */
 static void readdir_go_on(struct request *r)
 {
-    bool room = list_own(r);
-    r->listed_bytes = r->out_bytes;
+    struct listing listing = {r, 0};
+    uint64_t parent = r->result.number;
+    bool room = list_own(&listing, parent ? parent | nodeid_tree(r->nodeid) : STORE_ROOT_INO);
+    request_state(r, struct readdir_request)->own_bytes = r->result.bytes = listing.bytes;
     r->status = 0;
     if (room && !nodeid_is_special(r->nodeid))
         request_ask(r, readdir_query, reply_readdir);
@@ -164,19 +186,18 @@ static void readdir_go_on(struct request *r)
         reply_readdir(r);
 }
 
-static int parent_query(struct request *r)
+static int parent_query(const struct request *r, struct query_result *result)
 {
     uint64_t parent;
     int status = store_parent(r->store, nodeid_ino(r->nodeid), &parent);
     if (status == 0)
-        r->ino = parent | nodeid_tree(r->nodeid);
+        result->number = parent;
     return status == -EAGAIN ? status : 0;
 }
 
 static void readdir_ask(struct request *r)
 {
     r->out = memory_alloc(r->bytes ? r->bytes : 1);
-    r->ino = STORE_ROOT_INO;
     if (r->offset < DOT_DOT && !nodeid_is_special(r->nodeid))
         request_ask(r, parent_query, readdir_go_on);
     else
@@ -193,10 +214,11 @@ static void readdir_start(struct request *r)
 
 static void read_directory(fuse_req_t req, uint64_t dir, size_t bytes, off_t offset, bool plus)
 {
-    struct request *r = request_new(req, dir);
+    struct readdir_request *op = request_new_with(struct readdir_request, req, dir);
+    struct request *r = &op->request;
     r->bytes = bytes < MAX_LISTING_BYTES ? bytes : MAX_LISTING_BYTES;
     r->offset = (uint64_t)offset;
-    r->plus = plus;
+    op->plus = plus;
     readdir_start(r);
 }
 

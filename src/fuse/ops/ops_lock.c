@@ -28,45 +28,45 @@
 #include "fuse/caller/caller.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/handle.h"
+#include "fuse/file/propose.h"
 #include "fuse/lock/held_locks.h"
 #include "fuse/lock/lock_waiters.h"
 #include "fuse/lock/mappings.h"
 #include "fuse/ops/ops.h"
-#include "fuse/ops/propose.h"
 #include "fuse/request/request.h"
 
 /* ---- Waiting ---- */
 
-static void fail(struct request *r, int status, bool unsure)
+static void fail(struct lock_request *l, int status, bool unsure)
 {
-    struct mount *m = r->mount;
-    uint64_t ino = r->lock.ino;
+    struct mount *m = l->request.mount;
+    uint64_t ino = l->lock.ino;
     m->running++;
-    held_locks_fail(r, unsure);
-    request_reply(r, status);
+    held_locks_fail(l, unsure);
+    request_reply(&l->request, status);
     lock_waiters_resume_rest(m, ino);
     mount_ran(m);
 }
 
-static void give_up(struct request *r, int status)
+static void give_up(struct lock_request *l, int status)
 {
-    held_locks_fail(r, false);
-    request_reply(r, status);
+    held_locks_fail(l, false);
+    request_reply(&l->request, status);
 }
 
 static void interrupt(struct request *r)
 {
-    lock_waiters_remove(r);
-    give_up(r, -EINTR);
+    lock_waiters_remove(lock_request_of(r));
+    give_up(lock_request_of(r), -EINTR);
 }
 
 static void ask(struct request *r);
 
-static void wait_for_others(struct request *r, uint64_t place)
+static void wait_for_others(struct lock_request *l, uint64_t place)
 {
-    r->then = ask;
-    r->on_signal = interrupt;
-    lock_waiters_add(r, place);
+    l->request.then = ask;
+    l->request.on_signal = interrupt;
+    lock_waiters_add(l, place);
 }
 
 /* ---- LOCK ---- */
@@ -77,88 +77,95 @@ static void reply_granted(struct request *r)
 }
 
 /* The result has no lease and no attributes if this node has decided alone. */
-static void granted(struct request *r, const struct store_result *result)
+static void granted(struct lock_request *l, const struct store_result *result)
 {
+    struct request *r = &l->request;
     struct mount *m = r->mount;
     struct inode *inode = r->handle->inode;
-    held_locks_grant(r, result->offset);
+    held_locks_grant(l, result->offset);
     inode->shared_memory = result->offset && result->attr.ino == 0;
     pins_drop(&m->pins, &r->handle->view);
     /* Without a thread id only the owner of a POSIX lock tells the process. */
     pins_drop_all_of(&m->pins,
-                     (struct process){.thread = r->caller, .files = r->caller ? 0 : r->lock.owner});
-    if (!r->caller && (r->lock.mode & COMMAND_LOCK_WHOLE))
+                     (struct process){.thread = r->caller, .files = r->caller ? 0 : l->lock.owner});
+    if (!r->caller && (l->lock.mode & COMMAND_LOCK_WHOLE))
         list_for_each_entry (struct handle, h, &inode->handles, of_inode)
             pins_drop(&m->pins, &h->view);
     mappings_refresh(r, &result->attr, reply_granted);
 }
 
-static void refused(struct request *r, const struct store_result *result)
+static void refused(struct lock_request *l, const struct store_result *result)
 {
-    r->lock_wait.recorded = true;
-    if (r->interrupted)
-        give_up(r, -EINTR);
-    else if (result->replayed || r->mount->locks.leaving)
-        ask(r); /* its turn may have come since, unheard; or never will */
+    l->recorded = true;
+    if (l->request.interrupted)
+        give_up(l, -EINTR);
+    else if (result->replayed || l->request.mount->locks.leaving)
+        ask(&l->request); /* its turn may have come since, unheard; or never will */
     else
-        wait_for_others(r, result->status == LOCKS_QUEUED ? result->offset : 0);
+        wait_for_others(l, result->status == LOCKS_QUEUED ? result->offset : 0);
 }
 
 static void answered(struct request *r, int status, const struct store_result *result)
 {
-    bool queues = r->lock.ticket != 0;
-    bool waits = !queues && (r->lock.mode & COMMAND_LOCK_WAITS);
+    struct lock_request *l = lock_request_of(r);
+    bool queues = l->lock.ticket != 0;
+    bool waits = !queues && (l->lock.mode & COMMAND_LOCK_WAITS);
     /* fcntl(2) promises owners of open file description locks that they never see EDEADLK. */
     bool unchecked = status == -EDEADLK && caller_locks_open_file(r->caller);
-    r->lock.mode &= ~(uint32_t)COMMAND_LOCK_OVERTAKES;
+    l->lock.mode &= ~(uint32_t)COMMAND_LOCK_OVERTAKES;
     if (status == 0) {
-        granted(r, result);
+        granted(l, result);
     } else if (unchecked && queues) {
-        r->lock.mode |= COMMAND_LOCK_UNCHECKED;
+        l->lock.mode |= COMMAND_LOCK_UNCHECKED;
         ask(r);
     } else if (status == LOCKS_QUEUED || unchecked || (status == -EAGAIN && waits)) {
-        refused(r, result);
+        refused(l, result);
     } else if (status == -EAGAIN) {
-        give_up(r, status);
+        give_up(l, status);
     } else if (status == -EOWNERDEAD) {
         ask(r); /* it is the others of this node that have lost theirs, or this one has, too */
     } else {
-        fail(r, status, status == -ETIMEDOUT || status == -EINTR);
+        fail(l, status, status == -ETIMEDOUT || status == -EINTR);
     }
 }
 
 static void ask_all(struct request *r)
 {
+    struct lock_request *l = lock_request_of(r);
     int status;
     struct mount *m = r->mount;
-    held_locks_expect(r);
-    if (held_locks_decide(r, &status)) {
+    held_locks_expect(l);
+    if (held_locks_decide(l, &status)) {
         answered(r, status, &(struct store_result){0});
         return;
     }
-    if ((r->lock.mode & COMMAND_LOCK_WAITS) && !r->lock.ticket &&
-        held_locks_are_queued(m, r->lock.ino)) {
-        r->lock.op = COMMAND_AWAIT_LOCK;
-        r->lock.ticket = ++m->locks.ticket;
+    if ((l->lock.mode & COMMAND_LOCK_WAITS) && !l->lock.ticket &&
+        held_locks_are_queued(m, l->lock.ino)) {
+        l->lock.op = COMMAND_AWAIT_LOCK;
+        l->lock.ticket = ++m->locks.ticket;
     }
-    propose(r, &r->lock, answered);
+    struct submit_options options = propose_options(r);
+    options.origin.locks = true;
+    options.passed_fence = true; /* in ask(); no UNLOCK may overtake it now */
+    propose_with(r, &l->lock, &options, answered);
 }
 
 static void ask_unless_fenced(struct request *r)
 {
-    if (!r->lock_wait.retried && held_locks_last_unlock(r) == UNLOCK_FAILED) {
-        r->lock_wait.retried = true;
-        held_locks_retry_unlock(r);
+    struct lock_request *l = lock_request_of(r);
+    if (!l->retried && held_locks_last_unlock(l) == UNLOCK_FAILED) {
+        l->retried = true;
+        held_locks_retry_unlock(l);
     }
-    enum held_locks_unlock last = held_locks_last_unlock(r);
-    if (r->mount->locks.leaving || (r->mount->locks.stopping && r->lock_wait.recorded))
-        give_up(r, -ENOTCONN); /* without a signal, EINTR would reach the caller as ERESTARTSYS */
+    enum held_locks_unlock last = held_locks_last_unlock(l);
+    if (r->mount->locks.leaving || (r->mount->locks.stopping && l->recorded))
+        give_up(l, -ENOTCONN); /* without a signal, EINTR would reach the caller as ERESTARTSYS */
     else if (r->status < 0)
-        fail(r, r->status, false);
+        fail(l, r->status, false);
     else if (last == UNLOCK_FAILED)
-        fail(r, -EROFS, false);
+        fail(l, -EROFS, false);
     else if (last == UNLOCK_SENT)
-        wait_for_others(r, 0);
+        wait_for_others(l, 0);
     else
         ask_all(r);
 }
@@ -167,6 +174,15 @@ static void ask(struct request *r)
 {
     r->lease = held_locks_lease(&r->mount->locks);
     fence_check_request(r, ask_unless_fenced);
+}
+
+static void lock_or_unlock(struct request *r)
+{
+    struct lock_request *l = lock_request_of(r);
+    if (l->lock.op == COMMAND_UNLOCK)
+        held_locks_unlock(l);
+    else
+        ask(r);
 }
 
 static void begin(struct request *r);
@@ -183,71 +199,73 @@ static void readmit(struct request *r)
 
 static void begin(struct request *r)
 {
+    struct lock_request *l = lock_request_of(r);
     struct handle *handle = r->handle;
     /* Its process may have closed the lost descriptor since; but dirty pages stay stale. */
-    if (handle->fenced && !handle->inode->paged && r->lock.op == COMMAND_LOCK) {
+    if (handle->fenced && !handle->inode->paged && l->lock.op == COMMAND_LOCK) {
         fence_check_request(r, readmit);
         return;
     }
     if (deferred_hold_commit(r, begin))
         return;
     rewrite_end(handle);
-    r->lock.ino = handle->inode->link.key;
-    if (held_locks_has_any(r) && mappings_hold_release(r, begin))
-        return;
-    if (r->lock.op == COMMAND_UNLOCK)
-        held_locks_unlock(r);
+    l->lock.ino = handle->inode->link.key;
+    if (held_locks_has_any(l))
+        mappings_write_back(r, lock_or_unlock);
     else
-        ask(r);
+        lock_or_unlock(r);
 }
 
 /* ---- GETLK ---- */
 
-static void show(struct request *r, const struct store_lock *found)
+/* NULL: nothing is in the way. */
+static void show(struct lock_request *l, const struct store_lock *found)
 {
-    bool here = found->session == r->lock.session;
-    r->found = (struct flock){
-        .l_type = found->exclusive ? F_WRLCK : F_RDLCK,
-        .l_whence = SEEK_SET,
-        .l_start = (off_t)found->first,
-        .l_len = found->last == INT64_MAX ? 0 : (off_t)(found->last - found->first + 1),
-        .l_pid = here ? (pid_t)found->pid : 0}; /* a process elsewhere has no number here */
+    struct flock shown = {.l_type = F_UNLCK};
+    if (found) {
+        shown = (struct flock){
+            .l_type = found->exclusive ? F_WRLCK : F_RDLCK,
+            .l_whence = SEEK_SET,
+            .l_start = (off_t)found->first,
+            .l_len = found->last == INT64_MAX ? 0 : (off_t)(found->last - found->first + 1),
+            /* A process elsewhere has no number here. */
+            .l_pid = found->session == l->lock.session ? (pid_t)found->pid : 0};
+    }
+    request_reply_lock(&l->request, &shown);
 }
 
-static int find_query(struct request *r)
+static int find_query(const struct request *r, struct query_result *result)
 {
-    struct store_lock found;
-    int status = store_find_lock(r->mount->store, &r->lock, &found);
-    if (status == 0)
-        show(r, &found);
-    return status == -ENOENT ? 0 : status;
+    return store_find_lock(r->mount->store, &request_state(r, struct lock_request)->lock,
+                           &result->lock);
 }
 
 /* A snapshot may have skipped the END_LEASE, and with it mount_locks_changed(). */
 static void reply_found(struct request *r)
 {
+    struct lock_request *l = lock_request_of(r);
+    bool found = r->status == 0;
     if (r->status == -EOWNERDEAD) {
-        held_locks_end(r->mount, r->lock.lease);
+        held_locks_end(r->mount, l->lock.lease);
         r->status = -EIO;
     }
-    request_reply_lock(r);
+    if (r->status == -ENOENT)
+        r->status = 0;
+    show(l, found ? &r->result.lock : NULL);
 }
 
 static void find_lock(struct request *r)
 {
     int status;
     struct store_lock found_here;
+    struct lock_request *l = lock_request_of(r);
     const struct backend *backend = r->mount->backend;
-    r->lock.ino = r->handle->inode->link.key;
-    r->lock.session = backend->session(backend->ctx);
-    r->found = (struct flock){.l_type = F_UNLCK};
-    if (!held_locks_find(r, &status, &found_here)) {
+    l->lock.ino = r->handle->inode->link.key;
+    l->lock.session = backend->session(backend->ctx);
+    if (held_locks_find(l, &status, &found_here))
+        show(l, status == 0 ? &found_here : NULL);
+    else
         request_ask(r, find_query, reply_found);
-        return;
-    }
-    if (status == 0)
-        show(r, &found_here);
-    request_reply_lock(r);
 }
 
 static void check_lock(struct request *r)
@@ -262,29 +280,32 @@ static void check_lock(struct request *r)
 
 static struct request *new_request(fuse_req_t req, uint64_t nodeid, struct fuse_file_info *fi)
 {
-    struct request *r = request_new(req, nodeid);
+    struct lock_request *l = request_new_with(struct lock_request, req, nodeid);
+    struct request *r = &l->request;
     r->handle = handle_of(req, fi);
     r->fi = *fi;
-    r->lock = (struct command){.op = COMMAND_LOCK, .owner = fi->lock_owner, .size = INT64_MAX};
+    l->lock = (struct command){.op = COMMAND_LOCK, .owner = fi->lock_owner, .size = INT64_MAX};
     return r;
 }
 
 static void set_range(struct request *r, const struct flock *lock)
 {
-    r->lock.offset = (uint64_t)lock->l_start;
-    r->lock.size = lock->l_len ? (uint64_t)(lock->l_start + lock->l_len - 1) : INT64_MAX;
-    r->lock.pid = (uint32_t)lock->l_pid;
-    r->lock.mode = lock->l_type == F_WRLCK ? COMMAND_LOCK_EXCLUSIVE : 0;
+    struct lock_request *l = lock_request_of(r);
+    l->lock.offset = (uint64_t)lock->l_start;
+    l->lock.size = lock->l_len ? (uint64_t)(lock->l_start + lock->l_len - 1) : INT64_MAX;
+    l->lock.pid = (uint32_t)lock->l_pid;
+    l->lock.mode = lock->l_type == F_WRLCK ? COMMAND_LOCK_EXCLUSIVE : 0;
 }
 
 static void begin_lock(struct request *r, bool unlock, bool waits)
 {
+    struct lock_request *l = lock_request_of(r);
     if (unlock)
-        r->lock.op = COMMAND_UNLOCK;
+        l->lock.op = COMMAND_UNLOCK;
     else if (waits)
-        r->lock.mode |= COMMAND_LOCK_WAITS;
+        l->lock.mode |= COMMAND_LOCK_WAITS;
     if (r->mount->suspension.lock_ticket)
-        held_locks_resume_wait(r, r->mount->suspension.lock_ticket);
+        held_locks_resume_wait(l, r->mount->suspension.lock_ticket);
     begin(r);
 }
 
@@ -298,7 +319,7 @@ void op_getlk(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi, stru
         request_reply(r, -EIO);
     } else if (held_locks_through(r->handle)) {
         r->mount->locks.checked_us = clock_mono_us();
-        r->lock.lease = r->lease;
+        lock_request_of(r)->lock.lease = r->lease;
         request_confirm(r, check_lock);
     } else {
         request_look(r, find_lock);
@@ -316,7 +337,8 @@ void op_setlk(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi, stru
 void op_flock(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi, int op)
 {
     struct request *r = new_request(req, nodeid, fi);
-    r->lock.mode = COMMAND_LOCK_WHOLE | (op & LOCK_EX ? COMMAND_LOCK_EXCLUSIVE : 0);
-    r->lock.pid = (uint32_t)r->caller;
+    struct lock_request *l = lock_request_of(r);
+    l->lock.mode = COMMAND_LOCK_WHOLE | (op & LOCK_EX ? COMMAND_LOCK_EXCLUSIVE : 0);
+    l->lock.pid = (uint32_t)r->caller;
     begin_lock(r, op & LOCK_UN, !(op & LOCK_NB));
 }

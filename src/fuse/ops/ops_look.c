@@ -9,7 +9,6 @@
 #include <errno.h>
 #include <string.h>
 
-#include "base/memory.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/entry.h"
 #include "fuse/file/handle.h"
@@ -26,12 +25,13 @@ enum { BLOCK_BYTES = 4096 };
 
 static void lookup_start(struct request *r);
 
-static int lookup_query(struct request *r)
+static int lookup_query(const struct request *r, struct query_result *result)
 {
-    int status = store_lookup(r->store, nodeid_ino(r->nodeid), r->name, strlen(r->name), &r->attr);
-    if (status == 0 && nodeid_is_in_snapshot(r->nodeid) && !nodeid_fits_snapshot(r->attr.ino))
+    int status =
+        store_lookup(r->store, nodeid_ino(r->nodeid), r->name, strlen(r->name), &result->attr);
+    if (status == 0 && nodeid_is_in_snapshot(r->nodeid) && !nodeid_fits_snapshot(result->attr.ino))
         return -EOVERFLOW;
-    return status == 0 ? revocation_check_lookup(r) : status;
+    return status == 0 ? revocation_check_lookup(r, result) : status;
 }
 
 static void reply_lookup(struct request *r)
@@ -43,7 +43,7 @@ static void reply_lookup(struct request *r)
         notify_unlinked(r->mount, (struct kernel_name){r->nodeid, r->name});
     if (r->status < 0)
         request_reply(r, r->status);
-    else if (local || !deferred_hold(r, DEFERRED_LOOK, r->attr.ino, lookup_start))
+    else if (local || !deferred_hold(r, DEFERRED_LOOK, r->result.attr.ino, lookup_start))
         entry_reply_lookup(r, lookup_start);
 }
 
@@ -54,8 +54,8 @@ static void lookup_ask(struct request *r)
 
 static void reply_unreached(struct request *r)
 {
-    if (r->status == 0 && S_ISDIR(r->attr.mode))
-        entry_reply(r, &r->attr);
+    if (r->status == 0 && S_ISDIR(r->result.attr.mode))
+        entry_reply(r, &r->result.attr);
     else
         request_reply(r, -ETIMEDOUT);
 }
@@ -133,6 +133,11 @@ void op_forget_multi(fuse_req_t req, size_t count, struct fuse_forget_data *forg
 
 /* ---- GETATTR ---- */
 
+struct getattr_request {
+    struct request request;
+    double timeout_s; /* how long the kernel may keep the answer */
+};
+
 /*
  * Whose the root is comes with the cluster's first command, and may come a moment after the mount:
  * until then it is this node's user's, or the kernel would not let a founder in who is not root.
@@ -145,22 +150,21 @@ static void own_new_root(const struct mount *m, struct store_attr *attr)
     attr->gid = m->owner_gid;
 }
 
-static int getattr_query(struct request *r)
+static int getattr_query(const struct request *r, struct query_result *result)
 {
-    return store_getattr(r->store, r->ino, &r->attr);
+    return store_getattr(r->store, r->ino, &result->attr);
 }
 
 /* A deferred truncation shows only to its holders: lseek(SEEK_END) would leave a hole otherwise. */
 static void reply_attributes(struct request *r)
 {
     const struct inode *inode = nodeid_is_local(r->nodeid) ? NULL : inode_find(r->mount, r->ino);
-    bool hidden = inode && inode->pending && r->attr.size_bytes > 0;
-    r->status = 0;
+    bool hidden = inode && inode->pending && r->result.attr.size_bytes > 0;
     if (hidden && holder_ask(r, inode, reply_attributes))
         return;
-    if (hidden && r->holder == HOLDER_YES)
-        r->attr.size_bytes = 0;
-    request_reply_attr(r);
+    if (hidden && holder_is_caller(r))
+        r->result.attr.size_bytes = 0;
+    request_reply_attr(r, request_state(r, struct getattr_request)->timeout_s);
 }
 
 static void reply_getattr(struct request *r)
@@ -169,8 +173,9 @@ static void reply_getattr(struct request *r)
         request_reply(r, r->status);
         return;
     }
-    own_new_root(r->mount, &r->attr);
-    r->attr_timeout_s = notify_attr_timeout(r->mount, r->nodeid, &r->attr);
+    own_new_root(r->mount, &r->result.attr);
+    request_state(r, struct getattr_request)->timeout_s =
+        notify_attr_timeout(r->mount, r->nodeid, &r->result.attr);
     reply_attributes(r);
 }
 
@@ -194,8 +199,8 @@ static void getattr_start(struct request *r)
         request_reply(r, -EACCES);
     else if (deferred_hold(r, DEFERRED_ATTRIBUTES, r->ino, getattr_start))
         return;
-    else if (deferred_shows(r->mount, r->ino, &r->attr))
-        request_reply_attr(r); /* only this node knows the inode yet */
+    else if (deferred_shows(r->mount, r->ino, &r->result.attr))
+        request_reply_attr(r, 0); /* only this node knows the inode yet */
     else
         request_look(r, getattr_behind_barrier);
 }
@@ -204,7 +209,7 @@ void op_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
     struct stat stat;
     if (!nodeid_is_special(nodeid)) {
-        struct request *r = request_new(req, nodeid);
+        struct request *r = &request_new_with(struct getattr_request, req, nodeid)->request;
         r->handle = fi ? handle_of(req, fi) : NULL; /* lseek(2) gives one, fstat(2) does not */
         getattr_start(r);
         return;
@@ -221,16 +226,9 @@ void op_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 
 /* ---- The rest: what never changes, and totals ---- */
 
-static int readlink_query(struct request *r)
+static int readlink_query(const struct request *r, struct query_result *result)
 {
-    struct buf *target;
-    int status = store_readlink(r->store, nodeid_ino(r->nodeid), &target);
-    if (status < 0)
-        return status;
-    r->out = memory_zalloc(target->bytes + 1);
-    memcpy(r->out, target->data, target->bytes);
-    buf_unref(target);
-    return 0;
+    return store_readlink(r->store, nodeid_ino(r->nodeid), &result->value);
 }
 
 void op_readlink(fuse_req_t req, fuse_ino_t nodeid)

@@ -21,17 +21,37 @@
 #include "fuse/file/entry.h"
 #include "fuse/file/handle.h"
 #include "fuse/file/holder.h"
+#include "fuse/file/propose.h"
 #include "fuse/file/readers.h"
 #include "fuse/lock/held_locks.h"
 #include "fuse/lock/mappings.h"
 #include "fuse/nodeid.h"
 #include "fuse/ops/ops.h"
-#include "fuse/ops/propose.h"
 #include "fuse/request/request.h"
 #include "fuse/special/event_file.h"
 #include "fuse/special/special.h"
 #include "fuse/special/txn_file.h"
 #include "store/apply/permit.h"
+
+/* OPEN's and CREATE's. */
+struct open_request {
+    struct request request;
+    struct reader reader;
+    uint32_t mode; /* CREATE's */
+    bool claims;   /* the command that it has proposed */
+};
+
+static struct open_request *open_of(struct request *r)
+{
+    return request_state(r, struct open_request);
+}
+
+static struct request *new_request(fuse_req_t req, uint64_t nodeid, const struct fuse_file_info *fi)
+{
+    struct request *r = &request_new_with(struct open_request, req, nodeid)->request;
+    r->fi = *fi;
+    return r;
+}
 
 static bool is_write_only(int flags)
 {
@@ -61,7 +81,7 @@ static bool needs_page_cache(const struct request *r, uint64_t size_bytes)
 
 static void abandon(struct request *r)
 {
-    readers_leave(r);
+    readers_leave(r, &open_of(r)->reader);
     deferred_abandon(r->handle);
 }
 
@@ -78,7 +98,7 @@ static void open_handle(struct request *r, uint64_t nodeid)
 static struct handle *hand_over(struct request *r, uint64_t size_bytes)
 {
     struct handle *handle = r->handle;
-    readers_leave(r);
+    readers_leave(r, &open_of(r)->reader);
     r->cleanup = NULL;
     r->fi.fh = handle->id.key;
     r->fi.direct_io = !needs_page_cache(r, size_bytes);
@@ -96,8 +116,8 @@ static void defer_truncation(struct request *r, uint64_t version)
 {
     const struct fuse_ctx *ctx = fuse_req_ctx(r->fuse);
     struct command_caller caller = {.uid = ctx->uid, .gid = ctx->gid};
-    if (r->attr.mode & (S_ISUID | S_ISGID)) /* whether it keeps these is decided by them */
-        caller_init(&caller, r->fuse);
+    if (r->result.attr.mode & (S_ISUID | S_ISGID)) /* whether it keeps these is decided by them */
+        caller_init_exact(&caller, r->fuse);
     deferred_truncation(r->handle, version, &caller);
 }
 
@@ -116,7 +136,7 @@ static void truncate_now(struct request *r);
 
 static void truncated(struct request *r, int status, const struct store_result *result)
 {
-    rewrite_emptied(r->handle, r->claims, status, result);
+    rewrite_emptied(r->handle, open_of(r)->claims, status, result);
     if (status == REWRITES_QUEUED)
         propose_later(r, truncate_now);
     else if (status == -ESTALE && store_is_orphan(r->mount->store, r->ino))
@@ -130,17 +150,18 @@ static void truncated(struct request *r, int status, const struct store_result *
 static void truncate_now(struct request *r)
 {
     struct command command = {.op = COMMAND_SETATTR,
-                              .flags = fuse_req_ctx(r->fuse)->uid ? COMMAND_KILL_SUID : 0,
+                              .flags = caller_suid_flag(r->fuse, r->ino),
                               .ino = r->ino,
                               .set = COMMAND_SET_SIZE};
     rewrite_empty(r->handle, &command);
-    propose_as_caller(r, &command, truncated);
+    open_of(r)->claims = command.claim;
+    propose_as_caller(r, &command, SUBMIT_TREE, truncated);
 }
 
 static void truncate_later(struct request *r)
 {
-    defer_truncation(r, r->attr.version);
-    reply_open(r, &r->attr);
+    defer_truncation(r, r->result.attr.version);
+    reply_open(r, &r->result.attr);
 }
 
 static void renewed(struct request *r, int status, const struct store_result *result)
@@ -152,14 +173,17 @@ static void renewed(struct request *r, int status, const struct store_result *re
         truncate_later(r);
 }
 
-static int open_query(struct request *r)
+/* result->number: whether the file has a TTL. */
+static int open_query(const struct request *r, struct query_result *result)
 {
-    int status = store_getattr(r->store, r->ino, &r->attr);
-    if (status == 0 && r->attr.has_xattrs && (r->fi.flags & O_TRUNC))
-        status = store_has_ttl(r->store, r->ino, &r->has_ttl);
+    bool has_ttl = false;
+    int status = store_getattr(r->store, r->ino, &result->attr);
+    if (status == 0 && result->attr.has_xattrs && (r->fi.flags & O_TRUNC))
+        status = store_has_ttl(r->store, r->ino, &has_ttl);
+    result->number = has_ttl;
     if (status < 0 || !revocation_is_recent(r->mount))
         return status;
-    return caller_access(r->fuse, r->store, &r->attr, wanted_access(r->handle));
+    return caller_access(r->fuse, r->store, &result->attr, wanted_access(r->handle));
 }
 
 static void open_for_truncation(struct request *r)
@@ -167,8 +191,9 @@ static void open_for_truncation(struct request *r)
     const struct command renew = {.op = COMMAND_RENEW, .ino = r->ino};
     if (!is_write_only(r->fi.flags) && !r->handle->inode->orphan)
         truncate_now(r);
-    else if (r->has_ttl && command_refusal(renew.op, store_level(r->mount->store)) == 0)
-        propose(r, &renew, renewed); /* or it could expire before its truncation is committed */
+    else if (r->result.number && command_refusal(renew.op, store_level(r->mount->store)) == 0)
+        propose(r, &renew, SUBMIT_TREE,
+                renewed); /* or it could expire before its truncation is committed */
     else
         truncate_later(r);
 }
@@ -183,7 +208,8 @@ static void opened(struct request *r)
     struct handle *handle = r->handle;
     if (r->status == 0 && !r->stale)
         r->stale = revocation_take_stale(r);
-    bool removed = r->status == 0 && r->attr.nlink == 0 && store_is_orphan(r->mount->store, r->ino);
+    bool removed =
+        r->status == 0 && r->result.attr.nlink == 0 && store_is_orphan(r->mount->store, r->ino);
     bool misled = removed && handle_writes(handle) && !r->replays && !r->stale;
     if (r->status == 0 && (misled || revocation_is_unchecked(r, r->stale)))
         r->status = -ESTALE;
@@ -196,21 +222,33 @@ static void opened(struct request *r)
     if (r->fi.flags & O_TRUNC)
         open_for_truncation(r);
     else
-        reply_open(r, &r->attr);
+        reply_open(r, &r->result.attr);
 }
 
 static void open_ask(struct request *r);
 
 static void await_value(struct request *r)
 {
-    readers_await(r, open_ask, opened);
+    switch (readers_await(r, &open_of(r)->reader, await_value)) {
+    case READER_WAITS:
+        break;
+    case READER_DONE:
+        opened(r);
+        break;
+    case READER_ASK_AGAIN:
+        open_ask(r);
+        break;
+    case READER_LOOK_AGAIN:
+        request_look(r, open_ask);
+        break;
+    }
 }
 
 static void open_ask(struct request *r)
 {
     r->ino = handle_ino(r->handle);
     if (handle_reads(r->handle) && !(r->fi.flags & O_TRUNC))
-        readers_enter(r);
+        readers_enter(r, &open_of(r)->reader);
     revocation_begin_open(r);
     request_ask(r, open_query, await_value);
 }
@@ -266,8 +304,7 @@ void op_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
         fuse_reply_err(req, EROFS);
         return;
     }
-    struct request *r = request_new(req, nodeid);
-    r->fi = *fi;
+    struct request *r = new_request(req, nodeid, fi);
     open_handle(r, nodeid);
     if (writes && !r->replays)
         fence_check_request(r, open_unless_fenced);
@@ -299,7 +336,7 @@ static struct store_attr attr_of_new(struct request *r, const struct store_attr 
     const struct fuse_ctx *ctx = fuse_req_ctx(r->fuse);
     int64_t now_ns = (int64_t)clock_real_ns();
     return (struct store_attr){.ino = r->ino,
-                               .mode = S_IFREG | (r->mode & 07777 & ~ctx->umask),
+                               .mode = S_IFREG | (open_of(r)->mode & 07777 & ~ctx->umask),
                                .uid = ctx->uid,
                                .gid = parent->mode & S_ISGID ? parent->gid : ctx->gid,
                                .nlink = 1,
@@ -308,10 +345,10 @@ static struct store_attr attr_of_new(struct request *r, const struct store_attr 
                                .ctime_ns = now_ns};
 }
 
-static int parent_query(struct request *r)
+static int parent_query(const struct request *r, struct query_result *result)
 {
-    int status = store_getattr(r->mount->store, r->nodeid, &r->attr);
-    return status == 0 && r->attr.nlink == 0 ? -ENOENT : status; /* it was removed */
+    int status = store_getattr(r->mount->store, r->nodeid, &result->attr);
+    return status == 0 && result->attr.nlink == 0 ? -ENOENT : status; /* it was removed */
 }
 
 static void create_later(struct request *r)
@@ -321,12 +358,13 @@ static void create_later(struct request *r)
         request_reply(r, r->status);
         return;
     }
-    struct store_attr attr = attr_of_new(r, &r->attr);
+    struct store_attr attr = attr_of_new(r, &r->result.attr);
     if (!caller_init(&caller, r->fuse))
-        caller_join(&caller, r->attr.gid);
-    caller_prefer(&caller, r->fuse, r->attr.gid);
+        caller_join(&caller, r->result.attr.gid);
+    caller_prefer(&caller, r->fuse, r->result.attr.gid);
     open_new(r);
-    deferred_creation(r->handle, r->nodeid, r->name, request_new_mode(r), &caller, &attr);
+    deferred_creation(r->handle, r->nodeid, r->name, request_new_mode(r, open_of(r)->mode), &caller,
+                      &attr);
     reply_create(r, &attr);
 }
 
@@ -338,18 +376,14 @@ static void create_unless_fenced(struct request *r)
         request_ask(r, parent_query, create_later);
 }
 
-static void create_deferred(struct request *r)
-{
-    fence_check_request(r, create_unless_fenced);
-}
-
 /*
  * Another node has made the file since the kernel looked. The kernel takes it for a new one and
  * checks no permission: only the owner needs no other check than the mode's.
  */
 static bool may_open_found(struct request *r, const struct store_attr *attr)
 {
-    const struct command_caller caller = {.uid = fuse_req_ctx(r->fuse)->uid};
+    const struct command_caller caller = {.uid = fuse_req_ctx(r->fuse)->uid,
+                                          .capabilities = COMMAND_LIMITED_ROOT};
     return caller.uid == attr->uid && permit_access(&caller, attr, wanted_access(r->handle)) == 0;
 }
 
@@ -360,16 +394,16 @@ static void created(struct request *r, int status, const struct store_result *re
     bool found = (status == 0 || queued) && result->attr.ino != r->ino;
     if (found && result->attr.ino)
         rewrite_move(r->handle, result->attr.ino);
-    rewrite_emptied(r->handle, r->claims, status, result);
+    rewrite_emptied(r->handle, open_of(r)->claims, status, result);
     if (found && (!result->attr.ino || !may_open_found(r, &result->attr))) {
         request_reply(r, -ESTALE); /* the kernel walks the path again, and checks */
     } else if (status < 0 && !queued) {
         request_reply(r, status);
     } else {
-        r->attr = result->attr;
+        r->result.attr = result->attr;
         if (queued)
-            defer_truncation(r, r->attr.version);
-        reply_create(r, &r->attr);
+            defer_truncation(r, r->result.attr.version);
+        reply_create(r, &r->result.attr);
     }
 }
 
@@ -382,15 +416,18 @@ static bool is_tmpfile_name(const char *name)
 static void tmpfile_created(struct request *r, int status, const struct store_result *result)
 {
     r->handle->inode->is_tmpfile = status == 0;
+    r->name[0] = '\0';
     created(r, status, result);
 }
 
 static void create_tmpfile(struct request *r)
 {
-    struct command command = {
-        .op = COMMAND_TMPFILE, .parent = r->nodeid, .ino = r->ino, .mode = request_new_mode(r)};
+    struct command command = {.op = COMMAND_TMPFILE,
+                              .parent = r->nodeid,
+                              .ino = r->ino,
+                              .mode = request_new_mode(r, open_of(r)->mode)};
     open_handle(r, r->ino);
-    propose_as_caller(r, &command, tmpfile_created);
+    propose_as_caller(r, &command, SUBMIT_TREE, tmpfile_created);
 }
 
 static void create_now(struct request *r)
@@ -402,10 +439,23 @@ static void create_now(struct request *r)
                               .name = r->name,
                               .name_bytes = (uint8_t)strlen(r->name),
                               .ino = r->ino,
-                              .mode = request_new_mode(r)};
+                              .mode = request_new_mode(r, open_of(r)->mode)};
     open_new(r);
     rewrite_empty(r->handle, &command);
-    propose_as_caller(r, &command, created);
+    open_of(r)->claims = command.claim;
+    propose_as_caller(r, &command, SUBMIT_TREE, created);
+}
+
+static void create_start(struct request *r)
+{
+    if (!request_take_number(r, create_start))
+        return;
+    if (is_tmpfile_name(r->name))
+        create_tmpfile(r);
+    else if (is_write_only(r->fi.flags) && !(r->fi.flags & O_EXCL))
+        fence_check_request(r, create_unless_fenced);
+    else
+        create_now(r);
 }
 
 static void create_special(fuse_req_t req, uint64_t parent, const char *name,
@@ -440,25 +490,27 @@ void op_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
         fuse_reply_err(req, -refusal);
         return;
     }
-    struct request *r = request_new(req, parent);
-    r->fi = *fi;
-    r->mode = mode;
-    bool deferred = is_write_only(fi->flags) && !(fi->flags & O_EXCL);
-    if (is_tmpfile_name(name))
-        request_number(r, create_tmpfile);
-    else if (request_set_name(r, name))
-        request_number(r, deferred ? create_deferred : create_now);
+    struct request *r = new_request(req, parent, fi);
+    open_of(r)->mode = mode;
+    if (request_set_name(r, name))
+        create_start(r);
 }
 
 /* ---- Closing ---- */
 
+static void reply_flush(struct request *r)
+{
+    if (!held_locks_flush(r))
+        request_reply(r, 0);
+}
+
 /* Those of the handle end with RELEASE, which close(2) does not wait for: write back now. */
 static void end_locks(struct request *r)
 {
-    if (r->handle->inode->locks && mappings_hold_release(r, end_locks))
-        return;
-    if (!held_locks_flush(r))
-        request_reply(r, 0);
+    if (r->handle->inode->locks)
+        mappings_write_back(r, reply_flush);
+    else
+        reply_flush(r);
 }
 
 /*
@@ -467,10 +519,11 @@ static void end_locks(struct request *r)
  */
 static void commit_if_closed(struct request *r)
 {
-    const struct handle *handle = r->handle;
-    bool closed =
-        r->holder == HOLDER_NO || (r->holder == HOLDER_UNKNOWN && handle->rewriter.is_rewrite &&
-                                   rewrite_is_enabled(r->mount));
+    struct handle *handle = r->handle;
+    bool guesses = r->holder == HOLDER_UNKNOWN && rewrite_is_active(handle->rewriter.state) &&
+                   rewrite_is_enabled(r->mount);
+    bool closed = r->holder == HOLDER_NO || guesses;
+    handle->rewriter.guessed = handle->rewriter.guessed || guesses;
     if (!closed || !deferred_concerns_close(handle) || !deferred_hold_commit(r, commit_if_closed))
         end_locks(r);
 }
@@ -499,10 +552,6 @@ void op_flush(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
         end_locks(r);
 }
 
-/*
- * Without a FLUSH before it, open(2) has failed after OPEN: a security module allows no truncation,
- * or a question that the kernel asked then was not answered. So nothing is emptied or created.
- */
 void op_release(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
     (void)nodeid;
@@ -510,10 +559,8 @@ void op_release(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
     held_locks_release(handle);
     if (handle->special)
         special_close(handle);
-    else if (handle->flushed)
-        deferred_release(handle);
     else
-        deferred_abandon(handle);
+        deferred_release(handle);
     fuse_reply_err(req, 0);
 }
 

@@ -10,17 +10,21 @@
 #include <linux/capability.h>
 #include <string.h>
 
-#include "base/memory.h"
 #include "fuse/caller/caller.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/handle.h"
+#include "fuse/file/propose.h"
 #include "fuse/nodeid.h"
 #include "fuse/ops/changed.h"
 #include "fuse/ops/ops.h"
-#include "fuse/ops/propose.h"
 #include "fuse/request/request.h"
 
 /* ---- Changes ---- */
+
+struct set_request {
+    struct request request;
+    uint32_t flags;
+};
 
 static struct command command_for_attribute(const struct request *r, enum command_op op)
 {
@@ -36,10 +40,10 @@ static void set_send(struct request *r)
     if (deferred_hold(r, DEFERRED_CHANGE, r->ino, set_send))
         return;
     struct command command = command_for_attribute(r, COMMAND_SETXATTR);
-    command.mode = r->flags;
+    command.mode = request_state(r, struct set_request)->flags;
     command.data = r->data;
     command.data_bytes = (uint32_t)r->bytes;
-    propose_as_caller(r, &command, request_reply_changed);
+    propose_as_caller(r, &command, SUBMIT_TREE, request_reply_changed);
 }
 
 static void remove_send(struct request *r)
@@ -48,7 +52,7 @@ static void remove_send(struct request *r)
     if (deferred_hold(r, DEFERRED_CHANGE, r->ino, remove_send))
         return;
     struct command command = command_for_attribute(r, COMMAND_REMOVEXATTR);
-    propose_as_caller(r, &command, request_reply_changed);
+    propose_as_caller(r, &command, SUBMIT_TREE, request_reply_changed);
 }
 
 /* A request to change the attribute `name`; NULL if it was refused already. */
@@ -58,7 +62,7 @@ static struct request *request_for_attribute(fuse_req_t req, uint64_t nodeid, co
         fuse_reply_err(req, nodeid_is_local(nodeid) ? EROFS : EPERM);
         return NULL;
     }
-    struct request *r = request_new(req, nodeid);
+    struct request *r = &request_new_with(struct set_request, req, nodeid)->request;
     return request_set_name(r, name) ? r : NULL;
 }
 
@@ -70,7 +74,7 @@ void op_setxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name, const char
         return;
     r->data = value;
     r->bytes = bytes;
-    r->flags = (uint32_t)flags;
+    request_state(r, struct set_request)->flags = (uint32_t)flags;
     set_send(r);
 }
 
@@ -83,38 +87,23 @@ void op_removexattr(fuse_req_t req, fuse_ino_t nodeid, const char *name)
 
 /* ---- Queries ---- */
 
-static int take_out(struct request *r, int status, struct buf *answer)
+static int get_query(const struct request *r, struct query_result *result)
 {
-    if (status < 0)
-        return status;
-    r->out_bytes = answer->bytes;
-    r->out = memory_alloc(answer->bytes ? answer->bytes : 1);
-    memcpy(r->out, answer->data, answer->bytes);
-    buf_unref(answer);
-    return 0;
-}
-
-static int get_query(struct request *r)
-{
-    struct buf *value = NULL;
-    int status = store_getxattr(r->store, r->ino, r->name, &value);
-    return take_out(r, status, value);
+    return store_getxattr(r->store, r->ino, r->name, &result->value);
 }
 
 /* The `trusted` namespace is listed only for privileged callers. */
-static int list_query(struct request *r)
+static int list_query(const struct request *r, struct query_result *result)
 {
-    struct buf *names = NULL;
     bool trusted = caller_is_privileged(r->fuse, CAP_SYS_ADMIN);
-    int status = store_listxattr(r->store, r->ino, trusted, &names);
-    return take_out(r, status, names);
+    return store_listxattr(r->store, r->ino, trusted, &result->value);
 }
 
 /* A file whose creation is pending, or that was removed, has no attributes. */
 static void reply_query(struct request *r)
 {
-    if (r->status == -ESTALE &&
-        (store_is_orphan(r->mount->store, r->ino) || deferred_shows(r->mount, r->ino, &r->attr)))
+    if (r->status == -ESTALE && (store_is_orphan(r->mount->store, r->ino) ||
+                                 deferred_shows(r->mount, r->ino, &r->result.attr)))
         r->status = *r->name ? -ENODATA : 0;
     else if (r->status == 0 && changed_is_name(r->name))
         changed_format(r);
@@ -131,17 +120,17 @@ static bool precedes_write(const struct request *r)
     return r->bytes == 0 && strcmp(r->name, "security.capability") == 0;
 }
 
-static int capability_query(struct request *r)
+static int capability_query(const struct request *r, struct query_result *result)
 {
-    int status = get_query(r);
+    int status = get_query(r, result);
     return status == 0 || status == -EAGAIN ? status : -ENODATA;
 }
 
 static void query_ask(struct request *r)
 {
-    request_query_fn *get = precedes_write(r)          ? capability_query
-                            : changed_is_name(r->name) ? changed_query
-                                                       : get_query;
+    query_fn *get = precedes_write(r)          ? capability_query
+                    : changed_is_name(r->name) ? changed_query
+                                               : get_query;
     request_ask(r, *r->name ? get : list_query, reply_query);
 }
 

@@ -8,10 +8,15 @@
 
 #include "base/memory.h"
 #include "fuse/caller/caller.h"
-#include "fuse/file/inode.h"
 #include "fuse/nodeid.h"
 
+enum {
+    DEADLINE_TICK_MS = 250,
+    LONGEST_REWRITE_MS = 4000, /* before its first write, and from then on (file/rewrite.h) */
+};
+
 static void on_interrupt_timer(struct timer *timer);
+static void on_deadline_tick(struct timer *timer);
 
 static void keep_raw(struct request *r, const struct fuse_in_header *in)
 {
@@ -21,10 +26,11 @@ static void keep_raw(struct request *r, const struct fuse_in_header *in)
         memcpy(&r->raw, in, in->len);
 }
 
-struct request *request_new(fuse_req_t fuse, uint64_t nodeid)
+void *request_new_sized(fuse_req_t fuse, uint64_t nodeid, size_t size)
 {
     struct mount *m = fuse_req_userdata(fuse);
-    struct request *r = memory_zalloc(sizeof(*r));
+    struct request *r = memory_zalloc(size);
+    r->size = (uint32_t)size;
     r->mount = m;
     r->store = m->store;
     r->fuse = fuse;
@@ -32,11 +38,11 @@ struct request *request_new(fuse_req_t fuse, uint64_t nodeid)
     r->opcode = m->op_stats.opcode;
     r->since_us = m->op_stats.woken_us;
     r->caller = fuse_req_ctx(fuse)->pid;
-    r->replays = relay_is_replayer(&m->relay, r->caller);
+    r->replays = m->hooks->is_replayer(m, r->caller);
     r->nodeid = nodeid;
-    r->lease = held_locks_lease(&m->locks);
+    r->lease = m->hooks->lock_lease(m);
     r->interrupt.expired = on_interrupt_timer;
-    r->work.data = r;
+    r->deadline.tick.expired = on_deadline_tick;
     r->just_looked = walk_take(&m->looked, r->caller);
     watchdog_add(&m->watchdog, r);
     request_activity_of(m, r->caller)->outstanding++;
@@ -44,25 +50,15 @@ struct request *request_new(fuse_req_t fuse, uint64_t nodeid)
     return r;
 }
 
-static bool copy_name(struct request *r, char out[NAME_MAX + 1], const char *name)
+bool request_set_name(struct request *r, const char *name)
 {
     size_t n = strlen(name);
     if (n > NAME_MAX) {
         request_reply(r, -ENAMETOOLONG);
         return false;
     }
-    memcpy(out, name, n + 1);
+    memcpy(r->name, name, n + 1);
     return true;
-}
-
-bool request_set_name(struct request *r, const char *name)
-{
-    return copy_name(r, r->name, name);
-}
-
-bool request_set_new_name(struct request *r, const char *name)
-{
-    return copy_name(r, r->new_name, name);
 }
 
 /* A new large block for each read would cost a third of the read in page faults. */
@@ -105,9 +101,9 @@ static void cancel(struct request *r)
     if (r->wait == REQUEST_LOOKS)
         backend->cancel_barrier(backend->ctx, &r->barrier);
     else if (r->wait == REQUEST_CHANGES)
-        backend->cancel_change(backend->ctx, &r->change);
+        backend->cancel_change(backend->ctx, r->change);
     else if (r->wait == REQUEST_ORDERS)
-        backend->cancel_order(backend->ctx, &r->order);
+        backend->cancel_order(backend->ctx, r->order);
     else if (r->wait == REQUEST_PARKED)
         request_reply(r, -EINTR);
 }
@@ -139,30 +135,61 @@ static void on_resumed(struct waiter *waiter, int status)
     struct request *r = map_entry(waiter, struct request, waiter);
     r->wait = REQUEST_RUNS;
     r->wait_status = status;
+    r->deadline.progress = NULL;
     if (status < 0 && r->fails_with_wait)
         request_reply(r, status);
     else
         r->then(r);
 }
 
-void request_prepare_park(struct request *r, request_fn *then)
+/* What it waits for may need a barrier and a command, each of which has the node's timeout. */
+uint64_t request_deadline_ms(const struct mount *m)
+{
+    return LONGEST_REWRITE_MS + 2 * (uint64_t)m->backend->timeout_ms;
+}
+
+/* The tick outlasts a resumption, or a request that is resumed often would never be charged. */
+static void on_deadline_tick(struct timer *timer)
+{
+    struct request *r = map_entry(timer, struct request, deadline.tick);
+    struct request_deadline *d = &r->deadline;
+    d->waited_ms += r->mount->channel.paused ? 0 : DEADLINE_TICK_MS;
+    if (r->wait != REQUEST_PARKED)
+        return;
+    if (d->progress && *d->progress != d->progress_seen) {
+        d->progress_seen = *d->progress;
+        d->waited_ms = 0;
+    }
+    if (d->waited_ms > request_deadline_ms(r->mount))
+        request_reply(r, -ETIMEDOUT);
+    else
+        timer_start(&r->mount->timers, timer, TIMER_250_MS);
+}
+
+void request_park(struct request *r, struct list *queue, request_fn *then)
 {
     request_keep_data(r);
     r->then = then;
     r->fails_with_wait = false;
     r->waiter.resume = on_resumed;
     request_wait(r, REQUEST_PARKED);
+    if (!timer_runs(&r->deadline.tick))
+        timer_start(&r->mount->timers, &r->deadline.tick, TIMER_250_MS);
+    if (queue)
+        waiters_add(queue, &r->waiter);
 }
 
-void request_park(struct request *r, struct list *queue, request_fn *then)
+void request_park_in_line(struct request *r, struct list *queue, const uint32_t *progress,
+                          request_fn *then)
 {
-    request_prepare_park(r, then);
-    waiters_add(queue, &r->waiter);
+    r->deadline.progress = progress;
+    r->deadline.in_line = true;
+    request_park(r, queue, then);
 }
 
 void request_delay(struct request *r, request_fn *then)
 {
-    request_prepare_park(r, then);
+    request_park(r, NULL, then);
     waiter_poll(&r->waiter, &r->mount->timers, TIMER_150_US);
 }
 
@@ -182,7 +209,7 @@ static void on_barrier(struct backend_barrier *barrier, int status)
         r->then(r);
 }
 
-static void ask_barrier(struct request *r, struct backend_barrier barrier, request_fn *then)
+void request_barrier(struct request *r, struct backend_barrier barrier, request_fn *then)
 {
     const struct backend *backend = r->mount->backend;
     r->then = then;
@@ -198,154 +225,38 @@ void request_look(struct request *r, request_fn *then)
     if (nodeid_is_local(r->nodeid) || r->replays || backend->is_current(backend->ctx))
         then(r);
     else
-        ask_barrier(r, (struct backend_barrier){0}, then);
+        request_barrier(r, (struct backend_barrier){0}, then);
 }
 
 void request_confirm(struct request *r, request_fn *then)
 {
-    ask_barrier(r, (struct backend_barrier){.need_quorum = true}, then);
+    request_barrier(r, (struct backend_barrier){.need_quorum = true}, then);
 }
 
-/* ---- Asking the store ---- */
+/* ---- New inodes ---- */
 
-static void ask_again(struct request *r)
-{
-    request_ask(r, r->query, r->answered);
-}
-
-static void take_answer(struct request *r)
-{
-    bool failed = r->status == -EUCLEAN || r->status == -EIO;
-    if (failed && !r->asked_again && !nodeid_is_local(r->nodeid)) {
-        r->asked_again = true;
-        ask_barrier(r, (struct backend_barrier){.need_repaired = true}, ask_again);
-        return;
-    }
-    r->answered(r);
-}
-
-static void ask_snapshot(struct request *r)
-{
-    struct history *history = r->mount->history;
-    unsigned tree = nodeid_snapshot(r->nodeid);
-    r->status = history_begin(history, tree, r->held, &r->store);
-    if (r->status < 0)
-        return;
-    r->status = r->query(r);
-    history_end(history, tree);
-}
-
-static void ask_and_wait(uv_work_t *work)
-{
-    struct request *r = work->data;
-    if (nodeid_is_in_snapshot(r->nodeid))
-        ask_snapshot(r);
-    else
-        r->status = r->query(r);
-}
-
-static void on_asked(uv_work_t *work, int status)
-{
-    (void)status;
-    struct request *r = work->data;
-    r->may_wait = false;
-    take_answer(r);
-}
-
-/* Not only by this request, which may be to open it. */
-static bool is_open(const struct request *r)
-{
-    const struct inode *inode = inode_find(r->mount, r->nodeid);
-    return inode && inode->opens > (r->opcode == FUSE_OPEN ? 1 : 0);
-}
-
-/* Whether it would serve data of a suspect store (store.h). */
-static bool reads_suspect_store(const struct request *r)
-{
-    if (!store_is_suspect(r->mount->store) || nodeid_is_local(r->nodeid))
-        return false;
-    switch (r->opcode) {
-    case FUSE_GETATTR:
-    case FUSE_GETXATTR:
-        return r->nodeid != STORE_ROOT_INO; /* the path to .status leads through it */
-    case FUSE_READ:
-    case FUSE_OPEN:
-        return !nodeid_is_special(r->nodeid);
-    case FUSE_LOOKUP:
-    case FUSE_READLINK:
-    case FUSE_LISTXATTR:
-    case FUSE_LSEEK:
-    case FUSE_OPENDIR:
-    case FUSE_READDIR:
-    case FUSE_READDIRPLUS:
-        return true;
-    default:
-        return false;
-    }
-}
-
-void request_ask(struct request *r, request_query_fn *query, request_fn *then)
-{
-    bool in_snapshot = nodeid_is_in_snapshot(r->nodeid);
-    r->query = query;
-    r->answered = then;
-    r->held = in_snapshot && is_open(r);
-    r->status = in_snapshot ? -EAGAIN : reads_suspect_store(r) ? -EUCLEAN : query(r);
-    if (r->status != -EAGAIN) {
-        take_answer(r);
-        return;
-    }
-    r->may_wait = true;
-    uv_queue_work(r->mount->loop, &r->work, ask_and_wait, on_asked);
-}
-
-/* ---- Changes and orders ---- */
-
-static void take_number(struct request *r)
+bool request_take_number(struct request *r, request_fn *again)
 {
     struct mount *m = r->mount;
-    uint32_t counter = m->inode_counter < UINT32_MAX ? ++m->inode_counter : 0;
-    r->ino = m->backend->session(m->backend->ctx) << 32 | counter;
-    if (counter == 0)
+    uint64_t session = m->backend->session(m->backend->ctx);
+    if (session == 0 && !r->replays) {
+        request_barrier(r, (struct backend_barrier){.need_session = true}, again);
+        return false;
+    }
+    if (m->inode_counter == UINT32_MAX) {
         request_reply(r, -ENOSPC); /* four thousand million files since this node was started */
-    else
-        r->numbered(r);
+        return false;
+    }
+    r->ino = session << 32 | ++m->inode_counter;
+    return true;
 }
 
-void request_number(struct request *r, request_fn *then)
-{
-    const struct backend *backend = r->mount->backend;
-    r->numbered = then;
-    if (backend->session(backend->ctx) == 0 && !r->replays)
-        ask_barrier(r, (struct backend_barrier){.need_session = true}, take_number);
-    else
-        take_number(r);
-}
-
-uint32_t request_new_mode(const struct request *r)
+uint32_t request_new_mode(const struct request *r, uint32_t mode)
 {
     uint32_t umask = fuse_req_ctx(r->fuse)->umask & 0777;
     if (store_level(r->mount->store) == 0)
-        return r->mode & 07777 & ~umask;
-    return r->mode | umask << COMMAND_UMASK_SHIFT;
-}
-
-static void on_order(struct backend_order *order, int status)
-{
-    struct request *r = map_entry(order, struct request, order);
-    r->wait = REQUEST_RUNS;
-    if (status < 0 || order->kind == BACKEND_ORDER_REMOVE)
-        request_reply(r, status);
-    else
-        request_reply_written(r);
-}
-
-void request_order(struct request *r)
-{
-    const struct backend *backend = r->mount->backend;
-    r->order.done = on_order;
-    request_wait(r, REQUEST_ORDERS);
-    backend->order(backend->ctx, &r->order);
+        return mode & 07777 & ~umask;
+    return mode | umask << COMMAND_UMASK_SHIFT;
 }
 
 /* ---- The end of a request ---- */
@@ -356,6 +267,7 @@ static void begin_end(struct request *r)
     if (r->watched)
         fuse_req_interrupt_func(r->fuse, NULL, NULL);
     timer_stop(&r->interrupt);
+    timer_stop(&r->deadline.tick);
     waiter_remove(&r->waiter);
 }
 
@@ -369,14 +281,12 @@ static void finish(struct request *r)
         r->cleanup(r);
     watchdog_remove(r);
     op_stats_add(&m->op_stats, r->opcode, r->since_us);
-    buf_unref(r->sent);
-    buf_unref(r->value);
+    buf_unref(r->result.value);
     if (r->out_is_large && !m->spare_out)
         m->spare_out = r->out;
     else
         memory_free(r->out);
     memory_free(r->kept);
-    array_free(&r->mapped.inos);
     memory_free(r);
     mount_ran(m);
 }
@@ -387,6 +297,7 @@ void request_reply(struct request *r, int status)
         status = -ENOENT;
     if (status == -ESTALE)
         walk_note(&r->mount->retried, request_walker(r), r->nodeid);
+    r->status = status;
     begin_end(r);
     op_stats_status(&r->mount->op_stats, status);
     fuse_reply_err(r->fuse, -status);
@@ -425,13 +336,13 @@ static bool begin_answer(struct request *r)
     return true;
 }
 
-void request_reply_attr(struct request *r)
+void request_reply_attr(struct request *r, double timeout_s)
 {
     struct fuse_entry_param entry;
-    attr_to_entry(&r->attr, nodeid_tree(r->nodeid), &entry);
+    attr_to_entry(&r->result.attr, nodeid_tree(r->nodeid), &entry);
     if (!begin_answer(r))
         return;
-    fuse_reply_attr(r->fuse, &entry.attr, r->attr_timeout_s);
+    fuse_reply_attr(r->fuse, &entry.attr, timeout_s);
     finish(r);
 }
 
@@ -439,7 +350,7 @@ void request_reply_data(struct request *r)
 {
     if (!begin_answer(r))
         return;
-    fuse_reply_buf(r->fuse, r->out, r->out_bytes);
+    fuse_reply_buf(r->fuse, r->out, r->result.bytes);
     finish(r);
 }
 
@@ -450,11 +361,11 @@ void request_reply_written(struct request *r)
     finish(r);
 }
 
-void request_reply_lock(struct request *r)
+void request_reply_lock(struct request *r, const struct flock *found)
 {
     if (!begin_answer(r))
         return;
-    fuse_reply_lock(r->fuse, &r->found);
+    fuse_reply_lock(r->fuse, found);
     finish(r);
 }
 
@@ -462,7 +373,7 @@ void request_reply_link(struct request *r)
 {
     if (!begin_answer(r))
         return;
-    fuse_reply_readlink(r->fuse, r->out);
+    fuse_reply_buf(r->fuse, (const char *)r->result.value->data, r->result.value->bytes);
     finish(r);
 }
 
@@ -470,20 +381,22 @@ void request_reply_offset(struct request *r)
 {
     if (!begin_answer(r))
         return;
-    fuse_reply_lseek(r->fuse, (off_t)r->offset);
+    fuse_reply_lseek(r->fuse, (off_t)r->result.number);
     finish(r);
 }
 
 void request_reply_attribute(struct request *r)
 {
+    const struct buf *value = r->result.value;
+    size_t bytes = value ? value->bytes : 0;
     if (!begin_answer(r))
         return;
     if (r->bytes == 0)
-        fuse_reply_xattr(r->fuse, r->out_bytes);
-    else if (r->out_bytes > r->bytes)
+        fuse_reply_xattr(r->fuse, bytes);
+    else if (bytes > r->bytes)
         fuse_reply_err(r->fuse, ERANGE);
     else
-        fuse_reply_buf(r->fuse, r->out, r->out_bytes);
+        fuse_reply_buf(r->fuse, value ? (const char *)value->data : NULL, bytes);
     finish(r);
 }
 

@@ -49,8 +49,8 @@ void watchdog_notify_end(struct watchdog *w)
  */
 static bool has_no_deadline(const struct request *r)
 {
-    return r->opcode == FUSE_SETLKW || r->opcode == 0 || r->queued ||
-           (r->wait == REQUEST_ORDERS && r->order.kind == BACKEND_ORDER_SNAPSHOT);
+    return r->opcode == FUSE_SETLKW || r->opcode == 0 || r->deadline.in_line ||
+           (r->wait == REQUEST_ORDERS && r->order->kind == BACKEND_ORDER_SNAPSHOT);
 }
 
 static const char *operation_name(uint32_t opcode)

@@ -20,6 +20,14 @@ enum {
     COMPACTED_BYTES = 40,
 };
 
+/* A READ's. */
+struct events_request {
+    struct request request;
+    size_t taken_bytes; /* of events, in the request's `kept` */
+};
+
+static void read_events(struct request *r);
+
 /* ---- Opening, and starting the store's events ---- */
 
 static struct event_reader *new_reader(struct mount *m, uint64_t nodeid)
@@ -49,16 +57,16 @@ static void reply_opened(struct request *r)
         special_close(handle);
 }
 
-static int start_query(struct request *r)
+static int start_query(const struct request *r, struct query_result *result)
 {
-    return store_start_events(r->mount->store, &r->offset);
+    return store_start_events(r->mount->store, &result->number);
 }
 
 /* An OPEN or a READ may have to wait until many names are read: a signal ends that. */
 static void started(struct request *r)
 {
     struct events *events = &r->mount->events;
-    bool opens = !r->handle->events, more = r->status == 0 && r->offset == 0;
+    bool opens = !r->handle->events, more = r->status == 0 && r->result.number == 0;
     if (more && (events->ended || fuse_req_interrupted(r->fuse)))
         r->status = -EINTR;
     if (r->status < 0) {
@@ -68,11 +76,11 @@ static void started(struct request *r)
     } else if (more) {
         request_ask(r, start_query, started);
     } else {
-        event_ring_miss(&events->ring, r->offset);
+        event_ring_miss(&events->ring, r->result.number);
         if (opens)
             reply_opened(r);
         else
-            event_file_read(r);
+            read_events(r);
     }
 }
 
@@ -104,8 +112,9 @@ void event_file_release(struct handle *handle)
 
 static void take(struct request *r, const struct event *event)
 {
-    memcpy(r->out + r->taken_bytes, event, event_bytes(event));
-    r->taken_bytes += event_bytes(event);
+    struct events_request *op = request_state(r, struct events_request);
+    memcpy((char *)r->kept + op->taken_bytes, event, event_bytes(event));
+    op->taken_bytes += event_bytes(event);
 }
 
 static void take_compacted(struct request *r, uint64_t from)
@@ -123,24 +132,26 @@ static bool is_for(const struct event_reader *reader, const struct event *event)
     return event->index >= reader->from && event->hidden != reader->skips;
 }
 
-/* Copies events to r->out, r->taken_bytes of them. */
 static void take_events(struct request *r)
 {
     const struct event_ring *ring = &r->mount->events.ring;
     struct event_reader *reader = r->handle->events;
     const struct event *event;
-    r->out = memory_alloc(TAKEN_BYTES);
-    r->out_bytes = r->taken_bytes = r->offset = 0;
+    struct events_request *op = request_state(r, struct events_request);
+    if (!r->kept)
+        r->kept = memory_alloc(TAKEN_BYTES);
+    op->taken_bytes = 0;
     if (reader->place < ring->first) {
         reader->place = ring->first;
         take_compacted(r, ring->from);
     }
     while ((event = event_ring_at(ring, reader->place)) &&
-           r->taken_bytes + event_bytes(event) <= TAKEN_BYTES) {
+           op->taken_bytes + event_bytes(event) <= TAKEN_BYTES) {
         if (is_for(reader, event))
             take(r, event);
         reader->place++;
     }
+    r->out = memory_alloc(op->taken_bytes + 1); /* a line is shorter than its event */
 }
 
 /* ---- Filtering by the caller's permissions ---- */
@@ -159,34 +170,32 @@ static int check_dirs(struct store *store, const struct command_caller *caller,
     return status == -ESTALE ? -EACCES : status;
 }
 
-/*
- * Compacts r->out to the visible lines, r->out_bytes in all. A line is shorter than its event, so
- * no event is overwritten before it is read. After an error it resumes where it stopped.
- */
-static int keep_lines(struct request *r, const struct command_caller *caller)
+/* Copies the visible lines to r->out. */
+static int keep_lines(const struct request *r, const struct command_caller *caller,
+                      struct query_result *result)
 {
-    while (r->offset < r->taken_bytes) {
-        struct event *event = (struct event *)(r->out + r->offset);
-        size_t bytes = event_bytes(event), line_bytes = event->line_bytes;
+    size_t taken_bytes = request_state(r, struct events_request)->taken_bytes;
+    for (size_t at = 0; at < taken_bytes;) {
+        struct event *event = (struct event *)((char *)r->kept + at);
         int status = caller->uid ? check_dirs(r->mount->store, caller, event) : 0;
         if (status < 0 && status != -EACCES)
             return status;
         if (status == 0) {
-            memmove(r->out + r->out_bytes, event_line(event), line_bytes);
-            r->out_bytes += line_bytes;
+            memcpy(r->out + result->bytes, event_line(event), event->line_bytes);
+            result->bytes += event->line_bytes;
         }
-        r->offset += bytes;
+        at += event_bytes(event);
     }
     return 0;
 }
 
-static int show_query(struct request *r)
+static int show_query(const struct request *r, struct query_result *result)
 {
     struct command_caller caller;
-    if (fuse_req_ctx(r->fuse)->uid != 0 && !r->may_wait)
+    if (fuse_req_ctx(r->fuse)->uid != 0 && !r->query.may_wait)
         return -EAGAIN;
     caller_init(&caller, r->fuse);
-    int status = keep_lines(r, &caller);
+    int status = keep_lines(r, &caller, result);
     caller_close(&caller);
     return status;
 }
@@ -210,10 +219,10 @@ static void reply_rest(struct request *r)
 {
     struct event_reader *reader = r->handle->events;
     size_t left = reader->rest_bytes - reader->rest_start;
-    r->out_bytes = left < r->bytes ? left : r->bytes;
-    r->out = memory_alloc(r->out_bytes);
-    memcpy(r->out, reader->rest + reader->rest_start, r->out_bytes);
-    reader->rest_start += r->out_bytes;
+    r->result.bytes = left < r->bytes ? left : r->bytes;
+    r->out = memory_alloc(r->result.bytes);
+    memcpy(r->out, reader->rest + reader->rest_start, r->result.bytes);
+    reader->rest_start += r->result.bytes;
     request_reply_data(r);
 }
 
@@ -222,12 +231,12 @@ static void shown(struct request *r)
     if (r->status < 0) {
         r->handle->events->place = 0; /* what was taken is missing: the next READ says so */
         request_reply(r, r->status);
-    } else if (r->out_bytes == 0) {
-        event_file_read(r); /* there may be more */
+    } else if (r->result.bytes == 0) {
+        read_events(r); /* there may be more */
     } else {
-        if (r->out_bytes > r->bytes) {
-            keep_rest(r->handle->events, r->out + r->bytes, r->out_bytes - r->bytes);
-            r->out_bytes = r->bytes;
+        if (r->result.bytes > r->bytes) {
+            keep_rest(r->handle->events, r->out + r->bytes, r->result.bytes - r->bytes);
+            r->result.bytes = r->bytes;
         }
         request_reply_data(r);
     }
@@ -235,7 +244,6 @@ static void shown(struct request *r)
 
 static void interrupt(struct request *r)
 {
-    list_remove(&r->in_events);
     request_reply(r, -EINTR);
 }
 
@@ -249,7 +257,7 @@ static void wait_for_more(struct request *r)
     } else if (r->fi.flags & O_NONBLOCK) {
         request_reply(r, -EAGAIN);
     } else {
-        list_push_back(&events->waiting, &r->in_events);
+        list_push_back(&events->waiting, &r->waiter.link);
         r->on_signal = interrupt;
         request_wait(r, REQUEST_WAITS);
     }
@@ -265,13 +273,13 @@ static bool has_more(const struct mount *m, struct event_reader *reader)
     return reader->rest_start < reader->rest_bytes || reader->place < ring->next;
 }
 
-void event_file_read(struct request *r)
+static void read_events(struct request *r)
 {
     struct event_reader *reader = r->handle->events;
-    r->opcode = 0; /* waiting for an event is not latency */
+    r->status = 0;
     memory_free(r->out);
     r->out = NULL;
-    r->out_bytes = 0;
+    r->result.bytes = 0;
     if (reader->rest_start < reader->rest_bytes) {
         reply_rest(r);
         return;
@@ -289,6 +297,16 @@ void event_file_read(struct request *r)
     request_ask(r, show_query, shown);
 }
 
+void event_file_read(fuse_req_t req, uint64_t nodeid, size_t bytes, const struct fuse_file_info *fi)
+{
+    struct request *r = &request_new_with(struct events_request, req, nodeid)->request;
+    r->opcode = 0; /* waiting for an event is not latency */
+    r->handle = handle_of(req, fi);
+    r->fi = *fi;
+    r->bytes = bytes;
+    read_events(r);
+}
+
 bool event_file_is_ready(const struct mount *m, struct event_reader *reader)
 {
     return has_more(m, reader) || !store_events_from(m->store);
@@ -302,9 +320,9 @@ static void read_on(struct mount *m)
     list_init(&waiting);
     list_splice(&waiting, &m->events.waiting);
     for (struct list_link *link; (link = list_pop_front(&waiting));) {
-        struct request *r = list_entry(link, struct request, in_events);
+        struct request *r = list_entry(link, struct request, waiter.link);
         r->wait = REQUEST_RUNS;
-        event_file_read(r);
+        read_events(r);
     }
 }
 

@@ -37,7 +37,6 @@
 struct handle;
 struct handover;
 struct mount;
-struct request;
 
 struct events {
     struct event_ring ring;
@@ -63,7 +62,8 @@ void event_file_close(struct mount *m);
 
 void event_file_open(fuse_req_t req, uint64_t nodeid, struct fuse_file_info *fi);
 void event_file_release(struct handle *handle);
-void event_file_read(struct request *r);
+void event_file_read(fuse_req_t req, uint64_t nodeid, size_t bytes,
+                     const struct fuse_file_info *fi);
 
 /* Whether a READ would not block; it may still find no event that its caller may see. */
 bool event_file_is_ready(const struct mount *m, struct event_reader *reader);

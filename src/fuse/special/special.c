@@ -430,26 +430,59 @@ static int read_order(const struct request *r, const struct special_file *file,
     return copy_text(r, order->text, sizeof(order->text)) ? 0 : -EINVAL;
 }
 
-void special_write(struct request *r)
+struct order_request {
+    struct request request;
+    struct backend_order order;
+};
+
+static void on_order(struct backend_order *order, int status)
 {
-    struct special_file *file = r->handle->special;
-    int status = read_order(r, file, &r->order);
+    struct request *r = &map_entry(order, struct order_request, order)->request;
+    r->wait = REQUEST_RUNS;
+    if (status < 0 || order->kind == BACKEND_ORDER_REMOVE)
+        request_reply(r, status);
+    else
+        request_reply_written(r);
+}
+
+static void send_order(struct order_request *op)
+{
+    const struct backend *backend = op->request.mount->backend;
+    op->order.done = on_order;
+    op->request.order = &op->order;
+    request_wait(&op->request, REQUEST_ORDERS);
+    backend->order(backend->ctx, &op->order);
+}
+
+void special_write(fuse_req_t req, uint64_t nodeid, const char *data, size_t bytes,
+                   const struct fuse_file_info *fi)
+{
+    struct order_request *op = request_new_with(struct order_request, req, nodeid);
+    struct request *r = &op->request;
+    struct special_file *file = handle_of(req, fi)->special;
+    r->data = data;
+    r->bytes = bytes;
+    int status = read_order(r, file, &op->order);
     file->refusal[0] = '\0';
-    r->order.why = file->refusal; /* the write keeps the file open */
+    op->order.why = file->refusal; /* the write keeps the file open */
     if (status < 0)
         request_reply(r, status);
     else
-        request_order(r);
+        send_order(op);
 }
 
-bool special_unlink(struct request *r)
+void special_unlink(fuse_req_t req, uint64_t dir, const char *name)
 {
-    if (r->nodeid != NODEID(MEMBERS_DIR))
-        return false;
-    r->order = (struct backend_order){.kind = BACKEND_ORDER_REMOVE};
-    memcpy(r->order.name, r->name, sizeof(r->name));
-    request_order(r);
-    return true;
+    struct order_request *op = request_new_with(struct order_request, req, dir);
+    struct request *r = &op->request;
+    if (!request_set_name(r, name))
+        return;
+    op->order.kind = BACKEND_ORDER_REMOVE;
+    memcpy(op->order.name, r->name, sizeof(r->name));
+    if (dir == NODEID(MEMBERS_DIR))
+        send_order(op);
+    else
+        request_reply(r, nodeid_refusal(dir, name));
 }
 
 int special_truncate(struct mount *m, uint64_t nodeid, struct stat *stat)

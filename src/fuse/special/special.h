@@ -37,8 +37,6 @@
 #include "fuse/file/handle.h"
 #include "fuse/mount_state.h"
 
-struct request;
-
 /* 0, -ENOENT, or 1 if the name is no special one. */
 int special_lookup(struct mount *m, uint64_t parent, const char *name,
                    struct fuse_entry_param *entry);
@@ -60,12 +58,12 @@ size_t special_read(struct handle *handle, uint64_t offset, size_t bytes, void *
 /* For lseek(2): tail(1) must find the end of a text that is longer than the nominal size. */
 void special_adjust_size(const struct handle *handle, struct stat *stat);
 
-/* Carries out what r writes, and replies. */
-void special_write(struct request *r);
+/* Carries out what is written, and replies. */
+void special_write(fuse_req_t req, uint64_t nodeid, const char *data, size_t bytes,
+                   const struct fuse_file_info *fi);
 
-/* Carries out the removal of r->name from the directory r->nodeid, and replies; false: it must not
- * be removed. */
-bool special_unlink(struct request *r);
+/* Carries out the removal of a member, or refuses that of anything else; and replies. */
+void special_unlink(fuse_req_t req, uint64_t dir, const char *name);
 
 /* truncate(2) says that all will be written anew: it changes nothing. 0 or -EACCES. */
 int special_truncate(struct mount *m, uint64_t nodeid, struct stat *stat);

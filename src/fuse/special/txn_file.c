@@ -8,7 +8,7 @@
 #include "base/escape.h"
 #include "base/level.h"
 #include "fuse/file/deferred.h"
-#include "fuse/ops/propose.h"
+#include "fuse/file/propose.h"
 #include "fuse/special/txn_text.h"
 #include "fuse/special/txn_turns.h"
 
@@ -101,6 +101,13 @@ static void fail(struct request *r, int error, uint64_t line, const char *why)
     request_reply(r, error);
 }
 
+static bool reads_only(const struct request *r)
+{
+    const struct txn_text *text = &file_of(r)->text;
+    return !txn_text_has(text, STEP_PUT) && !txn_text_has(text, STEP_DELETE) &&
+           !txn_text_has(text, STEP_MKDIR) && !txn_text_has(text, STEP_RENAME);
+}
+
 static const char *explain(const struct request *r, int error)
 {
     switch (-error) {
@@ -120,10 +127,10 @@ static const char *explain(const struct request *r, int error)
     case EROFS:
         return "no quorum; nothing was changed";
     case ETIMEDOUT:
-        return r->reads_only ? "no answer from a quorum"
+        return reads_only(r) ? "no answer from a quorum"
                              : "no answer from a quorum; the transaction may have been applied";
     case EINTR:
-        return r->reads_only ? "interrupted" : "interrupted; the transaction may have been applied";
+        return reads_only(r) ? "interrupted" : "interrupted; the transaction may have been applied";
     case EIO:
         return "the process has lost a lock, or this node's disk has failed";
     default:
@@ -149,6 +156,18 @@ static void succeed(struct request *r, const struct store_result *result)
 
 static void attempt(struct request *r);
 
+static void await_turn(struct request *r)
+{
+    if (!txn_turns_hold(&file_of(r)->turns, r, await_turn))
+        attempt(r);
+}
+
+static void take_turn(struct request *r, uint64_t ino)
+{
+    txn_turns_take(&file_of(r)->turns, r, ino);
+    await_turn(r);
+}
+
 static void on_result(struct request *r, int status, const struct store_result *result)
 {
     struct txn_turns *turns = &file_of(r)->turns;
@@ -159,7 +178,7 @@ static void on_result(struct request *r, int status, const struct store_result *
     else if (status == REWRITES_QUEUED)
         txn_turns_await(turns, r, attempt);
     else if (status == TRANSACTION_BLOCKED && result->attr.ino)
-        txn_turns_take(turns, r, result->attr.ino, attempt);
+        take_turn(r, result->attr.ino);
     else if (status == TRANSACTION_BLOCKED)
         attempt(r); /* a replayed result, and the file is gone */
     else
@@ -187,7 +206,10 @@ static void attempt(struct request *r)
     command.data = text->steps.data;
     command.data_bytes = (uint32_t)text->steps.bytes;
     text->steps.bytes = parsed_bytes;
-    propose(r, &command, on_result);
+    struct submit_options options = propose_options(r);
+    options.passed_fence = reads_only(r);
+    options.lease = reads_only(r) ? 0 : options.lease;
+    propose_with(r, &command, &options, on_result);
     caller_close(&command.caller);
 }
 
@@ -221,20 +243,20 @@ static void fail_without_quorum(struct request *r)
     fail(r, -EROFS, 0, explain(r, -EROFS));
 }
 
-/* Only a caller that is killed while it waits leaves no outcome. */
+/* Only a wait that ends by its deadline, or because the caller is killed, leaves no outcome. */
 static void on_replied(struct request *r)
 {
     struct txn_file *file = file_of(r);
     if (file->output.bytes == 0)
-        note_error(file, -EINTR, 0, explain(r, -EINTR));
+        note_error(file, r->status, 0,
+                   r->status == -ETIMEDOUT
+                       ? "a rewrite that it has waited for did not end; nothing was changed"
+                       : explain(r, r->status));
     txn_turns_free(&file->turns);
 }
 
 static void commit(struct request *r)
 {
-    const struct txn_text *text = &file_of(r)->text;
-    r->reads_only = !txn_text_has(text, STEP_PUT) && !txn_text_has(text, STEP_DELETE) &&
-                    !txn_text_has(text, STEP_MKDIR) && !txn_text_has(text, STEP_RENAME);
     r->data = NULL; /* it is parsed, and need not be kept */
     r->cleanup = on_replied;
     if (store_level(r->mount->store) >= LEVEL_TRANSACTIONS) {

@@ -2,6 +2,7 @@
 #include "fuse/special/txn_turns.h"
 
 #include "fuse/file/handle.h"
+#include "fuse/file/holder.h"
 #include "store/apply/steps.h"
 
 struct txn_turn {
@@ -37,30 +38,27 @@ static void note_blocker(struct txn_turns *turns, uint64_t ino)
     turns->files[at].ino = ino;
 }
 
-static void await_local_turn(struct request *r)
-{
-    if (rewrite_hold_open(r, await_local_turn))
-        return;
-    last_taken(r->turns.of)->caller_holds = r->holder == HOLDER_YES;
-    r->turns.again(r);
-}
-
-void txn_turns_take(struct txn_turns *turns, struct request *r, uint64_t ino, request_fn *again)
+void txn_turns_take(struct txn_turns *turns, struct request *r, uint64_t ino)
 {
     note_blocker(turns, ino);
     struct txn_turn *next = &turns->files[turns->taken++];
     r->handle = next->handle = handle_open(r->mount, next->ino, O_WRONLY, 0);
     r->holder = HOLDER_UNKNOWN;
-    r->turns.of = turns;
-    r->turns.again = again;
-    await_local_turn(r);
+}
+
+bool txn_turns_hold(struct txn_turns *turns, struct request *r, request_fn *again)
+{
+    if (rewrite_hold_open(r, again))
+        return true;
+    last_taken(turns)->caller_holds = holder_is_caller(r);
+    return false;
 }
 
 void txn_turns_await(struct txn_turns *turns, struct request *r, request_fn *again)
 {
-    r->queued = true;
-    request_prepare_park(r, again);
-    rewrite_await_turn(last_taken(turns)->handle, &r->waiter);
+    struct handle *handle = last_taken(turns)->handle;
+    request_park_in_line(r, NULL, &handle->inode->progress, again);
+    rewrite_await_turn(handle, &r->waiter);
 }
 
 /* The claims of earlier attempts are still in their queues. */

@@ -29,11 +29,11 @@ struct txn_turns {
     uint32_t taken; /* the first so many have a handle */
 };
 
-/*
- * `ino` has blocked r's transaction. `again` runs when it is time for the next attempt; r->handle
- * is replaced meanwhile, and is for the caller to restore.
- */
-void txn_turns_take(struct txn_turns *turns, struct request *r, uint64_t ino, request_fn *again);
+/* `ino` has blocked r's transaction. r->handle is replaced, and is for the caller to restore. */
+void txn_turns_take(struct txn_turns *turns, struct request *r, uint64_t ino);
+
+/* Follows that. True: the request waits for this node's turn, and asks again at `again`. */
+bool txn_turns_hold(struct txn_turns *turns, struct request *r, request_fn *again);
 
 /* The attempt's claim was queued (REWRITES_QUEUED). */
 void txn_turns_await(struct txn_turns *turns, struct request *r, request_fn *again);

@@ -230,6 +230,8 @@ static void waiting_ends_with_the_quorum_and_with_the_caller(void **state)
     assert_string_equal(solo_hear(writer), "Read-only file system");
     end(reader);
     end(writer);
+    solo_fail_changes(s, 0); /* the end of the writer's claim is retried */
+    solo_be_leaderless(s, false);
     await(s, count_running, 0);
     assert_string_equal(solo_value(s, "f"), "part");
 }

@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * propose.h - a request's change: submit.h, on behalf of the request's caller.
+ *
+ * A request of the inotify relay changes nothing (inotify/answers.h).
+ *
+ * Thread: the loop's.
+ */
+#ifndef RAFTFS_FUSE_PROPOSE_H
+#define RAFTFS_FUSE_PROPOSE_H
+
+#include "fuse/file/submit.h"
+#include "fuse/request/request.h"
+
+/* `changed` gets what the command came to, as submit_fn does. */
+void propose(struct request *r, const struct command *command, enum submit_target target,
+             request_changed_fn *changed);
+
+/* The same after filling the caller's credentials in. */
+void propose_as_caller(struct request *r, struct command *command, enum submit_target target,
+                       request_changed_fn *changed);
+
+/* The options of those two, and the same with others. */
+struct submit_options propose_options(struct request *r);
+void propose_with(struct request *r, const struct command *command,
+                  const struct submit_options *options, request_changed_fn *changed);
+
+/* After REWRITES_QUEUED: the request goes on at `again` when its handle may have its turn. */
+void propose_later(struct request *r, request_fn *again);
+
+#endif

@@ -1,0 +1,184 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/file/submit.h"
+
+#include <assert.h>
+#include <errno.h>
+
+#include "base/memory.h"
+#include "fuse/file/ending.h"
+#include "fuse/file/handle.h"
+#include "fuse/request/request.h"
+
+struct submission {
+    struct mount *mount;
+    struct submit_options options;
+    struct buf *command; /* NULL: it was refused */
+    bool claims;
+    struct ending *ending; /* that is piggybacked on it, or NULL */
+    submit_fn *done;
+    void *ctx;
+    union {
+        struct backend_change change;
+        struct {
+            uv_work_t work;
+            int status;
+            struct store_attr attr;
+        } orphan;
+    };
+};
+
+static void finish(struct submission *s, int status, const struct store_result *result)
+{
+    struct mount *m = s->mount;
+    s->done(s->ctx, status, result);
+    buf_unref(s->command);
+    memory_free(s);
+    mount_ran(m);
+}
+
+/* ---- To an orphan ---- */
+
+static int write_orphan(struct store *store, const struct command *write, struct store_attr *attr)
+{
+    const struct command empty = {
+        .op = COMMAND_SETATTR, .ino = write->ino, .set = COMMAND_SET_SIZE};
+    int status = write->flags & COMMAND_TRUNCATE ? store_orphan_setattr(store, &empty, attr) : 0;
+    if (status < 0)
+        return status;
+    return store_orphan_write(store, write->ino, write->offset, write->flags & COMMAND_APPEND,
+                              write->data, write->data_bytes, attr);
+}
+
+static int apply_to_orphan(struct store *store, const struct buf *encoded, struct store_attr *attr)
+{
+    struct command command;
+    uint32_t groups[COMMAND_MAX_GROUPS];
+    if (!command_decode(&command, groups, encoded->data, encoded->bytes))
+        return -EINVAL;
+    switch (command.op) {
+    case COMMAND_WRITE:
+        return write_orphan(store, &command, attr);
+    case COMMAND_SETATTR:
+        return store_orphan_setattr(store, &command, attr);
+    case COMMAND_FALLOCATE:
+        return store_orphan_fallocate(store, &command, attr);
+    default:
+        return -ESTALE; /* a creation, whose directory is gone */
+    }
+}
+
+static void change_orphan(uv_work_t *work)
+{
+    struct submission *s = work->data;
+    s->orphan.status = apply_to_orphan(s->mount->store, s->command, &s->orphan.attr);
+}
+
+static void on_orphan_changed(uv_work_t *work, int status)
+{
+    (void)status;
+    struct submission *s = work->data;
+    if (s->orphan.status == 0 && s->options.origin.handle)
+        s->options.origin.handle->inode->orphan = true;
+    finish(s, s->orphan.status, &(struct store_result){.attr = s->orphan.attr});
+}
+
+/* Only -EAGAIN is tried again: an append that has failed otherwise may be half done. */
+static void send_to_orphan(struct submission *s)
+{
+    if (s->claims)
+        rewrite_mark_orphan(s->options.origin.handle);
+    s->orphan.work.data = s;
+    change_orphan(&s->orphan.work);
+    if (s->orphan.status == -EAGAIN)
+        uv_queue_work(s->mount->loop, &s->orphan.work, change_orphan, on_orphan_changed);
+    else
+        on_orphan_changed(&s->orphan.work, 0);
+}
+
+/* ---- To the log ---- */
+
+static void refuse(struct submission *s, int status)
+{
+    ending_note_carrier(s->ending, status);
+    finish(s, status, NULL);
+}
+
+static void on_applied(struct backend_change *change, int status, const struct store_result *result)
+{
+    struct submission *s = map_entry(change, struct submission, change);
+    struct mount *m = s->mount;
+    if (s->options.request) {
+        m->changing--;
+        s->options.request->wait = REQUEST_RUNS;
+    }
+    if (status < 0) {
+        refuse(s, status);
+        return;
+    }
+    ending_note_carrier(s->ending, 0);
+    status = result->status;
+    if (status == -EOWNERDEAD) {
+        m->hooks->end_lock_lease(m, s->options.lease);
+        status = s->options.origin.locks ? status : -EIO;
+    }
+    if (status == -ESTALE && s->options.target == SUBMIT_TREE_OR_ORPHAN)
+        send_to_orphan(s);
+    else
+        finish(s, status, result);
+}
+
+static void send_unless_fenced(void *ctx, int status)
+{
+    struct submission *s = ctx;
+    struct mount *m = s->mount;
+    struct request *r = s->options.request;
+    if (status < 0) {
+        refuse(s, status);
+        return;
+    }
+    s->change = (struct backend_change){.command = buf_ref(s->command), .done = on_applied};
+    if (r) {
+        m->changing++;
+        r->change = &s->change;
+        request_wait(r, REQUEST_CHANGES);
+    }
+    m->backend->change(m->backend->ctx, &s->change);
+}
+
+static void start(struct submission *s, const struct command *command)
+{
+    struct mount *m = s->mount;
+    bool to_orphan = s->options.target == SUBMIT_ORPHAN;
+    int refusal = to_orphan ? 0 : command_refusal(command->op, store_level(m->store));
+    s->command = refusal ? NULL : command_encode(command);
+    m->running++;
+    if (!s->command)
+        refuse(s, refusal ? refusal : -EINVAL);
+    else if (to_orphan)
+        send_to_orphan(s);
+    else if (s->options.passed_fence)
+        send_unless_fenced(s, 0);
+    else
+        m->hooks->check_fence(m, s->options.origin, send_unless_fenced, s);
+}
+
+void submit(struct mount *m, const struct command *command, submit_fn *done, void *ctx)
+{
+    struct submission *s = memory_alloc(sizeof(*s));
+    *s = (struct submission){.mount = m, .options.passed_fence = true, .done = done, .ctx = ctx};
+    start(s, command);
+}
+
+void submit_change(struct mount *m, const struct command *command,
+                   const struct submit_options *options, submit_fn *done, void *ctx)
+{
+    struct command change = *command;
+    struct submission *s = memory_alloc(sizeof(*s));
+    assert(!command->claim || options->origin.handle);
+    *s = (struct submission){
+        .mount = m, .options = *options, .claims = command->claim, .done = done, .ctx = ctx};
+    change.lease = options->lease;
+    if (options->target != SUBMIT_ORPHAN)
+        s->ending = ending_piggyback(m, &change);
+    start(s, &change);
+}

@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * submit.h - the one way by which the mount's commands reach the log.
+ *
+ *     feature level -> a lingering end is piggybacked -> the fence -> the log -> [the orphan] ->
+ * done
+ *
+ * A *change* is a command that a program has asked for. It names this node's lock lease
+ * (lock/fence.h), and takes along the end of a rewrite if one lingers (ending.h). The mount's own
+ * commands, such as that end or an unlock, do neither.
+ *
+ * A file that has left the tree lives on as this node's *orphan* (store/orphans/orphans.h). A
+ * change through a descriptor means that very file, so it is applied to the orphan instead.
+ *
+ * A command counts as running (mount_state.h) until its `done` has returned.
+ *
+ * Thread: the loop's.
+ */
+#ifndef RAFTFS_FUSE_FILE_SUBMIT_H
+#define RAFTFS_FUSE_FILE_SUBMIT_H
+
+#include "fuse/request/hooks.h"
+#include "store/apply/command.h"
+#include "store/store.h"
+
+/*
+ * Runs once, perhaps before the submitting call returns. With a result, the command was applied and
+ * `status` is what it came to. Without one, `status` is a negative errno of backend.h, or of the
+ * refusal.
+ */
+typedef void submit_fn(void *ctx, int status, const struct store_result *result);
+
+enum submit_target {
+    SUBMIT_TREE,           /* a removed file gives -ESTALE */
+    SUBMIT_TREE_OR_ORPHAN, /* for WRITE, SETATTR and FALLOCATE, */
+    SUBMIT_ORPHAN,         /* as is this: the file is known to be removed */
+};
+
+struct submit_options {
+    enum submit_target target;
+    uint64_t lease;             /* if it has ended, the status is -EIO; for a lock -EOWNERDEAD */
+    struct fence_origin origin; /* its handle is also that of a claim or an orphan */
+    bool passed_fence;          /* already, or it changes nothing */
+    struct request *request;    /* whose fatal signal cancels it, or NULL */
+};
+
+/* Both copy the command. */
+void submit(struct mount *m, const struct command *command, submit_fn *done, void *ctx);
+void submit_change(struct mount *m, const struct command *command,
+                   const struct submit_options *options, submit_fn *done, void *ctx);
+
+#endif

@@ -1,0 +1,46 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * hooks.h - the calls that go up, from request/ and file/ to the folders above them.
+ *
+ * Every other call within src/fuse/ goes down (docs/architecture.md). mount.c has the one table.
+ *
+ * Thread: the loop's.
+ */
+#ifndef RAFTFS_FUSE_REQUEST_HOOKS_H
+#define RAFTFS_FUSE_REQUEST_HOOKS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+struct command;
+struct handle;
+struct mount;
+struct request;
+
+/* Where a change comes from. */
+struct fence_origin {
+    struct handle *handle; /* or NULL; stays open until `done` */
+    pid_t caller;          /* thread id; 0: there is none, or it is in another PID namespace */
+    bool writeback;
+    bool locks; /* it is a request for a lock */
+};
+
+struct hooks {
+    /* file/inode.h: how many handles the inode has. */
+    uint32_t (*count_opens)(struct mount *m, uint64_t nodeid);
+
+    /* lock/held_locks.h: the lock lease that a change has to name; that lease has ended. */
+    uint64_t (*lock_lease)(const struct mount *m);
+    void (*end_lock_lease)(struct mount *m, uint64_t lease);
+
+    /* lock/fence.h: calls `done`, at once or later, with 0 or -EIO. */
+    void (*check_fence)(struct mount *m, struct fence_origin origin,
+                        void (*done)(void *ctx, int status), void *ctx);
+
+    /* inotify/answers.h: whether a thread only replays changes; answers its change. */
+    bool (*is_replayer)(struct mount *m, pid_t thread);
+    void (*answer_replay)(struct request *r, const struct command *command);
+};
+
+#endif

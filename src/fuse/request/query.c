@@ -1,0 +1,121 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/request/query.h"
+
+#include <errno.h>
+
+#include "base/rare.h"
+#include "fuse/nodeid.h"
+#include "fuse/request/request.h"
+
+static void clear_result(struct request *r)
+{
+    buf_unref(r->result.value);
+    r->result = (struct query_result){0};
+}
+
+static int try_query(struct request *r)
+{
+    clear_result(r);
+    return r->query.run(r, &r->result);
+}
+
+static void ask_again(struct request *r)
+{
+    request_ask(r, r->query.run, r->query.then);
+}
+
+static void take_answer(struct request *r)
+{
+    bool failed = r->status == -EUCLEAN || r->status == -EIO;
+    if (failed && !r->query.failed && !nodeid_is_local(r->nodeid)) {
+        r->query.failed = true;
+        request_barrier(r, (struct backend_barrier){.need_repaired = true}, ask_again);
+        return;
+    }
+    r->query.then(r);
+}
+
+static void ask_snapshot(struct request *r)
+{
+    struct history *history = r->mount->history;
+    unsigned tree = nodeid_snapshot(r->nodeid);
+    r->status = history_begin(history, tree, r->query.is_open, &r->store);
+    if (r->status < 0)
+        return;
+    r->status = try_query(r);
+    history_end(history, tree);
+}
+
+static void ask_and_wait(uv_work_t *work)
+{
+    struct request *r = work->data;
+    if (nodeid_is_in_snapshot(r->nodeid))
+        ask_snapshot(r);
+    else
+        r->status = try_query(r);
+}
+
+static void on_asked(uv_work_t *work, int status)
+{
+    (void)status;
+    struct request *r = work->data;
+    r->query.may_wait = false;
+    take_answer(r);
+}
+
+/* Not only by this request, which may be to open it. */
+static bool is_open(const struct request *r)
+{
+    return r->mount->hooks->count_opens(r->mount, r->nodeid) > (r->opcode == FUSE_OPEN ? 1 : 0);
+}
+
+/* Whether it would serve data of a suspect store (store.h). */
+static bool reads_suspect_store(const struct request *r)
+{
+    if (!store_is_suspect(r->mount->store) || nodeid_is_local(r->nodeid))
+        return false;
+    switch (r->opcode) {
+    case FUSE_GETATTR:
+    case FUSE_GETXATTR:
+        return r->nodeid != STORE_ROOT_INO; /* the path to .status leads through it */
+    case FUSE_READ:
+    case FUSE_OPEN:
+        return !nodeid_is_special(r->nodeid);
+    case FUSE_LOOKUP:
+    case FUSE_READLINK:
+    case FUSE_LISTXATTR:
+    case FUSE_LSEEK:
+    case FUSE_OPENDIR:
+    case FUSE_READDIR:
+    case FUSE_READDIRPLUS:
+        return true;
+    default:
+        return false;
+    }
+}
+
+static int ask_on_loop(struct request *r)
+{
+    if (nodeid_is_in_snapshot(r->nodeid) || reads_suspect_store(r)) {
+        clear_result(r);
+        return nodeid_is_in_snapshot(r->nodeid) ? -EAGAIN : -EUCLEAN;
+    }
+    int status = try_query(r);
+    /* The path to .status must not need a thread: all of them may wait for a stalled disk. */
+    return r->nodeid != STORE_ROOT_INO && rare(RARE_QUERY_RETRY) ? -EAGAIN : status;
+}
+
+void request_ask(struct request *r, query_fn *run, request_fn *then)
+{
+    r->query.run = run;
+    r->query.then = then;
+    r->query.is_open = nodeid_is_in_snapshot(r->nodeid) && is_open(r);
+    r->status = ask_on_loop(r);
+    if (r->status != -EAGAIN) {
+        take_answer(r);
+        return;
+    }
+    r->query.may_wait = true;
+    r->query.work.data = r;
+    uv_queue_work(r->mount->loop, &r->query.work, ask_and_wait, on_asked);
+}
