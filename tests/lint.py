@@ -90,9 +90,12 @@ def clang_tidy(build: Path, new: list[Path], chosen: list[Path]) -> list[Command
 
 
 def mypy(build: Path, tools: list[Path]) -> list[Command]:
-    """One command a directory: tools import their neighbours, and module names repeat."""
+    """
+    One command a directory: tools import their neighbours, and module names repeat. Installed
+    packages are ignored, or one could be taken for a module of the tests, such as watchdog.
+    """
     return [["mypy", "--disallow-untyped-defs", "--follow-imports=silent", "--scripts-are-modules",
-             "--ignore-missing-imports", "--cache-dir", build / "lint/mypy" / folder,
+             "--ignore-missing-imports", "--no-site-packages", "--cache-dir", build / "lint/mypy" / folder,
              *(p for p in tools if p.parent == folder)]
             for folder in sorted({p.parent for p in tools})]
 

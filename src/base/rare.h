@@ -19,11 +19,12 @@
 #include <stdbool.h>
 
 enum rare_path {
-    RARE_QUERY_RETRY,  /* a query has run on the loop, and runs again on a thread */
-    RARE_APPLY_THREAD, /* a small change goes to the apply thread */
-    RARE_CACHE_MISS,   /* the store's cache does not have what is asked for */
-    RARE_EARLY_TIMER,  /* a timer that only saves work expires at once */
-    RARE_PRUNE,        /* the kernel is asked to drop its unused inodes */
+    RARE_QUERY_RETRY,   /* a query has run on the loop, and runs again on a thread */
+    RARE_APPLY_THREAD,  /* a small change goes to the apply thread */
+    RARE_CACHE_MISS,    /* the store's cache does not have what is asked for */
+    RARE_EARLY_TIMER,   /* a timer that only saves work expires at once */
+    RARE_PRUNE,         /* the kernel is asked to drop its unused inodes */
+    RARE_UNCACHED_PAGE, /* half way through a query or a change, the loop lacks a page */
     RARE_PATHS
 };
 

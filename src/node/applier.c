@@ -10,6 +10,7 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
+#include "base/rare.h"
 #include "base/report.h"
 #include "base/thread.h"
 
@@ -323,7 +324,7 @@ static uint32_t apply_at_once(struct applier *a, const struct raft_entry *entrie
 {
     struct store_entry little[AT_ONCE_ENTRIES];
     struct store_result results[AT_ONCE_ENTRIES];
-    if (a->pending > 0 || a->ended)
+    if (a->pending > 0 || a->ended || rare(RARE_APPLY_THREAD))
         return 0;
     count = count < AT_ONCE_ENTRIES ? count : AT_ONCE_ENTRIES;
     for (uint32_t i = 0; i < count; i++)

@@ -7,6 +7,7 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
+#include "base/rare.h"
 #include "store/store.h"
 
 static _Thread_local bool never_waits;
@@ -38,6 +39,10 @@ static ssize_t read_at(int fd, void *out, size_t bytes, off_t offset)
     struct iovec to = {.iov_base = out, .iov_len = bytes};
     if (!never_waits)
         return pread(fd, out, bytes, offset);
+    if (rare(RARE_UNCACHED_PAGE)) {
+        errno = EAGAIN;
+        return -1;
+    }
     ssize_t got = preadv2(fd, &to, 1, offset, RWF_NOWAIT);
     if (got > 0 || (got < 0 && errno != EOPNOTSUPP))
         return got;

@@ -8,10 +8,11 @@ import tempfile
 
 import pytest
 
-from cluster import PATIENCE_S, RAFTFS, SOAK_S, Cluster, Timeout
+from cluster import PATIENCE_S, RAFTFS, RARE, SOAK_S, Cluster, Timeout, rare_seed
 from links import Links
 
 MOST_S = 10 * PATIENCE_S + SOAK_S  # for one test: five times what the longest takes
+GIVEN_RARE_SEED = os.environ.get(RARE)  # for all tests; if it is empty, none has a seed
 
 
 def missing():
@@ -36,6 +37,14 @@ def pytest_configure(config):
     config.stderr = os.dup(sys.__stderr__.fileno())  # while tests run, what stands there is captured
     # A shell that runs this in the background has it ignore SIGINT, and all that it starts.
     signal.signal(signal.SIGINT, signal.default_int_handler)
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item):
+    """Before any fixture starts a node."""
+    seed = rare_seed(item.nodeid, "rare_paths" in item.keywords)
+    seed = seed if GIVEN_RARE_SEED is None else GIVEN_RARE_SEED
+    os.environ[RARE] = "" if "common_paths" in item.keywords else seed
 
 
 @pytest.hookimpl(hookwrapper=True)
@@ -69,6 +78,8 @@ def top():
 def pytest_runtest_makereport(item):
     """Of a test that failed, what its nodes say: before any fixture ends them."""
     report = (yield).get_result()
+    if report.failed and os.environ.get(RARE):
+        report.sections.append(("Forced rare paths", f"{RARE}={os.environ[RARE]}"))
     if report.failed and report.when != "teardown" and hasattr(item, "cluster"):
         report.sections.append(("Its nodes", item.cluster.describe()))
 

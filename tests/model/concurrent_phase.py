@@ -58,7 +58,7 @@ class Round:
         with rig.guard("preparing the workload"):
             until_done(self._prepare)
             self._catch_up("prepared")
-            timeouts = rig.rewrite_timeouts()
+            timeouts = rig.cluster.rewrite_timeouts()
         with rig.guard("a request of the workload, or a node's restart", extra=2 * MOST_S):
             events = self._run_jobs()
 
@@ -69,7 +69,7 @@ class Round:
                 return any(e.end - e.start > IDLE_S for e in events)
             interrupted = self.fault and (self.fault.action == "kill" or any(
                 e.error for e in events if e.kind == "write"))
-            if interrupted or rig.eventually(lambda: rig.rewrite_timeouts() > timeouts):
+            if interrupted or rig.eventually(lambda: rig.cluster.rewrite_timeouts() > timeouts):
                 rig.counts["seeds with a rewrite that ended early"] += 1
                 return True
             return False

@@ -9,7 +9,7 @@ import tempfile
 import time
 from collections.abc import Callable
 
-from cluster import Cluster, until_done
+from cluster import RARE, Cluster, until_done
 from watchdog import abort_mounts, watchdog
 from workers import Worker
 
@@ -17,7 +17,9 @@ NODES = 3
 
 
 class Rig:
-    def __init__(self, options: str, patience: float) -> None:
+    def __init__(self, options: str, patience: float, rare_seed: int | None) -> None:
+        """Each node forces other rare paths (src/base/rare.h), unless `rare_seed` is None."""
+        self.rare_seed = rare_seed
         self.local = "consistency=local" in options
         self.patience = patience
         self.top = tempfile.mkdtemp(prefix="raftfs-model-")
@@ -26,7 +28,9 @@ class Rig:
         self.numbers = itertools.count()
         self.counts: collections.Counter[str] = collections.Counter()  # for the summary
         try:
-            self.cluster.start(NODES, ["-o", options])
+            for i in range(NODES):
+                self.cluster.add().environment[RARE] = "" if rare_seed is None else str(rare_seed + i)
+            self.cluster.start_all(["-o", options])
             for node in self.cluster.nodes:
                 node.wait_level()
         except BaseException:
@@ -58,15 +62,6 @@ class Rig:
             until_done(lambda: os.makedirs(paths[0], exist_ok=True))
             assert self.eventually(lambda: all(map(os.path.isdir, paths)))
         return paths
-
-    def rewrite_timeouts(self) -> int:
-        """How many rewrites have ended by time, on all nodes together."""
-        total = 0
-        for node in self.cluster.nodes:
-            with open(node.path(".raft/metrics")) as f:
-                total += sum(int(line.split()[-1]) for line in f
-                             if line.startswith("raftfs_rewrite_timeouts_total"))
-        return total
 
     def close(self) -> None:
         """Fails unless the replicas are equal and every node exits cleanly."""

@@ -11,6 +11,9 @@ Phases:
   restarts    turns and concurrent, while the nodes restart in place 100 times
 
 A request that does not return is a failure. Needs root and /dev/fuse. RAFTFS names the daemon.
+
+A daemon that was built with a sanitizer is made to take rare paths at random. Each cluster's seed
+for that is its first workload's, unless RAFTFS_RARE_SEED gives one; an empty value turns this off.
 """
 import argparse
 import collections
@@ -43,6 +46,13 @@ PHASES: dict[str, tuple[Callable[[Rig, int], None], str]] = {
     "watchers": (watcher_phase.run_seed, CALM),
     "restarts": (restart_phase.run_seed, CALM),
 }
+SEEDS_PER_CLUSTER = 40  # then other rare paths get their turn
+
+
+def rare_seed(seed: int) -> int | None:
+    given = os.environ.get(cluster.RARE, str(seed))
+    obeyed = cluster.RARE.encode() in pathlib.Path(cluster.RAFTFS).read_bytes()
+    return int(given) if given and obeyed else None
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -78,7 +88,10 @@ def run_phase(phase: str, seeds: Iterable[int], args: argparse.Namespace) -> int
     rig = None
     try:
         for seed in seeds:
-            rig = rig or Rig(options, args.patience)
+            if rig and counts["seeds"] % SEEDS_PER_CLUSTER == 0 and rig.rare_seed != rare_seed(seed):
+                used, rig = rig, None
+                used.close()
+            rig = rig or Rig(options, args.patience, rare_seed(seed))
             rig.counts = counts
             counts["seeds"] += 1
             try:
@@ -88,7 +101,8 @@ def run_phase(phase: str, seeds: Iterable[int], args: argparse.Namespace) -> int
                     run_seed(rig, seed)
             except (AssertionError, OSError) as e:
                 counts["failed"] += 1
-                print(f"FAILED: --phase {phase} --seed {seed}{' --local' * args.local}\n  {e}")
+                rare = "" if rig.rare_seed is None else f" with {cluster.RARE}={rig.rare_seed}"
+                print(f"FAILED: --phase {phase} --seed {seed}{' --local' * args.local}{rare}\n  {e}")
                 for node in rig.cluster.nodes:
                     if node.process and node.process.poll():
                         print(f"  {node.name} exited:", *node.lines[-40:], sep="\n    ")
@@ -125,7 +139,7 @@ def main() -> int:
     if args.replay:
         return run_phase("turns", [0], args)
     first = random.randrange(10 ** 6) if args.seed is None else args.seed
-    print(f"first seed: {first}", flush=True)
+    print(f"first seed: {first}; rare paths are {'not ' * (rare_seed(first) is None)}forced", flush=True)
     failures = 0
     for phase in args.phase:
         failures += run_phase(phase, seeds_for(phase, first, args), args)

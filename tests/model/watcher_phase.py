@@ -153,11 +153,11 @@ class Run:
         for link in (n for n in self._files() if os.path.samefile(path_in(self.reference, n), path)):
             own = [what for what, n, _ in got if n == link and what in ("modify", "close_write")]
             if "modify" not in own or own[-1] != "close_write" or (
-                    own.count("close_write") > 1 and self.rig.rewrite_timeouts() == timeouts):
+                    own.count("close_write") > 1 and self.rig.cluster.rewrite_timeouts() == timeouts):
                 raise Violation(f"a write does not give one IN_CLOSE_WRITE, last: {link}: {got}")
 
     def one_change(self) -> None:
-        timeouts = self.rig.rewrite_timeouts()
+        timeouts = self.rig.cluster.rewrite_timeouts()
         call, name = self._change((*CALLS, "rewrite", "rename"))
         got, expected = self._events()
         have, want = of_names(got), of_names(expected)

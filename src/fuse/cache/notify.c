@@ -37,6 +37,7 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
+#include "base/rare.h"
 #include "base/thread.h"
 #include "fuse/cache/prune.h"
 #include "fuse/file/inode.h"
@@ -89,6 +90,8 @@ static void count_inodes(struct mount *m, size_t before)
         n->prune_due = 0;
     else if (n->prunes && count > before)
         n->prune_due += PRUNE_PER_INODE;
+    if (n->prunes && count > before && rare(RARE_PRUNE))
+        n->prune_due = PRUNE_BATCH;
     if (n->prune_due >= PRUNE_BATCH)
         pthread_cond_signal(&n->added);
 }

@@ -9,6 +9,7 @@
 #include <xxhash.h>
 
 #include "base/memory.h"
+#include "base/rare.h"
 
 enum { LOCKS = 256 };
 
@@ -179,6 +180,8 @@ static union place *make_room(struct set *set)
 
 static bool get_inode(struct cache *c, uint64_t ino, struct cached_inode *inode)
 {
+    if (rare(RARE_CACHE_MISS))
+        return false;
     unsigned set = lock_inodes(c, ino);
     const union place *found = find_inode(&c->inodes[set], ino);
     if (found)

@@ -10,6 +10,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "base/rare.h"
 #include "base/report.h"
 #include "store/sqlite/vfs.h"
 #include "store/waiting.h"
@@ -371,7 +372,10 @@ bool sql_step(struct sql *sql, sqlite3_stmt *s)
 {
     if (sql->error)
         return false;
-    int rc = sqlite3_step(s);
+    /* A statement with parameters reads rows; those that begin or end a transaction have none. */
+    bool uncached =
+        !waiting_is_allowed() && rare(RARE_UNCACHED_PAGE) && sqlite3_bind_parameter_count(s);
+    int rc = uncached ? SQLITE_IOERR_READ : sqlite3_step(s);
     if (rc != SQLITE_ROW && rc != SQLITE_DONE)
         fail(sql, rc);
     return rc == SQLITE_ROW;

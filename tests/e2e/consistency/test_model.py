@@ -20,6 +20,7 @@ RUN = pathlib.Path(__file__).resolve().parents[2] / "model/run.py"
     ("watchers", "linearizable", 1, 3),
     ("watchers", "local", 101, 2),
 ])
+@pytest.mark.rare_paths
 def test_the_mounts_keep_the_contract(phase, consistency, first, count):
     argv = [sys.executable, RUN, "--phase", phase, "--seed", str(first), "--count", str(count)]
     with subprocess.Popen(argv + ["--local"] * (consistency == "local"), stdout=subprocess.PIPE,

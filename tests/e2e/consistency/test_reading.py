@@ -127,6 +127,7 @@ def commands_of(reader, change):
     return min(counts)
 
 
+@pytest.mark.common_paths
 def test_a_large_write_is_one_command(two):
     writer, = two.others(two.leader())
     reader = two.leader()
@@ -151,7 +152,7 @@ def test_a_large_write_is_one_command(two):
         finally:
             stop.set()
         found = seen.result()
-    if any(node.metric("rewrite_timeouts_total") for node in two.nodes):
+    if two.rewrite_timeouts():
         found.discard((b"", 0))  # a write came over a second after its open
     assert all(len(values) == 1 and n == WRITE_BYTES for values, n in found), found
 
@@ -167,6 +168,7 @@ def read_requests(node):
     return next(line for line in lines if line.startswith("raftfs_read_requests_total"))
 
 
+@pytest.mark.common_paths
 def test_a_follower_that_reads_on_need_not_ask_the_leader(two):
     leader = two.leader()
     follower, = two.others(leader)

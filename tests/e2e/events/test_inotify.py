@@ -230,6 +230,7 @@ def test_a_read_only_mount(cluster):
     assert not os.path.exists(here.path(".raft/replay"))
 
 
+@pytest.mark.common_paths
 def test_cost_is_linear_in_watched_directories(cluster):
     cluster.start(2)
     there, here = cluster.nodes

@@ -18,19 +18,13 @@ REWRITE = os.O_WRONLY | os.O_CREAT | os.O_TRUNC
 NOBODY = 65534
 
 
-def timeouts(cluster):
-    return sum(int(line.split()[-1]) for node in cluster.nodes
-               for line in node.read(".raft/metrics").splitlines()
-               if line.startswith("raftfs_rewrite_timeouts_total"))
-
-
 def in_time(cluster, rewrite):
     """The result of a rewrite that did not end by time, as one may on a busy machine."""
     end = time.monotonic() + 3 * PATIENCE_S
     while time.monotonic() < end:
-        before = timeouts(cluster)
+        before = cluster.rewrite_timeouts()
         result = rewrite()
-        if timeouts(cluster) == before:
+        if cluster.rewrite_timeouts() == before:
             return result
     raise AssertionError("every rewrite has ended by time")
 

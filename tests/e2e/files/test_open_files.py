@@ -114,6 +114,7 @@ def test_who_has_a_large_removed_file_open_stops_nobody(patient):
     patient.wait_equal()
 
 
+@pytest.mark.common_paths
 def test_closing_costs_the_same_however_much_is_open(cluster):
     """Counted in the node's calls of read(2): it looks into /proc for the caller's descriptors."""
     cluster.start(1)

@@ -24,6 +24,7 @@ def walk_many(node):
 
 
 @pytest.mark.skipif(KERNEL < (6, 18), reason="FUSE_NOTIFY_PRUNE needs Linux 6.18")
+@pytest.mark.common_paths
 def test_only_unused_inodes_are_pruned(cluster):
     cluster.start(2)
     here, there = cluster.nodes

@@ -18,12 +18,6 @@ REWRITES = int(os.environ.get("RAFTFS_REWRITES", "32"))
 MOST_PER_BATCH = 20  # by each of two writers
 
 
-def rewrite_timeouts(cluster):
-    return sum(int(line.split()[-1]) for node in cluster.nodes
-               for line in node.read(".raft/metrics").splitlines()
-               if line.startswith("raftfs_rewrite_timeouts_total"))
-
-
 def write_with_python(share, source):
     lines = open(source).readlines()
     for _ in iterations(share):
@@ -94,10 +88,10 @@ def test_readers_get_whole_values_and_nobody_starves(cluster, writer):
             break
         lines = sizes[batch % len(sizes)]
         nodes = ((a, b), (c, c), (b, c))[batch % 3]
-        before = rewrite_timeouts(cluster)
+        before = cluster.rewrite_timeouts()
         wrong = run_batch(cluster, writer, nodes, lines, share)
         # On a slow machine a rewrite may end by time; the contract then promises no whole value.
-        if rewrite_timeouts(cluster) == before:
+        if cluster.rewrite_timeouts() == before:
             assert not wrong, f"partial or mixed values of {lines} lines"
             checked += 1
     print(f"{checked} of {batch} batches had no rewrite that ended by time")
@@ -125,7 +119,7 @@ def test_the_output_of_a_program_can_be_followed_and_survives_its_node(three):
         for i in range(20):
             assert tail.stdout.readline() == f"{i}\n"
         assert writer.poll() is None
-        other.wait("the metric's growth", lambda _: rewrite_timeouts(three) > 0)
+        other.wait("the metric's growth", lambda _: three.rewrite_timeouts() > 0)
         node.kill()
         returned = "0\n" + writer.stdout.read()
         assert until_done(lambda: other.read("log")).startswith(returned)

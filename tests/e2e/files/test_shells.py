@@ -5,6 +5,8 @@ import subprocess
 import sys
 import time
 
+import pytest
+
 from cluster import PATIENCE_S
 
 READER = r"""
@@ -47,21 +49,17 @@ def read_while_overwritten(cluster, shell):
     return [(reader.returncode, out) for reader, out in zip(readers, outs)]
 
 
-def rewrite_timeouts(cluster):
-    return sum(node.metric("rewrite_timeouts_total") for node in cluster.nodes)
-
-
 def overwrite(cluster, shell):
     """Until a round has no empty value, which only a rewrite that ended by time may show."""
     end = time.monotonic() + 3 * PATIENCE_S
     while True:
-        before = rewrite_timeouts(cluster)
+        before = cluster.rewrite_timeouts()
         results = read_while_overwritten(cluster, shell)
         others = [(status, out) for status, out in results if out != "empty\n"]
         assert all(status == 0 and int(out) > 0 for status, out in others), results
         if others == results:
             return
-        assert rewrite_timeouts(cluster) > before and time.monotonic() < end, results
+        assert cluster.rewrite_timeouts() > before and time.monotonic() < end, results
 
 
 def test_readers_see_whole_values_of_bash(three):
@@ -95,6 +93,7 @@ def check_entries(three, node, script, entries, value):
         assert disturbed and time.monotonic() < end, (script, counted)
 
 
+@pytest.mark.common_paths
 def test_one_echo_is_one_entry_and_its_end(three):
     node = three.nodes[1]
     late = 0

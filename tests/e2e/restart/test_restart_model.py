@@ -3,9 +3,12 @@
 import subprocess
 import sys
 
+import pytest
+
 from commands import SOURCE
 
 
+@pytest.mark.rare_paths
 def test_no_program_notices_a_hundred_restarts():
     argv = [sys.executable, f"{SOURCE}/tests/model/run.py", "--phase", "restarts", "--seed", "1"]
     with subprocess.Popen(argv, stdout=subprocess.PIPE, text=True) as run:

@@ -29,6 +29,7 @@ PLAIN = os.environ.get("RAFTFS_PLAIN", RAFTFS)
 PATIENCE_S = int(os.environ.get("RAFTFS_PATIENCE_S", "60"))  # more under emulation
 LEVEL_HIGHEST = 3  # as in src/base/level.h
 SOAK_S = int(os.environ.get("RAFTFS_SOAK_S", "0"))  # how much longer test_all_at_once goes on
+RARE = "RAFTFS_RARE_SEED"
 TAGS = itertools.count()
 KEPT_PORTS = []
 NODES = collections.Counter()  # by test
@@ -54,6 +55,15 @@ def free_port():
     s.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)  # the node may listen there
     KEPT_PORTS.append(s)
     return s.getsockname()[1]
+
+
+def rare_seed(test, always):
+    """
+    RAFTFS_RARE_SEED (src/base/rare.h) for half of the tests, and "" for the others. It goes to those
+    whose first node runs RAFTFS, since only a build with sanitizers obeys it.
+    """
+    number = zlib.crc32(test.encode())
+    return str(number) if always or (number + 1) % 2 == 0 else ""
 
 
 def next_program():
@@ -333,6 +343,10 @@ class Cluster:
 
     def others(self, node):
         return [n for n in self.nodes if n is not node and n.process]
+
+    def rewrite_timeouts(self):
+        """How many rewrites have ended by time, on all nodes together."""
+        return sum(node.metric("rewrite_timeouts_total") for node in self.nodes)
 
     def wait_equal(self):
         """Until all nodes have applied the same, with the same fingerprint."""

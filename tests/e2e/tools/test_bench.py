@@ -43,6 +43,7 @@ def check_times(figure, count):
     assert figure["seconds"] * 1e6 >= figure["max_us"]
 
 
+@pytest.mark.common_paths
 def test_operations_on_files(one, top):
     mount = one.mount
     samples = f"{top}/samples"
@@ -78,6 +79,7 @@ def test_operations_on_files(one, top):
     assert bench("put", mount, "-t", 0.2, "-c", 2)["ops"] > 0
 
 
+@pytest.mark.common_paths
 def test_transactions(one):
     one.wait_level()
     check_times(bench("cas", one.mount, "-n", 20, "-c", 2, "-w", 0, "-b", 3), 20)
@@ -85,6 +87,7 @@ def test_transactions(one):
     assert [one.read(key) for key in ("own-1", "own-0-0", "own-0-99")] == ["9..", "4..", "4.."]
 
 
+@pytest.mark.common_paths
 def test_what_happens_to_a_cluster(three):
     first, second, third = three.nodes
     check_times(bench("lag", first.mount, second.mount, "-n", 10), 10)

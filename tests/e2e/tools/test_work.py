@@ -5,6 +5,8 @@ import pathlib
 import subprocess
 import sys
 
+import pytest
+
 from cluster import PATIENCE_S, RAFTFS
 
 BENCH = pathlib.Path(__file__).resolve().parents[2] / "bench"
@@ -25,6 +27,7 @@ MOST = {
 }
 
 
+@pytest.mark.common_paths
 def test_real_work_costs_no_more_commands_and_requests():
     out = subprocess.run([sys.executable, BENCH / "work.py", f"{RAFTFS} -o timeout=60", "--scale", "0.02",
                           "--rounds", "1", "--json"], stdout=subprocess.PIPE, check=True,

@@ -36,12 +36,6 @@ def transact(names, letter):
     return torn
 
 
-def rewrite_timeouts(cluster):
-    return sum(int(line.split()[-1]) for node in cluster.nodes
-               for line in node.read(".raft/metrics").splitlines()
-               if line.startswith("raftfs_rewrite_timeouts_total"))
-
-
 @pytest.mark.parametrize("writers", [(0, 0, 0), (1, 2, 0)], ids=["this node", "all nodes"])
 def test_it_gets_whole_values_and_its_turn_among_loops_of_writers(three, writers):
     """Two name the files in opposite orders: neither may hold a turn that the other needs first."""
@@ -53,7 +47,7 @@ def test_it_gets_whole_values_and_its_turn_among_loops_of_writers(three, writers
         for node, names in (a, "xyz"), (a, "zyx"), (b, "zyx"):
             group.python(node, transact, names, "T")
         torn = group.finish()[3:]
-    assert torn == [[], [], []] or rewrite_timeouts(three)  # a writer that was starved of CPU
+    assert torn == [[], [], []] or three.rewrite_timeouts()  # a writer that was starved of CPU
     three.wait_equal()
 
 
@@ -90,7 +84,7 @@ def test_it_waits_until_an_idle_rewrite_ends(three):
     with opened(a.path("k"), os.O_WRONLY | os.O_CREAT | os.O_TRUNC) as fd:
         os.write(fd, b"part")
         assert commit(b.mount, "get k").values() == {"k": b"part"}
-        assert rewrite_timeouts(three) > 0
+        assert three.rewrite_timeouts() > 0
 
 
 def test_it_does_not_wait_for_a_rewrite_of_its_own_process(three):
@@ -100,7 +94,7 @@ def test_it_does_not_wait_for_a_rewrite_of_its_own_process(three):
         r = a.shell("""exec 3> k 4> l 5<> .raft/txn; printf a >&3; printf b >&4
             printf 'get k\nget l\ncommit' >&5; cut -d' ' -f4 <&5""")
         assert r.stdout.split() == ["a", "b"], r
-    assert rewrite_timeouts(three) < 10
+    assert three.rewrite_timeouts() < 10
 
 
 def test_transactions_of_one_node_run_side_by_side(cluster):

@@ -3,3 +3,7 @@ foreach name : ['duration', 'handover', 'inbox', 'list', 'report']
     include_directories: inc, link_with: base, dependencies: [cmocka, uv, threads])
   test('base-' + name, exe, suite: 'unit')
 endforeach
+
+# With a copy of rare.c that is compiled as in a test build.
+test('base-rare', executable('test-base-rare', 'test_rare.c', '../../../src/base/rare.c',
+  c_args: '-DRAFTFS_RARE_PATHS', include_directories: inc, dependencies: [cmocka, threads]), suite: 'unit')
