@@ -33,6 +33,7 @@ class Event:
     start: float  # CLOCK_MONOTONIC, which all processes share
     end: float = math.inf  # stays so if the call failed: it may still take effect
     error: int | None = None
+    failed_at: float = math.inf
 
 
 class Client:
@@ -68,7 +69,7 @@ class Client:
         try:
             yield event
         except OSError as e:
-            event.error = e.errno
+            event.error, event.failed_at = e.errno, time.monotonic()
             raise
         event.end = time.monotonic()
 

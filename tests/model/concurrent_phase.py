@@ -32,7 +32,6 @@ WORKLOADS: tuple[Callable[[Setting], Workload], ...] = (Values, Log, Counters, B
 WORKLOAD_NAMES = [workload.__name__.lower() for workload in WORKLOADS]
 LEAST_S = 0.4
 MOST_S = 8  # to wait for slow jobs
-IDLE_S = 0.25  # after which a rewrite may end by time
 
 
 class Round:
@@ -63,20 +62,16 @@ class Round:
             events = self._run_jobs()
 
         @functools.cache
-        def excused() -> bool:
-            """A killed node takes its metric with it, and a failed writer leaves what it wrote."""
-            if self.restarts:  # which reset the metric too
-                return any(e.end - e.start > IDLE_S for e in events)
-            interrupted = self.fault and (self.fault.action == "kill" or any(
-                e.error for e in events if e.kind == "write"))
-            if interrupted or rig.eventually(lambda: rig.cluster.rewrite_timeouts() > timeouts):
-                rig.counts["seeds with a rewrite that ended early"] += 1
+        def timed_out() -> bool:
+            metric_was_reset = self.restarts or (self.fault and self.fault.action == "kill")
+            if metric_was_reset or rig.eventually(lambda: rig.cluster.rewrite_timeouts() > timeouts):
+                rig.counts["seeds with a torn read beside a slow write"] += 1
                 return True
             return False
 
         with rig.guard("reading the result"):
             self._catch_up("finished")
-            self.workload.check(History(events, self.setting, self._final, excused))
+            self.workload.check(History(events, self.setting, self._final, timed_out))
         rig.counts["operations checked"] += sum(not e.error for e in events)
         with rig.guard("removing the result"):
             shutil.rmtree(self.directories[0], ignore_errors=self.setting.faults)

@@ -1,37 +1,46 @@
 # SPDX-License-Identifier: MIT
 """What a transaction waits for: rewrites of the files that it names, and no other transaction."""
+import itertools
 import os
 import subprocess
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 from cluster import PATIENCE_S
+from late_writes import may_be_torn, slow
 from locking import opened
 from processes import iterations, processes
 from transactions import commit
 from watchdog import connections, fusectl
 
 
-def rewrite(names, letter):
-    """In pieces, and without a pause in which the file would be free."""
+def rewrite(name, letter):
+    """In pieces, and without a pause in which the file would be free. Returns the span of each."""
+    spans = []
     for _ in iterations(10):
-        for name in names:
-            fd = os.open(name, os.O_WRONLY | os.O_TRUNC)
-            for _ in range(3):
-                os.write(fd, letter.encode() * 4)
-            os.close(fd)
+        start = time.monotonic()
+        fd = os.open(name, os.O_WRONLY | os.O_TRUNC)
+        for _ in range(3):
+            os.write(fd, letter.encode() * 4)
+        os.close(fd)
+        spans.append((start, time.monotonic()))
+    return spans
 
 
 def transact(names, letter):
-    """Returns the values that were not whole."""
+    """Returns the values that were not whole, each with its name and the span of its transaction."""
     torn = []
     text = "".join(f"get {name}\nput {name} {letter * 12}\n" for name in names) + "commit"
     for _ in iterations(10):
         fd = os.open(".raft/txn", os.O_RDWR)
+        start = time.monotonic()
         os.write(fd, text.encode())
+        span = start, time.monotonic()
         values = [line.split(" ")[3] for line in os.read(fd, 4096).decode().splitlines()[1:]]
-        torn += [value for value in values if not value or value != value[0] * 12]
+        torn += [(value, name, span) for name, value in zip(names, values, strict=True)
+                 if not value or value != value[0] * 12]
         os.close(fd)
     return torn
 
@@ -46,8 +55,11 @@ def test_it_gets_whole_values_and_its_turn_among_loops_of_writers(three, writers
             group.python(three.nodes[node], rewrite, name, name)
         for node, names in (a, "xyz"), (a, "zyx"), (b, "zyx"):
             group.python(node, transact, names, "T")
-        torn = group.finish()[3:]
-    assert torn == [[], [], []] or three.rewrite_timeouts()  # a writer that was starved of CPU
+        results = group.finish()
+    writes = dict(zip("xyz", results))
+    for value, name, span in itertools.chain(*results[3:]):  # only from a writer that was starved of CPU
+        assert may_be_torn(span, slow(writes[name]), writes[name]), (name, value)
+        three.nodes[0].wait("a rewrite's end by time", lambda _: three.rewrite_timeouts() > 0)
     three.wait_equal()
 
 

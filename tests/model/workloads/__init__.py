@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from client import Client, Event
+from late_writes import may_be_torn, slow
 
 Job = Callable[[Client], None]
 
@@ -29,14 +30,28 @@ class History:
     events: list[Event]
     setting: Setting
     final: Callable[[str], bytes]  # a file's content afterwards, equal on all nodes
-    # Whether a rewrite may have ended early. To be asked only about a value that is not whole.
-    excused: Callable[[], bool]
+    timed_out: Callable[[], bool]  # whether a rewrite may have ended by time; slow if none has
 
     def attempted(self, kind: str) -> list[Event]:
         return [e for e in self.events if e.kind == kind]
 
     def returned(self, kind: str) -> list[Event]:
         return [e for e in self.attempted(kind) if e.end < math.inf]
+
+    def may_be_torn(self, read: Event | None, writes: Sequence[Event], replica: bool = False) -> bool:
+        """
+        Whether a late one of a file's `writes` explains that `read` got no whole value (late_writes.py).
+        None stands for the final read. `replica`: it may be as old as its node's last write.
+        """
+        completed = [e for e in writes if not e.error]
+        span = (read.start, read.end) if read else (math.inf, math.inf)
+        seen = [(e.start, e.end) for e in completed if not (replica and read) or e.node == read.node]
+        # What failed may still take effect, but not after a later change of its node.
+        failed = [(e.start, min((later.end for later in completed
+                                 if later.node == e.node and later.start > e.failed_at), default=math.inf))
+                  for e in writes if e.error]
+        return may_be_torn(span, failed, seen) or (
+            may_be_torn(span, slow((e.start, e.end) for e in completed), seen) and self.timed_out())
 
 
 class Workload(abc.ABC):

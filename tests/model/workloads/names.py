@@ -7,7 +7,7 @@ import os
 import time
 from collections.abc import Sequence
 
-from client import Client
+from client import Client, Event
 from data import HEADER_BYTES, KIB, Violation, describe, pick_size, whole_record
 from syscalls import opened, read_file, rewind_and_list, write_all
 from workloads import History, Job, Setting, Workload
@@ -55,9 +55,9 @@ class Names(Workload):
             except FileExistsError:
                 if self.call == "open":  # as the loser reads a pid file
                     with c.event("read") as event, contextlib.suppress(FileNotFoundError):
-                        event.value = "ENOENT"
+                        event.value = number, "ENOENT"
                         data = read_file(path)
-                        event.value = None if whole_record(data) else describe(data)
+                        event.value = number, None if whole_record(data) else describe(data)
 
     def list_names(self, c: Client) -> None:
         while True:
@@ -85,5 +85,10 @@ class Names(Workload):
             if missing := {e.value for e in created if e.end < listing.start} - set(listing.value):
                 raise Violation(f"a stale listing: node{listing.node + 1} misses name {min(missing)}")
         for read in history.returned("read"):
-            if read.value and (read.value == "ENOENT" or not history.excused()):
-                raise Violation(f"a value is not whole: after EEXIST, node{read.node + 1} read {read.value}")
+            number, wrong = read.value
+            if wrong and (wrong == "ENOENT" or not history.may_be_torn(read, self._writes(history, number))):
+                raise Violation(f"a value is not whole: after EEXIST, node{read.node + 1} read {wrong}")
+
+    @staticmethod
+    def _writes(history: History, number: int) -> list[Event]:
+        return [e for e in history.attempted("create") if e.value == number and e.error != errno.EEXIST]

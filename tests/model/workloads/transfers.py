@@ -106,11 +106,12 @@ class Transfers(Workload):
             raise Violation("two transactions succeeded on the same revisions")
         known = highest_before([*((e.end, e.value) for e in done),
                                 *((e.end, e.value[0]) for e in history.returned("view"))])
+        writes = history.attempted("write")
         for e in history.returned("view"):
             serial, memo = e.value
             if serial < known(e.start):
                 raise Violation(f"a stale view: node{e.node + 1} read {serial} after {known(e.start)}")
-            if (not memo or memo != memo[:1] * PIECES) and not history.excused():
+            if (not memo or memo != memo[:1] * PIECES) and not history.may_be_torn(e, writes):
                 raise Violation(f"a transaction did not wait for a rewrite: it read {memo!r}")
         final = [parse(history.final(str(i))) for i in range(self.accounts)]
         last = max(serial for serial, _ in final)

@@ -10,7 +10,6 @@ from syscalls import opened, read_to_end, write_all
 from workloads import History, Job, Setting, Workload, highest_before
 
 INITIAL = Record(99, 0, 100)
-PROMPT_S = 0.25
 STYLES = ("WRONLY|CREAT|TRUNC", "RDWR|CREAT|TRUNC", "ftruncate", "rename")
 
 
@@ -65,20 +64,19 @@ class Values(Workload):
         latest_start = highest_before((e.end, e.start) for e in history.returned("write"))
         # A rewrite of the inode that a rename has just replaced returns, but is never seen.
         ordered = not history.setting.local and ("rename" not in self.styles or len(self.styles) == 1)
-        # If the first write does not follow promptly, local reads see the empty file.
-        slow = history.setting.local and any(e.end - e.start > PROMPT_S for e in history.attempted("write"))
+        writes = history.attempted("write")
         for read in history.returned("read"):
             if not isinstance(read.value, Record):
                 text, starts_intact = read.value
-                if self.styles == ["rename"] or not (slow or history.excused()) or (
-                        self.pieces == 1 and not starts_intact):
+                if self.styles == ["rename"] or (self.pieces == 1 and not starts_intact) or (
+                        not history.may_be_torn(read, writes, replica=history.setting.local)):
                     raise Violation(f"a value is not whole: node{read.node + 1} read {text}")
             elif ordered and ends[read.value] < latest_start(read.start):
                 raise Violation(f"a stale read: node{read.node + 1} read {read.value}, whose "
                                 "replacement had returned")
         final = history.final("key")
         record = whole_record(final)
-        if not record and not history.excused():
+        if not record and not history.may_be_torn(None, writes):
             raise Violation(f"a value is not whole: the file ends up as {describe(final)}")
         if record and ordered and ends[record] < latest_start(math.inf):
             raise Violation(f"a write is lost: the file ends up as {record}")
