@@ -21,13 +21,6 @@
 
 enum { LINE_BYTES = 256, PATH_BYTES = 64 };
 
-bool caller_is_dying(pid_t thread)
-{
-    const uint64_t kill_bit = 1u << (SIGKILL - 1);
-    return thread > 0 && ((process_status(thread, "SigPnd:", 16) & kill_bit) ||
-                          (process_status(thread, "ShdPnd:", 16) & kill_bit));
-}
-
 /* ---- Descriptors ---- */
 
 static struct open_descriptor read_descriptor(pid_t thread, long number)
@@ -71,38 +64,6 @@ static bool next_descriptor(DIR *dir, pid_t thread, struct open_descriptor *d)
     if (entry)
         *d = read_descriptor(thread, strtol(entry->d_name, NULL, 10));
     return entry != NULL;
-}
-
-int caller_list_descriptors(pid_t thread, struct open_descriptor **list)
-{
-    int count = 0, capacity = 0;
-    DIR *dir = open_descriptors(thread);
-    *list = NULL;
-    if (!dir)
-        return -EACCES;
-    for (struct open_descriptor d; next_descriptor(dir, thread, &d); (*list)[count++] = d) {
-        if (count < capacity)
-            continue;
-        capacity = capacity ? 2 * capacity : 16;
-        *list = memory_realloc(*list, (size_t)capacity * sizeof(d));
-    }
-    closedir(dir);
-    return count;
-}
-
-dev_t caller_device_of(pid_t thread, int number)
-{
-    char path[PATH_BYTES];
-    struct statx st;
-    snprintf(path, sizeof(path), "/proc/%d/fd/%d", (int)thread, number);
-    if (statx(AT_FDCWD, path, AT_STATX_DONT_SYNC, 0, &st) < 0)
-        return 0;
-    return makedev(st.stx_dev_major, st.stx_dev_minor);
-}
-
-int caller_compare_descriptors(pid_t thread, int number, pid_t other, int other_number)
-{
-    return (int)syscall(SYS_kcmp, thread, other, KCMP_FILE, number, other_number);
 }
 
 int caller_list_mappings(pid_t thread, struct file_mapping **list)

@@ -14,13 +14,7 @@
 #include <sys/types.h>
 
 #include "fuse/caller/credentials.h"
-
-/*
- * Whether a fatal signal is on its way to the thread. Any other must not end a request: handlers
- * installed with SA_RESTART expect mkdir to go on. The kernel turns what is fatal for a process
- * into a pending SIGKILL of each of its threads.
- */
-bool caller_is_dying(pid_t thread);
+#include "fuse/caller/process.h"
 
 /* What /proc/TID/fdinfo says of a descriptor. */
 struct open_descriptor {
@@ -29,18 +23,6 @@ struct open_descriptor {
     uint64_t ino; /* 0: it is closed */
     uint64_t position;
 };
-
-/*
- * All descriptors of the thread's process, in an array for memory_free(). Their number, or -EACCES
- * and NULL if /proc does not tell. Not for the loop.
- */
-int caller_list_descriptors(pid_t thread, struct open_descriptor **list);
-
-/* The device of that descriptor's file, or 0. Sends no FUSE request. */
-dev_t caller_device_of(pid_t thread, int number);
-
-/* 0 if both are the same open file, positive if not, negative if kcmp(2) does not tell. */
-int caller_compare_descriptors(pid_t thread, int number, pid_t other, int other_number);
 
 /* What /proc/TID/maps says of a mapped file. */
 struct file_mapping {

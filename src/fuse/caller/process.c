@@ -1,22 +1,132 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/caller/process.h"
 
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "fuse/caller/proc.h"
+
+enum { HINTS = 1024, STAT_BYTES = 1024, STAT_START_FIELD = 22, STATM_BYTES = 160 };
+
+/* ---- Identity ---- */
+
+/* Signal 0 is not sent. The kernel looks for the thread before it checks the permission. */
+static bool has_thread(pid_t process, pid_t thread)
+{
+    return tgkill(process, thread, 0) == 0 || errno != ESRCH;
+}
+
+/* A process's first thread has its id, and is listed first even after it has exited. */
+static pid_t read_id(pid_t thread)
+{
+    struct proc_listing threads;
+    if (!proc_listing_open(&threads, proc_open(thread, "task", O_RDONLY | O_DIRECTORY)))
+        return 0;
+    pid_t first = proc_listing_next(&threads);
+    proc_listing_close(&threads);
+    return first > 0 ? first : 0;
+}
+
+pid_t process_id(pid_t thread)
+{
+    static atomic_int hints[HINTS]; /* the process that a thread of this slot had last */
+    if (thread <= 0)
+        return 0;
+    atomic_int *slot = &hints[thread % HINTS];
+    pid_t hint = atomic_load_explicit(slot, memory_order_relaxed);
+    if (hint && has_thread(hint, thread))
+        return hint;
+    pid_t id = has_thread(thread, thread) ? thread : read_id(thread);
+    atomic_store_explicit(slot, id == thread ? 0 : id, memory_order_relaxed);
+    return id;
+}
+
+void process_identify(struct process *p)
+{
+    if (p->id || !p->thread)
+        return;
+    pid_t id = process_id(p->thread);
+    p->id = id ? id : -1;
+    p->seen_us = clock_boot_us();
+}
+
+static uint64_t tick_us(void)
+{
+    return 1000000 / (uint64_t)sysconf(_SC_CLK_TCK);
+}
+
+/* The second field is the name, which may hold anything. */
+uint64_t process_started_us(pid_t process)
+{
+    char text[STAT_BYTES];
+    proc_read(process, "stat", text, sizeof(text));
+    const char *at = strrchr(text, ')');
+    for (int field = 2; at && field < STAT_START_FIELD; field++)
+        at = strchr(at + 1, ' ');
+    return at ? strtoull(at, NULL, 10) * tick_us() : 0;
+}
+
+bool process_is_younger(pid_t process, uint64_t than_us)
+{
+    return process_started_us(process) + tick_us() > than_us;
+}
+
+bool process_is_same(const struct process *earlier, struct process *caller)
+{
+    bool have_tables = earlier->files && caller->files;
+    if (have_tables && earlier->files != caller->files)
+        return false;
+    if (!earlier->thread || !caller->thread)
+        return have_tables && earlier->thread == caller->thread;
+    process_identify(caller);
+    if (earlier->id < 0 || caller->id < 0) /* /proc may be hidden, and a caller has not exited */
+        return earlier->thread == caller->thread;
+    if (earlier->id != caller->id)
+        return false;
+    /* Within a tick, start times would tell nothing. */
+    return have_tables || caller->seen_us < earlier->seen_us + tick_us() ||
+           process_started_us(caller->id) <= earlier->seen_us;
+}
+
+uid_t process_owner(pid_t thread)
+{
+    char path[PROC_PATH_BYTES];
+    struct stat st;
+    snprintf(path, sizeof(path), "/proc/%d", (int)thread);
+    return stat(path, &st) == 0 ? st.st_uid : 0;
+}
+
+/* ---- Status ---- */
+
+struct status_line {
+    const char *key;
+    int base;
+    uint64_t value;
+};
+
+static bool take_status_line(void *ctx, const char *line)
+{
+    struct status_line *wanted = ctx;
+    size_t bytes = strlen(wanted->key);
+    if (strncmp(line, wanted->key, bytes) != 0)
+        return true;
+    wanted->value = strtoull(line + bytes, NULL, wanted->base);
+    return false;
+}
 
 static uint64_t read_status(pid_t thread, const char *key, int base, uint64_t unknown)
 {
-    char path[64], line[256];
-    snprintf(path, sizeof(path), "/proc/%d/status", (int)thread);
-    FILE *file = fopen(path, "re");
-    if (!file)
-        return unknown;
-    bool found = false;
-    while (!found && fgets(line, sizeof(line), file))
-        found = strncmp(line, key, strlen(key)) == 0;
-    fclose(file);
-    return found ? strtoull(line + strlen(key), NULL, base) : unknown;
+    struct status_line wanted = {.key = key, .base = base, .value = unknown};
+    proc_read_lines(thread, "status", take_status_line, &wanted);
+    return wanted.value;
 }
 
 uint64_t process_status(pid_t thread, const char *key, int base)
@@ -24,27 +134,52 @@ uint64_t process_status(pid_t thread, const char *key, int base)
     return read_status(thread, key, base, 0);
 }
 
+pid_t process_parent(pid_t thread)
+{
+    return (pid_t)process_status(thread, "PPid:", 10);
+}
+
 uint32_t process_umask(pid_t thread)
 {
     return (uint32_t)read_status(thread, "Umask:", 8, 022);
 }
 
-static pid_t id_of(struct process *p)
+bool caller_is_dying(pid_t thread)
 {
-    if (p->id == 0)
-        p->id = (pid_t)process_status(p->thread, "Tgid:", 10);
-    if (p->id == 0)
-        p->id = -1;
-    return p->id;
+    const uint64_t kill_bit = 1u << (SIGKILL - 1);
+    return (process_status(thread, "SigPnd:", 16) & kill_bit) ||
+           (process_status(thread, "ShdPnd:", 16) & kill_bit);
 }
 
-bool process_is_same(struct process *a, struct process *b)
+bool process_thread_runs(pid_t thread)
 {
-    if (a->files && b->files)
-        return a->files == b->files;
-    if (a->thread == 0 || b->thread == 0)
-        return false;
-    if (a->thread == b->thread)
-        return true;
-    return id_of(a) == id_of(b) || id_of(a) < 0 || id_of(b) < 0;
+    char text[STAT_BYTES];
+    proc_read(thread, "status", text, sizeof(text));
+    return strstr(text, "\nState:\tR") != NULL;
+}
+
+/* execve(2) installs the new address space as it takes the lock, and maps code after it. */
+enum process_phase process_phase(pid_t thread)
+{
+    char text[STATM_BYTES];
+    unsigned long pages, code_pages;
+    proc_read(thread, "statm", text, sizeof(text));
+    if (sscanf(text, "%lu %*u %*u %lu", &pages, &code_pages) != 2)
+        return PROCESS_UNKNOWN;
+    return pages == 0 ? PROCESS_EXITS : code_pages == 0 ? PROCESS_EXECUTES : PROCESS_LIVES;
+}
+
+/* ---- All processes ---- */
+
+pid_t process_find(bool (*matches)(void *ctx, pid_t process), void *ctx)
+{
+    struct proc_listing all;
+    pid_t process;
+    if (!proc_listing_open(&all, open("/proc", O_RDONLY | O_DIRECTORY | O_CLOEXEC)))
+        return -1;
+    do
+        process = proc_listing_next(&all);
+    while (process > 0 && !matches(ctx, process));
+    proc_listing_close(&all);
+    return process > 0 ? process : 0;
 }

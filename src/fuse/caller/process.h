@@ -1,12 +1,15 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * process.h - whether two requests came from the same process.
+ * process.h - which process a thread belongs to, and whether two requests came from the same one.
  *
- * FUSE names the calling thread only. Its process is read from /proc, once, and only if nothing
- * cheaper settles the question. Any thread.
+ * FUSE names the calling thread only, and the kernel reuses the ids of threads, of processes and of
+ * descriptor tables. So a process is identified while its thread waits for a reply, and a process
+ * with the same id is the same one only if it had started by then.
+ *
+ * Thread: each function says where it may run, in the terms of caller.h.
  */
-#ifndef RAFTFS_FUSE_PROCESS_H
-#define RAFTFS_FUSE_PROCESS_H
+#ifndef RAFTFS_FUSE_CALLER_PROCESS_H
+#define RAFTFS_FUSE_CALLER_PROCESS_H
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -15,16 +18,62 @@
 struct process {
     pid_t thread;   /* 0: in another PID namespace */
     uint64_t files; /* its descriptor table, which READ and WRITE give as lock owner; 0: unknown */
-    pid_t id;       /* 0: not read yet; -1: cannot be read */
+    pid_t id;       /* 0: not identified yet; -1: it had exited by then */
+    uint64_t seen_us; /* clock_boot_us() when it was identified */
 };
 
-/* True if a thread has exited; false if one has no id and `files` does not tell. */
-bool process_is_same(struct process *a, struct process *b);
+/* ---- Never blocks ---- */
+
+/* The id of the thread's process; 0 if the thread has exited. Usually one system call. */
+pid_t process_id(pid_t thread);
+
+/* Sets `id` and `seen_us`, unless they are set. */
+void process_identify(struct process *p);
+
+/* The effective user; root if that cannot be told. */
+uid_t process_owner(pid_t thread);
+
+/* Whether one of the daemon's own threads is runnable. */
+bool process_thread_runs(pid_t thread);
+
+/* ---- For a waiting caller, or in an inquiry ---- */
+
+/* `earlier` is identified. Without thread ids, only `files` tells. */
+bool process_is_same(const struct process *earlier, struct process *caller);
+
+/* When it started, by clock_boot_us() and rounded down to a clock tick; 0 if that is unknown. */
+uint64_t process_started_us(pid_t process);
+
+/* Whether it may have started after that time; and the id of its parent, or 0. */
+bool process_is_younger(pid_t process, uint64_t than_us);
+pid_t process_parent(pid_t thread);
 
 /* The number in the line of /proc/THREAD/status that starts with `key`; 0 if there is none. */
 uint64_t process_status(pid_t thread, const char *key, int base);
 
 /* FUSE sends it only with a creation. 022 if /proc does not tell. */
 uint32_t process_umask(pid_t thread);
+
+/*
+ * Whether a fatal signal is on its way to the thread. Any other must not end a request: handlers
+ * installed with SA_RESTART expect mkdir to go on. The kernel turns what is fatal for a process
+ * into a pending SIGKILL of each of its threads.
+ */
+bool caller_is_dying(pid_t thread);
+
+enum process_phase {
+    PROCESS_UNKNOWN,
+    PROCESS_LIVES,
+    PROCESS_EXECUTES, /* it is between two programs, and may hold exec_update_lock */
+    PROCESS_EXITS,    /* it has given its memory back, and closes its files next */
+};
+
+/* Takes no lock, so the loop may ask it of the sender of a FLUSH too. */
+enum process_phase process_phase(pid_t thread);
+
+/* ---- In an inquiry ---- */
+
+/* The first process for which `matches` holds; 0 if there is none, -1 if /proc cannot be listed. */
+pid_t process_find(bool (*matches)(void *ctx, pid_t process), void *ctx);
 
 #endif

@@ -152,7 +152,8 @@ void handle_restore_all(struct mount *m, const struct handover *h)
                                                .revocations = record.admitted_revocations,
                                                .version = record.admitted_version};
         handle->lost = record.lost;
-        m->fence.lost_handles += handle->lost;
+        if (handle->lost)
+            list_push_back(&m->fence.lost, &handle->of_lost);
     }
     handover_for_each (cursor, h, HANDOVER_VIEW, view)
         pins_restore_view(&m->pins, &handle_find(m, view.handle)->view, &view, cursor.data,

@@ -60,6 +60,7 @@ struct handle {
     struct view view;         /* pins.h */
     struct rewriter rewriter; /* rewrite.h */
     bool lost;                /* its lock was (lock/fence.h) */
+    struct list_link of_lost; /* in mount->fence.lost */
     bool fenced;              /* its deferred change and its pages are refused (likewise) */
     uint32_t record_slot;     /* 0, or its entry in the lock record (lock/lock_record.h) */
     enum deferred_state deferred_state;

@@ -73,8 +73,7 @@ static void search_caller(uv_work_t *work)
     struct request *r = s->request;
     r->holder = to_holder(caller_has_descriptor(r->caller, &s->descriptor), r->holder);
     if (r->holder == HOLDER_YES && s->opener != r->caller &&
-        process_is_same(&(struct process){.thread = r->caller},
-                        &(struct process){.thread = s->opener}))
+        process_id(r->caller) == process_id(s->opener))
         r->holder = HOLDER_SIBLING;
 }
 
@@ -120,8 +119,7 @@ static void search_remaining(uv_work_t *work)
     int found = caller_has_descriptor(r->caller, &s->descriptor);
     if (found == 0 && s->opener != r->caller) {
         /* A child closes what it has inherited, whatever number that has in its parent. */
-        if (!process_is_same(&(struct process){.thread = r->caller},
-                             &(struct process){.thread = s->opener}))
+        if (process_id(r->caller) != process_id(s->opener))
             s->descriptor.among = UINT_MAX;
         found = caller_has_descriptor(s->opener, &s->descriptor) == 1;
     }

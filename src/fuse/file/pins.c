@@ -96,6 +96,7 @@ bool pins_look_at(struct pins *pins, struct view *view, struct process reader,
                           .version = attr->version,
                           .size_bytes = attr->size_bytes,
                           .pin = share(pins, attr, data)};
+    process_identify(&view->reader); /* its thread may exit before the view ends */
     note_read(view, 0, bytes);
     list_push_front(&pins->views, &view->link);
     return view->pin != NULL;

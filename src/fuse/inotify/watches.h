@@ -12,6 +12,7 @@
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <sys/types.h>
 
 #include "base/map.h"
 
@@ -22,7 +23,7 @@ struct watch {
 };
 
 struct watches {
-    uint64_t device; /* the mount's, as fdinfo has it */
+    dev_t device; /* the mount's */
     struct map inodes;
 };
 

@@ -7,6 +7,8 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/report.h"
+#include "fuse/caller/inquiry.h"
+#include "fuse/caller/process.h"
 #include "fuse/file/handle.h"
 #include "fuse/lock/lock_record.h"
 #include "fuse/lock/lost_descriptors.h"
@@ -15,9 +17,19 @@
 
 enum { SWEEP_INTERVAL_US = 1000 * 1000 };
 
+/* No process has this user, so a blocked sweep uses up no user's threads. */
+static const uid_t sweeper = (uid_t)-1;
+
+static uint64_t number_loss(void)
+{
+    static _Atomic(uint64_t) losses;
+    return ++losses;
+}
+
 void fence_init(struct fence *fence)
 {
-    *fence = (struct fence){0};
+    *fence = (struct fence){.loss = number_loss()};
+    list_init(&fence->lost);
     list_init(&fence->waiting);
 }
 
@@ -34,6 +46,8 @@ void fence_close(struct fence *fence)
 {
     lock_record_close(fence->record);
     survivors_free(fence->survivors);
+    while (list_pop_front(&fence->lost))
+        continue;
     fence_init(fence);
 }
 
@@ -59,13 +73,17 @@ void fence_record(struct handle *handle)
 
 void fence_lose(struct handle *handle)
 {
-    handle->mount->fence.lost_handles += !handle->lost;
+    struct fence *fence = &handle->mount->fence;
+    if (!handle->lost)
+        list_push_back(&fence->lost, &handle->of_lost);
+    fence->loss = number_loss();
     handle->lost = true;
 }
 
 void fence_release(struct handle *handle)
 {
-    handle->mount->fence.lost_handles -= handle->lost;
+    if (list_is_linked(&handle->of_lost))
+        list_remove(&handle->of_lost);
     handle->fenced = handle->fenced || handle->lost; /* its deferred change outlives it */
     handle->lost = false;
     handle->released = true;
@@ -89,32 +107,42 @@ static bool may_be_mapped(const struct handle *handle)
 /* ---- A sweep ---- */
 
 struct sweep {
-    uv_work_t work;
+    struct inquiry inquiry;
     struct mount *mount;
+    struct survivors *survivors;
     pid_t survivor;
 };
 
-static void find_survivor(uv_work_t *work)
+static void find_survivor(struct inquiry *inquiry)
 {
-    struct sweep *s = work->data;
-    s->survivor = survivors_find(s->mount->fence.survivors, s->survivor);
+    struct sweep *s = (struct sweep *)inquiry;
+    s->survivor = survivors_find(s->survivors, s->survivor);
 }
 
-static void on_swept(uv_work_t *work, int status)
+static void destroy_sweep(struct inquiry *inquiry)
 {
-    (void)status;
-    struct sweep *s = work->data;
-    struct mount *m = s->mount;
-    if (s->survivor && !m->fence.survivor)
+    survivors_free(((struct sweep *)inquiry)->survivors);
+}
+
+static void note_survivor(struct fence *fence, pid_t survivor)
+{
+    if (survivor && !fence->survivor)
         report_warn("process %d lost a lock when the previous daemon exited: it and its "
                     "descendants get EIO until it closes the locked file, as do other such holders",
-                    (int)s->survivor);
-    else if (!s->survivor && m->fence.survivor)
+                    (int)survivor);
+    else if (!survivor && fence->survivor)
         report_info("the previous daemon's lock holders are gone");
-    m->fence.survivor = s->survivor;
-    m->fence.has_survivors = s->survivor != 0;
+    fence->survivor = survivor;
+    fence->has_survivors = survivor != 0;
+}
+
+static void on_swept(struct inquiry *inquiry, bool known)
+{
+    const struct sweep *s = (struct sweep *)inquiry;
+    struct mount *m = s->mount;
+    if (known)
+        note_survivor(&m->fence, s->survivor);
     m->fence.next_sweep_us = clock_mono_us() + SWEEP_INTERVAL_US;
-    memory_free(s);
     mount_ran(m);
 }
 
@@ -123,10 +151,14 @@ static void sweep_if_due(struct mount *m)
     if (!m->fence.has_survivors || clock_mono_us() < m->fence.next_sweep_us)
         return;
     struct sweep *s = memory_alloc(sizeof(*s));
-    *s = (struct sweep){.work.data = s, .mount = m, .survivor = m->fence.survivor};
+    *s = (struct sweep){
+        .inquiry = {.ask = find_survivor, .answered = on_swept, .destroy = destroy_sweep},
+        .mount = m,
+        .survivors = survivors_copy(m->fence.survivors),
+        .survivor = m->fence.survivor};
     m->fence.next_sweep_us = UINT64_MAX;
     m->running++;
-    uv_queue_work(m->loop, &s->work, find_survivor, on_swept);
+    inquiry_start(&s->inquiry, m->inbox, sweeper);
 }
 
 /* ---- A check ---- */
@@ -136,18 +168,73 @@ struct check {
     struct fence_origin origin;
     void (*done)(void *ctx, int status);
     void *ctx;
-    struct waiter waiter; /* for surveys */
-    uv_work_t work;
-    struct lost_descriptors *lost;
-    bool fenced;
 };
 
-static struct check *keep(const struct check *check)
+/* Of a check's caller, or of an opener in a survey. */
+struct examination {
+    struct inquiry inquiry;
+    struct check check;
+    bool with_mappings;
+    struct lost_descriptors *lost;
+    enum lost_verdict verdict;
+};
+
+static void examine(struct inquiry *inquiry)
 {
-    struct check *kept = memory_alloc(sizeof(*kept));
-    *kept = *check;
-    kept->work.data = kept;
-    return kept;
+    struct examination *e = (struct examination *)inquiry;
+    const struct fence_origin *origin = &e->check.origin;
+    if (!e->with_mappings)
+        e->verdict = lost_descriptors_at_loss(e->lost, origin->caller, !origin->locks);
+    else if (lost_descriptors_in(e->lost, origin->caller, !origin->locks))
+        e->verdict = LOST_YES;
+}
+
+static void destroy_examination(struct inquiry *inquiry)
+{
+    lost_descriptors_free(((struct examination *)inquiry)->lost);
+}
+
+static void start_examination(const struct check *check, bool with_mappings,
+                              void (*answered)(struct inquiry *inquiry, bool known))
+{
+    struct examination *e = memory_alloc(sizeof(*e));
+    *e = (struct examination){
+        .inquiry = {.ask = examine, .answered = answered, .destroy = destroy_examination},
+        .check = *check,
+        .with_mappings = with_mappings,
+        .lost = lost_descriptors_collect(check->mount),
+        .verdict = LOST_NO};
+    inquiry_start(&e->inquiry, check->mount->inbox, process_owner(check->origin.caller));
+}
+
+static void on_examined(struct inquiry *inquiry, bool known)
+{
+    const struct examination *e = (struct examination *)inquiry;
+    if (!known && e->with_mappings)
+        start_examination(&e->check, false, on_examined);
+    else
+        e->check.done(e->check.ctx, !known || e->verdict == LOST_YES ? -EIO : 0);
+}
+
+struct waiting_check {
+    struct waiter waiter;
+    struct check check;
+};
+
+static void on_surveys_done(struct waiter *waiter, int status)
+{
+    (void)status;
+    struct waiting_check *waiting = map_entry(waiter, struct waiting_check, waiter);
+    const struct check check = waiting->check;
+    memory_free(waiting);
+    fence_check(check.mount, check.origin, check.done, check.ctx);
+}
+
+static void await_surveys(const struct check *check)
+{
+    struct waiting_check *waiting = memory_alloc(sizeof(*waiting));
+    *waiting = (struct waiting_check){.waiter.resume = on_surveys_done, .check = *check};
+    waiters_add(&check->mount->fence.waiting, &waiting->waiter);
 }
 
 /* Mappings share their pages, and the kernel writes them through any one of the handles. */
@@ -159,47 +246,20 @@ static bool are_pages_fenced(const struct inode *inode)
     return false;
 }
 
-static void examine_caller(uv_work_t *work)
-{
-    struct check *check = work->data;
-    check->fenced = lost_descriptors_in(check->lost, check->origin.caller, !check->origin.locks);
-}
-
-static void on_examined(uv_work_t *work, int status)
-{
-    (void)status;
-    struct check check = *(struct check *)work->data;
-    memory_free(work->data);
-    lost_descriptors_free(check.lost);
-    check.done(check.ctx, check.fenced ? -EIO : 0);
-}
-
-static void on_surveys_done(struct waiter *waiter, int status)
-{
-    (void)status;
-    struct check *kept = map_entry(waiter, struct check, waiter);
-    struct check check = *kept;
-    memory_free(kept);
-    fence_check(check.mount, check.origin, check.done, check.ctx);
-}
-
 void fence_check(struct mount *m, struct fence_origin origin, void (*done)(void *ctx, int status),
                  void *ctx)
 {
     const struct handle *handle = origin.handle;
-    const struct check check = {
-        .mount = m, .origin = origin, .done = done, .ctx = ctx, .waiter.resume = on_surveys_done};
+    const struct check check = {.mount = m, .origin = origin, .done = done, .ctx = ctx};
     if (handle && handle->lost) {
         done(ctx, -EIO);
-    } else if (origin.caller && (m->fence.lost_handles || m->fence.has_survivors)) {
+    } else if (origin.caller && (!list_is_empty(&m->fence.lost) || m->fence.has_survivors)) {
         sweep_if_due(m);
-        struct check *kept = keep(&check);
-        kept->lost = lost_descriptors_collect(m);
-        uv_queue_work(m->loop, &kept->work, examine_caller, on_examined);
+        start_examination(&check, true, on_examined);
     } else if (origin.caller || !handle) {
         done(ctx, 0);
     } else if (m->fence.surveys) {
-        waiters_add(&m->fence.waiting, &keep(&check)->waiter);
+        await_surveys(&check);
     } else {
         bool fenced = origin.writeback ? are_pages_fenced(handle->inode) : handle->fenced;
         done(ctx, fenced ? -EIO : 0);
@@ -226,76 +286,50 @@ void fence_check_request(struct request *r, request_fn *then)
 
 /* ---- A survey ---- */
 
-struct opener {
-    pid_t thread;
-    enum lost_verdict verdict;
-};
-
-struct survey {
-    uv_work_t work;
-    struct mount *mount;
-    struct lost_descriptors *lost;
-    size_t count;
-    struct opener openers[]; /* sorted; a thread may stand there several times */
-};
-
-static int compare_openers(const void *a, const void *b)
-{
-    return ((const struct opener *)a)->thread - ((const struct opener *)b)->thread;
-}
-
 static bool is_surveyed(const struct handle *handle)
 {
     return may_be_mapped(handle) || handle->deferred;
 }
 
-static void examine_openers(uv_work_t *work)
-{
-    struct survey *s = work->data;
-    qsort(s->openers, s->count, sizeof(s->openers[0]), compare_openers);
-    for (struct opener *o = s->openers; o < s->openers + s->count; o++) {
-        if (o > s->openers && o[-1].thread == o->thread)
-            o->verdict = o[-1].verdict;
-        else
-            o->verdict = lost_descriptors_at_loss(s->lost, o->thread);
-    }
-}
-
 /* If nothing is known of its opener, a mapped file is fenced: better EIO than stale pages. */
-static void on_surveyed(uv_work_t *work, int status)
+static void on_surveyed(struct inquiry *inquiry, bool known)
 {
-    (void)status;
-    struct survey *s = work->data;
-    struct mount *m = s->mount;
-    list_for_each_entry (struct handle, h, &m->handles, of_mount) {
-        const struct opener key = {.thread = h->opener};
-        const struct opener *o = bsearch(&key, s->openers, s->count, sizeof(key), compare_openers);
-        if (o && is_surveyed(h) &&
-            (o->verdict == LOST_YES || (o->verdict == LOST_UNKNOWN && h->inode->paged)))
-            h->fenced = true;
-    }
-    lost_descriptors_free(s->lost);
-    memory_free(s);
+    const struct examination *e = (struct examination *)inquiry;
+    struct mount *m = e->check.mount;
+    const enum lost_verdict verdict = known ? e->verdict : LOST_UNKNOWN;
+    if (verdict != LOST_NO)
+        list_for_each_entry (struct handle, h, &m->handles, of_mount)
+            if (h->opener == e->check.origin.caller && is_surveyed(h) &&
+                (verdict == LOST_YES || h->inode->paged))
+                h->fenced = true;
     if (--m->fence.surveys == 0)
         waiters_resume(&m->fence.waiting, 0);
     mount_ran(m);
 }
 
+static int compare_threads(const void *a, const void *b)
+{
+    return *(const pid_t *)a - *(const pid_t *)b;
+}
+
+/* Each opener has an inquiry of its own, so that a blocked one leaves the others known. */
 void fence_survey(struct mount *m)
 {
-    size_t count = 0;
-    list_for_each_entry (const struct handle, h, &m->handles, of_mount)
-        count += is_surveyed(h);
-    if (count == 0)
-        return;
-    struct survey *s = memory_zalloc(sizeof(*s) + count * sizeof(s->openers[0]));
-    s->work.data = s;
-    s->mount = m;
-    s->lost = lost_descriptors_collect(m);
+    struct array all = {0};
     list_for_each_entry (const struct handle, h, &m->handles, of_mount)
         if (is_surveyed(h))
-            s->openers[s->count++].thread = h->opener;
-    m->fence.surveys++;
-    m->running++;
-    uv_queue_work(m->loop, &s->work, examine_openers, on_surveyed);
+            array_append(&all, &h->opener, sizeof(h->opener));
+    pid_t *openers = (pid_t *)(void *)all.data;
+    const size_t count = all.bytes / sizeof(*openers);
+    if (count)
+        qsort(openers, count, sizeof(*openers), compare_threads);
+    for (size_t i = 0; i < count; i++) {
+        if (i > 0 && openers[i] == openers[i - 1])
+            continue;
+        m->fence.surveys++;
+        m->running++;
+        start_examination(&(struct check){.mount = m, .origin.caller = openers[i]}, false,
+                          on_surveyed);
+    }
+    array_free(&all);
 }

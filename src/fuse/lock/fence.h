@@ -18,7 +18,10 @@
  * it can still be told: when a fenced process opens it, or by a *survey* of all openers at the
  * moment of the loss. Such changes wait for the survey.
  *
- * Thread: the loop's. /proc is read on libuv's pool, and only while a descriptor is lost.
+ * If /proc blocks, a caller is examined again without the mappings. If it still blocks, its change
+ * is refused.
+ *
+ * Thread: the loop's. /proc is read in inquiries, and only while a descriptor is lost.
  */
 #ifndef RAFTFS_FUSE_LOCK_FENCE_H
 #define RAFTFS_FUSE_LOCK_FENCE_H
@@ -38,8 +41,9 @@ struct survivors;
 
 /* A mount's. */
 struct fence {
-    uint32_t lost_handles; /* that are still open */
-    uint32_t surveys;      /* that are running */
+    struct list lost; /* handles that are still open */
+    uint64_t loss;    /* numbers the last one, uniquely among this process's mounts */
+    uint32_t surveys; /* of one opener each, that are running */
     struct list waiting;
     struct lock_record *record;  /* NULL: the mount is not served */
     struct survivors *survivors; /* NULL: earlier mounts have left no lock */

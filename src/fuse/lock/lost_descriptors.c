@@ -2,9 +2,10 @@
 #include "fuse/lock/lost_descriptors.h"
 
 #include "base/memory.h"
-#include "fuse/caller/caller.h"
+#include "fuse/caller/maps.h"
 #include "fuse/caller/process.h"
 #include "fuse/file/handle.h"
+#include "fuse/lock/findings.h"
 #include "fuse/lock/survivors.h"
 
 /* ---- What the mount knows ---- */
@@ -20,44 +21,58 @@ struct open_file {
 
 struct lost_descriptors {
     dev_t device;
-    const struct survivors *survivors; /* or NULL */
-    bool any;                          /* of the files is lost */
+    uint64_t loss;
+    struct survivors *survivors; /* or NULL */
+    bool any;                    /* of the files is lost */
     size_t count;
     struct open_file *files;
 };
 
-static void add_file(struct lost_descriptors *lost, const struct handle *h)
+static void add_files(struct array *files, const struct inode *inode)
 {
-    lost->files[lost->count++] = (struct open_file){.nodeid = h->nodeid,
-                                                    .ino = nodeid_tree(h->nodeid) | handle_ino(h),
-                                                    .access = h->flags & O_ACCMODE,
-                                                    .opener = h->opener,
-                                                    .lost = h->lost,
-                                                    .locked = held_locks_through(h)};
+    list_for_each_entry (const struct handle, h, &inode->handles, of_inode)
+        if (h->opened && !h->released)
+            *(struct open_file *)array_extend(files, sizeof(struct open_file)) =
+                (struct open_file){.nodeid = h->nodeid,
+                                   .ino = nodeid_tree(h->nodeid) | handle_ino(h),
+                                   .access = h->flags & O_ACCMODE,
+                                   .opener = h->opener,
+                                   .lost = h->lost,
+                                   .locked = held_locks_through(h)};
 }
 
-struct lost_descriptors *lost_descriptors_collect(const struct mount *m)
+static const struct handle *first_lost(const struct inode *inode)
 {
-    size_t handles = 1;
-    list_for_each_entry (const struct handle, h, &m->handles, of_mount)
-        handles++;
+    list_for_each_entry (const struct handle, h, &inode->handles, of_inode)
+        if (h->lost)
+            return h;
+    return NULL;
+}
+
+struct lost_descriptors *lost_descriptors_collect(struct mount *m)
+{
+    struct array files = {0};
     struct lost_descriptors *lost = memory_zalloc(sizeof(*lost));
     lost->device = m->device;
-    lost->survivors = m->fence.has_survivors ? m->fence.survivors : NULL;
-    lost->any = m->fence.lost_handles > 0;
-    lost->files = memory_alloc(handles * sizeof(*lost->files));
-    list_for_each_entry (const struct handle, h, &m->handles, of_mount) {
-        if (&h->of_inode != list_first(&h->inode->handles) || !fence_file_is_lost(h))
-            continue;
-        list_for_each_entry (const struct handle, same, &h->inode->handles, of_inode)
-            if (same->opened && !same->released)
-                add_file(lost, same);
+    lost->loss = m->fence.loss;
+    lost->survivors = m->fence.has_survivors ? survivors_copy(m->fence.survivors) : NULL;
+    lost->any = !list_is_empty(&m->fence.lost);
+    list_for_each_entry (const struct handle, h, &m->fence.lost, of_lost)
+        if (h == first_lost(h->inode))
+            add_files(&files, h->inode);
+    for (size_t i = 0; lost->survivors && i < survivors_count(lost->survivors); i++) {
+        const struct inode *inode = inode_find(m, survivors_ino(lost->survivors, i));
+        if (inode && !first_lost(inode)) /* a repetition is harmless: none of them is traced */
+            add_files(&files, inode);
     }
+    lost->files = (struct open_file *)(void *)files.data;
+    lost->count = files.bytes / sizeof(struct open_file);
     return lost;
 }
 
 void lost_descriptors_free(struct lost_descriptors *lost)
 {
+    survivors_free(lost->survivors);
     memory_free(lost->files);
     memory_free(lost);
 }
@@ -67,30 +82,30 @@ static bool is_of(const struct open_file *file, uint64_t ino)
     return ino == file->nodeid || ino == file->ino;
 }
 
-static bool may_be(const struct open_descriptor *d, const struct open_file *file)
+static bool may_be(const struct descriptor *d, const struct open_file *file)
 {
-    return is_of(file, d->ino) && !(d->flags & O_PATH) && (d->flags & O_ACCMODE) == file->access;
+    return is_of(file, d->file.ino) && (d->flags & O_ACCMODE) == file->access;
 }
 
-static pid_t process_of(pid_t thread)
+static bool has_lost_handle(const void *ctx, struct file_id id)
 {
-    return thread > 0 ? (pid_t)process_status(thread, "Tgid:", 10) : 0;
+    const struct lost_descriptors *lost = ctx;
+    for (size_t i = 0; i < lost->count; i++)
+        if (lost->files[i].lost && is_of(&lost->files[i], id.ino))
+            return file_id_may_be_on(id, lost->device);
+    return false;
 }
 
-static pid_t parent_of(pid_t thread)
+/* Whether the process has opened a lost handle; or with !is_lost, a sound one of such a file. */
+static bool has_opened_any(const struct lost_descriptors *lost, pid_t thread, bool is_lost)
 {
-    return (pid_t)process_status(thread, "PPid:", 10);
-}
-
-static bool has_opened_any(const struct lost_descriptors *lost, pid_t thread)
-{
-    pid_t process = process_of(thread), last = 0;
+    pid_t process = process_id(thread), last = 0;
     for (size_t i = 0; process && i < lost->count; i++) {
         const struct open_file *file = &lost->files[i];
-        if (!file->lost || file->opener == last)
+        if (file->lost != is_lost || file->opener == last)
             continue;
         last = file->opener;
-        if (process_of(last) == process)
+        if (process_id(last) == process)
             return true;
     }
     return false;
@@ -98,19 +113,7 @@ static bool has_opened_any(const struct lost_descriptors *lost, pid_t thread)
 
 /* ---- A process's descriptors that look like lost ones ---- */
 
-struct suspects {
-    pid_t thread;
-    int count; /* negative: /proc does not tell */
-    struct open_descriptor *items;
-};
-
-/* Other nodes' mounts on this machine have the same inode numbers. */
-static bool is_elsewhere(const struct lost_descriptors *lost, dev_t device)
-{
-    return lost->device && device && device != lost->device;
-}
-
-static bool looks_lost(const struct lost_descriptors *lost, const struct open_descriptor *d)
+static bool looks_lost(const struct lost_descriptors *lost, const struct descriptor *d)
 {
     for (size_t i = 0; i < lost->count; i++)
         if (lost->files[i].lost && may_be(d, &lost->files[i]))
@@ -118,38 +121,37 @@ static bool looks_lost(const struct lost_descriptors *lost, const struct open_de
     return false;
 }
 
-static struct suspects find_suspects(const struct lost_descriptors *lost, pid_t thread)
+static struct descriptors find_suspects(const struct lost_descriptors *lost, pid_t thread)
 {
-    struct suspects s = {.thread = thread};
-    int all = caller_list_descriptors(thread, &s.items);
-    s.count = all < 0 ? all : 0;
+    struct descriptors s =
+        descriptors_find(thread, DESCRIPTORS_ALL, (struct file_filter){has_lost_handle, lost});
+    const int all = s.count;
+    s.count = 0;
     for (int i = 0; i < all; i++)
-        if (looks_lost(lost, &s.items[i]) &&
-            !is_elsewhere(lost, caller_device_of(thread, s.items[i].number)))
+        if (looks_lost(lost, &s.items[i]))
             s.items[s.count++] = s.items[i];
     return s;
 }
 
 /* ---- Tracing ---- */
 
-static bool are_alike(const struct open_descriptor *a, const struct open_descriptor *b)
+static bool are_alike(const struct descriptor *a, const struct descriptor *b)
 {
-    return a->ino == b->ino && ((a->flags ^ b->flags) & O_ACCMODE) == 0;
+    return a->file.ino == b->file.ino && ((a->flags ^ b->flags) & O_ACCMODE) == 0;
 }
 
 /* The index of the first of `in` that is the same open file as descriptor k of `of`; or -1. */
-static int find_same(const struct suspects *of, int k, const struct suspects *in)
+static int find_same(const struct descriptors *of, int k, const struct descriptors *in)
 {
     for (int i = 0; i < in->count; i++)
         if (are_alike(&of->items[k], &in->items[i]) &&
-            caller_compare_descriptors(of->thread, of->items[k].number, in->thread,
-                                       in->items[i].number) == 0)
+            descriptors_compare(of, k, in, i) == SAMENESS_SAME)
             return i;
     return -1;
 }
 
-static bool has_opened_enough(const struct lost_descriptors *lost, const struct suspects *root,
-                              int k, const struct suspects *parent)
+static bool has_opened_enough(const struct lost_descriptors *lost, const struct descriptors *root,
+                              int k, const struct descriptors *parent)
 {
     int unexplained = 0;
     for (int i = 0; i < root->count; i++) {
@@ -159,26 +161,26 @@ static bool has_opened_enough(const struct lost_descriptors *lost, const struct 
         bool is_duplicate = first >= 0 && first < i;
         unexplained += !is_duplicate && find_same(root, i, parent) < 0;
     }
-    pid_t process = process_of(root->thread);
+    pid_t process = process_id(root->thread);
     for (size_t i = 0; process && unexplained > 0 && i < lost->count; i++) {
         const struct open_file *file = &lost->files[i];
         unexplained -=
-            !file->lost && may_be(&root->items[k], file) && process_of(file->opener) == process;
+            !file->lost && may_be(&root->items[k], file) && process_id(file->opener) == process;
     }
     return unexplained <= 0;
 }
 
-static bool is_sound(const struct lost_descriptors *lost, const struct suspects *own, int k)
+static bool is_sound(const struct lost_descriptors *lost, const struct descriptors *own, int k)
 {
-    struct suspects child = *own;
+    struct descriptors child = *own;
     for (;;) {
-        struct suspects parent = find_suspects(lost, parent_of(child.thread));
+        struct descriptors parent = find_suspects(lost, process_parent(child.thread));
         int inherited = find_same(&child, k, &parent);
         bool sound = inherited < 0 && has_opened_enough(lost, &child, k, &parent);
         if (child.items != own->items)
-            memory_free(child.items);
+            descriptors_free(&child);
         if (inherited < 0) {
-            memory_free(parent.items);
+            descriptors_free(&parent);
             return sound;
         }
         child = parent;
@@ -188,39 +190,41 @@ static bool is_sound(const struct lost_descriptors *lost, const struct suspects 
 
 /* ---- Mappings ---- */
 
-static bool may_map(const struct open_file *file, const struct file_mapping *mapping)
+static bool may_map(const struct open_file *file, const struct mapping *mapping)
 {
-    return is_of(file, mapping->ino) && file->access != O_WRONLY;
+    return is_of(file, mapping->file.ino) && file->access != O_WRONLY;
 }
 
-static bool mapping_looks_lost(const struct lost_descriptors *lost,
-                               const struct file_mapping *mapping)
+static bool mapping_looks_lost(const struct lost_descriptors *lost, const struct mapping *mapping)
 {
     for (size_t i = 0; i < lost->count; i++)
         if (lost->files[i].lost && may_map(&lost->files[i], mapping))
-            return !is_elsewhere(lost, mapping->device);
+            return true;
     return false;
 }
 
-static bool has_mapping(pid_t process, const struct file_mapping *mapping)
+static bool has_mapping(const struct lost_descriptors *lost, pid_t process,
+                        const struct mapping *mapping)
 {
-    struct file_mapping *all;
-    int count = caller_list_mappings(process, &all), i = 0;
-    while (i < count && !(all[i].address == mapping->address && all[i].ino == mapping->ino))
-        i++;
-    memory_free(all);
-    return i < count;
+    bool found = false;
+    struct maps maps = maps_find(process, (struct file_filter){has_lost_handle, lost});
+    for (int i = 0; !found && i < maps.count; i++)
+        found = maps.items[i].address == mapping->address &&
+                maps.items[i].file.ino == mapping->file.ino;
+    maps_free(&maps);
+    return found;
 }
 
 static bool is_mapping_sound(const struct lost_descriptors *lost, pid_t thread,
-                             const struct file_mapping *mapping)
+                             const struct mapping *mapping)
 {
     bool sound = false;
-    pid_t root = process_of(thread);
-    for (pid_t parent; has_mapping(parent = parent_of(root), mapping);)
+    pid_t root = process_id(thread);
+    for (pid_t parent; has_mapping(lost, parent = process_parent(root), mapping);)
         root = parent;
-    for (const struct open_file *file = lost->files; file < lost->files + lost->count; file++) {
-        if (!may_map(file, mapping) || process_of(file->opener) != root)
+    for (size_t i = 0; i < lost->count; i++) {
+        const struct open_file *file = &lost->files[i];
+        if (!may_map(file, mapping) || process_id(file->opener) != root)
             continue;
         if (file->lost)
             return false;
@@ -229,22 +233,148 @@ static bool is_mapping_sound(const struct lost_descriptors *lost, pid_t thread,
     return sound;
 }
 
+/* ---- Searching one process ---- */
+
+struct search {
+    struct array evidence;
+    bool hidden;    /* /proc does not show its descriptors */
+    bool has_sound; /* a descriptor that only looks lost */
+    bool executes;  /* so devices and kcmp(2) have not told */
+};
+
+static size_t count_evidence(const struct search *s)
+{
+    return s->evidence.bytes / sizeof(struct evidence);
+}
+
+static struct evidence evidence_at(const struct search *s, size_t i)
+{
+    return ((const struct evidence *)(const void *)s->evidence.data)[i];
+}
+
+/* One for each file is enough. */
+static void add_evidence(struct search *s, uint64_t ino, int number)
+{
+    for (size_t i = 0; i < count_evidence(s); i++)
+        if (evidence_at(s, i).ino == ino)
+            return;
+    *(struct evidence *)array_extend(&s->evidence, sizeof(struct evidence)) =
+        (struct evidence){ino, number};
+}
+
+static void search_descriptors(const struct lost_descriptors *lost, pid_t thread, struct search *s)
+{
+    struct descriptors own = find_suspects(lost, thread);
+    s->hidden = own.extent == DESCRIPTORS_HIDDEN;
+    s->executes = own.executes;
+    for (int k = 0; k < own.count; k++) {
+        if (is_sound(lost, &own, k))
+            s->has_sound = true;
+        else
+            add_evidence(s, own.items[k].file.ino, own.items[k].number);
+    }
+    descriptors_free(&own);
+}
+
+static void search_mappings(const struct lost_descriptors *lost, pid_t thread, struct search *s)
+{
+    struct maps maps = maps_find(thread, (struct file_filter){has_lost_handle, lost});
+    for (int i = 0; i < maps.count; i++)
+        if (mapping_looks_lost(lost, &maps.items[i]) &&
+            !is_mapping_sound(lost, thread, &maps.items[i]))
+            add_evidence(s, maps.items[i].file.ino, EVIDENCE_MAPPING);
+    maps_free(&maps);
+}
+
+static struct search search_process(const struct lost_descriptors *lost, pid_t thread,
+                                    bool with_mappings)
+{
+    struct search s = {0};
+    if (lost->survivors)
+        survivors_examine(lost->survivors, thread, with_mappings, &s.evidence);
+    if (lost->any)
+        search_descriptors(lost, thread, &s);
+    if (lost->any && with_mappings)
+        search_mappings(lost, thread, &s);
+    return s;
+}
+
+/* ---- Not searching it again ---- */
+
+static bool is_concerned(const void *ctx, struct file_id file)
+{
+    const struct lost_descriptors *lost = ctx;
+    return has_lost_handle(lost, file) ||
+           (lost->survivors && survivors_concern(lost->survivors, file));
+}
+
+/* False if the process cannot be identified, or looks different for the moment. */
+static bool make_key(const struct lost_descriptors *lost, pid_t thread, struct finding_key *key)
+{
+    struct descriptors ends =
+        descriptors_find(thread, DESCRIPTORS_ENDS, (struct file_filter){is_concerned, lost});
+    *key = (struct finding_key){.loss = lost->loss, .process = process_id(thread)};
+    key->started_us = process_started_us(key->process);
+    for (int i = 0; i < ends.count; i++)
+        key->ends =
+            (key->ends ^ ends.items[i].file.ino ^ (uint64_t)(ends.items[i].number + 1) << 20) *
+            0x9e3779b97f4a7c15u;
+    descriptors_free(&ends);
+    return key->process && ends.extent != DESCRIPTORS_HIDDEN && !ends.executes;
+}
+
+/*
+ * A process without lost descriptors stays so until the next loss. One with some may have closed
+ * them, or put a sound one of the same file under the same number.
+ */
+static bool still_holds(const struct lost_descriptors *lost, pid_t thread, const struct search *s)
+{
+    bool holds = count_evidence(s) == 0 || !has_opened_any(lost, thread, false);
+    for (size_t i = 0; holds && i < count_evidence(s); i++) {
+        const struct evidence e = evidence_at(s, i);
+        if (e.number == EVIDENCE_MAPPING)
+            return false;
+        struct descriptors now =
+            descriptors_find_at(thread, e.number, (struct file_filter){is_concerned, lost});
+        holds = now.count == 1 && now.items[0].file.ino == e.ino;
+        descriptors_free(&now);
+    }
+    return holds;
+}
+
+static struct search search_once(const struct lost_descriptors *lost, pid_t thread)
+{
+    struct finding_key key;
+    struct search s = {0};
+    bool has_key = make_key(lost, thread, &key);
+    if (has_key && findings_get(&key, &s.evidence) && still_holds(lost, thread, &s))
+        return s;
+    array_free(&s.evidence);
+    s = search_process(lost, thread, true);
+    bool may_mix_up =
+        count_evidence(&s) > 0 && (s.has_sound || has_opened_any(lost, thread, false));
+    if (has_key && !s.hidden && !s.executes && !may_mix_up)
+        findings_put(&key, &s.evidence);
+    return s;
+}
+
 /* ---- Ancestors ---- */
 
 /* The caller's process and its ancestors, as far as they have been examined. */
 struct lineage {
     const struct lost_descriptors *lost;
+    bool with_mappings;
     int count;
     pid_t processes[256];
 };
 
-static bool is_locked_again(const void *lineage, uint64_t ino)
+static bool is_locked_again(const struct lineage *below, uint64_t ino)
 {
-    const struct lineage *below = lineage;
     const struct lost_descriptors *lost = below->lost;
-    for (const struct open_file *file = lost->files; file < lost->files + lost->count; file++) {
+    for (size_t k = 0; k < lost->count; k++) {
+        const struct open_file *file = &lost->files[k];
         bool counts = file->locked && is_of(file, ino);
-        pid_t opener = counts && below->count ? process_of(file->opener) : 0;
+        pid_t opener = counts && below->count ? process_id(file->opener) : 0;
         for (int i = 0; opener && i < below->count; i++)
             if (below->processes[i] == opener)
                 return true;
@@ -252,58 +382,27 @@ static bool is_locked_again(const void *lineage, uint64_t ino)
     return false;
 }
 
-static enum lost_verdict examine_descriptors(const struct lineage *below, pid_t thread)
+static enum lost_verdict examine(const struct lineage *below, pid_t thread)
 {
     const struct lost_descriptors *lost = below->lost;
-    struct suspects own = find_suspects(lost, thread);
-    if (own.count < 0)
-        return has_opened_any(lost, thread) ? LOST_YES : LOST_UNKNOWN;
-    int k = 0;
-    while (k < own.count && (is_locked_again(below, own.items[k].ino) || is_sound(lost, &own, k)))
-        k++;
-    memory_free(own.items);
-    return k < own.count ? LOST_YES : LOST_NO;
+    struct search s =
+        below->with_mappings ? search_once(lost, thread) : search_process(lost, thread, false);
+    bool found = (s.hidden || !below->with_mappings) && has_opened_any(lost, thread, true);
+    for (size_t i = 0; !found && i < count_evidence(&s); i++)
+        found = !is_locked_again(below, evidence_at(&s, i).ino);
+    array_free(&s.evidence);
+    return found ? LOST_YES : s.hidden ? LOST_UNKNOWN : LOST_NO;
 }
 
-static bool has_lost_mapping(const struct lineage *below, pid_t thread)
+static enum lost_verdict examine_lineage(struct lineage *below, pid_t thread, bool ancestors)
 {
-    struct file_mapping *all;
-    int count = caller_list_mappings(thread, &all), i = 0;
-    while (i < count &&
-           (!mapping_looks_lost(below->lost, &all[i]) || is_locked_again(below, all[i].ino) ||
-            is_mapping_sound(below->lost, thread, &all[i])))
-        i++;
-    memory_free(all);
-    return i < count;
-}
-
-static enum lost_verdict examine_now(const struct lineage *below, pid_t thread)
-{
-    const struct lost_descriptors *lost = below->lost;
-    if (lost->survivors && survivors_include(lost->survivors, thread, is_locked_again, below))
-        return LOST_YES;
-    if (!lost->any)
-        return LOST_NO;
-    return has_lost_mapping(below, thread) ? LOST_YES : examine_descriptors(below, thread);
-}
-
-static enum lost_verdict examine_at_loss(const struct lineage *below, pid_t thread)
-{
-    return has_opened_any(below->lost, thread) ? LOST_YES : examine_descriptors(below, thread);
-}
-
-static enum lost_verdict
-examine_lineage(const struct lost_descriptors *lost, pid_t thread, bool ancestors,
-                enum lost_verdict (*examine)(const struct lineage *below, pid_t thread))
-{
-    struct lineage below = {.lost = lost};
-    const int most = sizeof(below.processes) / sizeof(below.processes[0]);
-    enum lost_verdict verdict = examine(&below, thread);
-    pid_t process = ancestors ? process_of(thread) : 0;
-    while (verdict != LOST_YES && process && below.count < most) {
-        below.processes[below.count++] = process;
-        process = parent_of(process);
-        if (process && examine(&below, process) == LOST_YES)
+    const int most = sizeof(below->processes) / sizeof(below->processes[0]);
+    enum lost_verdict verdict = examine(below, thread);
+    pid_t process = ancestors ? process_id(thread) : 0;
+    while (verdict != LOST_YES && process && below->count < most) {
+        below->processes[below->count++] = process;
+        process = process_parent(process);
+        if (process && examine(below, process) == LOST_YES)
             verdict = LOST_YES;
     }
     return verdict;
@@ -311,10 +410,12 @@ examine_lineage(const struct lost_descriptors *lost, pid_t thread, bool ancestor
 
 bool lost_descriptors_in(const struct lost_descriptors *lost, pid_t thread, bool ancestors)
 {
-    return examine_lineage(lost, thread, ancestors, examine_now) == LOST_YES;
+    struct lineage below = {.lost = lost, .with_mappings = true};
+    return examine_lineage(&below, thread, ancestors) == LOST_YES;
 }
 
-enum lost_verdict lost_descriptors_at_loss(const struct lost_descriptors *lost, pid_t thread)
+enum lost_verdict lost_descriptors_at_loss(const struct lost_descriptors *lost, pid_t thread,
+                                           bool ancestors)
 {
-    return examine_lineage(lost, thread, true, examine_at_loss);
+    return examine_lineage(&(struct lineage){.lost = lost}, thread, ancestors);
 }

@@ -14,7 +14,10 @@
  * with a lost handle is traced to the highest ancestor that has it at the same address, and is
  * sound if that one has opened a sound handle of the file, and no lost one.
  *
- * Thread: lost_descriptors_collect() the loop's; the questions any other, for they read /proc.
+ * A process is searched once after each loss (findings.h). After that, only its lost, lowest and
+ * highest descriptors are looked at, so one that it receives over a socket may be missed.
+ *
+ * Thread: lost_descriptors_collect() the loop's; the questions an inquiry's.
  */
 #ifndef RAFTFS_FUSE_LOCK_LOST_DESCRIPTORS_H
 #define RAFTFS_FUSE_LOCK_LOST_DESCRIPTORS_H
@@ -26,7 +29,7 @@ struct lost_descriptors;
 struct mount;
 
 /* A copy of what the mount knows now of the files that have lost handles. */
-struct lost_descriptors *lost_descriptors_collect(const struct mount *m);
+struct lost_descriptors *lost_descriptors_collect(struct mount *m);
 void lost_descriptors_free(struct lost_descriptors *lost);
 
 /*
@@ -39,10 +42,11 @@ bool lost_descriptors_in(const struct lost_descriptors *lost, pid_t thread, bool
 enum lost_verdict { LOST_NO, LOST_YES, LOST_UNKNOWN };
 
 /*
- * Whether the process or an ancestor had one when the locks were lost, a moment ago. An opener
- * counts even without the descriptor: it may have closed it since, or have only a mapping. Mappings
- * are not read, because munmap(2) blocks that while its writeback waits for this answer.
+ * The same without reading mappings, which munmap(2) blocks while it waits for writeback. In their
+ * place an opener counts even without the descriptor. That also suits the moment after a loss, when
+ * it may have just closed it.
  */
-enum lost_verdict lost_descriptors_at_loss(const struct lost_descriptors *lost, pid_t thread);
+enum lost_verdict lost_descriptors_at_loss(const struct lost_descriptors *lost, pid_t thread,
+                                           bool ancestors);
 
 #endif

@@ -1,15 +1,13 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/lock/survivors.h"
 
-#include <dirent.h>
 #include <fcntl.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <unistd.h>
 
-#include "base/array.h"
-#include "fuse/caller/caller.h"
+#include "fuse/caller/maps.h"
 #include "fuse/caller/process.h"
+#include "fuse/lock/findings.h"
 #include "fuse/lock/lock_record.h"
 
 struct dead_lock {
@@ -31,16 +29,26 @@ static void add_lock(void *ctx, const char *path, dev_t device,
     snprintf(lock->record, sizeof(lock->record), "%s", path);
 }
 
-struct survivors *survivors_load(const char *mountpoint)
+static struct survivors *adopt(struct array locks)
 {
-    struct array locks = {0};
-    lock_record_read_earlier(mountpoint, add_lock, &locks);
-    if (locks.bytes == 0)
-        return NULL;
     struct survivors *survivors = memory_alloc(sizeof(*survivors));
     survivors->locks = (struct dead_lock *)(void *)locks.data;
     survivors->count = locks.bytes / sizeof(struct dead_lock);
     return survivors;
+}
+
+struct survivors *survivors_load(const char *mountpoint)
+{
+    struct array locks = {0};
+    lock_record_read_earlier(mountpoint, add_lock, &locks);
+    return locks.bytes ? adopt(locks) : NULL;
+}
+
+struct survivors *survivors_copy(const struct survivors *survivors)
+{
+    struct array locks = {0};
+    array_append(&locks, survivors->locks, survivors->count * sizeof(struct dead_lock));
+    return adopt(locks);
 }
 
 void survivors_free(struct survivors *survivors)
@@ -63,38 +71,65 @@ bool survivors_had_locked(const struct survivors *survivors, uint64_t ino)
     return false;
 }
 
+size_t survivors_count(const struct survivors *survivors)
+{
+    return survivors->count;
+}
+
+uint64_t survivors_ino(const struct survivors *survivors, size_t i)
+{
+    return survivors->locks[i].entry.ino;
+}
+
+static bool is_file_of(const struct dead_lock *lock, struct file_id file)
+{
+    return is_of(lock, file.ino) && file.device == lock->device;
+}
+
+bool survivors_concern(const struct survivors *survivors, struct file_id file)
+{
+    for (size_t i = 0; i < survivors->count; i++)
+        if (is_of(&survivors->locks[i], file.ino) &&
+            file_id_may_be_on(file, survivors->locks[i].device))
+            return true;
+    return false;
+}
+
 /* ---- One process ---- */
 
 struct holdings {
-    pid_t thread;
-    struct open_descriptor *descriptors;
-    int descriptor_count;
-    struct file_mapping *mappings;
-    int mapping_count;
+    struct descriptors descriptors;
+    struct maps maps;
 };
 
-static struct holdings list_holdings(pid_t thread)
+static bool is_concerned(const void *survivors, struct file_id file)
 {
-    struct holdings h = {.thread = thread};
-    h.descriptor_count = caller_list_descriptors(thread, &h.descriptors);
-    h.mapping_count = caller_list_mappings(thread, &h.mappings);
-    return h;
+    return survivors_concern(survivors, file);
+}
+
+static struct holdings list_holdings(const struct survivors *survivors, pid_t thread,
+                                     bool with_mappings)
+{
+    const struct file_filter filter = {is_concerned, survivors};
+    return (struct holdings){descriptors_find(thread, DESCRIPTORS_ALL, filter),
+                             with_mappings ? maps_find(thread, filter) : (struct maps){0}};
 }
 
 static void free_holdings(struct holdings *h)
 {
-    memory_free(h->descriptors);
-    memory_free(h->mappings);
+    descriptors_free(&h->descriptors);
+    maps_free(&h->maps);
 }
 
 /* The index of the first descriptor from `start` on that matches the lock, or -1. */
 static int find_descriptor(const struct holdings *h, const struct dead_lock *lock, int start)
 {
-    for (int i = start; i < h->descriptor_count; i++) {
-        const struct open_descriptor *d = &h->descriptors[i];
-        if (is_of(lock, d->ino) &&
-            (uint32_t)(d->flags & (O_PATH | O_ACCMODE)) == lock->entry.access &&
-            caller_device_of(h->thread, d->number) == lock->device)
+    for (int i = start; i < h->descriptors.count; i++) {
+        const struct descriptor *d = &h->descriptors.items[i];
+        struct file_id file = d->file;
+        if (h->descriptors.executes) /* it shows no device, and a sweep must not miss it */
+            file.device = lock->device;
+        if (is_file_of(lock, file) && (uint32_t)(d->flags & O_ACCMODE) == lock->entry.access)
             return i;
     }
     return -1;
@@ -102,8 +137,8 @@ static int find_descriptor(const struct holdings *h, const struct dead_lock *loc
 
 static bool has_mapping(const struct holdings *h, const struct dead_lock *lock)
 {
-    for (int i = 0; lock->entry.access != O_WRONLY && i < h->mapping_count; i++)
-        if (is_of(lock, h->mappings[i].ino) && h->mappings[i].device == lock->device)
+    for (int i = 0; lock->entry.access != O_WRONLY && i < h->maps.count; i++)
+        if (is_file_of(lock, h->maps.items[i].file))
             return true;
     return false;
 }
@@ -118,61 +153,57 @@ static bool may_share(const struct holdings *a, const struct holdings *b,
 {
     for (int i = -1; (i = find_descriptor(a, lock, i + 1)) >= 0;)
         for (int k = -1; (k = find_descriptor(b, lock, k + 1)) >= 0;)
-            if (caller_compare_descriptors(a->thread, a->descriptors[i].number, b->thread,
-                                           b->descriptors[k].number) <= 0)
+            if (descriptors_compare(&a->descriptors, i, &b->descriptors, k) != SAMENESS_DIFFERENT)
                 return true;
     return false;
 }
 
 /* Without its record, the device number is another mount's by now. */
-static bool held(const struct holdings *h, const struct dead_lock *lock)
+static bool held(const struct survivors *survivors, const struct holdings *h,
+                 const struct dead_lock *lock, bool with_mappings)
 {
     if (!has_file(h, lock) || access(lock->record, F_OK) < 0)
         return false;
-    if (process_status(h->thread, "Tgid:", 10) == process_status(lock->entry.opener, "Tgid:", 10))
+    if (process_id(h->descriptors.thread) == process_id(lock->entry.opener))
         return true;
-    struct holdings opener = list_holdings(lock->entry.opener);
+    struct holdings opener = list_holdings(survivors, lock->entry.opener, with_mappings);
     bool lost = !has_file(&opener, lock) || may_share(h, &opener, lock);
     free_holdings(&opener);
     return lost;
 }
 
-bool survivors_include(const struct survivors *survivors, pid_t thread,
-                       bool (*is_excused)(const void *ctx, uint64_t ino), const void *ctx)
+void survivors_examine(const struct survivors *survivors, pid_t thread, bool with_mappings,
+                       struct array *evidence)
 {
-    bool found = false;
-    struct holdings h = list_holdings(thread);
-    for (size_t i = 0; !found && i < survivors->count; i++) {
+    struct holdings h = list_holdings(survivors, thread, with_mappings);
+    for (size_t i = 0; i < survivors->count; i++) {
         const struct dead_lock *lock = &survivors->locks[i];
-        found = held(&h, lock) && !(is_excused && is_excused(ctx, lock->entry.ino));
+        if (!held(survivors, &h, lock, with_mappings))
+            continue;
+        int at = find_descriptor(&h, lock, 0);
+        *(struct evidence *)array_extend(evidence, sizeof(struct evidence)) = (struct evidence){
+            lock->entry.ino, at < 0 ? EVIDENCE_MAPPING : h.descriptors.items[at].number};
     }
     free_holdings(&h);
-    return found;
 }
 
 /* ---- All processes ---- */
 
-/* `likely` also if /proc cannot be listed: that proves nothing. */
-static pid_t search(const struct survivors *survivors, pid_t likely)
+static bool is_survivor(void *survivors, pid_t process)
 {
-    pid_t found = 0;
-    DIR *proc = opendir("/proc");
-    if (!proc)
-        return likely;
-    for (const struct dirent *entry; !found && (entry = readdir(proc));) {
-        pid_t pid = (pid_t)strtol(entry->d_name, NULL, 10);
-        if (pid > 0 && survivors_include(survivors, pid, NULL, NULL))
-            found = pid;
-    }
-    closedir(proc);
+    struct array evidence = {0};
+    survivors_examine(survivors, process, true, &evidence);
+    bool found = evidence.bytes > 0;
+    array_free(&evidence);
     return found;
 }
 
 /* Twice, because a survivor may fork and exit during a search. */
-pid_t survivors_find(const struct survivors *survivors, pid_t likely)
+pid_t survivors_find(struct survivors *survivors, pid_t likely)
 {
-    if (likely && survivors_include(survivors, likely, NULL, NULL))
+    if (likely && is_survivor(survivors, likely))
         return likely;
-    pid_t found = search(survivors, likely);
-    return found ? found : search(survivors, likely);
+    pid_t found = process_find(is_survivor, survivors);
+    found = found ? found : process_find(is_survivor, survivors);
+    return found < 0 ? likely : found; /* that /proc cannot be listed proves nothing */
 }

@@ -10,8 +10,8 @@
  *
  * No RELEASE says when the last survivor has gone, so /proc is searched for them.
  *
- * Thread: any but the loop's, for /proc is read; survivors_load() and survivors_had_locked() any.
- * The list never changes.
+ * Thread: an inquiry's for survivors_examine() and survivors_find(); otherwise any. The list never
+ * changes.
  */
 #ifndef RAFTFS_FUSE_LOCK_SURVIVORS_H
 #define RAFTFS_FUSE_LOCK_SURVIVORS_H
@@ -20,19 +20,30 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+#include "base/array.h"
+#include "fuse/caller/descriptors.h"
+
 struct survivors;
 
 /* NULL if no earlier mount there has left a lock. */
 struct survivors *survivors_load(const char *mountpoint);
+struct survivors *survivors_copy(const struct survivors *survivors);
 void survivors_free(struct survivors *survivors); /* NULL is allowed */
+
+/* The locked files, by their numbers in the store. */
+size_t survivors_count(const struct survivors *survivors);
+uint64_t survivors_ino(const struct survivors *survivors, size_t i);
 
 bool survivors_had_locked(const struct survivors *survivors, uint64_t ino);
 
-/* Whether the thread's process is one. Files that `is_excused`, which may be NULL, do not count. */
-bool survivors_include(const struct survivors *survivors, pid_t thread,
-                       bool (*is_excused)(const void *ctx, uint64_t ino), const void *ctx);
+/* Whether it is one of those on its dead mount. */
+bool survivors_concern(const struct survivors *survivors, struct file_id file);
+
+/* Appends a `struct evidence` (findings.h) for each lock that the thread's process has lost. */
+void survivors_examine(const struct survivors *survivors, pid_t thread, bool with_mappings,
+                       struct array *evidence);
 
 /* Any survivor, or 0. `likely` is examined first, to save the search. */
-pid_t survivors_find(const struct survivors *survivors, pid_t likely);
+pid_t survivors_find(struct survivors *survivors, pid_t likely);
 
 #endif

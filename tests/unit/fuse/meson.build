@@ -21,3 +21,7 @@ test('fuse-said', exe, suite: 'unit')
 exe = executable('test-fuse-timer', 'test_timer.c', include_directories: inc,
   link_with: [mount_lib, base], dependencies: [cmocka, uv, threads])
 test('fuse-timer', exe, suite: 'unit')
+
+exe = executable('test-fuse-inquiry', 'test_inquiry.c', include_directories: inc,
+  link_with: [mount_lib, base], dependencies: [cmocka, uv, threads])
+test('fuse-inquiry', exe, suite: 'unit', timeout: 120)

@@ -1,0 +1,198 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/caller/inquiry.h"
+
+#include <assert.h>
+#include <pthread.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/memory.h"
+#include "base/thread.h"
+#include "fuse/caller/process.h"
+
+enum {
+    /* Time is counted in ticks, so that a daemon that was stopped abandons nothing. */
+    TICK_MS = 100,
+    STALLED_TICKS = 10,
+    USER_ASKING = 4,
+    USER_ABANDONED = 16,
+    MAX_THREADS = 256, /* root's inquiries may exceed it, so that no users can shut root out */
+    IDLE_US = 10 * 1000 * 1000,
+};
+
+/* The process's, not a mount's: an abandoned thread cannot be joined. */
+static struct {
+    pthread_mutex_t lock; /* also of each inquiry's state, thread and link */
+    pthread_cond_t queued;
+    struct list queue;
+    struct list running; /* ASKING or ABANDONED */
+    unsigned threads;
+    unsigned idle;    /* threads without an inquiry */
+    unsigned wakeups; /* so many of those are about to look at the queue */
+} pool = {.lock = PTHREAD_MUTEX_INITIALIZER,
+          .queued = PTHREAD_COND_INITIALIZER,
+          .queue = {{&pool.queue.head, &pool.queue.head}},
+          .running = {{&pool.running.head, &pool.running.head}}};
+
+static _Thread_local struct inquiry *current;
+
+void inquiry_note_progress(void)
+{
+    if (current)
+        atomic_fetch_add_explicit(&current->progress, 1, memory_order_relaxed);
+}
+
+static void unref(struct inquiry *inquiry)
+{
+    if (--inquiry->refs > 0)
+        return;
+    if (inquiry->destroy)
+        inquiry->destroy(inquiry);
+    memory_free(inquiry);
+}
+
+/* ---- Threads (under the lock) ---- */
+
+static unsigned count_running(uid_t user, enum inquiry_state state)
+{
+    unsigned count = 0;
+    list_for_each_entry (const struct inquiry, other, &pool.running, link)
+        count += other->user == user && other->state == state;
+    return count;
+}
+
+static bool may_start(const struct inquiry *inquiry)
+{
+    return count_running(inquiry->user, INQUIRY_ASKING) < USER_ASKING &&
+           count_running(inquiry->user, INQUIRY_ABANDONED) < USER_ABANDONED;
+}
+
+static struct inquiry *find_next(void)
+{
+    list_for_each_entry (struct inquiry, inquiry, &pool.queue, link)
+        if (may_start(inquiry))
+            return inquiry;
+    return NULL;
+}
+
+static void ask(struct inquiry *inquiry, pid_t thread)
+{
+    list_remove(&inquiry->link);
+    list_push_back(&pool.running, &inquiry->link);
+    inquiry->state = INQUIRY_ASKING;
+    inquiry->thread = thread;
+    inquiry->refs++;
+    pool.idle--;
+    pthread_mutex_unlock(&pool.lock);
+    current = inquiry;
+    inquiry->ask(inquiry);
+    current = NULL;
+    pthread_mutex_lock(&pool.lock);
+    pool.idle++;
+    list_remove(&inquiry->link);
+    if (inquiry->state == INQUIRY_ASKING) {
+        inquiry->state = INQUIRY_ANSWERED;
+        inbox_put(inquiry->inbox, &inquiry->answer);
+    }
+    unref(inquiry);
+}
+
+static void *serve(void *arg)
+{
+    (void)arg;
+    const pid_t thread = gettid();
+    pthread_setname_np(pthread_self(), "inquiry");
+    pthread_mutex_lock(&pool.lock);
+    while (pool.wakeups > 0) {
+        pool.wakeups--;
+        for (struct inquiry *inquiry; (inquiry = find_next());)
+            ask(inquiry, thread);
+        const uint64_t until_us = clock_mono_us() + IDLE_US;
+        while (pool.wakeups == 0 && thread_wait_until(&pool.queued, &pool.lock, until_us))
+            continue;
+    }
+    pool.idle--;
+    pool.threads--;
+    pthread_mutex_unlock(&pool.lock);
+    return NULL;
+}
+
+/* False: no thread is on its way to the queue. A lack of threads must not end the daemon. */
+static bool find_thread(const struct inquiry *inquiry)
+{
+    pthread_t thread;
+    if (!may_start(inquiry))
+        return false;
+    if (pool.idle <= pool.wakeups) {
+        if ((pool.threads >= MAX_THREADS && inquiry->user != 0) ||
+            pthread_create(&thread, NULL, serve, NULL) != 0)
+            return pool.idle > 0;
+        pthread_detach(thread);
+        pool.threads++;
+        pool.idle++;
+    }
+    pool.wakeups++;
+    pthread_cond_signal(&pool.queued);
+    return true;
+}
+
+/* ---- The loop ---- */
+
+static void on_closed(uv_handle_t *tick)
+{
+    unref(tick->data);
+}
+
+static void finish(struct inquiry *inquiry, bool known)
+{
+    uv_close((uv_handle_t *)&inquiry->tick, on_closed);
+    inquiry->answered(inquiry, known);
+}
+
+static void on_answer(struct inbox_item *item)
+{
+    finish((struct inquiry *)(void *)((char *)item - offsetof(struct inquiry, answer)), true);
+}
+
+/* Under the lock. */
+static bool is_stalled(struct inquiry *inquiry)
+{
+    const unsigned before = inquiry->progress_at_tick;
+    inquiry->progress_at_tick = inquiry->progress;
+    if (inquiry->state == INQUIRY_QUEUED)
+        return !find_thread(inquiry) && count_running(inquiry->user, INQUIRY_ASKING) == 0;
+    return inquiry->state == INQUIRY_ASKING && inquiry->progress_at_tick == before &&
+           !process_thread_runs(inquiry->thread);
+}
+
+static void on_tick(uv_timer_t *tick)
+{
+    struct inquiry *inquiry = tick->data;
+    pthread_mutex_lock(&pool.lock);
+    inquiry->stalled_ticks = is_stalled(inquiry) ? inquiry->stalled_ticks + 1 : 0;
+    const bool abandons = inquiry->stalled_ticks == STALLED_TICKS;
+    if (abandons && inquiry->state == INQUIRY_QUEUED)
+        list_remove(&inquiry->link);
+    if (abandons)
+        inquiry->state = INQUIRY_ABANDONED;
+    pthread_mutex_unlock(&pool.lock);
+    if (abandons)
+        finish(inquiry, false);
+}
+
+void inquiry_start(struct inquiry *inquiry, struct inbox *inbox, uid_t user)
+{
+    assert(inquiry->ask && inquiry->answered && inquiry->refs == 0);
+    inquiry->state = INQUIRY_QUEUED;
+    inquiry->user = user;
+    inquiry->inbox = inbox;
+    inquiry->answer.deliver = on_answer;
+    inquiry->refs = 1;
+    uv_timer_init(inbox->wake.loop, &inquiry->tick);
+    inquiry->tick.data = inquiry;
+    uv_timer_start(&inquiry->tick, on_tick, TICK_MS, TICK_MS);
+    pthread_mutex_lock(&pool.lock);
+    list_push_back(&pool.queue, &inquiry->link);
+    find_thread(inquiry);
+    pthread_mutex_unlock(&pool.lock);
+}

@@ -1,0 +1,46 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * proc.h - reading the files of /proc/TID, for the other files of this directory.
+ *
+ * Each call counts as progress of the inquiry that makes it (inquiry.h). Any thread, within the
+ * rules of caller.h.
+ */
+#ifndef RAFTFS_FUSE_CALLER_PROC_H
+#define RAFTFS_FUSE_CALLER_PROC_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+enum { PROC_PATH_BYTES = 64 };
+
+/* A descriptor of /proc/THREAD/NAME, or a negative errno. */
+int proc_open(pid_t thread, const char *name, int flags);
+
+/* The start of that file, as a string. False, with an empty string, if it cannot be read. */
+bool proc_read(pid_t thread, const char *name, char *text, size_t bytes);
+
+/* Calls `take` with each line, without its newline, until that returns false. False: unreadable. */
+bool proc_read_lines(pid_t thread, const char *name, bool (*take)(void *ctx, const char *line),
+                     void *ctx);
+
+/* The numbered entries of a directory, lowest first. They are fetched a few at a time. */
+struct proc_listing {
+    int fd;
+    size_t at;
+    size_t bytes;
+    _Alignas(uint64_t) char entries[2048];
+};
+
+/* Takes the descriptor over. False if that is negative. */
+bool proc_listing_open(struct proc_listing *listing, int fd);
+int proc_listing_next(struct proc_listing *listing); /* -1 after the last */
+
+/* For fd and fdinfo, in which a number has a position: goes on at it, or finds the last from it. */
+void proc_listing_seek(struct proc_listing *listing, int number);
+int proc_listing_last(struct proc_listing *listing, int from);
+
+void proc_listing_close(struct proc_listing *listing);
+
+#endif

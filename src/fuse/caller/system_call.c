@@ -1,0 +1,91 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/caller/system_call.h"
+
+#include <fcntl.h>
+#include <stdlib.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#include "base/memory.h"
+#include "fuse/caller/inquiry.h"
+#include "fuse/caller/proc.h"
+#include "fuse/caller/process.h"
+
+enum {
+    LINE_BYTES = 256,
+    ARGUMENTS = 6,
+    /* A thread that has just sent a request is still running: it gets 1.6 s to go to sleep. */
+    FIRST_PAUSE_US = 50,
+    LAST_PAUSE_US = 50 * 1000,
+    TRIES = 40,
+};
+
+struct question {
+    struct inquiry inquiry;
+    pid_t thread;
+    system_call_fn *done;
+    void *ctx;
+    struct system_call call;
+};
+
+static bool is_ftruncate(long number)
+{
+#ifdef SYS_ftruncate64
+    if (number == SYS_ftruncate64)
+        return true;
+#endif
+    return number == SYS_ftruncate;
+}
+
+/* The call's number and arguments, or -1 outside of one; then the stack pointer. */
+static struct system_call parse(const char *line)
+{
+    char *at;
+    unsigned long long arguments[ARGUMENTS] = {0};
+    long number = strtol(line, &at, 10);
+    for (int i = 0; number >= 0 && i < ARGUMENTS; i++)
+        arguments[i] = strtoull(at, &at, 16);
+    unsigned long long stack = strtoull(at, NULL, 16);
+    bool has_other_numbers = sizeof(long) > sizeof(uint32_t) && stack <= UINT32_MAX;
+    struct system_call call = {.locks_open_file = arguments[1] == F_OFD_SETLKW};
+    if (stack == 0) /* an io_uring's worker shows the call that started it */
+        call.kind = SYSTEM_CALL_UNKNOWN;
+    else if (number < 0)
+        call.kind = SYSTEM_CALL_NONE;
+    else if (!has_other_numbers)
+        call.kind = is_ftruncate(number) ? SYSTEM_CALL_FTRUNCATE : SYSTEM_CALL_OTHER;
+    return call;
+}
+
+static void ask(struct inquiry *inquiry)
+{
+    struct question *q = (struct question *)inquiry;
+    char line[LINE_BYTES];
+    useconds_t pause_us = FIRST_PAUSE_US;
+    for (int i = 0; i < TRIES; i++) {
+        if (process_phase(q->thread) == PROCESS_EXECUTES) {
+            q->call.kind = SYSTEM_CALL_OTHER;
+            return;
+        }
+        if (!proc_read(q->thread, "syscall", line, sizeof(line)) || line[0] != 'r') {
+            q->call = parse(line);
+            return;
+        }
+        usleep(pause_us);
+        pause_us = pause_us < LAST_PAUSE_US ? 2 * pause_us : pause_us;
+    }
+}
+
+static void answered(struct inquiry *inquiry, bool known)
+{
+    const struct question *q = (struct question *)inquiry;
+    q->done(q->ctx, known ? q->call : (struct system_call){.kind = SYSTEM_CALL_UNKNOWN});
+}
+
+void system_call_ask(struct inbox *inbox, uid_t user, pid_t thread, system_call_fn *done, void *ctx)
+{
+    struct question *q = memory_alloc(sizeof(*q));
+    *q = (struct question){
+        .inquiry = {.ask = ask, .answered = answered}, .thread = thread, .done = done, .ctx = ctx};
+    inquiry_start(&q->inquiry, inbox, user);
+}

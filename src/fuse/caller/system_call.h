@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * system_call.h - the system call in which a thread sleeps.
+ *
+ * FUSE sends the same request for different calls. The answer is about the request only if its
+ * thread waits for the reply; after read-ahead or AIO, it is about whatever the thread does now.
+ *
+ * Thread: the loop's. /proc is read in an inquiry.
+ */
+#ifndef RAFTFS_FUSE_CALLER_SYSTEM_CALL_H
+#define RAFTFS_FUSE_CALLER_SYSTEM_CALL_H
+
+#include <stdbool.h>
+#include <sys/types.h>
+
+struct inbox;
+
+enum system_call_kind {
+    /*
+     * /proc is closed or blocked; or the thread keeps running, is in another PID namespace, works
+     * for an io_uring, or belongs to a 32-bit program, whose calls have other numbers.
+     */
+    SYSTEM_CALL_UNKNOWN,
+    SYSTEM_CALL_NONE, /* it sleeps in a page fault of its own code */
+    SYSTEM_CALL_FTRUNCATE,
+    SYSTEM_CALL_OTHER,
+};
+
+struct system_call {
+    enum system_call_kind kind;
+    bool locks_open_file; /* if it waits for a lock: that is an open file's (F_OFD_SETLKW) */
+};
+
+typedef void system_call_fn(void *ctx, struct system_call call);
+
+/* `done` always runs later, within a few seconds. `user` is the request's. */
+void system_call_ask(struct inbox *inbox, uid_t user, pid_t thread, system_call_fn *done,
+                     void *ctx);
+
+#endif

@@ -1,0 +1,186 @@
+# SPDX-License-Identifier: MIT
+"""The daemon tells processes apart, at a cost that does not grow with what they have open."""
+import errno
+import fcntl
+import os
+import signal
+import subprocess
+import sys
+import threading
+
+import pytest
+
+from cluster import PATIENCE_S, until_done
+from locking import opened, wait_free
+
+FEW, MANY = 200, 2000
+
+# Evaluates each line that it is sent, and prints the result or the errno. The first argument is
+# the number of its idle descriptors and mappings.
+WORKER = """
+import fcntl, mmap, os, resource, sys
+from os import *
+resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+idle = [(open("/dev/null", O_RDONLY), mmap.mmap(-1, 1)) for _ in range(int(sys.argv[1]))]
+def append(path):
+    fd = open(path, O_WRONLY | O_APPEND)
+    try:
+        return write(fd, b".")
+    finally:
+        close(fd)
+def cat(path):
+    fd = open(path, O_RDONLY)
+    try:
+        return read(fd, 100).decode()
+    finally:
+        close(fd)
+for line in sys.stdin:
+    try:
+        print(eval(line), flush=True)
+    except OSError as e:
+        print("errno", e.errno, flush=True)
+"""
+FENCED = f"errno {errno.EIO}"
+
+
+class Worker:
+    def __init__(self, node, idle):
+        self.process = subprocess.Popen([sys.executable, "-S", "-c", WORKER, str(idle)], cwd=node.mount,
+                                        text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+
+    def send(self, expression):
+        self.process.stdin.write(expression + "\n")
+        self.process.stdin.flush()
+
+    def result(self):
+        return self.process.stdout.readline().rstrip("\n")
+
+    def __call__(self, expression):
+        self.send(expression)
+        return self.result()
+
+
+@pytest.fixture
+def worker(cluster):
+    started = []
+
+    def start(node, idle=0):
+        started.append(Worker(node, idle))
+        assert started[-1]("1") == "1"
+        return started[-1]
+    yield start
+    for one in started:
+        one.process.kill()
+        one.process.communicate()
+
+
+@pytest.fixture
+def node(cluster):
+    cluster.start(1)
+    cluster.nodes[0].wait("whole values", lambda s: int(s["feature_level"]) >= 2)
+    return cluster.nodes[0]
+
+
+def cost(node, action):
+    """The daemon's system calls on other processes' files in /proc, while the action runs."""
+    log = f"{node.data}.strace"
+    with subprocess.Popen(["strace", "-fyo", log, "-e", "trace=statx,openat,read,getdents64",
+                           "-p", str(node.process.pid)], stderr=subprocess.PIPE, text=True) as strace:
+        try:
+            assert "attached" in strace.stderr.readline()
+            action()
+        finally:
+            strace.send_signal(signal.SIGINT)
+            strace.communicate(timeout=PATIENCE_S)
+    with open(log, errors="replace") as f:
+        calls = [line.split(maxsplit=1) for line in f if "/proc/" in line]
+    scanning = {thread for thread, call in calls if "</proc>" in call}  # all processes, for watches
+    return sum(thread not in scanning for thread, _ in calls)
+
+
+def check_costs(few, many):
+    assert many <= 2 * few + 20, f"{FEW} descriptors and mappings cost {few}, {MANY} cost {many}"
+
+
+def repeat(one, expression, expected):
+    for _ in range(3):
+        assert one(expression) == expected
+
+
+# ---- Fencing ----------------------------------------------------------------------------------------
+
+@pytest.fixture
+def lose(cluster):
+    """A node, and a function that makes it lose its locks. One of those must be on `lock`."""
+    cluster.start(3, ("-o", "lock_lease=3"))
+    other = cluster.leader()
+    lost = cluster.others(other)[0]
+    for key in "lock", "data":
+        other.write(key, "")
+
+    def pause():
+        lost.pause()
+        with opened(other.path("lock")) as fd:
+            wait_free(fd)
+        lost.resume()
+        cluster.wait_whole()
+        until_done(lambda: lost.write("unrelated", "this process has lost nothing"))
+    return lost, pause
+
+
+def test_a_process_is_searched_for_lost_locks_once(lose, worker):
+    node, pause = lose
+    bystanders = [worker(node, idle) for idle in (FEW, MANY)]
+    holders = [worker(node, idle) for idle in (FEW, MANY)]
+    for one in holders:
+        assert one("fcntl.flock(fd := open('lock', O_RDWR), fcntl.LOCK_SH)") == "None"
+    pause()
+    for pair, expected in (bystanders, "1"), (holders, FENCED):
+        for one in pair:
+            assert one("append('data')") == expected
+        check_costs(*(cost(node, lambda: repeat(one, "append('data')", expected)) for one in pair))
+
+    # What was found of a process does not outlast the facts.
+    moves, reopens = holders
+    assert moves("dup2(fd, fd + 50), close(fd)") != FENCED and moves("append('data')") == FENCED
+    assert moves("close(fd + 50) or append('data')") == "1"
+    assert reopens("(new := open('lock', O_RDWR)) and append('data')") == FENCED
+    assert reopens("dup2(new, fd) and append('data')") == "1"
+    late = bystanders[0]
+    assert late("fcntl.flock(open('lock', O_RDWR), fcntl.LOCK_EX) or append('data')") == "1"
+    pause()
+    assert late("append('data')") == FENCED
+    assert bystanders[1]("append('data')") == "1"
+
+
+# ---- Views ------------------------------------------------------------------------------------------
+
+def in_thread(action):
+    """It has exited when this returns."""
+    thread = threading.Thread(target=action)
+    thread.start()
+    thread.join()
+    while os.path.exists(f"/proc/self/task/{thread.native_id}"):
+        os.sched_yield()
+
+
+@pytest.mark.parametrize("first_reader", ["process", "thread"])
+def test_a_strangers_lock_leaves_a_view_whose_first_reader_has_exited(node, first_reader):
+    node.write("key", "old-old-")
+    with opened(node.path("key"), os.O_RDONLY) as fd:
+        if first_reader == "thread":
+            in_thread(lambda: os.read(fd, 4))
+        else:
+            subprocess.run(["dd", "bs=4", "count=1"], stdin=fd, capture_output=True, check=True)
+        assert node.shell("printf new-new- > key && flock lock true").returncode == 0
+        assert os.read(fd, 100) == b"old-"
+
+
+@pytest.mark.parametrize("lock", [fcntl.flock, fcntl.lockf])
+def test_its_own_lock_ends_a_view_whose_first_reader_has_exited(node, lock):
+    node.write("key", "old-old-")
+    with opened(node.path("key"), os.O_RDONLY) as fd, opened(node.path("lock")) as other:
+        in_thread(lambda: os.read(fd, 4))
+        assert node.shell("printf new-new- > key").returncode == 0
+        lock(other, fcntl.LOCK_EX)
+        assert os.read(fd, 100) == b"new-"
