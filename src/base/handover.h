@@ -234,7 +234,7 @@ struct handover_special_file {
     uint64_t handle, seen;
 };
 
-/* Of .raft/txn and the event files; version 0.2.0 wrote none. Data: its groups, 32 bits each. */
+/* Of a special file; version 0.2.0 wrote none. Data: its groups, 32 bits each. */
 struct handover_opener {
     uint64_t handle, uid, gid, capabilities;
     struct handover_id_range mapped_uids[HANDOVER_ID_RANGES], mapped_gids[HANDOVER_ID_RANGES];
@@ -252,6 +252,7 @@ struct handover_transaction {
     uint64_t kinds, committed, lines, text_bytes, in_comment;
     uint64_t output_lost, cursor, read_start, read_end;
     uint64_t steps_bytes, line_bytes, output_bytes;
+    uint64_t output_refused; /* it is lost because it was too large to keep */
 };
 
 /* ---- Writing and reading ---- */

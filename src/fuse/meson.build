@@ -18,6 +18,7 @@ sources = files(
   'ops/ops_look.c', 'ops/ops_open.c', 'ops/ops_xattr.c',
   'request/query.c', 'request/request.c', 'request/op_stats.c',
   'request/timer.c', 'request/waiter.c', 'request/walk.c', 'request/watchdog.c',
+  'special/allowance.c',
   'special/event_file.c', 'special/event_ring.c', 'special/special.c', 'special/txn_file.c',
   'special/txn_executables.c', 'special/txn_text.c', 'special/txn_turns.c',
 )

@@ -118,6 +118,7 @@ static struct mount *new_mount(const struct mount_options *options)
     list_init(&m->released);
     list_init(&m->rewriters);
     list_init(&m->special_files);
+    allowances_init(&m->allowances);
     list_init(&m->executables.in_flight);
     map_init(&m->handle_ids);
     map_init(&m->inodes);

@@ -32,6 +32,7 @@
 #include "fuse/request/timer.h"
 #include "fuse/request/walk.h"
 #include "fuse/request/watchdog.h"
+#include "fuse/special/allowance.h"
 #include "fuse/special/event_file.h"
 #include "fuse/special/txn_executables.h"
 #include "fuse/suspension.h"
@@ -60,7 +61,7 @@ struct mount {
     uint32_t owner_uid; /* of the special files */
     uint32_t owner_gid;
     int64_t mounted_ns;
-    bool async_dio;        /* a READ or WRITE by AIO may outlive its caller (connection.c) */
+    bool async_dio; /* a READ or WRITE by AIO may outlive its caller (connection.c) */
     bool write_kills_suid; /* of the WRITE that is being read: its caller lacks CAP_FSETID */
     struct channel channel;
     struct suspension suspension;
@@ -100,7 +101,9 @@ struct mount {
 
     uint64_t state_counter; /* grows when .status or .leader change (special.h) */
     struct list special_files;
-    uint64_t txn_nodeid; /* the last one that .raft/txn was given */
+    struct allowances allowances;
+    uint64_t txn_nodeid;     /* the last one that .raft/txn was given */
+    uint32_t txn_nodeid_uid; /* for which it was looked up */
     bool txn_nodeid_is_free;
     struct txn_executables executables;
     struct events events; /* event_file.h */

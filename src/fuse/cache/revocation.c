@@ -4,7 +4,7 @@
 #include <errno.h>
 
 #include "base/clock.h"
-#include "fuse/caller/caller.h"
+#include "fuse/caller/credentials.h"
 #include "fuse/file/handle.h"
 #include "fuse/nodeid.h"
 #include "fuse/request/request.h"
@@ -75,8 +75,6 @@ enum {
 static int check_root(const struct request *r, struct query_result *result)
 {
     struct store_attr root;
-    if (fuse_req_ctx(r->fuse)->uid == 0)
-        return 0;
     int status = store_getattr(r->mount->store, STORE_ROOT_INO, &root);
     if (status == 0)
         status = caller_access(r->fuse, r->mount->store, &root, PERMIT_EXECUTE);
@@ -131,7 +129,7 @@ void revocation_opened(struct request *r)
 {
     uint32_t uid = fuse_req_ctx(r->fuse)->uid;
     r->handle->admission.version = r->result.attr.version;
-    if (uid != 0 && uid != r->result.attr.uid)
+    if (uid != r->result.attr.uid)
         r->handle->admission.at_us = clock_mono_us();
 }
 
@@ -141,7 +139,7 @@ void revocation_check_read(struct request *r)
     if (r->status < 0 || a->at_us == 0)
         return;
     if (r->result.attr.version != a->version && made_until_now(r->mount) != a->revocations &&
-        clock_mono_us() < a->at_us + RECENT_US)
+        clock_mono_us() < a->at_us + RECENT_US && !caller_is_privileged(r->fuse, CAP_DAC_OVERRIDE))
         r->status = -ESTALE;
     else
         a->at_us = 0;

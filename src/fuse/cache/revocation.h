@@ -13,7 +13,7 @@
  *                    stale one or the one that the thread has just looked up. A walk that ends at
  *                    a directory which the caller may not search opens nothing
  *     READ           fails with ESTALE if the file was opened just before this replica learned of
- *                    the revocation, and has been written since
+ *                    the revocation, and has been written since; not with CAP_DAC_OVERRIDE
  *
  * A LOOKUP in a root that the caller may not search must not fail, or the kernel would drop the
  * dentry and anything mounted on it: the following request fails instead. A path walk in progress
@@ -42,7 +42,7 @@ struct revocations {
 
 /* The state at the time when a user opened another user's file. */
 struct admission {
-    uint64_t at_us;       /* 0: opened by its owner or root, or read since */
+    uint64_t at_us;       /* 0: opened by its owner, or read since */
     uint64_t revocations; /* made until then */
     uint64_t version;     /* of the data */
 };

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <linux/capability.h>
+#include <linux/fuse.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -365,11 +366,13 @@ uint16_t caller_suid_flag(fuse_req_t req, uint64_t ino)
     return caller_is_privileged(req, CAP_FSETID) ? 0 : COMMAND_KILL_SUID;
 }
 
+/* libfuse does not pass the flag on. */
 uint16_t caller_write_suid_flag(fuse_req_t req)
 {
     const struct mount *m = fuse_req_userdata(req);
+    const struct fuse_write_in *write = (const void *)(m->channel.request + 1);
     bool counts = fuse_req_ctx(req)->uid != 0 || level_of(req) >= LEVEL_ROOT_CAPABILITIES;
-    return m->write_kills_suid && counts ? COMMAND_KILL_SUID : 0;
+    return (write->write_flags & FUSE_WRITE_KILL_SUIDGID) && counts ? COMMAND_KILL_SUID : 0;
 }
 
 int caller_access(fuse_req_t req, struct store *store, const struct store_attr *attr, unsigned want)

@@ -314,7 +314,7 @@ void op_write(fuse_req_t req, fuse_ino_t nodeid, const char *data, size_t bytes,
         return;
     }
     const struct handle *handle = handle_of(req, fi);
-    if (handle->special && !handle->txn) {
+    if (handle->special) {
         special_write(req, nodeid, data, bytes, fi);
         return;
     }
@@ -324,10 +324,7 @@ void op_write(fuse_req_t req, fuse_ino_t nodeid, const char *data, size_t bytes,
     r->data = data;
     if (rewrite_is_active(handle->rewriter.state)) /* it may have to wait, or be sent again */
         request_keep_data(r);
-    if (handle->txn)
-        txn_file_write(r);
-    else
-        write_start(r);
+    write_start(r);
 }
 
 /* ---- COPY_FILE_RANGE ---- */

@@ -30,7 +30,6 @@
 #include "fuse/request/request.h"
 #include "fuse/special/event_file.h"
 #include "fuse/special/special.h"
-#include "fuse/special/txn_file.h"
 #include "store/apply/permit.h"
 
 /* OPEN's and CREATE's. */
@@ -276,13 +275,11 @@ static void open_unless_fenced(struct request *r)
 static void open_special(fuse_req_t req, uint64_t nodeid, struct fuse_file_info *fi)
 {
     struct handle *handle;
-    int status = special_open(fuse_req_userdata(req), nodeid, fi->flags, &handle);
+    int status = special_open(req, nodeid, fi->flags, &handle);
     if (status < 0) {
         fuse_reply_err(req, -status);
         return;
     }
-    if (special_is_txn(nodeid))
-        handle->txn = txn_file_open(fuse_req_ctx(req));
     fi->fh = handle->id.key;
     fi->direct_io = true;
     if (fuse_reply_open(req, fi) != 0)
@@ -463,7 +460,7 @@ static void create_special(fuse_req_t req, uint64_t parent, const char *name,
 {
     struct handle *handle;
     struct fuse_entry_param entry;
-    int status = special_create(fuse_req_userdata(req), parent, name, fi->flags, &handle, &entry);
+    int status = special_create(req, parent, name, fi->flags, &handle, &entry);
     if (status < 0) {
         fuse_reply_err(req, -status);
         return;

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "base/memory.h"
-#include "fuse/caller/caller.h"
+#include "fuse/caller/credentials.h"
 #include "fuse/file/handle.h"
 #include "fuse/mount_state.h"
 #include "fuse/request/request.h"
@@ -89,7 +89,7 @@ void event_file_open(fuse_req_t req, uint64_t nodeid, struct fuse_file_info *fi)
     struct request *r = request_new(req, nodeid);
     r->opcode = 0; /* not to be counted */
     r->fi = *fi;
-    int status = special_open(r->mount, nodeid, fi->flags, &r->handle);
+    int status = special_open(req, nodeid, fi->flags, &r->handle);
     if (status < 0) {
         request_reply(r, status);
         return;
@@ -145,10 +145,14 @@ static void take_events(struct request *r)
         reader->place = ring->first;
         take_compacted(r, ring->from);
     }
-    while ((event = event_ring_at(ring, reader->place)) &&
+    /* No more than the READ needs, since the handle would have to keep the rest. */
+    size_t line_bytes = 0;
+    while (line_bytes <= r->bytes && (event = event_ring_at(ring, reader->place)) &&
            op->taken_bytes + event_bytes(event) <= TAKEN_BYTES) {
-        if (is_for(reader, event))
+        if (is_for(reader, event)) {
             take(r, event);
+            line_bytes += event->line_bytes;
+        }
         reader->place++;
     }
     r->out = memory_alloc(op->taken_bytes + 1); /* a line is shorter than its event */
@@ -162,6 +166,8 @@ static int check_dirs(struct store *store, const struct command_caller *caller,
 {
     int status = 0;
     struct store_attr attr;
+    if (permit_reads_all(caller))
+        return 0;
     for (uint32_t i = 0; i < event->dir_count && status == 0; i++) {
         status = store_getattr(store, event->dirs[i], &attr);
         if (status == 0)
@@ -177,7 +183,9 @@ static int keep_lines(const struct request *r, const struct command_caller *call
     size_t taken_bytes = request_state(r, struct events_request)->taken_bytes;
     for (size_t at = 0; at < taken_bytes;) {
         struct event *event = (struct event *)((char *)r->kept + at);
-        int status = caller->uid ? check_dirs(r->mount->store, caller, event) : 0;
+        int status = check_dirs(r->mount->store, caller, event);
+        if (status == 0)
+            status = check_dirs(r->mount->store, special_opener(r->handle), event);
         if (status < 0 && status != -EACCES)
             return status;
         if (status == 0) {
@@ -191,11 +199,14 @@ static int keep_lines(const struct request *r, const struct command_caller *call
 
 static int show_query(const struct request *r, struct query_result *result)
 {
+    const struct command_caller *opener = special_opener(r->handle);
     struct command_caller caller;
     if (fuse_req_ctx(r->fuse)->uid != 0 && !r->query.may_wait)
         return -EAGAIN;
-    caller_init(&caller, r->fuse);
-    int status = keep_lines(r, &caller, result);
+    if (!caller_init_reader(&caller, r->fuse, opener))
+        return -EPERM;
+    bool filters = !permit_reads_all(&caller) || !permit_reads_all(opener);
+    int status = filters && !r->query.may_wait ? -EAGAIN : keep_lines(r, &caller, result);
     caller_close(&caller);
     return status;
 }

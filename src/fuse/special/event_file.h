@@ -17,9 +17,10 @@
  * Readers are woken 10 ms after an event, with all events that have arrived by then: a process that
  * wakes up for each change would cost a writer a third of its speed on a small machine.
  *
- * A reader sees a path only if it may list all directories above it, by their permissions at the
- * time of the read. Only root sees paths in a directory that has since been removed. The check
- * reads /proc and the store, so it runs on another thread; root needs no check.
+ * A reader sees a path only if both it and the opener may list all directories above it, by their
+ * permissions at the time of the read. That check reads the store, so it runs on another thread.
+ * Callers whose capabilities let them read everything need none, and only they see paths in a
+ * directory that has since been removed.
  *
  * A blocked READ returns EINTR at any signal, and end of file at unmount.
  *

@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "base/memory.h"
+#include "fuse/caller/credentials.h"
 #include "fuse/nodeid.h"
 #include "fuse/request/request.h"
 #include "fuse/special/event_file.h"
@@ -18,7 +19,7 @@
 
 enum {
     TEXT_BYTES = BACKEND_STATUS_BYTES,
-    METRICS_BYTES = 1024 * 1024, /* with all members; what is not written to takes no memory */
+    METRICS_BYTES = 1024 * 1024, /* with all members */
     MEMBER_TEXT_BYTES = 256,
     /*
      * st_size, as for sysfs attributes: the text is made when it is read. Never 0, or sendfile(2)
@@ -48,9 +49,10 @@ struct special_file {
     char refusal[BACKEND_WHY_BYTES]; /* why the last write was refused, or empty */
     uint64_t seen; /* the state counter at the last read of offset 0; 0: not read yet */
     struct fuse_pollhandle *poll;
+    struct command_caller opener; /* only its uid, unless the file is txn or has events */
+    struct allowance allowance;
     size_t text_bytes;
-    size_t room_bytes;
-    char text[];
+    char *text;
 };
 
 /* ---- Names and numbers ---- */
@@ -134,13 +136,16 @@ bool special_is_txn(uint64_t nodeid)
 
 /*
  * The kernel sends one WRITE of an inode at a time. So each lookup of .raft/txn gets an inode of
- * its own; that of the last lookup is reused once it has been opened and closed.
+ * its own; that of the last lookup is reused once it has been opened and closed. Never by another
+ * user: the first could still reopen it, hold its lock, or leave a writeback error on it.
  */
 static uint64_t take_txn_nodeid(struct mount *m)
 {
-    if (!m->txn_nodeid_is_free)
+    uint32_t uid = m->channel.request->uid;
+    if (!m->txn_nodeid_is_free || m->txn_nodeid_uid != uid)
         m->txn_nodeid = TXN | ((m->txn_nodeid + 1) & (MEMBER_MARK - 1));
     m->txn_nodeid_is_free = false;
+    m->txn_nodeid_uid = uid;
     return m->txn_nodeid;
 }
 
@@ -265,80 +270,102 @@ bool special_entry(struct mount *m, uint64_t dir, unsigned k, char name[NAME_MAX
 
 /* ---- Reading ---- */
 
-static void format(struct special_file *file)
+static size_t print_text(const struct special_file *file, char *out, size_t out_bytes)
 {
     struct mount *m = file->mount;
     const struct backend *backend = m->backend;
-    if (file->refusal[0]) {
-        file->text_bytes = (size_t)snprintf(file->text, TEXT_BYTES, "error: %s\n", file->refusal);
-    } else if (file->nodeid == NODEID(STATUS)) {
-        file->text_bytes = backend->status_text(backend->ctx, file->text, TEXT_BYTES);
-    } else if (file->nodeid == NODEID(LEADER)) {
-        file->text_bytes = backend->leader_text(backend->ctx, file->text, TEXT_BYTES);
-    } else if (file->nodeid == NODEID(SNAPSHOT)) {
-        file->text_bytes = backend->snapshot_text(backend->ctx, file->text, TEXT_BYTES);
-    } else if (file->nodeid == NODEID(SCRUB)) {
-        file->text_bytes = backend->scrub_text(backend->ctx, file->text, TEXT_BYTES);
-    } else if (file->nodeid == NODEID(METRICS)) {
-        file->text_bytes =
-            backend->metrics_text(backend->ctx, &m->op_stats, file->text, file->room_bytes);
-    } else if (is_member(file->nodeid)) {
-        char name[NAME_MAX + 1], text[MEMBER_TEXT_BYTES];
-        bool found = find_member(m, file->nodeid, name, text);
-        file->text_bytes = found ? (size_t)snprintf(file->text, TEXT_BYTES, "%s\n", text) : 0;
-    }
+    char name[NAME_MAX + 1], text[MEMBER_TEXT_BYTES];
+    if (file->refusal[0])
+        return (size_t)snprintf(out, out_bytes, "error: %s\n", file->refusal);
+    if (file->nodeid == NODEID(STATUS))
+        return backend->status_text(backend->ctx, out, out_bytes);
+    if (file->nodeid == NODEID(LEADER))
+        return backend->leader_text(backend->ctx, out, out_bytes);
+    if (file->nodeid == NODEID(SNAPSHOT))
+        return backend->snapshot_text(backend->ctx, out, out_bytes);
+    if (file->nodeid == NODEID(SCRUB))
+        return backend->scrub_text(backend->ctx, out, out_bytes);
+    if (file->nodeid == NODEID(METRICS))
+        return backend->metrics_text(backend->ctx, &m->op_stats, out, out_bytes);
+    bool found = is_member(file->nodeid) && find_member(m, file->nodeid, name, text);
+    return found ? (size_t)snprintf(out, out_bytes, "%s\n", text) : 0;
 }
 
-static struct special_file *add_file(struct handle *handle, const char *new_member)
+static void set_text(struct special_file *file, const char *text, size_t bytes)
+{
+    file->text = memcpy(memory_realloc(file->text, bytes + 1), text, bytes);
+    file->text_bytes = bytes;
+    allowance_charge(&file->allowance, bytes);
+}
+
+/* False: the allowance does not cover the text. An open file is never refused a newer one. */
+static bool format(struct special_file *file)
+{
+    size_t most = file->nodeid == NODEID(METRICS) ? METRICS_BYTES : TEXT_BYTES;
+    char *text = memory_alloc(most);
+    size_t bytes = print_text(file, text, most);
+    bool covered = allowance_covers(&file->allowance, bytes);
+    set_text(file, text, bytes);
+    memory_free(text);
+    return covered;
+}
+
+static struct special_file *add_file(struct handle *handle, uint32_t uid, const char *new_member)
 {
     struct mount *m = handle->mount;
-    uint64_t nodeid = handle->nodeid;
-    size_t room_bytes = nodeid == NODEID(METRICS) ? METRICS_BYTES
-                        : special_is_txn(nodeid)  ? 0
-                                                  : TEXT_BYTES;
-    struct special_file *file = memory_zalloc(sizeof(*file) + room_bytes);
-    file->room_bytes = room_bytes;
+    struct special_file *file = memory_zalloc(sizeof(*file));
     file->mount = m;
-    file->nodeid = nodeid;
+    file->nodeid = handle->nodeid;
+    file->opener.uid = uid;
+    allowance_open(&file->allowance, &m->allowances, uid);
     snprintf(file->new_member, sizeof(file->new_member), "%s", new_member);
     handle->special = file;
     list_push_front(&m->special_files, &file->link);
     return file;
 }
 
-static struct handle *open_file(struct mount *m, uint64_t nodeid, int flags, const char *new_member)
+static int open_file(fuse_req_t req, uint64_t nodeid, int flags, const char *new_member,
+                     struct handle **out)
 {
-    struct handle *handle = handle_open(m, nodeid, flags, 0);
-    format(add_file(handle, new_member));
-    return handle;
+    const struct fuse_ctx *ctx = fuse_req_ctx(req);
+    struct handle *handle = handle_open(fuse_req_userdata(req), nodeid, flags, 0);
+    struct special_file *file = add_file(handle, ctx->uid, new_member);
+    if (special_is_txn(nodeid) || special_is_events(nodeid)) {
+        caller_init_opener(&file->opener, req);
+    } else if (!format(file)) {
+        special_close(handle);
+        return -ENOBUFS;
+    }
+    if (special_is_txn(nodeid))
+        handle->txn = txn_file_open(handle->mount, ctx->uid, ctx->gid);
+    *out = handle;
+    return 0;
 }
 
-int special_open(struct mount *m, uint64_t nodeid, int flags, struct handle **out)
+int special_open(fuse_req_t req, uint64_t nodeid, int flags, struct handle **out)
 {
     struct stat stat;
     bool writes = (flags & O_ACCMODE) != O_RDONLY || (flags & O_TRUNC);
     if (writes && !is_writable(nodeid))
         return -EACCES;
-    int status = special_getattr(m, nodeid, &stat);
-    if (status == 0)
-        *out = open_file(m, nodeid, flags, "");
-    return status;
+    int status = special_getattr(fuse_req_userdata(req), nodeid, &stat);
+    return status < 0 ? status : open_file(req, nodeid, flags, "", out);
 }
 
-int special_create(struct mount *m, uint64_t parent, const char *name, int flags,
+int special_create(fuse_req_t req, uint64_t parent, const char *name, int flags,
                    struct handle **out, struct fuse_entry_param *entry)
 {
+    struct mount *m = fuse_req_userdata(req);
     if (parent != NODEID(MEMBERS_DIR))
         return nodeid_refusal(parent, name);
     bool exists = special_lookup(m, parent, name, entry) == 0;
     if (exists && (flags & O_EXCL))
         return -EEXIST;
     if (exists)
-        return special_open(m, entry->ino, flags, out);
+        return special_open(req, entry->ino, flags, out);
     *entry = (struct fuse_entry_param){.ino = member_nodeid(name)};
     fill_stat(m, entry->ino, &entry->attr);
-    *out = open_file(m, entry->ino, flags, name);
-    return 0;
+    return open_file(req, entry->ino, flags, name, out);
 }
 
 void special_close(struct handle *handle)
@@ -353,8 +380,16 @@ void special_close(struct handle *handle)
     if (file->nodeid == m->txn_nodeid)
         m->txn_nodeid_is_free = true;
     txn_file_close(handle->txn);
+    caller_close(&file->opener);
+    allowance_close(&file->allowance);
+    memory_free(file->text);
     memory_free(file);
     handle_close(handle);
+}
+
+const struct command_caller *special_opener(const struct handle *handle)
+{
+    return &handle->special->opener;
 }
 
 size_t special_read(struct handle *handle, uint64_t offset, size_t bytes, void *out)
@@ -454,8 +489,19 @@ static void send_order(struct order_request *op)
     backend->order(backend->ctx, &op->order);
 }
 
-void special_write(fuse_req_t req, uint64_t nodeid, const char *data, size_t bytes,
-                   const struct fuse_file_info *fi)
+/* The kernel keeps the error with the inode, and reports it to the next writer. */
+static void refuse_writeback(fuse_req_t req, uint64_t nodeid)
+{
+    struct mount *m = fuse_req_userdata(req);
+    if (nodeid == m->txn_nodeid) {
+        m->txn_nodeid_is_free = false;
+        take_txn_nodeid(m);
+    }
+    fuse_reply_err(req, EINVAL);
+}
+
+static void write_order(fuse_req_t req, uint64_t nodeid, const char *data, size_t bytes,
+                        const struct fuse_file_info *fi)
 {
     struct order_request *op = request_new_with(struct order_request, req, nodeid);
     struct request *r = &op->request;
@@ -469,6 +515,17 @@ void special_write(fuse_req_t req, uint64_t nodeid, const char *data, size_t byt
         request_reply(r, status);
     else
         send_order(op);
+}
+
+void special_write(fuse_req_t req, uint64_t nodeid, const char *data, size_t bytes,
+                   const struct fuse_file_info *fi)
+{
+    if (fi->writepage)
+        refuse_writeback(req, nodeid);
+    else if (special_is_txn(nodeid))
+        txn_file_write(req, data, bytes, fi);
+    else
+        write_order(req, nodeid, data, bytes, fi);
 }
 
 void special_unlink(fuse_req_t req, uint64_t dir, const char *name)
@@ -547,6 +604,7 @@ void special_save_all(struct mount *m, struct handover *h)
         handover_add_data(h, file->new_member, strlen(file->new_member) + 1);
         handover_add_data(h, file->refusal, strlen(file->refusal) + 1);
         handover_add_data(h, file->text, file->text_bytes);
+        caller_save_opener(&file->opener, handle->id.key, h);
         if (handle->events)
             event_file_save(handle, h);
         if (handle->txn)
@@ -561,11 +619,18 @@ void special_restore_all(struct mount *m, const struct handover *h)
         const char *refusal = cursor.data + strlen(cursor.data) + 1;
         const char *text = refusal + strlen(refusal) + 1;
         size_t bytes = cursor.data_bytes - (size_t)(text - cursor.data);
-        struct special_file *file = add_file(handle_find(m, record.handle), cursor.data);
+        struct special_file *file = add_file(handle_find(m, record.handle), 0, cursor.data);
         snprintf(file->refusal, sizeof(file->refusal), "%s", refusal);
         file->seen = record.seen;
-        file->text_bytes = bytes < file->room_bytes ? bytes : file->room_bytes;
-        memcpy(file->text, text, file->text_bytes);
+        set_text(file, text, bytes);
+    }
+    struct handover_opener opener; /* without one a handle counts as root's, which sets no limit */
+    handover_for_each (cursor, h, HANDOVER_OPENER, opener) {
+        struct special_file *file = handle_find(m, opener.handle)->special;
+        caller_restore_opener(&file->opener, &opener, cursor.data, cursor.data_bytes);
+        allowance_close(&file->allowance);
+        allowance_open(&file->allowance, &m->allowances, file->opener.uid);
+        allowance_charge(&file->allowance, file->text_bytes);
     }
     event_file_restore_all(m, h);
     txn_file_restore_all(m, h);

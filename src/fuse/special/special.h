@@ -23,6 +23,9 @@
  * when it has been carried out. A file that is created in .raft/members is a member once an address
  * has been written to it, and nothing before. Nobody may create others, or rename any.
  *
+ * Writeback of a mapping has no caller, and fails with EINVAL. An open fails with ENOBUFS if the
+ * text exceeds its user's allowance (allowance.h).
+ *
  * poll(2) works as for sysfs attributes: POLLPRI|POLLERR once something has changed since the
  * descriptor last read at offset 0 (or if it has not read yet).
  *
@@ -45,12 +48,15 @@ int special_lookup(struct mount *m, uint64_t parent, const char *name,
 int special_getattr(struct mount *m, uint64_t nodeid, struct stat *stat);
 
 /* Why it cannot be opened with these flags, or 0 and a handle. */
-int special_open(struct mount *m, uint64_t nodeid, int flags, struct handle **out);
+int special_open(fuse_req_t req, uint64_t nodeid, int flags, struct handle **out);
 void special_close(struct handle *handle);
 
 /* The same of a name that is to be made; what the kernel is to know of it goes into *entry. */
-int special_create(struct mount *m, uint64_t parent, const char *name, int flags,
+int special_create(fuse_req_t req, uint64_t parent, const char *name, int flags,
                    struct handle **out, struct fuse_entry_param *entry);
+
+/* Of .raft/txn or an event file: no request on it has more rights (caller/credentials.h). */
+const struct command_caller *special_opener(const struct handle *handle);
 
 /* A copy of up to `bytes` bytes at `offset` into `out`; returns their number. */
 size_t special_read(struct handle *handle, uint64_t offset, size_t bytes, void *out);

@@ -7,8 +7,10 @@
 
 #include "base/escape.h"
 #include "base/level.h"
+#include "fuse/caller/credentials.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/propose.h"
+#include "fuse/special/special.h"
 #include "fuse/special/txn_text.h"
 #include "fuse/special/txn_turns.h"
 
@@ -17,27 +19,40 @@ enum {
     NO_GROWTH_BYTES = 64 * 1024, /* a longer command would use up the reserve of a full disk */
 };
 
+/* Of the WRITE that has completed `commit`. */
+enum commit_state {
+    COMMIT_NONE, /* it has not come, or is answered */
+    COMMIT_RUNS,
+    COMMIT_HANDED_OVER, /* it comes again, without its text (suspension.h) */
+};
+
+static const char over_allowance[] = "open special files hold too much memory (at most 64 MiB for "
+                                     "one user, 256 MiB for all); close some";
+
 struct txn_file {
     uid_t uid; /* the opener's */
     gid_t gid;
     struct txn_text text;
     struct txn_turns turns;
     struct txn_flight flight;
+    struct allowance allowance;
+    enum commit_state commit;
     int error; /* which every further write returns */
 
     /* The outcome, once there is one. */
     struct array output;
-    bool output_lost;
+    int read_error; /* ESTALE or ENOBUFS, if the results are lost */
     size_t cursor;
     uint64_t read_start; /* file offsets of the previous read */
     uint64_t read_end;
 };
 
-struct txn_file *txn_file_open(const struct fuse_ctx *opener)
+struct txn_file *txn_file_open(struct mount *m, uid_t uid, gid_t gid)
 {
     struct txn_file *file = memory_zalloc(sizeof(*file));
-    file->uid = opener->uid;
-    file->gid = opener->gid;
+    file->uid = uid;
+    file->gid = gid;
+    allowance_open(&file->allowance, &m->allowances, uid);
     return file;
 }
 
@@ -47,6 +62,7 @@ void txn_file_close(struct txn_file *file)
         return;
     txn_text_free(&file->text);
     array_free(&file->output);
+    allowance_close(&file->allowance);
     memory_free(file);
 }
 
@@ -54,6 +70,19 @@ void txn_file_close(struct txn_file *file)
 static struct txn_file *file_of(const struct request *r)
 {
     return handle_find(r->mount, r->fi.fh)->txn;
+}
+
+static size_t held_bytes(const struct txn_file *file)
+{
+    return file->text.steps.bytes + file->text.line.bytes + file->output.bytes;
+}
+
+/* The text is needless once there is an outcome. */
+static void update_charge(struct txn_file *file)
+{
+    if (file->output.bytes && file->commit == COMMIT_NONE)
+        txn_text_free(&file->text);
+    allowance_charge(&file->allowance, held_bytes(file));
 }
 
 /* ---- The outcome ---- */
@@ -98,6 +127,7 @@ static void note_error(struct txn_file *file, int error, uint64_t line, const ch
 static void fail(struct request *r, int error, uint64_t line, const char *why)
 {
     note_error(file_of(r), error, line, why);
+    update_charge(file_of(r));
     request_reply(r, error);
 }
 
@@ -142,11 +172,20 @@ static void succeed(struct request *r, const struct store_result *result)
 {
     struct txn_file *file = file_of(r);
     char head[HEAD_BYTES];
+    bool covered = !result->output || allowance_covers(&file->allowance, result->output->bytes);
+    if (!covered && reads_only(r)) {
+        fail(r, -ENOBUFS, 0, over_allowance);
+        return;
+    }
     snprintf(head, sizeof(head), "index %" PRIu64 "\n", result->offset);
     print(file, head);
-    if (result->output)
+    if (!covered)
+        file->read_error = ENOBUFS;
+    else if (result->output)
         array_append(&file->output, result->output->data, result->output->bytes);
-    file->output_lost = txn_text_has(&file->text, STEP_GET) && !result->output;
+    else if (txn_text_has(&file->text, STEP_GET))
+        file->read_error = ESTALE;
+    update_charge(file);
     txn_turns_free(&file->turns);
     handle_note_transaction(r->mount, result->offset, r->caller);
     notify_drain(r, request_reply_written);
@@ -199,7 +238,11 @@ static void attempt(struct request *r)
     struct command command = {.op = grows ? COMMAND_TRANSACTION : COMMAND_TRANSACTION_NO_GROWTH,
                               .mode = creates ? process_umask(r->caller) : 0};
     r->handle = handle_find(r->mount, r->fi.fh);
-    caller_init(&command.caller, r->fuse);
+    if (!caller_init_writer(&command.caller, r->fuse, special_opener(r->handle))) {
+        fail(r, -EPERM, 0,
+             "the writer has other credentials than the opener, or has changed them since");
+        return;
+    }
     txn_turns_add(&file->turns, &command, &text->steps);
     if (txn_text_has(text, STEP_PUT))
         txn_executables_add(r->mount, &file->flight, &text->steps);
@@ -243,20 +286,23 @@ static void fail_without_quorum(struct request *r)
     fail(r, -EROFS, 0, explain(r, -EROFS));
 }
 
-/* Only a wait that ends by its deadline, or because the caller is killed, leaves no outcome. */
+/* A wait leaves no outcome if its deadline or a fatal signal ends it, or if it is handed over. */
 static void on_replied(struct request *r)
 {
     struct txn_file *file = file_of(r);
-    if (file->output.bytes == 0)
+    if (file->output.bytes == 0 && r->status < 0)
         note_error(file, r->status, 0,
                    r->status == -ETIMEDOUT
                        ? "a rewrite that it has waited for did not end; nothing was changed"
                        : explain(r, r->status));
     txn_turns_free(&file->turns);
+    file->commit = file->output.bytes ? COMMIT_NONE : COMMIT_HANDED_OVER;
+    update_charge(file);
 }
 
 static void commit(struct request *r)
 {
+    file_of(r)->commit = COMMIT_RUNS;
     r->data = NULL; /* it is parsed, and need not be kept */
     r->cleanup = on_replied;
     if (store_level(r->mount->store) >= LEVEL_TRANSACTIONS) {
@@ -267,29 +313,52 @@ static void commit(struct request *r)
     request_look(r, await_deferred); /* this replica may only be lagging */
 }
 
-void txn_file_write(struct request *r)
+static void take_text(struct request *r)
 {
     struct txn_file *file = file_of(r);
-    const struct fuse_ctx *writer = fuse_req_ctx(r->fuse);
     bool was_committed = file->text.committed;
+    int error = txn_text_parse(&file->text, r->data, r->bytes);
+    bool commits = file->text.committed && !was_committed;
+    /* The last few bytes must not fail a text that was accepted. */
+    bool covered = was_committed || allowance_covers(&file->allowance, held_bytes(file)) ||
+                   (commits && r->bytes <= ALLOWANCE_SMALL_BYTES);
+    update_charge(file);
+    if (error)
+        fail(r, error, 0, file->text.why);
+    else if (!covered)
+        fail(r, -ENOBUFS, 0, over_allowance);
+    else if (commits)
+        commit(r);
+    else
+        request_reply_written(r);
+}
+
+void txn_file_write(fuse_req_t req, const char *data, size_t bytes, const struct fuse_file_info *fi)
+{
+    const struct fuse_ctx *writer = fuse_req_ctx(req);
+    struct handle *handle = handle_of(req, fi);
+    struct txn_file *file = handle->txn;
+    struct request *r = request_new(req, handle->nodeid);
+    r->handle = handle;
+    r->fi = *fi;
+    r->data = data;
+    r->bytes = bytes;
     if (file->error)
         request_reply(r, file->error);
     else if (file->uid != 0 && (writer->uid != file->uid || writer->gid != file->gid))
         fail(r, -EPERM, 0, "the file was opened by another user or group");
-    else if (txn_text_parse(&file->text, r->data, r->bytes) < 0)
-        fail(r, file->text.error, 0, file->text.why);
-    else if (file->text.committed && !was_committed)
+    else if (file->commit == COMMIT_HANDED_OVER)
         commit(r);
     else
-        request_reply_written(r);
+        take_text(r);
 }
 
 /* ---- Reading ---- */
 
 void txn_file_read(struct txn_file *file, fuse_req_t req, uint64_t offset, size_t bytes)
 {
-    if (file->output_lost) {
-        fuse_reply_err(req, ESTALE);
+    if (file->read_error) {
+        fuse_reply_err(req, file->read_error);
         return;
     }
     if (offset > file->read_start && offset < file->read_end)
@@ -316,7 +385,8 @@ void txn_file_save(const struct handle *handle, struct handover *h)
                                                 .lines = text->lines,
                                                 .text_bytes = text->bytes,
                                                 .in_comment = text->in_comment,
-                                                .output_lost = file->output_lost,
+                                                .output_lost = file->read_error != 0,
+                                                .output_refused = file->read_error == ENOBUFS,
                                                 .cursor = file->cursor,
                                                 .read_start = file->read_start,
                                                 .read_end = file->read_end,
@@ -343,13 +413,19 @@ void txn_file_restore_all(struct mount *m, const struct handover *h)
                                            .bytes = record.text_bytes,
                                            .in_comment = record.in_comment},
                                   .error = (int)record.error,
-                                  .output_lost = record.output_lost,
+                                  .read_error = record.output_refused ? ENOBUFS
+                                                : record.output_lost  ? ESTALE
+                                                                      : 0,
                                   .cursor = record.cursor,
                                   .read_start = record.read_start,
                                   .read_end = record.read_end};
         array_append(&file->text.steps, cursor.data, record.steps_bytes);
         array_append(&file->text.line, line, record.line_bytes);
         array_append(&file->output, line + record.line_bytes, record.output_bytes);
+        if (record.committed && record.output_bytes == 0)
+            file->commit = COMMIT_HANDED_OVER;
+        allowance_open(&file->allowance, &m->allowances, file->uid);
+        update_charge(file);
         handle_find(m, record.handle)->txn = file;
     }
 }

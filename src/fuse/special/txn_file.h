@@ -5,9 +5,12 @@
  *     WRITEs -> txn_text.h -> `commit` -> one command, repeated while rewrites block it
  *            -> the kernel's caches are invalidated -> the WRITE returns the outcome -> READs
  *
- * An error is final, and each later write returns it. The credentials are those of the process that
- * writes `commit`. Unless root has opened the file, every writer must have the opener's ids, or a
- * set-user-ID program could be made to print a transaction.
+ * An error is final, and each later write returns it. The rights are those that both the opener and
+ * the writer of `commit` have. Unless root has opened the file, every writer must have the opener's
+ * ids, or a set-user-ID program could be made to print a transaction.
+ *
+ * Text and results count against the opener's allowance (allowance.h). Results beyond it fail a
+ * transaction that only reads; one that has changed something succeeds, and its READs fail.
  *
  * Reads have a cursor of their own, since the writes have advanced the file offset. The offset
  * matters only if it has moved back into the previous read, as after bash's `read`.
@@ -22,14 +25,14 @@
 struct handle;
 struct handover;
 struct mount;
-struct request;
 struct txn_file;
 
-struct txn_file *txn_file_open(const struct fuse_ctx *opener);
-void txn_file_close(struct txn_file *file); /* NULL is allowed */
+struct txn_file *txn_file_open(struct mount *m, uid_t uid, gid_t gid); /* the opener's */
+void txn_file_close(struct txn_file *file);                            /* NULL is allowed */
 
 /* Both reply. */
-void txn_file_write(struct request *r);
+void txn_file_write(fuse_req_t req, const char *data, size_t bytes,
+                    const struct fuse_file_info *fi);
 void txn_file_read(struct txn_file *file, fuse_req_t req, uint64_t offset, size_t bytes);
 
 void txn_file_save(const struct handle *handle, struct handover *h);

@@ -156,12 +156,16 @@ static void parse_step(struct txn_text *text)
     text->kinds |= 1u << step.kind;
 }
 
+enum { KEPT_LINE_BYTES = 1024 }; /* a larger buffer is not kept for the next line */
+
 static void end_line(struct txn_text *text)
 {
     if (text->lines + 1 == STEPS_MAX_LINES)
         fail(text, -E2BIG, "a transaction is limited to 1000 lines, including commit");
     else if (text->line.bytes > 0 && text->line.data[0] != '#')
         parse_step(text);
+    if (text->line.capacity > KEPT_LINE_BYTES)
+        array_free(&text->line);
     text->line.bytes = 0;
     text->lines += text->error == 0;
 }

@@ -1,0 +1,458 @@
+# SPDX-License-Identifier: MIT
+"""A request has the rights that its caller had when it made the call, and no more.
+
+The kernel checks nothing in a transaction or in the event files, so these show any difference.
+src/fuse/caller/credentials.h lists the ways in which a request can arrive without its caller.
+"""
+import contextlib
+import ctypes
+import errno
+import mmap
+import os
+import pickle
+import shutil
+import signal
+import struct
+import subprocess
+
+import pytest
+
+from cluster import PATIENCE_S, RAFTFS
+from released import LEVELS, THIRD, released
+from restarts import children, eventually, install, proc_text, restart, restart_twice
+from transactions import attempt, commit, read_text, write_text
+
+USER, OTHER, GROUP = 65534, 1234, 4242
+CHOWN, DAC_OVERRIDE, DAC_READ_SEARCH, FOWNER, FSETID, SETGID, SETUID = 1, 2, 4, 8, 16, 64, 128
+CONTAINER = CHOWN | DAC_OVERRIDE | FOWNER | FSETID | SETGID | SETUID
+LIBC = ctypes.CDLL(None, use_errno=True)
+PR_SET_KEEPCAPS, CAPABILITY_VERSION_3, CLONE_NEWUSER = 8, 0x20080522, 0x10000000
+
+
+def populate(node):
+    made = node.shell(f"""set -e; mkdir -m 777 public; mkdir -m 700 closed
+        mkdir -m 770 group; mkdir -m 707 not-group; echo secret > secret; chmod 600 secret
+        chown {OTHER}:{GROUP} secret closed group not-group""")
+    assert made.returncode == 0, made
+    return node
+
+
+@pytest.fixture
+def node(cluster):
+    cluster.start(1, ["-o", "timeout=30"])
+    cluster.nodes[0].wait_level()
+    return populate(cluster.nodes[0])
+
+
+@pytest.fixture
+def released_node(cluster):
+    """Its connection has FUSE_ASYNC_DIO, also after upgrade()."""
+    node = cluster.add()
+    node.program = f"{cluster.top}/raftfs"
+    install(node.program, released(THIRD))
+    cluster.start_all(["-o", "timeout=30"])
+    node.wait_level(LEVELS[THIRD])
+    return populate(node)
+
+
+def upgrade(node):
+    install(node.program, RAFTFS)
+    restart(node)
+
+
+# ---- Callers ----
+
+def set_capabilities(bits):
+    header = ctypes.create_string_buffer(struct.pack("Ii", CAPABILITY_VERSION_3, 0))
+    assert LIBC.capset(header, struct.pack("6I", bits, bits, 0, 0, 0, 0)) == 0
+
+
+def become(uid, groups=(), capabilities=0):
+    assert LIBC.prctl(PR_SET_KEEPCAPS, 1, 0, 0, 0) == 0
+    os.setgroups(groups)
+    os.setresgid(uid, uid, uid)
+    os.setresuid(uid, uid, uid)
+    set_capabilities(capabilities)
+
+
+def enter_user_namespace():
+    """As `unshare -r`: all capabilities, but only over root's files."""
+    assert LIBC.unshare(CLONE_NEWUSER) == 0, os.strerror(ctypes.get_errno())
+    for name, text in ("setgroups", "deny"), ("uid_map", "0 0 1"), ("gid_map", "0 0 1"):
+        with open(f"/proc/self/{name}", "w") as f:
+            f.write(text)
+
+
+LIMITED_ROOTS = {"no capabilities": lambda: become(0), "user namespace": enter_user_namespace}
+
+
+def in_child(node, *steps):
+    """Calls the functions in a process of its own, in the mount point. Returns the last result."""
+    source, sink = os.pipe()
+    pid = os.fork()
+    if pid == 0:
+        try:
+            os.chdir(node.mount)
+            os.write(sink, pickle.dumps([step() for step in steps][-1]))
+        except BaseException as e:
+            os.write(sink, pickle.dumps(e))
+        finally:
+            os._exit(0)
+    os.close(sink)
+    with open(source, "rb") as f:
+        result = pickle.load(f)
+    os.waitpid(pid, 0)
+    if isinstance(result, BaseException):
+        raise result
+    return result
+
+
+@contextlib.contextmanager
+def opened_by(node, name, flags, uid, groups=()):
+    """A descriptor of this process that was opened with those credentials, and no capabilities."""
+    root, own_groups = os.open(node.mount, os.O_PATH), os.getgroups()
+    try:
+        os.setgroups(groups)
+        os.setegid(uid)
+        os.seteuid(uid)
+        fd = os.open(name, flags, dir_fd=root)
+    finally:
+        os.seteuid(0)
+        os.setegid(0)
+        os.setgroups(own_groups)
+        os.close(root)
+    try:
+        yield fd
+    finally:
+        os.close(fd)
+
+
+def make_events(node):
+    for name in "closed/a", "group/b", "public/end":
+        os.mkdir(node.path(name))
+
+
+def read_events(fd):
+    """The paths up to the last of make_events()."""
+    text = ""
+    while "/public/end/" not in text:
+        text += os.read(fd, 65536).decode()
+    return [line.split()[-1] for line in text.splitlines() if " /" in line]
+
+
+# ---- AIO ----
+
+@pytest.fixture(scope="module")
+def programs(tmp_path_factory):
+    """aio_then_exec, and copies of sleep(1) that gain privileges. Reachable by descriptor only."""
+    top = tmp_path_factory.mktemp("programs")
+    subprocess.run(["gcc", "-D_GNU_SOURCE", "-o", top / "aio_then_exec",
+                    f"{os.path.dirname(__file__)}/aio_then_exec.c"], check=True)
+    for name in "setuid", "capable":
+        shutil.copy(shutil.which("sleep"), top / name)
+    os.chmod(top / "setuid", 0o4755)
+    os.setxattr(top / "capable", "security.capability", struct.pack("<5I", 0x02000001, DAC_OVERRIDE, 0, 0, 0))
+    os.chmod(top, 0o755)
+    fd = os.open(top, os.O_PATH)
+    yield fd
+    os.close(fd)
+    shutil.rmtree(top)
+
+
+@contextlib.contextmanager
+def late_request(node, programs, program, fd, *text):
+    """The daemon reads the request once the caller has executed the program, if the kernel lets it."""
+    def has_submitted():
+        return any(proc_text(f"/proc/{pid}/comm") == f"{program}\n"
+                   and "CapEff:\t0000000000000000" not in proc_text(f"/proc/{pid}/status")
+                   or proc_text(f"/proc/{pid}/wchan") == "request_wait_answer"
+                   for pid in children(process.pid))
+
+    # A copy that is closed on exec would send a FLUSH to the paused daemon.
+    process = subprocess.Popen(["sh", "-c", 'echo; kill -STOP $$; exec "$@"', "sh",
+                                f"/proc/self/fd/{programs}/aio_then_exec",
+                                f"/proc/self/fd/{programs}/{program}", *text],
+                               stdin=fd, stdout=subprocess.PIPE, text=True, pass_fds=[programs],
+                               user=USER, group=USER, extra_groups=[])
+    try:
+        assert process.stdout.readline() == "\n"
+        os.waitpid(process.pid, os.WUNTRACED)
+        node.pause()
+        try:
+            process.send_signal(signal.SIGCONT)
+            eventually("the request", has_submitted)
+        finally:
+            node.resume()
+        yield process
+    finally:
+        process.kill()
+        process.wait()
+
+
+def check_late_transactions(node, programs, descriptors):
+    for fd, program, line in descriptors:
+        with late_request(node, programs, program, fd, f"{line}\ncommit\n") as process:
+            result, output = process.communicate(timeout=PATIENCE_S)[0].split("\n", 1)
+        assert -int(result) in (errno.EACCES, errno.EPERM) and output.startswith("error "), (program, output)
+    assert node.read("secret") == "secret\n"
+
+
+def open_transactions(stack, node):
+    """By the user, and by root for the user."""
+    return [(stack.enter_context(opened_by(node, ".raft/txn", os.O_RDWR | os.O_DIRECT, uid)), program, line)
+            for uid in (USER, 0) for program in ("setuid", "capable")
+            for line in ("get secret", "put secret x")]
+
+
+def test_aio_gains_nothing_by_exec(node, programs):
+    with contextlib.ExitStack() as stack:
+        check_late_transactions(node, programs, open_transactions(stack, node))
+
+
+def test_aio_gains_nothing_on_a_mount_that_was_taken_over(released_node, programs):
+    node = released_node
+    with contextlib.ExitStack() as stack:
+        earlier = open_transactions(stack, node)
+        member = stack.enter_context(opened_by(node, ".raft/txn", os.O_RDWR, USER, [GROUP]))
+        upgrade(node)
+        later = open_transactions(stack, node)
+        restart(node)
+        check_late_transactions(node, programs, earlier + later)
+        assert in_child(node, lambda: become(USER, [GROUP]),
+                        lambda: write_text(member, "put group/k v\ncommit\n")) is None
+
+
+@pytest.mark.parametrize("taken_over", [False, True])
+def test_aio_sees_no_more_events_by_exec(request, programs, taken_over):
+    node = request.getfixturevalue("released_node" if taken_over else "node")
+    if taken_over:
+        upgrade(node)
+    with contextlib.ExitStack() as stack:
+        fds = [stack.enter_context(opened_by(node, ".raft/events", os.O_RDONLY | os.O_DIRECT, uid))
+               for uid in (USER, USER, 0, 0)]
+        make_events(node)
+        for fd, program in zip(fds, ["capable", "setuid"] * 2):
+            with late_request(node, programs, program, fd) as process:
+                output = process.communicate(timeout=PATIENCE_S)[0]
+            assert "/closed/" not in output and "/group/" not in output
+            assert "/public/end/" in output or (program == "setuid" and output == f"{-errno.EPERM}\n")
+
+
+# ---- io_uring ----
+
+class Ring:
+    """One operation at a time, always by a worker thread."""
+    SETUP, ENTER, REGISTER = 425, 426, 427  # the same on all architectures
+    NOP, WRITE, MKDIRAT, ASYNC, REGISTER_PERSONALITY, SQES = 0, 23, 37, 16, 9, 0x10000000
+
+    def __init__(self):
+        parameters = ctypes.create_string_buffer(120)
+        self.fd = LIBC.syscall(self.SETUP, 1, parameters)
+        assert self.fd >= 0, f"io_uring: {os.strerror(ctypes.get_errno())}"
+        fields = struct.unpack("30I", parameters)
+        self.sq_tail, self.cq_head, self.cqes = fields[11], fields[20], fields[25]
+        self.rings = mmap.mmap(self.fd, fields[16] + 4)
+        self.entry = mmap.mmap(self.fd, 64, offset=self.SQES)
+        self.count = 0
+        self.run(self.NOP, -1, b"", 0)  # starts the worker, with the credentials of now
+
+    def personality(self):
+        return LIBC.syscall(self.REGISTER, self.fd, self.REGISTER_PERSONALITY, None, 0)
+
+    def run(self, opcode, fd, data, length, personality=0):
+        """The name of the errno, or None."""
+        buffer = ctypes.create_string_buffer(data)
+        self.entry[:] = struct.pack("BBHiQQIIQHH20x", opcode, self.ASYNC, 0, fd, 0, ctypes.addressof(buffer),
+                                    length, 0, 0, 0, personality)
+        struct.pack_into("I", self.rings, self.sq_tail, self.count + 1)
+        assert LIBC.syscall(self.ENTER, self.fd, 1, 1, 1, None, None) == 1
+        result, = struct.unpack_from("i", self.rings, self.cqes + 16 * (self.count % 2) + 8)
+        self.count += 1
+        struct.pack_into("I", self.rings, self.cq_head, self.count)
+        return errno.errorcode[-result] if result < 0 else None
+
+    def commit(self, fd, line, personality=0):
+        text = f"{line}\ncommit\n".encode()
+        return self.run(self.WRITE, fd, text, len(text), personality)
+
+    def mkdir(self, path, personality=0):
+        return self.run(self.MKDIRAT, -100, path.encode(), 0o755, personality)
+
+
+@pytest.mark.parametrize("uid", [USER, 0])
+def test_an_io_uring_worker_has_the_rights_of_its_process(node, uid):
+    def program():
+        ring = Ring()
+        fds = [os.open(".raft/txn", os.O_RDWR) for _ in range(3)]
+        become(uid, [GROUP])
+        lines = "get secret", "put not-group/k v", "put group/k v"
+        return [ring.commit(fd, line) for fd, line in zip(fds, lines)] + [ring.mkdir("group/d")]
+
+    assert in_child(node, program) == ["EACCES", "EACCES", None, None]
+    assert sorted(os.listdir(node.path("group"))) == ["d", "k"]
+
+
+def test_an_io_uring_personality_has_only_its_own_rights(node):
+    def program():
+        ring = Ring()
+        os.setgroups([GROUP])
+        os.setegid(USER)
+        os.seteuid(USER)
+        member = ring.personality()
+        os.seteuid(0)
+        os.setegid(0)
+        os.setgroups([])
+        results = [ring.commit(os.open(".raft/txn", os.O_RDWR), line, member)
+                   for line in ("get secret", "put public/k v")]
+        return results + [ring.mkdir("group/d", member)]
+
+    assert in_child(node, program) == ["EACCES", None, None]
+    assert [os.stat(node.path(name)).st_uid for name in ("public/k", "group/d")] == [USER, USER]
+
+
+# ---- Writeback ----
+
+def write_through_mapping(fd, text):
+    """The errno of msync(2), or of mmap(2) before Linux 6.6."""
+    try:
+        with mmap.mmap(fd, mmap.PAGESIZE) as pages:
+            pages[:] = text.encode().ljust(mmap.PAGESIZE)
+            pages.flush()
+    except OSError as e:
+        return e.errno
+    return 0
+
+
+def test_writeback_is_no_transaction(node):
+    """It arrives as uid 0, whichever process has written."""
+    def by_user(fd):
+        return in_child(node, lambda: become(USER), lambda: write_through_mapping(fd, "put secret x\ncommit"))
+
+    with opened_by(node, ".raft/txn", os.O_RDWR, 0) as fd:
+        assert by_user(fd) in (errno.EINVAL, errno.ENODEV)
+    assert node.read("secret") == "secret\n"
+
+
+def test_refused_writeback_fails_no_later_transaction(node):
+    """The kernel keeps the error with the inode, for the next close(2)."""
+    def dirty_a_page():
+        fd = os.open(".raft/txn", os.O_RDWR)
+        LIBC.mmap.restype = ctypes.c_void_p
+        page = LIBC.mmap(None, mmap.PAGESIZE, mmap.PROT_READ | mmap.PROT_WRITE, mmap.MAP_SHARED, fd, 0)
+        os.close(fd)
+        if ctypes.c_long(page).value != -1:
+            ctypes.memset(page, ord("x"), 1)
+
+    in_child(node, lambda: become(USER), dirty_a_page)
+    for _ in range(3):
+        commit(node.mount, "put k v")
+
+
+def test_writeback_is_no_admin_request(node):
+    with opened_by(node, ".raft/snapshot", os.O_RDWR, 0) as fd:
+        assert write_through_mapping(fd, "now") in (errno.EINVAL, errno.ENODEV)
+    assert os.listdir(node.path(".raft/snapshots")) == []
+
+
+# ---- Openers ----
+
+def test_no_more_than_the_opener_had(node):
+    """Also after a restart in place."""
+    with contextlib.ExitStack() as stack:
+        def opened(name, flags, groups):
+            return stack.enter_context(opened_by(node, name, flags, USER, groups))
+
+        def writes(fd, line, groups, capabilities=0):
+            return in_child(node, lambda: become(USER, groups, capabilities),
+                            lambda: write_text(fd, f"{line}\ncommit\n"))
+
+        plain = [opened(".raft/txn", os.O_RDWR, []) for _ in range(2)]
+        member = [opened(".raft/txn", os.O_RDWR, [GROUP]) for _ in range(2)]
+        events = [opened(".raft/events", os.O_RDONLY, groups) for groups in ([], [GROUP], [GROUP])]
+        restart_twice(node)
+        assert writes(plain[0], "get secret", [], DAC_OVERRIDE) == "EACCES"
+        assert writes(plain[1], "put group/k v", [GROUP]) == "EACCES"
+        assert writes(member[0], "put group/k v", []) == "EACCES"
+        assert writes(member[1], "put group/k v", [GROUP]) is None
+        for fd in events:
+            assert os.read(fd, 65536).startswith(b"compacted ")
+        make_events(node)
+        assert read_events(events[0]) == ["/public/end/"]
+        assert read_events(events[1])[-2:] == ["/group/b/", "/public/end/"]
+        assert in_child(node, lambda: become(USER), lambda: read_events(events[2])) == ["/public/end/"]
+
+
+def test_root_lends_only_what_it_has(node):
+    def program(capabilities):
+        become(0, [], capabilities | SETUID | SETGID)
+        fd = os.open(".raft/txn", os.O_RDWR)
+        become(OTHER)
+        return write_text(fd, "get secret\ncommit\n"), read_text(fd).split()[-1]
+
+    assert in_child(node, lambda: program(0))[0] == "EPERM"
+    assert in_child(node, lambda: program(CONTAINER)) == (None, "secret\\012")
+
+
+# ---- Root without capabilities ----
+
+@pytest.mark.parametrize("limit", LIMITED_ROOTS)
+def test_limited_root_in_transactions(node, limit):
+    lines = "get secret", "put secret x", "if secret equals x", "mkdir closed/d", "put own v"
+    assert in_child(node, LIMITED_ROOTS[limit],
+                    lambda: [attempt(".", line).error for line in lines]) == ["EACCES"] * 4 + [None]
+    os.chmod(node.path("own"), 0o4755)
+    in_child(node, LIMITED_ROOTS[limit], lambda: commit(".", "put own w"))
+    assert os.stat(node.path("own")).st_mode & 0o7777 == 0o755
+
+
+@pytest.mark.parametrize("limit", LIMITED_ROOTS)
+def test_limited_root_sees_only_its_events(node, limit):
+    with opened_by(node, ".raft/events", os.O_RDONLY, 0) as fd:
+        make_events(node)
+        assert in_child(node, LIMITED_ROOTS[limit], lambda: read_events(fd)) == ["/public/end/"]
+
+
+def test_root_in_a_container_keeps_its_rights(node):
+    with opened_by(node, ".raft/events", os.O_RDONLY, 0) as fd:
+        os.makedirs(node.path("removed/a"))
+        shutil.rmtree(node.path("removed"))
+        make_events(node)
+        seen = in_child(node, lambda: become(0, [], CONTAINER),
+                        lambda: commit(".", "put secret x", "mkdir closed/d"), lambda: read_events(fd))
+    assert {"/removed/a/", "/closed/a/"} <= set(seen) and node.read("secret") == "x"
+
+
+@pytest.mark.parametrize("limit", LIMITED_ROOTS)
+def test_limited_root_expires_only_what_it_could_delete(node, limit):
+    def set_ttl(name):
+        os.setxattr(name, "user.raftfs.ttl", b"1")
+
+    made = node.shell(f"mkdir -m 755 theirs; : > theirs/k; chmod 666 theirs/k; chown -R {OTHER} theirs")
+    assert made.returncode == 0, made
+    with pytest.raises(PermissionError):
+        in_child(node, LIMITED_ROOTS[limit], lambda: set_ttl("theirs/k"))
+    in_child(node, LIMITED_ROOTS[limit], lambda: os.mknod("public/k"), lambda: set_ttl("public/k"))
+    eventually("the expiry", lambda: not os.path.exists(node.path("public/k")))
+
+
+def change_content(how):
+    flags = {"open": os.O_WRONLY | os.O_TRUNC, "open for reading too": os.O_RDWR | os.O_TRUNC}
+    with open(os.open(how, flags.get(how, os.O_WRONLY)), "wb", buffering=0) as f, open("source") as source:
+        {"write": lambda: f.write(b"x"), "ftruncate": lambda: f.truncate(1),
+         "truncate": lambda: os.truncate(how, 1), "fallocate": lambda: os.posix_fallocate(f.fileno(), 0, 99),
+         "copy": lambda: os.copy_file_range(source.fileno(), f.fileno(), 3)}.get(how, f.flush)()
+
+
+@pytest.mark.parametrize("limit", [*LIMITED_ROOTS, "none"])
+def test_limited_root_clears_set_id_bits_and_lists_no_trusted_attributes(node, limit):
+    names = "write", "ftruncate", "truncate", "fallocate", "copy", "open", "open for reading too"
+    node.write("source", "new")
+    os.setxattr(node.path("source"), "trusted.a", b"1")
+    for name in names:
+        node.write(name, "old")
+        os.chmod(node.path(name), 0o6755)
+    listed = in_child(node, LIMITED_ROOTS.get(limit, os.getpid), lambda: [change_content(n) for n in names],
+                      lambda: os.listxattr("source"))
+    mode, attributes = (0o6755, ["trusted.a"]) if limit == "none" else (0o755, [])
+    assert {name: os.stat(node.path(name)).st_mode & 0o7777 for name in names} == dict.fromkeys(names, mode)
+    assert listed == attributes
