@@ -116,18 +116,17 @@ static void decline_async_dio(struct fuse_in_header *in)
  *     DIRECT_IO_ALLOW_MMAP or a file that is read by direct I/O cannot be mapped MAP_SHARED
  *
  * Nor does it know FUSE_TMPFILE, which has the form of CREATE, with a name that no file has: "/".
- * And it does not pass on these bits of INIT, nor that a WRITE is to clear setuid and setgid.
+ * And it does not pass on these bits of INIT.
  */
 static ssize_t pass_read(int fd, void *out, size_t bytes, void *userdata)
 {
     struct mount *m = userdata;
-    ssize_t got = read(fd, out, bytes);
     struct fuse_in_header *in = out;
+    ssize_t got = read(fd, out, bytes);
+    while (got >= (ssize_t)sizeof(*in) && suspension_hold_back(m, in))
+        got = read(fd, out, bytes);
     if (got >= (ssize_t)sizeof(*in) && in->opcode == FUSE_TMPFILE)
         in->opcode = FUSE_CREATE;
-    const struct fuse_write_in *write = (const void *)(in + 1);
-    if (got >= (ssize_t)(sizeof(*in) + sizeof(*write)) && in->opcode == FUSE_WRITE)
-        m->write_kills_suid = write->write_flags & FUSE_WRITE_KILL_SUIDGID;
     if (got >= (ssize_t)sizeof(*in) && in->opcode == FUSE_INIT) {
         decline_async_dio(in);
         note_init(m, in);

@@ -62,7 +62,6 @@ struct mount {
     uint32_t owner_gid;
     int64_t mounted_ns;
     bool async_dio; /* a READ or WRITE by AIO may outlive its caller (connection.c) */
-    bool write_kills_suid; /* of the WRITE that is being read: its caller lacks CAP_FSETID */
     struct channel channel;
     struct suspension suspension;
     struct timers timers;

@@ -2,34 +2,79 @@
 #include "fuse/suspension.h"
 
 #include "base/clock.h"
+#include "fuse/file/inode.h"
 #include "fuse/lock/held_locks.h"
 #include "fuse/lock/lock_request.h"
 #include "fuse/request/request.h"
 #include "fuse/special/special.h"
 
-enum {
-    BLOCKED_US = 2 * 1000,   /* an invalidation that takes so long waits for something */
-    PATIENCE_US = 50 * 1000, /* doubled each time, since a slow link may be all that is wrong */
-    MOST_PATIENCE_US = 3200 * 1000,
-};
+enum { BLOCKED_US = 2 * 1000 }; /* an invalidation that takes so long waits for something */
 
 struct waiting_request {
     struct handover_request record;
-    __typeof__(((struct request *)NULL)->raw) raw;
+    struct fuse_in_header *raw; /* owned */
 };
+
+/* ---- Holding requests back ---- */
+
+static bool is_held_back(const struct suspension *s, uint64_t unique)
+{
+    struct handover_request record;
+    handover_for_each (cursor, &s->held_back, HANDOVER_REQUEST, record)
+        if (((const struct fuse_in_header *)(const void *)cursor.data)->unique == unique)
+            return true;
+    return false;
+}
+
+/* Those that may wait for an invalidation. None holds a kernel lock that an invalidation needs. */
+static bool must_hold_back(struct mount *m, const struct fuse_in_header *in)
+{
+    const struct inode *inode;
+    switch (in->opcode) {
+    case FUSE_SETLK:
+    case FUSE_SETLKW:
+        return true;
+    case FUSE_FLUSH:
+    case FUSE_RELEASE:
+        inode = inode_find(m, inode_resolve(m, in->nodeid));
+        return inode && inode->locks;
+    case FUSE_WRITE:
+        return special_is_txn(in->nodeid);
+    case FUSE_INTERRUPT:
+        return is_held_back(&m->suspension, ((const struct fuse_interrupt_in *)(in + 1))->unique);
+    default:
+        return false;
+    }
+}
+
+bool suspension_hold_back(struct mount *m, const struct fuse_in_header *in)
+{
+    struct suspension *s = &m->suspension;
+    const struct handover_request record = {0};
+    if (!s->holds_back || !must_hold_back(m, in))
+        return false;
+    handover_add(&s->held_back, HANDOVER_REQUEST, record);
+    handover_add_data(&s->held_back, in, in->len);
+    return true;
+}
+
+static void stop_holding_back(struct mount *m)
+{
+    m->suspension.holds_back = false;
+    suspension_restore(m, &m->suspension.held_back);
+    handover_free(&m->suspension.held_back);
+}
 
 /* ---- Coming to rest ---- */
 
 /* A signal is about to end a wait whose timer runs, and the kernel tells of it only once. */
 static bool can_hand_over(const struct request *r)
 {
-    return r->raw.header.len &&
-           (r->wait == REQUEST_PARKED || (r->wait == REQUEST_WAITS && !timer_runs(&r->interrupt)));
+    return r->wait == REQUEST_PARKED || (r->wait == REQUEST_WAITS && !timer_runs(&r->interrupt));
 }
 
 struct census {
     uint32_t waiting; /* can be handed over */
-    uint32_t parked;  /* cannot */
     uint32_t orders;  /* which may take minutes */
 };
 
@@ -38,10 +83,29 @@ static struct census take_census(const struct mount *m)
     struct census census = {0};
     list_for_each_entry (const struct request, r, &m->watchdog.live, in_watchdog) {
         census.waiting += can_hand_over(r);
-        census.parked += !can_hand_over(r) && r->wait == REQUEST_PARKED;
         census.orders += r->wait == REQUEST_ORDERS;
     }
     return census;
+}
+
+/* Among many requests that poll, one would always be running. */
+static void postpone_polls(struct mount *m)
+{
+    list_for_each_entry (struct request, r, &m->watchdog.live, in_watchdog)
+        if (r->wait == REQUEST_PARKED && timer_runs(&r->waiter.poll))
+            waiter_poll(&r->waiter, &m->timers, TIMER_250_MS);
+}
+
+/* A transaction's WRITE has no data any more, and gets zeros. */
+static struct fuse_in_header *copy_raw(const struct request *r)
+{
+    size_t bytes = request_raw_bytes(r->raw);
+    struct fuse_in_header *raw = memcpy(memory_zalloc(r->raw->len), r->raw, bytes);
+    if (raw->opcode == FUSE_WRITE && r->data) {
+        assert(bytes + r->bytes == raw->len);
+        memcpy((char *)raw + bytes, r->data, r->bytes);
+    }
+    return raw;
 }
 
 static void hand_over(struct request *r)
@@ -49,7 +113,7 @@ static void hand_over(struct request *r)
     struct mount *m = r->mount;
     struct lock_request *lock = r->opcode == FUSE_SETLKW ? lock_request_of(r) : NULL;
     const struct waiting_request waiting = {.record.lock_ticket = lock ? lock->lock.ticket : 0,
-                                            .raw = r->raw};
+                                            .raw = copy_raw(r)};
     array_append(&m->suspension.requests, &waiting, sizeof(waiting));
     if (lock && r->wait == REQUEST_WAITS)
         held_locks_suspend_wait(lock);
@@ -57,12 +121,16 @@ static void hand_over(struct request *r)
         walk_note(&m->looked, r->caller, r->just_looked);
     if (r->stale)
         walk_note(&m->retried, request_walker(r), r->stale);
+    r->status = 0; /* its cleanup must see no failure */
     request_drop(r);
 }
 
-/* Newest first, or an OPEN would pass its turn to the next. One that is resumed finishes here. */
+/* Parked requests leave their queues first, or one that is dropped would pass its turn on. */
 static void hand_over_all(struct mount *m)
 {
+    list_for_each_entry (struct request, parked, &m->watchdog.live, in_watchdog)
+        if (parked->wait == REQUEST_PARKED)
+            waiter_remove(&parked->waiter);
     struct request *r;
     while ((r = watchdog_newest(&m->watchdog)) && can_hand_over(r))
         hand_over(r);
@@ -70,15 +138,8 @@ static void hand_over_all(struct mount *m)
 
 static bool needs_requests(struct mount *m, const struct census *census, uint64_t now_us)
 {
-    struct suspension *s = &m->suspension;
     uint64_t notifying_us = m->watchdog.notify_since_us;
-    if (census->orders || (notifying_us && now_us > notifying_us + BLOCKED_US))
-        return true;
-    if (!m->channel.paused || !census->parked || now_us < s->paused_us + s->patience_us)
-        return false;
-    if (s->patience_us < MOST_PATIENCE_US)
-        s->patience_us *= 2;
-    return true;
+    return census->orders || (notifying_us && now_us > notifying_us + BLOCKED_US);
 }
 
 static void finish(struct mount *m)
@@ -98,15 +159,20 @@ static void on_poll(struct timer *timer)
     uint64_t now_us = clock_mono_us();
     const struct census census = take_census(m);
     if (!s->committed && now_us > s->until_us) {
+        stop_holding_back(m);
         channel_set_paused(m, false);
         sem_post(&s->ended);
         return;
     }
+    if (census.orders)
+        stop_holding_back(m);
+    else
+        s->holds_back = true;
     bool serves = !s->committed && needs_requests(m, &census, now_us);
     timer_start(&m->timers, timer, serves ? TIMER_10_MS : TIMER_150_US);
-    if (!m->channel.paused)
-        s->paused_us = now_us;
     channel_set_paused(m, !serves);
+    if (!serves)
+        postpone_polls(m);
     if (serves || m->running > census.waiting || !notify_suspend(m))
         return;
     s->committed = true;
@@ -120,7 +186,6 @@ static void begin(struct inbox_item *item)
     struct mount *m = map_entry(item, struct mount, suspension.begin);
     struct suspension *s = &m->suspension;
     s->until_us = clock_mono_us() + SUSPENSION_LIMIT_S * 1000000ull;
-    s->patience_us = PATIENCE_US;
     s->poll.expired = on_poll;
     timer_start(&m->timers, &s->poll, TIMER_NOW);
 }
@@ -147,7 +212,12 @@ void suspension_save(struct mount *m, struct handover *h)
         requests->bytes -= sizeof(waiting);
         memcpy(&waiting, requests->data + requests->bytes, sizeof(waiting));
         handover_add(h, HANDOVER_REQUEST, waiting.record);
-        handover_add_data(h, &waiting.raw, waiting.raw.header.len);
+        handover_add_data(h, waiting.raw, waiting.raw->len);
+        memory_free(waiting.raw);
+    }
+    handover_for_each (cursor, &m->suspension.held_back, HANDOVER_REQUEST, waiting.record) {
+        handover_add(h, HANDOVER_REQUEST, waiting.record);
+        handover_add_data(h, cursor.data, cursor.data_bytes);
     }
 }
 

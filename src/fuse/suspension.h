@@ -2,15 +2,15 @@
 /*
  * suspension.h - brings a mount to rest for a restart in place.
  *
- * The channel is *paused*, so that new requests wait in the kernel, and running ones finish. Three
- * kinds may wait without a deadline, or for a caller that is paused now: a blocking lock, a READ of
- * events or of a file that is being rewritten, and an OPEN of such a file. They have changed
- * nothing yet, so they are *handed over* as the kernel sent them, and the successor serves them
- * afresh.
+ * The channel is *paused*, so that new requests wait in the kernel, and running ones finish. Those
+ * that wait for a lock or an event, or are parked (request.h), may be waiting for a caller that is
+ * paused now. They have changed nothing yet, so they are *handed over* as the kernel sent them, and
+ * the successor serves them afresh.
  *
- * Anything else that waits may need a request that is not read: an invalidation needs a kernel
- * lock, a writeback its WRITEs, a LOOKUP the first write of a deferred creation. Then the mount
- * serves for a moment, and pauses again. If it finds no rest for half a minute it gives up.
+ * An invalidation may need a request that is not read: one that holds a kernel lock, or the WRITEs
+ * of a writeback. Then the mount serves for a moment, and pauses again. Requests that would wait
+ * for further invalidations are *held back* meanwhile, and handed over unserved; otherwise a loop
+ * of them would prevent the restart. If the mount finds no rest for half a minute it gives up.
  *
  * Thread: the loop's, except suspension_wait().
  */
@@ -23,6 +23,7 @@
 #include "base/inbox.h"
 #include "fuse/request/timer.h"
 
+struct fuse_in_header;
 struct mount;
 
 enum { SUSPENSION_LIMIT_S = 30 };
@@ -32,17 +33,20 @@ struct suspension {
     struct inbox_item begin;
     sem_t ended;
     struct timer poll;
-    uint64_t until_us;     /* when it gives up */
-    uint64_t paused_us;    /* since when */
-    uint64_t patience_us;  /* with parked requests */
-    bool committed;        /* there is no way back */
-    bool done;             /* nothing runs, and nothing is sent any more */
-    struct array requests; /* that are handed over, newest first */
-    uint64_t lock_ticket;  /* in the successor: of the request that is being served afresh, or 0 */
+    uint64_t until_us; /* when it gives up */
+    bool committed;    /* there is no way back */
+    bool done;         /* nothing runs, and nothing is sent any more */
+    bool holds_back;
+    struct handover held_back; /* requests, oldest first */
+    struct array requests;     /* that are handed over, newest first */
+    uint64_t lock_ticket; /* in the successor: of the request that is being served afresh, or 0 */
 };
 
 /* Returns true once the mount is at rest; false if it has given up, and serves as before. */
 bool suspension_wait(struct mount *m);
+
+/* Of each request that is read. True: it is kept, and must not be served. */
+bool suspension_hold_back(struct mount *m, const struct fuse_in_header *in);
 
 void suspension_save(struct mount *m, struct handover *h);
 

@@ -18,23 +18,21 @@ enum {
 static void on_interrupt_timer(struct timer *timer);
 static void on_deadline_tick(struct timer *timer);
 
-static void keep_raw(struct request *r, const struct fuse_in_header *in)
+size_t request_raw_bytes(const struct fuse_in_header *in)
 {
-    bool may_be_handed_over =
-        in->opcode == FUSE_OPEN || in->opcode == FUSE_READ || in->opcode == FUSE_SETLKW;
-    if (may_be_handed_over && in->len <= sizeof(r->raw))
-        memcpy(&r->raw, in, in->len);
+    return in->opcode == FUSE_WRITE ? sizeof(*in) + sizeof(struct fuse_write_in) : in->len;
 }
 
 void *request_new_sized(fuse_req_t fuse, uint64_t nodeid, size_t size)
 {
     struct mount *m = fuse_req_userdata(fuse);
-    struct request *r = memory_zalloc(size);
+    size_t raw_bytes = request_raw_bytes(m->channel.request);
+    struct request *r = memory_zalloc(size + raw_bytes);
     r->size = (uint32_t)size;
     r->mount = m;
     r->store = m->store;
     r->fuse = fuse;
-    keep_raw(r, m->channel.request);
+    r->raw = memcpy((char *)r + size, m->channel.request, raw_bytes);
     r->opcode = m->op_stats.opcode;
     r->since_us = m->op_stats.woken_us;
     r->caller = fuse_req_ctx(fuse)->pid;

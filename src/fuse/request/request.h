@@ -85,15 +85,8 @@ struct request {
     uint64_t stale;       /* the nodeid for which it was told ESTALE, once that is asked */
     uint64_t lease;       /* of this node's locks, when it arrived (held_locks.h) */
 
-    /* As the kernel sent it, if it can be handed over while it waits (suspension.h); else all 0. */
-    struct {
-        struct fuse_in_header header;
-        union {
-            struct fuse_open_in open;
-            struct fuse_read_in read;
-            struct fuse_lk_in lock;
-        };
-    } raw;
+    /* As the kernel sent it, but a WRITE without its data: for a restart (suspension.h). */
+    const struct fuse_in_header *raw;
 
     /* What it is about, as far as the operation says. */
     uint64_t nodeid; /* the parent's where there is a name */
@@ -136,6 +129,9 @@ struct request {
     request_fn *on_signal; /* ends REQUEST_WAITS */
     struct timer interrupt;
 };
+
+/* How many bytes of it `raw` has. */
+size_t request_raw_bytes(const struct fuse_in_header *in);
 
 /* `size` bytes, all zero beyond the request. */
 void *request_new_sized(fuse_req_t fuse, uint64_t nodeid, size_t size);
@@ -193,6 +189,8 @@ void request_wait(struct request *r, enum request_wait wait);
 /*
  * `then` runs once the request is resumed (waiter.h). A fatal signal fails it with EINTR, its
  * deadline with ETIMEDOUT. Without a queue, the caller sees to r->waiter.
+ *
+ * The request must have changed nothing yet: a restart drops it, and serves it afresh.
  */
 void request_park(struct request *r, struct list *queue, request_fn *then);
 
