@@ -39,6 +39,8 @@ static void op_init(void *userdata, struct fuse_conn_info *conn)
     conn->want &= ~(unsigned)FUSE_CAP_HANDLE_KILLPRIV;
     /* Lists are handed down where an inode is made, and count instead of the umask. */
     conn->want |= conn->capable & (FUSE_CAP_POSIX_ACL | FUSE_CAP_DONT_MASK);
+    /* The kernel resolves file handles by LOOKUP of "." and ".." (ops/ops_look.c). */
+    conn->want |= conn->capable & FUSE_CAP_EXPORT_SUPPORT;
     conn->max_write = COMMAND_DATA_BYTES;
     conn->max_read = m->max_read; /* libfuse wants to hear it twice */
     conn->max_background = MAX_BACKGROUND;

@@ -5,6 +5,10 @@
  * LOOKUP and GETATTR wait for a barrier, so that they see every change that had returned, anywhere,
  * before they were called. Exempt are what no node replicates, the local tree, and the root's own
  * attributes: every path walk needs those, and the special files must answer without a quorum.
+ *
+ * A file handle (open_by_handle_at(2), NFS) is a nodeid. If the kernel has forgotten the inode, it
+ * looks up "." in it, whatever its type; of a directory then "..", up to one that it knows. ENOENT
+ * makes the handle stale.
  */
 #include <errno.h>
 #include <string.h>
@@ -25,20 +29,45 @@ enum { BLOCK_BYTES = 4096 };
 
 static void lookup_start(struct request *r);
 
+static bool is_dots(const char *name)
+{
+    return strcmp(name, ".") == 0 || strcmp(name, "..") == 0;
+}
+
+/* A file without a name is only for the descriptors that have it already. */
+static int find_itself(const struct request *r, struct store_attr *attr)
+{
+    int status = store_getattr(r->store, nodeid_ino(r->nodeid), attr);
+    return status == -ESTALE || (status == 0 && attr->nlink == 0) ? -ENOENT : status;
+}
+
 static int lookup_query(const struct request *r, struct query_result *result)
 {
-    int status =
-        store_lookup(r->store, nodeid_ino(r->nodeid), r->name, strlen(r->name), &result->attr);
+    int status = strcmp(r->name, ".") == 0 ? find_itself(r, &result->attr)
+                                           : store_lookup(r->store, nodeid_ino(r->nodeid), r->name,
+                                                          strlen(r->name), &result->attr);
     if (status == 0 && nodeid_is_in_snapshot(r->nodeid) && !nodeid_fits_snapshot(result->attr.ino))
         return -EOVERFLOW;
     return status == 0 ? revocation_check_lookup(r, result) : status;
 }
 
+/*
+ * The kernel opens a handle's parent to find the name in it. No path has led there that could be
+ * walked again, so that OPENDIR counts as repeated already (cache/revocation.h).
+ */
+static void note_parent(struct request *r)
+{
+    if (strcmp(r->name, "..") == 0 && r->result.attr.ino != STORE_ROOT_INO)
+        walk_note(&r->mount->retried, request_walker(r), r->result.attr.ino);
+}
+
 static void reply_lookup(struct request *r)
 {
     bool local = nodeid_is_local(r->nodeid);
-    if (r->status == 0 && !local)
+    if (r->status == 0 && !local) {
         revocation_looked_up(r);
+        note_parent(r);
+    }
     if (r->status == -ENOENT)
         notify_unlinked(r->mount, (struct kernel_name){r->nodeid, r->name});
     if (r->status < 0)
@@ -93,6 +122,14 @@ static void lookup_snapshot(fuse_req_t req, const char *name)
 
 void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
+    if (nodeid_is_own(parent) && is_dots(name)) { /* the number may be another file's by now */
+        fuse_reply_err(req, ENOENT);
+        return;
+    }
+    if (parent == (NODEID_LOCAL | STORE_ROOT_INO) && strcmp(name, "..") == 0) {
+        parent = STORE_ROOT_INO;
+        name = ".raft";
+    }
     if (parent == NODEID_SNAPSHOTS) {
         lookup_snapshot(req, name);
         return;
