@@ -59,6 +59,7 @@ enum handover_type {
     HANDOVER_EVENT_READER,
     HANDOVER_TRANSACTION,
     HANDOVER_OPENER,
+    HANDOVER_LISTING,
 };
 
 /* ---- The process. The preflight gets these three types alone. ---- */
@@ -217,6 +218,11 @@ struct handover_deferred {
 };
 
 /* ---- Locks (fuse/lock/held_locks.h) ---- */
+/* fuse/file/listings.h */
+struct handover_listing {
+    uint64_t key, end_cookie;
+};
+
 
 struct handover_lock_owner {
     uint64_t handle, owner, whole, replicated, local, unsure;

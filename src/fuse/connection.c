@@ -49,7 +49,7 @@ static void op_init(void *userdata, struct fuse_conn_info *conn)
     sem_post(&m->begun);
 }
 
-/* Of RELEASEDIR and FSYNCDIR nothing is left to do: whatever was acknowledged is durable. */
+/* Of FSYNCDIR nothing is left to do: whatever was acknowledged is durable. */
 static const struct fuse_lowlevel_ops operations = {
     .init = op_init,
     .lookup = op_lookup,
@@ -61,6 +61,7 @@ static const struct fuse_lowlevel_ops operations = {
     .opendir = op_opendir,
     .readdir = op_readdir,
     .readdirplus = op_readdirplus,
+    .releasedir = op_releasedir,
     .open = op_open,
     .create = op_create,
     .flush = op_flush,

@@ -6,7 +6,7 @@ sources = files(
   'caller/descriptors.c', 'caller/inquiry.c', 'caller/maps.c', 'caller/proc.c',
   'caller/system_call.c',
   'file/deferred.c', 'file/ending.c', 'file/entry.c', 'file/handle.c', 'file/holder.c',
-  'file/inode.c', 'file/kept.c', 'file/pins.c', 'file/propose.c', 'file/readers.c',
+  'file/inode.c', 'file/kept.c', 'file/listings.c', 'file/pins.c', 'file/propose.c', 'file/readers.c',
   'file/rewrite.c', 'file/states.c', 'file/submit.c',
   'inotify/answers.c', 'inotify/backlog.c', 'inotify/budget.c', 'inotify/coalesced.c',
   'inotify/evict.c',

@@ -24,6 +24,7 @@
 #include "fuse/file/deferred.h"
 #include "fuse/file/handle.h"
 #include "fuse/file/kept.h"
+#include "fuse/file/listings.h"
 #include "fuse/guard.h"
 #include "fuse/inotify/answers.h"
 #include "fuse/mount_handover.h"
@@ -123,6 +124,7 @@ static struct mount *new_mount(const struct mount_options *options)
     map_init(&m->handle_ids);
     map_init(&m->inodes);
     map_init(&m->kept);
+    map_init(&m->listings);
     endings_init(&m->endings);
     map_init(&m->aliases);
     map_init(&m->creations);
@@ -154,6 +156,7 @@ void mount_free(struct mount *m)
     map_close(&m->creations);
     map_close(&m->aliases);
     map_close(&m->kept);
+    listings_free(m);
     map_close(&m->inodes);
     map_close(&m->handle_ids);
     array_free(&m->init_request);

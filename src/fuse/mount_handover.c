@@ -3,6 +3,7 @@
 
 #include "fuse/file/deferred.h"
 #include "fuse/file/kept.h"
+#include "fuse/file/listings.h"
 #include "fuse/special/special.h"
 
 enum { WALK_TABLES = 3 };
@@ -51,6 +52,7 @@ void mount_save(struct mount *m, struct handover *h)
     handover_add_data(h, m->init_request.data, m->init_request.bytes);
     save_walks(m, h);
     handle_save_all(m, h);
+    listings_save(m, h);
     rewrite_save_all(m, h);
     deferred_save_all(m, h);
     held_locks_save(m, h);
@@ -89,6 +91,7 @@ void mount_handover_restore(struct mount *m, const struct handover *h)
     notify_restore(m, h);
     relay_restore(m, h, record.changes_lost_after);
     handle_restore_all(m, h);
+    listings_restore(m, h);
     rewrite_restore_all(m, h);
     deferred_restore_all(m, h);
     held_locks_restore(m, h);

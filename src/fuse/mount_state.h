@@ -81,6 +81,7 @@ struct mount {
     struct map creations;    /* pending ones, by parent (deferred.h) */
     struct list released;    /* pending changes of closed handles */
     struct map kept;         /* removed inodes, by number (kept.h) */
+    struct map listings;     /* of open directories (listings.h) */
     struct list rewriters;   /* that have a turn (rewrite.h) */
     uint64_t claim_counter;  /* the number of the last claim */
     struct endings endings;

@@ -4,8 +4,9 @@
  *
  * A listing starts with the READDIR at offset 0, which may come long after OPENDIR, or again after
  * rewinddir(3). It passes a barrier and waits for the files that this node is about to create
- * there; later READDIRs list what the replica has. An offset is a place in this order, and stays
- * one while entries come and go, since the store's cookies do:
+ * there; later READDIRs list what the replica has, up to the listing's end (file/listings.h). An
+ * offset is a place in this order, and stays one while entries come and go, since the store's
+ * cookies do:
  *
  *     1 "."   2 ".."   3.. special entries   FIRST_COOKIE + cookie: the store's
  */
@@ -16,6 +17,7 @@
 #include "fuse/caller/caller.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/entry.h"
+#include "fuse/file/listings.h"
 #include "fuse/nodeid.h"
 #include "fuse/ops/ops.h"
 #include "fuse/request/request.h"
@@ -62,6 +64,8 @@ static void opendir_ask(struct request *r)
 
 void op_opendir(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
+    struct mount *m = fuse_req_userdata(req);
+    fi->fh = ++m->handle_counter;
     if (nodeid_is_special(nodeid)) {
         fuse_reply_open(req, fi);
         return;
@@ -71,12 +75,20 @@ void op_opendir(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
     request_look(r, opendir_ask);
 }
 
+void op_releasedir(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
+{
+    listings_forget(fuse_req_userdata(req), listings_key(nodeid, fi->fh));
+    fuse_reply_err(req, 0);
+}
+
 /* ---- Listing ---- */
 
 struct readdir_request {
     struct request request;
-    bool plus;        /* with attributes */
-    size_t own_bytes; /* listed before the names that the store has */
+    bool plus;           /* with attributes */
+    size_t own_bytes;    /* listed before the names that the store has */
+    uint64_t key;        /* of the open directory (listings.h) */
+    uint64_t end_cookie; /* 0: the query finds it */
 };
 
 /* The entries in r->out. */
@@ -153,11 +165,15 @@ static bool list_stored(void *ctx, const char *name, size_t name_bytes, uint64_t
     return list(l, text, &entry, FIRST_COOKIE + (off_t)cookie);
 }
 
+/* result->number is the listing's end. */
 static int readdir_query(const struct request *r, struct query_result *result)
 {
     uint64_t cookie = r->offset > FIRST_COOKIE ? r->offset - FIRST_COOKIE : 0;
-    struct listing listing = {r, request_state(r, struct readdir_request)->own_bytes};
-    int status = store_readdir(r->store, nodeid_ino(r->nodeid), cookie, list_stored, &listing);
+    const struct readdir_request *op = request_state(r, struct readdir_request);
+    struct listing listing = {r, op->own_bytes};
+    result->number = op->end_cookie;
+    int status =
+        store_list(r->store, nodeid_ino(r->nodeid), cookie, &result->number, list_stored, &listing);
     result->bytes = listing.bytes;
     /* What fails behind these entries is asked for next. */
     return status != -EAGAIN && listing.bytes > 0 ? 0 : status;
@@ -172,6 +188,14 @@ static void reply_readdir(struct request *r)
     request_reply_data(r);
 }
 
+static void on_listed(struct request *r)
+{
+    const struct readdir_request *op = request_state(r, struct readdir_request);
+    if (r->status == 0 && r->result.number != op->end_cookie && !nodeid_is_own(r->nodeid))
+        listings_set_end(r->mount, op->key, r->result.number);
+    reply_readdir(r);
+}
+
 /* r->result.number is the parent, if that was asked for and is known. */
 static void readdir_go_on(struct request *r)
 {
@@ -181,7 +205,7 @@ static void readdir_go_on(struct request *r)
     request_state(r, struct readdir_request)->own_bytes = r->result.bytes = listing.bytes;
     r->status = 0;
     if (room && !nodeid_is_special(r->nodeid))
-        request_ask(r, readdir_query, reply_readdir);
+        request_ask(r, readdir_query, on_listed);
     else
         reply_readdir(r);
 }
@@ -212,26 +236,29 @@ static void readdir_start(struct request *r)
         request_look(r, readdir_ask);
 }
 
-static void read_directory(fuse_req_t req, uint64_t dir, size_t bytes, off_t offset, bool plus)
+static void read_directory(fuse_req_t req, uint64_t dir, size_t bytes, off_t offset,
+                           const struct fuse_file_info *fi, bool plus)
 {
     struct readdir_request *op = request_new_with(struct readdir_request, req, dir);
     struct request *r = &op->request;
     r->bytes = bytes < MAX_LISTING_BYTES ? bytes : MAX_LISTING_BYTES;
     r->offset = (uint64_t)offset;
     op->plus = plus;
+    op->key = listings_key(dir, fi->fh);
+    if (offset == 0)
+        listings_forget(r->mount, op->key);
+    op->end_cookie = listings_end(r->mount, op->key);
     readdir_start(r);
 }
 
 void op_readdir(fuse_req_t req, fuse_ino_t nodeid, size_t bytes, off_t offset,
                 struct fuse_file_info *fi)
 {
-    (void)fi;
-    read_directory(req, nodeid, bytes, offset, false);
+    read_directory(req, nodeid, bytes, offset, fi, false);
 }
 
 void op_readdirplus(fuse_req_t req, fuse_ino_t nodeid, size_t bytes, off_t offset,
                     struct fuse_file_info *fi)
 {
-    (void)fi;
-    read_directory(req, nodeid, bytes, offset, true);
+    read_directory(req, nodeid, bytes, offset, fi, true);
 }

@@ -3,17 +3,20 @@
 import errno
 import fcntl
 import os
+import struct
 import sys
 
 import pytest
 
 from cluster import PATIENCE_S, RAFTFS
+from listings import Stream
 from locking import enqueue, is_free, release
 from released import LEVELS, THIRD, released
 from restarts import await_request, install, restart
 from transactions import read_text, write_text
 
 MIB = 1024 * 1024
+ACL = struct.pack("<I" + "HHi" * 5, 2, 1, 6, -1, 2, 4, 1000, 4, 0, -1, 16, 4, -1, 32, 0, -1)  # u:1000:r
 
 # Locks a file, appends its name, and exits when it is sent a line.
 LOCKER = """
@@ -113,12 +116,13 @@ def hold_orphan(held, node, other):
     name, content = f"{node.name}.removed", os.urandom(MIB)
     fd = held.open(node.path(name), os.O_RDWR | os.O_CREAT)
     os.write(fd, content)
-    os.setxattr(fd, "user.lost", b"with its name")
+    os.setxattr(fd, "system.posix_acl_access", ACL)
     os.unlink(other.path(name))
     assert name not in os.listdir(node.mount)
     os.pwrite(fd, b"since", 0)
 
     def check():
+        assert os.getxattr(fd, "system.posix_acl_access") == ACL
         os.write(fd, b"more")
         assert os.fstat(fd).st_nlink == 0 and os.pread(fd, 2 * MIB, 0) == b"since" + content[5:] + b"more"
     return check
@@ -154,15 +158,15 @@ def hold_events(held, node, other):
 
 def hold_listing(held, node, other):
     top = f"{node.name}.listed"
-    names = [f"{i:03}" + "x" * 200 for i in range(200)]  # more than one getdents(2)
+    names = [f"key{i}" for i in range(10)]
     os.mkdir(node.path(top))
     for name in names:
         os.mknod(node.path(f"{top}/{name}"))
-    listing = held.enter_context(os.scandir(node.path(top)))
-    first = next(listing).name
+    stream = held.enter_context(Stream(node.path(top)))
+    first = next(stream)
 
     def check():
-        assert [first, *(entry.name for entry in listing)] == names
+        assert [first, *stream] == names
     return check
 
 

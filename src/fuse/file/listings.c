@@ -1,0 +1,70 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/file/listings.h"
+
+#include "base/memory.h"
+#include "fuse/mount_state.h"
+
+struct listing {
+    struct map_link link; /* in mount->listings, by key */
+    uint64_t end_cookie;
+};
+
+/* Handles count up from 1, and never reach the highest bit. */
+uint64_t listings_key(uint64_t nodeid, uint64_t handle)
+{
+    return handle ? handle : nodeid | (uint64_t)1 << 63;
+}
+
+static struct listing *find(struct mount *m, uint64_t key)
+{
+    return map_entry(map_find(&m->listings, key), struct listing, link);
+}
+
+uint64_t listings_end(struct mount *m, uint64_t key)
+{
+    const struct listing *listing = find(m, key);
+    return listing ? listing->end_cookie : 0;
+}
+
+void listings_set_end(struct mount *m, uint64_t key, uint64_t end_cookie)
+{
+    struct listing *listing = find(m, key);
+    if (!listing) {
+        listing = memory_zalloc(sizeof(*listing));
+        map_insert(&m->listings, key, &listing->link);
+    }
+    if (end_cookie > listing->end_cookie)
+        listing->end_cookie = end_cookie;
+}
+
+void listings_forget(struct mount *m, uint64_t key)
+{
+    struct listing *listing = find(m, key);
+    if (!listing)
+        return;
+    map_remove(&m->listings, &listing->link);
+    memory_free(listing);
+}
+
+void listings_free(struct mount *m)
+{
+    for (struct map_link *link; (link = map_any(&m->listings));)
+        listings_forget(m, link->key);
+    map_close(&m->listings);
+}
+
+void listings_save(struct mount *m, struct handover *h)
+{
+    map_for_each (link, &m->listings) {
+        const struct handover_listing record = {
+            .key = link->key, .end_cookie = map_entry(link, struct listing, link)->end_cookie};
+        handover_add(h, HANDOVER_LISTING, record);
+    }
+}
+
+void listings_restore(struct mount *m, const struct handover *h)
+{
+    struct handover_listing record;
+    handover_for_each (cursor, h, HANDOVER_LISTING, record)
+        listings_set_end(m, record.key, record.end_cookie);
+}
