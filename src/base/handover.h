@@ -107,11 +107,11 @@ struct handover_attr {
     uint64_t version, blocks, rdev, has_xattrs, rewriting, ordinal;
 };
 
-/* store/orphans/. Data: head, ACL, bitmap of moved chunks. DIR/orphans/INO stays on disk. */
+/* store/orphans/. Data: head, ACL, bitmap of moved chunks, xattrs. DIR/orphans/INO stays. */
 struct handover_orphan {
     struct handover_attr attr;
     uint64_t expired, marked, needs_rows, old_bytes, chunks, has_file;
-    uint64_t head_bytes, acl_bytes, moved_bytes;
+    uint64_t head_bytes, acl_bytes, moved_bytes, xattrs_bytes;
 };
 
 /* store/snapshot/history.h: a number that the kernel knows. Data: the snapshot's file name. */
@@ -217,12 +217,12 @@ struct handover_deferred {
     struct handover_attr attr;
 };
 
-/* ---- Locks (fuse/lock/held_locks.h) ---- */
 /* fuse/file/listings.h */
 struct handover_listing {
     uint64_t key, end_cookie;
 };
 
+/* ---- Locks (fuse/lock/held_locks.h) ---- */
 
 struct handover_lock_owner {
     uint64_t handle, owner, whole, replicated, local, unsure;

@@ -8,7 +8,7 @@ sources = files(
   'cache/cache.c', 'cache/unsaved.c',
   'locks/conflicts.c', 'locks/local_locks.c', 'locks/lock_leases.c', 'locks/lock_queue.c',
   'locks/lock_table.c', 'locks/locks.c', 'locks/shm_names.c',
-  'orphans/orphans.c', 'orphans/orphan_data.c',
+  'orphans/orphans.c', 'orphans/orphan_data.c', 'orphans/orphan_xattrs.c',
   'snapshot/history.c', 'snapshot/install.c', 'snapshot/retention.c', 'snapshot/seed.c',
   'snapshot/evict.c', 'snapshot/snapshot.c', 'snapshot/snapshot_dir.c', 'snapshot/snapshot_sink.c',
   'snapshot/snapshot_source.c',

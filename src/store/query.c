@@ -15,13 +15,13 @@
 #include <sys/stat.h>
 
 #include "base/level.h"
-#include "store/apply/acl.h"
 #include "store/apply/elapsed.h"
 #include "store/apply/expiry.h"
 #include "store/apply/permit.h"
 #include "store/apply/rewrites.h"
 #include "store/locks/lock_leases.h"
 #include "store/locks/locks.h"
+#include "store/orphans/orphan_xattrs.h"
 #include "store/store_state.h"
 #include "store/tables/content.h"
 #include "store/tables/inode_names.h"
@@ -312,6 +312,14 @@ static int get_value(struct sql *sql, uint64_t ino, const char *name, struct buf
     return got < 0 ? (int)got : 0;
 }
 
+static int get_orphan_value(struct store *s, uint64_t ino, const char *name, struct buf **value)
+{
+    struct buf *xattrs = orphans_xattrs(s->orphans, ino);
+    int status = orphan_xattrs_get(xattrs, name, value);
+    buf_unref(xattrs);
+    return status;
+}
+
 struct names {
     uint32_t bytes;
     bool trusted;
@@ -360,9 +368,8 @@ int store_getxattr(struct store *s, uint64_t ino, const char *name, struct buf *
     if (!sql)
         return status ? status : -ENODATA;
     status = get_value(sql, ino, name, value);
-    if (status == -ENODATA && strcmp(name, ACL_ACCESS) == 0 &&
-        (*value = orphans_acl(s->orphans, ino)))
-        status = 0;
+    if (status == -ENODATA)
+        status = get_orphan_value(s, ino, name, value);
     status = end(s, sql, status);
     if (status) {
         buf_unref(*value);
@@ -373,22 +380,25 @@ int store_getxattr(struct store *s, uint64_t ino, const char *name, struct buf *
 
 int store_has_ttl(struct store *s, uint64_t ino, bool *has)
 {
-    struct buf *ttl;
-    int status = store_getxattr(s, ino, EXPIRY_TTL, &ttl);
+    struct buf *ttl = NULL;
+    int status = store_is_orphan(s, ino) ? -ENODATA : store_getxattr(s, ino, EXPIRY_TTL, &ttl);
     buf_unref(ttl);
     *has = status == 0;
     return status == -ENODATA ? 0 : status;
 }
 
-static int get_names(struct sql *sql, uint64_t ino, bool trusted, struct buf **out)
+static int get_names(struct store *s, struct sql *sql, uint64_t ino, bool trusted, struct buf **out)
 {
     struct names names;
     names.bytes = 0;
     names.trusted = trusted;
     names.overflowed = false;
     xattrs_list(sql, ino, add_name, &names);
+    struct buf *of_orphan = names.bytes ? NULL : orphans_xattrs(s->orphans, ino);
+    int status = orphan_xattrs_list(of_orphan, add_name, &names);
+    buf_unref(of_orphan);
     *out = buf_copy(names.text, names.bytes);
-    return names.overflowed ? -E2BIG : 0;
+    return names.overflowed ? -E2BIG : status;
 }
 
 int store_listxattr(struct store *s, uint64_t ino, bool trusted, struct buf **names)
@@ -397,7 +407,7 @@ int store_listxattr(struct store *s, uint64_t ino, bool trusted, struct buf **na
     struct sql *sql = begin_xattrs(s, ino, &status);
     *names = sql || status ? NULL : buf_new(0);
     if (sql)
-        status = end(s, sql, get_names(sql, ino, trusted, names));
+        status = end(s, sql, get_names(s, sql, ino, trusted, names));
     if (status) {
         buf_unref(*names);
         *names = NULL;
@@ -621,39 +631,29 @@ void store_boot_ids(struct store *s, void (*each)(void *ctx, const struct store_
 
 /* ---- Orphans ---- */
 
-bool store_is_orphan(struct store *s, uint64_t ino)
+uint32_t store_orphan_mode(struct store *s, uint64_t ino)
 {
     struct store_attr attr;
-    return orphans_getattr(s->orphans, ino, &attr);
+    return orphans_getattr(s->orphans, ino, &attr) ? attr.mode : 0;
+}
+
+bool store_is_orphan(struct store *s, uint64_t ino)
+{
+    return store_orphan_mode(s, ino) != 0;
 }
 
 bool store_is_removed_directory(struct store *s, uint64_t ino)
 {
-    struct store_attr attr;
-    return orphans_getattr(s->orphans, ino, &attr) && S_ISDIR(attr.mode);
+    return S_ISDIR(store_orphan_mode(s, ino));
 }
 
-int store_orphan_write(struct store *s, uint64_t ino, uint64_t offset, bool append,
-                       const void *data, size_t bytes, struct store_attr *attr)
+int store_orphan_apply(struct store *s, const struct command *c, struct store_attr *attr)
 {
     int error;
+    if (c->op != COMMAND_WRITE && c->op != COMMAND_FALLOCATE) /* only these read its rows */
+        return orphans_apply(s->orphans, NULL, c, attr);
     struct sql *sql = begin_saved(s, &error);
-    if (!sql)
-        return error;
-    return end(s, sql, orphans_write(s->orphans, sql, ino, offset, append, data, bytes, attr));
-}
-
-int store_orphan_fallocate(struct store *s, const struct command *fallocate,
-                           struct store_attr *attr)
-{
-    int error;
-    struct sql *sql = begin_saved(s, &error);
-    return sql ? end(s, sql, orphans_fallocate(s->orphans, sql, fallocate, attr)) : error;
-}
-
-int store_orphan_setattr(struct store *s, const struct command *setattr, struct store_attr *attr)
-{
-    return orphans_setattr(s->orphans, setattr, attr);
+    return sql ? end(s, sql, orphans_apply(s->orphans, sql, c, attr)) : error;
 }
 
 void store_orphan_mark(struct store *s, uint64_t ino, bool marked)

@@ -564,16 +564,14 @@ bool store_is_suspect(const struct store *store);
 
 /* nlink alone does not tell: a file that never had a name (tmpfile.h) is in the tree. */
 bool store_is_orphan(struct store *store, uint64_t ino);
+uint32_t store_orphan_mode(struct store *store, uint64_t ino);      /* 0: it is none */
 bool store_is_removed_directory(struct store *store, uint64_t ino); /* an orphan that is one */
 
-/* As write(2), fallocate(2), truncate(2) and fchmod(2) would, for this node alone. -ESTALE: there
- * is no such orphan, or its content is to change and it has expired. */
-int store_orphan_write(struct store *store, uint64_t ino, uint64_t offset, bool append,
-                       const void *data, size_t bytes, struct store_attr *attr);
-int store_orphan_fallocate(struct store *store, const struct command *fallocate,
-                           struct store_attr *attr);
-int store_orphan_setattr(struct store *store, const struct command *setattr,
-                         struct store_attr *attr);
+/*
+ * Applies WRITE, FALLOCATE, SETATTR, SETXATTR or REMOVEXATTR for this node alone. -ESTALE: there is
+ * no such orphan; or it has expired, and its content or extended attributes are to change.
+ */
+int store_orphan_apply(struct store *store, const struct command *command, struct store_attr *attr);
 
 /* Sets or clears the mark of a rewrite, which store_read() then reports. Never waits. */
 void store_orphan_mark(struct store *store, uint64_t ino, bool marked);

@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/file/kept.h"
 
+#include <sys/stat.h>
+
 #include "base/memory.h"
 #include "fuse/file/inode.h"
 #include "fuse/nodeid.h"
+#include "fuse/request/request.h"
 
 struct kept {
     struct inbox_item item; /* on its way to the loop */
@@ -26,6 +29,16 @@ static struct kept *new_kept(struct mount *m, uint64_t ino)
     k->ino = ino;
     k->release.data = k;
     return k;
+}
+
+/* Descriptors of regular files alone are known here, and a symbolic link has none that could ask.
+ */
+bool kept_may_mislead(struct request *r)
+{
+    uint32_t mode = store_orphan_mode(r->mount->store, r->ino);
+    bool may_be_open =
+        S_ISREG(mode) ? inode_find(r->mount, r->ino) != NULL : mode && !S_ISLNK(mode);
+    return !may_be_open && !revocation_take_stale(r);
 }
 
 /* ---- Releasing, which may wait for a disk ---- */

@@ -16,10 +16,19 @@
 #ifndef RAFTFS_FUSE_KEPT_H
 #define RAFTFS_FUSE_KEPT_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 struct handover;
 struct mount;
+struct request;
+
+/*
+ * A change of r->ino has found it removed. Whether the caller may have come to it by a name that
+ * the kernel still has: then ESTALE makes it walk the path again. By a descriptor or a bind mount
+ * it means that very file, and the change is the orphan's.
+ */
+bool kept_may_mislead(struct request *r);
 
 /* The kernel has been given a name of the inode. */
 void kept_named(struct mount *m, uint64_t ino);

@@ -38,33 +38,13 @@ static void finish(struct submission *s, int status, const struct store_result *
 
 /* ---- To an orphan ---- */
 
-static int write_orphan(struct store *store, const struct command *write, struct store_attr *attr)
-{
-    const struct command empty = {
-        .op = COMMAND_SETATTR, .ino = write->ino, .set = COMMAND_SET_SIZE};
-    int status = write->flags & COMMAND_TRUNCATE ? store_orphan_setattr(store, &empty, attr) : 0;
-    if (status < 0)
-        return status;
-    return store_orphan_write(store, write->ino, write->offset, write->flags & COMMAND_APPEND,
-                              write->data, write->data_bytes, attr);
-}
-
 static int apply_to_orphan(struct store *store, const struct buf *encoded, struct store_attr *attr)
 {
     struct command command;
     uint32_t groups[COMMAND_MAX_GROUPS];
     if (!command_decode(&command, groups, encoded->data, encoded->bytes))
         return -EINVAL;
-    switch (command.op) {
-    case COMMAND_WRITE:
-        return write_orphan(store, &command, attr);
-    case COMMAND_SETATTR:
-        return store_orphan_setattr(store, &command, attr);
-    case COMMAND_FALLOCATE:
-        return store_orphan_fallocate(store, &command, attr);
-    default:
-        return -ESTALE; /* a creation, whose directory is gone */
-    }
+    return store_orphan_apply(store, &command, attr);
 }
 
 static void change_orphan(uv_work_t *work)

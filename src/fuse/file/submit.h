@@ -32,7 +32,7 @@ typedef void submit_fn(void *ctx, int status, const struct store_result *result)
 
 enum submit_target {
     SUBMIT_TREE,           /* a removed file gives -ESTALE */
-    SUBMIT_TREE_OR_ORPHAN, /* for WRITE, SETATTR and FALLOCATE, */
+    SUBMIT_TREE_OR_ORPHAN, /* for what store_orphan_apply() takes, */
     SUBMIT_ORPHAN,         /* as is this: the file is known to be removed */
 };
 

@@ -14,6 +14,7 @@
 #include "fuse/file/deferred.h"
 #include "fuse/file/entry.h"
 #include "fuse/file/handle.h"
+#include "fuse/file/kept.h"
 #include "fuse/file/propose.h"
 #include "fuse/nodeid.h"
 #include "fuse/ops/ops.h"
@@ -123,6 +124,15 @@ void op_symlink(fuse_req_t req, const char *target, fuse_ino_t parent, const cha
         symlink_send(r);
 }
 
+/* The kernel repeats its path walk once after ESTALE. A removed file is then the one that is meant.
+ */
+static void linked(struct request *r, int status, const struct store_result *result)
+{
+    bool removed =
+        status == -ESTALE && store_is_orphan(r->mount->store, inode_resolve(r->mount, r->ino));
+    made(r, removed && revocation_take_stale(r) ? -ENOENT : status, result);
+}
+
 /* r->ino is what the kernel calls the file, which a creation that is waited for may change. */
 static void link_send(struct request *r)
 {
@@ -131,7 +141,7 @@ static void link_send(struct request *r)
         return;
     struct command command = command_for_name(r, COMMAND_LINK);
     command.ino = ino;
-    propose_as_caller(r, &command, SUBMIT_TREE, made);
+    propose_as_caller(r, &command, SUBMIT_TREE, linked);
 }
 
 /* Between two trees there are no links. */
@@ -372,16 +382,6 @@ static struct command setattr_command(const struct setattr_request *op)
                             .mtime_ns = to_ns(op->stat.st_mtim)};
 }
 
-/*
- * Whether the caller may have come to a removed file by a name that the kernel still has. Then
- * ESTALE makes it walk the path again. By a descriptor or a bind mount it means that very file.
- */
-static bool may_be_misled(struct request *r)
-{
-    return !inode_find(r->mount, r->ino) && !store_is_removed_directory(r->mount->store, r->ino) &&
-           !revocation_take_stale(r);
-}
-
 static void reply_setattr(struct request *r, int status, const struct store_result *result)
 {
     const struct setattr_request *op = setattr_of(r);
@@ -396,7 +396,7 @@ static void reply_setattr(struct request *r, int status, const struct store_resu
 
 static void attributes_set(struct request *r, int status, const struct store_result *result)
 {
-    if (status != -ESTALE || may_be_misled(r)) {
+    if (status != -ESTALE || kept_may_mislead(r)) {
         reply_setattr(r, status, result);
         return;
     }

@@ -13,6 +13,7 @@
 #include "fuse/caller/caller.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/handle.h"
+#include "fuse/file/kept.h"
 #include "fuse/file/propose.h"
 #include "fuse/nodeid.h"
 #include "fuse/ops/changed.h"
@@ -21,68 +22,73 @@
 
 /* ---- Changes ---- */
 
-struct set_request {
+/* r->name is the attribute, r->data its new value. */
+struct change_request {
     struct request request;
+    enum command_op op;
     uint32_t flags;
 };
 
-static struct command command_for_attribute(const struct request *r, enum command_op op)
+static void change_send(struct request *r, enum submit_target target, request_changed_fn *changed)
 {
-    return (struct command){.op = op,
-                            .ino = r->ino,
-                            .attribute = r->name,
-                            .attribute_bytes = (uint32_t)strlen(r->name)};
+    const struct change_request *change = request_state(r, struct change_request);
+    struct command command = {.op = change->op,
+                              .ino = r->ino,
+                              .mode = change->flags,
+                              .attribute = r->name,
+                              .attribute_bytes = (uint32_t)strlen(r->name),
+                              .data = r->data,
+                              .data_bytes = (uint32_t)r->bytes};
+    propose_as_caller(r, &command, target, changed);
 }
 
-static void set_send(struct request *r)
+static void on_changed(struct request *r, int status, const struct store_result *result)
+{
+    if (status == -ESTALE && !kept_may_mislead(r))
+        change_send(r, SUBMIT_ORPHAN, request_reply_changed);
+    else
+        request_reply_changed(r, status, result);
+}
+
+static void change_start(struct request *r)
 {
     r->ino = inode_resolve(r->mount, r->nodeid);
-    if (deferred_hold(r, DEFERRED_CHANGE, r->ino, set_send))
-        return;
-    struct command command = command_for_attribute(r, COMMAND_SETXATTR);
-    command.mode = request_state(r, struct set_request)->flags;
-    command.data = r->data;
-    command.data_bytes = (uint32_t)r->bytes;
-    propose_as_caller(r, &command, SUBMIT_TREE, request_reply_changed);
+    if (!deferred_hold(r, DEFERRED_CHANGE, r->ino, change_start))
+        change_send(r, SUBMIT_TREE, on_changed);
 }
 
-static void remove_send(struct request *r)
-{
-    r->ino = inode_resolve(r->mount, r->nodeid);
-    if (deferred_hold(r, DEFERRED_CHANGE, r->ino, remove_send))
-        return;
-    struct command command = command_for_attribute(r, COMMAND_REMOVEXATTR);
-    propose_as_caller(r, &command, SUBMIT_TREE, request_reply_changed);
-}
-
-/* A request to change the attribute `name`; NULL if it was refused already. */
-static struct request *request_for_attribute(fuse_req_t req, uint64_t nodeid, const char *name)
+/* NULL if it was refused already. */
+static struct change_request *new_change(fuse_req_t req, uint64_t nodeid, const char *name,
+                                         enum command_op op)
 {
     if (nodeid_is_special(nodeid) || nodeid_is_local(nodeid) || changed_is_name(name)) {
         fuse_reply_err(req, nodeid_is_local(nodeid) ? EROFS : EPERM);
         return NULL;
     }
-    struct request *r = &request_new_with(struct set_request, req, nodeid)->request;
-    return request_set_name(r, name) ? r : NULL;
+    struct change_request *change = request_new_with(struct change_request, req, nodeid);
+    change->op = op;
+    return request_set_name(&change->request, name) ? change : NULL;
 }
 
 void op_setxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name, const char *value,
                  size_t bytes, int flags)
 {
-    struct request *r = request_for_attribute(req, nodeid, name);
-    if (!r)
+    struct change_request *change = new_change(req, nodeid, name, COMMAND_SETXATTR);
+    if (!change)
         return;
+    struct request *r = &change->request;
+    change->flags = (uint32_t)flags;
     r->data = value;
     r->bytes = bytes;
-    request_state(r, struct set_request)->flags = (uint32_t)flags;
-    set_send(r);
+    request_keep_data(r);
+    change_start(r);
 }
 
 void op_removexattr(fuse_req_t req, fuse_ino_t nodeid, const char *name)
 {
-    struct request *r = request_for_attribute(req, nodeid, name);
-    if (r)
-        remove_send(r);
+    struct change_request *change = new_change(req, nodeid, name, COMMAND_REMOVEXATTR);
+    if (change)
+        change_start(&change->request);
 }
 
 /* ---- Queries ---- */
@@ -92,18 +98,22 @@ static int get_query(const struct request *r, struct query_result *result)
     return store_getxattr(r->store, r->ino, r->name, &result->value);
 }
 
-/* The `trusted` namespace is listed only for privileged callers. */
+/* The `trusted` namespace is listed only for privileged callers, which costs a look at /proc. */
 static int list_query(const struct request *r, struct query_result *result)
 {
+    int status = store_getattr(r->store, r->ino, &result->attr);
+    if (status < 0 || !result->attr.has_xattrs)
+        return status;
     bool trusted = caller_is_privileged(r->fuse, CAP_SYS_ADMIN);
     return store_listxattr(r->store, r->ino, trusted, &result->value);
 }
 
-/* A file whose creation is pending, or that was removed, has no attributes. */
+/* A file whose creation is pending has no attributes, and a removed one no record of its writer. */
 static void reply_query(struct request *r)
 {
-    if (r->status == -ESTALE && (store_is_orphan(r->mount->store, r->ino) ||
-                                 deferred_shows(r->mount, r->ino, &r->result.attr)))
+    if (r->status == -ESTALE && (store_is_orphan(r->mount->store, r->ino)
+                                     ? changed_is_name(r->name)
+                                     : deferred_shows(r->mount, r->ino, &r->result.attr)))
         r->status = *r->name ? -ENODATA : 0;
     else if (r->status == 0 && changed_is_name(r->name))
         changed_format(r);

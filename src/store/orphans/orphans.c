@@ -16,18 +16,19 @@
 #include "store/apply/permit.h"
 #include "store/handover_attr.h"
 #include "store/orphans/orphan_data.h"
+#include "store/orphans/orphan_xattrs.h"
 #include "store/tables/content.h"
 #include "store/tables/xattrs.h"
 #include "store/waiting.h"
 
 struct orphan {
     struct map_link link; /* by inode number */
-    struct buf *acl;
     atomic_bool expired;
     atomic_bool marked;
     unsigned users;         /* the table, and each thread that is at its content */
     bool needs_rows;        /* a part of its content is in the database */
     struct store_attr attr; /* changed under both locks */
+    struct buf *xattrs;     /* likewise */
 
     pthread_mutex_t content_lock; /* taken before the table's */
     struct orphan_data content;
@@ -111,7 +112,7 @@ static void give_back(struct orphans *o, struct orphan *orphan)
     if (!last)
         return;
     orphan_data_free(&orphan->content);
-    buf_unref(orphan->acl);
+    buf_unref(orphan->xattrs);
     pthread_mutex_destroy(&orphan->content_lock);
     memory_free(orphan);
 }
@@ -162,14 +163,15 @@ bool orphans_getattr(struct orphans *o, uint64_t ino, struct store_attr *attr)
     return orphan != NULL;
 }
 
-struct buf *orphans_acl(struct orphans *o, uint64_t ino)
+struct buf *orphans_xattrs(struct orphans *o, uint64_t ino)
 {
-    struct orphan *orphan = take(o, ino);
-    if (!orphan)
+    if (!o)
         return NULL;
-    struct buf *acl = orphan->acl ? buf_ref(orphan->acl) : NULL;
-    give_back(o, orphan);
-    return acl;
+    pthread_mutex_lock(&o->lock);
+    const struct orphan *orphan = find(o, ino);
+    struct buf *xattrs = orphan ? buf_ref(orphan->xattrs) : NULL;
+    pthread_mutex_unlock(&o->lock);
+    return xattrs;
 }
 
 void orphans_note_expired(struct orphans *o, uint64_t ino)
@@ -192,13 +194,6 @@ void orphans_mark(struct orphans *o, uint64_t ino, bool marked)
 
 /* ---- New ones ---- */
 
-static struct buf *read_acl(struct sql *sql, uint64_t ino)
-{
-    uint8_t bytes[XATTRS_VALUE_BYTES];
-    ssize_t got = xattrs_get(sql, ino, xattrs_name(ACL_ACCESS), bytes, sizeof(bytes));
-    return got < 0 ? NULL : buf_copy(bytes, (uint32_t)got);
-}
-
 static struct orphan *make(struct orphans *o, struct sql *sql, const struct inode *inode,
                            int64_t ctime_ns)
 {
@@ -207,7 +202,7 @@ static struct orphan *make(struct orphans *o, struct sql *sql, const struct inod
     orphan->attr = inode->attr;
     orphan->attr.nlink = 0;
     orphan->attr.rewriting = false;
-    orphan->acl = inode->attr.has_xattrs ? read_acl(sql, inode->attr.ino) : NULL;
+    orphan->xattrs = inode->attr.has_xattrs ? orphan_xattrs_load(sql, inode->attr.ino) : NULL;
     orphan->attr.ctime_ns = ctime_ns;
     orphan->needs_rows = inode->attr.size_bytes > TREE_HEAD_BYTES;
     pthread_mutex_init(&orphan->content_lock, NULL);
@@ -288,21 +283,26 @@ void orphans_save(struct orphans *o, struct handover *h)
     map_for_each (link, &o->table) {
         struct orphan *orphan = map_entry(link, struct orphan, link);
         struct orphan_data *content = &orphan->content;
-        const struct handover_orphan record = {.attr = handover_attr_save(&orphan->attr),
-                                               .expired = orphan->expired,
-                                               .marked = orphan->marked,
-                                               .needs_rows = orphan->needs_rows,
-                                               .old_bytes = content->old_bytes,
-                                               .chunks = content->chunks,
-                                               .has_file = content->has_file,
-                                               .head_bytes = content->head_bytes,
-                                               .acl_bytes = orphan->acl ? orphan->acl->bytes : 0,
-                                               .moved_bytes =
-                                                   content->moved ? content->chunks / 8 + 1 : 0};
+        struct buf *acl = NULL; /* 0.2.0 has no other attributes */
+        (void)orphan_xattrs_get(orphan->xattrs, ACL_ACCESS, &acl);
+        const struct handover_orphan record = {
+            .attr = handover_attr_save(&orphan->attr),
+            .expired = orphan->expired,
+            .marked = orphan->marked,
+            .needs_rows = orphan->needs_rows,
+            .old_bytes = content->old_bytes,
+            .chunks = content->chunks,
+            .has_file = content->has_file,
+            .head_bytes = content->head_bytes,
+            .acl_bytes = acl ? acl->bytes : 0,
+            .moved_bytes = content->moved ? content->chunks / 8 + 1 : 0,
+            .xattrs_bytes = orphan->xattrs ? orphan->xattrs->bytes : 0};
         handover_add(h, HANDOVER_ORPHAN, record);
         handover_add_data(h, content->head, record.head_bytes);
-        handover_add_data(h, orphan->acl ? orphan->acl->data : NULL, record.acl_bytes);
+        handover_add_data(h, acl ? acl->data : NULL, record.acl_bytes);
         handover_add_data(h, content->moved, record.moved_bytes);
+        handover_add_data(h, orphan->xattrs ? orphan->xattrs->data : NULL, record.xattrs_bytes);
+        buf_unref(acl);
         content->has_file = false;
     }
 }
@@ -315,7 +315,11 @@ static void restore(struct orphans *o, const struct handover *h)
         const char *acl = cursor.data + record.head_bytes;
         orphan->users = 1;
         orphan->attr = handover_attr_restore(&record.attr);
-        orphan->acl = record.acl_bytes ? buf_copy(acl, (uint32_t)record.acl_bytes) : NULL;
+        if (record.xattrs_bytes)
+            orphan->xattrs = buf_copy(acl + record.acl_bytes + record.moved_bytes,
+                                      (uint32_t)record.xattrs_bytes);
+        else if (record.acl_bytes)
+            orphan_xattrs_put(&orphan->xattrs, xattrs_name(ACL_ACCESS), acl, record.acl_bytes);
         orphan->expired = record.expired;
         orphan->marked = record.marked;
         orphan->needs_rows = record.needs_rows;
@@ -347,13 +351,8 @@ static int begin(struct orphans *o, uint64_t ino, struct orphan **orphan)
     return 0;
 }
 
-/* With what the attributes are now. */
-static void end(struct orphans *o, struct orphan *orphan, const struct store_attr *attr)
+static void end(struct orphans *o, struct orphan *orphan)
 {
-    pthread_mutex_lock(&o->lock);
-    orphan->attr = *attr;
-    orphan->attr.rewriting = false;
-    pthread_mutex_unlock(&o->lock);
     pthread_mutex_unlock(&orphan->content_lock);
     give_back(o, orphan);
 }
@@ -374,112 +373,172 @@ int orphans_read(struct orphans *o, struct sql *sql, uint64_t ino, uint64_t offs
         S_ISDIR(attr->mode) ? -EISDIR : orphan_data_read(&orphan->content, sql, offset, n, out);
     if (status == 0)
         *got = n;
-    end(o, orphan, attr);
+    end(o, orphan);
     return status;
 }
 
-static void touch(struct store_attr *attr, uint64_t size_bytes)
+/* A command being applied, and what is to become of the orphan's attributes. */
+struct change {
+    struct orphan *orphan;
+    struct sql *sql;
+    const struct command *c;
+    int64_t now_ns;
+    struct store_attr attr;
+    struct buf *xattrs;
+};
+
+/* As in the tree (store/apply/apply_data.c). */
+static void kill_suid(struct change *change)
 {
+    struct store_attr *attr = &change->attr;
+    if ((attr->mode & S_IXGRP) || !permit_keeps_sgid(&change->c->caller, attr))
+        attr->mode &= ~(uint32_t)S_ISGID;
+    attr->mode &= ~(uint32_t)S_ISUID;
+}
+
+static void drop_capability(struct change *change)
+{
+    orphan_xattrs_put(&change->xattrs, xattrs_name("security.capability"), NULL, 0);
+}
+
+static void touch(struct change *change, uint64_t size_bytes)
+{
+    struct store_attr *attr = &change->attr;
     attr->size_bytes = size_bytes;
-    attr->mtime_ns = attr->ctime_ns = (int64_t)clock_real_ns();
+    attr->mtime_ns = attr->ctime_ns = change->now_ns;
     attr->version++;
     attr->ordinal = STORE_ORDINALS - 1; /* the version alone may be another file's */
+    drop_capability(change);
+    if ((change->c->flags & COMMAND_KILL_SUID) && !permit_keeps_suid(&change->c->caller))
+        kill_suid(change);
 }
 
-int orphans_write(struct orphans *o, struct sql *sql, uint64_t ino, uint64_t offset, bool append,
-                  const void *data, size_t bytes, struct store_attr *attr)
+static int set_size(struct change *change, uint64_t size_bytes)
 {
-    struct orphan *orphan;
-    int status = begin(o, ino, &orphan);
-    if (status < 0)
-        return status;
-    *attr = orphan->attr;
-    uint64_t at = append ? attr->size_bytes : offset;
-    if (orphan->expired)
-        status = -ESTALE;
-    else if (at > STORE_MAX_FILE_BYTES || bytes > STORE_MAX_FILE_BYTES - at)
-        status = -EFBIG;
-    else
-        status = orphan_data_write(&orphan->content, sql, at, data, bytes);
+    if (S_ISDIR(change->attr.mode))
+        return -EISDIR;
+    if (size_bytes > STORE_MAX_FILE_BYTES)
+        return -EFBIG;
+    int status = orphan_data_truncate(&change->orphan->content, size_bytes);
     if (status == 0)
-        touch(attr, at + bytes > attr->size_bytes ? at + bytes : attr->size_bytes);
-    end(o, orphan, attr);
+        touch(change, size_bytes);
     return status;
 }
 
-static int allocate(struct orphan *orphan, struct sql *sql, const struct command *c,
-                    struct store_attr *attr)
+static int write_data(struct change *change)
 {
+    const struct command *c = change->c;
+    int status = c->flags & COMMAND_TRUNCATE ? set_size(change, 0) : 0;
+    if (status < 0)
+        return status;
+    uint64_t size_bytes = change->attr.size_bytes;
+    uint64_t at = c->flags & COMMAND_APPEND ? size_bytes : c->offset;
+    if (at > STORE_MAX_FILE_BYTES || c->data_bytes > STORE_MAX_FILE_BYTES - at)
+        return -EFBIG;
+    status = orphan_data_write(&change->orphan->content, change->sql, at, c->data, c->data_bytes);
+    if (status == 0)
+        touch(change, at + c->data_bytes > size_bytes ? at + c->data_bytes : size_bytes);
+    return status;
+}
+
+static int allocate(struct change *change)
+{
+    const struct command *c = change->c;
+    uint64_t size_bytes = change->attr.size_bytes;
     uint64_t end = c->offset + c->size;
-    uint64_t kept = end < attr->size_bytes ? end : attr->size_bytes;
+    uint64_t kept = end < size_bytes ? end : size_bytes;
     int status = content_check_range(c->mode, c->offset, c->size);
     if (status == 0 && (c->mode & (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE)) &&
         c->offset < kept)
-        status = orphan_data_clear(&orphan->content, sql, c->offset, kept);
-    bool grows = !(c->mode & FALLOC_FL_KEEP_SIZE) && end > attr->size_bytes;
+        status = orphan_data_clear(&change->orphan->content, change->sql, c->offset, kept);
+    bool grows = !(c->mode & FALLOC_FL_KEEP_SIZE) && end > size_bytes;
     if (status == 0)
-        touch(attr, grows ? end : attr->size_bytes);
-    return status;
-}
-
-int orphans_fallocate(struct orphans *o, struct sql *sql, const struct command *c,
-                      struct store_attr *attr)
-{
-    struct orphan *orphan;
-    int status = begin(o, c->ino, &orphan);
-    if (status < 0)
-        return status;
-    *attr = orphan->attr;
-    status = orphan->expired ? -ESTALE : allocate(orphan, sql, c, attr);
-    end(o, orphan, attr);
-    return status;
-}
-
-static int set_size(struct orphan *orphan, struct store_attr *attr, uint64_t size_bytes)
-{
-    if (S_ISDIR(attr->mode))
-        return -EISDIR;
-    if (orphan->expired)
-        return -ESTALE;
-    if (size_bytes > STORE_MAX_FILE_BYTES)
-        return -EFBIG;
-    int status = orphan_data_truncate(&orphan->content, size_bytes);
-    if (status == 0)
-        touch(attr, size_bytes);
+        touch(change, grows ? end : size_bytes);
     return status;
 }
 
 /* Only this node sees an orphan, so the caller's rights are those of its handle. */
-static int set_attr(struct orphan *orphan, const struct command *c, struct store_attr *a)
+static int set_attr(struct change *change)
 {
+    const struct command *c = change->c;
+    struct store_attr *a = &change->attr;
     if (permit_setattr(c, a) < 0)
         return -EPERM;
-    int status = c->set & COMMAND_SET_SIZE ? set_size(orphan, a, c->size) : 0;
+    int status = c->set & COMMAND_SET_SIZE ? set_size(change, c->size) : 0;
     if (status < 0)
         return status;
-    if (c->set & COMMAND_SET_MODE)
-        a->mode = (a->mode & S_IFMT) | (c->mode & 07777);
+    if ((c->set & (COMMAND_SET_UID | COMMAND_SET_GID)) && !S_ISDIR(a->mode)) {
+        kill_suid(change);
+        drop_capability(change);
+    }
     if (c->set & COMMAND_SET_UID)
         a->uid = c->uid;
     if (c->set & COMMAND_SET_GID)
         a->gid = c->gid;
-    int64_t now_ns = (int64_t)clock_real_ns();
+    if (c->set & COMMAND_SET_MODE) {
+        a->mode = (a->mode & S_IFMT) | (c->mode & 07777);
+        if (!permit_keeps_sgid(&c->caller, a))
+            a->mode &= ~(uint32_t)S_ISGID;
+        orphan_xattrs_follow_mode(&change->xattrs, a->mode);
+    }
     if (c->set & (COMMAND_SET_ATIME | COMMAND_SET_ATIME_NOW))
-        a->atime_ns = c->set & COMMAND_SET_ATIME ? c->atime_ns : now_ns;
+        a->atime_ns = c->set & COMMAND_SET_ATIME ? c->atime_ns : change->now_ns;
     if (c->set & (COMMAND_SET_MTIME | COMMAND_SET_MTIME_NOW))
-        a->mtime_ns = c->set & COMMAND_SET_MTIME ? c->mtime_ns : now_ns;
-    a->ctime_ns = now_ns;
+        a->mtime_ns = c->set & COMMAND_SET_MTIME ? c->mtime_ns : change->now_ns;
     return 0;
 }
 
-int orphans_setattr(struct orphans *o, const struct command *c, struct store_attr *attr)
+static int apply_rule(struct change *change)
+{
+    const struct command *c = change->c;
+    if (change->orphan->expired && (c->op != COMMAND_SETATTR || (c->set & COMMAND_SET_SIZE)))
+        return -ESTALE;
+    switch (c->op) {
+    case COMMAND_WRITE:
+        return write_data(change);
+    case COMMAND_FALLOCATE:
+        return allocate(change);
+    case COMMAND_SETATTR:
+        return set_attr(change);
+    case COMMAND_SETXATTR:
+    case COMMAND_REMOVEXATTR:
+        return orphan_xattrs_apply(&change->xattrs, c, &change->attr);
+    default:
+        return -ESTALE;
+    }
+}
+
+/* Also what a command has done before it failed: a WRITE may have emptied the file. */
+static void publish(struct orphans *o, struct change *change)
+{
+    struct orphan *orphan = change->orphan;
+    struct buf *before = orphan->xattrs;
+    change->attr.has_xattrs = change->xattrs != NULL;
+    pthread_mutex_lock(&o->lock);
+    orphan->attr = change->attr;
+    orphan->xattrs = change->xattrs;
+    pthread_mutex_unlock(&o->lock);
+    buf_unref(before);
+}
+
+int orphans_apply(struct orphans *o, struct sql *sql, const struct command *c,
+                  struct store_attr *attr)
 {
     struct orphan *orphan;
     int status = begin(o, c->ino, &orphan);
     if (status < 0)
         return status;
-    *attr = orphan->attr;
-    status = set_attr(orphan, c, attr);
-    end(o, orphan, attr);
+    struct change change = {.orphan = orphan,
+                            .sql = sql,
+                            .c = c,
+                            .now_ns = (int64_t)clock_real_ns(),
+                            .attr = orphan->attr,
+                            .xattrs = buf_ref(orphan->xattrs)};
+    status = apply_rule(&change);
+    if (status == 0)
+        change.attr.ctime_ns = change.now_ns;
+    publish(o, &change);
+    *attr = change.attr;
+    end(o, orphan);
     return status;
 }

@@ -2,7 +2,7 @@
 /*
  * orphans.h - files that are gone from the replicated tree, but open on this node.
  *
- * An orphan lives in this node's memory; its content is what orphan_data.h says. It goes with the
+ * An orphan lives in this node's memory; see orphan_data.h and orphan_xattrs.h. It goes with the
  * last local handle, or with the process: its rows are garbage from the moment on at which the file
  * left the tree, so the next start frees them.
  *
@@ -48,8 +48,8 @@ void orphans_move_all(struct orphans *o, struct sql *sql);
  */
 void orphans_note_expired(struct orphans *o, uint64_t ino);
 
-/* The orphan's ACL as a new reference, or NULL. Without it the mode would permit other things. */
-struct buf *orphans_acl(struct orphans *o, uint64_t ino);
+/* Its block of orphan_xattrs.h as a new reference. NULL: it has none, or is no orphan. */
+struct buf *orphans_xattrs(struct orphans *o, uint64_t ino);
 
 /* Whether an orphan needs the rows of this inode number. */
 bool orphans_need_rows(struct orphans *o, uint64_t ino);
@@ -60,11 +60,8 @@ bool orphans_getattr(struct orphans *o, uint64_t ino, struct store_attr *attr);
 /* As the functions of store.h with these names; `sql` is within a transaction. */
 int orphans_read(struct orphans *o, struct sql *sql, uint64_t ino, uint64_t offset, size_t bytes,
                  void *out, size_t *got, struct store_attr *attr);
-int orphans_write(struct orphans *o, struct sql *sql, uint64_t ino, uint64_t offset, bool append,
-                  const void *data, size_t bytes, struct store_attr *attr);
-int orphans_fallocate(struct orphans *o, struct sql *sql, const struct command *c,
-                      struct store_attr *attr);
-int orphans_setattr(struct orphans *o, const struct command *c, struct store_attr *attr);
+int orphans_apply(struct orphans *o, struct sql *sql, const struct command *c,
+                  struct store_attr *attr);
 void orphans_mark(struct orphans *o, uint64_t ino, bool marked);
 void orphans_release(struct orphans *o, uint64_t ino);
 

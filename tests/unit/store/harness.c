@@ -192,6 +192,18 @@ int do_write(uint64_t ino, uint64_t offset, const void *data, size_t bytes, unsi
                                   .flags = (uint16_t)flags});
 }
 
+int write_orphan(uint64_t ino, uint64_t offset, bool append, const void *data, size_t bytes,
+                 struct store_attr *attr)
+{
+    const struct command c = {.op = COMMAND_WRITE,
+                              .flags = append ? COMMAND_APPEND : 0,
+                              .ino = ino,
+                              .offset = offset,
+                              .data = data,
+                              .data_bytes = (uint32_t)bytes};
+    return store_orphan_apply(store, &c, attr);
+}
+
 int do_unlink(uint64_t parent, const char *name, struct command_caller who)
 {
     return apply(named(COMMAND_UNLINK, parent, name, who));

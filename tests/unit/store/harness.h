@@ -47,6 +47,8 @@ int do_create(uint64_t parent, const char *name, struct command_caller who, unsi
 int do_put(uint64_t parent, const char *name, const char *value); /* create or replace, as root */
 int do_mkdir(uint64_t parent, const char *name, struct command_caller who, unsigned mode);
 int do_write(uint64_t ino, uint64_t offset, const void *data, size_t bytes, unsigned flags);
+int write_orphan(uint64_t ino, uint64_t offset, bool append, const void *data, size_t bytes,
+                 struct store_attr *attr);
 int do_unlink(uint64_t parent, const char *name, struct command_caller who);
 int do_rmdir(uint64_t parent, const char *name, struct command_caller who);
 int do_rename(uint64_t parent, const char *name, uint64_t new_parent, const char *new_name,

@@ -439,17 +439,17 @@ static void an_open_file_outlives_its_name(void **state)
     assert_int_equal(attr_of(ino).nlink, 0);
     assert_string_equal(content_of(ino), "kept");
     struct store_attr attr;
-    assert_int_equal(store_orphan_write(store, ino, 0, true, "!", 1, &attr), 0);
+    assert_int_equal(write_orphan(ino, 0, true, "!", 1, &attr), 0);
     assert_int_equal(attr.size_bytes, 5);
     assert_string_equal(content_of(ino), "kept!");
     struct command cut = {
         .op = COMMAND_SETATTR, .ino = ino, .set = COMMAND_SET_SIZE, .size = 2, .caller = alice};
-    assert_int_equal(store_orphan_setattr(store, &cut, &attr), 0);
+    assert_int_equal(store_orphan_apply(store, &cut, &attr), 0);
     assert_string_equal(content_of(ino), "ke");
     assert_int_equal(do_write(ino, 0, "x", 1, 0), -ESTALE);
     store_orphan_release(store, ino);
     assert_int_equal(store_getattr(store, ino, &attr), -ESTALE);
-    assert_int_equal(store_orphan_write(store, ino, 0, true, "!", 1, &attr), -ESTALE);
+    assert_int_equal(write_orphan(ino, 0, true, "!", 1, &attr), -ESTALE);
 }
 
 static void an_open_file_keeps_all_of_its_content(void **state)

@@ -263,7 +263,7 @@ static void an_orphan_has_what_was_not_saved(void **state)
     small[3000] = '\0';
     open_ino = put_unsaved("key", small);
     assert_int_equal(unsaved(removal_of(COMMAND_UNLINK, "key")), 0);
-    assert_int_equal(store_orphan_write(store, open_ino, 0, false, "x", 1, &attr), 0);
+    assert_int_equal(write_orphan(open_ino, 0, false, "x", 1, &attr), 0);
     small[0] = 'x';
     assert_string_equal(content_of(open_ino), small);
     check_fingerprint();

@@ -336,7 +336,7 @@ static void an_orphan_is_not_kept(void **state)
     assert_int_equal(do_unlink(ROOT, "key", root_user), 0);
     assert_int_equal(attr_of(ino).nlink, 0);
     assert_false(is_kept(ino));
-    assert_int_equal(store_orphan_write(store, ino, 0, true, "!", 1, &attr), 0);
+    assert_int_equal(write_orphan(ino, 0, true, "!", 1, &attr), 0);
     assert_int_equal(attr_of(ino).size_bytes, 2);
     store_orphan_release(store, ino);
     assert_int_equal(store_getattr(store, ino, &attr), -ESTALE);

@@ -139,7 +139,7 @@ static void what_is_open_here_stays_readable(void **state)
     assert_int_equal(store_read(store, replica.gone_ino, 0, sizeof(text) - 1, text, &got, &attr),
                      0);
     assert_string_equal(text, "of old");
-    assert_int_equal(store_orphan_write(store, replica.gone_ino, 0, true, "!", 1, &attr), 0);
+    assert_int_equal(write_orphan(replica.gone_ino, 0, true, "!", 1, &attr), 0);
     assert_int_equal(attr.size_bytes, 7);
     replica_check_new();
     store_orphan_release(store, replica.gone_ino);

@@ -65,7 +65,7 @@ static void resize(uint64_t ino, uint64_t bytes, bool orphan)
 {
     struct store_attr attr;
     struct command c = {.op = COMMAND_SETATTR, .set = COMMAND_SET_SIZE, .ino = ino, .size = bytes};
-    assert_int_equal(orphan ? store_orphan_setattr(store, &c, &attr) : apply(c), 0);
+    assert_int_equal(orphan ? store_orphan_apply(store, &c, &attr) : apply(c), 0);
     note_size(bytes);
 }
 
@@ -73,7 +73,7 @@ static void write_to(uint64_t ino, uint64_t offset, const void *data, size_t byt
 {
     struct store_attr attr;
     if (orphan)
-        assert_int_equal(store_orphan_write(store, ino, offset, false, data, bytes, &attr), 0);
+        assert_int_equal(write_orphan(ino, offset, false, data, bytes, &attr), 0);
     else
         assert_int_equal(do_write(ino, offset, data, bytes, 0), 0);
     note_write(offset, data, bytes);
@@ -83,8 +83,12 @@ static void write_to(uint64_t ino, uint64_t offset, const void *data, size_t byt
 static void clear(uint64_t ino, uint64_t offset, size_t bytes)
 {
     struct store_attr attr;
-    struct command c = {.ino = ino, .mode = FALLOC_FL_ZERO_RANGE, .offset = offset, .size = bytes};
-    assert_int_equal(store_orphan_fallocate(store, &c, &attr), 0);
+    struct command c = {.op = COMMAND_FALLOCATE,
+                        .ino = ino,
+                        .mode = FALLOC_FL_ZERO_RANGE,
+                        .offset = offset,
+                        .size = bytes};
+    assert_int_equal(store_orphan_apply(store, &c, &attr), 0);
     memset(model + offset, 0, bytes);
     note_size(offset + bytes > model_bytes ? offset + bytes : model_bytes);
 }
@@ -250,7 +254,7 @@ static void many_take_no_descriptors(void **state)
         assert_int_equal(do_put(ROOT, name, name), 0);
         inos[i] = remove_while_open(name, result.attr.ino);
         if (i % 2)
-            assert_int_equal(store_orphan_write(store, inos[i], 0, true, "!", 1, &attr), 0);
+            assert_int_equal(write_orphan(inos[i], 0, true, "!", 1, &attr), 0);
         if (i == 1)
             before = count_entries("/proc/self/fd");
     }

@@ -244,8 +244,8 @@ static void a_file_that_has_expired_can_be_read_but_not_written(void **state)
     open_ino = file;
     set_ttl();
     expire(store_applied_index(store));
-    assert_int_equal(store_orphan_write(store, file, 0, false, "x", 1, &attr), -ESTALE);
-    assert_int_equal(store_orphan_setattr(store, &empty, &attr), -ESTALE);
+    assert_int_equal(write_orphan(file, 0, false, "x", 1, &attr), -ESTALE);
+    assert_int_equal(store_orphan_apply(store, &empty, &attr), -ESTALE);
     assert_string_equal(content_of(file), "old");
 }
 

@@ -276,7 +276,7 @@ static void an_orphan_outlives_the_transaction(void **state)
     struct command chmod = {.op = COMMAND_SETATTR, .set = COMMAND_SET_MODE, .mode = 0600};
     open_ino = chmod.ino = put_unsaved("key", big + BIG_BYTES - 3000);
     assert_int_equal(unsaved(removal_of(COMMAND_UNLINK, "key")), 0);
-    assert_int_equal(store_orphan_setattr(store, &chmod, &attr), 0);
+    assert_int_equal(store_orphan_apply(store, &chmod, &attr), 0);
     assert_true(save_without_room() < 0);
     assert_int_equal(store_save(store), 0);
     assert_int_equal(attr_of(open_ino).mode, S_IFREG | 0600);

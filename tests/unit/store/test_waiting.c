@@ -229,7 +229,7 @@ static void the_content_of_orphans_is_for_others(void **state)
     assert_int_equal(attr.nlink, 0);
     status = NEVER_WAITING(store_read(store, open_ino, 0, sizeof(out), out, &got, &attr));
     assert_int_equal(status, -EAGAIN);
-    status = NEVER_WAITING(store_orphan_write(store, open_ino, 0, false, "new", 3, &attr));
+    status = NEVER_WAITING(write_orphan(open_ino, 0, false, "new", 3, &attr));
     assert_int_equal(status, -EAGAIN);
     status = NEVER_WAITING(store_orphan_release(store, open_ino));
     assert_int_equal(status, -EAGAIN);
