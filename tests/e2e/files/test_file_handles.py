@@ -1,7 +1,5 @@
 # SPDX-License-Identifier: MIT
 """File handles, by which an NFS server names files, last as long as their files."""
-import contextlib
-import ctypes
 import errno
 import os
 import stat
@@ -10,33 +8,8 @@ import struct
 import pytest
 
 from cluster import run
-from locking import opened
+from file_handles import by_handle, handle_of
 from restarts import eventually, restart
-
-AT_FDCWD, MAX_HANDLE_BYTES = -100, 128
-libc = ctypes.CDLL(None, use_errno=True)
-
-
-def checked(result):
-    if result < 0:
-        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
-    return result
-
-
-def handle_of(path):
-    handle = ctypes.create_string_buffer(struct.pack("I", MAX_HANDLE_BYTES), 8 + MAX_HANDLE_BYTES)
-    checked(libc.name_to_handle_at(AT_FDCWD, path.encode(), handle, ctypes.byref(ctypes.c_int()), 0))
-    return handle
-
-
-@contextlib.contextmanager
-def by_handle(node, handle, flags=os.O_RDONLY):
-    with opened(node.mount, os.O_DIRECTORY) as root:
-        fd = checked(libc.open_by_handle_at(root, handle, flags))
-    try:
-        yield fd
-    finally:
-        os.close(fd)
 
 
 def is_stale(node, handle):
@@ -110,6 +83,17 @@ def test_a_handle_is_good_on_every_node_and_after_a_crash(cluster):
     for node in cluster.nodes:
         with by_handle(node, handle) as fd:
             assert os.read(fd, 100) == b"value"
+
+
+def test_a_cached_handle_goes_stale_when_another_node_removes_its_file(cluster):
+    cluster.start(2)
+    here, there = cluster.nodes
+    assert there.shell("mkdir dir; echo value >file").returncode == 0
+    file, directory = handle_of(here.path("file")), handle_of(here.path("dir"))
+    assert there.shell("rm -r dir file").returncode == 0
+    eventually("the end of the file's handle", lambda: is_stale(here, file))
+    assert not os.path.exists(here.path("dir"))
+    eventually("the end of the directory's handle", lambda: is_stale(here, directory))
 
 
 def test_handles_of_a_snapshot_and_made_up_ones_are_stale(cluster):

@@ -8,6 +8,7 @@ import time
 import pytest
 
 from cluster import PATIENCE_S, run
+from file_handles import by_handle, handle_of
 from inotify import Watcher
 from transactions import commit
 
@@ -28,7 +29,7 @@ def walk_many(node):
 def test_only_unused_inodes_are_pruned(cluster):
     cluster.start(2)
     here, there = cluster.nodes
-    here.shell("mkdir cwd; for f in open held covered watched source; do echo $f >$f; done")
+    here.shell("mkdir cwd; for f in open held covered watched source unused; do echo $f >$f; done")
     outside = f"{cluster.top}/outside"
     with open(outside, "w"), contextlib.ExitStack() as stack:
         held = {name: os.open(here.path(name), flags)
@@ -39,6 +40,7 @@ def test_only_unused_inodes_are_pruned(cluster):
             run("mount", "--bind", source, target)
             stack.callback(run, "umount", "-l", target, check=False)
         watcher = stack.enter_context(Watcher(here.path("watched")))
+        handle = handle_of(here.path("unused"))
 
         walk_many(here)
         end = time.monotonic() + PATIENCE_S
@@ -51,6 +53,8 @@ def test_only_unused_inodes_are_pruned(cluster):
             assert os.readlink(f"/proc/self/fd/{fd}") == here.path(name)
         assert here.read("covered") == "source\n"
         assert here.read("d0/k0") == "v"
+        with by_handle(here, handle) as fd:
+            assert os.read(fd, 100) == b"unused\n"
         there.shell("echo more >>watched; rm open held source")
         watcher.wait(("modify", ""))
         there.shell("rm watched")
