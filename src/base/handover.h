@@ -188,6 +188,8 @@ struct handover_inode {
     uint64_t ino, named_index, is_tmpfile, orphan;
     uint64_t paged, counted, shared_memory, locked_version, changed_version, emptied_version;
     uint64_t claimed, marked, orphan_marked, plain_changes, rewritten_version, whole_version;
+    uint64_t remote_version;
+    int64_t write_error;
 };
 
 /* Data: the pinned value, with the first view that has it. */

@@ -5,7 +5,8 @@ sources = files(
   'caller/caller.c', 'caller/credentials.c', 'caller/process.c',
   'caller/descriptors.c', 'caller/inquiry.c', 'caller/maps.c', 'caller/proc.c',
   'caller/system_call.c',
-  'file/deferred.c', 'file/ending.c', 'file/entry.c', 'file/handle.c', 'file/holder.c',
+  'file/deferred.c', 'file/ending.c', 'file/entry.c', 'file/failed_write.c',
+  'file/handle.c', 'file/holder.c',
   'file/inode.c', 'file/kept.c', 'file/listings.c', 'file/pins.c', 'file/propose.c', 'file/readers.c',
   'file/rewrite.c', 'file/states.c', 'file/submit.c',
   'inotify/answers.c', 'inotify/backlog.c', 'inotify/budget.c', 'inotify/coalesced.c',
@@ -20,6 +21,7 @@ sources = files(
   'request/timer.c', 'request/waiter.c', 'request/walk.c', 'request/watchdog.c',
   'special/allowance.c',
   'special/event_file.c', 'special/event_ring.c', 'special/special.c', 'special/txn_file.c',
+  'special/txn_directories.c',
   'special/txn_executables.c', 'special/txn_text.c', 'special/txn_turns.c',
 )
 daemon_sources += sources

@@ -79,6 +79,7 @@ struct mount {
     struct map handle_ids;
     uint64_t handle_counter; /* the last id */
     struct map creations;    /* pending ones, by parent (deferred.h) */
+    uint32_t directory_txns; /* while there are any, none is deferred (txn_directories.h) */
     struct list released;    /* pending changes of closed handles */
     struct map kept;         /* removed inodes, by number (kept.h) */
     struct map listings;     /* of open directories (listings.h) */

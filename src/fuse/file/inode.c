@@ -79,6 +79,8 @@ void inode_note_changes(struct mount *m, const struct store_change *items, uint3
         struct inode *inode = item->data ? inode_find(m, item->ino) : NULL;
         if (inode && item->attr.ino)
             inode->changed_version = item->attr.version;
+        if (inode && item->attr.ino && !item->local)
+            inode->remote_version = item->attr.version;
         if (inode && item->emptied)
             inode->emptied_version = item->emptied;
     }
@@ -141,7 +143,9 @@ void inode_save_all(struct mount *m, struct handover *h)
                                               .orphan_marked = inode->orphan_marked,
                                               .plain_changes = inode->plain_changes,
                                               .rewritten_version = inode->rewritten_version,
-                                              .whole_version = inode->whole_version};
+                                              .whole_version = inode->whole_version,
+                                              .remote_version = inode->remote_version,
+                                              .write_error = inode->write_error};
         assert(inode->opens > 0); /* other references are of running requests and commands */
         handover_add(h, HANDOVER_INODE, record);
     }
@@ -175,6 +179,8 @@ void inode_restore_all(struct mount *m, const struct handover *h)
         inode->plain_changes = (uint32_t)record.plain_changes;
         inode->rewritten_version = record.rewritten_version;
         inode->whole_version = record.whole_version;
+        inode->remote_version = record.remote_version;
+        inode->write_error = (int)record.write_error;
     }
     handover_for_each (cursor, h, HANDOVER_ALIAS, alias)
         inode_add_alias(m, alias.nodeid, alias.ino);

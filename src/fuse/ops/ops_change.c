@@ -13,6 +13,7 @@
 #include "fuse/caller/caller.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/entry.h"
+#include "fuse/file/failed_write.h"
 #include "fuse/file/handle.h"
 #include "fuse/file/kept.h"
 #include "fuse/file/propose.h"
@@ -318,6 +319,7 @@ struct setattr_request {
     uint32_t to_set; /* FUSE's bits */
     bool kills_suid; /* a chmod that is sent as an empty write: see kills_suid() */
     bool claims;
+    struct truncation_doubt doubt;
 };
 
 static struct setattr_request *setattr_of(struct request *r)
@@ -379,12 +381,14 @@ static struct command setattr_command(const struct setattr_request *op)
                             .gid = op->stat.st_gid,
                             .size = (uint64_t)op->stat.st_size,
                             .atime_ns = to_ns(op->stat.st_atim),
-                            .mtime_ns = to_ns(op->stat.st_mtim)};
+                            .mtime_ns = to_ns(op->stat.st_mtim),
+                            .if_version = op->doubt.if_version};
 }
 
 static void reply_setattr(struct request *r, int status, const struct store_result *result)
 {
     const struct setattr_request *op = setattr_of(r);
+    status = failed_write_settle(&op->doubt, (uint64_t)op->stat.st_size, status, result);
     r->status = status;
     if (status == 0)
         r->result.attr = result->attr;
@@ -415,7 +419,9 @@ static void end_unless_emptied(struct request *r)
 
 static void emptied(struct request *r, int status, const struct store_result *result)
 {
-    rewrite_emptied(r->handle, setattr_of(r)->claims, status, result);
+    const struct setattr_request *op = setattr_of(r);
+    status = failed_write_settle(&op->doubt, (uint64_t)op->stat.st_size, status, result);
+    rewrite_emptied(r->handle, op->claims, status, result);
     if (status == REWRITES_QUEUED)
         propose_later(r, setattr_start);
     else
@@ -516,5 +522,8 @@ void op_setattr(fuse_req_t req, fuse_ino_t nodeid, struct stat *stat, int to_set
     op->stat = *stat;
     op->to_set = (uint32_t)to_set;
     r->handle = fi ? handle_of(req, fi) : NULL;
-    setattr_start(r);
+    if (r->handle && (to_set & FUSE_SET_ATTR_SIZE))
+        failed_write_check(r, &op->doubt, setattr_start);
+    else
+        setattr_start(r);
 }

@@ -17,6 +17,7 @@
 #include "base/memory.h"
 #include "fuse/caller/caller.h"
 #include "fuse/file/deferred.h"
+#include "fuse/file/failed_write.h"
 #include "fuse/file/handle.h"
 #include "fuse/file/pins.h"
 #include "fuse/file/propose.h"
@@ -324,6 +325,7 @@ void op_write(fuse_req_t req, fuse_ino_t nodeid, const char *data, size_t bytes,
     r->data = data;
     if (rewrite_is_active(handle->rewriter.state)) /* it may have to wait, or be sent again */
         request_keep_data(r);
+    failed_write_watch(r);
     write_start(r);
 }
 

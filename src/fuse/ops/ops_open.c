@@ -348,11 +348,17 @@ static int parent_query(const struct request *r, struct query_result *result)
     return status == 0 && result->attr.nlink == 0 ? -ENOENT : status; /* it was removed */
 }
 
+static void create_now(struct request *r);
+
 static void create_later(struct request *r)
 {
     struct command_caller caller;
     if (r->status < 0) {
         request_reply(r, r->status);
+        return;
+    }
+    if (r->mount->directory_txns) {
+        create_now(r);
         return;
     }
     struct store_attr attr = attr_of_new(r, &r->result.attr);

@@ -11,6 +11,7 @@
 #include "fuse/file/deferred.h"
 #include "fuse/file/propose.h"
 #include "fuse/special/special.h"
+#include "fuse/special/txn_directories.h"
 #include "fuse/special/txn_text.h"
 #include "fuse/special/txn_turns.h"
 
@@ -37,7 +38,8 @@ struct txn_file {
     struct txn_flight flight;
     struct allowance allowance;
     enum commit_state commit;
-    int error; /* which every further write returns */
+    bool names_directory; /* it is counted in mount->directory_txns */
+    int error;            /* which every further write returns */
 
     /* The outcome, once there is one. */
     struct array output;
@@ -45,6 +47,12 @@ struct txn_file {
     size_t cursor;
     uint64_t read_start; /* file offsets of the previous read */
     uint64_t read_end;
+};
+
+/* A WRITE's. Queries run on other threads, which cannot find the file by its handle. */
+struct txn_request {
+    struct request request;
+    const struct txn_text *text;
 };
 
 struct txn_file *txn_file_open(struct mount *m, uid_t uid, gid_t gid)
@@ -268,6 +276,8 @@ static bool may_name(struct request *r, const char *name)
     const struct array *encoded = &file_of(r)->text.steps;
     struct bytes_reader steps = bytes_reader(encoded->data, encoded->bytes);
     struct step step;
+    if (file_of(r)->names_directory)
+        return true;
     while (steps_next(&steps, &step))
         if (ends_with(step.path, name) ||
             (step.kind == STEP_RENAME && ends_with(step.argument, name)))
@@ -279,6 +289,31 @@ static void await_deferred(struct request *r)
 {
     if (!deferred_hold_paths(r, may_name, await_deferred))
         attempt(r);
+}
+
+static int directories_query(const struct request *r, struct query_result *result)
+{
+    return txn_directories_find(r->store, request_state(r, struct txn_request)->text, result);
+}
+
+static void on_directories_found(struct request *r)
+{
+    if (r->status < 0) {
+        fail(r, r->status, 0, explain(r, r->status));
+        return;
+    }
+    file_of(r)->names_directory = r->result.number;
+    r->mount->directory_txns += file_of(r)->names_directory;
+    await_deferred(r);
+}
+
+static void find_directories(struct request *r)
+{
+    const struct txn_text *text = request_state(r, struct txn_request)->text;
+    if (txn_text_has(text, STEP_DELETE) || txn_text_has(text, STEP_RENAME))
+        request_ask(r, directories_query, on_directories_found);
+    else
+        await_deferred(r);
 }
 
 static void fail_without_quorum(struct request *r)
@@ -295,6 +330,8 @@ static void on_replied(struct request *r)
                    r->status == -ETIMEDOUT
                        ? "a rewrite that it has waited for did not end; nothing was changed"
                        : explain(r, r->status));
+    r->mount->directory_txns -= file->names_directory;
+    file->names_directory = false;
     txn_turns_free(&file->turns);
     file->commit = file->output.bytes ? COMMIT_NONE : COMMIT_HANDED_OVER;
     update_charge(file);
@@ -306,11 +343,11 @@ static void commit(struct request *r)
     r->data = NULL; /* it is parsed, and need not be kept */
     r->cleanup = on_replied;
     if (store_level(r->mount->store) >= LEVEL_TRANSACTIONS) {
-        await_deferred(r);
+        find_directories(r);
         return;
     }
     r->unreached = fail_without_quorum;
-    request_look(r, await_deferred); /* this replica may only be lagging */
+    request_look(r, find_directories); /* this replica may only be lagging */
 }
 
 static void take_text(struct request *r)
@@ -338,7 +375,9 @@ void txn_file_write(fuse_req_t req, const char *data, size_t bytes, const struct
     const struct fuse_ctx *writer = fuse_req_ctx(req);
     struct handle *handle = handle_of(req, fi);
     struct txn_file *file = handle->txn;
-    struct request *r = request_new(req, handle->nodeid);
+    struct txn_request *op = request_new_with(struct txn_request, req, handle->nodeid);
+    struct request *r = &op->request;
+    op->text = &file->text;
     r->handle = handle;
     r->fi = *fi;
     r->data = data;

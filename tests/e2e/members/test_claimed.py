@@ -95,6 +95,22 @@ def test_it_is_told(three):
     three.wait_equal()
 
 
+def test_a_rewrite_whose_end_is_refused_can_be_read(three):
+    victim = three.others(three.leader())[0]
+    others = three.others(victim)
+    wipe(victim)
+    for other in others:
+        other.pause()
+    victim.start()
+    victim.wait("rewrites", lambda s: int(s["feature_level"]) >= 2)
+    with open(victim.path("mine"), "wb", buffering=0) as f:
+        f.write(b"x")
+        for other in others:
+            other.resume()
+        victim.wait("the refusal", lambda s: "by mistake" in s["health"])  # its reads keep the rewrite
+    assert victim.shell("cat mine").stdout == "x"
+
+
 def hang_up_late(server):
     """After most of the time for which a node that starts would wait for an answer."""
     with contextlib.suppress(OSError):

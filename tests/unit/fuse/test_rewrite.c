@@ -236,6 +236,54 @@ static void waiting_ends_with_the_quorum_and_with_the_caller(void **state)
     assert_string_equal(solo_value(s, "f"), "part");
 }
 
+static void shorten_timeout(struct solo *s)
+{
+    ((struct backend *)s->fs->backend)->timeout_ms = 1;
+}
+
+/* Barriers pass and commands are applied, but the other node's rewrite never ends. */
+static void waiting_ends_with_its_own_deadline(void **state)
+{
+    NEEDS_MOUNT(s);
+    prepare(s);
+    const char *calls[] = {"open('f', O_RDONLY)", "write(open('f', O_WRONLY | O_TRUNC), b'x')",
+                           "open('f', O_RDWR | O_TRUNC)",
+                           "write(open('.raft/txn', O_WRONLY), b'get f\\ncommit')"};
+    struct solo_child *children[4];
+    assert_int_equal(begin_elsewhere(s, "part"), 0);
+    for (unsigned i = 0; i < 4; i++) {
+        solo_say(children[i] = start(s), calls[i]);
+        await(s, count_parked, i + 1);
+    }
+    solo_on_loop(s, shorten_timeout);
+    for (unsigned i = 0; i < 4; i++) {
+        assert_string_equal(solo_hear(children[i]), "Connection timed out");
+        end(children[i]);
+    }
+    assert_string_equal(solo_value(s, "f"), "part");
+}
+
+static void local_readers_wait_only_while_there_is_a_leader_and_not_for_ever(void **state)
+{
+    NEEDS_MOUNT(s);
+    solo_unmount(s);
+    s->cache_names = true;
+    solo_mount(s, "");
+    prepare(s);
+    struct solo_child *reader = start(s);
+    assert_int_equal(begin_elsewhere(s, "one "), 0);
+    assert_string_equal(ask(reader, "cat()"), "one ");
+    solo_be_leaderless(s, false);
+    solo_say(reader, "cat()");
+    await(s, count_parked, 1);
+    append_elsewhere(s, "two");
+    end_elsewhere(s);
+    assert_string_equal(solo_hear(reader), "one two");
+    assert_int_equal(begin_elsewhere(s, "endless"), 0);
+    assert_string_equal(ask(reader, "cat()"), "endless");
+    end(reader);
+}
+
 static void every_kind_of_rewrite_keeps_readers_waiting(void **state)
 {
     NEEDS_MOUNT(s);
@@ -635,6 +683,8 @@ int main(void)
         ON_A_MOUNT(what_is_no_read_of_the_value_does_not_wait),
         ON_A_MOUNT(a_file_without_a_name_is_rewritten_whole_too),
         ON_A_MOUNT(waiting_ends_with_the_quorum_and_with_the_caller),
+        ON_A_MOUNT(waiting_ends_with_its_own_deadline),
+        ON_A_MOUNT(local_readers_wait_only_while_there_is_a_leader_and_not_for_ever),
         ON_A_MOUNT(every_kind_of_rewrite_keeps_readers_waiting),
         ON_A_MOUNT(a_holder_sees_its_own_rewrite),
         ON_A_MOUNT(the_openers_other_threads_see_no_empty_value),
