@@ -420,7 +420,6 @@ static int run_threads(struct node *n, void (*on_serving)(void *ctx), void *ctx)
     int status = 0;
     keyed_record(n->dir.path, n->options->keyring);
     node_check_directory(n);
-    node_adopt_stored_config(n);
     bool asks =
         joining_start(&n->joining, n->driver, &n->dir, n->options->join, !n->options->nonvoter);
     check_join_option(n);

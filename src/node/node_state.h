@@ -162,9 +162,6 @@ void node_on_config(void *ctx, const struct raft_entry *entry);
 /* This configuration, encoded or NULL, is in force by what the store holds. */
 void node_adopt_config(struct node *node, const struct buf *encoded);
 
-/* The same of the one that the store holds. */
-void node_adopt_stored_config(struct node *node);
-
 /* The node cannot go on: the process ends, with this as its last word. Any thread. */
 void node_fail(struct node *node, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
@@ -187,7 +184,7 @@ uint64_t node_known_boot_id(void *ctx, raft_id peer);
 bool node_is_known_boot_id(void *ctx, uint64_t boot_id);
 
 /* What the store's sessions say of starts; before the core runs. */
-void node_load_boot_ids(struct node *node);
+int node_load_boot_ids(struct node *node); /* 0, or a negative errno with node.why */
 
 /* The same of a snapshot that took the store's place. */
 void node_note_stored_boot_ids(struct node *node);

@@ -237,9 +237,12 @@ int node_start_driver(struct node *n)
     struct reconcile standing;
     reconcile_init(&standing, n->store, n->dir.path);
     standing.start.lease = !n->options->no_lease;
-    node_load_boot_ids(n);
+    int status = node_load_boot_ids(n);
     barriers_applied(n->barriers, standing.start.applied_index);
-    int status = raft_driver_start(n->driver, &standing.start, n->why);
+    if (status == 0)
+        status = raft_driver_start(n->driver, &standing.start, n->why);
+    if (status == 0)
+        node_adopt_config(n, standing.start.config);
     if (status == -EUCLEAN)
         n->fault = FAULT_CORRUPT;
     barriers_applied(n->barriers, standing.start.applied_index); /* it may have been moved on */

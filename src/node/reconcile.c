@@ -15,7 +15,7 @@ static void look(struct reconcile *s, struct raft_driver_start *start)
     buf_unref(start->config);
     start->applied_index = store_applied_index(s->store);
     start->applied_term = store_applied_term(s->store);
-    start->config = store_config(s->store, &start->config_index);
+    start->config_status = store_config(s->store, &start->config, &start->config_index);
     start->level = store_level(s->store);
 }
 

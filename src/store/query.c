@@ -598,35 +598,41 @@ int store_parent(struct store *s, uint64_t dir, uint64_t *parent)
     return end(s, sql, status);
 }
 
-struct buf *store_config(struct store *s, uint64_t *index)
+int store_config(struct store *s, struct buf **config, uint64_t *index)
 {
     int error;
-    struct buf *config = NULL;
+    *config = NULL;
+    *index = 0;
     struct sql *sql = begin_saved(s, &error);
     if (!sql)
-        return NULL;
+        return error;
     sqlite3_stmt *q = sql_get(sql, SQL_CONFIG_GET);
     if (sql_step(sql, q)) {
         *index = sql_u64(q, 0);
-        config = buf_copy(sqlite3_column_blob(q, 1), (uint32_t)sqlite3_column_bytes(q, 1));
+        *config = buf_copy(sqlite3_column_blob(q, 1), (uint32_t)sqlite3_column_bytes(q, 1));
     }
     sql_done(q);
-    end(s, sql, 0);
-    return config;
+    error = end(s, sql, 0);
+    if (error) {
+        buf_unref(*config);
+        *config = NULL;
+        *index = 0;
+    }
+    return error;
 }
 
-void store_boot_ids(struct store *s, void (*each)(void *ctx, const struct store_boot_id *start),
-                    void *ctx)
+int store_boot_ids(struct store *s, void (*each)(void *ctx, const struct store_boot_id *start),
+                   void *ctx)
 {
     int error;
     struct sql *sql = begin_saved(s, &error);
     if (!sql)
-        return;
+        return error;
     sqlite3_stmt *q = sql_get(sql, SQL_SESSION_LIST);
     while (sql_step(sql, q))
         each(ctx, &(struct store_boot_id){.incarnation = sql_u64(q, 1), .boot = sql_u64(q, 2)});
     sql_done(q);
-    end(s, sql, 0);
+    return end(s, sql, 0);
 }
 
 /* ---- Orphans ---- */

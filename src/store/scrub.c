@@ -45,6 +45,32 @@ static const struct small_table {
     {"lease", lock_leases_scrub}, {"rewrite", rewrites_scrub}, {"tick", elapsed_scrub},
 };
 
+/*
+ * What no hash needs is read for its page checksums. The statement lists rows after the key
+ * (?1, ?2, ?3), which is their first columns; that of a small one lists all, with one key.
+ */
+static const struct unhashed_table {
+    const char *name;
+    enum sql_statement rows;
+} unhashed_tables[] = {
+    {"meta", SQL_SCRUB_META},
+    {"config", SQL_SCRUB_CONFIG},
+    {"lock_owner", SQL_SCRUB_LOCK_OWNERS},
+    {"lock_wait_ticket", SQL_SCRUB_LOCK_TICKETS},
+    {"garbage", SQL_SCRUB_GARBAGE},
+    {"names", SQL_SCRUB_NAMES},
+    {"expiry_age", SQL_SCRUB_EXPIRY_AGES},
+    {"expiry_holder", SQL_SCRUB_EXPIRY_HOLDERS},
+};
+
+enum { UNHASHED_TABLES = sizeof(unhashed_tables) / sizeof(unhashed_tables[0]), KEY_COLUMNS = 3 };
+
+struct unhashed_position {
+    unsigned table;
+    bool begun;
+    uint64_t key[KEY_COLUMNS]; /* of the last row read, once begun */
+};
+
 struct position {
     struct row_key key; /* its name points into the array below */
     char name[UINT8_MAX];
@@ -54,7 +80,8 @@ struct scrub {
     struct sql sql;
     struct position cursor; /* apply reads it: changed under the store's writer_lock */
     uint64_t sum;           /* of the ranges so far, less store_state.scrubbed at the start */
-    uint64_t done_bytes;    /* for the estimate */
+    struct unhashed_position unhashed;
+    uint64_t done_bytes; /* for the estimate */
     uint64_t total_bytes;
 };
 
@@ -147,6 +174,35 @@ static bool matches(struct scrub *scrub, const struct store_state *state)
     return sum == state->fingerprint;
 }
 
+/* ---- Reading, within a read transaction ---- */
+
+/* Reads about `rows` rows, and stops only between two keys. False: the table has no more. */
+static bool read_range(struct sql *sql, struct unhashed_position *at, uint32_t rows)
+{
+    sqlite3_stmt *s = sql_get(sql, unhashed_tables[at->table].rows);
+    for (int i = 0; i < sqlite3_bind_parameter_count(s); i++)
+        sql_bind_u64(sql, s, i + 1, at->begun ? at->key[i] : (uint64_t)INT64_MIN);
+    bool more = false;
+    for (uint32_t count = 0; !more && sql_step(sql, s); count++) {
+        const uint64_t key[KEY_COLUMNS] = {sql_u64(s, 0), sql_u64(s, 1), sql_u64(s, 2)};
+        more = count >= rows && memcmp(key, at->key, sizeof(key)) != 0;
+        if (!more)
+            memcpy(at->key, key, sizeof(key));
+    }
+    sql_done(s);
+    at->begun = true;
+    return more;
+}
+
+static void read_unhashed(struct scrub *scrub, uint32_t rows)
+{
+    struct unhashed_position *at = &scrub->unhashed;
+    for (; at->table < UNHASHED_TABLES; *at = (struct unhashed_position){.table = at->table + 1})
+        if (has_table(&scrub->sql, unhashed_tables[at->table].name) &&
+            read_range(&scrub->sql, at, rows))
+            return;
+}
+
 /* ---- Steps ---- */
 
 /*
@@ -194,10 +250,12 @@ static int step(struct scrub *scrub, struct store *store, uint32_t rows)
     if (status < 0)
         return status;
     int verdict = SCRUB_MORE;
-    if (last)
-        verdict = matches(scrub, &state) ? 0 : SCRUB_MISMATCH;
-    else
+    if (!last)
         hash_range(scrub, &from.key, &end.key);
+    else if (scrub->unhashed.table < UNHASHED_TABLES)
+        read_unhashed(scrub, rows);
+    else
+        verdict = matches(scrub, &state) ? 0 : SCRUB_MISMATCH;
     status = sql_end(&scrub->sql);
     return status < 0 ? status : verdict;
 }

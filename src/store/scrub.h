@@ -14,6 +14,7 @@
  *
  *     hashes of the ranges, as they were read + changes since = hashes of those rows now
  *
+ * Tables and indexes that are not part of the fingerprint are then read for their page checksums.
  * The last step adds the tables that stay small (sessions, locks, leases, rewrites) and compares.
  * Time is linear, memory is constant, and the caller may pause between steps for as long as it
  * likes. Garbage (tables/garbage.h) is not read. If a snapshot is installed, the scrub restarts.

@@ -121,21 +121,23 @@ void store_publish(struct store *s, const struct store_state *state)
 /*
  * Recovery ends at the first frame of the write-ahead log that is bad. If what stands behind that
  * was in the database already, old pages would hide new ones. The database alone then shows a later
- * state than both together. Where it cannot be read alone, nothing is known.
+ * state than both together. Where it is inconsistent alone, as during a checkpoint, nothing is
+ * known.
  */
 static int check_recovered(struct store *s, const struct store_state *state,
                            char why[STORE_WHY_BYTES])
 {
     struct sql sql;
     struct store_state alone = {0};
-    if (sql_open_alone(&sql, s->path) != 0)
-        return 0;
-    sql_begin(&sql, false);
-    tree_load_state(&sql, &alone);
-    int error = sql_end(&sql);
-    sql_close(&sql);
+    int error = sql_open_alone(&sql, s->path);
+    if (error == 0) {
+        sql_begin(&sql, false);
+        tree_load_state(&sql, &alone);
+        error = sql_end(&sql);
+        sql_close(&sql);
+    }
     if (error || alone.applied_index <= state->applied_index)
-        return 0;
+        return error == -EUCLEAN ? 0 : error;
     snprintf(why, STORE_WHY_BYTES, "%s-wal is corrupt: a frame does not match its checksum",
              s->path);
     return -EUCLEAN;
@@ -162,8 +164,8 @@ static int open_rest(struct store *s, char why[STORE_WHY_BYTES])
                  s->path, s->level, LEVEL_HIGHEST);
         return -EPROTO;
     }
-    if (error == 0 && check_recovered(s, &state, why) != 0)
-        return -EUCLEAN;
+    if (error == 0 && (error = check_recovered(s, &state, why)) == -EUCLEAN)
+        return error;
     if (error == 0) {
         batch_saved(s, &state);
         store_publish(s, &state);

@@ -353,16 +353,19 @@ uint64_t store_applied_term(const struct store *store);
 /* The feature level in force behind what is saved. Any thread, cheap. */
 uint32_t store_level(const struct store *store);
 
-/* The configuration applied last, its index in *index; NULL if none. The caller unrefs. */
-struct buf *store_config(struct store *store, uint64_t *index);
+/*
+ * The configuration applied last, which the caller unrefs, and its index; NULL and 0 if there is
+ * none, or with a negative errno.
+ */
+int store_config(struct store *store, struct buf **config, uint64_t *index);
 
-/* The last start of each incarnation that has a session. */
+/* The last start of each incarnation that has a session. 0 or a negative errno. */
 struct store_boot_id {
     uint64_t incarnation;
     uint64_t boot;
 };
-void store_boot_ids(struct store *store, void (*each)(void *ctx, const struct store_boot_id *start),
-                    void *ctx);
+int store_boot_ids(struct store *store, void (*each)(void *ctx, const struct store_boot_id *start),
+                   void *ctx);
 
 /*
  * What would survive a power cut: the applied index read before the last checkpoint that succeeded.

@@ -13,12 +13,13 @@
  *     DIR/fail        the sync takes the file away and fails with EIO: one sync for each such file
  *     DIR/lose        likewise, and until then pwrite(2) does nothing: the dirty pages are dropped
  *     DIR/fail-read   one pread(2) fails with EIO
+ *     DIR/bad-page    each pread(2) at the offset that this symbolic link spells fails with EIO
  *     DIR/unreadable  each pread(2) fails with EIO while the file is there
  *     DIR/stall-read  each pread(2) waits until the file is gone, and makes DIR/stalled
  *
- * While one of the last three is there, nothing is in the page cache for who asks by preadv2(2)
- * with RWF_NOWAIT. While DIR/early-eof is there, that call reads half a page and then returns 0,
- * as Linux 5.9 and 5.10 may.
+ * While fail-read, unreadable or stall-read is there, nothing is in the page cache for who asks by
+ * preadv2(2) with RWF_NOWAIT. While DIR/early-eof is there, that call reads half a page and then
+ * returns 0, as Linux 5.9 and 5.10 may.
  *
  * Everything else, writes too, works: the page cache takes what the disk would not. But while one
  * of the first two files is there, nothing is taken for asynchronous writing to such a file:
@@ -114,12 +115,20 @@ static bool has_switch(const char *name)
     return access(path, F_OK) == 0;
 }
 
+static bool is_bad_page(off64_t offset)
+{
+    char path[PATH_MAX], text[32] = "";
+    switch_path("bad-page", path);
+    return readlink(path, text, sizeof(text) - 1) > 0 && strtoll(text, NULL, 10) == offset;
+}
+
 /* SQLite's and, with 64 bits, everybody's. */
 ssize_t pread64(int fd, void *out, size_t bytes, off64_t offset)
 {
     read_function *real;
     *(void **)&real = dlsym(RTLD_NEXT, "pread64");
-    if (concerned(fd) && (has_switch("unreadable") || must_fail("fail-read"))) {
+    if (concerned(fd) &&
+        (has_switch("unreadable") || is_bad_page(offset) || must_fail("fail-read"))) {
         errno = EIO;
         return -1;
     }

@@ -69,14 +69,6 @@ void node_adopt_config(struct node *n, const struct buf *encoded)
     memory_free(config);
 }
 
-void node_adopt_stored_config(struct node *n)
-{
-    uint64_t index;
-    struct buf *config = store_config(n->store, &index);
-    node_adopt_config(n, config);
-    buf_unref(config);
-}
-
 void node_on_config(void *ctx, const struct raft_entry *entry)
 {
     struct node *n = ctx;

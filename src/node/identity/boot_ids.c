@@ -46,9 +46,9 @@ static void on_boot_id(void *ctx, const struct store_boot_id *boot_id)
     boot_ids_note(ctx, boot_id->incarnation, boot_id->boot);
 }
 
-void boot_ids_load(struct boot_ids *s, struct store *store)
+int boot_ids_load(struct boot_ids *s, struct store *store)
 {
-    store_boot_ids(store, on_boot_id, s);
+    return store_boot_ids(store, on_boot_id, s);
 }
 
 uint64_t boot_ids_last(struct boot_ids *s, uint64_t incarnation)

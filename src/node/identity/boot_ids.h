@@ -26,8 +26,8 @@ struct boot_ids {
 void boot_ids_init(struct boot_ids *boot_ids);
 void boot_ids_close(struct boot_ids *boot_ids);
 
-/* Adds the boot IDs of the store's sessions. */
-void boot_ids_load(struct boot_ids *boot_ids, struct store *store);
+/* Adds the boot IDs of the store's sessions. 0 or a negative errno. */
+int boot_ids_load(struct boot_ids *boot_ids, struct store *store);
 
 /* Adds the boot ID of one session, unless a later one is known. */
 void boot_ids_note(struct boot_ids *boot_ids, uint64_t incarnation, uint64_t boot);

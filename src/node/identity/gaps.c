@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "node/identity/gaps.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <stddef.h>
@@ -22,14 +23,16 @@ static uint32_t checksum(const struct gaps *gaps)
     return crc32c(0, gaps, offsetof(struct gaps, crc));
 }
 
-void gaps_load(struct gaps *gaps, const char *data_dir, uint64_t incarnation)
+int gaps_load(struct gaps *gaps, const char *data_dir, uint64_t incarnation)
 {
     int fd = open_file(data_dir, O_RDONLY);
-    if (fd < 0 || read(fd, gaps, sizeof(*gaps)) != sizeof(*gaps) || gaps->crc != checksum(gaps) ||
-        gaps->incarnation != incarnation)
+    ssize_t bytes = fd < 0 ? -1 : read(fd, gaps, sizeof(*gaps));
+    int status = bytes < 0 && errno != ENOENT ? -errno : 0;
+    if (bytes != sizeof(*gaps) || gaps->crc != checksum(gaps) || gaps->incarnation != incarnation)
         *gaps = (struct gaps){.incarnation = incarnation};
     if (fd >= 0)
         close(fd);
+    return status;
 }
 
 void gaps_add(struct gaps *gaps, uint64_t previous_boot_id, uint64_t boot_id)

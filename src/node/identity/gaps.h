@@ -28,7 +28,8 @@ struct gaps {
     uint32_t crc;
 };
 
-void gaps_load(struct gaps *gaps, const char *data_dir, uint64_t incarnation);
+/* A missing or torn file is an empty one. 0, or a negative errno if it cannot be read. */
+int gaps_load(struct gaps *gaps, const char *data_dir, uint64_t incarnation);
 void gaps_add(struct gaps *gaps, uint64_t previous_boot_id, uint64_t boot_id);
 bool gaps_contain(const struct gaps *gaps, uint64_t boot_id);
 

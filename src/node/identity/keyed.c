@@ -9,18 +9,19 @@
 #include "base/file.h"
 #include "base/report.h"
 
-static FILE *open_record(const char *data_dir, const char *mode)
+static void record_path(const char *data_dir, char path[PATH_MAX])
 {
-    char path[PATH_MAX];
-    snprintf(path, sizeof(path), "%s/keyed", data_dir);
-    return fopen(path, mode);
+    snprintf(path, PATH_MAX, "%s/keyed", data_dir);
 }
 
 bool keyed_lookup(const char *data_dir, char key_file[PATH_MAX])
 {
-    FILE *file = open_record(data_dir, "re");
+    char path[PATH_MAX];
+    record_path(data_dir, path);
+    key_file[0] = '\0';
+    FILE *file = fopen(path, "re");
     if (!file)
-        return false;
+        return access(path, F_OK) == 0;
     size_t bytes = fread(key_file, 1, PATH_MAX - 1, file);
     key_file[bytes && key_file[bytes - 1] == '\n' ? bytes - 1 : bytes] = '\0';
     fclose(file);
@@ -29,15 +30,16 @@ bool keyed_lookup(const char *data_dir, char key_file[PATH_MAX])
 
 void keyed_record(const char *data_dir, struct keyring *keyring)
 {
-    char recorded[PATH_MAX];
+    char recorded[PATH_MAX], path[PATH_MAX];
     const char *key_file = keyring_path(keyring);
     if (!key_file || keyring_left_open(keyring) ||
         (keyed_lookup(data_dir, recorded) && strcmp(recorded, key_file) == 0))
         return;
-    FILE *file = open_record(data_dir, "we");
+    record_path(data_dir, path);
+    FILE *file = fopen(path, "we");
     bool written = file && fprintf(file, "%s\n", key_file) > 0 && fflush(file) == 0;
     if (written)
-        file_sync(fileno(file), data_dir);
+        file_sync(fileno(file), path);
     int status = written ? file_sync_dir(data_dir) : -errno;
     if (file)
         fclose(file);

@@ -19,7 +19,7 @@
 /* Writes DIR/keyed if these keys exclude nodes without one. A failure is logged. */
 void keyed_record(const char *data_dir, struct keyring *keyring);
 
-/* The key file that the directory last ran with; false: there is no record. */
+/* The key file that the directory last ran with, "" if unreadable; false: there is no record. */
 bool keyed_lookup(const char *data_dir, char key_file[PATH_MAX]);
 
 #endif

@@ -21,14 +21,26 @@
 
 /* ---- Boot IDs ---- */
 
-void node_load_boot_ids(struct node *n)
+static int unreadable(struct node *n, const char *name, int status)
 {
-    boot_ids_load(&n->boot_ids, n->store);
+    snprintf(n->why, NODE_WHY_BYTES, "%s/%s cannot be read: %s; check this node's disk",
+             n->dir.path, name, strerror(-status));
+    return status;
+}
+
+int node_load_boot_ids(struct node *n)
+{
+    int status = boot_ids_load(&n->boot_ids, n->store);
+    if (status < 0)
+        return unreadable(n, "store.db", status);
     /* If only DIR/identity was rolled back, nothing is lost: the store has the later ID. */
     uint64_t stored = boot_ids_last(&n->boot_ids, n->dir.identity.id);
     n->last_boot_id = stored > n->dir.boot ? stored : n->dir.boot;
-    gaps_load(&n->gaps, n->dir.path, n->dir.identity.id);
+    status = gaps_load(&n->gaps, n->dir.path, n->dir.identity.id);
+    if (status < 0)
+        return unreadable(n, "gaps", status);
     gaps_add(&n->gaps, n->last_boot_id, n->dir.start);
+    return 0;
 }
 
 uint64_t node_known_boot_id(void *ctx, raft_id peer)

@@ -51,11 +51,15 @@ static void load(struct scrubber *s)
     s->state.result = SCRUB_RESULT_NEVER;
     record_path(s, "", path);
     FILE *file = fopen(path, "re");
-    if (!file)
-        return;
-    int fields = fscanf(file, "incarnation %23s result %23s ended %23s duration_ms %23s",
-                        incarnation, name, ended, duration);
-    fclose(file);
+    int fields = file ? fscanf(file, "incarnation %23s result %23s ended %23s duration_ms %23s",
+                               incarnation, name, ended, duration)
+                      : 0;
+    if (file ? ferror(file) : errno != ENOENT) { /* it may hold a finding: find that again */
+        s->state = (struct scrub_state){.result = SCRUB_RESULT_FAILED, .error = -errno};
+        report_warn("%s cannot be read: %s; scrubbing now", path, strerror(-s->state.error));
+    }
+    if (file)
+        fclose(file);
     if (fields != 4 || strtoull(incarnation, NULL, 16) != s->options.incarnation)
         return;
     for (enum scrub_result r = SCRUB_RESULT_OK; r < SCRUB_RESULT_FAILED; r++)
@@ -216,6 +220,8 @@ struct scrubber *scrubber_open(const struct scrubber_options *options)
     s->options = *options;
     load(s);
     schedule(s);
+    if (s->state.result == SCRUB_RESULT_FAILED)
+        s->due_us = 0;
     pthread_mutex_init(&s->lock, NULL);
     pthread_cond_init(&s->changed, NULL);
     thread_start(&s->thread, "scrub", scrubber_thread, s);

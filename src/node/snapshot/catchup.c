@@ -81,13 +81,16 @@ static void on_rejected(void *ctx)
 }
 
 /* The apply thread. */
-static void on_replaced(void *ctx)
+static int on_replaced(void *ctx)
 {
     struct node *n = ctx;
-    boot_ids_load(&n->boot_ids, n->store);
+    int status = boot_ids_load(&n->boot_ids, n->store);
+    if (status < 0)
+        return status;
     scrubber_store_replaced(n->integrity.scrubber);
     snapshots_renew_if_gone(n->snapshots);
     applier_go_on(n->applier);
+    return 0;
 }
 
 /*

@@ -56,6 +56,7 @@ struct fetching {
 
     uint64_t damaged_id; /* of the one in the directory that could not be installed; 0: none */
     bool half_installed; /* the store shows it, but could not sync it: only going on helps */
+    bool synced;         /* it could, but cannot be read back: only that is repeated */
     bool received; /* the newest one in the directory is another member's, and not installed */
     uint64_t rejected_ids[RAFT_MAX_MEMBERS]; /* the last ones that failed their scrub */
     uint32_t rejections;
@@ -147,29 +148,40 @@ static void receive(struct fetching *f, const struct snapshot *what, uint64_t of
     f->told = 0;
 }
 
+static int read_back(struct fetching *f, struct buf **config, uint64_t *config_index)
+{
+    int status = store_config(f->options.store, config, config_index);
+    if (status == 0)
+        status = f->options.on_replaced(f->options.ctx);
+    f->half_installed = status < 0;
+    f->synced = status < 0 && status != -EUCLEAN;
+    return status;
+}
+
 /* On the apply thread, when nothing is being applied. */
 static void install(void *ctx)
 {
     struct fetching *f = ctx;
     char path[PATH_BYTES];
-    uint64_t index = 0, term = 0, config_index = 0;
+    uint64_t index = f->installed_index, term = f->installed_term, config_index = 0;
+    struct buf *config = NULL;
     snprintf(path, sizeof(path), "%s/%s", f->dir, f->what.name);
-    int status = -EALREADY;
-    if (f->half_installed || would_help(f, f->what.index))
+    int status = f->synced ? 0 : -EALREADY;
+    if (!f->synced && (f->half_installed || would_help(f, f->what.index)))
         status = store_install(f->options.store, path, &index, &term);
     /* A store that is mended stood there before: if the snapshot is damaged, it still is. */
     bool untouched = status == -EALREADY || (f->repair_index && status == -EUCLEAN);
     f->half_installed =
         status < 0 && !untouched && store_applied_index(f->options.store) >= f->what.index;
-    struct buf *config = status == 0 ? store_config(f->options.store, &config_index) : NULL;
     if (status == 0)
-        f->options.on_replaced(f->options.ctx);
+        status = read_back(f, &config, &config_index);
     pthread_mutex_lock(&f->lock);
     f->install_done = true;
     f->install_status = status;
     f->installed_index = index;
     f->installed_term = term;
     f->config_index = config_index;
+    buf_unref(f->config);
     f->config = config;
     pthread_mutex_unlock(&f->lock);
     f->options.wake(f->options.ctx);

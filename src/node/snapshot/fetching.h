@@ -58,7 +58,7 @@ struct fetching_options {
     /* A whole one has come into the directory. */
     void (*on_received)(void *ctx, const struct snapshot *received);
     /* The store's state is the snapshot's. The apply thread. */
-    void (*on_replaced)(void *ctx);
+    int (*on_replaced)(void *ctx); /* a negative errno: it is called again */
     /* And the driver knows; the newest configuration in it, or NULL. */
     void (*on_installed)(void *ctx, uint64_t index, struct buf *config);
     /* A whole one has come, and only a newer release can read it: none is fetched any more. */

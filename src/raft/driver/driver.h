@@ -117,6 +117,7 @@ struct raft_driver_start {
     uint64_t applied_term;
     uint64_t config_index; /* of the configuration applied last; 0: none */
     struct buf *config;    /* its encoding, or NULL; the caller's reference */
+    int config_status;     /* a negative errno: those two cannot be read */
     uint32_t level;        /* the feature level that the state machine has reached */
     bool lease;            /* when leading, answer reads under a lease (core/lease.c) */
     void *ctx;

@@ -218,6 +218,25 @@ static bool load_config(const struct buf *encoded, struct raft_config *config)
     return encoded && raft_config_decode(config, encoded->data, encoded->bytes);
 }
 
+/* A configuration that is corrupt in the state machine may still be in the log. */
+static int find_applied_config(const struct raft_log_recovered *log,
+                               struct raft_driver_start *start, char why[RAFT_DRIVER_WHY_BYTES])
+{
+    for (unsigned k = 0; k < 2 && start->config_status == -EUCLEAN; k++) {
+        const struct raft_entry *entry = &log->configs[k];
+        if (!entry->payload || entry->index > start->applied_index)
+            continue;
+        start->config = buf_ref(entry->payload);
+        start->config_index = entry->index;
+        start->config_status = 0;
+    }
+    if (start->config_status < 0)
+        snprintf(why, RAFT_DRIVER_WHY_BYTES,
+                 "the list of members in store.db cannot be read: %s; check this node's disk",
+                 strerror(-start->config_status));
+    return start->config_status;
+}
+
 /* The two newest configurations known, from the log and from the state machine. */
 static void fill_configs(struct raft_event *event, const struct raft_log_recovered *log,
                          const struct raft_driver_start *start, struct raft_config configs[2])
@@ -251,6 +270,8 @@ int raft_driver_start(struct raft_driver *d, struct raft_driver_start *start,
         raft_driver_watch_log(d);
     if (status == 0)
         status = align_log(d->log, &recovered, start, why);
+    if (status == 0)
+        status = find_applied_config(&recovered, start, why);
     if (status < 0)
         return status;
 

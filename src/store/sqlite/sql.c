@@ -22,6 +22,14 @@
 
 #define SKIPPING " LIMIT -1 OFFSET ?3"
 
+/* SQLite does not seek to a row value that ends in the rowid. */
+#define EXPIRY_WHERE(index, a, b) "SELECT " a ", " b ", ino FROM expiry INDEXED BY " index " WHERE "
+#define EXPIRY_AFTER(index, a, b)                                        \
+    EXPIRY_WHERE(index, a, b)                                            \
+    a "=?1 AND " b                                                       \
+      "=?2 AND ino>?3 UNION ALL " EXPIRY_WHERE(index, a, b) "(" a ", " b \
+                                                            ") >= (?1, ?2 + 1) ORDER BY 1, 2, 3"
+
 #define NAMES_LEFT                                                   \
     "(parent, name) > (SELECT parent, name FROM names WHERE ino=0) " \
     "ORDER BY parent, name "
@@ -205,6 +213,17 @@ static const char *const texts[SQL_STATEMENTS] = {
     [SQL_SCRUB_LOCKS] = "SELECT " LOCK_COLUMNS " FROM lock",
     [SQL_SCRUB_LEASES] = "SELECT session, node, number FROM lease",
     [SQL_SCRUB_REWRITES] = "SELECT ino, place, session, number, since FROM rewrite",
+    [SQL_SCRUB_META] = "SELECT 0, 0, 0, * FROM meta",
+    [SQL_SCRUB_CONFIG] = "SELECT 0, 0, 0, * FROM config",
+    [SQL_SCRUB_LOCK_OWNERS] = "SELECT 0, 0, 0 FROM lock INDEXED BY lock_owner ORDER BY session",
+    [SQL_SCRUB_LOCK_TICKETS] = "SELECT 0, 0, 0 FROM lock_wait INDEXED BY lock_wait_ticket "
+                               "ORDER BY session",
+    [SQL_SCRUB_GARBAGE] = "SELECT ino, first, 0 FROM garbage WHERE (ino, first) > (?1, ?2) "
+                          "ORDER BY ino, first",
+    [SQL_SCRUB_NAMES] = "SELECT ino, parent, 0 FROM names WHERE (ino, parent) > (?1, ?2) "
+                        "ORDER BY ino, parent",
+    [SQL_SCRUB_EXPIRY_AGES] = EXPIRY_AFTER("expiry_age", "ttl", "changed"),
+    [SQL_SCRUB_EXPIRY_HOLDERS] = EXPIRY_AFTER("expiry_holder", "session", "lease"),
 
     [SQL_GARBAGE_ANY] = "SELECT ino, first, last FROM garbage ORDER BY ino, first",
     [SQL_GARBAGE_AT] = "SELECT ino, first, last FROM garbage WHERE ino=?1 AND first<=?2 "
@@ -268,9 +287,13 @@ int sql_open(struct sql *sql, const char *path, int flags)
 
 int sql_open_alone(struct sql *sql, const char *path)
 {
-    char *uri = sqlite3_mprintf("file:%s?immutable=1", path);
-    int error = strpbrk(path, "?#%") ? -EINVAL /* would have to be written otherwise in a URI */
-                                     : sql_open(sql, uri, SQLITE_OPEN_READONLY | SQLITE_OPEN_URI);
+    sqlite3_str *text = sqlite3_str_new(NULL);
+    sqlite3_str_appendall(text, "file:");
+    for (; *path; path++) /* any byte may have a meaning in a URI */
+        sqlite3_str_appendf(text, "%%%02x", (unsigned char)*path);
+    sqlite3_str_appendall(text, "?immutable=1");
+    char *uri = sqlite3_str_finish(text);
+    int error = uri ? sql_open(sql, uri, SQLITE_OPEN_READONLY | SQLITE_OPEN_URI) : -ENOMEM;
     sqlite3_free(uri);
     return error;
 }

@@ -93,11 +93,12 @@ uint64_t store_applied_index(const struct store *s)
     return world.applied_index;
 }
 
-struct buf *store_config(struct store *s, uint64_t *index)
+int store_config(struct store *s, struct buf **config, uint64_t *index)
 {
     (void)s;
-    *index = 9;
-    return buf_copy("config", 6);
+    *index = world.config_status ? 0 : 9;
+    *config = world.config_status ? NULL : buf_copy("config", 6);
+    return world.config_status;
 }
 
 int store_install(struct store *s, const char *path, uint64_t *index, uint64_t *term)
@@ -169,10 +170,11 @@ static void on_rejected(void *ctx)
     world.rejections++;
 }
 
-static void on_replaced(void *ctx)
+static int on_replaced(void *ctx)
 {
     (void)ctx;
     assert_int_equal(world.applied_index, whole.index);
+    return 0;
 }
 
 static void on_installed(void *ctx, uint64_t index, struct buf *config)

@@ -44,6 +44,7 @@ struct fetching_world {
     bool results_pending; /* of batches, in the applier */
     void (*call)(void *ctx);
     void *call_ctx;
+    int config_status;
     int install_status;
     bool install_unsynced; /* it shows in spite of the error */
     uint64_t applied_index;

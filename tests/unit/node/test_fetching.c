@@ -252,6 +252,24 @@ static void an_installation_that_cannot_be_synced_goes_on(void **state)
     check_installed();
 }
 
+static void a_configuration_that_cannot_be_read_is_not_taken_for_none(void **state)
+{
+    (void)state;
+    start_receiving();
+    receive_the_rest();
+    world.config_status = -EIO;
+    for (int i = 0; i < 3; i++) {
+        run_install();
+        assert_true(world.paused);
+        assert_int_equal(world.driver_installs, 0);
+        world.now_us = pump();
+        pump();
+    }
+    world.config_status = 0;
+    check_installed();
+    assert_int_equal(world.installs, 1);
+}
+
 static void a_need_that_is_over_ends_it(void **state)
 {
     (void)state;
@@ -539,6 +557,7 @@ int main(void)
         TEST(a_damaged_store_is_mended_by_a_snapshot_of_its_own_entry),
         TEST(a_damaged_store_stays_paused_until_it_is_mended),
         TEST(leadership_goes_to_each_voter_in_turn_and_comes_to_rest),
+        TEST(a_configuration_that_cannot_be_read_is_not_taken_for_none),
         TEST(a_diverged_replica_is_no_source),
         TEST(a_snapshot_that_fails_its_scrub_is_not_fetched_again),
         cmocka_unit_test(whatever_happened_it_ends_well),

@@ -413,7 +413,8 @@ static void bytes_that_are_no_command_change_nothing(void **state)
     assert_int_equal(fingerprint(), before);
     assert_int_equal(store_applied_index(store), index + 3);
     uint64_t at = 0;
-    struct buf *config = store_config(store, &at);
+    struct buf *config;
+    assert_int_equal(store_config(store, &config, &at), 0);
     assert_int_equal(at, index + 3);
     assert_memory_equal(config->data, "the members", 11);
     buf_unref(config);

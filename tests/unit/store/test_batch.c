@@ -403,7 +403,8 @@ static void a_configuration_is_found_after_unsaved_ones(void **state)
     struct store_entry entry = next_entry(STORE_ENTRY_CONFIG, "members", 7);
     assert_int_equal(store_apply(store, &entry, 1, &result), 0);
     put_unsaved("a", "2");
-    struct buf *config = store_config(store, &index);
+    struct buf *config;
+    assert_int_equal(store_config(store, &config, &index), 0);
     assert_non_null(config);
     assert_int_equal(index, entry.index);
     buf_unref(config);

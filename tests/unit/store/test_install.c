@@ -40,7 +40,8 @@ static void the_state_is_the_snapshots(void **state)
     install();
     replica_check_new();
     uint64_t index;
-    struct buf *config = store_config(store, &index);
+    struct buf *config;
+    assert_int_equal(store_config(store, &config, &index), 0);
     assert_int_equal(index, replica.config_index);
     assert_int_equal(config->bytes, 7);
     buf_unref(config);
@@ -345,7 +346,9 @@ static void a_new_cluster_starts_from_a_snapshot(void **state)
     assert_int_equal(store_applied_index(store), replica.snapshot.index + STORE_RESTORE_INDEX_GAP);
     assert_string_equal(content_of(replica.kept_ino), "after");
     check_fingerprint();
-    assert_null(store_config(store, &index));
+    struct buf *config;
+    assert_int_equal(store_config(store, &config, &index), 0);
+    assert_null(config);
     assert_int_equal(store_level(store), 1);
     /* The old sessions are gone with what they held, and their numbers used up. */
     assert_int_equal(ino_of(ROOT, "new0"), 0);

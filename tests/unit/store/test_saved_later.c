@@ -378,7 +378,9 @@ static void ask_directory(void)
 static void ask_configuration(void)
 {
     uint64_t got_index = 0, want_index = 0;
-    struct buf *got = store_config(store, &got_index), *want = store_config(at_once, &want_index);
+    struct buf *got, *want;
+    assert_int_equal(store_config(store, &got, &got_index), 0);
+    assert_int_equal(store_config(at_once, &want, &want_index), 0);
     assert_int_equal(got_index, want_index);
     assert_int_equal(got != NULL, want != NULL);
     buf_unref(got);

@@ -6,12 +6,14 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "base/level.h"
 #include "store/scrub.h"
 #include "store/snapshot/evict.h"
 #include "store/snapshot/install.h"
 #include "store/sqlite/sql.h"
+#include "store/sqlite/vfs.h"
 
 #define ROOT STORE_ROOT_INO
 
@@ -130,6 +132,46 @@ static void any_changed_row_is_found(void **state)
     for (size_t i = 0; i < sizeof(changes) / sizeof(changes[0]); i++)
         if (scrub_after(changes[i]) != SCRUB_MISMATCH)
             fail_msg("not found: %s", changes[i]);
+    assert_int_equal(scrub(), 0);
+}
+
+static void flip_bit(const char *path, uint64_t page)
+{
+    uint8_t byte;
+    off_t at = (off_t)page * VFS_PAGE_BYTES - 100;
+    int fd = open(path, O_RDWR);
+    assert_int_equal(pread(fd, &byte, 1, at), 1);
+    byte ^= 1;
+    assert_int_equal(pwrite(fd, &byte, 1, at), 1);
+    close(fd);
+}
+
+/* Whichever tables there are: a new one is covered, or this fails. */
+static void a_bad_page_of_any_table_or_index_is_found(void **state)
+{
+    (void)state;
+    struct sql sql;
+    struct snapshot snapshot;
+    char path[REPLICA_PATH_BYTES + SNAPSHOT_NAME_BYTES], name[32];
+    for (int i = 0; i < 400; i++) { /* indexes of several pages, with equal keys */
+        snprintf(name, sizeof(name), "expires%d", i);
+        assert_int_equal(do_put(ROOT, name, "v"), 0);
+        assert_int_equal(apply(set_attribute(result.attr.ino, "user.raftfs.ttl", "1h")), 0);
+    }
+    assert_int_equal(snapshot_take(store, top, &never, &snapshot), 0);
+    snprintf(path, sizeof(path), "%s/%s", top, snapshot.name);
+    change_file(path, "DROP TABLE snapshot; INSERT OR IGNORE INTO names SELECT ino, parent, name "
+                      "FROM dentry; INSERT INTO garbage SELECT ino, 9, 9 FROM inode; VACUUM");
+    assert_int_equal(sql_open(&sql, path, SQLITE_OPEN_READONLY), 0);
+    uint64_t pages = sql_number(&sql, SQL_PAGE_COUNT, 0, 0);
+    sql_close(&sql);
+    assert_int_equal(scrub_snapshot(path, &never), 0);
+    for (uint64_t page = 1; page <= pages; page++) {
+        flip_bit(path, page);
+        if (scrub_snapshot(path, &never) != -EUCLEAN)
+            fail_msg("not found: page %ju", (uintmax_t)page);
+        flip_bit(path, page);
+    }
     assert_int_equal(scrub(), 0);
 }
 
@@ -287,6 +329,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(any_changed_row_is_found),
+        TEST(a_bad_page_of_any_table_or_index_is_found),
         TEST(garbage_does_not_count),
         TEST(a_table_and_its_index_must_agree),
         TEST(changes_between_steps_raise_no_alarm),
