@@ -99,6 +99,7 @@ struct handover_node {
     uint64_t boot;
     uint64_t session, next_seq; /* node/requests/changes.h */
     uint64_t heard_us;          /* until then it had a leader: the age of its lock lease */
+    uint64_t covers_install;    /* 0: a snapshot may have replaced the tree without invalidations */
 };
 
 struct handover_attr {

@@ -403,7 +403,7 @@ static void resume_serving(struct node *n, const struct mount_options *mount)
 {
     node_restore_session(n);
     if (mount->mountpoint)
-        n->mount = mount_restore(mount, n->predecessor);
+        node_restore_mount(n, mount);
     handover_free(n->predecessor);
     n->predecessor = NULL;
     node_start_loop(n);

@@ -80,6 +80,15 @@ static void on_changes_visible(void *ctx, const struct store_change *items, uint
         mount_changes_visible(mount, items, count);
 }
 
+/* The installation may take long yet, or fail to sync: the kernel's permissions must not wait. */
+static void on_tree_replaced(void *ctx)
+{
+    struct node *n = ctx;
+    struct mount *mount = n->mount;
+    if (mount)
+        mount_tree_replaced(mount);
+}
+
 static int open_store(struct node *n, bool create)
 {
     struct store_options options = {.dir = n->dir.path,
@@ -93,6 +102,7 @@ static int open_store(struct node *n, bool create)
                                     .rewrite_ended = on_rewrite_ended,
                                     .on_damage = on_damaged_query,
                                     .on_wal_corruption = on_wal_corruption,
+                                    .tree_replaced = on_tree_replaced,
                                     .changes_pending = on_changes_pending,
                                     .changes_visible = on_changes_visible};
     return store_open(&options, &n->store, n->why);

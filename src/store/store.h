@@ -178,6 +178,8 @@ struct store_options {
      */
     void (*changes_pending)(void *ctx, const struct store_change *changes, uint32_t count);
     void (*changes_visible)(void *ctx, const struct store_change *changes, uint32_t count);
+    /* Queries see a snapshot's tree, which is not synced yet. Likewise. */
+    void (*tree_replaced)(void *ctx);
     /* Whether readers may be waiting for the inode's rewrite; asked as it ends. NULL: none are. */
     bool (*has_readers)(void *ctx, uint64_t ino);
     /* Once queries see that end. The applying thread; the value is borrowed. NULL: not called. */

@@ -104,6 +104,7 @@ void node_save(struct node *n)
                                          .boot = n->dir.start,
                                          .session = changes_session(n->changes),
                                          .next_seq = changes_next_seq(n->changes),
+                                         .covers_install = true,
                                          .heard_us = leaderless_us ? leaderless_us
                                                                    : n->leases.iteration_us};
     handover_add(n->successor, HANDOVER_NODE, record);
@@ -122,6 +123,15 @@ void node_restore_session(struct node *n)
         barriers_session_open(n->barriers);
     n->persisting.boot_id_recorded = n->dir.boot == n->dir.start;
     n->contact.no_leader_since_us = record.heard_us;
+}
+
+void node_restore_mount(struct node *n, const struct mount_options *options)
+{
+    struct handover_node record;
+    handover_get(n->predecessor, HANDOVER_NODE, record);
+    n->mount = mount_restore(options, n->predecessor);
+    if (!record.covers_install)
+        mount_tree_replaced(n->mount);
 }
 
 void node_abandon_handovers(struct node *n, size_t own_bytes)

@@ -17,6 +17,7 @@ void node_save(struct node *n);
 
 /* Continues the session of n->predecessor; before the loop runs. */
 void node_restore_session(struct node *n);
+void node_restore_mount(struct node *n, const struct mount_options *options);
 
 /*
  * A fault has come before the predecessor's mount was served, or after this one was suspended. The

@@ -235,8 +235,11 @@ void node_open_catchup(struct node *n)
                                                            .on_unknown = on_unknown});
 }
 
+/* A successor reads all else that on_installed() needs from the store. */
 void node_close_catchup(struct node *n)
 {
+    if (n->restarts && n->mount && fetching_is_installing(n->fetching))
+        mount_snapshot_installed(n->mount);
     serving_close(n->serving);
     fetching_close(n->fetching);
     compaction_close(n->compaction);

@@ -438,6 +438,11 @@ void fetching_repair(struct fetching *f, struct raft_driver *driver, uint64_t no
     fetching_need(f, f->repair_index, now_us);
 }
 
+bool fetching_is_installing(const struct fetching *f)
+{
+    return f->state == INSTALLING;
+}
+
 bool fetching_cancel_repair(struct fetching *f, struct raft_driver *driver)
 {
     if (f->state == INSTALLING)

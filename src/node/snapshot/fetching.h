@@ -76,6 +76,9 @@ void fetching_need(struct fetching *fetching, uint64_t index, uint64_t now_us);
 /* The store is damaged. Said again until on_installed(). */
 void fetching_repair(struct fetching *fetching, struct raft_driver *driver, uint64_t now_us);
 
+/* Whether the store may show a snapshot for which on_installed() has not been called. */
+bool fetching_is_installing(const struct fetching *fetching);
+
 /* Resumes applying to the damaged store. False: too late, a snapshot is being installed. */
 bool fetching_cancel_repair(struct fetching *fetching, struct raft_driver *driver);
 

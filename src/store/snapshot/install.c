@@ -199,6 +199,8 @@ static int replace(struct install *in, const char *path)
             store_forget_marks(s);
             paths_forget(s);
             store_publish(s, &in->state);
+            if (s->options.tree_replaced)
+                s->options.tree_replaced(s->options.ctx);
             each_gone(in, keep);
         }
     }

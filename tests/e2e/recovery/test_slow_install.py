@@ -1,0 +1,48 @@
+# SPDX-License-Identifier: MIT
+"""A snapshot is visible before it is synced, and the node may restart in place in between."""
+import os
+import signal
+
+import pytest
+
+from faults import FaultyDisk
+from inotify import Watcher
+from restarts import eventually
+from snapshots import OFTEN, fill, pause_for_snapshot
+
+
+def shows_new_tree(node):
+    secret = os.stat(node.path("dir/secret"))
+    is_new = (secret.st_mode & 0o777, secret.st_size) == (0o600, 9)
+    return is_new and not os.path.exists(node.path("dir/gone"))
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_the_kernel_forgets_the_old_tree(cluster, restarts):
+    leader, _, lags = [cluster.add() for _ in range(3)]
+    disk = FaultyDisk(lags, "store.db$")
+    cluster.start_all([*OFTEN, "-o", "consistency=local"])
+    leader.write(".leader", leader.name)
+    assert leader.shell("mkdir dir; echo old > dir/secret; echo old > dir/gone").returncode == 0
+    cluster.wait_equal()
+    with Watcher(lags.path("dir")) as watcher:
+        leader.write("dir/watched", "")
+        watcher.wait(("create", "watched"))
+        assert os.stat(lags.path("dir/secret")).st_size == os.stat(lags.path("dir/gone")).st_size == 4
+        sent = pause_for_snapshot(lags, leader)
+        assert leader.shell("chmod 600 dir/secret; echo password > dir/secret; rm dir/gone").returncode == 0
+        fill(leader, pad=0, without=lags, beyond=sent)
+        with disk.stall():
+            lags.resume()
+            lags.hear("replaces the store")
+            disk.wait_stalled()
+            leader.wait_quorum(3)
+            if restarts:
+                lags.process.send_signal(signal.SIGUSR2)
+                leader.wait("the end of its event loop", lambda s: "up=no" in s[f"replica.{lags.name}"])
+            else:
+                eventually("an invalidation", lambda: shows_new_tree(lags))
+        lags.hear("restarted in place" if restarts else "is installed")
+        eventually("an invalidation", lambda: shows_new_tree(lags))
+        watcher.wait(("modify", "secret"))
+    cluster.wait_equal()
