@@ -36,6 +36,13 @@ const char *facts_get(const struct facts *f, const char *key)
     return "";
 }
 
+/* A joining node has no members, so none is missing, but it knows no leader either. */
+bool facts_has_quorum(const struct facts *f)
+{
+    return strncmp(facts_get(f, "quorum"), "yes", 3) == 0 &&
+           strcmp(facts_get(f, "leader"), "-") != 0;
+}
+
 /* Copies the value of the word "key=value", truncated to out_bytes. False: there is none. */
 static bool find_word(const char *line, const char *key, char *out, int out_bytes)
 {

@@ -215,19 +215,12 @@ static double now_s(void)
     return (double)t.tv_sec + (double)t.tv_nsec / 1e9;
 }
 
-/* A joining node has no members, so none is missing, but it knows no leader either. */
-static bool has_quorum(const struct facts *f)
-{
-    return strncmp(facts_get(f, "quorum"), "yes", 3) == 0 &&
-           strcmp(facts_get(f, "leader"), "-") != 0;
-}
-
 int ctl_wait(const struct ctl *ctl)
 {
     static struct facts facts;
     double end_s = now_s() + ctl->timeout_s;
     int fd, status = read_status(ctl, &fd, &facts);
-    while (status == CTL_DONE && !has_quorum(&facts)) {
+    while (status == CTL_DONE && !facts_has_quorum(&facts)) {
         double left_s = end_s - now_s();
         if (ctl->timeout_s >= 0 && left_s <= 0)
             return ctl_fail(CTL_NO_QUORUM, "%s", facts_get(&facts, "health"));
