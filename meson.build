@@ -29,6 +29,9 @@ isal = dependency('libisal')
 ssl = dependency('openssl', version: '>=3.0')
 aio = cc.find_library('aio', has_headers: 'libaio.h')
 xxhash = dependency('libxxhash')
+# Without these two, everything but raftfs-http is built.
+microhttpd = dependency('libmicrohttpd', version: '>=0.9.71', required: false)
+jansson = dependency('jansson', version: '>=2.11', required: false)
 cmocka = dependency('cmocka', required: false)
 
 inc = include_directories('src')

@@ -12,6 +12,7 @@ build_c = vcs_tag(input: 'build.c.in', output: 'build.c', replace_string: '@COMM
   fallback: 'not built from git')
 
 subdir('ctl')
+subdir('http')
 
 # The daemon is optimized as a whole, which saves 3 % of a write's processor time. The libraries
 # are not, so that the many test programs link quickly.

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: MIT
-# debian13.sh - builds the store in a Debian 13 root and runs its unit tests there.
+# debian13.sh - builds the store in a Debian 13 root and runs its unit tests there. It also
+# compiles raftfs-http, against libmicrohttpd 1.0.
 #
 # SQLite 3.45 and later read the content of large values past the page cache, in parts of pages.
 # Debian 12 has 3.40, Debian 13 has 3.46. The root is recreated each time, in memory, in a mount
@@ -10,7 +11,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 packages=gcc,libc6-dev,meson,pkgconf,libfuse3-dev,libuv1-dev,libsqlite3-dev,libaio-dev
-packages+=,libisal-dev,libssl-dev,libxxhash-dev,libcmocka-dev
+packages+=,libisal-dev,libssl-dev,libxxhash-dev,libcmocka-dev,libmicrohttpd-dev,libjansson-dev
 
 die() { echo "debian13.sh: $*" >&2; exit 1; }
 
@@ -39,4 +40,5 @@ mount --bind /dev "$root/dev"
 mount -t proc proc "$root/proc"
 chroot "$root" /bin/bash -euo pipefail -c "cd /raftfs
     [ -f $build/build.ninja ] || meson setup $build -Db_lundef=false -Dbuildtype=debugoptimized
+    ninja -C $build src/http/raftfs-http
     meson test -C $build --print-errorlogs --timeout-multiplier 4 'store-*'"

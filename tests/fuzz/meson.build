@@ -10,6 +10,7 @@ if cc.has_argument(traced)
       source / 'raft/core/config.c'), '1000000', [store_lib]],
     'frames': [wire, '1000000', []],
     'handshake': [wire, '1000000', []],
+    'http': [files(source / 'http/key.c', source / 'http/tokens.c'), '30000', []],
     'keys': [files(net / 'keys.c'), '500000', []],
     'log': [files(source / 'raft/log/format.c', source / 'raft/log/recovery.c'), '30000', []],
     'options': [files(source / 'absolute.c', source / 'options.c'), '200000', [raft_net, store_lib]],

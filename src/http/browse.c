@@ -1,0 +1,168 @@
+/* SPDX-License-Identifier: MIT */
+/* browse.c - /api/keys/KEY: a file's value or a directory's entries, read-only. */
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+#include "http/client_limits.h"
+#include "http/mount.h"
+#include "http/request.h"
+#include "http/tree.h"
+
+enum { ATTEMPTS = 100 };
+
+struct entry {
+    char *name;
+    mode_t mode;
+};
+
+static const char *type_name(mode_t mode)
+{
+    if (S_ISREG(mode))
+        return "file";
+    if (S_ISDIR(mode))
+        return "directory";
+    return S_ISLNK(mode) ? "symlink" : "other";
+}
+
+static json_t *base64(const unsigned char *data, size_t bytes)
+{
+    static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+    char *text = memory_alloc((bytes + 2) / 3 * 4 + 1), *out = text;
+    for (size_t at = 0; at < bytes; at += 3) {
+        size_t left = bytes - at;
+        uint32_t group = 0;
+        for (size_t i = 0; i < 3; i++)
+            group = group << 8 | (i < left ? data[at + i] : 0);
+        for (size_t i = 0; i < 4; i++)
+            *out++ = (char)(i <= left ? digits[group >> (18 - 6 * i) & 63] : '=');
+    }
+    json_t *string = json_stringn(text, (size_t)(out - text));
+    memory_free(text);
+    return string;
+}
+
+/* A value beyond the limit is left out, never truncated. */
+static void add_value(json_t *result, const struct array *value, off_t size)
+{
+    if (value->bytes > LIMIT_VALUE_BYTES) {
+        json_int_t bytes = (json_int_t)value->bytes;
+        json_object_set_new(result, "size", json_integer(size > bytes ? size : bytes));
+        json_object_set_new(result, "encoding", json_null());
+        json_object_set_new(result, "value", json_null());
+        return;
+    }
+    bool text = key_is_text(value->data, value->bytes);
+    json_object_set_new(result, "size", json_integer((json_int_t)value->bytes));
+    json_object_set_new(result, "encoding", json_string(text ? "utf-8" : "base64"));
+    json_object_set_new(result, "value",
+                        text ? json_stringn(value->data, value->bytes)
+                             : base64((const unsigned char *)value->data, value->bytes));
+}
+
+static int describe_file(const struct tree_file *file, json_t *result)
+{
+    /* Before the open, so that it is never newer than the value. */
+    char revision[32] = "";
+    if (getxattr(file->link, "user.raftfs.revision", revision, sizeof(revision) - 1) < 0 &&
+        errno != ENODATA && errno != EOPNOTSUPP)
+        return -errno;
+    int fd = open(file->link, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return -errno;
+    struct array value = {0};
+    int status = mount_read(fd, &value, LIMIT_VALUE_BYTES + 1);
+    close(fd);
+    if (status == 0) {
+        json_object_set_new(result, "revision", *revision ? reply_string(revision) : json_null());
+        json_object_set_new(result, "mtime", json_integer(file->stat.st_mtime));
+        add_value(result, &value, file->stat.st_size);
+    }
+    array_free(&value);
+    return status;
+}
+
+static int by_name(const void *a, const void *b)
+{
+    return strcmp(((const struct entry *)a)->name, ((const struct entry *)b)->name);
+}
+
+static bool is_listed(const char *name, bool in_root)
+{
+    return strcmp(name, ".") != 0 && strcmp(name, "..") != 0 &&
+           !(in_root && key_is_special(name, strlen(name)));
+}
+
+static int describe_directory(const struct tree_file *file, bool is_root, json_t *result)
+{
+    DIR *dir = opendir(file->link);
+    if (!dir)
+        return -errno;
+    struct entry *entries = memory_alloc(LIMIT_ENTRIES * sizeof(*entries));
+    size_t count = 0;
+    const struct dirent *next;
+    for (errno = 0; (next = readdir(dir)); errno = 0) {
+        if (!is_listed(next->d_name, is_root))
+            continue;
+        if (count == LIMIT_ENTRIES)
+            break;
+        entries[count++] = (struct entry){memory_strdup(next->d_name), DTTOIF(next->d_type)};
+    }
+    int status = next ? 0 : -errno;
+    json_object_set_new(result, "truncated", json_boolean(next != NULL));
+    closedir(dir);
+    qsort(entries, count, sizeof(*entries), by_name);
+    json_t *all = json_array();
+    for (size_t i = 0; i < count; i++) {
+        json_array_append_new(all, json_pack("{s:o, s:s}", "name", reply_string(entries[i].name),
+                                             "type", type_name(entries[i].mode)));
+        memory_free(entries[i].name);
+    }
+    memory_free(entries);
+    json_object_set_new(result, "entries", all);
+    return status;
+}
+
+static int describe(int root, const char *key, struct reply *reply)
+{
+    struct tree_file file;
+    int status = tree_find(root, key, &file);
+    if (status < 0)
+        return status;
+    mode_t mode = file.stat.st_mode;
+    json_t *result = json_pack("{s:o, s:s}", "key", reply_string(key), "type", type_name(mode));
+    if (S_ISREG(mode))
+        status = describe_file(&file, result);
+    else if (S_ISDIR(mode))
+        status = describe_directory(&file, *key == '\0', result);
+    close(file.fd);
+    if (status == 0)
+        *reply = reply_json(result);
+    else
+        json_decref(result);
+    return status == -ENOENT ? -ESTALE : status; /* the inode is gone; the key may not be */
+}
+
+static struct reply read_key(int root, void *key)
+{
+    struct reply reply = {0};
+    int status = -ESTALE; /* another node replaced or removed the file after the lookup */
+    for (int attempt = 0; status == -ESTALE && attempt < ATTEMPTS; attempt++)
+        status = describe(root, key, &reply);
+    return status < 0 ? tree_failure(-status) : reply;
+}
+
+struct reply serve_keys(const struct request *request)
+{
+    char key[KEY_BYTES];
+    const char *why = key_from_url(request->rest, key);
+    if (why)
+        return reply_line(400, "%s", why);
+    if (!key_is_within(key, request->grant.prefix))
+        return reply_line(403, "the key is outside this token's prefix");
+    return mount_call(MOUNT_KEYS, read_key, key, strlen(key) + 1);
+}

@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: MIT */
+/* client_limits.h - what raftfs-http grants a client. docs/http.md and raftfs-http(8) state each.
+ */
+#ifndef RAFTFS_HTTP_CLIENT_LIMITS_H
+#define RAFTFS_HTTP_CLIENT_LIMITS_H
+
+enum {
+    LIMIT_CONNECTIONS = 256,
+    LIMIT_TRANSFER_MS = 10000, /* to send a request, and again to receive its reply */
+    LIMIT_HEADER_BYTES = 32 * 1024,
+    LIMIT_BODY_BYTES = 1024 * 1024,
+    LIMIT_CALLS = 16,                /* on the mount at once, in each lane (mount.h) */
+    LIMIT_STATUS_MS = 2000,          /* for the mount to answer about itself */
+    LIMIT_KEYS_MS = 8000,            /* about keys: longer than the daemon's default timeout */
+    LIMIT_VALUE_BYTES = 1024 * 1024, /* the most that a reader sees as one version */
+    LIMIT_ENTRIES = 5000,            /* of a listing */
+    LIMIT_CHANGES = 500,             /* in one reply */
+};
+
+#endif

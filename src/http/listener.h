@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: MIT */
+/* listener.h - the listening socket, from -listen HOST:PORT. Thread: main. */
+#ifndef RAFTFS_HTTP_LISTENER_H
+#define RAFTFS_HTTP_LISTENER_H
+
+#include <netdb.h>
+#include <stdbool.h>
+
+struct listener {
+    char host[NI_MAXHOST]; /* numeric once it is open */
+    char port[NI_MAXSERV];
+    int fd;
+    bool loopback;
+};
+
+/* False: it is neither HOST:PORT nor [IPV6]:PORT. */
+bool listener_parse(struct listener *listener, const char *address);
+
+/* Port 0 becomes a free one. False after a message. */
+bool listener_open(struct listener *listener);
+
+#endif

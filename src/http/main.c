@@ -1,0 +1,220 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * main.c - raftfs-http: a status page, probes and read-only keys over HTTP, from a mount.
+ *
+ *     main.c       the command line, its files, and signals
+ *     listener.c   the socket
+ *     server.c     connections, TLS and headers: all that knows libmicrohttpd
+ *     routes.c     the table of paths; authentication
+ *       probes.c     /health and /metrics
+ *       monitor.c    /api/status and its history; rates.c computes the write rates
+ *       browse.c     /api/keys/
+ *       changes.c    /api/changes
+ *       page/        the page, which polls those three
+ *     tree.c       from a key to its file
+ *     mount.c      calls on the mount, with a deadline
+ *     tokens.c, key.c, reply.c, client_limits.h
+ *
+ * Another API, such as Consul's, is a row in routes.c and handlers that use mount_call().
+ *
+ * The program knows only what the mount's files say, and has only its user's rights.
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <getopt.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/build.h"
+#include "base/report.h"
+#include "base/service.h"
+#include "http/listener.h"
+#include "http/monitor.h"
+#include "http/mount.h"
+#include "http/server.h"
+#include "http/tokens.h"
+
+enum { EXIT_USAGE = 2, PEM_BYTES = 1024 * 1024, GUESSABLE_BYTES = 16 };
+
+static const char help[] =
+    "usage: raftfs-http -m DIR [-listen HOST:PORT] [-tokens FILE] [-tls-cert FILE -tls-key FILE]\n"
+    "\n"
+    "Serves a raftfs mount's status page, /health and /metrics; with a token, also its keys.\n"
+    "\n"
+    "  -m DIR              the mount point; it need not be mounted yet\n"
+    "  -listen HOST:PORT   where to listen (default 127.0.0.1:8500)\n"
+    "  -tokens FILE        lines of TOKEN ro|rw [PREFIX]; SIGHUP reloads it\n"
+    "  -tls-cert FILE      serve HTTPS with this certificate chain (PEM)\n"
+    "  -tls-key FILE       its private key (PEM)\n"
+    "  -help, -version\n"
+    "\n"
+    "See raftfs-http(8).\n";
+
+struct options {
+    const char *mount, *listen, *tokens, *certificate, *private_key;
+};
+
+__attribute__((noreturn)) static void usage_error(const char *what, const char *detail)
+{
+    fprintf(stderr, "raftfs-http: %s%s; see raftfs-http -help\n", what, detail);
+    exit(EXIT_USAGE);
+}
+
+static struct options parse_options(int argc, char **argv)
+{
+    static const struct option known[] = {
+        {"m", required_argument, NULL, 'm'},       {"listen", required_argument, NULL, 'l'},
+        {"tokens", required_argument, NULL, 't'},  {"tls-cert", required_argument, NULL, 'c'},
+        {"tls-key", required_argument, NULL, 'k'}, {"help", no_argument, NULL, 'h'},
+        {"version", no_argument, NULL, 'v'},       {0}};
+    struct options o = {.listen = "127.0.0.1:8500"};
+    for (int option; (option = getopt_long_only(argc, argv, ":", known, NULL)) != -1;) {
+        switch (option) {
+        case 'm':
+            o.mount = optarg;
+            break;
+        case 'l':
+            o.listen = optarg;
+            break;
+        case 't':
+            o.tokens = optarg;
+            break;
+        case 'c':
+            o.certificate = optarg;
+            break;
+        case 'k':
+            o.private_key = optarg;
+            break;
+        case 'h':
+            fputs(help, stdout);
+            exit(0);
+        case 'v':
+            printf("raftfs-http %s\n", build_text);
+            exit(0);
+        case ':':
+            usage_error(argv[optind - 1], " needs a value");
+        default:
+            usage_error("unknown option ", argv[optind - 1]);
+        }
+    }
+    if (optind < argc)
+        usage_error("unexpected argument ", argv[optind]);
+    if (!o.mount || !*o.mount)
+        usage_error("-m DIR is required", "");
+    if (!o.certificate != !o.private_key)
+        usage_error("-tls-cert and -tls-key must be given together", "");
+    return o;
+}
+
+/* Reads a file of at most `most` bytes, and adds a NUL that is not counted. False after a message.
+ */
+static bool read_file(const char *path, size_t most, bool secret, struct array *text)
+{
+    struct stat st;
+    int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    if (fd < 0 || fstat(fd, &st) < 0) {
+        report_error("cannot open %s: %s", path, strerror(errno));
+        if (fd >= 0)
+            close(fd);
+        return false;
+    }
+    int status = S_ISREG(st.st_mode) ? mount_read(fd, text, most + 1) : 0;
+    close(fd);
+    if (!S_ISREG(st.st_mode) || status < 0 || text->bytes > most) {
+        report_error("cannot read %s: %s", path,
+                     status < 0 ? strerror(-status) : "not a regular file of at most 1 MiB");
+        return false;
+    }
+    if (secret && (st.st_mode & S_IROTH))
+        report_warn("%s is readable by all users: run chmod o-r on it", path);
+    array_append(text, "", 1);
+    text->bytes--;
+    return true;
+}
+
+static bool load_tokens(const char *path)
+{
+    struct array text = {0};
+    struct tokens *tokens = NULL;
+    char why[TOKENS_WHY_BYTES];
+    if (read_file(path, TOKENS_FILE_BYTES, true, &text)) {
+        tokens = tokens_parse(text.data, text.bytes, why);
+        if (!tokens)
+            report_error("%s, %s", path, why);
+    }
+    array_free(&text);
+    if (!tokens)
+        return false;
+    if (tokens_shortest(tokens) < GUESSABLE_BYTES)
+        report_warn("%s has a token of fewer than %d characters, which could be guessed", path,
+                    GUESSABLE_BYTES);
+    size_t count = tokens_count(tokens);
+    tokens_install(tokens);
+    report_info("tokens loaded from %s: %zu", path, count);
+    return true;
+}
+
+static void wait_for_stop(const sigset_t *signals, const char *tokens)
+{
+    for (;;) {
+        int signal = sigtimedwait(signals, NULL, &(struct timespec){.tv_sec = 1});
+        if (signal == SIGTERM || signal == SIGINT)
+            return;
+        if (signal == SIGHUP && tokens && !load_tokens(tokens))
+            report_warn("tokens not reloaded: the previous ones remain valid");
+        server_expire();
+    }
+}
+
+int main(int argc, char **argv)
+{
+    static struct listener listener;
+    static struct array certificate, private_key;
+    struct options o = parse_options(argc, argv);
+    if (!listener_parse(&listener, o.listen))
+        usage_error("-listen needs HOST:PORT or [IPV6]:PORT, not ", o.listen);
+
+    sigset_t signals;
+    sigemptyset(&signals);
+    sigaddset(&signals, SIGTERM);
+    sigaddset(&signals, SIGINT);
+    sigaddset(&signals, SIGHUP);
+    pthread_sigmask(SIG_BLOCK, &signals, NULL);
+    signal(SIGPIPE, SIG_IGN);
+    memory_init();
+    json_set_alloc_funcs(memory_alloc, memory_free);
+    json_object_seed(0);
+    report_set_node("http");
+
+    if (o.tokens && !load_tokens(o.tokens))
+        return EXIT_USAGE;
+    if (o.certificate && !(read_file(o.certificate, PEM_BYTES, false, &certificate) &&
+                           read_file(o.private_key, PEM_BYTES, true, &private_key)))
+        return EXIT_USAGE;
+    if (!listener_open(&listener))
+        return EXIT_FAILURE;
+    if (o.tokens && !o.certificate && !listener.loopback)
+        report_warn("tokens and keys cross the network unencrypted: give -tls-cert and -tls-key");
+    mount_init(o.mount);
+    monitor_start();
+    if (!server_start(listener.fd, certificate.data, private_key.data)) {
+        report_error("cannot start the server%s",
+                     o.certificate ? ": check -tls-cert and -tls-key" : "");
+        _exit(o.certificate ? EXIT_USAGE : EXIT_FAILURE);
+    }
+    bool ipv6 = strchr(listener.host, ':');
+    report_info("serves %s at %s://%s%s%s:%s/", o.mount, o.certificate ? "https" : "http",
+                ipv6 ? "[" : "", listener.host, ipv6 ? "]" : "", listener.port);
+    service_ready();
+    wait_for_stop(&signals, o.tokens);
+
+    /*
+     * No request changes anything, so none is waited for. A call that is blocked on the mount can
+     * outlive even _exit(), and would keep the port.
+     */
+    shutdown(listener.fd, SHUT_RDWR);
+    _exit(0);
+}

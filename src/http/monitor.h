@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * monitor.h - samples the mount, and keeps the history that /api/status reports.
+ *
+ * .status is read five times a second and the metrics once, however many pages are open. Waiting
+ * for POLLPRI instead would need an open file, which would make umount(8) fail. A *period* is a
+ * span of samples with the same state, term and leader; one that is shorter than the interval
+ * between samples may go unseen.
+ *
+ * Ages are relative to the reply, so a browser's clock need not agree with this machine's.
+ *
+ * Thread: `monitor` samples; handlers read the history under its lock.
+ */
+#ifndef RAFTFS_HTTP_MONITOR_H
+#define RAFTFS_HTTP_MONITOR_H
+
+/* Returns after the first sample. The thread runs until the process exits. */
+void monitor_start(void);
+
+#endif

@@ -1,0 +1,11 @@
+/* SPDX-License-Identifier: MIT */
+/* page.h - the files in page/, which embed.sh turns into C. */
+#ifndef RAFTFS_HTTP_PAGE_H
+#define RAFTFS_HTTP_PAGE_H
+
+#include <stddef.h>
+
+extern const unsigned char index_html[], page_css[], page_js[], icon_svg[];
+extern const size_t index_html_bytes, page_css_bytes, page_js_bytes, icon_svg_bytes;
+
+#endif

@@ -1,0 +1,47 @@
+/* SPDX-License-Identifier: MIT */
+/* probes.c - /health and /metrics. Each request reads the mount; nothing is cached. */
+#include "http/mount.h"
+#include "http/request.h"
+
+static struct reply read_health(int root, void *argument)
+{
+    const bool *quorum_is_enough = argument;
+    struct facts *facts = memory_alloc(sizeof(*facts));
+    struct reply reply;
+    int status = mount_read_facts(root, facts);
+    if (status < 0) {
+        reply = mount_failure(".status", -status);
+    } else {
+        const char *health = facts_get(facts, "health");
+        bool good = *quorum_is_enough ? facts_has_quorum(facts) : strcmp(health, "ok") == 0;
+        if (!good && strcmp(health, "ok") == 0)
+            health = "no leader is known";
+        reply = reply_line(good ? 200 : 503, "%s", health);
+    }
+    memory_free(facts);
+    return reply;
+}
+
+struct reply serve_health(const struct request *request)
+{
+    bool quorum_is_enough = request_parameter(request, "quorum") != NULL;
+    return mount_call(MOUNT_STATUS, read_health, &quorum_is_enough, sizeof(quorum_is_enough));
+}
+
+static struct reply read_metrics(int root, void *argument)
+{
+    (void)argument;
+    struct array text = {0};
+    int status = mount_read_metrics(root, &text);
+    struct reply reply =
+        status < 0 ? mount_failure(".raft/metrics", -status)
+                   : reply_copy("text/plain; version=0.0.4; charset=utf-8", text.data, text.bytes);
+    array_free(&text);
+    return reply;
+}
+
+struct reply serve_metrics(const struct request *request)
+{
+    (void)request;
+    return mount_call(MOUNT_STATUS, read_metrics, NULL, 0);
+}

@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * request.h - a request as its handler sees it, and the handlers.
+ *
+ * A handler runs on its connection's thread, and may wait there. routes.c has checked the method
+ * and the token before.
+ */
+#ifndef RAFTFS_HTTP_REQUEST_H
+#define RAFTFS_HTTP_REQUEST_H
+
+#include "http/reply.h"
+#include "http/tokens.h"
+
+struct MHD_Connection;
+
+struct request {
+    struct MHD_Connection *connection;
+    const char *method;
+    const char *path;   /* still percent-encoded */
+    const char *rest;   /* the part of it after the route's */
+    struct grant grant; /* on routes that need a token */
+};
+
+/* The value of a query parameter, still percent-encoded; "" if it has none, NULL if absent. */
+const char *request_parameter(const struct request *request, const char *name);
+
+/* NULL if absent. */
+const char *request_header(const struct request *request, const char *name);
+
+typedef struct reply handler_fn(const struct request *request);
+
+handler_fn serve_health, serve_metrics; /* probes.c */
+handler_fn serve_status;                /* monitor.c */
+handler_fn serve_keys;                  /* browse.c */
+handler_fn serve_changes;               /* changes.c */
+
+/* routes.c: chooses the handler and runs it. */
+struct reply request_route(struct request *request);
+
+#endif

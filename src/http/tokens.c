@@ -1,0 +1,147 @@
+/* SPDX-License-Identifier: MIT */
+#include "http/tokens.h"
+
+#include <pthread.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/escape.h"
+#include "base/memory.h"
+
+struct token {
+    char secret[TOKEN_BYTES]; /* padded with zeros */
+    size_t bytes;
+    bool writes;
+    char *prefix;
+};
+
+struct tokens {
+    size_t count;
+    struct token all[TOKENS_MAX];
+};
+
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+static struct tokens *current;
+
+/* The token's position plus one, or 0. No branch depends on a secret. */
+static size_t search(const struct tokens *tokens, const char *token, size_t bytes)
+{
+    char padded[TOKEN_BYTES] = {0};
+    size_t found = 0;
+    if (bytes > TOKEN_BYTES)
+        return 0;
+    memcpy(padded, token, bytes);
+    for (size_t i = 0; i < tokens->count; i++) {
+        volatile size_t differs = tokens->all[i].bytes ^ bytes; /* volatile: no early exit */
+        for (size_t k = 0; k < TOKEN_BYTES; k++)
+            differs |= (unsigned char)(tokens->all[i].secret[k] ^ padded[k]);
+        found |= (i + 1) & -(size_t)(differs == 0);
+    }
+    return found;
+}
+
+static const char *parse_prefix(char *word, char key[KEY_BYTES])
+{
+    size_t bytes = strlen(word);
+    if (*word == '#') /* were it taken for a comment, the token would get the whole tree */
+        return "a comment needs a line of its own; in a prefix, write a leading # as \\043";
+    if (!escape_decode(word, &bytes))
+        return "a backslash in the prefix must be followed by three octal digits";
+    size_t slash = bytes > 0 && *word == '/';
+    return key_from_path(word + slash, bytes - slash, key);
+}
+
+static const char *parse_line(struct tokens *tokens, char *line)
+{
+    static const char blanks[] = " \t\r";
+    char *save, key[KEY_BYTES] = "";
+    char *secret = strtok_r(line, blanks, &save);
+    if (!secret || *secret == '#')
+        return NULL;
+    char *access = strtok_r(NULL, blanks, &save), *prefix = strtok_r(NULL, blanks, &save);
+    size_t bytes = strlen(secret);
+    if (!access || (strcmp(access, "ro") != 0 && strcmp(access, "rw") != 0))
+        return "expected TOKEN ro|rw [PREFIX]";
+    const char *why = prefix ? parse_prefix(prefix, key) : NULL;
+    if (why)
+        return why;
+    if (strtok_r(NULL, blanks, &save))
+        return "more than three words; in a prefix, write a space as \\040";
+    if (bytes > TOKEN_BYTES)
+        return "the token is longer than 256 characters";
+    for (size_t i = 0; i < bytes; i++)
+        if ((unsigned char)secret[i] <= ' ' || (unsigned char)secret[i] > '~')
+            return "the token has a character that is not printable ASCII";
+    if (search(tokens, secret, bytes))
+        return "an earlier line has the same token";
+    if (tokens->count == TOKENS_MAX)
+        return "more than 1,000 tokens";
+    struct token *token = &tokens->all[tokens->count++];
+    memcpy(token->secret, secret, bytes);
+    token->bytes = bytes;
+    token->writes = strcmp(access, "rw") == 0;
+    token->prefix = memory_strdup(key);
+    return NULL;
+}
+
+struct tokens *tokens_parse(const char *text, size_t bytes, char why[TOKENS_WHY_BYTES])
+{
+    struct tokens *tokens = memory_zalloc(sizeof(*tokens));
+    for (size_t at = 0, number = 1; at < bytes; number++) {
+        const char *end = memchr(text + at, '\n', bytes - at);
+        size_t length = end ? (size_t)(end - text) - at : bytes - at;
+        char *line = memcpy(memory_zalloc(length + 1), text + at, length);
+        const char *fault = strlen(line) < length ? "a NUL byte" : parse_line(tokens, line);
+        memory_free(line);
+        if (fault) {
+            snprintf(why, TOKENS_WHY_BYTES, "line %zu: %s", number, fault);
+            tokens_free(tokens);
+            return NULL;
+        }
+        at += length + 1;
+    }
+    return tokens;
+}
+
+void tokens_free(struct tokens *tokens)
+{
+    for (size_t i = 0; tokens && i < tokens->count; i++)
+        memory_free(tokens->all[i].prefix);
+    memory_free(tokens);
+}
+
+size_t tokens_count(const struct tokens *tokens)
+{
+    return tokens->count;
+}
+
+size_t tokens_shortest(const struct tokens *tokens)
+{
+    size_t shortest = SIZE_MAX;
+    for (size_t i = 0; i < tokens->count; i++)
+        if (tokens->all[i].bytes < shortest)
+            shortest = tokens->all[i].bytes;
+    return shortest;
+}
+
+void tokens_install(struct tokens *tokens)
+{
+    pthread_mutex_lock(&lock);
+    struct tokens *previous = current;
+    current = tokens;
+    pthread_mutex_unlock(&lock);
+    tokens_free(previous);
+}
+
+bool tokens_find(const char *token, size_t bytes, struct grant *grant)
+{
+    pthread_mutex_lock(&lock);
+    size_t found = current ? search(current, token, bytes) : 0;
+    if (found) {
+        grant->writes = current->all[found - 1].writes;
+        snprintf(grant->prefix, sizeof(grant->prefix), "%s", current->all[found - 1].prefix);
+    }
+    pthread_mutex_unlock(&lock);
+    return found;
+}

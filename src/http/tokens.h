@@ -1,0 +1,50 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * tokens.h - the token file, and what a token grants.
+ *
+ * A line is `TOKEN ro|rw [PREFIX]`, blank, or a comment that begins with #. No message quotes a
+ * line, since any word of a mistyped line may be a token.
+ *
+ * A lookup compares every byte of every token, so its time says nothing about their content or
+ * length, or about which one matched.
+ *
+ * Any thread. There is one current set, under a lock; a lookup copies its grant out.
+ */
+#ifndef RAFTFS_HTTP_TOKENS_H
+#define RAFTFS_HTTP_TOKENS_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+#include "http/key.h"
+
+enum {
+    TOKEN_BYTES = 256,
+    TOKENS_MAX = 1000,
+    TOKENS_FILE_BYTES = 1024 * 1024,
+    TOKENS_WHY_BYTES = 160,
+};
+
+struct grant {
+    bool writes;
+    char prefix[KEY_BYTES]; /* a key; "" for the whole tree */
+};
+
+struct tokens;
+
+/* NULL, with the line's number and its fault in `why`, if any line is wrong. */
+struct tokens *tokens_parse(const char *text, size_t bytes, char why[TOKENS_WHY_BYTES]);
+void tokens_free(struct tokens *tokens);
+
+size_t tokens_count(const struct tokens *tokens);
+
+/* The length of the shortest token; SIZE_MAX if there is none. */
+size_t tokens_shortest(const struct tokens *tokens);
+
+/* Makes them the current set, which then owns them. */
+void tokens_install(struct tokens *tokens);
+
+/* False: the current set lacks this token. */
+bool tokens_find(const char *token, size_t bytes, struct grant *grant);
+
+#endif

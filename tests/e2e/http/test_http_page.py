@@ -1,0 +1,97 @@
+# SPDX-License-Identifier: MIT
+"""The page in Chromium, without a reload. One test, because starting the browser is expensive."""
+import os
+import signal
+
+from browser import Browser
+from cluster import write_until_done
+from web import APP_TOKEN, until
+
+MARKUP = "<img src=x onerror=alert(1)>"
+
+
+def browse(browser, node):
+    assert browser.text("#browser") == ""
+    browser.type("#token", "wrong\n")
+    browser.wait("#login-error", "unknown token")
+    browser.type("#token", f"{APP_TOKEN}\n")
+    browser.wait("#content", "port")
+
+    name = os.fsdecode(MARKUP.encode() + b"\xff%#?")
+    write_until_done(node, "apple", "outside")
+    write_until_done(node, f"app/{name}", f"<b>{MARKUP}</b>")
+    assert "apple" not in browser.wait("#changes", f"app/{MARKUP}\\377%#?")
+    browser.click("#content button", MARKUP)
+    browser.wait("#content pre", f"<b>{MARKUP}</b>")
+    assert browser.run("return document.querySelectorAll('main img, main b').length") == 0
+    write_until_done(node, f"app/{name}", "a new value " + "x" * 300)
+    browser.wait("#content pre", "a new value")
+
+
+def fits_a_phone_in_both_schemes(browser):
+    backgrounds = set()
+    for scheme in "light", "dark":
+        browser.emulate(360, 740, scheme)
+        until("a page that fits", lambda: browser.run(
+            "return innerWidth === 360 && document.documentElement.scrollWidth <= 360"))
+        until(f"the {scheme} scheme", lambda: browser.run(
+            f"return matchMedia('(prefers-color-scheme: {scheme})').matches"))
+        backgrounds.add(browser.run("return getComputedStyle(document.body).backgroundColor"))
+    assert len(backgrounds) == 2
+
+
+def test_the_page_through_an_election(cluster, serve, top):
+    with Browser(top) as browser:  # first, so that its start does not starve the nodes
+        cluster.start(3, ("-o", "timeout=30"))
+        watched, first, third = cluster.nodes
+        os.mkdir(watched.path("app"))
+        watched.write("app/port", "5432")
+        server = serve(watched.mount)
+        origin = f"http://127.0.0.1:{server.port}/"
+        browser.open(origin)
+        browser.wait("#banner", "Healthy")
+        browser.wait("#members", watched.status()["version"], "unknown", "this node")
+        browse(browser, third)
+        fits_a_phone_in_both_schemes(browser)
+
+        write_until_done(watched, ".leader", first.name)
+        browser.wait("#timeline", f"{first.name} leads")
+        first.kill()
+        browser.wait("#banner", "Needs attention", f"{first.name} at {first.address} cannot be reached")
+        browser.wait("#members", "down", "leader")
+        until("the new term", lambda: (browser.text("#timeline li:first-child"), watched.status()),
+              lambda seen: f"{seen[1]['leader']} leads term {seen[1]['term']} " in seen[0])
+        third.kill()
+        browser.wait("#banner", "No quorum")
+        browser.wait("#timeline", "Quorum lost", f"{first.name} leads")
+        first.restart()
+        third.restart()
+        browser.wait("#banner", "Healthy")
+
+        server.process.send_signal(signal.SIGSTOP)  # harder to notice than a closed port
+        browser.wait("#banner", "Connection lost")
+        assert browser.run("return document.querySelectorAll('#banner.good, #members .good').length") == 0
+        assert browser.text("#facts dd").split() == ["unknown"] * 6
+        assert browser.text(".figure").split() == ["unknown"] * 2
+        server.process.send_signal(signal.SIGCONT)
+        browser.wait("#banner", "Healthy")
+
+        watched.kill()
+        browser.wait("#banner", "Mount unavailable", "has exited")
+        browser.wait("#feed-note", "Not current")
+        watched.restart()
+        browser.wait("#banner", "Healthy")
+
+        browser.click("#logout")
+        assert "a new value" not in browser.run("return document.body.textContent")
+        browser.open(f"{origin}#token={APP_TOKEN}")
+        browser.wait("#content", "port")
+        assert browser.run("return location.href") == origin
+        with open(server.tokens, "w"):
+            pass
+        server.process.send_signal(signal.SIGHUP)
+        browser.wait("#login-error", "unknown token")
+
+        assert browser.errors() == []
+        loaded = browser.run("return performance.getEntriesByType('resource').map((entry) => entry.name)")
+        assert loaded and all(url.startswith(origin) and APP_TOKEN not in url for url in loaded)

@@ -1,0 +1,96 @@
+# SPDX-License-Identifier: MIT
+"""web.py - a raftfs-http process, and requests to it."""
+import collections
+import http.client
+import json
+import os
+import signal
+import subprocess
+import time
+
+from cluster import PATIENCE_S, RAFTFS, Timeout, free_port
+
+HTTP = os.path.abspath(f"{os.path.dirname(RAFTFS)}/http/raftfs-http")
+TOKEN = "whole-tree-0123456789"
+APP_TOKEN = "only-app-0123456789"
+TOKENS = f"# for the tests\n\n{TOKEN} rw\n{APP_TOKEN} ro app\n"
+
+
+class Reply(collections.namedtuple("Reply", "status headers body")):
+    @property
+    def text(self):
+        return self.body.decode()
+
+    @property
+    def json(self):
+        assert self.headers["Content-Type"] == "application/json", self
+        return json.loads(self.text)
+
+
+def until(what, probe, condition=bool):
+    """Polls, since HTTP has no event to wait for. Returns the first result that is good."""
+    end = time.monotonic() + PATIENCE_S
+    while not condition(result := probe()):
+        if time.monotonic() > end:
+            raise Timeout(f"{what} does not happen: {result}")
+        time.sleep(0.05)
+    return result
+
+
+class Server:
+    def __init__(self, top, mount, options=(), tokens=TOKENS, program=HTTP, **popen):
+        self.port = free_port()
+        self.tokens = f"{top}/tokens.{self.port}"
+        self.log_path = f"{top}/http.{self.port}.log"
+        with open(os.open(self.tokens, os.O_WRONLY | os.O_CREAT, 0o600), "w") as f:
+            f.write(tokens)
+        os.chown(self.tokens, popen.get("user", -1), -1)
+        self.argv = [program, "-m", mount, "-listen", f"127.0.0.1:{self.port}",
+                     "-tokens", self.tokens, *options]
+        self.popen = popen
+        self.process = None
+
+    def start(self):
+        with open(self.log_path, "w") as log:
+            self.process = subprocess.Popen(self.argv, stderr=log, **self.popen)
+        self.hear(" serves ")
+
+    def log(self):
+        with open(self.log_path) as f:
+            return f.read()
+
+    def hear(self, what, times=1):
+        until(what, self.log, lambda log: log.count(what) >= times or self.process.poll() is not None)
+        assert self.process.poll() is None, self.log()
+
+    def stop(self):
+        self.process.send_signal(signal.SIGCONT)
+        self.process.terminate()
+        status = self.process.wait(PATIENCE_S)
+        self.process = None
+        assert status == 0, self.log()
+        for never in "Sanitizer", "runtime error", TOKEN, APP_TOKEN:
+            assert never not in self.log()
+
+    def connect(self):
+        return http.client.HTTPConnection("127.0.0.1", self.port, timeout=PATIENCE_S)
+
+    def ask(self, path, token=None, method="GET", headers=(), body=None):
+        connection = self.connect()
+        try:
+            connection.request(method, path, body,
+                               {**dict(headers), **({"Authorization": f"Bearer {token}"} if token else {})})
+            response = connection.getresponse()
+            return Reply(response.status, response.headers, response.read())
+        finally:
+            connection.close()
+
+    def wait(self, path, status, text="", token=None):
+        return until(f"{status} {text!r} for {path}", lambda: self.ask(path, token),
+                     lambda reply: reply.status == status and text in reply.text)
+
+    def wait_status(self, what, condition):
+        return until(what, lambda: self.ask("/api/status").json, condition)
+
+    def key(self, path, token=TOKEN):
+        return self.ask(f"/api/keys/{path}", token)
