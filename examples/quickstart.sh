@@ -4,7 +4,8 @@
 #
 # Installs the Debian packages that are missing (as root), builds, starts three nodes on
 # 127.0.0.1:8001-8003 with their mounts under $RAFTFS_QUICKSTART (default: ./quickstart), and leaves
-# them running. `quickstart.sh down` stops them; what they hold stays for the next time.
+# them running, with their status pages on 127.0.0.1:8501-8503. `quickstart.sh down` stops them;
+# what they hold stays for the next time.
 set -euo pipefail
 top=$(cd "$(dirname "$0")/.." && pwd)
 dir=${RAFTFS_QUICKSTART:-$PWD/quickstart}
@@ -20,14 +21,14 @@ wait_for() {
     shift 2
     end=$((SECONDS + seconds))
     until "$@" 2>/dev/null; do
-        [ "$SECONDS" -lt "$end" ] || die "$what did not happen within $seconds s; see $dir/node*.log"
+        [ "$SECONDS" -lt "$end" ] || die "$what did not happen within $seconds s; see $dir/*.log"
         read -r -t 0.05 <> <(:) || true
     done
 }
 
 is_running() { # and is no zombie whose parent does not care
-    [ -s "$dir/node$1.pid" ] &&
-        grep -q '^State:.[^ZX]' "/proc/$(cat "$dir/node$1.pid")/status" 2>/dev/null
+    [ -s "$dir/$1.pid" ] &&
+        grep -q '^State:.[^ZX]' "/proc/$(cat "$dir/$1.pid")/status" 2>/dev/null
 }
 is_stopped() { ! is_running "$1"; }
 sees_leader() { [ -n "$(leader_seen_by "$1")" ]; }
@@ -38,7 +39,7 @@ sees_leader_other_than() { sees_leader "$1" && [ "$(leader_seen_by "$1")" != "$2
 install_packages() {
     local missing=() package
     for package in gcc meson ninja-build pkg-config libfuse3-dev fuse3 libuv1-dev libsqlite3-dev \
-        libaio-dev libisal-dev libssl-dev libxxhash-dev; do
+        libaio-dev libisal-dev libssl-dev libxxhash-dev libmicrohttpd-dev libjansson-dev; do
         dpkg-query -W -f='${db:Status-Status}' "$package" 2>/dev/null | grep -qx installed ||
             missing+=("$package")
     done
@@ -55,13 +56,13 @@ build() {
     [ -f "$top/build/use/build.ninja" ] ||
         meson setup "$top/build/use" "$top" -Dbuildtype=release >"$dir/build.log" 2>&1 ||
         die "meson failed; see $dir/build.log"
-    ninja -C "$top/build/use" src/raftfs >"$dir/build.log" 2>&1 ||
+    ninja -C "$top/build/use" src/raftfs src/http/raftfs-http >"$dir/build.log" 2>&1 ||
         die "the build failed; see $dir/build.log"
 }
 
 start_node() {
     local n=$1 join=()
-    is_running "$n" && return 0
+    is_running "node$n" && return 0
     [ "$n" = 1 ] || join=(-join 127.0.0.1:8001)
     mkdir -p "$dir/node$n" 2>/dev/null || true # a killed node's mount point cannot even be looked at
     echo "\$ raftfs -id node$n -addr 127.0.0.1:800$n ${join[*]} $dir/node$n"
@@ -70,19 +71,35 @@ start_node() {
     echo $! >"$dir/node$n.pid"
     disown # it outlives this shell, which need not tell of its end
     wait_for 20 "serving of node$n" served_or_dead "$n"
-    is_running "$n" || die "node$n did not start: $(tail -n 1 "$dir/node$n.log")"
+    is_running "node$n" || die "node$n did not start: $(tail -n 1 "$dir/node$n.log")"
 }
-served_or_dead() { [ -e "$dir/node$1/.status" ] || ! is_running "$1"; }
+served_or_dead() { [ -e "$dir/node$1/.status" ] || ! is_running "node$1"; }
 
-stop_node() {
+start_page() {
+    local n=$1
+    is_running "http$n" && return 0
+    [ -s "$dir/tokens" ] ||
+        (umask 077 && echo "$(od -An -N16 -tx1 /dev/urandom | tr -d ' ') ro" >"$dir/tokens")
+    echo "\$ raftfs-http -m $dir/node$n -listen 127.0.0.1:850$n -tokens $dir/tokens"
+    : >"$dir/http$n.log"
+    setsid "$top/build/use/src/http/raftfs-http" -m "$dir/node$n" -listen "127.0.0.1:850$n" \
+        -tokens "$dir/tokens" >>"$dir/http$n.log" 2>&1 &
+    echo $! >"$dir/http$n.pid"
+    disown
+    wait_for 20 "the start of node$n's page" listens_or_dead "http$n"
+    is_running "http$n" || die "node$n's page did not start: $(tail -n 1 "$dir/http$n.log")"
+}
+listens_or_dead() { grep -q ' serves ' "$dir/$1.log" || ! is_running "$1"; }
+
+stop() {
     is_running "$1" || return 0
-    kill "$(cat "$dir/node$1.pid")"
-    wait_for 20 "the end of node$1" is_stopped "$1"
+    kill "$(cat "$dir/$1.pid")"
+    wait_for 20 "the end of $1" is_stopped "$1"
 }
 
 show_status() {
     for n in "${nodes[@]}"; do
-        is_running "$n" || continue
+        is_running "node$n" || continue
         say "node$n/.status"
         cat "$dir/node$n/.status"
     done
@@ -100,6 +117,9 @@ up() {
         wait_for 20 "a quorum of three for node$n" sees_quorum "$n" 3
     done
 
+    say "Starting their status pages"
+    for n in "${nodes[@]}"; do start_page "$n"; done
+
     cd "$dir"
     say "A write on one node is read on the others"
     run "echo value > node1/test-key"
@@ -109,7 +129,7 @@ up() {
     run "ls -l node2"
     show_status
 
-    local leader other
+    local leader other token
     leader=$(leader_seen_by 1)
     other=node$((${leader#node} % 3 + 1))
     say "Killing the leader, $leader"
@@ -124,11 +144,14 @@ up() {
     wait_for 20 "the return of $leader" sees_quorum "${leader#node}" 3
     run "cat $leader/test-key"
 
+    read -r token _ <"$dir/tokens"
     say "The cluster is up. Try"
     cat <<TEXT
     cd $dir
     echo hello > node1/greeting; cat node3/greeting
     watch -n 0.2 cat node2/.status
+Watch it in a browser; ports 8501 and 8503 show the other nodes' views:
+    http://127.0.0.1:8502/#token=$token
 Stop it with
     ${RAFTFS_QUICKSTART:+RAFTFS_QUICKSTART=$dir }$top/examples/quickstart.sh down
 The logs are $dir/node1.log, node2.log and node3.log.
@@ -138,7 +161,10 @@ TEXT
 case ${1:-up} in
 up) up ;;
 down)
-    for n in 3 2 1; do stop_node "$n"; done
+    for n in 3 2 1; do
+        stop "http$n"
+        stop "node$n"
+    done
     echo "The cluster is stopped; its data is in $dir."
     ;;
 *) die "usage: quickstart.sh [down]" ;;

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: MIT
-# package.sh [SUITE] - builds the Debian package in a bare Debian root, and uses it in another.
+# package.sh [SUITE] - builds the Debian packages in a bare Debian root, and uses them in another.
 #
-# SUITE is bookworm (Debian 12, the default) or trixie (13). The second root has only the package's
-# dependencies, systemd and python3. It is booted with systemd-nspawn, and tests/package/cases.sh runs
+# SUITE is bookworm (Debian 12, the default) or trixie (13). The second root has only their
+# dependencies, systemd, python3, curl and acl. systemd-nspawn boots it, and tests/package/cases.sh runs
 # in it. The roots are in memory, in a mount namespace, and gone with it; the package and the logs
 # stay in build/package. Needs root, /dev/fuse, the packages mmdebstrap and systemd-container, and the
 # Debian mirror that apt uses here.
@@ -64,12 +64,15 @@ run build 'cd / && lintian --allow-root --fail-on error --info /*.changes'
 
 say "Installing"
 root use
-cp "$out"/raftfs_*.deb "$top/use/opt/"
+cp "$out"/raftfs{,-http}_*.deb "$top/use/opt/"
 run use 'apt-get update -q
-    apt-get install -y -q --no-install-recommends /opt/raftfs_*.deb python3 systemd-sysv dbus' \
+    apt-get install -y -q --no-install-recommends /opt/raftfs_*.deb python3 systemd-sysv dbus
+    if dpkg -s libjansson4 || dpkg -s libmicrohttpd12 || dpkg -s libmicrohttpd12t64; then false; fi
+    apt-get install -y -q --no-install-recommends /opt/raftfs-http_*.deb acl curl' \
     >"$out/install.log" 2>&1 || die "$(tail -n 5 "$out/install.log")"
 run use 'cp /lib/systemd/system/raftfs@.service /opt/raftfs@node1.service
-    systemd-analyze verify --man=no /opt/raftfs@node1.service 2>&1 | tee /opt/verify.log
+    cp /lib/systemd/system/raftfs-http@.service /opt/raftfs-http@node1.service
+    systemd-analyze verify --man=no /opt/raftfs{,-http}@node1.service 2>&1 | tee /opt/verify.log
     [ ! -s /opt/verify.log ]'
 
 say "Under systemd"

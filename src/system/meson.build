@@ -16,3 +16,12 @@ install_subdir('../../docs', install_dir: docdir)
 foreach alias : ['mount.raftfs.8', 'mount.fuse.raftfs.8']
   install_symlink(alias, pointing_to: 'raftfs.8', install_dir: get_option('mandir') / 'man8')
 endforeach
+
+if is_variable('raftfs_http')
+  configure_file(input: 'raftfs-http@.service.in', output: 'raftfs-http@.service',
+    configuration: {'bindir': get_option('prefix') / get_option('bindir')},
+    install_dir: get_option('prefix') / 'lib/systemd/system')
+  install_data('raftfs-http.sysusers', rename: 'raftfs-http.conf',
+    install_dir: get_option('prefix') / 'lib/sysusers.d')
+  install_man('../../docs/man/raftfs-http.8')
+endif

@@ -2,8 +2,8 @@
 # SPDX-License-Identifier: MIT
 # boot.sh ROOT - boots ROOT twice with systemd-nspawn, and runs cases.sh in it after each boot.
 #
-# ROOT is a disposable Debian root with raftfs, systemd and python3 installed, and the package as
-# /opt/raftfs_*.deb. It gets a private network and a cgroup of its own. tests/package.sh runs this.
+# ROOT is a disposable Debian root with both packages, systemd, python3, curl and acl installed, and
+# raftfs as /opt/raftfs_*.deb. It gets a private network and a cgroup of its own. tests/package.sh runs this.
 set -euo pipefail
 
 root=$1

@@ -119,6 +119,42 @@ a_killed_node_is_restarted() {
     await_healthy
 }
 
+# answers STATUS PATH [TOKEN]
+answers() {
+    [ "$(curl -s -o /run/reply -w '%{http_code}' -H "Authorization: Bearer ${3:-}" "http://127.0.0.1:8500$2")" = "$1" ]
+}
+
+# The commands are those in the documentation. The service stays up for the remaining cases.
+the_status_page_runs_as_its_own_user() {
+    mkdir -m 750 /mnt/node1/app
+    (umask 027 && echo 5432 >/mnt/node1/app/port && echo secret >/mnt/node1/private)
+    cd /root
+    echo 'first-token-0123456789 ro' >tokens
+    sed -n '/^## As a service/,/^## Limits/s/^    //p' /usr/share/doc/raftfs/docs/http.md |
+        sed 's,/mnt/raft,/mnt/node1,' | bash -e
+    [ "$(stat -c %U "/proc/$(systemctl show --property MainPID --value raftfs-http@node1)")" = raftfs-http ]
+    await answers 200 /health
+    answers 200 /api/keys/app/port first-token-0123456789
+    grep -q 5432 /run/reply
+    answers 403 /api/keys/private first-token-0123456789
+    echo 'second-token-0123456789 ro' >/etc/raftfs-http/tokens
+    systemctl reload raftfs-http@node1
+    await answers 403 /api/keys/app/port first-token-0123456789
+    answers 200 /api/keys/app/port second-token-0123456789
+    fails logged raftfs-http@node1 token-0123456789
+}
+
+# Its sandbox has a mount namespace, which must neither keep the old mount nor miss the new one.
+the_status_page_follows_its_mount() {
+    systemctl stop raftfs@node1
+    answers 503 /health
+    grep -q 'no raftfs is mounted' /run/reply
+    systemctl restart raftfs-http@node1
+    systemctl start raftfs@node1
+    await answers 200 /api/keys/app/port second-token-0123456789
+    await_healthy
+}
+
 # The drop-in is the one in the manual.
 a_service_follows_its_mount() {
     mkdir /etc/systemd/system/app.service.d
@@ -247,7 +283,8 @@ FSTAB
 
 first_boot=(three_nodes_start another_users_watcher_sees_remote_changes a_stricter_sandbox_is_reported
     a_mistyped_name_fails a_skipped_setting_fails writes_fail_while_a_node_is_down
-    reload_rereads_the_keys a_killed_node_is_restarted a_service_follows_its_mount
+    reload_rereads_the_keys a_killed_node_is_restarted the_status_page_runs_as_its_own_user
+    the_status_page_follows_its_mount a_service_follows_its_mount
     fstab_mounts_again_at_once an_upgrade_restarts_no_node an_upgrade_in_place_keeps_files_and_locks
     the_watchdog_is_fed_after_a_restart data_moves_to_late_disks)
 
@@ -272,14 +309,15 @@ nodes_wait_for_their_disks() {
     fails touch /mnt/node1/lost # protected since the last boot
     touch /run/disks-ready
     await_healthy
+    await answers 200 /health
     await grep -qsx "before the reboot" /run/app.read
     await grep -qsx "before the reboot" /mnt/node4/key
 }
 
 data_survives_a_purge() {
     umount /mnt/node4
-    systemctl stop raftfs@node{1,2,3}
-    apt-get purge -y -q raftfs
+    systemctl stop raftfs@node{1,2,3} raftfs-http@node1
+    apt-get purge -y -q raftfs raftfs-http
     [ ! -e /usr/bin/raftfs ]
     ls /var/lib/raftfs/node3/store.db /etc/raftfs/key /etc/raftfs/node1.conf
     dpkg -i /opt/raftfs_*.deb

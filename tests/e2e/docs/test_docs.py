@@ -60,15 +60,22 @@ SCRIPTS = {
             """,
         "Try it": """
             cp -r /run/examples .
-            mkdir -p build/use/src
+            mkdir -p build/use/src/http
             # Its packages are installed, and it is built.
             touch build/use/build.ninja
             cp /run/bin/raftfs build/use/src
+            cp /run/bin/raftfs-http build/use/src/http
             ln -s /bin/true /run/bin/ninja
             printf '#!/bin/sh\\necho installed\\n' >/run/bin/dpkg-query
             chmod +x /run/bin/dpkg-query
             BLOCK 0
             grep serves quickstart/node3.log
+            # Its last words lead to the page, and the token in them works.
+            examples/quickstart.sh >said
+            link=$(grep -o 'http://127.0.0.1:8502/#token=.*' said)
+            curl -f -H "Authorization: Bearer ${link#*=}" "${link%#*}api/keys/other-key" | grep 'from node3'
+            examples/quickstart.sh down
+            if curl "${link%#*}"; then false; fi
             """,
         "Start a cluster": """
             BLOCK 0
@@ -139,6 +146,20 @@ SCRIPTS = {
             {
             BLOCK 0
             } | grep "key|value"
+            """,
+    },
+    "docs/http.md": {
+        "Start it": ONE + """
+            await "health: ok"
+            BLOCK 0
+            """,
+        "Tokens": ONE + """
+            mkdir /mnt/raft/app
+            echo 5432 >/mnt/raft/app/port
+            {
+            BLOCK 0
+            } >reply
+            grep '"value":"5432' reply
             """,
     },
     "docs/troubleshooting.md": {
@@ -212,6 +233,7 @@ ELSEWHERE = {
 
 # No commands, or such as are only looked at.
 SHOWN = {"docs/architecture.md": ["The parts", "One write", "One read", "One lock"],
+         "docs/http.md": ["As a service"],  # tests/package/cases.sh runs it
          "docs/running.md": ["Starting at boot"]}  # tests/package/cases.sh uses that drop-in
 
 

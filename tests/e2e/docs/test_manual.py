@@ -58,6 +58,7 @@ def test_every_command(page):
     script += "until grep -q 'feature_level: [2-9]' /mnt/node1/.status; do sleep 0.1; done\n"
     if page != "raftfs.8":
         script += "cd /mnt/node1\n"
+    script += "echo raftfs-http:x:64999:64999::/:/bin/false >>/etc/passwd\n"  # as its package does
     for file, text in blocks(page):
         if file:
             script += f"cat >>{file} <<'END'\n{text}END\n"

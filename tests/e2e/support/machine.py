@@ -13,6 +13,7 @@ ip link set lo up
 mount -t tmpfs tmpfs /run
 mkdir -p /run/bin /run/etc/raftfs /run/work
 cp "$raftfs" "$(dirname "$raftfs")/ctl/raftfsctl" "$source/src/system/mount.raftfs" /run/bin/
+cp "$(dirname "$raftfs")/http/raftfs-http" /run/bin/ || true  # earlier releases lack it
 cp "$source/tests/e2e/support/systemctl.py" /run/bin/systemctl
 cp -r "$source/examples" /run
 sed s,@bindir@,/run/bin, "$source/src/system/raftfs@.service.in" >/run/raftfs@.service
