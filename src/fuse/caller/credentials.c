@@ -80,8 +80,11 @@ static void parse_groups(struct array *groups, const char *text)
 /* The last of the real, effective, saved and file system ids. */
 static uint32_t parse_fs_id(const char *text)
 {
-    const char *last = strrchr(text, '\t');
-    return last ? (uint32_t)strtoul(last, NULL, 10) : UINT32_MAX;
+    char *end;
+    uint32_t id = (uint32_t)strtoul(text, &end, 10);
+    for (int i = 0; i < 3; i++)
+        id = (uint32_t)strtoul(end, &end, 10);
+    return id;
 }
 
 static const char *value_of(const char *line, const char *key)
