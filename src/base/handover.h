@@ -60,6 +60,7 @@ enum handover_type {
     HANDOVER_TRANSACTION,
     HANDOVER_OPENER,
     HANDOVER_LISTING,
+    HANDOVER_ENDING,
 };
 
 /* ---- The process. The preflight gets these three types alone. ---- */
@@ -202,7 +203,12 @@ struct handover_view {
 struct handover_rewrite {
     uint64_t handle, is_rewrite, written, has_turn, has_claim, displaced;
     uint64_t base_version, base_plain_changes, truncated_another, copy_lost, thread, files, age_ms;
-    uint64_t guessed;
+    uint64_t guessed, owes_close;
+};
+
+/* The end of a rewrite that has failed, and is sent again. */
+struct handover_ending {
+    uint64_t ino, claim;
 };
 
 enum { HANDOVER_ID_RANGES = 5 };

@@ -25,6 +25,7 @@
 #include "fuse/file/handle.h"
 #include "fuse/file/kept.h"
 #include "fuse/file/listings.h"
+#include "fuse/file/stream.h"
 #include "fuse/guard.h"
 #include "fuse/inotify/answers.h"
 #include "fuse/mount_handover.h"
@@ -238,8 +239,10 @@ static void leave(struct mount *m)
 {
     m->running++;
     deferred_commit_all(m);
-    if (m->running == 1)
+    if (m->running == 1) {
+        stream_close_all(m);
         rewrite_end_all(m);
+    }
     if (m->running == 1)
         held_locks_end_all(m);
     m->running--;

@@ -2,6 +2,7 @@
 #include "fuse/mount_handover.h"
 
 #include "fuse/file/deferred.h"
+#include "fuse/file/ending.h"
 #include "fuse/file/kept.h"
 #include "fuse/file/listings.h"
 #include "fuse/special/special.h"
@@ -54,6 +55,7 @@ void mount_save(struct mount *m, struct handover *h)
     handle_save_all(m, h);
     listings_save(m, h);
     rewrite_save_all(m, h);
+    ending_save_all(m, h);
     deferred_save_all(m, h);
     held_locks_save(m, h);
     special_save_all(m, h);
@@ -93,6 +95,7 @@ void mount_handover_restore(struct mount *m, const struct handover *h)
     handle_restore_all(m, h);
     listings_restore(m, h);
     rewrite_restore_all(m, h);
+    ending_restore_all(m, h);
     deferred_restore_all(m, h);
     held_locks_restore(m, h);
     fence_open(m);

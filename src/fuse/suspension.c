@@ -146,7 +146,7 @@ static void finish(struct mount *m)
 {
     special_wake_all_pollers(m);
     channel_close(m);
-    ending_drop_failed(m);
+    ending_suspend(m);
     timers_close(&m->timers);
     m->suspension.done = true;
     sem_post(&m->suspension.ended);

@@ -38,6 +38,7 @@
 #include "base/memory.h"
 #include "fuse/caller/caller.h"
 #include "fuse/file/holder.h"
+#include "fuse/file/stream.h"
 #include "fuse/file/submit.h"
 #include "store/apply/permit.h"
 #include "store/handover_attr.h"
@@ -125,6 +126,7 @@ static void remove_and_free(struct deferred *d)
 
 static void close_handle(struct handle *handle)
 {
+    stream_close(handle);
     rewrite_end(handle);
     handle_close(handle);
 }

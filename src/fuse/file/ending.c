@@ -8,6 +8,7 @@
 #include "base/rare.h"
 #include "fuse/file/inode.h"
 #include "fuse/file/states.h"
+#include "fuse/file/stream.h"
 #include "fuse/file/submit.h"
 
 enum { LONGEST_LINGER_US = 4000 };
@@ -17,7 +18,7 @@ struct ending {
     enum ending_state state;
     struct list_link link; /* in mount->endings, while it lingers or has failed */
     struct inode *inode;
-    uint64_t claim;
+    uint64_t claim; /* with the flags of stream.h */
     uint64_t since_us;
 };
 
@@ -136,12 +137,12 @@ void ending_begin(struct inode *inode)
 {
     struct mount *m = inode->mount;
     if (inode->ending) {
-        inode->ending->claim = m->claim_counter;
+        inode->ending->claim = stream_end_number(inode, inode->ending->claim);
         return;
     }
     struct ending *e = memory_alloc(sizeof(*e));
     *e = (struct ending){.inode = inode_get(m, inode->link.key),
-                         .claim = m->claim_counter,
+                         .claim = stream_end_number(inode, 0),
                          .since_us = clock_mono_us()};
     if (!timer_runs(&m->endings.timer))
         start_timer(m);
@@ -171,4 +172,34 @@ void ending_note_carrier(struct ending *e, int status)
 void ending_drop_failed(struct mount *m)
 {
     step_failed(m, ENDING_ON_DROP);
+}
+
+/* ---- A restart in place ---- */
+
+void ending_suspend(struct mount *m)
+{
+    list_for_each_entry (const struct ending, e, &m->endings.failed, link) {
+        const struct handover_ending record = {.ino = e->inode->link.key, .claim = e->claim};
+        array_append(&m->endings.suspended, &record, sizeof(record));
+    }
+    ending_drop_failed(m);
+}
+
+void ending_save_all(struct mount *m, struct handover *h)
+{
+    struct array *suspended = &m->endings.suspended;
+    for (size_t at = 0; at < suspended->bytes; at += sizeof(struct handover_ending))
+        handover_add_record(h, HANDOVER_ENDING, suspended->data + at,
+                            sizeof(struct handover_ending));
+    array_free(suspended);
+}
+
+void ending_restore_all(struct mount *m, const struct handover *h)
+{
+    struct handover_ending record;
+    handover_for_each (cursor, h, HANDOVER_ENDING, record) {
+        struct ending *e = memory_alloc(sizeof(*e));
+        *e = (struct ending){.inode = inode_get(m, record.ino), .claim = record.claim};
+        step(e, ENDING_ON_FAILURE);
+    }
 }

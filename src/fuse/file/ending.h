@@ -15,6 +15,7 @@
 #ifndef RAFTFS_FUSE_ENDING_H
 #define RAFTFS_FUSE_ENDING_H
 
+#include "base/handover.h"
 #include "base/list.h"
 #include "fuse/request/timer.h"
 #include "store/apply/command.h"
@@ -30,6 +31,7 @@ struct endings {
     uint64_t requests; /* that the channel had read when the timer was started */
     struct list failed;
     struct timer retry;
+    struct array suspended; /* of struct handover_ending */
 };
 
 void endings_init(struct endings *endings);
@@ -46,7 +48,12 @@ struct ending *ending_piggyback(struct mount *m, struct command *command);
 /* What became of its carrier: 0 if it was applied, whatever the result. NULL is allowed. */
 void ending_note_carrier(struct ending *ending, int status);
 
-/* The mount goes, or is handed over: leaves the ends that have failed to the leader. */
+/* The mount goes: leaves the ends that have failed to the leader. */
 void ending_drop_failed(struct mount *m);
+
+/* A successor retries them: the leader ends no stream while its node lives. */
+void ending_suspend(struct mount *m);
+void ending_save_all(struct mount *m, struct handover *h);
+void ending_restore_all(struct mount *m, const struct handover *h);
 
 #endif

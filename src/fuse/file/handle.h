@@ -18,7 +18,8 @@
  *                    (pins.h). Any other READ sees this node's replica.
  *     FSYNC, locks   commit the deferred change, and end the rewrite early.
  *     FLUSH          comes with each close(2). The last one commits the deferred change.
- *     RELEASE        follows the last close(2), and ends the rewrite (ending.h).
+ *     RELEASE        follows the last close(2), and ends the rewrite (ending.h) or its stream
+ *                    (stream.h).
  *
  * states.h has the states of the deferred change and of the rewrite.
  *
@@ -59,6 +60,7 @@ struct handle {
     bool copied;              /* from, by copy_file_range(2) */
     struct view view;         /* pins.h */
     struct rewriter rewriter; /* rewrite.h */
+    bool owes_close;          /* stream.h */
     bool lost;                /* its lock was (lock/fence.h) */
     struct list_link of_lost; /* in mount->fence.lost */
     bool fenced;              /* its deferred change and its pages are refused (likewise) */

@@ -55,6 +55,8 @@ struct inode {
     uint64_t rewritten_version; /* of the last change within a rewrite */
     struct ending *ending;      /* ending.h: one that waits for a ride */
 
+    bool has_unreported_close; /* stream.h: the next end reports it */
+
     /* readers.h */
     atomic_uint reader_count;
     struct list readers;

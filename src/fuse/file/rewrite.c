@@ -156,6 +156,12 @@ void rewrite_end(struct handle *handle)
     states_check(handle);
 }
 
+void rewrite_request_end(struct inode *inode)
+{
+    inode->claimed = true;
+    end_unused_claim(inode);
+}
+
 void rewrite_end_all(struct mount *m)
 {
     list_for_each (link, &m->rewriters)
@@ -270,7 +276,7 @@ static void note_claimed(struct handle *handle, int status, const struct store_r
     assert(w->claiming && rewrite_has_turn(w->state));
     w->claiming--;
     if (granted || status == REWRITES_QUEUED || status == -ETIMEDOUT || status == -EINTR) {
-        inode->claimed = true;
+        inode->claimed = handle->owes_close = true;
         rewrite_step(&w->state, REWRITE_ON_CLAIM);
     }
     if (granted && w->displaces)
@@ -500,7 +506,8 @@ void rewrite_save_all(struct mount *m, struct handover *h)
                                                 .thread = (uint32_t)w->thread,
                                                 .files = w->files,
                                                 .age_ms = w->age_ms,
-                                                .guessed = w->guessed};
+                                                .guessed = w->guessed,
+                                                .owes_close = handle->owes_close};
         if (!handle_writes(handle) && !rewrite_is_active(w->state))
             continue;
         handover_add(h, HANDOVER_REWRITE, record);
@@ -523,6 +530,14 @@ static void restore_state(struct handle *handle, const struct handover_rewrite *
         rewrite_step(state, REWRITE_ON_CLAIM);
 }
 
+/* Version 0.2.0 does not say so. A handle that has written with such flags has had a claim. */
+static bool owes_close(const struct handle *handle, const struct handover_rewrite *record)
+{
+    bool was_rewrite = record->is_rewrite || rewrite_by_flags(handle->flags, true);
+    return record->owes_close || record->has_claim ||
+           (was_rewrite && record->written && handle->mount->claim_counter);
+}
+
 void rewrite_restore_all(struct mount *m, const struct handover *h)
 {
     struct handover_rewrite record;
@@ -533,6 +548,7 @@ void rewrite_restore_all(struct mount *m, const struct handover *h)
             w, &(struct command){.data = cursor.data, .data_bytes = (uint32_t)cursor.data_bytes});
         w->written = record.written;
         w->guessed = record.guessed;
+        handle->owes_close = owes_close(handle, &record);
         restore_state(handle, &record);
         w->base_version = record.base_version;
         w->base_plain_changes = (uint32_t)record.base_plain_changes;

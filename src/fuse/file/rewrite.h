@@ -133,6 +133,9 @@ void rewrite_note_plain_change(struct mount *m, uint64_t ino, struct handle *han
 /* The handle is closed, or an ordinary stream from now on. */
 void rewrite_end(struct handle *handle);
 
+/* Has an end sent although there may be no claim: at once, or when the running rewrite ends. */
+void rewrite_request_end(struct inode *inode);
+
 /* The mount goes. */
 void rewrite_end_all(struct mount *m);
 

@@ -7,6 +7,7 @@
 #include "base/memory.h"
 #include "fuse/file/ending.h"
 #include "fuse/file/handle.h"
+#include "fuse/file/stream.h"
 #include "fuse/request/request.h"
 
 struct submission {
@@ -158,6 +159,7 @@ void submit_change(struct mount *m, const struct command *command,
     *s = (struct submission){
         .mount = m, .options = *options, .claims = command->claim, .done = done, .ctx = ctx};
     change.lease = options->lease;
+    stream_flag_change(options->origin.handle, &change);
     if (options->target != SUBMIT_ORPHAN)
         s->ending = ending_piggyback(m, &change);
     start(s, &change);

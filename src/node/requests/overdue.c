@@ -3,6 +3,7 @@
 
 #include "base/level.h"
 #include "base/map.h"
+#include "store/apply/command.h"
 
 void overdue_init(struct overdue *o, struct store *store, struct changes *changes, uv_loop_t *loop)
 {
@@ -30,10 +31,11 @@ static void on_ended(struct backend_change *change, int status, const struct sto
 
 static void end_claim(struct overdue *o, struct overdue_end *end, const struct store_claim *claim)
 {
+    bool has_streams = store_level(o->store) >= LEVEL_CLOSE_EVENTS;
     struct command command = {.op = COMMAND_END_REWRITE,
                               .ino = claim->ino,
                               .owner = claim->session,
-                              .ended = claim->number};
+                              .ended = claim->number | (has_streams ? REWRITES_EARLY : 0)};
     *end = (struct overdue_end){.overdue = o,
                                 .change = {.command = command_encode(&command), .done = on_ended}};
     o->pending++;

@@ -108,6 +108,14 @@ enum command_lock {
     COMMAND_LOCK_OVERTAKES = 1 << 4, /* AWAIT_LOCK: passes waiters that have no turn */
 };
 
+/*
+ * Flags in the number of a rewrite's end (rewrites.h), from LEVEL_CLOSE_EVENTS on. Without them the
+ * end is the session's last close of the file.
+ */
+#define REWRITES_STILL_OPEN (UINT64_C(1) << 62) /* a descriptor that has rewritten the file is */
+#define REWRITES_NOT_CLOSED (UINT64_C(1) << 63) /* and none was closed: no close is reported */
+#define REWRITES_EARLY      (REWRITES_STILL_OPEN | REWRITES_NOT_CLOSED)
+
 /* User or group ids. Unused ranges are empty, and come last. */
 struct command_ids {
     struct {

@@ -39,11 +39,6 @@
 #include "store/apply/command.h"
 #include "store/tables/tree.h"
 
-/* Flags in the number of an end, from LEVEL_CLOSE_EVENTS on. Without them it is the last close. */
-#define REWRITES_STILL_OPEN (UINT64_C(1) << 62) /* a descriptor that has rewritten the file is */
-#define REWRITES_NOT_CLOSED (UINT64_C(1) << 63) /* and none was closed: no close is reported */
-#define REWRITES_EARLY      (REWRITES_STILL_OPEN | REWRITES_NOT_CLOSED)
-
 /*
  * The last check of a rule that is about to empty or write `inode`. Queues the command's claim, if
  * it has one. 0: go on, and store `inode`, which may have got the mark. Otherwise REWRITES_QUEUED.

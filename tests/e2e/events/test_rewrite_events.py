@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: MIT
 """Watchers on other nodes see a rewrite as one change, at its end."""
-import contextlib
 import os
 import select
 import shlex
@@ -46,49 +45,21 @@ def until_marker(watcher, there):
     return [event[:2] for event in watcher.wait(("create dir", name))[:-1]]
 
 
-def test_one_close_write_at_the_end(three, pair):
+def test_one_close_write_at_the_end(pair):
+    """test_close_events.py has the rewrites that end early."""
     here, there = pair
-
-    def rewrite(name, end):
-        seen = []
-        with open(os.open(there.path(f"dir/{name}"), REWRITE, 0o644), "wb", buffering=0) as file:
-            for part in b"one ", b"two ", b"three":
-                file.write(part)
-                seen += watcher.wait(("modify", name))
-            end(file)
-            if not file.closed:
-                seen += watcher.wait(("close_write", name))
-        return [what for what, of, *_ in seen + until_marker(watcher, there) if of == name]
-
     here.shell(f"echo >dir/theirs; chown {NOBODY} dir/theirs; echo >dir/link; ln dir/link other")
     with Watcher(here.path("dir")) as watcher:
         until_marker(watcher, there)
-        for name, end in [("conf", lambda file: file.close()),
-                          ("new", lambda file: file.close()),
-                          ("theirs", lambda file: file.close()),
-                          ("link", lambda file: file.close()),
-                          ("conf", os.fsync),
-                          ("conf", lambda file: file.write(bytes(1024 * 1024)))]:
-            events = in_time(three, lambda: rewrite(name, end))
+        for name in "conf", "new", "theirs", "link":
+            seen = []
+            with open(os.open(there.path(f"dir/{name}"), REWRITE, 0o644), "wb", buffering=0) as file:
+                for part in b"one ", b"two ", b"three":
+                    file.write(part)
+                    seen += watcher.wait(("modify", name))
+            events = [what for what, of, *_ in seen + until_marker(watcher, there) if of == name]
             assert events[-1] == "close_write" and set(events[:-1]) <= {"create", "modify"}, name
     assert here.read("dir/theirs") == "one two three"
-
-
-def test_a_rewrite_that_is_never_closed(three, pair):
-    """Its writer idles, or its node dies."""
-    here, there = pair
-    with Watcher(here.path("dir")) as watcher:
-        until_marker(watcher, there)
-        with open(there.path("dir/conf"), "wb", buffering=0) as file:
-            file.write(b"idle")
-            watcher.wait(("modify", "conf"), ("close_write", "conf"))
-        until_marker(watcher, there)
-        with contextlib.suppress(OSError), open(there.path("dir/conf"), "wb", buffering=0) as file:
-            file.write(b"killed")
-            there.kill()
-        watcher.wait(("modify", "conf"), ("close_write", "conf"))
-    assert here.read("dir/conf") == "killed"
-    there.restart()
 
 
 def lines_until(stream, last):

@@ -7,7 +7,6 @@
 #include "base/level.h"
 #include "store/apply/change_set.h"
 #include "store/apply/events.h"
-#include "store/apply/rewrites.h"
 
 #define ROOT STORE_ROOT_INO
 

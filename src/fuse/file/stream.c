@@ -1,0 +1,62 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/file/stream.h"
+
+#include "base/level.h"
+#include "fuse/file/handle.h"
+#include "store/apply/command.h"
+
+static bool is_enabled(const struct mount *m)
+{
+    return store_level(m->store) >= LEVEL_CLOSE_EVENTS;
+}
+
+static bool changes_content(const struct command *command)
+{
+    return command->op == COMMAND_WRITE || command->op == COMMAND_FALLOCATE ||
+           (command->op == COMMAND_SETATTR && (command->set & COMMAND_SET_SIZE));
+}
+
+void stream_flag_change(const struct handle *handle, struct command *command)
+{
+    if (handle && handle->owes_close && !command->claim && changes_content(command) &&
+        is_enabled(handle->mount))
+        command->flags |= COMMAND_UNCLOSED;
+}
+
+static bool is_still_open(const struct inode *inode)
+{
+    list_for_each_entry (const struct handle, handle, &inode->handles, of_inode)
+        if (handle->owes_close)
+            return true;
+    return false;
+}
+
+uint64_t stream_end_number(struct inode *inode, uint64_t lingering)
+{
+    struct mount *m = inode->mount;
+    bool closed = inode->has_unreported_close || (lingering && !(lingering & REWRITES_NOT_CLOSED));
+    inode->has_unreported_close = false;
+    if (!is_enabled(m) || !is_still_open(inode))
+        return m->claim_counter;
+    return m->claim_counter | (closed ? REWRITES_STILL_OPEN : REWRITES_EARLY);
+}
+
+void stream_close(struct handle *handle)
+{
+    bool reports = handle->owes_close && is_enabled(handle->mount);
+    handle->owes_close = false;
+    if (!reports)
+        return;
+    handle->inode->has_unreported_close = true;
+    rewrite_request_end(handle->inode);
+}
+
+/* Without a leader an end would only delay the exit: the lease or the session ends the stream. */
+void stream_close_all(struct mount *m)
+{
+    bool has_leader = m->backend->has_leader(m->backend->ctx);
+    list_for_each_entry (struct handle, handle, &m->handles, of_mount) {
+        handle->owes_close = handle->owes_close && has_leader;
+        stream_close(handle);
+    }
+}
