@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <linux/capability.h>
 #include <linux/fuse.h>
+#include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -26,9 +27,25 @@ enum {
 
 static const struct command_ids all_ids = {.ranges = {{.count = UINT32_MAX}}};
 
+/* The /proc of another PID namespace has other threads under the same numbers. */
+static bool proc_is_own;
+
+static void check_proc(void)
+{
+    char self[PATH_BYTES] = {0};
+    proc_is_own =
+        readlink("/proc/self", self, sizeof(self) - 1) > 0 && strtol(self, NULL, 10) == getpid();
+}
+
 static FILE *open_entry(pid_t thread, const char *name)
 {
+    static pthread_once_t checked = PTHREAD_ONCE_INIT;
     char path[PATH_BYTES];
+    pthread_once(&checked, check_proc);
+    if (!proc_is_own) {
+        errno = ENOENT;
+        return NULL;
+    }
     snprintf(path, sizeof(path), "/proc/%d/%s", (int)thread, name);
     return fopen(path, "re");
 }
@@ -55,6 +72,8 @@ struct status {
     struct array groups;
     uint32_t capabilities; /* the first 32 effective ones, in the thread's user namespace */
     uint64_t blocked_signals;
+    uint32_t worker_lacks; /* capabilities, if the request is a worker's that was started under its
+                              ids */
 };
 
 /* False: there is no such thread. */
@@ -147,8 +166,10 @@ static enum visibility inspect(fuse_req_t req, struct status *s)
     *s = (struct status){.capabilities = UINT32_MAX};
     enum visibility visibility = ctx->pid > 0 ? read_status(ctx->pid, s) : HIDDEN;
     if (visibility == VISIBLE && is_io_worker(s)) {
+        uint32_t lacks = s->uid == ctx->uid ? ~s->capabilities : 0;
         array_free(&s->groups);
         visibility = read_status(s->process, s);
+        s->worker_lacks = lacks;
     }
     if (visibility == VISIBLE && (s->uid != ctx->uid || s->gid != ctx->gid))
         visibility = ABSENT;
@@ -227,8 +248,11 @@ static bool has_root_capabilities(uint32_t capabilities)
     return (capabilities & ROOT_CAPABILITIES) == ROOT_CAPABILITIES;
 }
 
+enum check { CHECKED, UNCHECKED }; /* by the kernel */
+
 /* Lists the capabilities also of root; abbreviate() makes that the form of a command. */
-static enum visibility read_credentials(struct command_caller *caller, fuse_req_t req)
+static enum visibility read_credentials(struct command_caller *caller, fuse_req_t req,
+                                        enum check check)
 {
     const struct fuse_ctx *ctx = fuse_req_ctx(req);
     struct status s;
@@ -240,6 +264,8 @@ static enum visibility read_credentials(struct command_caller *caller, fuse_req_
         .group_count = (uint16_t)(count < COMMAND_MAX_GROUPS ? count : COMMAND_MAX_GROUPS),
         .groups = (const void *)s.groups.data,
         .capabilities = s.capabilities & PERMIT_CAPABILITIES};
+    if (check == UNCHECKED) /* the main thread may have raised them after the submission */
+        caller->capabilities &= ~s.worker_lacks;
     if (caller->capabilities) {
         caller->mapped_uids = visibility == VISIBLE ? mapped_ids(s.thread, "uid_map") : all_ids;
         caller->mapped_gids = visibility == VISIBLE ? mapped_ids(s.thread, "gid_map") : all_ids;
@@ -283,7 +309,7 @@ void caller_close(struct command_caller *caller)
 
 bool caller_init_exact(struct command_caller *caller, fuse_req_t req)
 {
-    bool known = read_credentials(caller, req) == VISIBLE;
+    bool known = read_credentials(caller, req, CHECKED) == VISIBLE;
     if (!known && caller->uid == 0)
         make_root(caller);
     else
@@ -385,7 +411,7 @@ int caller_access(fuse_req_t req, struct store *store, const struct store_attr *
         (!(want & ~owner) && fuse_req_ctx(req)->uid == attr->uid))
         return 0;
     struct command_caller caller;
-    if (read_credentials(&caller, req) != VISIBLE)
+    if (read_credentials(&caller, req, CHECKED) != VISIBLE)
         return 0;
     abbreviate(&caller);
     caller_prefer(&caller, req, attr->gid);
@@ -398,7 +424,7 @@ int caller_access(fuse_req_t req, struct store *store, const struct store_attr *
 
 void caller_init_opener(struct command_caller *opener, fuse_req_t req)
 {
-    read_credentials(opener, req);
+    read_credentials(opener, req, UNCHECKED);
     abbreviate(opener);
 }
 
@@ -425,7 +451,7 @@ static bool read_unchecked(struct command_caller *caller, fuse_req_t req,
 {
     const struct mount *m = fuse_req_userdata(req);
     /* To go on without its groups would lift the restrictions that a group can stand for. */
-    if (read_credentials(caller, req) == ABSENT && m->async_dio)
+    if (read_credentials(caller, req, UNCHECKED) == ABSENT && m->async_dio)
         return false;
     /* A program with file capabilities keeps its ids, and root's handle sets it no limit. */
     if (m->async_dio && caller->uid != 0 && caller->uid != opener->uid)

@@ -11,7 +11,8 @@
  *                      makes AIO synchronous (connection.c), but one that version 0.2.0 made does
  *                      not. Only READ and WRITE are affected, so see "unchecked" below.
  *     io_uring worker  Its entry shows the credentials with which it was started, so that of the
- *                      process's main thread is read instead.
+ *                      process's main thread is read instead. An unchecked request has only the
+ *                      capabilities that both show.
  *     overrides        A personality of io_uring, overlayfs, nfsd, access(2) and a core dump act
  *                      with credentials that /proc does not show. If the ids differ, the caller is
  *                      unknown. If not, the request counts as the thread's own.
@@ -24,7 +25,8 @@
  *     a restart        The thread of a request that is handed over still waits. The credentials of
  *                      openers are handed over with their handles.
  *     no thread id     The caller is outside the daemon's PID namespace. It has no supplementary
- *                      groups, and all capabilities if its uid is 0, else none.
+ *                      groups, and all capabilities if its uid is 0, else none. If only /proc
+ *                      hides it, or is another namespace's, uid 0 has those that capget(2) gives.
  *
  * Most requests are *checked*: the kernel has tested the permission, and the test is repeated only
  * to catch a change by another node. There an unknown caller must not fail: uid 0 counts as root,

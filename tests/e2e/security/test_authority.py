@@ -62,9 +62,9 @@ def upgrade(node):
 
 # ---- Callers ----
 
-def set_capabilities(bits):
+def set_capabilities(bits, permitted=0):
     header = ctypes.create_string_buffer(struct.pack("Ii", CAPABILITY_VERSION_3, 0))
-    assert LIBC.capset(header, struct.pack("6I", bits, bits, 0, 0, 0, 0)) == 0
+    assert LIBC.capset(header, struct.pack("6I", bits, bits | permitted, 0, 0, 0, 0)) == 0
 
 
 def become(uid, groups=(), capabilities=0):
@@ -292,6 +292,18 @@ def test_an_io_uring_worker_has_the_rights_of_its_process(node, uid):
     assert sorted(os.listdir(node.path("group"))) == ["d", "k"]
 
 
+def test_an_io_uring_worker_gains_no_capabilities_that_are_raised_later(node):
+    """The daemon cannot tell whether that was before or after the submission."""
+    def program():
+        fd = os.open(".raft/txn", os.O_RDWR)
+        set_capabilities(0, CONTAINER)
+        ring = Ring()
+        set_capabilities(CONTAINER)
+        return ring.commit(fd, "get secret")
+
+    assert in_child(node, program) == "EACCES"
+
+
 def test_an_io_uring_personality_has_only_its_own_rights(node):
     def program():
         ring = Ring()
@@ -420,6 +432,29 @@ def test_root_in_a_container_keeps_its_rights(node):
         seen = in_child(node, lambda: become(0, [], CONTAINER),
                         lambda: commit(".", "put secret x", "mkdir closed/d"), lambda: read_events(fd))
     assert {"/removed/a/", "/closed/a/"} <= set(seen) and node.read("secret") == "x"
+
+
+def test_a_daemon_with_the_proc_of_another_pid_namespace(cluster):
+    """Root outside its namespace has all capabilities, and inside those that it holds."""
+    node = cluster.add()
+    program, node.program = os.path.abspath(node.program), f"{cluster.top}/contained"
+    install(node.program, script=f'exec unshare --pid --fork {program} "$@"')
+    node.start()
+    daemon, = children(node.process.pid)
+
+    def gets_secret(*command):
+        script = "printf 'get secret\\ncommit' | cat > .raft/txn"
+        return subprocess.run([*command, "sh", "-c", script], cwd=node.mount).returncode == 0
+
+    try:
+        node.wait_level()
+        populate(node)
+        inside = "nsenter", f"--target={daemon}", "--pid"
+        assert gets_secret() and gets_secret(*inside)
+        assert not gets_secret(*inside, "setpriv", "--bounding-set=-all", "--inh-caps=-all")
+    finally:
+        os.kill(daemon, signal.SIGTERM)
+        assert node.reap() == 0
 
 
 @pytest.mark.parametrize("limit", LIMITED_ROOTS)
