@@ -81,6 +81,7 @@ enum handover_text_key {
     HANDOVER_TEXT_KEY_FILE,
     HANDOVER_TEXT_RESTART_ERROR,
     HANDOVER_TEXT_UNPROTECTED, /* why -o protect=on has failed; it cannot be tried again */
+    HANDOVER_TEXT_BOUND,       /* the numeric address on which the node listened */
 };
 
 /* Data: the text. */

@@ -3,7 +3,7 @@
  * service.h - notifies the service manager, as sd_notify(3) does: one datagram of NAME=VALUE lines
  * to the socket that NOTIFY_SOCKET names.
  *
- * Without NOTIFY_SOCKET nothing is sent. Any thread.
+ * Without NOTIFY_SOCKET nothing is sent. Nothing waits for a full socket. Any thread.
  */
 #ifndef RAFTFS_BASE_SERVICE_H
 #define RAFTFS_BASE_SERVICE_H
@@ -12,6 +12,9 @@
 
 /* The mount serves: units that are ordered after this one may start. */
 void service_ready(void);
+
+/* Sends that again if the socket was full. To be called now and then. */
+void service_resend(void);
 
 /* How often to call service_alive(): half of the watchdog's limit. 0: there is no watchdog. */
 uint64_t service_alive_ms(void);

@@ -23,6 +23,7 @@
 #include "base/file.h"
 #include "base/memory.h"
 #include "base/report.h"
+#include "base/service.h"
 #include "node/identity/directory_lock.h"
 #include "node/identity/keyed.h"
 #include "node/identity/renamed.h"
@@ -256,7 +257,18 @@ static int init_driver(struct node *n)
     identity.boot_id = n->dir.start;
     identity.build = build_text;
     identity.keyring = n->options->keyring;
-    return raft_driver_init(&n->driver, &n->loop, &identity, &callbacks, n->why);
+    int status = raft_driver_init(&n->driver, &n->loop, &identity, &callbacks, n->why);
+    /* The name resolved in the preflight, and giving up now would end the mount. */
+    const char *bound = n->predecessor ? handover_text(n->predecessor, HANDOVER_TEXT_BOUND) : NULL;
+    if (status < 0 && bound && strcmp(bound, identity.listen) != 0) {
+        report_warn("%s; listening on %s as before", n->why, bound);
+        n->why[0] = '\0';
+        snprintf(identity.listen, sizeof(identity.listen), "%s", bound);
+        status = raft_driver_init(&n->driver, &n->loop, &identity, &callbacks, n->why);
+    }
+    if (status == 0)
+        raft_driver_bound_address(n->driver, n->bound_address);
+    return status;
 }
 
 static void init_requests(struct node *n)
@@ -356,6 +368,7 @@ static void serve(struct node *n, void (*on_serving)(void *ctx), void *ctx)
     keyring_describe(n->options->keyring, access);
     report_info("access: %s", access);
     while (signal != SIGTERM && signal != SIGINT && !n->restarts) {
+        service_resend();
         signal = sigtimedwait(&signals, NULL, &(struct timespec){.tv_sec = 1});
         if (signal == SIGHUP)
             reread_keys(n);

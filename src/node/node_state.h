@@ -139,6 +139,7 @@ struct node {
 
     struct joining joining;
 
+    char bound_address[RAFT_ADDRESS_BYTES];
     struct handover *predecessor; /* NULL: there is none, or it is restored */
     struct handover *successor;
     bool restarts; /* in place, instead of stopping */

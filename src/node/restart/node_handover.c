@@ -47,6 +47,8 @@ int node_preflight(const struct node_options *options, const struct handover *h,
     if (status == 0)
         status = check_format("log format", found.log, supported.log, why);
     if (status == 0)
+        status = raft_net_check_listen(options->address, why);
+    if (status == 0)
         status = datadir_continue(&dir, options->data_dir, options->name, -1, 0, why);
     if (status == 0)
         datadir_close(&dir);
@@ -108,6 +110,7 @@ void node_save(struct node *n)
                                          .heard_us = leaderless_us ? leaderless_us
                                                                    : n->leases.iteration_us};
     handover_add(n->successor, HANDOVER_NODE, record);
+    handover_add_text(n->successor, HANDOVER_TEXT_BOUND, n->bound_address);
     store_save_orphans(n->store, n->successor);
     history_save(snapshots_history(n->snapshots), n->successor);
     if (n->mount)

@@ -339,6 +339,11 @@ int raft_driver_init(struct raft_driver **out, uv_loop_t *loop,
     return 0;
 }
 
+void raft_driver_bound_address(const struct raft_driver *d, char out[RAFT_ADDRESS_BYTES])
+{
+    raft_net_bound_address(d->net, out);
+}
+
 static void part_closed(struct raft_driver *d)
 {
     if (--d->open_parts > 0)

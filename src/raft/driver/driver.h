@@ -110,6 +110,9 @@ int raft_driver_init(struct raft_driver **out, uv_loop_t *loop,
                      const struct raft_driver_callbacks *callbacks,
                      char why[RAFT_DRIVER_WHY_BYTES]);
 
+/* As raft_net_bound_address(). */
+void raft_driver_bound_address(const struct raft_driver *driver, char out[RAFT_ADDRESS_BYTES]);
+
 /* Where the state machine stands when the core starts. */
 struct raft_driver_start {
     const char *log_dir;

@@ -1,23 +1,16 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * HOST:PORT to socket addresses. A numeric host, in brackets if it is IPv6, costs nothing; only a
- * name goes to the resolver, which runs on libuv's thread pool, and may stand for several.
+ * name goes to the resolver (resolver.c), and may stand for several.
  */
+#include <errno.h>
 #include <netdb.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
-#include "base/memory.h"
 #include "raft/net/net_state.h"
-
-struct resolution {
-    uv_getaddrinfo_t request;
-    struct raft_net *net;
-    net_resolved_fn *done;
-    uint64_t key;
-    unsigned nth;
-};
 
 /* Splits the text; false if it is not HOST:PORT. */
 static bool split(const char *text, char host[RAFT_ADDRESS_BYTES], const char **port)
@@ -50,28 +43,6 @@ bool net_numeric(const char *text, struct sockaddr_storage *out)
     return split(text, host, &port) && is_numeric(host, port, out);
 }
 
-static const struct addrinfo hints = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM};
-
-static const struct sockaddr *nth_of(const struct addrinfo *found, unsigned nth)
-{
-    while (found && nth-- > 0)
-        found = found->ai_next;
-    return found ? found->ai_addr : NULL;
-}
-
-static void on_resolved(uv_getaddrinfo_t *request, int status, struct addrinfo *found)
-{
-    struct resolution *r = request->data;
-    struct raft_net *net = r->net;
-    net->resolving--;
-    if (!net->closing)
-        r->done(net, r->key, status == 0 ? nth_of(found, r->nth) : NULL, status);
-    uv_freeaddrinfo(found);
-    memory_free(r);
-    if (net->closing)
-        net_handle_closed(net);
-}
-
 void net_resolve(struct raft_net *net, const char *text, unsigned nth, net_resolved_fn *done,
                  uint64_t key)
 {
@@ -86,39 +57,45 @@ void net_resolve(struct raft_net *net, const char *text, unsigned nth, net_resol
         done(net, key, nth == 0 ? (struct sockaddr *)&address : NULL, 0);
         return;
     }
-    struct resolution *r = memory_zalloc(sizeof(*r));
-    r->net = net;
-    r->done = done;
-    r->key = key;
-    r->nth = nth;
-    r->request.data = r;
-    int rc = uv_getaddrinfo(net->loop, &r->request, on_resolved, host, port, &hints);
-    if (rc == 0) {
-        net->resolving++;
-        return;
-    }
-    memory_free(r);
-    done(net, key, NULL, rc);
+    net_resolver_start(net, host, port, nth, done, key);
 }
 
-int net_bind(uv_tcp_t *listener, const char *text)
+/* ---- Listening ---- */
+
+/* With a socket of its own, since a libuv handle keeps the family of its first attempt. */
+static int try_bind(struct sockaddr_storage address)
+{
+    bool is_ipv6 = address.ss_family == AF_INET6;
+    if (is_ipv6)
+        ((struct sockaddr_in6 *)&address)->sin6_port = 0;
+    else
+        ((struct sockaddr_in *)&address)->sin_port = 0;
+    int fd = socket(address.ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    if (fd < 0)
+        return uv_translate_sys_error(errno);
+    socklen_t bytes = is_ipv6 ? sizeof(struct sockaddr_in6) : sizeof(struct sockaddr_in);
+    int rc = bind(fd, (struct sockaddr *)&address, bytes) < 0 ? uv_translate_sys_error(errno) : 0;
+    close(fd);
+    return rc;
+}
+
+int net_find_own(const char *text, struct sockaddr_storage *out)
 {
     char host[RAFT_ADDRESS_BYTES];
     const char *port;
-    struct sockaddr_storage address;
+    struct addrinfo *all;
     if (!split(text, host, &port))
         return UV_EINVAL;
-    if (is_numeric(host, port, &address))
-        return uv_tcp_bind(listener, (struct sockaddr *)&address, 0);
-    uv_getaddrinfo_t request;
-    int rc = uv_getaddrinfo(listener->loop, &request, NULL, host, port, &hints);
-    if (rc < 0)
-        return rc;
-    for (struct addrinfo *found = request.addrinfo; found; found = found->ai_next) {
-        rc = uv_tcp_bind(listener, found->ai_addr, 0);
+    if (is_numeric(host, port, out))
+        return try_bind(*out);
+    int rc = net_getaddrinfo(host, port, &all);
+    for (const struct addrinfo *found = all; found; found = found->ai_next) {
+        *out = (struct sockaddr_storage){0};
+        memcpy(out, found->ai_addr, found->ai_addrlen);
+        rc = try_bind(*out);
         if (rc == 0)
             break;
     }
-    uv_freeaddrinfo(request.addrinfo);
+    uv_freeaddrinfo(all);
     return rc;
 }

@@ -1,6 +1,6 @@
 sources = files('accept.c', 'address.c', 'conn.c', 'handshake.c', 'invite.c', 'join.c', 'keyring.c',
-  'keys.c', 'local.c', 'names.c', 'net.c', 'peers.c', 'question.c', 'route.c', 'duplicate_rules.c',
-  'unauthenticated.c', 'tls.c', 'duplicate.c', 'wire.c')
+  'keys.c', 'local.c', 'names.c', 'net.c', 'peers.c', 'question.c', 'resolver.c', 'route.c',
+  'duplicate_rules.c', 'unauthenticated.c', 'tls.c', 'duplicate.c', 'wire.c')
 daemon_sources += sources
 raft_net = static_library('raft_net', sources,
-  include_directories: inc, dependencies: [uv, ssl])
+  include_directories: inc, dependencies: [uv, ssl, threads])

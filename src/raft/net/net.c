@@ -31,15 +31,28 @@ void net_count_bad_input(struct raft_net *net, const char *remote, const char *w
             remote, what);
 }
 
-void net_remote_text(const uv_tcp_t *tcp, char *out, size_t bytes)
+typedef int end_fn(const uv_tcp_t *tcp, struct sockaddr *address, int *length);
+
+static void end_text(const uv_tcp_t *tcp, end_fn *get_end, char *out, size_t bytes)
 {
     struct sockaddr_storage address;
     int length = sizeof(address);
     char host[NI_MAXHOST], port[NI_MAXSERV];
-    if (uv_tcp_getpeername(tcp, (struct sockaddr *)&address, &length) == 0 &&
+    if (get_end(tcp, (struct sockaddr *)&address, &length) == 0 &&
         getnameinfo((struct sockaddr *)&address, (socklen_t)length, host, sizeof(host), port,
                     sizeof(port), NI_NUMERICHOST | NI_NUMERICSERV) == 0)
         snprintf(out, bytes, strchr(host, ':') ? "[%s]:%s" : "%s:%s", host, port);
+}
+
+void net_remote_text(const uv_tcp_t *tcp, char *out, size_t bytes)
+{
+    end_text(tcp, uv_tcp_getpeername, out, bytes);
+}
+
+void raft_net_bound_address(const struct raft_net *net, char out[RAFT_ADDRESS_BYTES])
+{
+    out[0] = '\0';
+    end_text(&net->listener, uv_tcp_getsockname, out, RAFT_ADDRESS_BYTES);
 }
 
 /* ---- Reports ---- */
@@ -150,7 +163,10 @@ static void on_tick(uv_timer_t *timer)
 
 static int listen_on(struct raft_net *net, const char *address)
 {
-    int rc = net_bind(&net->listener, address);
+    struct sockaddr_storage own;
+    int rc = net_find_own(address, &own);
+    if (rc == 0)
+        rc = uv_tcp_bind(&net->listener, (struct sockaddr *)&own, 0);
     if (rc == 0 && !net_is_loopback(address) && net_is_bound_to_loopback(&net->listener))
         report_warn("%s resolves to a loopback address, so other hosts cannot connect. Correct "
                     "/etc/hosts, or give an IP address with -addr",
@@ -158,13 +174,29 @@ static int listen_on(struct raft_net *net, const char *address)
     return rc ? rc : uv_listen((uv_stream_t *)&net->listener, 128, net_on_connection);
 }
 
+static int cannot_listen(const char *listen, int rc, char why[RAFT_NET_WHY_BYTES])
+{
+    snprintf(why, RAFT_NET_WHY_BYTES, "cannot listen on %s: %s%s", listen, uv_strerror(rc),
+             rc == UV_EADDRINUSE ? "; stop the process that listens there, or choose another -addr"
+                                 : "");
+    return rc;
+}
+
+int raft_net_check_listen(const char *listen, char why[RAFT_NET_WHY_BYTES])
+{
+    struct sockaddr_storage own;
+    int rc = net_find_own(listen, &own);
+    return rc < 0 ? cannot_listen(listen, rc, why) : 0;
+}
+
 static void init_handles(struct raft_net *net)
 {
     uv_tcp_init(net->loop, &net->listener);
     uv_timer_init(net->loop, &net->tick);
     uv_prepare_init(net->loop, &net->before_poll);
-    net->listener.data = net->tick.data = net->before_poll.data = net;
-    net->handles = 3;
+    uv_async_init(net->loop, &net->resolved, net_resolver_deliver);
+    net->listener.data = net->tick.data = net->before_poll.data = net->resolved.data = net;
+    net->handles = 4;
 }
 
 static void on_unopened(void *ctx)
@@ -189,12 +221,8 @@ int raft_net_init(struct raft_net **out, uv_loop_t *loop, const struct raft_net_
     const char *listen = identity->listen[0] ? identity->listen : identity->address;
     int rc = identity->dials_only ? 0 : listen_on(net, listen);
     if (rc < 0) {
-        snprintf(why, RAFT_NET_WHY_BYTES, "cannot listen on %s: %s%s", listen, uv_strerror(rc),
-                 rc == UV_EADDRINUSE
-                     ? "; stop the process that listens there, or choose another -addr"
-                     : "");
         raft_net_close(net, on_unopened, NULL);
-        return rc;
+        return cannot_listen(listen, rc, why);
     }
     uv_timer_start(&net->tick, on_tick, NET_TICK_MS, NET_TICK_MS);
     uv_prepare_start(&net->before_poll, on_before_poll);
@@ -204,7 +232,7 @@ int raft_net_init(struct raft_net **out, uv_loop_t *loop, const struct raft_net_
 
 void net_handle_closed(struct raft_net *net)
 {
-    if (!net->closing || net->handles || net->conn_count || net->resolving)
+    if (!net->closing || net->handles || net->conn_count)
         return;
     void (*on_closed)(void *) = net->on_closed;
     void *ctx = net->closed_ctx;
@@ -233,6 +261,8 @@ void raft_net_close(struct raft_net *net, void (*on_closed)(void *ctx), void *ct
     raft_net_invite_stop(net);
     for (struct net_conn *c = net->conns; c; c = c->next)
         net_conn_close(c, 0);
+    net_resolver_abandon(net);
+    uv_close((uv_handle_t *)&net->resolved, on_own_closed);
     uv_close((uv_handle_t *)&net->listener, on_own_closed);
     uv_close((uv_handle_t *)&net->tick, on_own_closed);
     uv_close((uv_handle_t *)&net->before_poll, on_own_closed);

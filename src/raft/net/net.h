@@ -256,6 +256,13 @@ bool raft_net_is_address(const char *text, size_t bytes);
  */
 void raft_net_advertised(const char *listen, char out[RAFT_ADDRESS_BYTES]);
 
+/* Whether that resolves to an address of this host: 0, or an error with `why`. Waits; any thread.
+ */
+int raft_net_check_listen(const char *listen, char why[RAFT_NET_WHY_BYTES]);
+
+/* The numeric address on which it listens. */
+void raft_net_bound_address(const struct raft_net *net, char out[RAFT_ADDRESS_BYTES]);
+
 /*
  * Whether a node may have this name: it stands in file names and in space-separated lines, so it
  * has letters, digits, '.', '_' and '-', and does not begin with '.'. Any thread.

@@ -129,6 +129,7 @@ struct raft_net {
     uv_tcp_t listener;
     uv_timer_t tick;
     uv_prepare_t before_poll;
+    uv_async_t resolved;
     TAILQ_HEAD(, net_conn) unflushed; /* in the order in which they were sent to */
     struct net_conn *conns;
     uint32_t conn_count;
@@ -140,8 +141,8 @@ struct raft_net {
     uint64_t report_ms;            /* when it was looked at last */
     struct net_join join;
     struct net_invite invite;
-    struct net_search self; /* another start of this node */
-    uint32_t resolving;     /* name lookups under way */
+    struct net_search self;     /* another start of this node */
+    struct net_lookup *lookups; /* of names, in progress */
     atomic_uint_fast64_t bad_inputs;
     atomic_uint_fast64_t refusals; /* of strangers */
     uint64_t bad_reported_ms;
@@ -192,8 +193,18 @@ void net_resolve(struct raft_net *net, const char *text, unsigned nth, net_resol
 /* False if the host is a name. */
 bool net_numeric(const char *text, struct sockaddr_storage *out);
 
-/* Binds to the first of its addresses that is this host's; waits for the resolver. */
-int net_bind(uv_tcp_t *listener, const char *text);
+/* The first of its addresses that is this host's; waits for the resolver. 0 or a libuv error. */
+int net_find_own(const char *text, struct sockaddr_storage *out);
+
+/* ---- resolver.c ---- */
+
+/* Waits; any thread. 0 or a libuv error; the list is for uv_freeaddrinfo(). */
+int net_getaddrinfo(const char *host, const char *port, struct addrinfo **found);
+
+void net_resolver_start(struct raft_net *net, const char *host, const char *port, unsigned nth,
+                        net_resolved_fn *done, uint64_t key);
+void net_resolver_deliver(uv_async_t *resolved);
+void net_resolver_abandon(struct raft_net *net);
 
 /* ---- peers.c ---- */
 

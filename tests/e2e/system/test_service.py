@@ -14,6 +14,24 @@ def hear(notified, word):
         pass
 
 
+def test_a_full_socket_delays_nothing(cluster, top):
+    node = cluster.add()
+    node.environment = {"NOTIFY_SOCKET": f"{top}/notify", "WATCHDOG_USEC": "20000"}
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as notified:
+        notified.settimeout(PATIENCE_S)
+        notified.bind(f"{top}/notify")
+        with pytest.raises(BlockingIOError):
+            while True:  # a socket each: the receiver's queue is to fill, not a sender's buffer
+                with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as filler:
+                    filler.sendto(b"STATUS=", socket.MSG_DONTWAIT, f"{top}/notify")
+        node.start()
+        node.write("key", "value")
+        assert node.read("key") == "value"
+        hear(notified, "READY=1")
+        hear(notified, "WATCHDOG=1")
+        node.stop()
+
+
 @pytest.mark.parametrize("abstract", [False, True])
 def test_ready_and_alive(cluster, top, abstract):
     name = f"{top}/notify"

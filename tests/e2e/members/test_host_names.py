@@ -1,0 +1,99 @@
+# SPDX-License-Identifier: MIT
+"""A resolver that is slow or fails delays nothing else. All names are a mock's (tests/faults/)."""
+import concurrent.futures
+import os
+import pathlib
+
+import pytest
+
+from cluster import PLAIN, free_port, until_done
+from faults import MODULE, FaultyDisk
+from restarts import eventually, proc_text, restart, try_restart
+
+RESOLVER = f"{os.path.dirname(MODULE)}/mock_resolver.so"
+
+
+@pytest.fixture
+def names(top):
+    path = pathlib.Path(top, "names")
+    path.mkdir()
+    return path
+
+
+def add(cluster, names, addresses="127.0.0.1"):
+    name = f"host{len(cluster.nodes) + 1}.test"
+    (names / name).write_text(addresses)
+    assert os.path.exists(RESOLVER), f"{RESOLVER} is not built"
+    node = cluster.add(address=f"{name}:{free_port()}")
+    node.program = PLAIN  # nothing can be loaded before ASan's runtime
+    node.environment = {"LD_PRELOAD": RESOLVER, "MOCK_RESOLVER": str(names)}
+    return node
+
+
+def test_a_dead_members_slow_name_delays_no_restart_and_no_stop(cluster, names):
+    node, other, dead = [add(cluster, names) for _ in range(3)]
+    cluster.start_all()
+    other.stop()  # so that each lookup is this node's
+    (names / "host3.test.stall").touch()
+    dead.kill()
+    stalled = names / "host3.test.stalled"
+    eventually("a lookup", stalled.exists)
+    stalled.unlink()
+    restart(node)
+    eventually("a lookup by the successor", stalled.exists)
+    node.stop()
+
+
+def test_stalled_reads_delay_no_lookup(cluster, names):
+    leader, follower, _ = [add(cluster, names) for _ in range(3)]
+    environment = leader.environment
+    disk = FaultyDisk(leader, "store.db$")
+    leader.environment = {**leader.environment, **environment, "LD_PRELOAD": f"{MODULE} {RESOLVER}"}
+    cluster.start_all()
+    for i in range(8):
+        leader.write(f"large{i}", "v" * 40000)
+    leader.stop()
+    leader.restart()
+    cluster.wait_whole()
+    until_done(lambda: leader.write(".leader", leader.name))
+    files = [os.open(leader.path(f"large{i}"), os.O_RDONLY) for i in range(8)]
+    follower.stop()
+    with concurrent.futures.ThreadPoolExecutor(8) as pool, disk.stall("stall-read"):
+        reads = [pool.submit(os.read, fd, 65536) for fd in files]
+        disk.wait_stalled()
+        follower.restart()
+        follower.wait_quorum(3)
+        leader.wait_quorum(3)
+        assert not any(read.done() for read in reads)
+    assert [read.result() for read in reads] == [b"v" * 40000] * 8
+    for fd in files:
+        os.close(fd)
+
+
+def test_a_restart_survives_the_loss_of_the_nodes_own_name(cluster, names):
+    node = add(cluster, names)
+    node.start()
+    node.write("key", "value")
+    with open(node.path("key"), "rb", buffering=0) as held:
+        (names / "host1.test").unlink()
+        r = try_restart(node.mount)
+        assert r.returncode != 0 and f"cannot listen on {node.address}" in r.stderr, r
+        assert node.read("key") == "value"
+
+        (names / "host1.test").write_text("127.0.0.1")
+        (names / "host1.test.last").touch()  # it resolves for the preflight alone
+        restart(node)
+        node.hear("as before")
+        assert held.read() == b"value"
+    joining = cluster.add()
+    joining.environment, joining.program = node.environment, node.program
+    (names / "host1.test").write_text("127.0.0.1")
+    joining.start(join=node.address)
+    cluster.wait_whole()
+
+
+def test_a_name_whose_ipv6_address_is_not_this_hosts(cluster, names):
+    node = add(cluster, names, "2001:db8::1 127.0.0.1")  # only bound to, never dialled
+    node.start()
+    port = int(node.address.rpartition(":")[2])
+    assert f"0100007F:{port:04X} 00000000:0000 0A" in proc_text("/proc/net/tcp")
