@@ -117,6 +117,7 @@ static struct mount *new_mount(const struct mount_options *options)
     relay_init(m);
     watchdog_init(&m->watchdog);
     list_init(&m->handles);
+    list_init(&m->newly_paged);
     list_init(&m->released);
     list_init(&m->rewriters);
     list_init(&m->special_files);

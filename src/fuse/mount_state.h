@@ -88,7 +88,9 @@ struct mount {
     struct endings endings;
     struct held_locks locks;
     struct fence fence;
-    uint32_t paged_inodes; /* of which the kernel may have pages, but for shared memory */
+    struct list newly_paged; /* inodes, since a lock was last released (lock/mappings.h) */
+    uint32_t writebacks;     /* that such a release has begun */
+    uint32_t paged_inodes;   /* of which the kernel may have pages, but for shared memory */
     struct request_activity activity[MOUNT_ACTIVITY_SLOTS]; /* by thread id */
 
     /* revocation.h: by thread, the nodeid that */

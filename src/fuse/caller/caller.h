@@ -1,61 +1,42 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * caller.h - who sent a request, and what /proc says of them.
+ * caller.h - the rules for reading /proc about other processes, which only this directory does.
  *
- * FUSE sends uid, gid and thread id. The rest is looked up while the caller waits for its answer,
- * so it can neither exit nor change. A thread id of 0 (another PID namespace) tells nothing. Any
- * thread; no lock may be held.
+ * FUSE sends a uid, a gid and a thread id, which is 0 for another PID namespace. The rest is looked
+ * up: rights (credentials.h), identity (process.h), descriptors.h, maps.h and system_call.h.
+ *
+ * Reading takes locks that a process may hold while it waits for this daemon:
+ *
+ *     lock               needed by                         held while the kernel sends
+ *     exec_update_lock   maps, syscall, kcmp(2); in later  writeback of the old program's mappings;
+ *                        point releases of 6.1 and 6.12,   in earlier point releases also FLUSH of
+ *                        and since, stat and fd/N too      the descriptors that close on exec
+ *     mmap_lock          maps                              writeback from munmap(2); some READs
+ *                                                          from page faults
+ *     an epoll's mutex   fdinfo/N of that epoll            POLL; READ for its events' buffer
+ *     none               status, statm, listings of task, fd and fdinfo
+ *
+ * Read-ahead does not wait for its READ, so its sender may be anywhere by then. And a reader of
+ * status, statm or stat borrows the address space: if the process exits meanwhile, the reader is
+ * left to unmap it, and waits for its writeback. Hence the rules:
+ *
+ * 1. The loop reads nothing that can block. It reads only about a *waiting caller*, a thread that
+ *    sleeps until its request is answered, and so neither exits nor lets another thread execute;
+ *    and never maps, syscall, fdinfo/N or kcmp(2). Before it reads stat or fd/N it rules out
+ *    execve(2), by the kind of request or by process_phase().
+ * 2. Everything else is read in an inquiry (inquiry.h), never on libuv's threads. An inquiry has a
+ *    deadline, after which the answer is "unknown". Only the search for inotify watches has none:
+ *    it has a thread of its own, for which no reply waits.
+ * 3. No reply waits for a lock that its own caller may hold. FLUSH and writeback never depend on
+ *    maps, and nothing that needs exec_update_lock is read of a sender that is in execve(2).
+ * 4. A process is an id and a start time. One that has exited matches no other.
+ * 5. The cost of a repeated call does not grow with its caller's descriptors or mappings: a search
+ *    is bounded, or its result is kept.
  */
 #ifndef RAFTFS_FUSE_CALLER_H
 #define RAFTFS_FUSE_CALLER_H
 
-#include <stdbool.h>
-#include <stdint.h>
-#include <sys/types.h>
-
 #include "fuse/caller/credentials.h"
 #include "fuse/caller/process.h"
-
-/* What /proc/TID/fdinfo says of a descriptor. */
-struct open_descriptor {
-    int number;
-    int flags;
-    uint64_t ino; /* 0: it is closed */
-    uint64_t position;
-};
-
-/* What /proc/TID/maps says of a mapped file. */
-struct file_mapping {
-    uint64_t address;
-    dev_t device;
-    uint64_t ino;
-    bool writes; /* it is shared and writable */
-};
-
-/* As caller_list_descriptors(). Waits while another thread of the process is in munmap(2). */
-int caller_list_mappings(pid_t thread, struct file_mapping **list);
-
-/* A descriptor as far as /proc shows it. */
-struct caller_descriptor {
-    uint64_t nodeid;
-    int flags;           /* access mode and O_APPEND count */
-    bool at_start;       /* its position must be 0 */
-    unsigned lookalikes; /* so many that match are known to be others */
-    unsigned among;      /* only so many of the lowest descriptors are searched */
-};
-
-/* Whether the process has such a one: 1, 0, or -EACCES if that cannot be told. Not for the loop. */
-int caller_has_descriptor(pid_t thread, const struct caller_descriptor *like);
-
-/* Whether the descriptor with this number is such a one. Takes microseconds. */
-bool caller_has_as(pid_t thread, int number, const struct caller_descriptor *like);
-
-/* Where the thread sleeps: in a page fault of its own code, or elsewhere (or /proc does not tell).
- */
-enum caller_activity { CALLER_RUNS, CALLER_FAULTS, CALLER_CALLS };
-enum caller_activity caller_activity(pid_t thread);
-
-/* Whether the lock for which the thread waits is to be an open file's (F_OFD_SETLKW). */
-bool caller_locks_open_file(pid_t thread);
 
 #endif

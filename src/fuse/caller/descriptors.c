@@ -89,13 +89,10 @@ struct descriptors descriptors_find(pid_t thread, enum descriptors_range range,
     }
     int number = proc_listing_next(&numbers);
     for (int searched = 0; number >= 0; searched++) {
-        if (range == DESCRIPTORS_ENDS && searched == AT_EACH_END) {
-            int first_high = proc_listing_last(&numbers, number) - AT_EACH_END + 1;
-            list.extent = first_high > number ? DESCRIPTORS_PARTIAL : DESCRIPTORS_COMPLETE;
-            proc_listing_seek(&numbers, first_high > number ? first_high : number);
-        } else {
+        if (range == DESCRIPTORS_ALL || searched != AT_EACH_END)
             add_if_wanted(&list, number, filter);
-        }
+        else if (proc_listing_skip_to_last(&numbers, number, AT_EACH_END))
+            list.extent = DESCRIPTORS_PARTIAL;
         number = proc_listing_next(&numbers);
     }
     proc_listing_close(&numbers);

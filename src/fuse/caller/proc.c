@@ -13,7 +13,7 @@
 
 #include "fuse/caller/inquiry.h"
 
-enum { CHUNK_BYTES = 8192, DOT_ENTRIES = 2, ONE_ENTRY_BYTES = 32 };
+enum { CHUNK_BYTES = 8192, DOT_ENTRIES = 2 };
 
 int proc_open(pid_t thread, const char *name, int flags)
 {
@@ -75,11 +75,11 @@ bool proc_listing_open(struct proc_listing *listing, int fd)
     return fd >= 0;
 }
 
-static int next(struct proc_listing *listing, size_t fetched_bytes)
+int proc_listing_next(struct proc_listing *listing)
 {
     for (;;) {
         if (listing->at == listing->bytes) {
-            ssize_t got = getdents64(listing->fd, listing->entries, fetched_bytes);
+            ssize_t got = getdents64(listing->fd, listing->entries, sizeof(listing->entries));
             if (got <= 0)
                 return -1;
             listing->at = 0;
@@ -96,32 +96,34 @@ static int next(struct proc_listing *listing, size_t fetched_bytes)
     }
 }
 
-int proc_listing_next(struct proc_listing *listing)
+static void seek(struct proc_listing *listing, int64_t number)
 {
-    return next(listing, sizeof(listing->entries));
-}
-
-void proc_listing_seek(struct proc_listing *listing, int number)
-{
-    lseek(listing->fd, (off_t)number + DOT_ENTRIES, SEEK_SET);
+    lseek(listing->fd, number + DOT_ENTRIES, SEEK_SET);
     listing->at = listing->bytes = 0;
 }
 
-/* Leaps ahead until nothing follows, and then bisects. */
-int proc_listing_last(struct proc_listing *listing, int from)
+static bool has_entries(struct proc_listing *listing, int64_t from, int count)
 {
-    int64_t present = from, absent = INT_MAX;
-    while (present + 1 < absent) {
-        int64_t middle = (present + absent) / 2, leap = 4 * present + 1;
+    seek(listing, from);
+    while (count > 0 && proc_listing_next(listing) >= 0)
+        count--;
+    return count == 0;
+}
+
+/* Leaps ahead until too few follow, and then bisects. */
+bool proc_listing_skip_to_last(struct proc_listing *listing, int from, int count)
+{
+    int64_t enough = from, too_few = INT_MAX;
+    while (enough + 1 < too_few) {
+        int64_t middle = (enough + too_few) / 2, leap = 2 * enough + 1;
         int64_t probe = leap < middle ? leap : middle;
-        proc_listing_seek(listing, (int)probe);
-        int found = next(listing, ONE_ENTRY_BYTES);
-        if (found < probe)
-            absent = probe;
+        if (has_entries(listing, probe, count))
+            enough = probe;
         else
-            present = found;
+            too_few = probe;
     }
-    return (int)present;
+    seek(listing, enough);
+    return enough > from;
 }
 
 void proc_listing_close(struct proc_listing *listing)

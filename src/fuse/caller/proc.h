@@ -30,16 +30,18 @@ struct proc_listing {
     int fd;
     size_t at;
     size_t bytes;
-    _Alignas(uint64_t) char entries[2048];
+    _Alignas(uint64_t) char entries[1024];
 };
 
 /* Takes the descriptor over. False if that is negative. */
 bool proc_listing_open(struct proc_listing *listing, int fd);
 int proc_listing_next(struct proc_listing *listing); /* -1 after the last */
 
-/* For fd and fdinfo, in which a number has a position: goes on at it, or finds the last from it. */
-void proc_listing_seek(struct proc_listing *listing, int number);
-int proc_listing_last(struct proc_listing *listing, int from);
+/*
+ * For fd and fdinfo, in which a number has a position: goes on at `from`, or if more than `count`
+ * entries follow from there, at the last `count`. True if it has skipped any.
+ */
+bool proc_listing_skip_to_last(struct proc_listing *listing, int from, int count);
 
 void proc_listing_close(struct proc_listing *listing);
 

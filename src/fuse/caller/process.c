@@ -14,7 +14,13 @@
 #include "base/clock.h"
 #include "fuse/caller/proc.h"
 
-enum { HINTS = 1024, STAT_BYTES = 1024, STAT_START_FIELD = 22, STATM_BYTES = 160 };
+enum {
+    HINTS = 1024,
+    MAX_GENERATIONS = 256,
+    STAT_BYTES = 1024,
+    STAT_START_FIELD = 22,
+    STATM_BYTES = 160
+};
 
 /* ---- Identity ---- */
 
@@ -129,14 +135,17 @@ static uint64_t read_status(pid_t thread, const char *key, int base, uint64_t un
     return wanted.value;
 }
 
-uint64_t process_status(pid_t thread, const char *key, int base)
-{
-    return read_status(thread, key, base, 0);
-}
-
 pid_t process_parent(pid_t thread)
 {
-    return (pid_t)process_status(thread, "PPid:", 10);
+    return (pid_t)read_status(thread, "PPid:", 10, 0);
+}
+
+bool process_descends_from(pid_t process, pid_t ancestor)
+{
+    for (int i = 0; i < MAX_GENERATIONS && (process = process_parent(process)); i++)
+        if (process == ancestor)
+            return true;
+    return false;
 }
 
 uint32_t process_umask(pid_t thread)
@@ -147,8 +156,8 @@ uint32_t process_umask(pid_t thread)
 bool caller_is_dying(pid_t thread)
 {
     const uint64_t kill_bit = 1u << (SIGKILL - 1);
-    return (process_status(thread, "SigPnd:", 16) & kill_bit) ||
-           (process_status(thread, "ShdPnd:", 16) & kill_bit);
+    return (read_status(thread, "SigPnd:", 16, 0) & kill_bit) ||
+           (read_status(thread, "ShdPnd:", 16, 0) & kill_bit);
 }
 
 bool process_thread_runs(pid_t thread)

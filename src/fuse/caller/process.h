@@ -44,13 +44,6 @@ bool process_is_same(const struct process *earlier, struct process *caller);
 /* When it started, by clock_boot_us() and rounded down to a clock tick; 0 if that is unknown. */
 uint64_t process_started_us(pid_t process);
 
-/* Whether it may have started after that time; and the id of its parent, or 0. */
-bool process_is_younger(pid_t process, uint64_t than_us);
-pid_t process_parent(pid_t thread);
-
-/* The number in the line of /proc/THREAD/status that starts with `key`; 0 if there is none. */
-uint64_t process_status(pid_t thread, const char *key, int base);
-
 /* FUSE sends it only with a creation. 022 if /proc does not tell. */
 uint32_t process_umask(pid_t thread);
 
@@ -72,6 +65,15 @@ enum process_phase {
 enum process_phase process_phase(pid_t thread);
 
 /* ---- In an inquiry ---- */
+
+/* Whether it may have started after that time. */
+bool process_is_younger(pid_t process, uint64_t than_us);
+
+/* 0 if it has none, or has exited. */
+pid_t process_parent(pid_t thread);
+
+/* No process descends from itself. */
+bool process_descends_from(pid_t process, pid_t ancestor);
 
 /* The first process for which `matches` holds; 0 if there is none, -1 if /proc cannot be listed. */
 pid_t process_find(bool (*matches)(void *ctx, pid_t process), void *ctx);

@@ -3,6 +3,7 @@
 
 #include <assert.h>
 
+#include "base/clock.h"
 #include "base/memory.h"
 #include "fuse/file/submit.h"
 
@@ -56,6 +57,12 @@ struct handle *handle_open(struct mount *m, uint64_t nodeid, int flags, pid_t op
     struct handle *handle = add(m, ++m->handle_counter, nodeid, ino);
     handle->flags = flags;
     handle->opener = opener;
+    if (handle_writes(handle)) {
+        handle->opening_process = process_id(opener);
+        handle->opened_us = clock_boot_us();
+    }
+    if ((flags & O_ACCMODE) == O_RDWR && handle->inode->paged)
+        inode_note_paged(handle->inode); /* pages that are cached already may be dirtied now */
     return handle;
 }
 
@@ -145,7 +152,8 @@ void handle_restore_all(struct mount *m, const struct handover *h)
         handle->flags = (int)record.flags;
         handle->opener = (pid_t)record.opener;
         handle->opened = true;
-        handle->flushed = record.flushed;
+        handle->flushed = handle->closed_by_opener = record.flushed;
+        handle->opening_process = handle_writes(handle) ? process_id(handle->opener) : 0;
         handle->copied = record.copied;
         handle->fenced = record.fenced;
         handle->admission = (struct admission){.at_us = record.admitted_us,

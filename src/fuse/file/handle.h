@@ -52,6 +52,13 @@ struct handle {
     uint64_t nodeid; /* as the kernel calls the file */
     int flags;       /* open(2)'s */
     pid_t opener;    /* thread id */
+
+    /* If it writes (holder.h): */
+    pid_t opening_process; /* 0: unknown */
+    uint64_t opened_us;    /* clock_boot_us(); 0: under an earlier daemon */
+    bool closed_by_opener; /* that process may have closed one of its descriptors */
+    pid_t cleared;         /* a process that was searched in full, and has none */
+
     struct inode *inode;
     struct list_link of_inode;
     bool opened;              /* OPEN or CREATE is answered */

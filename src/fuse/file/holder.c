@@ -1,80 +1,141 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/file/holder.h"
 
-#include <errno.h>
 #include <linux/fuse.h>
 #include <unistd.h>
 
+#include "base/array.h"
 #include "base/memory.h"
-#include "fuse/caller/caller.h"
+#include "fuse/caller/inquiry.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/handle.h"
-
-/*
- * After closing a new file, only low descriptors are searched, which shells redirect to: to search
- * all would make close(2) cost what is open. A truncation is worth that cost: a value is at stake.
- */
-enum { LOW_DESCRIPTORS = 32 };
+#include "fuse/file/sharing.h"
 
 static bool is_held(const struct handle *h)
 {
     return h->deferred || rewrite_has_turn(h->rewriter.state);
 }
 
+/* Whether it is another handle of which a process can have a descriptor. */
+static bool is_open_beside(const struct handle *h, const struct handle *other)
+{
+    return h != other && h->opened && !h->released;
+}
+
 static bool looks_alike(const struct handle *a, const struct handle *b)
 {
-    return a != b && a->opened && ((a->flags ^ b->flags) & (O_ACCMODE | O_APPEND)) == 0;
+    return is_open_beside(a, b) && ((a->flags ^ b->flags) & (O_ACCMODE | O_APPEND)) == 0;
 }
 
-static enum request_holder to_holder(int found, enum request_holder otherwise)
+static bool is_in_opening_process(const struct handle *h, pid_t thread)
 {
-    return found < 0 ? otherwise : found ? HOLDER_YES : HOLDER_NO;
+    return thread && (thread == h->opener ||
+                      (h->opening_process && process_id(thread) == h->opening_process));
 }
 
-/* A search of /proc, on a thread. */
+static struct shared_handle describe(const struct handle *h)
+{
+    return (struct shared_handle){.device = h->mount->device,
+                                  .nodeid = h->nodeid,
+                                  .ino = handle_ino(h),
+                                  .flags = h->flags,
+                                  .opener = h->opening_process};
+}
+
 struct search {
-    uv_work_t work;
+    struct inquiry inquiry;
     struct request *request;
     request_fn *then;
-    pid_t opener;
-    struct caller_descriptor descriptor;
+    pid_t caller;
+    struct shared_handle handle;
+    enum request_holder answer; /* HOLDER_UNKNOWN leaves the request's as it is */
+
+    /* Any request's. */
+    uint64_t handle_id;
+    uint64_t opened_us;
+    pid_t writer;
+    pid_t cleared; /* handle.h */
+    bool is_sibling;
+
+    /* FLUSH's. */
+    enum descriptors_range range;
+    enum request_holder if_partial;
 };
 
-static void on_searched(uv_work_t *work, int status)
+static void destroy_search(struct inquiry *inquiry)
 {
-    (void)status;
-    struct search s = *(struct search *)work->data;
-    memory_free(work->data);
-    s.then(s.request);
+    memory_free(((struct search *)inquiry)->handle.lookalikes);
 }
 
-static void start_search(struct search search, uv_work_cb run)
+static void on_searched(struct inquiry *inquiry, bool known)
+{
+    const struct search *s = (struct search *)inquiry;
+    struct handle *handle = handle_find(s->request->mount, s->handle_id);
+    if (known && handle)
+        handle->cleared = s->cleared;
+    if (known && s->answer != HOLDER_UNKNOWN)
+        s->request->holder = s->answer;
+    s->then(s->request);
+}
+
+static struct search *new_search(struct request *r, const struct handle *h, request_fn *then,
+                                 void (*ask)(struct inquiry *inquiry))
 {
     struct search *s = memory_alloc(sizeof(*s));
-    *s = search;
-    s->work.data = s;
-    uv_queue_work(s->request->mount->loop, &s->work, run, on_searched);
+    *s =
+        (struct search){.inquiry = {.ask = ask, .answered = on_searched, .destroy = destroy_search},
+                        .request = r,
+                        .then = then,
+                        .caller = r->caller,
+                        .handle = describe(h),
+                        .handle_id = h->id.key,
+                        .opened_us = h->opened_us,
+                        .writer = h->rewriter.thread,
+                        .cleared = h->cleared};
+    return s;
+}
+
+static void start_search(struct search *s)
+{
+    const struct request *r = s->request;
+    inquiry_start(&s->inquiry, r->mount->inbox, fuse_req_ctx(r->fuse)->uid);
 }
 
 /* ---- Any request ---- */
 
-/* The caller's descriptors that /proc cannot tell from those of `held`. */
-static unsigned count_lookalikes(const struct request *r, const struct handle *held)
+/* A process that was there before the open(2) can have got it only over a socket. */
+static bool is_likely(const struct search *s, pid_t process)
 {
-    unsigned count = 0;
-    list_for_each_entry (struct handle, h, &held->inode->handles, of_inode)
-        count += looks_alike(h, held) && !is_held(h) && (h == r->handle || h->opener == r->caller);
-    return count;
+    return process == s->handle.opener || process == process_id(s->writer) ||
+           process_is_younger(process, s->opened_us);
 }
 
-static void search_caller(uv_work_t *work)
+static void search_caller(struct inquiry *inquiry)
 {
-    struct search *s = work->data;
-    struct request *r = s->request;
-    r->holder = to_holder(caller_has_descriptor(r->caller, &s->descriptor), r->holder);
-    if (r->holder == HOLDER_YES && s->opener != r->caller &&
-        process_id(r->caller) == process_id(s->opener))
-        r->holder = HOLDER_SIBLING;
+    struct search *s = (struct search *)inquiry;
+    const pid_t process = process_id(s->caller);
+    enum descriptors_extent extent;
+    bool found = sharing_find(&s->handle, s->caller, DESCRIPTORS_ENDS, &extent);
+    if (!found && extent == DESCRIPTORS_PARTIAL && process != s->cleared && is_likely(s, process)) {
+        found = sharing_find(&s->handle, s->caller, DESCRIPTORS_ALL, &extent);
+        s->cleared = found ? s->cleared : process;
+    }
+    if (found)
+        s->answer = s->is_sibling ? HOLDER_SIBLING : HOLDER_YES;
+    else if (extent != DESCRIPTORS_HIDDEN)
+        s->answer = HOLDER_NO;
+}
+
+static void add_lookalikes(struct shared_handle *shared, const struct request *r,
+                           const struct handle *held)
+{
+    struct array all = {0};
+    list_for_each_entry (struct handle, h, &held->inode->handles, of_inode)
+        if (looks_alike(h, held) && !is_held(h))
+            *(struct lookalike *)array_extend(&all, sizeof(struct lookalike)) =
+                (struct lookalike){.opener = h->opening_process, .is_callers = h == r->handle};
+    shared->lookalikes = (struct lookalike *)(void *)all.data;
+    shared->lookalike_count = all.bytes / sizeof(struct lookalike);
 }
 
 bool holder_ask(struct request *r, const struct inode *inode, request_fn *again)
@@ -90,7 +151,7 @@ bool holder_ask(struct request *r, const struct inode *inode, request_fn *again)
         bool writer = r->fi.lock_owner && r->fi.lock_owner == h->rewriter.files;
         /* An unknown caller's OPEN passes: its READ tells who it is. */
         bool unknown = !r->caller && r->opcode == FUSE_OPEN && !(r->fi.flags & O_TRUNC);
-        if (h == r->handle || (own && !h->flushed) || (!r->caller && writer) || unknown) {
+        if (h == r->handle || (own && !h->closed_by_opener) || (!r->caller && writer) || unknown) {
             r->holder = HOLDER_YES;
             return false;
         }
@@ -100,54 +161,85 @@ bool holder_ask(struct request *r, const struct inode *inode, request_fn *again)
     r->holder = opener ? HOLDER_YES : HOLDER_NO; /* unless /proc knows better */
     if (!held || !r->caller)
         return false;
-    const struct caller_descriptor like = {.nodeid = held->nodeid,
-                                           .flags = held->flags,
-                                           .lookalikes = count_lookalikes(r, held),
-                                           .among = UINT_MAX};
-    start_search(
-        (struct search){.request = r, .then = again, .opener = held->opener, .descriptor = like},
-        search_caller);
+    bool is_sibling = held->opener != r->caller && is_in_opening_process(held, r->caller);
+    if (is_sibling && !held->closed_by_opener) {
+        r->holder = HOLDER_SIBLING;
+        return false;
+    }
+    struct search *s = new_search(r, held, again, search_caller);
+    s->is_sibling = is_sibling;
+    add_lookalikes(&s->handle, r, held);
+    start_search(s);
     return true;
 }
 
 /* ---- FLUSH ---- */
 
-static void search_remaining(uv_work_t *work)
+void holder_note_close(struct handle *handle, pid_t caller)
 {
-    struct search *s = work->data;
-    struct request *r = s->request;
-    int found = caller_has_descriptor(r->caller, &s->descriptor);
-    if (found == 0 && s->opener != r->caller) {
-        /* A child closes what it has inherited, whatever number that has in its parent. */
-        if (process_id(r->caller) != process_id(s->opener))
-            s->descriptor.among = UINT_MAX;
-        found = caller_has_descriptor(s->opener, &s->descriptor) == 1;
-    }
-    r->holder = to_holder(found, HOLDER_UNKNOWN);
+    bool matters = handle->deferred || rewrite_is_active(handle->rewriter.state);
+    handle->flushed = true;
+    handle->closed_by_opener = handle->closed_by_opener || !matters || !handle->opening_process ||
+                               !caller || is_in_opening_process(handle, caller);
 }
 
+/* A child closes what it has inherited, while its parent may keep a duplicate. */
+static void search_remaining(struct inquiry *inquiry)
+{
+    struct search *s = (struct search *)inquiry;
+    enum descriptors_extent own, openers = DESCRIPTORS_COMPLETE;
+    if (sharing_find(&s->handle, s->caller, s->range, &own) ||
+        (own != DESCRIPTORS_HIDDEN && process_id(s->caller) != s->handle.opener &&
+         sharing_find(&s->handle, s->handle.opener, s->range, &openers)))
+        s->answer = HOLDER_YES;
+    else if (own == DESCRIPTORS_PARTIAL || openers == DESCRIPTORS_PARTIAL)
+        s->answer = s->if_partial;
+    else if (own == DESCRIPTORS_COMPLETE)
+        s->answer = HOLDER_NO;
+}
+
+/*
+ * The loop itself looks at standard output: by way of a thread, `echo` takes 7 % longer. It learns
+ * only the file, which is enough if no other handle writes that.
+ */
+static bool is_standard_output(const struct request *r)
+{
+    const struct shared_handle shared = describe(r->handle);
+    struct file_id file;
+    list_for_each_entry (const struct handle, h, &r->handle->inode->handles, of_inode)
+        if (is_open_beside(h, r->handle) && handle_writes(h))
+            return false;
+    return descriptors_probe(r->caller, STDOUT_FILENO, &file) && sharing_is_file(&shared, file);
+}
+
+static enum request_holder decide_after_close(const struct request *r)
+{
+    const struct handle *handle = r->handle;
+    if (!handle->closed_by_opener)
+        return HOLDER_YES;
+    list_for_each_entry (const struct handle, h, &handle->inode->handles, of_inode)
+        if (looks_alike(h, handle) && !h->flushed && r->caller && h->opener == r->caller)
+            return HOLDER_NO; /* /proc would take that one for this */
+    return is_standard_output(r) ? HOLDER_YES : HOLDER_UNKNOWN;
+}
+
+/*
+ * To search all descriptors would make close(2) cost what is open. That is needless for a creation,
+ * which has no value to lose, and for a rewrite, whose mark hides a truncation that came too early.
+ */
 void holder_ask_after_close(struct request *r, request_fn *then)
 {
     const struct handle *handle = r->handle;
-    list_for_each_entry (struct handle, h, &handle->inode->handles, of_inode) {
-        if (looks_alike(h, handle) && !h->flushed && r->caller && h->opener == r->caller) {
-            r->holder = HOLDER_NO; /* /proc would take that one for this */
-            then(r);
-            return;
-        }
-    }
-    bool creates = deferred_shows(r->mount, handle_ino(handle), &(struct store_attr){0});
-    const struct caller_descriptor like = {.nodeid = handle->nodeid,
-                                           .flags = handle->flags,
-                                           .at_start = true,
-                                           .among = creates ? LOW_DESCRIPTORS : UINT_MAX};
-    /* The loop itself looks at standard output: by way of a thread, `echo` takes 7 % longer. */
-    if (caller_has_as(r->caller, STDOUT_FILENO, &like)) {
-        r->holder = HOLDER_YES;
+    r->holder = decide_after_close(r);
+    if (r->holder != HOLDER_UNKNOWN || !r->caller) {
         then(r);
         return;
     }
-    start_search(
-        (struct search){.request = r, .then = then, .opener = handle->opener, .descriptor = like},
-        search_remaining);
+    bool creates = deferred_shows(r->mount, handle_ino(handle), &(struct store_attr){0});
+    bool is_marked = rewrite_is_active(handle->rewriter.state) && rewrite_is_enabled(r->mount);
+    struct search *s = new_search(r, handle, then, search_remaining);
+    s->handle.at_start = true;
+    s->range = creates || is_marked ? DESCRIPTORS_ENDS : DESCRIPTORS_ALL;
+    s->if_partial = is_marked ? HOLDER_UNKNOWN : HOLDER_NO;
+    start_search(s);
 }

@@ -4,10 +4,12 @@
  *
  * A *holder* is a process that has a descriptor with a deferred change or a rewrite. It sees its
  * own truncation, and never waits for its own rewrite: `{ echo a; cat f; } > f`. FUSE does not say
- * who has inherited or duplicated a descriptor, so this is read from /proc, off the loop. There a
- * descriptor is recognized by its inode and its open mode. Where /proc is closed to the daemon,
- * only the thread that opened the file counts; for callers in another PID namespace, only the
- * process that wrote last.
+ * who has inherited or duplicated a descriptor, but it reports each close(2): the process that
+ * opened the file is a holder until it closes a descriptor. Others are looked up (sharing.h).
+ *
+ * Only a process's lowest and highest descriptors are searched, unless it has opened or written the
+ * file, or is young enough to have inherited it. Where /proc is closed to the daemon, only the
+ * opener counts; for callers in another PID namespace, only the process that wrote last.
  *
  * Thread: the loop's.
  */
@@ -26,6 +28,9 @@ static inline bool holder_is_caller(const struct request *r)
  * Makes r->holder known. True: that takes a while, and the request goes on at `again`.
  */
 bool holder_ask(struct request *r, const struct inode *inode, request_fn *again);
+
+/* Every FLUSH. `caller` is a thread id. */
+void holder_note_close(struct handle *handle, pid_t caller);
 
 /*
  * FLUSH of a handle that was never written: `then` runs with r->holder saying whether the caller,

@@ -52,6 +52,8 @@ void inode_put(struct inode *inode)
     map_remove(&m->inodes, &inode->link);
     pthread_mutex_unlock(&m->open_lock);
     m->paged_inodes -= inode->counted;
+    if (list_is_linked(&inode->of_paged))
+        list_remove(&inode->of_paged);
     memory_free(inode);
     kept_unused(m, ino);
 }
@@ -59,6 +61,8 @@ void inode_put(struct inode *inode)
 void inode_note_paged(struct inode *inode)
 {
     inode->paged = true;
+    if (!list_is_linked(&inode->of_paged))
+        list_push_back(&inode->mount->newly_paged, &inode->of_paged);
     if (!inode->counted && !inode->shared_memory) {
         inode->counted = true;
         inode->mount->paged_inodes++;
@@ -167,6 +171,8 @@ void inode_restore_all(struct mount *m, const struct handover *h)
         inode->is_tmpfile = record.is_tmpfile;
         inode->orphan = record.orphan;
         inode->paged = record.paged;
+        if (record.paged)
+            list_push_back(&m->newly_paged, &inode->of_paged);
         inode->counted = record.counted;
         m->paged_inodes += inode->counted;
         inode->shared_memory = record.shared_memory;

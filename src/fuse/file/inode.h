@@ -29,10 +29,11 @@ struct inode {
     bool orphan;              /* it has left the tree, and its private copy answers */
     struct lock_owner *locks; /* who may hold some (held_locks.h) */
 
-    atomic_bool paged;       /* the kernel may have pages of it */
-    bool counted;            /* in mount->paged_inodes */
-    bool shared_memory;      /* as its last lock has shown (lock/mappings.h) */
-    uint64_t locked_version; /* it had none older than this when a lock was last granted */
+    atomic_bool paged;         /* the kernel may have pages of it */
+    bool counted;              /* in mount->paged_inodes */
+    struct list_link of_paged; /* in mount->newly_paged */
+    bool shared_memory;        /* as its last lock has shown (lock/mappings.h) */
+    uint64_t locked_version;   /* it had none older than this when a lock was last granted */
 
     /* The last version since it was opened at which the content was changed, and emptied. */
     _Atomic(uint64_t) changed_version;

@@ -9,12 +9,16 @@
 
 #include "fuse/request/request.h"
 
+/* Of a byte-range lock. FUSE does not say, and it matters only at a deadlock. */
+enum lock_owner_kind { LOCK_OWNER_UNKNOWN, LOCK_OWNER_PROCESS, LOCK_OWNER_OPEN_FILE };
+
 struct lock_request {
     struct request request;
     struct command lock; /* LOCK, AWAIT_LOCK or UNLOCK */
     bool expected;       /* counted by its owner (held_locks.h) */
     bool retried;        /* it has had a failed UNLOCK sent again */
     bool recorded;       /* a lock table knows that it waits */
+    enum lock_owner_kind owner_kind;
 
     /* While it waits (lock_waiters.h). */
     uint64_t place; /* in the cluster's queue, or 0 */

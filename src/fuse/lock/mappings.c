@@ -1,78 +1,47 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/lock/mappings.h"
 
-#include <string.h>
-
-#include "base/array.h"
-#include "base/memory.h"
-#include "fuse/caller/caller.h"
 #include "fuse/file/handle.h"
 
 /* ---- Releasing ---- */
 
-struct writeback {
-    uv_work_t work;
-    struct request *request;
-    struct array inos; /* still to be written back */
-};
-
-static void add_mapped(struct array *inos, uint64_t ino)
+static void on_written_back(void *ctx)
 {
-    if (inos->bytes == 0 || memcmp(inos->data + inos->bytes - sizeof(ino), &ino, sizeof(ino)) != 0)
-        array_append(inos, &ino, sizeof(ino));
+    struct mount *m = ctx;
+    m->writebacks--;
 }
 
-/* If /proc does not tell which files the caller has mapped for writing, the locked one counts. */
-static void find_mapped(uv_work_t *work)
+/* The kernel writes dirty pages back before it invalidates them. An alias has pages of its own. */
+static void write_back(const struct inode *inode)
 {
-    struct writeback *w = work->data;
-    const struct request *r = w->request;
-    struct file_mapping *all;
-    int count = caller_list_mappings(r->caller, &all);
-    if (count < 0)
-        add_mapped(&w->inos, r->nodeid);
-    for (int i = 0; i < count; i++)
-        if (all[i].writes && (!r->mount->device || all[i].device == r->mount->device))
-            add_mapped(&w->inos, all[i].ino);
-    memory_free(all);
-}
-
-/* The kernel writes dirty pages back before it invalidates them, and waits for that. */
-static void write_back_next(void *ctx)
-{
-    struct writeback *w = ctx;
-    struct request *r = w->request;
-    while (w->inos.bytes) {
-        uint64_t ino;
-        w->inos.bytes -= sizeof(ino);
-        memcpy(&ino, w->inos.data + w->inos.bytes, sizeof(ino));
-        const struct inode *inode = inode_find(r->mount, ino);
-        if (inode && inode->paged && !inode->shared_memory) {
-            notify_drop_pages(r->mount, ino, write_back_next, w);
-            return;
-        }
+    struct mount *m = inode->mount;
+    uint64_t last = 0;
+    list_for_each_entry (const struct handle, h, &inode->handles, of_inode) {
+        if ((h->flags & O_ACCMODE) != O_RDWR || h->nodeid == last)
+            continue;
+        last = h->nodeid;
+        m->writebacks++;
+        notify_drop_pages(m, h->nodeid, on_written_back, m);
     }
-    array_free(&w->inos);
-    memory_free(w);
-    r->then(r);
 }
 
-static void on_found(uv_work_t *work, int status)
-{
-    (void)status;
-    write_back_next(work->data);
-}
-
+/* What an earlier release has begun may include this caller's pages, so it waits for that too. */
 void mappings_write_back(struct request *r, request_fn *then)
 {
-    if (r->mount->paged_inodes == 0 || nodeid_is_own(r->nodeid)) {
+    struct mount *m = r->mount;
+    if (nodeid_is_own(r->nodeid)) {
         then(r);
         return;
     }
-    struct writeback *w = memory_alloc(sizeof(*w));
-    *w = (struct writeback){.work.data = w, .request = r};
-    r->then = then;
-    uv_queue_work(r->mount->loop, &w->work, find_mapped, on_found);
+    for (struct list_link *link; (link = list_pop_front(&m->newly_paged));) {
+        const struct inode *inode = list_entry(link, struct inode, of_paged);
+        if (!inode->shared_memory)
+            write_back(inode);
+    }
+    if (m->writebacks)
+        notify_drain(r, then);
+    else
+        then(r);
 }
 
 /* ---- Acquiring ---- */

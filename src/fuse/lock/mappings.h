@@ -2,14 +2,18 @@
 /*
  * mappings.h - locks order access through shared mappings, too.
  *
- * Before a holder releases or weakens a lock, the dirty pages of the files that it has mapped are
+ * Before a holder releases or weakens a lock, the dirty pages of all mapped files are
  * written back. Before a new holder goes on, the pages that others have changed are invalidated.
  * Both hold for any file, not only the locked one: `flock lock` often guards another.
+ *
+ * Only /proc/PID/maps knows which files the holder itself has mapped, and that may block
+ * (caller/caller.h). So the pages of every file that is open with O_RDWR are written back and
+ * dropped, if it has gained any since the last release. An idle file costs nothing.
  *
  * Shared memory (store/locks/shm_names.h) is left alone: it is one node's at a time, and SQLite
  * would pay for its writeback at every transaction.
  *
- * Thread: the loop's. /proc is read on libuv's pool, and only while some file has cached pages.
+ * Thread: the loop's.
  */
 #ifndef RAFTFS_FUSE_LOCK_MAPPINGS_H
 #define RAFTFS_FUSE_LOCK_MAPPINGS_H

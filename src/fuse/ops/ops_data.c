@@ -13,7 +13,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/clock.h"
 #include "base/memory.h"
 #include "fuse/caller/caller.h"
 #include "fuse/file/deferred.h"
@@ -27,9 +26,8 @@
 #include "fuse/request/request.h"
 #include "fuse/special/event_file.h"
 #include "fuse/special/special.h"
+#include "fuse/special/special_pages.h"
 #include "fuse/special/txn_file.h"
-
-enum { FAULT_WAIT_US = 1000 * 1000 }; /* for a caller that has sent a READ to go to sleep */
 
 /* READ's and WRITE's. COPY_FILE_RANGE is first the one, then the other. */
 struct data_request {
@@ -202,26 +200,6 @@ static void read_special(fuse_req_t req, size_t bytes, off_t offset, struct hand
     memory_free(out);
 }
 
-/*
- * The page cache shares one text among all readers, and cuts it at the file's size. So sendfile(2)
- * and splice(2) get EINVAL, on which programs use read(2). A mapping would get SIGBUS, so it is
- * served; in whole pages, because a short read would shrink the file.
- */
-static void read_special_pages(struct request *r)
-{
-    enum caller_activity activity = caller_activity(r->caller);
-    if (activity == CALLER_RUNS && clock_mono_us() < r->since_us + FAULT_WAIT_US) {
-        request_delay(r, read_special_pages);
-    } else if (activity == CALLER_FAULTS) {
-        r->out = memory_zalloc(r->bytes);
-        r->result.bytes = r->bytes;
-        special_read(r->handle, r->offset, r->bytes, r->out);
-        request_reply_data(r);
-    } else {
-        request_reply(r, -EINVAL);
-    }
-}
-
 void op_read(fuse_req_t req, fuse_ino_t nodeid, size_t bytes, off_t offset,
              struct fuse_file_info *fi)
 {
@@ -244,7 +222,7 @@ void op_read(fuse_req_t req, fuse_ino_t nodeid, size_t bytes, off_t offset,
     struct request *r = new_request(req, nodeid, fi, offset, bytes);
     r->fi = *fi;
     if (handle->special && !direct)
-        read_special_pages(r);
+        special_pages_read(r);
     else
         read_content(r);
 }
@@ -323,6 +301,8 @@ void op_write(fuse_req_t req, fuse_ino_t nodeid, const char *data, size_t bytes,
     r->fi = *fi; /* its flags are the descriptor's of now: fcntl(2) may have set O_APPEND */
     data_of(r)->flags = caller_write_suid_flag(req) | (fi->flags & O_APPEND ? COMMAND_APPEND : 0);
     r->data = data;
+    if (!fi->writepage && fi->lock_owner == 0 && handle->inode->paged)
+        inode_note_paged(handle->inode); /* it came through the page cache, and has filled pages */
     if (rewrite_is_active(handle->rewriter.state)) /* it may have to wait, or be sent again */
         request_keep_data(r);
     failed_write_watch(r);

@@ -25,7 +25,7 @@
 #include <sys/file.h>
 
 #include "base/clock.h"
-#include "fuse/caller/caller.h"
+#include "fuse/caller/system_call.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/handle.h"
 #include "fuse/file/propose.h"
@@ -105,16 +105,33 @@ static void refused(struct lock_request *l, const struct store_result *result)
         wait_for_others(l, result->status == LOCKS_QUEUED ? result->offset : 0);
 }
 
+/* The lock may have become free while this was looked up, so it is asked for again. */
+static void on_deadlocked_call(void *ctx, struct system_call call)
+{
+    struct lock_request *l = ctx;
+    l->owner_kind = call.locks_open_file ? LOCK_OWNER_OPEN_FILE : LOCK_OWNER_PROCESS;
+    if (!call.locks_open_file) {
+        fail(l, -EDEADLK, false);
+        return;
+    }
+    if (l->lock.ticket)
+        l->lock.mode |= COMMAND_LOCK_UNCHECKED;
+    ask(&l->request);
+}
+
 static void answered(struct request *r, int status, const struct store_result *result)
 {
     struct lock_request *l = lock_request_of(r);
     bool queues = l->lock.ticket != 0;
     bool waits = !queues && (l->lock.mode & COMMAND_LOCK_WAITS);
     /* fcntl(2) promises owners of open file description locks that they never see EDEADLK. */
-    bool unchecked = status == -EDEADLK && caller_locks_open_file(r->caller);
+    bool unchecked = status == -EDEADLK && l->owner_kind == LOCK_OWNER_OPEN_FILE;
     l->lock.mode &= ~(uint32_t)COMMAND_LOCK_OVERTAKES;
     if (status == 0) {
         granted(l, result);
+    } else if (status == -EDEADLK && l->owner_kind == LOCK_OWNER_UNKNOWN) {
+        system_call_ask(r->mount->inbox, fuse_req_ctx(r->fuse)->uid, r->caller, on_deadlocked_call,
+                        l);
     } else if (unchecked && queues) {
         l->lock.mode |= COMMAND_LOCK_UNCHECKED;
         ask(r);

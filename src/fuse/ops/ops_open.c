@@ -541,7 +541,7 @@ static void commit_if_closed(struct request *r)
 void op_flush(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
     struct handle *handle = handle_of(req, fi);
-    handle->flushed = true;
+    holder_note_close(handle, fuse_req_ctx(req)->pid);
     if (!handle->inode->locks && !handle->deferred) {
         fuse_reply_err(req, 0);
         return;

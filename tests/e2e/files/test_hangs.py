@@ -1,14 +1,17 @@
 # SPDX-License-Identifier: MIT
-"""Every request returns, and a killed node's process exits, while others write the same file."""
+"""Every request returns, and a killed node's process exits, whatever its caller and others do."""
 import errno
 import fcntl
 import mmap
 import os
+import subprocess
+import sys
 
 import pytest
 
-from cluster import until_done
+from cluster import PATIENCE_S, until_done
 from processes import iterations, processes
+from watchdog import watchdog
 
 
 def increment(share, offset):
@@ -66,3 +69,65 @@ def test_a_node_is_killed_while_two_write_one_file(three, mapped):
             group.stop()
             three.wait_whole()
             assert until_done(lambda: victim.read("shared")) == other.read("shared")
+
+
+# ---- Callers that hold a lock which /proc needs -----------------------------------------------------
+# Only earlier point releases of Linux 6.1 and 6.12 close descriptors under execve's lock: tests/kernels.sh.
+
+LOCKED_AND_MAPPED = """
+import fcntl, mmap, os
+fd = os.open("key", os.O_RDWR)
+pages = mmap.mmap(fd, 0)
+fcntl.flock(fd, fcntl.LOCK_EX)
+pages[:3] = b"new"
+assert os.system("true") == 0
+os.execv("/bin/true", ["true"])
+"""
+
+TRUNCATED = """
+import os
+kept, closed = os.open("key", os.O_WRONLY | os.O_TRUNC), os.open("other", os.O_WRONLY | os.O_CREAT)
+os.dup2(kept, 1)
+os.execv("/bin/echo", ["echo", "-n", "new"])
+"""
+
+READ_AHEAD = """
+import os
+for _ in range(5):
+    if os.fork() == 0:
+        for name in ".status", ".raft/metrics":
+            os.posix_fadvise(os.open(name, os.O_RDONLY), 0, 0, os.POSIX_FADV_WILLNEED)
+        os.execv("/bin/true", ["true"])
+    assert os.wait()[1] == 0
+os.write(os.open("key", os.O_WRONLY), b"new")
+"""
+
+# Adding a file to an epoll holds its mutex until POLL is answered.
+EPOLL = """
+import os, select, threading
+poll, status, done = select.epoll(), os.open(".status", os.O_RDONLY), threading.Event()
+os.dup2(poll.fileno(), 1)
+def keep_polling():
+    while not done.is_set():
+        poll.register(status)
+        poll.unregister(status)
+threading.Thread(target=keep_polling).start()
+for _ in range(50):
+    fd = os.open("key", os.O_WRONLY | os.O_TRUNC)
+    os.close(os.dup(fd))
+    os.write(fd, b"new")
+    os.close(fd)
+done.set()
+"""
+
+
+@pytest.mark.parametrize("script", [LOCKED_AND_MAPPED, TRUNCATED, READ_AHEAD, EPOLL],
+                         ids=["exec with a lock", "exec with a truncation", "exec after read-ahead", "epoll"])
+def test_no_reply_waits_for_its_callers_lock(cluster, script):
+    cluster.start(1)
+    node = cluster.nodes[0]
+    node.wait("whole values", lambda s: int(s["feature_level"]) >= 2)
+    node.write("key", "old")
+    with watchdog(cluster, PATIENCE_S, "the program"):
+        assert subprocess.run([sys.executable, "-S", "-c", script], cwd=node.mount).returncode == 0
+        assert node.read("key") == "new"
