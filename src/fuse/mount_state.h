@@ -84,7 +84,8 @@ struct mount {
     struct map kept;         /* removed inodes, by number (kept.h) */
     struct map listings;     /* of open directories (listings.h) */
     struct list rewriters;   /* that have a turn (rewrite.h) */
-    uint64_t claim_counter;  /* the number of the last claim */
+    size_t rewrite_copy_bytes;
+    uint64_t claim_counter; /* the number of the last claim */
     struct endings endings;
     struct held_locks locks;
     struct fence fence;

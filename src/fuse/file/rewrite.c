@@ -140,8 +140,10 @@ void rewrite_move(struct handle *handle, uint64_t ino)
 
 /* ---- Ending ---- */
 
-static void drop_copy(struct rewriter *w)
+static void drop_copy(struct handle *handle)
 {
+    struct rewriter *w = &handle->rewriter;
+    handle->mount->rewrite_copy_bytes -= w->copy_capacity;
     memory_free(w->copy);
     w->copy = NULL;
     w->copy_bytes = w->copy_capacity = 0;
@@ -150,7 +152,7 @@ static void drop_copy(struct rewriter *w)
 void rewrite_end(struct handle *handle)
 {
     rewrite_step(&handle->rewriter.state, REWRITE_ON_END);
-    drop_copy(&handle->rewriter);
+    drop_copy(handle);
     if (!handle->rewriter.claiming) /* else its result does that */
         give_up_turn(handle);
     states_check(handle);
@@ -407,16 +409,29 @@ static bool replaces(const struct handle *handle)
     return meets_other_value(handle) || (may_replace(handle) && was_deferred(handle) && unchanged);
 }
 
-static void add_to_copy(struct rewriter *w, const struct command *write)
+/* One byte at a large offset takes a large copy, so their sum is limited. Small ones always fit. */
+static bool grow_copy(struct handle *handle, size_t bytes)
 {
+    enum { SMALL_COPY_BYTES = 16 * 1024, ALL_COPIES_BYTES = 128 * 1024 * 1024 };
+    struct rewriter *w = &handle->rewriter;
+    size_t capacity = bytes > 2 * w->copy_capacity ? bytes : 2 * w->copy_capacity;
+    size_t all = handle->mount->rewrite_copy_bytes - w->copy_capacity + capacity;
+    if (bytes > SMALL_COPY_BYTES && all > ALL_COPIES_BYTES)
+        return false;
+    handle->mount->rewrite_copy_bytes = all;
+    w->copy_capacity = capacity;
+    w->copy = memory_realloc(w->copy, capacity);
+    return true;
+}
+
+static void add_to_copy(struct handle *handle, const struct command *write)
+{
+    struct rewriter *w = &handle->rewriter;
     uint64_t end = write->offset + write->data_bytes;
-    w->copy_lost = w->copy_lost || end > STORE_VALUE_BYTES;
+    w->copy_lost = w->copy_lost || end > STORE_VALUE_BYTES ||
+                   (end > w->copy_capacity && !grow_copy(handle, end));
     if (w->copy_lost || end == 0)
         return;
-    if (end > w->copy_capacity) {
-        w->copy_capacity = end > 2 * w->copy_capacity ? end : 2 * w->copy_capacity;
-        w->copy = memory_realloc(w->copy, w->copy_capacity);
-    }
     if (write->offset > w->copy_bytes)
         memset(w->copy + w->copy_bytes, 0, write->offset - w->copy_bytes);
     memcpy(w->copy + write->offset, write->data, write->data_bytes);
@@ -446,7 +461,7 @@ void rewrite_write(struct request *r, struct command *command)
         w->copy_bytes = 0;
         w->copy_lost = w->copy_lost && !(command->flags & COMMAND_TRUNCATE);
     }
-    add_to_copy(w, command);
+    add_to_copy(handle, command);
     if (rewrite_is_displaced(w->state) && !w->copy_lost) {
         command->flags |= COMMAND_TRUNCATE;
         command->offset = 0;
@@ -544,8 +559,8 @@ void rewrite_restore_all(struct mount *m, const struct handover *h)
     handover_for_each (cursor, h, HANDOVER_REWRITE, record) {
         struct handle *handle = handle_find(m, record.handle);
         struct rewriter *w = &handle->rewriter;
-        add_to_copy(
-            w, &(struct command){.data = cursor.data, .data_bytes = (uint32_t)cursor.data_bytes});
+        add_to_copy(handle, &(struct command){.data = cursor.data,
+                                              .data_bytes = (uint32_t)cursor.data_bytes});
         w->written = record.written;
         w->guessed = record.guessed;
         handle->owes_close = owes_close(handle, &record);
@@ -553,7 +568,7 @@ void rewrite_restore_all(struct mount *m, const struct handover *h)
         w->base_version = record.base_version;
         w->base_plain_changes = (uint32_t)record.base_plain_changes;
         w->truncated_another = record.truncated_another;
-        w->copy_lost = record.copy_lost;
+        w->copy_lost = w->copy_lost || record.copy_lost;
         w->thread = (pid_t)record.thread;
         w->files = record.files;
         w->age_ms = (uint32_t)record.age_ms;

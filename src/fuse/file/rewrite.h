@@ -27,7 +27,7 @@
  * ftruncate, with a late first write, or in a process that holds the running one. Its truncation
  * and its first write *displace* the others. Each keeps a copy of what it has written, and its next
  * write restores that. So the file always holds the start of one value, and the last writer's value
- * stays.
+ * stays. Beyond 128 MiB of copies on a mount, values over 16 KiB get none, and are not restored.
  *
  * Before feature level 2 there are no turns, and only the first of these rules applies.
  *

@@ -1,12 +1,14 @@
 # SPDX-License-Identifier: MIT
-"""The open special files of one user hold at most 64 MiB of the daemon's memory."""
+"""No user can exhaust the daemon's memory: the open special files of one hold at most 64 MiB."""
 import contextlib
 import errno
 import os
+import re
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from restarts import restart
+from restarts import proc_text, restart
 from transactions import read_text, write_text
 
 MIB = 1024 * 1024
@@ -16,8 +18,9 @@ LARGE = f"put public/k {'x' * (MIB - 100)}\n"
 
 @pytest.fixture
 def node(cluster):
-    cluster.start(1, ["-o", "timeout=30"])
-    node = cluster.nodes[0]
+    node = cluster.add()
+    node.environment["ASAN_OPTIONS"] = f"{os.environ.get('ASAN_OPTIONS', '')}:quarantine_size_mb=16"
+    cluster.start_all(["-o", "timeout=30"])
     node.wait_level()
     assert node.shell("mkdir -m 777 public").returncode == 0
     return node
@@ -110,3 +113,19 @@ def test_the_texts_of_metrics(node, open_as):
     assert refusal.value.errno == errno.ENOBUFS
     assert "raftfs_" in read_text(open_as(OTHER, ".raft/metrics"))
     assert read_text(open_as(USER, ".leader")).startswith(node.name)
+
+
+def test_the_copies_of_rewrites(node):
+    """They hold at most 128 MiB. The margin is for a sanitizer."""
+    def peak_bytes():
+        return 1024 * int(re.search(r"VmHWM:\s*(\d+)", proc_text(f"/proc/{node.process.pid}/status"))[1])
+
+    def rewrite(name):
+        fd = os.open(node.path(str(name)), os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
+        stack.callback(os.close, fd)
+        return os.pwrite(fd, b"x", MIB - 1)
+
+    before = peak_bytes()
+    with contextlib.ExitStack() as stack, ThreadPoolExecutor(32) as pool:
+        assert sum(pool.map(rewrite, range(900))) == 900
+    assert peak_bytes() - before < 500 * MIB and node.read("899") == "\0" * (MIB - 1) + "x"
