@@ -109,11 +109,16 @@ bool held_locks_are_queued(const struct mount *m, uint64_t ino)
     return !nodeid_is_own(ino) && store_level(m->store) >= LEVEL_LOCK_QUEUES;
 }
 
-static int apply_here(struct mount *m, const struct command *command, bool *fewer)
+static struct local_locks *open_table(struct mount *m)
 {
     if (!m->locks.local)
         m->locks.local = local_locks_open();
-    return local_locks_apply(m->locks.local, command, fewer);
+    return m->locks.local;
+}
+
+static int apply_here(struct mount *m, const struct command *command, bool *fewer)
+{
+    return local_locks_apply(open_table(m), command, fewer);
 }
 
 bool held_locks_decide(struct lock_request *l, int *status)
@@ -608,6 +613,9 @@ static void restore_owner(struct mount *m, const struct handover_lock_owner *rec
                              .local = record->local};
     handle->inode->locks = o;
     m->locks.holders += o->replicated;
+    if (o->local)
+        open_table(m); /* it may have unlocked all its ranges, so that no LOCK follows */
+    check_owner(m, o);
 }
 
 void held_locks_restore(struct mount *m, const struct handover *h)

@@ -125,3 +125,12 @@ def test_a_holder_that_lost_its_lock_is_fenced(cluster, held, restarted):
     assert job.returncode != 0 and other.read("data") == "newer"
     assert until_done(lambda: node.read("data")) == "newer"
     assert node.shell("flock lock sh -c 'echo next >data'").returncode == 0
+
+
+def test_an_owner_that_has_unlocked_all_its_ranges_of_a_special_file_can_close_it(pair):
+    node, _ = pair
+    with open(node.path(".status")) as status:
+        fcntl.lockf(status, fcntl.LOCK_SH, 1)
+        fcntl.lockf(status, fcntl.LOCK_UN, 1)
+        restart_twice(node)
+    node.write("key", "the node still serves")
