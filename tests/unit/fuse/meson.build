@@ -25,3 +25,6 @@ test('fuse-timer', exe, suite: 'unit')
 exe = executable('test-fuse-inquiry', 'test_inquiry.c', include_directories: inc,
   link_with: [mount_lib, base], dependencies: [cmocka, uv, threads])
 test('fuse-inquiry', exe, suite: 'unit', timeout: 120)
+
+test('fuse-layers', find_program('layers.py'), suite: 'unit',
+  args: [meson.project_source_root() / 'src/fuse', mount_lib])
