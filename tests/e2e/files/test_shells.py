@@ -79,14 +79,17 @@ def entries_of(three, node, script):
 
 
 def check_entries(three, node, script, entries, value):
-    """Of a script that changes `fresh`. An election adds one, and so does a write that is a second late."""
+    """Of a script that changes `fresh`. An election adds one, and so does a write that is a second late,
+    or a close after its rewrite has ended by time."""
     end = time.monotonic() + PATIENCE_S
     while True:
+        timeouts = node.metric("rewrite_timeouts_total")
         node.write("fresh", "old\n")
         assert three.nodes[0].read("fresh") == "old\n"  # after the end of that rewrite
         term, begun = node.status()["term"], time.monotonic()
         counted = entries_of(three, node, script)
-        disturbed = time.monotonic() - begun >= 1 or three.nodes[0].status()["term"] != term
+        disturbed = (time.monotonic() - begun >= 1 or three.nodes[0].status()["term"] != term
+                     or node.metric("rewrite_timeouts_total") != timeouts)
         assert three.nodes[0].read("fresh") == value
         if counted == entries:
             return
