@@ -3,7 +3,7 @@ sources = files(
   'identity/belonging.c', 'identity/datadir.c', 'identity/persisting.c', 'identity/joining.c',
   'identity/directory_check.c', 'identity/directory_lock.c', 'identity/gaps.c', 'identity/keyed.c',
   'identity/rollback.c', 'identity/renamed.c', 'identity/boot_ids.c',
-  'repair/divergence.c', 'repair/integrity.c', 'repair/scrubber.c',
+  'repair/divergence.c', 'repair/integrity.c', 'repair/scrubber.c', 'repair/verdict.c',
   'repair/damage.c', 'repair/offline.c', 'repair/probe.c', 'repair/recover.c', 'repair/restore.c',
   'requests/ages.c', 'requests/barriers.c', 'requests/changes.c', 'requests/contact.c',
   'requests/expiring.c', 'requests/leader_transfer.c', 'requests/leases.c', 'requests/members.c',

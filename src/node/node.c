@@ -484,6 +484,8 @@ static int run(struct node *n, void (*on_serving)(void *ctx), void *ctx)
     if (status == 0)
         status = node_open_directory(n);
     if (status == 0)
+        status = verdict_load(n);
+    if (status == 0)
         status = node_open_snapshots(n);
     if (status == 0) {
         init_requests(n);

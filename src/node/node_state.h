@@ -18,6 +18,7 @@
 #include "node/node.h"
 #include "node/repair/divergence.h"
 #include "node/repair/scrubber.h"
+#include "node/repair/verdict.h"
 #include "node/requests/barriers.h"
 #include "node/requests/changes.h"
 #include "node/requests/expiring.h"
@@ -57,6 +58,7 @@ struct integrity {
     bool apply_failed;        /* on a bad page: nothing is applied until a repair */
     bool stranded;            /* apply_failed, on the only member */
     struct majority majority; /* that has outvoted this node */
+    struct verdict verdict;
     bool logged_difference;
     uint64_t reported_index; /* applied when the last report was made */
     uint64_t round;          /* of the last cluster-wide scrub requested here */

@@ -55,10 +55,15 @@ void divergence_follow_leader(const struct replicas *r, struct store_mark *mark)
 bool divergence_allows_source(const struct replicas *r, const struct majority *majority,
                               raft_id member)
 {
-    for (uint32_t i = 0; i < majority->count; i++)
+    bool majority_remains = false;
+    for (uint32_t i = 0; i < majority->count; i++) {
         if (majority->ids[i] == member)
             return true;
-    if (majority->count)
+        for (uint32_t k = 0; k < r->raft->member_count; k++)
+            majority_remains =
+                majority_remains || r->raft->members[k].member.id == majority->ids[i];
+    }
+    if (majority_remains || (majority->count && member == r->self))
         return false;
     bool it_differs = false, all_differ = true;
     for (uint32_t i = 0; i < r->raft->member_count; i++) {

@@ -41,8 +41,8 @@ void divergence_follow_leader(const struct replicas *replicas, struct store_mark
 
 /*
  * Whether this member's snapshot may replace this node's store. An outvoted node takes only the
- * majority's. Any other node avoids members that differ, unless all do: copying a diverged replica
- * could create a majority against the sound one.
+ * majority's, while one of those is a member. Any other node avoids members that differ, unless all
+ * do: copying a diverged replica could create a majority against the sound one.
  */
 bool divergence_allows_source(const struct replicas *replicas, const struct majority *majority,
                               raft_id member);

@@ -39,6 +39,7 @@ static void update_verdict(struct node *n)
 static void publish(struct node *n)
 {
     update_verdict(n);
+    verdict_save(n);
     raft_driver_report_soon(n->driver);
     status_files_changed(n);
     if (n->mount)
@@ -99,12 +100,8 @@ static bool compare(struct node *n, const struct replicas *replicas)
     if (!other || in->majority.count)
         return other;
     in->majority = divergence_find_majority(replicas);
-    if (in->majority.count) {
-        report_error("%s/store.db has diverged: a majority of the voters has another fingerprint "
-                     "at entry %ju. This node stops serving until it is repaired",
-                     n->dir.path, (uintmax_t)in->majority.index);
+    if (in->majority.count)
         publish(n);
-    }
     return true;
 }
 
@@ -208,7 +205,9 @@ void node_open_integrity(struct node *n)
                                                  .ctx = n,
                                                  .on_result = on_scrub_result});
     update_verdict(n);
-    if (n->integrity.needs_repair)
+    if (n->integrity.majority.count)
+        report_error("%s/store.db has diverged, and it has not been repaired", n->dir.path);
+    else if (n->integrity.needs_repair)
         report_error("the last scrub found %s/store.db corrupt, and it has not been repaired",
                      n->dir.path);
 }

@@ -12,6 +12,7 @@ import pytest
 from cluster import RAFTFS, run, until_done
 from commands import CTL, fails
 from corruption import flip, scrub
+from faults import FaultyDisk
 from orders import fails_with
 from writers import Writers
 
@@ -223,6 +224,29 @@ def test_a_node_that_a_majority_contradicts_repairs_itself(three, role):
     assert until_done(lambda: odd.read("k")) == value("k", "new")
     wait_healthy(three)
     assert not any("is corrupt" in line for line in one.lines + two.lines)
+
+
+def test_the_verdict_of_a_majority_survives_kill(cluster):
+    one, two, odd = [cluster.add() for _ in range(3)]
+    disk = FaultyDisk(odd, "snapshots/")
+    cluster.start_all(["-o", "consistency=local"])
+    make_it_differ = diverge(cluster, odd)
+    with disk.stall():  # no repair can finish
+        make_it_differ()
+        odd.hear("has diverged")
+        odd.kill()
+    for node in one, two:
+        node.stop()
+    odd.restart()
+    with pytest.raises(OSError):
+        odd.read("k")
+    for node in one, two:
+        node.restart()
+    odd.hear("store.db is repaired")
+    odd.stop()
+    odd.restart()
+    assert odd.read("k") == value("k", "new")
+    assert not any("has diverged" in line for line in odd.lines)
 
 
 def test_without_a_majority_a_difference_is_only_reported(cluster):

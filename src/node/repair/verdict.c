@@ -1,0 +1,93 @@
+/* SPDX-License-Identifier: MIT */
+#include "node/repair/verdict.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/file.h"
+#include "base/report.h"
+#include "node/node_state.h"
+
+int verdict_load(struct node *n)
+{
+    char path[NODE_PATH_BYTES];
+    struct verdict_record record;
+    node_path(n, "diverged", path);
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    ssize_t bytes = fd < 0 ? -1 : read(fd, &record, sizeof(record));
+    int status = bytes < 0 && errno != ENOENT ? -errno : 0;
+    if (fd >= 0)
+        close(fd);
+    if (status < 0)
+        snprintf(n->why, NODE_WHY_BYTES, "%s cannot be read: %s; check this node's disk", path,
+                 strerror(-status));
+    if (bytes != sizeof(record) || record.incarnation != n->dir.identity.id ||
+        record.cluster != n->dir.identity.cluster || record.count > RAFT_MAX_MEMBERS)
+        return status;
+    struct majority *majority = &n->integrity.majority;
+    *majority = (struct majority){.count = (uint32_t)record.count, .index = record.index};
+    memcpy(majority->ids, record.ids, sizeof(majority->ids));
+    n->integrity.verdict.record = record;
+    return 0;
+}
+
+static int write_record(const char *path, const struct verdict_record *record)
+{
+    int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+    if (fd < 0)
+        return -errno;
+    ssize_t bytes = write(fd, record, sizeof(*record));
+    int status = bytes < 0 ? -errno : bytes != sizeof(*record) ? -ENOSPC : 0;
+    if (status == 0)
+        file_sync(fd, path);
+    close(fd);
+    return status;
+}
+
+static void update_file(uv_work_t *work)
+{
+    char path[NODE_PATH_BYTES];
+    struct node *n = work->data;
+    struct verdict *v = &n->integrity.verdict;
+    node_path(n, "diverged", path);
+    if (v->record.count)
+        v->status = write_record(path, &v->record);
+    else
+        v->status = unlink(path) < 0 && errno != ENOENT ? -errno : 0;
+    if (v->status == 0)
+        v->status = file_sync_dir(n->dir.path);
+}
+
+static void on_updated(uv_work_t *work, int status)
+{
+    (void)status;
+    struct node *n = work->data;
+    struct verdict *v = &n->integrity.verdict;
+    v->writing = false;
+    if (v->record.count)
+        report_error("%s/store.db has diverged: a majority of the voters has another fingerprint "
+                     "at entry %ju. This node stops serving until it is repaired",
+                     n->dir.path, (uintmax_t)v->record.index);
+    if (v->status < 0)
+        report_warn("cannot update %s/diverged: %s", n->dir.path, strerror(-v->status));
+    verdict_save(n);
+}
+
+void verdict_save(struct node *n)
+{
+    struct verdict *v = &n->integrity.verdict;
+    const struct majority *majority = &n->integrity.majority;
+    if (v->writing || (v->record.count == majority->count && v->record.index == majority->index))
+        return;
+    v->record = (struct verdict_record){.incarnation = n->dir.identity.id,
+                                        .cluster = n->dir.identity.cluster,
+                                        .index = majority->index,
+                                        .count = majority->count};
+    memcpy(v->record.ids, majority->ids, sizeof(majority->ids));
+    v->writing = true;
+    v->work.data = n;
+    uv_queue_work(&n->loop, &v->work, update_file, on_updated);
+}
