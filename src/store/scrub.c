@@ -57,6 +57,7 @@ static const struct unhashed_table {
     {"config", SQL_SCRUB_CONFIG},
     {"lock_owner", SQL_SCRUB_LOCK_OWNERS},
     {"lock_wait_ticket", SQL_SCRUB_LOCK_TICKETS},
+    {"lock_wait_range", SQL_SCRUB_LOCK_RANGES},
     {"garbage", SQL_SCRUB_GARBAGE},
     {"names", SQL_SCRUB_NAMES},
     {"expiry_age", SQL_SCRUB_EXPIRY_AGES},

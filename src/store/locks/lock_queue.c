@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 #include "store/locks/lock_queue.h"
 
+#include <stdlib.h>
+
 #include "base/memory.h"
 #include "store/locks/conflicts.h"
 #include "store/locks/shm_names.h"
@@ -180,19 +182,82 @@ static bool excludes_all(const struct lock_row *l)
     return l->exclusive && l->first == 0 && l->last == INT64_MAX;
 }
 
-/* Reads no further than a lock that excludes all others, so a long queue costs no more. */
-static void read_head(struct sql *sql, uint64_t ino, uint64_t kind, struct head *head)
+/* Adds the next waiter. False: it excludes all that follow, or waits for a lock that does. */
+static bool consider(struct sql *sql, struct head *head, struct lock_waiter w)
+{
+    struct lock_row held;
+    bool first = w.waiting && !head_excludes(head, &w.wanted, shm_names_guards(sql, &w.wanted));
+    bool is_held = first && conflicts_find_holder(sql, &w.wanted, &held);
+    head_add(head, (struct seen){.waiter = w, .gets_turn = first && !is_held});
+    return !excludes_all(&w.wanted) && !(is_held && excludes_all(&held));
+}
+
+/* False: the waiters that matter do not end within the first few. */
+static bool read_short_head(struct sql *sql, uint64_t ino, uint64_t kind, struct head *head)
+{
+    enum { FEW = 8 };
+    struct lock_waiter w;
+    bool ended = false;
+    sqlite3_stmt *s = list_queue(sql, ino, kind);
+    while (!ended && head->count < FEW)
+        ended = !next_row(sql, s, &w) || !consider(sql, head, w);
+    sql_done(s);
+    return ended;
+}
+
+/*
+ * Adds the waiters from the range *from on, ordered by range, until one range has had exclusive
+ * waiters of two owners. Any owner conflicts with one of those, so the rest of that range gets no
+ * turn, and excludes no more than they do. *from is then the next range; false: there is none.
+ */
+static bool add_until_excluded(struct sql *sql, struct lock_row *from, struct head *head)
 {
     struct lock_waiter w;
-    sqlite3_stmt *s = list_queue(sql, ino, kind);
-    for (bool more = true; more && next_row(sql, s, &w);) {
-        struct lock_row held;
-        bool first = w.waiting && !head_excludes(head, &w.wanted, shm_names_guards(sql, &w.wanted));
-        bool is_held = first && conflicts_find_holder(sql, &w.wanted, &held);
-        head_add(head, (struct seen){.waiter = w, .gets_turn = first && !is_held});
-        more = !excludes_all(&w.wanted) && !(is_held && excludes_all(&held));
+    struct lock_row exclusive = {0};
+    bool excluded = false;
+    sqlite3_stmt *s = sql_get(sql, SQL_LOCK_WAIT_BY_RANGE);
+    const uint64_t key[] = {from->ino, from->kind, from->first, from->last};
+    for (int i = 0; i < 4; i++)
+        sql_bind_u64(sql, s, i + 1, key[i]);
+    while (!excluded && next_row(sql, s, &w)) {
+        head_add(head, (struct seen){.waiter = w});
+        if (!w.wanted.exclusive)
+            continue;
+        excluded = exclusive.exclusive && exclusive.first == w.wanted.first &&
+                   exclusive.last == w.wanted.last && !conflicts_same_owner(&exclusive, &w.wanted);
+        exclusive = w.wanted;
     }
     sql_done(s);
+    bool to_end = exclusive.last == INT64_MAX;
+    from->first = exclusive.first + to_end;
+    from->last = to_end ? 0 : exclusive.last + 1;
+    return excluded && from->first <= INT64_MAX;
+}
+
+static int compare_places(const void *a, const void *b)
+{
+    const struct lock_waiter *x = &((const struct seen *)a)->waiter;
+    const struct lock_waiter *y = &((const struct seen *)b)->waiter;
+    if (x->waiting != y->waiting)
+        return x->waiting < y->waiting ? -1 : 1;
+    return (x->place > y->place) - (x->place < y->place);
+}
+
+/* The cost depends on how many ranges are awaited, and not on how many owners await each. */
+static void read_head(struct sql *sql, uint64_t ino, uint64_t kind, struct head *head)
+{
+    struct head candidates = {0};
+    struct lock_row from = {.ino = ino, .kind = kind};
+    if (read_short_head(sql, ino, kind, head))
+        return;
+    while (add_until_excluded(sql, &from, &candidates))
+        continue;
+    if (candidates.count)
+        qsort(candidates.items, candidates.count, sizeof(*candidates.items), compare_places);
+    head->count = 0;
+    for (size_t i = 0; i < candidates.count && consider(sql, head, candidates.items[i].waiter); i++)
+        continue;
+    memory_free(candidates.items);
 }
 
 static void report_turn(struct store_turns *turns, const struct lock_waiter *w)

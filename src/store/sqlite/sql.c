@@ -139,6 +139,9 @@ static const char *const texts[SQL_STATEMENTS] = {
     [SQL_LOCK_WAIT_ALL] = "SELECT " WAIT_COLUMNS " FROM lock_wait",
     [SQL_LOCK_WAIT_LIST] = "SELECT " WAIT_COLUMNS " FROM lock_wait WHERE ino=?1 AND kind=?2 "
                            "ORDER BY waiting, place",
+    [SQL_LOCK_WAIT_BY_RANGE] = "SELECT " WAIT_COLUMNS " FROM lock_wait INDEXED BY lock_wait_range "
+                               "WHERE ino=?1 AND kind=?2 AND (first, last) >= (?3, ?4) "
+                               "ORDER BY first, last, waiting, place",
     [SQL_LOCK_WAIT_GET] = "SELECT " WAIT_COLUMNS " FROM lock_wait WHERE session=?1 "
                           "AND ticket BETWEEN ?2 AND ?3 LIMIT 1",
     [SQL_LOCK_WAIT_NEXT_INO] = "SELECT ino FROM lock_wait WHERE ino>?1 ORDER BY ino LIMIT 1",
@@ -218,6 +221,8 @@ static const char *const texts[SQL_STATEMENTS] = {
     [SQL_SCRUB_LOCK_OWNERS] = "SELECT 0, 0, 0 FROM lock INDEXED BY lock_owner ORDER BY session",
     [SQL_SCRUB_LOCK_TICKETS] = "SELECT 0, 0, 0 FROM lock_wait INDEXED BY lock_wait_ticket "
                                "ORDER BY session",
+    [SQL_SCRUB_LOCK_RANGES] = "SELECT 0, 0, 0 FROM lock_wait INDEXED BY lock_wait_range "
+                              "ORDER BY ino, kind, first",
     [SQL_SCRUB_GARBAGE] = "SELECT ino, first, 0 FROM garbage WHERE (ino, first) > (?1, ?2) "
                           "ORDER BY ino, first",
     [SQL_SCRUB_NAMES] = "SELECT ino, parent, 0 FROM names WHERE (ino, parent) > (?1, ?2) "

@@ -30,13 +30,15 @@
     "CREATE TABLE IF NOT EXISTS names(ino INTEGER NOT NULL, parent INTEGER NOT NULL,"      \
     " name BLOB NOT NULL, PRIMARY KEY(ino, parent, name)) WITHOUT ROWID;"
 
-#define LOCK_WAIT_TABLE                                                                 \
-    "CREATE TABLE IF NOT EXISTS lock_wait(ino INTEGER NOT NULL, kind INTEGER NOT NULL," \
-    " session INTEGER NOT NULL, owner INTEGER NOT NULL, first INTEGER NOT NULL,"        \
-    " last INTEGER NOT NULL, exclusive INTEGER NOT NULL, pid INTEGER NOT NULL,"         \
-    " waiting INTEGER NOT NULL, place INTEGER NOT NULL, ticket INTEGER NOT NULL,"       \
-    " PRIMARY KEY(ino, kind, waiting, place)) WITHOUT ROWID;"                           \
-    "CREATE UNIQUE INDEX IF NOT EXISTS lock_wait_ticket ON lock_wait(session, ticket);"
+#define LOCK_WAIT_TABLE                                                                         \
+    "CREATE TABLE IF NOT EXISTS lock_wait(ino INTEGER NOT NULL, kind INTEGER NOT NULL,"         \
+    " session INTEGER NOT NULL, owner INTEGER NOT NULL, first INTEGER NOT NULL,"                \
+    " last INTEGER NOT NULL, exclusive INTEGER NOT NULL, pid INTEGER NOT NULL,"                 \
+    " waiting INTEGER NOT NULL, place INTEGER NOT NULL, ticket INTEGER NOT NULL,"               \
+    " PRIMARY KEY(ino, kind, waiting, place)) WITHOUT ROWID;"                                   \
+    "CREATE UNIQUE INDEX IF NOT EXISTS lock_wait_ticket ON lock_wait(session, ticket);"         \
+    "CREATE INDEX IF NOT EXISTS lock_wait_range ON lock_wait(ino, kind, first, last, waiting, " \
+    "place);"
 
 #define LEVEL_2_TABLES                                                                 \
     LOCK_WAIT_TABLE                                                                    \

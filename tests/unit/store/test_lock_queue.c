@@ -325,6 +325,64 @@ static void test_no_waiter_is_passed_over_or_forgotten(void **state)
     }
 }
 
+static struct command range_waiter(int owner, uint32_t mode, uint64_t first, uint64_t last)
+{
+    struct command c = whole_file(COMMAND_AWAIT_LOCK, owner, mode | COMMAND_LOCK_WAITS);
+    c.offset = first;
+    c.size = last;
+    c.ticket = (uint64_t)owner + 1;
+    return c;
+}
+
+/* SQLite's steps for serving so many waiters for two bytes, per waiter. */
+static uint64_t steps_per_waiter(int count)
+{
+    uint64_t before = harness_steps();
+    for (int i = 0; i < count; i++)
+        assert_int_equal(run(i, range_waiter(i, EXCLUSIVE, i % 2, i % 2)),
+                         i < 2 ? 0 : LOCKS_QUEUED);
+    for (int i = 0; i < count; i++) {
+        unlock(i, 0);
+        assert_int_equal(result.turns.ino, i + 2 < count ? FILE_INO : 0);
+        assert_int_equal(result.turns.first, result.turns.last);
+        if (i + 2 < count)
+            assert_int_equal(run(i + 2, range_waiter(i + 2, EXCLUSIVE, i % 2, i % 2)), 0);
+    }
+    return (harness_steps() - before) / (uint64_t)count;
+}
+
+static void test_a_long_queue_for_a_range_costs_no_more_per_waiter(void **state)
+{
+    (void)state;
+    harness_count_steps();
+    uint64_t few = steps_per_waiter(60);
+    assert_in_range(steps_per_waiter(600), 0, few * 3 / 2);
+}
+
+/* Replicas of version 0.2.0 read each queue in order, and must come to the same turns. */
+static void test_long_queues_give_the_turns_of_the_last_release(void **state)
+{
+    (void)state;
+    static const uint64_t ranges[][2] = {{0, 0}, {0, 0},         {0, 0}, {0, 1},
+                                         {1, 1}, {2, INT64_MAX}, {2, 2}, {INT64_MAX, INT64_MAX}};
+    uint64_t random = 34, digest = 0;
+    harness_count_steps();
+    for (int step = 0; step < 3000; step++) {
+        random = random * 6364136223846793005u + 1442695040888963407u;
+        const uint64_t *range = ranges[random >> 61];
+        int ticket = (int)((random >> 40) % 120), choice = (int)((random >> 20) % 10);
+        struct command c =
+            range_waiter(ticket % 40, random >> 16 & 3 ? EXCLUSIVE : SHARED, range[0], range[1]);
+        if (choice >= 7)
+            c = choice == 7 ? (struct command){.op = COMMAND_CANCEL_WAIT}
+                            : whole_file(COMMAND_UNLOCK, ticket % 40, 0);
+        c.ticket = choice <= 7 ? (uint64_t)ticket + 1 : 0;
+        digest = digest * 31 + (uint64_t)run(ticket, c);
+        digest = (digest * 31 + result.turns.first) * 31 + result.turns.last;
+    }
+    assert_int_equal(digest, 0x31282a6411f5dbb5);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, harness_teardown)
 
 int main(void)
@@ -339,6 +397,8 @@ int main(void)
         TEST(test_a_turn_ends_with_the_session),
         cmocka_unit_test_setup_teardown(test_lmdb_is_one_nodes_at_a_time, harness_setup,
                                         harness_teardown),
+        TEST(test_a_long_queue_for_a_range_costs_no_more_per_waiter),
+        TEST(test_long_queues_give_the_turns_of_the_last_release),
         TEST(test_no_waiter_is_passed_over_or_forgotten),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
