@@ -69,6 +69,15 @@ static enum store_entry_kind store_kind(enum raft_entry_kind kind)
     return STORE_ENTRY_EMPTY;
 }
 
+static bool has_member(const struct store_entry *entry, uint64_t incarnation)
+{
+    struct raft_config *config = memory_alloc(sizeof(*config));
+    bool has = !raft_config_decode(config, entry->data, entry->bytes) ||
+               raft_config_find(config, incarnation);
+    memory_free(config);
+    return has;
+}
+
 static struct store_entry store_entry(const struct raft_entry *e)
 {
     struct store_entry entry = {.index = e->index, .term = e->term, .kind = store_kind(e->kind)};
@@ -76,8 +85,10 @@ static struct store_entry store_entry(const struct raft_entry *e)
         entry.data = e->payload->data;
         entry.bytes = e->payload->bytes;
     }
-    if (e->kind == RAFT_ENTRY_CONFIG)
+    if (e->kind == RAFT_ENTRY_CONFIG) {
         entry.level = raft_config_level(entry.data, entry.bytes);
+        entry.has_member = has_member;
+    }
     return entry;
 }
 
@@ -149,9 +160,9 @@ static void answer(struct applier *a, const struct raft_entry *entries,
     void *ctx = a->options.ctx;
     uint64_t log_bytes = 0;
     for (uint32_t i = 0; i < count; i++) {
-        if (entries[i].kind == RAFT_ENTRY_COMMAND)
+        if (entries[i].kind == RAFT_ENTRY_COMMAND || results[i].events)
             a->options.on_result(ctx, &results[i]);
-        else if (entries[i].kind == RAFT_ENTRY_CONFIG)
+        if (entries[i].kind == RAFT_ENTRY_CONFIG)
             a->options.on_config(ctx, &entries[i]);
         log_bytes += RECORD_BYTES + (entries[i].payload ? entries[i].payload->bytes : 0);
         buf_unref(entries[i].payload);

@@ -39,6 +39,7 @@
 #include "base/level.h"
 #include "store/apply/apply.h"
 #include "store/apply/operations.h"
+#include "store/apply/session.h"
 #include "store/apply/transaction.h"
 #include "store/store_state.h"
 #include "store/tables/body.h"
@@ -62,6 +63,8 @@ static void apply_config(struct txn *t, const struct store_entry *entry)
     tree_raise_level(t, entry->level);
     if (entry->level > LEVEL_HIGHEST)
         t->sql->error = -EPROTO;
+    if (t->level >= LEVEL_REMOVAL_ENDS_SESSION && entry->has_member)
+        session_end_removed(t, entry);
 }
 
 /* False: the entry is no command, or cannot be decoded. */

@@ -226,6 +226,8 @@ struct store_entry {
     const void *data; /* a command, or a configuration kept as it is */
     uint32_t bytes;
     uint32_t level; /* of a configuration: the feature level (base/level.h) from here on */
+    /* Whether that configuration has the member; NULL: it has any. */
+    bool (*has_member)(const struct store_entry *entry, uint64_t incarnation);
 };
 
 #define STORE_ANY_INO UINT64_MAX

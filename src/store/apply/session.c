@@ -61,11 +61,12 @@ static void forget_results(struct txn *t, struct session *session, uint64_t belo
     }
 }
 
-static void end_session(struct txn *t, struct session *session)
+static void end_session(struct txn *t, struct session *session, bool keeps_held_lease)
 {
     rewrites_end_session(t, session->id);
     tmpfile_end_all(t, session->id);
-    lock_leases_end_session(t, session->id);
+    if (!keeps_held_lease || !lock_leases_is_holder(t, session->id))
+        lock_leases_end_session(t, session->id);
     forget_results(t, session, INT64_MAX);
     t->state.fingerprint -= session_hash(session);
     session_table_remove(t->sessions, t->sql, session);
@@ -74,7 +75,20 @@ static void end_session(struct txn *t, struct session *session)
 void session_end_all(struct txn *t)
 {
     while (t->sessions->count)
-        end_session(t, &t->sessions->items[t->sessions->count - 1]);
+        end_session(t, &t->sessions->items[t->sessions->count - 1], false);
+}
+
+void session_end_removed(struct txn *t, const struct store_entry *config)
+{
+    /* These are the previous command's, if that was in the same batch. */
+    t->stamp = (int64_t)t->state.last_stamp;
+    t->session = 0;
+    for (uint32_t i = t->sessions->count; i-- > 0;) {
+        struct session *session = &t->sessions->items[i];
+        t->node = session->incarnation;
+        if (!config->has_member(config, session->incarnation))
+            end_session(t, session, true);
+    }
 }
 
 /* A new cluster's root directory belongs to its founder, whose session is the first one. */
@@ -104,7 +118,7 @@ int session_open(struct txn *t, const struct command *c, struct store_result *re
         return 0;
     }
     if (old) {
-        end_session(t, old);
+        end_session(t, old, false);
         result->unlocked = STORE_ANY_INO;
         lock_queue_advance(t, STORE_ANY_INO, result);
     }

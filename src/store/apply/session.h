@@ -15,6 +15,12 @@
 /* COMMAND_SESSION: opens the session and ends those of earlier boots. A negative errno or 0. */
 int session_open(struct txn *t, const struct command *command, struct store_result *result);
 
+/*
+ * Ends those of nodes that this configuration lacks. Their locks and ephemeral files stay until the
+ * leader ends the lock lease, on which processes of such a node may still rely.
+ */
+void session_end_removed(struct txn *t, const struct store_entry *config);
+
 /* Ends all of them. */
 void session_end_all(struct txn *t);
 

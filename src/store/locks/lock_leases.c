@@ -88,6 +88,16 @@ static bool remove_all(struct txn *t, uint64_t session)
     return held;
 }
 
+bool lock_leases_is_holder(struct txn *t, uint64_t session)
+{
+    bool found = false;
+    sqlite3_stmt *s = sql_get(t->sql, SQL_LOCK_HOLDERS);
+    while (!found && sql_step(t->sql, s))
+        found = sql_u64(s, 1) == session;
+    sql_done(s);
+    return found;
+}
+
 void lock_leases_end_session(struct txn *t, uint64_t session)
 {
     struct lease l = get_lease(t, session);
@@ -112,6 +122,8 @@ int lock_leases_end(struct txn *t, const struct command *c, struct store_result 
         return 0;
     after.number++;
     put_lease(t, &before, &after);
+    if (!session_table_find(t->sessions, c->owner)) /* its node was removed */
+        lock_leases_end_session(t, c->owner);
     r->unlocked = STORE_ANY_INO;
     lock_queue_advance(t, STORE_ANY_INO, r);
     r->ended_session = c->owner;

@@ -26,6 +26,9 @@ bool lock_leases_allow(struct txn *t, const struct command *c);
 /* The rule of END_LEASE (apply.h): releases everything that the session holds. */
 int lock_leases_end(struct txn *t, const struct command *c, struct store_result *r);
 
+/* Whether the leader will end the session's lease if its node falls silent. */
+bool lock_leases_is_holder(struct txn *t, uint64_t session);
+
 /* Releases everything that a session holds, at its end. */
 void lock_leases_end_session(struct txn *t, uint64_t session);
 
