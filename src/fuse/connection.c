@@ -41,6 +41,7 @@ static void op_init(void *userdata, struct fuse_conn_info *conn)
     conn->want |= conn->capable & (FUSE_CAP_POSIX_ACL | FUSE_CAP_DONT_MASK);
     /* The kernel resolves file handles by LOOKUP of "." and ".." (ops/ops_look.c). */
     conn->want |= conn->capable & FUSE_CAP_EXPORT_SUPPORT;
+    /* ASYNC_DIO stays: without it io_uring repeats a short read's data until its buffer is full. */
     conn->max_write = COMMAND_DATA_BYTES;
     conn->max_read = m->max_read; /* libfuse wants to hear it twice */
     conn->max_background = MAX_BACKGROUND;
@@ -94,19 +95,8 @@ static void note_init(struct mount *m, const struct fuse_in_header *in)
 {
     const struct fuse_init_in *init = (const void *)(in + 1);
     array_append(&m->init_request, in, in->len);
-    m->async_dio = init->flags & FUSE_ASYNC_DIO;
     m->maps_direct = in->len >= sizeof(*in) + sizeof(*init) && (init->flags & FUSE_INIT_EXT) &&
                      (init->flags2 & DIRECT_IO_ALLOW_MMAP);
-}
-
-/*
- * With FUSE_ASYNC_DIO a request can outlive its caller (caller/credentials.h). The offer is removed
- * from INIT itself, which is handed over: so a successor knows whether its connection has it.
- */
-static void decline_async_dio(struct fuse_in_header *in)
-{
-    struct fuse_init_in *init = (void *)(in + 1);
-    init->flags &= ~(uint32_t)FUSE_ASYNC_DIO;
 }
 
 /*
@@ -130,10 +120,8 @@ static ssize_t pass_read(int fd, void *out, size_t bytes, void *userdata)
         got = read(fd, out, bytes);
     if (got >= (ssize_t)sizeof(*in) && in->opcode == FUSE_TMPFILE)
         in->opcode = FUSE_CREATE;
-    if (got >= (ssize_t)sizeof(*in) && in->opcode == FUSE_INIT) {
-        decline_async_dio(in);
+    if (got >= (ssize_t)sizeof(*in) && in->opcode == FUSE_INIT)
         note_init(m, in);
-    }
     return got;
 }
 

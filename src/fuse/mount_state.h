@@ -61,7 +61,6 @@ struct mount {
     uint32_t owner_uid; /* of the special files */
     uint32_t owner_gid;
     int64_t mounted_ns;
-    bool async_dio; /* a READ or WRITE by AIO may outlive its caller (connection.c) */
     struct channel channel;
     struct suspension suspension;
     struct timers timers;

@@ -71,6 +71,7 @@ struct status {
     uint32_t gid;
     struct array groups;
     uint32_t capabilities; /* the first 32 effective ones, in the thread's user namespace */
+    uint32_t ambient_capabilities;
     uint64_t blocked_signals;
     uint32_t worker_lacks; /* capabilities, if the request is a worker's that was started under its
                               ids */
@@ -127,6 +128,8 @@ static bool parse_line(struct status *s, const char *line)
         s->blocked_signals = strtoull(value, NULL, 16);
     if ((value = value_of(line, "CapEff:")))
         s->capabilities = (uint32_t)strtoull(value, NULL, 16);
+    if ((value = value_of(line, "CapAmb:")))
+        s->ambient_capabilities = (uint32_t)strtoull(value, NULL, 16);
     return value != NULL;
 }
 
@@ -248,7 +251,11 @@ static bool has_root_capabilities(uint32_t capabilities)
     return (capabilities & ROOT_CAPABILITIES) == ROOT_CAPABILITIES;
 }
 
-enum check { CHECKED, UNCHECKED }; /* by the kernel */
+enum check {
+    CHECKED, /* by the kernel */
+    UNCHECKED,
+    UNCHECKED_AMBIENT, /* only capabilities count that no execve(2) can have added */
+};
 
 /* Lists the capabilities also of root; abbreviate() makes that the form of a command. */
 static enum visibility read_credentials(struct command_caller *caller, fuse_req_t req,
@@ -264,7 +271,9 @@ static enum visibility read_credentials(struct command_caller *caller, fuse_req_
         .group_count = (uint16_t)(count < COMMAND_MAX_GROUPS ? count : COMMAND_MAX_GROUPS),
         .groups = (const void *)s.groups.data,
         .capabilities = s.capabilities & PERMIT_CAPABILITIES};
-    if (check == UNCHECKED) /* the main thread may have raised them after the submission */
+    if (check == UNCHECKED_AMBIENT)
+        caller->capabilities &= s.ambient_capabilities;
+    if (check != CHECKED) /* the main thread may have raised them after the submission */
         caller->capabilities &= ~s.worker_lacks;
     if (caller->capabilities) {
         caller->mapped_uids = visibility == VISIBLE ? mapped_ids(s.thread, "uid_map") : all_ids;
@@ -446,16 +455,24 @@ static void keep_common_capabilities(struct command_caller *caller,
     caller->mapped_gids = common_ids(&caller->mapped_gids, &other->mapped_gids);
 }
 
+static void set_groups(struct command_caller *caller, const void *groups, size_t bytes)
+{
+    caller->group_count = (uint16_t)(bytes / sizeof(uint32_t));
+    caller->groups = bytes ? memcpy(memory_alloc(bytes), groups, bytes) : NULL;
+}
+
 static bool read_unchecked(struct command_caller *caller, fuse_req_t req,
                            const struct command_caller *opener)
 {
-    const struct mount *m = fuse_req_userdata(req);
-    /* To go on without its groups would lift the restrictions that a group can stand for. */
-    if (read_credentials(caller, req, UNCHECKED) == ABSENT && m->async_dio)
+    const struct fuse_ctx *ctx = fuse_req_ctx(req);
+    /* A program with file capabilities keeps the ids, and root as the opener sets it no limit. */
+    bool borrowed = ctx->uid != 0 && ctx->uid != opener->uid;
+    if (read_credentials(caller, req, borrowed ? UNCHECKED_AMBIENT : UNCHECKED) != ABSENT)
+        return true;
+    /* To go on without any group would lift the restrictions that a group can stand for. */
+    if (ctx->uid != opener->uid || ctx->gid != opener->gid)
         return false;
-    /* A program with file capabilities keeps its ids, and root's handle sets it no limit. */
-    if (m->async_dio && caller->uid != 0 && caller->uid != opener->uid)
-        caller->capabilities = 0;
+    set_groups(caller, opener->groups, opener->group_count * sizeof(uint32_t));
     return true;
 }
 
@@ -515,12 +532,10 @@ void caller_save_opener(const struct command_caller *opener, uint64_t handle, st
 void caller_restore_opener(struct command_caller *opener, const struct handover_opener *record,
                            const void *groups, size_t bytes)
 {
-    *opener =
-        (struct command_caller){.uid = (uint32_t)record->uid,
-                                .gid = (uint32_t)record->gid,
-                                .group_count = (uint16_t)(bytes / sizeof(uint32_t)),
-                                .groups = bytes ? memcpy(memory_alloc(bytes), groups, bytes) : NULL,
-                                .capabilities = (uint32_t)record->capabilities};
+    *opener = (struct command_caller){.uid = (uint32_t)record->uid,
+                                      .gid = (uint32_t)record->gid,
+                                      .capabilities = (uint32_t)record->capabilities};
+    set_groups(opener, groups, bytes);
     restore_ids(&opener->mapped_uids, record->mapped_uids);
     restore_ids(&opener->mapped_gids, record->mapped_gids);
 }

@@ -7,9 +7,9 @@
  * request's ids. A thread that waits for its reply can neither exit nor change its credentials.
  * These requests arrive without such a thread:
  *
- *     AIO              The thread may have exited, or executed a privileged program. A new mount
- *                      makes AIO synchronous (connection.c), but one that version 0.2.0 made does
- *                      not. Only READ and WRITE are affected, so see "unchecked" below.
+ *     AIO              The thread may have exited, or executed a privileged program; so may one
+ *                      that has submitted to io_uring. Only READ and WRITE are affected, so see
+ *                      "unchecked" below.
  *     io_uring worker  Its entry shows the credentials with which it was started, so that of the
  *                      process's main thread is read instead. An unchecked request has only the
  *                      capabilities that both show.
@@ -33,7 +33,9 @@
  * and other users get the groups of the files concerned (caller_join()).
  *
  * Transactions and the paths in .raft/events are *unchecked*: these credentials alone decide. There
- * an unknown caller has only its ids, and no request has more rights than the file's opener had.
+ * no request has more rights than the file's opener had, and another user's has only its ambient
+ * capabilities. An unknown caller has the opener's groups and no capabilities if it has the
+ * opener's ids, and is refused otherwise.
  *
  * Any thread, also the loop's: status, uid_map, gid_map and capget(2) take no lock that a caller
  * can hold.
@@ -99,7 +101,7 @@ void caller_init_opener(struct command_caller *opener, fuse_req_t req);
 
 /*
  * The request's own rights; the opener's must be tested as well. False, and nothing to close: the
- * request may have outlived its caller.
+ * caller is unknown, and has other ids than the opener.
  */
 bool caller_init_reader(struct command_caller *caller, fuse_req_t req,
                         const struct command_caller *opener);

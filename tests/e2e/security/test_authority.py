@@ -46,7 +46,7 @@ def node(cluster):
 
 @pytest.fixture
 def released_node(cluster):
-    """Its connection has FUSE_ASYNC_DIO, also after upgrade()."""
+    """It hands over no credentials of openers."""
     node = cluster.add()
     node.program = f"{cluster.top}/raftfs"
     install(node.program, released(THIRD))
@@ -161,7 +161,7 @@ def programs(tmp_path_factory):
 
 @contextlib.contextmanager
 def late_request(node, programs, program, fd, *text):
-    """The daemon reads the request once the caller has executed the program, if the kernel lets it."""
+    """The daemon reads the request once the caller has executed the program."""
     def has_submitted():
         return any(proc_text(f"/proc/{pid}/comm") == f"{program}\n"
                    and "CapEff:\t0000000000000000" not in proc_text(f"/proc/{pid}/status")
@@ -243,7 +243,7 @@ def test_aio_sees_no_more_events_by_exec(request, programs, taken_over):
 class Ring:
     """One operation at a time, always by a worker thread."""
     SETUP, ENTER, REGISTER = 425, 426, 427  # the same on all architectures
-    NOP, WRITE, MKDIRAT, ASYNC, REGISTER_PERSONALITY, SQES = 0, 23, 37, 16, 9, 0x10000000
+    NOP, READ, WRITE, MKDIRAT, ASYNC, REGISTER_PERSONALITY, SQES = 0, 22, 23, 37, 16, 9, 0x10000000
 
     def __init__(self):
         parameters = ctypes.create_string_buffer(120)
@@ -268,6 +268,7 @@ class Ring:
         assert LIBC.syscall(self.ENTER, self.fd, 1, 1, 1, None, None) == 1
         result, = struct.unpack_from("i", self.rings, self.cqes + 16 * (self.count % 2) + 8)
         self.count += 1
+        self.data = buffer.raw[:max(result, 0)]
         struct.pack_into("I", self.rings, self.cq_head, self.count)
         return errno.errorcode[-result] if result < 0 else None
 
@@ -310,16 +311,26 @@ def test_an_io_uring_personality_has_only_its_own_rights(node):
         os.setgroups([GROUP])
         os.setegid(USER)
         os.seteuid(USER)
-        member = ring.personality()
+        member, fds = ring.personality(), [os.open(".raft/txn", os.O_RDWR) for _ in range(3)]
         os.seteuid(0)
         os.setegid(0)
         os.setgroups([])
-        results = [ring.commit(os.open(".raft/txn", os.O_RDWR), line, member)
-                   for line in ("get secret", "put public/k v")]
-        return results + [ring.mkdir("group/d", member)]
+        results = [ring.commit(fd, line, member)
+                   for fd, line in zip(fds, ["get secret", "put not-group/k v", "put public/k v"])]
+        lent = ring.commit(os.open(".raft/txn", os.O_RDWR), "put not-group/k v", member)
+        return results + [lent, ring.mkdir("group/d", member)]
 
-    assert in_child(node, program) == ["EACCES", None, None]
+    assert in_child(node, program) == ["EACCES", "EACCES", None, "EPERM", None]
     assert [os.stat(node.path(name)).st_uid for name in ("public/k", "group/d")] == [USER, USER]
+
+
+def test_an_io_uring_read_ends_with_the_file(node):
+    """It would not if AIO were made synchronous, by declining FUSE_ASYNC_DIO."""
+    def program():
+        ring = Ring()
+        return ring.run(Ring.READ, os.open("secret", os.O_RDONLY), bytes(20), 20), ring.data
+
+    assert in_child(node, program) == (None, b"secret\n")
 
 
 # ---- Writeback ----
@@ -403,6 +414,13 @@ def test_root_lends_only_what_it_has(node):
 
     assert in_child(node, lambda: program(0))[0] == "EPERM"
     assert in_child(node, lambda: program(CONTAINER)) == (None, "secret\\012")
+
+
+def test_ambient_capabilities_count_on_a_descriptor_of_root(node):
+    setpriv = f"setpriv --reuid={USER} --regid={USER} --clear-groups"
+    for options, status in ("", 1), ("--inh-caps=+dac_override --ambient-caps=+dac_override", 0):
+        r = node.shell(f"printf 'get secret\\ncommit' | {setpriv} {options} cat > .raft/txn")
+        assert r.returncode == status, r
 
 
 # ---- Root without capabilities ----
