@@ -73,10 +73,6 @@ def read_or_none(node, key):
         return None
 
 
-def count_timeouts(cluster):
-    return sum(node.metric("rewrite_timeouts_total") for node in cluster.nodes)
-
-
 def stop_between(cluster, key, meanwhile=lambda: None):
     """The values that readers saw afterwards, or None; and whether it was stopped before the deadline."""
     leader = cluster.leader()
@@ -111,11 +107,11 @@ def test_nobody_sees_the_empty_value(three, key):
         for node in three.nodes:
             read_or_none(node, key)  # waits for the end of the last rewrite
         three.wait_equal()
-        start, timeouts = three.leader().status(), count_timeouts(three)
+        start, timeouts = three.leader().status(), three.rewrite_timeouts()
         seen, prompt = stop_between(three, key)
         end = three.leader().status()
         entries = int(end["applied_index"]) - int(start["applied_index"])
-        closed_late = entries == 3 and count_timeouts(three) > timeouts  # after an end by time
+        closed_late = entries == 3 and three.rewrite_timeouts() > timeouts  # after an end by time
         if seen is not None and seen <= {before, "new\n"} and (entries == 2 or closed_late):  # with its end
             in_time += 1
         else:
