@@ -1,10 +1,13 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: MIT
-# kernels.sh [6.1] [6.12] [-- COMMAND...] - runs the file tests on Debian 12's kernels, under QEMU.
+# kernels.sh [oldest] [6.1] [6.12] [-- COMMAND...] - runs the file tests on Debian 12's kernels, under QEMU.
 #
-# FUSE's caching differs between kernel versions, and CI has only one. The guest sees this machine's
-# root directory read-only, under a writable overlay, so it runs the programs and the build that are
-# here. It has no network. Kernels are unpacked into build/kernels, and not installed.
+# FUSE's caching and the locks of /proc differ between kernel versions, even between point releases,
+# and CI has only one. `6.1` and `6.12` are the newest of their series; `oldest` is the oldest 6.1
+# that the archive still offers. Kernels are unpacked into build/kernels, and not installed.
+#
+# The guest sees this machine's root directory read-only, under a writable overlay, so it runs the
+# programs and the build that are here. It has no network.
 #
 # COMMAND runs in the top directory of the source; the default is the model test and the tests of
 # files. Environment:
@@ -16,17 +19,26 @@ cd "$(dirname "$0")/.."
 
 declare -A metapackages=([6.1]=linux-image-amd64 [6.12]=linux-image-6.12-amd64)
 modules=(virtio_pci virtio_blk 9pnet_virtio 9p crc32c_generic ext4 overlay fuse)
-file_tests=(tests/e2e/files/test_{rewrites,hangs,open_files,shells,posix}.py
-    tests/e2e/consistency/test_{coherence,reading}.py tests/e2e/locks/test_locks.py)
+file_tests=(tests/e2e/files/test_{rewrites,hangs,open_files,shells,posix,special_reads}.py
+    tests/e2e/consistency/test_{coherence,reading}.py tests/e2e/locks/test_{locks,callers}.py
+    tests/e2e/locks/test_fencing.py::test_a_job_that_outlives_its_daemon_changes_nothing)
 patience_s=300
 
 die() { echo "kernels.sh: $*" >&2; exit 2; }
 
-# unpack VERSION: leaves the newest kernel of that series in $root, and its name in $release.
+find_package() {
+    if [ "$1" = oldest ]; then
+        apt-cache search --names-only '^linux-image-6\.1\.0-[0-9]+-amd64$' | cut -d ' ' -f 1 | sort -V | sed -n 1p
+    else
+        apt-cache depends "${metapackages[$1]}" | awk '/Depends: linux-image/ { print $2 }'
+    fi
+}
+
+# unpack VERSION: leaves that kernel in $root, and its name in $release.
 unpack() {
     local package
-    package=$(apt-cache depends "${metapackages[$1]}" | awk '/Depends: linux-image/ { print $2 }') || true
-    [ -n "$package" ] || die "apt does not know ${metapackages[$1]}; run apt-get update on Debian 12"
+    package=$(find_package "$1") || true
+    [ -n "$package" ] || die "apt knows no kernel for $1; run apt-get update on Debian 12"
     release=${package#linux-image-}
     root=$PWD/build/kernels/$release
     [ ! -f "$root/lib/modules/$release/modules.dep" ] || return 0
@@ -65,6 +77,7 @@ mount -t proc proc /new/proc
 mount -t sysfs sys /new/sys
 mount -t devtmpfs dev /new/dev
 mount -t tmpfs run /new/run
+mkdir /new/dev/shm && mount -t tmpfs shm /new/dev/shm
 ln -s /proc/self/fd /new/dev/fd
 chmod 666 /new/dev/fuse
 ip link set lo up
@@ -93,11 +106,12 @@ boot() {
 
 versions=()
 while [ $# -gt 0 ] && [ "$1" != -- ]; do
-    [ -n "${metapackages[$1]:-}" ] || die "usage: kernels.sh [6.1] [6.12] [-- COMMAND...]"
+    [ "$1" = oldest ] || [ -n "${metapackages[$1]:-}" ] ||
+        die "usage: kernels.sh [oldest] [6.1] [6.12] [-- COMMAND...]"
     versions+=("$1")
     shift
 done
-[ ${#versions[@]} -gt 0 ] || versions=(6.1 6.12)
+[ ${#versions[@]} -gt 0 ] || versions=(oldest 6.1 6.12)
 if [ $# -gt 1 ]; then
     shift
     job=${*@Q}
