@@ -23,6 +23,14 @@ static inline uint64_t clock_boot_us(void)
     return (uint64_t)t.tv_sec * 1000000u + (uint64_t)t.tv_nsec / 1000u;
 }
 
+/* The processor time that the calling thread has used. */
+static inline uint64_t clock_thread_us(void)
+{
+    struct timespec t;
+    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &t);
+    return (uint64_t)t.tv_sec * 1000000u + (uint64_t)t.tv_nsec / 1000u;
+}
+
 static inline uint64_t clock_real_ns(void)
 {
     struct timespec t;

@@ -25,8 +25,7 @@
  *    and never maps, syscall, fdinfo/N or kcmp(2). Before it reads stat or fd/N it rules out
  *    execve(2), by the kind of request or by process_phase().
  * 2. Everything else is read in an inquiry (inquiry.h), never on libuv's threads. An inquiry has a
- *    deadline, after which the answer is "unknown". Only the search for inotify watches has none:
- *    it has a thread of its own, for which no reply waits.
+ *    deadline, after which the answer is "unknown".
  * 3. No reply waits for a lock that its own caller may hold. FLUSH and writeback never depend on
  *    maps, and nothing that needs exec_update_lock is read of a sender that is in execve(2).
  * 4. A process is an id and a start time. One that has exited matches no other.

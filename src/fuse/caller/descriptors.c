@@ -39,7 +39,7 @@ static int follow_link(pid_t thread, int number, struct file_id *file)
 
 bool descriptors_probe(pid_t thread, int number, struct file_id *file)
 {
-    return process_phase(thread) == PROCESS_LIVES && follow_link(thread, number, file) == 0;
+    return process_phase_often(thread) == PROCESS_LIVES && follow_link(thread, number, file) == 0;
 }
 
 static uint64_t read_field(const char *text, const char *key, int base, uint64_t missing)

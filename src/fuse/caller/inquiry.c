@@ -13,6 +13,7 @@
 enum {
     /* Time is counted in ticks, so that a daemon that was stopped abandons nothing. */
     TICK_MS = 100,
+    TICK_US = TICK_MS * 1000,
     STALLED_TICKS = 10,
     USER_ASKING = 4,
     USER_ABANDONED = 16,
@@ -24,6 +25,7 @@ enum {
 static struct {
     pthread_mutex_t lock; /* also of each inquiry's state, thread and link */
     pthread_cond_t queued;
+    pthread_cond_t answered; /* for inquiry_run() */
     struct list queue;
     struct list running; /* ASKING or ABANDONED */
     unsigned threads;
@@ -31,6 +33,7 @@ static struct {
     unsigned wakeups; /* so many of those are about to look at the queue */
 } pool = {.lock = PTHREAD_MUTEX_INITIALIZER,
           .queued = PTHREAD_COND_INITIALIZER,
+          .answered = PTHREAD_COND_INITIALIZER,
           .queue = {{&pool.queue.head, &pool.queue.head}},
           .running = {{&pool.running.head, &pool.running.head}}};
 
@@ -92,7 +95,10 @@ static void ask(struct inquiry *inquiry, pid_t thread)
     list_remove(&inquiry->link);
     if (inquiry->state == INQUIRY_ASKING) {
         inquiry->state = INQUIRY_ANSWERED;
-        inbox_put(inquiry->inbox, &inquiry->answer);
+        if (inquiry->inbox)
+            inbox_put(inquiry->inbox, &inquiry->answer);
+        else
+            pthread_cond_broadcast(&pool.answered);
     }
     unref(inquiry);
 }
@@ -136,6 +142,38 @@ static bool find_thread(const struct inquiry *inquiry)
     return true;
 }
 
+static void enqueue(struct inquiry *inquiry, uid_t user)
+{
+    assert(inquiry->ask && inquiry->answered && inquiry->refs == 0);
+    inquiry->state = INQUIRY_QUEUED;
+    inquiry->user = user;
+    inquiry->refs = 1;
+    list_push_back(&pool.queue, &inquiry->link);
+    find_thread(inquiry);
+}
+
+/* ---- The deadline (under the lock) ---- */
+
+static bool is_stalled(struct inquiry *inquiry)
+{
+    const unsigned before = inquiry->progress_at_tick;
+    inquiry->progress_at_tick = inquiry->progress;
+    if (inquiry->state == INQUIRY_QUEUED)
+        return !find_thread(inquiry) && count_running(inquiry->user, INQUIRY_ASKING) == 0;
+    return inquiry->state == INQUIRY_ASKING && inquiry->progress_at_tick == before &&
+           !process_thread_runs(inquiry->thread);
+}
+
+static void count_tick(struct inquiry *inquiry)
+{
+    inquiry->stalled_ticks = is_stalled(inquiry) ? inquiry->stalled_ticks + 1 : 0;
+    if (inquiry->stalled_ticks < STALLED_TICKS)
+        return;
+    if (inquiry->state == INQUIRY_QUEUED)
+        list_remove(&inquiry->link);
+    inquiry->state = INQUIRY_ABANDONED;
+}
+
 /* ---- The loop ---- */
 
 static void on_closed(uv_handle_t *tick)
@@ -154,45 +192,40 @@ static void on_answer(struct inbox_item *item)
     finish((struct inquiry *)(void *)((char *)item - offsetof(struct inquiry, answer)), true);
 }
 
-/* Under the lock. */
-static bool is_stalled(struct inquiry *inquiry)
-{
-    const unsigned before = inquiry->progress_at_tick;
-    inquiry->progress_at_tick = inquiry->progress;
-    if (inquiry->state == INQUIRY_QUEUED)
-        return !find_thread(inquiry) && count_running(inquiry->user, INQUIRY_ASKING) == 0;
-    return inquiry->state == INQUIRY_ASKING && inquiry->progress_at_tick == before &&
-           !process_thread_runs(inquiry->thread);
-}
-
 static void on_tick(uv_timer_t *tick)
 {
     struct inquiry *inquiry = tick->data;
     pthread_mutex_lock(&pool.lock);
-    inquiry->stalled_ticks = is_stalled(inquiry) ? inquiry->stalled_ticks + 1 : 0;
-    const bool abandons = inquiry->stalled_ticks == STALLED_TICKS;
-    if (abandons && inquiry->state == INQUIRY_QUEUED)
-        list_remove(&inquiry->link);
-    if (abandons)
-        inquiry->state = INQUIRY_ABANDONED;
+    count_tick(inquiry);
+    const bool abandoned = inquiry->state == INQUIRY_ABANDONED;
     pthread_mutex_unlock(&pool.lock);
-    if (abandons)
+    if (abandoned)
         finish(inquiry, false);
 }
 
 void inquiry_start(struct inquiry *inquiry, struct inbox *inbox, uid_t user)
 {
-    assert(inquiry->ask && inquiry->answered && inquiry->refs == 0);
-    inquiry->state = INQUIRY_QUEUED;
-    inquiry->user = user;
     inquiry->inbox = inbox;
     inquiry->answer.deliver = on_answer;
-    inquiry->refs = 1;
     uv_timer_init(inbox->wake.loop, &inquiry->tick);
     inquiry->tick.data = inquiry;
     uv_timer_start(&inquiry->tick, on_tick, TICK_MS, TICK_MS);
     pthread_mutex_lock(&pool.lock);
-    list_push_back(&pool.queue, &inquiry->link);
-    find_thread(inquiry);
+    enqueue(inquiry, user);
     pthread_mutex_unlock(&pool.lock);
+}
+
+/* ---- A thread that waits ---- */
+
+void inquiry_run(struct inquiry *inquiry, uid_t user)
+{
+    pthread_mutex_lock(&pool.lock);
+    enqueue(inquiry, user);
+    while (inquiry->state == INQUIRY_QUEUED || inquiry->state == INQUIRY_ASKING)
+        if (!thread_wait_until(&pool.answered, &pool.lock, clock_mono_us() + TICK_US))
+            count_tick(inquiry);
+    const bool known = inquiry->state == INQUIRY_ANSWERED;
+    pthread_mutex_unlock(&pool.lock);
+    inquiry->answered(inquiry, known);
+    unref(inquiry);
 }

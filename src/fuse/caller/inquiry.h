@@ -17,7 +17,7 @@
  * Its thread may outlive the request and the mount, so `ask` must use nothing outside that block
  * and what the block owns.
  *
- * Thread: the loop's, but for `ask`, `destroy` and inquiry_note_progress().
+ * Thread: the loop's, but for `ask`, `destroy`, inquiry_run() and inquiry_note_progress().
  */
 #ifndef RAFTFS_FUSE_CALLER_INQUIRY_H
 #define RAFTFS_FUSE_CALLER_INQUIRY_H
@@ -30,6 +30,10 @@
 
 #include "base/inbox.h"
 #include "base/list.h"
+
+/* No process has these users, so a search of all processes uses up no user's threads. */
+#define INQUIRY_FOR_SURVIVORS ((uid_t)-1)
+#define INQUIRY_FOR_WATCHES   ((uid_t)-2)
 
 enum inquiry_state { INQUIRY_QUEUED, INQUIRY_ASKING, INQUIRY_ANSWERED, INQUIRY_ABANDONED };
 
@@ -44,7 +48,7 @@ struct inquiry {
     uid_t user;
     pid_t thread; /* that asks */
     struct list_link link;
-    struct inbox *inbox;
+    struct inbox *inbox; /* NULL: inquiry_run() waits */
     struct inbox_item answer;
     uv_timer_t tick;
     atomic_uint refs;
@@ -55,6 +59,9 @@ struct inquiry {
 
 /* `answered` runs later, on the inbox's loop. `user` owns the process that is asked about. */
 void inquiry_start(struct inquiry *inquiry, struct inbox *inbox, uid_t user);
+
+/* The same for a thread that may wait: `answered` runs on it, before this returns. */
+void inquiry_run(struct inquiry *inquiry, uid_t user);
 
 /* A read has returned. Does nothing outside of `ask`. */
 void inquiry_note_progress(void);

@@ -16,6 +16,7 @@
 
 enum {
     HINTS = 1024,
+    KEPT_FILES = 64,
     MAX_GENERATIONS = 256,
     STAT_BYTES = 1024,
     STAT_START_FIELD = 22,
@@ -168,14 +169,45 @@ bool process_thread_runs(pid_t thread)
 }
 
 /* execve(2) installs the new address space as it takes the lock, and maps code after it. */
+static enum process_phase parse_phase(const char *statm)
+{
+    unsigned long pages, code_pages;
+    if (sscanf(statm, "%lu %*u %*u %lu", &pages, &code_pages) != 2)
+        return PROCESS_UNKNOWN;
+    return pages == 0 ? PROCESS_EXITS : code_pages == 0 ? PROCESS_EXECUTES : PROCESS_LIVES;
+}
+
 enum process_phase process_phase(pid_t thread)
 {
     char text[STATM_BYTES];
-    unsigned long pages, code_pages;
     proc_read(thread, "statm", text, sizeof(text));
-    if (sscanf(text, "%lu %*u %*u %lu", &pages, &code_pages) != 2)
-        return PROCESS_UNKNOWN;
-    return pages == 0 ? PROCESS_EXITS : code_pages == 0 ? PROCESS_EXECUTES : PROCESS_LIVES;
+    return parse_phase(text);
+}
+
+/* An open file of /proc stays with its thread, so reading it fails if the id has been reused. */
+enum process_phase process_phase_often(pid_t thread)
+{
+    static _Thread_local struct kept_statm {
+        pid_t thread;
+        bool is_open;
+        int fd;
+    } slots[KEPT_FILES];
+    char text[STATM_BYTES];
+    struct kept_statm *kept = &slots[(unsigned)thread % KEPT_FILES];
+    if (kept->thread == thread && !kept->is_open) {
+        kept->fd = proc_open(thread, "statm", O_RDONLY);
+        kept->is_open = kept->fd >= 0;
+    }
+    ssize_t got =
+        kept->thread == thread && kept->is_open ? pread(kept->fd, text, sizeof(text) - 1, 0) : 0;
+    if (got > 0) {
+        text[got] = '\0';
+        return parse_phase(text);
+    }
+    if (kept->is_open)
+        close(kept->fd);
+    *kept = (struct kept_statm){.thread = thread};
+    return process_phase(thread);
 }
 
 /* ---- All processes ---- */

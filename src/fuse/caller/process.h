@@ -64,6 +64,9 @@ enum process_phase {
 /* Takes no lock, so the loop may ask it of the sender of a FLUSH too. */
 enum process_phase process_phase(pid_t thread);
 
+/* The same for the loop alone. It keeps the file open for a thread that is asked about again. */
+enum process_phase process_phase_often(pid_t thread);
+
 /* ---- In an inquiry ---- */
 
 /* Whether it may have started after that time. */

@@ -242,21 +242,15 @@ static bool has_missed(const struct relay *relay)
     return relay->missed.count || lower(relay->missed_after, relay->all_missed_after) != NONE_LOST;
 }
 
-/* By the wall clock, each moment without a processor would delay the next scan 200 times as long.
+/*
+ * New watches count for what has changed since the previous scan. By the wall clock, each moment
+ * without a processor would delay the next scan 200 times as long.
  */
-static uint64_t thread_cpu_us(void)
-{
-    struct timespec used;
-    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used);
-    return (uint64_t)used.tv_sec * 1000000 + (uint64_t)used.tv_nsec / 1000;
-}
-
-/* New watches count for what has changed since the previous scan. */
 static void scan(struct mount *m)
 {
     struct relay *relay = &m->relay;
     struct store_change change;
-    uint64_t begun_us = thread_cpu_us();
+    uint64_t begun_us = clock_thread_us();
     relay->scanned_us = clock_mono_us();
     relay->scanned_index = store_applied_index(m->store);
     watches_scan(&relay->watches);
@@ -266,7 +260,7 @@ static void scan(struct mount *m)
     else if (relay->scanned_us - relay->watched_us > KEEP_PATHS_US)
         store_release_paths(m->store);
     coalesce_lost(m);
-    budget_spend(&relay->scanning, thread_cpu_us() - begun_us);
+    budget_spend(&relay->scanning, clock_thread_us() - begun_us + relay->watches.cpu_us);
     while (backlog_take(&relay->missed, &change))
         if (is_watched(relay, &change))
             add_due(m, &change);

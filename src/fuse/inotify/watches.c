@@ -3,8 +3,11 @@
 
 #include <sys/sysmacros.h>
 
+#include "base/array.h"
+#include "base/clock.h"
 #include "base/memory.h"
 #include "fuse/caller/descriptors.h"
+#include "fuse/caller/inquiry.h"
 #include "fuse/caller/process.h"
 #include "fuse/nodeid.h"
 
@@ -38,9 +41,8 @@ bool watches_inode(const struct watches *w, uint64_t ino)
     return map_find(&w->inodes, ino);
 }
 
-static void add_inode(void *ctx, uint64_t ino)
+static void add_inode(struct watches *w, uint64_t ino)
 {
-    struct watches *w = ctx;
     if (ino == 0 || nodeid_is_local(ino) || nodeid_is_special(ino))
         return;
     struct watch *watch = map_entry(map_find(&w->inodes, ino), struct watch, link);
@@ -54,15 +56,69 @@ static void add_inode(void *ctx, uint64_t ino)
     watch->found = true;
 }
 
+struct scan {
+    struct inquiry inquiry;
+    dev_t device;
+    struct array inos;
+    uint64_t cpu_us;
+    struct watches *watches;
+    bool *is_done;
+};
+
+static void note_inode(void *inos, uint64_t ino)
+{
+    array_append(inos, &ino, sizeof(ino));
+}
+
 static bool scan_process(void *ctx, pid_t process)
 {
-    const struct watches *w = ctx;
-    descriptors_find_watches(process, w->device, add_inode, ctx);
+    struct scan *scan = ctx;
+    descriptors_find_watches(process, scan->device, note_inode, &scan->inos);
     return false;
 }
 
+static void scan_all(struct inquiry *inquiry)
+{
+    struct scan *scan = (struct scan *)inquiry;
+    const uint64_t begun_us = clock_thread_us();
+    process_find(scan_process, scan);
+    scan->cpu_us = clock_thread_us() - begun_us;
+}
+
+static void on_scanned(struct inquiry *inquiry, bool known)
+{
+    const struct scan *scan = (struct scan *)inquiry;
+    *scan->is_done = known;
+    if (!known)
+        return;
+    for (size_t at = 0; at < scan->inos.bytes; at += sizeof(uint64_t)) {
+        uint64_t ino;
+        memcpy(&ino, scan->inos.data + at, sizeof(ino));
+        add_inode(scan->watches, ino);
+    }
+    remove_unfound(scan->watches);
+    scan->watches->cpu_us = scan->cpu_us;
+}
+
+static void destroy_scan(struct inquiry *inquiry)
+{
+    array_free(&((struct scan *)inquiry)->inos);
+}
+
+/* The second try skips a process that has blocked the first by entering execve(2). */
 void watches_scan(struct watches *w)
 {
-    process_find(scan_process, w);
-    remove_unfound(w);
+    bool is_done = false;
+    for (int i = 0; i < 2 && !is_done; i++) {
+        struct scan *scan = memory_alloc(sizeof(*scan));
+        *scan = (struct scan){
+            .inquiry = {.ask = scan_all, .answered = on_scanned, .destroy = destroy_scan},
+            .device = w->device,
+            .watches = w,
+            .is_done = &is_done};
+        inquiry_run(&scan->inquiry, INQUIRY_FOR_WATCHES);
+    }
+    if (!is_done)
+        map_for_each (link, &w->inodes)
+            map_entry(link, struct watch, link)->is_new = false;
 }

@@ -25,12 +25,13 @@ struct watch {
 struct watches {
     dev_t device; /* the mount's */
     struct map inodes;
+    uint64_t cpu_us; /* that the last scan took, on an inquiry's thread */
 };
 
 void watches_init(struct watches *w, unsigned major, unsigned minor);
 void watches_free(struct watches *w);
 
-/* Scans all processes again. */
+/* Scans all processes again. If /proc blocks, the watches stay as they were. */
 void watches_scan(struct watches *w);
 
 bool watches_inode(const struct watches *w, uint64_t ino);

@@ -17,9 +17,6 @@
 
 enum { SWEEP_INTERVAL_US = 1000 * 1000 };
 
-/* No process has this user, so a blocked sweep uses up no user's threads. */
-static const uid_t sweeper = (uid_t)-1;
-
 static uint64_t number_loss(void)
 {
     static _Atomic(uint64_t) losses;
@@ -158,7 +155,7 @@ static void sweep_if_due(struct mount *m)
         .survivor = m->fence.survivor};
     m->fence.next_sweep_us = UINT64_MAX;
     m->running++;
-    inquiry_start(&s->inquiry, m->inbox, sweeper);
+    inquiry_start(&s->inquiry, m->inbox, INQUIRY_FOR_SURVIVORS);
 }
 
 /* ---- A check ---- */

@@ -3,6 +3,7 @@
 import errno
 import fcntl
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -82,10 +83,10 @@ def node(cluster):
     return cluster.nodes[0]
 
 
-def cost(node, action):
-    """The daemon's system calls on other processes' files in /proc, while the action runs."""
+def count_calls(node, names, pattern, action):
+    """The daemon's system calls on files that match, while the action runs."""
     log = f"{node.data}.strace"
-    with subprocess.Popen(["strace", "-fyo", log, "-e", "trace=statx,openat,read,getdents64",
+    with subprocess.Popen(["strace", "-fyo", log, "-e", f"trace={names}",
                            "-p", str(node.process.pid)], stderr=subprocess.PIPE, text=True) as strace:
         try:
             assert "attached" in strace.stderr.readline()
@@ -94,9 +95,11 @@ def cost(node, action):
             strace.send_signal(signal.SIGINT)
             strace.communicate(timeout=PATIENCE_S)
     with open(log, errors="replace") as f:
-        calls = [line.split(maxsplit=1) for line in f if "/proc/" in line]
-    scanning = {thread for thread, call in calls if "</proc>" in call}  # all processes, for watches
-    return sum(thread not in scanning for thread, _ in calls)
+        return sum(bool(re.search(pattern, line)) for line in f)
+
+
+def cost(node, action):
+    return count_calls(node, "statx,openat,read,getdents64", r"/proc/\d+/(fd/|fdinfo|maps)", action)
 
 
 def check_costs(few, many):
@@ -278,3 +281,21 @@ def test_an_unlock_writes_back_whatever_was_dirtied_since_the_last(cluster, work
     for one in pair:
         assert one("(lock := open('lock', O_RDWR)), (pages := mmap.mmap(data := open('data', O_RDWR), 0))")
     check_costs(*(cost(node, lambda: change(one)) for one in pair))
+
+
+def test_an_unlock_leaves_the_pages_of_idle_files(node, worker):
+    """Before Linux 6.6, every file that is open with O_RDWR has pages."""
+    one = worker(node)
+    node.write("lock", "")
+    for i in range(100):
+        node.write(f"db{i}", "." * 4096)
+    assert one("len(files := [mmap.mmap(open(f'db{i}', O_RDWR), 0) for i in range(100)])") == "100"
+    assert one("sum(pages[0] for pages in files), (lock := open('lock', O_RDWR))")
+
+    def invalidations():
+        """Each is a message to the kernel. A lock and an unlock have one reply each."""
+        return count_calls(node, "writev", "/dev/fuse", lambda: repeat(
+            one, "fcntl.flock(lock, fcntl.LOCK_EX) or fcntl.flock(lock, fcntl.LOCK_UN)", "None")) - 6
+    counts = invalidations(), invalidations()
+    print("messages for 3 unlocks, after reading 100 files and then:", counts)
+    assert counts[0] >= 100 and counts[1] < 20

@@ -60,11 +60,16 @@ static void note_destroyed(struct inquiry *inquiry)
     sem_post(&destroyed);
 }
 
-static void start(void (*ask)(struct inquiry *inquiry), uid_t user)
+static struct inquiry *new_inquiry(void (*ask)(struct inquiry *inquiry))
 {
     struct inquiry *inquiry = memory_alloc(sizeof(*inquiry));
     *inquiry = (struct inquiry){.ask = ask, .answered = count_answer, .destroy = note_destroyed};
-    inquiry_start(inquiry, &inbox, user);
+    return inquiry;
+}
+
+static void start(void (*ask)(struct inquiry *inquiry), uid_t user)
+{
+    inquiry_start(new_inquiry(ask), &inbox, user);
 }
 
 static void await_answers(unsigned count)
@@ -131,6 +136,15 @@ static void a_long_inquiry_that_proceeds_is_answered(void **state)
     assert_int_equal(known, 1);
 }
 
+static void a_thread_that_waits_has_the_same_deadline(void **state)
+{
+    (void)state;
+    inquiry_run(new_inquiry(block), 6);
+    assert_int_equal(unknown, 1);
+    inquiry_run(new_inquiry(return_at_once), 6);
+    assert_int_equal(known, 1);
+}
+
 static void keep_call(void *ctx, struct system_call call)
 {
     *(int *)ctx = (int)call.kind;
@@ -170,6 +184,7 @@ int main(void)
         TEST(blocked_reads_end_as_unknown_and_hold_up_no_other_user),
         TEST(a_user_cannot_take_every_thread),
         TEST(a_long_inquiry_that_proceeds_is_answered),
+        TEST(a_thread_that_waits_has_the_same_deadline),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
