@@ -10,9 +10,8 @@
  * Eviction harms no program, because the kernel evicts only what has no reference, and its FORGET
  * tells the result. There are two ways to ask for it:
  *
- *     pruning (cache/prune.h)   takes the one dentry, unless names beneath it are cached;
- * Linux 6.18 reconfiguring the mount   with no option changed takes all its unused dentries; root
- * only
+ * - Pruning (cache/prune.h, Linux 6.18) takes the one dentry, unless names beneath it are cached.
+ * - Reconfiguring the mount with no option changed takes all its unused dentries. Only root may.
  *
  * A program that polls has a reference part of the time, and may look the name up again before the
  * replay, so there are several attempts. A directory that stays in use fails them all: the time
