@@ -3,6 +3,14 @@
 
 A worker runs each operation twice: in a directory of its mount, and in the *reference*, a directory
 of a local file system that all workers share. Descriptors are kept in numbered *slots*.
+
+WAY_NAME is the operation NAME made in another way, which must not change its result:
+
+    txn                 through .raft/txn; the reference makes the plain call
+    aio, uring          asynchronously; put and touch through a direct descriptor of io_uring
+    aiotxn, uringtxn    both, and the process is root again before the result has come
+    thread              in a thread that exits afterwards
+    exec                by a child that has executed a program
 """
 import contextlib
 import errno
@@ -11,12 +19,15 @@ import stat
 import time
 from typing import Any, NamedTuple
 
+import callers
 import syscalls
+from async_io import QUEUES, Ring, uring
 from data import LARGEST, fill
 from syscalls import Mapping, opened
 from transactions import attempt, commit, escape
 
 MAPPED_BYTES = 2 * LARGEST
+DIRENT_BYTES = 24  # with a name of up to four bytes
 
 
 class Op(NamedTuple):
@@ -24,9 +35,12 @@ class Op(NamedTuple):
     name: str
     args: tuple[Any, ...]
 
+    @property
+    def way(self) -> str:
+        return self.name.rpartition("_")[0]
+
     def plain(self) -> "Op":
-        """txn_NAME is NAME made through .raft/txn: the reference and the oracle know no difference."""
-        return self._replace(name=self.name.removeprefix("txn_"))
+        return self._replace(name=self.name.rpartition("_")[2])
 
 
 class Failed(NamedTuple):
@@ -37,14 +51,15 @@ class Failed(NamedTuple):
 
 
 class Stat(NamedTuple):
-    kind: str
+    mode: str
+    owner: tuple[int, int]
     links: int
     size: int
 
 
 def _stat(s: os.stat_result) -> Stat:
-    kind = stat.filemode(s.st_mode)[0]
-    return Stat(kind, 0, 0) if kind == "d" else Stat(kind, s.st_nlink, s.st_size)
+    links, size = (0, 0) if stat.S_ISDIR(s.st_mode) else (s.st_nlink, s.st_size)
+    return Stat(stat.filemode(s.st_mode), (s.st_uid, s.st_gid), links, size)
 
 
 class Calls:
@@ -52,6 +67,17 @@ class Calls:
         self.root = root
         self.fds: dict[int, int] = {}
         self.mappings: dict[int, Mapping] = {}
+        self.handles: dict[int, bytes] = {}
+        self.user = "root"
+
+    def run(self, op: Op) -> Any:
+        function = getattr(self, op.plain().name)
+        if op.way == "thread":
+            return callers.in_thread(function, *op.args)
+        if op.way.removesuffix("txn") in QUEUES:
+            name = op.name.replace(op.way.removesuffix("txn"), "async", 1)
+            return getattr(self, name)(op.way.removesuffix("txn"), *op.args)
+        return getattr(self, op.name)(*op.args)
 
     def at(self, path: str) -> str:
         return f"{self.root}/{path}"
@@ -73,6 +99,9 @@ class Calls:
         """With O_APPEND, Linux ignores the offset."""
         return os.pwrite(self.fds[slot], fill(tag, size), offset)
 
+    def seek(self, slot: int, offset: int, whence: str) -> int:
+        return os.lseek(self.fds[slot], offset, getattr(os, f"SEEK_{whence}"))
+
     def ftruncate(self, slot: int, size: int) -> None:
         os.ftruncate(self.fds[slot], size)
 
@@ -88,7 +117,16 @@ class Calls:
         syscalls.lock(self.fds[slot], kind, mode, start, length)
 
     def rewinddir(self, slot: int) -> list[str]:
-        return sorted(syscalls.rewind_and_list(self.fds[slot]))
+        names = sorted(syscalls.rewind_and_list(self.fds[slot]))
+        os.lseek(self.fds[slot], 0, os.SEEK_SET)
+        return names
+
+    def readdir(self, slot: int, count: int) -> list[str]:
+        """The next names of a listing. After its end, the next one starts."""
+        names = syscalls.getdents(self.fds[slot], count * DIRENT_BYTES)
+        if not names:
+            os.lseek(self.fds[slot], 0, os.SEEK_SET)
+        return names
 
     def reopen(self, slot: int) -> bytes:
         """Opens the inode without its name, as through a bind mount, and reads it."""
@@ -106,6 +144,8 @@ class Calls:
         with opened(self.at(path), "RDONLY") as fd:
             if how == "read" or stat.S_ISDIR(os.fstat(fd).st_mode):
                 return syscalls.read_to_end(fd)
+            if how == "sparse":
+                return syscalls.read_sparse(fd)
             if how == "mmap":
                 size = os.fstat(fd).st_size
                 with contextlib.closing(Mapping(fd, size + 1)) as mapping:
@@ -124,6 +164,10 @@ class Calls:
         with opened(self.at(path), "WRONLY|CREAT|APPEND") as fd:
             syscalls.write_all(fd, fill(tag, size))
 
+    def touch(self, path: str) -> None:
+        with opened(self.at(path), "WRONLY|CREAT"):
+            pass
+
     def store(self, path: str, offset: int, size: int, tag: int) -> None:
         """Writes through a shared mapping, as far as the file reaches."""
         with opened(self.at(path), "RDWR") as fd:
@@ -134,6 +178,12 @@ class Calls:
 
     def truncate(self, path: str, size: int) -> None:
         os.truncate(self.at(path), size)
+
+    def chmod(self, path: str, mode: str) -> None:
+        os.chmod(self.at(path), int(mode, 8))
+
+    def chown(self, path: str, uid: int, gid: int) -> None:
+        os.chown(self.at(path), uid, gid)
 
     def stat(self, path: str) -> Stat:
         return _stat(os.lstat(self.at(path)))
@@ -161,6 +211,65 @@ class Calls:
 
     def rmdir(self, path: str) -> None:
         os.rmdir(self.at(path))
+
+    # ---- By file handle ----
+
+    def remember(self, number: int, path: str) -> None:
+        self.handles[number] = syscalls.name_to_handle(self.at(path))
+
+    def recall(self, number: int) -> bytes | Stat:
+        with opened(self.root, "RDONLY") as mount_fd:
+            fd = syscalls.open_by_handle(mount_fd, self.handles[number])
+        try:
+            s = os.fstat(fd)
+            return _stat(s) if stat.S_ISDIR(s.st_mode) else syscalls.read_to_end(fd)
+        finally:
+            os.close(fd)
+
+    # ---- Other callers ----
+
+    def become(self, user: str) -> None:
+        callers.become(user)
+        self.user = user
+
+    def spawn(self, inherits: bool) -> None:
+        callers.spawn(self.fds.values() if inherits else ())
+
+    def exec_pwrite(self, slot: int, offset: int, size: int, tag: int) -> int:
+        os.lseek(self.fds[slot], offset, os.SEEK_SET)
+        return callers.write_in_child(self.fds[slot], fill(tag, size))
+
+    # ---- Asynchronously ----
+
+    def async_pread(self, queue: str, slot: int, offset: int, size: int) -> bytes:
+        os.fstat(self.fds[slot])  # the read stops at the size that the kernel has cached
+        return QUEUES[queue]().read(self.fds[slot], size, offset)
+
+    def async_pwrite(self, queue: str, slot: int, offset: int, size: int, tag: int) -> int:
+        return QUEUES[queue]().write(self.fds[slot], fill(tag, size), offset)
+
+    def async_fsync(self, queue: str, slot: int) -> None:
+        QUEUES[queue]().fsync(self.fds[slot])
+
+    def async_put(self, _: str, path: str, size: int, tag: int) -> None:
+        uring().open_direct(self.at(path), syscalls.open_flags("WRONLY|CREAT|TRUNC"))
+        try:
+            if uring().write(Ring.DIRECT, fill(tag, size), 0) != size:
+                raise OSError(errno.EIO, "short write")
+        finally:
+            uring().close_direct()
+
+    def async_touch(self, _: str, path: str) -> None:
+        uring().open_and_close_direct(self.at(path), syscalls.open_flags("WRONLY|CREAT"))
+        os.stat(self.at(path))  # waits for the creation, which that close could not
+
+    def asynctxn_put(self, queue: str, path: str, size: int, tag: int) -> None:
+        text = f"put {self._key(path)} {escape(fill(tag, size))}\ncommit".encode()
+        with opened(f"{os.path.dirname(self.root)}/.raft/txn", "WRONLY") as fd:
+            try:
+                QUEUES[queue]().write(fd, text, 0, meanwhile=lambda: callers.become("root"))
+            finally:
+                callers.become(self.user)
 
     # ---- Through .raft/txn ----
 
@@ -202,12 +311,13 @@ def begin(mount: str, reference: str) -> None:
 
 def execute(side: str, op: Op) -> Any:
     try:
-        return getattr(_sides[side], op.name)(*op.args)
+        return _sides[side].run(op)
     except OSError as e:
         return Failed(errno.errorcode[e.errno or 0])
 
 
 def end() -> None:
+    callers.become("root")
     for calls in _sides.values():
         for slot in list(calls.fds):
             with contextlib.suppress(OSError):  # only after a violation is anything still open

@@ -5,6 +5,7 @@ The seed fixes the workload, its parameters, each process's choices and the faul
 interleaving: a failing seed may need several runs to fail again.
 """
 import functools
+import math
 import os
 import random
 import shutil
@@ -15,12 +16,14 @@ from collections.abc import Callable
 from client import Client, Event
 from cluster import until_done
 from data import Violation, describe
+from late_writes import Span
 from nemesis import Fault
 from rig import NODES, Rig
 from syscalls import read_file
 from workloads import History, Setting, Workload
 from workloads.blocks import Blocks
 from workloads.counters import Counters
+from workloads.listings import Listings
 from workloads.log import Log
 from workloads.names import Names
 from workloads.replace import Replace
@@ -28,7 +31,7 @@ from workloads.transfers import Transfers
 from workloads.values import Values
 
 WORKLOADS: tuple[Callable[[Setting], Workload], ...] = (Values, Log, Counters, Blocks, Names, Replace,
-                                                        Values, Transfers)
+                                                        Listings, Transfers, Values)
 WORKLOAD_NAMES = [workload.__name__.lower() for workload in WORKLOADS]
 LEAST_S = 0.4
 MOST_S = 8  # to wait for slow jobs
@@ -45,6 +48,7 @@ class Round:
         spread = rng.sample(range(NODES), rng.choice((1, 1, 2, 3, 3, 3)))
         self.nodes = [spread[i % len(spread)] for i in range(len(self.workload.jobs()))]
         self.fault = Fault.draw(rng) if faults else None
+        self.outage: Span | None = (-math.inf, math.inf) if restarts else None
         self.signals = rng.random() < 0.25
         self.directories = rig.new_directory()
 
@@ -71,7 +75,7 @@ class Round:
 
         with rig.guard("reading the result"):
             self._catch_up("finished")
-            self.workload.check(History(events, self.setting, self._final, timed_out))
+            self.workload.check(History(events, self.setting, self._final, timed_out, self.outage))
         rig.counts["operations checked"] += sum(not e.error for e in events)
         with rig.guard("removing the result"):
             shutil.rmtree(self.directories[0], ignore_errors=self.setting.faults)
@@ -79,7 +83,7 @@ class Round:
     def _prepare(self) -> None:
         """From the start each time: just after a fault, a change may still time out."""
         for entry in os.scandir(self.directories[0]):
-            os.rmdir(entry) if entry.is_dir(follow_symlinks=False) else os.unlink(entry)
+            shutil.rmtree(entry) if entry.is_dir(follow_symlinks=False) else os.unlink(entry)
         self.workload.prepare(self.directories[0])
 
     def _catch_up(self, marker: str) -> None:
@@ -97,7 +101,9 @@ class Round:
             client = Client(number, node, self.seed, control, self.workload.ITERATIONS, self.setting.faults)
             worker.submit(client.run, job, self.directories[node], self.signals)
         if self.fault:
+            start = time.monotonic() + self.fault.after_s
             self.fault.inject(self.rig.cluster, self.setting.rng)
+            self.outage = start, time.monotonic()
         time.sleep(LEAST_S)
         end = time.monotonic() + MOST_S
         while len(os.listdir(control)) < len(workers) and time.monotonic() < end:

@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from data import MIB, Violation, describe
+from listing import Listing
 
 
 class State(NamedTuple):
@@ -41,6 +42,7 @@ class Descriptor:
     may_pin_only: bool = False  # its process has locked or changed something since the open
     has_locked: bool = False
     pin: Pin | None = None
+    listing: Listing | None = None  # of a directory, from its first piece to its end
 
 
 def overwritten(content: bytes, offset: int, data: bytes) -> bytes:
@@ -100,11 +102,26 @@ class File:
         if not self.has_deferred():
             self._become(step, [s for s in self.states if fits(s.content)])
 
+    def replica(self, d: Descriptor, floor: int) -> set[bytes]:
+        return self.contents(d) | {content for step, content in self.past if step > floor}
+
+    def check_seek(self, d: Descriptor, floor: int, offset: int, whence: str, got: int | None) -> None:
+        """None stands for ENXIO. File systems differ in what they report as a hole, but it has no data."""
+        def fits(content: bytes) -> bool:
+            if got is None:
+                return not content[offset:].strip(b"\0") if whence == "DATA" else offset >= len(content)
+            if whence == "DATA":
+                return offset <= got < len(content) and not content[offset:got].strip(b"\0")
+            return offset < len(content) and offset <= got <= len(content) and not any(content[got:got + 1])
+
+        if not any(map(fits, self.replica(d, floor) | (d.pin.versions if d.pin else set()))):
+            raise Violation(f"a seek does not fit the content: got {'ENXIO' if got is None else got}")
+
     def check_pread(self, d: Descriptor, floor: int, offset: int, size: int, got: bytes) -> None:
         def part(content: bytes) -> bytes:
             return content[offset:offset + size]
 
-        replica = self.contents(d) | {content for step, content in self.past if step > floor}
+        replica = self.replica(d, floor)
         pin = d.pin if d.pin and d.pin.start < offset <= d.pin.end else None
         if pin and pin.binding:
             require(got, map(part, pin.versions), "a sequential read left its version")

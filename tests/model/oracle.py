@@ -10,20 +10,24 @@ import stat
 from collections.abc import Callable
 from typing import Any
 
+from async_io import unavailable
 from calls import MAPPED_BYTES, Failed, Op, Stat
 from contents import Descriptor, File, overwritten, require, resized
 from data import fill
+from listing import Listing
 
 BY_SLOT = {"close", "pread", "pwrite", "ftruncate", "fsync", "fstat", "lock", "rewinddir", "reopen",
-           "peek"}
+           "peek", "seek", "readdir"}
+WITHOUT_FILE = {"sleep", "stall", "evict", "forget", "spawn", "become"}
+WITHOUT_BARRIER = {"close", "pread", "peek", "fsync", "seek", "readdir"}
 NAME_CHANGES = {"rename", "exchange", "link", "symlink", "unlink", "mkdir", "rmdir"}
 TXN_VALUE_BYTES = 200 * 1024  # fits a transaction, however it is escaped
 
 
 def paths_of(op: Op) -> tuple[str, ...]:
-    if op.name in BY_SLOT or op.name in ("sleep", "stall", "rollback"):
+    if op.name in BY_SLOT or op.name in WITHOUT_FILE or op.name in ("rollback", "recall"):
         return ()
-    if op.name == "open":
+    if op.name in ("open", "remember"):
         return op.args[1:2]
     return op.args[:2] if op.name in ("rename", "exchange", "link") else op.args[:1]
 
@@ -37,6 +41,9 @@ class Oracle:
         self.files: dict[int, File] = {}  # by inode number in the reference
         self.held: dict[File, int] = {}  # O_PATH descriptors, so that no number is reused
         self.slots: dict[tuple[int, int], Descriptor] = {}
+        self.handles: dict[tuple[int, int], File] = {}
+        self.users: dict[int, str] = {}  # by process; root at first
+        self.threaded: set[int] = set()  # processes whose calls have come from several threads
 
     def close(self) -> None:
         for fd in self.held.values():
@@ -62,6 +69,13 @@ class Oracle:
     def is_orphan(self, file: File) -> bool:
         return os.fstat(self.held[file]).st_nlink == 0
 
+    def names_in(self, directory: File) -> list[str]:
+        return os.listdir(f"/proc/self/fd/{self.held[directory]}")
+
+    def child(self, directory: File, name: str) -> File | None:
+        where = os.path.relpath(os.readlink(f"/proc/self/fd/{self.held[directory]}"), self.reference)
+        return self.file_at(f"{where}/{name}", follow=False)
+
     def is_hidden(self, file: File | None, process: int) -> bool:
         """Whether its creation need not be visible to that process yet."""
         return bool(file and file.creator and file.creator.process != process)
@@ -72,8 +86,11 @@ class Oracle:
     # ---- What may be run ----
 
     def enabled(self, op: Op) -> bool:
-        if op != op.plain():
-            return self.enabled(op.plain()) and self._suits_transaction(op.plain())
+        if op.way:
+            return self.enabled(op.plain()) and self._suits_way(op.way, op.plain())
+        if op.name == "recall":
+            file = self.handles.get((op.process, op.args[0]))
+            return file is not None and not file.diverged
         if op.name in BY_SLOT:
             d = self.slots.get((op.process, op.args[0]))
             return d is not None and (op.name == "close" or self._enabled_on(d, op))
@@ -86,11 +103,28 @@ class Oracle:
                 return False
             if op.name != "stat" and self.is_hidden(file, op.process):
                 return False
-            if op.name in NAME_CHANGES and creating and file and not file.regular:
-                return False  # a deferred creation fails if its directory is removed
+            if op.name in (*NAME_CHANGES, "chmod", "chown") and creating and file and not file.regular:
+                return False  # a deferred creation fails if its directory is removed or closed to it
+            if op.name == "cat" and op.args[1] == "sparse" and file and file.has_deferred():
+                return False  # the file could be emptied between its calls
             if op.name == "store" and file and file.has_deferred():
                 return False  # it would write whole pages of the old content back
         return True
+
+    def _suits_way(self, way: str, op: Op) -> bool:
+        if way.removesuffix("txn") in unavailable():
+            return False
+        if way.endswith("txn"):
+            return self._suits_transaction(op)
+        if way == "thread" or op.name not in ("pread", "pwrite"):
+            return True
+        d = self.slots[op.process, op.args[0]]
+        if way == "exec":  # a child reports no errno
+            return d.flags[0] in ("WRONLY", "RDWR")
+        if op.name == "pwrite" or (not d.pin and not d.file.has_deferred()):
+            return True
+        # The read stops at the file's size, which need not be that of the version that it reads.
+        return all(len(c) >= op.args[1] + op.args[2] for c in d.file.contents())
 
     def _suits_transaction(self, op: Op) -> bool:
         """Where it must act like the system call: on regular files, with no symbolic link on the way."""
@@ -107,7 +141,7 @@ class Oracle:
         if d.file.diverged:
             return False
         if not d.file.regular:
-            return op.name in ("fstat", "rewinddir")
+            return op.name in ("fstat", "rewinddir", "readdir")
         if op.name == "peek":
             return not d.file.has_deferred()
         if op.name in ("pwrite", "ftruncate", "lock") and self.is_orphan(d.file):
@@ -123,43 +157,65 @@ class Oracle:
 
     # ---- What it may return ----
 
+    def changes_credentials(self, op: Op) -> bool:
+        """While its request is in flight. The daemon may then refuse it, since its rights are unknown."""
+        return op.way in ("aiotxn", "uringtxn") and self.users.get(op.process, "root") != "root"
+
     def check(self, op: Op, got: Any, expected: Any) -> None:
-        """Changes nothing, except for the pin of a descriptor that reads."""
+        """Changes nothing, except for the pin or the listing that a read starts."""
         d = self.slots[op.process, op.args[0]] if op.name in BY_SLOT else None
         paths = paths_of(op)
         file = d.file if d else self.file_at(paths[0], op.name != "stat") if paths else None
         if op.name == "stat" and self.is_hidden(file, op.process) and got == Failed("ENOENT"):
             return
-        if isinstance(got, Failed) or isinstance(expected, Failed) or not file:
+        if op.name == "recall":
+            file = self.handles[op.process, op.args[0]]
+            if self.is_orphan(file) and Failed("ESTALE") in (got, expected):
+                return  # unless a kernel still holds it
+        if op.name == "seek" and d and all(type(r) is int or r == Failed("ENXIO") for r in (got, expected)):
+            d.file.check_seek(d, self.floors[d.node], op.args[1], op.args[2],
+                              got if isinstance(got, int) else None)
+        elif isinstance(got, Failed) or isinstance(expected, Failed) or not file:
             require(got, [expected], "the result differs from a local file system's")
+        elif op.name == "readdir" and d:
+            self._listing(d).check(got)
         elif op.name == "pread" and d:
             file.check_pread(d, self.floors[d.node], op.args[1], op.args[2], got)
-        elif op.name in ("cat", "reopen"):
+        elif op.name in ("cat", "reopen", "recall") and file.regular:
             require(got, file.contents(), "a new descriptor read the wrong content")
         elif op.name == "peek":
             require(got, (c[:MAPPED_BYTES] for c in file.contents()), "a mapping stays out of date")
         elif isinstance(got, Stat) and file.regular:
             require(got, (expected._replace(size=len(c)) for c in file.contents(d)), "wrong attributes")
         elif op.name in ("listdir", "rewinddir"):
-            where = os.path.relpath(os.readlink(f"/proc/self/fd/{self.held[file]}"), self.reference)
-            optional = [name for name in expected
-                        if self.is_hidden(self.file_at(f"{where}/{name}", False), op.process)]
+            optional = [name for name in expected if self.is_hidden(self.child(file, name), op.process)]
             require([name for name in got if name not in optional],
                     [[name for name in expected if name not in optional]], "wrong listing")
         else:
             require(got, [expected], "the result differs from a local file system's")
+
+    def _listing(self, d: Descriptor) -> Listing:
+        if not d.listing:
+            names = self.names_in(d.file)
+            d.listing = Listing((n for n in names if (f := self.child(d.file, n)) and not f.creator), names)
+        return d.listing
 
     # ---- What it changes ----
 
     def apply(self, op: Op, got: Any, before: list[File | None], current: bool) -> None:
         """`before`: the files at its paths before it ran. `current`: its reads are linearizable."""
         self.step += 1
+        if op.way not in ("", "txn"):
+            self.threaded.add(op.process)
+        op = op.plain()
+        if op.name == "become":
+            self.users[op.process] = op.args[0]
         if op.name == "lock":
             self._unpin(op.process, None, certainly=got is None and op.args[2] != "unlock")
-        if isinstance(got, Failed) or op.name == "sleep":
+        if isinstance(got, Failed) or op.name in WITHOUT_FILE or op.name == "recall":
             return
         if op.name in BY_SLOT:
-            self._apply_by_slot(op, self.slots[op.process, op.args[0]])
+            self._apply_by_slot(op, self.slots[op.process, op.args[0]], got)
         elif op.name in NAME_CHANGES:
             self._apply_name_change(op, [file for file in before if file])
         elif file := self.file_at(paths_of(op)[0], op.name != "stat"):
@@ -167,14 +223,17 @@ class Oracle:
             if current and op.name == "cat":
                 file.observed(self.step, lambda content: content == got)
         unlocks = op.name == "lock" and op.args[2] == "unlock"
-        if not unlocks and op.name not in ("close", "pread", "peek", "fsync"):
+        if not unlocks and op.name not in WITHOUT_BARRIER:
             self.floors[self.nodes[op.process]] = self.step
+        for d in self.slots.values():
+            if d.listing:
+                d.listing.directory_has(self.names_in(d.file))
 
     def _unpin(self, process: int, file: File | None, certainly: bool) -> None:
         for d in self.slots.values():
             if d.process == process and file in (None, d.file):
                 d.may_pin_only = True
-                if certainly:
+                if certainly and (file is None or process not in self.threaded):
                     d.pin = None
                 elif d.pin:
                     d.pin.binding = False
@@ -184,13 +243,17 @@ class Oracle:
         file.change(self.step, *outcomes)
         self._unpin(op.process, file, certainly=op.name != "store" and not before & file.contents())
 
-    def _apply_by_slot(self, op: Op, d: Descriptor) -> None:
+    def _apply_by_slot(self, op: Op, d: Descriptor, got: Any) -> None:
         file = d.file
         if op.name in ("close", "pwrite", "ftruncate", "fsync"):
             file.commit(self.step, d)
         if op.name == "close":
             del self.slots[op.process, op.args[0]]
             file.lock_may_linger |= d.has_locked
+        elif op.name == "readdir" and got:
+            self._listing(d).seen += got
+        elif op.name in ("readdir", "rewinddir"):
+            d.listing = None
         elif op.name == "lock":
             d.has_locked |= op.args[1] != "posix"
         elif op.name == "ftruncate":
@@ -239,6 +302,10 @@ class Oracle:
                 file.defer_truncation(self.step, d)
                 self._displace(op, file, d)
                 self._unpin(op.process, file, certainly=False)
+        elif op.name == "remember":
+            self.handles[op.process, op.args[0]] = file
+        elif op.name in ("chmod", "chown"):
+            self._unpin(op.process, file, certainly=False)
         elif op.name == "put":
             self._change(op, file, lambda _: fill(op.args[2], op.args[1]))
             self._displace(op, file, None)

@@ -70,9 +70,9 @@ def restart_in_turn(rig: Rig) -> None:
 
 def run_workloads(rig: Rig, seed: int) -> None:
     """Every concurrent workload, then two programs of turns: 100 restarts in all."""
-    kinds = len(concurrent_phase.WORKLOADS)
-    runs = [functools.partial(concurrent_phase.run_seed, rig, seed * kinds + i, restarts=True)
-            for i in range(kinds)]
+    names = concurrent_phase.WORKLOAD_NAMES
+    runs = [functools.partial(concurrent_phase.run_seed, rig, seed * len(names) + i, restarts=True)
+            for i in sorted(set(map(names.index, names)))]
     runs += [functools.partial(sequential_phase.run_seed, rig, 2 * seed + i) for i in range(2)]
     with concurrent.futures.ThreadPoolExecutor() as pool:
         for run in runs:

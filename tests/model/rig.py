@@ -5,6 +5,7 @@ import contextlib
 import itertools
 import os
 import shutil
+import stat
 import tempfile
 import time
 from collections.abc import Callable
@@ -17,12 +18,13 @@ NODES = 3
 
 
 class Rig:
-    def __init__(self, options: str, patience: float, rare_seed: int | None) -> None:
+    def __init__(self, options: str, patience: float, rare_seed: int | None, level: int) -> None:
         """Each node forces other rare paths (src/base/rare.h), unless `rare_seed` is None."""
         self.rare_seed = rare_seed
         self.local = "consistency=local" in options
         self.patience = patience
         self.top = tempfile.mkdtemp(prefix="raftfs-model-")
+        os.chmod(self.top, 0o755)  # for the other user
         self.cluster = Cluster(self.top)
         self.pool: list[Worker] = []
         self.numbers = itertools.count()
@@ -32,7 +34,7 @@ class Rig:
                 self.cluster.add().environment[RARE] = "" if rare_seed is None else str(rare_seed + i)
             self.cluster.start_all(["-o", options])
             for node in self.cluster.nodes:
-                node.wait_level()
+                node.wait_level(level)
         except BaseException:
             self.discard()
             raise
@@ -54,13 +56,15 @@ class Rig:
             time.sleep(0.005)
         return True
 
-    def new_directory(self) -> list[str]:
+    def new_directory(self, mode: int = 0o755) -> list[str]:
         """An empty directory, by its path on each node."""
         name = f"run{next(self.numbers)}"
         paths = [node.path(name) for node in self.cluster.nodes]
         with self.guard("mkdir"):
             until_done(lambda: os.makedirs(paths[0], exist_ok=True))
-            assert self.eventually(lambda: all(map(os.path.isdir, paths)))
+            until_done(lambda: os.chmod(paths[0], mode))
+            assert self.eventually(lambda: all(os.path.isdir(path) and until_done(
+                lambda: stat.S_IMODE(os.stat(path).st_mode)) == mode for path in paths))
         return paths
 
     def close(self) -> None:

@@ -28,6 +28,7 @@ from collections.abc import Callable, Iterable
 
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "e2e/support"))
 
+import async_io  # noqa: E402
 import cluster  # noqa: E402
 import concurrent_phase  # noqa: E402
 import fencing_phase  # noqa: E402
@@ -67,6 +68,8 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--local", action="store_true", help="mount with -o consistency=local")
     parser.add_argument("--replay", type=argparse.FileType(), metavar="FILE",
                         help="run a reproducer that the phase 'turns' has printed")
+    parser.add_argument("--level", type=int, default=cluster.LEVEL_HIGHEST,
+                        help="the daemon's feature level, if it is an earlier release (default: %(default)s)")
     parser.add_argument("--keep-going", action="store_true", help="continue after a failure")
     parser.add_argument("--patience", type=float, default=cluster.PATIENCE_S, metavar="SECONDS",
                         help="when a request counts as hung (default: %(default)s)")
@@ -91,7 +94,7 @@ def run_phase(phase: str, seeds: Iterable[int], args: argparse.Namespace) -> int
             if rig and counts["seeds"] % SEEDS_PER_CLUSTER == 0 and rig.rare_seed != rare_seed(seed):
                 used, rig = rig, None
                 used.close()
-            rig = rig or Rig(options, args.patience, rare_seed(seed))
+            rig = rig or Rig(options, args.patience, rare_seed(seed), args.level)
             rig.counts = counts
             counts["seeds"] += 1
             try:
@@ -136,6 +139,8 @@ def main() -> int:
     args = parse_arguments()
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # unmount on the way out
     cluster.PATIENCE_S = 3 * args.patience  # the watchdog must expire first: it can clean up
+    for queue, reason in async_io.unavailable().items():
+        print(f"skipped: operations by {queue}: {reason}", flush=True)
     if args.replay:
         return run_phase("turns", [0], args)
     first = random.randrange(10 ** 6) if args.seed is None else args.seed

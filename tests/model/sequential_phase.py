@@ -7,9 +7,12 @@ right eventually.
 
 Replicas rarely lag by a whole turn. So stall() stops the process's node, if it is a follower, for a
 few turns or until a request for it is under way: a read that lacks a barrier then shows old data.
+Caches are rarely cold, either. So evict() drops the node's store from the page cache, and forget()
+the unused inodes of its mount.
 """
 import ast
 import contextlib
+import glob
 import os
 import random
 import re
@@ -26,7 +29,7 @@ from data import MIB, Violation
 from generator import Generator
 from oracle import NAME_CHANGES, Oracle, paths_of
 from rig import NODES, Rig
-from syscalls import KERNEL
+from syscalls import KERNEL, evict_inodes, evict_pages
 from watchdog import Hang
 
 STEPS = 150
@@ -41,9 +44,10 @@ class Run:
         self.rig = rig
         self.nodes = nodes
         self.observers = {p for p, node in enumerate(nodes) if rig.local and node != nodes[0]}
-        self.directories = rig.new_directory()
+        self.directories = rig.new_directory(0o777)
         self.workers = rig.workers(len(nodes))
         self.oracle = Oracle(tempfile.mkdtemp(dir=rig.top), nodes)
+        os.chmod(self.oracle.reference, 0o777)
         self.done: list[Op] = []
         self.stalled: int | None = None
         self.stalled_at = 0
@@ -70,9 +74,21 @@ class Run:
         return violation
 
     def _step(self, op: Op) -> None:
+        node = self.rig.cluster.nodes[self.nodes[op.process]]
         if op.name == "stall":
             self._stall(self.nodes[op.process])
-            return
+        elif op.name == "evict":
+            for path in glob.glob(f"{node.data}/store.db*"):
+                with contextlib.suppress(FileNotFoundError):  # the node restarts
+                    evict_pages(path)
+        elif op.name == "forget":
+            self._resume()
+            evict_inodes(node.mount)
+        else:
+            self._call(op)
+
+    def _call(self, made: Op) -> None:
+        op = made.plain()
         worker = self.workers[op.process]
         observer = op.process in self.observers
         # These take several requests, between which a lagging replica may move.
@@ -81,7 +97,7 @@ class Run:
         if split and op.name == "pread":
             self._catch_up()
         before = [self.oracle.file_at(path, op.name not in NAME_CHANGES) for path in paths_of(op)]
-        worker.submit(calls.execute, "mount", op)
+        worker.submit(calls.execute, "mount", made)
         if self.stalled == self.nodes[op.process] or len(self.done) > self.stalled_at + STALL_STEPS:
             self._resume()
         got = worker.result()
@@ -89,17 +105,22 @@ class Run:
             if got is None:
                 raise Violation("a transaction made one directory twice")
             return
-        op = op.plain()
+        if got == Failed("EPERM") and self.oracle.changes_credentials(made):
+            self.rig.counts["operations checked"] += 1  # later ones show that it has changed nothing
+            return
         if got == Failed("ENODEV") and KERNEL < (6, 6):
             self.rig.counts["shared mappings refused by this kernel"] += 1
             if op.name != "peek":  # its close(2) has released the process's POSIX locks
                 worker.call(calls.execute, "reference", Op(op.process, "cat", (op.args[0], "read")))
             return
-        expected = worker.call(calls.execute, "reference", op)
+        expected = worker.call(calls.execute, "reference", op if made.way.endswith("txn") else made)
+        if op.name == "remember" and expected == Failed("ENOTSUP"):
+            self.rig.counts["file handles refused by the local file system"] += 1
+            return
         if observer or self.oracle.may_lag(op, expected):
             got = self._settled(op, got, expected)
         self.oracle.check(op, got, expected)
-        self.oracle.apply(op, got, before, current=not observer)
+        self.oracle.apply(made, got, before, current=not observer)
         if split:
             self._catch_up()
         self.rig.counts["operations checked"] += 1
@@ -144,6 +165,7 @@ class Run:
         for process, slot in list(self.oracle.slots):
             yield Op(process, "close", (slot,))
         for process in range(len(self.nodes)):
+            yield Op(process, "become", ("root",))
             yield from (Op(process, "cat", (path, "read")) for path in generator.paths)
 
 
@@ -180,7 +202,8 @@ def replay(rig: Rig, text: str) -> None:
     node_of = {int(process): int(node) - 1 for process, node, _, _ in lines}
     nodes = [node_of.get(p, int(lines[0][1]) - 1) for p in range(max(node_of) + 1)]
     run = Run(rig, nodes)
-    violation = run.play(Op(int(p), name, ast.literal_eval(f"({args},)")) for p, _, name, args in lines)
+    violation = run.play(Op(int(p), name, tuple(ast.literal_eval(f"[{args}]")))
+                         for p, _, name, args in lines)
     if violation:
         raise Violation(f"{violation}{format_program(run.done, nodes)}")
 

@@ -18,6 +18,9 @@ _libc.munmap.argtypes = (ctypes.c_void_p, ctypes.c_size_t)
 _libc.msync.argtypes = (ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int)
 _MS_SYNC = 4
 _RENAME_EXCHANGE = 2
+_AT_FDCWD = -100
+_AT_SYMLINK_FOLLOW = 0x400
+_FSCONFIG, _FSPICK, _FSCONFIG_CMD_RECONFIGURE = 431, 433, 7
 
 KERNEL = tuple(map(int, re.findall(r"\d+", os.uname().release)[:2]))
 LOCK_KINDS = ("flock", "posix", "ofd")
@@ -58,22 +61,69 @@ def write_all(fd: int, data: bytes) -> None:
         data = data[os.write(fd, data):]
 
 
+def read_sparse(fd: int) -> bytes:
+    """As cp(1) does: only what SEEK_DATA and SEEK_HOLE report as data is read."""
+    content, end = bytearray(os.fstat(fd).st_size), 0
+    while True:
+        try:
+            start = os.lseek(fd, end, os.SEEK_DATA)
+        except OSError as e:
+            if e.errno != errno.ENXIO:
+                raise
+            return bytes(content)
+        end = os.lseek(fd, start, os.SEEK_HOLE)
+        if end <= start:
+            raise OSError(errno.ESPIPE, f"data at {start} ends at {end}")
+        content[start:end] = os.pread(fd, end - start, start)
+
+
+def getdents(fd: int, buffer_bytes: int = 32768) -> list[str]:
+    """The next names, with "." and ".."; none at the end."""
+    buffer, names = ctypes.create_string_buffer(buffer_bytes), []
+    size = _libc.getdents64(fd, buffer, len(buffer))
+    if size == -1 and ctypes.get_errno() == errno.ENOENT:  # removed: empty, as for readdir(3)
+        return []
+    entries = buffer.raw[:_checked(size)]
+    while entries:
+        names.append(entries[19:entries.index(0, 19)].decode())
+        entries = entries[struct.unpack_from("H", entries, 16)[0]:]
+    return names
+
+
 def rewind_and_list(fd: int) -> list[str]:
     """Unlike os.listdir(fd) it calls no fstat(2), which would bring the replica up to date."""
     os.lseek(fd, 0, os.SEEK_SET)
-    buffer, names = ctypes.create_string_buffer(32768), []
-    while (size := _libc.getdents64(fd, buffer, len(buffer))) != 0:
-        if size == -1 and ctypes.get_errno() == errno.ENOENT:  # removed: empty, as for readdir(3)
-            break
-        entries = buffer.raw[:_checked(size)]
-        while entries:
-            names.append(entries[19:entries.index(0, 19)].decode())
-            entries = entries[struct.unpack_from("H", entries, 16)[0]:]
-    return [name for name in names if name not in (".", "..")]
+    return [name for names in iter(lambda: getdents(fd), []) for name in names if name not in (".", "..")]
+
+
+def name_to_handle(path: str) -> bytes:
+    handle = ctypes.create_string_buffer(struct.pack("Ii128x", 128, 0))
+    _checked(_libc.name_to_handle_at(_AT_FDCWD, path.encode(), handle, ctypes.byref(ctypes.c_int()),
+                                     _AT_SYMLINK_FOLLOW))
+    return handle.raw
+
+
+def open_by_handle(mount_fd: int, handle: bytes) -> int:
+    return _checked(_libc.open_by_handle_at(mount_fd, handle, os.O_RDONLY | os.O_CLOEXEC))
+
+
+def evict_pages(path: str) -> None:
+    with opened(path, "RDONLY") as fd:
+        os.fdatasync(fd)
+        os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
+
+
+def evict_inodes(mount: str) -> None:
+    """The unused ones of that mount, as a remount that changes no option does."""
+    fd = _checked(_libc.syscall(_FSPICK, _AT_FDCWD, mount.encode(), 1))
+    try:
+        _checked(_libc.syscall(_FSCONFIG, fd, _FSCONFIG_CMD_RECONFIGURE, None, None, 0))
+    finally:
+        os.close(fd)
 
 
 def exchange(a: str, b: str) -> None:
-    _checked(_libc.renameat2(-100, a.encode(), -100, b.encode(), _RENAME_EXCHANGE))
+    _checked(_libc.renameat2(_AT_FDCWD, a.encode(), _AT_FDCWD, b.encode(), _RENAME_EXCHANGE))
 
 
 def lock(fd: int, kind: str, mode: str, start: int = 0, length: int = 0, wait: bool = False) -> None:

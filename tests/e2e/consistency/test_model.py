@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Fixed seeds of the model test in tests/model, which describes it."""
 import pathlib
+import re
 import subprocess
 import sys
 
@@ -8,26 +9,84 @@ import pytest
 
 RUN = pathlib.Path(__file__).resolve().parents[2] / "model/run.py"
 
+pytestmark = pytest.mark.rare_paths
+
+
+def run_model(*arguments):
+    with subprocess.Popen([sys.executable, RUN, *arguments], stdout=subprocess.PIPE, text=True) as run:
+        try:
+            output = run.communicate()[0]
+        finally:
+            run.terminate()  # it unmounts
+    assert run.returncode == 0, output
+    return output
+
 
 @pytest.mark.parametrize("phase, consistency, first, count", [
     ("turns", "linearizable", 1, 10),
     ("turns", "local", 101, 4),
     ("concurrent", "linearizable", 16, 16),
     ("concurrent", "local", 104, 6),
-    ("faults", "linearizable", 8, 6),
-    ("faults", "linearizable", 15, 1),  # transactions
+    ("faults", "linearizable", 9, 6),
+    ("faults", "linearizable", 16, 1),  # transactions
     ("fencing", "linearizable", 1, 3),
     ("watchers", "linearizable", 1, 3),
     ("watchers", "local", 101, 2),
 ])
-@pytest.mark.rare_paths
 def test_the_mounts_keep_the_contract(phase, consistency, first, count):
-    argv = [sys.executable, RUN, "--phase", phase, "--seed", str(first), "--count", str(count)]
-    with subprocess.Popen(argv + ["--local"] * (consistency == "local"), stdout=subprocess.PIPE,
-                          text=True) as run:
-        try:
-            output = run.communicate()[0]
-        finally:
-            run.terminate()  # it unmounts
-    assert run.returncode == 0, output
+    output = run_model("--phase", phase, "--seed", str(first), "--count", str(count),
+                       *["--local"] * (consistency == "local"))
     assert f"{phase}: {count} seeds" in output
+
+
+# What few seeds reach, in the form of the reproducers that the phase `turns` prints.
+PROGRAMS = {
+    "holes, listings and handles": """
+        p0@node1 put('a', 5000, 1)
+        p0@node1 truncate('a', 1048576)
+        p1@node2 evict()
+        p1@node2 cat('a', 'sparse')
+        p1@node2 remember(0, 'a')
+        p1@node2 forget()
+        p1@node2 recall(0)
+        p0@node1 touch('c')
+        p1@node2 thread_open(0, '.', 'RDONLY|DIRECTORY')
+        p1@node2 readdir(0, 3)
+        p0@node1 txn_rename('c', 'a')
+        p1@node2 readdir(0, 3)
+        p1@node2 readdir(0, 3)
+        p1@node2 recall(0)
+        p0@node1 chmod('a', '444')
+        p0@node1 become('root without capabilities')
+        p0@node1 txn_put('a', 29, 2)""",
+    "aio": """
+        p0@node1 put('a', 30, 1)
+        p0@node1 open(0, 'a', 'RDWR')
+        p0@node1 aio_pwrite(0, 20, 30, 2)
+        p0@node1 aio_pread(0, 0, 200)
+        p1@node2 become('nobody')
+        p1@node2 aiotxn_put('a', 30, 3)
+        p1@node2 aiotxn_put('b', 30, 4)
+        p0@node1 stat('b')""",
+    "uring": """
+        p0@node1 uring_touch('c')
+        p0@node1 uring_put('a', 30, 1)
+        p0@node1 open(0, 'a', 'RDWR')
+        p0@node1 uring_pread(0, 0, 200)
+        p1@node2 become('nobody')
+        p1@node2 uringtxn_put('a', 30, 2)
+        p1@node2 uringtxn_put('b', 30, 3)
+        p0@node1 stat('b')""",
+}
+
+
+@pytest.mark.parametrize("name", PROGRAMS)
+def test_a_program_gives_the_results_of_a_local_file_system(tmp_path, name):
+    (tmp_path / "program").write_text(PROGRAMS[name])
+    output = run_model("--replay", tmp_path / "program")
+    if lacking := re.search(f"^skipped: (operations by {name}: .*)", output, re.MULTILINE):
+        pytest.skip(lacking[1])
+    if "file handles refused" in output:
+        pytest.skip("the local file system has no file handles to compare with")
+    calls = [line for line in PROGRAMS[name].split("\n")[1:] if not line.endswith(("evict()", "forget()"))]
+    assert f" {len(calls)} operations checked" in output

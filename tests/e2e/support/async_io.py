@@ -1,100 +1,166 @@
 # SPDX-License-Identifier: MIT
-"""async_io.py - single requests by Linux AIO and by io_uring, which Python's library lacks."""
+"""async_io.py - Linux AIO and io_uring, by raw system calls.
+
+Their requests reach the daemon after the submitting call has returned, or from a thread of the
+kernel's. A queue has one request at most.
+"""
+import abc
 import contextlib
 import ctypes
 import errno
+import functools
 import mmap
 import os
 import platform
 import struct
+from collections.abc import Callable
 
 _libc = ctypes.CDLL(None, use_errno=True)
 _libc.syscall.restype = ctypes.c_long
 _IO_SETUP, _IO_DESTROY, _IO_SUBMIT, _IO_GETEVENTS = {
     "x86_64": (206, 207, 209, 208), "aarch64": (0, 1, 2, 4)}[platform.machine()]
 _URING_SETUP, _URING_ENTER, _URING_REGISTER = 425, 426, 427
-_OPENAT, _CLOSE, _WRITE = 18, 19, 23
-_AT_FDCWD = -100
 
 
-def _call(*arguments: int) -> int:
-    result: int = _libc.syscall(*map(ctypes.c_long, arguments))
-    return _checked(-ctypes.get_errno() if result == -1 else result)
+def _call(number: int, *args: object) -> int:
+    while True:
+        result = _libc.syscall(*(ctypes.c_long(a) if isinstance(a, int) else a for a in (number, *args)))
+        if result >= 0:
+            return result
+        if ctypes.get_errno() != errno.EINTR:
+            raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
 
 
-def _checked(result: int) -> int:
-    if result < 0:
-        raise OSError(-result, os.strerror(-result))
-    return result
+class Queue(contextlib.AbstractContextManager["Queue"]):
+    READ: int
+    WRITE: int
+    FSYNC: int
+
+    @abc.abstractmethod
+    def _submit(self, opcode: int, fd: int, address: int, size: int, offset: int) -> None: ...
+
+    @abc.abstractmethod
+    def _reap(self) -> int:
+        """A count, or a negative errno."""
+
+    def _result(self) -> int:
+        result = self._reap()
+        if result < 0:
+            raise OSError(-result, os.strerror(-result))
+        return result
+
+    def read(self, fd: int, size: int, offset: int) -> bytes:
+        buffer = ctypes.create_string_buffer(size)
+        self._submit(self.READ, fd, ctypes.addressof(buffer), size, offset)
+        count = self._result()
+        return buffer.raw[:count]
+
+    def write(self, fd: int, data: bytes, offset: int, meanwhile: Callable[[], None] = lambda: None) -> int:
+        buffer = ctypes.create_string_buffer(data, len(data))
+        self._submit(self.WRITE, fd, ctypes.addressof(buffer), len(data), offset)
+        meanwhile()
+        return self._result()
+
+    def fsync(self, fd: int) -> None:
+        self._submit(self.FSYNC, fd, 0, 0, 0)
+        self._result()
 
 
-def _buffer(data: bytes) -> "ctypes.Array[ctypes.c_char]":
-    return ctypes.create_string_buffer(data, len(data) + 1)
+class Aio(Queue):
+    READ, WRITE, FSYNC = 0, 1, 2
+
+    def __init__(self) -> None:
+        self.context = ctypes.c_ulong()
+        _call(_IO_SETUP, 1, ctypes.byref(self.context))
+
+    def __exit__(self, *_: object) -> None:
+        _call(_IO_DESTROY, self.context)
+
+    def _submit(self, opcode: int, fd: int, address: int, size: int, offset: int) -> None:
+        iocb = ctypes.create_string_buffer(struct.pack("16xHhIQQq16x", opcode, 0, fd, address, size, offset))
+        _call(_IO_SUBMIT, self.context, 1, ctypes.byref(ctypes.c_void_p(ctypes.addressof(iocb))))
+
+    def _reap(self) -> int:
+        event = ctypes.create_string_buffer(32)
+        _call(_IO_GETEVENTS, self.context, 1, 1, event, None)
+        return struct.unpack_from("q", event, 16)[0]
+
+
+class Ring(Queue):
+    READ, WRITE, FSYNC, OPENAT, CLOSE = 22, 23, 3, 18, 19
+    DIRECT = -2  # in place of a descriptor: the ring's one direct descriptor
+
+    def __init__(self) -> None:
+        parameters = ctypes.create_string_buffer(120)
+        self.fd = _call(_URING_SETUP, 1, parameters)
+        self.sq_tail_at, self.cq_head_at, self.cq_tail_at, self.cqes_at = (
+            struct.unpack_from("I", parameters, at)[0] for at in (44, 80, 84, 100))
+        self.ring = mmap.mmap(self.fd, self.cqes_at + 2 * 16)  # the array of one index stays [0]
+        self.sqe = mmap.mmap(self.fd, 64, offset=0x10000000)
+        self.count = 0
+        _call(_URING_REGISTER, self.fd, 2, ctypes.byref(ctypes.c_int(-1)), 1)  # an empty table of files
+
+    def __exit__(self, *_: object) -> None:
+        self.sqe.close()
+        self.ring.close()
+        os.close(self.fd)
+
+    def _submit(self, opcode: int, fd: int, address: int, size: int, offset: int, flags: int = 0) -> None:
+        direct = fd == self.DIRECT
+        self.sqe[:] = struct.pack("BBHiQQII12xI16x", opcode, direct, 0, 0 if direct else fd, offset, address,
+                                  size, flags, opcode in (self.OPENAT, self.CLOSE))
+        self.count += 1
+        struct.pack_into("I", self.ring, self.sq_tail_at, self.count)
+        _call(_URING_ENTER, self.fd, 1, 0, 0, None, 0)
+
+    def _reap(self) -> int:
+        while struct.unpack_from("I", self.ring, self.cq_tail_at)[0] != self.count:
+            _call(_URING_ENTER, self.fd, 0, 1, 1, None, 0)
+        result = struct.unpack_from("i", self.ring, self.cqes_at + (self.count - 1) % 2 * 16 + 8)[0]
+        struct.pack_into("I", self.ring, self.cq_head_at, self.count)
+        return result
+
+    def open_direct(self, path: str, flags: int) -> None:
+        """No descriptor table has the file, so closing it sends no FLUSH."""
+        name = ctypes.create_string_buffer(path.encode())
+        self._submit(self.OPENAT, -100, ctypes.addressof(name), 0o644, 0, flags)
+        self._result()
+
+    def close_direct(self) -> None:
+        self._submit(self.CLOSE, 0, 0, 0, 0)
+        self._result()
+
+    def open_and_close_direct(self, path: str, flags: int) -> None:
+        self.open_direct(path, flags)
+        self.close_direct()
 
 
 def aio_write(fd: int, data: bytes, offset: int) -> int:
-    context, event, source = ctypes.c_ulong(), _buffer(bytes(32)), _buffer(data)
-    request = _buffer(struct.pack("QQHhIQQq16x", 0, 0, 1, 0, fd, ctypes.addressof(source), len(data), offset))
-    requests = ctypes.c_void_p(ctypes.addressof(request))
-    _call(_IO_SETUP, 1, ctypes.addressof(context))
-    try:
-        _call(_IO_SUBMIT, context.value, 1, ctypes.addressof(requests))
-        _call(_IO_GETEVENTS, context.value, 1, 1, ctypes.addressof(event), 0)
-    finally:
-        _call(_IO_DESTROY, context.value)
-    return _checked(struct.unpack_from("q", event.raw, 16)[0])
+    with Aio() as queue:
+        return queue.write(fd, data, offset)
 
 
-class Ring(contextlib.AbstractContextManager["Ring"]):
-    """An io_uring with one slot for a direct descriptor."""
+# One of each kind that lasts as long as the process, since a queue takes long to destroy.
+aio = functools.cache(Aio)
+uring = functools.cache(Ring)
+QUEUES: dict[str, Callable[[], Queue]] = {"aio": aio, "uring": uring}
 
-    def __init__(self) -> None:
-        parameters, no_file = _buffer(bytes(120)), ctypes.c_int(-1)
-        self.fd = _call(_URING_SETUP, 1, ctypes.addressof(parameters))
-        _call(_URING_REGISTER, self.fd, 2, ctypes.addressof(no_file), 1)
-        self.sq_tail, = struct.unpack_from("I", parameters.raw, 44)
-        self.cq_head, _, _, _, _, self.cqes = struct.unpack_from("6I", parameters.raw, 80)
-        self.rings = mmap.mmap(self.fd, mmap.PAGESIZE)
-        self.entry = mmap.mmap(self.fd, 64, offset=0x10000000)
-        self.count = 0
 
-    def __exit__(self, *_: object) -> None:
-        self.entry.close()
-        self.rings.close()
-        os.close(self.fd)
-
-    def run(self, opcode: int, fd: int, offset: int = 0, address: int = 0, length: int = 0,
-            flags: int = 0, slot: int = 0) -> int:
-        self.entry[:] = struct.pack("BBHiQQIIQHHI16x", opcode, 0, 0, fd, offset, address, length, flags,
-                                    0, 0, 0, slot)
-        completion = self.cqes + self.count % 2 * 16
-        self.count += 1
-        struct.pack_into("I", self.rings, self.sq_tail, self.count)
-        _call(_URING_ENTER, self.fd, 1, 0, 0, 0, 0)
-        while True:
-            with contextlib.suppress(InterruptedError):
-                _call(_URING_ENTER, self.fd, 0, 1, 1, 0, 0)
-                break
-        result, = struct.unpack_from("i", self.rings, completion + 8)
-        struct.pack_into("I", self.rings, self.cq_head, self.count)
-        return _checked(result)
-
-    def write(self, fd: int, data: bytes, offset: int) -> int:
-        source = _buffer(data)
-        return self.run(_WRITE, fd, offset, ctypes.addressof(source), len(data))
-
-    def open_and_close_direct(self, path: str, flags: int) -> None:
-        """No descriptor table ever has the file, so the kernel sends no FLUSH."""
-        name = _buffer(os.fsencode(path))
-        self.run(_OPENAT, _AT_FDCWD, 0, ctypes.addressof(name), 0o644, flags, slot=1)
-        self.run(_CLOSE, 0, slot=1)
+@functools.cache
+def unavailable() -> dict[str, str]:
+    """The queues that the kernel lacks or refuses, with the reason."""
+    reasons = {}
+    kinds: dict[str, Callable[[], Queue]] = {"aio": Aio, "uring": Ring}
+    for name, kind in kinds.items():
+        try:
+            with kind():
+                pass
+        except OSError as e:
+            if e.errno not in (errno.ENOSYS, errno.EPERM):
+                raise
+            reasons[name] = e.strerror
+    return reasons
 
 
 def has_io_uring() -> bool:
-    try:
-        with Ring():
-            return True
-    except OSError as e:
-        if e.errno in (errno.ENOSYS, errno.EPERM):
-            return False
-        raise
+    return "uring" not in unavailable()

@@ -5,6 +5,7 @@ import math
 import os
 from collections.abc import Generator, Sequence
 
+from callers import spawn
 from client import Client
 from data import LARGEST, Violation, pick_size
 from syscalls import LOCK_KINDS, Mapping, lock, opened, write_all
@@ -27,6 +28,7 @@ class Counters(Workload):
         self.mapped = not setting.faults and rng.random() < 0.4
         if self.mapped:  # whole pages are written back, so one lock must cover a page
             del self.offsets[1:]
+        self.spawns = rng.random() < 0.3  # a holder calls system(3)
 
     def prepare(self, directory: str) -> None:
         with opened(f"{directory}/counters", "WRONLY|CREAT") as fd:
@@ -39,6 +41,8 @@ class Counters(Workload):
 
     def _hold(self, c: Client, fd: int, offset: int, mode: str) -> int:
         lock(fd, self.kind, mode, offset, WIDTH, wait=True)
+        if self.spawns:
+            spawn()
         if c.rng.random() < 0.5:  # as a database reads its header first
             os.pread(fd, offset + 1, 0)
         text = os.pread(fd, WIDTH, offset)
@@ -76,6 +80,8 @@ class Counters(Workload):
                     seen = int(mapping.load(offset, WIDTH))
                     event.value = offset, seen
                     mapping.store(offset, b"%0*d" % (WIDTH, seen + 1), sync=False)
+                    if self.spawns:
+                        spawn()
 
     def read(self, c: Client) -> None:
         with contextlib.closing(self._turns(c, "RDONLY")) as turns:

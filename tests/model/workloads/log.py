@@ -8,6 +8,7 @@ import time
 import zlib
 from collections.abc import Sequence
 
+from callers import draw_way, write_by
 from client import Client
 from data import HEADER_BYTES, KIB, LARGEST, MIB, Record, Violation, describe, pick_size, record_at
 from syscalls import KERNEL, opened, read_file, write_all
@@ -37,6 +38,7 @@ class Log(Workload):
         self.appenders = rng.randint(1, 4)
         self.truncated = rng.random() < 0.4
         self.followers = rng.choice((3, 6))
+        self.way = draw_way(rng)
 
     def prepare(self, directory: str) -> None:
         with opened(f"{directory}/log", "WRONLY|CREAT") as fd:
@@ -54,7 +56,7 @@ class Log(Workload):
                         return
                     record = c.record(pick_size(c.rng, self.largest, HEADER_BYTES))
                     with c.event("append", record):
-                        write_all(fd, record.encode())
+                        write_by(self.way, fd, record.encode())
 
     def follow(self, c: Client) -> None:
         """As `tail -f`. An event's value is the length and checksum of all that was read."""

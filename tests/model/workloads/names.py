@@ -79,16 +79,20 @@ class Names(Workload):
         for listing in history.returned("list"):
             if len(set(listing.value)) != len(listing.value):
                 raise Violation(f"a listing repeats a name: node{listing.node + 1}")
-        if history.setting.local:
-            return
+        local = history.setting.local
         for listing in history.returned("list"):
-            if missing := {e.value for e in created if e.end < listing.start} - set(listing.value):
+            missing = {e.value for e in created if e.end < listing.start} - set(listing.value)
+            if missing and not local:
                 raise Violation(f"a stale listing: node{listing.node + 1} misses name {min(missing)}")
         for read in history.returned("read"):
             number, wrong = read.value
-            if wrong and (wrong == "ENOENT" or not history.may_be_torn(read, self._writes(history, number))):
+            if wrong and not (local if wrong == "ENOENT" else self._may_be_torn(history, read, number)):
                 raise Violation(f"a value is not whole: after EEXIST, node{read.node + 1} read {wrong}")
 
     @staticmethod
-    def _writes(history: History, number: int) -> list[Event]:
-        return [e for e in history.attempted("create") if e.value == number and e.error != errno.EEXIST]
+    def _may_be_torn(history: History, read: Event, number: int) -> bool:
+        """The winner is the only writer, so the value is whole once it has closed the file."""
+        local = history.setting.local
+        writes = [e for e in history.attempted("create")
+                  if e.value == number and e.error != errno.EEXIST and (local or e.end > read.start)]
+        return history.may_be_torn(read, writes, replica=local)

@@ -4,6 +4,7 @@ import math
 import os
 from collections.abc import Sequence
 
+from callers import draw_way, write_by
 from client import Client
 from data import HEADER_BYTES, KIB, MIB, Record, Violation, describe, pick_size, record_at, whole_record
 from syscalls import opened, read_to_end, write_all
@@ -19,14 +20,11 @@ class Values(Workload):
     def __init__(self, setting: Setting) -> None:
         rng = setting.rng
         self.styles = rng.sample(STYLES, rng.choice((1, 1, 2, 4)))
-        # Local reads do not wait for a rewrite, so only a deferred truncation with one write(2)
-        # is atomic for them.
-        self.pieces = 1 if setting.local else rng.choice((1, 2, 5, 25))
-        if setting.local:
-            self.styles = [s for s in self.styles if s in ("WRONLY|CREAT|TRUNC", "rename")] or ["rename"]
+        self.pieces = rng.choice((1, 2, 5, 25))
         self.largest = rng.choice((300, 5 * KIB, 150 * KIB, MIB if self.pieces > 1 else MIB // 2))
         self.writers = rng.randint(1, 4)
         self.readers = rng.randint(3, 4)
+        self.way = draw_way(rng)
 
     def prepare(self, directory: str) -> None:
         with opened(f"{directory}/key", "WRONLY|CREAT") as fd:
@@ -48,7 +46,7 @@ class Values(Workload):
                     if style == "ftruncate":
                         os.ftruncate(fd, 0)
                     for start, end in zip([0, *cuts], [*cuts, len(data)]):
-                        write_all(fd, data[start:end])
+                        write_by(self.way, fd, data[start:end])
                 if style == "rename":
                     os.rename(path, "key")
 
