@@ -1,10 +1,12 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: MIT
-# kernels.sh [oldest] [6.1] [6.12] [-- COMMAND...] - runs the file tests on Debian 12's kernels, under QEMU.
+# kernels.sh [oldest] [6.1] [6.12] [RELEASE] [-- COMMAND...] - runs the file tests on Debian 12's
+# kernels, under QEMU.
 #
 # FUSE's caching and the locks of /proc differ between kernel versions, even between point releases,
 # and CI has only one. `6.1` and `6.12` are the newest of their series; `oldest` is the oldest 6.1
-# that the archive still offers. Kernels are unpacked into build/kernels, and not installed.
+# that the archive still offers; a RELEASE is named as by uname -r, such as 6.1.0-50-amd64. Kernels
+# are unpacked into build/kernels, and not installed.
 #
 # The guest sees this machine's root directory read-only, under a writable overlay, so it runs the
 # programs and the build that are here. It has no network.
@@ -29,6 +31,8 @@ die() { echo "kernels.sh: $*" >&2; exit 2; }
 find_package() {
     if [ "$1" = oldest ]; then
         apt-cache search --names-only '^linux-image-6\.1\.0-[0-9]+-amd64$' | cut -d ' ' -f 1 | sort -V | sed -n 1p
+    elif [[ $1 = *-amd64 ]]; then
+        echo "linux-image-$1"
     else
         apt-cache depends "${metapackages[$1]}" | awk '/Depends: linux-image/ { print $2 }'
     fi
@@ -106,8 +110,8 @@ boot() {
 
 versions=()
 while [ $# -gt 0 ] && [ "$1" != -- ]; do
-    [ "$1" = oldest ] || [ -n "${metapackages[$1]:-}" ] ||
-        die "usage: kernels.sh [oldest] [6.1] [6.12] [-- COMMAND...]"
+    [[ $1 = oldest || $1 = *-amd64 || -n ${metapackages[$1]:-} ]] ||
+        die "usage: kernels.sh [oldest] [6.1] [6.12] [RELEASE] [-- COMMAND...]"
     versions+=("$1")
     shift
 done

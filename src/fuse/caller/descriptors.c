@@ -25,7 +25,10 @@ enum {
 
 /* ---- One descriptor ---- */
 
-/* Asks for no attribute, so that no filesystem sends a request. 0 or a negative errno. */
+/*
+ * Asks for no attribute, so that FUSE, NFS and Ceph send no request. 9p and the shared-disk
+ * filesystems may still ask their servers, but only root mounts those. 0 or a negative errno.
+ */
 static int follow_link(pid_t thread, int number, struct file_id *file)
 {
     char path[PROC_PATH_BYTES];

@@ -4,6 +4,7 @@ import errno
 import fcntl
 import os
 import re
+import select
 import signal
 import subprocess
 import sys
@@ -12,7 +13,7 @@ import threading
 import pytest
 
 from cluster import PATIENCE_S, until_done
-from locking import opened, wait_free
+from locking import opened, release, wait_free
 
 FEW, MANY = 200, 2000
 pytestmark = pytest.mark.common_paths
@@ -156,6 +157,58 @@ def test_a_process_is_searched_for_lost_locks_once(lose, worker):
     pause()
     assert late("append('data')") == FENCED
     assert bystanders[1]("append('data')") == "1"
+
+
+# Executes another program with dirty pages, once it is sent a line. Its child appends when it is
+# sent a second one.
+STUCK = """
+import mmap, os, sys
+fd = os.open(sys.argv[1], os.O_RDWR)
+if os.fork() == 0:
+    os.close(fd)
+    print("ready", flush=True)
+    os.read(int(sys.argv[3]), 1)
+    print(os.write(os.open(sys.argv[2], os.O_WRONLY | os.O_APPEND), b"."), flush=True)
+    os._exit(0)
+pages = mmap.mmap(fd, 0)
+pages[0] = 1
+for number in range(3, 20):  # so that it sends no FLUSH first
+    if os.path.exists(f"/proc/self/fd/{number}"):
+        os.set_inheritable(number, True)
+print("ready", flush=True)
+sys.stdin.readline()
+os.execv("/bin/true", ["true"])
+"""
+
+
+def is_blocked(pid):
+    with open(f"/proc/{pid}/status") as f:
+        return "State:\tD" in f.read()
+
+
+def test_a_change_does_not_wait_for_a_parent_that_is_stuck_in_execve(cluster, lose, worker):
+    """Linux 6.1 and 6.12 write its pages back under the lock that /proc needs: tests/kernels.sh."""
+    node, pause = lose
+    assert worker(node)("fcntl.flock(open('lock', O_RDWR), fcntl.LOCK_EX)") == "None"
+    pause()
+    stalled = next(n for n in cluster.others(node) if n is not cluster.leader())
+    stalled.write("mapped", "x")
+    wait, go = os.pipe()
+    with subprocess.Popen([sys.executable, "-S", "-c", STUCK, stalled.path("mapped"), node.path("data"),
+                           str(wait)], pass_fds=[wait], text=True, stdin=subprocess.PIPE,
+                          stdout=subprocess.PIPE) as parent:
+        try:
+            assert [parent.stdout.readline() for _ in range(2)] == ["ready\n"] * 2
+            stalled.pause()
+            release(parent)
+            node.wait("the execve", lambda _: is_blocked(parent.pid))
+            os.write(go, b".")
+            assert select.select([parent.stdout], [], [], PATIENCE_S)[0], "the child waits for its parent"
+            assert parent.stdout.readline() == "1\n"
+        finally:
+            stalled.resume()
+            os.close(wait)
+            os.close(go)
 
 
 # ---- Holders of a rewrite's descriptor ---------------------------------------------------------------
