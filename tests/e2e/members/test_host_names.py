@@ -35,13 +35,16 @@ def test_a_dead_members_slow_name_delays_no_restart_and_no_stop(cluster, names):
     cluster.start_all()
     other.stop()  # so that each lookup is this node's
     (names / "host3.test.stall").touch()
-    dead.kill()
-    stalled = names / "host3.test.stalled"
-    eventually("a lookup", stalled.exists)
-    stalled.unlink()
-    restart(node)
-    eventually("a lookup by the successor", stalled.exists)
-    node.stop()
+    try:
+        dead.kill()
+        stalled = names / "host3.test.stalled"
+        eventually("a lookup", stalled.exists)
+        stalled.unlink()
+        restart(node)
+        eventually("a lookup by the successor", stalled.exists)
+        node.stop()
+    finally:
+        (names / "host3.test.stall").unlink()  # or the report of a failure would hang on the mount
 
 
 def test_stalled_reads_delay_no_lookup(cluster, names):

@@ -25,8 +25,7 @@ def test_a_full_socket_delays_nothing(cluster, top):
                 with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as filler:
                     filler.sendto(b"STATUS=", socket.MSG_DONTWAIT, f"{top}/notify")
         node.start()
-        node.write("key", "value")
-        assert node.read("key") == "value"
+        assert node.shell("echo value > key; cat key").stdout == "value\n"
         hear(notified, "READY=1")
         hear(notified, "WATCHDOG=1")
         node.stop()
