@@ -37,7 +37,7 @@ def test_its_page_is_corrupt(cluster, log):
     cluster.start(3, ["-o", "snapshot=10"] if log == "is compacted" else [])
     leader = cluster.leader()
     node = cluster.others(leader)[0]
-    node.wait("its level", lambda s: int(s["feature_level"]) >= 2)
+    node.wait_level()  # the last configuration
     node.write("key", "value")
     before = incarnation(node)
     if log == "is compacted":

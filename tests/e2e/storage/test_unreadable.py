@@ -117,3 +117,22 @@ def test_it_cannot_be_read_at_start(cluster, what):
     node.restart()
     assert node.read("large") == VALUE
     check_kept(node, before)
+
+
+def test_a_record_that_cannot_be_read_is_not_taken_for_absent(cluster):
+    node = cluster.add()
+    node.data += "?#%41"  # store.db is also opened by a URI
+    node.start()
+    node.write("key", "value")
+    node.stop()
+    os.unlink(f"{node.data}/gaps")
+    for name in "gaps", "diverged":
+        os.mkdir(f"{node.data}/{name}")  # which read(2) refuses
+        node.respawn()
+        assert node.reap() == 1
+        assert any(f"{node.data}/{name} cannot be read" in line for line in node.lines), node.lines
+        os.rmdir(f"{node.data}/{name}")
+    os.mkdir(f"{node.data}/scrub")
+    node.restart()
+    node.hear("scrub completed")
+    assert until_done(lambda: node.read("key")) == "value"
