@@ -303,7 +303,8 @@ void op_write(fuse_req_t req, fuse_ino_t nodeid, const char *data, size_t bytes,
     r->data = data;
     if (!fi->writepage && fi->lock_owner == 0 && handle->inode->paged)
         inode_note_paged(handle->inode); /* it came through the page cache, and has filled pages */
-    if (rewrite_is_active(handle->rewriter.state)) /* it may have to wait, or be sent again */
+    /* A rewrite's write may wait or be sent again, and ftruncate(2) may start one beside AIO. */
+    if (rewrite_is_active(handle->rewriter.state) || !handle->rewriter.written)
         request_keep_data(r);
     failed_write_watch(r);
     write_start(r);
