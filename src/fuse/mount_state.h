@@ -39,6 +39,7 @@
 
 struct handle;
 struct request;
+struct writeback;
 
 enum { MOUNT_ACTIVITY_SLOTS = 4096 };
 
@@ -88,9 +89,9 @@ struct mount {
     struct endings endings;
     struct held_locks locks;
     struct fence fence;
-    struct list newly_paged; /* inodes, since a lock was last released (lock/mappings.h) */
-    uint32_t writebacks;     /* that such a release has begun */
-    uint32_t paged_inodes;   /* of which the kernel may have pages, but for shared memory */
+    struct list newly_paged;     /* inodes, since a lock was last released (lock/mappings.h) */
+    struct writeback *writeback; /* the latest that such a release has begun; NULL: all are done */
+    uint32_t paged_inodes;       /* of which the kernel may have pages, but for shared memory */
     struct request_activity activity[MOUNT_ACTIVITY_SLOTS]; /* by thread id */
 
     /* revocation.h: by thread, the nodeid that */

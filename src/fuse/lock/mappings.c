@@ -1,47 +1,72 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/lock/mappings.h"
 
+#include "base/array.h"
+#include "base/memory.h"
 #include "fuse/file/handle.h"
 
 /* ---- Releasing ---- */
 
+/* What one release has begun. The notifier works in order, so the latest ends last. */
+struct writeback {
+    struct mount *mount;
+    uint32_t files;        /* that are not done */
+    struct array requests; /* pointers to those that wait for it */
+};
+
 static void on_written_back(void *ctx)
 {
-    struct mount *m = ctx;
-    m->writebacks--;
+    struct writeback *w = ctx;
+    if (--w->files > 0)
+        return;
+    if (w->mount->writeback == w)
+        w->mount->writeback = NULL;
+    struct request **waiting = (struct request **)(void *)w->requests.data;
+    for (size_t i = 0; i < w->requests.bytes / sizeof(struct request *); i++)
+        waiting[i]->then(waiting[i]);
+    array_free(&w->requests);
+    memory_free(w);
 }
 
 /* The kernel writes dirty pages back before it invalidates them. An alias has pages of its own. */
-static void write_back(const struct inode *inode)
+static void write_back(struct writeback *w, const struct inode *inode)
 {
-    struct mount *m = inode->mount;
     uint64_t last = 0;
     list_for_each_entry (const struct handle, h, &inode->handles, of_inode) {
         if ((h->flags & O_ACCMODE) != O_RDWR || h->nodeid == last)
             continue;
         last = h->nodeid;
-        m->writebacks++;
-        notify_drop_pages(m, h->nodeid, on_written_back, m);
+        w->files++;
+        w->mount->writeback = w;
+        notify_drop_pages(w->mount, h->nodeid, on_written_back, w);
     }
+}
+
+static void write_back_newly_paged(struct mount *m)
+{
+    struct writeback *w = memory_alloc(sizeof(*w));
+    *w = (struct writeback){.mount = m, .files = 1}; /* so that it outlives this function */
+    for (struct list_link *link; (link = list_pop_front(&m->newly_paged));) {
+        const struct inode *inode = list_entry(link, struct inode, of_paged);
+        if (!inode->shared_memory)
+            write_back(w, inode);
+    }
+    on_written_back(w);
 }
 
 /* What an earlier release has begun may include this caller's pages, so it waits for that too. */
 void mappings_write_back(struct request *r, request_fn *then)
 {
     struct mount *m = r->mount;
-    if (nodeid_is_own(r->nodeid)) {
+    bool guards_files = !nodeid_is_own(r->nodeid);
+    if (guards_files && !list_is_empty(&m->newly_paged))
+        write_back_newly_paged(m);
+    if (!guards_files || !m->writeback) {
         then(r);
         return;
     }
-    for (struct list_link *link; (link = list_pop_front(&m->newly_paged));) {
-        const struct inode *inode = list_entry(link, struct inode, of_paged);
-        if (!inode->shared_memory)
-            write_back(inode);
-    }
-    if (m->writebacks)
-        notify_drain(r, then);
-    else
-        then(r);
+    r->then = then;
+    array_append(&m->writeback->requests, (const void *)&r, sizeof(struct request *));
 }
 
 /* ---- Acquiring ---- */
