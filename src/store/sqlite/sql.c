@@ -396,13 +396,18 @@ void sql_bind_blob(struct sql *sql, sqlite3_stmt *s, int at, const void *data, s
     assert(rc == SQLITE_OK);
 }
 
+/* Not in a database in memory; and what begins or ends a transaction has no parameters. */
+static bool may_read_file(struct sql *sql, sqlite3_stmt *s)
+{
+    const char *path = sqlite3_db_filename(sql->db, "main");
+    return path && *path && sqlite3_bind_parameter_count(s) > 0;
+}
+
 bool sql_step(struct sql *sql, sqlite3_stmt *s)
 {
     if (sql->error)
         return false;
-    /* A statement with parameters reads rows; those that begin or end a transaction have none. */
-    bool uncached =
-        !waiting_is_allowed() && rare(RARE_UNCACHED_PAGE) && sqlite3_bind_parameter_count(s);
+    bool uncached = !waiting_is_allowed() && rare(RARE_UNCACHED_PAGE) && may_read_file(sql, s);
     int rc = uncached ? SQLITE_IOERR_READ : sqlite3_step(s);
     if (rc != SQLITE_ROW && rc != SQLITE_DONE)
         fail(sql, rc);
