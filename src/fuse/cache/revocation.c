@@ -139,7 +139,7 @@ void revocation_check_read(struct request *r)
     if (r->status < 0 || a->at_us == 0)
         return;
     if (r->result.attr.version != a->version && made_until_now(r->mount) != a->revocations &&
-        clock_mono_us() < a->at_us + RECENT_US && !caller_is_privileged(r->fuse, CAP_DAC_OVERRIDE))
+        clock_mono_us() < a->at_us + RECENT_US && !caller_is_root_with(r->fuse, CAP_DAC_OVERRIDE))
         r->status = -ESTALE;
     else
         a->at_us = 0;

@@ -16,9 +16,9 @@
  *     an epoll's mutex   fdinfo/N of that epoll            POLL; READ for its events' buffer
  *     none               status, statm, listings of task, fd and fdinfo
  *
- * Read-ahead does not wait for its READ, so its sender may be anywhere by then. And a reader of
- * status, statm or stat borrows the address space: if the process exits meanwhile, the reader is
- * left to unmap it, and waits for its writeback. Hence the rules:
+ * Read-ahead and AIO do not wait for their READ or WRITE, so its sender may be anywhere by then.
+ * And a reader of status, statm or stat borrows the address space: if the process exits meanwhile,
+ * the reader is left to unmap it, and waits for its writeback and its AIO. Hence the rules:
  *
  * 1. The loop reads nothing that can block. It reads only about a *waiting caller*, a thread that
  *    sleeps until its request is answered, and so neither exits nor lets another thread execute;

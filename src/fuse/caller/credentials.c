@@ -16,11 +16,13 @@
 #include "base/array.h"
 #include "base/level.h"
 #include "base/memory.h"
+#include "fuse/caller/inquiry.h"
 #include "fuse/mount_state.h"
 #include "store/apply/permit.h"
 
 enum {
     PATH_BYTES = 64,
+    DEFAULT_UMASK = 022,
     /* CAP_DAC_OVERRIDE implies CAP_DAC_READ_SEARCH, which containers usually lack. */
     ROOT_CAPABILITIES = PERMIT_CAPABILITIES & ~(1 << CAP_DAC_READ_SEARCH),
 };
@@ -73,6 +75,7 @@ struct status {
     uint32_t capabilities; /* the first 32 effective ones, in the thread's user namespace */
     uint32_t ambient_capabilities;
     uint64_t blocked_signals;
+    uint32_t umask;
     uint32_t worker_lacks; /* capabilities, if the request is a worker's that was started under its
                               ids */
 };
@@ -116,6 +119,8 @@ static const char *value_of(const char *line, const char *key)
 static bool parse_line(struct status *s, const char *line)
 {
     const char *value;
+    if ((value = value_of(line, "Umask:")))
+        s->umask = (uint32_t)strtoul(value, NULL, 8);
     if ((value = value_of(line, "Tgid:")))
         s->process = (pid_t)strtol(value, NULL, 10);
     if ((value = value_of(line, "Uid:")))
@@ -139,7 +144,7 @@ static enum visibility read_status(pid_t thread, struct status *s)
     char *line = NULL;
     size_t line_bytes = 0;
     bool complete = false;
-    *s = (struct status){.thread = thread};
+    *s = (struct status){.thread = thread, .umask = DEFAULT_UMASK};
     FILE *file = open_entry(thread, "status");
     if (!file) {
         bool denied = errno == ENOENT || errno == EACCES || errno == EPERM;
@@ -163,10 +168,9 @@ static bool is_io_worker(const struct status *s)
 }
 
 /* s->groups is empty unless the caller is visible, and must be freed. */
-static enum visibility inspect(fuse_req_t req, struct status *s)
+static enum visibility inspect(const struct fuse_ctx *ctx, struct status *s)
 {
-    const struct fuse_ctx *ctx = fuse_req_ctx(req);
-    *s = (struct status){.capabilities = UINT32_MAX};
+    *s = (struct status){.capabilities = UINT32_MAX, .umask = DEFAULT_UMASK};
     enum visibility visibility = ctx->pid > 0 ? read_status(ctx->pid, s) : HIDDEN;
     if (visibility == VISIBLE && is_io_worker(s)) {
         uint32_t lacks = s->uid == ctx->uid ? ~s->capabilities : 0;
@@ -258,12 +262,13 @@ enum check {
 };
 
 /* Lists the capabilities also of root; abbreviate() makes that the form of a command. */
-static enum visibility read_credentials(struct command_caller *caller, fuse_req_t req,
-                                        enum check check)
+static enum visibility read_credentials(struct command_caller *caller, const struct fuse_ctx *ctx,
+                                        enum check check, uint32_t *umask)
 {
-    const struct fuse_ctx *ctx = fuse_req_ctx(req);
     struct status s;
-    enum visibility visibility = inspect(req, &s);
+    enum visibility visibility = inspect(ctx, &s);
+    if (umask)
+        *umask = s.umask;
     size_t count = s.groups.bytes / sizeof(uint32_t);
     *caller = (struct command_caller){
         .uid = ctx->uid,
@@ -318,7 +323,7 @@ void caller_close(struct command_caller *caller)
 
 bool caller_init_exact(struct command_caller *caller, fuse_req_t req)
 {
-    bool known = read_credentials(caller, req, CHECKED) == VISIBLE;
+    bool known = read_credentials(caller, fuse_req_ctx(req), CHECKED, NULL) == VISIBLE;
     if (!known && caller->uid == 0)
         make_root(caller);
     else
@@ -345,7 +350,7 @@ static bool is_member(fuse_req_t req, uint32_t gid)
 {
     struct status s;
     bool found = false;
-    inspect(req, &s);
+    inspect(fuse_req_ctx(req), &s);
     for (size_t at = 0; at < s.groups.bytes && !found; at += sizeof(gid))
         found = memcmp(s.groups.data + at, &gid, sizeof(gid)) == 0;
     array_free(&s.groups);
@@ -383,12 +388,20 @@ bool caller_is_privileged(fuse_req_t req, int capability)
     if (ctx->uid != 0 && ctx->pid > 0 && get_capabilities(ctx->pid, &s.capabilities) &&
         !(s.capabilities & 1u << capability))
         return false;
-    enum visibility visibility = inspect(req, &s);
+    enum visibility visibility = inspect(fuse_req_ctx(req), &s);
     array_free(&s.groups);
     if (visibility != VISIBLE)
         return ctx->uid == 0;
     struct command_ids uids = mapped_ids(s.thread, "uid_map");
     return (s.capabilities & 1u << capability) && command_ids_are_all(&uids);
+}
+
+bool caller_is_root_with(fuse_req_t req, int capability)
+{
+    const struct fuse_ctx *ctx = fuse_req_ctx(req);
+    uint32_t capabilities;
+    return ctx->uid == 0 && (ctx->pid == 0 || (get_capabilities(ctx->pid, &capabilities) &&
+                                               (capabilities & 1u << capability)));
 }
 
 /* For other users the command's capabilities decide. Root is inspected only where it matters. */
@@ -420,7 +433,7 @@ int caller_access(fuse_req_t req, struct store *store, const struct store_attr *
         (!(want & ~owner) && fuse_req_ctx(req)->uid == attr->uid))
         return 0;
     struct command_caller caller;
-    if (read_credentials(&caller, req, CHECKED) != VISIBLE)
+    if (read_credentials(&caller, fuse_req_ctx(req), CHECKED, NULL) != VISIBLE)
         return 0;
     abbreviate(&caller);
     caller_prefer(&caller, req, attr->gid);
@@ -433,7 +446,7 @@ int caller_access(fuse_req_t req, struct store *store, const struct store_attr *
 
 void caller_init_opener(struct command_caller *opener, fuse_req_t req)
 {
-    read_credentials(opener, req, UNCHECKED);
+    read_credentials(opener, fuse_req_ctx(req), UNCHECKED, NULL);
     abbreviate(opener);
 }
 
@@ -461,44 +474,101 @@ static void set_groups(struct command_caller *caller, const void *groups, size_t
     caller->groups = bytes ? memcpy(memory_alloc(bytes), groups, bytes) : NULL;
 }
 
-static bool read_unchecked(struct command_caller *caller, fuse_req_t req,
-                           const struct command_caller *opener)
+struct rights_inquiry {
+    struct inquiry inquiry;
+    struct fuse_ctx sender;
+    enum check check;
+
+    /* The inquiry's thread writes these. */
+    enum visibility visibility;
+    struct command_caller caller;
+    uint32_t umask;
+
+    /* The loop's. */
+    fuse_req_t req;
+    const struct command_caller *opener;
+    bool writes;
+    caller_rights_fn *done;
+    void *ctx;
+};
+
+static void read_rights(struct inquiry *inquiry)
 {
-    const struct fuse_ctx *ctx = fuse_req_ctx(req);
-    /* A program with file capabilities keeps the ids, and root as the opener sets it no limit. */
-    bool borrowed = ctx->uid != 0 && ctx->uid != opener->uid;
-    if (read_credentials(caller, req, borrowed ? UNCHECKED_AMBIENT : UNCHECKED) != ABSENT)
-        return true;
-    /* To go on without any group would lift the restrictions that a group can stand for. */
-    if (ctx->uid != opener->uid || ctx->gid != opener->gid)
-        return false;
-    set_groups(caller, opener->groups, opener->group_count * sizeof(uint32_t));
-    return true;
+    struct rights_inquiry *q = (struct rights_inquiry *)inquiry;
+    q->visibility = read_credentials(&q->caller, &q->sender, q->check, &q->umask);
 }
 
-bool caller_init_reader(struct command_caller *caller, fuse_req_t req,
-                        const struct command_caller *opener)
+static void free_rights(struct inquiry *inquiry)
 {
-    if (!read_unchecked(caller, req, opener))
-        return false;
-    abbreviate(caller);
-    return true;
+    caller_close(&((struct rights_inquiry *)inquiry)->caller);
 }
 
-bool caller_init_writer(struct command_caller *caller, fuse_req_t req,
-                        const struct command_caller *opener)
+/* False: the request is refused. */
+static bool limit_rights(struct rights_inquiry *q)
 {
-    const struct fuse_ctx *ctx = fuse_req_ctx(req);
-    if (!permit_may_act_as(opener, ctx->uid, ctx->gid) || !read_unchecked(caller, req, opener))
+    struct command_caller *caller = &q->caller;
+    const struct command_caller *opener = q->opener;
+    if (q->writes && !permit_may_act_as(opener, caller->uid, caller->gid))
         return false;
-    if (!command_caller_is_root(opener)) {
+    if (q->visibility == ABSENT) {
+        /* To go on without any group would lift the restrictions that a group can stand for. */
+        if (caller->uid != opener->uid || caller->gid != opener->gid)
+            return false;
+        set_groups(caller, opener->groups, opener->group_count * sizeof(uint32_t));
+    }
+    if (q->writes && !command_caller_is_root(opener)) {
         if (caller->uid == opener->uid) /* else the opener could have been in any group */
             keep_common_groups(caller, opener);
         keep_common_capabilities(caller, opener);
     }
     abbreviate(caller);
-    fit_level(caller, level_of(req));
+    if (q->writes)
+        fit_level(caller, level_of(q->req));
     return true;
+}
+
+static void on_rights_read(struct inquiry *inquiry, bool known)
+{
+    struct rights_inquiry *q = (struct rights_inquiry *)inquiry;
+    if (!known || !limit_rights(q)) {
+        q->done(q->ctx, known ? -EPERM : -EAGAIN, NULL, 0);
+        return;
+    }
+    const struct command_caller caller = q->caller;
+    q->caller = (struct command_caller){0};
+    q->done(q->ctx, 0, &caller, q->umask);
+}
+
+static void ask_rights(fuse_req_t req, const struct command_caller *opener, bool writes,
+                       caller_rights_fn *done, void *ctx)
+{
+    const struct mount *m = fuse_req_userdata(req);
+    const struct fuse_ctx *sender = fuse_req_ctx(req);
+    /* A program with file capabilities keeps the ids, and root as the opener sets it no limit. */
+    bool borrowed = sender->uid != 0 && sender->uid != opener->uid;
+    struct rights_inquiry *q = memory_alloc(sizeof(*q));
+    *q = (struct rights_inquiry){
+        .inquiry = {.ask = read_rights, .answered = on_rights_read, .destroy = free_rights},
+        .sender = *sender,
+        .check = borrowed ? UNCHECKED_AMBIENT : UNCHECKED,
+        .req = req,
+        .opener = opener,
+        .writes = writes,
+        .done = done,
+        .ctx = ctx};
+    inquiry_start(&q->inquiry, m->inbox, sender->uid);
+}
+
+void caller_ask_reader(fuse_req_t req, const struct command_caller *opener, caller_rights_fn *done,
+                       void *ctx)
+{
+    ask_rights(req, opener, false, done, ctx);
+}
+
+void caller_ask_writer(fuse_req_t req, const struct command_caller *opener, caller_rights_fn *done,
+                       void *ctx)
+{
+    ask_rights(req, opener, true, done, ctx);
 }
 
 _Static_assert((int)COMMAND_ID_RANGES == (int)HANDOVER_ID_RANGES, "the handover has them all");

@@ -37,8 +37,9 @@
  * capabilities. An unknown caller has the opener's groups and no capabilities if it has the
  * opener's ids, and is refused otherwise.
  *
- * Any thread, also the loop's: status, uid_map, gid_map and capget(2) take no lock that a caller
- * can hold.
+ * Thread: the functions for checked requests and for openers need a waiting caller (caller.h), and
+ * may then run on any thread. The sender of a READ or WRITE need not wait, so its rights are read
+ * in an inquiry.
  */
 #ifndef RAFTFS_FUSE_CREDENTIALS_H
 #define RAFTFS_FUSE_CREDENTIALS_H
@@ -81,6 +82,9 @@ void caller_join(struct command_caller *caller, uint32_t gid);
 /* Whether the caller has this capability (CAP_...) outside any user namespace. */
 bool caller_is_privileged(fuse_req_t req, int capability);
 
+/* Whether it is root with that capability, in any user namespace. Needs no waiting caller. */
+bool caller_is_root_with(fuse_req_t req, int capability);
+
 /* COMMAND_KILL_SUID or 0, for a command that changes the content of this file. */
 uint16_t caller_suid_flag(fuse_req_t req, uint64_t ino);
 
@@ -100,18 +104,22 @@ int caller_access(fuse_req_t req, struct store *store, const struct store_attr *
 void caller_init_opener(struct command_caller *opener, fuse_req_t req);
 
 /*
- * The request's own rights; the opener's must be tested as well. False, and nothing to close: the
- * caller is unknown, and has other ids than the opener.
+ * Runs later, on the loop. With 0, *caller passes over. -EPERM: the request may have outlived its
+ * caller. -EAGAIN: /proc has not answered. The umask is 022 if /proc does not tell.
  */
-bool caller_init_reader(struct command_caller *caller, fuse_req_t req,
-                        const struct command_caller *opener);
+typedef void caller_rights_fn(void *ctx, int status, const struct command_caller *caller,
+                              uint32_t umask);
+
+/* The request's own rights; the opener's must be tested as well. */
+void caller_ask_reader(fuse_req_t req, const struct command_caller *opener, caller_rights_fn *done,
+                       void *ctx);
 
 /*
- * For a command: the rights that both the request and the opener have. False also if the opener
+ * For a command: the rights that both the request and the opener have. -EPERM also if the opener
  * could not act under the request's ids (permit_may_act_as()).
  */
-bool caller_init_writer(struct command_caller *caller, fuse_req_t req,
-                        const struct command_caller *opener);
+void caller_ask_writer(fuse_req_t req, const struct command_caller *opener, caller_rights_fn *done,
+                       void *ctx);
 
 void caller_save_opener(const struct command_caller *opener, uint64_t handle, struct handover *h);
 void caller_restore_opener(struct command_caller *opener, const struct handover_opener *record,

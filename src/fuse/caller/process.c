@@ -98,8 +98,8 @@ bool process_is_same(const struct process *earlier, struct process *caller)
         return earlier->thread == caller->thread;
     if (earlier->id != caller->id)
         return false;
-    /* Within a tick, start times would tell nothing. */
-    return have_tables || caller->seen_us < earlier->seen_us + tick_us() ||
+    /* Within a tick, start times would tell nothing. The sender of a WRITE may be exiting. */
+    return caller->files || caller->seen_us < earlier->seen_us + tick_us() ||
            process_started_us(caller->id) <= earlier->seen_us;
 }
 
@@ -147,11 +147,6 @@ bool process_descends_from(pid_t process, pid_t ancestor)
         if (process == ancestor)
             return true;
     return false;
-}
-
-uint32_t process_umask(pid_t thread)
-{
-    return (uint32_t)read_status(thread, "Umask:", 8, 022);
 }
 
 bool caller_is_dying(pid_t thread)

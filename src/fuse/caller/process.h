@@ -44,9 +44,6 @@ bool process_is_same(const struct process *earlier, struct process *caller);
 /* When it started, by clock_boot_us() and rounded down to a clock tick; 0 if that is unknown. */
 uint64_t process_started_us(pid_t process);
 
-/* FUSE sends it only with a creation. 022 if /proc does not tell. */
-uint32_t process_umask(pid_t thread);
-
 /*
  * Whether a fatal signal is on its way to the thread. Any other must not end a request: handlers
  * installed with SA_RESTART expect mkdir to go on. The kernel turns what is fatal for a process

@@ -199,6 +199,10 @@ static void on_listed(struct request *r)
 /* r->result.number is the parent, if that was asked for and is known. */
 static void readdir_go_on(struct request *r)
 {
+    if (r->status < 0) {
+        request_reply(r, r->status);
+        return;
+    }
     struct listing listing = {r, 0};
     uint64_t parent = r->result.number;
     bool room = list_own(&listing, parent ? parent | nodeid_tree(r->nodeid) : STORE_ROOT_INO);
@@ -216,7 +220,7 @@ static int parent_query(const struct request *r, struct query_result *result)
     int status = store_parent(r->store, nodeid_ino(r->nodeid), &parent);
     if (status == 0)
         result->number = parent;
-    return status == -EAGAIN ? status : 0;
+    return status == -ESTALE || status == -ENOENT ? 0 : status; /* a removed directory has none */
 }
 
 static void readdir_ask(struct request *r)

@@ -24,6 +24,8 @@ enum {
 struct events_request {
     struct request request;
     size_t taken_bytes; /* of events, in the request's `kept` */
+    bool knows_caller;
+    struct command_caller caller;
 };
 
 static void read_events(struct request *r);
@@ -199,16 +201,28 @@ static int keep_lines(const struct request *r, const struct command_caller *call
 
 static int show_query(const struct request *r, struct query_result *result)
 {
-    const struct command_caller *opener = special_opener(r->handle);
-    struct command_caller caller;
-    if (fuse_req_ctx(r->fuse)->uid != 0 && !r->query.may_wait)
-        return -EAGAIN;
-    if (!caller_init_reader(&caller, r->fuse, opener))
-        return -EPERM;
-    bool filters = !permit_reads_all(&caller) || !permit_reads_all(opener);
-    int status = filters && !r->query.may_wait ? -EAGAIN : keep_lines(r, &caller, result);
-    caller_close(&caller);
-    return status;
+    const struct command_caller *caller = &request_state(r, struct events_request)->caller;
+    bool filters = !permit_reads_all(caller) || !permit_reads_all(special_opener(r->handle));
+    return filters && !r->query.may_wait ? -EAGAIN : keep_lines(r, caller, result);
+}
+
+static void forget_caller(struct request *r)
+{
+    caller_close(&request_state(r, struct events_request)->caller);
+}
+
+static void on_rights(void *ctx, int status, const struct command_caller *caller, uint32_t umask)
+{
+    (void)umask;
+    struct events_request *op = ctx;
+    if (status < 0) {
+        request_reply(&op->request, status);
+        return;
+    }
+    op->caller = *caller;
+    op->knows_caller = true;
+    op->request.cleanup = forget_caller;
+    read_events(&op->request);
 }
 
 /* ---- READ ---- */
@@ -302,6 +316,11 @@ static void read_events(struct request *r)
     }
     if (!has_more(r->mount, reader)) {
         wait_for_more(r);
+        return;
+    }
+    struct events_request *op = request_state(r, struct events_request);
+    if (!op->knows_caller) {
+        caller_ask_reader(r->fuse, special_opener(r->handle), on_rights, op);
         return;
     }
     take_events(r);

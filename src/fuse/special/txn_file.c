@@ -53,6 +53,8 @@ struct txn_file {
 struct txn_request {
     struct request request;
     const struct txn_text *text;
+    struct command_caller caller; /* of `commit` */
+    uint32_t umask;
 };
 
 struct txn_file *txn_file_open(struct mount *m, uid_t uid, gid_t gid)
@@ -232,25 +234,18 @@ static void on_result(struct request *r, int status, const struct store_result *
         fail(r, status, result ? result->offset : 0, explain(r, status));
 }
 
-/*
- * Not propose_as_caller(): where it cannot read the caller's groups it relies on the kernel's
- * permission check, and the kernel has checked none of these paths.
- */
 static void attempt(struct request *r)
 {
+    const struct txn_request *op = request_state(r, struct txn_request);
     struct txn_file *file = file_of(r);
     struct txn_text *text = &file->text;
     size_t parsed_bytes = text->steps.bytes;
     bool creates = txn_text_has(text, STEP_PUT) || txn_text_has(text, STEP_MKDIR);
     bool grows = creates || txn_text_has(text, STEP_RENAME) || parsed_bytes > NO_GROWTH_BYTES;
     struct command command = {.op = grows ? COMMAND_TRANSACTION : COMMAND_TRANSACTION_NO_GROWTH,
-                              .mode = creates ? process_umask(r->caller) : 0};
+                              .caller = op->caller,
+                              .mode = creates ? op->umask : 0};
     r->handle = handle_find(r->mount, r->fi.fh);
-    if (!caller_init_writer(&command.caller, r->fuse, special_opener(r->handle))) {
-        fail(r, -EPERM, 0,
-             "the writer has other credentials than the opener, or has changed them since");
-        return;
-    }
     txn_turns_add(&file->turns, &command, &text->steps);
     if (txn_text_has(text, STEP_PUT))
         txn_executables_add(r->mount, &file->flight, &text->steps);
@@ -261,7 +256,6 @@ static void attempt(struct request *r)
     options.passed_fence = reads_only(r);
     options.lease = reads_only(r) ? 0 : options.lease;
     propose_with(r, &command, &options, on_result);
-    caller_close(&command.caller);
 }
 
 static bool ends_with(struct slice path, const char *name)
@@ -316,6 +310,31 @@ static void find_directories(struct request *r)
         await_deferred(r);
 }
 
+static void on_rights(void *ctx, int status, const struct command_caller *caller, uint32_t umask)
+{
+    struct txn_request *op = ctx;
+    if (status < 0) {
+        fail(&op->request, status, 0,
+             status == -EPERM
+                 ? "the writer has other credentials than the opener, or has changed them since"
+                 : "/proc has not shown the writer's credentials in time; try again");
+        return;
+    }
+    op->caller = *caller;
+    op->umask = umask;
+    find_directories(&op->request);
+}
+
+/*
+ * Not propose_as_caller(): where it cannot read the caller's groups it relies on the kernel's
+ * permission check, and the kernel has checked none of these paths.
+ */
+static void ask_rights(struct request *r)
+{
+    caller_ask_writer(r->fuse, special_opener(r->handle), on_rights,
+                      request_state(r, struct txn_request));
+}
+
 static void fail_without_quorum(struct request *r)
 {
     fail(r, -EROFS, 0, explain(r, -EROFS));
@@ -330,6 +349,7 @@ static void on_replied(struct request *r)
                    r->status == -ETIMEDOUT
                        ? "a rewrite that it has waited for did not end; nothing was changed"
                        : explain(r, r->status));
+    caller_close(&request_state(r, struct txn_request)->caller);
     r->mount->directory_txns -= file->names_directory;
     file->names_directory = false;
     txn_turns_free(&file->turns);
@@ -343,11 +363,11 @@ static void commit(struct request *r)
     r->data = NULL; /* it is parsed, and need not be kept */
     r->cleanup = on_replied;
     if (store_level(r->mount->store) >= LEVEL_TRANSACTIONS) {
-        find_directories(r);
+        ask_rights(r);
         return;
     }
     r->unreached = fail_without_quorum;
-    request_look(r, find_directories); /* this replica may only be lagging */
+    request_look(r, ask_rights); /* this replica may only be lagging */
 }
 
 static void take_text(struct request *r)

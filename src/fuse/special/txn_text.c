@@ -45,7 +45,7 @@ static bool is_blank(char c)
 
 static bool is_word(struct slice word, const char *name)
 {
-    return word.bytes == strlen(name) && strncasecmp(word.data, name, word.bytes) == 0;
+    return word.data && word.bytes == strlen(name) && strncasecmp(word.data, name, word.bytes) == 0;
 }
 
 /* Empty at the end of the line. */

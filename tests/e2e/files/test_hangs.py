@@ -9,6 +9,7 @@ import sys
 
 import pytest
 
+import async_io
 from cluster import PATIENCE_S, until_done
 from processes import iterations, processes
 from watchdog import watchdog
@@ -131,3 +132,31 @@ def test_no_reply_waits_for_its_callers_lock(cluster, script):
     with watchdog(cluster, PATIENCE_S, "the program"):
         assert subprocess.run([sys.executable, "-S", "-c", script], cwd=node.mount).returncode == 0
         assert node.read("key") == "new"
+
+
+# The exit waits for the request. If the daemon is reading the process's status just then, it is left
+# with the address space, and waits in the process's place.
+SUBMIT_AND_EXIT = """
+import os, random, time
+from async_io import Aio
+for i in range(150):
+    if os.fork() == 0:
+        def leave():
+            end = time.monotonic() + random.Random(i).uniform(0, 0.0003)
+            while time.monotonic() < end:
+                pass
+            os._exit(0)
+        Aio().write(os.open(".raft/txn", os.O_WRONLY), b"put key %d\\ncommit" % i, 0, leave)
+    assert os.wait()[1] == 0
+"""
+
+
+def test_the_sender_of_a_transaction_may_exit(cluster):
+    cluster.start(1)
+    node = cluster.nodes[0]
+    node.wait("transactions", lambda s: int(s["feature_level"]) >= 2)
+    node.write("key", "old")
+    with watchdog(cluster, 2 * PATIENCE_S, "the program"):
+        assert subprocess.run([sys.executable, "-S", "-c", SUBMIT_AND_EXIT], cwd=node.mount,
+                              env={**os.environ, "PYTHONPATH": os.path.dirname(async_io.__file__)}).returncode == 0
+        assert node.read("key") != "old"
