@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: MIT
 """callers.py - makes a call as another user, in a thread that exits, or in a child that executes."""
-import concurrent.futures
 import ctypes
 import errno
 import os
@@ -8,6 +7,7 @@ import random
 import struct
 import subprocess
 from collections.abc import Callable, Iterable
+from concurrent.futures import ThreadPoolExecutor  # now: other users may not be able to read it
 from typing import Any
 
 from async_io import QUEUES, unavailable
@@ -39,7 +39,7 @@ def become(user: str) -> None:
 
 
 def in_thread(function: Callable[..., Any], *args: Any) -> Any:
-    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+    with ThreadPoolExecutor(1) as pool:
         return pool.submit(function, *args).result()
 
 
