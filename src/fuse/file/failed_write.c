@@ -14,9 +14,12 @@ static void note_outcome(struct request *r)
 
 void failed_write_watch(struct request *r)
 {
+    struct inode *inode = r->handle->inode;
     if (r->fi.writepage)
         return;
-    r->handle->inode->write_error = 0;
+    if (r->offset != inode->write_end) /* else it may be the next part of a large write */
+        inode->write_error = 0;
+    inode->write_end = r->offset + r->bytes;
     r->cleanup = note_outcome;
 }
 

@@ -40,6 +40,7 @@ struct inode {
     _Atomic(uint64_t) emptied_version;
     _Atomic(uint64_t) remote_version; /* changed other than through this kernel */
     int write_error;                  /* of its last WRITE, or 0 (failed_write.h) */
+    uint64_t write_end;               /* of its last WRITE */
 
     struct deferred *pending; /* deferred.h */
 
