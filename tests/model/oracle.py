@@ -44,6 +44,7 @@ class Oracle:
         self.handles: dict[tuple[int, int], File] = {}
         self.users: dict[int, str] = {}  # by process; root at first
         self.threaded: set[int] = set()  # processes whose calls have come from several threads
+        self.posix_lockers: set[tuple[int, File]] = set()  # until they close a descriptor of it
 
     def close(self) -> None:
         for fd in self.held.values():
@@ -132,6 +133,8 @@ class Oracle:
             file = self.file_at(path, follow=False)
             if os.path.islink(f"{self.reference}/{path.partition('/')[0]}") or (file and not file.regular):
                 return False
+        if op.name in ("cat", "put") and (op.process, self.file_at(op.args[0])) in self.posix_lockers:
+            return False  # the system call's close(2) would release the lock, and a transaction has none
         if op.name == "cat":
             file = self.file_at(op.args[0])
             return file is not None and all(len(c) <= TXN_VALUE_BYTES for c in file.contents())
@@ -214,6 +217,8 @@ class Oracle:
             self._unpin(op.process, None, certainly=got is None and op.args[2] != "unlock")
         if isinstance(got, Failed) or op.name in WITHOUT_FILE or op.name == "recall":
             return
+        if op.name == "close":
+            self.posix_lockers.discard((op.process, self.slots[op.process, op.args[0]].file))
         if op.name in BY_SLOT:
             self._apply_by_slot(op, self.slots[op.process, op.args[0]], got)
         elif op.name in NAME_CHANGES:
@@ -256,6 +261,8 @@ class Oracle:
             d.listing = None
         elif op.name == "lock":
             d.has_locked |= op.args[1] != "posix"
+            if op.args[1] == "posix":
+                self.posix_lockers.add((op.process, file))
         elif op.name == "ftruncate":
             self._change(op, file, lambda content: resized(content, op.args[1]))
             d.replaces = op.args[1] == 0
