@@ -25,14 +25,18 @@ static void set_moved(struct orphan_data *r, uint64_t n)
     r->moved[n / 8] |= (uint8_t)(1 << n % 8);
 }
 
-/* Rows that are garbage already are holes of the file, which need no copy. */
+/*
+ * Rows that are garbage already are holes of the file, which need no copy. But inline data is no
+ * row: it stands for the first chunk even if that chunk's earlier row is still garbage.
+ */
 static void skip_garbage(struct orphan_data *r, struct sql *sql)
 {
     sqlite3_stmt *s = sql_get(sql, SQL_GARBAGE_LIST);
     sql_bind_u64(sql, s, 1, r->ino);
     while (sql_step(sql, s))
         for (uint64_t n = sql_u64(s, 0); n <= sql_u64(s, 1) && n < r->chunks; n++)
-            set_moved(r, n);
+            if (n > 0 || !r->head_bytes)
+                set_moved(r, n);
     sql_done(s);
 }
 

@@ -317,6 +317,26 @@ static void who_has_it_open_keeps_what_he_could_see(void **state)
     assert_int_equal(rows(), 0);
 }
 
+static void an_orphan_keeps_a_small_value_that_replaced_a_large_one(void **state)
+{
+    (void)state;
+    char got[8];
+    size_t bytes;
+    struct store_attr attr;
+    uint64_t ino = make_file("big", ROWS);
+    assert_int_equal(do_write(ino, 0, "small", 5, COMMAND_TRUNCATE), 0);
+    assert_int_equal(rows(), ROWS);
+    open_ino = ino;
+    assert_int_equal(do_unlink(ROOT, "big", root_user), 0);
+    assert_int_equal(store_read(store, ino, 0, sizeof(got), got, &bytes, &attr), 0);
+    assert_int_equal(bytes, 5);
+    assert_memory_equal(got, "small", 5);
+    assert_int_equal(write_orphan(ino, 0, true, "er", 2, &attr), 0);
+    assert_int_equal(store_read(store, ino, 0, sizeof(got), got, &bytes, &attr), 0);
+    assert_int_equal(bytes, 7);
+    assert_memory_equal(got, "smaller", 7);
+}
+
 /* One that is open does not keep the others' room. */
 static void what_nobody_has_open_is_freed_first(void **state)
 {
@@ -459,6 +479,7 @@ int main(void)
         T(it_is_cut_off_within_a_hole),
         T(a_name_made_again_is_another_file),
         T(who_has_it_open_keeps_what_he_could_see),
+        T(an_orphan_keeps_a_small_value_that_replaced_a_large_one),
         T(what_nobody_has_open_is_freed_first),
         T(many_little_ones_are_freed_together),
         T(what_is_freed_is_used_again),
