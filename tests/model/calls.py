@@ -266,6 +266,9 @@ class Calls:
     def asynctxn_put(self, queue: str, path: str, size: int, tag: int) -> None:
         text = f"put {self._key(path)} {escape(fill(tag, size))}\ncommit".encode()
         with opened(f"{os.path.dirname(self.root)}/.raft/txn", "WRONLY") as fd:
+            if self.user == "root":  # an old thread's io_uring worker may lack root's capabilities
+                callers.in_thread(QUEUES[queue]().write, fd, text, 0)
+                return
             try:
                 QUEUES[queue]().write(fd, text, 0, meanwhile=lambda: callers.become("root"))
             finally:

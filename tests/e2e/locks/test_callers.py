@@ -177,6 +177,7 @@ for number in range(3, 20):  # so that it sends no FLUSH first
         os.set_inheritable(number, True)
 print("ready", flush=True)
 sys.stdin.readline()
+pages[0] = 2  # a late invalidation may have written it back
 os.execv("/bin/true", ["true"])
 """
 
