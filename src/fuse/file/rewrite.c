@@ -51,11 +51,14 @@ static void take_turn(struct handle *handle)
     timer_start(&m->timers, &w->tick, TIMER_50_MS);
 }
 
-/* The claim ends when no value is being written under it. */
+/*
+ * The claim ends when no value is being written under it. With AIO that includes a write that was
+ * displaced in flight: it lands on another value, and the mark must hide that until it is restored.
+ */
 static void end_unused_claim(struct inode *inode)
 {
     list_for_each_entry (struct handle, h, &inode->rewriters, rewriter.of_inode)
-        if (rewrite_has_claim(h->rewriter.state) || h->rewriter.claiming)
+        if (rewrite_has_claim(h->rewriter.state) || h->rewriter.claiming || h->rewriter.writing)
             return;
     if (inode->orphan_marked)
         store_orphan_mark(inode->mount->store, inode->link.key, false);
@@ -498,6 +501,8 @@ bool rewrite_written(struct handle *handle, bool claimed, int status,
     }
     if (status == 0 && (!rewrite_has_turn(w->state) || result->attr.size_bytes > STORE_VALUE_BYTES))
         rewrite_end(handle);
+    if (!again)
+        end_unused_claim(handle->inode);
     states_check(handle);
     return again && rewrite_is_active(w->state);
 }

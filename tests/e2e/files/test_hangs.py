@@ -156,7 +156,7 @@ def test_the_sender_of_a_transaction_may_exit(cluster):
     node = cluster.nodes[0]
     node.wait("transactions", lambda s: int(s["feature_level"]) >= 2)
     node.write("key", "old")
+    env = {**os.environ, "PYTHONPATH": os.path.dirname(async_io.__file__)}
     with watchdog(cluster, 2 * PATIENCE_S, "the program"):
-        assert subprocess.run([sys.executable, "-S", "-c", SUBMIT_AND_EXIT], cwd=node.mount,
-                              env={**os.environ, "PYTHONPATH": os.path.dirname(async_io.__file__)}).returncode == 0
+        subprocess.run([sys.executable, "-S", "-c", SUBMIT_AND_EXIT], cwd=node.mount, env=env, check=True)
         assert node.read("key") != "old"
