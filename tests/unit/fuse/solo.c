@@ -38,6 +38,7 @@ struct solo_inside {
     pthread_cond_t cond;
     bool stopping;
     bool held;
+    unsigned may_apply; /* so many changes pass although they are held */
     bool looks_held;
     unsigned may_pass; /* nevertheless */
     atomic_bool current;
@@ -146,11 +147,13 @@ static void apply_elsewhere(struct solo *s, struct job *job)
 static struct job *take_job(struct solo_inside *in)
 {
     struct job **at = &in->jobs;
-    while (*at && in->held && (*at)->change)
+    while (*at && in->held && !in->may_apply && (*at)->change)
         at = &(*at)->next;
     struct job *job = *at;
     if (job)
         *at = job->next;
+    if (job && job->change && in->may_apply)
+        in->may_apply--;
     return job;
 }
 
@@ -661,6 +664,14 @@ void solo_hold(struct solo *s, bool held)
 {
     pthread_mutex_lock(&s->inside->lock);
     s->inside->held = held;
+    pthread_cond_broadcast(&s->inside->cond);
+    pthread_mutex_unlock(&s->inside->lock);
+}
+
+void solo_let_apply(struct solo *s, unsigned count)
+{
+    pthread_mutex_lock(&s->inside->lock);
+    s->inside->may_apply = count;
     pthread_cond_broadcast(&s->inside->cond);
     pthread_mutex_unlock(&s->inside->lock);
 }

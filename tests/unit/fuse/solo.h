@@ -74,7 +74,8 @@ int solo_wait(struct solo_child *child);
 
 /* ---- Switches ---- */
 
-void solo_hold(struct solo *s, bool held);           /* changes wait */
+void solo_hold(struct solo *s, bool held);           /* changes wait, */
+void solo_let_apply(struct solo *s, unsigned count); /* but for the next few */
 void solo_hold_looks(struct solo *s, bool held);     /* barriers do, */
 void solo_let_pass(struct solo *s, unsigned count);  /* but for the next few */
 void solo_be_current(struct solo *s, bool current);  /* looks need no barrier; at first they do */

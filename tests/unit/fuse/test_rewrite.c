@@ -10,6 +10,7 @@
 #include <stdint.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/syscall.h>
 #include <time.h>
 
 #include <cmocka.h>
@@ -234,6 +235,53 @@ static void waiting_ends_with_the_quorum_and_with_the_caller(void **state)
     solo_be_leaderless(s, false);
     await(s, count_running, 0);
     assert_string_equal(solo_value(s, "f"), "part");
+}
+
+/* Writes one byte to `f` by AIO, and does not wait for it. */
+static void submit_byte(struct solo_child *child, char byte, int offset)
+{
+    char line[512];
+    ask(child,
+        "(c := __import__('ctypes')), (call := c.CDLL(None).syscall), (queue := c.c_long())");
+    snprintf(line, sizeof(line),
+             "(data := c.c_char(b'%c')), "
+             "(io := c.create_string_buffer(__import__('struct').pack("
+             "'16xHhIQQq16x', 1, 0, f, c.addressof(data), 1, %d)))",
+             byte, offset);
+    ask(child, line);
+    snprintf(line, sizeof(line),
+             "call(%d, 1, c.byref(queue)), call(%d, queue, 1, c.byref(c.pointer(io)))",
+             SYS_io_setup, SYS_io_submit);
+    assert_string_equal(ask(child, line), "(0, 1)");
+}
+
+static void count_handles(struct solo *s)
+{
+    counted = s->fs->handle_ids.count;
+}
+
+static void the_mark_outlasts_a_write_that_was_displaced_in_flight(void **state)
+{
+    NEEDS_MOUNT(s);
+    prepare(s);
+    struct solo_child *first = start(s), *second = start(s), *reader = start(s);
+    ask(first, "(f := open('f', O_WRONLY | O_DIRECT)), ftruncate(f, 0), write(f, b'aaaa')");
+    ask(second, "(f := open('f', O_WRONLY | O_DIRECT)), ftruncate(f, 0), write(f, b'bbbbbbbbbb')");
+    solo_hold(s, true);
+    submit_byte(first, 'A', 4); /* restores its value */
+    solo_await_waiting(s, 1);
+    submit_byte(second, 'B', 8); /* will land on that value */
+    solo_await_waiting(s, 2);
+    solo_let_apply(s, 1);
+    end(first);
+    await(s, count_handles, 1);
+    solo_say(reader, "cat()");
+    await(s, count_parked, 1);
+    solo_hold(s, false);
+    end(second);
+    assert_string_equal(solo_hear(reader), "bbbbbbbbBb");
+    end(reader);
+    expect_at_rest(s, "bbbbbbbbBb");
 }
 
 static void shorten_timeout(struct solo *s)
@@ -683,6 +731,7 @@ int main(void)
         ON_A_MOUNT(what_is_no_read_of_the_value_does_not_wait),
         ON_A_MOUNT(a_file_without_a_name_is_rewritten_whole_too),
         ON_A_MOUNT(waiting_ends_with_the_quorum_and_with_the_caller),
+        ON_A_MOUNT(the_mark_outlasts_a_write_that_was_displaced_in_flight),
         ON_A_MOUNT(waiting_ends_with_its_own_deadline),
         ON_A_MOUNT(local_readers_wait_only_while_there_is_a_leader_and_not_for_ever),
         ON_A_MOUNT(every_kind_of_rewrite_keeps_readers_waiting),
