@@ -13,6 +13,9 @@
 /* A request may be queued in the kernel while this node is stalled. */
 enum { RECENT_US = 1000 * 1000 };
 
+/* Marks a retried walk that has ended at a directory; no number of the tree has this bit. */
+#define ONLY_ITSELF NODEID_SPECIAL
+
 /* ---- Counting (any thread) ---- */
 
 static void revoke_access(struct mount *m, uint64_t ino)
@@ -98,8 +101,8 @@ void revocation_looked_up(struct request *r)
     walk_note(&m->looked, r->caller, r->result.attr.ino);
     if (r->result.number & LOOKUP_FORBIDDEN)
         walk_note(&m->refused, r->caller, r->result.attr.ino);
-    if (r->result.number & LOOKUP_DEAD_END)
-        walk_take(&m->retried, request_walker(r));
+    if ((r->result.number & LOOKUP_DEAD_END) && walk_take(&m->retried, request_walker(r)))
+        walk_note(&m->retried, request_walker(r), r->result.attr.ino | ONLY_ITSELF);
 }
 
 bool revocation_refuses(struct request *r)
@@ -111,7 +114,10 @@ bool revocation_refuses(struct request *r)
 
 uint64_t revocation_take_stale(struct request *r)
 {
-    return walk_take(&r->mount->retried, request_walker(r));
+    uint64_t stale = walk_take(&r->mount->retried, request_walker(r));
+    if (stale & ONLY_ITSELF)
+        return stale == (r->nodeid | ONLY_ITSELF) ? r->nodeid : 0;
+    return stale;
 }
 
 bool revocation_is_unchecked(struct request *r, uint64_t retried)

@@ -11,7 +11,7 @@
  *     OPEN, OPENDIR  fail with ESTALE. The kernel then repeats the path walk and looks up each
  *                    component. The open that ends this walk counts as checked if its inode is the
  *                    stale one or the one that the thread has just looked up. A walk that ends at
- *                    a directory which the caller may not search opens nothing
+ *                    a directory which the caller may not search opens nothing else
  *     READ           fails with ESTALE if the file was opened just before this replica learned of
  *                    the revocation, and has been written since; not with CAP_DAC_OVERRIDE
  *

@@ -176,3 +176,17 @@ def test_who_may_write_takes_suid_away(three):
             user.end()
             assert a.read("program") == "Nld"
             assert os.stat(a.path("program")).st_mode & 0o7777 == mode & ~0o6000
+
+
+def test_a_directory_that_may_be_read_but_not_searched_opens_after_a_revocation(cluster):
+    cluster.start(1, ["-o", "allow_other,consistency=local"])
+    node = cluster.nodes[0]
+    os.chmod(cluster.top, 0o755)
+    for name in map(str, range(5)):
+        os.mkdir(node.path(name))
+        node.write(f"{name}/file", "secret")
+        os.stat(node.path(name))
+        os.chmod(node.path(name), 0o744)
+        r = subprocess.run(["sh", "-c", f"echo {name}/*; cat {name}/file"], cwd=node.mount, user=USER,
+                           group=USER, capture_output=True, text=True, timeout=PATIENCE_S)
+        assert r.stdout == f"{name}/file\n" and "Permission denied" in r.stderr
