@@ -15,15 +15,15 @@
 #include "base/service.h"
 #include "fuse/inotify/replayer.h"
 #include "fuse/mount.h"
-#include "host.h"
+#include "host/host.h"
+#include "host/privileges.h"
+#include "host/unit_conf.h"
 #include "node/node.h"
 #include "node/repair/recover.h"
 #include "node/repair/restore.h"
 #include "node/restart/successor.h"
 #include "options.h"
-#include "privileges.h"
 #include "raft/net/keyring.h"
-#include "unit_conf.h"
 
 static void on_serving(void *ctx)
 {

@@ -23,8 +23,8 @@ else
     base]}
 endif
 
-raftfs = executable('raftfs', 'absolute.c', 'background.c', 'host.c', 'main.c', 'options.c',
-  'privileges.c', 'unit_conf.c', build_c,
+raftfs = executable('raftfs', 'background.c', 'main.c', 'options.c', 'host/absolute.c', 'host/host.c',
+  'host/privileges.c', 'host/unit_conf.c', build_c,
   kwargs: parts,
   include_directories: inc,
   dependencies: [aio, uv, sqlite, fuse, isal, ssl, xxhash, threads],

@@ -12,9 +12,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "absolute.h"
 #include "base/build.h"
 #include "base/duration.h"
+#include "host/absolute.h"
 #include "raft/net/net.h"
 
 enum {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "absolute.h"
+#include "host/absolute.h"
 
 #include <errno.h>
 #include <limits.h>

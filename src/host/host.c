@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "host.h"
+#include "host/host.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -18,10 +18,10 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "absolute.h"
 #include "base/degraded.h"
 #include "base/report.h"
-#include "privileges.h"
+#include "host/absolute.h"
+#include "host/privileges.h"
 
 /* ---- The data disk ---- */
 

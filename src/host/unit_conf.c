@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "unit_conf.h"
+#include "host/unit_conf.h"
 
 #include <ctype.h>
 #include <stdio.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "privileges.h"
+#include "host/privileges.h"
 
 #include <errno.h>
 #include <linux/capability.h>
