@@ -5,6 +5,7 @@
  *     raftfsctl.c   the command line and the table of commands
  *     find.c        which mount is meant
  *     facts.c       parses .status
+ *     json.c        prints JSON
  *     show.c        status, members, watch, wait
  *     watch.c       watch PATH
  *     admin.c       lead, snapshot

@@ -1,0 +1,165 @@
+/* SPDX-License-Identifier: MIT */
+#include "ctl/json.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <string.h>
+
+static unsigned depth;
+static bool needs_comma;
+
+/* ---- Strings ---- */
+
+/* The length of the UTF-8 sequence at the start; 0 if it is invalid. */
+static size_t sequence_bytes(const uint8_t *at, size_t left)
+{
+    static const uint32_t lowest[] = {0, 0, 0x80, 0x800, 0x10000};
+    if (*at < 0x80)
+        return 1;
+    size_t bytes = *at < 0xc0 || *at >= 0xf8 ? 0 : *at < 0xe0 ? 2 : *at < 0xf0 ? 3 : 4;
+    if (bytes == 0 || bytes > left)
+        return 0;
+    uint32_t code = *at & (0x7fu >> bytes);
+    for (size_t i = 1; i < bytes; i++) {
+        if ((at[i] & 0xc0) != 0x80)
+            return 0;
+        code = code << 6 | (at[i] & 0x3f);
+    }
+    bool surrogate = code >= 0xd800 && code < 0xe000;
+    return code >= lowest[bytes] && code <= 0x10ffff && !surrogate ? bytes : 0;
+}
+
+static bool is_utf8(const uint8_t *data, size_t bytes)
+{
+    size_t at = 0, taken = 1;
+    while (at < bytes && taken) {
+        taken = sequence_bytes(data + at, bytes - at);
+        at += taken;
+    }
+    return at == bytes;
+}
+
+static void print_escaped(const uint8_t *data, size_t bytes)
+{
+    for (size_t at = 0, taken; at < bytes; at += taken ? taken : 1) {
+        taken = sequence_bytes(data + at, bytes - at);
+        if (taken == 0)
+            fputs("\\ufffd", stdout);
+        else if (data[at] == '"' || data[at] == '\\')
+            printf("\\%c", data[at]);
+        else if (data[at] == '\n')
+            fputs("\\n", stdout);
+        else if (data[at] < ' ')
+            printf("\\u%04x", data[at]);
+        else
+            fwrite(data + at, 1, taken, stdout);
+    }
+}
+
+static void print_base64(const uint8_t *data, size_t bytes)
+{
+    static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+    for (size_t at = 0; at < bytes; at += 3) {
+        uint32_t group = 0;
+        for (size_t i = 0; i < 3; i++)
+            group = group << 8 | (at + i < bytes ? data[at + i] : 0);
+        for (size_t i = 0; i < 4; i++)
+            putchar(at + i <= bytes ? digits[group >> (18 - 6 * i) & 63] : '=');
+    }
+}
+
+/* ---- Structure ---- */
+
+static void begin_value(const char *name, const char *suffix)
+{
+    if (needs_comma)
+        putchar(',');
+    needs_comma = true;
+    if (!name)
+        return;
+    putchar('"');
+    print_escaped((const uint8_t *)name, strlen(name));
+    printf("%s\":", suffix);
+}
+
+static void begin(const char *name, char bracket)
+{
+    begin_value(name, "");
+    putchar(bracket);
+    needs_comma = false;
+    depth++;
+}
+
+static void end(char bracket)
+{
+    assert(depth > 0);
+    putchar(bracket);
+    needs_comma = --depth > 0;
+    if (depth == 0)
+        putchar('\n');
+}
+
+void json_begin_object(const char *name)
+{
+    begin(name, '{');
+}
+
+void json_end_object(void)
+{
+    end('}');
+}
+
+void json_begin_array(const char *name)
+{
+    begin(name, '[');
+}
+
+void json_end_array(void)
+{
+    end(']');
+}
+
+/* ---- Values ---- */
+
+void json_add_null(const char *name)
+{
+    begin_value(name, "");
+    fputs("null", stdout);
+}
+
+void json_add_bool(const char *name, bool value)
+{
+    begin_value(name, "");
+    fputs(value ? "true" : "false", stdout);
+}
+
+void json_add_number(const char *name, uint64_t value)
+{
+    begin_value(name, "");
+    printf("%ju", (uintmax_t)value);
+}
+
+static void add_quoted(const char *name, const void *data, size_t bytes, bool base64)
+{
+    begin_value(name, base64 ? "_base64" : "");
+    putchar('"');
+    (base64 ? print_base64 : print_escaped)(data, bytes);
+    putchar('"');
+}
+
+void json_add_string(const char *name, const char *text)
+{
+    if (text)
+        add_quoted(name, text, strlen(text), false);
+    else
+        json_add_null(name);
+}
+
+void json_add_bytes(const char *name, const void *data, size_t bytes)
+{
+    assert(name);
+    if (data)
+        add_quoted(name, data, bytes, !is_utf8(data, bytes));
+    else
+        json_add_null(name);
+}
