@@ -79,7 +79,7 @@ enum backend_order_kind {
 enum { BACKEND_TEXT_BYTES = 256, BACKEND_WHY_BYTES = 256 };
 
 /* Holds .status with all members, at their longest names and addresses: about 30 KiB. */
-enum { BACKEND_STATUS_BYTES = 48 * 1024 };
+enum { BACKEND_STATUS_BYTES = 63 * 1024 };
 
 /*
  * done(0): it is done. -EINVAL: it makes no sense, as leadership for a member that is none.

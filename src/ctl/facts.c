@@ -64,10 +64,25 @@ static int64_t number(const char *line, const char *key)
     return find_word(line, key, text, sizeof(text)) ? strtoll(text, NULL, 10) : 0;
 }
 
-/* A node knows its own lag; only the leader knows that of the others. */
-static int64_t lag_of(const char *line, bool by_leader)
+/* Before 0.3.0, which added the lines version.NAME, a follower said 0 for a lag that it lacked. */
+static int64_t lag_of(const struct facts *f, const char *line, bool has_version_line)
 {
-    return by_leader || number(line, "match") > 0 ? number(line, "lag") : -1;
+    bool leads = strcmp(facts_get(f, "state"), "leader") == 0;
+    return leads || has_version_line ? number(line, "lag") : -1;
+}
+
+static void add_details(const struct facts *f, struct facts_member *m)
+{
+    char key[NAME_MAX + 16];
+    snprintf(key, sizeof(key), "version.%s", m->name);
+    const char *version = facts_get(f, key);
+    m->lag = lag_of(f, m->line, *version != '\0');
+    if (strcmp(m->name, facts_get(f, "id")) == 0)
+        version = facts_get(f, "version");
+    m->version = *version && strcmp(version, "unknown") != 0 ? version : NULL;
+    find_word(m->replica, "key_ids", m->key_ids, sizeof(m->key_ids));
+    if (strcmp(m->key_ids, "unknown") == 0)
+        m->key_ids[0] = '\0';
 }
 
 bool facts_member(const struct facts *f, int k, struct facts_member *out)
@@ -83,7 +98,7 @@ bool facts_member(const struct facts *f, int k, struct facts_member *out)
     *out = (struct facts_member){.name = f->all[i].key + strlen(member_prefix), .line = line};
     sscanf(line, "%159s %15s", out->address, role);
     out->voter = strcmp(role, "voter") == 0;
-    out->lag = lag_of(line, strcmp(facts_get(f, "state"), "leader") == 0);
+    out->match = (uint64_t)number(line, "match");
     out->contact_ms = number(line, "contact_ms");
     snprintf(key, sizeof(key), "%s%s", replica_prefix, out->name);
     const char *replica = out->replica = facts_get(f, key);
@@ -93,5 +108,6 @@ bool facts_member(const struct facts *f, int k, struct facts_member *out)
     find_word(replica, "fingerprint", out->fingerprint, sizeof(out->fingerprint));
     find_word(replica, "agrees", out->agrees, sizeof(out->agrees));
     find_word(replica, "scrub", out->scrub, sizeof(out->scrub));
+    add_details(f, out);
     return true;
 }

@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-enum { FACTS_BYTES = 64 * 1024, FACTS_MAX = 256 };
+enum { FACTS_BYTES = 64 * 1024, FACTS_MAX = 320 };
 
 struct fact {
     const char *key;
@@ -24,8 +24,11 @@ struct facts_member {
     const char *line;    /* the value of member.NAME */
     const char *replica; /* the value of replica.NAME, or "" */
     char address[160];
+    const char *version;   /* NULL: unknown */
+    char key_ids[16 * 17]; /* "ID,ID" in the order of its key file, "none", or "" if unknown */
     bool voter;
     bool up;
+    uint64_t match;       /* its last replicated entry; 0: unknown to this node */
     int64_t lag;          /* -1: unknown to this node */
     int64_t contact_ms;   /* since its last message; -1: never */
     uint64_t tree_index;  /* the index at which its tree has `fingerprint`; 0: unknown */

@@ -11,107 +11,111 @@
 
 #include "ctl/ctl.h"
 #include "ctl/facts.h"
+#include "ctl/json.h"
 
 enum { REFRESH_MS = 1000 };
 
 /* ---- JSON ---- */
 
-static void put_string(const char *s)
+static bool is_among(const char *key, const char *const *list)
 {
-    putchar('"');
-    for (; *s; s++)
-        if (*s == '"' || *s == '\\')
-            printf("\\%c", *s);
-        else if ((unsigned char)*s < ' ')
-            printf("\\u%04x", *s);
-        else
-            putchar(*s);
-    putchar('"');
+    while (*list && strcmp(key, *list) != 0)
+        list++;
+    return *list != NULL;
 }
 
-/* These are text even where they consist of digits. */
-static bool is_name(const char *key)
-{
-    static const char *const names[] = {"id", "leader", "cluster", "version", "fingerprint"};
-    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++)
-        if (strcmp(key, names[i]) == 0)
-            return true;
-    return false;
-}
-
+/* .status writes what is unknown or absent as "-", "unknown" or -1. */
 static void put_pair(const char *key, const char *value)
 {
-    const char *digits = value + (*value == '-');
-    put_string(key);
-    putchar(':');
-    if (*digits && strspn(digits, "0123456789") == strlen(digits) && !is_name(key))
-        fputs(value, stdout);
+    /* These are text even where they consist of digits, or are a node's name. */
+    static const char *const texts[] = {"id", "leader", "cluster", "version", "fingerprint", NULL};
+    static const char *const unknown[] = {"-", "unknown", "-1", NULL};
+    bool is_text = is_among(key, texts);
+    if (is_text ? strcmp(key, "id") != 0 && strcmp(value, "-") == 0 : is_among(value, unknown))
+        json_add_null(key);
+    else if (!is_text && *value && strspn(value, "0123456789") == strlen(value))
+        json_add_number(key, strtoull(value, NULL, 10));
     else
-        put_string(value);
+        json_add_string(key, value);
 }
 
-/* Each "key=value" of a line, so that what later releases add is there, too. */
-static void put_words(const char *line)
+/* The other "key=value" words of a line, so that what later releases add is there, too. */
+static void put_other_words(const char *line)
 {
-    char *copy = strdup(line), *save;
+    static const char *const known[] = {"match",       "lag",    "key_ids", "tree_index",
+                                        "fingerprint", "agrees", "scrub",   NULL};
+    char copy[1024], *save;
+    snprintf(copy, sizeof(copy), "%s", line);
     for (char *word = strtok_r(copy, " ", &save); word; word = strtok_r(NULL, " ", &save)) {
-        char *equals = strchr(word, '=');
-        if (!equals)
-            continue;
-        *equals = '\0';
-        putchar(',');
-        put_pair(word, equals + 1);
+        char *value = word, *key = strsep(&value, "=");
+        if (value && !is_among(key, known))
+            put_pair(key, value);
     }
-    free(copy);
 }
 
-static void put_member(const struct facts_member *m)
+static void put_count(const char *key, uint64_t value, bool known)
 {
-    printf("{\"name\":");
-    put_string(m->name);
-    printf(",\"address\":");
-    put_string(m->address);
-    printf(",\"role\":\"%s\"", m->voter ? "voter" : "nonvoter");
-    put_words(m->line);
-    put_words(m->replica);
-    putchar('}');
+    if (known)
+        json_add_number(key, value);
+    else
+        json_add_null(key);
 }
 
-static void put_members(const struct facts *f)
+static void put_key_ids(struct facts_member *m)
+{
+    if (!m->key_ids[0]) {
+        json_add_null("key_ids");
+        return;
+    }
+    json_begin_array("key_ids");
+    for (char *rest = m->key_ids; rest;)
+        json_add_string(NULL, strsep(&rest, ","));
+    json_end_array();
+}
+
+static void put_member(struct facts_member *m)
+{
+    json_begin_object(NULL);
+    json_add_string("name", m->name);
+    json_add_string("address", m->address);
+    json_add_string("role", m->voter ? "voter" : "nonvoter");
+    json_add_string("version", m->version);
+    put_key_ids(m);
+    put_count("match", m->match, m->match > 0);
+    put_count("lag", (uint64_t)m->lag, m->lag >= 0 && m->up);
+    put_count("tree_index", m->tree_index, m->tree_index > 0);
+    json_add_string("fingerprint", m->fingerprint[0] ? m->fingerprint : NULL);
+    put_pair("agrees", m->agrees[0] && m->up ? m->agrees : "unknown");
+    put_pair("scrub", m->scrub[0] && m->up ? m->scrub : "unknown");
+    put_other_words(m->line);
+    put_other_words(m->replica);
+    json_end_object();
+}
+
+static void put_members(const char *key, const struct facts *f)
 {
     struct facts_member m;
-    putchar('[');
-    for (int k = 0; facts_member(f, k, &m); k++) {
-        if (k)
-            putchar(',');
+    json_begin_array(key);
+    for (int k = 0; facts_member(f, k, &m); k++)
         put_member(&m);
-    }
-    putchar(']');
+    json_end_array();
 }
 
 static void put_all(const struct facts *f)
 {
-    putchar('{');
-    for (int i = 0; i < f->count && strncmp(f->all[i].key, "member.", 7) != 0; i++) {
+    json_begin_object(NULL);
+    for (int i = 0; i < f->count && strncmp(f->all[i].key, "member.", 7) != 0; i++)
         put_pair(f->all[i].key, f->all[i].value);
-        putchar(',');
-    }
-    printf("\"members\":");
-    put_members(f);
-    puts("}");
+    put_members("members", f);
+    json_end_object();
 }
 
 /* ---- Tables ---- */
 
-static int longest(const struct facts *f, bool address)
+static void widen(int *width, const char *text)
 {
-    struct facts_member m;
-    size_t most = address ? strlen("ADDRESS") : strlen("NODE");
-    for (int k = 0; facts_member(f, k, &m); k++) {
-        size_t n = strlen(address ? m.address : m.name);
-        most = n > most ? n : most;
-    }
-    return (int)most;
+    if ((int)strlen(text) > *width)
+        *width = (int)strlen(text);
 }
 
 static const char *role_of(const struct facts *f, const struct facts_member *m)
@@ -124,14 +128,21 @@ static const char *role_of(const struct facts *f, const struct facts_member *m)
 static void print_table(const struct facts *f)
 {
     struct facts_member m;
-    int name = longest(f, false), address = longest(f, true);
-    printf("%-*s  %-*s  %-8s  %-4s  %s\n", name, "NODE", address, "ADDRESS", "ROLE", "UP", "LAG");
+    int name = strlen("NODE"), address = strlen("ADDRESS"), version = strlen("VERSION");
+    for (int k = 0; facts_member(f, k, &m); k++) {
+        widen(&name, m.name);
+        widen(&address, m.address);
+        widen(&version, m.version ? m.version : "");
+    }
+    printf("%-*s  %-*s  %-8s  %-4s  %-6s  %-*s  %s\n", name, "NODE", address, "ADDRESS", "ROLE",
+           "UP", "LAG", version, "VERSION", "KEY IDS");
     for (int k = 0; facts_member(f, k, &m); k++) {
         char lag[24] = "-";
         if (m.lag >= 0 && m.up)
             snprintf(lag, sizeof(lag), "%jd", (intmax_t)m.lag);
-        printf("%-*s  %-*s  %-8s  %-4s  %s\n", name, m.name, address, m.address, role_of(f, &m),
-               m.up ? "yes" : "no", lag);
+        printf("%-*s  %-*s  %-8s  %-4s  %-6s  %-*s  %s\n", name, m.name, address, m.address,
+               role_of(f, &m), m.up ? "yes" : "no", lag, version, m.version ? m.version : "unknown",
+               m.key_ids[0] ? m.key_ids : "unknown");
     }
 }
 
@@ -172,8 +183,7 @@ int ctl_list_members(const struct ctl *ctl)
     if (status != CTL_DONE)
         return status;
     if (ctl->json) {
-        put_members(&facts);
-        putchar('\n');
+        put_members(NULL, &facts);
         return CTL_DONE;
     }
     for (int k = 0; facts_member(&facts, k, &m); k++)

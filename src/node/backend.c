@@ -128,7 +128,10 @@ static size_t backend_status_text(void *ctx, char *out, size_t out_bytes)
     char health[HEALTH_BYTES], access[KEYRING_TEXT_BYTES];
     node_health(n, raft, health);
     keyring_describe(n->options->keyring, access);
+    struct member_details details[RAFT_MAX_MEMBERS];
+    raft_driver_member_details(n->driver, raft, details);
     struct status_source source = {.identity = &n->dir.identity,
+                                   .details = details,
                                    .raft = raft,
                                    .store = &totals,
                                    .replica = n->store,

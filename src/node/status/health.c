@@ -82,6 +82,20 @@ static bool add_members(struct text *t, const struct raft_driver_status *raft, i
     return named > 0;
 }
 
+/* A member that answers, but refuses: neither it nor the network is down. False: there is none. */
+static bool add_refusal(const struct health_facts *f, struct text *t)
+{
+    for (uint32_t i = 0; f->details && i < f->raft->member_count; i++) {
+        const struct raft_driver_member_status *m = &f->raft->members[i];
+        if (!is_down(m) || !f->details[i].refusal)
+            continue;
+        text_add(t, "%s at %s answers, but the handshake fails: %s", m->member.name,
+                 m->member.address, f->details[i].refusal);
+        return true;
+    }
+    return false;
+}
+
 /* ---- Faults: each adds its text and returns true if it is there ---- */
 
 static bool bootstrapped_by_mistake(const struct health_facts *f, struct text *t)
@@ -121,6 +135,8 @@ static bool no_quorum(const struct health_facts *f, struct text *t)
                  "raftfs --recover -data %s, restart it, then start the other with an empty -data "
                  "directory and -join %s",
                  f->data_dir, f->self->address);
+    else if (add_refusal(f, t))
+        return true;
     else if (add_members(t, f->raft, is_down))
         text_add(t,
                  " cannot be reached: start the stopped members, check the network and firewall");
@@ -262,7 +278,9 @@ static bool member_down(const struct health_facts *f, struct text *t)
         return false;
     text_add(t, " cannot be reached for ");
     add_time(t, longest_ms);
-    text_add(t, ": start it or, if it is permanently lost, rm .raft/members/NAME");
+    text_add(t, ": ");
+    if (!add_refusal(f, t))
+        text_add(t, "start it or, if it is permanently lost, rm .raft/members/NAME");
     return true;
 }
 

@@ -14,13 +14,14 @@
 
 #include "fuse/mount.h"
 #include "node/repair/scrub_state.h"
-#include "raft/driver/driver.h"
+#include "raft/driver/member_details.h"
 
 enum { HEALTH_BYTES = 1024 };
 
 struct health_facts {
     const struct raft_net_identity *self;
     const struct raft_driver_status *raft;
+    const struct member_details *details; /* of each of its members; or NULL */
     const char *data_dir;
     const char *claimed_at;       /* bootstrapped by mistake: the real cluster; or "" */
     const char *cannot_join;      /* why joining fails; empty for a member */

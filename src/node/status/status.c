@@ -97,25 +97,41 @@ static void add_member_scrub(struct text *t, const struct status_source *source,
         text_add(t, " scrub=%s", scrub_result_name(result));
 }
 
-static void add_member(struct text *t, const struct status_source *source,
-                       const struct raft_driver_member_status *m)
+static void add_member(struct text *t, const struct status_source *source, uint32_t k)
 {
-    const struct raft_driver_status *raft = source->raft;
-    uint64_t lag = raft->last_index > m->match ? raft->last_index - m->match : 0;
-    if (m->match == 0 && raft->role != RAFT_LEADER)
-        lag = 0; /* only the leader knows */
-    text_add(t, "member.%s: %s %s match=%" PRIu64 " lag=%" PRIu64 " contact_ms=%" PRId64 "\n",
+    const struct raft_driver_member_status *m = &source->raft->members[k];
+    text_add(t, "member.%s: %s %s match=%" PRIu64 " lag=%" PRId64 " contact_ms=%" PRId64 "\n",
              m->member.name, m->member.address, m->member.voter ? "voter" : "nonvoter", m->match,
-             lag, m->contact_ms);
+             source->details[k].lag, m->contact_ms);
 }
 
-static void add_replica(struct text *t, const struct status_source *source,
-                        const struct raft_driver_member_status *m)
+static void add_key_ids(struct text *t, const struct key_ids *keys)
 {
+    text_add(t, " key_ids=%s", keys ? "" : "unknown");
+    for (uint32_t i = 0; keys && i < keys->count; i++) {
+        struct key key = {0};
+        char name[KEY_NAME_BYTES];
+        memcpy(key.id, keys->list[i], KEY_ID_BYTES);
+        key_name(&key, name);
+        text_add(t, "%s%s", i ? "," : "", name);
+    }
+}
+
+static void add_replica(struct text *t, const struct status_source *source, uint32_t k)
+{
+    const struct raft_driver_member_status *m = &source->raft->members[k];
     text_add(t, "replica.%s: up=%s", m->member.name, m->up ? "yes" : "no");
     add_tree(t, source, m);
     add_member_scrub(t, source, m);
+    add_key_ids(t, source->details[k].keys);
     text_add(t, "\n");
+}
+
+static void add_version(struct text *t, const struct status_source *source, uint32_t k)
+{
+    const char *version = source->details[k].version;
+    text_add(t, "version.%s: %s\n", source->raft->members[k].member.name,
+             version ? version : "unknown");
 }
 
 static void add_restarts(struct text *t, const struct restart_history *history)
@@ -158,10 +174,13 @@ size_t status_format(const struct status_source *source, char *out, size_t out_b
     add_restarts(&t, &source->restart);
     for (uint32_t i = 0; i < raft->member_count; i++)
         if (!is_successor(raft, i))
-            add_member(&t, source, &raft->members[i]);
+            add_member(&t, source, i);
     for (uint32_t i = 0; i < raft->member_count; i++)
         if (!is_successor(raft, i))
-            add_replica(&t, source, &raft->members[i]);
+            add_replica(&t, source, i);
+    for (uint32_t i = 0; i < raft->member_count; i++)
+        if (!is_successor(raft, i))
+            add_version(&t, source, i);
     return t.used;
 }
 

@@ -12,13 +12,14 @@
 
 #include "node/repair/scrub_state.h"
 #include "node/restart/successor.h"
-#include "raft/driver/driver.h"
+#include "raft/driver/member_details.h"
 #include "store/store.h"
 
 /* What a text is made of: copies, taken by the caller. */
 struct status_source {
     const struct raft_net_identity *identity;
     const struct raft_driver_status *raft;
+    const struct member_details *details; /* of each of its members */
     const struct store_totals *store;
     struct store *replica; /* asked for its fingerprints behind earlier entries */
     uint64_t snapshot_index;

@@ -61,12 +61,15 @@ void node_health(struct node *n, const struct raft_driver_status *raft, char out
     struct mount *mount = n->mount;
     struct mount_stuck stuck = mount ? mount_stuck(mount, now_us) : (struct mount_stuck){0};
     struct replicas replicas = node_replicas(n, raft);
+    struct member_details details[RAFT_MAX_MEMBERS];
+    raft_driver_member_details(n->driver, raft, details);
     if (n->dir.state == DATADIR_JOINING)
         joining_why(&n->joining, why);
     health_describe(
         &(struct health_facts){
             .self = &n->dir.identity,
             .raft = raft,
+            .details = details,
             .data_dir = n->dir.path,
             .claimed_at = n->claimed_at,
             .cannot_join = why,

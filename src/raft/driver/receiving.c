@@ -2,6 +2,7 @@
 /* receiving.c - the net's callbacks: Raft messages go to the core, everything else to the node. */
 #include "base/clock.h"
 #include "raft/driver/driver_state.h"
+#include "raft/driver/member_details.h"
 
 /* False before the core has started, and after it has stopped. */
 static bool runs(const struct raft_driver *d)
@@ -207,6 +208,7 @@ struct raft_net_callbacks raft_driver_net_callbacks(struct raft_driver *d)
                                        .on_snapshot_piece = on_snapshot_piece,
                                        .report = report,
                                        .on_report = on_report,
+                                       .fill_lags = raft_driver_fill_lags,
                                        .is_removed = raft_driver_is_removed,
                                        .known_boot_id = known_boot_id,
                                        .on_known_boot_id = raft_driver_on_known_boot_id,

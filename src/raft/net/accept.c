@@ -184,6 +184,8 @@ static bool on_hello(struct net_conn *c, const uint8_t *body, size_t bytes)
     peer->config_index = h.config_index;
     peer->has_handshake = true;
     peer->run = h.run;
+    if (h.lane == WIRE_CONTROL) /* it may be another release now; a report follows on this lane */
+        peer->details = (struct details){0};
     if (is_usable(c, h.address))
         net_peer_name(peer, h.address);
     welcome(c, peer, h.lane);
@@ -364,6 +366,8 @@ static bool on_report(struct net_conn *c, const uint8_t *body, size_t bytes)
     struct raft_net_report report;
     if (!wire_get_report(&report, body, bytes))
         return false;
+    size_t skipped = bytes < WIRE_REPORT_BYTES ? bytes : WIRE_REPORT_BYTES;
+    details_get(&c->peer->details, body + skipped, bytes - skipped);
     net->callbacks.on_report(net->callbacks.ctx, c->peer->id, &report);
     return true;
 }

@@ -1,4 +1,4 @@
-sources = files('accept.c', 'address.c', 'conn.c', 'handshake.c', 'invite.c', 'join.c', 'keyring.c',
+sources = files('accept.c', 'address.c', 'conn.c', 'details.c', 'handshake.c', 'invite.c', 'join.c', 'keyring.c',
   'keys.c', 'local.c', 'names.c', 'net.c', 'peers.c', 'question.c', 'resolver.c', 'route.c',
   'duplicate_rules.c', 'unauthenticated.c', 'tls.c', 'duplicate.c', 'wire.c')
 daemon_sources += sources

@@ -64,7 +64,11 @@ void net_report_to(struct net_peer *peer)
     bool empty = peer->net->report.disk_total_bytes == 0 && peer->net->report.index == 0;
     if (!peer->up || c->protocol <= RAFT_NET_PROTOCOL_OLDEST || empty)
         return;
-    net_conn_send_small(c, WIRE_REPORT, body, wire_put_report(body, &peer->net->report));
+    _Static_assert(WIRE_REPORT_BYTES + DETAILS_MAX_BYTES <= sizeof(body), "both fit");
+    size_t bytes = wire_put_report(body, &peer->net->report);
+    if (bytes == WIRE_REPORT_BYTES)
+        bytes += details_put(body + bytes, &peer->net->details);
+    net_conn_send_small(c, WIRE_REPORT, body, bytes);
 }
 
 /* Small changes of a disk are made by others all the time. */
@@ -90,11 +94,21 @@ static void report_tick(struct raft_net *net, uint64_t now_ms)
         return;
     net->report_ms = now_ms;
     net->callbacks.report(net->callbacks.ctx, &report);
-    if (!is_news(&net->report, &report))
+    struct details details = {.keys = net->details.keys};
+    if (net->callbacks.fill_lags)
+        net->callbacks.fill_lags(net->callbacks.ctx, &details.lags);
+    if (!is_news(&net->report, &report) && details_equal(&net->details, &details))
         return;
     net->report = report;
+    net->details = details;
     for (struct net_peer *peer = net->peers; peer; peer = peer->next)
         net_report_to(peer);
+}
+
+const struct details *raft_net_details(const struct raft_net *net, raft_id id)
+{
+    const struct net_peer *peer = net_peer_find(net, id);
+    return id == net->identity.id ? &net->details : peer ? &peer->details : NULL;
 }
 
 /* ---- Keys ---- */
@@ -132,6 +146,11 @@ static void take_keys(struct raft_net *net)
         return;
     net->keys_version = keyring_get(ring, &net->keys);
     hang_up_on_old_keys(net);
+    net->details.keys.count = net->keys.count;
+    for (unsigned i = 0; i < net->keys.count; i++)
+        memcpy(net->details.keys.list[i], net->keys.list[i].id, KEY_ID_BYTES);
+    for (struct net_peer *peer = net->peers; peer; peer = peer->next)
+        net_report_to(peer);
 }
 
 /* ---- Turns of the loop ---- */

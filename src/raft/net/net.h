@@ -24,6 +24,7 @@
 
 #include "base/buf.h"
 #include "raft/log/log.h"
+#include "raft/net/details.h"
 #include "raft/net/keyring.h"
 #include "raft/raft.h"
 
@@ -201,6 +202,9 @@ struct raft_net_callbacks {
     void (*report)(void *ctx, struct raft_net_report *report);
     void (*on_report)(void *ctx, raft_id from, const struct raft_net_report *report);
 
+    /* Asked with `report`: a leader fills in its members' lags. May be NULL. */
+    void (*fill_lags)(void *ctx, struct member_lags *lags);
+
     /* A node asks to join; fill the reply. */
     void (*on_join)(void *ctx, const struct raft_net_join *join, struct raft_net_join_reply *reply);
 
@@ -296,6 +300,12 @@ int64_t raft_net_peer_level(const struct raft_net *net, raft_id peer);
 
 /* What a peer's last greeting said of it; NULL: it has not greeted yet. */
 const struct raft_net_run *raft_net_peer_run(const struct raft_net *net, raft_id peer);
+
+/* Those of a peer's last report, or this node's own; NULL: there is no such peer. */
+const struct details *raft_net_details(const struct raft_net *net, raft_id id);
+
+/* Why the last attempt to connect to a peer was refused, with the remedy; NULL: it was not. */
+const char *raft_net_peer_refusal(const struct raft_net *net, raft_id peer);
 
 /* Asks for this node's report with the next tick. */
 void raft_net_report_soon(struct raft_net *net);

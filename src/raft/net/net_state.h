@@ -82,6 +82,8 @@ struct net_peer {
     int logged_error; /* of the last failed dial; the debug log omits repeats */
     uint64_t dialled_ms;
     uint64_t reported_ms;
+    struct details details;           /* of its last report since its handshake */
+    char refusal[RAFT_NET_WHY_BYTES]; /* of the last dial, or empty */
 
     /* duplicate.c */
     struct net_search search;
@@ -137,6 +139,7 @@ struct raft_net {
     uint32_t peer_count;
     uint64_t config_index;         /* of the newest configuration that has this node as a member */
     struct raft_net_report report; /* the last one sent */
+    struct details details;        /* likewise, but its keys are always those in use */
     uint64_t ticked_ms;            /* when deadlines were looked at last */
     uint64_t report_ms;            /* when it was looked at last */
     struct net_join join;

@@ -51,6 +51,17 @@ static void hang_up(struct net_peer *peer)
             net_conn_close(peer->dialled[lane], 0);
 }
 
+static void set_refusal(struct net_peer *peer, const char *why)
+{
+    snprintf(peer->refusal, sizeof(peer->refusal), "%s", why);
+}
+
+const char *raft_net_peer_refusal(const struct raft_net *net, raft_id id)
+{
+    const struct net_peer *peer = net_peer_find(net, id);
+    return peer && peer->refusal[0] ? peer->refusal : NULL;
+}
+
 static void report_refused_key(const struct net_peer *peer, bool next_key)
 {
     report_warn(next_key ? "member %s at %s lacks the first key of this node's -key file: give it "
@@ -88,6 +99,8 @@ static void on_broken(struct net_conn *c, int status)
         peer->probes = LOST_PROBES;
     else if (status < 0 && !next_key)
         route_failed(&peer->route);
+    if (status < 0 && !next_key)
+        set_refusal(peer, status == UV_EACCES ? NET_OTHER_KEY : "");
     if (status == UV_EACCES && net_may_report(net, &peer->reported_ms))
         report_refused_key(peer, next_key);
     peer->dialled[c->lane] = NULL;
@@ -160,6 +173,7 @@ static bool on_welcome(struct net_conn *c, const uint8_t *body, uint32_t bytes)
         if (net_may_report(c->net, &peer->reported_ms))
             report_warn("member %s at %s is not admitted: %s", peer->name,
                         route_address(&peer->route), why);
+        set_refusal(peer, why);
         net_conn_close(c, 0);
         return true;
     }
@@ -170,6 +184,7 @@ static bool on_welcome(struct net_conn *c, const uint8_t *body, uint32_t bytes)
             return true;
     report_debug("connected to %s at %s", peer->name, route_address(&peer->route));
     peer->logged_error = 0;
+    set_refusal(peer, "");
     peer->up = true;
     peer->told_lost = false;
     peer->nth_key = 0; /* that is tried first the next time */
@@ -200,6 +215,7 @@ static void on_refused(struct net_conn *c, const struct wire_denial *denial)
     else if (net_may_report(c->net, &peer->reported_ms))
         report_warn("member %s at %s refuses this node: %s", peer->name,
                     route_address(&peer->route), denial->why);
+    set_refusal(peer, denial->why);
     route_failed(&peer->route); /* another node may have this address now */
     peer->nth_key = 0;
     net_conn_close(c, 0);

@@ -29,6 +29,7 @@
 enum {
     WIRE_HEADER_BYTES = 9,
     WIRE_MAX_GREETING_BYTES = 1024, /* of any frame before a connection is accepted */
+    WIRE_REPORT_BYTES = 56,         /* with a scrub result; details.h may follow */
     WIRE_MAX_HEAD_BYTES = 64 + 13 * RAFT_MAX_APPEND_ENTRIES, /* a frame without its payloads */
     WIRE_MAX_BODY_BYTES = WIRE_MAX_HEAD_BYTES + RAFT_MAX_APPEND_BYTES,
 };

@@ -27,7 +27,7 @@ def test_three_commands_form_a_cluster(three):
     assert states == ["follower", "follower", "leader"]
     for node in three.nodes:
         s = node.wait("health", lambda s: s["health"] == "ok")
-        lines = [f"{what}.{node.name}" for what in ("member", "replica") for node in three.nodes]
+        lines = [f"{what}.{node.name}" for what in ("member", "replica", "version") for node in three.nodes]
         assert list(s) == STATUS_KEYS + lines
         assert s["id"] == node.name and s["address"] == node.address
         for member in three.nodes:

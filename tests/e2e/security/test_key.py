@@ -2,7 +2,6 @@
 """A cluster with a key: who has none of its keys stays out, and a key is changed while it serves."""
 import os
 import random
-import signal
 import socket
 import subprocess
 
@@ -10,35 +9,9 @@ import pytest
 
 from cluster import PATIENCE_S, RAFTFS, Node, free_port
 from commands import fails
+from key_files import hang_up, new_key, put_keys, set_keys
 from released import FIRST, released
 from writers import Writers
-
-
-def new_key():
-    return subprocess.run([RAFTFS, "--new-key"], check=True, capture_output=True,
-                          text=True).stdout.strip()
-
-
-def put_keys(node, *lines):
-    """The node's own key file, with these lines; returns the options that name it."""
-    path = f"{node.data}.key"
-    with open(path, "w", opener=lambda p, flags: os.open(p, flags, 0o600)) as f:
-        f.write("\n".join(lines))  # without a newline at its end
-    return ["-key", path]
-
-
-def hang_up(node, says):
-    """Sends SIGHUP, and waits for what the node says to it."""
-    said = sum(says in line for line in node.lines)
-    node.process.send_signal(signal.SIGHUP)
-    with node.heard:
-        assert node.heard.wait_for(lambda: sum(says in line for line in node.lines) > said,
-                                   PATIENCE_S), node.lines
-
-
-def set_keys(node, *lines):
-    put_keys(node, *lines)
-    hang_up(node, "keys reloaded")
 
 
 def start(cluster, *lines, count=3):

@@ -383,6 +383,31 @@ static void reports_come_back(void **state)
     assert_memory_equal(&back, &scrubbed, sizeof(scrubbed));
 }
 
+static void details_come_back_or_are_unknown(void **state)
+{
+    (void)state;
+    uint8_t out[DETAILS_MAX_BYTES + 1] = {0};
+    struct details most = {.keys.count = KEYS_MAX, .lags = {.term = 7, .count = RAFT_MAX_MEMBERS}};
+    struct details back, unknown = {0};
+    memset(most.keys.list, 3, sizeof(most.keys.list));
+    memset(most.lags.members, 4, sizeof(most.lags.members));
+    memset(most.lags.entries, 5, sizeof(most.lags.entries));
+    assert_int_equal(details_put(out, &most), DETAILS_MAX_BYTES);
+    details_get(&back, out, sizeof(out)); /* with a later version's field */
+    assert_true(details_equal(&back, &most));
+    assert_false(details_equal(&back, &unknown));
+    for (size_t n = 0; n < DETAILS_MAX_BYTES; n++) {
+        details_get(&back, out, n);
+        assert_true(details_equal(&back, &unknown));
+    }
+    const size_t counts[] = {1 + KEYS_MAX * KEY_ID_BYTES + 8, 0};
+    for (size_t i = 0; i < 2; i++) {
+        out[counts[i]]++;
+        details_get(&back, out, sizeof(out));
+        assert_true(details_equal(&back, &unknown));
+    }
+}
+
 static void a_frame_that_was_changed_does_not_pass(void **state)
 {
     (void)state;
@@ -416,6 +441,7 @@ int main(void)
         cmocka_unit_test(snapshot_pieces_come_back),
         cmocka_unit_test(snapshot_refusals_come_back),
         cmocka_unit_test(reports_come_back),
+        cmocka_unit_test(details_come_back_or_are_unknown),
         cmocka_unit_test(a_frame_that_was_changed_does_not_pass),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,66 @@
+/* SPDX-License-Identifier: MIT */
+#include "raft/driver/member_details.h"
+
+#include "base/memory.h"
+#include "raft/driver/driver_state.h"
+
+static uint64_t lag_on_leader(const struct raft_driver_status *status,
+                              const struct raft_driver_member_status *m)
+{
+    return status->last_index > m->match ? status->last_index - m->match : 0;
+}
+
+void raft_driver_fill_lags(void *ctx, struct member_lags *lags)
+{
+    struct raft_driver *d = ctx;
+    if (!d->core || d->closing || !raft_driver_leads(d))
+        return;
+    struct raft_driver_status *status = raft_driver_status(d);
+    lags->term = status->term;
+    for (uint32_t i = 0; i < status->member_count; i++) {
+        const struct raft_driver_member_status *m = &status->members[i];
+        uint64_t lag = lag_on_leader(status, m);
+        if (!m->up)
+            continue;
+        lags->members[lags->count] = m->member.id;
+        lags->entries[lags->count++] = lag < UINT32_MAX ? (uint32_t)lag : UINT32_MAX;
+    }
+    memory_free(status);
+}
+
+static int64_t lag_by_report(const struct raft_driver *d, const struct raft_driver_status *status,
+                             raft_id member)
+{
+    const struct details *leader = raft_net_details(d->net, status->leader);
+    if (!status->quorum || !leader || leader->lags.term != status->term)
+        return -1;
+    for (uint32_t i = 0; i < leader->lags.count; i++)
+        if (leader->lags.members[i] == member)
+            return leader->lags.entries[i];
+    return -1;
+}
+
+static const char *version_of(const struct raft_driver *d, raft_id member)
+{
+    if (member == d->identity.id)
+        return d->identity.build;
+    const struct raft_net_run *run = raft_net_peer_run(d->net, member);
+    if (!run)
+        return NULL;
+    return run->build[0] ? run->build : "0.1.0"; /* the only one that does not say */
+}
+
+void raft_driver_member_details(struct raft_driver *d, const struct raft_driver_status *status,
+                                struct member_details out[RAFT_MAX_MEMBERS])
+{
+    for (uint32_t i = 0; i < status->member_count; i++) {
+        const struct raft_driver_member_status *m = &status->members[i];
+        const struct details *details = raft_net_details(d->net, m->member.id);
+        out[i] = (struct member_details){
+            .version = m->up ? version_of(d, m->member.id) : NULL,
+            .keys = m->up && details && details->keys.count ? &details->keys : NULL,
+            .lag = status->role == RAFT_LEADER ? (int64_t)lag_on_leader(status, m)
+                                               : lag_by_report(d, status, m->member.id),
+            .refusal = m->up ? NULL : raft_net_peer_refusal(d->net, m->member.id)};
+    }
+}

@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * member_details.h - a member's version, key IDs and lag, as any node can show them.
+ *
+ * The version is from the member's handshake, the key IDs are from its last report, and the lag is
+ * from the leader's (raft/net/details.h). What may no longer hold is unknown: a member that is down
+ * may return with another version or other keys, and a former leader's figures are void.
+ *
+ * Thread: the loop's.
+ */
+#ifndef RAFTFS_RAFT_DRIVER_MEMBER_DETAILS_H
+#define RAFTFS_RAFT_DRIVER_MEMBER_DETAILS_H
+
+#include "raft/driver/driver.h"
+
+/* The pointers are borrowed until the loop goes on. */
+struct member_details {
+    const char *version;        /* NULL: unknown */
+    const struct key_ids *keys; /* NULL: unknown */
+    int64_t lag;                /* in entries; -1: unknown */
+    const char *refusal;        /* why a member that is down refuses this node; or NULL */
+};
+
+/* Fills in one for each member of `status`. */
+void raft_driver_member_details(struct raft_driver *driver, const struct raft_driver_status *status,
+                                struct member_details out[RAFT_MAX_MEMBERS]);
+
+/* As raft_net_callbacks.fill_lags. */
+void raft_driver_fill_lags(void *ctx, struct member_lags *lags);
+
+#endif

@@ -1,0 +1,55 @@
+/* SPDX-License-Identifier: MIT */
+#include "raft/net/details.h"
+
+#include <assert.h>
+#include <string.h>
+
+#include "base/bytes.h"
+
+size_t details_put(uint8_t out[DETAILS_MAX_BYTES], const struct details *d)
+{
+    struct bytes_writer w = bytes_writer(out, DETAILS_MAX_BYTES);
+    bytes_put_u8(&w, (uint8_t)d->keys.count);
+    bytes_put(&w, d->keys.list, (size_t)d->keys.count * KEY_ID_BYTES);
+    bytes_put_u64(&w, d->lags.term);
+    bytes_put_u8(&w, (uint8_t)d->lags.count);
+    for (uint32_t i = 0; i < d->lags.count; i++) {
+        bytes_put_u64(&w, d->lags.members[i]);
+        bytes_put_u32(&w, d->lags.entries[i]);
+    }
+    assert(!w.bad);
+    return bytes_written(&w);
+}
+
+static bool decode(struct details *d, struct bytes_reader *r)
+{
+    d->keys.count = bytes_get_u8(r);
+    if (d->keys.count > KEYS_MAX)
+        return false;
+    for (uint32_t i = 0; i < d->keys.count; i++)
+        for (size_t k = 0; k < KEY_ID_BYTES; k++)
+            d->keys.list[i][k] = bytes_get_u8(r);
+    d->lags.term = bytes_get_u64(r);
+    d->lags.count = bytes_get_u8(r);
+    if (d->lags.count > RAFT_MAX_MEMBERS)
+        return false;
+    for (uint32_t i = 0; i < d->lags.count; i++) {
+        d->lags.members[i] = bytes_get_u64(r);
+        d->lags.entries[i] = bytes_get_u32(r);
+    }
+    return !r->bad;
+}
+
+void details_get(struct details *details, const uint8_t *data, size_t bytes)
+{
+    struct bytes_reader r = bytes_reader(data, bytes);
+    if (!decode(details, &r))
+        *details = (struct details){0};
+}
+
+bool details_equal(const struct details *a, const struct details *b)
+{
+    uint8_t x[DETAILS_MAX_BYTES], y[DETAILS_MAX_BYTES];
+    size_t bytes = details_put(x, a);
+    return details_put(y, b) == bytes && memcmp(x, y, bytes) == 0;
+}

@@ -1,0 +1,45 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * details.h - what a node tells its peers only for their status displays: its key IDs and, if it
+ * leads, each member's lag. No decision depends on them.
+ *
+ * They follow the fields of a report (wire.h), where releases before 0.3.0 skip them:
+ *
+ *     u8 count   count * key ID   u64 term   u8 count   count * (u64 member, u32 lag)
+ *
+ * Pure; any thread.
+ */
+#ifndef RAFTFS_RAFT_NET_DETAILS_H
+#define RAFTFS_RAFT_NET_DETAILS_H
+
+#include "raft/net/keys.h"
+#include "raft/raft.h"
+
+enum { DETAILS_MAX_BYTES = 1 + KEYS_MAX * KEY_ID_BYTES + 8 + 1 + RAFT_MAX_MEMBERS * 12 };
+
+/* In the order of the key file; all zeroes is `none`. */
+struct key_ids {
+    uint32_t count; /* 0: unknown */
+    uint8_t list[KEYS_MAX][KEY_ID_BYTES];
+};
+
+struct member_lags {
+    uint64_t term; /* in which the sender leads; 0: it does not */
+    uint32_t count;
+    raft_id members[RAFT_MAX_MEMBERS];
+    uint32_t entries[RAFT_MAX_MEMBERS];
+};
+
+struct details {
+    struct key_ids keys;
+    struct member_lags lags;
+};
+
+size_t details_put(uint8_t out[DETAILS_MAX_BYTES], const struct details *details);
+
+/* What is missing or malformed leaves all unknown. Later releases may add fields at the end. */
+void details_get(struct details *details, const uint8_t *data, size_t bytes);
+
+bool details_equal(const struct details *a, const struct details *b);
+
+#endif

@@ -1,0 +1,92 @@
+# SPDX-License-Identifier: MIT
+"""Any node shows each member's version, key IDs and lag, and calls unknown what it does not know."""
+import re
+
+from cluster import run, write_until_done
+from commands import CTL, ctl_json
+from key_files import new_key, put_keys, set_keys
+from released import THIRD, released
+
+
+def key_ids(node):
+    return re.findall(r"[0-9a-f]{16}", node.status()["access"])
+
+
+def wait_members(node, column, expected):
+    def shown():
+        return [m[column] for m in ctl_json(node.mount, "members")]
+    node.wait(f"{column} {expected}", lambda _: shown() == expected)
+
+
+def start(cluster, key):
+    for node in cluster.nodes:
+        node.own_options = put_keys(node, key)
+    cluster.start_all()
+
+
+def test_a_rotation_and_a_failure_seen_from_any_node(cluster):
+    old, new = new_key(), new_key()
+    one, two, three = (cluster.add() for _ in range(3))
+    start(cluster, old)
+    before = key_ids(one)
+    set_keys(two, old, new)
+    write_until_done(one, ".leader", one.name)
+    version = one.status()["version"]
+    for node in cluster.nodes:
+        wait_members(node, "key_ids", [before, key_ids(two), before])
+        wait_members(node, "version", [n.status()["version"] for n in cluster.nodes])
+        wait_members(node, "lag", [0, 0, 0])
+    table = run(CTL, "-m", three.mount, "status", check=False).stdout
+    assert re.search(rf"node1 .* yes +\S+ +{re.escape(version)} +{before[0]}\n", table), table
+    assert ",".join(key_ids(two)) in table
+
+    two.kill()
+    one.write("key", "that node2 lacks")
+    wait_members(three, "lag", [0, None, 0])
+    wait_members(three, "key_ids", [before, None, before])
+    assert ctl_json(three.mount, "members")[1]["version"] is None
+    three.wait("an unknown lag", lambda s: " lag=-1 " in s["member.node2"])
+    one.kill()
+    three.wait("no quorum", lambda s: s["leader"] == "-")
+    status = ctl_json(three.mount, "status", statuses=[5])
+    assert status["leader"] is None and status["restart_error"] is None
+    assert [m["lag"] for m in status["members"]] == [None] * 3
+    assert [m["match"] for m in status["members"][:2]] == [None] * 2
+
+
+def test_beside_a_member_of_the_last_release(cluster):
+    old, one, two = (cluster.add() for _ in range(3))
+    old.program = released(THIRD)
+    start(cluster, new_key())
+    write_until_done(one, ".leader", one.name)
+    for node in one, two:
+        wait_members(node, "key_ids", [None, key_ids(one), key_ids(one)])
+        wait_members(node, "version", [n.status()["version"] for n in cluster.nodes])
+        wait_members(node, "lag", [0, 0, 0])
+    old.wait("its new leader", lambda s: s["leader"] == one.name)
+    shown = ctl_json(old.mount, "members")
+    assert [m["version"] for m in shown] == [old.status()["version"], None, None]
+    assert [(m["lag"], m["key_ids"]) for m in shown] == [(None, None)] * 3
+    old.wait("the others' reports", lambda s: "agrees=yes" in s["replica.node2"])
+    assert old.metric("bad_inputs_total") == 0
+    write_until_done(one, ".leader", old.name)
+    wait_members(two, "lag", [None] * 3)
+
+
+def test_a_wrong_key_is_named_on_both_sides(cluster):
+    key = new_key()
+    one, two, three = (cluster.add() for _ in range(3))
+    start(cluster, key)
+    for wrong in new_key(), "none":
+        set_keys(three, wrong)
+        for node, start_of_line in (three, "no quorum"), (one, f"node3 at {three.address}"):
+            health = node.wait("the cause", lambda s: s["health"].startswith(start_of_line) and
+                               "another key" in s["health"])["health"]
+            assert "firewall" not in health and "start it" not in health
+        set_keys(three, key)
+        for node in cluster.nodes:
+            node.wait("health", lambda s: s["health"] == "ok")
+    set_keys(three, new_key())
+    one.wait("the cause", lambda s: "another key" in s["health"])
+    three.kill()
+    one.wait("the new cause", lambda s: "start it" in s["health"])
