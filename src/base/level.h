@@ -31,6 +31,7 @@
  *                              the caller's capabilities in commands (store/apply/permit.h)
  *                              follower read leases, and their messages (raft/core/grant.c)
  *     3      version 0.3.0     rename keeps the cookie of a replaced name (store/tables/tree.h);
+ *                              RESUME_WAIT (store/locks/locks.h);
  *                              a removed member's session ends (store/apply/session.h);
  *                              root has only the capabilities that it lists (store/apply/permit.h);
  *                              the close of a rewrite that ended early (store/apply/rewrites.h)
@@ -52,6 +53,7 @@ enum {
     LEVEL_STABLE_COOKIES = 3,
     LEVEL_ROOT_CAPABILITIES = 3,
     LEVEL_CLOSE_EVENTS = 3,
+    LEVEL_RESUMED_WAITS = 3,
     LEVEL_REMOVAL_ENDS_SESSION = 3,
     LEVEL_HIGHEST = 3, /* that this program understands */
 };

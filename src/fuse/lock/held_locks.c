@@ -9,6 +9,7 @@
 #include "base/report.h"
 #include "fuse/file/handle.h"
 #include "fuse/file/submit.h"
+#include "fuse/lock/interrupted_waits.h"
 #include "fuse/lock/lock_waiters.h"
 #include "fuse/nodeid.h"
 #include "fuse/request/request.h"
@@ -29,6 +30,7 @@ void held_locks_init(struct held_locks *locks)
 {
     list_init(&locks->waiting);
     list_init(&locks->sent);
+    map_init(&locks->interrupted);
 }
 
 /* ---- Owners ---- */
@@ -531,6 +533,7 @@ void held_locks_free(struct mount *m)
             clear_owner(m, &h->inode->locks);
     list_for_each (link, &m->locks.sent)
         free_delivery(list_entry(link, struct delivery, link));
+    interrupted_waits_free(m);
     local_locks_close(m->locks.local);
 }
 

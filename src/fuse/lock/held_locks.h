@@ -31,6 +31,7 @@
 #include <stdint.h>
 
 #include "base/list.h"
+#include "base/map.h"
 #include "fuse/request/timer.h"
 #include "store/apply/command.h"
 
@@ -63,6 +64,7 @@ struct held_locks {
     uint64_t ticket;           /* the last one given to a waiter */
     struct list waiting;       /* lock_waiters.c's, */
     struct timer stall_timer;  /* as is this */
+    struct map interrupted;    /* interrupted_waits.c's */
     struct list sent;          /* what has not landed yet */
     struct local_locks *local; /* NULL: it was never needed */
     uint64_t checked_us;       /* when a holder last checked its lock */

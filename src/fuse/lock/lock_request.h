@@ -14,7 +14,7 @@ enum lock_owner_kind { LOCK_OWNER_UNKNOWN, LOCK_OWNER_PROCESS, LOCK_OWNER_OPEN_F
 
 struct lock_request {
     struct request request;
-    struct command lock; /* LOCK, AWAIT_LOCK or UNLOCK */
+    struct command lock; /* LOCK, AWAIT_LOCK, RESUME_WAIT or UNLOCK */
     bool expected;       /* counted by its owner (held_locks.h) */
     bool retried;        /* it has had a failed UNLOCK sent again */
     bool recorded;       /* a lock table knows that it waits */

@@ -10,7 +10,8 @@
  *
  * Any signal ends a wait, as the kernel expects (the call is restarted, or fails with EINTR). A
  * signal that arrives while LOCK is in flight changes nothing if the lock is granted: the caller
- * holds it, and signal handlers run before the call returns.
+ * holds it, and signal handlers run before the call returns. A wait that is repeated after a signal
+ * keeps its place (interrupted_waits.h).
  *
  * A holder reads everything that was written under the lock before. LOCK is applied here after
  * those writes, so only cached copies must be dropped: the pinned versions of the caller's process
@@ -25,11 +26,13 @@
 #include <sys/file.h>
 
 #include "base/clock.h"
+#include "base/level.h"
 #include "fuse/caller/system_call.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/handle.h"
 #include "fuse/file/propose.h"
 #include "fuse/lock/held_locks.h"
+#include "fuse/lock/interrupted_waits.h"
 #include "fuse/lock/lock_waiters.h"
 #include "fuse/lock/mappings.h"
 #include "fuse/ops/ops.h"
@@ -54,10 +57,18 @@ static void give_up(struct lock_request *l, int status)
     request_reply(&l->request, status);
 }
 
+static void end_by_signal(struct lock_request *l, uint64_t place)
+{
+    if (place && store_level(l->request.mount->store) >= LEVEL_RESUMED_WAITS)
+        interrupted_waits_add(l, place);
+    give_up(l, -EINTR);
+}
+
 static void interrupt(struct request *r)
 {
-    lock_waiters_remove(lock_request_of(r));
-    give_up(lock_request_of(r), -EINTR);
+    struct lock_request *l = lock_request_of(r);
+    lock_waiters_remove(l);
+    end_by_signal(l, l->place);
 }
 
 static void ask(struct request *r);
@@ -96,13 +107,14 @@ static void granted(struct lock_request *l, const struct store_result *result)
 
 static void refused(struct lock_request *l, const struct store_result *result)
 {
+    uint64_t place = result->status == LOCKS_QUEUED ? result->offset : 0;
     l->recorded = true;
     if (l->request.interrupted)
-        give_up(l, -EINTR);
+        end_by_signal(l, place);
     else if (result->replayed || l->request.mount->locks.leaving)
         ask(&l->request); /* its turn may have come since, unheard; or never will */
     else
-        wait_for_others(l, result->status == LOCKS_QUEUED ? result->offset : 0);
+        wait_for_others(l, place);
 }
 
 /* The lock may have become free while this was looked up, so it is asked for again. */
@@ -158,7 +170,8 @@ static void ask_all(struct request *r)
     }
     if ((l->lock.mode & COMMAND_LOCK_WAITS) && !l->lock.ticket &&
         held_locks_are_queued(m, l->lock.ino)) {
-        l->lock.op = COMMAND_AWAIT_LOCK;
+        l->lock.place = interrupted_waits_take(l);
+        l->lock.op = l->lock.place ? COMMAND_RESUME_WAIT : COMMAND_AWAIT_LOCK;
         l->lock.ticket = ++m->locks.ticket;
     }
     struct submit_options options = propose_options(r);

@@ -64,6 +64,7 @@ static const struct field {
     [FIELD_PID] = NUMBER(NUMBER_32, pid),
     [FIELD_ENDED] = NUMBER(NUMBER_64, ended),
     [FIELD_TICKET] = NUMBER(NUMBER_64, ticket),
+    [FIELD_PLACE] = NUMBER(NUMBER_64, place),
     [FIELD_ATTRIBUTE] = BYTES(TEXT, attribute, COMMAND_ATTRIBUTE_BYTES),
     [FIELD_OFFSET] = NUMBER(NUMBER_64, offset),
     [FIELD_DATA] = BYTES(DATA, data, COMMAND_DATA_BYTES),

@@ -63,6 +63,7 @@ enum command_op {
     COMMAND_TRANSACTION,           /* transaction.h */
     COMMAND_TRANSACTION_NO_GROWTH, /* one that only reads and deletes, so full disks take it */
     COMMAND_TICK,                  /* elapsed.h */
+    COMMAND_RESUME_WAIT,           /* locks.h */
 };
 
 enum command_flags {
@@ -197,6 +198,7 @@ struct command {
     uint32_t pid;    /* its process */
     uint64_t ended;  /* the lease, or the claim, that ends */
     uint64_t ticket; /* names a wait for a lock within its session */
+    uint64_t place;  /* in the queue, of a wait that a signal has interrupted */
 
     uint64_t offset; /* LOCK, UNLOCK: the first byte, and `size` is the last */
     const void *data;

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <stddef.h>
 
+#include "base/level.h"
 #include "store/apply/apply.h"
 #include "store/apply/elapsed.h"
 #include "store/apply/expiry.h"
@@ -121,6 +122,13 @@ static const struct operation operations[] = {
                             .work = WORK_LITTLE,
                             .level = 2,
                             .refused_before = ENOLCK},
+
+    [COMMAND_RESUME_WAIT] = {.fields = {FIELD_INO, FIELD_MODE, FIELD_OWNER, FIELD_PID, FIELD_OFFSET,
+                                        FIELD_SIZE, FIELD_TICKET, FIELD_PLACE},
+                             .apply = locks_await,
+                             .work = WORK_LITTLE,
+                             .level = LEVEL_RESUMED_WAITS,
+                             .refused_before = ENOLCK},
 
     [COMMAND_CANCEL_WAIT] = {.fields = {FIELD_TICKET},
                              .apply = locks_cancel_wait,

@@ -42,6 +42,7 @@ enum operation_field {
     FIELD_PID,
     FIELD_ENDED,
     FIELD_TICKET,
+    FIELD_PLACE,
     FIELD_ATTRIBUTE,
     FIELD_OFFSET,
     FIELD_DATA,

@@ -260,6 +260,42 @@ static void read_head(struct sql *sql, uint64_t ino, uint64_t kind, struct head 
     memory_free(candidates.items);
 }
 
+static bool is_vacant(struct txn *t, const struct lock_row *wanted, uint64_t place)
+{
+    uint64_t index = place & ~ORDINARY_PLACE;
+    if (index == 0 || index >= t->index)
+        return false;
+    sqlite3_stmt *s = sql_get(t->sql, SQL_LOCK_WAIT_AT);
+    sql_bind_u64(t->sql, s, 1, wanted->ino);
+    sql_bind_u64(t->sql, s, 2, wanted->kind);
+    sql_bind_u64(t->sql, s, 3, place);
+    bool used = sql_step(t->sql, s);
+    sql_done(s);
+    return !used;
+}
+
+/* If turns stayed, one that was passed on at each CANCEL_WAIT would never come back. */
+bool lock_queue_return(struct txn *t, const struct lock_row *wanted, uint64_t place)
+{
+    struct head later = {0};
+    struct lock_waiter w;
+    if (!is_vacant(t, wanted, place))
+        return false;
+    bool shared_memory = shm_names_guards(t->sql, wanted);
+    sqlite3_stmt *s = list_queue(t->sql, wanted->ino, wanted->kind);
+    while (next_row(t->sql, s, &w) && !w.waiting)
+        if (w.place > place && conflicts_between(&w.wanted, wanted, shared_memory))
+            head_add(&later, (struct seen){.waiter = w});
+    sql_done(s);
+    for (size_t i = 0; i < later.count; i++) {
+        remove_row(t, &later.items[i].waiter);
+        later.items[i].waiter.waiting = 1;
+        lock_queue_add(t, &later.items[i].waiter);
+    }
+    memory_free(later.items);
+    return true;
+}
+
 static void report_turn(struct store_turns *turns, const struct lock_waiter *w)
 {
     if (turns->ino == 0)

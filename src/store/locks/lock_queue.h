@@ -31,6 +31,12 @@ enum { LOCK_QUEUE_FRONT = 0 };
 /* The place of a waiter that arrives with the entry being applied. */
 uint64_t lock_queue_new_place(struct txn *t, const struct lock_row *wanted);
 
+/*
+ * Makes room for a waiter that returns to an earlier place: the waiters behind it that exclude it
+ * lose their turns. lock_queue_advance() must follow. False: the place is in use, or was never one.
+ */
+bool lock_queue_return(struct txn *t, const struct lock_row *wanted, uint64_t place);
+
 /* Finds a waiter that excludes `wanted`, and has its turn or a place before `place`. */
 bool lock_queue_find_ahead(struct sql *sql, const struct lock_row *wanted, uint64_t place,
                            struct lock_row *found);

@@ -193,7 +193,7 @@ int locks_unlock(struct txn *t, const struct command *c, struct store_result *r)
     return 0;
 }
 
-/* ---- AWAIT_LOCK and CANCEL_WAIT ---- */
+/* ---- AWAIT_LOCK, RESUME_WAIT and CANCEL_WAIT ---- */
 
 static bool is_ticket(uint64_t ticket)
 {
@@ -209,6 +209,8 @@ int locks_await(struct txn *t, const struct command *c, struct store_result *r)
     bool was_queued = lock_queue_take(t, c->session, c->ticket, &w);
     bool had_turn = was_queued && !w.waiting;
     uint64_t place = was_queued ? w.place : lock_queue_new_place(t, &wanted);
+    bool resumed = !was_queued && c->place < place && lock_queue_return(t, &wanted, c->place);
+    place = resumed ? c->place : place;
     int status = -EAGAIN;
     if (shm_names_refuses(t->sql, &wanted)) {
         end_wait(t, wanted);
@@ -226,7 +228,7 @@ int locks_await(struct txn *t, const struct command *c, struct store_result *r)
         r->offset = place;
     }
     /* A waiter that has become a holder excludes the same others as before. */
-    if (r->unlocked || (was_queued && status != 0))
+    if (r->unlocked || resumed || (was_queued && status != 0))
         lock_queue_advance(t, r->unlocked ? r->unlocked : c->ino, r);
     return status;
 }

@@ -10,6 +10,7 @@
  *     LOCK         takes the range, or gives -EAGAIN
  *     AWAIT_LOCK   takes it, or gives LOCKS_QUEUED and a place in the queue (lock_queue.h)
  *     CANCEL_WAIT  leaves the queue
+ *     RESUME_WAIT  AWAIT_LOCK by a waiter that a signal has made leave: it returns to its place
  *     UNLOCK       releases the range
  *     END_LEASE    ends all locks and waits of a session that has been silent, or that doubts its
  *                  own lease (lock_leases.h)

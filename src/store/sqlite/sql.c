@@ -142,6 +142,8 @@ static const char *const texts[SQL_STATEMENTS] = {
     [SQL_LOCK_WAIT_BY_RANGE] = "SELECT " WAIT_COLUMNS " FROM lock_wait INDEXED BY lock_wait_range "
                                "WHERE ino=?1 AND kind=?2 AND (first, last) >= (?3, ?4) "
                                "ORDER BY first, last, waiting, place",
+    [SQL_LOCK_WAIT_AT] = "SELECT 1 FROM lock_wait WHERE ino=?1 AND kind=?2 AND waiting IN (0,1) "
+                         "AND place=?3",
     [SQL_LOCK_WAIT_GET] = "SELECT " WAIT_COLUMNS " FROM lock_wait WHERE session=?1 "
                           "AND ticket BETWEEN ?2 AND ?3 LIMIT 1",
     [SQL_LOCK_WAIT_NEXT_INO] = "SELECT ino FROM lock_wait WHERE ino>?1 ORDER BY ino LIMIT 1",

@@ -32,6 +32,30 @@ while True:
     lock(fd, fcntl.LOCK_UN)
 """
 
+# Appends its pid under the lock, beside a timer that interrupts every wait.
+SIGNALLED = """
+import fcntl, os, signal, sys
+path, how = sys.argv[1:]
+fd = os.open(path, os.O_RDWR | os.O_APPEND)
+signal.signal(signal.SIGALRM, lambda *_: None)
+signal.setitimer(signal.ITIMER_REAL, 0.005, 0.005)
+for _ in range(2):
+    getattr(fcntl, how)(fd, fcntl.LOCK_EX)
+    os.write(fd, b"%d\\n" % os.getpid())
+    getattr(fcntl, how)(fd, fcntl.LOCK_UN)
+signal.setitimer(signal.ITIMER_REAL, 0)
+"""
+
+# Takes the lock again and again, until a file appears.
+PATIENT = """
+import fcntl, os, sys
+path, how, stop = sys.argv[1:]
+fd = os.open(path, os.O_RDWR)
+while not os.path.exists(stop):
+    getattr(fcntl, how)(fd, fcntl.LOCK_EX)
+    getattr(fcntl, how)(fd, fcntl.LOCK_UN)
+"""
+
 MAPPED = """
 import fcntl, mmap, os, sys
 data, lock_path, how, rounds = sys.argv[1:]
@@ -80,6 +104,33 @@ def test_contenders_on_all_nodes_take_turns(nodes, how):
     assert list(dict.fromkeys(turns)) == [str(worker.pid) for worker in workers]
     counts = collections.Counter(turns)
     assert 2 * min(counts.values()) >= max(counts.values()), counts
+
+
+@pytest.mark.parametrize("how, patient_count", [("lockf", 0), ("flock", 3)])
+def test_waiters_get_the_lock_although_signals_come_faster_than_commits(cluster, links, tmp_path, how,
+                                                                        patient_count):
+    links(3, 20)
+    cluster.start_all()
+    for node in cluster.nodes:
+        node.wait_level()
+    first, stop = cluster.leader(), tmp_path / "stop"
+    first.write("log", "")
+    workers = []
+    try:
+        with holder(first.path("log"), how):
+            for node in cluster.nodes[:patient_count]:
+                workers.append(enqueue(node, lambda: python(PATIENT, node.path("log"), how, stop)))
+            for node in cluster.nodes * 2:
+                workers.append(enqueue(node, lambda: python(SIGNALLED, node.path("log"), how)))
+        signalled = workers[patient_count:]
+        for worker in signalled:
+            finish(worker)
+    finally:
+        stop.touch()
+        for worker in workers:
+            worker.kill()
+            worker.communicate()
+    assert sorted(first.read("log").split()) == sorted(str(worker.pid) for worker in signalled * 2)
 
 
 @pytest.mark.parametrize("count", [30, 300])

@@ -4,6 +4,8 @@
 
 #include <stdlib.h>
 
+#include "base/level.h"
+
 enum { OWNERS = 6, FILE_INO = 4711, BYTES = 4, STEPS = 6000 };
 enum { SHARED = 0, EXCLUSIVE = COMMAND_LOCK_EXCLUSIVE, WHOLE = COMMAND_LOCK_WHOLE };
 
@@ -82,6 +84,14 @@ static void cancel(int owner)
     owners[owner].place = 0;
 }
 
+/* Repeats the owner's cancelled wait. */
+static int resume(int owner, uint64_t place)
+{
+    owners[owner].lock.op = COMMAND_RESUME_WAIT;
+    owners[owner].lock.place = place;
+    return ask_again(owner);
+}
+
 /* A bit for each waiter that the last command has called. */
 static unsigned called(void)
 {
@@ -138,6 +148,44 @@ static void test_a_cancelled_turn_passes_on(void **state)
     assert_int_equal(called(), 1 << 2);
     cancel(1); /* a late copy */
     assert_int_equal(ask_again(2), 0);
+    check_fingerprint();
+}
+
+static void test_a_resumed_wait_returns_to_its_place(void **state)
+{
+    (void)state;
+    assert_int_equal(apply_config("members", LEVEL_RESUMED_WAITS), 0);
+    assert_int_equal(await(0, WHOLE | EXCLUSIVE), 0);
+    for (int i = 1; i <= 3; i++)
+        assert_int_equal(await(i, WHOLE | EXCLUSIVE), LOCKS_QUEUED);
+    uint64_t first = owners[1].place, second = owners[2].place;
+    unlock(0, WHOLE);
+    cancel(1);
+    cancel(2);
+    assert_int_equal(called(), 1 << 3);
+    assert_int_equal(resume(1, first), 0);
+    assert_int_equal(ask_again(3), LOCKS_QUEUED);
+    assert_int_equal(resume(2, second), LOCKS_QUEUED);
+    unlock(1, WHOLE);
+    assert_int_equal(called(), 1 << 2);
+    check_fingerprint();
+}
+
+static void test_a_place_in_use_or_not_yet_given_is_not_resumed(void **state)
+{
+    (void)state;
+    assert_int_equal(apply_config("members", LEVEL_RESUMED_WAITS), 0);
+    assert_int_equal(await(0, WHOLE | EXCLUSIVE), 0);
+    assert_int_equal(await(1, WHOLE | EXCLUSIVE), LOCKS_QUEUED);
+    const uint64_t places[] = {owners[1].place, owners[1].place + 1000, 1000000, UINT64_MAX};
+    for (size_t i = 0; i < sizeof(places) / sizeof(places[0]); i++) {
+        assert_int_equal(await(2, WHOLE | EXCLUSIVE), LOCKS_QUEUED);
+        uint64_t last = owners[2].place;
+        cancel(2);
+        assert_int_equal(resume(2, places[i]), LOCKS_QUEUED);
+        assert_int_equal(owners[2].place, last + 2);
+        cancel(2);
+    }
     check_fingerprint();
 }
 
@@ -262,6 +310,7 @@ static bool overlap(int a, int b)
 struct model {
     unsigned holding;
     unsigned called;
+    bool resumes;
 };
 
 static void check_grant(const struct model *model, int owner, uint64_t place)
@@ -295,6 +344,11 @@ static void step(struct model *model, unsigned *seed)
         model->holding &= ~bit;
     } else if (place && rand_r(seed) % 8 == 0) {
         cancel(owner);
+        if (model->resumes && rand_r(seed) % 2) {
+            model->called = (model->called & ~bit) | called();
+            check_nobody_is_forgotten(model);
+            status = resume(owner, place);
+        }
     } else if (place && !(model->called & bit)) {
         return;
     } else if (place) {
@@ -318,6 +372,10 @@ static void test_no_waiter_is_passed_over_or_forgotten(void **state)
     unsigned seed = 26;
     struct model model = {0};
     for (int i = 0; i < STEPS; i++) {
+        if (i == STEPS / 2) {
+            assert_int_equal(apply_config("members", LEVEL_RESUMED_WAITS), 0);
+            model.resumes = true;
+        }
         step(&model, &seed);
         check_nobody_is_forgotten(&model);
         if (i % 1000 == 0)
@@ -390,6 +448,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_waiters_are_served_in_order),
         TEST(test_a_cancelled_turn_passes_on),
+        TEST(test_a_resumed_wait_returns_to_its_place),
+        TEST(test_a_place_in_use_or_not_yet_given_is_not_resumed),
         TEST(test_a_holder_does_not_queue_behind_those_who_wait_for_it),
         TEST(test_overtaking_passes_waiters_but_no_turn),
         TEST(test_deadlocks_are_found_unless_unchecked),
