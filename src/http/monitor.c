@@ -62,13 +62,11 @@ static json_int_t number(const struct facts *f, const char *key)
 
 static json_t *member_json(const struct facts *f, const struct facts_member *m)
 {
-    bool self = strcmp(m->name, facts_get(f, "id")) == 0;
     bool leads = facts_has_quorum(f) && strcmp(m->name, facts_get(f, "leader")) == 0;
     const char *role = leads ? "leader" : m->voter ? "voter" : "nonvoter";
-    /* A follower's own lag is relative to its own log, which may be far behind the leader's. */
-    bool knows_lag = facts_has_quorum(f) && strcmp(facts_get(f, "state"), "leader") == 0;
-    json_t *lag = knows_lag && m->up ? json_integer(m->lag) : json_null();
-    json_t *version = self ? reply_string(facts_get(f, "version")) : json_null();
+    bool knows_lag = facts_has_quorum(f) && m->up && m->lag >= 0;
+    json_t *lag = knows_lag ? json_integer(m->lag) : json_null();
+    json_t *version = m->version ? reply_string(m->version) : json_null();
     return json_pack("{s:o, s:o, s:s, s:b, s:o, s:o}", "name", reply_string(m->name), "address",
                      reply_string(m->address), "role", role, "up", m->up, "lag", lag, "version",
                      version);

@@ -121,7 +121,7 @@ function drawNode(node) {
   const { id, cluster, members } = lastNode;
   fill($("identity"), `cluster ${cluster}, as ${id} sees it`);
   fill($("members"), ...members.map((member) => memberRow(member, member.name === id, node !== null)));
-  fill($("members-note"), "Only the leader knows the lag, in log entries. A node knows only its own version.");
+  fill($("members-note"), "Lag is in log entries, as the leader sees it.");
 }
 
 function periodText({ state, leader }) {

@@ -50,7 +50,7 @@ def test_the_page_through_an_election(cluster, serve, top):
         origin = f"http://127.0.0.1:{server.port}/"
         browser.open(origin)
         browser.wait("#banner", "Healthy")
-        browser.wait("#members", watched.status()["version"], "unknown", "this node")
+        browser.wait("#members", watched.status()["version"], "this node")
         browse(browser, third)
         fits_a_phone_in_both_schemes(browser)
 
@@ -58,6 +58,7 @@ def test_the_page_through_an_election(cluster, serve, top):
         browser.wait("#timeline", f"{first.name} leads")
         first.kill()
         browser.wait("#banner", "Needs attention", f"{first.name} at {first.address} cannot be reached")
+        browser.wait("#members", "down", "unknown")
         browser.wait("#members", "down", "leader")
         until("the new term", lambda: (browser.text("#timeline li:first-child"), watched.status()),
               lambda seen: f"{seen[1]['leader']} leads term {seen[1]['term']} " in seen[0])

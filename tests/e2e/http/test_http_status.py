@@ -47,7 +47,7 @@ def test_an_election_and_a_lost_quorum(three, serve):
     assert ages == sorted(ages, reverse=True)
 
 
-def test_what_a_node_does_not_know_is_null(three, serve):
+def test_leader_and_follower_show_each_members_lag_and_version(three, serve):
     node = three.nodes[0]
     server = serve(node.mount)
     for leader in three.nodes[:2]:
@@ -57,10 +57,10 @@ def test_what_a_node_does_not_know_is_null(three, serve):
                 write_until_done(node, ".leader", leader.name)
                 return None
             return [member["lag"] for member in status["node"]["members"]]
-        expected = [0, 0, 0] if leader is node else [None] * 3
-        until(f"the lags {expected}", lags_when_led, lambda lags: lags == expected)
-    status = server.wait_status("a sample", lambda s: s["node"])
-    assert [m["version"] for m in status["node"]["members"]] == [node.status()["version"], None, None]
+        until("no lag", lags_when_led, lambda lags: lags == [0, 0, 0])
+    versions = [member.status()["version"] for member in three.nodes]
+    server.wait_status("all versions", lambda s: s["node"] and [
+        member["version"] for member in s["node"]["members"]] == versions)
 
 
 def test_metrics_and_write_rates(node, server):
