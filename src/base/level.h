@@ -35,6 +35,7 @@
  *                              a removed member's session ends (store/apply/session.h);
  *                              root has only the capabilities that it lists (store/apply/permit.h);
  *                              the close of a rewrite that ended early (store/apply/rewrites.h)
+ *                              volumes and their quotas (store/tables/volumes.h)
  *
  * The level is part of the replicated configuration (struct raft_config). It starts at 0, and the
  * leader raises it, permanently, once every member has announced a release that supports the
@@ -55,6 +56,7 @@ enum {
     LEVEL_CLOSE_EVENTS = 3,
     LEVEL_RESUMED_WAITS = 3,
     LEVEL_REMOVAL_ENDS_SESSION = 3,
+    LEVEL_VOLUMES = 3,
     LEVEL_HIGHEST = 3, /* that this program understands */
 };
 

@@ -10,6 +10,7 @@
  *     watch.c       watch PATH
  *     admin.c       lead, snapshot
  *     members.c     members add, remove, promote, demote
+ *     volumes.c     volume create, list, set, remove; fleet.c talks to the daemon
  *     restart.c     restart
  *     backup.c      backup
  *     verify.c      verify
@@ -49,7 +50,9 @@ struct ctl {
     const char *exec;        /* --exec, or NULL */
     const char *if_revision; /* or NULL */
     bool if_absent;
-    char **args; /* of the command, ended by NULL */
+    const char *quota; /* --quota, or NULL */
+    const char *files; /* --files, or NULL */
+    char **args;       /* of the command, ended by NULL */
 };
 
 typedef int ctl_command_fn(const struct ctl *ctl);
@@ -62,6 +65,9 @@ int ctl_list_members(const struct ctl *ctl);
 
 /* Checks the arguments of `members`, which needs no mount. */
 int ctl_check_members(const struct ctl *ctl);
+
+ctl_command_fn ctl_volume;
+int ctl_check_volume(const struct ctl *ctl);
 
 /* Prints the reason on standard error, and returns `status`. */
 int ctl_fail(int status, const char *format, ...) __attribute__((format(printf, 2, 3)));

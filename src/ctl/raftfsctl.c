@@ -25,6 +25,10 @@ static const char usage[] =
     "                      add the node that is waiting to join at that address\n"
     "  members remove|promote|demote NAME\n"
     "                      remove a member, make it a voter, or make it a nonvoter\n"
+    "  volume list         list the volumes, with their use and quotas\n"
+    "  volume create|set PATH [--quota SIZE] [--files N]\n"
+    "                      make a directory a volume (default: 1G, 100000), or change its quotas\n"
+    "  volume remove PATH  make it an ordinary directory again\n"
     "  watch               print the status whenever it changes\n"
     "  watch PATH [--exec COMMAND]\n"
     "                      print changes to a file or directory tree, made on any node; or\n"
@@ -61,6 +65,7 @@ static const struct command {
 } commands[] = {
     {"status", 0, ctl_status},
     {"members", UP_TO_FOUR, ctl_members},
+    {"volume", UP_TO_FOUR, ctl_volume},
     {"watch", PERHAPS_ONE, ctl_watch},
     {"wait", 0, ctl_wait},
     {"lead", 1, ctl_lead},
@@ -138,6 +143,8 @@ static int parse(struct ctl *ctl, char **argv, bool anywhere)
                                                  {"exec", required_argument, NULL, 'x'},
                                                  {"if-revision", required_argument, NULL, 'r'},
                                                  {"if-absent", no_argument, NULL, 'a'},
+                                                 {"quota", required_argument, NULL, 'Q'},
+                                                 {"files", required_argument, NULL, 'F'},
                                                  {"deep", no_argument, NULL, 'D'},
                                                  {NULL, 0, NULL, 0}};
     int option, status = CTL_DONE;
@@ -159,6 +166,10 @@ static int parse(struct ctl *ctl, char **argv, bool anywhere)
             ctl->if_revision = optarg;
         else if (option == 'a')
             ctl->if_absent = true;
+        else if (option == 'Q')
+            ctl->quota = optarg;
+        else if (option == 'F')
+            ctl->files = optarg;
         else if (option == 'D')
             ctl->deep = true;
         else if (option == 'h')
@@ -194,11 +205,17 @@ static int run(struct ctl *ctl, const struct command *command)
         return ctl_fail(CTL_USAGE, "--deep applies only to verify");
     if ((ctl->if_revision || ctl->if_absent) && command->run != ctl_put)
         return ctl_fail(CTL_USAGE, "--if-revision and --if-absent apply only to put");
+    if ((ctl->quota || ctl->files) && command->run != ctl_volume)
+        return ctl_fail(CTL_USAGE, "--quota and --files apply only to volume create and set");
+    if (command->run == ctl_volume && words > 1 && ctl->args[1][0] == '/')
+        ctl->near = ctl->args[1];
     bool about_path = command->run == ctl_lock || command->run == ctl_watch ||
                       command->run == ctl_get || command->run == ctl_put;
     if (about_path && ctl->args[0] && ctl->args[0][0] == '/')
         ctl->near = ctl->args[0];
     int status = command->run == ctl_members ? ctl_check_members(ctl) : CTL_DONE;
+    if (command->run == ctl_volume)
+        status = ctl_check_volume(ctl);
     if (status == CTL_DONE)
         status = ctl_find_mount(ctl);
     return status == CTL_DONE ? command->run(ctl) : status;

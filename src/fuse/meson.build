@@ -22,6 +22,7 @@ sources = files(
   'request/query.c', 'request/request.c', 'request/op_stats.c',
   'request/timer.c', 'request/waiter.c', 'request/walk.c', 'request/watchdog.c',
   'special/allowance.c', 'special/special_pages.c',
+  'special/fleet_file.c', 'special/fleet_text.c',
   'special/event_file.c', 'special/event_ring.c', 'special/special.c', 'special/txn_file.c',
   'special/txn_directories.c',
   'special/txn_executables.c', 'special/txn_text.c', 'special/txn_turns.c',

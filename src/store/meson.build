@@ -1,11 +1,12 @@
 sources = files(
-  'batch.c', 'query.c', 'scrub.c', 'store.c', 'waiting.c',
+  'batch.c', 'fleet.c', 'query.c', 'scrub.c', 'store.c', 'waiting.c',
   'apply/acl.c', 'apply/apply.c', 'apply/apply_data.c', 'apply/apply_names.c',
   'apply/apply_xattrs.c', 'apply/change_set.c',
   'apply/command.c', 'apply/elapsed.c', 'apply/setter.c', 'apply/events.c', 'apply/expiry.c', 'apply/tmpfile.c',
   'apply/operations.c', 'apply/permit.c', 'apply/rewrites.c',
   'apply/session.c', 'apply/session_table.c', 'apply/steps.c', 'apply/transaction.c',
   'cache/cache.c', 'cache/unsaved.c',
+  'apply/apply_volumes.c', 'tables/volumes.c',
   'locks/conflicts.c', 'locks/local_locks.c', 'locks/lock_leases.c', 'locks/lock_queue.c',
   'locks/lock_table.c', 'locks/locks.c', 'locks/shm_names.c',
   'orphans/orphans.c', 'orphans/orphan_data.c', 'orphans/orphan_xattrs.c',

@@ -76,16 +76,14 @@ static struct sql *begin(struct store *s, int *error)
     return sql;
 }
 
-/* The same where SQLite is to show all that is applied. */
-static struct sql *begin_saved(struct store *s, int *error)
+struct sql *query_begin_saved(struct store *s, int *error)
 {
     struct look look = look_at(s);
     *error = look.all_saved ? 0 : have_it_saved(s, &look);
     return *error ? NULL : begin(s, error);
 }
 
-/* Ends it; an error of SQLite's goes before what the query came to. */
-static int end(struct store *s, struct sql *sql, int status)
+int query_end(struct store *s, struct sql *sql, int status)
 {
     int error = sql_end(sql);
     readers_give(s->readers, sql);
@@ -159,7 +157,7 @@ static bool ask_name(struct store *s, const struct look *look, uint64_t parent, 
     struct inode inode;
     bool parent_shown = true;
     bool found = find_child(sql, parent, name, name_bytes, &inode);
-    *status = end(s, sql, found ? 0 : absence(s, look, sql, parent, &parent_shown));
+    *status = query_end(s, sql, found ? 0 : absence(s, look, sql, parent, &parent_shown));
     if (!found)
         return parent_shown || look->had_it_saved || shows(s, look, unsaved_inode(parent));
     *attr = inode.attr;
@@ -172,8 +170,8 @@ static bool ask_name(struct store *s, const struct look *look, uint64_t parent, 
 static int lookup_in_dots(struct store *s, uint64_t dir, size_t name_bytes, struct store_attr *attr)
 {
     int error;
-    struct sql *sql = begin_saved(s, &error);
-    return sql ? end(s, sql, lookup_dots(sql, dir, name_bytes, attr)) : error;
+    struct sql *sql = query_begin_saved(s, &error);
+    return sql ? query_end(s, sql, lookup_dots(sql, dir, name_bytes, attr)) : error;
 }
 
 int store_lookup(struct store *s, uint64_t parent, const char *name, size_t name_bytes,
@@ -209,7 +207,7 @@ int store_getattr(struct store *s, uint64_t ino, struct store_attr *attr)
     bool found = tree_read(sql, ino, &inode);
     if (found)
         *attr = inode.attr;
-    error = end(s, sql, 0);
+    error = query_end(s, sql, 0);
     if (error == 0 && found && shows(s, &look, unsaved_inode(ino)))
         cache_learn(s->cache, look.epoch, &inode);
     if (error || found)
@@ -249,9 +247,9 @@ int store_read(struct store *s, uint64_t ino, uint64_t offset, size_t bytes, voi
         return error;
     bool found = tree_read(sql, ino, &inode);
     if (!found)
-        return end(s, sql, orphans_read(s->orphans, sql, ino, offset, bytes, out, got, attr));
+        return query_end(s, sql, orphans_read(s->orphans, sql, ino, offset, bytes, out, got, attr));
     *attr = inode.attr;
-    int status = end(s, sql, read_file(sql, &inode, offset, bytes, out, got));
+    int status = query_end(s, sql, read_file(sql, &inode, offset, bytes, out, got));
     if (status == 0 && shows(s, &look, unsaved_inode(ino)))
         cache_learn(s->cache, look.epoch, &inode);
     return status;
@@ -281,7 +279,7 @@ int store_seek(struct store *s, uint64_t ino, uint64_t offset, bool hole, uint64
     struct look look = look_at(s);
     int error = have_it_shown(s, &look, unsaved_inode(ino));
     struct sql *sql = error ? NULL : begin(s, &error);
-    return sql ? end(s, sql, seek(s, sql, ino, offset, hole, found)) : error;
+    return sql ? query_end(s, sql, seek(s, sql, ino, offset, hole, found)) : error;
 }
 
 int store_writer(struct store *s, uint64_t ino, struct store_attr *attr, uint64_t *writer)
@@ -293,7 +291,7 @@ int store_writer(struct store *s, uint64_t ino, struct store_attr *attr, uint64_
     if (!sql)
         return error;
     bool found = tree_read(sql, ino, &inode);
-    error = end(s, sql, found ? 0 : -ESTALE);
+    error = query_end(s, sql, found ? 0 : -ESTALE);
     if (error)
         return error;
     *attr = inode.attr;
@@ -370,7 +368,7 @@ int store_getxattr(struct store *s, uint64_t ino, const char *name, struct buf *
     status = get_value(sql, ino, name, value);
     if (status == -ENODATA)
         status = get_orphan_value(s, ino, name, value);
-    status = end(s, sql, status);
+    status = query_end(s, sql, status);
     if (status) {
         buf_unref(*value);
         *value = NULL;
@@ -407,7 +405,7 @@ int store_listxattr(struct store *s, uint64_t ino, bool trusted, struct buf **na
     struct sql *sql = begin_xattrs(s, ino, &status);
     *names = sql || status ? NULL : buf_new(0);
     if (sql)
-        status = end(s, sql, get_names(s, sql, ino, trusted, names));
+        status = query_end(s, sql, get_names(s, sql, ino, trusted, names));
     if (status) {
         buf_unref(*names);
         *names = NULL;
@@ -418,12 +416,12 @@ int store_listxattr(struct store *s, uint64_t ino, bool trusted, struct buf **na
 int store_find_lock(struct store *s, const struct command *lock, struct store_lock *found)
 {
     int error;
-    struct sql *sql = begin_saved(s, &error);
+    struct sql *sql = query_begin_saved(s, &error);
     if (!sql)
         return error;
     if (!lock_leases_allow(&(struct txn){.sql = sql}, lock))
-        return end(s, sql, -EOWNERDEAD);
-    return end(s, sql, locks_find(sql, lock, found) ? 0 : -ENOENT);
+        return query_end(s, sql, -EOWNERDEAD);
+    return query_end(s, sql, locks_find(sql, lock, found) ? 0 : -ENOENT);
 }
 
 int store_lock_holders(struct store *s, struct store_holder *holders, uint32_t room,
@@ -439,7 +437,7 @@ int store_lock_holders(struct store *s, struct store_holder *holders, uint32_t r
         holders[(*count)++] = (struct store_holder){
             .node = sql_u64(q, 0), .session = sql_u64(q, 1), .lease = sql_u64(q, 2)};
     sql_done(q);
-    return end(s, sql, 0);
+    return query_end(s, sql, 0);
 }
 
 int store_find_expired(struct store *s, const struct store_ages *ages, struct store_expired *found,
@@ -454,7 +452,7 @@ int store_find_expired(struct store *s, const struct store_ages *ages, struct st
     if (s->names != NAMES_ALL)
         room = store_has_garbage(s) ? 0 : 1;
     *count = expiry_find(sql, ages, found, room);
-    return end(s, sql, 0);
+    return query_end(s, sql, 0);
 }
 
 int store_read_elapsed(struct store *s, struct store_elapsed *elapsed)
@@ -465,15 +463,15 @@ int store_read_elapsed(struct store *s, struct store_elapsed *elapsed)
         return error;
     elapsed->shortest_ttl_s = expiry_next_ttl(sql, 0);
     elapsed->count = elapsed->shortest_ttl_s ? elapsed_read(sql, elapsed->ticks) : 0;
-    return end(s, sql, 0);
+    return query_end(s, sql, 0);
 }
 
 int store_find_overdue(struct store *s, uint64_t index, struct store_claim *found, uint32_t room)
 {
     int error;
     struct sql *sql =
-        atomic_load(&s->saved_index) >= index ? begin(s, &error) : begin_saved(s, &error);
-    return sql ? end(s, sql, (int)rewrites_find_overdue(sql, index, found, room)) : error;
+        atomic_load(&s->saved_index) >= index ? begin(s, &error) : query_begin_saved(s, &error);
+    return sql ? query_end(s, sql, (int)rewrites_find_overdue(sql, index, found, room)) : error;
 }
 
 int store_list_streams(struct store *s, uint64_t ino, store_stream_fn *each, void *ctx)
@@ -481,11 +479,11 @@ int store_list_streams(struct store *s, uint64_t ino, store_stream_fn *each, voi
     int error;
     if (store_level(s) < LEVEL_CLOSE_EVENTS)
         return 0;
-    struct sql *sql = begin_saved(s, &error);
+    struct sql *sql = query_begin_saved(s, &error);
     if (!sql)
         return error;
     rewrites_list_streams(sql, ino, each, ctx);
-    return end(s, sql, 0);
+    return query_end(s, sql, 0);
 }
 
 int store_access(struct store *s, const struct command_caller *caller,
@@ -495,7 +493,7 @@ int store_access(struct store *s, const struct command_caller *caller,
     struct sql *sql = attr->has_xattrs ? begin_xattrs(s, attr->ino, &status) : NULL;
     if (status)
         return status;
-    return sql ? end(s, sql, permit_by_acl(sql, caller, attr, want))
+    return sql ? query_end(s, sql, permit_by_acl(sql, caller, attr, want))
                : permit_access(caller, attr, want);
 }
 
@@ -527,12 +525,12 @@ int store_readlink(struct store *s, uint64_t ino, struct buf **target)
     *target = NULL;
     if (cache_find_content(s->cache, cache_epoch(s->cache), ino, &inode))
         return read_target(NULL, &inode, target);
-    struct sql *sql = begin_saved(s, &error);
+    struct sql *sql = query_begin_saved(s, &error);
     if (!sql)
         return error;
-    int status = end(s, sql,
-                     tree_read(sql, ino, &inode) ? read_target(sql, &inode, target)
-                                                 : read_orphan_target(s, sql, ino, target));
+    int status = query_end(s, sql,
+                           tree_read(sql, ino, &inode) ? read_target(sql, &inode, target)
+                                                       : read_orphan_target(s, sql, ino, target));
     if (status) {
         buf_unref(*target);
         *target = NULL;
@@ -568,7 +566,7 @@ int store_list(struct store *s, uint64_t dir, uint64_t cookie, uint64_t *end_coo
 {
     int error;
     bool stable = store_level(s) >= LEVEL_STABLE_COOKIES; /* first: the reader must not be older */
-    struct sql *sql = begin_saved(s, &error);
+    struct sql *sql = query_begin_saved(s, &error);
     if (!sql)
         return error;
     struct inode inode;
@@ -577,7 +575,7 @@ int store_list(struct store *s, uint64_t dir, uint64_t cookie, uint64_t *end_coo
         *end_cookie = next_cookie(sql);
     if (status == 0)
         list(sql, dir, cookie, *end_cookie ? *end_cookie : UINT64_MAX, each, ctx);
-    return end(s, sql, status);
+    return query_end(s, sql, status);
 }
 
 int store_readdir(struct store *s, uint64_t dir, uint64_t cookie, store_dirent_fn *each, void *ctx)
@@ -588,14 +586,14 @@ int store_readdir(struct store *s, uint64_t dir, uint64_t cookie, store_dirent_f
 int store_parent(struct store *s, uint64_t dir, uint64_t *parent)
 {
     int error;
-    struct sql *sql = begin_saved(s, &error);
+    struct sql *sql = query_begin_saved(s, &error);
     if (!sql)
         return error;
     struct inode inode;
     int status = get_dir(sql, dir, &inode);
     if (status == 0)
         *parent = inode.dotdot;
-    return end(s, sql, status);
+    return query_end(s, sql, status);
 }
 
 int store_config(struct store *s, struct buf **config, uint64_t *index)
@@ -603,7 +601,7 @@ int store_config(struct store *s, struct buf **config, uint64_t *index)
     int error;
     *config = NULL;
     *index = 0;
-    struct sql *sql = begin_saved(s, &error);
+    struct sql *sql = query_begin_saved(s, &error);
     if (!sql)
         return error;
     sqlite3_stmt *q = sql_get(sql, SQL_CONFIG_GET);
@@ -612,7 +610,7 @@ int store_config(struct store *s, struct buf **config, uint64_t *index)
         *config = buf_copy(sqlite3_column_blob(q, 1), (uint32_t)sqlite3_column_bytes(q, 1));
     }
     sql_done(q);
-    error = end(s, sql, 0);
+    error = query_end(s, sql, 0);
     if (error) {
         buf_unref(*config);
         *config = NULL;
@@ -625,14 +623,14 @@ int store_boot_ids(struct store *s, void (*each)(void *ctx, const struct store_b
                    void *ctx)
 {
     int error;
-    struct sql *sql = begin_saved(s, &error);
+    struct sql *sql = query_begin_saved(s, &error);
     if (!sql)
         return error;
     sqlite3_stmt *q = sql_get(sql, SQL_SESSION_LIST);
     while (sql_step(sql, q))
         each(ctx, &(struct store_boot_id){.incarnation = sql_u64(q, 1), .boot = sql_u64(q, 2)});
     sql_done(q);
-    return end(s, sql, 0);
+    return query_end(s, sql, 0);
 }
 
 /* ---- Orphans ---- */
@@ -658,8 +656,8 @@ int store_orphan_apply(struct store *s, const struct command *c, struct store_at
     int error;
     if (c->op != COMMAND_WRITE && c->op != COMMAND_FALLOCATE) /* only these read its rows */
         return orphans_apply(s->orphans, NULL, c, attr);
-    struct sql *sql = begin_saved(s, &error);
-    return sql ? end(s, sql, orphans_apply(s->orphans, sql, c, attr)) : error;
+    struct sql *sql = query_begin_saved(s, &error);
+    return sql ? query_end(s, sql, orphans_apply(s->orphans, sql, c, attr)) : error;
 }
 
 void store_orphan_mark(struct store *s, uint64_t ino, bool marked)

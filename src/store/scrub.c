@@ -14,6 +14,7 @@
 #include "store/locks/lock_table.h"
 #include "store/store_state.h"
 #include "store/tables/content.h"
+#include "store/tables/volumes.h"
 #include "store/tables/xattrs.h"
 
 enum {
@@ -43,6 +44,7 @@ static const struct small_table {
 } small_tables[] = {
     {"progress", session_scrub},  {"lock", lock_table_scrub},  {"lock_wait", lock_queue_scrub},
     {"lease", lock_leases_scrub}, {"rewrite", rewrites_scrub}, {"tick", elapsed_scrub},
+    {"volume", volumes_scrub},
 };
 
 /*

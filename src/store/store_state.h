@@ -100,6 +100,12 @@ void batch_saved(struct store *store, const struct store_state *state);
 int batch_save(struct store *store);
 int batch_save_locked(struct store *store); /* the same under writer_lock */
 
+/* A reader whose transaction shows all that is applied; NULL with the error. */
+struct sql *query_begin_saved(struct store *store, int *error);
+
+/* Ends it. An error of SQLite's takes precedence over `status`. */
+int query_end(struct store *store, struct sql *sql, int status);
+
 /*
  * Around a copy of the store, which reads one old state for long: it waits while another state is
  * installed, and is to end with -EAGAIN once `installing` is set.

@@ -22,6 +22,7 @@
 #include "fuse/ops/ops.h"
 #include "fuse/request/request.h"
 #include "fuse/special/special.h"
+#include "store/fleet.h"
 
 enum { BLOCK_BYTES = 4096 };
 
@@ -276,23 +277,67 @@ void op_readlink(fuse_req_t req, fuse_ino_t nodeid)
         request_ask(request_new(req, nodeid), readlink_query, request_reply_link);
 }
 
-/* There is no quota: what is free is what a majority's disks have room for. */
-void op_statfs(fuse_req_t req, fuse_ino_t nodeid)
+/* Outside volumes there is no quota: what is free is what a majority's disks have room for. */
+static struct statvfs whole_tree(struct mount *m)
 {
-    (void)nodeid;
-    struct mount *m = fuse_req_userdata(req);
     struct store_totals totals;
     store_totals(m->store, &totals);
     fsblkcnt_t used = (store_stored_bytes(m->store) + BLOCK_BYTES - 1) / BLOCK_BYTES;
     fsblkcnt_t free_blocks = m->backend->free_bytes(m->backend->ctx) / BLOCK_BYTES;
-    struct statvfs statvfs = {.f_bsize = BLOCK_BYTES,
-                              .f_frsize = BLOCK_BYTES,
-                              .f_blocks = used + free_blocks,
-                              .f_bfree = free_blocks,
-                              .f_bavail = free_blocks,
-                              .f_files = totals.inodes + UINT32_MAX,
-                              .f_ffree = UINT32_MAX,
-                              .f_favail = UINT32_MAX,
-                              .f_namemax = COMMAND_NAME_BYTES};
-    fuse_reply_statfs(req, &statvfs);
+    return (struct statvfs){.f_bsize = BLOCK_BYTES,
+                            .f_frsize = BLOCK_BYTES,
+                            .f_blocks = used + free_blocks,
+                            .f_bfree = free_blocks,
+                            .f_bavail = free_blocks,
+                            .f_files = totals.inodes + UINT32_MAX,
+                            .f_ffree = UINT32_MAX,
+                            .f_favail = UINT32_MAX,
+                            .f_namemax = COMMAND_NAME_BYTES};
+}
+
+/* What is available may be less than what is free: the disks count too. */
+static void show_quotas(struct statvfs *statvfs, const struct store_volume *v)
+{
+    fsblkcnt_t used = (v->bytes + BLOCK_BYTES - 1) / BLOCK_BYTES;
+    statvfs->f_blocks = (v->quota_bytes + BLOCK_BYTES - 1) / BLOCK_BYTES;
+    statvfs->f_bfree = statvfs->f_blocks > used ? statvfs->f_blocks - used : 0;
+    if (statvfs->f_bavail > statvfs->f_bfree)
+        statvfs->f_bavail = statvfs->f_bfree;
+    statvfs->f_files = v->quota_files;
+    statvfs->f_ffree = v->quota_files > v->files ? v->quota_files - v->files : 0;
+    statvfs->f_favail = statvfs->f_ffree;
+}
+
+static int volume_query(const struct request *r, struct query_result *result)
+{
+    struct store_volume volume;
+    int status = store_volume_of(r->store, r->ino, &volume);
+    if (status == 0)
+        result->value = buf_copy(&volume, sizeof(volume));
+    return status == -ENOENT ? 0 : status;
+}
+
+static void reply_statfs(struct request *r)
+{
+    struct store_volume volume;
+    struct statvfs statvfs = whole_tree(r->mount);
+    if (r->result.value) {
+        memcpy(&volume, r->result.value->data, sizeof(volume));
+        show_quotas(&statvfs, &volume);
+    }
+    request_reply_statfs(r, &statvfs);
+}
+
+/* The mount point answers without the store: that is how a live mount is recognized. */
+void op_statfs(fuse_req_t req, fuse_ino_t nodeid)
+{
+    struct mount *m = fuse_req_userdata(req);
+    if (nodeid == STORE_ROOT_INO || nodeid_is_own(nodeid)) {
+        const struct statvfs statvfs = whole_tree(m);
+        fuse_reply_statfs(req, &statvfs);
+        return;
+    }
+    struct request *r = request_new(req, nodeid);
+    r->ino = nodeid_is_local(nodeid) ? nodeid_ino(nodeid) : inode_resolve(m, nodeid);
+    request_ask(r, volume_query, reply_statfs);
 }

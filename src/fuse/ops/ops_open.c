@@ -29,6 +29,7 @@
 #include "fuse/ops/ops.h"
 #include "fuse/request/request.h"
 #include "fuse/special/event_file.h"
+#include "fuse/special/fleet_file.h"
 #include "fuse/special/special.h"
 #include "store/apply/permit.h"
 
@@ -290,6 +291,10 @@ void op_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
     if (special_is_events(nodeid)) {
         event_file_open(req, nodeid, fi);
+        return;
+    }
+    if (special_is_fleet(nodeid) && (fi->flags & O_ACCMODE) == O_RDONLY) {
+        fleet_file_open(req, nodeid, fi);
         return;
     }
     if (nodeid_is_special(nodeid)) {

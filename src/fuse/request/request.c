@@ -367,6 +367,14 @@ void request_reply_lock(struct request *r, const struct flock *found)
     finish(r);
 }
 
+void request_reply_statfs(struct request *r, const struct statvfs *statvfs)
+{
+    if (!begin_answer(r))
+        return;
+    fuse_reply_statfs(r->fuse, statvfs);
+    finish(r);
+}
+
 void request_reply_link(struct request *r)
 {
     if (!begin_answer(r))

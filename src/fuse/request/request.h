@@ -237,6 +237,7 @@ void request_reply_lock(struct request *r, const struct flock *found);
 void request_reply_link(struct request *r);      /* r->result.value */
 void request_reply_offset(struct request *r);    /* r->result.number */
 void request_reply_attribute(struct request *r); /* r->result.value, if any; or its size */
+void request_reply_statfs(struct request *r, const struct statvfs *statvfs);
 
 /* False if the caller is gone: then no RELEASE, or no FORGET, will come. See file/entry.h. */
 bool request_reply_entry(struct request *r, const struct fuse_entry_param *entry);

@@ -15,6 +15,7 @@
 #include "fuse/nodeid.h"
 #include "fuse/request/request.h"
 #include "fuse/special/event_file.h"
+#include "fuse/special/fleet_file.h"
 #include "fuse/special/txn_file.h"
 
 enum {
@@ -74,6 +75,7 @@ static const struct {
     {NODEID(RAFT_DIR), "snapshots", NODEID_SNAPSHOTS},
     {NODEID(RAFT_DIR), "txn", TXN},
     {NODEID(RAFT_DIR), "updates", EVENTS(SPECIAL_EVENTS_NOW) | UPDATES_MARK},
+    {NODEID(RAFT_DIR), "volumes", SPECIAL_VOLUMES},
 };
 
 /* FNV-1a, cut to 48 bits. */
@@ -134,6 +136,11 @@ bool special_is_txn(uint64_t nodeid)
     return nodeid_is_special(nodeid) && (nodeid & TXN_MARK);
 }
 
+bool special_is_fleet(uint64_t nodeid)
+{
+    return nodeid == SPECIAL_VOLUMES;
+}
+
 /*
  * The kernel sends one WRITE of an inode at a time. So each lookup of .raft/txn gets an inode of
  * its own; that of the last lookup is reused once it has been opened and closed. Never by another
@@ -152,7 +159,7 @@ static uint64_t take_txn_nodeid(struct mount *m)
 static bool is_writable(uint64_t nodeid)
 {
     return special_is_txn(nodeid) || nodeid == NODEID(LEADER) || nodeid == NODEID(SNAPSHOT) ||
-           nodeid == NODEID(SCRUB) || is_member(nodeid);
+           nodeid == NODEID(SCRUB) || is_member(nodeid) || special_is_fleet(nodeid);
 }
 
 static void fill_stat(struct mount *m, uint64_t nodeid, struct stat *stat)
@@ -173,6 +180,8 @@ static void fill_stat(struct mount *m, uint64_t nodeid, struct stat *stat)
                           .st_atim = since,
                           .st_mtim = since,
                           .st_ctim = since};
+    if (special_is_fleet(nodeid))
+        stat->st_mode = S_IFREG | 0600;
     if (!special_is_txn(nodeid))
         return;
     stat->st_ino = TXN;
@@ -258,7 +267,7 @@ bool special_entry(struct mount *m, uint64_t dir, unsigned k, char name[NAME_MAX
         return false;
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
         bool hidden = names[i].nodeid == NODEID(RAFT_DIR) || special_is_events(names[i].nodeid) ||
-                      special_is_txn(names[i].nodeid);
+                      special_is_txn(names[i].nodeid) || special_is_fleet(names[i].nodeid);
         bool listed = names[i].parent == dir && !hidden;
         if (listed && k-- == 0) {
             snprintf(name, NAME_MAX + 1, "%s", names[i].name);
@@ -296,6 +305,11 @@ static void set_text(struct special_file *file, const char *text, size_t bytes)
     file->text = memcpy(memory_realloc(file->text, bytes + 1), text, bytes);
     file->text_bytes = bytes;
     allowance_charge(&file->allowance, bytes);
+}
+
+void special_set_text(struct handle *handle, const char *text, size_t bytes)
+{
+    set_text(handle->special, text, bytes);
 }
 
 /* False: the allowance does not cover the text. An open file is never refused a newer one. */
@@ -395,7 +409,7 @@ const struct command_caller *special_opener(const struct handle *handle)
 size_t special_read(struct handle *handle, uint64_t offset, size_t bytes, void *out)
 {
     struct special_file *file = handle->special;
-    if (offset == 0) {
+    if (offset == 0 && !special_is_fleet(file->nodeid)) {
         file->seen = handle->mount->state_counter;
         format(file);
     }
@@ -524,6 +538,8 @@ void special_write(fuse_req_t req, uint64_t nodeid, const char *data, size_t byt
         refuse_writeback(req, nodeid);
     else if (special_is_txn(nodeid))
         txn_file_write(req, data, bytes, fi);
+    else if (special_is_fleet(nodeid))
+        fleet_file_write(req, nodeid, data, bytes, fi);
     else
         write_order(req, nodeid, data, bytes, fi);
 }

@@ -13,6 +13,7 @@
  *     .raft/snapshot          the newest snapshot
  *     .raft/txn               transactions (txn_file.h). Not listed either; the rest of this
  *                             comment does not apply to it
+ *     .raft/volumes           volumes and their quotas (fleet_file.h). Likewise
  *     .raft/local/            the root of the local tree (nodeid.h)
  *     .raft/snapshots/TIME/   the root of a snapshot's tree (store/snapshot/history.h)
  *
@@ -78,6 +79,11 @@ int special_truncate(struct mount *m, uint64_t nodeid, struct stat *stat);
 unsigned special_poll(struct handle *handle, struct fuse_pollhandle *ph);
 
 bool special_is_txn(uint64_t nodeid);
+
+/* The files of fleet_file.h, whose text is what was set last. */
+#define SPECIAL_VOLUMES (NODEID_SPECIAL | 48)
+bool special_is_fleet(uint64_t nodeid);
+void special_set_text(struct handle *handle, const char *text, size_t bytes);
 
 /* .raft/events@INDEX, and the index; SPECIAL_EVENTS_NOW is that of .raft/events. */
 #define SPECIAL_EVENTS_NOW (((uint64_t)1 << 48) - 1)

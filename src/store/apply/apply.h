@@ -41,12 +41,18 @@ int apply_create_existing(struct txn *t, const struct command *c, const struct s
 /* The directory that a command names: -ESTALE if it is gone, -ENOTDIR if it is none. */
 int apply_get_dir(struct txn *t, uint64_t ino, struct inode *dir);
 
+/* 0 or -EDQUOT: whether the volume of `dir` has room for a new inode of this mode and size. */
+int apply_admit_new(struct txn *t, const struct inode *dir, uint32_t mode, uint64_t size_bytes);
+
 /* What the caller makes in `dir`; `mode` with the type. */
 struct inode apply_new_inode(struct txn *t, const struct command *c, const struct inode *dir,
                              uint32_t mode);
 
 /* The new inode gets what `dir` hands down to it; where that is nothing, the umask counts. */
 void apply_inherit(struct txn *t, const struct inode *dir, struct inode *inode, uint32_t umask);
+
+/* The bytes of attributes that apply_inherit() would add. */
+uint64_t apply_inherited_bytes(struct txn *t, const struct inode *dir, uint32_t mode);
 
 /* The inode has another mode, and its access control list follows. */
 void apply_follow_mode(struct txn *t, struct inode *inode);

@@ -13,6 +13,7 @@
 #include "store/apply/permit.h"
 #include "store/apply/rewrites.h"
 #include "store/tables/content.h"
+#include "store/tables/volumes.h"
 
 /* The data has changed: mtime, which differs from the one before, ctime, version. */
 static void touch_data(struct txn *t, struct inode *inode)
@@ -43,6 +44,12 @@ static bool write_kills_suid(const struct command *c)
     return (c->flags & COMMAND_KILL_SUID) && !permit_keeps_suid(&c->caller);
 }
 
+/* 0 or -EDQUOT. Sizes are at most STORE_MAX_FILE_BYTES. */
+static int admit_size(struct txn *t, const struct inode *inode, uint64_t size_bytes)
+{
+    return volumes_admit(t, inode, (int64_t)size_bytes - (int64_t)inode->attr.size_bytes, 0);
+}
+
 int apply_data(struct txn *t, const struct inode *inode, const struct command *c,
                struct store_result *r)
 {
@@ -52,7 +59,9 @@ int apply_data(struct txn *t, const struct inode *inode, const struct command *c
         return -EFBIG;
 
     struct inode after = *inode;
-    int error = rewrites_claim(t, c, &after);
+    int error = c->data_bytes ? admit_size(t, inode, offset + c->data_bytes) : 0;
+    if (error == 0)
+        error = rewrites_claim(t, c, &after);
     if (error)
         return error;
     content_resize(t, &after, end);
@@ -87,6 +96,8 @@ int apply_fallocate(struct txn *t, const struct command *c, struct store_result 
     if (!S_ISREG(before.attr.mode))
         return S_ISDIR(before.attr.mode) ? -EISDIR : -ENODEV;
     int error = content_check_range(c->mode, c->offset, c->size);
+    if (error == 0 && !(c->mode & FALLOC_FL_KEEP_SIZE))
+        error = admit_size(t, &before, c->offset + c->size);
     if (error)
         return error;
 
@@ -182,6 +193,8 @@ int apply_setattr(struct txn *t, const struct command *c, struct store_result *r
     if (error == 0)
         error = check_times(t, c, &before.attr);
     struct inode after = before;
+    if (error == 0 && (c->set & COMMAND_SET_SIZE))
+        error = admit_size(t, &before, c->size);
     if (error == 0 && (c->set & COMMAND_SET_SIZE))
         error = rewrites_claim(t, c, &after);
     if (error)

@@ -12,6 +12,7 @@
 
 #include "base/array.h"
 #include "store/apply/apply.h"
+#include "store/apply/apply_volumes.h"
 #include "store/apply/expiry.h"
 #include "store/apply/permit.h"
 #include "store/apply/rewrites.h"
@@ -19,6 +20,7 @@
 #include "store/orphans/orphans.h"
 #include "store/tables/content.h"
 #include "store/tables/inode_names.h"
+#include "store/tables/volumes.h"
 
 static struct name name_of(const struct command *c)
 {
@@ -49,6 +51,14 @@ static void touch_dir(struct txn *t, struct inode *dir, int links)
 
 /* ---- New inodes ---- */
 
+int apply_admit_new(struct txn *t, const struct inode *dir, uint32_t mode, uint64_t size_bytes)
+{
+    if (!volumes_of(t, dir))
+        return 0;
+    size_bytes += apply_inherited_bytes(t, dir, mode) + expiry_inherited_bytes(t, dir, mode);
+    return volumes_admit(t, dir, (int64_t)size_bytes, 1);
+}
+
 /* A sgid directory hands down its group, and one with a default list that. */
 struct inode apply_new_inode(struct txn *t, const struct command *c, const struct inode *dir,
                              uint32_t mode)
@@ -63,7 +73,8 @@ struct inode apply_new_inode(struct txn *t, const struct command *c, const struc
                                    .mtime_ns = t->stamp,
                                    .ctime_ns = t->stamp,
                                    .version = t->index,
-                                   .ordinal = t->ordinal}};
+                                   .ordinal = t->ordinal},
+                          .volume = volumes_of(t, dir)};
     tree_note_writer(t, &inode);
     if (S_ISDIR(mode)) {
         inode.attr.nlink = 2;
@@ -88,8 +99,10 @@ static int check_new(struct txn *t, const struct command *c, struct inode *dir,
     if (error)
         return error;
     *found = tree_find(t, c->parent, name_of(c), dentry);
-    return *found ? 0
-                  : permit_by_acl(t->sql, &c->caller, &dir->attr, PERMIT_WRITE | PERMIT_EXECUTE);
+    if (*found)
+        return 0;
+    error = permit_by_acl(t->sql, &c->caller, &dir->attr, PERMIT_WRITE | PERMIT_EXECUTE);
+    return error ? error : apply_check_unreserved(t, dir, name_of(c));
 }
 
 static void add_new(struct txn *t, const struct command *c, struct inode *dir,
@@ -151,6 +164,9 @@ int apply_create(struct txn *t, const struct command *c, struct store_result *r)
     uint64_t offset = c->flags & COMMAND_APPEND ? 0 : c->offset;
     if (offset > STORE_MAX_FILE_BYTES || c->data_bytes > STORE_MAX_FILE_BYTES - offset)
         return -EFBIG;
+    error = apply_admit_new(t, &dir, S_IFREG, c->data_bytes ? offset + c->data_bytes : 0);
+    if (error)
+        return error;
     struct inode inode = apply_new_inode(t, c, &dir, S_IFREG | (c->mode & 07777));
     error = rewrites_claim(t, c, &inode);
     if (error)
@@ -175,6 +191,8 @@ static int make(struct txn *t, const struct command *c, uint32_t mode, struct st
 {
     struct inode dir;
     int error = check_free(t, c, &dir);
+    if (error == 0)
+        error = apply_admit_new(t, &dir, mode, S_ISLNK(mode) ? c->data_bytes : 0);
     if (error)
         return error;
     struct inode inode = apply_new_inode(t, c, &dir, mode);
@@ -218,6 +236,11 @@ int apply_link(struct txn *t, const struct command *c, struct store_result *r)
         return -ESTALE;
     if (before.attr.nlink >= STORE_MAX_LINKS)
         return -EMLINK;
+    error = apply_check_same_volume(t, &before, &dir);
+    if (error == 0) /* a file without a name counts already */
+        error = volumes_admit(t, &dir, 0, before.attr.nlink > 0);
+    if (error)
+        return error;
     struct inode after = before;
     if (before.attr.nlink == 0)
         tmpfile_end(t, &before);
@@ -502,6 +525,10 @@ int apply_rename(struct txn *t, const struct command *c, struct store_result *r)
     int error = rename_end(t, c->parent, name_of(c), &from);
     if (error == 0)
         error = rename_end(t, c->new_parent, new_name_of(c), &to);
+    if (error == 0)
+        error = apply_check_same_volume(t, &from.dir, &to.dir);
+    if (error == 0)
+        error = apply_check_unreserved(t, &to.dir, to.name);
     if (error)
         return error;
     if (!from.exists)

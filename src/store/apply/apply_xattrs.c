@@ -59,6 +59,27 @@ static void put_acl(struct txn *t, struct inode *inode, const char *which, const
     xattrs_put(t, inode, xattrs_name(which), value, acl_encode(acl, value));
 }
 
+/* -EDQUOT, and nothing is put, if the inode's volume has no room. */
+static int put_new_acl(struct txn *t, struct inode *inode, const char *which, const struct acl *acl)
+{
+    uint8_t value[ACL_BYTES];
+    int error = xattrs_admit(t, inode, xattrs_name(which), acl_encode(acl, value));
+    if (error == 0)
+        put_acl(t, inode, which, acl);
+    return error;
+}
+
+uint64_t apply_inherited_bytes(struct txn *t, const struct inode *dir, uint32_t mode)
+{
+    struct acl acl;
+    uint8_t value[ACL_BYTES];
+    if (S_ISLNK(mode) || !get_acl(t, dir, ACL_DEFAULT, &acl))
+        return 0;
+    uint64_t value_bytes = acl_encode(&acl, value);
+    uint64_t bytes = S_ISDIR(mode) ? strlen(ACL_DEFAULT) + value_bytes : 0;
+    return acl_inherit(&acl, &mode) ? bytes : bytes + strlen(ACL_ACCESS) + value_bytes;
+}
+
 void apply_inherit(struct txn *t, const struct inode *dir, struct inode *inode, uint32_t umask)
 {
     struct acl acl;
@@ -84,15 +105,15 @@ void apply_follow_mode(struct txn *t, struct inode *inode)
 }
 
 /* An ACL that is equivalent to the mode is not stored. */
-static void set_access(struct txn *t, const struct command *c, struct inode *inode,
-                       const struct acl *acl)
+static int set_access(struct txn *t, const struct command *c, struct inode *inode,
+                      const struct acl *acl)
 {
     if (!permit_keeps_sgid(&c->caller, &inode->attr))
         inode->attr.mode &= ~(uint32_t)S_ISGID;
-    if (acl_to_mode(acl, &inode->attr.mode))
-        xattrs_remove(t, inode, xattrs_name(ACL_ACCESS));
-    else
-        put_acl(t, inode, ACL_ACCESS, acl);
+    if (!acl_to_mode(acl, &inode->attr.mode))
+        return put_new_acl(t, inode, ACL_ACCESS, acl);
+    xattrs_remove(t, inode, xattrs_name(ACL_ACCESS));
+    return 0;
 }
 
 static int set_acl(struct txn *t, const struct command *c, struct inode *inode)
@@ -106,14 +127,9 @@ static int set_acl(struct txn *t, const struct command *c, struct inode *inode)
         xattrs_remove(t, inode, name_of(c));
         return 0;
     }
-    if (is_named(name_of(c), ACL_ACCESS)) {
-        set_access(t, c, inode, &acl);
-        return 0;
-    }
-    if (!S_ISDIR(inode->attr.mode))
-        return -EACCES;
-    put_acl(t, inode, ACL_DEFAULT, &acl);
-    return 0;
+    if (is_named(name_of(c), ACL_ACCESS))
+        return set_access(t, c, inode, &acl);
+    return S_ISDIR(inode->attr.mode) ? put_new_acl(t, inode, ACL_DEFAULT, &acl) : -EACCES;
 }
 
 /* ---- Attributes ---- */
@@ -153,6 +169,8 @@ static int set(struct txn *t, const struct command *c, struct inode *inode)
         return -ENOSPC;
     bool expires = is_in(name, EXPIRY_SPACE);
     int error = expires ? expiry_check(t, c, inode) : 0;
+    if (error == 0)
+        error = xattrs_admit(t, inode, name, c->data_bytes);
     if (error)
         return error;
     xattrs_put(t, inode, name, c->data, c->data_bytes);

@@ -64,6 +64,9 @@ enum command_op {
     COMMAND_TRANSACTION_NO_GROWTH, /* one that only reads and deletes, so full disks take it */
     COMMAND_TICK,                  /* elapsed.h */
     COMMAND_RESUME_WAIT,           /* locks.h */
+    COMMAND_CREATE_VOLUME,         /* apply_volumes.h has all three */
+    COMMAND_SET_VOLUME,
+    COMMAND_REMOVE_VOLUME,
 };
 
 enum command_flags {

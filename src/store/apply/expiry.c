@@ -243,11 +243,30 @@ void expiry_follow(struct txn *t, const struct inode *inode, bool takes)
         put(t, &row);
 }
 
+static bool hands_down(const struct inode *dir, uint32_t mode)
+{
+    return dir->attr.has_xattrs && (S_ISREG(mode) || S_ISDIR(mode));
+}
+
+uint64_t expiry_inherited_bytes(struct txn *t, const struct inode *dir, uint32_t mode)
+{
+    uint64_t sum = 0;
+    if (!hands_down(dir, mode))
+        return 0;
+    for (size_t i = 0; i < sizeof(handed_down) / sizeof(handed_down[0]); i++) {
+        struct name name = xattrs_name(handed_down[i]);
+        ssize_t bytes = xattrs_get(t->sql, dir->attr.ino, name, NULL, 0);
+        if (bytes >= 0 && bytes <= TTL_TEXT_BYTES)
+            sum += name.bytes + (uint64_t)bytes;
+    }
+    return sum;
+}
+
 void expiry_inherit(struct txn *t, const struct inode *dir, struct inode *inode)
 {
     char value[TTL_TEXT_BYTES];
     bool any = false;
-    if (!dir->attr.has_xattrs || !(S_ISREG(inode->attr.mode) || S_ISDIR(inode->attr.mode)))
+    if (!hands_down(dir, inode->attr.mode))
         return;
     for (size_t i = 0; i < sizeof(handed_down) / sizeof(handed_down[0]); i++) {
         struct name name = xattrs_name(handed_down[i]);

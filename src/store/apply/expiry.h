@@ -51,6 +51,7 @@ void expiry_follow(struct txn *t, const struct inode *inode, bool takes);
 
 /* The new inode inherits the attributes of `dir`. */
 void expiry_inherit(struct txn *t, const struct inode *dir, struct inode *inode);
+uint64_t expiry_inherited_bytes(struct txn *t, const struct inode *dir, uint32_t mode);
 
 /* Call when an inode with extended attributes is changed or deleted. */
 void expiry_note_change(struct txn *t, const struct inode *inode);

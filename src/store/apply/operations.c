@@ -6,6 +6,7 @@
 
 #include "base/level.h"
 #include "store/apply/apply.h"
+#include "store/apply/apply_volumes.h"
 #include "store/apply/elapsed.h"
 #include "store/apply/expiry.h"
 #include "store/apply/rewrites.h"
@@ -180,6 +181,22 @@ static const struct operation operations[] = {
                       .work = WORK_LITTLE,
                       .level = 2,
                       .refused_before = EOPNOTSUPP},
+
+    [COMMAND_CREATE_VOLUME] = {.fields = {FIELD_INO, FIELD_MODE, FIELD_SIZE, FIELD_OFFSET},
+                               .apply = apply_create_volume,
+                               .level = LEVEL_VOLUMES,
+                               .refused_before = EOPNOTSUPP},
+
+    [COMMAND_SET_VOLUME] = {.fields = {FIELD_INO, FIELD_MODE, FIELD_SIZE, FIELD_OFFSET},
+                            .apply = apply_set_volume,
+                            .level = LEVEL_VOLUMES,
+                            .refused_before = EOPNOTSUPP},
+
+    [COMMAND_REMOVE_VOLUME] = {.fields = {FIELD_INO},
+                               .apply = apply_remove_volume,
+                               .level = LEVEL_VOLUMES,
+                               .refused_before = EOPNOTSUPP,
+                               .frees_space = true},
 };
 
 const struct operation *operation_find(unsigned op)

@@ -25,6 +25,8 @@ int tmpfile_create(struct txn *t, const struct command *c, struct store_result *
     int error = apply_get_dir(t, c->parent, &dir);
     if (error == 0)
         error = permit_by_acl(t->sql, &c->caller, &dir.attr, PERMIT_WRITE | PERMIT_EXECUTE);
+    if (error == 0)
+        error = apply_admit_new(t, &dir, S_IFREG, 0);
     if (error)
         return error;
     struct inode inode = apply_new_inode(t, c, &dir, S_IFREG | (c->mode & 07777));

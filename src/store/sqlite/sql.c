@@ -81,6 +81,7 @@ static const char *const texts[SQL_STATEMENTS] = {
     [SQL_DENTRY_LIST] = "SELECT d.name, d.cookie, d.ino, " INODE_COLUMNS
                         " FROM dentry d INDEXED BY dentry_order JOIN inode i ON i.ino = d.ino "
                         "WHERE d.parent=?1 AND d.cookie>?2 ORDER BY d.cookie",
+    [SQL_DENTRY_NAMES] = "SELECT name, ino, cookie FROM dentry WHERE parent=?1",
     [SQL_DENTRY_FROM] = "SELECT ino FROM dentry WHERE parent=?1 AND name>=?2 ORDER BY name LIMIT 1",
     [SQL_DENTRY_SHM] = "SELECT parent, name, ino FROM dentry WHERE substr(name, -4)=x'2d73686d' "
                        "OR substr(name, -5)=CAST('-lock' AS BLOB) OR name=CAST('lock.mdb' AS BLOB)",
@@ -180,6 +181,11 @@ static const char *const texts[SQL_STATEMENTS] = {
     [SQL_TICK_LIST] = "SELECT log_index, elapsed FROM tick ORDER BY log_index DESC",
     [SQL_TICK_PUT] = "INSERT INTO tick(log_index, elapsed) VALUES(?1,?2)",
     [SQL_TICK_DELETE] = "DELETE FROM tick WHERE log_index=?1",
+
+    [SQL_VOLUME_FROM] = "SELECT * FROM volume WHERE id>=?1 ORDER BY id",
+    [SQL_VOLUME_COUNT] = "SELECT count(*) FROM volume WHERE id>0",
+    [SQL_VOLUME_PUT] = "REPLACE INTO volume VALUES(?1,?2,?3,?4,?5,?6,?7,?8)",
+    [SQL_VOLUME_DELETE] = "DELETE FROM volume WHERE id=?1",
 
     [SQL_BODY_GET] = "SELECT hash, data FROM content WHERE ino=?1 AND n=?2 AND live",
     [SQL_BODY_LIST] = "SELECT n, data FROM content WHERE ino=?1 AND n BETWEEN ?2 AND ?3 AND live",

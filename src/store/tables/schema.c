@@ -47,6 +47,13 @@
     " PRIMARY KEY(ino, place)) WITHOUT ROWID;"                                         \
     "CREATE TABLE IF NOT EXISTS tick(log_index INTEGER PRIMARY KEY, elapsed INTEGER NOT NULL);"
 
+#define LEVEL_3_TABLES                                                                 \
+    "CREATE TABLE IF NOT EXISTS volume(id INTEGER PRIMARY KEY, root INTEGER NOT NULL," \
+    " bytes INTEGER NOT NULL, files INTEGER NOT NULL, quota_bytes INTEGER NOT NULL,"   \
+    " quota_files INTEGER NOT NULL, changed INTEGER NOT NULL, marks INTEGER NOT NULL);"
+
+#define LEVEL_TABLES LEVEL_1_TABLES LEVEL_2_TABLES LEVEL_3_TABLES
+
 /*
  * A row of `progress` with slot 0 is the state; slot -1 has the feature level in a, and is there
  * once it is above 0. Of the others, one with b = 0 is a session, whose id is in a; otherwise a
@@ -67,7 +74,7 @@ static const char tables[] =
     "CREATE TABLE dentry(parent INTEGER NOT NULL, name BLOB NOT NULL, ino INTEGER NOT NULL,"
     " cookie INTEGER NOT NULL, PRIMARY KEY(parent, name)) WITHOUT ROWID;"
     "CREATE UNIQUE INDEX dentry_order ON dentry(parent, cookie, ino);"
-    "CREATE TABLE body" BODY_COLUMNS ";" LEVEL_1_TABLES LEVEL_2_TABLES
+    "CREATE TABLE body" BODY_COLUMNS ";" LEVEL_TABLES
     "CREATE VIEW state AS SELECT a AS applied_index, b AS applied_term, c AS last_stamp,"
     " d AS next_cookie, e AS next_session, f AS keys, g AS bytes, h AS inodes, i AS fingerprint"
     " FROM progress WHERE slot = 0;"
@@ -117,7 +124,7 @@ int schema_claim(struct sql *sql, uint64_t incarnation)
     if (status < 0)
         return status;
     snprintf(text, sizeof(text),
-             "DROP TABLE IF EXISTS snapshot; " LEVEL_1_TABLES LEVEL_2_TABLES
+             "DROP TABLE IF EXISTS snapshot; " LEVEL_TABLES
              "UPDATE meta SET incarnation=%lld, format=max(format, %d)",
              (long long)incarnation, SCHEMA_FORMAT);
     return run_both(sql, "BEGIN IMMEDIATE", text, meta.format < SCHEMA_FORMAT ? upgrade : "");
@@ -138,6 +145,7 @@ static const char copying[] =
     "INSERT INTO expiry SELECT * FROM store.expiry;"
     "INSERT INTO rewrite SELECT * FROM store.rewrite;"
     "INSERT INTO tick SELECT * FROM store.tick;"
+    "INSERT INTO volume SELECT * FROM store.volume;"
     "INSERT INTO names SELECT 0, 0, x'' FROM store.names WHERE ino=0;"
     "INSERT INTO body SELECT ino, n, hash, data FROM store.content WHERE live;";
 
@@ -230,7 +238,7 @@ int schema_check(struct sql *sql, const char *path, uint64_t incarnation, char w
         return -ESTALE;
     }
     bool ready = meta.incarnation && meta.format >= SCHEMA_FORMAT;
-    status = ready ? sql_exec(sql, LEVEL_1_TABLES LEVEL_2_TABLES) : schema_claim(sql, incarnation);
+    status = ready ? sql_exec(sql, LEVEL_TABLES) : schema_claim(sql, incarnation);
     if (status < 0)
         snprintf(why, STORE_WHY_BYTES, "%s cannot be written: %s; check this node's disk", path,
                  strerror(-status));

@@ -9,7 +9,7 @@
  *     inode     attributes; `dotdot` is a directory's parent, a device's number, or how many holes
  *               a file has and, 2^25 times that, who wrote it last; `head` is the content's first
  *               chunk, as long as that has no more than TREE_HEAD_BYTES; bits 18 to 27 of `mode`
- *               are store_attr.ordinal
+ *               are store_attr.ordinal, bits 28 to 59 the volume
  *     body      all other content of files and symlinks, a chunk of STORE_CHUNK_BYTES a row
  *     garbage   which rows of `body` are nothing any more, and are still to be freed (garbage.h)
  *     xattr     extended attributes (xattrs.h), of the inodes that have bit 16 of `mode`
@@ -20,6 +20,7 @@
  *     tick      how much time had passed at which index (apply/elapsed.h)
  *     rewrite   claims on files that are being rewritten (apply/rewrites.h); the mark is bit 17
  *               of `mode`
+ *     volume    totals and quotas of each volume (volumes.h)
  *     names     from an inode to its names, where files expire (inode_names.h)
  *     dentry    (parent, name) -> inode; `cookie` orders a directory for readdir and never changes
  *     snapshot  only in a snapshot: its id

@@ -16,6 +16,7 @@
 #include "store/tables/inode_names.h"
 #include "store/tables/paths.h"
 #include "store/tables/schema.h"
+#include "store/tables/volumes.h"
 #include "store/tables/xattrs.h"
 
 enum { ROW_FIELDS = 12, INODE_FIELDS = 11, HEAD_PARAMETER = 12, HEAD_COLUMN = 10 };
@@ -82,6 +83,7 @@ void tree_save_state(struct txn *t)
     const uint64_t row[] = {state->applied_index, state->applied_term, state->last_stamp,
                             state->next_cookie,   state->next_session, state->keys,
                             state->bytes,         state->inodes,       state->fingerprint};
+    volumes_save(t);
     sqlite3_stmt *s = sql_get(t->sql, SQL_STATE_PUT);
     for (int i = 0; i < (int)(sizeof(row) / sizeof(row[0])); i++)
         sql_bind_u64(t->sql, s, i + 1, row[i]);
@@ -118,6 +120,7 @@ void tree_raise_level(struct txn *t, uint32_t level)
  * so that a plain file has the row that the first release gave it.
  */
 enum { MODE_BITS = 16, XATTRS_BIT = 16, MARK_BIT = 17, ORDINAL_SHIFT = 18, ORDINAL_BITS = 10 };
+enum { VOLUME_SHIFT = ORDINAL_SHIFT + ORDINAL_BITS };
 
 /* A file has both in its column: it has no more than 2^24 chunks. */
 enum { HOLE_BITS = 25 };
@@ -137,7 +140,7 @@ static uint64_t mode_column(const struct inode *inode)
 {
     return inode->attr.mode | (uint64_t)inode->attr.has_xattrs << XATTRS_BIT |
            (uint64_t)inode->attr.rewriting << MARK_BIT |
-           (uint64_t)inode->attr.ordinal << ORDINAL_SHIFT;
+           (uint64_t)inode->attr.ordinal << ORDINAL_SHIFT | (uint64_t)inode->volume << VOLUME_SHIFT;
 }
 
 static uint64_t dotdot_column(const struct inode *inode)
@@ -186,6 +189,7 @@ void tree_read_inode(sqlite3_stmt *s, int column, uint64_t ino, struct inode *in
                                       .mtime_ns = (int64_t)sql_u64(s, column + 6),
                                       .ctime_ns = (int64_t)sql_u64(s, column + 7),
                                       .version = sql_u64(s, column + 8)};
+    inode->volume = (uint32_t)(mode >> VOLUME_SHIFT);
     read_dotdot_column(sql_u64(s, column + 9), inode);
     content_count_blocks(inode);
     inode->head_bytes = 0;
@@ -262,6 +266,7 @@ static void count_inode(struct txn *t, const struct inode *inode, int sign)
     tree_count_row(t, (struct row_key){.order = ORDER_INODE, .id = inode->attr.ino},
                    by * inode_hash(inode));
     t->state.inodes += by;
+    volumes_count_inode(t, inode, sign);
     if (!S_ISDIR(inode->attr.mode)) {
         t->state.keys += by;
         t->state.bytes += by * inode->attr.size_bytes;
@@ -308,6 +313,14 @@ void tree_clear_mark(struct txn *t, struct inode *inode)
     change_set_inode(t, inode->attr.ino, inode, false);
 }
 
+void tree_set_volume(struct txn *t, struct inode *inode, uint32_t volume)
+{
+    count_inode(t, inode, -1);
+    inode->volume = volume;
+    put_inode(t, SQL_INODE_UPDATE, inode);
+    count_inode(t, inode, 1);
+}
+
 void tree_remove(struct txn *t, const struct inode *inode)
 {
     struct inode gone = *inode;
@@ -315,13 +328,15 @@ void tree_remove(struct txn *t, const struct inode *inode)
         content_resize(t, &gone, 0);
     if (inode->attr.has_xattrs) {
         expiry_forget(t, inode->attr.ino);
-        xattrs_remove_all(t, inode->attr.ino);
+        xattrs_remove_all(t, inode);
     }
     sqlite3_stmt *s = sql_get(t->sql, SQL_INODE_DELETE);
     sql_bind_u64(t->sql, s, 1, inode->attr.ino);
     sql_run(t->sql, s);
     count_inode(t, inode, -1);
     change_set_inode(t, inode->attr.ino, NULL, false);
+    if (volumes_is_root(t, inode))
+        volumes_remove(t, inode->volume);
 }
 
 /* ---- Names ---- */

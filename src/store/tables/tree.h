@@ -19,6 +19,7 @@
 #ifndef RAFTFS_STORE_TREE_H
 #define RAFTFS_STORE_TREE_H
 
+#include "store/fleet.h"
 #include "store/sqlite/sql.h"
 #include "store/store.h"
 
@@ -73,6 +74,8 @@ struct txn {
     enum paths_state paths;
     bool defer_deletes; /* all removed content becomes garbage, which reads none of its pages */
     bool garbage;       /* some was made, or names are to be added: store_reclaim() */
+    struct store_volume volume; /* the row that was used last (volumes.h) */
+    bool volume_is_dirty;
 };
 
 /*
@@ -86,6 +89,7 @@ struct inode {
     uint64_t dotdot; /* of a directory: its parent */
     uint64_t holes;  /* of a file: how many of its chunks have no content at all */
     uint64_t writer; /* of a file: tree_writer() of the node that changed its content last, or 0 */
+    uint32_t volume; /* volumes.h */
     uint16_t head_bytes;
     uint8_t head[TREE_HEAD_BYTES];
 };
@@ -115,6 +119,7 @@ enum tree_row {
     TREE_ROW_REWRITE,
     TREE_ROW_LOCK_WAIT,
     TREE_ROW_TICK,
+    TREE_ROW_VOLUME,
 };
 uint64_t tree_row_hash(enum tree_row kind, const uint64_t *fields, size_t count, const void *tail,
                        size_t tail_bytes);
@@ -176,6 +181,9 @@ void tree_remove(struct txn *t, const struct inode *inode); /* with all that is 
 
 /* Takes the mark of a rewrite off the inode. That is no change of the file: no ttl restarts. */
 void tree_clear_mark(struct txn *t, struct inode *inode);
+
+/* Moves an inode that is in no volume into one. No attribute changes, so no cache is told. */
+void tree_set_volume(struct txn *t, struct inode *inode, uint32_t volume);
 
 bool tree_find(struct txn *t, uint64_t parent, struct name name, struct dentry *dentry);
 void tree_link(struct txn *t, uint64_t parent, struct name name, const struct inode *inode);

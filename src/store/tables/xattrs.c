@@ -6,6 +6,7 @@
 #include <xxhash.h>
 
 #include "store/scrub.h"
+#include "store/tables/volumes.h"
 
 struct name xattrs_name(const char *text)
 {
@@ -116,24 +117,54 @@ static void drop_total(struct txn *t, uint64_t ino)
         total->ino = 0;
 }
 
-/* ---- Changes ---- */
+/* ---- Quotas ---- */
 
-static bool find(struct txn *t, uint64_t ino, struct name name, uint64_t *value_hash)
+uint64_t xattrs_bytes(struct txn *t, const struct inode *inode)
 {
-    sqlite3_stmt *s = get(t->sql, SQL_XATTR_GET, ino, name);
-    bool found = sql_step(t->sql, s);
-    if (found)
-        *value_hash = sql_u64(s, 0);
-    sql_done(s);
-    return found;
+    struct xattrs_total total = {0};
+    if (inode->attr.has_xattrs)
+        xattrs_list(t->sql, inode->attr.ino, add_up, &total);
+    return total.bytes;
 }
 
-static bool take_out(struct txn *t, uint64_t ino, struct name name)
+/* `value_bytes` is negative for an attribute that is not there. */
+static int64_t quota_bytes(struct name name, ssize_t value_bytes)
 {
-    uint64_t hash;
+    return value_bytes < 0 || xattrs_is_hidden(name) ? 0 : name.bytes + value_bytes;
+}
+
+int xattrs_admit(struct txn *t, const struct inode *inode, struct name name, size_t bytes)
+{
+    if (!inode->volume)
+        return 0;
+    ssize_t old_bytes = xattrs_get(t->sql, inode->attr.ino, name, NULL, 0);
+    return volumes_admit(t, inode, quota_bytes(name, (ssize_t)bytes) - quota_bytes(name, old_bytes),
+                         0);
+}
+
+/* ---- Changes ---- */
+
+/* The value's size, or -ENODATA. */
+static ssize_t find(struct txn *t, uint64_t ino, struct name name, uint64_t *value_hash)
+{
+    sqlite3_stmt *s = get(t->sql, SQL_XATTR_GET, ino, name);
+    ssize_t bytes = -ENODATA;
+    if (sql_step(t->sql, s)) {
+        *value_hash = sql_u64(s, 0);
+        bytes = sqlite3_column_bytes(s, 1);
+    }
+    sql_done(s);
+    return bytes;
+}
+
+static bool take_out(struct txn *t, const struct inode *inode, struct name name)
+{
+    uint64_t hash = 0, ino = inode->attr.ino;
     drop_total(t, ino);
-    if (!find(t, ino, name, &hash))
+    ssize_t bytes = find(t, ino, name, &hash);
+    if (bytes < 0)
         return false;
+    volumes_count_bytes(t, inode, -quota_bytes(name, bytes));
     count_row(t, ino, name, -row_hash(ino, name, hash));
     sql_run(t->sql, get(t->sql, SQL_XATTR_DELETE, ino, name));
     return true;
@@ -143,12 +174,13 @@ void xattrs_put(struct txn *t, struct inode *inode, struct name name, const void
                 size_t bytes)
 {
     uint64_t hash = XXH3_64bits(value, bytes);
-    take_out(t, inode->attr.ino, name);
+    take_out(t, inode, name);
     sqlite3_stmt *s = get(t->sql, SQL_XATTR_PUT, inode->attr.ino, name);
     sql_bind_u64(t->sql, s, 3, hash);
     sql_bind_blob(t->sql, s, 4, value, bytes);
     sql_run(t->sql, s);
     count_row(t, inode->attr.ino, name, row_hash(inode->attr.ino, name, hash));
+    volumes_count_bytes(t, inode, quota_bytes(name, (ssize_t)bytes));
     inode->attr.has_xattrs = true;
 }
 
@@ -163,14 +195,17 @@ static bool has_any(struct txn *t, uint64_t ino)
 
 bool xattrs_remove(struct txn *t, struct inode *inode, struct name name)
 {
-    if (!inode->attr.has_xattrs || !take_out(t, inode->attr.ino, name))
+    if (!inode->attr.has_xattrs || !take_out(t, inode, name))
         return false;
     inode->attr.has_xattrs = has_any(t, inode->attr.ino);
     return true;
 }
 
-void xattrs_remove_all(struct txn *t, uint64_t ino)
+void xattrs_remove_all(struct txn *t, const struct inode *inode)
 {
+    uint64_t ino = inode->attr.ino;
+    if (inode->volume)
+        volumes_count_bytes(t, inode, -(int64_t)xattrs_bytes(t, inode));
     drop_total(t, ino);
     sqlite3_stmt *s = sql_get(t->sql, SQL_XATTR_HASHES);
     sql_bind_u64(t->sql, s, 1, ino);

@@ -48,6 +48,12 @@ struct xattrs_total xattrs_total(struct txn *t, const struct inode *inode);
 void xattrs_keep_total(struct txn *t, const struct xattrs_total *total);
 void xattrs_total_add(struct xattrs_total *total, struct name name, size_t value_bytes, int sign);
 
+/* What an inode's attributes count against its volume's quota: names and values, but no hidden. */
+uint64_t xattrs_bytes(struct txn *t, const struct inode *inode);
+
+/* 0 or -EDQUOT: whether the inode's volume has room for xattrs_put() with a value of this size. */
+int xattrs_admit(struct txn *t, const struct inode *inode, struct name name, size_t bytes);
+
 /* The value's size, or -ENODATA. What does not fit into `room` bytes is left out. */
 ssize_t xattrs_get(struct sql *sql, uint64_t ino, struct name name, void *value, size_t room);
 
@@ -58,7 +64,7 @@ void xattrs_list(struct sql *sql, uint64_t ino,
 void xattrs_put(struct txn *t, struct inode *inode, struct name name, const void *value,
                 size_t bytes);
 bool xattrs_remove(struct txn *t, struct inode *inode, struct name name); /* false: is not there */
-void xattrs_remove_all(struct txn *t, uint64_t ino);
+void xattrs_remove_all(struct txn *t, const struct inode *inode);
 
 tree_scrub_fn xattrs_scrub_row;
 

@@ -20,7 +20,7 @@ _raftfsctl() {
     for ((i = 1; i < COMP_CWORD; i++)); do
         case ${COMP_WORDS[i]} in
         -m) mount=${COMP_WORDS[++i]} ;;
-        -o | -t | --if-revision) ((++i)) ;;
+        -o | -t | --quota | --files | --if-revision) ((++i)) ;;
         -*) ;;
         *) if [ -z "$command" ]; then command=${COMP_WORDS[i]}; else args+=("${COMP_WORDS[i]}"); fi ;;
         esac
@@ -30,14 +30,21 @@ _raftfsctl() {
     case $before:$command in
     -m:*) mapfile -t COMPREPLY < <(compgen -d -- "$word") && return ;;
     -o:*) words=json ;;
-    -t:* | --if-revision:*) return ;;
-    *:) words='get put txn status members watch wait lead restart snapshot backup verify lock -m -o -t --help --version' ;;
+    -t:* | --quota:* | --files:* | --if-revision:*) return ;;
+    *:) words='get put txn status members volume watch wait lead restart snapshot backup verify lock -m -o -t --help --version' ;;
     *:lead) words=$(_raftfsctl_members "$mount") ;;
     *:members)
         case ${#args[@]}:${args[0]-} in
         0:) words='add remove promote demote -m -o' ;;
         1:remove | 1:promote | 1:demote) words=$(_raftfsctl_members "$mount") ;;
         *:add) [[ $before != *[0-9] || ${#args[@]} -lt 3 ]] || words='voter nonvoter' ;;
+        esac
+        ;;
+    *:volume)
+        case ${#args[@]}:${args[0]-} in
+        0:) words='create list set remove -m -o' ;;
+        1:create | 1:set | 1:remove) mapfile -t COMPREPLY < <(_raftfsctl_keys "$mount" "$word") && return ;;
+        *:create | *:set) words='--quota --files' ;;
         esac
         ;;
     *:restart) words='-m -t' ;;

@@ -174,6 +174,14 @@ SCRIPTS = {
             grep value /mnt/raft/key
             """,
     },
+    "docs/fleets.md": {
+        "Create a volume": IN_MOUNT + """
+            await "feature_level: [3-9]"
+            {
+            BLOCK 0
+            } | grep "64M .* apps/web"
+            """,
+    },
     "docs/transactions.md": {
         "Writing one": IN_MOUNT + """
             await "feature_level: [2-9]"

@@ -32,6 +32,13 @@ foreach name : ['ephemeral', 'expiry', 'setter']
     env: {'RAFTFS_TEST_UNSAVED': '1'})
 endforeach
 
+foreach name : ['volumes']
+  exe = executable('test-store-' + name, 'test_' + name.underscorify() + '.c', 'volume_fixture.c',
+    include_directories: inc, link_whole: [store_cold, store_harness], link_with: [store_lib, base],
+    dependencies: [cmocka, isal, sqlite, xxhash, threads])
+  test('store-' + name, exe, suite: 'unit', timeout: 120)
+endforeach
+
 exe = executable('test-store-crash', 'test_crash.c', 'disk.c',
   include_directories: inc, link_whole: store_harness, link_with: [store_lib, base],
   dependencies: [cmocka, isal, sqlite, xxhash, threads, cc.find_library('dl', required: false)])

@@ -1,0 +1,91 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/special/fleet_file.h"
+
+#include <stdio.h>
+
+#include "fuse/file/propose.h"
+#include "fuse/special/fleet_text.h"
+#include "fuse/special/special.h"
+
+/* ---- Reading ---- */
+
+static int list_query(const struct request *r, struct query_result *result)
+{
+    return fleet_text_list_volumes(r->store, &result->value);
+}
+
+static void reply_opened(struct request *r)
+{
+    struct handle *handle;
+    if (r->status == 0)
+        r->status = special_open(r->fuse, r->nodeid, r->fi.flags, &handle);
+    if (r->status != 0) {
+        request_reply(r, r->status);
+        return;
+    }
+    special_set_text(handle, (const char *)r->result.value->data, r->result.value->bytes);
+    r->fi.fh = handle->id.key;
+    r->fi.direct_io = true;
+    if (!request_reply_open(r))
+        special_close(handle);
+}
+
+static void list(struct request *r)
+{
+    request_ask(r, list_query, reply_opened);
+}
+
+void fleet_file_open(fuse_req_t req, uint64_t nodeid, const struct fuse_file_info *fi)
+{
+    struct request *r = request_new(req, nodeid);
+    r->fi = *fi;
+    request_look(r, list);
+}
+
+/* ---- Writing ---- */
+
+struct write_request {
+    struct request request;
+    struct handle *file; /* the write keeps it open */
+    struct fleet_request parsed;
+};
+
+static void refuse(struct request *r, int status, const char *why)
+{
+    char text[FLEET_WHY_BYTES + 16];
+    int bytes = snprintf(text, sizeof(text), "error: %s\n", why);
+    special_set_text(request_state(r, struct write_request)->file, text, (size_t)bytes);
+    request_reply(r, status);
+}
+
+static void on_applied(struct request *r, int status, const struct store_result *result)
+{
+    char why[FLEET_WHY_BYTES];
+    if (status == 0) {
+        request_reply_written(r);
+        return;
+    }
+    status = fleet_text_explain(&request_state(r, struct write_request)->parsed.command, status,
+                                result, why);
+    refuse(r, status, why);
+}
+
+static void send_command(struct request *r)
+{
+    propose(r, &request_state(r, struct write_request)->parsed.command, SUBMIT_TREE, on_applied);
+}
+
+void fleet_file_write(fuse_req_t req, uint64_t nodeid, const char *data, size_t bytes,
+                      const struct fuse_file_info *fi)
+{
+    char why[FLEET_WHY_BYTES];
+    struct write_request *op = request_new_with(struct write_request, req, nodeid);
+    struct request *r = &op->request;
+    op->file = handle_of(req, fi);
+    r->bytes = bytes;
+    special_set_text(op->file, "", 0);
+    if (fleet_text_parse_volume(&op->parsed, data, bytes, why))
+        request_look(r, send_command); /* a node that has just started may not know the level */
+    else
+        refuse(r, -EINVAL, why);
+}

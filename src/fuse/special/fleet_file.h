@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * fleet_file.h - .raft/volumes, through which root and the node's user manage volumes.
+ *
+ * Opened for reading only, it has the list as of that open, after a barrier. Each write is one
+ * request (fleet_text.h), which becomes one command. After a refusal the same descriptor reads
+ * "error: REASON".
+ *
+ * Thread: the loop's.
+ */
+#ifndef RAFTFS_FUSE_SPECIAL_FLEET_FILE_H
+#define RAFTFS_FUSE_SPECIAL_FLEET_FILE_H
+
+#include <fuse_lowlevel.h>
+
+/* Both reply. */
+void fleet_file_open(fuse_req_t req, uint64_t nodeid, const struct fuse_file_info *fi);
+void fleet_file_write(fuse_req_t req, uint64_t nodeid, const char *data, size_t bytes,
+                      const struct fuse_file_info *fi);
+
+#endif

@@ -1,0 +1,172 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/special/fleet_text.h"
+
+#include <ctype.h>
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <strings.h>
+
+#include "base/array.h"
+#include "base/escape.h"
+#include "base/level.h"
+
+#define BLANKS " \t\r\n"
+
+/* ---- Lists ---- */
+
+__attribute__((format(printf, 2, 3))) static void print(struct array *text, const char *format, ...)
+{
+    char line[FLEET_LINE_BYTES];
+    va_list args;
+    va_start(args, format);
+    vsnprintf(line, sizeof(line), format, args);
+    va_end(args);
+    array_append(text, line, strlen(line));
+}
+
+static void print_path(struct array *text, const char *path)
+{
+    size_t bytes = strlen(path);
+    escape_encode(array_extend(text, escape_length(path, bytes)), path, bytes);
+}
+
+static int finish_list(struct array *list, int status, struct buf **text)
+{
+    if (status == 0)
+        *text = list->bytes ? buf_copy(list->data, (uint32_t)list->bytes) : buf_new(0);
+    array_free(list);
+    return status;
+}
+
+static void print_volume(void *list, const struct store_volume *v, const char *path)
+{
+    print_path(list, path);
+    print(list, " bytes=%" PRIu64 " quota=%" PRIu64 " files=%" PRIu64 " max_files=%" PRIu64 "\n",
+          v->bytes, v->quota_bytes, v->files, v->quota_files);
+}
+
+int fleet_text_list_volumes(struct store *store, struct buf **text)
+{
+    struct array list = {0};
+    return finish_list(&list, store_list_volumes(store, print_volume, &list), text);
+}
+
+/* ---- Requests ---- */
+
+/* The first word; NULL if there is none, or if the data is no line of text. */
+static const char *begin_line(struct fleet_request *request, const char *data, size_t bytes,
+                              char **rest)
+{
+    if (bytes >= sizeof(request->line) || memchr(data, '\0', bytes))
+        return NULL;
+    memcpy(request->line, data, bytes);
+    request->line[bytes] = '\0';
+    return strtok_r(request->line, BLANKS, rest);
+}
+
+static bool parse_number(const char *word, uint64_t most, uint64_t *number)
+{
+    char *end;
+    if (!word || !isdigit((unsigned char)*word))
+        return false;
+    *number = strtoull(word, &end, 10);
+    return *end == '\0' && *number > 0 && *number <= most;
+}
+
+/* Each may be given once. */
+static bool parse_quota(const char *word, const char *key, uint64_t *quota)
+{
+    return *quota == 0 && strncasecmp(word, key, strlen(key)) == 0 &&
+           parse_number(word + strlen(key), STORE_MAX_QUOTA, quota);
+}
+
+static enum command_op volume_op(const char *verb)
+{
+    if (strcasecmp(verb, "create") == 0)
+        return COMMAND_CREATE_VOLUME;
+    if (strcasecmp(verb, "set") == 0)
+        return COMMAND_SET_VOLUME;
+    return strcasecmp(verb, "remove") == 0 ? COMMAND_REMOVE_VOLUME : 0;
+}
+
+bool fleet_text_parse_volume(struct fleet_request *request, const char *data, size_t bytes,
+                             char why[FLEET_WHY_BYTES])
+{
+    char *rest = NULL;
+    struct command *c = &request->command;
+    const char *word = begin_line(request, data, bytes, &rest);
+    *c = (struct command){.op = word ? volume_op(word) : 0};
+    bool valid = c->op && parse_number(strtok_r(NULL, BLANKS, &rest), INT64_MAX, &c->ino);
+    while (valid && (word = strtok_r(NULL, BLANKS, &rest)))
+        valid = c->op != COMMAND_REMOVE_VOLUME && (parse_quota(word, "quota=", &c->size) ||
+                                                   parse_quota(word, "max_files=", &c->offset));
+    if (!valid)
+        snprintf(why, FLEET_WHY_BYTES,
+                 "write 'create INODE' or 'set INODE', with 'quota=BYTES' and 'max_files=N' from 1 "
+                 "to 2^60 if wanted, or 'remove INODE'");
+    return valid;
+}
+
+/* ---- Refusals ---- */
+
+static bool explain_creation(int status, const struct store_result *r, char why[FLEET_WHY_BYTES])
+{
+    const size_t most = FLEET_WHY_BYTES;
+    switch (-status) {
+    case EINVAL:
+        return snprintf(why, most, "the root of the mount cannot be a volume; name a directory");
+    case EEXIST:
+        return snprintf(why, most, "it is a volume already, or inside one; volumes do not nest");
+    case EXDEV:
+        return snprintf(why, most, "inode %" PRIu64 " is a volume; volumes do not nest",
+                        r->attr.ino);
+    case EMLINK:
+        return snprintf(why, most,
+                        "inode %" PRIu64 " has a hard link outside the directory; replace it by a "
+                        "copy",
+                        r->attr.ino);
+    case EPERM:
+        return snprintf(why, most,
+                        "inode %" PRIu64 " has a name that a volume's root reserves; rename it",
+                        r->attr.ino);
+    case E2BIG:
+        return snprintf(why, most,
+                        "it has more than %d entries; create an empty volume and move them there",
+                        STORE_VOLUME_FIRST_FILES);
+    case EDQUOT:
+    case ENFILE:
+        return snprintf(why, most,
+                        "it holds %" PRIu64 " %s, more than the quota; give a higher one",
+                        r->offset, status == -EDQUOT ? "bytes" : "files");
+    case ENOSPC:
+        return snprintf(why, most, "the cluster has the maximum of %d volumes", STORE_MAX_VOLUMES);
+    default:
+        return false;
+    }
+}
+
+static const char *reason(int status)
+{
+    switch (-status) {
+    case ESTALE:
+        return "the directory does not exist";
+    case ENOENT:
+        return "it is not a volume; see raftfsctl volume list";
+    default:
+        return strerror(-status);
+    }
+}
+
+int fleet_text_explain(const struct command *c, int status, const struct store_result *result,
+                       char why[FLEET_WHY_BYTES])
+{
+    if (status == -EOPNOTSUPP)
+        snprintf(why, FLEET_WHY_BYTES,
+                 "volumes need feature level %d; upgrade all members to raftfs 0.3.0 or later",
+                 LEVEL_VOLUMES);
+    else if (!result || c->op != COMMAND_CREATE_VOLUME || !explain_creation(status, result, why))
+        snprintf(why, FLEET_WHY_BYTES, "%s", reason(status));
+    return status == -ENFILE ? -EDQUOT : status;
+}

@@ -1,0 +1,116 @@
+/* SPDX-License-Identifier: MIT */
+#include "store/fleet.h"
+
+#include <string.h>
+
+#include "base/array.h"
+#include "base/level.h"
+#include "base/map.h"
+#include "store/store_state.h"
+#include "store/tables/volumes.h"
+
+int store_volume_of(struct store *s, uint64_t ino, struct store_volume *volume)
+{
+    int error;
+    struct inode inode;
+    if (store_level(s) < LEVEL_VOLUMES)
+        return -ENOENT;
+    struct sql *sql = query_begin_saved(s, &error);
+    if (!sql)
+        return error;
+    bool found =
+        tree_read(sql, ino, &inode) && inode.volume && volumes_read(sql, inode.volume, volume);
+    return query_end(s, sql, found ? 0 : -ENOENT);
+}
+
+/* ---- Paths ---- */
+
+/*
+ * A directory on the way to a volume. Its row has its parent but not its name, which takes a scan
+ * of that parent. So all are collected first, and each parent is scanned once.
+ */
+struct step {
+    struct map_link link; /* by inode number */
+    struct store_name name;
+};
+
+static struct step *find_step(const struct map *steps, uint64_t ino)
+{
+    return map_entry(map_find(steps, ino), struct step, link);
+}
+
+static void add_steps(struct sql *sql, struct map *steps, uint64_t ino)
+{
+    struct inode dir;
+    while (ino != STORE_ROOT_INO && !find_step(steps, ino) && tree_read(sql, ino, &dir)) {
+        struct step *step = memory_zalloc(sizeof(*step));
+        step->name.dir = dir.dotdot;
+        map_insert(steps, ino, &step->link);
+        ino = dir.dotdot;
+    }
+}
+
+static void name_steps(struct sql *sql, const struct map *steps, uint64_t parent)
+{
+    sqlite3_stmt *s = sql_get(sql, SQL_DENTRY_NAMES);
+    sql_bind_u64(sql, s, 1, parent);
+    while (sql_step(sql, s)) {
+        struct step *step = find_step(steps, sql_u64(s, 1));
+        if (!step)
+            continue;
+        struct name name = tree_name_column(s, 0);
+        step->name.bytes = name.bytes;
+        memcpy(step->name.text, name.text, name.bytes);
+    }
+    sql_done(s);
+}
+
+static const char *path_of(struct sql *sql, const struct map *steps, uint64_t ino,
+                           struct array *path)
+{
+    size_t bytes = 0;
+    for (struct step *s = find_step(steps, ino); s; s = find_step(steps, s->name.dir)) {
+        if (s->name.bytes == 0)
+            name_steps(sql, steps, s->name.dir);
+        bytes += s->name.bytes + 1u;
+    }
+    path->bytes = 0;
+    char *at = (char *)array_extend(path, bytes + 1) + bytes;
+    *at = '\0';
+    for (struct step *s = find_step(steps, ino); s; s = find_step(steps, s->name.dir)) {
+        at -= s->name.bytes;
+        memcpy(at, s->name.text, s->name.bytes);
+        *--at = '/';
+    }
+    return bytes ? at + 1 : at;
+}
+
+static void list_volumes(struct sql *sql, store_volume_fn *each, void *ctx)
+{
+    struct store_volume volume = {0};
+    struct array path = {0};
+    struct map steps;
+    map_init(&steps);
+    while (volumes_read_next(sql, &volume))
+        add_steps(sql, &steps, volume.root);
+    for (volume.id = 0; volumes_read_next(sql, &volume);)
+        each(ctx, &volume, path_of(sql, &steps, volume.root, &path));
+    map_for_each (link, &steps) {
+        map_remove(&steps, link);
+        memory_free(map_entry(link, struct step, link));
+    }
+    map_close(&steps);
+    array_free(&path);
+}
+
+int store_list_volumes(struct store *s, store_volume_fn *each, void *ctx)
+{
+    int error;
+    if (store_level(s) < LEVEL_VOLUMES)
+        return 0;
+    struct sql *sql = query_begin_saved(s, &error);
+    if (!sql)
+        return error;
+    list_volumes(sql, each, ctx);
+    return query_end(s, sql, 0);
+}

@@ -1,0 +1,173 @@
+# SPDX-License-Identifier: MIT
+"""Volumes and their quotas, on members."""
+import errno
+import os
+import subprocess
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from cluster import RAFTFS, Cluster, until_done
+from fleets import ctl, refused, volumes
+from released import released
+from transactions import attempt
+
+OPTIONS = ("-o", "timeout=30")
+
+
+def started(cluster, count):
+    cluster.start(count, OPTIONS)
+    for node in cluster.nodes:
+        node.wait_level()
+    return cluster.nodes
+
+
+def error_of(call, *args):
+    with pytest.raises(OSError) as e:
+        call(*args)
+    return errno.errorcode[e.value.errno]
+
+
+def test_commands(cluster):
+    node, = started(cluster, 1)
+    assert volumes(node) == {}
+    ctl(node, "volume", "create", "apps/web", "--quota", "64M", "--files", "10000")
+    ctl(node, "volume", "create", node.path("a b\n/"))
+    node.write("apps/web/key", "value")
+    assert volumes(node) == {"apps/web": dict(bytes=5, quota=64 << 20, files=1, max_files=10000),
+                             "a b\n": dict(bytes=0, quota=1 << 30, files=0, max_files=100000)}
+    assert [line.split() for line in ctl(node, "volume", "list").splitlines()] == [
+        ["USED", "QUOTA", "FILES", "MAX_FILES", "VOLUME"], ["5", "64M", "1", "10000", "apps/web"],
+        ["0", "1G", "0", "100000", r"a\040b\012"]]
+    df = subprocess.check_output(["df", "-k", "--output=size,used,itotal,iused", node.path("apps/web/key")])
+    assert df.split()[-4:] == [b"65536", b"4", b"10000", b"1"]
+    assert os.statvfs(node.path("apps")).f_files == os.statvfs(node.mount).f_files > 1 << 31
+
+    for text, size in ("1.5g", 3 << 29), ("10 KiB", 10240), ("2MB", 2000000), ("7", 7):
+        ctl(node, "volume", "set", "./apps//web/", "--quota", text)
+        assert volumes(node)["apps/web"] == dict(bytes=5, quota=size, files=1, max_files=10000)
+    for text in "0", "-1", "1e3", "5X", "inf", "2000P", "M":
+        refused(node, f"volume set apps/web --quota {text}", 2, "give a size")
+    refused(node, "volume set apps/web --files 1.5", 2, "give a number")
+    refused(node, "volume set apps/web", 2, "--quota")
+    refused(node, "volume create", 2, "PATH")
+    refused(node, "volume create ../outside", 2, "'..'")
+
+    assert not node.shell("mkdir -p old/sub; echo 123 >old/sub/f; ln old/sub/f link; ln -s old tmp").stderr
+    refused(node, "volume create old", 1, "old/sub/f has a hard link outside")
+    os.unlink(node.path("link"))
+    refused(node, "volume create old --quota 3", 1, "holds 4 bytes")
+    refused(node, "volume create old --files 1", 1, "holds 2 files")
+    refused(node, "volume create apps", 1, "apps/web is a volume")
+    refused(node, "volume create apps/web/new/deep", 1, "do not nest")
+    assert os.listdir(node.path("apps/web")) == ["key"]
+    refused(node, "volume create .", 1, "root of the mount")
+    refused(node, "volume create tmp/new", 1, "symbolic link")
+    refused(node, "volume create .raft/local/old", 1, "not in the replicated tree")
+    refused(node, "volume set old --files 5", 1, "not a volume")
+    refused(node, "volume remove missing", 1, "No such file")
+    for line in "", "create", "create 0", "remove 5 quota=1", "set 5 quota=1 quota=2", "x" * 5000:
+        assert error_of(node.write, ".raft/volumes", line + "\n") == "EINVAL"
+    for script in "cat .raft/volumes", "echo remove 5 >.raft/volumes":
+        r = subprocess.run(script, shell=True, cwd=node.mount, user=1000, capture_output=True, text=True)
+        assert "Permission denied" in r.stderr
+
+    os.rename(node.path("apps"), node.path("old/apps"))
+    os.rmdir(node.path("a b\n"))
+    assert list(volumes(node)) == ["old/apps/web"]
+    ctl(node, "volume", "remove", "old/apps/web")
+    assert volumes(node) == {} and node.read("old/apps/web/key") == "value"
+
+
+def test_boundary_and_quota(cluster):
+    node, = started(cluster, 1)
+    ctl(node, "volume", "create", "v", "--quota", "10", "--files", "3")
+    node.write("out", "1234")
+    assert error_of(os.rename, node.path("out"), node.path("v/in")) == "EXDEV"
+    assert error_of(os.link, node.path("out"), node.path("v/in")) == "EXDEV"
+    assert attempt(node.mount, "rename out v/in").error == "EXDEV"
+    assert node.shell("mv out v/in").returncode == 0
+    assert error_of(os.mkdir, node.path("v/.raft")) == "EPERM"
+
+    assert error_of(node.write, "v/in", "x" * 11) == "EDQUOT"
+    assert error_of(node.write, "v/new", "x" * 7) == "EDQUOT"
+    assert error_of(os.truncate, node.path("v/in"), 11) == "EDQUOT"
+    assert error_of(os.setxattr, node.path("v/in"), "user.a", b"1") == "EDQUOT"
+    assert attempt(node.mount, "put out 1", "put v/a 123", "put v/b 1234").error == "EDQUOT"
+    assert os.listdir(node.path("v")) == ["in"] and node.read("v/in") == "1234"
+    assert not os.path.exists(node.path("out"))
+    node.write("v/a", "123456")
+    node.write("v/empty", "")
+    for script in "touch v/more", "echo >v/more", "mkdir v/more", "ln v/a v/more":
+        r = node.shell(script)
+        assert r.returncode and "quota exceeded" in r.stderr, r
+    assert volumes(node)["v"] == dict(bytes=10, quota=10, files=3, max_files=3)
+    assert os.statvfs(node.path("v")).f_ffree == 0
+
+
+def test_racing_writers_snapshots_and_backups(cluster, top):
+    nodes = started(cluster, 3)
+    ctl(nodes[0], "volume", "create", "v", "--quota", "1000")
+
+    def fill(node):
+        for count in range(101):
+            try:
+                node.write(f"v/{node.name}-{count}", "x" * 10)
+            except OSError as e:
+                assert e.errno == errno.EDQUOT
+                return count
+
+    with ThreadPoolExecutor() as pool:
+        assert sum(pool.map(fill, nodes)) == 100
+    full = {"v": dict(bytes=1000, quota=1000, files=100, max_files=100000)}
+    assert [volumes(node) for node in nodes] == [full] * 3
+    ctl(nodes[1], "backup", f"{top}/backup.db")
+
+    new = Cluster(f"{top}/new")
+    try:
+        first = new.add("new1")
+        subprocess.run([RAFTFS, "--restore", f"{top}/backup.db", "-id", first.name, "-addr", first.address,
+                        "-data", first.data], check=True, capture_output=True)
+        first.start(options=OPTIONS)
+        first.wait_quorum(1)
+        second = new.add("new2")
+        second.start(join=first.address, options=OPTIONS)  # the log has nothing: it installs a snapshot
+        new.wait_whole()
+        assert volumes(second) == full
+        assert error_of(second.write, "v/more", "x") == "EDQUOT"
+        assert second.shell("rm v/*").returncode == 0
+        assert volumes(first)["v"]["bytes"] == 0
+        ctl(first, "verify", "--deep")
+    finally:
+        new.close()
+
+
+def test_volumes_wait_for_the_last_upgrade(cluster):
+    for _ in range(2):
+        cluster.add().program = released("fa7cf65")
+    cluster.start_all(OPTIONS)
+    first, last = cluster.nodes
+
+    def run_instead(node, program):
+        node.stop()
+        node.program = program
+        node.start(options=OPTIONS)
+        cluster.wait_whole()
+
+    first.wait_level(2)
+    assert first.shell("mkdir -p old/sub; echo value >old/sub/key; ln -s sub old/link").returncode == 0
+    refused(first, "volume list", 1, "0.3.0 or later")
+    run_instead(first, RAFTFS)
+    refused(first, "volume create new/dir", 1, "feature level 3")
+    assert volumes(first) == {} and not os.path.exists(last.path("new"))
+    until_done(lambda: first.write("old/key", "1"))
+    cluster.wait_equal()
+    run_instead(first, released("fa7cf65"))
+    ctl(first, "verify", "--deep")
+
+    for node in cluster.nodes:
+        run_instead(node, RAFTFS)
+    last.wait_level()
+    ctl(last, "volume", "create", "old")
+    assert volumes(first)["old"]["bytes"] == 10 and volumes(first)["old"]["files"] == 4
+    ctl(first, "verify", "--deep")

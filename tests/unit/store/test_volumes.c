@@ -1,0 +1,285 @@
+/* SPDX-License-Identifier: MIT */
+/* Volumes: their boundaries, totals and quotas. */
+#include "volume_fixture.h"
+
+#include <stdio.h>
+
+#include "base/array.h"
+#include "base/level.h"
+#include "store/apply/steps.h"
+
+static int do_link(uint64_t ino, uint64_t parent, const char *name)
+{
+    return apply((struct command){.op = COMMAND_LINK,
+                                  .ino = ino,
+                                  .parent = parent,
+                                  .name = name,
+                                  .name_bytes = (uint8_t)strlen(name)});
+}
+
+static uint64_t new_file(uint64_t parent, const char *name, const char *value)
+{
+    assert_int_equal(do_put(parent, name, value), 0);
+    return result.attr.ino;
+}
+
+static int create(uint64_t ino)
+{
+    return do_volume(COMMAND_CREATE_VOLUME, ino, 0, 0);
+}
+
+static bool is_in_volume(uint64_t ino)
+{
+    struct store_volume volume;
+    return store_volume_of(store, ino, &volume) != -ENOENT;
+}
+
+static void add_path(void *text, const struct store_volume *volume, const char *path)
+{
+    (void)volume;
+    snprintf((char *)text + strlen(text), 64, "%s;", path);
+}
+
+static const char *paths(void)
+{
+    static char text[512];
+    text[0] = '\0';
+    assert_int_equal(store_list_volumes(store, add_path, text), 0);
+    return text;
+}
+
+static void earlier_levels_have_no_volumes(void **state)
+{
+    (void)state;
+    assert_int_equal(apply_config("members", LEVEL_VOLUMES - 1), 0);
+    for (enum command_op op = COMMAND_CREATE_VOLUME; op <= COMMAND_REMOVE_VOLUME; op++)
+        assert_int_equal(command_refusal(op, LEVEL_VOLUMES - 1), -EOPNOTSUPP);
+    uint64_t dir = new_dir(ROOT, "dir");
+    new_file(dir, ".status", "value");
+    assert_false(is_in_volume(dir));
+    assert_string_equal(paths(), "");
+    assert_int_equal(ask_store(top, "SELECT max(mode >> 28) FROM inode"), 0);
+    assert_int_equal(ask_store(top, "SELECT count(*) FROM volume"), 0);
+}
+
+static void a_directory_becomes_a_volume_with_all_in_it(void **state)
+{
+    (void)state;
+    uint64_t dir = new_dir(new_dir(ROOT, "apps"), "web"), sub = new_dir(dir, "sub");
+    uint64_t file = new_file(sub, "file", "12345");
+    assert_int_equal(do_link(file, dir, "link"), 0);
+    struct store_attr before = attr_of(file);
+    assert_int_equal(create(dir), 0);
+    struct store_volume volume = volume_of(file);
+    assert_int_equal(volume.root, dir);
+    assert_int_equal(volume.bytes, 5);
+    assert_int_equal(volume.files, 3);
+    assert_int_equal(volume.quota_bytes, 1 << 30);
+    assert_int_equal(volume.quota_files, 100000);
+    assert_int_equal(attr_of(file).ctime_ns, before.ctime_ns);
+    harness_reopen();
+    assert_string_equal(paths(), "apps/web;");
+    check_volumes();
+}
+
+static void a_refusal_names_its_cause(void **state)
+{
+    (void)state;
+    uint64_t dir = new_dir(ROOT, "dir"), sub = new_dir(dir, "sub");
+    uint64_t file = new_file(sub, "file", "12345");
+    assert_int_equal(create(ROOT), -EINVAL);
+    assert_int_equal(create(file), -ENOTDIR);
+    assert_int_equal(create(file + 100), -ESTALE);
+    assert_int_equal(do_volume(COMMAND_CREATE_VOLUME, dir, STORE_MAX_QUOTA + 1, 0), -EINVAL);
+    assert_int_equal(do_volume(COMMAND_CREATE_VOLUME, dir, 4, 0), -EDQUOT);
+    assert_int_equal(result.offset, 5);
+    assert_int_equal(do_volume(COMMAND_CREATE_VOLUME, dir, 0, 1), -ENFILE);
+    assert_int_equal(result.offset, 2);
+
+    assert_int_equal(do_link(file, ROOT, "outside"), 0);
+    assert_int_equal(create(dir), -EMLINK);
+    assert_int_equal(result.attr.ino, file);
+    assert_int_equal(do_rename(ROOT, "outside", dir, ".raft", 0, root_user), 0);
+    assert_int_equal(create(dir), -EPERM);
+    assert_int_equal(result.attr.ino, file);
+    assert_int_equal(do_unlink(dir, ".raft", root_user), 0);
+    assert_string_equal(paths(), "");
+
+    assert_int_equal(do_volume(COMMAND_CREATE_VOLUME, sub, 5, 1), 0);
+    assert_int_equal(create(sub), -EEXIST);
+    assert_int_equal(create(dir), -EXDEV);
+    assert_int_equal(result.attr.ino, sub);
+    assert_int_equal(do_volume(COMMAND_SET_VOLUME, dir, 1, 1), -ENOENT);
+    assert_int_equal(do_volume(COMMAND_REMOVE_VOLUME, file, 0, 0), -ENOENT);
+}
+
+static void the_first_size_is_bounded(void **state)
+{
+    (void)state;
+    enum { AT_ONCE = 500 };
+    char path[32];
+    uint64_t dir = new_dir(ROOT, "dir");
+    for (int made = 0; made < STORE_VOLUME_FIRST_FILES; made += AT_ONCE) {
+        struct array steps = {0};
+        for (int i = 0; i < AT_ONCE; i++) {
+            size_t bytes = (size_t)snprintf(path, sizeof(path), "dir/%d", made + i);
+            steps_add(&steps, &(struct step){STEP_MKDIR, (uint16_t)(i + 1), .path = {path, bytes}});
+        }
+        assert_int_equal(apply((struct command){.op = COMMAND_TRANSACTION,
+                                                .data = steps.data,
+                                                .data_bytes = (uint32_t)steps.bytes}),
+                         0);
+        array_free(&steps);
+    }
+    new_file(dir, "more", "");
+    assert_int_equal(create(dir), -E2BIG);
+    assert_int_equal(do_unlink(dir, "more", root_user), 0);
+    assert_int_equal(create(dir), 0);
+    assert_int_equal(volume_of(dir).files, STORE_VOLUME_FIRST_FILES);
+}
+
+static void nothing_crosses_the_boundary(void **state)
+{
+    (void)state;
+    const uint64_t dirs[] = {new_volume("v", 0, 0), new_volume("w", 0, 0), new_dir(ROOT, "out")};
+    for (int i = 0; i < 3; i++)
+        new_file(dirs[i], "file", "value");
+    for (int from = 0; from < 3; from++)
+        for (int to = 0; to < 3; to++) {
+            int status = from == to ? 0 : -EXDEV;
+            assert_int_equal(do_link(ino_of(dirs[from], "file"), dirs[to], "link"), status);
+            do_unlink(dirs[to], "link", root_user);
+            assert_int_equal(
+                do_rename(dirs[from], "file", dirs[to], "file", COMMAND_EXCHANGE, root_user),
+                status);
+        }
+    assert_int_equal(do_rename(ROOT, "w", dirs[0], "w", 0, root_user), -EXDEV);
+    assert_int_equal(do_rename(ROOT, "w", dirs[2], "moved", 0, root_user), 0);
+    assert_string_equal(paths(), "v;out/moved;");
+    assert_int_equal(do_put(dirs[0], ".status", ""), -EPERM);
+    assert_int_equal(do_rename(dirs[0], "file", dirs[0], ".raft", 0, root_user), -EPERM);
+    assert_int_equal(do_put(new_dir(dirs[0], "sub"), ".status", ""), 0);
+    check_volumes();
+}
+
+static void a_removed_volume_is_an_ordinary_directory(void **state)
+{
+    (void)state;
+    uint64_t dir = new_volume("v", 5, 1), file = new_file(dir, "file", "12345");
+    uint32_t first_id = volume_of(dir).id;
+    assert_int_equal(do_volume(COMMAND_REMOVE_VOLUME, dir, 0, 0), 0);
+    assert_false(is_in_volume(file));
+    assert_int_equal(do_write(file, 5, "678", 3, 0), 0);
+    assert_int_equal(do_link(file, ROOT, "link"), 0);
+    assert_int_equal(do_rename(ROOT, "link", dir, "link", 0, root_user), 0);
+    assert_int_equal(create(dir), 0);
+    assert_true(volume_of(file).id > first_id);
+    assert_int_equal(volume_of(file).bytes, 8);
+    check_volumes();
+
+    new_volume("deleted", 0, 0);
+    new_volume("replaced", 0, 0);
+    new_dir(ROOT, "plain");
+    assert_int_equal(do_rmdir(ROOT, "deleted", root_user), 0);
+    assert_int_equal(do_rename(ROOT, "plain", ROOT, "replaced", 0, root_user), 0);
+    assert_string_equal(paths(), "v;");
+}
+
+static void a_volume_over_its_quota_can_only_shrink(void **state)
+{
+    (void)state;
+    uint64_t dir = new_volume("v", 10, 2), file = new_file(dir, "a", "12345");
+    assert_int_equal(do_put(dir, "b", "123456"), -EDQUOT);
+    assert_int_equal(ino_of(dir, "b"), 0);
+    new_file(dir, "b", "12345");
+    assert_int_equal(do_put(dir, "c", ""), -EDQUOT);
+    assert_int_equal(do_put(dir, "a", "123456"), -EDQUOT);
+    assert_string_equal(content_of(file), "12345");
+    assert_int_equal(do_volume(COMMAND_SET_VOLUME, dir, 1, 0), 0);
+    assert_int_equal(volume_of(dir).quota_files, 2);
+    assert_int_equal(do_put(dir, "a", "54321"), 0);
+    assert_int_equal(do_put(dir, "a", "1"), 0);
+    assert_int_equal(do_put(dir, "a", "12"), -EDQUOT);
+    assert_int_equal(do_rename(dir, "a", dir, "c", 0, root_user), 0);
+    assert_int_equal(do_unlink(dir, "b", root_user), 0);
+    assert_int_equal(do_put(dir, "empty", ""), 0);
+    check_volumes();
+}
+
+/* ---- Random commands ---- */
+
+static bool exceeds(const struct store_volume *after, const struct store_volume *before)
+{
+    return (after->bytes > before->bytes && after->bytes > before->quota_bytes) ||
+           (after->files > before->files && after->files > before->quota_files);
+}
+
+/* Without the quotas the refused command succeeds, and exceeds one of them. */
+static void check_refusal(struct sender *sender, struct command c, uint64_t root)
+{
+    struct store_volume before = volume_of(root);
+    c.claim = c.ends_claim = 0;
+    do_volume(COMMAND_SET_VOLUME, root, STORE_MAX_QUOTA, STORE_MAX_QUOTA);
+    assert_int_equal(send_as(sender, c), 0);
+    struct store_volume after = volume_of(root);
+    assert_true(exceeds(&after, &before));
+}
+
+/* The quotas stay just above what is in use, so that most changes come close to them. */
+static void totals_and_quotas_are_exact(void **state)
+{
+    (void)state;
+    unsigned refused = 0, done = 0;
+    random_seed(1);
+    const uint64_t v = new_volume("v", 0, 0), w = new_dir(ROOT, "w");
+    const uint64_t first[] = {v, w, new_dir(ROOT, "out"), new_dir(v, "a")};
+    for (int i = 0; i < 4; i++) {
+        new_file(first[i], "kept", "");
+        random_remember(first[i]);
+    }
+    struct sender senders[] = {open_sender(6, 1), open_sender(7, 1)};
+    for (unsigned i = 1; i <= 1500; i++) {
+        if (i % 400 == 0)
+            senders[1] = open_sender(7, i);
+        struct store_volume before = volume_of(v);
+        if (i % 5 == 0 || before.quota_files == STORE_MAX_QUOTA) {
+            uint64_t room = random_below(2) ? random_below(150) : random_below(5000);
+            do_volume(COMMAND_SET_VOLUME, v, before.bytes + 1 + room,
+                      before.files + random_below(3));
+            before = volume_of(v);
+        }
+        if (i % 100 == 0)
+            do_volume(is_in_volume(w) ? COMMAND_REMOVE_VOLUME : COMMAND_CREATE_VOLUME, w, 0, 0);
+        struct sender *sender = &senders[random_below(2)];
+        struct command c = random_command(sender);
+        int status = send_as(sender, c);
+        struct store_volume after = volume_of(v);
+        assert_false(exceeds(&after, &before));
+        if (status != 0 && !c.ends_claim)
+            assert_memory_equal(&after.root, &before.root, 5 * sizeof(uint64_t));
+        if (status == -EDQUOT && c.op != COMMAND_TRANSACTION)
+            check_refusal(sender, c, v);
+        refused += status == -EDQUOT;
+        done += status == 0;
+        if (i % 10 == 0)
+            check_volumes();
+    }
+    assert_true(refused > 50 && done > 500);
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, volume_setup, harness_teardown)
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(earlier_levels_have_no_volumes, harness_setup,
+                                        harness_teardown),
+        TEST(a_directory_becomes_a_volume_with_all_in_it),
+        TEST(a_refusal_names_its_cause),
+        TEST(the_first_size_is_bounded),
+        TEST(nothing_crosses_the_boundary),
+        TEST(a_removed_volume_is_an_ordinary_directory),
+        TEST(a_volume_over_its_quota_can_only_shrink),
+        TEST(totals_and_quotas_are_exact),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
