@@ -32,6 +32,7 @@
  *                              follower read leases, and their messages (raft/core/grant.c)
  *     3      version 0.3.0     rename keeps the cookie of a replaced name (store/tables/tree.h);
  *                              RESUME_WAIT (store/locks/locks.h);
+ *                              transactions on modes, links and subtrees (store/apply/steps.h);
  *                              a removed member's session ends (store/apply/session.h);
  *                              root has only the capabilities that it lists (store/apply/permit.h);
  *                              the close of a rewrite that ended early (store/apply/rewrites.h)
@@ -57,6 +58,7 @@ enum {
     LEVEL_RESUMED_WAITS = 3,
     LEVEL_REMOVAL_ENDS_SESSION = 3,
     LEVEL_VOLUMES = 3,
+    LEVEL_TREE_STEPS = 3,
     LEVEL_HIGHEST = 3, /* that this program understands */
 };
 

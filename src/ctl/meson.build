@@ -2,5 +2,6 @@ raftfsctl = executable('raftfsctl', 'backup.c', 'facts.c', 'find.c', 'json.c', '
   'fleet.c', 'volumes.c',
   'large_values.c', 'locked.c', 'members.c',
   'admin.c', 'raftfsctl.c', 'restart.c', 'results.c', 'show.c', 'supervisor.c',
-  'verify.c', 'watch.c', '../base/duration.c', '../base/escape.c', '../base/text.c', build_c,
+  'verify.c', 'watch.c', '../base/duration.c', '../base/escape.c', '../base/text.c',
+  'txn_client.c', '../base/memory.c', '../base/report.c', build_c,
   include_directories: inc, dependencies: threads, install: true)

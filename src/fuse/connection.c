@@ -14,6 +14,7 @@
 #include "base/report.h"
 #include "fuse/mount_state.h"
 #include "fuse/ops/ops.h"
+#include "fuse/special/txn_file.h"
 
 enum {
     OPTIONS_BYTES = 4096,
@@ -85,6 +86,7 @@ static const struct fuse_lowlevel_ops operations = {
     .setattr = op_setattr,
     .fallocate = op_fallocate,
     .lseek = op_lseek,
+    .ioctl = txn_file_ioctl,
     .setxattr = op_setxattr,
     .getxattr = op_getxattr,
     .listxattr = op_listxattr,

@@ -39,6 +39,7 @@ static bool must_hold_back(struct mount *m, const struct fuse_in_header *in)
         inode = inode_find(m, inode_resolve(m, in->nodeid));
         return inode && inode->locks;
     case FUSE_WRITE:
+    case FUSE_IOCTL:
         return special_is_txn(in->nodeid);
     case FUSE_INTERRUPT:
         return is_held_back(&m->suspension, ((const struct fuse_interrupt_in *)(in + 1))->unique);

@@ -5,6 +5,7 @@ sources = files(
   'apply/command.c', 'apply/elapsed.c', 'apply/setter.c', 'apply/events.c', 'apply/expiry.c', 'apply/tmpfile.c',
   'apply/operations.c', 'apply/permit.c', 'apply/rewrites.c',
   'apply/session.c', 'apply/session_table.c', 'apply/steps.c', 'apply/transaction.c',
+  'apply/transaction_change.c', 'apply/transaction_paths.c', 'apply/transaction_read.c',
   'cache/cache.c', 'cache/unsaved.c',
   'apply/apply_volumes.c', 'tables/volumes.c',
   'locks/conflicts.c', 'locks/local_locks.c', 'locks/lock_leases.c', 'locks/lock_queue.c',

@@ -19,6 +19,7 @@
 #include "store/apply/expiry.h"
 #include "store/apply/permit.h"
 #include "store/apply/rewrites.h"
+#include "store/apply/transaction.h"
 #include "store/locks/lock_leases.h"
 #include "store/locks/locks.h"
 #include "store/orphans/orphan_xattrs.h"
@@ -411,6 +412,22 @@ int store_listxattr(struct store *s, uint64_t ino, bool trusted, struct buf **na
         *names = NULL;
     }
     return status;
+}
+
+int store_read_transaction(struct store *s, const struct command *c, struct store_result *result)
+{
+    int error;
+    *result = (struct store_result){0};
+    struct txn t = {.sql = query_begin_saved(s, &error)};
+    if (!t.sql)
+        return error;
+    tree_load_state(t.sql, &t.state);
+    error = query_end(s, t.sql, transaction_read(&t, c, result));
+    if (error) {
+        buf_unref(result->output);
+        result->output = NULL;
+    }
+    return error;
 }
 
 int store_find_lock(struct store *s, const struct command *lock, struct store_lock *found)

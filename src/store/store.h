@@ -435,6 +435,13 @@ int store_has_ttl(struct store *store, uint64_t ino, bool *has);
  */
 int store_writer(struct store *store, uint64_t ino, struct store_attr *attr, uint64_t *writer);
 
+/*
+ * Runs a transaction that changes nothing (apply/transaction.h) on one state of this replica. The
+ * result is that of its command, with the index of that state.
+ */
+int store_read_transaction(struct store *store, const struct command *command,
+                           struct store_result *result);
+
 /* A lock that stands in the way. */
 struct store_lock {
     uint64_t session;

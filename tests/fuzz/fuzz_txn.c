@@ -30,19 +30,52 @@ static void print_word(struct array *out, struct slice word)
     escape_encode(array_extend(out, escape_length(word.data, word.bytes)), word.data, word.bytes);
 }
 
+static void print_options(struct array *out, const struct step *step)
+{
+    print(out, step_options(step) & STEP_VALUES ? " values" : "");
+    print(out, step_options(step) & STEP_XATTRS ? " xattrs" : "");
+    print(out, step_options(step) & STEP_PREFIX ? " prefix" : "");
+    print_word(out, step_prefix(step));
+}
+
+static void print_argument(struct array *out, const struct step *step)
+{
+    char numbers[64] = "";
+    uint32_t uid = (uint32_t)(step->number >> 32), gid = (uint32_t)step->number;
+    if (step->kind == STEP_IF_REVISION || step->kind == STEP_IF_TAG) {
+        snprintf(numbers, sizeof(numbers), " %" PRIu64, step->number);
+    } else if (step->kind == STEP_CHMOD) {
+        snprintf(numbers, sizeof(numbers), " %" PRIo64, step->number);
+    } else if (step->kind == STEP_CHOWN && uid != STEP_SAME_ID && gid != STEP_SAME_ID) {
+        snprintf(numbers, sizeof(numbers), " %u:%u", uid, gid);
+    } else if (step->kind == STEP_CHOWN) {
+        snprintf(numbers, sizeof(numbers), gid == STEP_SAME_ID ? " %u" : " :%u", uid & gid);
+    } else if (step->kind == STEP_LIST || step->kind == STEP_RMTREE) {
+        print_options(out, step);
+    } else if (step->kind == STEP_SETXATTR) {
+        size_t skipped = step_attribute(step).bytes + 1;
+        print_word(out, step_attribute(step));
+        print_word(out,
+                   (struct slice){step->argument.data + skipped, step->argument.bytes - skipped});
+    } else {
+        print_word(out, step->argument);
+    }
+    print(out, numbers);
+}
+
 static void print_step(struct array *out, const struct step *step)
 {
-    static const char *const names[] = {"",    " exists", " absent", " revision", " equals",
-                                        "get", "put",     "delete",  "mkdir",     "rename"};
-    char number[32];
-    snprintf(number, sizeof(number), " %" PRIu64, step->number);
-    print(out, step_is_condition(step) ? "if" : names[step->kind]);
+    static const char *const names[] = {
+        "",       " exists", " absent", " revision", " equals", "get",      "put",
+        "delete", "mkdir",   "rename",  "",          "",        " tag",     "stat",
+        "rmtree", "mkdirs",  "chmod",   "chown",     "symlink", "setxattr", "removexattr"};
+    const char *name = names[step->kind];
+    if (step->kind == STEP_LIST && (step_options(step) & STEP_NAMES))
+        name = step_options(step) & STEP_DEEP ? "tree" : "list";
+    print(out, step_is_condition(step) ? "if" : name);
     print_word(out, step->path);
-    print(out, step_is_condition(step) ? names[step->kind] : "");
-    if (step->kind == STEP_IF_REVISION)
-        print(out, number);
-    else
-        print_word(out, step->argument);
+    print(out, step_is_condition(step) ? name : "");
+    print_argument(out, step);
 }
 
 static void expect_round_trip(const struct txn_text *text)

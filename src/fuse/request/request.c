@@ -359,6 +359,13 @@ void request_reply_written(struct request *r)
     finish(r);
 }
 
+void request_reply_ioctl(struct request *r)
+{
+    begin_end(r);
+    fuse_reply_ioctl(r->fuse, 0, NULL, 0);
+    finish(r);
+}
+
 void request_reply_lock(struct request *r, const struct flock *found)
 {
     if (!begin_answer(r))

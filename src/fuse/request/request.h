@@ -226,6 +226,7 @@ static inline pid_t request_walker(const struct request *r)
 void request_reply(struct request *r, int status);
 void request_reply_changed(struct request *r, int status, const struct store_result *result);
 void request_reply_written(struct request *r); /* r->bytes */
+void request_reply_ioctl(struct request *r);
 
 /* Frees it without a reply, which is left to the successor. */
 void request_drop(struct request *r);

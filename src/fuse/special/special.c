@@ -27,7 +27,7 @@ enum {
      * would find an end of file without asking.
      */
     SHOWN_BYTES = 4096,
-    TXN_SHOWN_BYTES = 2 << 20, /* its results are read at the offset after its text */
+    TXN_SHOWN_BYTES = 40 << 20, /* its results are read at the offset after its text */
     DAY_S = 24 * 60 * 60,
 };
 

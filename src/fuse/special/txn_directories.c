@@ -25,9 +25,10 @@ int txn_directories_find(struct store *store, const struct txn_text *text,
     struct step step;
     int found = 0;
     while (found == 0 && steps_next(&steps, &step)) {
-        if (step.kind == STEP_DELETE || step.kind == STEP_RENAME)
+        if ((STEPS_REMOVING & 1u << step.kind) || step.kind == STEP_RENAME)
             found = is_directory(store, step.path);
-        if (found == 0 && step.kind == STEP_RENAME && txn_text_has(text, STEP_MKDIR))
+        if (found == 0 && step.kind == STEP_RENAME &&
+            (txn_text_has(text, STEP_MKDIR) || txn_text_has(text, STEP_MKDIRS)))
             found = is_directory(store, step.argument); /* its source may be new */
     }
     result->number = found > 0;

@@ -15,7 +15,7 @@
 #include "fuse/request/query.h"
 #include "fuse/special/txn_text.h"
 
-/* A query's body. result->number: whether a `delete` or `rename` names a directory of the store. */
+/* A query's body. result->number: whether a removal or `rename` names a directory of the store. */
 int txn_directories_find(struct store *store, const struct txn_text *text,
                          struct query_result *result);
 

@@ -49,12 +49,15 @@ struct txn_file {
     uint64_t read_end;
 };
 
-/* A WRITE's. Queries run on other threads, which cannot find the file by its handle. */
+/* A WRITE's or an IOCTL's. Queries run on other threads, which cannot find the file by its handle.
+ */
 struct txn_request {
     struct request request;
     const struct txn_text *text;
     struct command_caller caller; /* of `commit` */
     uint32_t umask;
+    struct array steps; /* of a query: the text's, and the caller's rewrites */
+    uint64_t session;   /* likewise */
 };
 
 struct txn_file *txn_file_open(struct mount *m, uid_t uid, gid_t gid)
@@ -143,9 +146,25 @@ static void fail(struct request *r, int error, uint64_t line, const char *why)
 
 static bool reads_only(const struct request *r)
 {
-    const struct txn_text *text = &file_of(r)->text;
-    return !txn_text_has(text, STEP_PUT) && !txn_text_has(text, STEP_DELETE) &&
-           !txn_text_has(text, STEP_MKDIR) && !txn_text_has(text, STEP_RENAME);
+    return !(file_of(r)->text.kinds & STEPS_CHANGING);
+}
+
+static void reply_taken(struct request *r)
+{
+    if (r->opcode == FUSE_IOCTL)
+        request_reply_ioctl(r);
+    else
+        request_reply_written(r);
+}
+
+static const char *explain_too_much(const struct request *r)
+{
+    unsigned kinds = file_of(r)->text.kinds;
+    if (!(kinds & STEPS_OF_TREES))
+        return "the results exceed 1 MiB";
+    return reads_only(r) && (kinds & 1u << STEP_LIST)
+               ? "the results exceed 32 MiB"
+               : "it exceeds a limit: 10000 names, 1 MiB of results, or 64 KiB in an attribute";
 }
 
 static const char *explain(const struct request *r, int error)
@@ -160,10 +179,7 @@ static const char *explain(const struct request *r, int error)
     case ETXTBSY:
         return "it is running on this node; put another file and rename it";
     case E2BIG:
-        return "the results exceed 1 MiB";
-    case EOPNOTSUPP:
-        return "transactions need feature level 2: every member must have run raftfs 0.2.0 or "
-               "later";
+        return explain_too_much(r);
     case EROFS:
         return "no quorum; nothing was changed";
     case ETIMEDOUT:
@@ -193,15 +209,16 @@ static void succeed(struct request *r, const struct store_result *result)
         file->read_error = ENOBUFS;
     else if (result->output)
         array_append(&file->output, result->output->data, result->output->bytes);
-    else if (txn_text_has(&file->text, STEP_GET))
+    else if (file->text.kinds & STEPS_READING)
         file->read_error = ESTALE;
     update_charge(file);
     txn_turns_free(&file->turns);
-    handle_note_transaction(r->mount, result->offset, r->caller);
-    notify_drain(r, request_reply_written);
+    if (!reads_only(r))
+        handle_note_transaction(r->mount, result->offset, r->caller);
+    notify_drain(r, reply_taken);
 }
 
-/* ---- Committing ---- */
+/* ---- Waiting for rewrites ---- */
 
 static void attempt(struct request *r);
 
@@ -217,13 +234,76 @@ static void take_turn(struct request *r, uint64_t ino)
     await_turn(r);
 }
 
+/* ---- Reading without a command ---- */
+
+static int read_query(const struct request *r, struct query_result *result)
+{
+    const struct txn_request *op = request_state(r, struct txn_request);
+    const struct command command = {.session = op->session,
+                                    .caller = op->caller,
+                                    .data = op->steps.data,
+                                    .data_bytes = (uint32_t)op->steps.bytes};
+    struct store_result outcome;
+    if (store_is_suspect(r->store))
+        return -EUCLEAN;
+    int status = store_read_transaction(r->store, &command, &outcome);
+    result->attr = outcome.attr;
+    result->value = outcome.output;
+    result->number = outcome.offset;
+    return status;
+}
+
+static void on_read(struct request *r)
+{
+    if (r->status == 0)
+        succeed(r, &(struct store_result){.offset = r->result.number, .output = r->result.value});
+    else if (r->status == TRANSACTION_BLOCKED)
+        take_turn(r, r->result.attr.ino);
+    else
+        fail(r, r->status, r->result.number, explain(r, r->status));
+}
+
+static void read_replica(struct request *r)
+{
+    struct txn_request *op = request_state(r, struct txn_request);
+    const struct backend *backend = r->mount->backend;
+    op->session = backend->session(backend->ctx);
+    op->steps.bytes = 0;
+    array_append(&op->steps, op->text->steps.data, op->text->steps.bytes);
+    txn_turns_add_held(&file_of(r)->turns, &op->steps);
+    request_ask(r, read_query, on_read);
+}
+
+static void read_when_current(struct request *r)
+{
+    if (file_of(r)->text.kinds & TXN_TEXT_STALE)
+        read_replica(r);
+    else
+        request_confirm(r, read_replica);
+}
+
+/* A node that may not change the tree has no turn, and can only look again. */
+static void poll_replica(struct request *r)
+{
+    txn_turns_free(&file_of(r)->turns);
+    r->handle = handle_find(r->mount, r->fi.fh);
+    request_park(r, NULL, read_replica);
+    waiter_poll(&r->waiter, &r->mount->timers, TIMER_10_MS);
+}
+
+/* ---- Commands ---- */
+
 static void on_result(struct request *r, int status, const struct store_result *result)
 {
     struct txn_turns *turns = &file_of(r)->turns;
     txn_turns_answered(turns);
     txn_executables_answered(&file_of(r)->flight);
-    if (status == 0)
+    if (status == 0 && reads_only(r))
+        read_replica(r);
+    else if (status == 0)
         succeed(r, result);
+    else if (reads_only(r) && (status == -EROFS || status == -EACCES || status == -EPERM))
+        poll_replica(r);
     else if (status == REWRITES_QUEUED)
         txn_turns_await(turns, r, attempt);
     else if (status == TRANSACTION_BLOCKED && result->attr.ino)
@@ -234,14 +314,15 @@ static void on_result(struct request *r, int status, const struct store_result *
         fail(r, status, result ? result->offset : 0, explain(r, status));
 }
 
+/* The command of a transaction that only reads has no steps: it just takes the turn. */
 static void attempt(struct request *r)
 {
     const struct txn_request *op = request_state(r, struct txn_request);
     struct txn_file *file = file_of(r);
     struct txn_text *text = &file->text;
-    size_t parsed_bytes = text->steps.bytes;
-    bool creates = txn_text_has(text, STEP_PUT) || txn_text_has(text, STEP_MKDIR);
-    bool grows = creates || txn_text_has(text, STEP_RENAME) || parsed_bytes > NO_GROWTH_BYTES;
+    size_t parsed_bytes = text->steps.bytes, sent_from = reads_only(r) ? parsed_bytes : 0;
+    bool creates = text->kinds & (1u << STEP_PUT | 1u << STEP_MKDIR | 1u << STEP_MKDIRS);
+    bool grows = (text->kinds & STEPS_GROWING) || parsed_bytes - sent_from > NO_GROWTH_BYTES;
     struct command command = {.op = grows ? COMMAND_TRANSACTION : COMMAND_TRANSACTION_NO_GROWTH,
                               .caller = op->caller,
                               .mode = creates ? op->umask : 0};
@@ -249,8 +330,8 @@ static void attempt(struct request *r)
     txn_turns_add(&file->turns, &command, &text->steps);
     if (txn_text_has(text, STEP_PUT))
         txn_executables_add(r->mount, &file->flight, &text->steps);
-    command.data = text->steps.data;
-    command.data_bytes = (uint32_t)text->steps.bytes;
+    command.data = text->steps.data + sent_from;
+    command.data_bytes = (uint32_t)(text->steps.bytes - sent_from);
     text->steps.bytes = parsed_bytes;
     struct submit_options options = propose_options(r);
     options.passed_fence = reads_only(r);
@@ -258,10 +339,15 @@ static void attempt(struct request *r)
     propose_with(r, &command, &options, on_result);
 }
 
-static bool ends_with(struct slice path, const char *name)
+/* ---- Committing ---- */
+
+static bool has_name(struct slice path, const char *name, bool anywhere)
 {
-    struct slice last = steps_last_name(path);
-    return last.bytes == strlen(name) && memcmp(last.data, name, last.bytes) == 0;
+    struct slice rest = anywhere ? path : steps_last_name(path), one;
+    while (steps_next_name(&rest, &one))
+        if (one.bytes == strlen(name) && memcmp(one.data, name, one.bytes) == 0)
+            return true;
+    return false;
 }
 
 /* Directories are resolved only when the command is applied, so any of them may be meant. */
@@ -273,15 +359,19 @@ static bool may_name(struct request *r, const char *name)
     if (file_of(r)->names_directory)
         return true;
     while (steps_next(&steps, &step))
-        if (ends_with(step.path, name) ||
-            (step.kind == STEP_RENAME && ends_with(step.argument, name)))
+        if (has_name(step.path, name, step.kind == STEP_MKDIRS) ||
+            (step.kind == STEP_RENAME && has_name(step.argument, name, false)))
             return true;
     return false;
 }
 
 static void await_deferred(struct request *r)
 {
-    if (!deferred_hold_paths(r, may_name, await_deferred))
+    if (deferred_hold_paths(r, may_name, await_deferred))
+        return;
+    if (reads_only(r))
+        read_when_current(r);
+    else
         attempt(r);
 }
 
@@ -304,7 +394,7 @@ static void on_directories_found(struct request *r)
 static void find_directories(struct request *r)
 {
     const struct txn_text *text = request_state(r, struct txn_request)->text;
-    if (txn_text_has(text, STEP_DELETE) || txn_text_has(text, STEP_RENAME))
+    if ((text->kinds & STEPS_REMOVING) || txn_text_has(text, STEP_RENAME))
         request_ask(r, directories_query, on_directories_found);
     else
         await_deferred(r);
@@ -335,6 +425,24 @@ static void ask_rights(struct request *r)
                       request_state(r, struct txn_request));
 }
 
+static bool level_suffices(const struct request *r)
+{
+    bool of_trees = !reads_only(r) && (file_of(r)->text.kinds & STEPS_OF_TREES);
+    return store_level(r->mount->store) >= (of_trees ? LEVEL_TREE_STEPS : LEVEL_TRANSACTIONS);
+}
+
+static void check_level(struct request *r)
+{
+    if (level_suffices(r))
+        ask_rights(r);
+    else if (store_level(r->mount->store) < LEVEL_TRANSACTIONS)
+        fail(r, -EOPNOTSUPP, 0,
+             "transactions need feature level 2: every member must have run raftfs 0.2.0 or later");
+    else
+        fail(r, -EOPNOTSUPP, 0,
+             "this needs feature level 3: every member must have run raftfs 0.3.0 or later");
+}
+
 static void fail_without_quorum(struct request *r)
 {
     fail(r, -EROFS, 0, explain(r, -EROFS));
@@ -346,10 +454,11 @@ static void on_replied(struct request *r)
     struct txn_file *file = file_of(r);
     if (file->output.bytes == 0 && r->status < 0)
         note_error(file, r->status, 0,
-                   r->status == -ETIMEDOUT
+                   r->status == -ETIMEDOUT && r->wait == REQUEST_PARKED
                        ? "a rewrite that it has waited for did not end; nothing was changed"
                        : explain(r, r->status));
     caller_close(&request_state(r, struct txn_request)->caller);
+    array_free(&request_state(r, struct txn_request)->steps);
     r->mount->directory_txns -= file->names_directory;
     file->names_directory = false;
     txn_turns_free(&file->turns);
@@ -362,12 +471,16 @@ static void commit(struct request *r)
     file_of(r)->commit = COMMIT_RUNS;
     r->data = NULL; /* it is parsed, and need not be kept */
     r->cleanup = on_replied;
-    if (store_level(r->mount->store) >= LEVEL_TRANSACTIONS) {
+    if (!reads_only(r) && r->opcode == FUSE_IOCTL) {
+        fail(r, -EROFS, 0, "the mount is read-only; nothing was changed");
+    } else if (!reads_only(r) && (file_of(r)->text.kinds & TXN_TEXT_STALE)) {
+        fail(r, -EINVAL, 0, "stale applies only to a transaction that changes nothing");
+    } else if (level_suffices(r)) {
         ask_rights(r);
-        return;
+    } else {
+        r->unreached = fail_without_quorum;
+        request_look(r, check_level); /* this replica may only be lagging */
     }
-    r->unreached = fail_without_quorum;
-    request_look(r, ask_rights); /* this replica may only be lagging */
 }
 
 static void take_text(struct request *r)
@@ -387,7 +500,7 @@ static void take_text(struct request *r)
     else if (commits)
         commit(r);
     else
-        request_reply_written(r);
+        reply_taken(r);
 }
 
 void txn_file_write(fuse_req_t req, const char *data, size_t bytes, const struct fuse_file_info *fi)
@@ -402,7 +515,9 @@ void txn_file_write(fuse_req_t req, const char *data, size_t bytes, const struct
     r->fi = *fi;
     r->data = data;
     r->bytes = bytes;
-    if (file->error)
+    if (file->commit == COMMIT_RUNS) /* the kernel serializes writes, but not ioctls */
+        request_reply(r, -EBUSY);
+    else if (file->error)
         request_reply(r, file->error);
     else if (file->uid != 0 && (writer->uid != file->uid || writer->gid != file->gid))
         fail(r, -EPERM, 0, "the file was opened by another user or group");
@@ -412,7 +527,21 @@ void txn_file_write(fuse_req_t req, const char *data, size_t bytes, const struct
         take_text(r);
 }
 
-/* ---- Reading ---- */
+void txn_file_ioctl(fuse_req_t req, fuse_ino_t nodeid, unsigned command, void *argument,
+                    struct fuse_file_info *fi, unsigned flags, const void *in, size_t in_bytes,
+                    size_t out_bytes)
+{
+    const struct txn_piece *piece = in;
+    (void)argument, (void)flags, (void)out_bytes;
+    if (!special_is_txn(nodeid) || command != TXN_IOCTL_TEXT)
+        fuse_reply_err(req, ENOSYS); /* as without this function: the kernel makes it ENOTTY */
+    else if (in_bytes != sizeof(*piece) || piece->bytes > sizeof(piece->text))
+        fuse_reply_err(req, EINVAL);
+    else
+        txn_file_write(req, piece->text, piece->bytes, fi);
+}
+
+/* ---- Results ---- */
 
 void txn_file_read(struct txn_file *file, fuse_req_t req, uint64_t offset, size_t bytes)
 {

@@ -5,6 +5,11 @@
  *     WRITEs -> txn_text.h -> `commit` -> one command, repeated while rewrites block it
  *            -> the kernel's caches are invalidated -> the WRITE returns the outcome -> READs
  *
+ * A transaction that changes nothing is a barrier and a query instead of that command. Only if a
+ * rewrite blocks it does it send a command, without steps, to get the file's turn; then it repeats
+ * the query. Its text may also come by ioctl(2), which a read-only mount allows
+ * (base/txn_limits.h).
+ *
  * An error is final, and each later write returns it. The rights are those that both the opener and
  * the writer of `commit` have. Unless root has opened the file, every writer must have the opener's
  * ids, or a set-user-ID program could be made to print a transaction.
@@ -30,9 +35,12 @@ struct txn_file;
 struct txn_file *txn_file_open(struct mount *m, uid_t uid, gid_t gid); /* the opener's */
 void txn_file_close(struct txn_file *file);                            /* NULL is allowed */
 
-/* Both reply. */
+/* All reply. */
 void txn_file_write(fuse_req_t req, const char *data, size_t bytes,
                     const struct fuse_file_info *fi);
+void txn_file_ioctl(fuse_req_t req, fuse_ino_t nodeid, unsigned command, void *argument,
+                    struct fuse_file_info *fi, unsigned flags, const void *in, size_t in_bytes,
+                    size_t out_bytes); /* of any file */
 void txn_file_read(struct txn_file *file, fuse_req_t req, uint64_t offset, size_t bytes);
 
 void txn_file_save(const struct handle *handle, struct handover *h);

@@ -5,23 +5,36 @@
 #include <strings.h>
 
 #include "base/escape.h"
+#include "store/apply/command.h"
 
 static const char byte_order_mark[] = "\xef\xbb\xbf";
 
 struct keyword {
     const char *name;
     enum step_kind kind;
+    unsigned options;
 };
 
-static const struct keyword operations[] = {{"put", STEP_PUT},       {"get", STEP_GET},
-                                            {"delete", STEP_DELETE}, {"mkdir", STEP_MKDIR},
-                                            {"rename", STEP_RENAME}, {0}};
-
-static const struct keyword conditions[] = {{"exists", STEP_IF_EXISTS},
-                                            {"absent", STEP_IF_ABSENT},
-                                            {"revision", STEP_IF_REVISION},
-                                            {"equals", STEP_IF_EQUALS},
+static const struct keyword operations[] = {{"put", STEP_PUT, 0},
+                                            {"get", STEP_GET, 0},
+                                            {"delete", STEP_DELETE, 0},
+                                            {"mkdir", STEP_MKDIR, 0},
+                                            {"rename", STEP_RENAME, 0},
+                                            {"stat", STEP_LIST, 0},
+                                            {"list", STEP_LIST, STEP_NAMES},
+                                            {"tree", STEP_LIST, STEP_NAMES | STEP_DEEP},
+                                            {"rmtree", STEP_RMTREE, 0},
+                                            {"mkdirs", STEP_MKDIRS, 0},
+                                            {"chmod", STEP_CHMOD, 0},
+                                            {"chown", STEP_CHOWN, 0},
+                                            {"symlink", STEP_SYMLINK, 0},
+                                            {"setxattr", STEP_SETXATTR, 0},
+                                            {"removexattr", STEP_REMOVEXATTR, 0},
                                             {0}};
+
+static const struct keyword conditions[] = {
+    {"exists", STEP_IF_EXISTS, 0}, {"absent", STEP_IF_ABSENT, 0}, {"revision", STEP_IF_REVISION, 0},
+    {"equals", STEP_IF_EQUALS, 0}, {"tag", STEP_IF_TAG, 0},       {0}};
 
 /* The unparsed part of a line, which is unescaped in place. */
 struct cursor {
@@ -59,12 +72,12 @@ static struct slice next_word(struct cursor *line)
     return (struct slice){start, (size_t)(line->at - start)};
 }
 
-static bool find_keyword(const struct keyword *keywords, struct slice word, enum step_kind *kind)
+/* NULL: it is none. */
+static const struct keyword *find_keyword(const struct keyword *keywords, struct slice word)
 {
     while (keywords->name && !is_word(word, keywords->name))
         keywords++;
-    *kind = keywords->kind;
-    return keywords->name != NULL;
+    return keywords->name ? keywords : NULL;
 }
 
 static bool unescape(struct txn_text *text, struct slice *word)
@@ -75,6 +88,12 @@ static bool unescape(struct txn_text *text, struct slice *word)
                 "backslash");
 }
 
+static bool fail_path(struct txn_text *text)
+{
+    return fail(text, -EINVAL, "a path must be below the root, without .. or NUL");
+}
+
+/* Whether the step takes the root is known only at the end of its line. */
 static bool parse_path(struct txn_text *text, struct cursor *line, struct slice *path)
 {
     *path = next_word(line);
@@ -82,12 +101,12 @@ static bool parse_path(struct txn_text *text, struct cursor *line, struct slice 
         return fail(text, -EINVAL, "a path is missing");
     if (!unescape(text, path))
         return false;
-    int error = steps_check_path(*path);
+    int error = steps_is_root(*path) ? 0 : steps_check_path(*path);
     if (error == -EPERM)
         return fail(text, error, "special files cannot be part of a transaction");
     if (error == -ENAMETOOLONG)
         return fail(text, error, "a path is limited to 4095 bytes, and each name in it to 255");
-    return error == 0 || fail(text, error, "a path must be below the root, without .. or NUL");
+    return error == 0 || fail_path(text);
 }
 
 static bool parse_value(struct txn_text *text, struct cursor *line, struct slice *value)
@@ -99,45 +118,154 @@ static bool parse_value(struct txn_text *text, struct cursor *line, struct slice
     return unescape(text, value);
 }
 
-static bool parse_revision(struct txn_text *text, struct cursor *line, uint64_t *number)
+static bool to_number(struct slice word, unsigned base, uint64_t most, uint64_t *number)
 {
-    struct slice word = next_word(line);
     bool valid = word.bytes > 0;
-    for (size_t i = 0; valid && i < word.bytes; i++)
-        valid = word.data[i] >= '0' && word.data[i] <= '9' &&
-                !__builtin_mul_overflow(*number, 10, number) &&
-                !__builtin_add_overflow(*number, word.data[i] - '0', number);
-    return valid ||
-           fail(text, -EINVAL, "a revision is a decimal number, as in user.raftfs.revision");
+    *number = 0;
+    for (size_t i = 0; valid && i < word.bytes; i++) {
+        unsigned digit = (unsigned)(word.data[i] - '0');
+        valid = digit < base && !__builtin_mul_overflow(*number, base, number) &&
+                !__builtin_add_overflow(*number, digit, number);
+    }
+    return valid && *number <= most;
+}
+
+static bool to_id(struct slice word, uint64_t *id)
+{
+    *id = STEP_SAME_ID;
+    return word.bytes == 0 || to_number(word, 10, STEP_SAME_ID - 1, id);
+}
+
+static bool parse_owner(struct txn_text *text, struct cursor *line, uint64_t *number)
+{
+    struct slice user = next_word(line), group = {0};
+    const char *colon = memchr(user.data, ':', user.bytes);
+    uint64_t uid, gid;
+    if (colon) {
+        group = (struct slice){colon + 1, (size_t)(user.data + user.bytes - colon - 1)};
+        user.bytes -= group.bytes + 1;
+    }
+    if (!to_id(user, &uid) || !to_id(group, &gid) || user.bytes + group.bytes == 0)
+        return fail(text, -EINVAL, "give the owner as numbers: UID, UID:GID or :GID");
+    *number = uid << 32 | gid;
+    return true;
+}
+
+static bool parse_target(struct txn_text *text, struct cursor *line, struct slice *target)
+{
+    if (!parse_value(text, line, target))
+        return false;
+    int error = steps_check_target(*target);
+    return error == 0 || fail(text, error, "a link's target has 1 to 4095 bytes, and no NUL");
+}
+
+/* The argument is put together within the line, which has the room. */
+static bool parse_xattr(struct txn_text *text, struct cursor *line, struct step *step)
+{
+    struct slice name = next_word(line), value;
+    if (name.bytes == 0)
+        return fail(text, -EINVAL, "the attribute's name is missing");
+    if (!unescape(text, &name))
+        return false;
+    if (!steps_allows_attribute(name))
+        return fail(text, -EPERM,
+                    "a transaction sets only ACLs, and user.* attributes that are not read-only "
+                    "and have names of up to 255 bytes");
+    step->argument = name;
+    if (step->kind == STEP_REMOVEXATTR)
+        return true;
+    if (!parse_value(text, line, &value))
+        return false;
+    char *start = (char *)value.data - name.bytes - 1;
+    memmove(start, name.data, name.bytes);
+    start[name.bytes] = '\0';
+    step->argument = (struct slice){start, name.bytes + 1 + value.bytes};
+    return true;
+}
+
+/* Likewise: the options take the byte before the prefix, or else the line's first. */
+static bool parse_options(struct txn_text *text, struct cursor *line, struct step *step,
+                          unsigned options)
+{
+    bool lists = step->kind == STEP_LIST;
+    struct slice word = next_word(line), prefix = {0};
+    for (; lists && (is_word(word, "values") || is_word(word, "xattrs")); word = next_word(line))
+        options |= is_word(word, "values") ? STEP_VALUES : STEP_XATTRS;
+    if (word.bytes && !is_word(word, "prefix"))
+        return fail(text, -EINVAL,
+                    lists ? "expected values, xattrs or prefix; write a space in a path as \\040"
+                          : "expected prefix; write a space in a path as \\040");
+    if (word.bytes) {
+        options |= STEP_PREFIX;
+        prefix = next_word(line);
+        if (!unescape(text, &prefix))
+            return false;
+        if (prefix.bytes > COMMAND_NAME_BYTES || memchr(prefix.data, '/', prefix.bytes))
+            return fail(text, -EINVAL, "a prefix is the start of one name, without a slash");
+    }
+    char *start = prefix.bytes ? (char *)prefix.data - 1 : text->line.data;
+    *start = (char)options;
+    step->argument = (struct slice){start, 1 + prefix.bytes};
+    return true;
 }
 
 /* ---- Lines ---- */
 
-static bool parse_head(struct txn_text *text, struct cursor *line, struct step *step)
+static const struct keyword *parse_head(struct txn_text *text, struct cursor *line,
+                                        struct slice first, struct slice *path)
 {
-    struct slice keyword = next_word(line);
-    if (is_word(keyword, "if"))
-        return parse_path(text, line, &step->path) &&
-               (find_keyword(conditions, next_word(line), &step->kind) ||
-                fail(text, -EINVAL, "expected exists, absent, revision or equals after the path"));
-    if (!find_keyword(operations, keyword, &step->kind))
-        return fail(text, -EINVAL, "expected if, put, delete, mkdir, rename, get or commit");
-    return parse_path(text, line, &step->path);
+    const struct keyword *keyword = find_keyword(operations, first);
+    if (!keyword && !is_word(first, "if"))
+        fail(text, -EINVAL,
+             "expected if, put, delete, mkdir, rename, get, stat, list, tree, mkdirs, rmtree, "
+             "chmod, chown, symlink, setxattr, removexattr, stale or commit");
+    if (text->error || !parse_path(text, line, path))
+        return NULL;
+    if (!keyword)
+        keyword = find_keyword(conditions, next_word(line));
+    if (!keyword)
+        fail(text, -EINVAL, "expected exists, absent, revision, equals or tag after the path");
+    return keyword;
 }
 
-static bool parse_argument(struct txn_text *text, struct cursor *line, struct step *step)
+static bool parse_argument(struct txn_text *text, struct cursor *line, struct step *step,
+                           unsigned options)
 {
     switch (step->kind) {
     case STEP_PUT:
     case STEP_IF_EQUALS:
         return parse_value(text, line, &step->argument);
     case STEP_RENAME:
-        return parse_path(text, line, &step->argument);
+        return parse_path(text, line, &step->argument) &&
+               (!steps_is_root(step->argument) || fail_path(text));
     case STEP_IF_REVISION:
-        return parse_revision(text, line, &step->number);
+        return to_number(next_word(line), 10, UINT64_MAX, &step->number) ||
+               fail(text, -EINVAL, "a revision is a decimal number, as in user.raftfs.revision");
+    case STEP_IF_TAG:
+        return to_number(next_word(line), 10, UINT64_MAX, &step->number) ||
+               fail(text, -EINVAL, "a tag is a decimal number, the last word of an entry line");
+    case STEP_CHMOD:
+        return to_number(next_word(line), 8, 07777, &step->number) ||
+               fail(text, -EINVAL, "a mode is an octal number up to 7777, such as 644");
+    case STEP_CHOWN:
+        return parse_owner(text, line, &step->number);
+    case STEP_SYMLINK:
+        return parse_target(text, line, &step->argument);
+    case STEP_SETXATTR:
+    case STEP_REMOVEXATTR:
+        return parse_xattr(text, line, step);
+    case STEP_LIST:
+    case STEP_RMTREE:
+        return parse_options(text, line, step, options);
     default:
         return true;
     }
+}
+
+static bool parse_end(struct txn_text *text, struct cursor *line)
+{
+    return next_word(line).bytes == 0 ||
+           fail(text, -EINVAL, "too many words: write a space in a path as \\040");
 }
 
 static void parse_step(struct txn_text *text)
@@ -146,10 +274,19 @@ static void parse_step(struct txn_text *text)
     struct step step = {.line = (uint16_t)(text->lines + 1)};
     if (line.end[-1] == '\r')
         line.end--;
-    if (!parse_head(text, &line, &step) || !parse_argument(text, &line, &step))
+    struct slice first = next_word(&line);
+    if (is_word(first, "stale")) {
+        text->kinds |= parse_end(text, &line) ? TXN_TEXT_STALE : 0;
         return;
-    if (next_word(&line).bytes) {
-        fail(text, -EINVAL, "too many words: write a space in a path as \\040");
+    }
+    const struct keyword *keyword = parse_head(text, &line, first, &step.path);
+    if (!keyword)
+        return;
+    step.kind = keyword->kind;
+    if (!parse_argument(text, &line, &step, keyword->options) || !parse_end(text, &line))
+        return;
+    if (steps_is_root(step.path) && !step_takes_root(&step)) {
+        fail_path(text);
         return;
     }
     steps_add(&text->steps, &step);
@@ -180,11 +317,18 @@ static void fail_too_long(struct txn_text *text)
     fail(text, -E2BIG, "a transaction is limited to 1 MiB of text");
 }
 
+static bool continues_escape(const struct txn_text *text, char c)
+{
+    size_t back = text->line.bytes < ESCAPE_BYTES - 1 ? text->line.bytes : ESCAPE_BYTES - 1;
+    return c >= '0' && c <= '7' && back &&
+           memchr(text->line.data + text->line.bytes - back, '\\', back);
+}
+
 static void take_before_commit(struct txn_text *text, char c)
 {
     if ((is_blank(c) || c == '\n') && line_is(text, "commit"))
         text->committed = true;
-    else if (++text->bytes > TXN_TEXT_BYTES)
+    else if (!continues_escape(text, c) && ++text->bytes > TXN_TEXT_BYTES)
         fail_too_long(text);
     else if (c == '\n')
         end_line(text);

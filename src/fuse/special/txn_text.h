@@ -2,9 +2,12 @@
 /*
  * txn_text.h - the parser of .raft/txn: text in, steps (store/apply/steps.h) out.
  *
- *     if PATH exists | absent | revision N | equals VALUE
- *     put PATH VALUE      delete PATH      mkdir PATH      rename FROM TO      get PATH
- *     commit
+ *     if PATH exists | absent | revision N | equals VALUE | tag N
+ *     put PATH VALUE      delete PATH      mkdir PATH      rename FROM TO      symlink PATH TARGET
+ *     mkdirs PATH         rmtree PATH [prefix [NAME]]      chmod PATH MODE     chown PATH UID:GID
+ *     setxattr PATH NAME VALUE             removexattr PATH NAME
+ *     get PATH            stat | list | tree PATH [values] [xattrs] [prefix [NAME]]
+ *     stale               commit
  *
  * Words are separated by spaces or tabs. A value starts after exactly one separator, so that it may
  * itself begin with a space. The text arrives in pieces, and where they are cut makes no
@@ -18,7 +21,7 @@
 
 #include "store/apply/steps.h"
 
-enum { TXN_TEXT_BYTES = 1024 * 1024 };
+enum { TXN_TEXT_STALE = 1 << 0 }; /* in `kinds`: the line `stale`, which is no step */
 
 /* All zero: nothing has arrived. */
 struct txn_text {
@@ -29,12 +32,12 @@ struct txn_text {
     const char *why; /* of the error; static */
 
     uint32_t lines;    /* that are complete; the current one is the error's, or `commit` */
-    size_t bytes;      /* up to `commit` */
+    size_t bytes;      /* up to `commit`; an escape counts as one */
     struct array line; /* the current one, without leading blanks */
     bool in_comment;   /* after `commit` */
 };
 
-/* Returns text->error: -EINVAL, -E2BIG, or that of steps_check_path(). */
+/* Returns text->error: -EINVAL, -E2BIG, or that of a bad path, target or attribute name. */
 int txn_text_parse(struct txn_text *text, const char *data, size_t bytes);
 
 void txn_text_free(struct txn_text *text);

@@ -61,12 +61,17 @@ void txn_turns_await(struct txn_turns *turns, struct request *r, request_fn *aga
     rewrite_await_turn(handle, &r->waiter);
 }
 
-/* The claims of earlier attempts are still in their queues. */
-void txn_turns_add(struct txn_turns *turns, struct command *command, struct array *steps)
+void txn_turns_add_held(const struct txn_turns *turns, struct array *steps)
 {
     for (uint32_t i = 0; i < turns->taken; i++)
         if (turns->files[i].caller_holds)
             steps_add(steps, &(struct step){.kind = STEP_HOLDS, .number = turns->files[i].ino});
+}
+
+/* The claims of earlier attempts are still in their queues. */
+void txn_turns_add(struct txn_turns *turns, struct command *command, struct array *steps)
+{
+    txn_turns_add_held(turns, steps);
     if (turns->taken == 0)
         return;
     command->ino = last_taken(turns)->ino;

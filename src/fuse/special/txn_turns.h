@@ -38,6 +38,9 @@ bool txn_turns_hold(struct txn_turns *turns, struct request *r, request_fn *agai
 /* The attempt's claim was queued (REWRITES_QUEUED). */
 void txn_turns_await(struct txn_turns *turns, struct request *r, request_fn *again);
 
+/* Adds the caller's own rewrites to the steps. */
+void txn_turns_add_held(const struct txn_turns *turns, struct array *steps);
+
 /* Adds the claim, and the caller's own rewrites, to an attempt. txn_turns_answered() follows. */
 void txn_turns_add(struct txn_turns *turns, struct command *command, struct array *steps);
 void txn_turns_answered(struct txn_turns *turns);

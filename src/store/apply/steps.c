@@ -3,6 +3,7 @@
 
 #include <errno.h>
 
+#include "store/apply/acl.h"
 #include "store/apply/command.h"
 
 enum { FIXED_BYTES = 1 + 2 + 2 + 4, NUMBER_BYTES = 8 };
@@ -53,11 +54,71 @@ int steps_check_path(struct slice path)
     return 0;
 }
 
+bool steps_is_root(struct slice path)
+{
+    return path.bytes <= STEPS_PATH_BYTES && steps_last_name(path).bytes == 0;
+}
+
+/* ---- Arguments ---- */
+
+int steps_check_target(struct slice target)
+{
+    if (target.bytes == 0)
+        return -ENOENT;
+    if (target.bytes > COMMAND_TARGET_BYTES)
+        return -ENAMETOOLONG;
+    return memchr(target.data, '\0', target.bytes) ? -EINVAL : 0;
+}
+
+bool steps_allows_attribute(struct slice name)
+{
+    static const char user[] = "user.";
+    if (equals(name, ACL_ACCESS) || equals(name, ACL_DEFAULT))
+        return true;
+    return name.bytes > strlen(user) && name.bytes <= COMMAND_ATTRIBUTE_BYTES &&
+           memcmp(name.data, user, strlen(user)) == 0 && !memchr(name.data, '\0', name.bytes) &&
+           !equals(name, "user.raftfs.revision") && !equals(name, "user.raftfs.changed");
+}
+
+struct slice step_attribute(const struct step *step)
+{
+    return (struct slice){step->argument.data, strnlen(step->argument.data, step->argument.bytes)};
+}
+
+bool step_takes_root(const struct step *step)
+{
+    if (step->kind == STEP_RMTREE)
+        return step_options(step) & STEP_PREFIX;
+    return step->kind >= STEP_IF_TAG && step->kind != STEP_SYMLINK;
+}
+
+static bool has_valid_argument(const struct step *step)
+{
+    switch (step->kind) {
+    case STEP_RENAME:
+        return steps_check_path(step->argument) == 0;
+    case STEP_LIST:
+    case STEP_RMTREE:
+        return step->argument.bytes > 0 && step_prefix(step).bytes <= COMMAND_NAME_BYTES;
+    case STEP_CHMOD:
+        return step->number <= 07777;
+    case STEP_SYMLINK:
+        return steps_check_target(step->argument) == 0;
+    case STEP_SETXATTR:
+    case STEP_REMOVEXATTR:
+        return steps_allows_attribute(step_attribute(step)) &&
+               (step_attribute(step).bytes < step->argument.bytes) == (step->kind == STEP_SETXATTR);
+    default:
+        return true;
+    }
+}
+
 /* ---- Encoding ---- */
 
 static bool has_number(enum step_kind kind)
 {
-    return kind == STEP_IF_REVISION || kind == STEP_HOLDS;
+    return kind == STEP_IF_REVISION || kind == STEP_HOLDS || kind == STEP_IF_TAG ||
+           kind == STEP_CHMOD || kind == STEP_CHOWN;
 }
 
 void steps_add(struct array *steps, const struct step *step)
@@ -93,7 +154,7 @@ bool steps_next(struct bytes_reader *steps, struct step *step)
         step->number = bytes_get_u64(steps);
     else
         step->argument = take(steps, argument_bytes);
-    if (step->kind < STEP_IF_EXISTS || step->kind > STEP_EXECUTING ||
+    if (step->kind < STEP_IF_EXISTS || step->kind > STEP_REMOVEXATTR ||
         (has_number(step->kind) && argument_bytes != NUMBER_BYTES))
         steps->bad = true;
     return !steps->bad;
@@ -105,12 +166,23 @@ bool steps_are_valid(const void *data, size_t bytes)
     struct step step;
     uint16_t line = 0;
     while (steps_next(&steps, &step)) {
-        if (step.kind >= STEP_HOLDS)
+        if (step.kind == STEP_HOLDS || step.kind == STEP_EXECUTING)
             continue;
-        if (step.line <= line || step.line >= STEPS_MAX_LINES || steps_check_path(step.path) < 0 ||
-            (step.kind == STEP_RENAME && steps_check_path(step.argument) < 0))
+        if (step.line <= line || step.line >= STEPS_MAX_LINES || !has_valid_argument(&step))
+            return false;
+        if (steps_is_root(step.path) ? !step_takes_root(&step) : steps_check_path(step.path) < 0)
             return false;
         line = step.line;
     }
     return !steps.bad;
+}
+
+unsigned steps_kinds(const void *data, size_t bytes)
+{
+    struct bytes_reader steps = bytes_reader(data, bytes);
+    struct step step;
+    unsigned kinds = 0;
+    while (steps_next(&steps, &step))
+        kinds |= 1u << step.kind;
+    return kinds;
 }

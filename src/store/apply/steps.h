@@ -18,9 +18,10 @@
 
 #include "base/array.h"
 #include "base/bytes.h"
+#include "base/txn_limits.h"
 
 enum {
-    STEPS_MAX_LINES = 1000, /* of the text, whose last one is `commit` */
+    STEPS_MAX_LINES = TXN_LINES, /* of the text, whose last one is `commit` */
     STEPS_PATH_BYTES = 4095,
 };
 
@@ -36,7 +37,41 @@ enum step_kind {
     STEP_RENAME,    /* argument: the new path */
     STEP_HOLDS,     /* no line or path; argument: a file whose rewrite the caller holds */
     STEP_EXECUTING, /* likewise; argument: the u64 numbers of files that run on its node */
+
+    /* From LEVEL_TREE_STEPS on; those that only read need no level outside the log. */
+    STEP_IF_TAG, /* argument: a number */
+    STEP_LIST,   /* argument: a byte of step_options, then the prefix */
+    STEP_RMTREE, /* likewise */
+    STEP_MKDIRS,
+    STEP_CHMOD,       /* argument: a number */
+    STEP_CHOWN,       /* argument: uid << 32 | gid */
+    STEP_SYMLINK,     /* argument: the target */
+    STEP_SETXATTR,    /* argument: the name, a NUL and the value */
+    STEP_REMOVEXATTR, /* argument: the name */
 };
+
+/* Sets of kinds, in which bit k stands for kind k. */
+enum {
+    STEPS_CONDITIONS = 1 << STEP_IF_EXISTS | 1 << STEP_IF_ABSENT | 1 << STEP_IF_REVISION |
+                       1 << STEP_IF_EQUALS | 1 << STEP_IF_TAG,
+    STEPS_READING = 1 << STEP_GET | 1 << STEP_LIST,
+    STEPS_REMOVING = 1 << STEP_DELETE | 1 << STEP_RMTREE,
+    STEPS_GROWING = 1 << STEP_PUT | 1 << STEP_MKDIR | 1 << STEP_RENAME | 1 << STEP_MKDIRS |
+                    1 << STEP_CHMOD | 1 << STEP_CHOWN | 1 << STEP_SYMLINK | 1 << STEP_SETXATTR |
+                    1 << STEP_REMOVEXATTR,
+    STEPS_CHANGING = STEPS_REMOVING | STEPS_GROWING,
+    STEPS_OF_TREES = (2 << STEP_REMOVEXATTR) - (1 << STEP_IF_TAG), /* need LEVEL_TREE_STEPS */
+};
+
+enum step_options {
+    STEP_NAMES = 1 << 0, /* the names in the directory, too */
+    STEP_DEEP = 1 << 1,  /* and all below them */
+    STEP_VALUES = 1 << 2,
+    STEP_XATTRS = 1 << 3,
+    STEP_PREFIX = 1 << 4, /* only names that start with it; RMTREE keeps the directory */
+};
+
+#define STEP_SAME_ID UINT32_MAX /* CHOWN leaves this one as it is */
 
 /* Borrowed bytes; not NUL-terminated. */
 struct slice {
@@ -54,15 +89,32 @@ struct step {
 
 static inline bool step_is_condition(const struct step *step)
 {
-    return step->kind <= STEP_IF_EQUALS;
+    return STEPS_CONDITIONS & 1u << step->kind;
 }
 
 static inline bool step_changes(const struct step *step)
 {
-    return step->kind >= STEP_PUT && step->kind <= STEP_RENAME;
+    return STEPS_CHANGING & 1u << step->kind;
 }
 
-/* Its paths have passed steps_check_path(). */
+/* Of LIST and RMTREE. */
+static inline unsigned step_options(const struct step *step)
+{
+    return (uint8_t)step->argument.data[0];
+}
+
+static inline struct slice step_prefix(const struct step *step)
+{
+    return (struct slice){step->argument.data + 1, step->argument.bytes - 1};
+}
+
+/* Of SETXATTR and REMOVEXATTR. */
+struct slice step_attribute(const struct step *step);
+
+/* Whether its path may be the root. */
+bool step_takes_root(const struct step *step);
+
+/* The step is valid. */
 void steps_add(struct array *steps, const struct step *step);
 
 /* Takes the next step. False at the end, or with steps->bad at one that is malformed. */
@@ -71,13 +123,27 @@ bool steps_next(struct bytes_reader *steps, struct step *step);
 /* Whether all are well formed and in order. */
 bool steps_are_valid(const void *data, size_t bytes);
 
+/* The set of their kinds. */
+unsigned steps_kinds(const void *data, size_t bytes);
+
 /* 0; -EINVAL: it has ".." or a NUL, or is the root; -EPERM: a special file; -ENAMETOOLONG. */
 int steps_check_path(struct slice path);
+
+bool steps_is_root(struct slice path);
+
+/* 0 or the errno of symlink(2). */
+int steps_check_target(struct slice target);
+
+/*
+ * Whether a transaction may set and list the attribute: user.* and ACLs. Only the kernel can check
+ * the capabilities that the other namespaces need.
+ */
+bool steps_allows_attribute(struct slice name);
 
 /* Takes the first component off the path. False: it has none. */
 bool steps_next_name(struct slice *path, struct slice *name);
 
-/* The last component of a valid path. */
+/* The last component of a valid path; {NULL, 0} of the root. */
 struct slice steps_last_name(struct slice path);
 
 #endif

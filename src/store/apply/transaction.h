@@ -21,7 +21,9 @@
  * lines for the `get` steps. Those are too large for the session table, so only the node that sent
  * the command gets them, and only when it is applied for the first time.
  *
- * Feature level 2. Thread: the one that applies.
+ * A transaction that changes nothing is no command: its node runs the same code in a query.
+ *
+ * Feature level 2. Thread: the one that applies; transaction_read() any.
  */
 #ifndef RAFTFS_STORE_APPLY_TRANSACTION_H
 #define RAFTFS_STORE_APPLY_TRANSACTION_H
@@ -37,6 +39,9 @@ enum { TRANSACTION_FIRST_SESSION = 1 << 20, TRANSACTION_SESSIONS = 1 << 16 };
 
 /* The rule: see apply.h. c->mode is the caller's umask; c->ino the file that c->claim is for. */
 int transaction_apply(struct txn *t, const struct command *c, struct store_result *r);
+
+/* The same for steps that change nothing. Of `t` only sql and state count; see store.h. */
+int transaction_read(struct txn *t, const struct command *c, struct store_result *r);
 
 /* Whether it is short and removes nothing, so that it may be saved later (batch.c). */
 bool transaction_is_little(const struct command *c);

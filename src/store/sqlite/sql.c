@@ -83,6 +83,8 @@ static const char *const texts[SQL_STATEMENTS] = {
                         "WHERE d.parent=?1 AND d.cookie>?2 ORDER BY d.cookie",
     [SQL_DENTRY_NAMES] = "SELECT name, ino, cookie FROM dentry WHERE parent=?1",
     [SQL_DENTRY_FROM] = "SELECT ino FROM dentry WHERE parent=?1 AND name>=?2 ORDER BY name LIMIT 1",
+    [SQL_DENTRY_NEXT] =
+        "SELECT name, ino FROM dentry WHERE parent=?1 AND name>=?2 ORDER BY name LIMIT 1",
     [SQL_DENTRY_SHM] = "SELECT parent, name, ino FROM dentry WHERE substr(name, -4)=x'2d73686d' "
                        "OR substr(name, -5)=CAST('-lock' AS BLOB) OR name=CAST('lock.mdb' AS BLOB)",
     [SQL_DENTRY_OF] = "SELECT parent, name FROM dentry WHERE ino=?1 ORDER BY parent, name",

@@ -59,6 +59,7 @@ enum sql_statement {
     SQL_DENTRY_LIST,
     SQL_DENTRY_NAMES,
     SQL_DENTRY_FROM,
+    SQL_DENTRY_NEXT,
     SQL_DENTRY_SHM,
     SQL_DENTRY_OF,
     SQL_LOOKUP,

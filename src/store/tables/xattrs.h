@@ -36,8 +36,8 @@ struct xattrs_total {
 
 /*
  * The totals of recently used inodes, so that setting an attribute need not read all the others.
- * Any change drops the inode's, so only xattrs_keep_total() must not be called within a savepoint.
- * The owner zeroes them all when a transaction fails or the rows are replaced.
+ * Any change drops the inode's. They are all zeroed when a transaction fails, a savepoint is rolled
+ * back, or the rows are replaced.
  */
 enum { XATTRS_TOTALS = 61 };
 struct xattrs_totals {
