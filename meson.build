@@ -27,7 +27,6 @@ sqlite = dependency('sqlite3')
 fuse = dependency('fuse3', version: '>=3.14')
 isal = dependency('libisal')
 ssl = dependency('openssl', version: '>=3.0')
-aio = cc.find_library('aio', has_headers: 'libaio.h')
 xxhash = dependency('libxxhash')
 # Without these two, everything but raftfs-http is built.
 microhttpd = dependency('libmicrohttpd', version: '>=0.9.71', required: false)

@@ -27,7 +27,7 @@ raftfs = executable('raftfs', 'background.c', 'main.c', 'options.c', 'host/absol
   'host/privileges.c', 'host/unit_conf.c', build_c,
   kwargs: parts,
   include_directories: inc,
-  dependencies: [aio, uv, sqlite, fuse, isal, ssl, xxhash, threads],
+  dependencies: [uv, sqlite, fuse, isal, ssl, xxhash, threads],
   install: true)
 
 subdir('system')

@@ -10,7 +10,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-packages=gcc,libc6-dev,meson,pkgconf,libfuse3-dev,libuv1-dev,libsqlite3-dev,libaio-dev
+packages=gcc,libc6-dev,meson,pkgconf,libfuse3-dev,libuv1-dev,libsqlite3-dev
 packages+=,libisal-dev,libssl-dev,libxxhash-dev,libcmocka-dev,libmicrohttpd-dev,libjansson-dev
 
 die() { echo "debian13.sh: $*" >&2; exit 1; }

@@ -10,7 +10,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 packages=(gcc meson ninja-build pkg-config python3 python3-pytest python3-pytest-xdist fuse3 iproute2
-    libfuse3-dev libuv1-dev libsqlite3-dev libaio-dev libisal-dev libssl-dev libxxhash-dev
+    libfuse3-dev libuv1-dev libsqlite3-dev libisal-dev libssl-dev libxxhash-dev
     libmicrohttpd-dev libjansson-dev acl curl openssl chromium chromium-driver
     libcmocka-dev sqlite3 mmdebstrap clang-format clang-tidy flake8 mypy shellcheck git rsync attr
     busybox-static python3-lmdb lsyncd inotify-tools strace bindfs e2fsprogs xfsprogs btrfs-progs)

@@ -17,7 +17,6 @@ static const char *const names[FEATURE_COUNT] = {
     [FEATURE_MOUNTPOINT_PROTECTION] = "mount point protection",
     [FEATURE_LOCK_RECORD] = "fencing across restarts",
     [FEATURE_BALLAST] = "the disk space reserve",
-    [FEATURE_DIRECT_LOG_WRITES] = "direct I/O for the log",
 };
 
 /* Never held while logging, which can block. */

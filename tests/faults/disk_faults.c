@@ -21,14 +21,11 @@
  * preadv2(2) with RWF_NOWAIT. While DIR/early-eof is there, that call reads half a page and then
  * returns 0, as Linux 5.9 and 5.10 may.
  *
- * Everything else, writes too, works: the page cache takes what the disk would not. But while one
- * of the first two files is there, nothing is taken for asynchronous writing to such a file:
- * whoever wants it there must sync it.
+ * Everything else, writes too, works: the page cache takes what the disk would not.
  */
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <libaio.h>
 #include <limits.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -42,7 +39,6 @@ typedef int sync_function(int fd);
 typedef ssize_t read_function(int fd, void *out, size_t bytes, off64_t offset);
 typedef ssize_t write_function(int fd, const void *data, size_t bytes, off64_t offset);
 typedef ssize_t look_function(int fd, const struct iovec *to, int count, off64_t offset, int flags);
-typedef int submit_function(io_context_t ctx, long count, struct iocb **iocbs);
 
 static void switch_path(const char *name, char path[PATH_MAX])
 {
@@ -157,13 +153,4 @@ ssize_t preadv64v2(int fd, const struct iovec *to, int count, off64_t offset, in
         return real(fd, to, count, offset, flags);
     size_t before_end = offset % 4096 < 2048 && to->iov_len > 2048 ? 2048 : 0;
     return real(fd, &(struct iovec){to->iov_base, before_end}, 1, offset, flags);
-}
-
-int io_submit(io_context_t ctx, long count, struct iocb **iocbs)
-{
-    submit_function *real;
-    *(void **)&real = dlsym(RTLD_NEXT, "io_submit");
-    if (count > 0 && concerned(iocbs[0]->aio_fildes) && (has_switch("stall") || has_switch("fail")))
-        return -EAGAIN;
-    return real(ctx, count, iocbs);
 }

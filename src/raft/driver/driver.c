@@ -16,7 +16,7 @@
  * is checked against the core's present term, since the world may have moved on meanwhile.
  *
  * Threads: the log's writer calls raft_driver_on_durable(), which stores a number and wakes the
- * loop. What the kernel writes for the loop (log/direct.c) ends with an event of the loop.
+ * loop.
  */
 #include "raft/driver/driver_state.h"
 
@@ -272,26 +272,6 @@ static void on_log_async(uv_async_t *async)
     collect(async->data);
 }
 
-static void on_log_event(uv_poll_t *poll, int status, int events)
-{
-    (void)status, (void)events;
-    struct raft_driver *d = poll->data;
-    uint64_t durable = raft_log_reap(d->log);
-    if (durable)
-        atomic_store(&d->log_durable_write, durable);
-    collect(d);
-}
-
-void raft_driver_watch_log(struct raft_driver *d)
-{
-    int fd = raft_log_event_fd(d->log);
-    if (fd < 0)
-        return;
-    uv_poll_init(d->loop, &d->log_poll, fd);
-    uv_poll_start(&d->log_poll, UV_READABLE, on_log_event);
-    d->log_poll.data = d;
-}
-
 /*
  * What is to be written is sent first: the others write it at the same time. Where a leader's turn
  * has only committed something, callers on this node are answered before the others hear of it.
@@ -376,8 +356,6 @@ void raft_driver_close(struct raft_driver *d, void (*on_closed)(void *ctx), void
     d->closing = true;
     d->on_closed = on_closed;
     d->closed_ctx = ctx;
-    if (d->log_poll.data)
-        uv_poll_stop(&d->log_poll);
     if (d->log)
         raft_log_close(d->log);
     for (struct fetch *f = raft_driver_take_fetched(d), *next; f; f = next) {
@@ -387,9 +365,5 @@ void raft_driver_close(struct raft_driver *d, void (*on_closed)(void *ctx), void
     }
     uv_close((uv_handle_t *)&d->log_async, on_handle_closed);
     uv_close((uv_handle_t *)&d->wake, on_handle_closed);
-    if (d->log_poll.data) {
-        d->open_parts++;
-        uv_close((uv_handle_t *)&d->log_poll, on_handle_closed);
-    }
     raft_net_close(d->net, on_net_closed, d);
 }

@@ -105,7 +105,6 @@ struct raft_driver {
     pthread_mutex_t fetch_lock;
     struct fetch *fetched; /* by the reader thread, newest first */
     uv_async_t log_async;
-    uv_poll_t log_poll; /* raft_log_event_fd(); data NULL: there is none */
     uv_timer_t wake;
 
     bool closing;
@@ -185,9 +184,6 @@ void raft_driver_watch_level(struct raft_driver *driver);
 
 /* Tells the net of the members that the core has now. */
 void raft_driver_adopt_members(struct raft_driver *driver);
-
-/* From now on the loop hears of what the kernel has written for it (log/direct.c). */
-void raft_driver_watch_log(struct raft_driver *driver);
 
 /* raft_log_options.on_durable: the writer's thread. */
 void raft_driver_on_durable(void *ctx, uint64_t write_id);

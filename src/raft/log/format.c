@@ -163,6 +163,21 @@ void format_batch_add(struct format_batch *b, struct format_record *record, cons
     stream_write(b, payload, record->bytes);
 }
 
+void format_batch_pad(struct format_batch *b, struct raft_hard_state hard)
+{
+    static const uint8_t zeroes[FORMAT_BLOCK_BYTES];
+    uint32_t left =
+        b->capacity_sectors * FORMAT_STREAM_BYTES - b->stream_bytes - FORMAT_RECORD_HEADER_BYTES;
+    if (left < FORMAT_STREAM_BYTES)
+        return;
+    struct format_record record = {.kind = FORMAT_HARD,
+                                   .term = hard.term,
+                                   .index = hard.vote,
+                                   .bytes = left - FORMAT_RECORD_HEADER_BYTES};
+    assert(record.bytes <= sizeof(zeroes));
+    format_batch_add(b, &record, zeroes);
+}
+
 static uint32_t sectors_crc(uint32_t tag, uint32_t sectors)
 {
     uint8_t fields[8];

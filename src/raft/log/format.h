@@ -27,6 +27,11 @@
  * bad batch is torn if a sector of it has tag 0 and no later batch exists. Anything else that is
  * bad was good once: that is corruption, and never cut away.
  *
+ * A disk's physical sector may be a block of 4 KiB, which a power cut can destroy as a whole. So no
+ * block is written twice: each batch ends on a block boundary, and an empty one fills the header's
+ * block. The padding is the payload of a HARD record that repeats the hard state, which every
+ * release reads. Version 0.2.0 and earlier wrote none.
+ *
  * Pure: no I/O, no allocation, any thread.
  */
 #ifndef RAFTFS_RAFT_LOG_FORMAT_H
@@ -41,6 +46,7 @@
 enum {
     FORMAT_VERSION = 2, /* 1 knew no FORMAT_RESTART */
     FORMAT_SECTOR_BYTES = 512,
+    FORMAT_BLOCK_BYTES = 4096,
     FORMAT_TAG_BYTES = 4,
     FORMAT_STREAM_BYTES = FORMAT_SECTOR_BYTES - FORMAT_TAG_BYTES, /* of a sector */
     FORMAT_BATCH_HEADER_BYTES = 8,
@@ -104,6 +110,9 @@ uint64_t format_record_bytes(uint32_t payload_bytes);
 /* Appends a record; sets record->chain and ->offset. The caller has checked that it fits. */
 void format_batch_add(struct format_batch *batch, struct format_record *record,
                       const void *payload);
+
+/* Pads the batch so that with END it takes all its capacity, at most a block more. */
+void format_batch_pad(struct format_batch *batch, struct raft_hard_state hard);
 
 /* Adds END, fills the header in; returns the batch's sectors. */
 uint32_t format_batch_end(struct format_batch *batch);

@@ -61,7 +61,6 @@ static int open_segments(struct raft_log *log, bool *torn, char why[RAFT_LOG_WHY
 
 static void free_log(struct raft_log *log)
 {
-    log_direct_close(log);
     log_forget_configs(log, 0);
     log_index_close(&log->index);
     if (log->fd >= 0)
@@ -80,9 +79,9 @@ static void free_log(struct raft_log *log)
 
 /* The stream of a batch, but for its frame, in an empty segment; and no more than one sync should.
  */
-static uint64_t largest_job(uint32_t segment_bytes)
+static uint64_t largest_job(const struct raft_log_options *options)
 {
-    uint64_t sectors = segment_bytes / FORMAT_SECTOR_BYTES - 1;
+    uint64_t sectors = (options->segment_bytes - options->block_bytes) / FORMAT_SECTOR_BYTES;
     uint64_t bytes = sectors * FORMAT_STREAM_BYTES - LOG_BATCH_OVERHEAD_BYTES;
     return bytes < LOG_BATCH_STREAM_BYTES ? bytes : LOG_BATCH_STREAM_BYTES;
 }
@@ -95,9 +94,11 @@ int raft_log_open(const struct raft_log_options *options, struct raft_log **out,
     log->options = *options;
     if (log->options.segment_bytes == 0)
         log->options.segment_bytes = RAFT_LOG_SEGMENT_BYTES;
-    log->job_bytes = largest_job(log->options.segment_bytes);
+    if (log->options.block_bytes == 0)
+        log->options.block_bytes = FORMAT_BLOCK_BYTES;
+    log->job_bytes = largest_job(&log->options);
     log->dir = memory_strdup(options->dir);
-    log->fd = log->direct.fd = log->direct.event_fd = -1;
+    log->fd = -1;
     log->next_batch = 1;
     log->batch = memory_alloc_pages(log->options.segment_bytes);
     log->jobs_end = &log->jobs;
@@ -121,7 +122,7 @@ int raft_log_open(const struct raft_log_options *options, struct raft_log **out,
                                     .runs = log->index.runs,
                                     .configs = {config_found(log, 0), config_found(log, 1)},
                                     .torn = torn};
-    log_direct_init(log);
+    segment_bypass_cache(log->fd);
     thread_start(&log->writer, "log-writer", log_writer_run, log);
     thread_start(&log->reader, "log-reader", log_reader_run, log);
     thread_start(&log->keeper, "log-keeper", log_keeper_run, log);
@@ -131,7 +132,6 @@ int raft_log_open(const struct raft_log_options *options, struct raft_log **out,
 
 void raft_log_close(struct raft_log *log)
 {
-    log_direct_drain(log);
     pthread_mutex_lock(&log->lock);
     log->closing = true;
     pthread_cond_signal(&log->writer_wanted);
@@ -203,9 +203,18 @@ void raft_log_submit(struct raft_log *log, const struct raft_log_write *write)
     *log->jobs_end = first;
     log->jobs_end = &last->next;
     log->queued_bytes += bytes;
-    if (!log->options.direct)
+    if (!log->options.pushed)
         pthread_cond_signal(&log->writer_wanted);
     pthread_mutex_unlock(&log->lock);
+}
+
+void raft_log_push(struct raft_log *log)
+{
+    pthread_mutex_lock(&log->lock);
+    bool waits = log->jobs != NULL;
+    pthread_mutex_unlock(&log->lock);
+    if (waits)
+        pthread_cond_signal(&log->writer_wanted);
 }
 
 void raft_log_restart(struct raft_log *log, uint64_t index, uint64_t term)

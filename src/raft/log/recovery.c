@@ -92,6 +92,7 @@ struct recover_result recover_scan(const uint8_t *segment, uint32_t bytes,
         uint32_t sectors = tagged ? declared_sectors(&s) : 0;
         if (tagged && sectors && tagged >= sectors && walk_batch(&s, sectors, false)) {
             walk_batch(&s, sectors, true);
+            s.result.last_offset = s.result.end_offset;
             s.result.end_offset += sectors * FORMAT_SECTOR_BYTES;
             s.result.next_batch++;
             continue;

@@ -17,7 +17,8 @@ enum recover_end {
 
 struct recover_result {
     enum recover_end end;
-    uint32_t end_offset; /* where the last good batch ends; for RECOVER_CORRUPT, what is bad */
+    uint32_t end_offset;  /* where the last good batch ends; for RECOVER_CORRUPT, what is bad */
+    uint32_t last_offset; /* where that batch begins; 0: there is none */
     uint64_t next_batch;
     uint32_t chain;
 };

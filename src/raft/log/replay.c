@@ -28,9 +28,10 @@ struct replay {
     bool restarted; /* a record of the log says where it begins */
     /* The next entry is the base: of what lies before it not even the term is held. */
     bool baseless;
-    bool torn;       /* the newest one's last batch is unfinished */
-    const char *bad; /* a record that no writer would write */
-    char *why;       /* RAFT_LOG_WHY_BYTES */
+    uint32_t last_offset; /* of the newest one's last whole batch */
+    bool torn;            /* the newest one's last batch is unfinished */
+    const char *bad;      /* a record that no writer would write */
+    char *why;            /* RAFT_LOG_WHY_BYTES */
 };
 
 /* ---- Configurations ---- */
@@ -206,22 +207,23 @@ static int replay_segment(struct replay *p)
     log->next_batch = r.next_batch;
     log->chain = r.chain;
     log->offset = r.end_offset;
+    p->last_offset = r.last_offset;
     p->torn = r.end == RECOVER_TORN;
     return 0;
 }
 
 /*
  * After kill -9 the page cache may hold what the disk does not, and a vote or an acknowledgement
- * must not build on that: what was read is written and synced again, and so are the names. What is
- * torn becomes zeroes.
+ * must not build on that: the last batch is written and synced again, and so are the names. The
+ * batches before it were synced before it began. What is torn becomes zeroes.
  */
 static int settle(struct replay *p)
 {
     struct raft_log *log = p->log;
     if (p->torn)
         memset(p->image + log->offset, 0, log->options.segment_bytes - log->offset);
-    int status =
-        segment_write(log->fd, p->image, p->torn ? log->options.segment_bytes : log->offset, 0);
+    uint32_t from = p->last_offset, to = p->torn ? log->options.segment_bytes : log->offset;
+    int status = segment_write(log->fd, p->image + from, to - from, from);
     if (status == 0 && fdatasync(log->fd) < 0)
         status = -errno;
     if (status == 0)

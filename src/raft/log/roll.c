@@ -87,7 +87,7 @@ int64_t raft_log_room_bytes(struct raft_log *log)
     pthread_mutex_lock(&log->lock);
     int64_t bytes = log->in_reserve ? 0 : segment_bytes - log->offset;
     if (log->has_spare)
-        bytes += segment_bytes - FORMAT_SECTOR_BYTES;
+        bytes += segment_bytes - log->options.block_bytes;
     if (!log->has_reserve)
         bytes -= segment_bytes / KEPT_DIVISOR;
     bytes = bytes / FORMAT_SECTOR_BYTES * FORMAT_STREAM_BYTES - (int64_t)log->queued_bytes;
@@ -106,7 +106,7 @@ void log_want_spare(struct raft_log *log)
 /* ---- The next segment ---- */
 
 /* Takes a file that was made ahead, or makes one. */
-static int take(struct raft_log *log, enum log_room room, const struct format_header *h)
+static int take(struct raft_log *log, enum log_room room, uint64_t number)
 {
     const char *name = room == LOG_ROOM_SPARE     ? SEGMENT_SPARE
                        : room == LOG_ROOM_RESERVE ? SEGMENT_RESERVE
@@ -114,7 +114,24 @@ static int take(struct raft_log *log, enum log_room room, const struct format_he
     int status = 0;
     if (room == LOG_ROOM_MADE)
         status = segment_make(log->dir, name, log->options.segment_bytes, NULL, NULL);
-    return status < 0 ? status : segment_begin(log->dir, name, h);
+    return status < 0 ? status
+                      : segment_begin(log->dir, name, number, log->batch, log->options.block_bytes);
+}
+
+/* Lays out a segment's first block in log->batch, and returns where the log stands behind it. */
+static struct format_header build_first_block(struct raft_log *log, struct format_header h)
+{
+    struct format_batch empty;
+    uint32_t sectors = log->options.block_bytes / FORMAT_SECTOR_BYTES - 1;
+    memset(log->batch, 0, log->options.block_bytes);
+    format_header_encode(&h, log->batch);
+    if (sectors == 0)
+        return h;
+    format_batch_begin(&empty, log->batch + FORMAT_SECTOR_BYTES, sectors, h.first_batch++, h.chain);
+    format_batch_pad(&empty, h.hard);
+    format_batch_end(&empty);
+    h.chain = empty.chain;
+    return h;
 }
 
 /* Begins the next file; the index does not know of it yet. */
@@ -127,7 +144,8 @@ static int begin(struct raft_log *log, enum log_room room, uint64_t last_index, 
                               .last_term = last_term,
                               .hard = log->hard,
                               .chain = log->chain};
-    int fd = take(log, room, &h);
+    h = build_first_block(log, h);
+    int fd = take(log, room, h.number);
     int status = fd < 0 ? fd : file_sync_dir(log->dir);
     if (fd >= 0 && status < 0)
         file_sync_failed(log->dir, status);
@@ -147,10 +165,12 @@ static int begin(struct raft_log *log, enum log_room room, uint64_t last_index, 
         close(log->fd);
     log->fd = fd;
     log->number = h.number;
+    log->next_batch = h.first_batch;
+    log->chain = h.chain;
     pthread_mutex_lock(&log->lock);
-    log->offset = FORMAT_SECTOR_BYTES;
+    log->offset = log->options.block_bytes;
     pthread_mutex_unlock(&log->lock);
-    log_direct_begin_segment(log);
+    segment_bypass_cache(fd);
     return 0;
 }
 

@@ -36,14 +36,28 @@ int segment_read(int fd, void *out, uint32_t bytes, uint32_t offset)
     return 0;
 }
 
+void segment_bypass_cache(int fd)
+{
+    if (fcntl(fd, F_SETFL, O_DIRECT) == 0)
+        posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED); /* the zeroes that it was filled with */
+}
+
+/* A direct write must be aligned, as the disk defines that. False: it was not direct. */
+static bool use_cache(int fd)
+{
+    int flags = fcntl(fd, F_GETFL);
+    return flags >= 0 && (flags & O_DIRECT) && fcntl(fd, F_SETFL, 0) == 0;
+}
+
 int segment_write(int fd, const void *data, uint32_t bytes, uint32_t offset)
 {
     for (uint32_t done = 0; done < bytes;) {
         ssize_t n = pwrite(fd, (const uint8_t *)data + done, bytes - done, offset + done);
-        if (n < 0 && errno == EINTR)
+        int error = n < 0 ? errno : 0;
+        if (error == EINTR || (error == EINVAL && use_cache(fd)))
             continue;
         if (n < 0)
-            return -errno;
+            return -error;
         done += (uint32_t)n;
     }
     return 0;
@@ -146,15 +160,14 @@ void segment_sweep(const char *dir)
     unlink(path);
 }
 
-int segment_begin(const char *dir, const char *name, const struct format_header *header)
+int segment_begin(const char *dir, const char *name, uint64_t number, const void *beginning,
+                  uint32_t bytes)
 {
     char from[SEGMENT_PATH_BYTES], to[SEGMENT_PATH_BYTES];
-    uint8_t sector[FORMAT_SECTOR_BYTES];
     name_path(dir, name, "", from);
-    segment_path(dir, header->number, to);
-    format_header_encode(header, sector);
+    segment_path(dir, number, to);
     int fd = open(from, O_RDWR | O_CLOEXEC);
-    int status = fd < 0 ? -errno : segment_write(fd, sector, sizeof(sector), 0);
+    int status = fd < 0 ? -errno : segment_write(fd, beginning, bytes, 0);
     if (status == 0 && (fdatasync(fd) < 0 || rename(from, to) < 0))
         status = -errno;
     if (status == 0)

@@ -37,10 +37,15 @@ bool segment_is_made(const char *dir, const char *name, uint32_t bytes);
 void segment_sweep(const char *dir);
 
 /*
- * Makes segment header->number out of DIR/name and opens it read-write: a descriptor or a negative
- * errno; then DIR/name is gone. The caller syncs the directory.
+ * Makes segment `number` out of DIR/name, with this beginning, and opens it read-write: a
+ * descriptor or a negative errno; then DIR/name is gone. The caller syncs the directory.
  */
-int segment_begin(const char *dir, const char *name, const struct format_header *header);
+int segment_begin(const char *dir, const char *name, uint64_t number, const void *beginning,
+                  uint32_t bytes);
+
+/* Writes go straight to the disk from now on, which is faster, as long as the file system lets
+ * them. */
+void segment_bypass_cache(int fd);
 
 /* The numbers of the segments in dir, ascending; the caller frees them. -errno, or 0. */
 int segment_list(const char *dir, uint64_t **numbers, uint32_t *count);

@@ -20,6 +20,16 @@
 
 enum { RETRY_MS = 100 };
 
+/* What a batch comes to once it is on the disk. */
+struct log_batch {
+    uint32_t records;
+    uint32_t sectors;
+    uint32_t chain;
+    uint64_t since_us;
+    uint64_t job_bytes; /* the sum of its jobs' stream_bytes */
+    uint64_t last_id;   /* of a write that ends in it; 0: none does */
+};
+
 void log_report_failure(const struct raft_log *log, uint64_t *reported_us, const char *what,
                         int status)
 {
@@ -87,7 +97,7 @@ static bool fits_here(const struct raft_log *log, uint64_t stream_bytes)
  * A batch that can begin in this segment ends there. Otherwise a burst would skip the space that
  * raft_log_room_bytes() has promised it, and fill the reserve, which deletes need.
  */
-struct log_job *log_take_jobs(struct raft_log *log, uint64_t *stream_bytes)
+static struct log_job *log_take_jobs(struct raft_log *log, uint64_t *stream_bytes)
 {
     struct log_job *first = log->jobs, *last = first;
     *stream_bytes = LOG_BATCH_OVERHEAD_BYTES + first->stream_bytes;
@@ -147,10 +157,19 @@ static void add_job(struct raft_log *log, struct format_batch *batch, const stru
     }
 }
 
-void log_build_batch(struct raft_log *log, const struct log_job *jobs, uint32_t sectors,
-                     struct log_batch *batch)
+/* Of a batch that needs so many, up to the next block boundary. */
+static uint32_t padded_sectors(const struct raft_log *log, uint32_t sectors)
+{
+    uint32_t per_block = log->options.block_bytes / FORMAT_SECTOR_BYTES;
+    uint32_t beyond = (log->offset / FORMAT_SECTOR_BYTES + sectors) % per_block;
+    return beyond ? sectors + per_block - beyond : sectors;
+}
+
+static void log_build_batch(struct raft_log *log, const struct log_job *jobs, uint32_t sectors,
+                            struct log_batch *batch)
 {
     struct format_batch format;
+    struct raft_hard_state hard = log->hard;
     *batch = (struct log_batch){.since_us = clock_mono_us()};
     memset(log->batch, 0, (size_t)sectors * FORMAT_SECTOR_BYTES);
     format_batch_begin(&format, log->batch, sectors, log->next_batch, log->chain);
@@ -158,12 +177,14 @@ void log_build_batch(struct raft_log *log, const struct log_job *jobs, uint32_t 
         add_job(log, &format, job, &batch->records);
         batch->job_bytes += job->stream_bytes;
         batch->last_id = job->write.id ? job->write.id : batch->last_id;
+        hard = job->write.has_hard ? job->write.hard : hard;
     }
+    format_batch_pad(&format, hard);
     batch->sectors = format_batch_end(&format);
     batch->chain = format.chain;
 }
 
-void log_finish_batch(struct raft_log *log, const struct log_batch *batch)
+static void log_finish_batch(struct raft_log *log, const struct log_batch *batch)
 {
     uint64_t now_us = clock_mono_us();
     pthread_mutex_lock(&log->lock);
@@ -191,7 +212,7 @@ void log_finish_batch(struct raft_log *log, const struct log_batch *batch)
     log->chain = batch->chain;
 }
 
-void log_free_jobs(struct log_job *jobs)
+static void log_free_jobs(struct log_job *jobs)
 {
     for (struct log_job *next; jobs; jobs = next) {
         next = jobs->next;
@@ -208,7 +229,7 @@ static bool write_jobs(struct raft_log *log, struct log_job *jobs, uint64_t stre
     struct log_batch batch;
     if (!make_room(log, sectors))
         return false;
-    log_build_batch(log, jobs, sectors, &batch);
+    log_build_batch(log, jobs, padded_sectors(log, sectors), &batch);
     if (!write_batch(log, batch.sectors))
         return false;
     log_finish_batch(log, &batch);
@@ -229,16 +250,13 @@ void *log_writer_run(void *arg)
     struct raft_log *log = arg;
     pthread_mutex_lock(&log->lock);
     for (;;) {
-        if (log->jobs && !log->writing) {
+        if (log->jobs) {
             uint64_t stream_bytes;
             struct log_job *jobs = log_take_jobs(log, &stream_bytes);
-            log->writing = true;
-            log->left = false;
             pthread_mutex_unlock(&log->lock);
             log_write(log, jobs, stream_bytes);
             pthread_mutex_lock(&log->lock);
-            log->writing = false;
-        } else if (log->closing && !log->writing) {
+        } else if (log->closing) {
             break;
         } else {
             pthread_cond_wait(&log->writer_wanted, &log->lock);

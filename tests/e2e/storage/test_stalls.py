@@ -4,6 +4,7 @@ import errno
 
 import pytest
 from cluster import write_until_done
+from disks import frozen, stoppable_disk
 from faults import FaultyDisk
 from writers import Writers
 
@@ -52,6 +53,22 @@ def test_a_followers_disk_stalls(cluster):
         slow.hear("is responding again")
     assert cluster.leader() is leader
     assert leader.status()["term"] == term
+
+
+@pytest.mark.parametrize("stopped", ["device", "file system"])
+def test_the_event_loop_runs_while_a_real_disk_is_stopped(cluster, stopped):
+    slow, *others = (cluster.add() for _ in range(3))
+    with stoppable_disk(cluster, slow) as below:
+        cluster.start_all()
+        with Writers(cluster, others) as writers:
+            writers.wait_progress()
+            with frozen(below if stopped == "device" else slow.data):
+                slow.hear("disk stalled")
+                writers.wait_progress(20)
+                assert slow.status()["health"] != "ok"
+            slow.hear("is responding again")
+        others[0].write("key", "value")
+        assert slow.read("key") == "value"
 
 
 @pytest.mark.parametrize("role", ["leader", "follower"])

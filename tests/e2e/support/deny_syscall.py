@@ -10,8 +10,8 @@ import platform
 import struct
 import sys
 
-NUMBERS = {"x86_64": {"openat2": 437, "close_range": 436, "io_setup": 206, "fallocate": 285, "kcmp": 312},
-           "aarch64": {"openat2": 437, "close_range": 436, "io_setup": 0, "fallocate": 47, "kcmp": 272}}
+NUMBERS = {"x86_64": {"openat2": 437, "close_range": 436, "fallocate": 285, "kcmp": 312},
+           "aarch64": {"openat2": 437, "close_range": 436, "fallocate": 47, "kcmp": 272}}
 LOAD_NUMBER, JUMP_IF_EQUAL, RETURN = 0x20, 0x15, 0x06
 FAIL, ALLOW = 0x50000, 0x7fff0000
 PR_SET_SECCOMP, SECCOMP_MODE_FILTER = 22, 2

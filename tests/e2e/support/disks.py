@@ -15,9 +15,9 @@ IMAGE_MIB = 300  # the least that mkfs.xfs accepts
 MKFS_OPTIONS = {"ext4": ["-b", "4096"], "xfs": [], "btrfs": []}  # blocks as on a large disk
 
 
-def mount_image(path, kind, mib):
+def mount_image(path, kind, mib, image=None):
     """The image has no name once it is mounted, so it goes with the mount, as its loop device does."""
-    image = f"{path}.image"
+    image = image or f"{path}.image"
     if not shutil.which(f"mkfs.{kind}"):
         pytest.skip(f"mkfs.{kind} is not installed")
     with open(image, "wb") as f:
@@ -70,3 +70,30 @@ def small_disks(cluster, nodes, mib=DISK_MIB, kind="tmpfs"):
                  for node in nodes]
         stack.callback(cluster.close)
         yield disks
+
+
+@contextlib.contextmanager
+def frozen(mount):
+    run("fsfreeze", "--freeze", mount)
+    try:
+        yield
+    finally:
+        run("fsfreeze", "--unfreeze", mount)
+
+
+@contextlib.contextmanager
+def stoppable_disk(cluster, node):
+    """Gives the node ext4 on a loop device, and yields the file system that holds its image.
+
+    While that is frozen, the device completes no write.
+    """
+    below = f"{node.data}.below"
+    for path in below, node.data:
+        os.makedirs(path, exist_ok=True)
+    with contextlib.ExitStack() as stack:
+        mount_image(below, "ext4", IMAGE_MIB + 100)
+        stack.callback(run, "umount", "-l", below, check=False)
+        mount_image(node.data, "ext4", IMAGE_MIB, f"{below}/image")
+        stack.callback(run, "umount", "-l", node.data, check=False)
+        stack.callback(cluster.close)
+        yield below

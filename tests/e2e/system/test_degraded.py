@@ -18,12 +18,11 @@ def denying(name, error):
 @pytest.mark.parametrize("sandbox, words", [
     (denying("openat2", "ENOSYS"), "inotify across nodes is off: openat2"),
     (denying("close_range", "EPERM"), "the FUSE connection guard is off"),
-    (denying("io_setup", "EAGAIN"), "direct I/O for the log is off: io_setup"),
     (denying("fallocate", "EOPNOTSUPP"), "the disk space reserve is off"),
     (denying("kcmp", "EPERM"), "process inspection is off: kcmp"),
     (["setpriv", "--bounding-set", "-sys_ptrace", "--inh-caps", "-sys_ptrace"],
      "process inspection is off: the daemon lacks CAP_SYS_PTRACE"),
-], ids=["openat2", "close_range", "io_setup", "fallocate", "kcmp", "ptrace"])
+], ids=["openat2", "close_range", "fallocate", "kcmp", "ptrace"])
 def test_a_sandboxed_node_serves_and_names_what_is_off(cluster, sandbox, words):
     node = cluster.add()
     node.start_argv = sandbox + node.argv()

@@ -42,6 +42,7 @@ int fixture_setup(void **state)
         return -1;
     snprintf(f->dir, sizeof(f->dir), "%s/log", f->top);
     f->segment_bytes = 64 * 1024;
+    f->block_bytes = 512;
     f->next_id = 1;
     *state = f;
     return 0;
@@ -168,7 +169,7 @@ int fixture_try_open(struct fixture *f, bool create)
                                        .incarnation = FIXTURE_INCARNATION,
                                        .create = create,
                                        .segment_bytes = f->segment_bytes,
-                                       .direct = f->direct,
+                                       .block_bytes = f->block_bytes,
                                        .ctx = f,
                                        .on_durable = on_durable,
                                        .on_space = on_space};

@@ -48,7 +48,7 @@ struct fixture {
     char top[FIXTURE_PATH_BYTES];
     char dir[FIXTURE_PATH_BYTES + 8]; /* top/log */
     uint32_t segment_bytes;
-    bool direct;
+    uint32_t block_bytes; /* at first a sector, so that small segments hold many batches */
     struct raft_log *log;
     struct raft_log_recovered recovered; /* of the last open */
     char why[RAFT_LOG_WHY_BYTES];

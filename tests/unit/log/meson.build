@@ -1,21 +1,17 @@
 # Every test keeps a model of what the log must hold; fixture.h is how. Where the disk itself plays a
 # part, the log's system calls go through disk.c.
 wrapped = []
-wrapped_direct = []
 foreach call : ['open64', 'fallocate64', 'pwrite64', 'statfs64', 'unlink', 'rename', 'fsync',
                 'fdatasync']
   wrapped += '-Wl,--wrap=' + call
-endforeach
-foreach call : ['io_submit', 'io_getevents', 'statx']
-  wrapped_direct += '-Wl,--wrap=' + call
 endforeach
 
 fixture = static_library('fixture', 'fixture.c', include_directories: inc, dependencies: cmocka)
 
 log_tests = {
+  'blocks': [['disk.c'], wrapped, 120],
   'compact': [[], [], 120],
   'crash': [['disk.c'], wrapped, 240],
-  'direct': [[], wrapped_direct, 120],
   'index': [[], [], 60],
   'log': [[], [], 120],
   'recover': [[], [], 240],

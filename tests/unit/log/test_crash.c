@@ -386,6 +386,7 @@ static void every_step_may_be_the_last(void **state)
     f->on_durable = on_durable;
     for (seed = 1; seed <= (FIXTURE_SLOW ? 1 : 3); seed++) {
         uint32_t kept = seed;
+        f->block_bytes = seed == 2 ? 2 * SECTOR : SECTOR;
         memset(states, 0, sizeof(states));
         memset(&f->model, 0, sizeof(f->model));
         f->next_id = 1;

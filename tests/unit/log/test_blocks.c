@@ -1,0 +1,106 @@
+/* SPDX-License-Identifier: MIT */
+/* Batches are whole blocks, and no block that holds one is written again (format.h). */
+#include <string.h>
+
+#include "disk.h"
+#include "fixture.h"
+#include "raft/log/format.h"
+
+enum { MAX_FILES = 256, ENTRIES = 300 };
+
+static bool is_zero(const struct disk_step *step)
+{
+    return step->data[0] == 0 && memcmp(step->data, step->data + 1, step->bytes - 1) == 0;
+}
+
+static void check_recorded_writes(void)
+{
+    uint64_t ends[MAX_FILES] = {0};
+    uint32_t count, writes = 0;
+    struct disk_step *steps = disk_recorded(&count);
+    for (uint32_t i = 0; i < count; i++) {
+        const struct disk_step *step = &steps[i];
+        if (step->kind != DISK_WRITE || is_zero(step))
+            continue;
+        assert_in_range(step->file, 0, MAX_FILES - 1);
+        assert_true(step->offset >= ends[step->file]);
+        ends[step->file] = step->offset + step->bytes;
+        assert_int_equal(ends[step->file] % FORMAT_BLOCK_BYTES, 0);
+        assert_int_equal(step->offset % FORMAT_BLOCK_BYTES, 0);
+        writes++;
+    }
+    assert_true(writes >= ENTRIES);
+    disk_free(steps, count);
+}
+
+/* Sizes step across a block boundary, so that the padding has every length around it. */
+static void append_entries_and_votes(struct fixture *f)
+{
+    for (uint32_t i = 0; i < ENTRIES; i++) {
+        uint32_t bytes = i < 100 ? 3460 + i : i < 200 ? 3860 + i : 37 * i;
+        uint64_t term = 2 + i / 7;
+        struct fixture_write write = {.term = term, .count = 1, .bytes = &bytes};
+        if (i % 7 == 0)
+            write.hard = (struct raft_hard_state){.term = term, .vote = i};
+        fixture_wait_durable(f, fixture_submit(f, &write));
+    }
+}
+
+static void test_no_block_is_written_twice(void **state)
+{
+    struct fixture *f = *state;
+    f->block_bytes = 0;
+    disk_record(f->dir, NULL, 0);
+    fixture_open(f, true);
+    append_entries_and_votes(f);
+    fixture_read_all(f);
+    fixture_close(f);
+    check_recorded_writes();
+    fixture_open(f, false);
+}
+
+static void test_padding_repeats_the_vote_of_its_own_batch(void **state)
+{
+    struct fixture *f = *state;
+    f->block_bytes = 0;
+    fixture_open(f, true);
+    for (uint64_t term = 1; term <= 40; term++) {
+        const struct fixture_write vote = {.hard = {.term = term, .vote = 100 + term}};
+        fixture_wait_durable(f, fixture_submit(f, &vote));
+        fixture_reopen(f);
+    }
+}
+
+static void test_a_log_without_padding_is_continued(void **state)
+{
+    struct fixture *f = *state;
+    disk_record(f->dir, NULL, 0);
+    fixture_open(f, true);
+    fixture_append(f, 1, RAFT_ENTRY_COMMAND, 100);
+    fixture_close(f);
+    f->block_bytes = 0;
+    fixture_open(f, false);
+    append_entries_and_votes(f);
+    fixture_close(f);
+
+    uint32_t count, unaligned_ends = 0;
+    struct disk_step *steps = disk_recorded(&count);
+    for (uint32_t i = 0; i < count; i++)
+        unaligned_ends += steps[i].kind == DISK_WRITE &&
+                          (steps[i].offset + steps[i].bytes) % FORMAT_BLOCK_BYTES != 0;
+    disk_free(steps, count);
+    assert_int_equal(unaligned_ends, 3); /* the header, the old batch, and that again at recovery */
+    fixture_open(f, false);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_no_block_is_written_twice),
+        TEST(test_padding_repeats_the_vote_of_its_own_batch),
+        TEST(test_a_log_without_padding_is_continued),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
