@@ -11,7 +11,7 @@ cd "$(dirname "$0")/.."
 
 packages=(gcc meson ninja-build pkg-config python3 python3-pytest python3-pytest-xdist fuse3 iproute2
     libfuse3-dev libuv1-dev libsqlite3-dev libisal-dev libssl-dev libxxhash-dev
-    libmicrohttpd-dev libjansson-dev acl curl openssl chromium chromium-driver
+    libmicrohttpd-dev libjansson-dev acl curl python3-consul openssl chromium chromium-driver
     libcmocka-dev sqlite3 mmdebstrap clang-format clang-tidy flake8 mypy shellcheck git rsync attr
     busybox-static python3-lmdb lsyncd inotify-tools strace bindfs e2fsprogs xfsprogs btrfs-progs)
 quick_e2e=(tests/e2e/replication/test_cluster.py tests/e2e/files/test_{posix,shells}.py)

@@ -3,11 +3,11 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <stdint.h>
 #include <stdlib.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include "http/base64.h"
 #include "http/client_limits.h"
 #include "http/mount.h"
 #include "http/request.h"
@@ -29,20 +29,12 @@ static const char *type_name(mode_t mode)
     return S_ISLNK(mode) ? "symlink" : "other";
 }
 
-static json_t *base64(const unsigned char *data, size_t bytes)
+static json_t *base64(const struct array *value)
 {
-    static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    char *text = memory_alloc((bytes + 2) / 3 * 4 + 1), *out = text;
-    for (size_t at = 0; at < bytes; at += 3) {
-        size_t left = bytes - at;
-        uint32_t group = 0;
-        for (size_t i = 0; i < 3; i++)
-            group = group << 8 | (i < left ? data[at + i] : 0);
-        for (size_t i = 0; i < 4; i++)
-            *out++ = (char)(i <= left ? digits[group >> (18 - 6 * i) & 63] : '=');
-    }
-    json_t *string = json_stringn(text, (size_t)(out - text));
-    memory_free(text);
+    struct array text = {0};
+    base64_encode(&text, value->data, value->bytes);
+    json_t *string = json_stringn(text.data, text.bytes);
+    array_free(&text);
     return string;
 }
 
@@ -60,8 +52,7 @@ static void add_value(json_t *result, const struct array *value, off_t size)
     json_object_set_new(result, "size", json_integer((json_int_t)value->bytes));
     json_object_set_new(result, "encoding", json_string(text ? "utf-8" : "base64"));
     json_object_set_new(result, "value",
-                        text ? json_stringn(value->data, value->bytes)
-                             : base64((const unsigned char *)value->data, value->bytes));
+                        text ? json_stringn(value->data, value->bytes) : base64(value));
 }
 
 static int describe_file(const struct tree_file *file, json_t *result)

@@ -11,17 +11,16 @@
  */
 #include <errno.h>
 #include <fcntl.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "base/escape.h"
 #include "http/client_limits.h"
+#include "http/events.h"
 #include "http/mount.h"
 #include "http/request.h"
 
-enum { INDEX_DIGITS = 18, READ_BYTES = 128 * 1024 };
+enum { INDEX_DIGITS = 18 };
 
 struct query {
     uint64_t from; /* 0: the present */
@@ -32,74 +31,44 @@ struct scan {
     const char *prefix;
     uint64_t last; /* the scan ends after this index, however fast changes arrive */
     uint64_t next; /* the cursor */
-    bool ended;
     bool missed;
     json_t *changes;
 };
 
-static void add_change(struct scan *scan, uint64_t index, const char *kind, const char *node,
-                       char *path)
+static void add_change(struct scan *scan, const struct event *event)
 {
-    size_t bytes = strlen(path);
-    if (!escape_decode(path, &bytes)) {
-        scan->missed = true;
-        return;
-    }
-    bool directory = bytes > 0 && path[bytes - 1] == '/';
-    path[bytes - directory] = '\0';
-    path += *path == '/';
     /* A directory above the prefix takes it along when it moves, but its name is no secret. */
-    bool above = directory && strncmp(kind, "moved_", 6) == 0 && key_is_within(scan->prefix, path);
-    if (!above && !key_is_within(path, scan->prefix))
+    bool above = event->directory && strncmp(event->kind, "moved_", 6) == 0 &&
+                 key_is_within(scan->prefix, event->path);
+    if (!above && !key_is_within(event->path, scan->prefix))
         return;
     if (json_array_size(scan->changes) == LIMIT_CHANGES) {
         json_array_remove(scan->changes, 0);
         scan->missed = true;
     }
-    json_t *by = strcmp(node, "-") == 0 ? json_null() : reply_string(node);
+    json_t *by = strcmp(event->node, "-") == 0 ? json_null() : reply_string(event->node);
     json_array_append_new(scan->changes,
-                          json_pack("{s:I, s:o, s:o, s:o, s:b}", "index", (json_int_t)index, "kind",
-                                    reply_string(kind), "node", by, "key", reply_string(path),
-                                    "directory", directory));
+                          json_pack("{s:I, s:o, s:o, s:o, s:b}", "index", (json_int_t)event->index,
+                                    "kind", reply_string(event->kind), "node", by, "key",
+                                    reply_string(event->path), "directory", event->directory));
 }
 
-/* `INDEX KIND NODE PATH`, or `compacted INDEX`. Events of the cluster have no path. */
-static void scan_line(struct scan *scan, char *line)
+static int scan_events(struct scan *scan, struct events *events)
 {
-    char *save, *first = strtok_r(line, " ", &save), *kind = strtok_r(NULL, " ", &save);
-    char *node = strtok_r(NULL, " ", &save), *path = strtok_r(NULL, " ", &save);
-    if (kind && strcmp(first, "compacted") == 0) {
-        uint64_t from = strtoull(kind, NULL, 10);
-        scan->missed = true;
-        scan->next = from > scan->next ? from : scan->next;
-    } else if (kind && node && path) {
-        uint64_t index = strtoull(first, NULL, 10);
-        scan->ended = index > scan->last;
-        scan->next = scan->ended ? index : index + 1;
-        if (!scan->ended)
-            add_change(scan, index, kind, node, path);
-    }
-}
-
-static int scan_events(struct scan *scan, int fd)
-{
-    struct array text = {0};
-    int status = 0;
-    while (status == 0 && !scan->ended) {
-        size_t before = text.bytes;
-        status = mount_read(fd, &text, READ_BYTES);
-        if (status == 0 && text.bytes == before)
-            status = -ENOTCONN; /* the stream ends only when the daemon does */
-        char *line = text.data, *end;
-        while (!scan->ended && (end = memchr(line, '\n', text.bytes))) {
-            *end = '\0';
-            scan_line(scan, line);
-            text.bytes -= (size_t)(end + 1 - line);
-            line = end + 1;
+    struct event event;
+    int status;
+    while ((status = events_next(events, &event)) == 0) {
+        if (!event.path) {
+            scan->missed = true;
+            scan->next = event.index > scan->next ? event.index : scan->next;
+        } else if (event.index > scan->last) {
+            scan->next = event.index;
+            break;
+        } else {
+            scan->next = event.index + 1;
+            add_change(scan, &event);
         }
-        memmove(text.data, line, text.bytes);
     }
-    array_free(&text);
     return status == -EAGAIN ? 0 : status;
 }
 
@@ -127,7 +96,7 @@ static int start_at_present(int root, struct scan *scan)
 
 static int continue_at_cursor(int root, struct scan *scan)
 {
-    char name[48];
+    struct events events;
     int status = read_applied_index(root, &scan->last);
     if (status < 0)
         return status;
@@ -135,12 +104,11 @@ static int continue_at_cursor(int root, struct scan *scan)
         scan->missed = true;
         return start_at_present(root, scan);
     }
-    snprintf(name, sizeof(name), ".raft/events@%" PRIu64, scan->next);
-    int fd = openat(root, name, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
-    if (fd < 0)
-        return -errno;
-    status = scan_events(scan, fd);
-    close(fd);
+    status = events_open(&events, root, scan->next);
+    if (status < 0)
+        return status;
+    status = scan_events(scan, &events);
+    events_close(&events);
     return status;
 }
 

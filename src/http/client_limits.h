@@ -5,16 +5,24 @@
 #define RAFTFS_HTTP_CLIENT_LIMITS_H
 
 enum {
-    LIMIT_CONNECTIONS = 256,
+    LIMIT_CONNECTIONS = 4096,  /* fewer if RLIMIT_NOFILE is low (server.c) */
     LIMIT_TRANSFER_MS = 10000, /* to send a request, and again to receive its reply */
     LIMIT_HEADER_BYTES = 32 * 1024,
     LIMIT_BODY_BYTES = 1024 * 1024,
-    LIMIT_CALLS = 16,                /* on the mount at once, in each lane (mount.h) */
-    LIMIT_STATUS_MS = 2000,          /* for the mount to answer about itself */
-    LIMIT_KEYS_MS = 8000,            /* about keys: longer than the daemon's default timeout */
-    LIMIT_VALUE_BYTES = 1024 * 1024, /* the most that a reader sees as one version */
-    LIMIT_ENTRIES = 5000,            /* of a listing */
-    LIMIT_CHANGES = 500,             /* in one reply */
+    LIMIT_SMALL_BYTES = 64 * 1024,        /* a body or reply that the next limit never refuses */
+    LIMIT_HELD_BYTES = 512 * 1024 * 1024, /* all bodies and replies in transit */
+    LIMIT_READS = 16,                     /* on the mount at once, in each such lane (mount.h) */
+    LIMIT_WRITES = 64,                    /* likewise; concurrent ones share an fsync */
+    LIMIT_STATUS_MS = 2000,               /* for the mount to answer about itself */
+    LIMIT_KEYS_MS = 8000,                 /* about keys: longer than the daemon's default timeout */
+    LIMIT_VALUE_BYTES = 1024 * 1024,      /* the most that a reader sees as one version */
+    LIMIT_ENTRIES = 5000,                 /* of a listing */
+    LIMIT_CHANGES = 500,                  /* in one reply */
+
+    /* These are Consul's. */
+    LIMIT_PUT_BYTES = 512 * 1024,
+    LIMIT_OPERATIONS = 64,
+    LIMIT_WAIT_MS = 10 * 60 * 1000,
 };
 
 #endif

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include "http/key.h"
 
-#include <stdint.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -24,7 +23,7 @@ bool key_is_special(const char *name, size_t bytes)
 static const char *check_name(const char *name, size_t bytes, bool in_root)
 {
     if (bytes == 0)
-        return "the key has an empty component";
+        return "the key has an empty component (// or a leading /)";
     if (equals(name, bytes, ".") || equals(name, bytes, ".."))
         return "the key has the component . or ..";
     if (bytes > NAME_MAX)
@@ -96,8 +95,7 @@ bool key_is_within(const char *key, const char *prefix)
     return n == 0 || (strncmp(key, prefix, n) == 0 && (key[n] == '\0' || key[n] == '/'));
 }
 
-/* Decodes one character of UTF-8 and returns its length; 0: it is invalid. */
-static size_t next_character(const char *data, size_t bytes, uint32_t *code)
+size_t key_next_character(const char *data, size_t bytes, uint32_t *code)
 {
     static const uint32_t least[] = {0, 0, 0x80, 0x800, 0x10000};
     const unsigned char *in = (const unsigned char *)data;
@@ -121,7 +119,7 @@ bool key_is_text(const char *data, size_t bytes)
 {
     for (size_t at = 0, length; at < bytes; at += length) {
         uint32_t code;
-        length = next_character(data + at, bytes - at, &code);
+        length = key_next_character(data + at, bytes - at, &code);
         if (length == 0 || code == 0)
             return false;
     }
@@ -141,7 +139,7 @@ char *key_to_text(const char *data, size_t bytes)
     char *text = memory_alloc(ESCAPE_BYTES * bytes + 1), *out = text;
     for (size_t at = 0; at < bytes;) {
         uint32_t code;
-        size_t length = next_character(data + at, bytes - at, &code);
+        size_t length = key_next_character(data + at, bytes - at, &code);
         if (length > 0 && is_shown(code)) {
             out = mempcpy(out, data + at, length);
             at += length;

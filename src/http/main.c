@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * main.c - raftfs-http: a status page, probes and read-only keys over HTTP, from a mount.
+ * main.c - raftfs-http: a status page, probes and keys over HTTP, from a mount.
  *
  *     main.c       the command line, its files, and signals
  *     listener.c   the socket
@@ -11,11 +11,11 @@
  *       browse.c     /api/keys/
  *       changes.c    /api/changes
  *       page/        the page, which polls those three
+ *       consul/      Consul's key-value API, under /v1/; kv.c has the overview
+ *     events.c     reads .raft/events
  *     tree.c       from a key to its file
  *     mount.c      calls on the mount, with a deadline
- *     tokens.c, key.c, reply.c, client_limits.h
- *
- * Another API, such as Consul's, is a row in routes.c and handlers that use mount_call().
+ *     tokens.c, key.c, reply.c, base64.c, client_limits.h
  *
  * The program knows only what the mount's files say, and has only its user's rights.
  */
@@ -31,6 +31,7 @@
 #include "base/build.h"
 #include "base/report.h"
 #include "base/service.h"
+#include "http/consul/blocking.h"
 #include "http/listener.h"
 #include "http/monitor.h"
 #include "http/mount.h"
@@ -42,7 +43,8 @@ enum { EXIT_USAGE = 2, PEM_BYTES = 1024 * 1024, GUESSABLE_BYTES = 16 };
 static const char help[] =
     "usage: raftfs-http -m DIR [-listen HOST:PORT] [-tokens FILE] [-tls-cert FILE -tls-key FILE]\n"
     "\n"
-    "Serves a raftfs mount's status page, /health and /metrics; with a token, also its keys.\n"
+    "Serves a raftfs mount's status page, /health and /metrics; with a token, also its keys,\n"
+    "through Consul's key-value API.\n"
     "\n"
     "  -m DIR              the mount point; it need not be mounted yet\n"
     "  -listen HOST:PORT   where to listen (default 127.0.0.1:8500)\n"
@@ -199,7 +201,7 @@ int main(int argc, char **argv)
     if (o.tokens && !o.certificate && !listener.loopback)
         report_warn("tokens and keys cross the network unencrypted: give -tls-cert and -tls-key");
     mount_init(o.mount);
-    monitor_start();
+    monitor_start(blocking_wake_all);
     if (!server_start(listener.fd, certificate.data, private_key.data)) {
         report_error("cannot start the server%s",
                      o.certificate ? ": check -tls-cert and -tls-key" : "");
@@ -211,10 +213,8 @@ int main(int argc, char **argv)
     service_ready();
     wait_for_stop(&signals, o.tokens);
 
-    /*
-     * No request changes anything, so none is waited for. A call that is blocked on the mount can
-     * outlive even _exit(), and would keep the port.
-     */
+    /* A call that is blocked on the mount can outlive even _exit(), and would keep the port. */
     shutdown(listener.fd, SHUT_RDWR);
+    server_drain();
     _exit(0);
 }

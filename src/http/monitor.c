@@ -48,10 +48,12 @@ static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static struct {
     struct reply latest;
     uint64_t latest_us;
+    uint64_t leader_us;             /* of the latest sample with a leader; 0: none had one */
     struct period periods[PERIODS]; /* rings; the counts only grow */
     struct point points[POINTS];
     size_t period_count, point_count;
 } history;
+static void (*report_outage)(void);
 
 /* ---- One sample, on a call's thread ---- */
 
@@ -140,6 +142,7 @@ static void record(struct period period, struct reply reply, const struct rates 
     const struct period *last =
         history.period_count ? &history.periods[(history.period_count - 1) % PERIODS] : NULL;
     bool was_available = !last || last->state != STATE_UNAVAILABLE;
+    bool outage_begins = last && last->state != period.state && period.state < STATE_NO_LEADER;
     if (!last || last->state != period.state || last->term != period.term ||
         strcmp(last->leader, period.leader) != 0)
         history.periods[history.period_count++ % PERIODS] = period;
@@ -148,7 +151,11 @@ static void record(struct period period, struct reply reply, const struct rates 
     reply_free(&history.latest);
     history.latest = reply;
     history.latest_us = period.since_us;
+    if (period.state == STATE_LEADER)
+        history.leader_us = period.since_us;
     pthread_mutex_unlock(&lock);
+    if (outage_begins)
+        report_outage();
     if (was_available && period.state == STATE_UNAVAILABLE)
         report_warn("%s", reply.body); /* only this thread frees it */
     else if (!was_available && period.state != STATE_UNAVAILABLE)
@@ -180,12 +187,22 @@ static void *run(void *argument)
     return argument;
 }
 
-void monitor_start(void)
+void monitor_start(void (*on_outage)(void))
 {
     pthread_t thread;
+    report_outage = on_outage;
     sample_once();
     thread_start(&thread, "monitor", run, NULL);
     pthread_detach(thread);
+}
+
+bool monitor_has_leader(uint64_t *lost_ms)
+{
+    pthread_mutex_lock(&lock);
+    bool has_leader = history.leader_us == history.latest_us;
+    *lost_ms = has_leader ? 0 : (clock_boot_us() - history.leader_us) / 1000;
+    pthread_mutex_unlock(&lock);
+    return has_leader;
 }
 
 /* ---- /api/status ---- */

@@ -14,7 +14,16 @@
 #ifndef RAFTFS_HTTP_MONITOR_H
 #define RAFTFS_HTTP_MONITOR_H
 
-/* Returns after the first sample. The thread runs until the process exits. */
-void monitor_start(void);
+#include <stdbool.h>
+#include <stdint.h>
+
+/*
+ * Returns after the first sample. The thread runs until the process exits, and calls `on_outage`
+ * whenever the mount or its quorum has gone.
+ */
+void monitor_start(void (*on_outage)(void));
+
+/* Whether the latest sample had a leader. If not, *lost_ms says since when none has; else 0. */
+bool monitor_has_leader(uint64_t *lost_ms);
 
 #endif

@@ -3,19 +3,23 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
+#include <sys/sysmacros.h>
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/list.h"
 #include "base/thread.h"
 #include "http/client_limits.h"
 
-enum { READ_BYTES = 64 * 1024 };
+enum { READ_BYTES = 64 * 1024, IDLE_US = 1000 * 1000 };
 
 struct lane {
     unsigned deadline_ms;
+    unsigned slots;
     unsigned running; /* including the abandoned calls */
     unsigned abandoned;
     pthread_cond_t has_slot;
@@ -30,19 +34,33 @@ struct call {
     struct lane *lane;
     mount_fn *run;
     void *argument;
+    void (*release)(void *argument);
     struct reply reply;
 };
 
+/* A thread between two calls; on its stack. */
+struct worker {
+    struct list_link link;
+    pthread_cond_t has_call;
+    struct call *call;
+};
+
+static const char mountinfo[] = "/proc/self/mountinfo";
 static const char *mount_path;
-static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* lanes, and the states of calls */
+static int mount_changes;                                /* that file, only to be polled */
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* lanes, calls and workers */
+static struct list idle; /* the latest is used first, so that the others time out */
 static struct lane lanes[MOUNT_LANES] = {
-    [MOUNT_STATUS] = {.deadline_ms = LIMIT_STATUS_MS, .has_slot = PTHREAD_COND_INITIALIZER},
-    [MOUNT_KEYS] = {.deadline_ms = LIMIT_KEYS_MS, .has_slot = PTHREAD_COND_INITIALIZER},
+    [MOUNT_STATUS] = {LIMIT_STATUS_MS, LIMIT_READS, .has_slot = PTHREAD_COND_INITIALIZER},
+    [MOUNT_KEYS] = {LIMIT_KEYS_MS, LIMIT_READS, .has_slot = PTHREAD_COND_INITIALIZER},
+    [MOUNT_WRITES] = {LIMIT_KEYS_MS, LIMIT_WRITES, .has_slot = PTHREAD_COND_INITIALIZER},
 };
 
 void mount_init(const char *path)
 {
     mount_path = path;
+    mount_changes = open(mountinfo, O_RDONLY | O_CLOEXEC);
+    list_init(&idle);
 }
 
 /* ---- On a call's thread ---- */
@@ -67,19 +85,14 @@ static bool describes(const char *line, const char *device_and_root)
            strstr(device, " - fuse.raftfs ");
 }
 
-/* 0 if it is the root of a raftfs, -ENOENT if not, or another -errno. Sends no FUSE request. */
-static int check_root(int fd)
+/* 0 if this device's root is mounted as a raftfs, -ENOENT if not, or another -errno. */
+static int find_device(const struct statx *st)
 {
-    struct statx st;
     char wanted[32], *line = NULL;
     size_t capacity = 0;
     int status = -ENOENT;
-    if (statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_INO, &st) < 0)
-        return -errno;
-    if (st.stx_ino != 1) /* a subdirectory can hold an ordinary file named .status */
-        return -ENOENT;
-    snprintf(wanted, sizeof(wanted), " %u:%u / ", st.stx_dev_major, st.stx_dev_minor);
-    FILE *mounts = fopen("/proc/self/mountinfo", "re");
+    snprintf(wanted, sizeof(wanted), " %u:%u / ", st->stx_dev_major, st->stx_dev_minor);
+    FILE *mounts = fopen(mountinfo, "re");
     if (!mounts)
         return -errno;
     while (status < 0 && getline(&line, &capacity, mounts) > 0)
@@ -90,46 +103,91 @@ static int check_root(int fd)
     return status;
 }
 
-static struct reply run_on_root(const struct call *call)
+/* The same for a descriptor. Sends no FUSE request. A yes holds until any mount changes. */
+static int check_root(int fd)
+{
+    static pthread_mutex_t known_lock = PTHREAD_MUTEX_INITIALIZER;
+    static dev_t known;
+    struct statx st;
+    if (statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_INO, &st) < 0)
+        return -errno;
+    if (st.stx_ino != 1) /* a subdirectory can hold an ordinary file named .status */
+        return -ENOENT;
+    dev_t device = makedev(st.stx_dev_major, st.stx_dev_minor);
+    pthread_mutex_lock(&known_lock);
+    struct pollfd changes = {.fd = mount_changes, .events = POLLPRI};
+    int status = 0;
+    if (mount_changes < 0 || poll(&changes, 1, 0) != 0 || device != known) {
+        status = find_device(&st);
+        known = status == 0 ? device : 0;
+    }
+    pthread_mutex_unlock(&known_lock);
+    return status;
+}
+
+int mount_open_root(void)
 {
     int root = open(mount_path, O_PATH | O_DIRECTORY | O_CLOEXEC);
-    int status = root < 0 ? -errno : check_root(root);
-    struct reply reply;
-    if (status == 0)
-        reply = call->run(root, call->argument);
-    else if (status == -ENOENT || status == -ENOTDIR)
-        reply = reply_line(503, "no raftfs is mounted at %s", mount_path);
-    else
-        reply = mount_failure("", -status);
-    if (root >= 0)
+    if (root < 0)
+        return errno == ENOTDIR ? -ENOENT : -errno;
+    int status = check_root(root);
+    if (status < 0)
         close(root);
+    return status < 0 ? status : root;
+}
+
+static struct reply run_on_root(const struct call *call)
+{
+    int root = mount_open_root();
+    if (root == -ENOENT)
+        return reply_line(503, "no raftfs is mounted at %s", mount_path);
+    if (root < 0)
+        return mount_failure("", -root);
+    struct reply reply = call->run(root, call->argument);
+    close(root);
     return reply;
 }
 
 static void free_call(struct call *call)
 {
     pthread_cond_destroy(&call->done);
-    memory_free(call->argument);
     memory_free(call);
 }
 
-static void *run_call(void *argument)
+/* Under the lock. */
+static void finish(struct call *call)
 {
-    struct call *call = argument;
-    pthread_setname_np(pthread_self(), "call");
-    call->reply = run_on_root(call);
-    pthread_mutex_lock(&lock);
     call->lane->running--;
-    pthread_cond_broadcast(&call->lane->has_slot);
+    pthread_cond_signal(&call->lane->has_slot);
     if (call->state == CALL_ABANDONED) {
         call->lane->abandoned--;
         reply_free(&call->reply);
+        call->release(call->argument);
         free_call(call);
     } else {
         call->state = CALL_DONE;
         pthread_cond_signal(&call->done);
     }
-    pthread_mutex_unlock(&lock);
+}
+
+static void *run_calls(void *first)
+{
+    struct worker self = {.has_call = PTHREAD_COND_INITIALIZER, .call = first};
+    pthread_setname_np(pthread_self(), "call");
+    while (self.call) {
+        self.call->reply = run_on_root(self.call);
+        uint64_t until_us = clock_mono_us() + IDLE_US;
+        pthread_mutex_lock(&lock);
+        finish(self.call);
+        self.call = NULL;
+        list_push_front(&idle, &self.link);
+        while (!self.call && thread_wait_until(&self.has_call, &lock, until_us))
+            continue;
+        if (!self.call)
+            list_remove(&self.link);
+        pthread_mutex_unlock(&lock);
+    }
+    pthread_cond_destroy(&self.has_call);
     return NULL;
 }
 
@@ -178,13 +236,30 @@ static struct reply late(const struct lane *lane)
 static bool take_slot(struct lane *lane, uint64_t until_us)
 {
     pthread_mutex_lock(&lock);
-    while (lane->running == LIMIT_CALLS && lane->abandoned < LIMIT_CALLS &&
+    while (lane->running == lane->slots && lane->abandoned < lane->slots &&
            thread_wait_until(&lane->has_slot, &lock, until_us))
         continue;
-    bool taken = lane->running < LIMIT_CALLS;
+    bool taken = lane->running < lane->slots;
     lane->running += taken;
     pthread_mutex_unlock(&lock);
     return taken;
+}
+
+/* 0 or an errno. */
+static int start(struct call *call)
+{
+    pthread_mutex_lock(&lock);
+    struct worker *worker = list_entry(list_pop_front(&idle), struct worker, link);
+    if (worker) {
+        worker->call = call;
+        pthread_cond_signal(&worker->has_call);
+    }
+    pthread_mutex_unlock(&lock);
+    if (worker)
+        return 0;
+    pthread_t thread;
+    int error = pthread_create(&thread, NULL, run_calls, call);
+    return error ? error : pthread_detach(thread);
 }
 
 /* False: the call is abandoned, and belongs to its thread. */
@@ -196,38 +271,50 @@ static bool await(struct call *call, uint64_t until_us)
     bool done = call->state == CALL_DONE;
     if (!done) {
         call->state = CALL_ABANDONED;
-        call->lane->abandoned++;
+        if (++call->lane->abandoned == call->lane->slots)
+            pthread_cond_broadcast(&call->lane->has_slot);
     }
     pthread_mutex_unlock(&lock);
     return done;
 }
 
-struct reply mount_call(enum mount_lane which, mount_fn *run, void *argument, size_t bytes)
+struct reply mount_call_with(enum mount_lane which, mount_fn *run, void **argument,
+                             void (*release)(void *argument))
 {
     struct lane *lane = &lanes[which];
     uint64_t until_us = clock_mono_us() + (uint64_t)lane->deadline_ms * 1000;
     if (!take_slot(lane, until_us))
         return late(lane);
     struct call *call = memory_alloc(sizeof(*call));
-    *call = (struct call){.done = PTHREAD_COND_INITIALIZER, .lane = lane, .run = run};
-    if (bytes)
-        call->argument = memcpy(memory_alloc(bytes), argument, bytes);
-    pthread_t thread;
-    int error = pthread_create(&thread, NULL, run_call, call);
+    *call = (struct call){.done = PTHREAD_COND_INITIALIZER,
+                          .lane = lane,
+                          .run = run,
+                          .argument = *argument,
+                          .release = release};
+    int error = start(call);
     if (error) {
         pthread_mutex_lock(&lock);
         lane->running--;
-        pthread_cond_broadcast(&lane->has_slot);
+        pthread_cond_signal(&lane->has_slot);
         pthread_mutex_unlock(&lock);
         free_call(call);
         return reply_line(503, "raftfs-http cannot start a thread: %s", strerror(error));
     }
-    pthread_detach(thread);
-    if (!await(call, until_us))
+    if (!await(call, until_us)) {
+        *argument = NULL;
         return late(lane);
+    }
     struct reply reply = call->reply;
-    if (bytes && reply.status == 200)
-        memcpy(argument, call->argument, bytes);
     free_call(call);
+    return reply;
+}
+
+struct reply mount_call(enum mount_lane lane, mount_fn *run, void *argument, size_t bytes)
+{
+    void *copy = bytes ? memcpy(memory_alloc(bytes), argument, bytes) : NULL;
+    struct reply reply = mount_call_with(lane, run, &copy, memory_free);
+    if (copy && reply.status == 200)
+        memcpy(argument, copy, bytes);
+    memory_free(copy);
     return reply;
 }

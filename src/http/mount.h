@@ -3,10 +3,10 @@
  * mount.h - the only way to the mount: calls with a deadline.
  *
  * A system call on a FUSE mount whose daemon is stopped blocks until the daemon continues. So each
- * call runs on a thread of its own, and its caller waits only until the deadline. It then abandons
- * the call, which frees itself when it ends. A lane has LIMIT_CALLS slots; if abandoned calls fill
- * them all, further ones fail at once. Status and keys have separate lanes, so that reads that wait
- * for a quorum never delay /health.
+ * call runs on another thread, and its caller waits only until the deadline. It then abandons
+ * the call, which frees itself when it ends. A lane has a number of slots; if abandoned calls fill
+ * them all, further ones fail at once. Status, reads and writes have separate lanes, so that calls
+ * that wait for a quorum never delay /health, and a slow disk delays no read.
  *
  * Each call opens the mount point, checks that this is the root of a raftfs, and works relative to
  * that descriptor. So it never reaches the directory beneath a missing mount, it follows a remount,
@@ -21,7 +21,7 @@
 #include "ctl/facts.h"
 #include "http/reply.h"
 
-enum mount_lane { MOUNT_STATUS, MOUNT_KEYS, MOUNT_LANES };
+enum mount_lane { MOUNT_STATUS, MOUNT_KEYS, MOUNT_WRITES, MOUNT_LANES };
 
 /* `root` is an O_PATH descriptor. It may outlive its caller, so it uses nothing but `argument`. */
 typedef struct reply mount_fn(int root, void *argument);
@@ -34,6 +34,16 @@ void mount_init(const char *path);
  * the copy is written back. A mount that is missing, dead or late gives 503.
  */
 struct reply mount_call(enum mount_lane lane, mount_fn *run, void *argument, size_t bytes);
+
+/*
+ * The same for an argument on the heap, which is not copied. If the call is abandoned, *argument
+ * becomes NULL, and `release` gets it when the call ends.
+ */
+struct reply mount_call_with(enum mount_lane lane, mount_fn *run, void **argument,
+                             void (*release)(void *argument));
+
+/* The root as a call gets it, or -errno; -ENOENT: no raftfs is there. It has no deadline. */
+int mount_open_root(void);
 
 /* The reply for a failed system call on a special file. */
 struct reply mount_failure(const char *name, int error);

@@ -21,6 +21,13 @@ struct reply reply_copy(const char *type, const void *body, size_t bytes)
     return reply;
 }
 
+struct reply reply_clone(const struct reply *reply)
+{
+    struct reply clone = *reply;
+    clone.body = memcpy(memory_alloc(reply->bytes + 1), reply->body, reply->bytes + 1);
+    return clone;
+}
+
 /* Takes over `text`. */
 static struct reply with_newline(unsigned status, const char *type, char *text)
 {

@@ -8,6 +8,7 @@
 #ifndef RAFTFS_HTTP_REQUEST_H
 #define RAFTFS_HTTP_REQUEST_H
 
+#include "base/array.h"
 #include "http/reply.h"
 #include "http/tokens.h"
 
@@ -18,6 +19,8 @@ struct request {
     const char *method;
     const char *path;   /* still percent-encoded */
     const char *rest;   /* the part of it after the route's */
+    struct array body;  /* on routes that take one; borrowed */
+    int socket;         /* only to see whether the client has left */
     struct grant grant; /* on routes that need a token */
 };
 
@@ -27,12 +30,23 @@ const char *request_parameter(const struct request *request, const char *name);
 /* NULL if absent. */
 const char *request_header(const struct request *request, const char *name);
 
+static inline bool request_only_reads(const struct request *request)
+{
+    return strcmp(request->method, "GET") == 0 || strcmp(request->method, "HEAD") == 0;
+}
+
 typedef struct reply handler_fn(const struct request *request);
 
-handler_fn serve_health, serve_metrics; /* probes.c */
-handler_fn serve_status;                /* monitor.c */
-handler_fn serve_keys;                  /* browse.c */
-handler_fn serve_changes;               /* changes.c */
+handler_fn serve_health, serve_metrics;                           /* probes.c */
+handler_fn serve_status;                                          /* monitor.c */
+handler_fn serve_keys;                                            /* browse.c */
+handler_fn serve_changes;                                         /* changes.c */
+handler_fn serve_kv;                                              /* consul/kv.c */
+handler_fn serve_txn;                                             /* consul/txn.c */
+handler_fn serve_leader, serve_peers, serve_agent, serve_unknown; /* consul/status.c */
+
+/* routes.c: whether the body is worth keeping, since the route takes one and the token is valid. */
+bool request_needs_body(struct request *request);
 
 /* routes.c: chooses the handler and runs it. */
 struct reply request_route(struct request *request);

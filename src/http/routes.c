@@ -36,36 +36,48 @@ static struct reply serve_token(const struct request *request)
                                 "prefix", reply_string(request->grant.prefix)));
 }
 
-static struct reply serve_consul(const struct request *request)
-{
-    (void)request;
-    return reply_line(501, "this version of raftfs-http does not implement Consul's API (/v1/); "
-                           "read keys at /api/keys/, and write them through a mount");
-}
-
 enum {
     SUBTREE = 1 << 0, /* also the paths beneath it */
     TOKEN = 1 << 1,
-    ANY_METHOD = 1 << 2, /* else GET and HEAD */
 };
 
+static const char reading[] = "GET, HEAD";
+
+/* The first match counts. */
 static const struct route {
     const char *path;
+    const char *methods; /* as in the header Allow; NULL: any */
     unsigned flags;
     handler_fn *handler;
 } routes[] = {
-    {"/", 0, serve_html},
-    {"/page.css", 0, serve_style},
-    {"/page.js", 0, serve_script},
-    {"/icon.svg", 0, serve_icon},
-    {"/health", 0, serve_health},
-    {"/metrics", 0, serve_metrics},
-    {"/api/status", 0, serve_status},
-    {"/api/token", TOKEN, serve_token},
-    {"/api/changes", TOKEN, serve_changes},
-    {"/api/keys", TOKEN | SUBTREE, serve_keys},
-    {"/v1", SUBTREE | ANY_METHOD, serve_consul},
+    {"/", reading, 0, serve_html},
+    {"/page.css", reading, 0, serve_style},
+    {"/page.js", reading, 0, serve_script},
+    {"/icon.svg", reading, 0, serve_icon},
+    {"/health", reading, 0, serve_health},
+    {"/metrics", reading, 0, serve_metrics},
+    {"/api/status", reading, 0, serve_status},
+    {"/api/token", reading, TOKEN, serve_token},
+    {"/api/changes", reading, TOKEN, serve_changes},
+    {"/api/keys", reading, TOKEN | SUBTREE, serve_keys},
+    {"/v1/kv", "GET, HEAD, PUT, DELETE", TOKEN | SUBTREE, serve_kv},
+    {"/v1/txn", "PUT", TOKEN, serve_txn},
+    {"/v1/status/leader", reading, 0, serve_leader},
+    {"/v1/status/peers", reading, 0, serve_peers},
+    {"/v1/agent/self", reading, 0, serve_agent},
+    {"/v1", NULL, SUBTREE, serve_unknown},
 };
+
+static bool allows(const struct route *route, const char *method)
+{
+    for (const char *next = route->methods; next && *next; next += strspn(next, ", ")) {
+        size_t bytes = strcspn(next, ",");
+        if (bytes == strlen(method) && memcmp(next, method, bytes) == 0)
+            return true;
+        next += bytes;
+    }
+    return !route->methods;
+}
 
 static const struct route *find_route(struct request *request)
 {
@@ -109,8 +121,24 @@ static const char *authenticate(struct request *request)
     }
     token = token_in_header(request);
     if (!token)
-        return "a token is required: send it as Authorization: Bearer TOKEN";
+        return "a token is required: send it as Authorization: Bearer TOKEN, or set "
+               "CONSUL_HTTP_TOKEN";
     return tokens_find(token, strlen(token), &request->grant) ? NULL : unknown;
+}
+
+bool request_needs_body(struct request *request)
+{
+    const struct route *route = strcmp(request->method, "PUT") == 0 ? find_route(request) : NULL;
+    return route && allows(route, "PUT") && (route->flags & TOKEN) && !authenticate(request);
+}
+
+/* A blocking query can outlast its token. */
+static bool is_still_granted(struct request *request)
+{
+    if (tokens_is_current(&request->grant))
+        return true;
+    struct grant before = request->grant;
+    return !authenticate(request) && key_is_within(before.prefix, request->grant.prefix);
 }
 
 struct reply request_route(struct request *request)
@@ -118,9 +146,20 @@ struct reply request_route(struct request *request)
     const struct route *route = find_route(request);
     if (!route)
         return reply_line(404, "no such page; see raftfs-http(8)");
-    bool reads = strcmp(request->method, "GET") == 0 || strcmp(request->method, "HEAD") == 0;
-    if (!reads && !(route->flags & ANY_METHOD))
-        return reply_line(405, "only GET and HEAD are allowed here");
-    const char *denied = route->flags & TOKEN ? authenticate(request) : NULL;
-    return denied ? reply_line(403, "%s", denied) : route->handler(request);
+    if (!allows(route, request->method)) {
+        struct reply reply = reply_line(405, "this path takes only %s", route->methods);
+        reply.allow = route->methods;
+        return reply;
+    }
+    if (!(route->flags & TOKEN))
+        return route->handler(request);
+    const char *denied = authenticate(request);
+    if (denied)
+        return reply_line(403, "%s", denied);
+    struct reply reply = route->handler(request);
+    if (request_only_reads(request) && !is_still_granted(request)) {
+        reply_free(&reply);
+        return reply_line(403, "the token was revoked or narrowed during the request");
+    }
+    return reply;
 }

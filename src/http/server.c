@@ -1,12 +1,15 @@
 /* SPDX-License-Identifier: MIT */
 #include "http/server.h"
 
+#include <inttypes.h>
 #include <microhttpd.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
+#include <unistd.h>
 
 #include "base/clock.h"
 #include "base/list.h"
@@ -15,15 +18,35 @@
 #include "http/client_limits.h"
 #include "http/request.h"
 
+enum {
+    STACK_BYTES = 512 * 1024,
+    SPARE_DESCRIPTORS = 400, /* for the calls on the mount */
+    DRAIN_MS = 3000,
+    NUMBER_BYTES = 24,
+};
+
+/* Its current request; the connection's thread. */
+struct exchange {
+    bool keeps_body;
+    bool writes;      /* it is counted in `writing` */
+    unsigned refusal; /* the status to answer once the body has arrived, or 0 */
+    size_t body_bytes;
+    size_t held_bytes; /* its part of `held` */
+    struct array body;
+};
+
 struct client {
     struct list_link link;
     int fd; /* the library closes it after on_connection() has removed the client */
     _Atomic uint64_t deadline_us;
-    size_t body_bytes; /* of the current request; the connection's thread */
+    struct exchange exchange;
 };
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* the list */
 static struct list clients;
+static unsigned connection_limit;
+static _Atomic size_t held; /* bytes of bodies and replies in transit */
+static _Atomic unsigned writing;
 static _Thread_local bool starting;
 
 /* ---- Connections ---- */
@@ -63,6 +86,17 @@ void server_expire(void)
     pthread_mutex_unlock(&lock);
 }
 
+unsigned server_blocking_limit(void)
+{
+    return connection_limit / 4 * 3;
+}
+
+void server_drain(void)
+{
+    for (int waited_ms = 0; writing > 0 && waited_ms < DRAIN_MS; waited_ms++)
+        usleep(1000);
+}
+
 /* ---- Requests ---- */
 
 const char *request_parameter(const struct request *request, const char *name)
@@ -90,6 +124,11 @@ static size_t keep_escapes(void *unused, struct MHD_Connection *connection, char
 /* Takes over the reply. */
 static enum MHD_Result send_reply(struct MHD_Connection *connection, struct reply reply)
 {
+    const struct reply_consul *consul = &reply.consul;
+    char index[NUMBER_BYTES], contact[NUMBER_BYTES];
+    snprintf(index, sizeof(index), "%" PRIu64, consul->index);
+    snprintf(contact, sizeof(contact), "%" PRIu64, consul->last_contact_ms);
+    const char *known_leader = consul->known_leader ? "true" : "false";
     const char *const headers[][2] = {
         {"Content-Type", reply.type},
         {"Cache-Control", "no-store"},
@@ -98,7 +137,10 @@ static enum MHD_Result send_reply(struct MHD_Connection *connection, struct repl
         {"Content-Security-Policy",
          "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; "
          "connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"},
-        {"Allow", reply.status == MHD_HTTP_METHOD_NOT_ALLOWED ? "GET, HEAD" : NULL},
+        {"Allow", reply.allow},
+        {"X-Consul-Index", consul->index ? index : NULL},
+        {"X-Consul-Knownleader", consul->present ? known_leader : NULL},
+        {"X-Consul-Lastcontact", consul->present ? contact : NULL},
     };
     struct MHD_Response *response =
         MHD_create_response_from_buffer_with_free_callback(reply.bytes, reply.body, memory_free);
@@ -115,37 +157,88 @@ static enum MHD_Result send_reply(struct MHD_Connection *connection, struct repl
     return good ? MHD_YES : MHD_NO;
 }
 
-/*
- * Called after the headers, for each part of the body, and at the end. No handler uses a body, but
- * it is read: closing a socket with unread data could discard the reply.
- */
+static struct reply refuse(unsigned status)
+{
+    if (status == MHD_HTTP_TOO_MANY_REQUESTS)
+        return reply_line(status, "512 MiB of bodies and replies are in transit: try again");
+    return reply_line(status, "the body is larger than 1 MiB");
+}
+
+/* False: that much more is beyond the limit of all requests together. */
+static bool hold(struct exchange *exchange, size_t bytes)
+{
+    exchange->held_bytes += bytes;
+    size_t all = held += bytes;
+    return all <= LIMIT_HELD_BYTES || exchange->held_bytes <= LIMIT_SMALL_BYTES;
+}
+
+static void release(struct exchange *exchange)
+{
+    held -= exchange->held_bytes;
+    exchange->held_bytes = 0;
+    array_free(&exchange->body);
+}
+
+/* An unwanted body is read too: closing a socket with unread data could discard the reply. */
+static void receive(struct exchange *exchange, const char *data, size_t bytes)
+{
+    exchange->body_bytes += bytes;
+    if (exchange->body_bytes > LIMIT_BODY_BYTES)
+        exchange->refusal = 413;
+    else if (!exchange->refusal && exchange->keeps_body && !hold(exchange, bytes))
+        exchange->refusal = MHD_HTTP_TOO_MANY_REQUESTS;
+    if (exchange->refusal)
+        release(exchange);
+    else if (exchange->keeps_body)
+        array_append(&exchange->body, data, bytes);
+}
+
+static struct reply answer(struct client *client, struct request *request)
+{
+    struct exchange *exchange = &client->exchange;
+    if (exchange->refusal)
+        return refuse(exchange->refusal);
+    /* A reload has made the token valid since the body was discarded. */
+    if (!exchange->keeps_body && exchange->body_bytes > 0 && request_needs_body(request))
+        return reply_line(403, "the token was unknown when the request began");
+    request->body = exchange->body;
+    request->socket = client->fd;
+    exchange->writes = !request_only_reads(request);
+    writing += exchange->writes;
+    client->deadline_us = UINT64_MAX;
+    struct reply reply = request_route(request);
+    renew_deadline(client);
+    release(exchange);
+    if (hold(exchange, reply.bytes) || (exchange->writes && !reply.consul.present))
+        return reply; /* the outcome of a change is never withheld */
+    release(exchange);
+    reply_free(&reply);
+    return refuse(MHD_HTTP_TOO_MANY_REQUESTS);
+}
+
+/* Called after the headers, for each part of the body, and at the end. */
 static enum MHD_Result on_request(void *unused, struct MHD_Connection *connection, const char *url,
                                   const char *method, const char *version, const char *body,
                                   size_t *body_bytes, void **context)
 {
     (void)unused;
     (void)version;
-    (void)body;
     struct request request = {.connection = connection, .method = method, .path = url};
     struct client *client = *context;
     if (!client) {
         *context = client =
             MHD_get_connection_info(connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT)->socket_context;
-        client->body_bytes = 0;
         const char *length = request_header(&request, "Content-Length");
         if (length && strtoull(length, NULL, 10) > LIMIT_BODY_BYTES)
-            return send_reply(connection, reply_line(413, "the body is larger than 1 MiB"));
+            return send_reply(connection, refuse(413));
+        client->exchange.keeps_body = request_needs_body(&request);
         return MHD_YES;
     }
-    if (*body_bytes) {
-        client->body_bytes += *body_bytes;
-        *body_bytes = 0;
-        return client->body_bytes > LIMIT_BODY_BYTES ? MHD_NO : MHD_YES;
-    }
-    client->deadline_us = UINT64_MAX;
-    struct reply reply = request_route(&request);
-    renew_deadline(client);
-    return send_reply(connection, reply);
+    if (*body_bytes == 0)
+        return send_reply(connection, answer(client, &request));
+    receive(&client->exchange, body, *body_bytes);
+    *body_bytes = 0;
+    return MHD_YES;
 }
 
 static void on_completed(void *unused, struct MHD_Connection *connection, void **context,
@@ -153,8 +246,14 @@ static void on_completed(void *unused, struct MHD_Connection *connection, void *
 {
     (void)unused;
     (void)connection;
-    if (*context && code == MHD_REQUEST_TERMINATED_COMPLETED_OK)
-        renew_deadline(*context);
+    struct client *client = *context;
+    if (!client)
+        return;
+    release(&client->exchange);
+    writing -= client->exchange.writes;
+    client->exchange = (struct exchange){0};
+    if (code == MHD_REQUEST_TERMINATED_COMPLETED_OK)
+        renew_deadline(client);
 }
 
 /* ---- Startup ---- */
@@ -170,9 +269,27 @@ __attribute__((format(printf, 2, 0))) static void on_message(void *unused, const
     report_error("%.*s", (int)strcspn(text, "\n"), text);
 }
 
+/* A connection needs a descriptor, and a blocking query a second one. */
+static unsigned affordable_connections(void)
+{
+    const rlim_t wanted = 2 * LIMIT_CONNECTIONS + SPARE_DESCRIPTORS, fewest = 4;
+    struct rlimit files = {0};
+    getrlimit(RLIMIT_NOFILE, &files);
+    files.rlim_cur = files.rlim_max < wanted ? files.rlim_max : wanted;
+    setrlimit(RLIMIT_NOFILE, &files);
+    rlim_t count = files.rlim_cur > SPARE_DESCRIPTORS + 2 * fewest
+                       ? (files.rlim_cur - SPARE_DESCRIPTORS) / 2
+                       : fewest;
+    if (count < LIMIT_CONNECTIONS)
+        report_warn("only %u connections fit the limit of open files: raise it to %u (ulimit -n)",
+                    (unsigned)count, (unsigned)wanted);
+    return (unsigned)count;
+}
+
 bool server_start(int listener, const char *certificate, const char *private_key)
 {
     static struct MHD_Daemon *daemon; /* runs until the process exits */
+    connection_limit = affordable_connections();
     struct MHD_OptionItem tls[] = {
         {MHD_OPTION_HTTPS_MEM_CERT, 0, (void *)certificate},
         {MHD_OPTION_HTTPS_MEM_KEY, 0, (void *)private_key},
@@ -181,7 +298,8 @@ bool server_start(int listener, const char *certificate, const char *private_key
     };
     struct MHD_OptionItem options[] = {
         {MHD_OPTION_LISTEN_SOCKET, listener, NULL},
-        {MHD_OPTION_CONNECTION_LIMIT, LIMIT_CONNECTIONS, NULL},
+        {MHD_OPTION_CONNECTION_LIMIT, connection_limit, NULL},
+        {MHD_OPTION_THREAD_STACK_SIZE, STACK_BYTES, NULL},
         {MHD_OPTION_CONNECTION_MEMORY_LIMIT, LIMIT_HEADER_BYTES, NULL},
         {certificate ? MHD_OPTION_ARRAY : MHD_OPTION_END, 0, tls},
         {MHD_OPTION_END, 0, NULL},

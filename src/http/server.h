@@ -6,6 +6,10 @@
  * library's timeout counts only silence, and a client that trickles bytes could keep its connection
  * for ever. So each connection also has a deadline, except while its handler runs.
  *
+ * A blocking query is such a waiting handler. It costs a sleeping thread, and watches its own
+ * socket for the client's end; the library would neither time out a suspended connection nor notice
+ * that.
+ *
  * The library's messages can quote a request, and with it a token. They are logged only at startup.
  *
  * Thread: main.
@@ -17,6 +21,12 @@
 
 /* Takes over a listening socket. The texts are PEM, or NULL without TLS. False after a message. */
 bool server_start(int listener, const char *certificate, const char *private_key);
+
+/* How many queries may block at once: three quarters of the connections. Any thread. */
+unsigned server_blocking_limit(void);
+
+/* Waits until the PUT and DELETE requests in progress are answered, at most for a few seconds. */
+void server_drain(void);
 
 /* Closes the connections that are past their deadlines. Call it every second. */
 void server_expire(void);

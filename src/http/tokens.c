@@ -23,6 +23,7 @@ struct tokens {
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static struct tokens *current;
+static _Atomic unsigned generation;
 
 /* The token's position plus one, or 0. No branch depends on a secret. */
 static size_t search(const struct tokens *tokens, const char *token, size_t bytes)
@@ -130,8 +131,14 @@ void tokens_install(struct tokens *tokens)
     pthread_mutex_lock(&lock);
     struct tokens *previous = current;
     current = tokens;
+    generation++;
     pthread_mutex_unlock(&lock);
     tokens_free(previous);
+}
+
+bool tokens_is_current(const struct grant *grant)
+{
+    return grant->generation == generation;
 }
 
 bool tokens_find(const char *token, size_t bytes, struct grant *grant)
@@ -139,6 +146,7 @@ bool tokens_find(const char *token, size_t bytes, struct grant *grant)
     pthread_mutex_lock(&lock);
     size_t found = current ? search(current, token, bytes) : 0;
     if (found) {
+        grant->generation = generation;
         grant->writes = current->all[found - 1].writes;
         snprintf(grant->prefix, sizeof(grant->prefix), "%s", current->all[found - 1].prefix);
     }

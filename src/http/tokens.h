@@ -26,6 +26,7 @@ enum {
 };
 
 struct grant {
+    unsigned generation; /* of the set that gave it */
     bool writes;
     char prefix[KEY_BYTES]; /* a key; "" for the whole tree */
 };
@@ -43,6 +44,9 @@ size_t tokens_shortest(const struct tokens *tokens);
 
 /* Makes them the current set, which then owns them. */
 void tokens_install(struct tokens *tokens);
+
+/* Whether no other set was installed since the lookup. */
+bool tokens_is_current(const struct grant *grant);
 
 /* False: the current set lacks this token. */
 bool tokens_find(const char *token, size_t bytes, struct grant *grant);

@@ -137,10 +137,12 @@ the_status_page_runs_as_its_own_user() {
     answers 200 /api/keys/app/port first-token-0123456789
     grep -q 5432 /run/reply
     answers 403 /api/keys/private first-token-0123456789
-    echo 'second-token-0123456789 ro' >/etc/raftfs-http/tokens
+    echo 'second-token-0123456789 rw' >/etc/raftfs-http/tokens
     systemctl reload raftfs-http@node1
     await answers 403 /api/keys/app/port first-token-0123456789
     answers 200 /api/keys/app/port second-token-0123456789
+    curl -f -X PUT -d 10 'http://127.0.0.1:8500/v1/kv/app/pool/size?token=second-token-0123456789'
+    [ "$(cat /mnt/node1/app/pool/size)" = 10 ]
     fails logged raftfs-http@node1 token-0123456789
 }
 

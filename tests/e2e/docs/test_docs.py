@@ -154,12 +154,22 @@ SCRIPTS = {
             BLOCK 0
             """,
         "Tokens": ONE + """
-            mkdir /mnt/raft/app
-            echo 5432 >/mnt/raft/app/port
             {
             BLOCK 0
             } >reply
-            grep '"value":"5432' reply
+            grep '"access":"rw","prefix":"app"' reply
+            """,
+        "Consul's key-value API": ONE + """
+            await "feature_level: [3-9]"
+            token=0123456789abcdef
+            echo "$token rw app" >tokens
+            raftfs-http -m /mnt/raft -tokens tokens &
+            curl -f --retry 30 --retry-connrefused http://127.0.0.1:8500/health
+            {
+            BLOCK 0
+            } >reply
+            grep true5432 reply
+            grep '"Value": "NTQzMg=="' reply
             """,
     },
     "docs/troubleshooting.md": {

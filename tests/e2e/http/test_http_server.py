@@ -57,10 +57,12 @@ def test_paths_methods_and_headers(server):
         assert (head.status, int(head.headers["Content-Length"])) == (200, len(reply.body))
     for path in "/absent", "/health/", "/healthy", "/api/keysx", "/page.js%00", "/v10", "//":
         assert server.ask(path).status == 404
-    for method, path in [("GET", "/v1/kv/key?raw"), ("PUT", "/v1/kv/key"), ("DELETE", "/v1/kv/?recurse"),
-                         ("PUT", "/v1/txn"), ("GET", "/v1/status/leader")]:
-        reply = server.ask(path, TOKEN, method, body=b"v" * 2**20 if method == "PUT" else None)
-        assert reply.status == 501 and "does not implement Consul's API" in reply.text
+    for method, path, status in [
+            ("GET", "/v1/kv/key?raw", 503), ("PUT", "/v1/kv/key", 503), ("DELETE", "/v1/kv/?recurse", 503),
+            ("GET", "/v1/kv/key?index=1", 503), ("GET", "/v1/status/leader", 503), ("GET", "/v1/txn", 405),
+            ("POST", "/v1/kv/key", 405), ("PUT", "/v1/session/create", 501), ("GET", "/v1/agent/join", 501),
+            ("PUT", "/v1/kv/key?acquire=a", 501), ("PUT", "/v1/kv/key?release=a", 501)]:
+        assert server.ask(path, TOKEN, method, body=b"v" if method == "PUT" else None).status == status
 
 
 def test_oversized_and_malformed_requests(server):
@@ -76,11 +78,13 @@ def test_oversized_and_malformed_requests(server):
     assert status_of(f"{start}X: {'x' * 40000}\r\n\r\n") in ("431", None)
     assert status_of(f"GET /{'x' * 40000} HTTP/1.1\r\n\r\n") in ("414", None)
     chunks = f"10000\r\n{'x' * 0x10000}\r\n" * 17
-    assert status_of(f"{start}Transfer-Encoding: chunked\r\n\r\n{chunks}0\r\n\r\n") is None
+    assert status_of(f"{start}Transfer-Encoding: chunked\r\n\r\n{chunks}0\r\n\r\n") == "413"
     assert server.ask("/").status == 200
 
 
-def test_slow_clients_delay_no_other_and_are_closed(server):
+def test_slow_clients_delay_no_other_and_are_closed(serve, top):
+    server = serve(f"{top}/absent", connections=256)
+    assert "only 256 connections fit" in server.log()
     with contextlib.ExitStack() as stack:
         quick = stack.enter_context(contextlib.closing(server.connect()))
 

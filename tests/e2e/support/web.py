@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: MIT
 """web.py - a raftfs-http process, and requests to it."""
+import base64
 import collections
+import contextlib
 import http.client
 import json
 import os
@@ -13,7 +15,8 @@ from cluster import PATIENCE_S, RAFTFS, Timeout, free_port
 HTTP = os.path.abspath(f"{os.path.dirname(RAFTFS)}/http/raftfs-http")
 TOKEN = "whole-tree-0123456789"
 APP_TOKEN = "only-app-0123456789"
-TOKENS = f"# for the tests\n\n{TOKEN} rw\n{APP_TOKEN} ro app\n"
+APP_WRITER = "writes-app-0123456789"
+TOKENS = f"# for the tests\n\n{TOKEN} rw\n{APP_TOKEN} ro app\n{APP_WRITER} rw app\n"
 
 
 class Reply(collections.namedtuple("Reply", "status headers body")):
@@ -26,6 +29,24 @@ class Reply(collections.namedtuple("Reply", "status headers body")):
         assert self.headers["Content-Type"] == "application/json", self
         return json.loads(self.text)
 
+    @property
+    def consul_index(self):
+        return int(self.headers["X-Consul-Index"])
+
+    @property
+    def values(self):
+        """Of a GET of /v1/kv/, by key."""
+        if self.status == 404:
+            return {}
+        return {entry["Key"]: base64.b64decode(entry["Value"] or "") for entry in self.json}
+
+
+def operation(verb, key, value=None, **fields):
+    """One of /v1/txn."""
+    if value is not None:
+        fields["Value"] = base64.b64encode(value).decode()
+    return {"KV": {"Verb": verb, "Key": key, **fields}}
+
 
 def until(what, probe, condition=bool):
     """Polls, since HTTP has no event to wait for. Returns the first result that is good."""
@@ -37,9 +58,41 @@ def until(what, probe, condition=bool):
     return result
 
 
-class Server:
-    def __init__(self, top, mount, options=(), tokens=TOKENS, program=HTTP, **popen):
-        self.port = free_port()
+class Client:
+    """Requests to a port on loopback."""
+
+    def __init__(self, port):
+        self.port = port
+
+    def connect(self):
+        return http.client.HTTPConnection("127.0.0.1", self.port, timeout=PATIENCE_S)
+
+    def ask(self, path, token=None, method="GET", headers=(), body=None):
+        connection = self.connect()
+        try:
+            connection.request(method, path, body,
+                               {**dict(headers), **({"Authorization": f"Bearer {token}"} if token else {})})
+            response = connection.getresponse()
+            return Reply(response.status, response.headers, response.read())
+        finally:
+            connection.close()
+
+    def get(self, path, token=TOKEN):
+        return self.ask(f"/v1/kv/{path}", token)
+
+    def put(self, path, value=b"", token=TOKEN):
+        return self.ask(f"/v1/kv/{path}", token, "PUT", body=value)
+
+    def delete(self, path, token=TOKEN):
+        return self.ask(f"/v1/kv/{path}", token, "DELETE")
+
+    def txn(self, *operations, token=TOKEN):
+        return self.ask("/v1/txn", token, "PUT", body=json.dumps(operations))
+
+
+class Server(Client):
+    def __init__(self, top, mount, options=(), tokens=TOKENS, program=HTTP, connections=None, **popen):
+        super().__init__(free_port())
         self.tokens = f"{top}/tokens.{self.port}"
         self.log_path = f"{top}/http.{self.port}.log"
         with open(os.open(self.tokens, os.O_WRONLY | os.O_CREAT, 0o600), "w") as f:
@@ -47,6 +100,8 @@ class Server:
         os.chown(self.tokens, popen.get("user", -1), -1)
         self.argv = [program, "-m", mount, "-listen", f"127.0.0.1:{self.port}",
                      "-tokens", self.tokens, *options]
+        if connections:  # fewer than the limit, by too few descriptors
+            self.argv[:0] = ["prlimit", f"--nofile={400 + 2 * connections}"]
         self.popen = popen
         self.process = None
 
@@ -69,21 +124,8 @@ class Server:
         status = self.process.wait(PATIENCE_S)
         self.process = None
         assert status == 0, self.log()
-        for never in "Sanitizer", "runtime error", TOKEN, APP_TOKEN:
+        for never in "Sanitizer", "runtime error", TOKEN, APP_TOKEN, APP_WRITER:
             assert never not in self.log()
-
-    def connect(self):
-        return http.client.HTTPConnection("127.0.0.1", self.port, timeout=PATIENCE_S)
-
-    def ask(self, path, token=None, method="GET", headers=(), body=None):
-        connection = self.connect()
-        try:
-            connection.request(method, path, body,
-                               {**dict(headers), **({"Authorization": f"Bearer {token}"} if token else {})})
-            response = connection.getresponse()
-            return Reply(response.status, response.headers, response.read())
-        finally:
-            connection.close()
 
     def wait(self, path, status, text="", token=None):
         return until(f"{status} {text!r} for {path}", lambda: self.ask(path, token),
@@ -94,3 +136,15 @@ class Server:
 
     def key(self, path, token=TOKEN):
         return self.ask(f"/api/keys/{path}", token)
+
+    def threads(self):
+        """How many have each name."""
+        names = collections.Counter()
+        for task in os.listdir(f"/proc/{self.process.pid}/task"):
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+                with open(f"/proc/{self.process.pid}/task/{task}/comm") as f:
+                    names[f.read().strip()] += 1
+        return names
+
+    def wait_blocked(self, count):
+        until(f"{count} blocked queries", self.threads, lambda names: names["blocked"] == count)

@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * blocking.h - Consul's blocking queries: a GET that waits until its answer is news to the client.
+ *
+ * A query reads, and if the client's index is still current, sleeps until the feed (feed.h) has a
+ * later mark for its scope than it had before that read. Then it reads again. So an event is only a
+ * reason to look, and none between the read and the sleep is lost.
+ *
+ * Equal queries sleep together in a *round*, and share the one read that begins after it has ended.
+ * A thousand watchers of one key thus cost the mount one read for each change.
+ *
+ * While there is a round, the thread `feed` keeps .raft/events open and ends the rounds that it
+ * concerns. Nothing polls.
+ *
+ * Thread: a connection's, which sleeps on its round and its socket.
+ */
+#ifndef RAFTFS_HTTP_CONSUL_BLOCKING_H
+#define RAFTFS_HTTP_CONSUL_BLOCKING_H
+
+#include "http/consul/query.h"
+
+/* Answers once the index is outdated, after wait_ms, or when the client closes the socket. */
+struct reply blocking_query(const struct query *query, uint64_t index, uint64_t wait_ms,
+                            int socket);
+
+/* Makes all read again, because events may have stopped coming. Any thread. */
+void blocking_wake_all(void);
+
+#endif

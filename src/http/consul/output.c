@@ -1,0 +1,110 @@
+/* SPDX-License-Identifier: MIT */
+#include "http/consul/output.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "http/base64.h"
+
+enum { FORMAT_BYTES = 160, INDENT = 4 };
+
+void output_format(struct array *out, const char *format, ...)
+{
+    char text[FORMAT_BYTES];
+    va_list args;
+    va_start(args, format);
+    int bytes = vsnprintf(text, sizeof(text), format, args);
+    va_end(args);
+    assert(bytes >= 0 && bytes < FORMAT_BYTES);
+    array_append(out, text, (size_t)bytes);
+}
+
+void output_next(struct array *out)
+{
+    if (out->bytes > 0 && out->data[out->bytes - 1] != '[')
+        array_append(out, ",", 1);
+}
+
+/* Markup is escaped too, so that no page can mistake a key for its own text. */
+static bool needs_escape(uint32_t code)
+{
+    return code < ' ' || code == '<' || code == '>' || code == '&' || code == 0x2028 ||
+           code == 0x2029;
+}
+
+void output_string(struct array *out, const char *text, size_t bytes)
+{
+    array_append(out, "\"", 1);
+    for (size_t at = 0; at < bytes;) {
+        uint32_t code;
+        size_t length = key_next_character(text + at, bytes - at, &code);
+        if (length == 0 || needs_escape(code))
+            output_format(out, "\\u%04" PRIx32, length ? code : 0xfffd);
+        else if (code == '"' || code == '\\')
+            output_format(out, "\\%c", text[at]);
+        else
+            array_append(out, text + at, length);
+        at += length ? length : 1;
+    }
+    array_append(out, "\"", 1);
+}
+
+void output_entry(struct array *out, const struct item *item)
+{
+    /* The attribute may have been copied from another cluster. */
+    bool knows_creation = item->created > 0 && item->created < item->revision;
+    output_format(out, "{\"LockIndex\":0,\"Key\":");
+    output_string(out, item->key, strlen(item->key));
+    output_format(out, ",\"Flags\":%" PRIu64 ",\"Value\":%s", item->flags,
+                  item->bytes ? "\"" : "null");
+    base64_encode(out, item->value, item->bytes);
+    output_format(out, "%s,\"CreateIndex\":%" PRIu64 ",\"ModifyIndex\":%" PRIu64 "}",
+                  item->bytes ? "\"" : "", knows_creation ? item->created : item->revision,
+                  item->revision);
+}
+
+static void new_line(struct array *out, size_t depth)
+{
+    array_append(out, "\n", 1);
+    memset(array_extend(out, INDENT * depth), ' ', INDENT * depth);
+}
+
+/* `json` is compact, and ends with a NUL. */
+static struct array indent(const char *json)
+{
+    struct array out = {0};
+    size_t depth = 0;
+    for (const char *next = json; *next;) {
+        size_t bytes = strncmp(next, "[]", 2) == 0 ? 2 : 1;
+        if (*next == '"') {
+            while (next[bytes] != '"')
+                bytes += next[bytes] == '\\' ? 2 : 1;
+            bytes++;
+        }
+        if (*next == ']' || *next == '}')
+            new_line(&out, --depth);
+        array_append(&out, next, bytes);
+        if (*next == ':')
+            array_append(&out, " ", 1);
+        else if (*next == ',')
+            new_line(&out, depth);
+        else if (bytes == 1 && (*next == '[' || *next == '{'))
+            new_line(&out, ++depth);
+        next += bytes;
+    }
+    array_append(&out, "\n", sizeof("\n"));
+    return out;
+}
+
+struct reply output_reply(unsigned status, struct array *out, bool pretty)
+{
+    array_append(out, "", 1);
+    struct array text = pretty ? indent(out->data) : *out;
+    if (pretty)
+        array_free(out);
+    *out = (struct array){0};
+    return (struct reply){
+        .status = status, .type = "application/json", .body = text.data, .bytes = text.bytes - 1};
+}

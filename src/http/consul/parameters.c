@@ -1,0 +1,124 @@
+/* SPDX-License-Identifier: MIT */
+#include "http/consul/parameters.h"
+
+#include <ctype.h>
+
+#include "base/duration.h"
+#include "http/client_limits.h"
+#include "http/monitor.h"
+
+enum { DEFAULT_WAIT_MS = 5 * 60 * 1000 };
+
+bool parameters_has(const struct request *request, const char *name)
+{
+    return request_parameter(request, name) != NULL;
+}
+
+/* For those that Consul ignores when they are empty. */
+static bool has_value(const struct request *request, const char *name)
+{
+    const char *value = request_parameter(request, name);
+    return value && *value;
+}
+
+bool parameters_parse_number(const char *text, size_t bytes, uint64_t *number)
+{
+    uint64_t sum = 0;
+    for (size_t i = 0; i < bytes; i++)
+        if (text[i] < '0' || text[i] > '9' || __builtin_mul_overflow(sum, 10, &sum) ||
+            __builtin_add_overflow(sum, text[i] - '0', &sum))
+            return false;
+    if (bytes > 0)
+        *number = sum;
+    return bytes > 0;
+}
+
+struct reply parameters_get_text(const struct request *request, const char *name,
+                                 char text[KEY_BYTES])
+{
+    const char *value = request_parameter(request, name);
+    size_t bytes;
+    if (!value)
+        return (struct reply){0};
+    if (key_percent_decode(value, text, KEY_BYTES - 1, &bytes) || memchr(text, '\0', bytes))
+        return reply_line(400, "Invalid %s: it is too long, or has a NUL or a stray %%", name);
+    text[bytes] = '\0';
+    return (struct reply){0};
+}
+
+struct reply parameters_get_number(const struct request *request, const char *name,
+                                   uint64_t *number)
+{
+    const char *value = request_parameter(request, name);
+    if (value && !parameters_parse_number(value, strlen(value), number))
+        return reply_line(400, "Invalid %s: expected a decimal number below 2^64", name);
+    return (struct reply){0};
+}
+
+/* As in Go, only 0 needs no unit. */
+static struct reply get_duration(const struct request *request, const char *name, uint64_t *ms)
+{
+    char text[KEY_BYTES] = "";
+    struct reply refusal = parameters_get_text(request, name, text);
+    size_t bytes = strlen(text);
+    if (refusal.status || bytes == 0 || strcmp(text, "0") == 0)
+        return refusal;
+    if (isdigit((unsigned char)text[bytes - 1]) || !duration_parse(text, bytes, ms))
+        return reply_line(400, "Invalid %s time: expected a duration such as 500ms, 30s or 5m",
+                          name);
+    return refusal;
+}
+
+/* A request for another datacenter or namespace must not reach these keys. */
+static struct reply check_destination(const struct request *request)
+{
+    static const char *const partitions[] = {"ns", "partition"};
+    for (size_t i = 0; i < sizeof(partitions) / sizeof(partitions[0]); i++)
+        if (has_value(request, partitions[i]) &&
+            strcmp(request_parameter(request, partitions[i]), "default") != 0)
+            return reply_line(400, "Invalid query parameter \"%s\": there is only \"default\"",
+                              partitions[i]);
+    if (has_value(request, "dc") &&
+        strcmp(request_parameter(request, "dc"), CONSUL_DATACENTER) != 0)
+        return reply_line(500, "No path to datacenter: this one is called " CONSUL_DATACENTER);
+    return (struct reply){0};
+}
+
+static struct reply get_stale(const struct request *request, bool *stale)
+{
+    uint64_t most_ms = 0, lost_ms;
+    struct reply refusal = get_duration(request, "max_stale", &most_ms);
+    if (refusal.status)
+        return refusal;
+    *stale = most_ms > 0 || parameters_has(request, "stale");
+    if (*stale && parameters_has(request, "consistent"))
+        return reply_line(400, "Cannot specify ?stale with ?consistent, conflicting semantics.");
+    if (most_ms > 0 && !monitor_has_leader(&lost_ms) && lost_ms > most_ms)
+        *stale = false;
+    return refusal;
+}
+
+struct reply parameters_parse(const struct request *request, struct parameters *parameters)
+{
+    *parameters = (struct parameters){.pretty = parameters_has(request, "pretty")};
+    struct reply refusal = check_destination(request);
+    if (!refusal.status)
+        refusal = get_stale(request, &parameters->stale);
+    if (!refusal.status && has_value(request, "index"))
+        refusal = parameters_get_number(request, "index", &parameters->index);
+    if (!refusal.status)
+        refusal = get_duration(request, "wait", &parameters->wait_ms);
+    if (parameters->wait_ms == 0)
+        parameters->wait_ms = DEFAULT_WAIT_MS;
+    if (parameters->wait_ms > LIMIT_WAIT_MS)
+        parameters->wait_ms = LIMIT_WAIT_MS;
+    return refusal;
+}
+
+struct reply_consul parameters_headers(bool stale, uint64_t index)
+{
+    struct reply_consul headers = {.present = true, .known_leader = true, .index = index};
+    if (stale)
+        headers.known_leader = monitor_has_leader(&headers.last_contact_ms);
+    return headers;
+}

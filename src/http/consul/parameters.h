@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * parameters.h - the query parameters that Consul's endpoints share.
+ *
+ * Each function that returns a reply gives a refusal, or status 0. Thread: a connection's.
+ */
+#ifndef RAFTFS_HTTP_CONSUL_PARAMETERS_H
+#define RAFTFS_HTTP_CONSUL_PARAMETERS_H
+
+#include "http/request.h"
+
+/* Consul's default, and the only one here. */
+#define CONSUL_DATACENTER "dc1"
+
+struct parameters {
+    bool stale;
+    bool pretty;
+    uint64_t index; /* 0: the query does not block */
+    uint64_t wait_ms;
+};
+
+struct reply parameters_parse(const struct request *request, struct parameters *parameters);
+
+bool parameters_has(const struct request *request, const char *name);
+
+/* Each leaves its output alone if the parameter is absent. */
+struct reply parameters_get_text(const struct request *request, const char *name,
+                                 char text[KEY_BYTES]);
+struct reply parameters_get_number(const struct request *request, const char *name,
+                                   uint64_t *number);
+
+/* Decimal digits only. False: *number is unchanged. */
+bool parameters_parse_number(const char *text, size_t bytes, uint64_t *number);
+
+/* The headers of a read. */
+struct reply_consul parameters_headers(bool stale, uint64_t index);
+
+#endif

@@ -1,0 +1,91 @@
+/* SPDX-License-Identifier: MIT */
+/* status.c - Consul's endpoints about the cluster, from .status; and all those that are missing. */
+#include "http/consul/output.h"
+#include "http/consul/parameters.h"
+#include "http/mount.h"
+
+typedef void describe_fn(struct array *out, const struct facts *facts);
+
+struct question {
+    describe_fn *describe;
+    bool pretty;
+};
+
+static void describe_leader(struct array *out, const struct facts *facts)
+{
+    struct facts_member m;
+    for (int k = 0; facts_has_quorum(facts) && facts_member(facts, k, &m); k++) {
+        if (strcmp(m.name, facts_get(facts, "leader")) == 0) {
+            output_string(out, m.address, strlen(m.address));
+            return;
+        }
+    }
+    output_string(out, "", 0);
+}
+
+static void describe_peers(struct array *out, const struct facts *facts)
+{
+    struct facts_member m;
+    output_format(out, "[");
+    for (int k = 0; facts_member(facts, k, &m); k++) {
+        if (m.voter) {
+            output_next(out);
+            output_string(out, m.address, strlen(m.address));
+        }
+    }
+    output_format(out, "]");
+}
+
+/* Only what `consul watch` asks for before it starts. */
+static void describe_agent(struct array *out, const struct facts *facts)
+{
+    const char *name = facts_get(facts, "id");
+    output_format(out, "{\"Config\":{\"Datacenter\":\"" CONSUL_DATACENTER "\",\"NodeName\":");
+    output_string(out, name, strlen(name));
+    output_format(out, "}}");
+}
+
+static struct reply read_status(int root, void *argument)
+{
+    const struct question *question = argument;
+    struct array out = {0};
+    struct facts *facts = memory_alloc(sizeof(*facts));
+    int status = mount_read_facts(root, facts);
+    if (status == 0)
+        question->describe(&out, facts);
+    memory_free(facts);
+    return status < 0 ? mount_failure(".status", -status)
+                      : output_reply(200, &out, question->pretty);
+}
+
+static struct reply ask(const struct request *request, describe_fn *describe)
+{
+    struct parameters parameters;
+    struct reply refusal = parameters_parse(request, &parameters);
+    struct question question = {describe, parameters.pretty};
+    return refusal.status ? refusal
+                          : mount_call(MOUNT_STATUS, read_status, &question, sizeof(question));
+}
+
+struct reply serve_leader(const struct request *request)
+{
+    return ask(request, describe_leader);
+}
+
+struct reply serve_peers(const struct request *request)
+{
+    return ask(request, describe_peers);
+}
+
+struct reply serve_agent(const struct request *request)
+{
+    return ask(request, describe_agent);
+}
+
+struct reply serve_unknown(const struct request *request)
+{
+    (void)request;
+    return reply_line(501,
+                      "raftfs-http implements Consul's key-value API without sessions, locks or "
+                      "the catalog: use ?cas, or flock(1) in a mount");
+}

@@ -1,0 +1,286 @@
+/* SPDX-License-Identifier: MIT */
+/* txn.c - /v1/txn of Consul's HTTP API: a JSON list of key-value operations, and their results. */
+#include <inttypes.h>
+#include <strings.h>
+
+#include "http/base64.h"
+#include "http/consul/operations.h"
+#include "http/consul/output.h"
+#include "http/consul/parameters.h"
+
+static const char *const verb_names[] = {
+    [VERB_SET] = "set",
+    [VERB_CAS] = "cas",
+    [VERB_DELETE] = "delete",
+    [VERB_DELETE_CAS] = "delete-cas",
+    [VERB_DELETE_TREE] = "delete-tree",
+    [VERB_GET] = "get",
+    [VERB_GET_OR_EMPTY] = "get-or-empty",
+    [VERB_GET_TREE] = "get-tree",
+    [VERB_CHECK_INDEX] = "check-index",
+    [VERB_CHECK_NOT_EXISTS] = "check-not-exists",
+    NULL,
+};
+
+struct transaction {
+    const struct request *request;
+    struct operations operations;
+    bool writes;
+    struct array errors; /* JSON: a list that has been begun */
+};
+
+/* The position of a word in a list that ends with NULL, or -1. Go's JSON ignores case. */
+static int find(const char *const *words, const char *word,
+                int (*compare)(const char *, const char *))
+{
+    for (int i = 0; words[i]; i++)
+        if (compare(words[i], word) == 0)
+            return i;
+    return -1;
+}
+
+static struct reply malformed(const char *what, const char *detail)
+{
+    return reply_line(400, "Failed to parse body: %s%s", what, detail);
+}
+
+static void add_error(struct transaction *txn, size_t position, const char *what)
+{
+    output_next(&txn->errors);
+    output_format(&txn->errors, "{\"OpIndex\":%zu,\"What\":", position);
+    output_string(&txn->errors, what, strlen(what));
+    output_format(&txn->errors, "}");
+}
+
+/* ---- The request ---- */
+
+/*
+ * Jansson's integers are signed. So the numbers from 2^63 on are rewritten as the negative ones
+ * with the same bits. False: the text has a negative number of its own, which no field takes.
+ */
+static bool wrap_numbers(const struct array *body, struct array *out)
+{
+    bool quoted = false;
+    for (size_t at = 0, bytes; at < body->bytes; at += bytes) {
+        const char *next = body->data + at;
+        uint64_t number;
+        bytes = 0;
+        while (!quoted && at + bytes < body->bytes && next[bytes] >= '0' && next[bytes] <= '9')
+            bytes++;
+        if (parameters_parse_number(next, bytes, &number) && number > INT64_MAX) {
+            output_format(out, "%" PRId64, (int64_t)number);
+            continue;
+        }
+        if (!quoted && *next == '-')
+            return false;
+        if (bytes == 0)
+            bytes = quoted && *next == '\\' && at + 1 < body->bytes ? 2 : 1;
+        quoted ^= *next == '"';
+        array_append(out, next, bytes);
+    }
+    return true;
+}
+
+enum field {
+    FIELD_FLAGS,
+    FIELD_INDEX,
+    FIELD_VERB,
+    FIELD_KEY,
+    FIELD_VALUE,
+    FIELD_SESSION,
+    FIELD_NAMESPACE,
+    FIELD_PARTITION,
+    FIELDS
+};
+
+/* An unknown field is refused, as in Consul: a misspelt Index would turn `cas` into a creation. */
+static struct reply take_fields(json_t *kv, const json_t *fields[FIELDS])
+{
+    static const char *const names[] = {"Flags",   "Index",     "Verb",      "Key", "Value",
+                                        "Session", "Namespace", "Partition", NULL};
+    const char *name;
+    json_t *value;
+    json_object_foreach(kv, name, value)
+    {
+        int field = find(names, name, strcasecmp);
+        if (field < 0)
+            return malformed("unknown field ", name);
+        if (json_is_null(value))
+            continue;
+        if (field <= FIELD_INDEX ? !json_is_integer(value) : !json_is_string(value))
+            return malformed(name, field <= FIELD_INDEX ? " must be a whole number"
+                                                        : " must be a string");
+        if (field >= FIELD_NAMESPACE && json_string_length(value) > 0 &&
+            strcmp(json_string_value(value), "default") != 0)
+            return malformed(name, " must be \"default\"");
+        fields[field] = value;
+    }
+    return (struct reply){0};
+}
+
+static const char *text_of(const json_t *field)
+{
+    return field ? json_string_value(field) : "";
+}
+
+static struct reply parse_kv(struct transaction *txn, size_t position, json_t *kv)
+{
+    static const char *const with_sessions[] = {"lock", "unlock", "check-session", NULL};
+    const json_t *fields[FIELDS] = {0};
+    struct operation *op = &txn->operations.all[position];
+    struct reply refusal = take_fields(kv, fields);
+    if (refusal.status)
+        return refusal;
+    const char *name = text_of(fields[FIELD_VERB]), *key = text_of(fields[FIELD_KEY]);
+    const char *value = text_of(fields[FIELD_VALUE]);
+    if (!base64_decode(&op->value, value, strlen(value)))
+        return malformed("Value must be base64, for the key ", key);
+    if (op->value.bytes > LIMIT_PUT_BYTES)
+        return reply_line(413, "Value for key \"%s\" is too large (%zu > %d bytes)", key,
+                          op->value.bytes, LIMIT_PUT_BYTES);
+    if (find(with_sessions, name, strcmp) >= 0)
+        return serve_unknown(txn->request);
+    int verb = find(verb_names, name, strcmp);
+    if (verb < 0) {
+        struct reply line = reply_line(409, "unknown KV verb \"%s\"", name);
+        line.body[line.bytes - 1] = '\0';
+        add_error(txn, position, line.body);
+        reply_free(&line);
+        return refusal;
+    }
+    op->verb = (enum verb)verb;
+    op->flags = (uint64_t)json_integer_value(fields[FIELD_FLAGS]);
+    op->index = (uint64_t)json_integer_value(fields[FIELD_INDEX]);
+    txn->writes = txn->writes || verb_writes(op->verb);
+    if (!*key && op->verb != VERB_DELETE_TREE) {
+        add_error(txn, position, "Must provide key");
+        return refusal;
+    }
+    return scope_init(&op->scope, key, strlen(key), verb_takes_prefix(op->verb),
+                      &txn->request->grant, verb_writes(op->verb));
+}
+
+static struct reply parse_operation(struct transaction *txn, size_t position, json_t *operation)
+{
+    static const char *const catalog[] = {"Node", "Service", "Check", "Session", NULL};
+    const char *name;
+    json_t *value, *kv = NULL;
+    json_object_foreach(operation, name, value)
+    {
+        if (strcasecmp(name, "KV") == 0)
+            kv = value;
+        else if (find(catalog, name, strcasecmp) < 0)
+            return malformed("unknown field ", name);
+        else if (!json_is_null(value))
+            return serve_unknown(txn->request);
+    }
+    if (!json_is_object(kv))
+        return malformed("each operation must be ", "{\"KV\": {\"Verb\": ..., \"Key\": ...}}");
+    return parse_kv(txn, position, kv);
+}
+
+static struct reply parse_list(struct transaction *txn, const json_t *list)
+{
+    size_t count = json_array_size(list);
+    if (!json_is_array(list) && !json_is_null(list))
+        return malformed("expected a list of operations", "");
+    if (count > LIMIT_OPERATIONS)
+        return reply_line(413, "Transaction contains too many operations (%zu > %d)", count,
+                          LIMIT_OPERATIONS);
+    txn->operations.all = memory_zalloc((count + 1) * sizeof(*txn->operations.all));
+    txn->operations.count = count;
+    struct reply refusal = {0};
+    for (size_t i = 0; i < count && !refusal.status; i++)
+        refusal = parse_operation(txn, i, json_array_get(list, i));
+    return refusal;
+}
+
+static struct reply parse_body(struct transaction *txn)
+{
+    struct array text = {0};
+    json_error_t error = {.text = "a number is negative"};
+    json_t *list = NULL;
+    if (wrap_numbers(&txn->request->body, &text))
+        list = json_loadb(text.bytes ? text.data : "", text.bytes, JSON_DECODE_ANY, &error);
+    array_free(&text);
+    struct reply refusal = list ? parse_list(txn, list) : malformed(error.text, "");
+    json_decref(list);
+    return refusal;
+}
+
+/* ---- The reply ---- */
+
+static void add_result(struct array *out, const struct item *item)
+{
+    output_next(out);
+    output_format(out, "{\"KV\":");
+    output_entry(out, item);
+    output_format(out, "}");
+}
+
+static void add_results(struct array *out, const struct operation *op)
+{
+    size_t cursor = 0, before = out->bytes;
+    for (const struct item *item;
+         op->result && (item = view_next_key(op->result, &op->scope, &cursor));)
+        add_result(out, item);
+    if (op->verb == VERB_GET_OR_EMPTY && out->bytes == before)
+        add_result(out, &(struct item){.key = op->scope.key});
+}
+
+static bool has_errors(const struct transaction *txn)
+{
+    return txn->errors.bytes > strlen("[");
+}
+
+static struct reply render(struct transaction *txn, const struct parameters *parameters)
+{
+    const struct operations *ops = &txn->operations;
+    struct array out = {0};
+    for (size_t i = 0; i < ops->count; i++)
+        if (ops->all[i].why)
+            add_error(txn, i, ops->all[i].why);
+    if (has_errors(txn)) {
+        output_format(&out, "{\"Results\":null,\"Errors\":");
+        array_append(&out, txn->errors.data, txn->errors.bytes);
+        output_format(&out, "]");
+    } else {
+        output_format(&out, "{\"Results\":[");
+        for (size_t i = 0; i < ops->count; i++)
+            add_results(&out, &ops->all[i]);
+        output_format(&out, "],\"Errors\":null");
+    }
+    struct reply_consul headers = {0};
+    if (!txn->writes) {
+        headers = parameters_headers(parameters->stale, 0);
+        output_format(&out,
+                      ",\"Index\":0,\"LastContact\":%" PRIu64
+                      ",\"KnownLeader\":%s,\"ConsistencyLevel\":\"\"",
+                      headers.last_contact_ms * 1000000, headers.known_leader ? "true" : "false");
+    }
+    output_format(&out, "}");
+    struct reply reply = output_reply(has_errors(txn) ? 409 : 200, &out, parameters->pretty);
+    reply.consul = headers;
+    return reply;
+}
+
+struct reply serve_txn(const struct request *request)
+{
+    struct transaction txn = {.request = request, .operations.wants_results = true};
+    struct parameters parameters;
+    output_format(&txn.errors, "[");
+    struct reply reply = parameters_parse(request, &parameters);
+    if (!reply.status)
+        reply = parse_body(&txn);
+    txn.operations.stale = parameters.stale && !txn.writes;
+    if (!reply.status && !has_errors(&txn))
+        reply = operations_run(&txn.operations);
+    if (!reply.status)
+        reply = render(&txn, &parameters);
+    operations_clear(&txn.operations);
+    for (size_t i = 0; i < txn.operations.count; i++)
+        array_free(&txn.operations.all[i].value);
+    memory_free(txn.operations.all);
+    array_free(&txn.errors);
+    return reply;
+}

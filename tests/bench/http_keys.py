@@ -1,0 +1,143 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: MIT
+"""http_keys.py - raftfs-http beside Consul: puts, consistent gets and blocked queries.
+
+Each has three servers on loopback, with their data under TMPDIR, and they run one after the other.
+It needs root, RAFTFS (an optimized build's daemon), and `consul` in PATH. The client writes to raw
+sockets from one thread, so that it takes little of the processors.
+"""
+import argparse
+import os
+import pathlib
+import resource
+import selectors
+import socket
+import statistics
+import sys
+import time
+from collections.abc import Callable, Iterator
+
+sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "e2e/support"))
+
+from real_consul import consul_cluster, raftfs_cluster, require  # noqa: E402
+from web import TOKEN, Client  # noqa: E402
+
+KEYS = 100
+Figures = Iterator[tuple[str, float]]
+
+
+def request(method: str, path: str, body: str = "") -> bytes:
+    return (f"{method} /v1/kv/{path} HTTP/1.1\r\nHost: bench\r\nX-Consul-Token: {TOKEN}\r\n"
+            f"Content-Length: {len(body)}\r\n\r\n{body}").encode()
+
+
+def connect(server: Client) -> socket.socket:
+    connection = socket.create_connection(("127.0.0.1", server.port))
+    connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    return connection
+
+
+def receive(connection: socket.socket) -> bytes:
+    data = b""
+    while True:
+        more = connection.recv(65536)
+        assert more, data
+        data += more
+        head, ended, body = data.partition(b"\r\n\r\n")
+        if ended and len(body) == int(head.partition(b"Content-Length: ")[2].partition(b"\r")[0]):
+            assert head.startswith(b"HTTP/1.1 200 "), data
+            return body
+
+
+def load(server: Client, clients: int, seconds: float, make: Callable[[int], bytes]) -> tuple[float, float]:
+    """Requests a second, and their median time in ms."""
+    times: list[float] = []
+    with selectors.DefaultSelector() as selector:
+        began = time.perf_counter()
+        sent = {connect(server): 0.0 for _ in range(clients)}
+        for count, connection in enumerate(sent):
+            selector.register(connection, selectors.EVENT_READ, connection)
+            sent[connection] = time.perf_counter()
+            connection.sendall(make(count))
+        while sent:
+            for ready, _ in selector.select():
+                connection = ready.data
+                receive(connection)
+                now = time.perf_counter()
+                times.append(now - sent.pop(connection))
+                if now < began + seconds:
+                    sent[connection] = now
+                    connection.sendall(make(clients + len(times)))
+                else:
+                    selector.unregister(connection)
+                    connection.close()
+    return len(times) / (time.perf_counter() - began), 1000 * statistics.median(times)
+
+
+def cpu_ms(server: Client) -> float:
+    """Of the process that serves HTTP, and of its node."""
+    processes = [server.process, *([server.node.process] if hasattr(server, "node") else [])]
+    # The clock of a process's CPU time, as clock_getcpuclockid(3) makes it.
+    return sum(1000 * time.clock_gettime(~process.pid << 3 | 2) for process in processes)
+
+
+def idle_cost(server: Client, seconds: float) -> float:
+    before = cpu_ms(server)
+    time.sleep(seconds)
+    return (cpu_ms(server) - before) / seconds
+
+
+def blocked(server: Client, queries: int, seconds: float) -> Figures:
+    server.put("watched", "old")
+    index = server.get("watched").consul_index
+    yield "CPU while idle, no query (ms/s)", idle_cost(server, seconds)
+    waiting = [connect(server) for _ in range(queries)]
+    for connection in waiting:
+        connection.sendall(request("GET", f"watched?raw&index={index}"))
+    time.sleep(2)  # Consul does not show when they have all blocked
+    yield f"CPU while idle, {queries} blocked (ms/s)", idle_cost(server, seconds)
+    began = time.perf_counter()
+    server.put("watched", "new")
+    assert all(receive(connection) == b"new" for connection in waiting)
+    yield f"from the start of a put until all {queries} return (ms)", 1000 * (time.perf_counter() - began)
+    for connection in waiting:
+        connection.close()
+
+
+def measure(servers: list[Client], options: argparse.Namespace) -> Figures:
+    def put(count: int) -> bytes:  # never the same value, which Consul would not store
+        return request("PUT", f"bench/key{count % KEYS}", f"{time.time_ns():0100}")
+
+    def get(count: int) -> bytes:
+        return request("GET", f"bench/key{count % KEYS}?consistent")
+
+    for key in range(KEYS):
+        assert servers[0].put(f"bench/key{key}", "value").json
+    for role, server in zip(("leader", "follower"), servers):
+        for name, make in ("put", put), ("get ?consistent", get):
+            yield f"{name}, {role}, 1 client: median (ms)", load(server, 1, options.seconds, make)[1]
+            yield f"{name}, {role}, 16 clients (1/s)", load(server, 16, options.seconds, make)[0]
+    yield from blocked(servers[1], options.queries, options.seconds)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--seconds", type=float, default=1.5, help="for each figure")
+    parser.add_argument("--queries", type=int, default=1000, help="that block at once")
+    options = parser.parse_args()
+    require("consul")
+    hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
+    columns = []
+    for cluster in raftfs_cluster, consul_cluster:
+        os.sync()
+        with cluster(3) as servers:
+            columns.append(dict(measure(servers, options)))
+    print("| | raftfs-http | Consul |\n| --- | ---: | ---: |")
+    for name in columns[0]:
+        figures = (f"{column[name]:,.{0 if column[name] >= 100 else 2}f}" for column in columns)
+        print(f"| {name} | {' | '.join(figures)} |")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,173 @@
+# SPDX-License-Identifier: MIT
+"""Consul's blocking queries. One that misses its change waits for ten minutes, and fails the test."""
+import contextlib
+import os
+import resource
+import signal
+
+from cluster import run, until_done
+from transactions import commit
+from web import APP_TOKEN, TOKEN, Reply, until
+
+
+def send(server, path, index, token=TOKEN, wait="10m"):
+    connection = server.connect()
+    connection.request("GET", f"/v1/kv/{path}{'&' if '?' in path else '?'}index={index}&wait={wait}",
+                       headers={"X-Consul-Token": token})
+    return connection
+
+
+def receive(connection):
+    with contextlib.closing(connection):
+        response = connection.getresponse()
+        return Reply(response.status, response.headers, response.read())
+
+
+def test_no_change_is_missed_during_a_query_or_between_two(node, server):
+    changes = [
+        "echo new >top/app/key", "echo more >>top/app/key", "rm top/app/key", "ln old/app/key top/app/key",
+        "mv older top/app/key", "mv top/app/key away", "mv away top/app/key", "mv top/app top/moved",
+        "mv top/moved top/app", "mv top was && mv old top", "rm -r top", "mv was top",
+    ]
+    watched = ["top/app/key", "top/app/?recurse", "top/ap?keys"]
+    for blocks_first in True, False:
+        assert node.shell("""set -e; rm -rf top; echo 1 >older; mkdir -p old/app top/app
+                             echo 2 >old/app/key; echo 3 >top/app/key""").returncode == 0
+        for change in changes:
+            before = [server.get(path) for path in watched]
+            waiting = [send(server, *query) for query in zip(watched, (b.consul_index for b in before))
+                       if blocks_first]
+            server.wait_blocked(len(waiting))
+            assert node.shell(change).returncode == 0
+            waiting = waiting or [send(server, path, b.consul_index) for path, b in zip(watched, before)]
+            key, tree, names = map(receive, waiting)
+            assert key.consul_index != before[0].consul_index, change
+            assert tree.consul_index > before[1].consul_index, change
+            assert names.consul_index > before[2].consul_index, change
+            if not blocks_first:
+                assert key.values == tree.values == server.get(watched[0]).values != before[0].values, change
+
+
+def test_other_changes_leave_a_query_and_its_index_alone(node, server):
+    server.put("app/key", b"value")
+    watched = [("app/key", TOKEN), ("app/absent", TOKEN), ("app/?recurse", TOKEN), ("app?keys", APP_TOKEN)]
+    indexes = [server.get(*query).consul_index for query in reversed(watched)][::-1]
+    assert indexes[0] == indexes[2]
+    server.put("between", b"two queries")
+    waiting = [send(server, path, index, token) for (path, token), index in zip(watched, indexes)]
+    server.wait_blocked(4)
+    last = send(server, "last", server.get("last").consul_index)
+    assert node.shell("echo 1 >apple; mkdir other; mv apple other; rm -r other; echo 1 >last").returncode == 0
+    assert receive(last).status == 200
+    timed_out = [receive(send(server, path, index, token, "50ms"))
+                 for (path, token), index in zip(watched, indexes)]
+    assert [reply.consul_index for reply in timed_out] == indexes
+    assert [reply.status for reply in timed_out] == [200, 404, 200, 200]
+    server.wait_blocked(4)
+
+    from_the_future = send(server, "app/key", 2**63)
+    server.wait_blocked(5)
+    commit(node.mount, "put app/key new", "put app/absent here")
+    assert [receive(query).status for query in waiting] == [200] * 4
+    assert receive(from_the_future).values == {"app/key": b"new"}
+
+
+def test_changes_across_compacted_events_and_restarts(node, server, serve):
+    def start():
+        server.put("app/key", b"value")
+        server.put("app/other", b"value")
+        return [(path, server.get(path).consul_index) for path in ("app/key", "app/?recurse")]
+
+    def deletion_is_seen(waiting):
+        key, tree = map(receive, waiting)
+        assert key.status == 404 and list(tree.values) == ["app/other"]
+
+    queries = start()
+    os.unlink(node.path("app/key"))
+    other = serve(node.mount)
+    deletion_is_seen([send(other, *query) for query in queries])
+
+    queries = start()
+    waiting = [send(server, *query) for query in queries]
+    server.wait_blocked(2)
+    server.process.send_signal(signal.SIGSTOP)
+    until("a stopped server", lambda: set(run("ps", "-To", "s=", str(server.process.pid)).stdout.split()),
+          lambda states: states == {"T"})
+    os.unlink(node.path("app/key"))
+    deep = "/".join(["x" * 250] * 15)
+    os.makedirs(node.path(deep))
+    for _ in range(6):  # over 4 MiB of events
+        commit(node.mount, *[f"put {deep}/flood v"] * 250)
+    server.process.send_signal(signal.SIGCONT)
+    deletion_is_seen(waiting)
+
+    queries = start()
+    waiting = [send(server, *query) for query in queries]
+    server.wait_blocked(2)
+    node.kill()
+    assert [receive(query).status for query in waiting] == [503, 503]
+    node.restart()
+    until_done(lambda: os.unlink(node.path("app/key")))
+    deletion_is_seen([send(server, *query) for query in queries])
+
+    node.stop()
+    run("rm", "-r", node.data)
+    node.restart()  # a new cluster, with lower indexes
+    node.wait_level()
+    waiting = [send(server, *query) for query in start()]
+    server.wait_blocked(2)
+    os.unlink(node.path("app/key"))
+    deletion_is_seen(waiting)
+
+
+def test_limit_departed_clients_and_revoked_tokens(node, serve):
+    server = serve(node.mount, connections=8)
+    server.put("app/key", b"value")
+    index = server.get("app/key").consul_index
+    waiting = [send(server, "app/key", index) for _ in range(6)]
+    server.wait_blocked(6)
+    refusal = receive(send(server, "app/key", index))
+    assert refusal.status == 429 and "6 queries are blocked" in refusal.text
+    for connection in waiting:
+        connection.close()
+    until("the end of their threads", server.threads, lambda names: names.total() <= 4 and not names["feed"])
+
+    revoked, kept = send(server, "app/key", index, APP_TOKEN), send(server, "app/key", index)
+    server.wait_blocked(2)
+    with open(server.tokens, "w") as f:
+        f.write(f"{TOKEN} rw\n")
+    server.process.send_signal(signal.SIGHUP)
+    server.hear("tokens loaded", 2)
+    node.write("app/key", "secret")
+    assert receive(revoked).status == 403 and receive(kept).values == {"app/key": b"secret"}
+    until("umount", lambda: run("umount", node.mount, check=False).returncode == 0)
+    assert node.reap() == 0
+
+
+def test_a_thousand_queries_sleep_until_their_change(node, server):
+    def switches():
+        """Of each blocked thread."""
+        counts = {}
+        for task in os.listdir(f"/proc/{server.process.pid}/task"):
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+                with open(f"/proc/{server.process.pid}/task/{task}/status") as f:
+                    status = dict(line.split(":\t", 1) for line in f if ":\t" in line)
+                if status["Name"] == "blocked\n":
+                    counts[task] = status["voluntary_ctxt_switches"] if status["State"][0] == "S" else None
+        return counts
+
+    hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
+    server.put("key", b"old")
+    index = server.get("key").consul_index
+    waiting = []
+    while len(waiting) < 1000:  # in steps, so that none waits long for the mount
+        waiting += [send(server, "key?raw", index) for _ in range(200)]
+        server.wait_blocked(len(waiting))
+    before = until("sleep", switches, lambda counts: None not in counts.values())
+    other = send(server, "other", server.get("other").consul_index)
+    server.put("other")
+    assert receive(other).status == 200
+    assert until("sleep", switches, lambda counts: len(counts) == 1000) == before
+    node.write("key", "new")
+    assert {receive(query).body for query in waiting} == {b"new"}
