@@ -49,15 +49,16 @@ phase() {
     printf '%s\t%s\t%s\n' "$name" "$status" "$(tail -n 1 "$report.time")" >>"$results/phases"
 }
 
-# in_background NAME COMMAND...: a phase beside the next ones, until `join`, which prints its output.
+# in_background NAME COMMAND...: a phase beside the next ones, until `join NAME` prints its output.
+declare -A background_pids
 in_background() {
-    phase "$@" >>"$results/background.log" 2>&1 &
+    phase "$@" >"$results/$1.log" 2>&1 &
+    background_pids[$1]=$!
 }
 
 join() {
-    wait
-    cat "$results/background.log"
-    rm "$results/background.log"
+    wait "${background_pids[$1]}"
+    cat "$results/$1.log"
 }
 
 # configure SANITIZER: each has a build directory of its own.
@@ -140,7 +141,7 @@ run_unit() {
     in_background unit-debian13 debian13 # begins with a long download
     phase build build none
     phase build-asan build address,undefined
-    join
+    join unit-debian13
     phase unit meson_test none --suite unit
     phase unit-asan meson_test address,undefined --suite unit
     phase unit-tsan meson_test thread --suite unit
@@ -164,10 +165,13 @@ run_e2e() {
 }
 
 run_all() {
-    run_lint
+    # The linters use the processor time that the tests leave while they wait.
+    configure none
+    in_background lint chrt --idle 0 tests/lint.py build/none
     run_unit
     run_sim
     run_e2e
+    join lint
 }
 
 if [ $# -gt 1 ] || [ "$(type -t "run_${1:-all}")" != function ]; then
