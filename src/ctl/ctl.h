@@ -16,6 +16,8 @@
  *     verify.c      verify
  *     locked.c      lock; supervisor.c runs its command
  *     keys.c        get, put, txn
+ *     key_paths.c   which key an argument means
+ *     sync.c        sync; source_tree.c scans the source, deploy*.c change the mount
  *     results.c     what .raft/txn answers, as text or JSON
  *
  * The tool knows nothing that the files do not say, and does nothing that `cat`, `echo` and
@@ -50,6 +52,11 @@ struct ctl {
     const char *exec;        /* --exec, or NULL */
     const char *if_revision; /* or NULL */
     bool if_absent;
+    bool parents;      /* -p */
+    const char *value; /* put's, if it starts with a dash; or NULL */
+    bool delete_extra; /* --delete */
+    bool dry_run;
+    bool atomic;
     const char *quota; /* --quota, or NULL */
     const char *files; /* --files, or NULL */
     char **args;       /* of the command, ended by NULL */
@@ -59,6 +66,11 @@ typedef int ctl_command_fn(const struct ctl *ctl);
 
 ctl_command_fn ctl_status, ctl_members, ctl_watch, ctl_wait, ctl_lead, ctl_snapshot, ctl_backup,
     ctl_verify, ctl_lock, ctl_get, ctl_put, ctl_txn, ctl_restart;
+
+ctl_command_fn ctl_sync;
+
+/* Before put's options are parsed: moves a value that starts with a dash out of their way. */
+int ctl_protect_value(struct ctl *ctl);
 
 int ctl_watch_status(const struct ctl *ctl);
 int ctl_list_members(const struct ctl *ctl);
@@ -75,8 +87,17 @@ int ctl_fail(int status, const char *format, ...) __attribute__((format(printf, 
 /* Whether the path is that directory, or in it. */
 bool ctl_is_beneath(const char *path, const char *dir);
 
-/* Replaces a path under the mount point by its key. Fails on one in another raftfs. */
+/* Whether its first component is . or .. */
+bool ctl_starts_with_dot(const char *path);
+
+/* Fails on such a path in a subdirectory of a mount, where it would not mean what it seems to. */
+int ctl_check_relative(const char *path);
+
+/* Replaces a path under the mount point by its key. Fails as above, or on one in another raftfs. */
 int ctl_to_key(const struct ctl *ctl, char **path);
+
+/* The key of an absolute path; NULL if it is not in this node's tree. */
+const char *ctl_key_at(const struct ctl *ctl, const char *path);
 
 /* Fills in ctl->mount. */
 int ctl_find_mount(struct ctl *ctl);

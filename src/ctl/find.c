@@ -105,37 +105,6 @@ int ctl_find_mount(struct ctl *ctl)
     return check(ctl);
 }
 
-/* Sends no FUSE request: the other mount may hang. */
-static bool is_same_directory(const char *a, const char *b)
-{
-    struct statx x, y;
-    return statx(AT_FDCWD, a, AT_STATX_DONT_SYNC, STATX_INO, &x) == 0 &&
-           statx(AT_FDCWD, b, AT_STATX_DONT_SYNC, STATX_INO, &y) == 0 && x.stx_ino == y.stx_ino &&
-           x.stx_dev_major == y.stx_dev_major && x.stx_dev_minor == y.stx_dev_minor;
-}
-
-int ctl_to_key(const struct ctl *ctl, char **path)
-{
-    static struct found found;
-    size_t bytes = strlen(ctl->mount);
-    while (bytes > 0 && ctl->mount[bytes - 1] == '/')
-        bytes--;
-    if (**path != '/')
-        return CTL_DONE;
-    if (strncmp(*path, ctl->mount, bytes) == 0 && (*path)[bytes] == '/') {
-        *path += bytes + 1;
-        return CTL_DONE;
-    }
-    memset(&found, 0, sizeof(found));
-    find_all(&found, *path);
-    if (found.here[0] && !is_same_directory(found.here, ctl->mount))
-        return ctl_fail(CTL_USAGE, "%s is in the mount %s, not in %s; name keys of one mount",
-                        *path, found.here, ctl->mount);
-    *path += strlen(found.here);
-    *path += found.here[0] && **path == '/';
-    return CTL_DONE;
-}
-
 int ctl_open(const struct ctl *ctl, const char *name, int flags)
 {
     char path[CTL_PATH_BYTES + 32];

@@ -1,79 +1,65 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * keys.c - get, put and txn: each is one transaction through .raft/txn.
+ * get, put and txn: each is one transaction through .raft/txn.
  *
  * The whole text is built before it is written, so that input which fails half way changes nothing.
  */
+#include "ctl/keys.h"
+
+#include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
 #include "base/escape.h"
-#include "ctl/ctl.h"
 #include "ctl/large_values.h"
 #include "ctl/results.h"
+#include "ctl/txn_client.h"
 
-/* More than .raft/txn accepts or answers: a longer text is truncated here, and refused there. */
-enum { TEXT_BYTES = 2 * 1024 * 1024 };
+/* More than .raft/txn accepts: longer input is truncated here, and refused there. */
+enum { INPUT_BYTES = ESCAPE_BYTES * TXN_TEXT_BYTES + 1 };
 
-enum { TOLERATED = -1, LARGE_ATTEMPTS = 50 };
+enum { LARGE_ATTEMPTS = 50 };
 
-static struct {
-    char data[TEXT_BYTES + 1];
-    size_t bytes;
-} text, answer;
+/* One command's transaction. */
+struct job {
+    const struct ctl *ctl;
+    int mount_fd;
+    struct txn_script script;
+    struct txn_reply reply;
+    struct array input;
+};
 
-/* ---- The text ---- */
-
-static void add(const char *data, size_t bytes)
+int keys_open_mount(const struct ctl *ctl, int *fd)
 {
-    size_t room = TEXT_BYTES - text.bytes, taken = bytes < room ? bytes : room;
-    memcpy(text.data + text.bytes, data, taken);
-    text.bytes += taken;
+    *fd = open(ctl->mount, O_PATH | O_CLOEXEC);
+    return *fd < 0 ? ctl_fail(CTL_NO_MOUNT, "%s: %s", ctl->mount, strerror(errno)) : CTL_DONE;
 }
 
-static void add_text(const char *string)
+int keys_exit_status(int error, bool read_only)
 {
-    add(string, strlen(string));
+    if (error == -ECANCELED)
+        return CTL_CONDITION;
+    return error == -ETIMEDOUT || (error == -EROFS && !read_only) ? CTL_NO_QUORUM : CTL_FAILED;
 }
 
-static void add_escaped(char byte)
+int keys_flush_output(int status)
 {
-    char escaped[ESCAPE_BYTES];
-    add(escaped, (size_t)(escape_encode(escaped, &byte, 1) - escaped));
-}
-
-static void add_key(const char *keyword, const char *key)
-{
-    add_text(keyword);
-    add_text(*key ? " " : " /"); /* an empty word would make the value the key */
-    for (; *key; key++)
-        add_escaped(*key);
-}
-
-/* Escapes no more than it must, since the limit applies to the text. */
-static void add_value(const char *data, size_t bytes)
-{
-    for (size_t i = 0; i < bytes; i++) {
-        if (data[i] == '\n' || data[i] == '\r' || data[i] == '\\')
-            add_escaped(data[i]);
-        else
-            add(&data[i], 1);
-    }
+    bool failed = fflush(stdout) != 0 || ferror(stdout);
+    return failed ? ctl_fail(CTL_FAILED, "standard output: %s", strerror(errno)) : status;
 }
 
 /* `path` is NULL or "-" for standard input. */
-static int add_input(const char *path, void (*add_piece)(const char *data, size_t bytes))
+static int read_input(const char *path, struct array *input)
 {
     char piece[64 * 1024];
     bool standard = !path || strcmp(path, "-") == 0;
     int fd = standard ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC);
     ssize_t got = fd < 0 ? -1 : 1;
-    while (got > 0 && text.bytes < TEXT_BYTES && (got = read(fd, piece, sizeof(piece))) > 0)
-        add_piece(piece, (size_t)got);
+    while (got > 0 && input->bytes < INPUT_BYTES && (got = read(fd, piece, sizeof(piece))) > 0)
+        array_append(input, piece, (size_t)got);
     int error = errno;
     if (!standard && fd >= 0)
         close(fd);
@@ -82,197 +68,219 @@ static int add_input(const char *path, void (*add_piece)(const char *data, size_
                : CTL_DONE;
 }
 
-/* ---- Running it ---- */
-
-static int fail_open(const struct ctl *ctl, const char *what)
+static int report(const struct job *job, const char *what, int error)
 {
-    if (errno == ENOENT)
-        return ctl_fail(CTL_FAILED,
-                        "%s: %s has no .raft/txn: it needs a mount of raftfs 0.2.0 or later", what,
-                        ctl->mount);
-    if (errno == EROFS)
-        return ctl_fail(CTL_FAILED, "%s: %s is mounted read-only; use a writable mount", what,
-                        ctl->mount);
-    return ctl_fail(CTL_FAILED, "%s: %s/.raft/txn: %s", what, ctl->mount, strerror(errno));
+    return ctl_fail(keys_exit_status(error, job->reply.read_only), "%s: %s", what, job->reply.why);
 }
 
-/* Each returns 0 or an errno. */
-static int write_text(int fd)
+/* The first `key_count` arguments are keys. */
+static int run_job(const struct ctl *ctl, size_t key_count, int (*run)(struct job *job))
 {
-    for (size_t done = 0; done < text.bytes;) {
-        ssize_t written = write(fd, text.data + done, text.bytes - done);
-        if (written < 0)
-            return errno;
-        done += (size_t)written;
+    struct job job = {.ctl = ctl};
+    int status = keys_open_mount(ctl, &job.mount_fd);
+    for (size_t i = 0; status == CTL_DONE && i < key_count; i++)
+        status = ctl_to_key(ctl, &ctl->args[i]);
+    if (status == CTL_DONE)
+        status = keys_flush_output(run(&job));
+    if (job.mount_fd >= 0)
+        close(job.mount_fd);
+    txn_script_free(&job.script);
+    txn_reply_free(&job.reply);
+    array_free(&job.input);
+    return status;
+}
+
+/* ---- get ---- */
+
+/* Reads the files, then has a transaction confirm that all are still the same. */
+static int try_large_get(struct job *job, struct large_values *values, int *error)
+{
+    txn_script_free(&job->script);
+    for (char **key = job->ctl->args; *key; key++) {
+        char revision[LARGE_VALUES_REVISION_BYTES];
+        int status = large_values_read(values, job->ctl, *key, revision);
+        if (status != CTL_DONE)
+            return status;
+        txn_line(&job->script, "if", *key);
+        txn_words(&job->script, "%s%s", *revision ? "revision " : "absent", revision);
     }
-    return 0;
-}
-
-static int read_answer(int fd)
-{
-    ssize_t got;
-    while ((got = read(fd, answer.data + answer.bytes, TEXT_BYTES - answer.bytes)) > 0)
-        answer.bytes += (size_t)got;
-    return got < 0 ? errno : 0;
-}
-
-/* The answer is "error LINE ERRNO text". Only in the user's own text does the line mean anything.
- */
-static int report(const char *what, int error, bool with_line)
-{
-    char line[16] = "", place[32] = "";
-    int start = 0;
-    int status = error == ECANCELED                     ? CTL_CONDITION
-                 : error == EROFS || error == ETIMEDOUT ? CTL_NO_QUORUM
-                                                        : CTL_FAILED;
-    if (sscanf(answer.data, "error %15s %*s %n", line, &start) < 1 || start == 0)
-        return ctl_fail(status, "%s: %s", what, strerror(error));
-    if (with_line)
-        snprintf(place, sizeof(place), "line %s: ", line);
-    const char *why = answer.data + start;
-    return ctl_fail(status, "%s: %s%.*s", what, place, (int)strcspn(why, "\n"), why);
-}
-
-/* Unless it is `tolerated`, an error of the transaction is reported. One that is, gives TOLERATED.
- */
-static int run(const struct ctl *ctl, const char *what, bool with_line, int tolerated)
-{
-    int fd = ctl_open(ctl, ".raft/txn", O_RDWR);
-    if (fd < 0)
-        return fail_open(ctl, what);
-    answer.bytes = 0;
-    int error = write_text(fd), read_error = read_answer(fd);
-    answer.data[answer.bytes] = '\0';
-    close(fd);
-    if (error)
-        return error == tolerated ? TOLERATED : report(what, error, with_line);
-    if (read_error)
-        return ctl_fail(
-            CTL_FAILED, "%s: the transaction was applied, but its results are lost: %s", what,
-            read_error == ESTALE ? "this node caught up by a snapshot" : strerror(read_error));
-    if (answer.bytes == 0)
-        return ctl_fail(CTL_FAILED, "%s: the last line must be 'commit'; nothing was changed",
-                        what);
+    *error = txn_run(job->mount_fd, &job->script, &job->reply);
+    if (*error == 0) {
+        array_append(&job->reply.text, values->lines.data, values->lines.bytes);
+        array_append(&job->reply.text, "", 1);
+        job->reply.text.bytes--;
+    }
     return CTL_DONE;
 }
 
-static int flush_output(int status)
-{
-    bool failed = fflush(stdout) != 0 || ferror(stdout);
-    return failed ? ctl_fail(CTL_FAILED, "standard output: %s", strerror(errno)) : status;
-}
-
-/* ---- The commands ---- */
-
-static int print_values(const struct ctl *ctl, char *results)
-{
-    int status = CTL_DONE;
-    if (ctl->json)
-        results_print_json(results);
-    else if (!results_print_values(results, ctl->args[1] || isatty(STDOUT_FILENO)))
-        status = CTL_FAILED;
-    return flush_output(status);
-}
-
-/* Reads the files, then has a transaction confirm that all are still the same. */
-static int try_large_get(const struct ctl *ctl, struct large_values *values)
-{
-    text.bytes = 0;
-    for (char **key = ctl->args; *key; key++) {
-        char revision[LARGE_VALUES_REVISION_BYTES];
-        int status = large_values_read(values, ctl, *key, revision);
-        if (status != CTL_DONE)
-            return status;
-        add_key("if", *key);
-        add_text(*revision ? " revision " : " absent");
-        add_text(revision);
-        add_text("\n");
-    }
-    add_text("commit\n");
-    int status = run(ctl, "get", false, ECANCELED);
-    return status == CTL_DONE ? print_values(ctl, large_values_text(values, answer.data)) : status;
-}
-
-static int get_large(const struct ctl *ctl)
+static int get_large(struct job *job, int *error)
 {
     for (int i = 0; i < LARGE_ATTEMPTS; i++) {
         struct large_values values = {0};
-        int status = try_large_get(ctl, &values);
-        large_values_free(&values);
-        if (status != TOLERATED)
+        int status = try_large_get(job, &values, error);
+        array_free(&values.lines);
+        if (status != CTL_DONE || *error != -ECANCELED)
             return status;
     }
     return ctl_fail(CTL_FAILED, "get: the values exceed 1 MiB, and changed during each of %d reads",
                     LARGE_ATTEMPTS);
 }
 
-int ctl_get(const struct ctl *ctl)
+static int get(struct job *job)
 {
-    for (char **key = ctl->args; *key; key++) {
-        int status = ctl_to_key(ctl, key);
-        if (status != CTL_DONE)
-            return status;
-        add_key("get", *key);
-        add_text("\n");
-    }
-    add_text("commit\n");
-    int status = run(ctl, "get", false, E2BIG);
-    if (status == TOLERATED)
-        return get_large(ctl);
-    return status == CTL_DONE ? print_values(ctl, answer.data) : status;
+    for (char **key = job->ctl->args; *key; key++)
+        txn_line(&job->script, "get", *key);
+    int error = txn_run(job->mount_fd, &job->script, &job->reply);
+    int status = error == -E2BIG ? get_large(job, &error) : CTL_DONE;
+    if (status != CTL_DONE || error)
+        return status != CTL_DONE ? status : report(job, "get", error);
+    if (job->ctl->json)
+        results_print_json(&job->reply, 0);
+    else if (!results_print_values(&job->reply, job->ctl->args[1] || isatty(STDOUT_FILENO)))
+        return CTL_FAILED;
+    return CTL_DONE;
 }
 
-static int add_condition(const struct ctl *ctl)
+int ctl_get(const struct ctl *ctl)
 {
-    const char *revision = ctl->if_revision;
-    if (revision && ctl->if_absent)
-        return ctl_fail(CTL_USAGE, "put: give either --if-revision or --if-absent");
-    if (revision) {
-        revision += strspn(revision, " \t");
-        size_t digits = strspn(revision, "0123456789");
-        if (digits == 0 || revision[digits + strspn(revision + digits, " \t\r\n")])
-            return ctl_fail(CTL_USAGE, "--if-revision: give the number that get -o json shows");
-        add_key("if", ctl->args[0]);
-        add_text(" revision ");
-        add(revision, digits);
-        add_text("\n");
-    } else if (ctl->if_absent) {
-        add_key("if", ctl->args[0]);
-        add_text(" absent\n");
+    size_t count = 0;
+    while (ctl->args[count])
+        count++;
+    if (count >= TXN_LINES)
+        return ctl_fail(CTL_FAILED, "get: at most %d keys can be read at once", TXN_LINES - 1);
+    return run_job(ctl, count, get);
+}
+
+/* ---- put ---- */
+
+static bool is_one_of(const char *word, const char *const *words)
+{
+    while (*words && strcmp(word, *words) != 0)
+        words++;
+    return *words != NULL;
+}
+
+/* Whatever starts with --if- is one, or a mistyped condition would become an unconditional put. */
+static bool is_option_of_put(const char *word)
+{
+    static const char *const exact[] = {"-m", "-o", "-t", "-p", "-ojson", "--parents", NULL};
+    return is_one_of(word, exact) || strncmp(word, "--if-", strlen("--if-")) == 0 ||
+           strncmp(word, "-m/", strlen("-m/")) == 0;
+}
+
+static bool takes_next_word(const char *option)
+{
+    static const char *const with_value[] = {"-m", "-o", "-t", "-pm", "-po", "-pt", NULL};
+    return is_one_of(option, with_value) ||
+           (strncmp(option, "--if-r", strlen("--if-r")) == 0 && !strchr(option, '='));
+}
+
+int ctl_protect_value(struct ctl *ctl)
+{
+    static const char *const ambiguous[] = {"-h", "--help", "--version", NULL};
+    char **candidate = NULL; /* the first word after the key that is no option of put */
+    int words = 0;
+    for (char **at = ctl->args + 1; *at && strcmp(*at, "--") != 0; at++) {
+        bool dashed = (*at)[0] == '-' && (*at)[1];
+        if (dashed && (words != 1 || is_option_of_put(*at)))
+            at += takes_next_word(*at) && at[1];
+        else if (words++ == 1 && dashed)
+            candidate = at;
     }
+    if (!candidate || words > 2) /* another word is the value, as in `put k -t5 v` */
+        return CTL_DONE;
+    if (is_one_of(*candidate, ambiguous))
+        return ctl_fail(CTL_USAGE, "put: %s may be an option or the value; put -- before a value",
+                        *candidate);
+    ctl->value = *candidate;
+    *candidate += strlen(*candidate);
+    return CTL_DONE;
+}
+
+static int add_condition(struct job *job)
+{
+    const struct ctl *ctl = job->ctl;
+    if (ctl->if_revision && ctl->if_absent)
+        return ctl_fail(CTL_USAGE, "put: give either --if-revision or --if-absent");
+    if (ctl->if_revision) {
+        char *end;
+        const char *digits = ctl->if_revision + strspn(ctl->if_revision, " \t");
+        errno = 0;
+        unsigned long long revision = strtoull(digits, &end, 10);
+        if (!isdigit((unsigned char)*digits) || errno || end[strspn(end, " \t\r\n")])
+            return ctl_fail(CTL_USAGE, "--if-revision: give the number that get -o json shows");
+        txn_line(&job->script, "if", job->ctl->args[0]);
+        txn_words(&job->script, "revision %llu", revision);
+    } else if (ctl->if_absent) {
+        txn_line(&job->script, "if", job->ctl->args[0]);
+        txn_words(&job->script, "absent");
+    }
+    return CTL_DONE;
+}
+
+/* With a trailing slash the key is refused anyway. */
+static void add_parents(struct job *job)
+{
+    char *key = job->ctl->args[0], *slash = strrchr(key, '/');
+    if (!slash || slash == key)
+        return;
+    *slash = '\0';
+    txn_line(&job->script, "mkdirs", key);
+    *slash = '/';
+}
+
+static int put(struct job *job)
+{
+    const struct ctl *ctl = job->ctl;
+    const char *value = ctl->value ? ctl->value : ctl->args[1];
+    int status = add_condition(job);
+    if (value)
+        array_append(&job->input, value, strlen(value));
+    else if (status == CTL_DONE)
+        status = read_input(NULL, &job->input);
+    if (status != CTL_DONE)
+        return status;
+    if (ctl->parents)
+        add_parents(job);
+    unsigned line = txn_line(&job->script, "put", job->ctl->args[0]);
+    txn_value(&job->script, job->input.data, job->input.bytes);
+    if (!txn_fits(&job->script))
+        return ctl_fail(CTL_FAILED, "put: key and value are limited to 1 MiB together; write a "
+                                    "larger value as a file, and rename that");
+    int error = txn_run(job->mount_fd, &job->script, &job->reply);
+    if (error)
+        return report(job, "put", error);
+    if (ctl->json)
+        results_print_json(&job->reply, txn_put_revision(&job->reply, line));
     return CTL_DONE;
 }
 
 int ctl_put(const struct ctl *ctl)
 {
-    const char *value = ctl->args[1];
-    int status = ctl_to_key(ctl, ctl->args);
-    if (status == CTL_DONE)
-        status = add_condition(ctl);
-    add_key("put", ctl->args[0]);
-    add_text(" ");
-    if (value)
-        add_value(value, strlen(value));
-    else if (status == CTL_DONE)
-        status = add_input(NULL, add_value);
-    add_text("\ncommit\n");
-    if (status == CTL_DONE)
-        status = run(ctl, "put", false, 0);
-    if (status == CTL_DONE && ctl->json)
-        results_print_json(answer.data);
-    return flush_output(status);
+    return run_job(ctl, 1, put);
+}
+
+/* ---- txn ---- */
+
+static int transact(struct job *job)
+{
+    char what[32] = "txn";
+    int status = read_input(job->ctl->args[0], &job->input);
+    if (status != CTL_DONE)
+        return status;
+    int error = txn_run_text(job->mount_fd, job->input.data, job->input.bytes, &job->reply);
+    if (job->reply.line) /* only in the user's own text does the line mean anything */
+        snprintf(what, sizeof(what), "txn: line %u", job->reply.line);
+    if (error)
+        return report(job, what, error);
+    if (job->ctl->json)
+        results_print_json(&job->reply, 0);
+    else
+        fputs(job->reply.text.data, stdout);
+    return CTL_DONE;
 }
 
 int ctl_txn(const struct ctl *ctl)
 {
-    int status = add_input(ctl->args[0], add);
-    if (status == CTL_DONE)
-        status = run(ctl, "txn", true, 0);
-    if (status != CTL_DONE)
-        return status;
-    if (ctl->json)
-        results_print_json(answer.data);
-    else
-        fputs(answer.data, stdout);
-    return flush_output(CTL_DONE);
+    return run_job(ctl, 0, transact);
 }

@@ -4,7 +4,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/xattr.h>
@@ -15,30 +14,14 @@
 
 enum { MOST_MIB = 64, MIB = 1024 * 1024 };
 
-/* The new bytes, which a NUL follows. */
-static char *extend(struct large_values *v, size_t bytes)
-{
-    if (v->bytes + bytes >= v->capacity) {
-        v->capacity = 2 * (v->bytes + bytes) + 1;
-        char *lines = realloc(v->lines, v->capacity);
-        if (!lines)
-            exit(ctl_fail(CTL_FAILED, "get: %s", strerror(errno)));
-        v->lines = lines;
-    }
-    v->bytes += bytes;
-    v->lines[v->bytes] = '\0';
-    return v->lines + v->bytes - bytes;
-}
-
 static void add_text(struct large_values *v, const char *text)
 {
-    size_t bytes = strlen(text);
-    memcpy(extend(v, bytes), text, bytes);
+    array_append(&v->lines, text, strlen(text));
 }
 
 static void add_escaped(struct large_values *v, const char *data, size_t bytes)
 {
-    escape_encode(extend(v, escape_length(data, bytes)), data, bytes);
+    escape_encode(array_extend(&v->lines, escape_length(data, bytes)), data, bytes);
 }
 
 static const char *add_file(struct large_values *v, int fd, char *revision)
@@ -82,19 +65,4 @@ int large_values_read(struct large_values *v, const struct ctl *ctl, const char 
     if (fd >= 0)
         close(fd);
     return why ? ctl_fail(CTL_FAILED, "get: %s: %s", key, why) : CTL_DONE;
-}
-
-char *large_values_text(struct large_values *v, const char *index_line)
-{
-    size_t lines_bytes = v->bytes, index_bytes = strlen(index_line);
-    extend(v, index_bytes);
-    memmove(v->lines + index_bytes, v->lines, lines_bytes);
-    memcpy(v->lines, index_line, index_bytes);
-    return v->lines;
-}
-
-void large_values_free(struct large_values *v)
-{
-    free(v->lines);
-    *v = (struct large_values){0};
 }

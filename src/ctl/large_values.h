@@ -2,13 +2,13 @@
 /*
  * large_values.h - values that exceed the results of a transaction, read from their files instead.
  *
- * They are kept as the lines that .raft/txn would have answered (results.h). A revision is read
+ * They are kept as the lines that .raft/txn would have answered (txn_client.h). A revision is read
  * before its value, so the value is that revision's if a transaction confirms it afterwards.
  */
 #ifndef RAFTFS_CTL_LARGE_VALUES_H
 #define RAFTFS_CTL_LARGE_VALUES_H
 
-#include <stddef.h>
+#include "base/array.h"
 
 struct ctl;
 
@@ -16,19 +16,12 @@ enum { LARGE_VALUES_REVISION_BYTES = 24 };
 
 /* All zero: none. */
 struct large_values {
-    char *lines;
-    size_t bytes;
-    size_t capacity;
+    struct array lines;
     size_t value_bytes; /* before escaping */
 };
 
 /* Adds a key; `revision` is empty if it is absent. Returns the exit status. */
 int large_values_read(struct large_values *values, const struct ctl *ctl, const char *key,
                       char revision[LARGE_VALUES_REVISION_BYTES]);
-
-/* The lines, after `index_line`, which is that of the confirming transaction. Call it once. */
-char *large_values_text(struct large_values *values, const char *index_line);
-
-void large_values_free(struct large_values *values);
 
 #endif

@@ -16,8 +16,11 @@ static const char usage[] =
     "usage: raftfsctl [-m DIR] [-o json] [-t SECONDS] COMMAND\n"
     "\n"
     "  get KEY…            print values, all as of one moment\n"
-    "  put KEY [VALUE] [--if-revision N | --if-absent]\n"
-    "                      set a value atomically (default: from standard input)\n"
+    "  put KEY [VALUE] [-p] [--if-revision N | --if-absent]\n"
+    "                      set a value atomically (default: from standard input); -p creates\n"
+    "                      missing directories\n"
+    "  sync SRC DEST [--delete] [--dry-run] [--atomic]\n"
+    "                      make the directory DEST in the mount equal to the local one SRC\n"
     "  txn [FILE]          run a transaction (default: from standard input); see raftfs-files(7)\n"
     "  status              show the cluster's health and its nodes\n"
     "  members             list the members: name, address, voter or nonvoter\n"
@@ -48,12 +51,12 @@ static const char usage[] =
     "                      directory, or the only one)\n"
     "  -t SECONDS          time limit for wait, lock and restart (default: none) and\n"
     "                      verify (15; none for the scrubs of --deep)\n"
-    "  -o json             print JSON (status, members, watch, get, put, txn)\n"
+    "  -o json             print JSON (status, members, watch, get, put, txn, sync)\n"
     "  --help, --version\n"
     "\n"
     "Exit status: 0 success, 1 failed or refused, 2 usage error, 3 no mount or several mounts,\n"
     "4 timed out (no quorum, or restart -t), 5 unhealthy (status) or replicas differ or are\n"
-    "corrupt (verify), 6 a condition is false (put, txn).\n"
+    "corrupt (verify), 6 a condition is false (put, txn, sync).\n"
     "lock exits with the status of COMMAND; 124 if -t has passed, 125 if the lock was lost.\n";
 
 enum { ANY = -1, PERHAPS_ONE = -2, UP_TO_FOUR = -3, ONE_OR_TWO = -4, SOME = -5 };
@@ -77,6 +80,7 @@ static const struct command {
     {"get", SOME, ctl_get},
     {"put", ONE_OR_TWO, ctl_put},
     {"txn", PERHAPS_ONE, ctl_txn},
+    {"sync", 2, ctl_sync},
 };
 
 static bool progress_shown;
@@ -131,6 +135,20 @@ static int set_timeout(struct ctl *ctl, const char *value)
     return CTL_DONE;
 }
 
+/* `word` is the last that getopt has finished. It may be a secret, so only its start is shown. */
+static int refuse_option(int option, const char *word)
+{
+    enum { SHOWN_BYTES = 32 };
+    size_t bytes = strcspn(word, "= \t\r\n");
+    if (option == ':')
+        return ctl_fail(CTL_USAGE, "%s needs a value", word);
+    if (optopt && (strncmp(word, "--", 2) != 0 || word[bytes] != '='))
+        return ctl_fail(CTL_USAGE, "unknown option -%c", optopt);
+    return ctl_fail(CTL_USAGE, "unknown option %.*s%s",
+                    (int)(bytes < SHOWN_BYTES ? bytes : SHOWN_BYTES), word,
+                    word[bytes] == '=' ? "=…" : "");
+}
+
 /*
  * Parses options up to the first other word or, with `anywhere`, all of them. Leaves the other
  * words, without argv[0], in ctl->args. Returns CTL_DONE to continue, an exit status, or -1 after
@@ -143,6 +161,10 @@ static int parse(struct ctl *ctl, char **argv, bool anywhere)
                                                  {"exec", required_argument, NULL, 'x'},
                                                  {"if-revision", required_argument, NULL, 'r'},
                                                  {"if-absent", no_argument, NULL, 'a'},
+                                                 {"parents", no_argument, NULL, 'p'},
+                                                 {"delete", no_argument, NULL, 'E'},
+                                                 {"dry-run", no_argument, NULL, 'Y'},
+                                                 {"atomic", no_argument, NULL, 'A'},
                                                  {"quota", required_argument, NULL, 'Q'},
                                                  {"files", required_argument, NULL, 'F'},
                                                  {"deep", no_argument, NULL, 'D'},
@@ -150,8 +172,8 @@ static int parse(struct ctl *ctl, char **argv, bool anywhere)
     int option, status = CTL_DONE;
     optind = 0;
     while (status == CTL_DONE &&
-           (option = getopt_long(count(argv), argv,
-                                 anywhere ? ":hm:o:t:" : "+:hm:o:t:", long_options, NULL)) != -1) {
+           (option = getopt_long(count(argv), argv, anywhere ? ":hm:o:pt:" : "+:hm:o:pt:",
+                                 long_options, NULL)) != -1) {
         if (option == 'm')
             ctl->given = optarg;
         else if (option == 't')
@@ -166,6 +188,14 @@ static int parse(struct ctl *ctl, char **argv, bool anywhere)
             ctl->if_revision = optarg;
         else if (option == 'a')
             ctl->if_absent = true;
+        else if (option == 'p')
+            ctl->parents = true;
+        else if (option == 'E')
+            ctl->delete_extra = true;
+        else if (option == 'Y')
+            ctl->dry_run = true;
+        else if (option == 'A')
+            ctl->atomic = true;
         else if (option == 'Q')
             ctl->quota = optarg;
         else if (option == 'F')
@@ -177,8 +207,7 @@ static int parse(struct ctl *ctl, char **argv, bool anywhere)
         else if (option == 'V')
             return printf("raftfsctl %s\n", build_text), -1;
         else
-            status = ctl_fail(CTL_USAGE, option == ':' ? "%s needs a value" : "unknown option %s",
-                              argv[optind - 1]);
+            status = refuse_option(option, argv[optind - 1]);
     }
     ctl->args = argv + optind;
     return status;
@@ -197,6 +226,8 @@ static int run(struct ctl *ctl, const struct command *command)
         least = 0, most = 4;
     if (words < least)
         return ctl_fail(CTL_USAGE, "%s: missing argument", command->name);
+    if (words > most && command->run == ctl_put) /* it may be part of a secret */
+        return ctl_fail(CTL_USAGE, "put: unexpected argument; quote a value that has spaces");
     if (words > most)
         return ctl_fail(CTL_USAGE, "%s: unexpected argument '%s'", command->name, ctl->args[most]);
     if (ctl->exec && command->run != ctl_watch)
@@ -209,6 +240,15 @@ static int run(struct ctl *ctl, const struct command *command)
         return ctl_fail(CTL_USAGE, "--quota and --files apply only to volume create and set");
     if (command->run == ctl_volume && words > 1 && ctl->args[1][0] == '/')
         ctl->near = ctl->args[1];
+    if (ctl->parents && command->run != ctl_put)
+        return ctl_fail(CTL_USAGE, "-p applies only to put");
+    if ((ctl->delete_extra || ctl->dry_run || ctl->atomic) && command->run != ctl_sync)
+        return ctl_fail(CTL_USAGE, "--delete, --dry-run and --atomic apply only to sync");
+    if (command->run == ctl_sync && ctl->args[1][0] == '/')
+        ctl->near = ctl->args[1];
+    if ((command->run == ctl_lock || command->run == ctl_watch) && ctl->args[0] &&
+        ctl_check_relative(ctl->args[0]) != CTL_DONE)
+        return CTL_USAGE;
     bool about_path = command->run == ctl_lock || command->run == ctl_watch ||
                       command->run == ctl_get || command->run == ctl_put;
     if (about_path && ctl->args[0] && ctl->args[0][0] == '/')
@@ -233,6 +273,8 @@ int main(int argc, char **argv)
     const struct command *command = find_command(ctl.args[0]);
     if (!command)
         return ctl_fail(CTL_USAGE, "unknown command %s", ctl.args[0]);
+    if (command->run == ctl_put && ctl_protect_value(&ctl) != CTL_DONE)
+        return CTL_USAGE;
     status = parse(&ctl, ctl.args, command->words != ANY);
     if (status != CTL_DONE)
         return status < 0 ? CTL_DONE : status;

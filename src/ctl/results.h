@@ -1,18 +1,14 @@
 /* SPDX-License-Identifier: MIT */
-/*
- * results.h - what .raft/txn answers after a success, printed for people or as JSON.
- *
- * The text is "index N", then a line for each `get`. It ends with a NUL, and is taken apart in
- * place.
- */
+/* results.h - what .raft/txn answers after a success, printed for people or as JSON. */
 #ifndef RAFTFS_CTL_RESULTS_H
 #define RAFTFS_CTL_RESULTS_H
 
-#include <stdbool.h>
+#include "ctl/txn_client.h"
 
 /* With `as_lines`, each value ends with a newline. False: it has reported absent keys. */
-bool results_print_values(char *text, bool as_lines);
+bool results_print_values(struct txn_reply *reply, bool as_lines);
 
-void results_print_json(char *text);
+/* `revision` is that of a put, or 0. */
+void results_print_json(struct txn_reply *reply, uint64_t revision);
 
 #endif

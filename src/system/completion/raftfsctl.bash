@@ -31,7 +31,7 @@ _raftfsctl() {
     -m:*) mapfile -t COMPREPLY < <(compgen -d -- "$word") && return ;;
     -o:*) words=json ;;
     -t:* | --quota:* | --files:* | --if-revision:*) return ;;
-    *:) words='get put txn status members volume watch wait lead restart snapshot backup verify lock -m -o -t --help --version' ;;
+    *:) words='get put txn sync status members volume watch wait lead restart snapshot backup verify lock -m -o -t --help --version' ;;
     *:lead) words=$(_raftfsctl_members "$mount") ;;
     *:members)
         case ${#args[@]}:${args[0]-} in
@@ -47,11 +47,20 @@ _raftfsctl() {
         *:create | *:set) words='--quota --files' ;;
         esac
         ;;
+    *:sync)
+        if [[ $word == -* ]]; then
+            words='--delete --dry-run --atomic -m -o'
+        elif [[ ${#args[@]} -eq 0 ]]; then
+            mapfile -t COMPREPLY < <(compgen -d -- "$word") && return
+        else
+            mapfile -t COMPREPLY < <(_raftfsctl_keys "$mount" "$word") && return
+        fi
+        ;;
     *:restart) words='-m -t' ;;
     *:verify) words='--deep -m -t' ;;
     *:get | *:put)
         if [[ $command:$word == put:-* ]]; then
-            words='--if-revision --if-absent -m -o'
+            words='--if-revision --if-absent -p -m -o'
         elif [[ $command == get || ${#args[@]} -eq 0 ]]; then
             mapfile -t COMPREPLY < <(_raftfsctl_keys "$mount" "$word") && return
         fi

@@ -207,10 +207,20 @@ SCRIPTS = {
             BLOCK 0
             } | grep -x "absent app/frozen"
             """,
+        "Listings": IN_MOUNT + """
+            await "feature_level: [2-9]"
+            mkdir app
+            printf 5432 >app/port
+            {
+            BLOCK 0
+            } | grep -x "value app/port [0-9]* 5432"
+            """,
     },
     "docs/recipes.md": {
         "Compare-and-set": IN_MOUNT + """
             await "feature_level: [2-9]"
+            mkdir app
+            cd app
             count() {
             BLOCK 0
             }
@@ -221,6 +231,14 @@ SCRIPTS = {
             grep -x 5433 port
             BLOCK 2
             grep "$(hostname)" owner
+            """,
+        "Deploying a directory": IN_MOUNT + """
+            await "feature_level: [3-9]"
+            HOME=$(mktemp -d)
+            mkdir ~/conf
+            echo 5432 >~/conf/port
+            BLOCK 0
+            grep -x 5432 app/conf/port
             """,
         "Files that expire": IN_MOUNT + """
             BLOCK 0

@@ -120,3 +120,83 @@ def test_a_path_in_another_mount_is_not_taken_for_a_key(three):
     relative = subprocess.run([CTL, "-m", ".", "get", one.path("k"), "/k"], cwd=one.mount,
                               capture_output=True, timeout=PATIENCE_S)
     assert (relative.returncode, relative.stdout) == (0, b"v\nv\n")
+
+
+def test_dot_paths_in_a_subdirectory(one, tmp_path):
+    one.shell("mkdir -p app/sub; echo root > port")
+
+    def run_in(directory, *args):
+        return subprocess.run([CTL, *args], cwd=directory, capture_output=True, text=True, timeout=PATIENCE_S)
+
+    for args, meant in [(["put", "./port", "x"], "app/sub/port"), (["get", "port", "../port"], "app/port"),
+                        (["lock", "./job", "--", "true"], "app/sub/job"), (["watch", "."], "app/sub"),
+                        (["sync", str(tmp_path), "./../.."], "/")]:
+        r = run_in(one.path("app/sub"), *args)
+        assert r.returncode == 2 and f"did you mean {meant}?" in r.stderr, r
+    assert run_in(one.mount, "get", "./port").stdout == "root\n"
+    assert run_in(one.path("app"), "get", "port").stdout == "root\n"
+    subprocess.run(["mount", "--bind", one.path("app"), tmp_path], check=True)
+    try:
+        assert "did you mean app/port?" in run_in(tmp_path, "-m", one.mount, "get", "./port").stderr
+        ctl(one, "put", f"{tmp_path}/port", "bound")
+    finally:
+        subprocess.run(["umount", tmp_path], check=True)
+    assert (one.read("app/port"), one.read("port")) == ("bound", "root\n")
+
+
+def test_the_arguments_of_put(one):
+    pem = "-----BEGIN KEY-----\nsecret\n-----END KEY-----\n"
+    for value in "-Xmx1g", "-1", "-", "--verbose", "-trace", "-march=native", pem:
+        for args in ["k", value], ["-p", "k", value, "-o", "json"], ["k", "-o", "json", value]:
+            ctl(one, "put", *args)
+            assert one.read("k") == value
+    ctl(one, "put", "k", "--", "-p")
+    for args, words in [([pem], "unknown option -----BEGIN"), (["k", "a", "secret"], "unexpected argument"),
+                        (["k", "--if-absnt"], "unknown option --if-absnt"),
+                        (["k", "--help"], "put -- before"),
+                        (["k", "v", "-Xsecret"], "unknown option -X ")]:
+        assert "secret" not in fails([CTL, "-m", one.mount, "put", *args], 2, words)
+    assert one.read("k") == "-p"
+    lines = b"a\n" * 524000
+    ctl(one, "put", "k", stdin=lines)
+    assert ctl(one, "get", "k") == lines
+    ctl(one, "put", "-p", "a/b/k", "v", "--if-revision", "1", status=6)
+    assert not os.path.exists(one.path("a"))
+    for options in ["-p", "--if-absent"], []:
+        done = json.loads(ctl(one, "put", "a/b/k", "v", "-o", "json", *options))
+        assert done["revision"] == revision(one.path("a/b/k"))
+
+
+def test_listings_as_json(one):
+    commit(one.mount, "mkdir d", "put d/k v", "setxattr d/k user.a b", "symlink d/l k")
+    text = b"tree d values xattrs\nget d/k\ncommit"
+    d, k, link, got = json.loads(ctl(one, "txn", "-o", "json", stdin=text))["keys"]
+    assert (d["type"], d["mode"], d["revision"]) == ("dir", "0755", None)
+    assert (link["target"], got["value"]) == ("k", "v")
+    assert (k["value"], k["xattrs"], k["revision"]) == ("v", [{"name": "user.a", "value": "b"}],
+                                                        got["revision"])
+
+
+def test_get_on_a_read_only_mount(cluster):
+    writable = cluster.add()
+    writable.start(options=["-o", "timeout=30"])
+    node = cluster.add()
+    node.start(join=writable.address, options=["-o", "ro,consistency=local,timeout=30"])
+    cluster.wait_whole()
+    node.wait_level()
+    for i in range(10):
+        index = int(commit(writable.mount, f"put k {i}").text.split()[1])
+        assert ctl(node, "get", "k") == b"%d" % i
+    for _ in range(20):
+        last = json.loads(ctl(node, "get", "-o", "json", "k"))["index"]
+    assert index <= last < index + 10
+    assert ctl(node, "get", *["./" * 20 + "k"] * 500) == b"9\n" * 500
+    with ThreadPoolExecutor(1) as pool, open(writable.path("k"), "wb", buffering=0) as writer:
+        writer.write(b"half")
+        getting = pool.submit(ctl, node, "get", "k")
+        for _ in range(20):
+            writer.write(b".")
+        writer.close()
+        assert getting.result() == b"half" + b"." * 20
+    fails([CTL, "-m", node.mount, "put", "k", "v"], 1, "the mount is read-only")
+    assert writable.read("k").startswith("half")

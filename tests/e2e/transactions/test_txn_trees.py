@@ -6,7 +6,9 @@ import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 from cluster import PATIENCE_S
+from commands import CTL, ctl_json, fails
 from inotify import Watcher
+from released import THIRD, released
 from transactions import attempt, commit, revision
 
 USER = 4242
@@ -50,25 +52,31 @@ def test_each_change_reaches_every_node_and_its_kernel(three):
         assert os.readlink(node.path("app/l")) == "conf/k \\"
         assert os.getxattr(node.path("app/conf/k"), "user.a b") == b" x\0"
         assert os.getxattr(node.path("app"), "user.empty") == b"" and os.listxattr(node.path("old")) == []
-        assert not os.path.exists(node.path("junk/x/y/z")) and sorted(os.listdir(node.mount)) == ["app", "old"]
+        assert not os.path.exists(node.path("junk/x/y/z"))
+        assert sorted(os.listdir(node.mount)) == ["app", "old"]
     three.wait_equal()
 
 
 def test_a_failure_leaves_nothing(one):
     commit(one.mount, "mkdirs d/e", "put d/e/f v", "put k v", "symlink l d")
     before = results(one, "tree / values xattrs")
-    changes = ["mkdirs new/dir", "chmod k 0", "chown k 1:1", f"setxattr k user.a {'x' * 60000}", "symlink m k"]
+    changes = ["mkdirs new/dir", "chmod k 0", "chown k 1:1", f"setxattr k user.a {'x' * 60000}",
+               "symlink m k"]
     for line, error in [
         ("mkdirs k", "EEXIST"), ("mkdirs k/x", "ENOTDIR"), ("mkdirs l", "ELOOP"), ("mkdirs l/x", "ELOOP"),
-        ("chmod l 600", "ELOOP"), ("chmod none 600", "ENOENT"), ("chmod k 8", "EINVAL"), ("chmod k", "EINVAL"),
+        ("chmod l 600", "ELOOP"), ("chmod none 600", "ENOENT"), ("chmod k 8", "EINVAL"),
+        ("chmod k", "EINVAL"),
         ("chmod k 10000", "EINVAL"), ("chown k root", "EINVAL"), ("chown k :", "EINVAL"),
         ("chown k 4294967295", "EINVAL"), ("symlink k x", "EEXIST"), ("symlink n", "ENOENT"),
-        (r"symlink n a\000", "EINVAL"), (f"symlink n {'x' * 4096}", "ENAMETOOLONG"), ("symlink / x", "EINVAL"),
+        (r"symlink n a\000", "EINVAL"), (f"symlink n {'x' * 4096}", "ENAMETOOLONG"),
+        ("symlink / x", "EINVAL"),
         ("setxattr k trusted.a v", "EPERM"), ("setxattr k security.capability v", "EPERM"),
         ("removexattr k raftfs.x", "EPERM"), ("setxattr k user.raftfs.revision 1", "EPERM"),
         ("setxattr k user.raftfs.ttl soon", "EINVAL"), ("setxattr k system.posix_acl_access x", "EINVAL"),
-        (f"setxattr k user.b {'x' * 65537}", "E2BIG"), ("setxattr l user.a v", "ELOOP"), ("rmtree /", "EINVAL"),
-        ("rmtree d e", "EINVAL"), ("rmtree l/e", "ELOOP"), ("rmtree l prefix", "ELOOP"), ("tree l/e", "ELOOP"),
+        (f"setxattr k user.b {'x' * 65537}", "E2BIG"), ("setxattr l user.a v", "ELOOP"),
+        ("rmtree /", "EINVAL"),
+        ("rmtree d e", "EINVAL"), ("rmtree l/e", "ELOOP"), ("rmtree l prefix", "ELOOP"),
+        ("tree l/e", "ELOOP"),
         ("tree .raft", "EPERM"), ("list d prefix a/b", "EINVAL"), ("list d all", "EINVAL"),
         ("rename k /", "EINVAL"), ("if k tag 2", "ECANCELED"), ("stale", "EINVAL"),
     ]:
@@ -92,7 +100,8 @@ def test_listings(one):
         ["value", "a/b/k", number, r"x\040y"], ["xattr", "a/b/k", "user.n", "1"],
         ["absent", "a/none"], ["absent", "a/z/x"]]
     assert [words[:3] for words in results(one, "tree a/l", "stat a/p values", "stat a/z values")] == [
-        ["entry", "a/l", "symlink"], ["target", "a/l", "b"], ["entry", "a/p", "fifo"], ["entry", "a/z", "file"]]
+        ["entry", "a/l", "symlink"], ["target", "a/l", "b"], ["entry", "a/p", "fifo"],
+        ["entry", "a/z", "file"]]
     assert results(one, "put n v", "stat n")[0][8] == str(revision(one.path("n")))
     commit(one.mount, "rmtree a prefix b", "rmtree a/l", "rmtree ab prefix", "rmtree / prefix n")
     assert paths(one, "tree /") == ["/", "a", "a/c", "a/p", "a/z", "ab"]
@@ -115,13 +124,15 @@ def test_the_callers_permissions_count(one):
     for line, error in [("chmod secret 666", "EPERM"), (f"chown secret {USER}", "EPERM"),
                         ("chown own/k 0", "EPERM"), ("setxattr secret user.a v", "EACCES"),
                         ("mkdirs closed/d", "EACCES"), ("mkdirs d", "EACCES"), ("symlink l x", "EACCES"),
-                        ("rmtree own prefix", "EACCES"), ("rmtree closed", "EACCES"), ("stat closed/k", "EACCES")]:
+                        ("rmtree own prefix", "EACCES"), ("rmtree closed", "EACCES"),
+                        ("stat closed/k", "EACCES")]:
         assert as_user(one, line)[0].startswith(f"error 1 {error} "), line
     assert as_user(one, "put own/k 1", "chmod own 600", "put own/k 2")[0].startswith("error 3 EACCES ")
     assert os.path.exists(one.path("own/k")) and stat.S_IMODE(os.stat(one.path("own")).st_mode) == 0o755
     seen = as_user(one, "tree / values")
-    assert [line for line in seen if not line.startswith(("entry", "value own/"))] == ["denied closed", "denied secret"]
-    assert [line.split()[8] for line in seen if line.startswith(("entry secret", "entry closed"))] == ["0", "0"]
+    assert [line for line in seen if not line.startswith(("entry", "value own/"))] == [
+        "denied closed", "denied secret"]
+    assert [row.split()[8] for row in seen if row.startswith(("entry secret", "entry closed"))] == ["0"] * 2
     assert as_user(one, "chown own/k 0", wrapper=("unshare", "-r"))[0].startswith("error 1 EPERM ")
 
 
@@ -165,3 +176,25 @@ def test_listed_values_are_whole(three):
             writer.write(b".")
         writer.close()
         assert reading.result()[-1][-1] == "half" + "." * 20
+
+
+def test_beside_the_previous_release(cluster, tmp_path):
+    old, new = cluster.add(), cluster.add()
+    old.program = released(THIRD)
+    cluster.start_all(("-o", "timeout=30"))
+    new.wait_level(2)
+    commit(new.mount, "put k " + r"\012" * 500000)
+    assert paths(new, "tree /") == ["/", "k"]
+    for line in "chmod k 600", "stat k", "if k tag 1":
+        outcome = attempt(new.mount, "put k v", line)
+        assert outcome.error == "ENOTSUP" and "feature level 3" in outcome.text
+    fails([CTL, "-m", new.mount, "sync", str(tmp_path), "app"], 1, "feature level 3")
+    assert ctl_json(old.mount, "put", "k", "v")["revision"] == revision(new.path("k"))
+    with ThreadPoolExecutor(1) as pool, open(old.path("k"), "wb", buffering=0) as writer:
+        writer.write(b"half")
+        reading = pool.submit(commit, new.mount, "get k")
+        for _ in range(20):
+            writer.write(b".")
+        writer.close()
+        assert reading.result().values() == {"k": b"half" + b"." * 20}
+    cluster.wait_equal()

@@ -1,0 +1,66 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: MIT
+"""import-etcd.py MOUNT PREFIX DEST [OPTION...] - copies etcd's keys below PREFIX into DEST in MOUNT.
+
+    ETCDCTL_ENDPOINTS=10.0.0.9:2379 import-etcd.py /mnt/raft /config/ config --delete
+
+The key /config/db/port becomes the file config/db/port, with the mode that the umask gives. All keys
+are of one revision of etcd; leases are not copied. OPTIONs go to `raftfsctl sync`, so a second run
+changes only what differs. If a key cannot be a file, it is named and nothing is changed.
+"""
+import base64
+import json
+import os
+import subprocess
+import sys
+import tempfile
+
+
+def read_keys(prefix: str) -> dict[bytes, bytes]:
+    """Values by their keys, without the prefix."""
+    got = subprocess.run(["etcdctl", "get", "--prefix", "-w", "json", "--", prefix],
+                         env={**os.environ, "ETCDCTL_API": "3"}, stdout=subprocess.PIPE)
+    if got.returncode:
+        sys.exit("import-etcd.py: etcdctl has failed; nothing was changed")
+    return {base64.b64decode(pair["key"])[len(os.fsencode(prefix)):]: base64.b64decode(pair.get("value", ""))
+            for pair in json.loads(got.stdout).get("kvs", [])}
+
+
+def write_key(top: bytes, key: bytes, value: bytes) -> str | None:
+    """Returns why it cannot be a file. An empty value whose key ends with a slash is a directory."""
+    *directories, name = key.split(b"/")
+    if {b"", b".", b".."} & {*directories} or name in (b".", b"..") or b"\0" in key or (value and not name):
+        return "it is no path"
+    try:
+        os.makedirs(os.path.join(top, *directories), exist_ok=True)
+        if name:
+            with open(os.path.join(top, key), "xb") as f:
+                f.write(value)
+    except (FileExistsError, NotADirectoryError):
+        return "another key is the start of its path"
+    except OSError as e:
+        return e.strerror
+    return None
+
+
+def main(mount: str, prefix: str, dest: str, *options: str) -> int:
+    prefix += "/" if prefix and not prefix.endswith("/") else ""  # /app must not match /apple
+    keys = read_keys(prefix)
+    if not keys:
+        sys.exit(f"import-etcd.py: etcd has no key below {prefix!r}; nothing was changed")
+    with tempfile.TemporaryDirectory() as private:
+        top = os.fsencode(f"{private}/tree")
+        refused = [f"import-etcd.py: {prefix + os.fsdecode(key)!r}: {why}"
+                   for key in sorted(keys) if (why := write_key(top, key, keys[key]))]
+        if refused:
+            sys.exit("\n".join([*refused, "import-etcd.py: nothing was changed"]))
+        return subprocess.run(["raftfsctl", "-m", mount, "sync", *options, "--", top, dest]).returncode
+
+
+if __name__ == "__main__":
+    if len(sys.argv) < 4:
+        sys.exit("usage: import-etcd.py MOUNT PREFIX DEST [OPTION...]")
+    try:
+        sys.exit(main(*sys.argv[1:]))
+    except FileNotFoundError as e:
+        sys.exit(f"import-etcd.py: {e.filename} is not installed")

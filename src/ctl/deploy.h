@@ -1,0 +1,114 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * deploy.h - makes a tree in the mount equal to a list of wanted entries, for `sync` and `undo`.
+ *
+ *     deploy_plan()    reads the mount, and finds the changes; changes nothing
+ *     deploy_apply()   makes them in one transaction if they fit, else in batches
+ *
+ * Each change has the condition that its path is still as the plan has seen it. No symbolic link is
+ * followed. A file appears whole and with its final mode: one that is too large for a transaction
+ * is written without a name first. After a failure, a new plan finds what is left to do.
+ *
+ * It prints nothing. One thread.
+ */
+#ifndef RAFTFS_CTL_DEPLOY_H
+#define RAFTFS_CTL_DEPLOY_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+enum deploy_kind {
+    DEPLOY_PRESENT, /* as the entry says */
+    DEPLOY_ABSENT,  /* removed, with all below it */
+    DEPLOY_KEEP,    /* left as it is, with all below it, also with delete_extra */
+};
+
+struct deploy_xattr {
+    const char *name;
+    const char *value;
+    size_t bytes;
+};
+
+struct deploy_entry {
+    const char *path; /* below deploy.root, as "a/b"; "" is the root itself */
+    enum deploy_kind kind;
+    uint32_t mode; /* with S_IFREG, S_IFDIR or S_IFLNK */
+
+    /* A file's content or a link's target: `data`, or if that is NULL the local file `source`. */
+    const char *data;
+    const char *source;
+    uint64_t bytes;
+
+    bool sets_owner; /* else it stays, or is the caller */
+    uint32_t uid;
+    uint32_t gid;
+
+    bool sets_xattrs; /* exactly these; else they stay. Only user.* and ACLs count */
+    const struct deploy_xattr *xattrs;
+    size_t xattr_count;
+};
+
+enum deploy_action {
+    DEPLOY_CREATE,
+    DEPLOY_UPDATE,     /* its content, target or type */
+    DEPLOY_ATTRIBUTES, /* only its mode, owner or extended attributes */
+    DEPLOY_DELETE,
+};
+
+struct deploy_change {
+    enum deploy_action action;
+    const char *key; /* from the root of the mount */
+    uint32_t mode;   /* the new one; of a deletion, the old one */
+};
+
+enum { DEPLOY_WHY_BYTES = 8192 };
+
+struct deploy_plan;
+
+/* The caller fills in the first part and zeroes the rest. It all is borrowed until deploy_free().
+ */
+struct deploy {
+    int mount_fd;
+    const char *root; /* a key; "" is the mount's root. Missing parents are created */
+
+    /* In any order. There is one for "", and one for the directory of each other. */
+    const struct deploy_entry *entries;
+    size_t entry_count;
+    bool delete_extra;    /* removes names that have no entry */
+    bool keeps_root_type; /* -ENOTDIR, if the root exists as something else */
+
+    /* Called after each transaction: changes from `first` up to `end` are made. May be NULL. */
+    void (*applied)(const struct deploy *deploy, size_t first, size_t end);
+    void *ctx;
+
+    /* From deploy_plan(), in the order in which they are made. */
+    struct deploy_change *changes;
+    size_t change_count;
+    bool atomic; /* they fit one transaction */
+
+    size_t transactions;        /* that were applied */
+    uint64_t index;             /* of the last transaction; 0: there was none */
+    char why[DEPLOY_WHY_BYTES]; /* of a failure: one line, with paths escaped */
+    bool read_only;             /* the mount is, so -EROFS says nothing of the quorum */
+    struct deploy_plan *plan;
+};
+
+/* 0 or a negative errno. -ENOTEMPTY: a directory is in the way, and delete_extra is not set. */
+int deploy_plan(struct deploy *deploy);
+
+/* Likewise. -ECANCELED: a path has changed since the plan. Earlier batches stay applied. */
+int deploy_apply(struct deploy *deploy);
+
+void deploy_free(struct deploy *deploy);
+
+/* Whether a transaction may set it. */
+bool deploy_takes_xattr(const char *name);
+
+/* The key without empty and "." components, as changes have it; for memory_free(). */
+char *deploy_normalize(const char *key);
+
+/* "create", "update", "attributes" or "delete". */
+const char *deploy_action_name(enum deploy_action action);
+
+#endif

@@ -1,0 +1,474 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Compares the wanted entries with the mount, a directory at a time, so that the cost does not
+ * depend on what else the tree holds. The listings need not be of one moment: each task has a
+ * condition.
+ *
+ * A file is written in place, which keeps its locks and watches. It is replaced where that would
+ * change its other hard links or a running program, or is not permitted.
+ */
+#include "ctl/deploy_plan.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+enum {
+    PIECE_BYTES = 1024 * 1024,
+    COMPARED_BYTES = 4 * 1024 * 1024, /* in one transaction; escaped, up to four times that */
+};
+
+/* A name that is wanted, or found, or both. */
+struct pair {
+    const char *name;
+    const struct deploy_entry *wanted;
+    const struct found *found;
+    bool same_content;
+};
+
+struct planner {
+    struct deploy *d;
+    const struct deploy_entry **sorted; /* by directory, then by name */
+    char *ours;                         /* both PIECE_BYTES */
+    char *theirs;
+};
+
+static void *keep(struct deploy *d, void *block)
+{
+    array_append(&d->plan->owned, &block, sizeof(block));
+    return block;
+}
+
+static const char *join(struct deploy *d, const char *dir, const char *name)
+{
+    size_t bytes = strlen(dir) + strlen(name) + 2;
+    char *path = keep(d, memory_alloc(bytes));
+    snprintf(path, bytes, "%s%s%s", dir, *dir && *name ? "/" : "", name);
+    return path;
+}
+
+static const char *name_of(const char *path)
+{
+    const char *slash = strrchr(path, '/');
+    return slash ? slash + 1 : path;
+}
+
+/* ---- What is wanted ---- */
+
+/* Compares the directory of `path` with the first bytes of `dir`. */
+static int compare_dir(const char *path, const char *dir, size_t dir_bytes)
+{
+    size_t bytes = (size_t)(name_of(path) - path);
+    bytes -= bytes > 0;
+    int order = memcmp(path, dir, bytes < dir_bytes ? bytes : dir_bytes);
+    return order ? order : (bytes > dir_bytes) - (bytes < dir_bytes);
+}
+
+static int compare_entries(const void *left, const void *right)
+{
+    const char *a = (*(const struct deploy_entry *const *)left)->path;
+    const char *b = (*(const struct deploy_entry *const *)right)->path;
+    size_t dir_bytes = (size_t)(name_of(b) - b);
+    int order = compare_dir(a, b, dir_bytes - (dir_bytes > 0));
+    return order ? order : strcmp(name_of(a), name_of(b));
+}
+
+/* The position of the first entry in that directory. The root's own entry is at 0. */
+static size_t first_wanted(const struct planner *p, const char *dir)
+{
+    size_t low = 1, high = p->d->entry_count;
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        if (compare_dir(p->sorted[middle]->path, dir, strlen(dir)) < 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+static const struct deploy_entry *wanted_at(const struct planner *p, const char *dir, size_t at)
+{
+    bool has = dir && at < p->d->entry_count && !compare_dir(p->sorted[at]->path, dir, strlen(dir));
+    return has ? p->sorted[at] : NULL;
+}
+
+/* ---- What is there ---- */
+
+/* Runs `stat` or `list`. The first of the entries is the path itself; there are none if absent. */
+static int look(struct deploy *d, const char *keyword, const char *key, struct found **found,
+                size_t *count)
+{
+    struct txn_reply *reply = &d->plan->reply;
+    struct txn_script script = {0};
+    struct array entries = {0}, xattrs = {0};
+    struct found *last = NULL;
+    struct txn_result r;
+    txn_line(&script, keyword, key);
+    txn_words(&script, "xattrs");
+    int error = deploy_run(d, &script);
+    txn_script_free(&script);
+    if (error)
+        return error;
+    reply->text.data = keep(d, memory_realloc(reply->text.data, reply->text.bytes + 1));
+    while (txn_next(reply, &r)) {
+        if (r.kind == TXN_ENTRY) {
+            last = array_extend(&entries, sizeof(*last));
+            *last = (struct found){.entry = r};
+        } else if (last && r.kind == TXN_XATTR) {
+            const struct deploy_xattr xattr = {r.name, r.data, r.bytes};
+            array_append(&xattrs, &xattr, sizeof(xattr));
+            last->xattr_count++;
+        } else if (last) {
+            last->target = r.kind == TXN_TARGET ? r.data : last->target;
+            last->denied = r.kind == TXN_DENIED;
+        }
+    }
+    reply->text = (struct array){0};
+    *found = keep(d, entries.data);
+    *count = entries.bytes / sizeof(**found);
+    const struct deploy_xattr *next = keep(d, xattrs.data);
+    for (size_t i = 0; next && i < *count; next += (*found)[i++].xattr_count)
+        (*found)[i].xattrs = next;
+    return 0;
+}
+
+/* ---- Comparing content ---- */
+
+/* A file that may not be read counts as different. */
+static bool may_be_same(const struct pair *pair)
+{
+    return pair->wanted && pair->found && pair->wanted->kind == DEPLOY_PRESENT &&
+           S_ISREG(pair->wanted->mode) && pair->found->entry.revision &&
+           pair->found->entry.size == pair->wanted->bytes;
+}
+
+static int compare_large(struct planner *p, struct pair *pair)
+{
+    struct content content = {.entry = pair->wanted, .fd = -1};
+    const char *key = pair->found->entry.path, *name;
+    int dir = deploy_open_parent(p->d, key, &name);
+    if (dir < 0)
+        return dir;
+    int fd = openat(dir, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
+    int error = fd < 0 ? deploy_fail(p->d, -errno, key, strerror(errno)) : 0;
+    pair->same_content = true;
+    while (error == 0 && pair->same_content && content.done < pair->wanted->bytes) {
+        uint64_t left = pair->wanted->bytes - content.done;
+        ssize_t got = read(fd, p->theirs, left < PIECE_BYTES ? left : PIECE_BYTES);
+        error = got < 0 ? deploy_fail(p->d, -errno, key, strerror(errno))
+                        : deploy_read(p->d, &content, p->ours, (size_t)got);
+        pair->same_content = got > 0 && memcmp(p->ours, p->theirs, (size_t)got) == 0;
+    }
+    deploy_close(&content);
+    if (fd >= 0)
+        close(fd);
+    close(dir);
+    return error;
+}
+
+static bool is_compared_in_bulk(const struct pair *pair)
+{
+    return may_be_same(pair) && pair->wanted->bytes <= PIECE_BYTES;
+}
+
+/* The script asks for the values of such pairs, from the first on. Each gives an entry or none. */
+static int compare_values(struct planner *p, const struct txn_script *script, struct pair *next)
+{
+    struct pair *pair = NULL;
+    struct txn_result r;
+    int error = script->lines ? deploy_run(p->d, script) : 0;
+    while (error == 0 && script->lines && txn_next(&p->d->plan->reply, &r)) {
+        if (r.kind == TXN_ENTRY || r.kind == TXN_ABSENT) {
+            while (!is_compared_in_bulk(next))
+                next++;
+            pair = next++;
+        } else if (pair && r.kind == TXN_VALUE && r.revision == pair->found->entry.revision &&
+                   r.bytes == pair->wanted->bytes) {
+            struct content content = {.entry = pair->wanted, .fd = -1};
+            error = deploy_read(p->d, &content, p->ours, r.bytes);
+            deploy_close(&content);
+            pair->same_content = memcmp(p->ours, r.data, r.bytes) == 0;
+        }
+    }
+    return error;
+}
+
+static int compare_contents(struct planner *p, struct pair *pairs, size_t count)
+{
+    struct txn_script script = {0};
+    size_t first = 0, asked = 0;
+    int error = 0;
+    for (size_t i = 0; error == 0 && i < count; i++) {
+        if (is_compared_in_bulk(&pairs[i])) {
+            txn_line(&script, "stat", pairs[i].found->entry.path);
+            txn_words(&script, "values");
+            asked += pairs[i].wanted->bytes;
+        } else if (may_be_same(&pairs[i])) {
+            error = compare_large(p, &pairs[i]);
+        }
+        bool full = asked > COMPARED_BYTES || script.lines + 1 == TXN_LINES ||
+                    script.bytes > TXN_TEXT_BYTES / 2;
+        if (error || !(full || i + 1 == count))
+            continue;
+        error = compare_values(p, &script, pairs + first);
+        txn_rewind(&script, &(struct txn_script){0});
+        first = i + 1;
+        asked = 0;
+    }
+    txn_script_free(&script);
+    return error;
+}
+
+/* ---- Tasks ---- */
+
+static void add_task(struct deploy *d, struct task task)
+{
+    task.changes_end = d->plan->changes.bytes / sizeof(struct deploy_change);
+    array_append(&d->plan->tasks, &task, sizeof(task));
+}
+
+static void add_change(struct deploy *d, enum deploy_action action, const char *key, uint32_t mode)
+{
+    const struct deploy_change change = {action, key, mode};
+    array_append(&d->plan->changes, &change, sizeof(change));
+}
+
+static bool has_same_attributes(const struct deploy_entry *wanted, const struct found *found)
+{
+    const struct txn_result *is = &found->entry;
+    size_t count = 0;
+    if (wanted->sets_owner && (wanted->uid != is->uid || wanted->gid != is->gid))
+        return false;
+    if (S_ISLNK(is->mode))
+        return true;
+    for (size_t i = 0; wanted->sets_xattrs && i < wanted->xattr_count; i++) {
+        if (!deploy_takes_xattr(wanted->xattrs[i].name))
+            continue;
+        if (!deploy_has_xattr(found->xattrs, found->xattr_count, &wanted->xattrs[i]))
+            return false;
+        count++;
+    }
+    return wanted->mode == is->mode && (!wanted->sets_xattrs || count == found->xattr_count);
+}
+
+static bool owns(const struct deploy *d, const struct found *found)
+{
+    return d->plan->uid == 0 || d->plan->uid == found->entry.uid;
+}
+
+static bool may_write_in_place(struct deploy *d, const struct pair *pair, const char *key)
+{
+    const struct txn_result *is = &pair->found->entry;
+    if (is->links > 1 || (!pair->same_content && (is->mode & 0111)))
+        return false;
+    return owns(d, pair->found) || (is->mode == pair->wanted->mode &&
+                                    faccessat(d->mount_fd, key, W_OK, AT_SYMLINK_NOFOLLOW) == 0);
+}
+
+/* For a file or a link, where there is no directory. */
+static void plan_leaf(struct deploy *d, const struct pair *pair, const char *key)
+{
+    const struct deploy_entry *wanted = pair->wanted;
+    const struct found *found = pair->found;
+    struct task task = {TASK_CREATE, key, wanted, found, wanted->mode, true, 0};
+    bool same = pair->same_content;
+    if (found && S_ISLNK(wanted->mode))
+        same = found->target && strlen(found->target) == wanted->bytes &&
+               memcmp(found->target, wanted->data, wanted->bytes) == 0;
+    if (found && same && has_same_attributes(wanted, found))
+        return;
+    if (found && S_ISREG(wanted->mode) && S_ISREG(found->entry.mode) &&
+        may_write_in_place(d, pair, key))
+        task.kind = same ? TASK_ATTRIBUTES : TASK_WRITE;
+    else if (found)
+        task.kind = TASK_REPLACE;
+    add_change(d,
+               !found ? DEPLOY_CREATE
+               : same ? DEPLOY_ATTRIBUTES
+                      : DEPLOY_UPDATE,
+               key, task.mode);
+    add_task(d, task);
+}
+
+static int plan_pair(struct planner *p, const struct pair *pair, const char *key, bool deletes);
+
+/* `dir` is the directory's path among the entries, or NULL. */
+static struct pair *make_pairs(const struct planner *p, const char *dir, const struct found *found,
+                               size_t found_count, size_t *count)
+{
+    struct array pairs = {0};
+    size_t at = dir ? first_wanted(p, dir) : 0, k = 0;
+    for (const struct deploy_entry *w; (w = wanted_at(p, dir, at)) || k < found_count;) {
+        const char *name = k < found_count ? name_of(found[k].entry.path) : NULL;
+        int order = !name ? -1 : !w ? 1 : strcmp(name_of(w->path), name);
+        const struct pair pair = {.name = order <= 0 ? name_of(w->path) : name,
+                                  .wanted = order <= 0 ? w : NULL,
+                                  .found = order >= 0 ? &found[k] : NULL};
+        array_append(&pairs, &pair, sizeof(pair));
+        at += order <= 0;
+        k += order >= 0;
+    }
+    *count = pairs.bytes / sizeof(struct pair);
+    return (void *)pairs.data;
+}
+
+static bool is_special(const char *key)
+{
+    return !strcmp(key, ".raft") || !strcmp(key, ".status") || !strcmp(key, ".leader");
+}
+
+/* Deletions come first, so that they make room under a quota. */
+static int plan_names(struct planner *p, const char *key, const char *dir, bool exists,
+                      bool deletes)
+{
+    struct found *found = NULL;
+    size_t found_count = 0, count;
+    int error = exists ? look(p->d, "list", key, &found, &found_count) : 0;
+    if (error || (found_count && found->denied))
+        return error ? error : deploy_fail(p->d, -EACCES, key, strerror(EACCES));
+    struct pair *pairs =
+        make_pairs(p, dir, found_count ? found + 1 : NULL, found_count - !!found_count, &count);
+    error = compare_contents(p, pairs, count);
+    for (size_t i = 0; error == 0 && i < 2 * count; i++) {
+        const struct pair *pair = &pairs[i % count];
+        bool staged = !strncmp(pair->name, DEPLOY_STAGING_PREFIX, strlen(DEPLOY_STAGING_PREFIX));
+        if (pair->wanted ? i >= count : i < count && (deletes || staged))
+            error = plan_pair(p, pair, join(p->d, key, pair->name), deletes);
+    }
+    memory_free(pairs);
+    return error;
+}
+
+/* Whether its owner has to change its mode before it can change its names. */
+static bool is_closed(const struct deploy *d, uint32_t mode)
+{
+    return d->plan->uid != 0 && (mode & S_IRWXU) != S_IRWXU;
+}
+
+static int plan_removal(struct planner *p, const struct found *found, const char *key)
+{
+    struct deploy *d = p->d;
+    uint32_t mode = found->entry.mode;
+    if (S_ISDIR(mode) && is_closed(d, mode) && owns(d, found))
+        add_task(d, (struct task){TASK_OPEN_UP, key, NULL, found, mode | S_IRWXU, true, 0});
+    int error = S_ISDIR(mode) ? plan_names(p, key, NULL, true, true) : 0;
+    /* Earlier batches change a directory's tag. It is not removed unless it is empty. */
+    add_change(d, DEPLOY_DELETE, key, mode);
+    add_task(d, (struct task){TASK_DELETE, key, NULL, found, 0, !S_ISDIR(mode), 0});
+    return error;
+}
+
+static int plan_directory(struct planner *p, const struct pair *pair, const char *key, bool deletes)
+{
+    struct deploy *d = p->d;
+    const struct deploy_entry *wanted = pair->wanted;
+    const struct found *found = pair->found;
+    bool exists = found && S_ISDIR(found->entry.mode), closed = is_closed(d, wanted->mode);
+    struct task task = {TASK_OPEN_UP, key, wanted, found, wanted->mode, true, 0};
+    task.mode |= closed ? S_IRWXU : 0;
+    if (!exists || !has_same_attributes(wanted, found)) {
+        task.kind = exists ? TASK_ATTRIBUTES : found ? TASK_REPLACE : TASK_CREATE;
+        add_change(d,
+                   exists  ? DEPLOY_ATTRIBUTES
+                   : found ? DEPLOY_UPDATE
+                           : DEPLOY_CREATE,
+                   key, wanted->mode);
+    } else if (!closed || !owns(d, found)) {
+        return plan_names(p, key, wanted->path, true, deletes);
+    }
+    add_task(d, task);
+    size_t before = d->plan->tasks.bytes;
+    int error = plan_names(p, key, wanted->path, exists, deletes);
+    if (task.kind == TASK_OPEN_UP && d->plan->tasks.bytes == before)
+        d->plan->tasks.bytes -= sizeof(task);
+    else if (closed)
+        add_task(d, (struct task){TASK_SEAL, key, wanted, found, wanted->mode, false, 0});
+    return error;
+}
+
+/* A file or a link where there is a directory. */
+static int plan_over_directory(struct planner *p, const struct pair *pair, const char *key,
+                               bool deletes)
+{
+    struct deploy *d = p->d;
+    size_t before = d->plan->changes.bytes;
+    int error = plan_removal(p, pair->found, key);
+    if (error == 0 && !deletes && d->plan->changes.bytes > before + sizeof(struct deploy_change))
+        return deploy_fail(d, -ENOTEMPTY, key,
+                           "a directory that is not empty is in the way; --delete removes it");
+    d->plan->changes.bytes -= sizeof(struct deploy_change);
+    d->plan->tasks.bytes -= sizeof(struct task);
+    add_change(d, DEPLOY_UPDATE, key, pair->wanted->mode);
+    add_task(d, (struct task){TASK_REPLACE, key, pair->wanted, pair->found, pair->wanted->mode,
+                              false, 0});
+    return error;
+}
+
+/* The length of a key limits the recursion. */
+static int plan_pair(struct planner *p, const struct pair *pair, const char *key, bool deletes)
+{
+    const struct deploy_entry *wanted = pair->wanted;
+    if (wanted && wanted->kind == DEPLOY_KEEP)
+        return 0;
+    if (strlen(key) >= PATH_MAX)
+        return deploy_fail(p->d, -ENAMETOOLONG, key, "a path is limited to 4095 bytes");
+    if (!wanted || wanted->kind == DEPLOY_ABSENT)
+        return pair->found ? plan_removal(p, pair->found, key) : 0;
+    if (is_special(key))
+        return deploy_fail(p->d, -EPERM, key, "that is the name of a special file");
+    if (S_ISDIR(wanted->mode))
+        return plan_directory(p, pair, key, deletes);
+    if (!S_ISREG(wanted->mode) && !S_ISLNK(wanted->mode))
+        return deploy_fail(p->d, -EINVAL, key, "it is no file, directory or symbolic link");
+    if (pair->found && S_ISDIR(pair->found->entry.mode))
+        return plan_over_directory(p, pair, key, deletes);
+    plan_leaf(p->d, pair, key);
+    return 0;
+}
+
+static int plan_root(struct planner *p)
+{
+    struct deploy *d = p->d;
+    const char *key = d->plan->root = keep(d, deploy_normalize(d->root));
+    struct found *found;
+    size_t count;
+    if (d->entry_count == 0 || p->sorted[0]->path[0])
+        return deploy_fail(d, -EINVAL, key, "nothing is known of it");
+    int error = look(d, "stat", key, &found, &count);
+    if (error)
+        return error;
+    struct pair pair = {.name = "", .wanted = p->sorted[0], .found = count ? found : NULL};
+    if (d->keeps_root_type && count && (found->entry.mode & S_IFMT) != (pair.wanted->mode & S_IFMT))
+        return deploy_fail(d, -ENOTDIR, key,
+                           S_ISLNK(found->entry.mode) ? "symbolic links are not followed"
+                                                      : strerror(ENOTDIR));
+    error = compare_contents(p, &pair, 1);
+    return error ? error : plan_pair(p, &pair, key, d->delete_extra);
+}
+
+int deploy_plan(struct deploy *d)
+{
+    struct planner p = {.d = d,
+                        .sorted = memory_alloc((d->entry_count + 1) * sizeof(void *)),
+                        .ours = memory_alloc(PIECE_BYTES),
+                        .theirs = memory_alloc(PIECE_BYTES)};
+    d->plan = memory_zalloc(sizeof(*d->plan));
+    d->plan->uid = geteuid();
+    for (size_t i = 0; i < d->entry_count; i++)
+        p.sorted[i] = &d->entries[i];
+    qsort(p.sorted, d->entry_count, sizeof(void *), compare_entries);
+    int error = plan_root(&p);
+    memory_free(p.sorted);
+    memory_free(p.ours);
+    memory_free(p.theirs);
+    if (error)
+        return error;
+    d->changes = (void *)d->plan->changes.data;
+    d->change_count = d->plan->changes.bytes / sizeof(*d->changes);
+    d->atomic = deploy_fits(d);
+    return 0;
+}

@@ -1,0 +1,33 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * mounts.h - the raftfs mounts that this process sees, from /proc/self/mountinfo.
+ *
+ * One node may appear many times, through bind mounts of its tree or of a part of it, as with
+ * containers. They all have the same device number. Only a mount of the whole tree has the special
+ * files. No FUSE request is sent about a mount itself, since another node may hang.
+ */
+#ifndef RAFTFS_CTL_MOUNTS_H
+#define RAFTFS_CTL_MOUNTS_H
+
+#include <stdbool.h>
+#include <sys/types.h>
+
+/* They stay valid until the exit. */
+struct mount_entry {
+    const struct mount_entry *next;
+    dev_t device;
+    bool read_only;
+    const char *dir;  /* where it is mounted */
+    const char *root; /* the part of the tree that it shows, such as "/app"; "": the whole */
+};
+
+/* The oldest first, without those that another mount hides. */
+const struct mount_entry *mounts_first(void);
+
+/* The innermost one that contains an absolute path, by its text; or NULL. */
+const struct mount_entry *mounts_containing(const char *path);
+
+/* A node's mount of the whole tree, a writable one if possible; or NULL. */
+const struct mount_entry *mounts_whole(dev_t device);
+
+#endif
