@@ -573,13 +573,13 @@ void caller_ask_writer(fuse_req_t req, const struct command_caller *opener, call
 
 _Static_assert((int)COMMAND_ID_RANGES == (int)HANDOVER_ID_RANGES, "the handover has them all");
 
-static void save_ids(struct handover_id_range *out, const struct command_ids *ids)
+void caller_save_ids(struct handover_id_range *out, const struct command_ids *ids)
 {
     for (int i = 0; i < HANDOVER_ID_RANGES; i++)
         out[i] = (struct handover_id_range){ids->ranges[i].first, ids->ranges[i].count};
 }
 
-static void restore_ids(struct command_ids *ids, const struct handover_id_range *in)
+void caller_restore_ids(struct command_ids *ids, const struct handover_id_range *in)
 {
     for (int i = 0; i < HANDOVER_ID_RANGES; i++) {
         ids->ranges[i].first = (uint32_t)in[i].first;
@@ -593,8 +593,8 @@ void caller_save_opener(const struct command_caller *opener, uint64_t handle, st
                                      .uid = opener->uid,
                                      .gid = opener->gid,
                                      .capabilities = opener->capabilities};
-    save_ids(record.mapped_uids, &opener->mapped_uids);
-    save_ids(record.mapped_gids, &opener->mapped_gids);
+    caller_save_ids(record.mapped_uids, &opener->mapped_uids);
+    caller_save_ids(record.mapped_gids, &opener->mapped_gids);
     handover_add(h, HANDOVER_OPENER, record);
     handover_add_data(h, opener->groups, opener->group_count * sizeof(uint32_t));
 }
@@ -606,6 +606,6 @@ void caller_restore_opener(struct command_caller *opener, const struct handover_
                                       .gid = (uint32_t)record->gid,
                                       .capabilities = (uint32_t)record->capabilities};
     set_groups(opener, groups, bytes);
-    restore_ids(&opener->mapped_uids, record->mapped_uids);
-    restore_ids(&opener->mapped_gids, record->mapped_gids);
+    caller_restore_ids(&opener->mapped_uids, record->mapped_uids);
+    caller_restore_ids(&opener->mapped_gids, record->mapped_gids);
 }

@@ -125,4 +125,8 @@ void caller_save_opener(const struct command_caller *opener, uint64_t handle, st
 void caller_restore_opener(struct command_caller *opener, const struct handover_opener *record,
                            const void *groups, size_t bytes);
 
+/* To and from the HANDOVER_ID_RANGES ranges of a handover record. */
+void caller_save_ids(struct handover_id_range *out, const struct command_ids *ids);
+void caller_restore_ids(struct command_ids *ids, const struct handover_id_range *in);
+
 #endif

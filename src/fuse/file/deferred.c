@@ -562,22 +562,6 @@ void deferred_commit_all(struct mount *m)
 
 /* ---- A restart in place ---- */
 
-_Static_assert((int)COMMAND_ID_RANGES == (int)HANDOVER_ID_RANGES, "the handover has them all");
-
-static void save_ids(struct handover_id_range *out, const struct command_ids *ids)
-{
-    for (int i = 0; i < HANDOVER_ID_RANGES; i++)
-        out[i] = (struct handover_id_range){ids->ranges[i].first, ids->ranges[i].count};
-}
-
-static void restore_ids(struct command_ids *ids, const struct handover_id_range *in)
-{
-    for (int i = 0; i < HANDOVER_ID_RANGES; i++) {
-        ids->ranges[i].first = (uint32_t)in[i].first;
-        ids->ranges[i].count = (uint32_t)in[i].count;
-    }
-}
-
 static void save(const struct deferred *d, struct handover *h)
 {
     struct handover_deferred record = {.handle = d->handle->id.key,
@@ -594,8 +578,8 @@ static void save(const struct deferred *d, struct handover *h)
                                        .mode = d->mode,
                                        .attr = handover_attr_save(&d->attr)};
     assert(!deferred_is_committing(state_of(d)));
-    save_ids(record.mapped_uids, &d->caller.mapped_uids);
-    save_ids(record.mapped_gids, &d->caller.mapped_gids);
+    caller_save_ids(record.mapped_uids, &d->caller.mapped_uids);
+    caller_save_ids(record.mapped_gids, &d->caller.mapped_gids);
     handover_add(h, HANDOVER_DEFERRED, record);
     handover_add_data(h, d->caller.groups, d->caller.group_count * sizeof(uint32_t));
     handover_add_data(h, d->name, strlen(d->name));
@@ -618,8 +602,8 @@ static void restore(struct handle *handle, const struct handover_deferred *recor
         .group_count = (uint16_t)record->group_count,
         .groups = group_bytes ? memcpy(memory_alloc(group_bytes), data, group_bytes) : NULL,
         .capabilities = (uint32_t)record->capabilities};
-    restore_ids(&caller.mapped_uids, record->mapped_uids);
-    restore_ids(&caller.mapped_gids, record->mapped_gids);
+    caller_restore_ids(&caller.mapped_uids, record->mapped_uids);
+    caller_restore_ids(&caller.mapped_gids, record->mapped_gids);
     if (record->is_creation)
         deferred_creation(handle, record->parent, data + group_bytes, (uint32_t)record->mode,
                           &caller, &attr);
