@@ -81,7 +81,10 @@ static void add_guard(struct batch *b, const struct task *task)
     if (!task->guards || is_fresh(b, task->key))
         return;
     txn_line(&b->script, "if", task->key);
-    if (task->found)
+    /* An earlier batch that removes one of a file's hard links changes its tag. */
+    if (task->found && task->found->entry.links > 1 && task->found->entry.revision)
+        txn_words(&b->script, "revision %" PRIu64, task->found->entry.revision);
+    else if (task->found)
         txn_words(&b->script, "tag %" PRIu64, task->found->entry.tag);
     else
         txn_words(&b->script, "absent");

@@ -164,6 +164,9 @@ def test_batches_and_large_files(one, src):
     shell(src, "printf x | dd of=large bs=1 seek=2M conv=notrunc status=none")
     one.write("app/.raftfs-staging.1f", "left by a killed run")
     assert sync(one, src) == ["delete app/.raftfs-staging.1f", "update app/large"]
+    one.shell("ln -f app/0000 app/lines")  # replaced in different batches
+    shell(src, "echo > 0000; echo >> limit")
+    assert len(sync(one, src)) == 3
     assert tree(one.path("app")) == tree(src)
 
 
