@@ -49,8 +49,8 @@ def receive(connection: socket.socket) -> bytes:
             return body
 
 
-def load(server: Client, clients: int, seconds: float, make: Callable[[int], bytes]) -> tuple[float, float]:
-    """Requests a second, and their median time in ms."""
+def load(server: Client, clients: int, seconds: float, make: Callable[[int], bytes]) -> list[float]:
+    """The time of each request."""
     times: list[float] = []
     with selectors.DefaultSelector() as selector:
         began = time.perf_counter()
@@ -71,7 +71,7 @@ def load(server: Client, clients: int, seconds: float, make: Callable[[int], byt
                 else:
                     selector.unregister(connection)
                     connection.close()
-    return len(times) / (time.perf_counter() - began), 1000 * statistics.median(times)
+    return times
 
 
 def cpu_ms(server: Client) -> float:
@@ -115,8 +115,12 @@ def measure(servers: list[Client], options: argparse.Namespace) -> Figures:
         assert servers[0].put(f"bench/key{key}", "value").json
     for role, server in zip(("leader", "follower"), servers):
         for name, make in ("put", put), ("get ?consistent", get):
-            yield f"{name}, {role}, 1 client: median (ms)", load(server, 1, options.seconds, make)[1]
-            yield f"{name}, {role}, 16 clients (1/s)", load(server, 16, options.seconds, make)[0]
+            times = load(server, 1, options.seconds, make)
+            yield f"{name}, {role}, 1 client: median (ms)", 1000 * statistics.median(times)
+            began, cpu = time.perf_counter(), sum(map(cpu_ms, servers))
+            count = len(load(server, 16, options.seconds, make))
+            yield f"{name}, {role}, 16 clients (1/s)", count / (time.perf_counter() - began)
+            yield f"{name}, {role}, 16 clients: CPU each (ms)", (sum(map(cpu_ms, servers)) - cpu) / count
     yield from blocked(servers[1], options.queries, options.seconds)
 
 

@@ -14,6 +14,8 @@ import tempfile
 from cluster import PATIENCE_S, RAFTFS, Cluster, free_port
 from web import HTTP, Client, Server, until
 
+NOBODY = 65534
+
 
 def require(*programs):
     """Exits with instructions if anything is missing."""
@@ -72,14 +74,18 @@ def consul_cluster(count):
 
 @contextlib.contextmanager
 def raftfs_cluster(count):
-    """A raftfs-http for each node, with its `node`; the leader's is the first."""
+    """A raftfs-http for each node, as an ordinary user, with its `node`; the leader's is the first."""
     with tempfile.TemporaryDirectory(prefix="raftfs-consul-") as top, contextlib.ExitStack() as stack:
         cluster = stack.enter_context(contextlib.closing(Cluster(top)))
         cluster.start(count)
         leader, servers = cluster.leader(), []
+        os.chmod(top, 0o755)
+        os.chown(leader.mount, NOBODY, NOBODY)
+        program = shutil.copy(HTTP, top)
         for node in leader, *cluster.others(leader):
             node.wait_level()
-            servers.append(Server(top, node.mount))
+            servers.append(Server(top, node.mount, program=program, user=NOBODY, group=NOBODY,
+                                  extra_groups=[]))
             servers[-1].node = node
             servers[-1].start()
             stack.callback(servers[-1].stop)
