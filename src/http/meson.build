@@ -7,9 +7,9 @@ page_c = custom_target('page.c', output: 'page.c', capture: true,
   input: ['page/index.html', 'page/page.css', 'page/page.js', 'page/icon.svg'],
   command: [find_program('embed.sh'), '@INPUT@'])
 
-consul = files('consul/blocking.c', 'consul/feed.c', 'consul/kv.c', 'consul/operations.c',
-  'consul/output.c', 'consul/parameters.c', 'consul/query.c', 'consul/scope.c', 'consul/status.c',
-  'consul/txn.c', 'consul/view.c')
+consul = files('consul/batch.c', 'consul/blocking.c', 'consul/feed.c', 'consul/kv.c',
+  'consul/operations.c', 'consul/output.c', 'consul/parameters.c', 'consul/query.c',
+  'consul/scope.c', 'consul/status.c', 'consul/txn.c', 'consul/view.c')
 
 raftfs_http = executable('raftfs-http', 'base64.c', 'browse.c', 'changes.c', 'events.c', 'key.c',
   'listener.c', 'main.c', 'monitor.c', 'mount.c', 'probes.c', 'rates.c', 'reply.c', 'routes.c',

@@ -20,7 +20,7 @@ from collections.abc import Callable, Iterator
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "e2e/support"))
 
 from real_consul import consul_cluster, raftfs_cluster, require  # noqa: E402
-from web import TOKEN, Client  # noqa: E402
+from web import TOKEN, Client, operation  # noqa: E402
 
 KEYS = 100
 Figures = Iterator[tuple[str, float]]
@@ -87,19 +87,23 @@ def idle_cost(server: Client, seconds: float) -> float:
     return (cpu_ms(server) - before) / seconds
 
 
-def blocked(server: Client, queries: int, seconds: float) -> Figures:
-    server.put("watched", "old")
-    index = server.get("watched").consul_index
-    yield "CPU while idle, no query (ms/s)", idle_cost(server, seconds)
+def blocked(server: Client, queries: int, keys: int, seconds: float) -> Figures:
+    """One transaction changes all the keys."""
+    def put(value: bytes) -> list[int]:
+        reply = server.txn(*(operation("set", f"watched/{key}", value) for key in range(keys)))
+        return [result["KV"]["ModifyIndex"] for result in reply.json["Results"]]
+
+    indexes = put(b"old")
     waiting = [connect(server) for _ in range(queries)]
-    for connection in waiting:
-        connection.sendall(request("GET", f"watched?raw&index={index}"))
-    time.sleep(2)  # Consul does not show when they have all blocked
-    yield f"CPU while idle, {queries} blocked (ms/s)", idle_cost(server, seconds)
+    for i, connection in enumerate(waiting):
+        connection.sendall(request("GET", f"watched/{i % keys}?raw&index={indexes[i % keys]}"))
+    time.sleep(1.5)  # Consul does not show when they have all blocked
+    name = f"{queries} queries blocked on {keys} key{'s' * (keys > 1)}"
+    yield f"{name}: CPU while idle (ms/s)", idle_cost(server, seconds)
     began = time.perf_counter()
-    server.put("watched", "new")
+    put(b"new")
     assert all(receive(connection) == b"new" for connection in waiting)
-    yield f"from the start of a put until all {queries} return (ms)", 1000 * (time.perf_counter() - began)
+    yield f"{name}: from a put's start until all return (ms)", 1000 * (time.perf_counter() - began)
     for connection in waiting:
         connection.close()
 
@@ -121,12 +125,15 @@ def measure(servers: list[Client], options: argparse.Namespace) -> Figures:
             count = len(load(server, 16, options.seconds, make))
             yield f"{name}, {role}, 16 clients (1/s)", count / (time.perf_counter() - began)
             yield f"{name}, {role}, 16 clients: CPU each (ms)", (sum(map(cpu_ms, servers)) - cpu) / count
-    yield from blocked(servers[1], options.queries, options.seconds)
+    time.sleep(1)
+    yield "no query blocked: CPU while idle (ms/s)", idle_cost(servers[1], options.seconds)
+    for keys in 1, 64:
+        yield from blocked(servers[1], options.queries, keys, options.seconds)
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--seconds", type=float, default=1.5, help="for each figure")
+    parser.add_argument("--seconds", type=float, default=1.2, help="for each figure")
     parser.add_argument("--queries", type=int, default=1000, help="that block at once")
     options = parser.parse_args()
     require("consul")

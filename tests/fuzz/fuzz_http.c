@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-/* What raftfs-http decodes. Each input is tried as a URL, as a name to show, and as a token file.
- */
+/* What raftfs-http decodes. Each input is tried as a URL, as a name to show, as a token file and as
+ * base64. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,6 +8,7 @@
 #include "base/escape.h"
 #include "base/memory.h"
 #include "fuzz.h"
+#include "http/base64.h"
 #include "http/tokens.h"
 
 static void try_url(const char *input, size_t bytes)
@@ -43,9 +44,24 @@ static void try_tokens(const char *input, size_t bytes)
     tokens_free(tokens);
 }
 
+static void try_base64(const char *input, size_t bytes)
+{
+    struct array text = {0}, data = {0};
+    base64_decode(&data, input, bytes);
+    data.bytes = 0;
+    base64_encode(&text, input, bytes);
+    if (!base64_decode(&data, text.data, text.bytes) || data.bytes != bytes)
+        abort();
+    if (bytes)
+        fuzz_expect(data.data, data.bytes, input, bytes);
+    array_free(&text);
+    array_free(&data);
+}
+
 void fuzz_one(const uint8_t *input, size_t bytes)
 {
     try_url((const char *)input, bytes);
     try_name((const char *)input, bytes);
     try_tokens((const char *)input, bytes);
+    try_base64((const char *)input, bytes);
 }

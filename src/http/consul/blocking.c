@@ -18,8 +18,9 @@ enum { RETRY_US = 200 * 1000 };
 struct round {
     struct list_link link; /* in `rounds` until it ends */
     unsigned members;
-    uint64_t touched; /* the feed's mark, which their reads have covered */
-    int ended;        /* an eventfd */
+    uint64_t touched;      /* the feed's mark, which their reads have covered */
+    int ended;             /* an eventfd */
+    _Atomic bool by_event; /* else the feed may be failing, which the read must find out */
     pthread_mutex_t reading;
     struct answer answer; /* status 0 until a member has read */
     struct query query;
@@ -52,6 +53,7 @@ static bool end_rounds(bool all)
     pthread_mutex_lock(&lock);
     list_for_each (link, &rounds) {
         struct round *round = list_entry(link, struct round, link);
+        round->by_event = !all;
         if (all || is_outdated(round))
             end_round(round);
     }
@@ -178,7 +180,7 @@ static struct answer share_read(struct round *round)
 {
     pthread_mutex_lock(&round->reading);
     if (!round->answer.reply.status)
-        round->answer = query_read(&round->query, true);
+        round->answer = query_read(&round->query, round->by_event);
     pthread_mutex_unlock(&round->reading);
     return (struct answer){reply_clone(&round->answer.reply), round->answer.marks};
 }

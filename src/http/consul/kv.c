@@ -6,6 +6,7 @@
  *     blocking.c              a GET that waits; feed.c knows when its keys have changed
  *     query.c                 a GET
  *     operations.c            PUT, DELETE and the verbs of /v1/txn
+ *     batch.c                 concurrent reads share a transaction
  *     view.c                  one transaction on the mount
  *     scope.c                 from keys to files, within a token's prefix
  *     parameters.c, output.c

@@ -56,22 +56,33 @@ static bool needs_look(const struct operation *op)
     return op->verb != VERB_DELETE_TREE || op->scope.kind == SCOPE_SUBTREE;
 }
 
-static void add_look(struct view *view, struct operation *op)
+static struct reply add_look(struct operations *ops, struct operation *op)
 {
     struct scope scope = op->scope;
     enum view_detail detail = has_result(op) || compares(op) ? result_detail(op) : VIEW_NAMES;
+    if (sets(op))
+        detail = VIEW_OBSTACLES;
     if (op->verb == VERB_DELETE_TREE)
         scope.kind = SCOPE_KEY; /* only whether it is a directory */
-    op->look = &view->sections[view_add(view, &scope, sets(op) ? VIEW_OBSTACLES : detail)];
+    if (ops->count == 1) {
+        struct reply refusal = batch_read(&ops->only_look, &scope, detail, ops->stale);
+        op->look = ops->only_look.section;
+        return refusal;
+    }
+    if (!ops->look)
+        ops->look = view_new(ops->stale);
+    op->look = &ops->look->sections[view_add(ops->look, &scope, detail)];
+    return (struct reply){0};
 }
 
 static struct reply look(struct operations *ops)
 {
-    ops->look = view_new(ops->stale);
+    struct reply refusal = {0};
     for (size_t i = 0; i < ops->count; i++)
         if (needs_look(&ops->all[i]))
-            add_look(ops->look, &ops->all[i]);
-    struct reply refusal = ops->look->section_count ? view_run(&ops->look) : (struct reply){0};
+            refusal = add_look(ops, &ops->all[i]);
+    if (ops->look)
+        refusal = view_run(&ops->look);
     for (size_t i = 0; i < ops->count && !refusal.status; i++) {
         const struct operation *op = &ops->all[i];
         bool reads = compares(op) || (ops->wants_results && has_result(op));
@@ -354,6 +365,7 @@ void operations_clear(struct operations *ops)
         op->why = NULL;
         op->verdict = VERDICT_PASSED;
     }
+    batch_release(&ops->only_look);
     view_free(ops->look);
     view_free(ops->commit);
     ops->look = ops->commit = NULL;

@@ -18,7 +18,7 @@
 #ifndef RAFTFS_HTTP_CONSUL_OPERATIONS_H
 #define RAFTFS_HTTP_CONSUL_OPERATIONS_H
 
-#include "http/consul/view.h"
+#include "http/consul/batch.h"
 
 enum verb {
     VERB_SET,
@@ -63,6 +63,7 @@ struct operations {
 
     /* Set by operations_run(). */
     bool passed;
+    struct reading only_look; /* of a single operation */
     struct view *look, *commit;
 };
 

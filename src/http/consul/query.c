@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "http/consul/query.h"
 
+#include "http/consul/batch.h"
 #include "http/consul/output.h"
 #include "http/consul/parameters.h"
 
@@ -53,14 +54,14 @@ static struct reply render(const struct query *query, const struct section *sect
     return reply;
 }
 
-static uint64_t index_of(const struct query *query, const struct view *view, uint64_t changed)
+static uint64_t index_of(const struct query *query, const struct reading *reading, uint64_t changed)
 {
     uint64_t index = query->scope.kind == SCOPE_KEY ? 0 : changed * QUERY_LINES;
     size_t cursor = 0;
-    for (const struct item *item; (item = view_next_key(view->sections, &query->scope, &cursor));)
+    for (const struct item *item; (item = view_next_key(reading->section, &query->scope, &cursor));)
         index = item->revision > index ? item->revision : index;
     if (index == 0 && query->scope.kind == SCOPE_KEY)
-        return view->reply.index * QUERY_LINES + QUERY_ABSENT_LINE;
+        return reading->index * QUERY_LINES + QUERY_ABSENT_LINE;
     return index ? index : 1; /* with 0, a client's next query would not block */
 }
 
@@ -77,18 +78,17 @@ static bool read_once(const struct query *query, bool woken, struct answer *answ
             return true;
         answer->marks = feed_look(&query->scope);
     }
-    struct view *view = view_new(query->stale);
-    view_add(view, &query->scope, detail);
-    *reply = view_run(&view);
+    struct reading reading;
+    *reply = batch_read(&reading, &query->scope, detail, query->stale);
     if (!reply->status)
-        *reply = view_check(view->sections, &query->scope, detail);
-    bool same_log = reply->status || answer->marks.newest <= view->reply.index;
+        *reply = view_check(reading.section, &query->scope, detail);
+    bool same_log = reply->status || answer->marks.newest <= reading.index;
     if (!reply->status) {
-        *reply = render(query, view->sections);
+        *reply = render(query, reading.section);
         reply->consul =
-            parameters_headers(query->stale, index_of(query, view, answer->marks.changed));
+            parameters_headers(query->stale, index_of(query, &reading, answer->marks.changed));
     }
-    view_free(view);
+    batch_release(&reading);
     return same_log;
 }
 

@@ -348,6 +348,19 @@ def test_concurrent_writes_of_one_key_all_succeed(server):
         assert sum(pool.map(lambda _: server.put("once?cas=0").json, range(16))) == 1
 
 
+def test_concurrent_reads_get_their_own_answers(node, server):
+    """They share transactions, which a symbolic link fails as a whole."""
+    def work(i):
+        if i % 20 == 0:
+            refused(server.get("link/0"), 403, "symbolic link")
+        i %= 60
+        assert server.get(f"dir/{i}").values == ({f"dir/{i}": b"%d" % i} if i < 50 else {})
+
+    commit(node.mount, "mkdir dir", "symlink link dir", *(f"put dir/{i} {i}" for i in range(50)))
+    with concurrent.futures.ThreadPoolExecutor(30) as pool:
+        list(pool.map(work, range(300)))
+
+
 def test_without_a_quorum_only_stale_reads_work(cluster, serve):
     cluster.start(2, ("-o", "timeout=2"))
     kept, lost = cluster.nodes
@@ -369,6 +382,18 @@ def test_without_a_quorum_only_stale_reads_work(cluster, serve):
     assert server.get("key?max_stale=1ms").status == 503
     assert server.ask("/v1/status/leader").json == ""
     assert sorted(server.ask("/v1/status/peers").json) == sorted([kept.address, lost.address])
+
+
+def test_a_read_only_mount_serves_reads(cluster, node, serve):
+    node.write("key", "value")
+    reader = cluster.add()
+    reader.start(node.address, ("-o", "ro,consistency=local,timeout=30"))
+    cluster.wait_whole()
+    server = serve(reader.mount)
+    index = server.get("?recurse").consul_index
+    until_done(lambda: node.write("key", "new"))
+    assert server.get("key").values == server.get(f"?recurse&index={index}").values == {"key": b"new"}
+    refused(server.put("key"), 403, "read-only")
 
 
 def test_a_counter_loses_nothing_while_leaders_are_killed(three, serve):

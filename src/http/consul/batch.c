@@ -1,0 +1,130 @@
+/* SPDX-License-Identifier: MIT */
+#include "http/consul/batch.h"
+
+#include "base/clock.h"
+#include "base/thread.h"
+
+enum {
+    RUNNING_BATCHES = 2,
+    GATHER_US = 10 * 1000,    /* then it runs even so */
+    PATIENCE_US = 100 * 1000, /* of a read, with a batch that it shares */
+};
+
+/* Its last holder frees it. */
+struct batch {
+    _Atomic unsigned holders;
+    bool done; /* from then on it is only read */
+    pthread_cond_t finished;
+    struct view *view;
+    struct reply refusal;
+};
+
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+static pthread_cond_t one_ended = PTHREAD_COND_INITIALIZER;
+static struct batch *gathering;
+static unsigned running;
+
+static struct batch *new_batch(bool stale)
+{
+    struct batch *batch = memory_alloc(sizeof(*batch));
+    *batch = (struct batch){.finished = PTHREAD_COND_INITIALIZER, .view = view_new(stale)};
+    return batch;
+}
+
+static void enter(struct reading *reading, struct batch *batch, const struct scope *scope,
+                  enum view_detail detail)
+{
+    batch->holders++;
+    *reading =
+        (struct reading){batch, &batch->view->sections[view_add(batch->view, scope, detail)], 0};
+}
+
+void batch_release(struct reading *reading)
+{
+    struct batch *batch = reading->batch;
+    *reading = (struct reading){0};
+    if (!batch || --batch->holders > 0)
+        return;
+    pthread_cond_destroy(&batch->finished);
+    view_free(batch->view);
+    reply_free(&batch->refusal);
+    memory_free(batch);
+}
+
+static void run(struct batch *batch)
+{
+    batch->refusal = view_run(&batch->view);
+    pthread_mutex_lock(&lock);
+    batch->done = true;
+    running--;
+    pthread_cond_signal(&one_ended);
+    pthread_cond_broadcast(&batch->finished);
+    pthread_mutex_unlock(&lock);
+}
+
+static void *run_and_release(void *batch)
+{
+    run(batch);
+    batch_release(&(struct reading){.batch = batch});
+    return NULL;
+}
+
+/* By its first read, under the lock. A shared one gets a thread, so that this read too can leave.
+ */
+static void launch(struct batch *batch)
+{
+    uint64_t until_us = clock_mono_us() + GATHER_US;
+    while (running >= RUNNING_BATCHES && thread_wait_until(&one_ended, &lock, until_us))
+        continue;
+    if (gathering == batch)
+        gathering = NULL;
+    running++;
+    pthread_mutex_unlock(&lock);
+    pthread_t thread;
+    batch->holders++;
+    if (batch->view->section_count > 1 &&
+        pthread_create(&thread, NULL, run_and_release, batch) == 0) {
+        pthread_detach(thread);
+    } else {
+        run(batch);
+        batch->holders--;
+    }
+    pthread_mutex_lock(&lock);
+}
+
+/* False: it must be repeated alone. A mount that is unavailable is so for all. */
+static bool read_together(struct reading *reading, const struct scope *scope,
+                          enum view_detail detail)
+{
+    pthread_mutex_lock(&lock);
+    bool first = !gathering || gathering->view->section_count == LIMIT_OPERATIONS;
+    if (first)
+        gathering = new_batch(false);
+    struct batch *batch = gathering;
+    enter(reading, batch, scope, detail);
+    if (first)
+        launch(batch);
+    uint64_t until_us = clock_mono_us() + PATIENCE_US;
+    while (!batch->done && thread_wait_until(&batch->finished, &lock, until_us))
+        continue;
+    bool done = batch->done;
+    pthread_mutex_unlock(&lock);
+    return done && (!batch->refusal.status || batch->refusal.status == 503 ||
+                    batch->view->section_count == 1);
+}
+
+struct reply batch_read(struct reading *reading, const struct scope *scope, enum view_detail detail,
+                        bool stale)
+{
+    *reading = (struct reading){0};
+    if (stale || scope->kind != SCOPE_KEY || !read_together(reading, scope, detail)) {
+        batch_release(reading);
+        enter(reading, new_batch(stale), scope, detail);
+        reading->batch->refusal = view_run(&reading->batch->view);
+    }
+    const struct batch *batch = reading->batch;
+    if (batch->refusal.status)
+        return reply_clone(&batch->refusal);
+    reading->index = batch->view->reply.index;
+    return (struct reply){0};
+}

@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * batch.h - reads one scope. Concurrent reads of single keys share a transaction.
+ *
+ * A transaction costs six FUSE requests, whatever it reads. So while two are running, further reads
+ * of single keys gather in a *batch*, which runs when one of them ends. A batch admits no read once
+ * it has begun, so each is as current as if it had run alone.
+ *
+ * One key must not fail or hold up the others, as a symbolic link or a rewrite would. A read whose
+ * batch fails, or is slow, is repeated alone.
+ *
+ * Thread: a connection's.
+ */
+#ifndef RAFTFS_HTTP_CONSUL_BATCH_H
+#define RAFTFS_HTTP_CONSUL_BATCH_H
+
+#include "http/consul/view.h"
+
+/* All zero: none. */
+struct reading {
+    struct batch *batch;
+    const struct section *section;
+    uint64_t index; /* the last log entry that it has seen */
+};
+
+/* Returns a refusal, or status 0. In either case, batch_release() follows. */
+struct reply batch_read(struct reading *reading, const struct scope *scope, enum view_detail detail,
+                        bool stale);
+
+void batch_release(struct reading *reading);
+
+#endif
