@@ -201,7 +201,7 @@ int main(int argc, char **argv)
     if (o.tokens && !o.certificate && !listener.loopback)
         report_warn("tokens and keys cross the network unencrypted: give -tls-cert and -tls-key");
     mount_init(o.mount);
-    monitor_start(blocking_wake_all);
+    monitor_start(blocking_note_outage);
     if (!server_start(listener.fd, certificate.data, private_key.data)) {
         report_error("cannot start the server%s",
                      o.certificate ? ": check -tls-cert and -tls-key" : "");

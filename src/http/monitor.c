@@ -142,7 +142,6 @@ static void record(struct period period, struct reply reply, const struct rates 
     const struct period *last =
         history.period_count ? &history.periods[(history.period_count - 1) % PERIODS] : NULL;
     bool was_available = !last || last->state != STATE_UNAVAILABLE;
-    bool outage_begins = last && last->state != period.state && period.state < STATE_NO_LEADER;
     if (!last || last->state != period.state || last->term != period.term ||
         strcmp(last->leader, period.leader) != 0)
         history.periods[history.period_count++ % PERIODS] = period;
@@ -154,7 +153,7 @@ static void record(struct period period, struct reply reply, const struct rates 
     if (period.state == STATE_LEADER)
         history.leader_us = period.since_us;
     pthread_mutex_unlock(&lock);
-    if (outage_begins)
+    if (period.state == STATE_UNAVAILABLE || period.state == STATE_NO_QUORUM)
         report_outage();
     if (was_available && period.state == STATE_UNAVAILABLE)
         report_warn("%s", reply.body); /* only this thread frees it */

@@ -19,7 +19,7 @@
 
 /*
  * Returns after the first sample. The thread runs until the process exits, and calls `on_outage`
- * whenever the mount or its quorum has gone.
+ * after each sample without the mount or a quorum.
  */
 void monitor_start(void (*on_outage)(void));
 

@@ -47,24 +47,35 @@ static void end_round(struct round *round)
         eventfd_write(feed_stop, 1);
 }
 
+static bool is_any(const struct round *round)
+{
+    return round != NULL;
+}
+
+static bool needs_quorum(const struct round *round)
+{
+    return !round->query.stale;
+}
+
 /* Returns whether any is left. */
-static bool end_rounds(bool all)
+static bool end_rounds(bool (*is_due)(const struct round *round))
 {
     pthread_mutex_lock(&lock);
     list_for_each (link, &rounds) {
         struct round *round = list_entry(link, struct round, link);
-        round->by_event = !all;
-        if (all || is_outdated(round))
+        if (is_due(round)) {
+            round->by_event = is_due == is_outdated;
             end_round(round);
+        }
     }
     bool any = !list_is_empty(&rounds);
     pthread_mutex_unlock(&lock);
     return any;
 }
 
-void blocking_wake_all(void)
+void blocking_note_outage(void)
 {
-    end_rounds(true);
+    end_rounds(needs_quorum);
 }
 
 /* ---- The thread `feed` ---- */
@@ -80,7 +91,7 @@ static int follow_events(void)
     close(root);
     if (status < 0)
         return status;
-    while ((status = feed_read(&events)) == 0 && end_rounds(false)) {
+    while ((status = feed_read(&events)) == 0 && end_rounds(is_outdated)) {
         struct pollfd fds[] = {{.fd = events.fd, .events = POLLIN},
                                {.fd = feed_stop, .events = POLLIN}};
         poll(fds, 2, -1);
@@ -95,7 +106,7 @@ static void *run_feed(void *unused)
     pthread_setname_np(pthread_self(), "feed");
     for (bool needed = true; needed;) {
         if (follow_events() < 0) {
-            end_rounds(true); /* their reads will say what is wrong */
+            end_rounds(is_any); /* their reads will say what is wrong */
             usleep(RETRY_US);
         }
         pthread_mutex_lock(&lock);

@@ -23,7 +23,7 @@
 struct reply blocking_query(const struct query *query, uint64_t index, uint64_t wait_ms,
                             int socket);
 
-/* Makes all read again, because events may have stopped coming. Any thread. */
-void blocking_wake_all(void);
+/* Without a quorum no events come, so all but ?stale queries read again. Any thread. */
+void blocking_note_outage(void);
 
 #endif
