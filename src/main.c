@@ -18,6 +18,7 @@
 #include "host/host.h"
 #include "host/privileges.h"
 #include "host/unit_conf.h"
+#include "node/identity/datadir.h"
 #include "node/node.h"
 #include "node/repair/recover.h"
 #include "node/repair/restore.h"
@@ -55,6 +56,7 @@ static void save_settings(const struct options *options, struct handover *h)
 {
     char reason[DEGRADED_BYTES];
     options_save(options, h);
+    unit_conf_save(h);
     if (degraded_reason(FEATURE_MOUNTPOINT_PROTECTION, reason))
         handover_add_text(h, HANDOVER_TEXT_UNPROTECTED, reason);
 }
@@ -64,6 +66,7 @@ static int run_node(struct options *options, struct node_handovers *handovers,
 {
     int status = privileges_drop(privileges_of_daemon);
     save_settings(options, &handovers->successor);
+    options->node.check_conf_file = unit_conf_check;
     if (status < 0)
         snprintf(why, NODE_WHY_BYTES, "%s", strerror(-status));
     else
@@ -72,15 +75,21 @@ static int run_node(struct options *options, struct node_handovers *handovers,
         successor_exec(&handovers->successor);
     handover_free(&handovers->successor);
     keyring_close(options->node.keyring);
-    return status < 0 ? fail(why, OPTIONS_FAILED) : 0;
+    /* A removed member stays removed, and this is the status that the unit does not restart. */
+    bool is_final = status == -EIDRM && unit_conf_is_used();
+    return status < 0 ? fail(why, is_final ? OPTIONS_USAGE : OPTIONS_FAILED) : 0;
 }
 
-static int run(struct options *options, char why[NODE_WHY_BYTES])
+static int run(struct options *options, enum unit_conf_verdict conf, char why[NODE_WHY_BYTES])
 {
     if (mount_check_options(options->node.fuse_options, why) < 0)
         return fail(why, OPTIONS_USAGE);
-    if (prepare_paths(options, why) < 0 ||
-        keyring_open(&options->node.keyring, options->key_file, why) < 0)
+    if (prepare_paths(options, why) < 0)
+        return fail(why, OPTIONS_FAILED);
+    if (conf != UNIT_CONF_GOOD && !datadir_has_run(options->node.data_dir))
+        return fail("not started, because a part of the conf file has no effect: correct it",
+                    OPTIONS_USAGE);
+    if (keyring_open(&options->node.keyring, options->key_file, why) < 0)
         return fail(why, OPTIONS_FAILED);
     report_set_node(options->node.name);
     report_set_debug(options->debug_log);
@@ -100,6 +109,7 @@ static int run_successor(int argc, char **argv, struct node_handovers *handovers
                          char why[NODE_WHY_BYTES])
 {
     struct options options;
+    unit_conf_resume(argv, &handovers->predecessor);
     const char *unprotected = handover_text(&handovers->predecessor, HANDOVER_TEXT_UNPROTECTED);
     if (options_parse_again(&options, argc, argv, &handovers->predecessor) != OPTIONS_RUN)
         return OPTIONS_FAILED;
@@ -170,11 +180,12 @@ int main(int argc, char **argv)
     struct node_handovers handovers = {0};
     if (successor_take_over(&handovers.predecessor))
         return run_successor(argc, argv, &handovers, why);
-    const char *unit_conf = getenv("RAFTFS_UNIT_CONF");
-    if (unit_conf && !unit_conf_is_valid(unit_conf))
+    enum unit_conf_verdict conf = unit_conf_open(argv);
+    if (conf == UNIT_CONF_UNUSABLE)
         return OPTIONS_USAGE;
     int status = options_parse(&options, argc, argv);
     if (status != OPTIONS_RUN)
         return status == OPTIONS_DONE ? 0 : status;
-    return options.recover || options.restore ? run_offline(&options, why) : run(&options, why);
+    return options.recover || options.restore ? run_offline(&options, why)
+                                              : run(&options, conf, why);
 }

@@ -24,7 +24,7 @@ else
 endif
 
 raftfs = executable('raftfs', 'background.c', 'main.c', 'options.c', 'host/absolute.c', 'host/host.c',
-  'host/privileges.c', 'host/unit_conf.c', build_c,
+  'host/env_file.c', 'host/privileges.c', 'host/unit_conf.c', build_c,
   kwargs: parts,
   include_directories: inc,
   dependencies: [uv, sqlite, fuse, isal, ssl, xxhash, threads],

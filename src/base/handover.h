@@ -80,8 +80,9 @@ enum handover_text_key {
     HANDOVER_TEXT_MOUNTPOINT,
     HANDOVER_TEXT_KEY_FILE,
     HANDOVER_TEXT_RESTART_ERROR,
-    HANDOVER_TEXT_UNPROTECTED, /* why -o protect=on has failed; it cannot be tried again */
-    HANDOVER_TEXT_BOUND,       /* the numeric address on which the node listened */
+    HANDOVER_TEXT_UNPROTECTED,   /* why -o protect=on has failed; it cannot be tried again */
+    HANDOVER_TEXT_BOUND,         /* the numeric address on which the node listened */
+    HANDOVER_TEXT_UNIT_SETTINGS, /* the conf file's at the first start (host/unit_conf.h) */
 };
 
 /* Data: the text. */

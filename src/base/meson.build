@@ -1,5 +1,5 @@
 sources = files('buf.c', 'crc32c.c', 'duration.c', 'file.c', 'inbox.c', 'map.c', 'memory.c', 'report.c',
-  'degraded.c', 'escape.c', 'handover.c', 'rare.c',
+  'degraded.c', 'escape.c', 'handover.c', 'misconfig.c', 'rare.c',
   'service.c', 'space.c', 'text.c', 'thread.c')
 daemon_sources += sources
 base = static_library('base', sources,

@@ -7,6 +7,8 @@
 #include <unistd.h>
 
 #include "ctl/ctl.h"
+#include "ctl/facts.h"
+#include "ctl/json.h"
 
 int ctl_refused(const char *name, const char *what, int error)
 {
@@ -54,23 +56,41 @@ int ctl_lead(const struct ctl *ctl)
 {
     char what[300];
     snprintf(what, sizeof(what), "transfer leadership to %.255s", ctl->args[0]);
-    return ctl_admin_request(ctl, ".leader", ctl->args[0], what);
+    int status = ctl_admin_request(ctl, ".leader", ctl->args[0], what);
+    return status == CTL_DONE ? ctl_print_json_status(ctl) : status;
 }
 
-static int print_file(const struct ctl *ctl, const char *name)
+int ctl_take_snapshot(const struct ctl *ctl, struct facts *facts)
 {
-    char text[4096];
-    int fd = ctl_open(ctl, name, O_RDONLY);
-    ssize_t n = fd < 0 ? -1 : read(fd, text, sizeof(text));
-    if (n < 0)
-        return ctl_fail(CTL_FAILED, "%s/%s: %s", ctl->mount, name, strerror(errno));
-    close(fd);
-    fwrite(text, 1, (size_t)n, stdout);
-    return CTL_DONE;
+    int status = ctl_admin_request(ctl, ".raft/snapshot", "now", "take a snapshot");
+    if (status != CTL_DONE)
+        return status;
+    int fd = ctl_open(ctl, ".raft/snapshot", O_RDONLY);
+    if (fd < 0 || !facts_read(fd, facts))
+        status = ctl_fail(CTL_FAILED, "%s/.raft/snapshot: %s", ctl->mount, strerror(errno));
+    else if (!*facts_get(facts, "file"))
+        status = ctl_fail(CTL_FAILED, "this node has no snapshot yet: see raftfsctl status");
+    if (fd >= 0)
+        close(fd);
+    return status;
 }
 
 int ctl_snapshot(const struct ctl *ctl)
 {
-    int status = ctl_admin_request(ctl, ".raft/snapshot", "now", "take a snapshot");
-    return status == CTL_DONE ? print_file(ctl, ".raft/snapshot") : status;
+    static struct facts facts;
+    int status = ctl_take_snapshot(ctl, &facts);
+    if (status != CTL_DONE)
+        return status;
+    if (ctl->json)
+        json_begin_object(NULL);
+    for (const struct fact *f = facts.all; f < facts.all + facts.count; f++)
+        if (!ctl->json)
+            printf("%s: %s\n", f->key, f->value);
+        else if (strcmp(f->key, "file") == 0)
+            json_add_bytes(f->key, f->value, strlen(f->value));
+        else
+            ctl_add_json_fact(f->key, f->value);
+    if (ctl->json)
+        json_end_object();
+    return CTL_DONE;
 }

@@ -16,26 +16,9 @@
 
 #include "ctl/ctl.h"
 #include "ctl/facts.h"
+#include "ctl/json.h"
 
 enum { COPY_BYTES = 1024 * 1024 };
-
-/* Opens the newest snapshot. The descriptor keeps it readable if a newer one replaces it. */
-static int open_snapshot(const struct ctl *ctl)
-{
-    static struct facts facts;
-    int fd = ctl_open(ctl, ".raft/snapshot", O_RDONLY);
-    if (fd < 0 || !facts_read(fd, &facts))
-        return ctl_fail(-1, "%s/.raft/snapshot: %s", ctl->mount, strerror(errno));
-    close(fd);
-    const char *path = facts_get(&facts, "file");
-    if (*path == '\0')
-        return ctl_fail(-1, "this node has no snapshot yet: see raftfsctl status");
-    int snapshot = open(path, O_RDONLY | O_CLOEXEC);
-    if (snapshot < 0)
-        ctl_fail(-1, "%s: %s; run this on the node's machine, as the user who runs the node", path,
-                 strerror(errno));
-    return snapshot;
-}
 
 /* 0 or an errno. */
 static int copy(int from, int to)
@@ -122,35 +105,64 @@ static int store(int snapshot, const char *path)
  * A linearizable read waits until this node has applied every completed write, so the backup has
  * them too. Without a quorum, the backup holds this node's replica.
  */
-static void catch_up(const struct ctl *ctl)
+static bool catch_up(const struct ctl *ctl)
 {
     DIR *root = opendir(ctl->mount);
     errno = 0;
-    if (!root || (!readdir(root) && errno))
+    bool is_current = root && (readdir(root) || errno == 0);
+    if (!is_current)
         fprintf(stderr,
                 "raftfsctl: no quorum: the backup holds this node's replica, which may be stale\n");
     if (root)
         closedir(root);
+    return is_current;
+}
+
+/* Also under a name such as /dev/stdout. */
+static bool is_standard_output(const char *path)
+{
+    struct stat a, b;
+    return strcmp(path, "-") == 0 || (stat(path, &a) == 0 && fstat(STDOUT_FILENO, &b) == 0 &&
+                                      a.st_dev == b.st_dev && a.st_ino == b.st_ino);
+}
+
+static void print_json(const char *path, const struct facts *snapshot, bool is_current)
+{
+    json_begin_object(NULL);
+    json_add_bytes("file", path, strlen(path));
+    for (const struct fact *f = snapshot->all; f < snapshot->all + snapshot->count; f++)
+        if (strcmp(f->key, "file") != 0)
+            ctl_add_json_fact(f->key, f->value);
+    json_add_bool("may_be_stale", !is_current);
+    json_end_object();
 }
 
 int ctl_backup(const struct ctl *ctl)
 {
+    static struct facts facts;
     const char *path = ctl->args[0];
-    bool to_stdout = strcmp(path, "-") == 0;
+    bool to_stdout = strcmp(path, "-") == 0, json = ctl->json && !is_standard_output(path);
     if (to_stdout && isatty(STDOUT_FILENO))
         return ctl_fail(
             CTL_USAGE,
             "not writing a binary backup to a terminal: name a file, or redirect the output");
-    catch_up(ctl);
-    int status = ctl_admin_request(ctl, ".raft/snapshot", "now", "take a snapshot");
+    bool is_current = catch_up(ctl);
+    int status = ctl_take_snapshot(ctl, &facts);
     if (status != CTL_DONE)
         return status;
-    int snapshot = open_snapshot(ctl);
+    /* The descriptor keeps it readable if a newer one replaces it. */
+    int snapshot = open(facts_get(&facts, "file"), O_RDONLY | O_CLOEXEC);
     if (snapshot < 0)
-        return CTL_FAILED;
+        return ctl_fail(CTL_FAILED,
+                        "%s: %s; run this on the node's machine, as the user who runs the node",
+                        facts_get(&facts, "file"), strerror(errno));
     int error = to_stdout         ? copy(snapshot, STDOUT_FILENO)
                 : is_stream(path) ? stream(snapshot, path)
                                   : store(snapshot, path);
     close(snapshot);
-    return error ? ctl_fail(CTL_FAILED, "%s: %s", path, strerror(error)) : CTL_DONE;
+    if (error)
+        return ctl_fail(CTL_FAILED, "%s: %s", path, strerror(error));
+    if (json)
+        print_json(path, &facts, is_current);
+    return CTL_DONE;
 }

@@ -4,7 +4,9 @@
  *
  *     raftfsctl.c   the command line and the table of commands
  *     find.c        which mount is meant
+ *     mounts.c      lists the mounts and bind mounts
  *     facts.c       parses .status
+ *     status_file.c reads it, also of a -nomount node
  *     json.c        prints JSON
  *     show.c        status, members, watch, wait
  *     watch.c       watch PATH
@@ -46,6 +48,7 @@ struct ctl {
     const char *given; /* -m, or NULL */
     const char *near;  /* an absolute path that the command is about, or NULL */
     char mount[CTL_PATH_BYTES];
+    bool is_data_dir; /* `mount` is that of a -nomount node, which has only .status */
     bool json;
     bool deep;               /* --deep */
     double timeout_s;        /* -t, or a negative number */
@@ -74,6 +77,12 @@ int ctl_protect_value(struct ctl *ctl);
 
 int ctl_watch_status(const struct ctl *ctl);
 int ctl_list_members(const struct ctl *ctl);
+
+/* With -o json, prints what `status` would. */
+int ctl_print_json_status(const struct ctl *ctl);
+
+/* Adds the line `key` of .status, or a word of one, to a JSON object as text, a number or null. */
+void ctl_add_json_fact(const char *key, const char *value);
 
 /* Checks the arguments of `members`, which needs no mount. */
 int ctl_check_members(const struct ctl *ctl);
@@ -108,6 +117,10 @@ int ctl_open(const struct ctl *ctl, const char *name, int flags);
 /* Writes an admin request to a special file. `what` names the action, for the error message. */
 int ctl_admin_request(const struct ctl *ctl, const char *name, const char *request,
                       const char *what);
+
+/* Takes a snapshot, and reads the lines of .raft/snapshot. */
+struct facts;
+int ctl_take_snapshot(const struct ctl *ctl, struct facts *facts);
 
 /* Says why writing to the special file `name` failed with `error`; returns the exit status. */
 int ctl_refused(const char *name, const char *what, int error);

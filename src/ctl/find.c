@@ -1,30 +1,23 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * find.c - chooses the mount: the one that -m names, else the one that contains the lock file or
- * the working directory, else the only one. -m may also name the data directory of a -nomount node,
- * which has a .status file too.
+ * find.c - chooses the node: the one that -m names, else the one that contains the command's path
+ * or the working directory, else the only one. Bind mounts count as their node (mounts.h). -m may
+ * also name the data directory of a -nomount node, which has a .status file too.
  */
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/magic.h>
-#include <mntent.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <sys/vfs.h>
-#include <time.h>
 #include <unistd.h>
 
+#include "base/text.h"
 #include "ctl/ctl.h"
+#include "ctl/mounts.h"
 
-enum { LIST_BYTES = 8192, SILENT_S = 60 };
-
-struct found {
-    int count;
-    char last[CTL_PATH_BYTES];
-    char here[CTL_PATH_BYTES]; /* the innermost mount that contains `near`, or "" */
-    char list[LIST_BYTES];     /* " -m DIR" for each */
-};
+enum { LIST_BYTES = 8192 };
 
 bool ctl_is_beneath(const char *path, const char *dir)
 {
@@ -32,77 +25,80 @@ bool ctl_is_beneath(const char *path, const char *dir)
     return strncmp(path, dir, n) == 0 && (path[n] == '/' || path[n] == '\0');
 }
 
-static void add(struct found *f, const char *dir, const char *near)
+static int only_a_part(const struct mount_entry *m)
 {
-    char item[CTL_PATH_BYTES + 8];
-    snprintf(item, sizeof(item), "\n    -m %s", dir);
-    if (strcmp(f->last, dir) == 0) /* mounted over a dead mount */
-        return;
-    f->count++;
-    snprintf(f->last, sizeof(f->last), "%s", dir);
-    if (ctl_is_beneath(near, dir) && strlen(dir) >= strlen(f->here))
-        snprintf(f->here, sizeof(f->here), "%s", dir);
-    size_t used = strlen(f->list);
-    snprintf(f->list + used, sizeof(f->list) - used, "%s", item);
+    return ctl_fail(CTL_NO_MOUNT,
+                    "%s shows only the part %s of a raftfs, whose root is not mounted here or was "
+                    "restarted: bind-mount the whole mount point too, or run this on the host",
+                    m->dir, m->root);
 }
 
-/* `near`: a path inside the intended mount, or NULL. */
-static void find_all(struct found *f, const char *near)
+/* Keys would be relative to the root all the same, so a part of the tree is not accepted. */
+static int not_a_root(const char *dir)
 {
-    char working_dir[CTL_PATH_BYTES], line[2 * CTL_PATH_BYTES];
-    struct mntent entry;
-    if (!near)
-        near = getcwd(working_dir, sizeof(working_dir)) ? working_dir : "";
-    FILE *mounts = setmntent("/proc/self/mounts", "re");
-    while (mounts && getmntent_r(mounts, &entry, line, sizeof(line)))
-        if (strcmp(entry.mnt_type, "fuse.raftfs") == 0)
-            add(f, entry.mnt_dir, near);
-    if (mounts)
-        endmntent(mounts);
+    char path[CTL_PATH_BYTES];
+    const struct mount_entry *m = realpath(dir, path) ? mounts_containing(path) : NULL;
+    if (!m)
+        return ctl_fail(CTL_NO_MOUNT, "no raftfs is mounted at %s", dir);
+    const struct mount_entry *whole = mounts_whole(m->device);
+    if (!whole)
+        return only_a_part(m);
+    return ctl_fail(CTL_NO_MOUNT, "no raftfs is mounted at %s, which is a part of one: use -m %s",
+                    dir, whole->dir);
 }
 
-/* A running -nomount node rewrites its .status every 15 seconds. */
-static bool was_left_behind(int fd)
+static int use(struct ctl *ctl, const char *dir)
 {
     struct statfs filesystem;
-    struct stat st;
-    return fstatfs(fd, &filesystem) == 0 && filesystem.f_type != FUSE_SUPER_MAGIC &&
-           fstat(fd, &st) == 0 && time(NULL) > st.st_mtime + SILENT_S;
-}
-
-static int check(const struct ctl *ctl)
-{
+    snprintf(ctl->mount, sizeof(ctl->mount), "%s", dir);
     int fd = ctl_open(ctl, ".status", O_RDONLY);
     if (fd >= 0) {
-        bool silent = was_left_behind(fd);
+        ctl->is_data_dir = fstatfs(fd, &filesystem) == 0 && filesystem.f_type != FUSE_SUPER_MAGIC;
         close(fd);
-        return silent ? ctl_fail(CTL_NO_MOUNT,
-                                 "the daemon of %s has exited, or its disk is stalled", ctl->mount)
-                      : CTL_DONE;
+        return CTL_DONE;
     }
     if (errno == ENOENT || errno == ENOTDIR)
-        return ctl_fail(CTL_NO_MOUNT, "no raftfs is mounted at %s", ctl->mount);
+        return not_a_root(dir);
     if (errno == ENOTCONN)
-        return ctl_fail(CTL_NO_MOUNT, "the daemon of %s has exited: start it again", ctl->mount);
-    return ctl_fail(CTL_NO_MOUNT, "%s: %s", ctl->mount, strerror(errno));
+        return ctl_fail(CTL_NO_MOUNT, "the daemon of %s has exited: start it again", dir);
+    return ctl_fail(CTL_NO_MOUNT, "%s: %s", dir, strerror(errno));
+}
+
+static int use_the_only_one(struct ctl *ctl)
+{
+    static char choices[LIST_BYTES];
+    struct text list = {.out = choices, .bytes = sizeof(choices)};
+    const struct mount_entry *last = NULL;
+    int count = 0;
+    for (const struct mount_entry *m = mounts_first(); m; m = m->next) {
+        if (mounts_whole(m->device) != m)
+            continue;
+        text_add(&list, "\n    -m %s", m->dir);
+        last = m;
+        count++;
+    }
+    if (count > 1)
+        return ctl_fail(CTL_NO_MOUNT, "several raftfs are mounted here; choose one:%s", choices);
+    if (last)
+        return use(ctl, last->dir);
+    if (mounts_first())
+        return only_a_part(mounts_first());
+    return ctl_fail(
+        CTL_NO_MOUNT,
+        "no raftfs is mounted here; for a -nomount node, give its data directory with -m");
 }
 
 int ctl_find_mount(struct ctl *ctl)
 {
-    static struct found found;
-    if (ctl->given) {
-        snprintf(ctl->mount, sizeof(ctl->mount), "%s", ctl->given);
-        return check(ctl);
-    }
-    find_all(&found, ctl->near);
-    if (found.count == 0)
-        return ctl_fail(
-            CTL_NO_MOUNT,
-            "no raftfs is mounted here; for a -nomount node, give its data directory with -m");
-    if (found.count > 1 && !found.here[0])
-        return ctl_fail(CTL_NO_MOUNT, "several raftfs are mounted here; choose one:%s", found.list);
-    snprintf(ctl->mount, sizeof(ctl->mount), "%s", found.here[0] ? found.here : found.last);
-    return check(ctl);
+    char working_dir[CTL_PATH_BYTES];
+    if (ctl->given)
+        return use(ctl, ctl->given);
+    const char *near = ctl->near ? ctl->near : getcwd(working_dir, sizeof(working_dir));
+    const struct mount_entry *here = near ? mounts_containing(near) : NULL;
+    if (!here)
+        return use_the_only_one(ctl);
+    const struct mount_entry *whole = here->root[0] ? mounts_whole(here->device) : here;
+    return whole ? use(ctl, whole->dir) : only_a_part(here);
 }
 
 int ctl_open(const struct ctl *ctl, const char *name, int flags)

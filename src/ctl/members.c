@@ -111,8 +111,6 @@ int ctl_members(const struct ctl *ctl)
         return ctl_list_members(ctl);
     snprintf(what, sizeof(what), "%s %s", ctl->args[0], ctl->args[1]);
     int dir = ctl_open(ctl, ".raft/members", O_PATH | O_DIRECTORY);
-    if (dir < 0 && errno == ENOENT)
-        return ctl_fail(CTL_FAILED, "%s: run this on a node that has a mount", what);
     if (dir < 0)
         return ctl_refused(".raft/members", what, errno);
     ctl_progress("%s …", what);
@@ -120,7 +118,7 @@ int ctl_members(const struct ctl *ctl)
     ctl_progress("%s", "");
     close(dir);
     if (error == 0)
-        return CTL_DONE;
+        return ctl->json ? ctl_list_members(ctl) : CTL_DONE;
     bool explained = strncmp(reply, prefix, strlen(prefix)) == 0 && error != ETIMEDOUT;
     const char *reason = explained ? reply + strlen(prefix) : explain(error);
     return reason ? ctl_fail(CTL_FAILED, "%s: %s", what, reason)

@@ -51,7 +51,7 @@ static const char usage[] =
     "                      directory, or the only one)\n"
     "  -t SECONDS          time limit for wait, lock and restart (default: none) and\n"
     "                      verify (15; none for the scrubs of --deep)\n"
-    "  -o json             print JSON (status, members, watch, get, put, txn, sync)\n"
+    "  -o json             print the result as JSON, with null for what is unknown\n"
     "  --help, --version\n"
     "\n"
     "Exit status: 0 success, 1 failed or refused, 2 usage error, 3 no mount or several mounts,\n"
@@ -213,6 +213,15 @@ static int parse(struct ctl *ctl, char **argv, bool anywhere)
     return status;
 }
 
+/* All that the data directory of a -nomount node can answer. */
+static bool needs_only_status(const struct ctl *ctl, const struct command *command)
+{
+    ctl_command_fn *run = command->run;
+    return run == ctl_status || run == ctl_wait || run == ctl_restart ||
+           (run == ctl_verify && !ctl->deep) ||
+           ((run == ctl_members || run == ctl_watch) && !ctl->args[0] && !ctl->exec);
+}
+
 static int run(struct ctl *ctl, const struct command *command)
 {
     int words = count(ctl->args), least = command->words, most = command->words;
@@ -258,6 +267,8 @@ static int run(struct ctl *ctl, const struct command *command)
         status = ctl_check_volume(ctl);
     if (status == CTL_DONE)
         status = ctl_find_mount(ctl);
+    if (status == CTL_DONE && ctl->is_data_dir && !needs_only_status(ctl, command))
+        return ctl_fail(CTL_FAILED, "%s: run this on a node that has a mount", command->name);
     return status == CTL_DONE ? command->run(ctl) : status;
 }
 
@@ -278,5 +289,8 @@ int main(int argc, char **argv)
     status = parse(&ctl, ctl.args, command->words != ANY);
     if (status != CTL_DONE)
         return status < 0 ? CTL_DONE : status;
-    return run(&ctl, command);
+    status = run(&ctl, command);
+    if (status == CTL_DONE && (fflush(stdout) != 0 || ferror(stdout)))
+        return ctl_fail(CTL_FAILED, "standard output: %s", strerror(errno));
+    return status;
 }

@@ -24,7 +24,8 @@
 #include <unistd.h>
 
 #include "ctl/ctl.h"
-#include "ctl/facts.h"
+#include "ctl/json.h"
+#include "ctl/status_file.h"
 
 enum { POLL_MS = 10, EXIT_MS = 1000, START_TICKS_FIELD = 22 };
 
@@ -164,6 +165,27 @@ static int await_outcome(const struct ctl *ctl, int daemon, const struct facts *
     return has_exited(daemon, error ? EXIT_MS : 0) ? ESRCH : error;
 }
 
+/* A daemon of 0.2.0 does not know whether its conf file was edited. */
+static void print_success(const struct ctl *ctl, const struct facts *before,
+                          const struct facts *after)
+{
+    const char *name = facts_get(before, "id"), *conf_error = facts_get(after, "conf_error");
+    bool has_error = *conf_error && strcmp(conf_error, "-") != 0;
+    if (has_error)
+        ctl_fail(CTL_DONE, "warning: %s", conf_error);
+    if (!ctl->json) {
+        printf("restarted %s: raftfs %s to %s\n", name, facts_get(before, "version"),
+               facts_get(after, "version"));
+        return;
+    }
+    json_begin_object(NULL);
+    json_add_string("id", name);
+    json_add_string("old_version", facts_get(before, "version"));
+    json_add_string("version", facts_get(after, "version"));
+    json_add_string("conf_error", has_error ? conf_error : NULL);
+    json_end_object();
+}
+
 static int report(const struct ctl *ctl, int error, const struct facts *before,
                   const struct facts *after)
 {
@@ -182,19 +204,21 @@ static int report(const struct ctl *ctl, int error, const struct facts *before,
     if (!differs(before, after, "restarts"))
         return ctl_fail(CTL_FAILED, "%s was not restarted, and keeps serving: %s", name,
                         facts_get(after, "restart_error"));
-    printf("restarted %s: raftfs %s to %s\n", name, facts_get(before, "version"),
-           facts_get(after, "version"));
+    print_success(ctl, before, after);
     return CTL_DONE;
 }
 
 int ctl_restart(const struct ctl *ctl)
 {
-    static struct facts before;
-    int daemon = -1, error = read_status(ctl, &before);
-    if (error)
-        return ctl_fail(CTL_FAILED, "%s/.status: %s", ctl->mount, strerror(error));
-    const char *name = facts_get(&before, "id");
-    if (!*facts_get(&before, "restarts"))
+    static struct status_file file;
+    file.ctl = ctl;
+    int daemon = -1, status = status_file_read(&file);
+    if (status != CTL_DONE)
+        return status;
+    close(file.fd);
+    const struct facts *before = &file.facts;
+    const char *name = facts_get(before, "id");
+    if (!*facts_get(before, "restarts"))
         return ctl_fail(CTL_FAILED,
                         "restart %s: its daemon is too old to restart in place, so no signal was "
                         "sent. Stop it and start the new version",
@@ -203,11 +227,11 @@ int ctl_restart(const struct ctl *ctl)
         mmap(NULL, sizeof(*after), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     if (after == MAP_FAILED)
         return ctl_fail(CTL_FAILED, "restart %s: %s", name, strerror(errno));
-    int status = signal_daemon(&before, &daemon);
+    status = signal_daemon(before, &daemon);
     if (status != CTL_DONE)
         return status;
     ctl_progress("restarting %s …", name);
-    error = await_outcome(ctl, daemon, &before, after);
+    int error = await_outcome(ctl, daemon, before, after);
     ctl_progress("%s", "");
-    return report(ctl, error, &before, after);
+    return report(ctl, error, before, after);
 }

@@ -1,8 +1,5 @@
 /* SPDX-License-Identifier: MIT */
 /* show.c - the cluster as one of its nodes sees it: a table for people, JSON for programs. */
-#include <errno.h>
-#include <fcntl.h>
-#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,8 +7,8 @@
 #include <unistd.h>
 
 #include "ctl/ctl.h"
-#include "ctl/facts.h"
 #include "ctl/json.h"
+#include "ctl/status_file.h"
 
 enum { REFRESH_MS = 1000 };
 
@@ -25,7 +22,7 @@ static bool is_among(const char *key, const char *const *list)
 }
 
 /* .status writes what is unknown or absent as "-", "unknown" or -1. */
-static void put_pair(const char *key, const char *value)
+void ctl_add_json_fact(const char *key, const char *value)
 {
     /* These are text even where they consist of digits, or are a node's name. */
     static const char *const texts[] = {"id", "leader", "cluster", "version", "fingerprint", NULL};
@@ -49,7 +46,7 @@ static void put_other_words(const char *line)
     for (char *word = strtok_r(copy, " ", &save); word; word = strtok_r(NULL, " ", &save)) {
         char *value = word, *key = strsep(&value, "=");
         if (value && !is_among(key, known))
-            put_pair(key, value);
+            ctl_add_json_fact(key, value);
     }
 }
 
@@ -85,8 +82,8 @@ static void put_member(struct facts_member *m)
     put_count("lag", (uint64_t)m->lag, m->lag >= 0 && m->up);
     put_count("tree_index", m->tree_index, m->tree_index > 0);
     json_add_string("fingerprint", m->fingerprint[0] ? m->fingerprint : NULL);
-    put_pair("agrees", m->agrees[0] && m->up ? m->agrees : "unknown");
-    put_pair("scrub", m->scrub[0] && m->up ? m->scrub : "unknown");
+    ctl_add_json_fact("agrees", m->agrees[0] && m->up ? m->agrees : "unknown");
+    ctl_add_json_fact("scrub", m->scrub[0] && m->up ? m->scrub : "unknown");
     put_other_words(m->line);
     put_other_words(m->replica);
     json_end_object();
@@ -105,7 +102,7 @@ static void put_all(const struct facts *f)
 {
     json_begin_object(NULL);
     for (int i = 0; i < f->count && strncmp(f->all[i].key, "member.", 7) != 0; i++)
-        put_pair(f->all[i].key, f->all[i].value);
+        ctl_add_json_fact(f->all[i].key, f->all[i].value);
     put_members("members", f);
     json_end_object();
 }
@@ -157,63 +154,60 @@ static void print_all(const struct facts *f)
 
 /* ---- Commands ---- */
 
-static int read_status(const struct ctl *ctl, int *fd, struct facts *f)
+static struct status_file file;
+
+static int read_status(const struct ctl *ctl)
 {
-    *fd = ctl_open(ctl, ".status", O_RDONLY);
-    if (*fd >= 0 && facts_read(*fd, f))
-        return CTL_DONE;
-    return ctl_fail(CTL_FAILED, "%s/.status: %s", ctl->mount, strerror(errno));
+    file.ctl = ctl;
+    return status_file_read(&file);
 }
 
 int ctl_status(const struct ctl *ctl)
 {
-    static struct facts facts;
-    int fd, status = read_status(ctl, &fd, &facts);
+    int status = read_status(ctl);
     if (status != CTL_DONE)
         return status;
-    (ctl->json ? put_all : print_all)(&facts);
-    return strcmp(facts_get(&facts, "health"), "ok") == 0 ? CTL_DONE : CTL_UNHEALTHY;
+    (ctl->json ? put_all : print_all)(&file.facts);
+    return strcmp(facts_get(&file.facts, "health"), "ok") == 0 ? CTL_DONE : CTL_UNHEALTHY;
 }
 
 int ctl_list_members(const struct ctl *ctl)
 {
-    static struct facts facts;
     struct facts_member m;
-    int fd, status = read_status(ctl, &fd, &facts);
+    int status = read_status(ctl);
     if (status != CTL_DONE)
         return status;
     if (ctl->json) {
-        put_members(NULL, &facts);
+        put_members(NULL, &file.facts);
         return CTL_DONE;
     }
-    for (int k = 0; facts_member(&facts, k, &m); k++)
+    for (int k = 0; facts_member(&file.facts, k, &m); k++)
         printf("%s %s %s\n", m.name, m.address, m.voter ? "voter" : "nonvoter");
     return CTL_DONE;
 }
 
-static void await_change(int fd, int at_most_ms)
+int ctl_print_json_status(const struct ctl *ctl)
 {
-    struct pollfd p = {.fd = fd, .events = POLLPRI};
-    poll(&p, 1, at_most_ms);
+    int status = ctl->json ? read_status(ctl) : CTL_DONE;
+    if (ctl->json && status == CTL_DONE)
+        put_all(&file.facts);
+    return status;
 }
 
-/* Prints the status again whenever poll(2) reports a change; advancing indexes do not count. */
+/* Prints the status again whenever it changes; on a mount, advancing indexes do not count. */
 int ctl_watch_status(const struct ctl *ctl)
 {
-    static struct facts facts;
     bool terminal = isatty(STDOUT_FILENO) && !ctl->json;
-    int fd, status = read_status(ctl, &fd, &facts);
-    while (status == CTL_DONE) {
+    int status;
+    while ((status = read_status(ctl)) == CTL_DONE) {
         if (terminal)
             printf("\033[H\033[J");
-        (ctl->json ? put_all : print_all)(&facts);
+        (ctl->json ? put_all : print_all)(&file.facts);
         if (!terminal && !ctl->json)
             putchar('\n');
         if (fflush(stdout) != 0)
             return CTL_FAILED;
-        await_change(fd, terminal ? REFRESH_MS : -1);
-        if (!facts_read(fd, &facts))
-            status = ctl_fail(CTL_FAILED, "%s: %s", ctl->mount, strerror(errno));
+        status_file_await(&file, terminal ? REFRESH_MS : -1);
     }
     return status;
 }
@@ -227,18 +221,18 @@ static double now_s(void)
 
 int ctl_wait(const struct ctl *ctl)
 {
-    static struct facts facts;
     double end_s = now_s() + ctl->timeout_s;
-    int fd, status = read_status(ctl, &fd, &facts);
-    while (status == CTL_DONE && !facts_has_quorum(&facts)) {
+    int status;
+    while ((status = read_status(ctl)) == CTL_DONE && !facts_has_quorum(&file.facts)) {
         double left_s = end_s - now_s();
         if (ctl->timeout_s >= 0 && left_s <= 0)
-            return ctl_fail(CTL_NO_QUORUM, "%s", facts_get(&facts, "health"));
-        ctl_progress("%s", facts_get(&facts, "health"));
-        await_change(fd, ctl->timeout_s >= 0 && left_s < 1 ? (int)(left_s * 1000) + 1 : REFRESH_MS);
-        if (!facts_read(fd, &facts))
-            status = ctl_fail(CTL_FAILED, "%s: %s", ctl->mount, strerror(errno));
+            return ctl_fail(CTL_NO_QUORUM, "%s", facts_get(&file.facts, "health"));
+        ctl_progress("%s", facts_get(&file.facts, "health"));
+        status_file_await(&file, ctl->timeout_s >= 0 && left_s < 1 ? (int)(left_s * 1000) + 1
+                                                                   : REFRESH_MS);
     }
     ctl_progress("%s", "");
+    if (status == CTL_DONE && ctl->json)
+        put_all(&file.facts);
     return status;
 }

@@ -9,8 +9,6 @@
  * Those are stored fingerprints. With --deep every node first scrubs its store: it recomputes its
  * fingerprint from the data (store/scrub.h).
  */
-#include <errno.h>
-#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,7 +17,8 @@
 
 #include "base/text.h"
 #include "ctl/ctl.h"
-#include "ctl/facts.h"
+#include "ctl/json.h"
+#include "ctl/status_file.h"
 
 enum { PATIENCE_S = 15, POLL_MS = 100, ENTRIES_BETWEEN_MARKS = 64, CONNECT_MS = 5000 };
 
@@ -83,17 +82,17 @@ static bool is_scrubbing(struct comparison *c, const struct facts *f, bool await
     return progress.used > 0;
 }
 
-/* False: .status cannot be read, with errno. */
-static bool await_scrubs(const struct ctl *ctl, int fd, struct facts *facts, struct comparison *c)
+static int await_scrubs(struct status_file *file, struct comparison *c)
 {
-    for (uint64_t polls = 0; facts_read(fd, facts); polls++) {
+    int status;
+    for (uint64_t polls = 0; (status = status_file_read(file)) == CTL_DONE; polls++) {
         double waited_s = (double)polls * POLL_MS / 1000;
-        bool timed_out = ctl->timeout_s >= 0 && waited_s >= ctl->timeout_s;
-        if (!is_scrubbing(c, facts, waited_s < PATIENCE_S) || timed_out)
-            return true;
+        bool timed_out = file->ctl->timeout_s >= 0 && waited_s >= file->ctl->timeout_s;
+        if (!is_scrubbing(c, &file->facts, waited_s < PATIENCE_S) || timed_out)
+            break;
         usleep(POLL_MS * 1000);
     }
-    return false;
+    return status;
 }
 
 /* ---- Fingerprints ---- */
@@ -154,6 +153,28 @@ static void print(const struct ctl *ctl, const struct comparison *c)
     fflush(stdout);
 }
 
+static void print_json(const struct comparison *c)
+{
+    json_begin_array(NULL);
+    for (const struct compared *m = c->all; m < c->all + c->count; m++) {
+        json_begin_object(NULL);
+        json_add_string("name", m->name);
+        json_add_bool("up", m->up);
+        if (is_known(m)) {
+            json_add_number("index", m->index);
+            json_add_bool("same_tree", strcmp(m->agrees, "yes") == 0);
+        } else {
+            json_add_null("index");
+            json_add_null("same_tree");
+        }
+        json_add_string("fingerprint", is_known(m) ? m->fingerprint : NULL);
+        json_add_string("scrub", has_result(m) ? m->scrub : NULL);
+        json_end_object();
+    }
+    json_end_array();
+    fflush(stdout);
+}
+
 static int judge(const struct ctl *ctl, const struct comparison *c)
 {
     int differ = 0, unknown = 0;
@@ -194,30 +215,37 @@ static uint64_t index_to_cover(const struct facts *f)
 
 int ctl_verify(const struct ctl *ctl)
 {
-    static struct facts facts;
+    static struct status_file file;
     static struct comparison comparison;
-    double timeout_s = ctl->timeout_s < 0 ? PATIENCE_S : ctl->timeout_s;
+    /* A -nomount node's file may be as old as the default. */
+    double timeout_s = ctl->timeout_s < 0 ? PATIENCE_S * (1 + ctl->is_data_dir) : ctl->timeout_s;
     int status =
         ctl->deep ? ctl_admin_request(ctl, ".raft/scrub", "now", "start a scrub") : CTL_DONE;
-    if (status != CTL_DONE)
-        return status;
-    int fd = ctl_open(ctl, ".status", O_RDONLY), open = 1;
-    bool answers = fd >= 0 && (ctl->deep ? await_scrubs(ctl, fd, &facts, &comparison)
-                                         : facts_read(fd, &facts));
-    uint64_t since_index = answers ? index_to_cover(&facts) : 0;
-    for (int turns = (int)(timeout_s * 1000 / POLL_MS) + 1; answers && turns > 0; turns--) {
-        open = compare(ctl, &comparison, &facts, since_index);
+    file.ctl = ctl;
+    if (status == CTL_DONE)
+        status = ctl->deep ? await_scrubs(&file, &comparison) : status_file_read(&file);
+    if (status == CTL_DONE && ctl->is_data_dir) { /* it must cover what is applied by now */
+        status_file_await(&file, -1);
+        status = status_file_read(&file);
+    }
+    uint64_t since_index = index_to_cover(&file.facts);
+    for (int turns = (int)(timeout_s * 1000 / POLL_MS) + 1; status == CTL_DONE && turns > 0;
+         turns--) {
+        int open = compare(ctl, &comparison, &file.facts, since_index);
         if (open == 0)
             break;
         ctl_progress("%d of %d nodes still to be compared …", open, comparison.count);
         usleep(POLL_MS * 1000);
-        answers = facts_read(fd, &facts);
+        status = status_file_read(&file);
     }
     ctl_progress("%s", "");
-    if (!answers)
-        return ctl_fail(CTL_FAILED, "%s/.status: %s", ctl->mount, strerror(errno));
+    if (status != CTL_DONE)
+        return status;
     if (comparison.count == 0)
         return ctl_fail(CTL_FAILED, "this node is not a member yet; run raftfsctl wait first");
-    print(ctl, &comparison);
+    if (ctl->json)
+        print_json(&comparison);
+    else
+        print(ctl, &comparison);
     return judge(ctl, &comparison);
 }

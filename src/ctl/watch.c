@@ -17,7 +17,10 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/escape.h"
 #include "ctl/ctl.h"
+#include "ctl/json.h"
+#include "ctl/mounts.h"
 
 enum { TEXT_BYTES = 256 * 1024 };
 
@@ -56,6 +59,17 @@ static int check_dirs(const char *path, size_t mount_bytes)
     return CTL_DONE;
 }
 
+/* Replaces a path in a bind mount of this node by the same file's path in `mount`. */
+static void leave_bind_mount(char path[PATH_MAX], const char *mount)
+{
+    char moved[PATH_MAX];
+    const struct mount_entry *from = mounts_containing(path), *to = mounts_containing(mount);
+    if (from && to && from->device == to->device &&
+        snprintf(moved, sizeof(moved), "%s%s%s", mount, from->root, path + strlen(from->dir)) <
+            PATH_MAX)
+        memcpy(path, moved, sizeof(moved));
+}
+
 /* The path as events have it: from the root, without a trailing slash; "" for the root. */
 static int path_in_mount(const struct ctl *ctl, char out[PATH_MAX])
 {
@@ -67,6 +81,7 @@ static int path_in_mount(const struct ctl *ctl, char out[PATH_MAX])
     snprintf(given, sizeof(given), "%s%s%s", absolute ? "" : mount, absolute ? "" : "/", name);
     if (!resolve(given, out))
         return ctl_fail(CTL_FAILED, "%s: %s", given, strerror(errno));
+    leave_bind_mount(out, mount);
     if (!ctl_is_beneath(out, mount))
         return ctl_fail(CTL_FAILED, "%s is not in the raftfs at %s", name, ctl->mount);
     if (access(out, F_OK) != 0)
@@ -122,6 +137,28 @@ static bool is_wanted(const char *line, const char *path)
     return at ? concerns(at, path) : strncmp(line, "compacted ", 10) == 0;
 }
 
+/* Changes the line. */
+static void print_json(char *line)
+{
+    const char *first = strsep(&line, " "), *second = strsep(&line, " "),
+               *node = strsep(&line, " ");
+    size_t bytes = line ? strlen(line) : 0;
+    bool is_directory = bytes && line[bytes - 1] == '/';
+    bytes -= is_directory && bytes > 1;
+    if (line)
+        escape_decode(line, &bytes);
+    json_begin_object(NULL);
+    ctl_add_json_fact("index", node ? first : second);
+    json_add_string("kind", node ? second : first);
+    json_add_string("node", node && strcmp(node, "-") != 0 ? node : NULL);
+    json_add_bytes("path", line, bytes);
+    if (line)
+        json_add_bool("is_directory", is_directory);
+    else
+        json_add_null("is_directory");
+    json_end_object();
+}
+
 static void run(const char *command)
 {
     int status = system(command); /* meanwhile only the command gets the terminal's signals */
@@ -144,7 +181,9 @@ static size_t take_lines(const struct ctl *ctl, const char *path, char *text)
         *end = '\0';
         bool wanted = is_wanted(line, path);
         any = any || wanted;
-        if (wanted && !ctl->exec)
+        if (wanted && ctl->json)
+            print_json(line);
+        else if (wanted && !ctl->exec)
             puts(line);
     }
     if (any && ctl->exec)
@@ -183,8 +222,8 @@ int ctl_watch(const struct ctl *ctl)
     char path[PATH_MAX];
     if (!ctl->args[0] && !ctl->exec)
         return ctl_watch_status(ctl);
-    if (ctl->json)
-        return ctl_fail(CTL_USAGE, "watch PATH does not support -o json");
+    if (ctl->json && ctl->exec)
+        return ctl_fail(CTL_USAGE, "watch: -o json and --exec both use standard output; give one");
     int status = path_in_mount(ctl, path);
     return status == CTL_DONE ? watch_tree(ctl, path) : status;
 }

@@ -13,7 +13,7 @@ sources = files(
   'snapshot/catchup.c', 'snapshot/compaction.c', 'snapshot/fetching.c', 'snapshot/intake.c',
   'snapshot/rescue.c', 'snapshot/serving.c', 'snapshot/snapshots.c',
   'status/event_lines.c', 'status/health.c', 'status/metrics.c', 'status/status.c',
-  'status/status_files.c', 'status/vitals.c',
+  'status/status_files.c', 'status/status_guard.c', 'status/vitals.c',
 )
 daemon_sources += sources
 node_lib = static_library('node', sources,

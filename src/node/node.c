@@ -327,7 +327,9 @@ static int open_mount(struct node *n, const struct mount_options *options)
 static void reread_keys(struct node *n)
 {
     char why[KEYRING_WHY_BYTES], access[KEYRING_TEXT_BYTES];
-    if (keyring_reread(n->options->keyring, why) < 0) {
+    int status = keyring_reread(n->options->keyring, why);
+    node_check_settings(n);
+    if (status < 0) {
         report_error("keys not reloaded on SIGHUP: %s", why);
         return;
     }
@@ -378,6 +380,8 @@ static void serve(struct node *n, void (*on_serving)(void *ctx), void *ctx)
             n->restarts = node_prepare_restart(n);
         else if (signal < 0)
             node_check_directory(n);
+        if (signal < 0)
+            node_check_settings(n);
     }
     if (n->restarts)
         return;
@@ -451,7 +455,7 @@ static int run_threads(struct node *n, void (*on_serving)(void *ctx), void *ctx)
     node_stop_loop(n);
     bool ended = n->fault == FAULT_FAILED || n->dir.state == DATADIR_REMOVED;
     if (status == 0 && ended)
-        status = -ENOTCONN;
+        status = n->dir.state == DATADIR_REMOVED ? -EIDRM : -ENOTCONN;
     return status == 0 ? joining_check_refusal(&n->joining, n->why) : status;
 }
 
@@ -497,8 +501,8 @@ static int run(struct node *n, void (*on_serving)(void *ctx), void *ctx)
     if (n->snapshots)
         snapshots_close(n->snapshots);
     node_close_loop(n);
-    if (!n->options->mountpoint && !n->restarts)
-        status_files_remove(n);
+    if (!n->options->mountpoint)
+        status_files_stop(n);
     if (n->store)
         store_close(n->store);
     return status;

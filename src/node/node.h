@@ -29,10 +29,11 @@ struct node_options {
     bool special_hidden;
     bool no_lease; /* the leader asks the others before each read */
     uint32_t timeout_ms;
-    uint32_t lock_lease_ms;     /* how long a node may be silent and keep its locks */
-    uint64_t snapshot_entries;  /* applied until the next snapshot; 0: none by itself */
-    struct retention retention; /* of snapshots */
-    uint64_t scrub_interval_ms; /* 0: only on request */
+    uint32_t lock_lease_ms;        /* how long a node may be silent and keep its locks */
+    uint64_t snapshot_entries;     /* applied until the next snapshot; 0: none by itself */
+    struct retention retention;    /* of snapshots */
+    uint64_t scrub_interval_ms;    /* 0: only on request */
+    void (*check_conf_file)(void); /* the main thread calls it every second; or NULL */
 };
 
 enum { NODE_RESTARTS = 1 };
@@ -46,8 +47,8 @@ struct node_handovers {
 /*
  * Runs a node on the calling thread and those it makes, until SIGTERM, SIGINT, SIGUSR2 or an
  * unmount. on_serving is called once the mount answers. Returns 0 after a clean end, NODE_RESTARTS
- * if the successor is to be executed, or a negative errno with a line in `why`. Call it once a
- * process, with no other thread running.
+ * if the successor is to be executed, or a negative errno with a line in `why` (-EIDRM: it was
+ * removed from its cluster). Call it once a process, with no other thread running.
  */
 int node_run(const struct node_options *options, struct node_handovers *handovers,
              void (*on_serving)(void *ctx), void *ctx, char why[NODE_WHY_BYTES]);

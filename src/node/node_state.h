@@ -206,6 +206,9 @@ struct raft_driver_status *node_raft_status(struct node *node);
 /* The health: line of .status. */
 void node_health(struct node *node, const struct raft_driver_status *raft, char out[HEALTH_BYTES]);
 
+/* The main thread: whether the key file and the conf file still say what is in effect. */
+void node_check_settings(struct node *node);
+
 /* Says in the log when the quorum is lost and when it is back; returns when to call again. */
 uint64_t node_watch_quorum(struct node *node, uint64_t now_us);
 

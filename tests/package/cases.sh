@@ -97,6 +97,11 @@ a_skipped_setting_fails() {
     has raftfs@exported ActiveState failed
     [ ! -e /var/lib/raftfs/exported ]
     systemctl reset-failed raftfs@exported
+    printf 'OPTIONS=-nomount -addr 127.0.0.1:8099\n  -key /etc/raftfs/key\n' >/etc/raftfs/wrapped.conf
+    fails systemctl start raftfs@wrapped
+    has raftfs@wrapped ActiveState failed
+    [ ! -e /var/lib/raftfs/wrapped ]
+    systemctl reset-failed raftfs@wrapped
 }
 
 writes_fail_while_a_node_is_down() {

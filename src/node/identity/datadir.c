@@ -251,7 +251,7 @@ static int check_owner(const struct datadir *dir, const char *name, char why[DAT
                  "node %s was removed from its cluster: to rejoin, start it with an empty -data "
                  "directory and -join (%s is kept as it is)",
                  name, dir->path);
-        return -ENOTCONN;
+        return -EIDRM;
     }
     return 0;
 }
@@ -332,6 +332,16 @@ int datadir_open_existing(struct datadir *dir, const char *path, const char *nam
     if (status < 0)
         datadir_close(dir);
     return status;
+}
+
+bool datadir_has_run(const char *path)
+{
+    char why[DATADIR_WHY_BYTES];
+    struct datadir dir = {.path = memory_strdup(path), .lock_fd = -1};
+    int status = load(&dir, why);
+    bool has_run = status == 0 ? dir.boot != 0 : status != -ENOENT;
+    datadir_close(&dir);
+    return has_run;
 }
 
 bool datadir_owner(const char *path, char name[RAFT_NAME_BYTES])

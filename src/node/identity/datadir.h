@@ -56,7 +56,7 @@ struct datadir {
  * Locks the directory, making it if need be, and reads whose it is; an empty one becomes `name`'s,
  * founding or joining. 0, or a negative errno with a line in `why`: -EBUSY
  * (another daemon), -EEXIST (another node's), -EUCLEAN (not readable as an identity), -EPROTO (a
- * newer format), -ENOTCONN (removed from its cluster).
+ * newer format), -EIDRM (removed from its cluster).
  */
 int datadir_open(struct datadir *dir, const char *path, const char *name, const char *address,
                  bool joining, char why[DATADIR_WHY_BYTES]);
@@ -79,6 +79,9 @@ int datadir_open_empty(struct datadir *dir, const char *path, const char *name, 
 int datadir_continue(struct datadir *dir, const char *path, const char *name, int lock_fd,
                      uint64_t boot, char why[DATADIR_WHY_BYTES]);
 void datadir_close(struct datadir *dir);
+
+/* False: its next start is the first as a member, such as of a new or a restored directory. */
+bool datadir_has_run(const char *path);
 
 /* Whose directory that is; false: nobody's, or of one that was removed from its cluster. */
 bool datadir_owner(const char *path, char name[RAFT_NAME_BYTES]);

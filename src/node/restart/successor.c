@@ -18,6 +18,7 @@
 
 #include "base/clock.h"
 #include "base/report.h"
+#include "base/text.h"
 
 #define HANDOVER_VARIABLE "RAFTFS_HANDOVER"
 
@@ -27,6 +28,7 @@ static char binary[2 * PATH_MAX];
 
 /* argv with the preflight's option inserted: name, option, the rest. */
 static char **arguments;
+static char options[1024];
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* of changes of the history */
 static struct restart_history history;
@@ -47,6 +49,34 @@ static uint64_t read_start_ticks(void)
     return at ? strtoull(at, NULL, 10) : 0;
 }
 
+static void describe_options(char **words)
+{
+    static const char plain[] =
+        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_+=:,./@%";
+    struct text t = {.out = options, .bytes = sizeof(options)};
+    for (char **word = words; *word; word++) {
+        const char *quote = **word && strspn(*word, plain) == strlen(*word) ? "" : "'";
+        text_add(&t, "%s%s", t.used ? " " : "", quote);
+        for (const char *at = *word; *at; at++)
+            if (*at == '\'')
+                text_add(&t, "'\\''");
+            else
+                text_add(&t, "%c", (unsigned char)*at < ' ' ? '?' : *at);
+        text_add(&t, "%s", quote);
+    }
+    if (t.used < t.bytes - 1)
+        return;
+    t.used -= strlen("...");
+    while ((options[t.used] & 0xc0) == 0x80 && t.used > 0) /* not within a UTF-8 sequence */
+        t.used--;
+    text_add(&t, "...");
+}
+
+const char *successor_options(void)
+{
+    return options;
+}
+
 /* Symlinks stay unresolved: an upgrade may point one elsewhere. */
 void successor_init(int argc, char **argv)
 {
@@ -59,6 +89,7 @@ void successor_init(int argc, char **argv)
     arguments[1] = memory_strdup(SUCCESSOR_PREFLIGHT);
     for (int i = 1; i < argc; i++)
         arguments[i + 1] = memory_strdup(argv[i]);
+    describe_options(arguments + 2);
 }
 
 /* The daemon forks to the background after successor_init(). */

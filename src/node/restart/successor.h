@@ -46,6 +46,9 @@ void successor_exec(struct handover *h) __attribute__((noreturn));
 /* Logs and counts a restart that did not happen. */
 void successor_note_failure(const char *why);
 
+/* The arguments as one line, quoted as for a shell; a very long one ends with "...". Any thread. */
+const char *successor_options(void);
+
 /* For .status. */
 struct restart_history {
     uint64_t pid, pid_start_ticks; /* which together identify the process, also after pid reuse */

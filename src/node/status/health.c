@@ -72,7 +72,7 @@ static bool add_members(struct text *t, const struct raft_driver_status *raft, i
         const struct raft_driver_member_status *m = &raft->members[i];
         if (!is_so(m))
             continue;
-        if (named && t->used > HEALTH_BYTES / 3)
+        if (named && t->used > HEALTH_BYTES / 6)
             more++;
         else
             text_add(t, "%s%s at %s", named++ ? ", " : "", m->member.name, m->member.address);
@@ -423,6 +423,11 @@ void health_describe(const struct health_facts *facts, char out[HEALTH_BYTES])
     struct text t = {.out = out, .bytes = HEALTH_BYTES};
     for (size_t i = 0; i < sizeof(faults) / sizeof(faults[0]); i++)
         if (faults[i](facts, &t))
-            return;
-    text_add(&t, "ok");
+            break;
+    if (facts->conf_file)
+        text_add(&t, "%s%s", t.used ? ". Also: " : "", facts->conf_file);
+    if (facts->key_file)
+        text_add(&t, "%s%s", t.used ? ". Also: " : "", facts->key_file);
+    if (t.used == 0)
+        text_add(&t, "ok");
 }

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * health.h - the `health:` line of .status: `ok`, or the most urgent thing that a person should
- * look at, in words that say what to do.
+ * look at, in words that say what to do. Settings that are not in effect are always added, since
+ * they may be its cause.
  *
  * It is derived from facts whenever it is read; nothing is set when a fault begins or cleared when
  * it ends. A new kind of fault is a fact here and a row in the table of health.c. Pure: waits for
@@ -16,7 +17,7 @@
 #include "node/repair/scrub_state.h"
 #include "raft/driver/member_details.h"
 
-enum { HEALTH_BYTES = 1024 };
+enum { HEALTH_BYTES = 2048 };
 
 struct health_facts {
     const struct raft_net_identity *self;
@@ -43,7 +44,8 @@ struct health_facts {
     bool outvoted;                        /* repair/divergence.h */
     struct scrub_state scrub;
     struct mount_stuck stuck;
-    const char *degraded; /* the line of base/degraded.h; or NULL */
+    const char *degraded;             /* the line of base/degraded.h; or NULL */
+    const char *conf_file, *key_file; /* the lines of base/misconfig.h; or NULL */
 };
 
 /* One line without a newline. */

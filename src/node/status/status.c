@@ -7,6 +7,7 @@
 #include <time.h>
 
 #include "base/build.h"
+#include "base/misconfig.h"
 #include "base/text.h"
 
 const char *status_role(const struct raft_driver_status *raft)
@@ -143,6 +144,13 @@ static void add_restarts(struct text *t, const struct restart_history *history)
     text_add(t, "restart_error: %s\n", history->error[0] ? history->error : "-");
 }
 
+static void add_settings(struct text *t)
+{
+    char text[MISCONFIG_BYTES];
+    text_add(t, "options: %s\n", successor_options());
+    text_add(t, "conf_error: %s\n", misconfig_get(MISCONFIG_CONF_FILE, text) ? text : "-");
+}
+
 size_t status_format(const struct status_source *source, char *out, size_t out_bytes)
 {
     const struct raft_driver_status *raft = source->raft;
@@ -172,6 +180,7 @@ size_t status_format(const struct status_source *source, char *out, size_t out_b
     add_scrub(&t, &source->scrub);
     text_add(&t, "stored_bytes: %" PRIu64 "\n", store_stored_bytes(source->replica));
     add_restarts(&t, &source->restart);
+    add_settings(&t);
     for (uint32_t i = 0; i < raft->member_count; i++)
         if (!is_successor(raft, i))
             add_member(&t, source, i);

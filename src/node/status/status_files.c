@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "node/status/status_files.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -8,13 +9,14 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/crc32c.h"
 #include "base/memory.h"
 #include "base/report.h"
 #include "fuse/request/op_stats.h"
 #include "node/alarm.h"
 #include "node/node_state.h"
 
-enum { EVERY_MS = 15 * 1000, SOON_MS = 500, METRICS_BYTES = 1024 * 1024 };
+enum { EVERY_MS = 15 * 1000, CHECK_MS = 1000, SOON_MS = 500, METRICS_BYTES = 1024 * 1024 };
 
 /* 0 or a negative errno. */
 static int write_text(const char *path, const char *text)
@@ -89,36 +91,66 @@ static void make_texts(struct node *n)
     f->work.data = n;
 }
 
+/* Changes with the keys and with the health, but not with the durations that this counts. */
+static uint32_t gist_of(struct node *n)
+{
+    char health[HEALTH_BYTES];
+    struct raft_driver_status *raft = node_raft_status(n);
+    node_health(n, raft, health);
+    memory_free(raft);
+    uint32_t gist = (uint32_t)keyring_version(n->options->keyring);
+    for (const char *at = health; *at; at++)
+        if (!isdigit((unsigned char)*at))
+            gist = crc32c(gist, at, 1);
+    return gist;
+}
+
 static void on_timer(uv_timer_t *timer)
 {
     struct node *n = timer->data;
     struct status_files *f = &n->status_files;
-    if (!f->writes && !n->closing) {
-        make_texts(n);
-        uv_queue_work(&n->loop, &f->work, write_files, on_written);
-    }
-    alarm_within(timer, on_timer, EVERY_MS);
+    alarm_within(timer, on_timer, CHECK_MS);
+    if (f->writes || n->closing)
+        return;
+    uint32_t gist = gist_of(n);
+    if (gist == f->gist && uv_now(&n->loop) < f->due_ms)
+        return;
+    f->gist = gist;
+    f->due_ms = uv_now(&n->loop) + EVERY_MS;
+    make_texts(n);
+    uv_queue_work(&n->loop, &f->work, write_files, on_written);
 }
 
 void status_files_start(struct node *n)
 {
+    struct status_files *f = &n->status_files;
+    int status = make_directory(n);
+    if (status == 0)
+        status = status_guard_start(&f->guard, n->dir.path, n->options->name);
+    if (status < 0)
+        report_warn("cannot start the status guard (/bin/sh): %s. If this daemon is killed, "
+                    "%s/.status will not say so",
+                    strerror(-status), n->dir.path);
     make_texts(n);
-    write_files(&n->status_files.work);
-    on_written(&n->status_files.work, 0);
+    write_files(&f->work);
+    on_written(&f->work, 0);
     /* By then it may know why it cannot join. */
-    alarm_within(&n->status_files.timer, on_timer, SOON_MS);
+    alarm_within(&f->timer, on_timer, SOON_MS);
 }
 
 void status_files_changed(struct node *n)
 {
-    if (!n->options->mountpoint && n->running && !n->closing)
-        alarm_within(&n->status_files.timer, on_timer, SOON_MS);
+    if (n->options->mountpoint || !n->running || n->closing)
+        return;
+    n->status_files.due_ms = 0;
+    alarm_within(&n->status_files.timer, on_timer, SOON_MS);
 }
 
-void status_files_remove(struct node *n)
+void status_files_stop(struct node *n)
 {
     static const char *const names[] = {".status", ".raft/metrics", ".raft"};
-    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+    status_guard_stop(&n->status_files.guard);
+    for (size_t i = 0; !n->restarts && i < sizeof(names) / sizeof(names[0]); i++) {
         char path[NODE_PATH_BYTES];
         node_path(n, names[i], path);
         remove(path);

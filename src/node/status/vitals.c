@@ -3,12 +3,14 @@
  * vitals.c - collects the facts for the `health:` line, and logs the loss and return of the quorum.
  * An election does not count as a loss: that takes a few seconds without a leader.
  */
+#include <errno.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "base/clock.h"
 #include "base/degraded.h"
 #include "base/memory.h"
+#include "base/misconfig.h"
 #include "base/report.h"
 #include "node/node_state.h"
 #include "store/snapshot/evict.h"
@@ -40,6 +42,22 @@ static uint64_t no_leader_ms(struct node *n, uint64_t now_us)
     return since_us && since_us < now_us ? (now_us - since_us) / 1000 : 0;
 }
 
+/* ---- Settings ---- */
+
+void node_check_settings(struct node *n)
+{
+    char why[KEYRING_WHY_BYTES], text[MISCONFIG_BYTES] = "";
+    int status = keyring_check(n->options->keyring, why);
+    if (status < 0)
+        snprintf(text, sizeof(text), "%s%s", why,
+                 status == -ESTALE ? ": send SIGHUP (systemctl reload)"
+                                   : ". The old keys stay in use, but the next start will fail");
+    if (misconfig_set(MISCONFIG_KEY_FILE, text) && status < 0)
+        report_warn("%s", text);
+    if (n->options->check_conf_file)
+        n->options->check_conf_file();
+}
+
 /* ---- The line ---- */
 
 static bool store_is_unreadable(uint64_t now_us)
@@ -57,6 +75,7 @@ static const char *former_member_at(const struct node *n, uint64_t now_us)
 void node_health(struct node *n, const struct raft_driver_status *raft, char out[HEALTH_BYTES])
 {
     char why[JOINING_WHY_BYTES] = "", degraded[DEGRADED_BYTES];
+    char conf_file[MISCONFIG_BYTES], key_file[MISCONFIG_BYTES];
     uint64_t now_us = clock_mono_us();
     struct mount *mount = n->mount;
     struct mount_stuck stuck = mount ? mount_stuck(mount, now_us) : (struct mount_stuck){0};
@@ -91,6 +110,8 @@ void node_health(struct node *n, const struct raft_driver_status *raft, char out
             .scrub = scrubber_state(n->integrity.scrubber),
             .no_leader_ms = no_leader_ms(n, now_us),
             .degraded = degraded_describe(degraded) ? degraded : NULL,
+            .conf_file = misconfig_get(MISCONFIG_CONF_FILE, conf_file) ? conf_file : NULL,
+            .key_file = misconfig_get(MISCONFIG_KEY_FILE, key_file) ? key_file : NULL,
             .stuck = stuck},
         out);
 }

@@ -16,7 +16,8 @@
 enum { FILE_BYTES = 64 * 1024 };
 
 struct keyring {
-    char *path; /* NULL: no file */
+    char *path;             /* NULL: no file */
+    atomic_bool is_regular; /* that file, when the keys were read */
     atomic_uint_fast64_t version;
     pthread_mutex_t lock;
     struct keys keys;
@@ -74,13 +75,44 @@ int keyring_reread(struct keyring *ring, char why[KEYRING_WHY_BYTES])
     int fd = open(ring->path, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return fail(-errno, ring->path, strerror(errno), why);
+    struct stat st;
     int status = read_file(ring->path, fd, &keys, why);
+    bool is_regular = fstat(fd, &st) == 0 && S_ISREG(st.st_mode);
     close(fd);
     if (status == 0) {
+        ring->is_regular = is_regular;
         pthread_mutex_lock(&ring->lock);
         ring->keys = keys;
         pthread_mutex_unlock(&ring->lock);
         ring->version++;
+    }
+    explicit_bzero(&keys, sizeof(keys));
+    return status;
+}
+
+static bool are_in_use(struct keyring *ring, const struct keys *keys)
+{
+    pthread_mutex_lock(&ring->lock);
+    bool same = keys->count == ring->keys.count &&
+                memcmp(keys->list, ring->keys.list, keys->count * sizeof(keys->list[0])) == 0;
+    pthread_mutex_unlock(&ring->lock);
+    return same;
+}
+
+int keyring_check(struct keyring *ring, char why[KEYRING_WHY_BYTES])
+{
+    struct keys keys = {0};
+    if (!ring->is_regular)
+        return 0;
+    int fd = open(ring->path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    if (fd < 0)
+        return fail(-errno, ring->path, strerror(errno), why);
+    int status = read_file(ring->path, fd, &keys, why);
+    close(fd);
+    if (status == 0 && !are_in_use(ring, &keys)) {
+        snprintf(why, KEYRING_WHY_BYTES, "the key file %s was edited, but not reloaded",
+                 ring->path);
+        status = -ESTALE;
     }
     explicit_bzero(&keys, sizeof(keys));
     return status;

@@ -24,6 +24,12 @@ void keyring_close(struct keyring *ring);
 /* As keyring_open(); it is also an error if there is no file. */
 int keyring_reread(struct keyring *ring, char why[KEYRING_WHY_BYTES]);
 
+/*
+ * Whether the file still gives the keys in use: 0; -ESTALE if it has others; or why it would be
+ * refused. Not 0: a line in `why`. A pipe is not read again, and passes.
+ */
+int keyring_check(struct keyring *ring, char why[KEYRING_WHY_BYTES]);
+
 /* Copies the keys; returns their version, which grows with each change. */
 uint64_t keyring_get(struct keyring *ring, struct keys *keys);
 uint64_t keyring_version(const struct keyring *ring);

@@ -234,7 +234,7 @@ int raft_net_init(struct raft_net **out, uv_loop_t *loop, const struct raft_net_
     net->run = (struct raft_net_run){.boot_id = identity->boot_id, .level = LEVEL_HIGHEST};
     snprintf(net->run.build, sizeof(net->run.build), "%s",
              identity->build ? identity->build : RAFTFS_VERSION);
-    net->keys.count = 1; /* `none`, unless there are others */
+    net->keys.count = net->details.keys.count = 1; /* `none`, unless there are others */
     take_keys(net);
     init_handles(net);
     const char *listen = identity->listen[0] ? identity->listen : identity->address;

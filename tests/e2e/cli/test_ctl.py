@@ -41,6 +41,7 @@ def test_the_whole_cluster(three):
     assert seen["id"] == one.name and seen["health"] == "ok" and isinstance(seen["term"], int)
     assert [m["name"] for m in seen["members"]] == [n.name for n in three.nodes]
     assert all(m["up"] == "yes" for m in seen["members"]), seen
+    assert seen["members"][0]["key_ids"] == ["none"]
     assert all(m["lag"] >= 0 for m in json.loads(done("members", "-o", "json", node=leader)))
     members = "".join(f"{n.name} {n.address} voter\n" for n in three.nodes)
     assert done("members", node=three_) == members

@@ -1,10 +1,13 @@
 # SPDX-License-Identifier: MIT
 """A node that mounts nothing votes and stores like any other, and shows how it is in its directory."""
+import json
 import os
 import subprocess
 
-from commands import CTL
+from cluster import PATIENCE_S
+from commands import CTL, ctl_json, fails
 from machine import run_on_machine
+from web import until
 
 
 def add_unmounted(cluster, join=None):
@@ -53,6 +56,46 @@ def test_its_status(cluster):
     node.hear("serves")
     node.stop()
     assert not os.path.exists(status) and not os.path.exists(metrics)
+
+
+def read(path):
+    with open(path) as f:
+        return f.read()
+
+
+def test_its_files_say_that_it_was_killed(cluster):
+    node = add_unmounted(cluster)
+    assert ctl_json(node.data, "wait")["quorum"] == "yes 1/1"
+    assert ctl_json(node.data, "restart")["id"] == node.name
+    with subprocess.Popen([CTL, "-m", node.data, "-o", "json", "watch"], stdout=subprocess.PIPE) as watch:
+        try:
+            assert json.loads(watch.stdout.readline())["restarts"] == 1
+            node.kill()
+            assert watch.wait(PATIENCE_S) == 3
+        finally:
+            watch.kill()
+    for command in "status", "wait", "verify", "restart":
+        fails([CTL, "-m", node.data, command], 3, "has exited")
+    until("its end", lambda: read(f"{node.data}/.status"),
+          lambda text: "health: the daemon has exited" in text)
+    assert read(f"{node.data}/.raft/metrics") == ""
+
+    node.restart()
+    ctl_json(node.data, "wait")
+    node.pause()
+    os.utime(f"{node.data}/.status", (0, 0))  # as if that had been long ago
+    fails([CTL, "-m", node.data, "status"], 3, "stalled")
+
+
+def test_the_documented_upgrade_ends(cluster):
+    cluster.start(1)
+    node = add_unmounted(cluster, cluster.nodes[0].address)
+    cluster.nodes[0].wait_quorum(2)
+    for _ in range(2):
+        ctl_json(node.data, "restart")
+        assert ctl_json(node.data, "wait", "-t", str(PATIENCE_S))["quorum"].startswith("yes")
+    for command in ["lead", "node1"], ["get", "lock"], ["verify", "--deep"], ["members", "remove", "node1"]:
+        fails([CTL, "-m", node.data, *command], 1, "on a node that has a mount")
 
 
 def test_its_unit():

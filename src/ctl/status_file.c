@@ -1,0 +1,81 @@
+/* SPDX-License-Identifier: MIT */
+#include "ctl/status_file.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+/* A running -nomount node rewrites the file every 15 seconds. */
+enum { SILENT_S = 60, POLL_MS = 100 };
+
+/* Only a user who may open DIR/lock can tell so. Others go by the file's text and age. */
+static bool is_unlocked(const struct ctl *ctl)
+{
+    int fd = ctl_open(ctl, "lock", O_RDONLY);
+    bool unlocked = fd >= 0 && flock(fd, LOCK_SH | LOCK_NB) == 0;
+    if (fd >= 0)
+        close(fd);
+    return unlocked;
+}
+
+/* As node/status/status_guard.h leaves it, which empties it first. */
+static bool is_void(const struct facts *facts)
+{
+    static const char exited[] = "the daemon has exited";
+    return facts->count == 0 || strncmp(facts_get(facts, "health"), exited, strlen(exited)) == 0;
+}
+
+static bool is_old(int fd)
+{
+    struct stat st;
+    return fstat(fd, &st) == 0 && time(NULL) > st.st_mtime + SILENT_S;
+}
+
+static int has_exited(const struct ctl *ctl)
+{
+    return ctl_fail(CTL_NO_MOUNT, "the daemon of %s has exited: start it again", ctl->mount);
+}
+
+int status_file_read(struct status_file *f)
+{
+    const struct ctl *ctl = f->ctl;
+    if (f->is_open && ctl->is_data_dir)
+        close(f->fd);
+    if (!f->is_open || ctl->is_data_dir)
+        f->fd = ctl_open(ctl, ".status", O_RDONLY);
+    f->is_open = f->fd >= 0;
+    if (!f->is_open && errno == ENOENT && ctl->is_data_dir)
+        return has_exited(ctl);
+    if (!f->is_open || !facts_read(f->fd, &f->facts))
+        return ctl_fail(CTL_FAILED, "%s/.status: %s", ctl->mount, strerror(errno));
+    if (!ctl->is_data_dir)
+        return CTL_DONE;
+    if (is_void(&f->facts) || is_unlocked(ctl))
+        return has_exited(ctl);
+    if (is_old(f->fd))
+        return ctl_fail(CTL_NO_MOUNT, "the daemon of %s has exited, or its disk is stalled",
+                        ctl->mount);
+    return CTL_DONE;
+}
+
+static bool is_outdated(const struct status_file *f)
+{
+    struct stat st;
+    return fstat(f->fd, &st) < 0 || st.st_nlink == 0 || is_old(f->fd) || is_unlocked(f->ctl);
+}
+
+void status_file_await(const struct status_file *f, int at_most_ms)
+{
+    if (!f->ctl->is_data_dir) {
+        poll(&(struct pollfd){.fd = f->fd, .events = POLLPRI}, 1, at_most_ms);
+        return;
+    }
+    for (int64_t waited_ms = 0; (at_most_ms < 0 || waited_ms < at_most_ms) && !is_outdated(f);
+         waited_ms += POLL_MS)
+        poll(NULL, 0, POLL_MS);
+}

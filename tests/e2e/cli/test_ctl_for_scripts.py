@@ -1,0 +1,96 @@
+# SPDX-License-Identifier: MIT
+"""raftfsctl as scripts use it: JSON from every command, and finding the node beside bind mounts."""
+import base64
+import json
+import os
+import select
+import subprocess
+
+from cluster import PATIENCE_S
+from commands import CTL, ctl_json
+from machine import run_on_machine
+
+
+def test_admin_commands_print_json(three, top):
+    one, two, last = three.nodes
+    assert ctl_json(one.mount, "wait")["id"] == one.name
+    assert ctl_json(one.mount, "lead", one.name)["leader"] == one.name
+    assert [m["role"] for m in ctl_json(one.mount, "members", "demote", last.name)][2] == "nonvoter"
+    snapshot = ctl_json(one.mount, "snapshot")
+    assert os.path.getsize(snapshot["file"]) == snapshot["bytes"] and snapshot["index"] > 0
+    backup = ctl_json(one.mount, "backup", f'{top}/"a"\nb')
+    assert os.path.getsize(backup["file"]) == backup["bytes"] and backup["may_be_stale"] is False
+    for stream in "-", "/dev/stdout":
+        piped = subprocess.run([CTL, "-m", one.mount, "-o", "json", "backup", stream], capture_output=True)
+        assert piped.stdout.startswith(b"SQLite") and len(piped.stdout) == backup["bytes"]
+    version = two.status()["version"]
+    assert ctl_json(two.mount, "restart") == {"id": two.name, "old_version": version, "version": version,
+                                              "conf_error": None}
+    last.kill()
+    one.wait("its loss", lambda s: "up=no" in s["replica.node3"] and "up=yes" in s["replica.node2"])
+    rows = ctl_json(one.mount, "verify", "-t", str(PATIENCE_S), statuses=[1])
+    assert [row["same_tree"] for row in rows] == [True, True, None]
+    assert rows[0]["index"] > 0 and (rows[2]["index"], rows[2]["fingerprint"]) == (None, None)
+    with open("/dev/full", "w") as full:
+        r = subprocess.run([CTL, "-m", one.mount, "members"], stdout=full, stderr=subprocess.PIPE, text=True)
+    assert r.returncode == 1 and "No space left" in r.stderr, r
+
+
+def test_events_as_json(cluster):
+    cluster.start(1)
+    node = cluster.nodes[0]
+    with subprocess.Popen([CTL, "-m", node.mount, "-o", "json", "watch", "."], stdout=subprocess.PIPE,
+                          bufsize=0) as watch:
+        try:
+            while not select.select([watch.stdout], [], [], 0.1)[0]:
+                node.write("probe", "v")
+            os.mkdir(node.path('a "b"'))
+            os.symlink("x", node.path("\udcff"))
+            events = [{}]
+            while "path_base64" not in events[-1]:
+                events.append(json.loads(watch.stdout.readline()))
+            assert base64.b64decode(events[-1]["path_base64"]) == b"/\xff"
+            assert events[-2] == {"index": events[-2]["index"], "kind": "create", "node": "node1",
+                                  "path": '/a "b"', "is_directory": True}
+            assert 0 < events[-2]["index"] < events[-1]["index"]
+            ctl_json(node.mount, "restart")
+            lost = json.loads(watch.stdout.readline())
+            assert (lost["kind"], lost["path"], type(lost["index"])) == ("compacted", None, int)
+        finally:
+            watch.kill()
+
+
+def test_beside_bind_mounts():
+    run_on_machine("""
+        is() { test "$(raftfsctl "${@:2}" -o json wait | grep -o '"id":"[^"]*"')" = "\\"id\\":\\"$1\\""; }
+        refused() { if raftfsctl "${@:2}" status 2>/tmp/said; then return 1; fi; grep -- "$1" /tmp/said; }
+        mkdir -p /mnt/raft /mnt/two "/mnt/the app" /mnt/whole
+        raftfs -id node1 /mnt/raft
+        raftfsctl wait
+        mkdir /mnt/raft/app
+        touch /mnt/raft/app/file /mnt/file
+        mount --bind /mnt/raft/app "/mnt/the app"
+        mount --bind /mnt/raft/app/file /mnt/file
+        mount --bind -o ro /mnt/raft /mnt/whole
+        is node1
+        raftfsctl snapshot
+        (cd "/mnt/the app" && is node1 && raftfsctl snapshot)
+        refused "use -m /mnt/raft" -m "/mnt/the app"
+        raftfsctl watch "/mnt/the app" >events &
+        until grep " /app/new" events; do touch /mnt/raft/app/new; sleep 0.1; done
+        kill $!
+
+        raftfs -id node2 -addr 127.0.0.1:8002 /mnt/two
+        refused "several"
+        test "$(grep -c -- '-m /' said)" = 2
+        (cd "/mnt/the app" && is node1)
+        mount -t tmpfs tmpfs /mnt/two
+        is node1
+
+        # In a container, which has only a part, no other node is taken for it.
+        umount /mnt/two
+        unshare --mount bash -euc "$(declare -f refused)
+            umount --lazy /mnt/raft /mnt/whole
+            cd '/mnt/the app'
+            refused 'shows only the part /app'"
+    """)
