@@ -1,10 +1,33 @@
 # Alerts of raftfs for Prometheus: rule_files in prometheus.yml names this file.
 # The health line of .status, on the node that an alert names, says what to do.
+# The rules need a scrape interval of at most 2 minutes. A cluster that is shut down for good is
+# remembered for 30 days: silence its label. One that --restore has replaced is forgotten at once.
 groups:
   - name: raftfs
     rules:
+      # The nodes that report. If the uptime stands still, the metrics are a file that a -nomount
+      # node has left behind, and say nothing of the present. A joining node has no cluster yet.
+      - record: raftfs:node_live
+        expr: >
+          group by (cluster, instance, node) (raftfs_quorum{cluster!="0000000000000000"})
+          unless on (cluster, instance, node) (raftfs_uptime_seconds == raftfs_uptime_seconds offset 2m)
+
+      - record: raftfs:node_seen
+        expr: >
+          group by (cluster, instance, node) (last_over_time(raftfs_quorum{cluster!="0000000000000000"}[30d]))
+
+      # The nodes that should report: the members that a live node lists, and all nodes of a cluster
+      # of which none is live, in it or in another.
+      - record: raftfs:node_expected
+        expr: >
+          (raftfs:node_seen and on (cluster, node)
+            label_replace(raftfs_member_up and on (cluster, node) raftfs:node_live, "node", "$1", "member", "(.*)"))
+          or (raftfs:node_seen unless on (cluster) (raftfs:node_seen and on (instance, node) raftfs:node_live))
+
       - alert: RaftfsNoQuorum
-        expr: max by (cluster) (raftfs_quorum) == 0
+        expr: >
+          group by (cluster) (raftfs:node_live or raftfs:node_expected)
+          unless on (cluster) (raftfs_quorum == 1 and on (cluster, instance, node) raftfs:node_live)
         for: 10s
         labels:
           severity: critical
@@ -12,7 +35,9 @@ groups:
           summary: Cluster {{ $labels.cluster }} has no quorum, so nothing can be written
 
       - alert: RaftfsMemberDown
-        expr: max by (cluster, member) (raftfs_member_up and on (cluster, node) raftfs_role{role="leader"} == 1) == 0
+        expr: >
+          max by (cluster, member) (raftfs_member_up and on (cluster, node)
+            (raftfs_role{role="leader"} == 1 and on (cluster, node) raftfs:node_live)) == 0
         for: 1m
         labels:
           severity: warning
@@ -20,7 +45,7 @@ groups:
           summary: "{{ $labels.member }} cannot be reached by the leader"
 
       - alert: RaftfsMemberBehind
-        expr: raftfs_member_lag_entries > 1000
+        expr: raftfs_member_lag_entries > 1000 and on (cluster, node) raftfs:node_live
         for: 5m
         labels:
           severity: warning
@@ -28,11 +53,12 @@ groups:
           summary: "{{ $labels.member }} is {{ $value }} entries behind"
 
       - alert: RaftfsNodeGone
-        expr: raftfs_info offset 10m unless on (cluster, node) raftfs_info
+        expr: group by (cluster, node) (raftfs:node_expected unless on (cluster, node) raftfs:node_live)
+        for: 1m
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.node }} has stopped reporting: is it mounted?"
+          summary: "{{ $labels.node }} has stopped reporting: is it running?"
 
       - alert: RaftfsDiskStalled
         expr: raftfs_disk_stalled == 1

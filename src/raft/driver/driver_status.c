@@ -4,6 +4,8 @@
 #include "base/memory.h"
 #include "raft/driver/driver_state.h"
 
+enum { STALLED_MS = 3000 }; /* beyond the core's longest adaptive timeout */
+
 raft_id raft_driver_leader(const struct raft_driver *d)
 {
     return raft_leader(d->core);
@@ -76,6 +78,8 @@ static void member_status(struct raft_driver *d, const struct raft_member *m, ui
     if (m->id == d->identity.id) {
         out->match = raft_durable_index(d->core);
         out->contact_ms = 0;
+        /* The core's clock is that of its last step, and an only member has no timer to step it. */
+        out->disk.stalled |= d->disk.waits && since_ms(d->disk.since_us, now_us) >= STALLED_MS;
         out->up = true;
         return;
     }

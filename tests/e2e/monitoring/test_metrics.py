@@ -3,11 +3,11 @@
 import json
 import os
 import re
-import shutil
 import stat
-import subprocess
 
 import pytest
+
+from prometheus import promtool
 
 EXAMPLES = os.path.abspath(f"{os.path.dirname(__file__)}/../../../examples")
 SAMPLE = re.compile(r'(raftfs_\w+)\{((?:\w+="[^"]*",?)*)\} (\S+)')
@@ -111,13 +111,6 @@ def test_it_is_read_as_other_files_are(three):
         assert text.count(series + b" ") == 1 or series.startswith(b"#")
 
 
-def promtool(*argv, text=None):
-    if not shutil.which("promtool"):
-        pytest.skip("promtool is not installed (package prometheus)")
-    r = subprocess.run(["promtool", *argv], input=text, capture_output=True, text=True)
-    assert r.returncode == 0 and not r.stderr, r.stdout + r.stderr
-
-
 def test_promtool_finds_nothing(three):
     three.nodes[0].write("key", "value")
     for node in three.nodes:
@@ -178,6 +171,6 @@ def test_examples_ask_for_what_is_there(cluster):
     there = {key[0] for key in read(cluster.nodes[0])}
     texts = dashboard_queries()
     with open(f"{EXAMPLES}/prometheus-alerts.yml") as f:
-        texts += re.findall(r"expr: (.*)", f.read())
+        texts.append(f.read())
     asked = set(re.findall(r"raftfs_\w+", " ".join(texts)))
     assert len(asked) > 10 and asked <= there, asked - there

@@ -1,0 +1,207 @@
+# SPDX-License-Identifier: MIT
+"""Each alert of examples/prometheus-alerts.yml, evaluated by promtool on metrics of real failures.
+
+A Recording reads the nodes' metrics as node_exporter would. Time is compressed: each scrape counts as
+a minute.
+"""
+import concurrent.futures
+import contextlib
+import json
+import os
+import re
+import shutil
+import time
+
+import pytest
+
+from cluster import RAFTFS, run, write_until_done
+from commands import SOURCE, ctl_json
+from disks import MIB, small_disks
+from faults import FaultyDisk
+from prometheus import promtool
+
+RULES = f"{SOURCE}/examples/prometheus-alerts.yml"
+
+
+class Recording:
+    def __init__(self, cluster):
+        self.cluster = cluster
+        with open(RULES) as f:
+            self.used = set(re.findall(r"raftfs_\w+", f.read()))
+        self.minutes = 0
+        self.series = {}
+        self.expected = []
+
+    def scrape(self, minutes=1):
+        for _ in range(minutes):
+            time.sleep(0.002)  # an uptime is in milliseconds
+            for node in self.cluster.nodes:
+                directory = node.data if "-nomount" in node.start_argv else node.mount
+                with contextlib.suppress(OSError), open(f"{directory}/.raft/metrics") as f:
+                    for name, labels, value in re.findall(r"^(\w+)\{(.*)\} (\S+)$", f.read(), re.M):
+                        if name in self.used:
+                            series = f'{name}{{instance="{node.name}:9100",{labels}}}'
+                            self.series.setdefault(series, {})[self.minutes] = value
+            self.minutes += 1
+
+    def expect(self, alerts, *subjects, minutes_later=0):
+        """Of the alerts that match, exactly these fire: "NAME", or "NAME MEMBER_OR_NODE"."""
+        firing = f'ALERTS{{alertstate="firing",alertname=~"Raftfs({alerts})"}}'
+        for label in "node", "member":
+            firing = f'label_replace({firing}, "of", "$1", "{label}", "(.+)")'
+        samples = []
+        for subject in subjects:
+            name, _, of = subject.partition(" ")
+            labels = f'alertname="Raftfs{name}"' + (f',of="{of}"' if of else "")
+            samples.append({"labels": f"{{{labels}}}", "value": 1})
+        self.expected.append({"expr": f"group by (alertname, of) ({firing})", "exp_samples": samples,
+                              "eval_time": f"{self.minutes - 1 + minutes_later}m"})
+
+    def check(self):
+        def values(samples):
+            return " ".join(samples.get(m, "stale" if m - 1 in samples else "_")
+                            for m in range(self.minutes + 1))
+        series = [{"series": name, "values": values(samples)} for name, samples in self.series.items()]
+        with open(f"{self.cluster.top}/test.yml", "w") as f:
+            json.dump({"rule_files": [RULES], "evaluation_interval": "1m", "tests": [
+                {"interval": "1m", "input_series": series, "promql_expr_test": self.expected}]}, f)
+        promtool("test", "rules", f.name)
+
+
+AVAILABILITY = "NoQuorum|NodeGone|MemberDown|MemberBehind"
+
+
+def lead(node):
+    write_until_done(node, ".leader", node.name)
+    node.wait("its quorum", lambda s: s["state"] == "leader" and s["quorum"].startswith("yes"))
+
+
+def test_nodes_die_one_by_one(three):
+    one, two, last = three.nodes
+    lead(one)
+    r = Recording(three)
+    r.scrape(4)
+    r.expect(AVAILABILITY + "|Failures|ManyElections")
+    last.kill()
+    for i in range(1001):
+        os.mkdir(one.path(str(i)))
+    one.wait("the loss", lambda s: s["quorum"] == "yes 2/3")
+    two.wait("the loss", lambda s: s["quorum"] == "yes 2/3")
+    r.scrape(12)
+    r.expect(AVAILABILITY + "|Unhealthy", "MemberDown node3", "MemberBehind node3", "NodeGone node3",
+             "Unhealthy node1", "Unhealthy node2")
+    two.kill()
+    one.wait("no quorum", lambda s: s["quorum"].startswith("no"))
+    with pytest.raises(OSError):
+        one.write("key", "value")
+    r.scrape(3)
+    r.expect("NoQuorum|NodeGone|Failures", "NoQuorum", "NodeGone node2", "NodeGone node3", "Failures node1")
+    one.kill()
+    r.scrape()
+    r.expect(".*", "NoQuorum", "NodeGone node1", "NodeGone node2", "NodeGone node3", minutes_later=24 * 60)
+    r.check()
+
+
+@pytest.mark.parametrize("end", ["kill", "pause"])
+def test_the_files_of_a_dead_node_hide_nothing(cluster, end):
+    """A paused daemon leaves its files as a power loss does."""
+    one, two, breaker = (cluster.add() for _ in range(3))
+    one.start()
+    two.start(join=one.address)
+    breaker.start_argv = breaker.argv(one.address, ["-nomount"])[:-1]
+    breaker.restart()
+    one.wait_quorum(3)
+
+    def has_quorum(_):
+        with open(f"{breaker.data}/.raft/metrics") as f:
+            return re.search(r"^raftfs_quorum\{.*\} 1$", f.read(), re.M)
+    one.wait("the tie-breaker's quorum", has_quorum)
+    r = Recording(cluster)
+    r.scrape(2)
+    r.expect("NoQuorum|NodeGone")
+    getattr(breaker, end)()
+    two.kill()
+    one.wait("no quorum", lambda s: s["quorum"].startswith("no") and s["leader"] == "-")
+    r.scrape(5)
+    r.expect("NoQuorum|NodeGone", "NoQuorum", "NodeGone node2", "NodeGone node3")
+    r.check()
+
+
+def test_elections_then_a_removal_and_a_restore(three, top):
+    one, two, last = three.nodes
+    r = Recording(three)
+    r.scrape()
+    for node in [two, one] * 4:
+        lead(node)
+        r.scrape()
+    r.expect("ManyElections", "ManyElections")
+    ctl_json(one.mount, "members", "remove", last.name)
+    assert last.reap() == 1
+    for node in one, two:
+        node.wait_quorum(2)
+    r.scrape(3)
+    r.expect(AVAILABILITY)
+    ctl_json(one.mount, "backup", f"{top}/backup.db")
+    for node in two, one:
+        node.stop()
+    shutil.rmtree(one.data)
+    run(RAFTFS, "--restore", f"{top}/backup.db", "-id", one.name, "-addr", one.address, "-data", one.data)
+    one.restart()
+    one.wait_quorum(1)
+    r.scrape(3)
+    r.expect(AVAILABILITY)
+    r.check()
+
+
+def test_a_disk_is_slow_and_then_stalls(cluster):
+    node = cluster.add()
+    disk = FaultyDisk(node, "log/")
+    node.start(options=["-o", "timeout=60"])
+    node.wait_quorum(1)
+    r = Recording(cluster)
+    r.scrape(2)
+    r.expect("SlowDisk|DiskStalled")
+
+    @contextlib.contextmanager
+    def stalled_write():
+        with concurrent.futures.ThreadPoolExecutor() as pool, disk.stall():
+            pool.submit(os.utime, node.mount)
+            disk.wait_stalled()
+            yield
+
+    for _ in range(5):
+        with stalled_write():
+            time.sleep(0.25)  # the delay that is injected
+        r.scrape(3)
+    r.expect("SlowDisk|DiskStalled", "SlowDisk node1")
+    with stalled_write():
+        node.wait("the stall", lambda s: "disk stalled" in s["health"])
+        r.scrape(2)
+    r.expect("DiskStalled", "DiskStalled node1")
+    r.check()
+
+
+def test_a_disk_fills_up(cluster):
+    node = cluster.add()
+    with small_disks(cluster, [node]) as (disk,):
+        node.start()
+        node.wait_quorum(1)
+        r = Recording(cluster)
+        r.scrape(12)
+        r.expect("DiskFull|DiskFillsUp")
+        disk.fill_whole()
+        with pytest.raises(OSError, match="No space left"):
+            for i in range(200):
+                node.write(str(i), "x" * MIB)
+        node.wait("a full disk", lambda s: "disk full" in s["health"])
+        r.scrape(12)
+        r.expect("DiskFull|DiskFillsUp", "DiskFull node1", "DiskFillsUp node1")
+    r.check()
+
+
+@pytest.mark.needs_no_mount
+def test_no_alert_is_left_out():
+    with open(RULES) as rules, open(__file__) as tests:
+        text = tests.read()
+        for name in re.findall(r"alert: Raftfs(\w+)", rules.read()):
+            assert re.search(f', "{name}[ "]', text), name
