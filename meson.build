@@ -36,6 +36,9 @@ cmocka = dependency('cmocka', required: false)
 inc = include_directories('src')
 
 subdir('src')
-if get_option('buildtype') != 'plain' # a distribution's build of the programs alone
+# `meson install` builds every target, and an installation needs none of these.
+if get_option('tests').enabled() or (get_option('tests').auto() and get_option('werror'))
   subdir('tests')
+else
+  message('the tests are not built: configure with --werror or -Dtests=enabled for them')
 endif

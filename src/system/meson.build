@@ -2,9 +2,17 @@
 configure_file(input: 'raftfs@.service.in', output: 'raftfs@.service',
   configuration: {'bindir': get_option('prefix') / get_option('bindir')},
   install_dir: get_option('prefix') / 'lib/systemd/system')
-install_data('mount.raftfs', install_dir: get_option('sbindir'), install_mode: 'rwxr-xr-x')
-install_symlink('mount.fuse.raftfs', pointing_to: 'mount.raftfs',
-  install_dir: get_option('sbindir'))
+# mount(8) looks for its helpers only in /sbin, and the unit for its conf files in /etc. Any other
+# prefix than the system's gets nothing outside it.
+helper_dir = get_option('sbindir')
+if get_option('prefix') == '/usr/local'
+  helper_dir = import('fs').is_symlink('/sbin') ? '/usr/sbin' : '/sbin'
+endif
+if get_option('prefix') in ['/usr', '/usr/local']
+  install_emptydir('/etc/raftfs')
+endif
+install_data('mount.raftfs', install_dir: helper_dir, install_mode: 'rwxr-xr-x')
+install_symlink('mount.fuse.raftfs', pointing_to: 'mount.raftfs', install_dir: helper_dir)
 install_data('completion/raftfsctl.bash', rename: 'raftfsctl',
   install_dir: get_option('datadir') / 'bash-completion/completions')
 install_data('completion/_raftfsctl',
@@ -13,6 +21,8 @@ install_man('../../docs/man/raftfs.8', '../../docs/man/raftfsctl.1', '../../docs
 docdir = get_option('datadir') / 'doc/raftfs'
 install_data('../../README.md', '../../CONTRIBUTING.md', install_dir: docdir)
 install_subdir('../../docs', install_dir: docdir)
+install_subdir('../../examples', install_dir: docdir,
+  exclude_files: ['poc-report.sh', 'quickstart.sh']) # these two build from the source tree
 foreach alias : ['mount.raftfs.8', 'mount.fuse.raftfs.8']
   install_symlink(alias, pointing_to: 'raftfs.8', install_dir: get_option('mandir') / 'man8')
 endforeach

@@ -55,7 +55,7 @@ lib_start() {
     if [ -z "${RAFTFS_BUILD:-}" ]; then
         need gcc:gcc meson:meson ninja:ninja-build
         [ -f "$build/build.ninja" ] ||
-            meson setup "$build" "$top" -Dbuildtype=release >"$work/build.log" 2>&1 ||
+            meson setup "$build" "$top" -Dtests=enabled -Dbuildtype=release >"$work/build.log" 2>&1 ||
             die "meson failed: $(tail -n 3 "$work/build.log")"
         ninja -C "$build" >"$work/build.log" 2>&1 ||
             die "the build failed: $(tail -n 20 "$work/build.log")"

@@ -15,7 +15,7 @@ mkdir -p /run/bin /run/etc/raftfs /run/work
 cp "$raftfs" "$(dirname "$raftfs")/ctl/raftfsctl" "$source/src/system/mount.raftfs" /run/bin/
 cp "$(dirname "$raftfs")/http/raftfs-http" /run/bin/ || true  # earlier releases lack it
 cp "$source/tests/e2e/support/systemctl.py" /run/bin/systemctl
-cp -r "$source/examples" /run
+cp -r "$source/examples" "${@:2}" /run
 sed s,@bindir@,/run/bin, "$source/src/system/raftfs@.service.in" >/run/raftfs@.service
 chmod 755 /run/bin/*
 export PATH=/run/bin:$PATH RAFTFS_UNIT=/run/raftfs@.service
@@ -27,9 +27,10 @@ bash -euxo pipefail -c "$1"
 """
 
 
-def run_on_machine(script):
+def run_on_machine(script, copied=()):
+    """The directories `copied` are in /run there."""
     r = subprocess.run(["unshare", "--mount", "--net", "--pid", "--fork", "--kill-child",
-                        "--mount-proc", "bash", "-c", MACHINE, "machine", script],
+                        "--mount-proc", "bash", "-c", MACHINE, "machine", script, *copied],
                        capture_output=True, text=True, timeout=3 * PATIENCE_S,
                        env={**os.environ, "raftfs": os.path.abspath(RAFTFS), "source": SOURCE})
     assert r.returncode == 0, f"{r.stdout}\n{r.stderr}"
