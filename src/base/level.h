@@ -36,7 +36,7 @@
  *                              a removed member's session ends (store/apply/session.h);
  *                              root has only the capabilities that it lists (store/apply/permit.h);
  *                              the close of a rewrite that ended early (store/apply/rewrites.h)
- *                              volumes and their quotas (store/tables/volumes.h)
+ *                              volumes, quotas and credentials (store/fleet.h)
  *
  * The level is part of the replicated configuration (struct raft_config). It starts at 0, and the
  * leader raises it, permanently, once every member has announced a release that supports the

@@ -13,6 +13,7 @@
  *     admin.c       lead, snapshot
  *     members.c     members add, remove, promote, demote
  *     volumes.c     volume create, list, set, remove; fleet.c talks to the daemon
+ *     credentials.c client add, list, remove
  *     restart.c     restart
  *     backup.c      backup
  *     verify.c      verify
@@ -87,7 +88,8 @@ void ctl_add_json_fact(const char *key, const char *value);
 /* Checks the arguments of `members`, which needs no mount. */
 int ctl_check_members(const struct ctl *ctl);
 
-ctl_command_fn ctl_volume;
+ctl_command_fn ctl_volume, ctl_client;
+int ctl_check_client(const struct ctl *ctl);
 int ctl_check_volume(const struct ctl *ctl);
 
 /* Prints the reason on standard error, and returns `status`. */

@@ -32,6 +32,10 @@ static const char usage[] =
     "  volume create|set PATH [--quota SIZE] [--files N]\n"
     "                      make a directory a volume (default: 1G, 100000), or change its quotas\n"
     "  volume remove PATH  make it an ordinary directory again\n"
+    "  client list         list the clients' credentials\n"
+    "  client add NAME VOLUME ro|rw\n"
+    "                      print a new key that gives access to one volume\n"
+    "  client remove NAME  revoke it\n"
     "  watch               print the status whenever it changes\n"
     "  watch PATH [--exec COMMAND]\n"
     "                      print changes to a file or directory tree, made on any node; or\n"
@@ -69,6 +73,7 @@ static const struct command {
     {"status", 0, ctl_status},
     {"members", UP_TO_FOUR, ctl_members},
     {"volume", UP_TO_FOUR, ctl_volume},
+    {"client", UP_TO_FOUR, ctl_client},
     {"watch", PERHAPS_ONE, ctl_watch},
     {"wait", 0, ctl_wait},
     {"lead", 1, ctl_lead},
@@ -258,6 +263,8 @@ static int run(struct ctl *ctl, const struct command *command)
     if ((command->run == ctl_lock || command->run == ctl_watch) && ctl->args[0] &&
         ctl_check_relative(ctl->args[0]) != CTL_DONE)
         return CTL_USAGE;
+    if (command->run == ctl_client && words > 2 && ctl->args[2][0] == '/')
+        ctl->near = ctl->args[2];
     bool about_path = command->run == ctl_lock || command->run == ctl_watch ||
                       command->run == ctl_get || command->run == ctl_put;
     if (about_path && ctl->args[0] && ctl->args[0][0] == '/')
@@ -265,6 +272,8 @@ static int run(struct ctl *ctl, const struct command *command)
     int status = command->run == ctl_members ? ctl_check_members(ctl) : CTL_DONE;
     if (command->run == ctl_volume)
         status = ctl_check_volume(ctl);
+    if (command->run == ctl_client)
+        status = ctl_check_client(ctl);
     if (status == CTL_DONE)
         status = ctl_find_mount(ctl);
     if (status == CTL_DONE && ctl->is_data_dir && !needs_only_status(ctl, command))

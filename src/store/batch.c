@@ -41,6 +41,7 @@
 #include "store/apply/operations.h"
 #include "store/apply/session.h"
 #include "store/apply/transaction.h"
+#include "store/feed/replay.h"
 #include "store/store_state.h"
 #include "store/tables/body.h"
 #include "store/tables/garbage.h"
@@ -88,6 +89,7 @@ static void apply_entry(struct store *s, const struct store_entry *entry,
         apply_command(t, &command, result);
     else if (entry->kind == STORE_ENTRY_COMMAND && t->level >= 1)
         t->sql->error = -EPROTO;
+    effects_end_entry(t);
     t->state.applied_index = entry->index;
     t->state.applied_term = entry->term;
     if (t->sql->error == 0)
@@ -234,6 +236,7 @@ static void show(struct store *s)
     cache_begin_epoch(s->cache, t->items + t->visible, t->count - t->visible);
     t->visible = t->count;
     t->ends_visible = t->end_count;
+    t->effects.visible_bytes = t->effects.changes.bytes;
 }
 
 /* Without the lock, which whoever is told may want to have taken by a query. */
@@ -243,16 +246,14 @@ static void tell(struct store *s)
         s->options.changes_visible(s->options.ctx, s->changes.items, s->changes.visible);
     for (uint32_t i = 0; i < s->changes.ends_visible && s->options.rewrite_ended; i++)
         s->options.rewrite_ended(s->options.ctx, &s->changes.ends[i]);
+    effects_tell(&s->changes.effects, &s->options);
 }
 
 /* ---- A batch ---- */
 
-static int apply_batch(struct store *s, const struct store_entry *entries, uint32_t count,
-                       struct store_result *results)
+/* `done` entries have a result. */
+static int end_batch(struct store *s, struct store_result *results, uint32_t done)
 {
-    change_set_clear(&s->changes);
-    open_transaction(s);
-    uint32_t done = apply_entries(s, entries, count, results);
     announce(s);
     cache_end_epoch(s->cache);
     int error = commit(s);
@@ -263,6 +264,14 @@ static int apply_batch(struct store *s, const struct store_entry *entries, uint3
         show(s);
     }
     return error;
+}
+
+static int apply_batch(struct store *s, const struct store_entry *entries, uint32_t count,
+                       struct store_result *results)
+{
+    change_set_clear(&s->changes);
+    open_transaction(s);
+    return end_batch(s, results, apply_entries(s, entries, count, results));
 }
 
 int store_apply(struct store *s, const struct store_entry *entries, uint32_t count,
@@ -282,6 +291,29 @@ int store_apply(struct store *s, const struct store_entry *entries, uint32_t cou
     tell(s);
     /* Nothing is unsaved: this is for a checkpoint that is due, and for room for what comes. */
     (void)store_save(s);
+    return 0;
+}
+
+int store_replay(struct store *s, struct buf *const *records, uint32_t count, uint64_t self,
+                 struct store_result *results)
+{
+    uint32_t done = 0;
+    pthread_mutex_lock(&s->writer_lock);
+    change_set_clear(&s->changes);
+    open_transaction(s);
+    s->txn.changes = &s->changes;
+    for (; done < count && s->writer.error == 0; done++) {
+        results[done] = (struct store_result){0};
+        change_set_begin_entry(&s->changes, s->events_from ? &results[done].events : NULL);
+        replay_record(&s->txn, records[done], self);
+    }
+    s->txn.changes = NULL;
+    int error = end_batch(s, results, done);
+    pthread_mutex_unlock(&s->writer_lock);
+    if (error)
+        return error;
+    tell(s);
+    (void)store_save(s); /* as in store_apply() */
     return 0;
 }
 

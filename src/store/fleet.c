@@ -7,7 +7,22 @@
 #include "base/level.h"
 #include "base/map.h"
 #include "store/store_state.h"
+#include "store/tables/credentials.h"
 #include "store/tables/volumes.h"
+
+bool store_is_replica(const struct store *s)
+{
+    return s->options.replica;
+}
+
+int store_get_volume(struct store *s, uint32_t id, struct store_volume *volume)
+{
+    int error;
+    if (store_level(s) < LEVEL_VOLUMES)
+        return -ENOENT;
+    struct sql *sql = query_begin_saved(s, &error);
+    return sql ? query_end(s, sql, volumes_read(sql, id, volume) ? 0 : -ENOENT) : error;
+}
 
 int store_volume_of(struct store *s, uint64_t ino, struct store_volume *volume)
 {
@@ -21,6 +36,33 @@ int store_volume_of(struct store *s, uint64_t ino, struct store_volume *volume)
     bool found =
         tree_read(sql, ino, &inode) && inode.volume && volumes_read(sql, inode.volume, volume);
     return query_end(s, sql, found ? 0 : -ENOENT);
+}
+
+/* ---- Credentials ---- */
+
+/* Not isalnum(): a rule must not depend on the locale. */
+bool store_is_credential_name(const char *name, size_t bytes)
+{
+    for (size_t i = 0; i < bytes; i++) {
+        char c = name[i];
+        bool alphanumeric =
+            (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9');
+        if (!alphanumeric && (i == 0 || (c != '.' && c != '_' && c != '-')))
+            return false;
+    }
+    return bytes > 0 && bytes <= STORE_CREDENTIAL_NAME_BYTES;
+}
+
+int store_list_credentials(struct store *s, store_credential_fn *each, void *ctx)
+{
+    int error;
+    if (store_level(s) < LEVEL_VOLUMES)
+        return 0;
+    struct sql *sql = query_begin_saved(s, &error);
+    if (!sql)
+        return error;
+    credentials_list(sql, each, ctx);
+    return query_end(s, sql, 0);
 }
 
 /* ---- Paths ---- */

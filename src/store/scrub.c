@@ -14,6 +14,7 @@
 #include "store/locks/lock_table.h"
 #include "store/store_state.h"
 #include "store/tables/content.h"
+#include "store/tables/credentials.h"
 #include "store/tables/volumes.h"
 #include "store/tables/xattrs.h"
 
@@ -42,9 +43,10 @@ static const struct small_table {
     const char *name;
     uint64_t (*hash_all)(struct sql *sql);
 } small_tables[] = {
-    {"progress", session_scrub},  {"lock", lock_table_scrub},  {"lock_wait", lock_queue_scrub},
-    {"lease", lock_leases_scrub}, {"rewrite", rewrites_scrub}, {"tick", elapsed_scrub},
-    {"volume", volumes_scrub},
+    {"progress", session_scrub},     {"lock", lock_table_scrub},
+    {"lock_wait", lock_queue_scrub}, {"lease", lock_leases_scrub},
+    {"rewrite", rewrites_scrub},     {"tick", elapsed_scrub},
+    {"volume", volumes_scrub},       {"credential", credentials_scrub},
 };
 
 /*

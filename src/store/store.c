@@ -211,6 +211,7 @@ int store_open(const struct store_options *options, struct store **out, char why
     }
     struct store *s = new_store();
     s->options = *options;
+    s->changes.effects.wanted = options->volume_changed;
     snprintf(s->path, sizeof(s->path), "%s/store.db", options->dir);
     overwrite_in_place(options->dir);
     drop_cached_wal(s);
@@ -269,16 +270,16 @@ void store_begin_copying(struct store *s)
     pthread_mutex_lock(&s->copy_lock);
     while (s->installing)
         pthread_cond_wait(&s->copy_changed, &s->copy_lock);
-    s->copying = true;
-    pthread_mutex_unlock(&s->copy_lock);
+    s->copying++;
     checkpoint_hold(s->checkpoint, true);
+    pthread_mutex_unlock(&s->copy_lock);
 }
 
 void store_end_copying(struct store *s)
 {
-    checkpoint_hold(s->checkpoint, false);
     pthread_mutex_lock(&s->copy_lock);
-    s->copying = false;
+    s->copying--;
+    checkpoint_hold(s->checkpoint, s->copying > 0);
     pthread_cond_broadcast(&s->copy_changed);
     pthread_mutex_unlock(&s->copy_lock);
 }

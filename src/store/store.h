@@ -150,6 +150,7 @@ struct store_rewrite_end {
 };
 
 struct handover;
+struct store_volume_change;
 
 struct store_options {
     const char *dir;      /* DIR/store.db, and DIR/orphans for files unlinked while open */
@@ -184,6 +185,11 @@ struct store_options {
     bool (*has_readers)(void *ctx, uint64_t ino);
     /* Once queries see that end. The applying thread; the value is borrowed. NULL: not called. */
     void (*rewrite_ended)(void *ctx, const struct store_rewrite_end *end);
+
+    /* fleet.h. As changes_visible, in log order, before store_apply() returns. NULL: not called. */
+    void (*credentials_changed)(void *ctx);
+    void (*volume_changed)(void *ctx, const struct store_volume_change *change);
+    bool replica; /* of a volume: store_install() also takes an earlier index */
 };
 
 /*

@@ -67,10 +67,10 @@ struct store {
     struct scrub *scrub;                /* scrub.c's; NULL: none is in progress */
     const struct row_key *scrub_cursor; /* under writer_lock; NULL also after an installation */
 
-    /* A copy is made, or a whole other state is put in: never both. */
+    /* Copies are made, or a whole other state is put in: never both. */
     pthread_mutex_t copy_lock;
     pthread_cond_t copy_changed;
-    bool copying;
+    unsigned copying;
     _Atomic(bool) installing;
     bool half_installed;   /* that state shows, and is not synced yet */
     _Atomic(bool) evicted; /* content, to make room for that state (snapshot/evict.h) */

@@ -328,11 +328,11 @@ static void reply_statfs(struct request *r)
     request_reply_statfs(r, &statvfs);
 }
 
-/* The mount point answers without the store: that is how a live mount is recognized. */
+/* A member's mount point answers without the store: that is how a live mount is recognized. */
 void op_statfs(fuse_req_t req, fuse_ino_t nodeid)
 {
     struct mount *m = fuse_req_userdata(req);
-    if (nodeid == STORE_ROOT_INO || nodeid_is_own(nodeid)) {
+    if ((nodeid == STORE_ROOT_INO && !store_is_replica(m->store)) || nodeid_is_own(nodeid)) {
         const struct statvfs statvfs = whole_tree(m);
         fuse_reply_statfs(req, &statvfs);
         return;

@@ -11,7 +11,8 @@
 
 static int list_query(const struct request *r, struct query_result *result)
 {
-    return fleet_text_list_volumes(r->store, &result->value);
+    return r->nodeid == SPECIAL_VOLUMES ? fleet_text_list_volumes(r->store, &result->value)
+                                        : fleet_text_list_clients(r->store, &result->value);
 }
 
 static void reply_opened(struct request *r)
@@ -84,7 +85,8 @@ void fleet_file_write(fuse_req_t req, uint64_t nodeid, const char *data, size_t 
     op->file = handle_of(req, fi);
     r->bytes = bytes;
     special_set_text(op->file, "", 0);
-    if (fleet_text_parse_volume(&op->parsed, data, bytes, why))
+    if (nodeid == SPECIAL_VOLUMES ? fleet_text_parse_volume(&op->parsed, data, bytes, why)
+                                  : fleet_text_parse_client(&op->parsed, data, bytes, why))
         request_look(r, send_command); /* a node that has just started may not know the level */
     else
         refuse(r, -EINVAL, why);

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * fleet_file.h - .raft/volumes, through which root and the node's user manage volumes.
+ * fleet_file.h - .raft/volumes and .raft/clients, through which root and the node's user manage
+ * volumes and credentials on a member. A key can be written, but never read.
  *
- * Opened for reading only, it has the list as of that open, after a barrier. Each write is one
+ * Opened for reading only, each has its list as of that open, after a barrier. Each write is one
  * request (fleet_text.h), which becomes one command. After a refusal the same descriptor reads
  * "error: REASON".
  *

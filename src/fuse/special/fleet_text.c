@@ -53,6 +53,61 @@ int fleet_text_list_volumes(struct store *store, struct buf **text)
     return finish_list(&list, store_list_volumes(store, print_volume, &list), text);
 }
 
+struct volume_path {
+    uint32_t id;
+    size_t at; /* in `paths` */
+};
+
+struct client_list {
+    struct array credentials;
+    struct array volumes; /* struct volume_path, in order of ID */
+    struct array paths;
+};
+
+static void add_credential(void *ctx, const struct store_credential *credential)
+{
+    array_append(&((struct client_list *)ctx)->credentials, credential, sizeof(*credential));
+}
+
+static void add_path(void *ctx, const struct store_volume *volume, const char *path)
+{
+    struct client_list *list = ctx;
+    const struct volume_path item = {volume->id, list->paths.bytes};
+    array_append(&list->volumes, &item, sizeof(item));
+    array_append(&list->paths, path, strlen(path) + 1);
+}
+
+static int by_id(const void *key, const void *item)
+{
+    uint32_t a = *(const uint32_t *)key, b = ((const struct volume_path *)item)->id;
+    return (a > b) - (a < b);
+}
+
+/* Volumes are read last: if one is missing, its credentials were removed meanwhile. */
+int fleet_text_list_clients(struct store *store, struct buf **text)
+{
+    struct client_list all = {0};
+    struct array list = {0};
+    int status = store_list_credentials(store, add_credential, &all);
+    if (status == 0)
+        status = store_list_volumes(store, add_path, &all);
+    const struct store_credential *credentials = (const void *)all.credentials.data;
+    size_t volume_count = all.volumes.bytes / sizeof(struct volume_path);
+    for (size_t i = 0; volume_count && i < all.credentials.bytes / sizeof(*credentials); i++) {
+        const struct volume_path *volume =
+            bsearch(&credentials[i].volume, all.volumes.data, volume_count, sizeof(*volume), by_id);
+        if (!volume)
+            continue;
+        print(&list, "%s ", credentials[i].name);
+        print_path(&list, all.paths.data + volume->at);
+        print(&list, " %s\n", credentials[i].writes ? "rw" : "ro");
+    }
+    array_free(&all.credentials);
+    array_free(&all.volumes);
+    array_free(&all.paths);
+    return finish_list(&list, status, text);
+}
+
 /* ---- Requests ---- */
 
 /* The first word; NULL if there is none, or if the data is no line of text. */
@@ -109,6 +164,59 @@ bool fleet_text_parse_volume(struct fleet_request *request, const char *data, si
     return valid;
 }
 
+static bool parse_secret(const char *word, uint8_t secret[STORE_SECRET_BYTES])
+{
+    const size_t digits = 2 * (size_t)STORE_SECRET_BYTES;
+    if (!word || strspn(word, "0123456789abcdefABCDEF") != digits || word[digits] ||
+        strspn(word, "0") == digits)
+        return false;
+    for (size_t i = 0; i < STORE_SECRET_BYTES; i++) {
+        const char pair[] = {word[2 * i], word[2 * i + 1], '\0'};
+        secret[i] = (uint8_t)strtoul(pair, NULL, 16);
+    }
+    return true;
+}
+
+static bool parse_grant(struct fleet_request *request, char **rest)
+{
+    struct command *c = &request->command;
+    bool has_volume = parse_number(strtok_r(NULL, BLANKS, rest), INT64_MAX, &c->ino);
+    const char *access = strtok_r(NULL, BLANKS, rest);
+    if (!has_volume || !access)
+        return false;
+    c->mode = strcasecmp(access, "rw") == 0;
+    c->data = request->secret;
+    c->data_bytes = STORE_SECRET_BYTES;
+    return (c->mode || strcasecmp(access, "ro") == 0) &&
+           parse_secret(strtok_r(NULL, BLANKS, rest), request->secret);
+}
+
+bool fleet_text_parse_client(struct fleet_request *request, const char *data, size_t bytes,
+                             char why[FLEET_WHY_BYTES])
+{
+    char *rest = NULL;
+    struct command *c = &request->command;
+    const char *verb = begin_line(request, data, bytes, &rest);
+    const char *name = verb ? strtok_r(NULL, BLANKS, &rest) : NULL;
+    bool adds = name && strcasecmp(verb, "add") == 0;
+    *c = (struct command){.op = adds ? COMMAND_ADD_CREDENTIAL : COMMAND_REMOVE_CREDENTIAL};
+    if (!name || !(adds ? parse_grant(request, &rest) : strcasecmp(verb, "remove") == 0) ||
+        strtok_r(NULL, BLANKS, &rest)) {
+        snprintf(why, FLEET_WHY_BYTES,
+                 "write 'add NAME INODE ro|rw KEY', with 64 hexadecimal digits, or 'remove NAME'");
+        return false;
+    }
+    if (!store_is_credential_name(name, strlen(name))) {
+        snprintf(why, FLEET_WHY_BYTES,
+                 "a name has up to %d letters, digits and '._-', and starts with a letter or digit",
+                 STORE_CREDENTIAL_NAME_BYTES);
+        return false;
+    }
+    c->name = name;
+    c->name_bytes = (uint8_t)strlen(name);
+    return true;
+}
+
 /* ---- Refusals ---- */
 
 static bool explain_creation(int status, const struct store_result *r, char why[FLEET_WHY_BYTES])
@@ -147,13 +255,21 @@ static bool explain_creation(int status, const struct store_result *r, char why[
     }
 }
 
-static const char *reason(int status)
+static const char *reason(enum command_op op, int status)
 {
+    if (op == COMMAND_REMOVE_CREDENTIAL && status == -ENOENT)
+        return "no client has this name; see raftfsctl client list";
     switch (-status) {
     case ESTALE:
         return "the directory does not exist";
     case ENOENT:
         return "it is not a volume; see raftfsctl volume list";
+    case EBUSY:
+        return "clients have credentials for it; remove them first: see raftfsctl client list";
+    case EEXIST:
+        return "a client has this name already; remove it to replace its key";
+    case EKEYREJECTED:
+        return "another client has this key";
     default:
         return strerror(-status);
     }
@@ -164,9 +280,13 @@ int fleet_text_explain(const struct command *c, int status, const struct store_r
 {
     if (status == -EOPNOTSUPP)
         snprintf(why, FLEET_WHY_BYTES,
-                 "volumes need feature level %d; upgrade all members to raftfs 0.3.0 or later",
+                 "volumes and clients need feature level %d; upgrade all members to raftfs 0.3.0 "
+                 "or later",
                  LEVEL_VOLUMES);
+    else if (status == -ENOSPC && result && c->op == COMMAND_ADD_CREDENTIAL)
+        snprintf(why, FLEET_WHY_BYTES, "the cluster has the maximum of %d clients",
+                 STORE_MAX_CREDENTIALS);
     else if (!result || c->op != COMMAND_CREATE_VOLUME || !explain_creation(status, result, why))
-        snprintf(why, FLEET_WHY_BYTES, "%s", reason(status));
+        snprintf(why, FLEET_WHY_BYTES, "%s", reason(c->op, status));
     return status == -ENFILE ? -EDQUOT : status;
 }

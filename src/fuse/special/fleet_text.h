@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * fleet_text.h - the lines of .raft/volumes (fleet_file.h).
+ * fleet_text.h - the lines of .raft/volumes and .raft/clients (fleet_file.h).
  *
- *     read     PATH bytes=N quota=N files=N max_files=N
- *     write    create|set INODE [quota=N] [max_files=N]
- *              remove INODE
+ *     volumes   read    PATH bytes=N quota=N files=N max_files=N
+ *               write   create|set INODE [quota=N] [max_files=N]
+ *                       remove INODE
+ *     clients   read    NAME PATH ro|rw
+ *               write   add NAME INODE ro|rw KEY
+ *                       remove NAME
  *
  * A request names the directory by its inode number, so the kernel has resolved the path. A reason
  * that concerns one file starts with "inode N ", which raftfsctl replaces by a path.
@@ -20,13 +23,17 @@ enum { FLEET_LINE_BYTES = 256, FLEET_WHY_BYTES = 256 };
 
 struct fleet_request {
     struct command command;
-    char line[FLEET_LINE_BYTES]; /* which the command points into */
+    char line[FLEET_LINE_BYTES]; /* the command points into these two */
+    uint8_t secret[STORE_SECRET_BYTES];
 };
 
-/* A query of the store; the text is a new buffer. */
+/* Queries of the store; the text is a new buffer. */
 int fleet_text_list_volumes(struct store *store, struct buf **text);
+int fleet_text_list_clients(struct store *store, struct buf **text);
 
 bool fleet_text_parse_volume(struct fleet_request *request, const char *data, size_t bytes,
+                             char why[FLEET_WHY_BYTES]);
+bool fleet_text_parse_client(struct fleet_request *request, const char *data, size_t bytes,
                              char why[FLEET_WHY_BYTES]);
 
 /* Why the command has failed; `result` may be NULL. Returns the status for write(2). */

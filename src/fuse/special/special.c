@@ -17,6 +17,7 @@
 #include "fuse/special/event_file.h"
 #include "fuse/special/fleet_file.h"
 #include "fuse/special/txn_file.h"
+#include "store/fleet.h"
 
 enum {
     TEXT_BYTES = BACKEND_STATUS_BYTES,
@@ -66,6 +67,7 @@ static const struct {
     {STORE_ROOT_INO, ".status", NODEID(STATUS)},
     {STORE_ROOT_INO, ".leader", NODEID(LEADER)},
     {STORE_ROOT_INO, ".raft", NODEID(RAFT_DIR)},
+    {NODEID(RAFT_DIR), "clients", SPECIAL_CLIENTS},
     {NODEID(RAFT_DIR), "events", EVENTS(SPECIAL_EVENTS_NOW)},
     {NODEID(RAFT_DIR), "local", LOCAL_ROOT},
     {NODEID(RAFT_DIR), "members", NODEID(MEMBERS_DIR)},
@@ -138,7 +140,7 @@ bool special_is_txn(uint64_t nodeid)
 
 bool special_is_fleet(uint64_t nodeid)
 {
-    return nodeid == SPECIAL_VOLUMES;
+    return nodeid == SPECIAL_VOLUMES || nodeid == SPECIAL_CLIENTS;
 }
 
 /*
@@ -210,6 +212,8 @@ int special_getattr(struct mount *m, uint64_t nodeid, struct stat *stat)
 /* A member may go at any time, and the local tree's root may change: only the others last. */
 static int fill_entry(struct mount *m, uint64_t nodeid, struct fuse_entry_param *entry)
 {
+    if (special_is_fleet(nodeid) && store_is_replica(m->store))
+        return -ENOENT;
     if (special_is_txn(nodeid)) {
         *entry = (struct fuse_entry_param){.ino = take_txn_nodeid(m), .attr_timeout = DAY_S};
         return special_getattr(m, nodeid, &entry->attr);

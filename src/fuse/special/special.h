@@ -14,6 +14,7 @@
  *     .raft/txn               transactions (txn_file.h). Not listed either; the rest of this
  *                             comment does not apply to it
  *     .raft/volumes           volumes and their quotas (fleet_file.h). Likewise
+ *     .raft/clients           credentials. Likewise
  *     .raft/local/            the root of the local tree (nodeid.h)
  *     .raft/snapshots/TIME/   the root of a snapshot's tree (store/snapshot/history.h)
  *
@@ -82,6 +83,7 @@ bool special_is_txn(uint64_t nodeid);
 
 /* The files of fleet_file.h, whose text is what was set last. */
 #define SPECIAL_VOLUMES (NODEID_SPECIAL | 48)
+#define SPECIAL_CLIENTS (NODEID_SPECIAL | 49)
 bool special_is_fleet(uint64_t nodeid);
 void special_set_text(struct handle *handle, const char *text, size_t bytes);
 

@@ -63,6 +63,9 @@ void apply_drop_capability(struct txn *t, struct inode *inode);
 /* The inode, which has no name any more, goes; this node keeps its content if it has it open. */
 void apply_drop_inode(struct txn *t, struct inode *inode);
 
+/* The last part of that, once nothing defers it and its readers are told. */
+void apply_delete_inode(struct txn *t, const struct inode *inode);
+
 /* The file goes, with all its names. */
 void apply_remove_inode(struct txn *t, struct inode *inode);
 

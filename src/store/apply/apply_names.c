@@ -17,6 +17,7 @@
 #include "store/apply/permit.h"
 #include "store/apply/rewrites.h"
 #include "store/apply/tmpfile.h"
+#include "store/feed/effects.h"
 #include "store/orphans/orphans.h"
 #include "store/tables/content.h"
 #include "store/tables/inode_names.h"
@@ -260,21 +261,26 @@ int apply_link(struct txn *t, const struct command *c, struct store_result *r)
  * changes nothing in the tree. Asked again afterwards, because the last of them may have been
  * closed in between, and released what was not there yet.
  */
-void apply_drop_inode(struct txn *t, struct inode *inode)
+void apply_delete_inode(struct txn *t, const struct inode *inode)
 {
     uint64_t ino = inode->attr.ino;
-    if (t->dropped) { /* the transaction may still fail */
-        array_append(t->dropped, &ino, sizeof(ino));
-        return;
-    }
-    if (inode->attr.rewriting)
-        rewrites_note_removal(t, inode);
     if (t->is_open && t->is_open(t->is_open_ctx, ino)) {
         orphans_add(t->orphans, t->sql, inode, t->stamp);
         if (!t->is_open(t->is_open_ctx, ino))
             orphans_release(t->orphans, ino);
     }
     tree_remove(t, inode);
+}
+
+void apply_drop_inode(struct txn *t, struct inode *inode)
+{
+    if (t->dropped) { /* the transaction may still fail */
+        array_append(t->dropped, &inode->attr.ino, sizeof(inode->attr.ino));
+        return;
+    }
+    if (inode->attr.rewriting)
+        rewrites_note_removal(t, inode);
+    apply_delete_inode(t, inode);
 }
 
 /* A file or symlink has lost one name, or an empty directory its only one. */
@@ -328,6 +334,14 @@ int apply_unlink(struct txn *t, const struct command *c, struct store_result *r)
     return 0;
 }
 
+/* A volume ends with its root, so not while it has clients. */
+static int check_removable(struct txn *t, const struct inode *dir)
+{
+    if (volumes_is_root(t, dir) && volumes_get(t, dir->volume)->credentials > 0)
+        return -EBUSY;
+    return tree_is_empty(t, dir->attr.ino) ? 0 : -ENOTEMPTY;
+}
+
 int apply_rmdir(struct txn *t, const struct command *c, struct store_result *r)
 {
     struct inode dir, victim;
@@ -337,8 +351,9 @@ int apply_rmdir(struct txn *t, const struct command *c, struct store_result *r)
         return error;
     if (!S_ISDIR(victim.attr.mode))
         return -ENOTDIR;
-    if (!tree_is_empty(t, victim.attr.ino))
-        return -ENOTEMPTY;
+    error = check_removable(t, &victim);
+    if (error)
+        return error;
     remove_name(t, c->parent, name_of(c), &dentry, &victim);
     touch_dir(t, &dir, -1);
     r->attr = victim.attr;
@@ -387,6 +402,7 @@ void apply_remove_inode(struct txn *t, struct inode *inode)
     }
     t->node = sender;
     orphans_note_expired(t->orphans, inode->attr.ino);
+    effects_add(t, inode, (struct effect){.kind = EFFECT_EXPIRED});
 }
 
 int apply_may_remove(struct txn *t, const struct command_caller *caller, const struct inode *inode)
@@ -453,7 +469,7 @@ static int check_replace(struct txn *t, const struct command *c, const struct re
     if (S_ISDIR(to->inode.attr.mode)) {
         if (!S_ISDIR(from->inode.attr.mode))
             return -EISDIR;
-        return tree_is_empty(t, to->inode.attr.ino) ? 0 : -ENOTEMPTY;
+        return check_removable(t, &to->inode);
     }
     return S_ISDIR(from->inode.attr.mode) ? -ENOTDIR : 0;
 }

@@ -7,6 +7,8 @@
 
 #include "base/array.h"
 #include "store/apply/apply.h"
+#include "store/apply/session.h"
+#include "store/tables/credentials.h"
 #include "store/tables/volumes.h"
 #include "store/tables/xattrs.h"
 
@@ -208,7 +210,47 @@ int apply_remove_volume(struct txn *t, const struct command *c, struct store_res
     struct store_volume volume;
     (void)r;
     int error = find_volume(t, c->ino, &volume);
-    if (error == 0)
-        volumes_remove(t, volume.id);
-    return error;
+    if (error)
+        return error;
+    if (volume.credentials > 0)
+        return -EBUSY;
+    volumes_remove(t, volume.id);
+    return 0;
+}
+
+/* ---- Credentials ---- */
+
+int apply_add_credential(struct txn *t, const struct command *c, struct store_result *r)
+{
+    struct store_volume volume;
+    struct store_credential credential;
+    (void)r;
+    if (!store_is_credential_name(c->name, c->name_bytes) || c->data_bytes != STORE_SECRET_BYTES ||
+        c->mode > 1)
+        return -EINVAL;
+    int error = find_volume(t, c->ino, &volume);
+    if (error)
+        return error;
+    if (credentials_find(t->sql, (struct name){c->name, c->name_bytes}, &credential))
+        return -EEXIST;
+    if (credentials_have_secret(t->sql, c->data))
+        return -EKEYREJECTED;
+    if (sql_number(t->sql, SQL_CREDENTIAL_COUNT, 0, 0) >= STORE_MAX_CREDENTIALS)
+        return -ENOSPC;
+    credential = (struct store_credential){.volume = volume.id, .writes = c->mode};
+    memcpy(credential.name, c->name, c->name_bytes);
+    memcpy(credential.secret, c->data, STORE_SECRET_BYTES);
+    credentials_add(t, &credential);
+    return 0;
+}
+
+int apply_remove_credential(struct txn *t, const struct command *c, struct store_result *r)
+{
+    struct store_credential credential;
+    (void)r;
+    if (!credentials_find(t->sql, (struct name){c->name, c->name_bytes}, &credential))
+        return -ENOENT;
+    session_revoke(t, credential.id);
+    credentials_remove(t, &credential);
+    return 0;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * apply_volumes.h - the rules that create, change and remove volumes (tables/volumes.h), and the
+ * apply_volumes.h - the rules for volumes (tables/volumes.h) and their credentials, and the
  * checks by which the other rules keep a volume closed.
  *
  * Each command names the volume's root as `ino`. `size` is the quota of bytes and `offset` that of
@@ -32,7 +32,18 @@ int apply_create_volume(struct txn *t, const struct command *c, struct store_res
 
 /* -ENOENT: the inode is no volume's root. A quota may be set below what is in use. */
 int apply_set_volume(struct txn *t, const struct command *c, struct store_result *r);
+
+/* Likewise; -EBUSY: credentials name it. */
 int apply_remove_volume(struct txn *t, const struct command *c, struct store_result *r);
+
+/*
+ * `name` is the credential's, `data` its secret, and `mode` 1 if it may write. -ENOENT as above;
+ * -EEXIST: the name is taken; -EKEYREJECTED: the secret is; -ENOSPC: there are too many.
+ */
+int apply_add_credential(struct txn *t, const struct command *c, struct store_result *r);
+
+/* Revokes the credential `name`, and ends its session as that of a removed member. -ENOENT. */
+int apply_remove_credential(struct txn *t, const struct command *c, struct store_result *r);
 
 /* 0, or -EXDEV if the two are not in the same volume, or both in none. */
 int apply_check_same_volume(struct txn *t, const struct inode *a, const struct inode *b);

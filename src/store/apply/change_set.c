@@ -21,12 +21,14 @@ static void drop_ends(struct change_set *set, uint32_t kept)
 void change_set_clear(struct change_set *set)
 {
     drop_ends(set, 0);
+    effects_clear(&set->effects);
     set->count = set->sealed = set->visible = set->ends_visible = 0;
 }
 
 void change_set_free(struct change_set *set)
 {
     change_set_clear(set);
+    effects_free(&set->effects);
     memory_free(set->items);
     memory_free(set->ends);
     *set = (struct change_set){0};
@@ -46,7 +48,8 @@ struct change_set_mark change_set_mark(struct txn *t)
     if (!set)
         return (struct change_set_mark){0};
     set->sealed = set->count;
-    return (struct change_set_mark){set->count, set->end_count, set->next_event};
+    return (struct change_set_mark){set->count, set->end_count, set->next_event,
+                                    set->effects.log.bytes};
 }
 
 void change_set_truncate(struct txn *t, struct change_set_mark mark)
@@ -57,6 +60,7 @@ void change_set_truncate(struct txn *t, struct change_set_mark mark)
     set->count = set->sealed = mark.count;
     drop_ends(set, mark.end_count);
     set->next_event = mark.next_event;
+    set->effects.log.bytes = mark.effects_bytes;
     if (mark.next_event) {
         store_free_events(*mark.next_event);
         *mark.next_event = NULL;
@@ -89,8 +93,10 @@ static struct store_change *add(struct txn *t, enum store_change_kind kind, uint
     return change;
 }
 
-static bool is_partial(struct txn *t, const struct inode *inode)
+bool change_set_is_partial(struct txn *t, const struct inode *inode)
 {
+    if (t->replays)
+        return t->replayed_partial;
     return inode->attr.rewriting && rewrites_has_turn(t, inode->attr.ino, t->session);
 }
 
@@ -135,6 +141,7 @@ void change_set_new_inode(struct txn *t, const struct inode *inode)
 
 void change_set_emptied(struct txn *t, const struct inode *inode)
 {
+    effects_add(t, inode, (struct effect){.kind = EFFECT_EMPTIED});
     if (!t->changes)
         return;
     struct store_change *change = record_of(t, inode->attr.ino);
@@ -170,7 +177,7 @@ static void classify(struct txn *t, enum store_change_kind kind, const struct in
     change->kind = kind;
     change->node = t->node;
     change->local = is_local(t);
-    change->partial = kind != STORE_CHANGE_REWRITE_END && is_partial(t, inode);
+    change->partial = kind != STORE_CHANGE_REWRITE_END && change_set_is_partial(t, inode);
     if (t->paths == PATHS_ALL)
         report_names(t, change, with_events);
     t->changes->sealed = t->changes->count;
@@ -178,12 +185,14 @@ static void classify(struct txn *t, enum store_change_kind kind, const struct in
 
 void change_set_classify(struct txn *t, enum store_change_kind kind, const struct inode *inode)
 {
+    effects_add(t, inode, (struct effect){.kind = EFFECT_CLASSIFY, .numbers = {0, kind}});
     if (t->changes)
         classify(t, kind, inode, true);
 }
 
 void change_set_close(struct txn *t, const struct inode *inode)
 {
+    effects_add(t, inode, (struct effect){.kind = EFFECT_CLOSE});
     if (!t->changes)
         return;
     change_set_inode(t, inode->attr.ino, inode, false);
@@ -193,6 +202,7 @@ void change_set_close(struct txn *t, const struct inode *inode)
 void change_set_unclosed(struct txn *t, enum store_change_kind kind, uint64_t ino)
 {
     struct change_set *set = t->changes;
+    effects_add_unclosed(t, kind, ino);
     for (uint32_t i = set ? set->count : 0; i > 0 && set->items[i - 1].index == t->index; i--)
         if (set->items[i - 1].ino == ino && set->items[i - 1].kind == kind)
             set->items[i - 1].unclosed = true;
@@ -229,7 +239,7 @@ void change_set_name(struct txn *t, enum store_change_kind kind, uint64_t dir, s
         return;
     struct store_change *change = add(t, kind, inode->attr.ino);
     change->attr = inode->attr;
-    change->partial = kind == STORE_CHANGE_LINK && is_partial(t, inode);
+    change->partial = kind == STORE_CHANGE_LINK && change_set_is_partial(t, inode);
     set_name(&change->name, dir, name);
     events_add(t, change);
 }

@@ -16,6 +16,7 @@
 #ifndef RAFTFS_STORE_APPLY_CHANGE_SET_H
 #define RAFTFS_STORE_APPLY_CHANGE_SET_H
 
+#include "store/feed/effects.h"
 #include "store/tables/tree.h"
 
 struct cache;
@@ -35,6 +36,8 @@ struct change_set {
     uint32_t end_count;
     uint32_t ends_visible;
     uint32_t end_capacity;
+
+    struct effects effects; /* for clients */
 };
 
 void change_set_clear(struct change_set *set);
@@ -49,6 +52,7 @@ struct change_set_mark {
     uint32_t count;
     uint32_t end_count;
     struct store_event **next_event;
+    size_t effects_bytes;
 };
 
 /* Truncating drops all records, ends of rewrites and events since a mark of the same entry. */
@@ -68,6 +72,9 @@ void change_set_rename(struct txn *t, const struct rename_end *from, const struc
                        bool exchange);
 
 /* ---- Rules, after tree_update() ---- */
+
+/* Whether a change of the inode is part of a rewrite by the entry's session. */
+bool change_set_is_partial(struct txn *t, const struct inode *inode);
 
 /* The operation has truncated the file to 0. Before change_set_classify(). */
 void change_set_emptied(struct txn *t, const struct inode *inode);

@@ -64,9 +64,11 @@ enum command_op {
     COMMAND_TRANSACTION_NO_GROWTH, /* one that only reads and deletes, so full disks take it */
     COMMAND_TICK,                  /* elapsed.h */
     COMMAND_RESUME_WAIT,           /* locks.h */
-    COMMAND_CREATE_VOLUME,         /* apply_volumes.h has all three */
+    COMMAND_CREATE_VOLUME,         /* apply_volumes.h has all five */
     COMMAND_SET_VOLUME,
     COMMAND_REMOVE_VOLUME,
+    COMMAND_ADD_CREDENTIAL,
+    COMMAND_REMOVE_CREDENTIAL,
 };
 
 enum command_flags {

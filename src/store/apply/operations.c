@@ -197,6 +197,17 @@ static const struct operation operations[] = {
                                .level = LEVEL_VOLUMES,
                                .refused_before = EOPNOTSUPP,
                                .frees_space = true},
+
+    [COMMAND_ADD_CREDENTIAL] = {.fields = {FIELD_INO, FIELD_NAME, FIELD_MODE, FIELD_DATA},
+                                .apply = apply_add_credential,
+                                .level = LEVEL_VOLUMES,
+                                .refused_before = EOPNOTSUPP},
+
+    [COMMAND_REMOVE_CREDENTIAL] = {.fields = {FIELD_NAME},
+                                   .apply = apply_remove_credential,
+                                   .level = LEVEL_VOLUMES,
+                                   .refused_before = EOPNOTSUPP,
+                                   .frees_space = true},
 };
 
 const struct operation *operation_find(unsigned op)

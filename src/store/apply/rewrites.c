@@ -211,6 +211,16 @@ static struct buf *copy_for_readers(struct txn *t, const struct inode *inode)
     return value;
 }
 
+void rewrites_report_end(struct txn *t, const struct inode *inode, struct store_rewrite_end end)
+{
+    if (inode)
+        end.attr = inode->attr;
+    if (inode && !end.removed && t->changes)
+        end.value = copy_for_readers(t, inode);
+    effects_add_rewrite_end(t, inode, &end);
+    change_set_rewrite_end(t, &end);
+}
+
 /* Returns whether that has cleared the mark of a file that stays in the tree. */
 static bool end_claim(struct txn *t, const struct queue *queue)
 {
@@ -229,11 +239,7 @@ static bool end_claim(struct txn *t, const struct queue *queue)
         .attr.ino = ino, .removed = !exists, .next_session = next.session};
     if (marked)
         clear_mark(t, &inode, queue->own.session);
-    if (exists && t->changes) {
-        end.attr = inode.attr;
-        end.value = copy_for_readers(t, &inode);
-    }
-    change_set_rewrite_end(t, &end);
+    rewrites_report_end(t, exists ? &inode : NULL, end);
     bool drops = exists && inode.attr.nlink == 0 && !tmpfile_exists(t, ino);
     if (drops)
         apply_drop_inode(t, &inode);
@@ -278,7 +284,7 @@ void rewrites_end_session(struct txn *t, uint64_t session)
 
 void rewrites_note_removal(struct txn *t, const struct inode *inode)
 {
-    change_set_rewrite_end(t, &(struct store_rewrite_end){.attr = inode->attr, .removed = true});
+    rewrites_report_end(t, inode, (struct store_rewrite_end){.removed = true});
 }
 
 uint32_t rewrites_find_overdue(struct sql *sql, uint64_t index, struct store_claim *found,

@@ -86,9 +86,20 @@ void session_end_removed(struct txn *t, const struct store_entry *config)
     for (uint32_t i = t->sessions->count; i-- > 0;) {
         struct session *session = &t->sessions->items[i];
         t->node = session->incarnation;
-        if (!config->has_member(config, session->incarnation))
+        if (!store_is_credential(session->incarnation) &&
+            !config->has_member(config, session->incarnation))
             end_session(t, session, true);
     }
+}
+
+void session_revoke(struct txn *t, uint64_t credential)
+{
+    struct session *session = session_table_find_incarnation(t->sessions, credential);
+    uint64_t sender = t->node;
+    t->node = credential;
+    if (session)
+        end_session(t, session, true);
+    t->node = sender;
 }
 
 /* A new cluster's root directory belongs to its founder, whose session is the first one. */

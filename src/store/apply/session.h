@@ -21,6 +21,9 @@ int session_open(struct txn *t, const struct command *command, struct store_resu
  */
 void session_end_removed(struct txn *t, const struct store_entry *config);
 
+/* The same for the session of a credential, if it has one. */
+void session_revoke(struct txn *t, uint64_t credential);
+
 /* Ends all of them. */
 void session_end_all(struct txn *t);
 

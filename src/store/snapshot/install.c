@@ -183,7 +183,8 @@ static int replace(struct install *in, const char *path)
 {
     struct store *s = in->store;
     int status = open_both(in, path);
-    if (status == 0 && in->state.applied_index >= s->published.applied_index) {
+    if (status == 0 &&
+        (in->state.applied_index >= s->published.applied_index || s->options.replica)) {
         status = copy(in);
         session_table_drop(&s->sessions);
         s->xattrs = (struct xattrs_totals){0};

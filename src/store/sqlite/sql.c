@@ -73,6 +73,9 @@ static const char *const texts[SQL_STATEMENTS] = {
     [SQL_INODE_DELETE] = "DELETE FROM inode WHERE ino=?1",
     [SQL_INODE_LIST] = "SELECT ino FROM inode ORDER BY ino",
     [SQL_INODE_LARGEST] = "SELECT ino FROM inode WHERE size>4096 ORDER BY size DESC LIMIT ?1",
+    /* O_TMPFILE, and files that were removed during a rewrite. */
+    [SQL_INODE_NAMELESS] = "SELECT ino FROM inode WHERE nlink=0 AND ino IN "
+                           "(SELECT ino FROM dentry WHERE parent=0 UNION SELECT ino FROM rewrite)",
 
     [SQL_DENTRY_GET] = "SELECT ino, cookie FROM dentry WHERE parent=?1 AND name=?2",
     [SQL_DENTRY_PUT] = "INSERT INTO dentry(parent, name, ino, cookie) VALUES(?1,?2,?3,?4)",
@@ -113,6 +116,7 @@ static const char *const texts[SQL_STATEMENTS] = {
     [SQL_XATTR_GET] = "SELECT hash, value FROM xattr WHERE ino=?1 AND name=?2",
     [SQL_XATTR_LIST] = "SELECT name, length(value) FROM xattr WHERE ino=?1 ORDER BY name",
     [SQL_XATTR_HASHES] = "SELECT name, hash FROM xattr WHERE ino=?1",
+    [SQL_XATTR_VALUES] = "SELECT name, value FROM xattr WHERE ino=?1",
     [SQL_XATTR_PUT] = "INSERT INTO xattr(ino, name, hash, value) VALUES(?1,?2,?3,?4)",
     [SQL_XATTR_DELETE] = "DELETE FROM xattr WHERE ino=?1 AND name=?2",
     [SQL_XATTR_DELETE_ALL] = "DELETE FROM xattr WHERE ino=?1",
@@ -186,8 +190,15 @@ static const char *const texts[SQL_STATEMENTS] = {
 
     [SQL_VOLUME_FROM] = "SELECT * FROM volume WHERE id>=?1 ORDER BY id",
     [SQL_VOLUME_COUNT] = "SELECT count(*) FROM volume WHERE id>0",
-    [SQL_VOLUME_PUT] = "REPLACE INTO volume VALUES(?1,?2,?3,?4,?5,?6,?7,?8)",
+    [SQL_VOLUME_PUT] = "REPLACE INTO volume VALUES(?1,?2,?3,?4,?5,?6,?7,?8,?9)",
     [SQL_VOLUME_DELETE] = "DELETE FROM volume WHERE id=?1",
+    [SQL_CREDENTIAL_GET] = "SELECT * FROM credential WHERE id=?1",
+    [SQL_CREDENTIAL_BY_NAME] = "SELECT * FROM credential WHERE name=?1",
+    [SQL_CREDENTIAL_BY_SECRET] = "SELECT * FROM credential WHERE secret=?1",
+    [SQL_CREDENTIAL_LIST] = "SELECT * FROM credential ORDER BY name",
+    [SQL_CREDENTIAL_COUNT] = "SELECT count(*) FROM credential",
+    [SQL_CREDENTIAL_PUT] = "INSERT INTO credential VALUES(?1,?2,?3,?4,?5)",
+    [SQL_CREDENTIAL_DELETE] = "DELETE FROM credential WHERE id=?1",
 
     [SQL_BODY_GET] = "SELECT hash, data FROM content WHERE ino=?1 AND n=?2 AND live",
     [SQL_BODY_LIST] = "SELECT n, data FROM content WHERE ino=?1 AND n BETWEEN ?2 AND ?3 AND live",

@@ -221,6 +221,14 @@ static void put_in_body(struct txn *t, const struct chunk *chunk, uint64_t ino)
     count_row(t, ino, chunk->n, hash - chunk->hash);
 }
 
+void content_add_row(struct txn *t, uint64_t ino, uint64_t n, const void *data, size_t bytes)
+{
+    struct chunk chunk = {.n = n, .bytes = bytes < STORE_CHUNK_BYTES ? bytes : STORE_CHUNK_BYTES};
+    if (chunk.bytes)
+        memcpy(chunk.data, data, chunk.bytes);
+    put_in_body(t, &chunk, ino);
+}
+
 /* The first chunk is stored inline or in a row, depending on its size. */
 static void put_chunk(struct txn *t, const struct chunk *chunk, struct inode *inode)
 {
@@ -274,6 +282,11 @@ void content_write(struct txn *t, struct inode *inode, uint64_t offset, const vo
                    size_t bytes)
 {
     const uint8_t *from = data;
+    effects_add(t, inode,
+                (struct effect){.kind = EFFECT_WRITE,
+                                .numbers = {0, offset},
+                                .data = data,
+                                .data_bytes = (uint32_t)bytes});
     touch(t, inode);
     while (bytes > 0) {
         size_t room = STORE_CHUNK_BYTES - (size_t)(offset % STORE_CHUNK_BYTES);
@@ -304,7 +317,7 @@ static void clear_piece(struct txn *t, struct inode *inode, uint64_t n, size_t f
     put_chunk(t, &chunk, inode);
 }
 
-void content_punch(struct txn *t, struct inode *inode, uint64_t from, uint64_t to)
+static void punch(struct txn *t, struct inode *inode, uint64_t from, uint64_t to)
 {
     uint64_t first = chunks_of(from), end = to / STORE_CHUNK_BYTES; /* whole ones */
     if (to >= inode->attr.size_bytes) {
@@ -328,6 +341,12 @@ void content_punch(struct txn *t, struct inode *inode, uint64_t from, uint64_t t
     content_count_blocks(inode);
 }
 
+void content_punch(struct txn *t, struct inode *inode, uint64_t from, uint64_t to)
+{
+    effects_add(t, inode, (struct effect){.kind = EFFECT_PUNCH, .numbers = {0, from, to}});
+    punch(t, inode, from, to);
+}
+
 /* No space is preallocated. Modes that shift content would have to rewrite all that follows. */
 int content_check_range(uint32_t mode, uint64_t offset, uint64_t size_bytes)
 {
@@ -338,16 +357,29 @@ int content_check_range(uint32_t mode, uint64_t offset, uint64_t size_bytes)
     return fits ? 0 : -EFBIG;
 }
 
-void content_resize(struct txn *t, struct inode *inode, uint64_t size_bytes)
+static void resize(struct txn *t, struct inode *inode, uint64_t size_bytes)
 {
     /* Data after the new end must not reappear when the file grows, so it is truncated. */
     if (size_bytes < inode->attr.size_bytes) {
         uint64_t kept = chunks_of(size_bytes), chunks = chunks_of(inode->attr.size_bytes);
-        content_punch(t, inode, size_bytes, inode->attr.size_bytes);
+        punch(t, inode, size_bytes, inode->attr.size_bytes);
         count_holes(t, inode, 0, chunks - kept);
     }
     set_size(t, inode, size_bytes);
     content_count_blocks(inode);
+}
+
+void content_resize(struct txn *t, struct inode *inode, uint64_t size_bytes)
+{
+    if (size_bytes != inode->attr.size_bytes)
+        effects_add(t, inode, (struct effect){.kind = EFFECT_RESIZE, .numbers = {0, size_bytes}});
+    resize(t, inode, size_bytes);
+}
+
+void content_remove(struct txn *t, const struct inode *inode)
+{
+    struct inode gone = *inode;
+    resize(t, &gone, 0);
 }
 
 /* ---- Looking ---- */

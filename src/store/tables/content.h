@@ -23,6 +23,12 @@ void content_write(struct txn *t, struct inode *inode, uint64_t offset, const vo
                    size_t bytes);
 void content_resize(struct txn *t, struct inode *inode, uint64_t size_bytes);
 
+/* The inode is being deleted. */
+void content_remove(struct txn *t, const struct inode *inode);
+
+/* For a copy: a row of `body` as another store has it. */
+void content_add_row(struct txn *t, uint64_t ino, uint64_t n, const void *data, size_t bytes);
+
 /* Bytes from the first up to the second offset read as zeroes, and whole chunks are freed. */
 void content_punch(struct txn *t, struct inode *inode, uint64_t from, uint64_t to);
 

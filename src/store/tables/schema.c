@@ -47,10 +47,13 @@
     " PRIMARY KEY(ino, place)) WITHOUT ROWID;"                                         \
     "CREATE TABLE IF NOT EXISTS tick(log_index INTEGER PRIMARY KEY, elapsed INTEGER NOT NULL);"
 
-#define LEVEL_3_TABLES                                                                 \
-    "CREATE TABLE IF NOT EXISTS volume(id INTEGER PRIMARY KEY, root INTEGER NOT NULL," \
-    " bytes INTEGER NOT NULL, files INTEGER NOT NULL, quota_bytes INTEGER NOT NULL,"   \
-    " quota_files INTEGER NOT NULL, changed INTEGER NOT NULL, marks INTEGER NOT NULL);"
+#define LEVEL_3_TABLES                                                                       \
+    "CREATE TABLE IF NOT EXISTS volume(id INTEGER PRIMARY KEY, root INTEGER NOT NULL,"       \
+    " bytes INTEGER NOT NULL, files INTEGER NOT NULL, quota_bytes INTEGER NOT NULL,"         \
+    " quota_files INTEGER NOT NULL, changed INTEGER NOT NULL, marks INTEGER NOT NULL,"       \
+    " credentials INTEGER NOT NULL);"                                                        \
+    "CREATE TABLE IF NOT EXISTS credential(id INTEGER PRIMARY KEY, volume INTEGER NOT NULL," \
+    " writes INTEGER NOT NULL, secret BLOB NOT NULL, name BLOB NOT NULL);"
 
 #define LEVEL_TABLES LEVEL_1_TABLES LEVEL_2_TABLES LEVEL_3_TABLES
 
@@ -146,6 +149,7 @@ static const char copying[] =
     "INSERT INTO rewrite SELECT * FROM store.rewrite;"
     "INSERT INTO tick SELECT * FROM store.tick;"
     "INSERT INTO volume SELECT * FROM store.volume;"
+    "INSERT INTO credential SELECT * FROM store.credential;"
     "INSERT INTO names SELECT 0, 0, x'' FROM store.names WHERE ino=0;"
     "INSERT INTO body SELECT ino, n, hash, data FROM store.content WHERE live;";
 

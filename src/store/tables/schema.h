@@ -21,6 +21,7 @@
  *     rewrite   claims on files that are being rewritten (apply/rewrites.h); the mark is bit 17
  *               of `mode`
  *     volume    totals and quotas of each volume (volumes.h)
+ *     credential  the clients' keys (credentials.h)
  *     names     from an inode to its names, where files expire (inode_names.h)
  *     dentry    (parent, name) -> inode; `cookie` orders a directory for readdir and never changes
  *     snapshot  only in a snapshot: its id

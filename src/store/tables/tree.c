@@ -19,7 +19,7 @@
 #include "store/tables/volumes.h"
 #include "store/tables/xattrs.h"
 
-enum { ROW_FIELDS = 12, INODE_FIELDS = 11, HEAD_PARAMETER = 12, HEAD_COLUMN = 10 };
+enum { ROW_FIELDS = 12, HEAD_PARAMETER = 12, HEAD_COLUMN = 10 };
 
 uint64_t tree_row_hash(enum tree_row kind, const uint64_t *fields, size_t count, const void *tail,
                        size_t tail_bytes)
@@ -173,26 +173,34 @@ static void read_dotdot_column(uint64_t column, struct inode *inode)
     }
 }
 
-void tree_read_inode(sqlite3_stmt *s, int column, uint64_t ino, struct inode *inode)
+void tree_inode_of_fields(const uint64_t fields[TREE_INODE_FIELDS], struct inode *inode)
 {
-    uint64_t mode = sql_u64(s, column);
-    inode->attr = (struct store_attr){.ino = ino,
+    uint64_t mode = fields[1];
+    inode->attr = (struct store_attr){.ino = fields[0],
                                       .mode = mode & ((1 << MODE_BITS) - 1),
                                       .has_xattrs = mode >> XATTRS_BIT & 1,
                                       .rewriting = mode >> MARK_BIT & 1,
                                       .ordinal = mode >> ORDINAL_SHIFT & ((1 << ORDINAL_BITS) - 1),
-                                      .uid = (uint32_t)sql_u64(s, column + 1),
-                                      .gid = (uint32_t)sql_u64(s, column + 2),
-                                      .nlink = (uint32_t)sql_u64(s, column + 3),
-                                      .size_bytes = sql_u64(s, column + 4),
-                                      .atime_ns = (int64_t)sql_u64(s, column + 5),
-                                      .mtime_ns = (int64_t)sql_u64(s, column + 6),
-                                      .ctime_ns = (int64_t)sql_u64(s, column + 7),
-                                      .version = sql_u64(s, column + 8)};
+                                      .uid = (uint32_t)fields[2],
+                                      .gid = (uint32_t)fields[3],
+                                      .nlink = (uint32_t)fields[4],
+                                      .size_bytes = fields[5],
+                                      .atime_ns = (int64_t)fields[6],
+                                      .mtime_ns = (int64_t)fields[7],
+                                      .ctime_ns = (int64_t)fields[8],
+                                      .version = fields[9]};
     inode->volume = (uint32_t)(mode >> VOLUME_SHIFT);
-    read_dotdot_column(sql_u64(s, column + 9), inode);
+    read_dotdot_column(fields[10], inode);
     content_count_blocks(inode);
     inode->head_bytes = 0;
+}
+
+void tree_read_inode(sqlite3_stmt *s, int column, uint64_t ino, struct inode *inode)
+{
+    uint64_t fields[TREE_INODE_FIELDS] = {ino};
+    for (int i = 1; i < TREE_INODE_FIELDS; i++)
+        fields[i] = sql_u64(s, column + i - 1);
+    tree_inode_of_fields(fields, inode);
 }
 
 void tree_read_head(sqlite3_stmt *s, int column, struct inode *inode)
@@ -221,29 +229,29 @@ bool tree_get(struct txn *t, uint64_t ino, struct inode *inode)
     return tree_read(t->sql, ino, inode);
 }
 
-static void inode_fields(const struct inode *inode, uint64_t fields[INODE_FIELDS])
+void tree_inode_fields(const struct inode *inode, uint64_t fields[TREE_INODE_FIELDS])
 {
     const struct store_attr *a = &inode->attr;
-    const uint64_t row[INODE_FIELDS] = {a->ino,
-                                        mode_column(inode),
-                                        a->uid,
-                                        a->gid,
-                                        a->nlink,
-                                        a->size_bytes,
-                                        (uint64_t)a->atime_ns,
-                                        (uint64_t)a->mtime_ns,
-                                        (uint64_t)a->ctime_ns,
-                                        a->version,
-                                        dotdot_column(inode)};
+    const uint64_t row[TREE_INODE_FIELDS] = {a->ino,
+                                             mode_column(inode),
+                                             a->uid,
+                                             a->gid,
+                                             a->nlink,
+                                             a->size_bytes,
+                                             (uint64_t)a->atime_ns,
+                                             (uint64_t)a->mtime_ns,
+                                             (uint64_t)a->ctime_ns,
+                                             a->version,
+                                             dotdot_column(inode)};
     memcpy(fields, row, sizeof(row));
 }
 
 /* With its inline data. */
 static uint64_t inode_hash(const struct inode *inode)
 {
-    uint64_t fields[INODE_FIELDS];
-    inode_fields(inode, fields);
-    uint64_t hash = tree_row_hash(TREE_ROW_INODE, fields, INODE_FIELDS, NULL, 0);
+    uint64_t fields[TREE_INODE_FIELDS];
+    tree_inode_fields(inode, fields);
+    uint64_t hash = tree_row_hash(TREE_ROW_INODE, fields, TREE_INODE_FIELDS, NULL, 0);
     if (inode->head_bytes)
         hash += content_hash(inode->attr.ino, 0, inode->head, inode->head_bytes);
     return hash;
@@ -275,10 +283,10 @@ static void count_inode(struct txn *t, const struct inode *inode, int sign)
 
 static void put_inode(struct txn *t, enum sql_statement how, const struct inode *inode)
 {
-    uint64_t fields[INODE_FIELDS];
-    inode_fields(inode, fields);
+    uint64_t fields[TREE_INODE_FIELDS];
+    tree_inode_fields(inode, fields);
     sqlite3_stmt *s = sql_get(t->sql, how);
-    for (int i = 0; i < INODE_FIELDS; i++)
+    for (int i = 0; i < TREE_INODE_FIELDS; i++)
         sql_bind_u64(t->sql, s, i + 1, fields[i]);
     if (how != SQL_INODE_UPDATE)
         sql_bind_blob(t->sql, s, HEAD_PARAMETER, inode->head, inode->head_bytes);
@@ -289,6 +297,7 @@ void tree_add(struct txn *t, const struct inode *inode)
 {
     put_inode(t, SQL_INODE_ADD, inode);
     count_inode(t, inode, 1);
+    effects_add_row(t, EFFECT_ADD, inode);
     change_set_new_inode(t, inode);
 }
 
@@ -301,6 +310,7 @@ void tree_update(struct txn *t, const struct inode *before, const struct inode *
     count_inode(t, after, 1);
     if (after->attr.has_xattrs)
         expiry_note_change(t, after);
+    effects_add_row(t, EFFECT_UPDATE, after);
     change_set_inode(t, after->attr.ino, after, false);
 }
 
@@ -310,6 +320,7 @@ void tree_clear_mark(struct txn *t, struct inode *inode)
     inode->attr.rewriting = false;
     put_inode(t, SQL_INODE_UPDATE, inode);
     count_inode(t, inode, 1);
+    effects_add_row(t, EFFECT_UPDATE, inode);
     change_set_inode(t, inode->attr.ino, inode, false);
 }
 
@@ -323,9 +334,9 @@ void tree_set_volume(struct txn *t, struct inode *inode, uint32_t volume)
 
 void tree_remove(struct txn *t, const struct inode *inode)
 {
-    struct inode gone = *inode;
+    effects_add(t, inode, (struct effect){.kind = EFFECT_DELETE});
     if (!S_ISDIR(inode->attr.mode))
-        content_resize(t, &gone, 0);
+        content_remove(t, inode);
     if (inode->attr.has_xattrs) {
         expiry_forget(t, inode->attr.ino);
         xattrs_remove_all(t, inode);
@@ -436,9 +447,9 @@ static uint64_t take_cookie(struct txn *t, uint64_t parent, struct name name,
     return kept ? kept : fresh;
 }
 
-/* `replaced`: what the name stood for until this rename, or NULL. */
-static void add_dentry(struct txn *t, uint64_t parent, struct name name, uint64_t ino,
-                       const struct dentry *replaced)
+/* `replaced`: what the name stood for until this rename, or NULL. Returns the cookie. */
+static uint64_t add_dentry(struct txn *t, uint64_t parent, struct name name, uint64_t ino,
+                           const struct dentry *replaced)
 {
     struct dentry dentry = {.ino = ino, .cookie = take_cookie(t, parent, name, replaced)};
     sqlite3_stmt *s = sql_get(t->sql, SQL_DENTRY_PUT);
@@ -448,9 +459,11 @@ static void add_dentry(struct txn *t, uint64_t parent, struct name name, uint64_
     sql_bind_u64(t->sql, s, 4, dentry.cookie);
     sql_run(t->sql, s);
     count_dentry(t, parent, name, &dentry, 1);
-    shm_names_note(t, parent, name, ino, true);
+    if (!t->replays)
+        shm_names_note(t, parent, name, ino, true);
     inode_names_note(t, parent, name, ino, true);
     paths_note(t, parent, name, ino, true);
+    return dentry.cookie;
 }
 
 static void delete_dentry(struct txn *t, uint64_t parent, struct name name,
@@ -462,14 +475,16 @@ static void delete_dentry(struct txn *t, uint64_t parent, struct name name,
     sql_run(t->sql, s);
     count_dentry(t, parent, name, dentry, -1);
     note_vacated(t, parent, name, dentry->cookie);
-    shm_names_note(t, parent, name, dentry->ino, false);
+    if (!t->replays)
+        shm_names_note(t, parent, name, dentry->ino, false);
     inode_names_note(t, parent, name, dentry->ino, false);
     paths_note(t, parent, name, dentry->ino, false);
 }
 
 void tree_link(struct txn *t, uint64_t parent, struct name name, const struct inode *inode)
 {
-    add_dentry(t, parent, name, inode->attr.ino, NULL);
+    uint64_t cookie = add_dentry(t, parent, name, inode->attr.ino, NULL);
+    effects_add_name(t, EFFECT_LINK, parent, name, inode, cookie);
     change_set_name(t, STORE_CHANGE_LINK, parent, name, inode);
 }
 
@@ -477,6 +492,7 @@ void tree_unlink(struct txn *t, uint64_t parent, struct name name, const struct 
                  const struct inode *inode)
 {
     delete_dentry(t, parent, name, dentry);
+    effects_add_name(t, EFFECT_UNLINK, parent, name, inode, 0);
     change_set_name(t, STORE_CHANGE_UNLINK, parent, name, inode);
 }
 
@@ -491,7 +507,9 @@ void tree_rename(struct txn *t, const struct rename_end *from, const struct rena
         delete_dentry(t, to->dir.attr.ino, to->name, &to->dentry);
         add_dentry(t, from->dir.attr.ino, from->name, to->dentry.ino, &from->dentry);
     }
-    add_dentry(t, to->dir.attr.ino, to->name, from->dentry.ino, to->exists ? &to->dentry : NULL);
+    uint64_t cookie = add_dentry(t, to->dir.attr.ino, to->name, from->dentry.ino,
+                                 to->exists ? &to->dentry : NULL);
+    effects_add_rename(t, from, to, exchange, cookie);
     change_set_rename(t, from, to, exchange);
 }
 

@@ -76,6 +76,8 @@ struct txn {
     bool garbage;       /* some was made, or names are to be added: store_reclaim() */
     struct store_volume volume; /* the row that was used last (volumes.h) */
     bool volume_is_dirty;
+    bool replays;          /* it changes a replica (feed/replay.h), which has only the tree */
+    bool replayed_partial; /* EFFECT_PARTIAL of the current effect */
 };
 
 /*
@@ -120,6 +122,7 @@ enum tree_row {
     TREE_ROW_LOCK_WAIT,
     TREE_ROW_TICK,
     TREE_ROW_VOLUME,
+    TREE_ROW_CREDENTIAL,
 };
 uint64_t tree_row_hash(enum tree_row kind, const uint64_t *fields, size_t count, const void *tail,
                        size_t tail_bytes);
@@ -206,6 +209,11 @@ void tree_rename(struct txn *t, const struct rename_end *from, const struct rena
 
 /* The inode's row, for queries too. */
 bool tree_read(struct sql *sql, uint64_t ino, struct inode *inode);
+
+/* The numbers in an inode's row, starting with its own; the head is left out. */
+enum { TREE_INODE_FIELDS = 11 };
+void tree_inode_fields(const struct inode *inode, uint64_t fields[TREE_INODE_FIELDS]);
+void tree_inode_of_fields(const uint64_t fields[TREE_INODE_FIELDS], struct inode *inode);
 
 /* A row of inode columns, from `column` on, as attributes; the head is left out. */
 void tree_read_inode(sqlite3_stmt *s, int column, uint64_t ino, struct inode *inode);

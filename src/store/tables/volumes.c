@@ -5,15 +5,18 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "store/feed/effects.h"
+
 /* The row with this ID is no volume's: its `root` is the last ID that was given out. */
-enum { COUNTER = 0, FIELDS = 8 };
+enum { COUNTER = 0, FIELDS = 9 };
 
 /* ---- Rows ---- */
 
 static void fields_of(const struct store_volume *v, uint64_t fields[FIELDS])
 {
-    const uint64_t row[FIELDS] = {v->id,          v->root,        v->bytes,   v->files,
-                                  v->quota_bytes, v->quota_files, v->changed, v->marks};
+    const uint64_t row[FIELDS] = {v->id,      v->root,        v->bytes,
+                                  v->files,   v->quota_bytes, v->quota_files,
+                                  v->changed, v->marks,       v->credentials};
     memcpy(fields, row, sizeof(row));
 }
 
@@ -26,7 +29,8 @@ static struct store_volume row_of(sqlite3_stmt *s)
                                  .quota_bytes = sql_u64(s, 4),
                                  .quota_files = sql_u64(s, 5),
                                  .changed = sql_u64(s, 6),
-                                 .marks = sql_u64(s, 7)};
+                                 .marks = sql_u64(s, 7),
+                                 .credentials = sql_u64(s, 8)};
 }
 
 static uint64_t row_hash(const struct store_volume *v)
@@ -142,15 +146,30 @@ void volumes_add(struct txn *t, const struct store_volume *volume)
     t->state.fingerprint += row_hash(volume);
 }
 
+static void replace(struct txn *t, const struct store_volume *volume)
+{
+    t->state.fingerprint += row_hash(volume) - row_hash(&t->volume);
+    t->volume = *volume;
+    t->volume_is_dirty = true;
+}
+
 void volumes_update(struct txn *t, const struct store_volume *volume)
 {
     if (!volumes_get(t, volume->id))
         return;
-    t->state.fingerprint -= row_hash(&t->volume);
-    t->volume = *volume;
-    t->volume.changed = t->index;
-    t->volume_is_dirty = true;
-    t->state.fingerprint += row_hash(&t->volume);
+    struct store_volume after = *volume;
+    after.changed = t->index ? t->index : t->state.applied_index; /* a restore has no entry */
+    if (t->volume.changed != after.changed)
+        effects_note_volume(t, &t->volume);
+    replace(t, &after);
+}
+
+const struct store_volume *volumes_touch(struct txn *t, uint32_t id)
+{
+    const struct store_volume *volume = volumes_get(t, id);
+    if (volume && volume->changed != t->index)
+        volumes_update(t, volume);
+    return volume;
 }
 
 void volumes_remove(struct txn *t, uint32_t id)
@@ -191,6 +210,16 @@ void volumes_count_bytes(struct txn *t, const struct inode *inode, int64_t bytes
     struct store_volume volume = t->volume;
     volume.bytes += (uint64_t)bytes;
     volumes_update(t, &volume);
+}
+
+/* That is no change for its clients. */
+void volumes_count_credential(struct txn *t, uint32_t id, int sign)
+{
+    if (!volumes_get(t, id))
+        return;
+    struct store_volume volume = t->volume;
+    volume.credentials += (uint64_t)sign;
+    replace(t, &volume);
 }
 
 int volumes_admit(struct txn *t, const struct inode *inode, int64_t bytes, uint64_t files)

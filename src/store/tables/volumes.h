@@ -27,6 +27,9 @@ bool volumes_read_next(struct sql *sql, struct store_volume *volume);
 /* NULL: there is no such volume. Valid until the next call of this module. */
 const struct store_volume *volumes_get(struct txn *t, uint32_t id);
 
+/* The same, and the entry being applied is its last change from now on. */
+const struct store_volume *volumes_touch(struct txn *t, uint32_t id);
+
 /* The inode's volume, or 0. */
 uint32_t volumes_of(struct txn *t, const struct inode *inode);
 bool volumes_is_root(struct txn *t, const struct inode *inode);
@@ -41,6 +44,7 @@ void volumes_save(struct txn *t);
 /* `sign` is 1 or -1. An inode counts without its extended attributes. */
 void volumes_count_inode(struct txn *t, const struct inode *inode, int sign);
 void volumes_count_bytes(struct txn *t, const struct inode *inode, int64_t bytes);
+void volumes_count_credential(struct txn *t, uint32_t id, int sign);
 
 /* 0 or -EDQUOT: whether the inode's volume may grow by this much. It may always shrink. */
 int volumes_admit(struct txn *t, const struct inode *inode, int64_t bytes, uint64_t files);

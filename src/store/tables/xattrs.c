@@ -5,6 +5,7 @@
 #include <string.h>
 #include <xxhash.h>
 
+#include "store/feed/effects.h"
 #include "store/scrub.h"
 #include "store/tables/volumes.h"
 
@@ -182,6 +183,12 @@ void xattrs_put(struct txn *t, struct inode *inode, struct name name, const void
     count_row(t, inode->attr.ino, name, row_hash(inode->attr.ino, name, hash));
     volumes_count_bytes(t, inode, quota_bytes(name, (ssize_t)bytes));
     inode->attr.has_xattrs = true;
+    if (!xattrs_is_hidden(name))
+        effects_add(t, inode,
+                    (struct effect){.kind = EFFECT_SET_XATTR,
+                                    .name = name,
+                                    .data = value,
+                                    .data_bytes = (uint32_t)bytes});
 }
 
 static bool has_any(struct txn *t, uint64_t ino)
@@ -198,6 +205,8 @@ bool xattrs_remove(struct txn *t, struct inode *inode, struct name name)
     if (!inode->attr.has_xattrs || !take_out(t, inode, name))
         return false;
     inode->attr.has_xattrs = has_any(t, inode->attr.ino);
+    if (!xattrs_is_hidden(name))
+        effects_add(t, inode, (struct effect){.kind = EFFECT_REMOVE_XATTR, .name = name});
     return true;
 }
 

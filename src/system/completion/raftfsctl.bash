@@ -31,13 +31,20 @@ _raftfsctl() {
     -m:*) mapfile -t COMPREPLY < <(compgen -d -- "$word") && return ;;
     -o:*) words=json ;;
     -t:* | --quota:* | --files:* | --if-revision:*) return ;;
-    *:) words='get put txn sync status members volume watch wait lead restart snapshot backup verify lock -m -o -t --help --version' ;;
+    *:) words='get put txn sync status members volume client watch wait lead restart snapshot backup verify lock -m -o -t --help --version' ;;
     *:lead) words=$(_raftfsctl_members "$mount") ;;
     *:members)
         case ${#args[@]}:${args[0]-} in
         0:) words='add remove promote demote -m -o' ;;
         1:remove | 1:promote | 1:demote) words=$(_raftfsctl_members "$mount") ;;
         *:add) [[ $before != *[0-9] || ${#args[@]} -lt 3 ]] || words='voter nonvoter' ;;
+        esac
+        ;;
+    *:client)
+        case ${#args[@]}:${args[0]-} in
+        0:) words='add list remove -m -o' ;;
+        2:add) mapfile -t COMPREPLY < <(_raftfsctl_keys "$mount" "$word") && return ;;
+        3:add) words='ro rw' ;;
         esac
         ;;
     *:volume)

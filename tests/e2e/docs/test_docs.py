@@ -191,6 +191,13 @@ SCRIPTS = {
             BLOCK 0
             } | grep "64M .* apps/web"
             """,
+        "Credentials": IN_MOUNT + """
+            await "feature_level: [3-9]"
+            raftfsctl volume create apps/web
+            {
+            BLOCK 0
+            } | grep "web1 .* apps/web"
+            """,
     },
     "docs/transactions.md": {
         "Writing one": IN_MOUNT + """

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""fleets.py - raftfsctl's commands for volumes."""
+"""fleets.py - raftfsctl's commands for volumes and credentials."""
 import json
 import subprocess
 from typing import Any

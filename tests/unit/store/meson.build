@@ -32,8 +32,9 @@ foreach name : ['ephemeral', 'expiry', 'setter']
     env: {'RAFTFS_TEST_UNSAVED': '1'})
 endforeach
 
-foreach name : ['volumes']
-  exe = executable('test-store-' + name, 'test_' + name.underscorify() + '.c', 'volume_fixture.c',
+foreach name : ['feed', 'volumes']
+  exe = executable('test-store-' + name, 'test_' + name.underscorify() + '.c', 'feed_fixture.c',
+    'volume_fixture.c',
     include_directories: inc, link_whole: [store_cold, store_harness], link_with: [store_lib, base],
     dependencies: [cmocka, isal, sqlite, xxhash, threads])
   test('store-' + name, exe, suite: 'unit', timeout: 120)

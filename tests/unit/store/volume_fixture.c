@@ -151,9 +151,17 @@ void random_remember(uint64_t ino)
         ino;
 }
 
+/* Mostly one that still exists. */
 static uint64_t any_of(const struct pool *pool)
 {
-    return pool->count ? pool->inos[random_below(pool->count)] : ROOT;
+    struct store_attr attr;
+    uint64_t ino = ROOT;
+    for (int tries = 0; pool->count && tries < 3; tries++) {
+        ino = pool->inos[random_below(pool->count)];
+        if (store_getattr(store, ino, &attr) == 0)
+            break;
+    }
+    return ino;
 }
 
 static uint64_t any_dir(void)

@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * credentials.h - the rows of credentials: which key gives a client which access to which volume.
+ *
+ * Only the ID is indexed, because only that is looked up for each command of a client.
+ *
+ * Threads: the one with the writer's transaction; any, where `sql` is given.
+ */
+#ifndef RAFTFS_STORE_TABLES_CREDENTIALS_H
+#define RAFTFS_STORE_TABLES_CREDENTIALS_H
+
+#include "store/tables/tree.h"
+
+bool credentials_read(struct sql *sql, uint64_t id, struct store_credential *credential);
+bool credentials_find(struct sql *sql, struct name name, struct store_credential *credential);
+bool credentials_have_secret(struct sql *sql, const uint8_t secret[STORE_SECRET_BYTES]);
+void credentials_list(struct sql *sql, store_credential_fn *each, void *ctx); /* by name */
+
+/* Gives the credential its ID. Both keep the count in the volume's row. */
+void credentials_add(struct txn *t, struct store_credential *credential);
+void credentials_remove(struct txn *t, const struct store_credential *credential);
+
+/* The sum of the hashes of all rows (scrub.h). */
+uint64_t credentials_scrub(struct sql *sql);
+
+#endif
