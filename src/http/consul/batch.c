@@ -6,14 +6,17 @@
 
 enum {
     RUNNING_BATCHES = 2,
-    GATHER_US = 10 * 1000,    /* then it runs even so */
-    PATIENCE_US = 100 * 1000, /* of a read, with a batch that it shares */
+    GATHER_US = 10 * 1000, /* then it runs even so */
+    PROBE_US = 50 * 1000,  /* until the first read leaves a slow batch */
 };
 
 /* Its last holder frees it. */
 struct batch {
     _Atomic unsigned holders;
-    bool done; /* from then on it is only read */
+    bool done;         /* from then on it is only read */
+    bool overtaken;    /* a read that left it has finished */
+    uint64_t probe_us; /* when the next read leaves it */
+    uint64_t interval_us;
     pthread_cond_t finished;
     struct view *view;
     struct reply refusal;
@@ -27,7 +30,10 @@ static unsigned running;
 static struct batch *new_batch(bool stale)
 {
     struct batch *batch = memory_alloc(sizeof(*batch));
-    *batch = (struct batch){.finished = PTHREAD_COND_INITIALIZER, .view = view_new(stale)};
+    *batch = (struct batch){.finished = PTHREAD_COND_INITIALIZER,
+                            .probe_us = clock_mono_us() + PROBE_US,
+                            .interval_us = PROBE_US,
+                            .view = view_new(stale)};
     return batch;
 }
 
@@ -92,8 +98,29 @@ static void launch(struct batch *batch)
     pthread_mutex_lock(&lock);
 }
 
-/* False: it must be repeated alone. A mount that is unavailable is so for all. */
-static bool read_together(struct reading *reading, const struct scope *scope,
+/* Under the lock. False: this read leaves it. */
+static bool await(struct batch *batch)
+{
+    while (!batch->done && !batch->overtaken) {
+        uint64_t now_us = clock_mono_us();
+        if (now_us >= batch->probe_us) {
+            batch->interval_us *= 2;
+            batch->probe_us = now_us + batch->interval_us;
+            return false;
+        }
+        thread_wait_until(&batch->finished, &lock, batch->probe_us);
+    }
+    return batch->done;
+}
+
+static void read_alone(struct reading *reading, const struct scope *scope, enum view_detail detail,
+                       bool stale)
+{
+    enter(reading, new_batch(stale), scope, detail);
+    reading->batch->refusal = view_run(&reading->batch->view);
+}
+
+static void read_together(struct reading *reading, const struct scope *scope,
                           enum view_detail detail)
 {
     pthread_mutex_lock(&lock);
@@ -104,24 +131,28 @@ static bool read_together(struct reading *reading, const struct scope *scope,
     enter(reading, batch, scope, detail);
     if (first)
         launch(batch);
-    uint64_t until_us = clock_mono_us() + PATIENCE_US;
-    while (!batch->done && thread_wait_until(&batch->finished, &lock, until_us))
-        continue;
-    bool done = batch->done;
+    bool done = await(batch);
     pthread_mutex_unlock(&lock);
-    return done && (!batch->refusal.status || batch->refusal.status == 503 ||
-                    batch->view->section_count == 1);
+    /* A mount that is unavailable is so for all. */
+    if (done &&
+        (!batch->refusal.status || batch->refusal.status == 503 || batch->view->section_count == 1))
+        return;
+    struct reading left = *reading;
+    read_alone(reading, scope, detail, false);
+    pthread_mutex_lock(&lock);
+    batch->overtaken = true;
+    pthread_cond_broadcast(&batch->finished);
+    pthread_mutex_unlock(&lock);
+    batch_release(&left);
 }
 
 struct reply batch_read(struct reading *reading, const struct scope *scope, enum view_detail detail,
                         bool stale)
 {
-    *reading = (struct reading){0};
-    if (stale || scope->kind != SCOPE_KEY || !read_together(reading, scope, detail)) {
-        batch_release(reading);
-        enter(reading, new_batch(stale), scope, detail);
-        reading->batch->refusal = view_run(&reading->batch->view);
-    }
+    if (stale || scope->kind != SCOPE_KEY)
+        read_alone(reading, scope, detail, stale);
+    else
+        read_together(reading, scope, detail);
     const struct batch *batch = reading->batch;
     if (batch->refusal.status)
         return reply_clone(&batch->refusal);

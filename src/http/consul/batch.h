@@ -6,8 +6,10 @@
  * of single keys gather in a *batch*, which runs when one of them ends. A batch admits no read once
  * it has begun, so each is as current as if it had run alone.
  *
- * One key must not fail or hold up the others, as a symbolic link or a rewrite would. A read whose
- * batch fails, or is slow, is repeated alone.
+ * One key must not fail or hold up the others, as a symbolic link or a rewrite would. If a batch
+ * fails, each of its reads is repeated alone. If it is slow, one at a time leaves it and reads
+ * alone, and the others follow only if that overtakes the batch: under overload it would just add
+ * work.
  *
  * Thread: a connection's.
  */

@@ -140,12 +140,18 @@ static int start_feed(void)
 
 /* ---- Members ---- */
 
-/* Under the lock. NULL with errno. */
-static struct round *find_or_begin(const struct query *query, uint64_t touched)
+/* Under the lock. */
+static struct round *find(const struct query *query, uint64_t touched)
 {
     list_for_each_entry (struct round, round, &rounds, link)
         if (round->touched == touched && query_equals(&round->query, query))
             return round;
+    return NULL;
+}
+
+/* Under the lock. NULL with errno. */
+static struct round *begin(const struct query *query, uint64_t touched)
+{
     int error = start_feed();
     int ended = error ? -1 : eventfd(0, EFD_CLOEXEC);
     if (ended < 0) {
@@ -159,11 +165,24 @@ static struct round *find_or_begin(const struct query *query, uint64_t touched)
     return round;
 }
 
-static struct round *join(const struct query *query, uint64_t touched)
+/* NULL, with a refusal, if it cannot wait. */
+static struct round *join(const struct query *query, uint64_t touched, struct reply *refusal)
 {
     pthread_mutex_lock(&lock);
-    struct round *round = find_or_begin(query, touched);
-    if (round) {
+    struct round *round = find(query, touched);
+    if (!round) {
+        pthread_mutex_unlock(&lock);
+        *refusal = feed_check_visible(&query->scope);
+        if (refusal->status)
+            return NULL;
+        pthread_mutex_lock(&lock);
+        round = find(query, touched);
+    }
+    if (!round)
+        round = begin(query, touched);
+    if (!round) {
+        *refusal = reply_line(503, "raftfs-http cannot wait: %s", strerror(errno));
+    } else {
         round->members++;
         if (is_outdated(round)) /* the event came during the read */
             end_round(round);
@@ -201,14 +220,9 @@ static bool sleep_and_read(const struct query *query, struct answer *answer, uin
                            int socket)
 {
     reply_free(&answer->reply);
-    answer->reply = feed_check_visible(&query->scope);
-    if (answer->reply.status)
+    struct round *round = join(query, answer->marks.touched, &answer->reply);
+    if (!round)
         return false;
-    struct round *round = join(query, answer->marks.touched);
-    if (!round) {
-        answer->reply = reply_line(503, "raftfs-http cannot wait: %s", strerror(errno));
-        return false;
-    }
     struct pollfd fds[] = {{.fd = round->ended, .events = POLLIN},
                            {.fd = socket, .events = POLLRDHUP}};
     pthread_setname_np(pthread_self(), "blocked"); /* so that ps -T shows the queries */

@@ -30,8 +30,7 @@ static struct reply parse_scope(const struct request *request, bool is_prefix, s
 
 static struct reply get(const struct request *request, const struct parameters *parameters)
 {
-    struct query query = {
-        .stale = parameters->stale, .pretty = parameters->pretty, .blocks = parameters->index > 0};
+    struct query query = {.stale = parameters->stale, .pretty = parameters->pretty};
     bool keys = parameters_has(request, "keys"),
          is_prefix = keys || parameters_has(request, "recurse");
     struct reply refusal = parse_scope(request, is_prefix, &query.scope, &query.prefix_bytes);
@@ -45,7 +44,7 @@ static struct reply get(const struct request *request, const struct parameters *
     }
     if (refusal.status)
         return refusal;
-    if (query.blocks)
+    if (parameters->index > 0)
         return blocking_query(&query, parameters->index, parameters->wait_ms, request->socket);
     return query_read(&query, false).reply;
 }

@@ -71,13 +71,12 @@ static bool read_once(const struct query *query, bool woken, struct answer *answ
     enum view_detail detail = query->form == QUERY_KEYS ? VIEW_NAMES : VIEW_VALUES;
     struct reply *reply = &answer->reply;
     *answer = (struct answer){0};
-    if (query->blocks || query->scope.kind != SCOPE_KEY) {
-        if (!woken)
-            *reply = feed_catch_up();
-        if (reply->status)
-            return true;
-        answer->marks = feed_look(&query->scope);
-    }
+    /* A key's index needs no feed, and if its query sleeps, the feed catches up meanwhile. */
+    if (query->scope.kind != SCOPE_KEY && !woken)
+        *reply = feed_catch_up();
+    if (reply->status)
+        return true;
+    answer->marks = feed_look(&query->scope);
     struct reading reading;
     *reply = batch_read(&reading, &query->scope, detail, query->stale);
     if (!reply->status)

@@ -25,17 +25,16 @@ struct query {
     enum query_form form;
     bool stale;
     bool pretty;
-    bool blocks;
     size_t prefix_bytes; /* as the client gave it; the scope may be narrower */
     char separator[KEY_BYTES];
 };
 
 struct answer {
     struct reply reply;      /* 200 or 404, with the index; or a refusal, without */
-    struct feed_marks marks; /* from before the read, if it is of a prefix or blocks */
+    struct feed_marks marks; /* from before the read */
 };
 
-/* Unless `woken` by the feed, it first brings the feed up to date. */
+/* Unless `woken` by the feed, the read of a prefix first brings the feed up to date. */
 struct answer query_read(const struct query *query, bool woken);
 
 /* Whether both have the same answers. */
