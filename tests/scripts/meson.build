@@ -5,7 +5,8 @@ script_lib = static_library('script', 'run_script.c', 'script_life.c', 'script_p
   'script_requests.c', 'script_run.c', 'script_trace.c', 'script_world.c',
   include_directories: [inc, include_directories('..')])
 run_script = executable('run-script',
-  link_whole: script_lib, link_with: [sim_node, raft_core, base])
+  link_args: sim_link_args, link_whole: [script_lib, sim_node],
+  link_with: [raft_driver, raft_core, base])
 
 foreach topic : ['amnesia', 'disk', 'election', 'membership', 'reads', 'replication', 'snapshot', 'transfer']
   test('scripts-' + topic, run_script, args: meson.current_source_dir() / topic, suite: 'unit')
@@ -17,8 +18,8 @@ if not sanitized
     args: [files('mutate.py'), '--core', meson.project_source_root() / 'src/raft/core',
       '--include', meson.project_source_root() / 'src',
       '--out', meson.current_build_dir() / 'mutants',
-      '--cc', ' '.join(cc.cmd_array()),
-      script_lib, sim_node, raft_core, base],
+      '--cc', ' '.join(cc.cmd_array() + sim_link_args),
+      script_lib, sim_node, raft_driver, raft_core, base],
     suite: ['unit', 'slow'], timeout: 600)
 endif
 endif

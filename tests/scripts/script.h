@@ -2,7 +2,7 @@
 /*
  * script.h - a cluster that does only what it is told, and tells what it does.
  *
- * Nodes are sim_node: a core, its modelled log, the driver's order of carrying out effects. What
+ * Nodes are sim_node: the daemon's driver and core on a modelled disk. What
  * the simulator deals from a seed, a script decides by command: which message arrives when, when a
  * disk has synced, whose clock moves. A message stays in flight until it is delivered or dropped; a
  * write is durable at once unless the disk is held. Each node has a clock of its own, since nothing
@@ -55,7 +55,6 @@ struct script {
     bool broken;
     struct sim_hooks hooks;
     struct sim_configs configs;
-    struct raft_effects effects;
     struct script_node nodes[SCRIPT_NODES];
     bool cut[SCRIPT_NODES + 1][SCRIPT_NODES + 1]; /* [from][to] */
     struct sim_packet **packets;                  /* in flight, oldest first */
@@ -94,6 +93,7 @@ void script_crash(struct script_node *n, bool unsynced_survives);
 void script_step(struct script_node *n, struct raft_event *event, const struct sim_entry *entries);
 void script_arrive(struct script_node *n, const struct sim_packet *packet);
 void script_persist(struct script_node *n, uint32_t most);
+void script_compact(struct script_node *n, uint64_t index);
 void script_install(struct script *s, struct script_node *n, uint64_t index);
 
 /* Delivers what is in flight and what comes of it; or drops, or doubles what is in flight. */

@@ -233,7 +233,7 @@ const char *script_do_compact(struct script *s, struct script_words w)
     if (!n || w.count != 2 || !script_parse_number(w.word[1], &index) ||
         index > raft_commit_index(n->node.core) || index > raft_durable_index(n->node.core))
         return "compact ID INDEX, of what is committed and durable there";
-    sim_node_compact(&n->node, index, index);
+    script_compact(n, index);
     return NULL;
 }
 

@@ -11,6 +11,12 @@ enum { MOST_STEPS = 100 * 1000 }; /* of one command: more is a loop */
 
 /* ---- Making ---- */
 
+static void on_stepping(void *ctx, struct sim_node *node, const struct raft_event *event)
+{
+    if (event->kind == RAFT_START)
+        script_node(ctx, node->id)->config_index = sim_log_config_index(&node->log, node->log.last);
+}
+
 static void on_wrote(void *ctx, struct sim_node *node, const struct sim_write *write)
 {
     struct script_node *n = script_node(ctx, node->id);
@@ -28,11 +34,9 @@ static void on_sent(void *ctx, struct sim_node *node, struct sim_packet *packet)
     s->packets[s->packet_count++] = packet;
 }
 
-static void on_stepped(void *ctx, struct sim_node *node, const struct raft_event *event,
-                       const struct raft_effects *out)
+static void on_stepped(void *ctx, struct sim_node *node, const struct raft_effects *out)
 {
     struct script_node *n = script_node(ctx, node->id);
-    (void)event;
     n->wake_at_us = out->wake_at_us;
     script_tell_step(ctx, n, out);
     script_check(ctx, n);
@@ -42,15 +46,19 @@ struct script *script_new(FILE *out)
 {
     struct script *s = memory_zalloc(sizeof(*s));
     s->out = out;
-    s->hooks =
-        (struct sim_hooks){.ctx = s, .wrote = on_wrote, .sent = on_sent, .stepped = on_stepped};
+    s->hooks = (struct sim_hooks){.ctx = s,
+                                  .stepping = on_stepping,
+                                  .wrote = on_wrote,
+                                  .sent = on_sent,
+                                  .stepped = on_stepped};
     for (uint32_t i = 0; i < SCRIPT_NODES; i++) {
         struct raft_options options = {.id = i + 1,
                                        .heartbeat_us = SCRIPT_HEARTBEAT_US,
                                        .election_us = SCRIPT_ELECTION_US,
                                        .term_run_capacity = SCRIPT_TERMS,
                                        .entry_size_capacity = 4096};
-        sim_node_init(&s->nodes[i].node, &options, &s->hooks, &s->configs, &s->effects);
+        sim_node_init(&s->nodes[i].node, &options, &s->hooks, &s->configs);
+        memcpy(s->nodes[i].node.address, script_member(i + 1).address, RAFT_ADDRESS_BYTES);
         s->nodes[i].now_us = 1000 * 1000;
     }
     return s;
@@ -106,28 +114,50 @@ void script_format(struct script *s, raft_id id, const struct raft_config *confi
 
 /* ---- Life ---- */
 
-static void sync_disk(struct script_node *n)
+static struct sim_node *enter(struct script_node *n)
 {
-    for (uint64_t id; !n->disk_held && sim_disk_begin(&n->node.disk, UINT32_MAX);) {
-        while (sim_disk_finish(&n->node.disk, &id))
+    sim_node_enter(&n->node, n->now_us);
+    return &n->node;
+}
+
+static void finish_batch(struct sim_node *node)
+{
+    uint64_t id = 0;
+    while (sim_disk_finish(&node->disk, &id))
+        continue;
+    sim_node_persisted(node, id);
+}
+
+/* Reads of the log end at once, and so do writes unless the disk is held. */
+static void leave(struct script_node *n)
+{
+    struct sim_node *node = &n->node;
+    for (;;) {
+        sim_node_leave(node);
+        enter(n);
+        if (sim_node_poll(node))
             continue;
-        sim_node_persisted(&n->node, n->now_us, id);
+        if (node->log_seam.reads)
+            sim_node_finish_read(node, 0, RAFT_MAX_APPEND_BYTES);
+        else if (!n->disk_held && sim_disk_begin(&node->disk, UINT32_MAX))
+            finish_batch(node);
+        else
+            break;
     }
+    sim_node_leave(node);
 }
 
 void script_boot(struct script *s, struct script_node *n, uint64_t applied)
 {
-    if (applied <= s->committed.last)
-        sim_node_align(&n->node, applied, s->committed.entries);
     const struct sim_disk *disk = &n->node.disk;
+    const struct sim_log *store = applied <= s->committed.last ? &s->committed : &disk->log;
     n->node.options.seed = n->node.id * 1000 + ++n->boots; /* jitter differs from boot to boot */
     n->role = RAFT_FOLLOWER;
     n->term = disk->hard.term;
     n->leader = 0;
     n->commit = applied;
-    n->config_index = sim_log_config_index(&disk->log, disk->log.last);
-    sim_node_boot(&n->node, n->now_us, applied);
-    sync_disk(n);
+    sim_node_boot(enter(n), applied, store->entries, false);
+    leave(n);
 }
 
 void script_crash(struct script_node *n, bool unsynced_survives)
@@ -139,32 +169,37 @@ void script_crash(struct script_node *n, bool unsynced_survives)
 
 void script_step(struct script_node *n, struct raft_event *event, const struct sim_entry *entries)
 {
-    event->now_us = n->now_us;
-    sim_node_step(&n->node, event, entries);
-    sync_disk(n);
+    sim_node_step(enter(n), event, entries);
+    leave(n);
 }
 
 void script_arrive(struct script_node *n, const struct sim_packet *packet)
 {
-    sim_node_deliver(&n->node, n->now_us, packet);
-    sync_disk(n);
+    sim_node_deliver(enter(n), packet);
+    leave(n);
 }
 
 void script_persist(struct script_node *n, uint32_t most)
 {
-    uint64_t id;
     if (!sim_disk_begin(&n->node.disk, most))
         return;
-    while (sim_disk_finish(&n->node.disk, &id))
-        continue;
-    sim_node_persisted(&n->node, n->now_us, id);
-    sync_disk(n);
+    finish_batch(enter(n));
+    leave(n);
+}
+
+void script_compact(struct script_node *n, uint64_t index)
+{
+    struct sim_node *node = enter(n);
+    raft_driver_applied(node->driver, index);
+    raft_driver_compact(node->driver, index);
+    sim_log_compact(&node->disk.log, index);
+    leave(n);
 }
 
 void script_install(struct script *s, struct script_node *n, uint64_t index)
 {
-    sim_node_install(&n->node, n->now_us, index, s->committed.entries);
-    sync_disk(n);
+    sim_node_install(enter(n), index, s->committed.entries);
+    leave(n);
 }
 
 /* ---- Links ---- */

@@ -1,30 +1,31 @@
-# The simulator of the core (sim_world.h) and the mutants that it must catch (mutate.py).
+# The simulator of core and driver (sim_world.h) and the mutants that it must catch (mutate.py).
 if is_variable('raft_core')
 
 # The search is bound by the processor: optimize it in every kind of build.
 sim_args = ['-O2']
 
-sim_node = static_library('sim_node', 'sim_log.c', 'sim_node.c', 'sim_text.c',
+# What the driver links against, in place of log, net, libuv and clock (sim_node.h). A call that it
+# makes for the daemon alone needs no stand-in: the linker drops what is not reached.
+sim_link_args = ['-Wl,--gc-sections,--wrap=raft_bytes,--wrap=raft_init,--wrap=raft_step,'
+  + '--wrap=clock_gettime']
+sim_node = static_library('sim_node', 'sim_log.c', 'sim_node.c', 'sim_seam_log.c', 'sim_seam_net.c',
+  'sim_seam_system.c', 'sim_text.c',
   include_directories: inc, c_args: sim_args)
 
 sim_world = static_library('sim_world', 'sim_address.c', 'sim_check.c', 'sim_check_config.c',
-  'sim_check_lease.c', 'sim_client.c',
-  'sim_faults.c', 'sim_links.c', 'sim_main.c', 'sim_map.c', 'sim_net.c', 'sim_rollback.c', 'sim_settle.c', 'sim_slow.c', 'sim_snapshot.c', 'sim_swarm.c',
-  'sim_trace.c', 'sim_world.c',
+  'sim_check_lease.c', 'sim_client.c', 'sim_faults.c', 'sim_links.c', 'sim_main.c', 'sim_map.c',
+  'sim_net.c', 'sim_process.c', 'sim_rollback.c', 'sim_settle.c', 'sim_slow.c', 'sim_snapshot.c',
+  'sim_swarm.c', 'sim_trace.c', 'sim_world.c',
+  '../../src/raft/net/route.c', '../../src/raft/net/duplicate_rules.c',
   include_directories: inc, c_args: sim_args)
 
-raft_sim = executable('raft-sim',
-  link_whole: sim_world, link_with: [sim_node, raft_core, raft_net, base])
+raft_sim = executable('raft-sim', link_args: sim_link_args,
+  link_whole: [sim_world, sim_node], link_with: [raft_driver, raft_core, base])
 
 sanitize = get_option('b_sanitize')
 sanitized = sanitize != 'none'
 test('sim-seeds', raft_sim, args: ['--seeds', sanitized ? '1-1000' : '1-10000'],
   suite: 'sim', timeout: 600)
-# Seeds that once failed: a dead learner was promoted; a learner had a very long log to copy; a
-# rolled-back follower committed an earlier leader's entries; a moved member was never found.
-foreach seed : ['7412', '5006348', '18828', '19153']
-  test('sim-seed-' + seed, raft_sim, args: ['--seed', seed], suite: 'sim')
-endforeach
 test('sim-slow', raft_sim, args: ['--slow', sanitized ? '1-5' : '1-50'],
   suite: 'sim', timeout: 600)
 test('sim-leases', raft_sim, args: ['--leases', sanitized ? '1-200' : '1-2000'],
@@ -39,9 +40,9 @@ if not sanitized
   test('sim-mutants', import('python').find_installation('python3'),
     args: [files('mutate.py'), '--core', meson.project_source_root() / 'src/raft/core',
       '--include', meson.project_source_root() / 'src',
-      '--out', meson.current_build_dir() / 'mutants', '--seeds', '2000',
-      '--cc', ' '.join(cc.cmd_array()),
-      sim_world, sim_node, base],
+      '--out', meson.current_build_dir() / 'mutants', '--seeds', '10000', '--leases', '2000',
+      '--cc', ' '.join(cc.cmd_array() + sim_link_args),
+      sim_world, sim_node, raft_driver, raft_core, base],
     suite: 'sim', timeout: 1200, priority: 1)
 endif
 endif

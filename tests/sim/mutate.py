@@ -1,15 +1,18 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: MIT
-"""Proves that the simulator can see: breaks the core in known ways and demands that it notices.
+"""Proves that the simulator can see: breaks core and driver in known ways; it has to notice.
 
-    mutate.py --core DIR --include DIR --out DIR --seeds N [--only NAME] [--cc WORDS] LIBRARY...
+    mutate.py --core DIR --include DIR --out DIR --seeds N --leases N [--only NAME,...]
+        [--cc WORDS] LIBRARY...
 
-A mutant is the core, or one of the net's rules that the simulator links (../net/...), with one
-piece of text replaced (mutants.txt: the mistakes that real implementations have made). The piece
-must occur exactly once, blanks aside, so that a mutant cannot rot into a no-op when the code
-changes. Each mutant is compiled, linked with the simulator and run over some measured and slow
-worlds (sim_links.c, sim_slow.c), then over seeds 1 to N, and must fail; the code as it is goes the
-same way and must not. For mutants named grant-..., the seeds are those of raft-sim --leases.
+A mutant is a file of the core, of the driver (../driver/...) or of the net's rules that the
+simulator links (../net/...), with one piece of text replaced (mutants.txt: the mistakes that real
+implementations have made). The piece must occur exactly once, blanks aside, so that a mutant cannot
+rot into a no-op when the code changes. Only that file is compiled: linked before the libraries, it
+stands in for the file of its name. Each mutant is run over some measured and slow worlds
+(sim_links.c, sim_slow.c) and over seeds 1 to N, and must fail; the code as it is goes the same way
+and must not, but only for the first seeds: other tests run the rest. For mutants named grant-...,
+the seeds are those of raft-sim --leases.
 """
 
 import argparse
@@ -21,7 +24,7 @@ import subprocess
 import sys
 
 
-NET_RULES = 'route.c', 'duplicate_rules.c'
+FIRST_SEEDS = 100  # they catch most mutants, and take less time than the slow worlds
 
 
 class Mutant:
@@ -55,46 +58,34 @@ def mutate(text, mutant):
     return pattern.sub(lambda _: '\n'.join(mutant.new), text)
 
 
-def compile_file(args, source, directory):
-    output = directory / f'{source.stem}.o'
-    subprocess.run([*args.cc.split(), '-std=gnu17', '-D_GNU_SOURCE', '-O2', '-w',
-                    f'-I{args.include}', '-c', '-o', str(output), str(source)], check=True)
-    return output
-
-
-def compile_unchanged(args, pool):
-    """The object file of each source, by the name that mutants.txt has for it."""
-    files = [*sorted(path.name for path in args.core.glob('*.c')),
-             *(f'../net/{rule}' for rule in NET_RULES)]
-    args.out.mkdir(parents=True, exist_ok=True)
-    return dict(zip(files, pool.map(lambda f: compile_file(args, args.core / f, args.out), files)))
-
-
 def build(args, name, mutant):
-    """Only the mutated file is compiled again."""
     directory = args.out / name
     shutil.rmtree(directory, ignore_errors=True)
-    directory.mkdir()
-    objects = dict(args.objects)
+    directory.mkdir(parents=True)
+    objects = []
     if mutant:
-        if mutant.file not in objects:
-            sys.exit(f'mutant {name}: {mutant.file} is not a C file of the core')
         source = directory / pathlib.Path(mutant.file).name
         source.write_text(mutate((args.core / mutant.file).read_text(), mutant))
-        objects[mutant.file] = compile_file(args, source, directory)
+        objects.append(str(source.with_suffix('.o')))
+        subprocess.run([*args.cc.split(), '-std=gnu17', '-D_GNU_SOURCE', '-O2', '-w',
+                        '-ffunction-sections', f'-I{args.include}', '-c', '-o', *objects,
+                        str(source)], check=True)
     binary = directory / 'raft-sim'
-    subprocess.run([*args.cc.split(), '-o', str(binary), *map(str, objects.values()),
-                    '-Wl,--start-group', *args.libraries, '-Wl,--end-group', '-lpthread'],
-                   check=True)
+    subprocess.run([*args.cc.split(), '-o', str(binary), *objects, '-Wl,--start-group',
+                    *args.libraries, '-Wl,--end-group', '-lpthread'], check=True)
     return binary
 
 
 def hunt(args, name, mutant):
     """The simulator's last words about this mutant, or None if it found nothing."""
     binary = build(args, name, mutant)
-    seeds = f'1-{args.seeds}'
-    last = '--leases' if name.startswith('grant-') else '--seeds'
-    for worlds in ['--links', '1-5'], ['--slow', '1-20'], [last, seeds]:
+    family, last = '--seeds', args.seeds
+    if name.startswith('grant-'):
+        family, last = '--leases', args.leases
+    searches = [['--links', '1-5'], [family, f'1-{FIRST_SEEDS}'], ['--slow', '1-20']]
+    if mutant:
+        searches.append([family, f'{FIRST_SEEDS + 1}-{last}'])
+    for worlds in searches:
         run = subprocess.run([str(binary), *worlds], capture_output=True, text=True,
                              errors='replace')
         if run.returncode != 0:
@@ -113,15 +104,17 @@ def main():
     parser.add_argument('--include', type=pathlib.Path, required=True)
     parser.add_argument('--out', type=pathlib.Path, required=True)
     parser.add_argument('--seeds', type=int, required=True)
+    parser.add_argument('--leases', type=int, required=True)
     parser.add_argument('--cc', default='cc')
     parser.add_argument('--only')
     parser.add_argument('libraries', nargs='+')
     args = parser.parse_args()
     mutants = {m.name: m for m in read_mutants(pathlib.Path(__file__).with_name('mutants.txt'))}
-    wanted = {args.only: mutants[args.only]} if args.only else {'unchanged': None, **mutants}
+    wanted = {'unchanged': None, **mutants}
+    if args.only:
+        wanted = {name: wanted[name] for name in args.only.split(',')}
     missed = []
     with concurrent.futures.ThreadPoolExecutor(max_workers=2) as pool:
-        args.objects = compile_unchanged(args, pool)
         hunts = {name: pool.submit(hunt, args, name, m) for name, m in wanted.items()}
         for name, future in hunts.items():
             words = future.result()

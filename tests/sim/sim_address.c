@@ -9,7 +9,8 @@
  *     a node dials        each known peer without a connection, periodically, and at once a peer
  *                         that has dialled it; a handshake carries its sender's address
  *     a node introduces   a peer that it has reached at an address that is not in the configuration
- *     the leader records  the address at which it has reached a member
+ *
+ * The leader's driver records the address at which it has reached a member.
  *
  * Once all nodes know all addresses, several machines may move at once. If none stays, the operator
  * starts all but one with -join. No node is wiped or removed here (sim_swarm.c): it could be the
@@ -49,6 +50,15 @@ bool sim_address_reaches(const struct sim_world *w, const struct sim_slot *from,
     return !w->swarm.fault_us[SIM_FAULT_MOVE] || is_connected(from, to);
 }
 
+const char *sim_address_reached_at(struct sim_world *w, const struct sim_slot *from, raft_id peer)
+{
+    const struct sim_slot *to = sim_world_find(w, peer);
+    if (!to || !to->node.up || !sim_address_reaches(w, from, to))
+        return NULL;
+    return w->swarm.fault_us[SIM_FAULT_MOVE] ? route_address(&from->links[to->index].route)
+                                             : to->address;
+}
+
 /* ---- What a node knows ---- */
 
 static bool is_known(const struct sim_link *link)
@@ -57,13 +67,9 @@ static bool is_known(const struct sim_link *link)
 }
 
 /* As the net does for each new configuration. */
-static void read_config(struct sim_world *w, struct sim_slot *s)
+void sim_address_members_set(struct sim_world *w, struct sim_slot *s)
 {
-    uint64_t index;
-    const struct raft_config *config = raft_config(s->node.core, &index);
-    if (index == s->read_config)
-        return;
-    s->read_config = index;
+    const struct raft_config *config = &s->node.net_seam.members;
     for (uint32_t i = 0; i < config->count; i++) {
         const struct sim_slot *peer = sim_world_find(w, config->members[i].id);
         if (peer && peer != s &&
@@ -100,7 +106,6 @@ static bool is_let_in(struct sim_world *w, struct sim_slot *s, const struct sim_
                       const char *address, uint64_t start)
 {
     struct sim_link *link = &s->links[peer->index];
-    read_config(w, s);
     if (is_known(link) && duplicate_is_possible(&link->route, link->from_start, start, address)) {
         uint64_t found = 0;
         const char *at = NULL;
@@ -178,26 +183,8 @@ static void join(struct sim_world *w, struct sim_slot *s)
                  strcmp(filed_address(s, s->join->node.id), s->join->address) == 0;
     if ((filed && finds) || !is_open(w, s, s->join))
         return;
-    read_config(w, s->join);
     if (is_known(&s->join->links[s->index]))
         hear(w, s->join, s, s->address);
-}
-
-static void file_addresses(struct sim_world *w, struct sim_slot *leader)
-{
-    const struct raft_config *config = raft_config(leader->node.core, &(uint64_t){0});
-    for (uint32_t i = 0; i < config->count; i++) {
-        struct raft_member m = config->members[i];
-        const struct sim_slot *s = sim_world_find(w, m.id);
-        if (!s || (s != leader && !is_connected(leader, s)))
-            continue;
-        const char *at = s == leader ? s->address : route_address(&leader->links[s->index].route);
-        if (strcmp(at, m.address) == 0)
-            continue;
-        snprintf(m.address, sizeof(m.address), "%s", at);
-        sim_change(w, leader, RAFT_CHANGE_ADDRESS, &m);
-        return;
-    }
 }
 
 static void greet_as_copy(struct sim_world *w);
@@ -208,13 +195,10 @@ void sim_address_tick(struct sim_world *w)
         struct sim_slot *s = &w->slots[i];
         if (!is_awake(w, s))
             continue;
-        read_config(w, s);
         if (s->join)
             join(w, s);
         for (uint32_t k = 0; k < w->swarm.slots; k++)
             dial(w, s, &w->slots[k]);
-        if (raft_role(s->node.core) == RAFT_LEADER)
-            file_addresses(w, s);
     }
     greet_as_copy(w);
     sim_world_schedule(w, w->swarm.election_us / 2, (struct sim_event){.kind = SIM_REDIAL});

@@ -11,7 +11,7 @@
  * 11 an acknowledged operation is there once 12 elections count durable votes of members only
  * 13 limits                                  14 the same seed is the same run (sim_main.c)
  * 15 only a log that went back is taken for one (sim_rollback.c)
- * 16 read leases (sim_check_lease.c)
+ * 16 read leases (sim_check_lease.c)        17 the driver (sim_process.c)
  *
  * Log matching by induction: whoever appends (index, term) must append the payload, and behind the
  * term, that the first to do so did; then equal (index, term) means equal logs up to there.
@@ -78,6 +78,7 @@ void sim_check_write(struct sim_world *w, struct sim_slot *s, const struct sim_w
     uint64_t kept = log->last;
     if (write->restart_index) {
         check_restart(w, s, write);
+        s->process.config_touched = true;
         kept = write->restart_index;
         s->config_index = kept;
         while (write->prefix[s->config_index - 1].kind != RAFT_ENTRY_CONFIG)
@@ -85,6 +86,7 @@ void sim_check_write(struct sim_world *w, struct sim_slot *s, const struct sim_w
     }
     if (write->truncate_from) {
         check_truncation(w, s, write->truncate_from);
+        s->process.config_touched = true;
         kept = write->truncate_from - 1;
         if (s->config_index > kept)
             s->config_index = sim_log_config_index(log, kept);
@@ -95,7 +97,8 @@ void sim_check_write(struct sim_world *w, struct sim_slot *s, const struct sim_w
                        s->node.id, write->first, kept);
         return;
     }
-    if (s->full && !write->reserve)
+    bool proposed = s->node.step_kind == RAFT_PROPOSE;
+    if ((proposed ? s->process.told_full : s->process.told_packed) && !write->reserve)
         sim_world_fail(w, "13: node %" PRIu64 " writes what its disk has no room for", s->node.id);
     uint64_t term_before = sim_log_term(log, kept);
     bool own = s->node.out->write.own_kind == RAFT_ENTRY_CONFIG;
@@ -108,6 +111,7 @@ void sim_check_write(struct sim_world *w, struct sim_slot *s, const struct sim_w
         if (own)
             sim_check_new_config(w, s, write->first + i, &e->config->decoded);
         s->config_index = write->first + i;
+        s->process.config_touched = true;
     }
 }
 
@@ -171,8 +175,27 @@ static void check_ack(struct sim_world *w, const struct sim_slot *s, const struc
                        s->node.id, m->append_reply.match, m->term, disk->hard.term, disk->log.last);
 }
 
-void sim_check_send(struct sim_world *w, struct sim_slot *s, const struct raft_msg *m)
+/* The driver takes them from its cache, or has read them from disk a while ago. */
+static void check_sent_entries(struct sim_world *w, const struct sim_slot *s,
+                               const struct sim_packet *packet)
 {
+    const struct sim_log *log = &s->node.log;
+    if (!s->node.in_step && (s->role != RAFT_LEADER || s->term != packet->msg.term))
+        sim_world_fail(w, "17: node %" PRIu64 " sends what it has read as leader of t%" PRIu64,
+                       s->node.id, packet->msg.term);
+    for (uint32_t i = 0; i < packet->msg.append.count; i++) {
+        uint64_t index = packet->msg.append.prev_index + 1 + i;
+        if (index > log->last || !sim_entry_equal(&packet->entries[i], &log->entries[index - 1]))
+            sim_world_fail(w, "3: node %" PRIu64 " sends an entry %" PRIu64 " that its log lacks",
+                           s->node.id, index);
+    }
+}
+
+void sim_check_send(struct sim_world *w, struct sim_slot *s, const struct sim_packet *packet)
+{
+    const struct raft_msg *m = &packet->msg;
+    if (m->kind == RAFT_MSG_APPEND)
+        check_sent_entries(w, s, packet);
     if (m->from != s->node.id || m->to == s->node.id)
         sim_world_fail(w, "13: node %" PRIu64 " sends from %" PRIu64 " to %" PRIu64, s->node.id,
                        m->from, m->to);
@@ -339,8 +362,6 @@ static void check_commit(struct sim_world *w, struct sim_slot *s)
         sim_client_applied(w, s, i);
     }
     s->commit = commit;
-    if (s->applied < commit)
-        s->applied = commit;
 }
 
 /* ---- Every step ---- */
@@ -358,6 +379,9 @@ static void check_limits(struct sim_world *w, const struct sim_slot *s,
         if (m->append.count > RAFT_MAX_APPEND_ENTRIES)
             sim_world_fail(w, "13: node %" PRIu64 " sends %u entries at once", s->node.id,
                            m->append.count);
+        if (m->append.count > 0 && m->append.prev_index < s->node.log.base)
+            sim_world_fail(w, "3: node %" PRIu64 " sends entry %" PRIu64 ", which it has compacted",
+                           s->node.id, m->append.prev_index + 1);
     }
     if (raft_dropped_messages(s->node.core))
         sim_world_fail(w, "13: node %" PRIu64 " finds a correct peer's message impossible",
@@ -399,8 +423,6 @@ void sim_check_step(struct sim_world *w, struct sim_slot *s, const struct raft_e
                        s->node.id, s->term, raft_term(core));
     if (out->commit_index != raft_commit_index(core))
         sim_world_fail(w, "5: node %" PRIu64 " says two commit indexes", s->node.id);
-    if (out->amnesia)
-        sim_rollback_proven(w, s, out);
     check_limits(w, s, out);
     check_view(w, s);
     if (w->failed)

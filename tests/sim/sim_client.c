@@ -2,11 +2,13 @@
 /*
  * sim_client.c - the modelled clients: proposals and reads, and what they were promised.
  *
- * An operation is proposed once, under a number of its own, and acknowledged as soon as the node
- * that took it has applied it: the earliest moment at which anybody could tell a user, hence the
- * hardest for reads. The state machine is a function of the committed prefix, on which all nodes
- * agree (sim_check.c), so a read is linearizable exactly if its index reaches everything that had
- * been committed anywhere when it was asked, and nothing that is not committed when it is answered.
+ * An operation is proposed once, under a number of its own. A follower forwards it, and what the
+ * leader then says that it has refused must be in no log. An operation is acknowledged as soon as
+ * the node that took it has applied it: the earliest moment at which anybody could tell a user,
+ * hence the hardest for reads. The state machine is a function of the committed prefix, on which
+ * all nodes agree (sim_check.c), so a read is linearizable exactly if its index reaches everything
+ * that had been committed anywhere when it was asked, and nothing that is not committed when it is
+ * answered.
  *
  * One thing makes reads stale: a clock that stands still while its machine is paused. When it goes
  * on, a leader there takes its lease for valid, though the others' promises have ended. That lasts
@@ -35,32 +37,51 @@ static struct sim_op *new_op(struct sim_client *c, const struct sim_op *op)
 bool sim_client_propose(struct sim_world *w, struct sim_slot *s, uint32_t count)
 {
     struct sim_entry entries[RAFT_MAX_PROPOSE];
-    uint32_t bytes[RAFT_MAX_PROPOSE];
     struct sim_client *c = &w->client;
+    const struct sim_op op = {.state = SIM_OP_WAITING,
+                              .slot = s->index,
+                              .life = s->life,
+                              .boot = s->boots,
+                              .frees_space = sim_chance(&w->rng, 100)};
     for (uint32_t i = 0; i < count; i++) {
-        bytes[i] = (uint32_t)sim_between(&w->rng, 1, w->swarm.entry_bytes);
-        entries[i] = (struct sim_entry){
-            .kind = RAFT_ENTRY_COMMAND, .payload = c->op_count + 1, .bytes = bytes[i]};
-        new_op(c,
-               &(struct sim_op){
-                   .state = SIM_OP_WAITING, .slot = s->index, .life = s->life, .boot = s->boots});
+        entries[i] =
+            (struct sim_entry){.kind = RAFT_ENTRY_COMMAND,
+                               .payload = c->op_count + 1,
+                               .bytes = (uint32_t)sim_between(&w->rng, 1, w->swarm.entry_bytes)};
+        new_op(c, &op);
     }
-    uint64_t first_op = c->op_count - count;
-    struct raft_event e = {.kind = RAFT_PROPOSE, .now_us = sim_slot_now(w, s)};
-    e.propose.count = count;
-    e.propose.bytes = bytes;
-    e.propose.reserve = sim_chance(&w->rng, 100);
-    sim_world_trace_event(w, s, &e);
-    sim_node_step(&s->node, &e, entries);
-    if (w->effects.refusal) {
-        c->op_count = first_op; /* nothing happened; the numbers are free */
-        return false;
+    sim_slot_enter(w, s);
+    enum raft_driver_sent sent = sim_node_propose(&s->node, entries, count);
+    sim_slot_leave(w, s);
+    if (sent == RAFT_SENT_APPENDED || sent == RAFT_SENT_FORWARDED)
+        return true;
+    sim_client_refused(w, entries[0].payload, count);
+    c->op_count -= count; /* nothing happened; the numbers are free */
+    return false;
+}
+
+void sim_client_appended(struct sim_world *w, const struct sim_slot *s,
+                         const struct sim_write *write)
+{
+    for (uint32_t i = 0; i < write->count && write->entries[i].payload; i++) {
+        struct sim_op *op = &w->client.ops[write->entries[i].payload - 1];
+        if (op->index || op->state != SIM_OP_WAITING)
+            sim_world_fail(w, "11: node %" PRIu64 " appends operation %" PRIu64 " %s", s->node.id,
+                           write->entries[i].payload, op->index ? "again" : "after its refusal");
+        op->index = s->node.out->first_index + i;
+        op->term = raft_term(s->node.core);
     }
-    for (uint32_t i = 0; i < count; i++) {
-        c->ops[first_op + i].index = w->effects.first_index + i;
-        c->ops[first_op + i].term = raft_term(s->node.core);
+}
+
+void sim_client_refused(struct sim_world *w, uint64_t first_payload, uint32_t count)
+{
+    for (uint64_t payload = first_payload; payload < first_payload + count; payload++) {
+        struct sim_op *op = &w->client.ops[payload - 1];
+        if (op->index)
+            sim_world_fail(w, "11: operation %" PRIu64 " is refused, but was appended at %" PRIu64,
+                           payload, op->index);
+        op->state = SIM_OP_REFUSED;
     }
-    return true;
 }
 
 /*
@@ -104,12 +125,10 @@ void sim_client_read(struct sim_world *w, struct sim_slot *s)
                               .boot = s->boots,
                               .floor = w->history.commit,
                               .asked_at_us = w->now_us};
-    struct raft_event e = {.kind = RAFT_READ, .now_us = sim_slot_now(w, s)};
-    e.read.token = read->token;
-    sim_world_trace_event(w, s, &e);
     uint64_t token = read->token;
-    sim_node_step(&s->node, &e, NULL);
-    if (!w->effects.refusal)
+    bool asked = raft_driver_read(sim_slot_enter(w, s), token);
+    sim_slot_leave(w, s);
+    if (asked)
         return;
     for (uint32_t i = 0; i < c->read_count; i++)
         if (c->reads[i].token == token)
@@ -121,7 +140,8 @@ bool sim_client_in_doubt(const struct sim_world *w, uint64_t at_us)
     return w->swarm.lease_us && at_us < w->doubt_until_us;
 }
 
-static void check_read(struct sim_world *w, struct sim_slot *s, const struct raft_read_done *done)
+void sim_client_read_done(struct sim_world *w, struct sim_slot *s,
+                          const struct raft_read_done *done)
 {
     struct sim_client *c = &w->client;
     for (uint32_t i = 0; i < c->read_count; i++) {
@@ -147,10 +167,17 @@ static void check_read(struct sim_world *w, struct sim_slot *s, const struct raf
     sim_world_fail(w, "10: read %" PRIu64 " was answered, but nobody waits for it", done->token);
 }
 
-void sim_client_reads_done(struct sim_world *w, struct sim_slot *s, const struct raft_effects *out)
+/* Without a message, if the node has a lease. */
+static void read_now(struct sim_world *w, struct sim_slot *s)
 {
-    for (uint32_t i = 0; i < out->read_count; i++)
-        check_read(w, s, &out->reads[i]);
+    uint64_t index = 0;
+    bool leased = raft_driver_read_now(sim_slot_enter(w, s), &index);
+    if (leased && index < w->history.commit && !sim_client_in_doubt(w, w->now_us))
+        sim_world_fail(w,
+                       "10: node %" PRIu64 " reads at %" PRIu64 " by its lease, but %" PRIu64
+                       " is committed",
+                       s->node.id, index, w->history.commit);
+    sim_slot_leave(w, s);
 }
 
 void sim_client_lost(struct sim_world *w, struct sim_slot *s)
@@ -180,9 +207,11 @@ void sim_client_act(struct sim_world *w)
     if (!s->node.up || s->paused_until_us > w->now_us)
         return;
     uint32_t reads = sim_chance(&w->rng, 20) ? 100 : 1;
-    if (!sim_chance(&w->rng, w->swarm.read_per_mille) && w->now_us >= w->reads_until_us)
+    if (!sim_chance(&w->rng, w->swarm.read_per_mille) && w->now_us >= w->reads_until_us) {
         sim_client_propose(w, s, (uint32_t)sim_between(&w->rng, 1, w->swarm.batch));
-    else
-        while (reads-- && !w->failed)
-            sim_client_read(w, s);
+        return;
+    }
+    read_now(w, s);
+    while (reads-- && !w->failed)
+        sim_client_read(w, s);
 }

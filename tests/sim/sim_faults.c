@@ -6,6 +6,9 @@
  * configuration that is or may yet come into force, a majority of each half's voters keeps its
  * disk. So whenever the cluster does not come to rest afterwards, the core is to blame.
  */
+#include <string.h>
+
+#include "base/level.h"
 #include "sim_world.h"
 
 static struct sim_slot *some_slot(struct sim_world *w)
@@ -125,18 +128,6 @@ static void stall_disk(struct sim_world *w, struct sim_slot *s)
         s->stalled_until_us = w->now_us + some_time(w);
     else
         s->disk_us = w->swarm.disk_us * (sim_chance(&w->rng, 500) ? 1 : 50);
-}
-
-void sim_fault_fill(struct sim_world *w, struct sim_slot *s, bool full)
-{
-    s->full = full;
-    if (!s->node.up)
-        return;
-    struct raft_event e = {.kind = RAFT_DISK,
-                           .now_us = sim_slot_now(w, s),
-                           .disk = {.full = full, .crowded = full && sim_chance(&w->rng, 500)}};
-    sim_world_trace_event(w, s, &e);
-    sim_node_step(&s->node, &e, NULL);
 }
 
 /* ---- Links ---- */
@@ -321,17 +312,35 @@ static void restart_leader(struct sim_world *w)
 static void tell_term(struct sim_world *w, const struct sim_slot *from, struct sim_slot *to,
                       uint64_t term)
 {
-    struct raft_msg m = {
-        .kind = RAFT_MSG_HEARTBEAT_REPLY, .from = from->node.id, .to = to->node.id, .term = term};
-    struct raft_event e = {.kind = RAFT_MESSAGE, .now_us = sim_slot_now(w, to), .message = &m};
-    sim_world_trace_event(w, to, &e);
-    sim_node_step(&to->node, &e, NULL);
+    const struct sim_packet packet = {.msg = {.kind = RAFT_MSG_HEARTBEAT_REPLY,
+                                              .from = from->node.id,
+                                              .to = to->node.id,
+                                              .term = term}};
+    sim_slot_enter(w, to);
+    sim_node_deliver(&to->node, &packet);
+    sim_slot_leave(w, to);
+}
+
+/* From `s` on, a follower with a vote and the leader's whole log; or `s`, if there is none. */
+static struct sim_slot *some_rival(struct sim_world *w, const struct sim_slot *leader,
+                                   struct sim_slot *s)
+{
+    const struct raft_config *config = raft_config(leader->node.core, NULL);
+    for (uint32_t i = 0; i < w->swarm.slots; i++) {
+        struct sim_slot *rival = &w->slots[(s->index + i) % w->swarm.slots];
+        const struct raft_member *m = raft_config_find(config, rival->node.id);
+        if (rival != leader && m && m->voter && rival->node.log.last == leader->node.log.last)
+            return rival;
+    }
+    return s;
 }
 
 /* As after an election that it began and nobody else heard of. It returns just before its next. */
 static void outbid(struct sim_world *w, struct sim_slot *s)
 {
     struct sim_slot *leader = sim_some_leader(w);
+    if (leader)
+        s = some_rival(w, leader, s);
     if (!leader || s == leader || !s->node.up || s->paused_until_us > w->now_us || s->term == 0 ||
         w->now_us < w->reads_until_us)
         return;
@@ -358,11 +367,19 @@ static void depose(struct sim_world *w)
 void sim_change(struct sim_world *w, struct sim_slot *leader, enum raft_change_kind kind,
                 const struct raft_member *member)
 {
-    struct raft_event e = {.kind = RAFT_CHANGE, .now_us = sim_slot_now(w, leader)};
-    e.change.kind = kind;
-    e.change.member = *member;
-    sim_world_trace_event(w, leader, &e);
-    sim_node_step(&leader->node, &e, NULL);
+    struct raft_net_change c = {.kind = kind, .member = member->id, .promote = member->promote};
+    memcpy(c.address, member->address, sizeof(c.address));
+    memcpy(c.name, member->name, sizeof(c.name));
+    raft_driver_change(sim_slot_enter(w, leader), &c);
+    sim_slot_leave(w, leader);
+}
+
+/* A change that the core has to bear, though the driver would not think of it. */
+static void force_change(struct sim_world *w, struct sim_slot *leader, struct raft_change change)
+{
+    sim_slot_enter(w, leader);
+    sim_node_step(&leader->node, &(struct raft_event){.kind = RAFT_CHANGE, .change = change}, NULL);
+    sim_slot_leave(w, leader);
 }
 
 /* Whether the configuration without this voter would still have a majority with disks. */
@@ -379,11 +396,22 @@ static bool can_spare(const struct sim_world *w, const struct raft_config *confi
 
 static void raise_level(struct sim_world *w, struct sim_slot *leader, uint32_t level)
 {
-    struct raft_event e = {.kind = RAFT_CHANGE,
-                           .now_us = sim_slot_now(w, leader),
-                           .change = {.kind = RAFT_CHANGE_LEVEL, .level = level}};
-    sim_world_trace_event(w, leader, &e);
-    sim_node_step(&leader->node, &e, NULL);
+    if (level <= LEVEL_HIGHEST && sim_chance(&w->rng, 500))
+        leader->node.peer_level = level; /* its driver notices */
+    else
+        force_change(w, leader, (struct raft_change){.kind = RAFT_CHANGE_LEVEL, .level = level});
+}
+
+static void ask_to_join(struct sim_world *w, struct sim_slot *leader, const struct raft_member *m)
+{
+    const struct raft_net_callbacks *net = &leader->node.net_seam.callbacks;
+    struct raft_net_join join = {.id = m->id, .voter = m->promote};
+    struct raft_net_join_reply reply;
+    memcpy(join.name, m->name, sizeof(join.name));
+    memcpy(join.address, m->address, sizeof(join.address));
+    sim_slot_enter(w, leader);
+    net->on_join(net->ctx, &join, &reply);
+    sim_slot_leave(w, leader);
 }
 
 static void change_member(struct sim_world *w, struct sim_slot *leader,
@@ -414,17 +442,18 @@ static void come_in(struct sim_world *w, struct sim_slot *leader, const struct r
                     const struct sim_slot *s)
 {
     struct raft_member m = sim_world_member(s);
-    struct raft_event e = {.kind = RAFT_CHANGE, .now_us = sim_slot_now(w, leader)};
     const struct raft_member *was = raft_config_find_name(config, m.name);
     for (uint32_t i = 0; i < config->count; i++)
         if (config->members[i].id % 10 == s->node.id % 10 && sim_chance(&w->rng, 500))
             was = &config->members[i];
     m.promote = sim_chance(&w->rng, 700);
-    e.change.member = m;
-    e.change.kind = was ? RAFT_CHANGE_REPLACE : RAFT_CHANGE_ADD;
-    e.change.replaces = was ? was->id : 0;
-    sim_world_trace_event(w, leader, &e);
-    sim_node_step(&leader->node, &e, NULL);
+    if (sim_chance(&w->rng, 300))
+        ask_to_join(w, leader, &m);
+    else
+        force_change(w, leader,
+                     (struct raft_change){.kind = was ? RAFT_CHANGE_REPLACE : RAFT_CHANGE_ADD,
+                                          .member = m,
+                                          .replaces = was ? was->id : 0});
 }
 
 static void change_members(struct sim_world *w)
@@ -440,15 +469,38 @@ static void change_members(struct sim_world *w)
         change_member(w, leader, config);
 }
 
+/* Its command stands where its successor's no-op will, and clients append nothing in between. */
+static void strand(struct sim_world *w)
+{
+    struct sim_slot *leader = sim_some_leader(w);
+    uint64_t for_us = 3 * (uint64_t)w->swarm.election_us;
+    if (!leader || w->now_us < w->reads_until_us)
+        return;
+    isolate(w, leader->index, CUT_BOTH, for_us);
+    w->reads_until_us = w->now_us + for_us;
+    w->stranded_term = leader->term;
+    sim_client_propose(w, leader, 1);
+    change_member(w, leader, raft_config(leader->node.core, NULL));
+    follow_up(w, SIM_FAULT_OVERRULE, w->swarm.election_us);
+}
+
+static void overrule(struct sim_world *w)
+{
+    struct sim_slot *leader = sim_some_leader(w);
+    if (leader && leader->term > w->stranded_term && leader->commit == leader->node.log.last)
+        change_member(w, leader, raft_config(leader->node.core, NULL));
+    else if (w->now_us < w->reads_until_us)
+        follow_up(w, SIM_FAULT_OVERRULE, w->swarm.election_us / 4);
+}
+
 static void transfer(struct sim_world *w)
 {
     struct sim_slot *leader = sim_some_leader(w);
     if (!leader)
         return;
-    struct raft_event e = {.kind = RAFT_TRANSFER, .now_us = sim_slot_now(w, leader)};
-    e.transfer.to = some_slot(w)->node.id;
-    sim_world_trace_event(w, leader, &e);
-    sim_node_step(&leader->node, &e, NULL);
+    raft_id to = some_slot(w)->node.id;
+    raft_driver_transfer(sim_slot_enter(w, leader), to);
+    sim_slot_leave(w, leader);
     if (sim_chance(&w->rng, 300))
         follow_up(w, SIM_FAULT_RESET, 2 * w->swarm.net_us);
 }
@@ -526,7 +578,7 @@ void sim_fault_strike(struct sim_world *w, enum sim_fault fault)
         break;
     case SIM_FAULT_FULL:
         if (s->paused_until_us <= w->now_us)
-            sim_fault_fill(w, s, !s->full);
+            sim_process_fill(w, s, !s->full);
         break;
     case SIM_FAULT_ROLLBACK:
         sim_rollback(w, s);
@@ -536,6 +588,12 @@ void sim_fault_strike(struct sim_world *w, enum sim_fault fault)
         break;
     case SIM_FAULT_COPY:
         sim_copy(w, s);
+        break;
+    case SIM_FAULT_STRAND:
+        strand(w);
+        break;
+    case SIM_FAULT_OVERRULE:
+        overrule(w);
         break;
     case SIM_FAULT_REBOOT:
         reboot_others(w);

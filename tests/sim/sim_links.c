@@ -315,9 +315,8 @@ static void transfer_from_holders(struct sim_world *w, uint64_t seed)
         return;
     struct sim_slot *next = follower_of(w, leader);
     begin_reading(w, &w->slots[VOTERS]);
-    struct raft_event e = {
-        .kind = RAFT_TRANSFER, .now_us = sim_slot_now(w, leader), .transfer = {next->node.id}};
-    sim_node_step(&leader->node, &e, NULL);
+    raft_driver_transfer(sim_slot_enter(w, leader), next->node.id);
+    sim_slot_leave(w, leader);
     uint64_t begun_us = w->now_us;
     wait_for_commit(w, next, leader->node.log.last + 1);
     expect_at_most(w, "us for a transfer", w->now_us - begun_us, RAFT_DRIVER_LEASE_US + 10 * MS);

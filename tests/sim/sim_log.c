@@ -11,6 +11,9 @@
 const struct sim_config *sim_configs_add(struct sim_configs *configs, const uint8_t *data,
                                          uint32_t bytes)
 {
+    for (const struct sim_config *c = configs->newest; c; c = c->next)
+        if (c->bytes == bytes && memcmp(c->data, data, bytes) == 0)
+            return c;
     struct sim_config *c = memory_alloc(sizeof(*c) + bytes);
     if (!raft_config_decode(&c->decoded, data, bytes)) {
         memory_free(c);
@@ -59,11 +62,13 @@ void sim_log_compact(struct sim_log *log, uint64_t index)
 
 void sim_log_restart(struct sim_log *log, const struct sim_entry *prefix, uint64_t index)
 {
-    log->base = 0;
-    log->last = 0;
-    for (uint64_t i = 0; i < index; i++)
-        sim_log_append(log, &prefix[i]);
-    log->base = index;
+    if (index > log->capacity) {
+        log->capacity = 2 * index;
+        log->entries = memory_realloc(log->entries, log->capacity * sizeof(log->entries[0]));
+    }
+    if (index > 0)
+        memcpy(log->entries, prefix, index * sizeof(log->entries[0]));
+    log->base = log->last = index;
 }
 
 void sim_log_close(struct sim_log *log)

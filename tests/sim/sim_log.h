@@ -29,7 +29,7 @@ struct sim_configs {
     struct sim_config *newest;
 };
 
-/* Registers an encoded configuration; NULL if the core cannot decode its own bytes. */
+/* Registers an encoded configuration, each once; NULL if the core cannot decode its own bytes. */
 const struct sim_config *sim_configs_add(struct sim_configs *configs, const uint8_t *data,
                                          uint32_t bytes);
 void sim_configs_clear(struct sim_configs *configs);
@@ -41,6 +41,12 @@ struct sim_entry {
     uint32_t bytes;
     enum raft_entry_kind kind;
 };
+
+static inline bool sim_entry_equal(const struct sim_entry *a, const struct sim_entry *b)
+{
+    return a->term == b->term && a->payload == b->payload && a->config == b->config &&
+           a->bytes == b->bytes && a->kind == b->kind;
+}
 
 /* Entries 1 to last; those up to base are of the state machine. */
 struct sim_log {

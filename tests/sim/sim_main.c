@@ -9,10 +9,11 @@
  *     raft-sim --links 1-50 [--trace]    counts bytes and round trips over links (sim_links.c)
  *     raft-sim --same 1-100              plays each seed twice and compares the trace hashes
  *
- * Exit status: 0 no invariant broke, 1 one did, 2 wrong usage. An assertion of the core counts as a
- * broken invariant: it is caught, so that it comes with its seed and its trace.
+ * Exit status: 0 no invariant broke, 1 one did, 2 wrong usage. An assertion of the product counts
+ * as a broken invariant: it is caught, so that it comes with its seed and its trace.
  */
 #include <inttypes.h>
+#include <malloc.h>
 #include <setjmp.h>
 #include <signal.h>
 #include <stdio.h>
@@ -50,6 +51,7 @@ static bool play(struct sim_world *w, uint64_t seed)
         return false;
     }
     family->play(w, seed);
+    sim_world_end(w);
     return !w->failed;
 }
 
@@ -65,7 +67,7 @@ static void report(struct sim_world *w, uint64_t seed)
 
 struct totals {
     uint64_t seeds, steps, elections, commits, acked, reads, installed, went_back, proven, copies,
-        stale, grants;
+        stale, grants, log_reads;
 };
 
 static void add(struct totals *t, const struct sim_world *w)
@@ -80,6 +82,7 @@ static void add(struct totals *t, const struct sim_world *w)
     t->went_back += w->history.went_back;
     t->proven += w->history.proven;
     t->copies += w->history.copies;
+    t->log_reads += w->history.log_reads;
     t->grants += w->client.grants;
     t->stale += w->client.reads_stale;
 }
@@ -96,11 +99,11 @@ static int search(struct sim_world *w, uint64_t first, uint64_t last)
     }
     printf("%" PRIu64 " seeds, %" PRIu64 " steps: %" PRIu64 " elections, %" PRIu64
            " entries committed, %" PRIu64 " operations acknowledged, %" PRIu64 " reads, %" PRIu64
-           " leases granted, %" PRIu64 " snapshots installed, %" PRIu64 " logs put back, %" PRIu64
-           " found out, %" PRIu64 " copies refused, %" PRIu64
+           " leases granted, %" PRIu64 " reads of a log, %" PRIu64 " snapshots installed, %" PRIu64
+           " logs put back, %" PRIu64 " found out, %" PRIu64 " copies refused, %" PRIu64
            " reads stale after a clock stood still\n",
-           t.seeds, t.steps, t.elections, t.commits, t.acked, t.reads, t.grants, t.installed,
-           t.went_back, t.proven, t.copies, t.stale);
+           t.seeds, t.steps, t.elections, t.commits, t.acked, t.reads, t.grants, t.log_reads,
+           t.installed, t.went_back, t.proven, t.copies, t.stale);
     return 0;
 }
 
@@ -153,6 +156,9 @@ int main(int argc, char **argv)
     if (argc < 3 || argc > 4 || (argc == 4 && !trace) || !parse_range(argv[2], &first, &last))
         return usage();
     signal(SIGABRT, on_abort);
+    /* What one world frees stays for the next: page faults would cost more than the search. */
+    mallopt(M_MMAP_THRESHOLD, 32 << 20);
+    mallopt(M_TRIM_THRESHOLD, 256 << 20);
     struct sim_world *w = sim_world_new();
     int status = 2;
     for (size_t i = 0; i < sizeof(families) / sizeof(families[0]); i++)

@@ -2,16 +2,17 @@
 #include "sim_map.h"
 
 #include <assert.h>
-#include <string.h>
 
 #include "base/memory.h"
 #include "sim_rng.h"
 
-/* Where (a, b) is, or the free place where it belongs. */
+enum { NEIGHBOURS = 16 }; /* consecutive keys lie side by side: a log is checked in order */
+
+/* Where (a, b) is, or the free place where it belongs. The stride is odd: it visits every place. */
 static struct sim_fact *place(const struct sim_map *map, uint64_t a, uint64_t b)
 {
-    uint64_t at = sim_mix(a * 0x9e3779b97f4a7c15u + b);
-    for (;; at++) {
+    uint64_t at = sim_mix(a / NEIGHBOURS * 0x9e3779b97f4a7c15u + b) + a % NEIGHBOURS;
+    for (;; at += NEIGHBOURS + 1) {
         struct sim_fact *f = &map->facts[at & (map->capacity - 1)];
         if (f->a == 0 || (f->a == a && f->b == b))
             return f;
@@ -49,13 +50,6 @@ const struct sim_fact *sim_map_get(const struct sim_map *map, uint64_t a, uint64
         return NULL;
     const struct sim_fact *f = place(map, a, b);
     return f->a ? f : NULL;
-}
-
-void sim_map_clear(struct sim_map *map)
-{
-    if (map->count)
-        memset(map->facts, 0, map->capacity * sizeof(map->facts[0]));
-    map->count = 0;
 }
 
 void sim_map_close(struct sim_map *map)

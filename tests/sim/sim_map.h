@@ -28,7 +28,6 @@ const struct sim_fact *sim_map_put(struct sim_map *map, uint64_t a, uint64_t b, 
 /* The fact known about (a, b), or NULL. */
 const struct sim_fact *sim_map_get(const struct sim_map *map, uint64_t a, uint64_t b);
 
-void sim_map_clear(struct sim_map *map); /* keeps its memory */
-void sim_map_close(struct sim_map *map);
+void sim_map_close(struct sim_map *map); /* it is empty then */
 
 #endif

@@ -5,7 +5,8 @@
  *
  * A packet is lost, delayed, doubled and overtaken as the swarm says; some straggle until the world
  * has moved on by several elections. A blocked link eats what is sent while it is blocked, one way.
- * What is on the wire outlives its sender.
+ * What is on the wire outlives its sender. Forwarded commands are not doubled: it is the store that
+ * tells a repetition.
  */
 #include "base/memory.h"
 #include "sim_world.h"
@@ -112,7 +113,8 @@ void sim_net_send(struct sim_world *w, struct sim_slot *from, struct sim_packet 
         return;
     }
     shorten(w, packet);
-    if (!w->settling && sim_chance(&w->rng, w->swarm.duplicate_per_mille))
+    if (packet->kind == SIM_MESSAGE && !w->settling &&
+        sim_chance(&w->rng, w->swarm.duplicate_per_mille))
         dispatch(w, from, to, sim_packet_copy(packet));
     dispatch(w, from, to, packet);
 }

@@ -5,262 +5,390 @@
 #include <string.h>
 
 #include "base/memory.h"
+#include "base/report.h"
+#include "raft/driver/driver_state.h"
 
-struct sim_packet *sim_packet_copy(const struct sim_packet *packet)
+struct sim_node *sim_running;
+
+/* ---- Payloads ---- */
+
+/*
+ * Each command has one block for all nodes, which keeps a reference of its own: nothing is
+ * allocated for an entry, and a reference that a driver has not given back shows in the end.
+ */
+enum { COMMAND_BYTES = sizeof(struct buf) + sizeof(uint64_t), CHUNK_COMMANDS = 1024 };
+
+static uint8_t **chunks;
+static uint64_t chunk_count;
+
+static struct buf *command(uint64_t number)
 {
-    uint32_t count = packet->msg.kind == RAFT_MSG_APPEND ? packet->msg.append.count : 0;
-    size_t bytes = sizeof(*packet) + count * sizeof(packet->entries[0]);
-    struct sim_packet *copy = memory_alloc(bytes);
-    memcpy(copy, packet, bytes);
-    return copy;
+    return (void *)&chunks[number / CHUNK_COMMANDS][number % CHUNK_COMMANDS * COMMAND_BYTES];
 }
 
+static void add_chunk(void)
+{
+    chunks = memory_realloc(chunks, (chunk_count + 1) * sizeof(*chunks));
+    chunks[chunk_count] = memory_alloc(CHUNK_COMMANDS * COMMAND_BYTES);
+    for (uint64_t number = chunk_count++ * CHUNK_COMMANDS; number < chunk_count * CHUNK_COMMANDS;
+         number++) {
+        atomic_init(&command(number)->refs, 1);
+        memcpy(command(number)->data, &number, sizeof(number));
+    }
+}
+
+bool sim_payloads_clear(void)
+{
+    bool released = true;
+    for (uint64_t number = 0; number < chunk_count * CHUNK_COMMANDS; number++)
+        released = released && atomic_load(&command(number)->refs) == 1;
+    while (chunk_count > 0)
+        memory_free(chunks[--chunk_count]);
+    return released;
+}
+
+struct buf *sim_payload_new(const struct sim_entry *entry)
+{
+    if (entry->kind == RAFT_ENTRY_NOOP)
+        return NULL;
+    if (entry->kind == RAFT_ENTRY_CONFIG)
+        return buf_copy(entry->config->data, entry->config->bytes);
+    while (entry->payload >= chunk_count * CHUNK_COMMANDS)
+        add_chunk();
+    struct buf *payload = command(entry->payload);
+    payload->bytes = entry->bytes;
+    return buf_ref(payload);
+}
+
+static uint64_t number_of(const struct buf *payload)
+{
+    uint64_t number;
+    memcpy(&number, payload->data, sizeof(number));
+    return number;
+}
+
+struct sim_entry sim_entry_of(struct sim_node *n, const struct raft_entry *entry)
+{
+    struct sim_entry e = {.term = entry->term, .kind = entry->kind};
+    assert((entry->kind == RAFT_ENTRY_NOOP) == (entry->payload == NULL));
+    if (entry->kind == RAFT_ENTRY_NOOP)
+        return e;
+    e.bytes = entry->payload->bytes;
+    if (entry->kind == RAFT_ENTRY_CONFIG)
+        e.config = sim_configs_add(n->configs, entry->payload->data, e.bytes);
+    else
+        e.payload = number_of(entry->payload);
+    assert(e.config || entry->kind != RAFT_ENTRY_CONFIG);
+    return e;
+}
+
+/* ---- The driver's calls of the core (ld --wrap) ---- */
+
+size_t __real_raft_bytes(const struct raft_options *options);
+size_t __wrap_raft_bytes(const struct raft_options *options);
+struct raft *__real_raft_init(void *memory, const struct raft_options *options);
+struct raft *__wrap_raft_init(void *memory, const struct raft_options *options);
+void __real_raft_step(struct raft *r, const struct raft_event *event, struct raft_effects *out);
+void __wrap_raft_step(struct raft *r, const struct raft_event *event, struct raft_effects *out);
+
+size_t __wrap_raft_bytes(const struct raft_options *options)
+{
+    (void)options;
+    return __real_raft_bytes(&sim_running->options);
+}
+
+struct raft *__wrap_raft_init(void *memory, const struct raft_options *options)
+{
+    struct sim_node *n = sim_running;
+    assert(options->id == n->id && options->lease == n->options.lease);
+    memset(memory, 0xa5, __real_raft_bytes(&n->options)); /* it must not rely on zeroed memory */
+    return __real_raft_init(memory, &n->options);
+}
+
+/* A step's write and sends are done once the driver steps again, calls the node, or returns. */
+static void end_step(struct sim_node *n)
+{
+    if (!n->in_step)
+        return;
+    n->in_step = false;
+    n->hooks->stepped(n->hooks->ctx, n, n->out);
+}
+
+void __wrap_raft_step(struct raft *r, const struct raft_event *event, struct raft_effects *out)
+{
+    struct sim_node *n = sim_running;
+    end_step(n);
+    n->core = r;
+    n->out = out;
+    n->step_kind = event->kind;
+    n->hooks->stepping(n->hooks->ctx, n, event);
+    __real_raft_step(r, event, out);
+    n->in_step = true;
+}
+
+struct raft_driver *sim_node_enter(struct sim_node *n, uint64_t now_us)
+{
+    assert(!sim_running);
+    sim_running = n;
+    n->now_us = now_us;
+    return n->driver;
+}
+
+void sim_node_leave(struct sim_node *n)
+{
+    assert(sim_running == n);
+    end_step(n);
+    sim_running = NULL;
+}
+
+/* ---- The driver's calls of the node ---- */
+
+static void on_apply(void *ctx, const struct raft_entry *entries, uint32_t count)
+{
+    struct sim_node *n = ctx;
+    end_step(n);
+    for (uint32_t i = 0; i < count; i++) {
+        struct sim_entry e = sim_entry_of(n, &entries[i]);
+        if (n->hooks->apply)
+            n->hooks->apply(n->hooks->ctx, n, entries[i].index, &e);
+        buf_unref(entries[i].payload);
+    }
+}
+
+static bool stamp(void *ctx, struct buf *payload)
+{
+    (void)ctx, (void)payload;
+    return true;
+}
+
+static void on_read_done(void *ctx, uint64_t token, uint64_t index, bool ok)
+{
+    struct sim_node *n = ctx;
+    end_step(n);
+    if (n->hooks->read_done)
+        n->hooks->read_done(n->hooks->ctx, n, &(struct raft_read_done){token, index, ok});
+}
+
+static int64_t room_bytes(void *ctx)
+{
+    return ((struct sim_node *)ctx)->store_room_bytes;
+}
+
+static bool is_crowded(void *ctx)
+{
+    return ((struct sim_node *)ctx)->crowded;
+}
+
+static bool frees_space(void *ctx, const struct buf *payload)
+{
+    struct sim_node *n = ctx;
+    return n->hooks->frees_space && n->hooks->frees_space(n->hooks->ctx, number_of(payload));
+}
+
+static void on_forward_done(void *ctx, uint64_t seq, uint32_t count,
+                            enum raft_net_forward_status status)
+{
+    struct sim_node *n = ctx;
+    if (status != RAFT_FORWARD_APPENDED && n->hooks->forward_refused)
+        n->hooks->forward_refused(n->hooks->ctx, seq, count);
+}
+
+static void on_change_done(void *ctx, uint64_t seq, enum raft_refusal refusal)
+{
+    (void)ctx, (void)seq, (void)refusal;
+}
+
+/* The modelled disk never changes what was written. */
+static void on_damaged(void *ctx)
+{
+    report_fatal("node %ju takes its log for damaged", (uintmax_t)((struct sim_node *)ctx)->id);
+}
+
+static void on_amnesia(void *ctx, enum raft_amnesia whose, uint64_t index)
+{
+    struct sim_node *n = ctx;
+    end_step(n);
+    if (n->hooks->amnesia)
+        n->hooks->amnesia(n->hooks->ctx, n, whose, index);
+}
+
+static bool is_known_boot_id(void *ctx, uint64_t boot_id)
+{
+    (void)ctx;
+    return boot_id == 0; /* the modelled net has no handshake that could name another */
+}
+
+static void on_need_snapshot(void *ctx, uint64_t index)
+{
+    struct sim_node *n = ctx;
+    end_step(n);
+    if (n->hooks->need_snapshot)
+        n->hooks->need_snapshot(n->hooks->ctx, n, index);
+}
+
+static void on_peer_changed(void *ctx, raft_id peer)
+{
+    (void)ctx, (void)peer;
+}
+
+static void ignore(void *ctx)
+{
+    (void)ctx;
+}
+
+/* ---- Requests ---- */
+
+static void make_payloads(struct buf **payloads, const struct sim_entry *entries, uint32_t count)
+{
+    assert(count <= RAFT_MAX_PROPOSE);
+    for (uint32_t i = 0; i < count; i++)
+        payloads[i] = sim_payload_new(&entries[i]);
+}
+
+static void drop_payloads(struct buf **payloads, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++)
+        buf_unref(payloads[i]);
+}
+
+void sim_node_step(struct sim_node *n, struct raft_event *event, const struct sim_entry *entries)
+{
+    struct buf *payloads[RAFT_MAX_PROPOSE];
+    uint32_t count = entries ? event->propose.count : 0;
+    make_payloads(payloads, entries, count);
+    raft_driver_step_with(n->driver, event, (struct payload_source){.payloads = payloads});
+    drop_payloads(payloads, count);
+}
+
+enum raft_driver_sent sim_node_propose(struct sim_node *n, const struct sim_entry *entries,
+                                       uint32_t count)
+{
+    struct buf *payloads[RAFT_MAX_PROPOSE];
+    assert(count > 0);
+    make_payloads(payloads, entries, count);
+    enum raft_driver_sent sent =
+        raft_driver_propose(n->driver, entries[0].payload, payloads, count);
+    drop_payloads(payloads, count);
+    return sent;
+}
+
+/* ---- The state machine ---- */
+
+/* What one that has applied n->prefix up to `index` knows; the caller drops start->config. */
+static void describe_store(const struct sim_node *n, uint64_t index,
+                           struct raft_driver_start *start)
+{
+    start->applied_index = index;
+    start->applied_term = index ? n->prefix[index - 1].term : 0;
+    while (index > 0 && n->prefix[index - 1].kind != RAFT_ENTRY_CONFIG)
+        index--;
+    start->config_index = index;
+    start->config = index ? sim_payload_new(&n->prefix[index - 1]) : NULL;
+}
+
+void sim_node_install(struct sim_node *n, uint64_t index, const struct sim_entry *prefix)
+{
+    struct raft_driver_start store;
+    n->prefix = prefix;
+    describe_store(n, index, &store);
+    raft_driver_installed(n->driver, index, store.applied_term, store.config_index, store.config);
+    buf_unref(store.config);
+    n->prefix = NULL;
+}
+
+struct booting {
+    struct sim_node *node;
+    uint64_t applied;
+};
+
+static int catch_up(void *ctx, uint64_t base_index, struct raft_driver_start *start)
+{
+    const struct booting *b = ctx;
+    assert(start->applied_index == 0 && base_index <= b->applied);
+    describe_store(b->node, b->applied, start);
+    return 0;
+}
+
+static int sync_store(void *ctx)
+{
+    ((struct booting *)ctx)->node->synced = true;
+    return 0;
+}
+
+/* ---- Life ---- */
+
 void sim_node_init(struct sim_node *n, const struct raft_options *options,
-                   const struct sim_hooks *hooks, struct sim_configs *configs,
-                   struct raft_effects *out)
+                   const struct sim_hooks *hooks, struct sim_configs *configs)
 {
     *n = (struct sim_node){.id = options->id,
                            .hooks = hooks,
                            .configs = configs,
                            .options = *options,
-                           .core_bytes = raft_bytes(options),
-                           .out = out};
-    n->core = memory_alloc(n->core_bytes);
+                           .peer_level = -1,
+                           .store_room_bytes = SIM_ROOM_BYTES,
+                           .log_room_bytes = SIM_ROOM_BYTES};
     sim_disk_init(&n->disk);
+}
+
+void sim_node_boot(struct sim_node *n, uint64_t applied, const struct sim_entry *prefix,
+                   bool store_lost)
+{
+    const struct raft_driver_callbacks callbacks = {.ctx = n,
+                                                    .apply = on_apply,
+                                                    .stamp = stamp,
+                                                    .read_done = on_read_done,
+                                                    .room_bytes = room_bytes,
+                                                    .is_crowded = is_crowded,
+                                                    .frees_space = frees_space,
+                                                    .forward_done = on_forward_done,
+                                                    .change_done = on_change_done,
+                                                    .damaged = on_damaged,
+                                                    .amnesia = on_amnesia,
+                                                    .is_known_boot_id = is_known_boot_id,
+                                                    .need_snapshot = on_need_snapshot,
+                                                    .peer_changed = on_peer_changed,
+                                                    .changed = ignore};
+    struct raft_net_identity identity = {.cluster = 1, .id = n->id};
+    struct booting booting = {n, applied};
+    struct raft_driver_start start = {.log_dir = "log",
+                                      .lease = n->options.lease,
+                                      .ctx = &booting,
+                                      .catch_up = catch_up,
+                                      .sync = sync_store};
+    char why[RAFT_DRIVER_WHY_BYTES];
+    assert(!n->up && sim_running == n);
+    memcpy(identity.address, n->address, sizeof(identity.address));
+    n->up = true;
+    n->synced = false;
+    n->prefix = prefix;
+    n->loop = (struct sim_loop){.timer_at_us = UINT64_MAX};
+    describe_store(n, store_lost ? 0 : applied, &start);
+    if (raft_driver_init(&n->driver, NULL, &identity, &callbacks, why) < 0 ||
+        raft_driver_start(n->driver, &start, why) < 0)
+        report_fatal("node %ju does not start: %s", (uintmax_t)n->id, why);
+    buf_unref(start.config);
+    n->prefix = NULL;
+}
+
+/* The driver is closed only for its memory: the seams write and send nothing then. */
+void sim_node_crash(struct sim_node *n, bool batch_survives)
+{
+    sim_running = n; /* a failed assertion may have left any node entered */
+    raft_driver_close(n->driver, ignore, NULL);
+    sim_loop_finish_closing(&n->loop);
+    sim_running = NULL;
+    n->up = n->in_step = false;
+    n->driver = NULL;
+    n->core = NULL;
+    n->out = NULL;
+    sim_disk_crash(&n->disk, batch_survives);
 }
 
 void sim_node_close(struct sim_node *n)
 {
+    if (n->up)
+        sim_node_crash(n, false);
     sim_disk_close(&n->disk);
     sim_log_close(&n->log);
-    memory_free(n->held);
-    memory_free(n->core);
     *n = (struct sim_node){0};
-}
-
-/* ---- Sending ---- */
-
-static void send_now(struct sim_node *n, const struct raft_msg *msg)
-{
-    uint32_t count = msg->kind == RAFT_MSG_APPEND ? msg->append.count : 0;
-    struct sim_packet *p = memory_alloc(sizeof(*p) + count * sizeof(p->entries[0]));
-    p->msg = *msg;
-    assert(count == 0 || msg->append.prev_index >= n->log.base);
-    for (uint32_t i = 0; i < count; i++)
-        p->entries[i] = *sim_log_at(&n->log, msg->append.prev_index + 1 + i);
-    n->hooks->sent(n->hooks->ctx, n, p);
-}
-
-static void hold(struct sim_node *n, const struct raft_send *send)
-{
-    if (n->held_count == n->held_capacity) {
-        n->held_capacity = n->held_capacity ? 2 * n->held_capacity : 16;
-        n->held = memory_realloc(n->held, n->held_capacity * sizeof(n->held[0]));
-    }
-    n->held[n->held_count++] = *send;
-}
-
-static void release_held(struct sim_node *n)
-{
-    uint32_t kept = 0;
-    for (uint32_t i = 0; i < n->held_count; i++) {
-        if (n->held[i].after_write <= n->durable_write)
-            send_now(n, &n->held[i].msg);
-        else
-            n->held[kept++] = n->held[i];
-    }
-    n->held_count = kept;
-}
-
-static void send_all(struct sim_node *n)
-{
-    for (uint32_t i = 0; i < n->out->send_count; i++) {
-        const struct raft_send *s = &n->out->sends[i];
-        if (s->after_write <= n->durable_write)
-            send_now(n, &s->msg);
-        else
-            hold(n, s);
-    }
-}
-
-/* ---- Writing ---- */
-
-/* The k-th entry that this step's write appends. */
-static struct sim_entry written_entry(struct sim_node *n, uint32_t k,
-                                      const struct raft_event *event,
-                                      const struct sim_entry *entries)
-{
-    const struct raft_write *w = &n->out->write;
-    struct sim_entry e = {.term = w->term, .kind = w->own_kind, .bytes = w->own_bytes};
-    if (w->own_kind) {
-        if (w->own_kind == RAFT_ENTRY_CONFIG)
-            e.config = sim_configs_add(n->configs, w->own, w->own_bytes);
-        assert(e.config || w->own_kind != RAFT_ENTRY_CONFIG);
-        return e;
-    }
-    assert(entries);
-    e = entries[w->skip + k];
-    if (event->kind == RAFT_PROPOSE)
-        e.term = w->term;
-    return e;
-}
-
-static void write_log(struct sim_node *n, const struct raft_event *event,
-                      const struct sim_entry *entries)
-{
-    const struct raft_write *out = &n->out->write;
-    if (out->id == 0)
-        return;
-    struct sim_write *w = memory_alloc(sizeof(*w) + out->count * sizeof(w->entries[0]));
-    *w = (struct sim_write){.id = out->id,
-                            .truncate_from = out->truncate_from,
-                            .first = out->first,
-                            .reserve = out->reserve,
-                            .has_hard = out->has_hard,
-                            .hard = out->hard,
-                            .count = out->count};
-    for (uint32_t k = 0; k < w->count; k++)
-        w->entries[k] = written_entry(n, k, event, entries);
-    if (out->restart_index) {
-        assert(event->kind == RAFT_INSTALLED && out->restart_index == event->installed.index);
-        w->restart_index = out->restart_index;
-        w->prefix = memory_alloc(w->restart_index * sizeof(*entries));
-        memcpy(w->prefix, entries, w->restart_index * sizeof(*entries));
-    }
-    n->hooks->wrote(n->hooks->ctx, n, w);
-    if (w->restart_index)
-        sim_log_restart(&n->log, w->prefix, w->restart_index);
-    if (w->truncate_from)
-        sim_log_truncate(&n->log, w->truncate_from);
-    for (uint32_t k = 0; k < w->count; k++)
-        sim_log_append(&n->log, &w->entries[k]);
-    sim_disk_submit(&n->disk, w);
-}
-
-/* ---- Steps ---- */
-
-void sim_node_step(struct sim_node *n, const struct raft_event *event,
-                   const struct sim_entry *entries)
-{
-    assert(n->up);
-    raft_step(n->core, event, n->out);
-    if (event->kind == RAFT_PERSISTED)
-        n->durable_write = event->persisted.write_id;
-    write_log(n, event, entries);
-    release_held(n);
-    send_all(n);
-    n->hooks->stepped(n->hooks->ctx, n, event, n->out);
-}
-
-void sim_node_deliver(struct sim_node *n, uint64_t now_us, const struct sim_packet *packet)
-{
-    struct raft_entry_meta metas[RAFT_MAX_APPEND_ENTRIES];
-    struct raft_msg msg = packet->msg;
-    if (msg.kind == RAFT_MSG_APPEND) {
-        for (uint32_t i = 0; i < msg.append.count; i++) {
-            const struct sim_entry *e = &packet->entries[i];
-            metas[i] = (struct raft_entry_meta){.term = e->term,
-                                                .bytes = e->bytes,
-                                                .kind = e->kind,
-                                                .config = e->config ? e->config->data : NULL};
-        }
-        msg.append.entries = metas;
-    }
-    sim_node_step(n, &(struct raft_event){.kind = RAFT_MESSAGE, .now_us = now_us, .message = &msg},
-                  packet->entries);
-}
-
-void sim_node_compact(struct sim_node *n, uint64_t index, uint64_t disk_index)
-{
-    assert(disk_index <= index);
-    raft_compacted(n->core, index);
-    sim_log_compact(&n->log, index);
-    sim_log_compact(&n->disk.log, disk_index);
-}
-
-static uint64_t newest_config(const struct sim_entry *prefix, uint64_t index)
-{
-    while (index > 0 && prefix[index - 1].kind != RAFT_ENTRY_CONFIG)
-        index--;
-    return index;
-}
-
-void sim_node_install(struct sim_node *n, uint64_t now_us, uint64_t index,
-                      const struct sim_entry *prefix)
-{
-    uint64_t config = newest_config(prefix, index);
-    struct raft_event e = {.kind = RAFT_INSTALLED, .now_us = now_us};
-    e.installed.index = index;
-    e.installed.term = prefix[index - 1].term;
-    e.installed.config_index = config;
-    e.installed.config = &prefix[config - 1].config->decoded;
-    sim_node_step(n, &e, prefix);
-}
-
-void sim_node_persisted(struct sim_node *n, uint64_t now_us, uint64_t write_id)
-{
-    sim_node_step(
-        n, &(struct raft_event){.kind = RAFT_PERSISTED, .now_us = now_us, .persisted = {write_id}},
-        NULL);
-}
-
-/* ---- Life ---- */
-
-/* The log's runs of terms; the caller frees them. */
-static struct raft_term_run *term_runs(const struct sim_log *log, uint32_t *count)
-{
-    struct raft_term_run *runs = memory_alloc((log->last + 1) * sizeof(*runs));
-    *count = 0;
-    for (uint64_t i = log->base + 1; i <= log->last; i++)
-        if (i == log->base + 1 || sim_log_term(log, i) != sim_log_term(log, i - 1))
-            runs[(*count)++] = (struct raft_term_run){.first = i, .term = sim_log_term(log, i)};
-    return runs;
-}
-
-bool sim_node_align(struct sim_node *n, uint64_t index, const struct sim_entry *prefix)
-{
-    struct sim_log *log = &n->disk.log;
-    assert(index >= log->base);
-    if (index == 0 || sim_log_term(log, index) == prefix[index - 1].term)
-        return false;
-    sim_log_restart(log, prefix, index);
-    return true;
-}
-
-void sim_node_boot(struct sim_node *n, uint64_t now_us, uint64_t applied_index)
-{
-    const struct sim_log *log = &n->disk.log;
-    assert(!n->up && log->base <= applied_index && applied_index <= log->last);
-    n->up = true;
-    n->durable_write = 0;
-    sim_log_restart(&n->log, log->entries, log->last);
-    n->log.base = log->base;
-
-    struct raft_event start = {.kind = RAFT_START, .now_us = now_us};
-    start.start.hard = n->disk.hard;
-    start.start.base_index = log->base;
-    start.start.base_term = sim_log_term(log, log->base);
-    start.start.last_index = log->last;
-    start.start.applied_index = applied_index;
-    struct raft_term_run *runs = term_runs(log, &start.start.run_count);
-    start.start.runs = runs;
-    uint64_t config = sim_log_config_index(log, log->last);
-    uint64_t previous = config > applied_index ? sim_log_config_index(log, config - 1) : 0;
-    const struct raft_config none = {0};
-    start.start.config_index = config;
-    start.start.config = config ? &sim_log_at(log, config)->config->decoded : &none;
-    start.start.previous_config_index = previous;
-    start.start.previous_config = previous ? &sim_log_at(log, previous)->config->decoded : &none;
-
-    memset(n->core, 0xa5, n->core_bytes); /* a core must not rely on zeroed memory */
-    n->core = raft_init(n->core, &n->options);
-    sim_node_step(n, &start, NULL);
-    memory_free(runs);
-}
-
-void sim_node_crash(struct sim_node *n, bool batch_survives)
-{
-    n->up = false;
-    n->held_count = 0;
-    sim_disk_crash(&n->disk, batch_survives);
 }

@@ -107,14 +107,15 @@ static bool differs_from_committed(const struct sim_world *w, const struct sim_s
            sim_log_term(&s->node.disk.log, index) != w->history.committed[index - 1].entry.term;
 }
 
-void sim_rollback_proven(struct sim_world *w, struct sim_slot *s, const struct raft_effects *out)
+void sim_rollback_proven(struct sim_world *w, struct sim_slot *s, enum raft_amnesia whose,
+                         uint64_t index)
 {
     bool lacks = s->node.disk.hard.term < s->lost_term || s->node.disk.log.last < s->lost_last ||
-                 differs_from_committed(w, s, out->amnesia_index);
-    if (out->amnesia != RAFT_AMNESIA_OWN || !s->went_back || !lacks) {
+                 differs_from_committed(w, s, index);
+    if (whose != RAFT_AMNESIA_OWN || !s->went_back || !lacks) {
         sim_world_fail(
             w, "15: node %" PRIu64 " finds that %s lacks entry %" PRIu64 ", which is not so",
-            s->node.id, out->amnesia == RAFT_AMNESIA_OWN ? "it" : "its leader", out->amnesia_index);
+            s->node.id, whose == RAFT_AMNESIA_OWN ? "it" : "its leader", index);
         return;
     }
     w->history.proven++;

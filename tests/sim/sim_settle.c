@@ -4,10 +4,10 @@
  *
  * All machines run, all links work, nobody asks for changes. Some logs have just been cut to
  * nothing. Then, each within TIMEOUTS election timeouts: there is a leader; what is proposed is
- * committed and what is read is answered; every member that still has its disk holds the whole log;
- * no change of members is left half-way. At last nothing moves: the same leader in the same term
- * for some time. In some worlds a new member has to catch up first while clients go on and bulk is
- * always slower than an election timeout.
+ * committed and what is read is answered; every member that still has its disk holds the whole log
+ * and has applied it; no change of members is left half-way. At last nothing moves: the same leader
+ * in the same term for some time. In some worlds a new member has to catch up first while clients
+ * go on and bulk is always slower than an election timeout.
  *
  * The nemesis never takes a majority's disks (sim_faults.c), so there is no excuse.
  */
@@ -81,6 +81,8 @@ static void heal(struct sim_world *w)
     w->settling = true;
     w->swarm.net_us = w->swarm.election_us / 1000;
     w->swarm.disk_us = w->swarm.election_us / 1000;
+    if (w->swarm.apply_us)
+        w->swarm.apply_us = w->swarm.election_us / 1000;
     sim_net_heal(w);
     hurry(w);
     for (uint32_t i = 0; i < w->swarm.slots; i++) {
@@ -94,7 +96,7 @@ static void heal(struct sim_world *w)
         else
             sim_slot_boot(w, s);
         if (s->full)
-            sim_fault_fill(w, s, false);
+            sim_process_fill(w, s, false);
         if (sim_chance(&w->rng, 300))
             sim_snapshot_take(w, s);
     }
@@ -121,6 +123,14 @@ static const char *a_leader_works(struct sim_world *w)
         return "nobody leads";
     return sim_log_term(&l->node.log, l->commit) == l->term ? NULL
                                                             : "the leader cannot commit its no-op";
+}
+
+static const char *disks_have_room(struct sim_world *w)
+{
+    for (uint32_t i = 0; i < w->swarm.slots; i++)
+        if (w->slots[i].process.told_full)
+            return "a disk that has room still counts as full";
+    return a_leader_works(w);
 }
 
 static const char *proposals_are_committed(struct sim_world *w)
@@ -225,6 +235,21 @@ static void let_pass(struct sim_world *w, uint64_t us)
         continue;
 }
 
+/* A backlog of gigabytes takes its time, but never stands still. */
+static void apply_everything(struct sim_world *w)
+{
+    for (uint32_t i = 0; i < w->swarm.slots; i++) {
+        const struct sim_slot *s = &w->slots[i];
+        while (s->applied < s->commit && !w->failed) {
+            uint64_t applied = s->applied;
+            let_pass(w, w->swarm.election_us);
+            if (s->applied == applied)
+                sim_world_fail(w, "liveness: node %" PRIu64 " does not apply %" PRIu64, s->node.id,
+                               applied + 1);
+        }
+    }
+}
+
 static void rest(struct sim_world *w)
 {
     /* A transfer that was asked for before the peace may still be carried out. */
@@ -245,7 +270,7 @@ static void rest(struct sim_world *w)
 void sim_settle(struct sim_world *w)
 {
     heal(w);
-    if (!sooner_or_later(w, a_leader_works))
+    if (!sooner_or_later(w, disks_have_room))
         return;
     if (sim_chance(&w->rng, BUSY_PER_MILLE) && w->swarm.entry_bytes <= BUSY_ENTRY_BYTES &&
         w->history.commit <= BUSY_ENTRIES)
@@ -254,4 +279,5 @@ void sim_settle(struct sim_world *w)
     read_everywhere(w);
     if (!w->failed && sooner_or_later(w, members_agree))
         rest(w);
+    apply_everything(w);
 }

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * sim_snapshot.c - modelled snapshots: what a node and its driver do around raft_step().
+ * sim_snapshot.c - modelled snapshots: what a node does around its driver.
  *
  * A state machine is the committed prefix that it has applied, so a snapshot is no more than an
  * index. Taking one syncs the state machine and cuts the log behind it, all of it or all but a
  * tail. Who needs one fetches it from any node that holds one, which takes its time and may come to
- * nothing; then the state machine is replaced, and a while later the core is told. The process may
- * die at any point of this, above all between those two.
+ * nothing; then the state machine is replaced, and a while later the driver is told. The process
+ * may die at any point of this, above all between those two.
  */
 #include <assert.h>
 #include <inttypes.h>
@@ -37,16 +37,18 @@ void sim_snapshot_take(struct sim_world *w, struct sim_slot *s)
         return;
     take(w, s);
     uint64_t tail = tails[sim_below(&w->rng, 5)];
-    uint64_t most = raft_durable_index(s->node.core);
-    if (most > s->snapshot)
-        most = s->snapshot;
-    if (most > raft_commit_index(s->node.core)) /* while an installation is under way */
-        most = raft_commit_index(s->node.core);
-    if (most <= tail || most - tail <= s->node.log.base)
+    uint64_t base = s->node.log.base;
+    if (s->snapshot <= tail)
         return;
-    uint64_t disk_base = s->node.disk.log.base; /* files go whole, and later */
-    sim_node_compact(&s->node, most - tail, sim_between(&w->rng, disk_base, most - tail));
-    sim_trace_line(&w->trace, "%28slog begins behind %" PRIu64, "", most - tail);
+    struct raft_driver *driver = sim_slot_enter(w, s);
+    raft_driver_applied(driver, s->applied);
+    raft_driver_compact(driver, s->snapshot - tail);
+    if (s->node.log.base > base) {
+        struct sim_log *disk = &s->node.disk.log; /* files go whole, and later */
+        sim_log_compact(disk, sim_between(&w->rng, disk->base, s->node.log.base));
+        sim_trace_line(&w->trace, "%28slog begins behind %" PRIu64, "", s->node.log.base);
+    }
+    sim_slot_leave(w, s);
 }
 
 static struct sim_event event_of(const struct sim_slot *s, enum sim_event_kind kind, uint64_t index)
@@ -84,9 +86,13 @@ void sim_snapshot_needed(struct sim_world *w, struct sim_slot *s, uint64_t index
 void sim_snapshot_fetched(struct sim_world *w, struct sim_slot *s, uint64_t index)
 {
     s->fetching = false;
-    if (index <= s->applied || (!w->settling && sim_chance(&w->rng, 200)))
+    /* One of the very index that is applied repairs a store. */
+    if (index < s->process.handed || (!w->settling && sim_chance(&w->rng, 200)))
         return;
-    s->stored = s->applied = s->snapshot = index;
+    raft_driver_pause_apply(sim_slot_enter(w, s), true);
+    s->process.installing = true;
+    s->stored = s->applied = s->process.handed = s->snapshot = index;
+    sim_slot_leave(w, s);
     sim_trace_line(&w->trace, "%12.6f node %-4" PRIu64 "        stands on SNAPSHOT %" PRIu64,
                    (double)w->now_us / 1e6, s->node.id, index);
     s->fetching = true;
@@ -97,8 +103,10 @@ void sim_snapshot_fetched(struct sim_world *w, struct sim_slot *s, uint64_t inde
 
 void sim_snapshot_installed(struct sim_world *w, struct sim_slot *s, uint64_t index)
 {
-    s->fetching = false;
+    s->fetching = s->process.installing = false;
     struct sim_entry *prefix = sim_committed_prefix(w, index);
-    sim_node_install(&s->node, sim_slot_now(w, s), index, prefix);
+    sim_slot_enter(w, s);
+    sim_node_install(&s->node, index, prefix);
+    sim_slot_leave(w, s);
     memory_free(prefix);
 }

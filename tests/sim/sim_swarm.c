@@ -54,6 +54,10 @@ static void draw_machines(struct sim_swarm *s, struct sim_rng *rng)
     s->loss_per_mille = sim_chance(rng, 500) ? (uint32_t)sim_between(rng, 1, 300) : 0;
     s->duplicate_per_mille = sim_chance(rng, 500) ? (uint32_t)sim_between(rng, 1, 300) : 0;
     s->straggler_per_mille = sim_chance(rng, 400) ? (uint32_t)sim_between(rng, 1, 80) : 0;
+    s->read_error_per_mille = sim_chance(rng, 200) ? (uint32_t)sim_between(rng, 1, 500) : 0;
+    s->apply_us = sim_chance(rng, 300) ? scaled(rng, s->election_us / 256, s->election_us) : 0;
+    s->late_turn_per_mille = sim_chance(rng, 400) ? (uint32_t)sim_between(rng, 1, 300) : 0;
+    s->turn_us = scaled(rng, 100, s->election_us / 16);
 }
 
 static void draw_clients(struct sim_swarm *s, struct sim_rng *rng)
@@ -93,6 +97,9 @@ void sim_swarm_draw(struct sim_swarm *s, struct sim_rng *rng)
     else
         s->fault_us[SIM_FAULT_DEAF] = s->fault_us[SIM_FAULT_RESET] = 0;
     draw_addresses(s, rng);
+    if (s->fault_us[SIM_FAULT_CHANGE] && sim_chance(rng, 300))
+        s->fault_us[SIM_FAULT_STRAND] =
+            scaled(rng, 2 * s->election_us, 16 * (uint64_t)s->election_us);
 }
 
 /*

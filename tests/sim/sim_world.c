@@ -132,34 +132,23 @@ void sim_slot_wake(struct sim_world *w, struct sim_slot *s)
     s->paused_until_us = 0;
 }
 
-static struct sim_event own_event(const struct sim_slot *s, enum sim_event_kind kind)
+struct sim_event sim_slot_event(const struct sim_slot *s, enum sim_event_kind kind)
 {
     return (struct sim_event){.kind = kind, .slot = s->index, .life = s->life, .boot = s->boots};
 }
 
 void sim_slot_arm_timer(struct sim_world *w, struct sim_slot *s)
 {
-    uint64_t now_us = sim_slot_now(w, s);
-    if (s->wake_at_us == UINT64_MAX)
+    uint64_t now_us = sim_slot_now(w, s), at_us = s->node.loop.timer_at_us;
+    if (at_us == UINT64_MAX)
         return;
-    uint64_t delay_us = s->wake_at_us > now_us ? s->wake_at_us - now_us : 0;
+    uint64_t delay_us = at_us > now_us ? at_us - now_us : 0;
     delay_us = delay_us * 1000000 / (uint64_t)(1000000 + s->drift_ppm);
     delay_us += sim_below(&w->rng, 1000); /* timers fire late */
     if (w->now_us + delay_us >= s->timer_at_us)
         return;
     s->timer_at_us = w->now_us + delay_us;
-    sim_world_schedule(w, delay_us, own_event(s, SIM_TIMER));
-}
-
-static void feed_disk(struct sim_world *w, struct sim_slot *s)
-{
-    uint32_t queued = s->node.disk.queued;
-    if (!queued || !sim_disk_begin(&s->node.disk, (uint32_t)sim_between(&w->rng, 1, queued)))
-        return;
-    uint64_t delay_us = sim_delay(&w->rng, s->disk_us);
-    if (s->stalled_until_us > w->now_us)
-        delay_us += s->stalled_until_us - w->now_us;
-    sim_world_schedule(w, delay_us, own_event(s, SIM_DISK));
+    sim_world_schedule(w, delay_us, sim_slot_event(s, SIM_TIMER));
 }
 
 /* ---- What the nodes tell ---- */
@@ -167,6 +156,26 @@ static void feed_disk(struct sim_world *w, struct sim_slot *s)
 static struct sim_slot *slot_of(struct sim_node *n)
 {
     return (struct sim_slot *)(void *)((char *)n - offsetof(struct sim_slot, node));
+}
+
+static void on_stepping(void *ctx, struct sim_node *n, const struct raft_event *event)
+{
+    struct sim_world *w = ctx;
+    struct sim_slot *s = slot_of(n);
+    if (w->trace.mode) {
+        char text[SIM_TEXT_BYTES];
+        sim_event_text(text, event);
+        sim_trace_line(&w->trace, "%12.6f node %-4" PRIu64 " %c t%-4" PRIu64 " %s",
+                       (double)w->now_us / 1e6, n->id, sim_role_text(s->role), s->term, text);
+    }
+    s->process.stepped_us = event->now_us;
+    if (event->kind == RAFT_START) {
+        s->config_index = sim_log_config_index(&n->log, n->log.last);
+        s->stored = n->synced ? s->applied : s->stored;
+    } else if (event->kind == RAFT_DISK) {
+        s->process.told_full = event->disk.full;
+        s->process.told_packed = event->disk.full && !event->disk.takes;
+    }
 }
 
 static void on_wrote(void *ctx, struct sim_node *n, const struct sim_write *write)
@@ -180,19 +189,25 @@ static void on_wrote(void *ctx, struct sim_node *n, const struct sim_write *writ
     remember(w, write->id);
     remember(w, write->first + write->count);
     sim_check_write(w, slot_of(n), write);
+    if (n->step_kind == RAFT_PROPOSE)
+        sim_client_appended(w, slot_of(n), write);
 }
 
 static void on_sent(void *ctx, struct sim_node *n, struct sim_packet *packet)
 {
     struct sim_world *w = ctx;
-    if (w->trace.mode) {
+    if (packet->kind != SIM_MESSAGE) {
+        sim_trace_line(&w->trace, "%28s> %s %" PRIu64 "->%" PRIu64 " operations %" PRIu64 " +%u",
+                       "", packet->kind == SIM_FORWARD ? "forward" : "refusal", n->id,
+                       packet->msg.to, packet->forward.seq, packet->forward.count);
+    } else if (w->trace.mode) {
         char text[SIM_TEXT_BYTES];
         sim_msg_text(text, &packet->msg);
         sim_trace_line(&w->trace, "%28s> %s", "", text);
     }
     remember(w, packet->msg.kind * 1000 + packet->msg.to);
     remember(w, packet->msg.term);
-    sim_check_send(w, slot_of(n), &packet->msg);
+    sim_check_send(w, slot_of(n), packet);
     sim_net_send(w, slot_of(n), packet);
 }
 
@@ -212,24 +227,82 @@ static void trace_step(struct sim_world *w, const struct sim_slot *s,
                        out->reads[i].ok ? "done" : "failed", out->reads[i].index);
 }
 
-static void on_stepped(void *ctx, struct sim_node *n, const struct raft_event *event,
-                       const struct raft_effects *out)
+static void on_stepped(void *ctx, struct sim_node *n, const struct raft_effects *out)
 {
     struct sim_world *w = ctx;
     struct sim_slot *s = slot_of(n);
     w->steps++;
     if (w->trace.mode)
         trace_step(w, s, out);
-    remember(w, event->kind * 1000 + n->id);
+    remember(w, n->step_kind * 1000 + n->id);
     remember(w, w->now_us);
     remember(w, out->commit_index ^ out->wake_at_us << 20);
     sim_check_step(w, s, out);
-    sim_client_reads_done(w, s, out);
-    if (out->need_snapshot_index)
-        sim_snapshot_needed(w, s, out->need_snapshot_index);
     s->wake_at_us = out->wake_at_us;
-    sim_slot_arm_timer(w, s);
-    feed_disk(w, s);
+}
+
+static void on_reported(void *ctx, const char *line)
+{
+    sim_trace_line(&((struct sim_world *)ctx)->trace, "%28s\"%s\"", "", line);
+}
+
+static void on_members_set(void *ctx, struct sim_node *n)
+{
+    slot_of(n)->process.config_touched = true;
+    sim_address_members_set(ctx, slot_of(n));
+}
+
+static const char *reached_at(void *ctx, struct sim_node *n, raft_id peer)
+{
+    return sim_address_reached_at(ctx, slot_of(n), peer);
+}
+
+static void on_apply(void *ctx, struct sim_node *n, uint64_t index, const struct sim_entry *entry)
+{
+    sim_process_apply(ctx, slot_of(n), index, entry);
+}
+
+static bool frees_space(void *ctx, uint64_t payload)
+{
+    return ((struct sim_world *)ctx)->client.ops[payload - 1].frees_space;
+}
+
+static void on_read_done(void *ctx, struct sim_node *n, const struct raft_read_done *done)
+{
+    sim_client_read_done(ctx, slot_of(n), done);
+}
+
+static void on_forward_refused(void *ctx, uint64_t seq, uint32_t count)
+{
+    sim_client_refused(ctx, seq, count);
+}
+
+static void on_need_snapshot(void *ctx, struct sim_node *n, uint64_t index)
+{
+    sim_snapshot_needed(ctx, slot_of(n), index);
+}
+
+static void on_amnesia(void *ctx, struct sim_node *n, enum raft_amnesia whose, uint64_t index)
+{
+    sim_rollback_proven(ctx, slot_of(n), whose, index);
+}
+
+static void set_hooks(struct sim_world *w)
+{
+    w->hooks = (struct sim_hooks){.ctx = w,
+                                  .stepping = on_stepping,
+                                  .wrote = on_wrote,
+                                  .sent = on_sent,
+                                  .stepped = on_stepped,
+                                  .reported = w->trace.mode ? on_reported : NULL,
+                                  .members_set = on_members_set,
+                                  .reached_at = reached_at,
+                                  .apply = on_apply,
+                                  .frees_space = frees_space,
+                                  .read_done = on_read_done,
+                                  .forward_refused = on_forward_refused,
+                                  .need_snapshot = on_need_snapshot,
+                                  .amnesia = on_amnesia};
 }
 
 /* ---- Life and death ---- */
@@ -247,7 +320,8 @@ static void slot_start(struct sim_world *w, struct sim_slot *s)
                                             !sim_chance(&w->rng, w->swarm.lease_off_per_mille),
                                    .term_run_capacity = 512,
                                    .entry_size_capacity = 4096};
-    sim_node_init(&s->node, &options, &w->hooks, &w->configs, &w->effects);
+    sim_node_init(&s->node, &options, &w->hooks, &w->configs);
+    s->node.peer_level = w->swarm.level;
     s->durable_term = 0;
     s->applied = 0;
     s->stored = 0;
@@ -263,29 +337,35 @@ void sim_slot_boot(struct sim_world *w, struct sim_slot *s)
     /* The state machine syncs when it likes, so it remembers anything up to what it had applied. */
     const struct sim_disk *disk = &s->node.disk;
     uint64_t applied = sim_between(&w->rng, s->stored, s->applied);
-    struct sim_entry *prefix = sim_committed_prefix(w, applied);
-    if (sim_node_align(&s->node, applied, prefix))
-        s->stored = applied; /* it is synced first, or the next crash would leave a gap */
-    memory_free(prefix);
+    /* Or it is lost, and the snapshot that the log begins within brings it back. */
+    bool store_lost = disk->log.base > 0 && s->snapshot == s->stored && sim_chance(&w->rng, 50);
+    if (store_lost)
+        applied = s->snapshot;
+    s->process = (struct sim_process){.handed = applied, .config_touched = true};
     s->applied = applied;
     s->fetching = false;
     s->boots++;
-    s->read_config = 0;
     memset(s->links, 0, sizeof(s->links));
     s->timer_at_us = UINT64_MAX;
     sim_slot_wake(w, s);
     s->role = RAFT_FOLLOWER;
     s->term = disk->hard.term;
     s->commit = applied;
-    s->config_index = sim_log_config_index(&disk->log, disk->log.last);
     sim_trace_line(&w->trace,
                    "%12.6f node %-4" PRIu64 "        boots: t%" PRIu64 " vote %" PRIu64
                    " base %" PRIu64 " last %" PRIu64 " applied %" PRIu64,
                    (double)w->now_us / 1e6, s->node.id, disk->hard.term, disk->hard.vote,
                    disk->log.base, disk->log.last, applied);
-    sim_node_boot(&s->node, sim_slot_now(w, s), applied);
+    struct sim_entry *prefix = sim_committed_prefix(w, applied);
+    memcpy(s->node.address, s->address, sizeof(s->address));
+    s->node.store_room_bytes = s->node.log_room_bytes = SIM_ROOM_BYTES;
+    sim_slot_enter(w, s);
+    s->process.filled_us = s->node.now_us;
+    sim_node_boot(&s->node, applied, prefix, store_lost);
+    memory_free(prefix);
+    sim_slot_leave(w, s);
     if (s->full)
-        sim_fault_fill(w, s, true);
+        sim_process_fill(w, s, true);
 }
 
 void sim_slot_crash(struct sim_world *w, struct sim_slot *s)
@@ -318,21 +398,11 @@ void sim_slot_wipe(struct sim_world *w, struct sim_slot *s)
 
 /* ---- Turns ---- */
 
-void sim_world_trace_event(struct sim_world *w, const struct sim_slot *s,
-                           const struct raft_event *e)
-{
-    if (w->trace.mode == SIM_TRACE_OFF)
-        return;
-    char text[SIM_TEXT_BYTES];
-    sim_event_text(text, e);
-    sim_trace_line(&w->trace, "%12.6f node %-4" PRIu64 " %c t%-4" PRIu64 " %s",
-                   (double)w->now_us / 1e6, s->node.id, sim_role_text(s->role), s->term, text);
-}
-
 static void packet_arrives(struct sim_world *w, struct sim_slot *s, const struct sim_packet *p)
 {
-    sim_world_trace_event(w, s, &(struct raft_event){.kind = RAFT_MESSAGE, .message = &p->msg});
-    sim_node_deliver(&s->node, sim_slot_now(w, s), p);
+    sim_slot_enter(w, s);
+    sim_node_deliver(&s->node, p);
+    sim_slot_leave(w, s);
 }
 
 static void timer_fires(struct sim_world *w, struct sim_slot *s)
@@ -341,31 +411,23 @@ static void timer_fires(struct sim_world *w, struct sim_slot *s)
         return; /* an earlier one has taken its place */
     s->timer_at_us = UINT64_MAX;
     bool early = sim_chance(&w->rng, 20);
-    if (s->wake_at_us > sim_slot_now(w, s) && !early) {
+    uint64_t at_us = s->node.loop.timer_at_us;
+    if (at_us == UINT64_MAX || (at_us > sim_slot_now(w, s) && !early)) {
         sim_slot_arm_timer(w, s);
         return;
     }
-    struct raft_event tick = {.kind = RAFT_TICK, .now_us = sim_slot_now(w, s)};
-    sim_world_trace_event(w, s, &tick);
-    sim_node_step(&s->node, &tick, NULL);
-}
-
-static void disk_finishes(struct sim_world *w, struct sim_slot *s)
-{
-    struct raft_event done = {.kind = RAFT_PERSISTED};
-    /* One by one: a batch may hold a vote and the next term, and that vote was given too. */
-    while (sim_disk_finish(&s->node.disk, &done.persisted.write_id))
-        sim_check_disk(w, s);
-    sim_world_trace_event(w, s, &done);
-    sim_node_persisted(&s->node, sim_slot_now(w, s), done.persisted.write_id);
+    sim_slot_enter(w, s);
+    sim_node_fire_timer(&s->node);
+    sim_slot_leave(w, s);
 }
 
 static void peer_is_lost(struct sim_world *w, struct sim_slot *s, raft_id peer)
 {
-    struct raft_event lost = {.kind = RAFT_PEER_LOST, .now_us = sim_slot_now(w, s)};
-    lost.lost.peer = peer;
-    sim_world_trace_event(w, s, &lost);
-    sim_node_step(&s->node, &lost, NULL);
+    const struct raft_net_callbacks *net = &s->node.net_seam.callbacks;
+    sim_slot_enter(w, s);
+    net->on_peer_down(net->ctx, peer);
+    net->on_peer_lost(net->ctx, peer);
+    sim_slot_leave(w, s);
 }
 
 /* Whether the event is for the process that is running; a packet only needs the same node. */
@@ -389,7 +451,10 @@ static void take_event(struct sim_world *w, const struct sim_event *e)
         timer_fires(w, s);
         break;
     case SIM_DISK:
-        disk_finishes(w, s);
+    case SIM_LOG_READ:
+    case SIM_APPLIED:
+    case SIM_TURN_ENDS:
+        sim_process_take(w, s, e->kind);
         break;
     case SIM_LOST:
         peer_is_lost(w, s, e->peer);
@@ -445,26 +510,31 @@ bool sim_world_turn(struct sim_world *w)
 
 struct sim_world *sim_world_new(void)
 {
-    struct sim_world *w = memory_zalloc(sizeof(*w));
-    w->hooks =
-        (struct sim_hooks){.ctx = w, .wrote = on_wrote, .sent = on_sent, .stepped = on_stepped};
-    return w;
+    return memory_zalloc(sizeof(struct sim_world));
+}
+
+void sim_world_end(struct sim_world *w)
+{
+    for (uint32_t i = 0; i < SIM_MAX_SLOTS; i++)
+        sim_node_close(&w->slots[i].node);
+    if (!sim_payloads_clear())
+        sim_world_fail(w, "17: a driver that was closed still holds a payload");
 }
 
 static void clear(struct sim_world *w)
 {
+    sim_world_end(w);
     heap_clear(&w->heap);
     for (uint32_t i = 0; i < SIM_MAX_SLOTS; i++) {
-        sim_node_close(&w->slots[i].node);
         sim_disk_close(&w->slots[i].backup.disk);
         w->slots[i] = (struct sim_slot){.index = i};
     }
     sim_configs_clear(&w->configs);
     struct sim_history *h = &w->history;
-    sim_map_clear(&h->entries);
-    sim_map_clear(&h->votes);
-    sim_map_clear(&h->leaders);
-    sim_map_clear(&h->places);
+    sim_map_close(&h->entries);
+    sim_map_close(&h->votes);
+    sim_map_close(&h->leaders);
+    sim_map_close(&h->places);
     h->commit = 0;
     h->config_count = 0;
     h->elections = 0;
@@ -472,6 +542,7 @@ static void clear(struct sim_world *w)
     h->went_back = 0;
     h->proven = 0;
     h->copies = 0;
+    h->log_reads = 0;
     w->client.op_count = 0;
     w->client.read_count = 0;
     w->client.tokens = 0;
@@ -501,10 +572,6 @@ void sim_world_free(struct sim_world *w)
 {
     clear(w);
     memory_free(w->heap.events);
-    sim_map_close(&w->history.entries);
-    sim_map_close(&w->history.votes);
-    sim_map_close(&w->history.leaders);
-    sim_map_close(&w->history.places);
     memory_free(w->history.committed);
     memory_free(w->history.configs);
     memory_free(w->client.ops);
@@ -545,6 +612,7 @@ void sim_world_found(struct sim_world *w, uint64_t seed,
                      void (*draw)(struct sim_swarm *swarm, struct sim_rng *rng))
 {
     clear(w);
+    set_hooks(w);
     w->seed = seed;
     w->rng.state = sim_mix(seed + 1);
     draw(&w->swarm, &w->rng);

@@ -4,7 +4,8 @@
  *
  *     seed -> swarm (what kind of world this is: sim_swarm.c)
  *          -> events in a heap, by time: packets, timers, disks, faults, clients
- *          -> one raft_step() at a time; after each, all invariants (sim_check.c)
+ *          -> one node's driver at a time (sim_node.h, sim_process.c)
+ *          -> after each raft_step() of it, all invariants (sim_check.c)
  *          -> at last everything heals and the cluster must come to rest (sim_settle.c)
  *
  * Whatever is random is drawn from the world's one generator, in the order of events, and nothing
@@ -52,6 +53,8 @@ enum sim_fault {
     SIM_FAULT_REBOOT,   /* everybody but the leader and one follower starts anew, in no time */
     SIM_FAULT_MOVE,     /* machines come back under other addresses */
     SIM_FAULT_COPY,     /* a copied directory runs beside its original */
+    SIM_FAULT_STRAND,   /* a leader is cut off, and changes the members in vain */
+    SIM_FAULT_OVERRULE, /* follows STRAND: its successor changes them, perhaps at the same index */
     /* Only where sim_swarm_draw_leases() has drawn the world: */
     SIM_FAULT_CUT_HOLDER, /* the leader loses its connection to a holder, which does not notice */
     SIM_FAULT_SECEDE,     /* the leader and a holder lose their connections to all others */
@@ -77,11 +80,15 @@ struct sim_swarm {
     uint64_t net_us;    /* a typical one-way delay */
     uint32_t loss_per_mille;
     uint32_t duplicate_per_mille;
-    uint32_t straggler_per_mille; /* arrive when the world has moved on */
-    uint64_t disk_us;             /* a typical sync */
-    uint64_t client_us;           /* between operations; 0: there are no clients */
-    uint32_t batch;               /* most entries in a proposal */
-    uint32_t entry_bytes;         /* most */
+    uint32_t straggler_per_mille;  /* arrive when the world has moved on */
+    uint64_t disk_us;              /* a typical sync */
+    uint32_t read_error_per_mille; /* of the reads of a log */
+    uint64_t apply_us;             /* a state machine's typical lag; 0: it has none */
+    uint32_t late_turn_per_mille;  /* of the turns of a loop take */
+    uint64_t turn_us;              /* typically so long; the others take no time */
+    uint64_t client_us;            /* between operations; 0: there are no clients */
+    uint32_t batch;                /* most entries in a proposal */
+    uint32_t entry_bytes;          /* most */
     uint32_t read_per_mille;
     uint32_t leader_per_mille;     /* of operations go to a leader, the others to any node */
     uint64_t fault_us[SIM_FAULTS]; /* typical time between two of a kind; 0: never */
@@ -96,6 +103,9 @@ enum sim_event_kind {
     SIM_PACKET = 1,
     SIM_TIMER,
     SIM_DISK,
+    SIM_LOG_READ,
+    SIM_APPLIED,
+    SIM_TURN_ENDS,
     SIM_LOST,
     SIM_BOOT,
     SIM_FETCHED,
@@ -143,8 +153,24 @@ struct sim_link {
     uint64_t from_start; /* that it has let in last; 0: none */
 };
 
+/* What a process knows beside its driver (sim_process.c); zero at each start. */
+struct sim_process {
+    uint64_t handed;     /* to the state machine */
+    bool installing;     /* a snapshot takes its place */
+    bool in_turn;        /* SIM_TURN_ENDS, */
+    bool reading;        /* SIM_LOG_READ, */
+    bool applying;       /* SIM_APPLIED is on its way */
+    bool config_touched; /* in the core or in the net, since they were compared */
+    bool packed;         /* its full disk has no room for what a leader sends, either */
+    bool told_full;      /* as the last RAFT_DISK said */
+    bool told_packed;
+    uint64_t filled_us;  /* when the room changed, */
+    uint64_t stepped_us; /* and when it last stepped, by its own clock */
+};
+
 struct sim_slot {
     struct sim_node node;
+    struct sim_process process;
     uint32_t index;
     uint32_t life;
     uint32_t boots;
@@ -155,14 +181,13 @@ struct sim_slot {
     uint64_t frozen_us;    /* so long it has stood in earlier ones */
     uint64_t stalled_until_us;
     uint64_t disk_us;
-    uint64_t wake_at_us;  /* by the node's own clock */
+    uint64_t wake_at_us;  /* as its core wants it, by its own clock */
     uint64_t timer_at_us; /* of the one timer event that counts; UINT64_MAX: none */
 
     /* sim_address.c */
     char address[RAFT_ADDRESS_BYTES];
     struct sim_slot *join; /* it was started with -join and this one's address; or NULL */
     struct sim_link links[SIM_MAX_SLOTS];
-    uint64_t read_config; /* the index of the configuration that the links know */
 
     /* As of its last step; what the next one is compared with. */
     enum raft_role role;
@@ -210,17 +235,19 @@ struct sim_history {
     uint32_t went_back; /* logs that were put back to an earlier state, */
     uint32_t proven;    /* and that nodes have found out */
     uint32_t copies;    /* that ran beside their original */
+    uint64_t log_reads;
 };
 
 /* ---- Clients ---- */
 
-enum sim_op_state { SIM_OP_WAITING = 1, SIM_OP_ACKED, SIM_OP_OVERWRITTEN, SIM_OP_UNKNOWN };
+enum sim_op_state { SIM_OP_WAITING = 1, SIM_OP_ACKED, SIM_OP_REFUSED };
 
 /* One proposed entry; its number is its payload. */
 struct sim_op {
     enum sim_op_state state;
     uint32_t slot, life, boot; /* where it was proposed */
-    uint64_t index;
+    bool frees_space;
+    uint64_t index; /* where a leader has appended it; 0: none has */
     uint64_t term;
 };
 
@@ -272,6 +299,7 @@ struct sim_world {
     uint64_t hot_until_us;   /* clients are in a hurry */
     uint64_t reads_until_us; /* clients only read */
     uint64_t doubt_until_us; /* a lease may have outlived its promises (sim_client.c) */
+    uint64_t stranded_term;  /* of the leader that was stranded last */
     uint32_t deaf;           /* the slot that was made so last */
     bool settling;           /* no more faults */
     bool busy;               /* settling: clients go on, and bulk takes its time */
@@ -292,7 +320,6 @@ struct sim_world {
 
     struct sim_configs configs;
     struct sim_hooks hooks;
-    struct raft_effects effects;
     struct sim_trace trace;
 };
 
@@ -308,6 +335,9 @@ void sim_world_play(struct sim_world *w, uint64_t seed);
 /* The same, in a world that is about follower read leases. */
 void sim_world_play_leases(struct sim_world *w, uint64_t seed);
 
+/* Stops all nodes; what was counted stays. */
+void sim_world_end(struct sim_world *w);
+
 /* Takes the next event; false if the world has stopped. */
 bool sim_world_turn(struct sim_world *w);
 
@@ -316,9 +346,8 @@ void sim_world_fail(struct sim_world *w, const char *format, ...)
 
 void sim_world_schedule(struct sim_world *w, uint64_t delay_us, struct sim_event event);
 
-/* Writes an event that is about to be stepped to the trace. */
-void sim_world_trace_event(struct sim_world *w, const struct sim_slot *s,
-                           const struct raft_event *event);
+/* An event for the slot's running process. */
+struct sim_event sim_slot_event(const struct sim_slot *s, enum sim_event_kind kind);
 
 /* The slot's current node, or NULL if the id is of no life or a past one. */
 struct sim_slot *sim_world_find(struct sim_world *w, raft_id id);
@@ -339,6 +368,15 @@ void sim_slot_wipe(struct sim_world *w, struct sim_slot *s); /* crashes it, boot
 
 /* ---- Its parts ---- */
 
+/* sim_process.c: every call of a slot's driver stands between these two. */
+struct raft_driver *sim_slot_enter(struct sim_world *w, struct sim_slot *s);
+void sim_slot_leave(struct sim_world *w, struct sim_slot *s);
+/* SIM_DISK, SIM_LOG_READ, SIM_APPLIED or SIM_TURN_ENDS. */
+void sim_process_take(struct sim_world *w, struct sim_slot *s, enum sim_event_kind kind);
+void sim_process_apply(struct sim_world *w, struct sim_slot *s, uint64_t index,
+                       const struct sim_entry *entry);
+void sim_process_fill(struct sim_world *w, struct sim_slot *s, bool full);
+
 /* sim_net.c */
 void sim_net_send(struct sim_world *w, struct sim_slot *from, struct sim_packet *packet);
 void sim_net_died(struct sim_world *w, const struct sim_slot *s); /* its peers may notice */
@@ -352,7 +390,6 @@ void sim_fault_strike(struct sim_world *w, enum sim_fault fault);
 void sim_change(struct sim_world *w, struct sim_slot *leader, enum raft_change_kind kind,
                 const struct raft_member *member);
 void sim_fault_crash(struct sim_world *w, struct sim_slot *s); /* and boots it again later */
-void sim_fault_fill(struct sim_world *w, struct sim_slot *s, bool full);
 struct sim_slot *sim_some_leader(struct sim_world *w); /* one that believes to be it, or NULL */
 
 typedef bool (*sim_has)(const void *ctx, raft_id id);
@@ -365,11 +402,14 @@ bool sim_may_do_without(const struct sim_world *w, const struct sim_slot *s, sim
 
 /* sim_rollback.c */
 void sim_rollback(struct sim_world *w, struct sim_slot *s);
-void sim_rollback_proven(struct sim_world *w, struct sim_slot *s, const struct raft_effects *out);
+void sim_rollback_proven(struct sim_world *w, struct sim_slot *s, enum raft_amnesia whose,
+                         uint64_t index);
 
 /* sim_address.c */
 bool sim_address_reaches(const struct sim_world *w, const struct sim_slot *from,
                          const struct sim_slot *to);
+const char *sim_address_reached_at(struct sim_world *w, const struct sim_slot *from, raft_id peer);
+void sim_address_members_set(struct sim_world *w, struct sim_slot *s);
 void sim_address_tick(struct sim_world *w);
 void sim_move(struct sim_world *w);
 void sim_copy(struct sim_world *w, struct sim_slot *s);
@@ -389,14 +429,18 @@ void sim_client_act(struct sim_world *w);
 bool sim_client_propose(struct sim_world *w, struct sim_slot *s, uint32_t count);
 void sim_client_read(struct sim_world *w, struct sim_slot *s);
 void sim_client_applied(struct sim_world *w, struct sim_slot *s, uint64_t index);
-void sim_client_reads_done(struct sim_world *w, struct sim_slot *s, const struct raft_effects *out);
+void sim_client_appended(struct sim_world *w, const struct sim_slot *s,
+                         const struct sim_write *write);
+void sim_client_refused(struct sim_world *w, uint64_t first_payload, uint32_t count);
+void sim_client_read_done(struct sim_world *w, struct sim_slot *s,
+                          const struct raft_read_done *done);
 bool sim_client_in_doubt(const struct sim_world *w, uint64_t at_us);
 void sim_client_lost(struct sim_world *w, struct sim_slot *s); /* the process has died */
 
 /* sim_check.c, sim_check_config.c */
 void sim_check_founded(struct sim_world *w, const struct sim_entry *first);
 void sim_check_write(struct sim_world *w, struct sim_slot *s, const struct sim_write *write);
-void sim_check_send(struct sim_world *w, struct sim_slot *s, const struct raft_msg *msg);
+void sim_check_send(struct sim_world *w, struct sim_slot *s, const struct sim_packet *packet);
 void sim_check_disk(struct sim_world *w, struct sim_slot *s);
 void sim_check_step(struct sim_world *w, struct sim_slot *s, const struct raft_effects *out);
 /* `s` is about to append the configuration `next` at `index`. */

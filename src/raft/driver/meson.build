@@ -3,4 +3,5 @@ sources = files('admission.c', 'applying.c', 'disk_watch.c', 'driver.c', 'driver
   'member_details.c', 'role_log.c', 'startup.c', 'upgrading.c')
 daemon_sources += sources
 raft_driver = static_library('raft_driver', sources,
+  c_args: '-ffunction-sections', # the simulator links only what it reaches
   include_directories: inc, dependencies: [uv, threads])
