@@ -125,7 +125,8 @@ static const char *role_of(const struct facts *f, const struct facts_member *m)
 static void print_table(const struct facts *f)
 {
     struct facts_member m;
-    int name = strlen("NODE"), address = strlen("ADDRESS"), version = strlen("VERSION");
+    int name = (int)strlen("NODE"), address = (int)strlen("ADDRESS");
+    int version = (int)strlen("VERSION");
     for (int k = 0; facts_member(f, k, &m); k++) {
         widen(&name, m.name);
         widen(&address, m.address);

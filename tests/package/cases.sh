@@ -44,7 +44,7 @@ three_nodes_start() {
     echo value >/mnt/node1/key
     grep -qx value /mnt/node3/key
     await_healthy
-    ls /usr/share/doc/raftfs/{README.md,docs/{running.md,troubleshooting.md,performance/peers.svg}}
+    ls /usr/share/doc/raftfs/{README.md,docs/{setup.md,troubleshooting.md,performance/peers.svg}}
 }
 
 # watch_as_nobody NODE: changes that are made through node2.
@@ -165,7 +165,7 @@ the_status_page_follows_its_mount() {
 # The drop-in is the one in the manual.
 a_service_follows_its_mount() {
     mkdir /etc/systemd/system/app.service.d
-    sed -n '/^    \[Unit\]/,/^[^ ]/s/^    //p' /usr/share/doc/raftfs/docs/running.md |
+    sed -n '/^    \[Unit\]/,/^[^ ]/s/^    //p' /usr/share/doc/raftfs/docs/setup.md |
         sed 's,node1,node3,; s,/mnt/raft,/mnt/node3,' >/etc/systemd/system/app.service.d/raftfs.conf
     cat >/etc/systemd/system/app.service <<'UNIT'
 [Service]

@@ -33,6 +33,12 @@ raftfs() {
     *) unshare --mount sh -c 'umount --lazy /mnt/raft; exec raftfs "$@"' sh "$@" ;;
     esac
 }
+systemctl() {
+    case "$*" in
+    *@node1) command systemctl "$@" ;;
+    *) unshare --mount sh -c 'umount --lazy /mnt/raft; exec systemctl "$@"' sh "$@" ;;
+    esac
+}
 await() { until grep -q "$1" "${2:-/mnt/raft}/.status"; do sleep 0.1; done; }
 stop_node1() { umount /mnt/raft && flock /var/lib/raftfs/node1/lock true; }
 """
@@ -49,6 +55,16 @@ for k in 2 3; do
 done
 await "quorum: yes 3/3"
 await "health: ok"
+"""
+UNITS = NETWORK + """
+raftfs --new-key >/etc/raftfs/key
+for k in 1 2; do
+    options="-key /etc/raftfs/key -addr 10.0.0.$k:8001"
+    [ $k = 1 ] || options+=" -join 10.0.0.1:8001"
+    printf 'MOUNTPOINT=/mnt/raft\\nOPTIONS=%s\\n' "$options" >/etc/raftfs/node$k.conf
+    systemctl start raftfs@node$k
+done
+await "quorum: yes 2/2"
 """
 IN_MOUNT = ONE + "cd /mnt/raft\n"
 
@@ -87,10 +103,18 @@ SCRIPTS = {
             test -s backup.db
             """,
     },
-    "docs/running.md": {
+    "docs/setup.md": {
         "Starting nodes": NETWORK + """
             BLOCK 0
             BLOCK 1
+            BLOCK 2
+            await "quorum: yes 2/2"
+            await "health: ok"
+            await "access: nodes with a key"
+            """,
+        "Without systemd": NETWORK + """
+            raftfs --new-key >/etc/raftfs/key
+            BLOCK 0
             await "quorum: yes 3/3"
             """,
         "A tie-breaker node": ONE + """
@@ -98,10 +122,8 @@ SCRIPTS = {
             BLOCK 0
             await "quorum: yes 2/2"
             """,
-        "Administration": THREE + """
-            BLOCK 0
-            BLOCK 1
-            """,
+    },
+    "docs/membership.md": {
         "Changing members": THREE + """
             raftfs -key /etc/raftfs/key -id node4 -addr 10.0.0.4:8001 -join 10.0.0.4:1 -nomount
             BLOCK 0
@@ -119,33 +141,63 @@ SCRIPTS = {
             await "member.node4: 10.0.0.4:8001 voter"
             await "quorum: yes 3/3"
             """,
-        "Monitoring": ONE + """
+        "Leadership": THREE + """
+            BLOCK 0
+            """,
+    },
+    "docs/monitoring.md": {
+        "Status": THREE + """
+            BLOCK 0
+            """,
+        "Metrics": ONE + """
             mkdir -p /var/lib/prometheus/node-exporter
             BLOCK 0
             grep raftfs_info /var/lib/prometheus/node-exporter/raftfs.prom
             """,
-        "Backup and restore": ONE + """
-            echo value >/mnt/raft/key
+    },
+    "docs/backup.md": {
+        "Taking a backup": ONE + """
             BLOCK 0
+            test -s backup.db
+            """,
+        "Restoring under the unit": UNITS + """
+            echo value >/mnt/raft/key
+            raftfsctl backup backup.db
             echo later >/mnt/raft/key
-            stop_node1
+            systemctl stop raftfs@node2
+            mv /var/lib/raftfs/node2 /var/lib/raftfs/node2.old
+            BLOCK 0
             BLOCK 1
             BLOCK 2
             await "quorum: yes 2/2"
+            await "health: ok"
             grep value /mnt/raft/key
             """,
-        "Upgrading": THREE + """
-            exec 3>/mnt/raft/key
+        "Restoring without systemd": ONE + """
+            echo value >/mnt/raft/key
+            raftfsctl backup backup.db
+            echo later >/mnt/raft/key
+            stop_node1
             BLOCK 0
-            echo value >&3
-            grep -x "restarts: 1" /mnt/raft/.status
+            BLOCK 1
+            await "quorum: yes 2/2"
+            grep value /mnt/raft/key
             """,
         "Snapshots": ONE + """
             echo value >/mnt/raft/key
             raftfsctl backup backup.db
-            {
             BLOCK 0
+            {
+            BLOCK 1
             } | grep "key|value"
+            """,
+    },
+    "docs/upgrading.md": {
+        "Procedure": THREE + """
+            exec 3>/mnt/raft/key
+            BLOCK 0
+            echo value >&3
+            grep -x "restarts: 1" /mnt/raft/.status
             """,
     },
     "docs/http.md": {
@@ -270,14 +322,14 @@ SCRIPTS = {
 # What tests/package.sh does, and what takes long, or is this.
 ELSEWHERE = {
     "README.md": ["Test", "Install"],
-    "docs/running.md": ["Installing"],
+    "docs/setup.md": ["Installing"],
     "docs/performance.md": ["How to repeat it"],
 }
 
 # No commands, or such as are only looked at.
 SHOWN = {"docs/architecture.md": ["The parts", "One write", "One read", "One lock"],
          "docs/http.md": ["As a service"],  # tests/package/cases.sh runs it
-         "docs/running.md": ["Starting at boot"]}  # tests/package/cases.sh uses that drop-in
+         "docs/setup.md": ["Starting at boot"]}  # tests/package/cases.sh uses that drop-in
 
 
 def sections(page):
@@ -324,3 +376,17 @@ def test_what_is_run_elsewhere_is_there():
                 assert os.access(f"{SOURCE}/{program}", os.X_OK), line
             elif not program.startswith("build/"):
                 assert " ".join(line.split()[:2]) in package, line
+
+
+@pytest.mark.needs_no_mount
+def test_links_lead_somewhere():
+    for page in pages():
+        with open(f"{SOURCE}/{page}") as f:
+            links = re.findall(r"\]\(([\w./-]*)(?:#([\w-]+))?\)", f.read())
+        for target, anchor in links:
+            path = os.path.join(SOURCE, os.path.dirname(page), target or os.path.basename(page))
+            assert os.path.exists(path), (page, target)
+            if anchor:
+                with open(path) as f:
+                    titles = re.findall(r"^#+ (.*)", f.read().lower(), flags=re.M)
+                assert anchor in [re.sub(r"[^\w -]", "", t).replace(" ", "-") for t in titles], (page, anchor)

@@ -65,3 +65,10 @@ def test_every_command(page):
         elif text != first:
             script += text
     run_on_machine(script)
+
+
+@pytest.mark.needs_no_mount
+@pytest.mark.parametrize("page", sorted(os.listdir(PAGES)))
+def test_nothing_vanishes_in_the_c_locale(page):
+    with open(f"{PAGES}/{page}") as f:
+        assert [line for line in f if not line.isascii()] == []

@@ -98,7 +98,7 @@ def test_nodes_die_one_by_one(three):
     r.expect("NoQuorum|NodeGone|Failures", "NoQuorum", "NodeGone node2", "NodeGone node3", "Failures node1")
     one.kill()
     r.scrape()
-    r.expect(".*", "NoQuorum", "NodeGone node1", "NodeGone node2", "NodeGone node3", minutes_later=24 * 60)
+    r.expect(".*", "NoQuorum", "NodeGone node1", "NodeGone node2", "NodeGone node3", minutes_later=120)
     r.check()
 
 

@@ -254,7 +254,7 @@ def test_a_daemon_in_a_container():
 
 
 def test_which_mounts_of_a_container_recover_from_a_crash():
-    """As docs/running.md says: those of the directory above the mount point, with rslave."""
+    """As docs/containers.md says: those of the directory above the mount point, with rslave."""
     run_on_machine("""
         mkdir -p /mnt/srv/raft /mnt/direct /mnt/above
         mount --bind /mnt/srv /mnt/srv
