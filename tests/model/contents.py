@@ -67,6 +67,7 @@ class File:
     past: list[tuple[int, bytes]] = field(default_factory=list)  # with the step that replaced each
     creator: Descriptor | None = None  # while the creation may still be deferred
     lock_may_linger: bool = False  # close(2) returns before flock and OFD locks are released
+    copy_node: int | None = None  # has changed its own copy since the file was unlinked
     diverged: bool = False  # unlinked during a deferred truncation: each node has its own copy
 
     def contents(self, seen_by: Descriptor | None = None) -> set[bytes]:

@@ -91,7 +91,8 @@ class Oracle:
             return self.enabled(op.plain()) and self._suits_way(op.way, op.plain())
         if op.name == "recall":
             file = self.handles.get((op.process, op.args[0]))
-            return file is not None and not file.diverged
+            return (file is not None and not file.diverged
+                    and file.copy_node in (None, self.nodes[op.process]))
         if op.name in BY_SLOT:
             d = self.slots.get((op.process, op.args[0]))
             return d is not None and (op.name == "close" or self._enabled_on(d, op))
@@ -219,6 +220,9 @@ class Oracle:
             return
         if op.name == "close":
             self.posix_lockers.discard((op.process, self.slots[op.process, op.args[0]].file))
+        if op.name in ("pwrite", "ftruncate"):
+            d = self.slots[op.process, op.args[0]]
+            d.file.copy_node = d.node if self.is_orphan(d.file) else None
         if op.name in BY_SLOT:
             self._apply_by_slot(op, self.slots[op.process, op.args[0]], got)
         elif op.name in NAME_CHANGES:
