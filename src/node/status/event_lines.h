@@ -1,13 +1,10 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * event_lines.h - formats the lines of .raft/events.
- *
- *     INDEX KIND NODE [PATH]
+ * event_lines.h - the lines of .raft/events on a member (fuse/special/event_line.h).
  *
  * A command's changes and a new configuration have the index of their log entry, so these lines are
  * the same on every node. Elections and snapshots are local events, with the index that this node
- * had applied at the time. Spaces, control characters and backslashes in a path are escaped as
- * \ooo, so that a name cannot add words or forge a line. A directory's path ends in a slash.
+ * had applied at the time.
  *
  * No line is formatted until a reader has asked for events.
  *
