@@ -103,6 +103,7 @@ struct backend {
     void *ctx;
     struct store *store;
     struct history *history; /* what .raft/snapshots shows */
+    bool is_client;          /* its store holds one volume, or nothing while its index is 0 */
 
     /* Whether a barrier that needs neither session nor mending would be passed at once. */
     bool (*is_current)(void *ctx);
@@ -132,7 +133,8 @@ struct backend {
     size_t (*status_text)(void *ctx, char *out, size_t out_bytes);
     size_t (*leader_text)(void *ctx, char *out, size_t out_bytes);
     size_t (*snapshot_text)(void *ctx, char *out, size_t out_bytes);
-    size_t (*scrub_text)(void *ctx, char *out, size_t out_bytes); /* .raft/scrub */
+    size_t (*scrub_text)(void *ctx, char *out, size_t out_bytes);       /* .raft/scrub */
+    size_t (*connections_text)(void *ctx, char *out, size_t out_bytes); /* .raft/connections */
     /* That of .raft/metrics, with what the mount has counted. */
     size_t (*metrics_text)(void *ctx, const struct op_stats *op_stats, char *out, size_t out_bytes);
     /* Line k of .raft/members as (name, "ADDRESS voter|nonvoter"); false when there is none. */

@@ -13,6 +13,7 @@
 #include "base/memory.h"
 #include "base/report.h"
 #include "base/service.h"
+#include "client/client.h"
 #include "fuse/inotify/replayer.h"
 #include "fuse/mount.h"
 #include "host/host.h"
@@ -69,6 +70,8 @@ static int run_node(struct options *options, struct node_handovers *handovers,
     options->node.check_conf_file = unit_conf_check;
     if (status < 0)
         snprintf(why, NODE_WHY_BYTES, "%s", strerror(-status));
+    else if (options->node.connect)
+        status = client_run(&options->node, handovers, on_serving, NULL, why);
     else
         status = node_run(&options->node, handovers, on_serving, NULL, why);
     if (status == NODE_RESTARTS)
@@ -133,8 +136,9 @@ static int check_preflight(int argc, char **argv, struct handover *h, char why[N
         mount_check_options(options.node.fuse_options, why) < 0 ||
         keyring_open(&options.node.keyring, options.key_file, why) < 0)
         return -1;
+    int status = (options.node.connect ? client_preflight : node_preflight)(&options.node, h, why);
     keyring_close(options.node.keyring);
-    return node_preflight(&options.node, h, why);
+    return status;
 }
 
 /* argv[0] is the preflight's option. */

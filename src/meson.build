@@ -3,7 +3,9 @@ subdir('base')
 subdir('raft')
 subdir('store')
 subdir('fuse')
+subdir('feed')
 subdir('node')
+subdir('client')
 
 root = meson.project_source_root()
 build_c = vcs_tag(input: 'build.c.in', output: 'build.c', replace_string: '@COMMIT@',
@@ -19,8 +21,8 @@ subdir('http')
 if get_option('b_sanitize') == 'none' and cc.has_link_argument('-flto=auto')
   parts = {'sources': daemon_sources, 'c_args': ['-flto', '-fno-plt'], 'link_args': '-flto=auto'}
 else
-  parts = {'link_with': [node_lib, mount_lib, store_lib, raft_driver, raft_core, raft_log, raft_net,
-    base]}
+  parts = {'link_with': [client_lib, node_lib, feed_lib, mount_lib, store_lib, raft_driver,
+    raft_core, raft_log, raft_net, base]}
 endif
 
 raftfs = executable('raftfs', 'background.c', 'main.c', 'options.c', 'host/absolute.c', 'host/host.c',

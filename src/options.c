@@ -33,6 +33,7 @@ enum {
 static const char usage[] =
     "usage: raftfs [options] MOUNTPOINT\n"
     "       raftfs [options] -nomount\n"
+    "       raftfs -connect HOST:PORT[,…] -key FILE [options] MOUNTPOINT\n"
     "       raftfs --new-key > FILE\n"
     "       raftfs --recover [--force] -data DIR\n"
     "       raftfs --restore FILE -data DIR [-id NAME] [-addr HOST:PORT]\n"
@@ -52,6 +53,12 @@ static const char usage[] =
     "                      encrypted (TLS 1.3). Same file on every node; reloaded on SIGHUP.\n"
     "                      Without it, anyone who reaches -addr can join and read everything\n"
     "  --new-key           print a new key for that file\n"
+    "  -client-addr HOST:PORT\n"
+    "                      also serve clients, on this address; needs -key\n"
+    "  -connect HOST:PORT[,…]\n"
+    "                      be a client: mount one volume, read-only, from the -client-addr of\n"
+    "                      any of these members. -key is then a file that raftfsctl client add\n"
+    "                      has printed, -data is a cache, and consistency=local is the default\n"
     "  -nonvoter           join as a replica that does not vote\n"
     "  -nomount            vote and store data without mounting: a tie-breaker node\n"
     "  -f                  stay in the foreground\n"
@@ -83,13 +90,14 @@ static const char usage[] =
     "                      while the node is down (default off; on under the systemd unit)\n"
     "  -o special=visible|hidden\n"
     "                      whether listings show .status and .leader (default hidden)\n"
-    "  -o id=… addr=… advertise=… join=… data=… key=…\n"
-    "                      the options above in fstab form; join= may be repeated\n"
+    "  -o id=… addr=… advertise=… join=… data=… key=… client-addr=… connect=…\n"
+    "                      the options above in fstab form; join= and connect= may be repeated\n"
     "  -o …                FUSE mount options (allow_other, ro, fsname=…)\n"
     "  --help, --version\n";
 
 static char fuse_options[FUSE_OPTIONS_BYTES];
 static char join_list[JOIN_BYTES];
+static char connect_list[JOIN_BYTES];
 static char data_path[PATH_BYTES];
 static char mount_path[PATH_BYTES];
 static char key_path[PATH_BYTES];
@@ -233,7 +241,13 @@ static int named_option(struct options *o, char *option);
 
 static int mount_option(struct options *o, char *option)
 {
+    static const char *const of_members[] = {
+        "lock_lease=", "snapshot=", "scrub=", "keep=", "lease=", "nonvoter"};
     bool unused;
+    for (size_t i = 0; i < sizeof(of_members) / sizeof(of_members[0]); i++)
+        if (strncmp(option, of_members[i], strlen(of_members[i])) == 0)
+            o->member_option = of_members[i];
+    o->has_consistency = o->has_consistency || strncmp(option, "consistency=", 12) == 0;
     if (strncmp(option, "timeout=", 8) == 0)
         return set_seconds(&o->node.timeout_ms, "timeout", option + 8, 0.1);
     if (strncmp(option, "lock_lease=", 11) == 0)
@@ -321,24 +335,43 @@ static int complete_address(struct options *o)
 }
 
 /* Adds to what was given before; blanks around an address do not matter. */
-static int set_join(struct options *o, const char *addresses)
+static int add_addresses(char list[JOIN_BYTES], const char *option, const char *addresses)
 {
-    size_t used = strlen(join_list);
+    size_t used = strlen(list);
     if (strstr(addresses, "://"))
-        return reject_url("-join", addresses);
+        return reject_url(option, addresses);
     for (const char *at = addresses; at; at = strchr(at, ',') ? strchr(at, ',') + 1 : NULL) {
         size_t skip = strspn(at, " \t"), bytes = strcspn(at + skip, ", \t");
         size_t rest = strspn(at + skip + bytes, " \t");
         char after = at[skip + bytes + rest];
         if ((after != '\0' && after != ',') || !raft_net_is_address(at + skip, bytes))
             return fail(OPTIONS_USAGE,
-                        "-join '%s': give HOST:PORT of a member, or several separated by commas",
-                        addresses);
-        if (used + bytes + 2 > sizeof(join_list))
-            return fail(OPTIONS_USAGE, "-join: too many addresses");
-        used += (size_t)sprintf(join_list + used, "%s%.*s", used ? "," : "", (int)bytes, at + skip);
+                        "%s '%s': give HOST:PORT of a member, or several separated by commas",
+                        option, addresses);
+        if (used + bytes + 2 > JOIN_BYTES)
+            return fail(OPTIONS_USAGE, "%s: too many addresses", option);
+        used += (size_t)sprintf(list + used, "%s%.*s", used ? "," : "", (int)bytes, at + skip);
     }
-    o->node.join = join_list;
+    return OPTIONS_RUN;
+}
+
+/* ---- Clients ---- */
+
+static int check_client_options(const struct options *o)
+{
+    const struct node_options *n = &o->node;
+    if (n->connect && o->member_option)
+        return fail(OPTIONS_USAGE, "-connect makes a client, and the option %.*s is for members",
+                    (int)strcspn(o->member_option, "="), o->member_option);
+    if (n->connect && !o->key_file)
+        return fail(OPTIONS_USAGE, "-connect needs -key FILE: make that file on a member, with "
+                                   "raftfsctl client add NAME VOLUME ro");
+    if (n->client_address[0] && !o->key_file)
+        return fail(OPTIONS_USAGE, "-client-addr needs -key: without it, a client could join as a "
+                                   "member and read everything");
+    if (strcmp(n->client_address, n->address) == 0)
+        return fail(OPTIONS_USAGE, "-client-addr and -addr are both %s: give clients another port",
+                    n->address);
     return OPTIONS_RUN;
 }
 
@@ -412,6 +445,8 @@ enum {
     OPTION_ADDR,
     OPTION_ADVERTISE,
     OPTION_JOIN,
+    OPTION_CLIENT_ADDR,
+    OPTION_CONNECT,
     OPTION_DATA,
     OPTION_KEY,
     OPTION_NEW_KEY,
@@ -429,6 +464,8 @@ static const struct option long_options[] = {
     {"addr", required_argument, NULL, OPTION_ADDR},
     {"advertise", required_argument, NULL, OPTION_ADVERTISE},
     {"join", required_argument, NULL, OPTION_JOIN},
+    {"client-addr", required_argument, NULL, OPTION_CLIENT_ADDR},
+    {"connect", required_argument, NULL, OPTION_CONNECT},
     {"data", required_argument, NULL, OPTION_DATA},
     {"key", required_argument, NULL, OPTION_KEY},
     {"new-key", no_argument, NULL, OPTION_NEW_KEY},
@@ -442,8 +479,20 @@ static const struct option long_options[] = {
     {NULL, 0, NULL, 0},
 };
 
+static void note_member_option(struct options *o, int option)
+{
+    static const int of_members[] = {OPTION_ADDR,        OPTION_ADVERTISE, OPTION_JOIN,
+                                     OPTION_CLIENT_ADDR, OPTION_NONVOTER,  OPTION_NOMOUNT,
+                                     OPTION_RECOVER,     OPTION_RESTORE};
+    for (size_t i = 0; i < sizeof(of_members) / sizeof(of_members[0]); i++)
+        for (const struct option *at = long_options; option == of_members[i] && at->name; at++)
+            if (at->val == option)
+                o->member_option = at->name;
+}
+
 static int one_option(struct options *o, int option)
 {
+    note_member_option(o, option);
     switch (option) {
     case OPTION_ID:
         return set_name(o, optarg);
@@ -452,7 +501,13 @@ static int one_option(struct options *o, int option)
     case OPTION_ADVERTISE:
         return set_address(o->node.advertise, "-advertise", optarg);
     case OPTION_JOIN:
-        return set_join(o, optarg);
+        o->node.join = join_list;
+        return add_addresses(join_list, "-join", optarg);
+    case OPTION_CLIENT_ADDR:
+        return set_address(o->node.client_address, "-client-addr", optarg);
+    case OPTION_CONNECT:
+        o->node.connect = connect_list;
+        return add_addresses(connect_list, "-connect", optarg);
     case OPTION_DATA:
         o->node.data_dir = optarg;
         return OPTIONS_RUN;
@@ -546,7 +601,7 @@ static int parse_words(struct options *o, int argc, char **argv)
                                    .scrub_interval_ms = DEFAULT_SCRUB_S * 1000ull,
                                    .snapshot_entries = DEFAULT_SNAPSHOT_ENTRIES}};
     int option, status = OPTIONS_RUN;
-    fuse_options[0] = join_list[0] = '\0';
+    fuse_options[0] = join_list[0] = connect_list[0] = '\0';
     opterr = 0;
     while (status == OPTIONS_RUN &&
            (option = getopt_long_only(argc, argv, ":fo:", long_options, NULL)) != -1) {
@@ -556,6 +611,8 @@ static int parse_words(struct options *o, int argc, char **argv)
             return fail(OPTIONS_USAGE, "%s needs a value", argv[optind - 1]);
         status = one_option(o, option);
     }
+    if (o->node.connect && !o->has_consistency)
+        o->node.local_reads = true;
     return status;
 }
 
@@ -564,7 +621,8 @@ int options_parse(struct options *o, int argc, char **argv)
     int status = parse_words(o, argc, argv);
     if (status != OPTIONS_RUN)
         return status;
-    if ((status = complete_address(o)) != OPTIONS_RUN)
+    if ((status = check_client_options(o)) != OPTIONS_RUN ||
+        (status = complete_address(o)) != OPTIONS_RUN)
         return status;
     if (o->restore && o->node.name[0] == '\0' && (status = set_host_name(o)) != OPTIONS_RUN)
         return status;

@@ -10,8 +10,10 @@
 enum { OPTIONS_RUN = 0, OPTIONS_FAILED = 1, OPTIONS_USAGE = 2, OPTIONS_DONE = 3 };
 
 struct options {
-    struct node_options node; /* paths are absolute; its strings live as long as this */
-    const char *key_file;     /* absolute; NULL: no key */
+    struct node_options node;  /* paths are absolute; its strings live as long as this */
+    const char *key_file;      /* absolute; NULL: no key */
+    const char *member_option; /* one that was given and means nothing to a client */
+    bool has_consistency;      /* it was given */
     bool debug_log;
     bool foreground;
     bool protect;        /* make the directory beneath the mount immutable */

@@ -13,6 +13,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "ctl/connections.h"
 #include "ctl/fleet.h"
 #include "ctl/json.h"
 
@@ -94,12 +95,14 @@ static void print_row(const struct ctl *ctl, char *line)
         return;
     if (!ctl->json) {
         printf("%-20s %-6s %s\n", name, access, volume);
+        connections_print(ctl, name);
         return;
     }
     json_begin_object(NULL);
     json_add_string("name", name);
     fleet_add_path("volume", volume);
     json_add_string("access", access);
+    connections_print(ctl, name);
     json_end_object();
 }
 

@@ -1,6 +1,6 @@
 raftfsctl = executable('raftfsctl', 'backup.c', 'facts.c', 'find.c', 'json.c', 'keys.c', 'job_tree.c',
   'status_file.c',
-  'credentials.c', 'fleet.c', 'volumes.c',
+  'connections.c', 'credentials.c', 'fleet.c', 'volumes.c',
   'large_values.c', 'mounts.c', 'locked.c', 'members.c',
   'admin.c', 'raftfsctl.c', 'restart.c', 'results.c', 'show.c', 'supervisor.c',
   'verify.c', 'watch.c', '../base/duration.c', '../base/escape.c', '../base/text.c',

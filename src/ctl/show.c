@@ -220,11 +220,20 @@ static double now_s(void)
     return (double)t.tv_sec + (double)t.tv_nsec / 1e9;
 }
 
+/* Such a client needs no quorum, so a boot during an outage does not wait for one. */
+static bool serves_its_replica(const struct facts *f)
+{
+    return strcmp(facts_get(f, "state"), "client") == 0 &&
+           strcmp(facts_get(f, "consistency"), "local") == 0 &&
+           strcmp(facts_get(f, "applied_index"), "0") != 0;
+}
+
 int ctl_wait(const struct ctl *ctl)
 {
     double end_s = now_s() + ctl->timeout_s;
     int status;
-    while ((status = read_status(ctl)) == CTL_DONE && !facts_has_quorum(&file.facts)) {
+    while ((status = read_status(ctl)) == CTL_DONE && !facts_has_quorum(&file.facts) &&
+           !serves_its_replica(&file.facts)) {
         double left_s = end_s - now_s();
         if (ctl->timeout_s >= 0 && left_s <= 0)
             return ctl_fail(CTL_NO_QUORUM, "%s", facts_get(&file.facts, "health"));

@@ -62,6 +62,9 @@ void mount_event(struct mount *mount, struct event *event);
 /* The store tells no events any more: the next READ starts them again. Likewise. */
 void mount_events_missed(struct mount *mount);
 
+/* The same if the next events may have lower indexes than the last. */
+void mount_events_rewound(struct mount *mount);
+
 /* Invalidates .raft/snapshots/NAME, so that the kernel forgets its inodes. Any thread. */
 void mount_snapshot_removed(struct mount *mount, const char *name);
 

@@ -170,6 +170,12 @@ static size_t backend_scrub_text(void *ctx, char *out, size_t out_bytes)
     return status_scrub(&scrub, out, out_bytes);
 }
 
+static size_t backend_connections_text(void *ctx, char *out, size_t out_bytes)
+{
+    struct node *n = ctx;
+    return n->clients ? clients_text(n->clients, out, out_bytes) : 0;
+}
+
 static bool backend_member(void *ctx, unsigned k, char *name, size_t name_bytes, char *text,
                            size_t text_bytes)
 {
@@ -233,6 +239,8 @@ static size_t backend_metrics_text(void *ctx, const struct op_stats *op_stats, c
     store_totals(n->store, &totals);
     raft_driver_log_took(n->driver, &log_took);
     struct snapshot snapshot = snapshots_newest(n->snapshots);
+    struct clients_counts clients =
+        n->clients ? clients_counts(n->clients) : (struct clients_counts){0};
     struct metrics_source source = {.identity = &n->dir.identity,
                                     .raft = raft,
                                     .store = &totals,
@@ -247,6 +255,7 @@ static size_t backend_metrics_text(void *ctx, const struct op_stats *op_stats, c
                                     .log_took = &log_took,
                                     .overdue_rewrites = n->overdue.ended,
                                     .scrub = scrubber_state(n->integrity.scrubber),
+                                    .clients = n->clients ? &clients : NULL,
                                     .fuse = op_stats};
     size_t used = metrics_format(&source, out, out_bytes);
     memory_free(raft);
@@ -270,6 +279,7 @@ struct backend node_backend(struct node *n)
                             .leader_text = backend_leader_text,
                             .snapshot_text = backend_snapshot_text,
                             .scrub_text = backend_scrub_text,
+                            .connections_text = backend_connections_text,
                             .history = snapshots_history(n->snapshots),
                             .metrics_text = backend_metrics_text,
                             .member = backend_member,

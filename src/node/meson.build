@@ -1,5 +1,7 @@
 sources = files(
   'applier.c', 'backend.c', 'loop.c', 'node.c', 'opening.c', 'reconcile.c',
+  'clients/clients.c', 'clients/connection.c', 'clients/copies.c', 'clients/credentials.c',
+  'clients/server.c', 'clients/volumes.c',
   'identity/belonging.c', 'identity/datadir.c', 'identity/persisting.c', 'identity/joining.c',
   'identity/directory_check.c', 'identity/directory_lock.c', 'identity/gaps.c', 'identity/keyed.c',
   'identity/rollback.c', 'identity/renamed.c', 'identity/boot_ids.c',

@@ -137,6 +137,8 @@ static void tell_of_change(struct node *n)
     if (mount)
         mount_state_changed(mount);
     status_files_changed(n);
+    if (n->clients)
+        clients_cluster_changed(n->clients);
     node_rerun(n);
 }
 
@@ -147,6 +149,14 @@ static void on_peer_changed(void *ctx, raft_id peer)
         resend(n);
     fetching_peer_changed(n->fetching, peer);
     tell_of_change(n);
+}
+
+static void on_peer_report(void *ctx, raft_id from, const struct raft_net_report *report)
+{
+    struct node *n = ctx;
+    node_on_peer_report(n, from, report);
+    if (n->clients)
+        clients_cluster_changed(n->clients); /* the peer's -client-addr comes with it */
 }
 
 static void tell_leader(struct node *n, const struct raft_driver_status *status)
@@ -245,7 +255,7 @@ static int init_driver(struct node *n)
                                               .snapshot_ask = node_on_snapshot_ask,
                                               .snapshot_piece = node_on_snapshot_piece,
                                               .report = on_report,
-                                              .peer_report = node_on_peer_report,
+                                              .peer_report = on_peer_report,
                                               .peer_changed = on_peer_changed,
                                               .changed = on_changed,
                                               .invite = node_on_invite,
@@ -254,6 +264,7 @@ static int init_driver(struct node *n)
     struct raft_net_identity identity = n->dir.identity;
     memcpy(identity.address, n->options->advertise, sizeof(identity.address));
     memcpy(identity.listen, n->options->address, sizeof(identity.listen));
+    clients_advertised(n->options, identity.client_address);
     identity.boot_id = n->dir.start;
     identity.build = build_text;
     identity.keyring = n->options->keyring;
@@ -442,6 +453,8 @@ static int run_threads(struct node *n, void (*on_serving)(void *ctx), void *ctx)
     check_join_option(n);
     if (!n->options->mountpoint)
         status_files_start(n);
+    if (n->clients)
+        clients_start(n->clients);
     if (n->predecessor)
         resume_serving(n, &mount);
     else
@@ -452,6 +465,8 @@ static int run_threads(struct node *n, void (*on_serving)(void *ctx), void *ctx)
         if (n->mount && !n->restarts)
             mount_close(n->mount);
     }
+    if (n->clients)
+        clients_stop(n->clients);
     node_stop_loop(n);
     bool ended = n->fault == FAULT_FAILED || n->dir.state == DATADIR_REMOVED;
     if (status == 0 && ended)
@@ -473,6 +488,8 @@ static void close_requests(struct node *n)
         mount_free(n->mount); /* now that no other thread calls it */
     n->mount = NULL;
     members_close(n->members);
+    if (n->clients)
+        clients_close(n->clients);
     barriers_close(n->barriers);
     leases_close(&n->leases);
     overdue_close(&n->overdue);
@@ -485,6 +502,8 @@ static int run(struct node *n, void (*on_serving)(void *ctx), void *ctx)
     int status = init_driver(n);
     if (status == 0)
         status = node_find_duplicate(n);
+    if (status == 0 && n->options->client_address[0])
+        status = clients_open(n);
     if (status == 0)
         status = node_open_directory(n);
     if (status == 0)
@@ -500,6 +519,8 @@ static int run(struct node *n, void (*on_serving)(void *ctx), void *ctx)
     }
     if (n->snapshots)
         snapshots_close(n->snapshots);
+    if (n->clients) /* it has not got as far as its requests */
+        clients_close(n->clients);
     node_close_loop(n);
     if (!n->options->mountpoint)
         status_files_stop(n);

@@ -16,14 +16,16 @@ enum { NODE_WHY_BYTES = 1024 };
 
 struct node_options {
     char name[RAFT_NAME_BYTES];
-    bool named_by_host;                 /* not by -id */
-    char address[RAFT_ADDRESS_BYTES];   /* where it listens */
-    char advertise[RAFT_ADDRESS_BYTES]; /* where others reach it */
-    struct keyring *keyring;            /* read again on SIGHUP */
-    const char *join;                   /* HOST:PORT[,HOST:PORT...], or NULL */
-    const char *data_dir;               /* absolute */
-    const char *mountpoint;             /* absolute; NULL: it only votes and stores */
-    const char *fuse_options;           /* what -o holds for FUSE itself */
+    bool named_by_host;                      /* not by -id */
+    char address[RAFT_ADDRESS_BYTES];        /* where it listens */
+    char advertise[RAFT_ADDRESS_BYTES];      /* where others reach it */
+    struct keyring *keyring;                 /* read again on SIGHUP */
+    const char *join;                        /* HOST:PORT[,HOST:PORT...], or NULL */
+    char client_address[RAFT_ADDRESS_BYTES]; /* where it listens for clients, or empty */
+    const char *connect;                     /* like `join`; if set, it is a client */
+    const char *data_dir;                    /* absolute */
+    const char *mountpoint;                  /* absolute; NULL: it only votes and stores */
+    const char *fuse_options;                /* what -o holds for FUSE itself */
     bool nonvoter;
     bool local_reads; /* consistency=local */
     bool special_hidden;

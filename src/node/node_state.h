@@ -11,6 +11,7 @@
 #include "base/inbox.h"
 #include "fuse/mount.h"
 #include "node/applier.h"
+#include "node/clients/clients.h"
 #include "node/identity/boot_ids.h"
 #include "node/identity/gaps.h"
 #include "node/identity/joining.h"
@@ -111,6 +112,7 @@ struct node {
     struct view view;
     struct leader_transfer leader_transfer;
     struct members *members;
+    struct clients *clients; /* NULL: it serves none */
     struct snapshots *snapshots;
     struct compaction *compaction;
     struct rescue rescue;

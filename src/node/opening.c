@@ -87,6 +87,18 @@ static void on_tree_replaced(void *ctx)
     struct mount *mount = n->mount;
     if (mount)
         mount_tree_replaced(mount);
+    if (n->clients)
+        clients_tree_replaced(n->clients);
+}
+
+static void on_volume_changed(void *ctx, const struct store_volume_change *change)
+{
+    clients_volume_changed(((struct node *)ctx)->clients, change);
+}
+
+static void on_credentials_changed(void *ctx)
+{
+    clients_credentials_changed(((struct node *)ctx)->clients);
 }
 
 static int open_store(struct node *n, bool create)
@@ -105,6 +117,10 @@ static int open_store(struct node *n, bool create)
                                     .tree_replaced = on_tree_replaced,
                                     .changes_pending = on_changes_pending,
                                     .changes_visible = on_changes_visible};
+    if (n->clients) {
+        options.volume_changed = on_volume_changed;
+        options.credentials_changed = on_credentials_changed;
+    }
     return store_open(&options, &n->store, n->why);
 }
 

@@ -330,6 +330,10 @@ static void set_range(struct request *r, const struct flock *lock)
 static void begin_lock(struct request *r, bool unlock, bool waits)
 {
     struct lock_request *l = lock_request_of(r);
+    if (r->mount->backend->is_client) {
+        request_reply(r, unlock ? 0 : -ENOLCK);
+        return;
+    }
     if (unlock)
         l->lock.op = COMMAND_UNLOCK;
     else if (waits)

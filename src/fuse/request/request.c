@@ -220,7 +220,8 @@ void request_barrier(struct request *r, struct backend_barrier barrier, request_
 void request_look(struct request *r, request_fn *then)
 {
     const struct backend *backend = r->mount->backend;
-    if (nodeid_is_local(r->nodeid) || r->replays || backend->is_current(backend->ctx))
+    bool has_tree = !backend->is_client || store_applied_index(backend->store) > 0;
+    if ((nodeid_is_local(r->nodeid) && has_tree) || r->replays || backend->is_current(backend->ctx))
         then(r);
     else
         request_barrier(r, (struct backend_barrier){0}, then);

@@ -384,6 +384,13 @@ void mount_events_missed(struct mount *m)
     wake_soon(m);
 }
 
+void mount_events_rewound(struct mount *m)
+{
+    event_ring_miss(&m->events.ring, UINT64_MAX);
+    m->events.ring.from = 0;
+    wake_soon(m);
+}
+
 void event_file_leave(struct mount *m)
 {
     m->events.ended = true;

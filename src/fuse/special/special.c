@@ -21,7 +21,8 @@
 
 enum {
     TEXT_BYTES = BACKEND_STATUS_BYTES,
-    METRICS_BYTES = 1024 * 1024, /* with all members */
+    METRICS_BYTES = 1024 * 1024,     /* with all members */
+    CONNECTIONS_BYTES = 1280 * 1024, /* with all clients, at their longest names */
     MEMBER_TEXT_BYTES = 256,
     /*
      * st_size, as for sysfs attributes: the text is made when it is read. Never 0, or sendfile(2)
@@ -32,7 +33,7 @@ enum {
     DAY_S = 24 * 60 * 60,
 };
 
-enum { STATUS = 1, LEADER, RAFT_DIR, MEMBERS_DIR, SNAPSHOT, SCRUB, METRICS };
+enum { STATUS = 1, LEADER, RAFT_DIR, MEMBERS_DIR, SNAPSHOT, SCRUB, METRICS, CONNECTIONS = 16 };
 
 #define NODEID(k)    (NODEID_SPECIAL | (k))
 #define LOCAL_ROOT   (NODEID_LOCAL | STORE_ROOT_INO)
@@ -68,6 +69,7 @@ static const struct {
     {STORE_ROOT_INO, ".leader", NODEID(LEADER)},
     {STORE_ROOT_INO, ".raft", NODEID(RAFT_DIR)},
     {NODEID(RAFT_DIR), "clients", SPECIAL_CLIENTS},
+    {NODEID(RAFT_DIR), "connections", NODEID(CONNECTIONS)},
     {NODEID(RAFT_DIR), "events", EVENTS(SPECIAL_EVENTS_NOW)},
     {NODEID(RAFT_DIR), "local", LOCAL_ROOT},
     {NODEID(RAFT_DIR), "members", NODEID(MEMBERS_DIR)},
@@ -184,6 +186,8 @@ static void fill_stat(struct mount *m, uint64_t nodeid, struct stat *stat)
                           .st_ctim = since};
     if (special_is_fleet(nodeid))
         stat->st_mode = S_IFREG | 0600;
+    if (nodeid == NODEID(CONNECTIONS))
+        stat->st_mode = S_IFREG | 0400;
     if (!special_is_txn(nodeid))
         return;
     stat->st_ino = TXN;
@@ -272,7 +276,7 @@ bool special_entry(struct mount *m, uint64_t dir, unsigned k, char name[NAME_MAX
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
         bool hidden = names[i].nodeid == NODEID(RAFT_DIR) || special_is_events(names[i].nodeid) ||
                       special_is_txn(names[i].nodeid) || special_is_fleet(names[i].nodeid);
-        bool listed = names[i].parent == dir && !hidden;
+        bool listed = names[i].parent == dir && !hidden && names[i].nodeid != NODEID(CONNECTIONS);
         if (listed && k-- == 0) {
             snprintf(name, NAME_MAX + 1, "%s", names[i].name);
             return fill_entry(m, names[i].nodeid, entry) == 0;
@@ -298,6 +302,8 @@ static size_t print_text(const struct special_file *file, char *out, size_t out_
         return backend->snapshot_text(backend->ctx, out, out_bytes);
     if (file->nodeid == NODEID(SCRUB))
         return backend->scrub_text(backend->ctx, out, out_bytes);
+    if (file->nodeid == NODEID(CONNECTIONS))
+        return backend->connections_text(backend->ctx, out, out_bytes);
     if (file->nodeid == NODEID(METRICS))
         return backend->metrics_text(backend->ctx, &m->op_stats, out, out_bytes);
     bool found = is_member(file->nodeid) && find_member(m, file->nodeid, name, text);
@@ -319,7 +325,9 @@ void special_set_text(struct handle *handle, const char *text, size_t bytes)
 /* False: the allowance does not cover the text. An open file is never refused a newer one. */
 static bool format(struct special_file *file)
 {
-    size_t most = file->nodeid == NODEID(METRICS) ? METRICS_BYTES : TEXT_BYTES;
+    size_t most = file->nodeid == NODEID(METRICS)       ? METRICS_BYTES
+                  : file->nodeid == NODEID(CONNECTIONS) ? CONNECTIONS_BYTES
+                                                        : TEXT_BYTES;
     char *text = memory_alloc(most);
     size_t bytes = print_text(file, text, most);
     bool covered = allowance_covers(&file->allowance, bytes);

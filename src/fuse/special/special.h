@@ -4,6 +4,7 @@
  *
  *     .status  .leader        in the root; listed there unless hidden
  *     .raft/                  in the root, never listed: no tar, grep -r or rsync wanders into it
+ *     .raft/connections       the clients of this member, for its owner; not listed
  *     .raft/members/NAME      one for each member
  *     .raft/metrics           for Prometheus
  *     .raft/events[@INDEX]    what happens, as it happens (event_file.h). Not even listed there, or

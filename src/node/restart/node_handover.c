@@ -48,6 +48,8 @@ int node_preflight(const struct node_options *options, const struct handover *h,
         status = check_format("log format", found.log, supported.log, why);
     if (status == 0)
         status = raft_net_check_listen(options->address, why);
+    if (status == 0 && options->client_address[0])
+        status = raft_net_check_listen(options->client_address, why);
     if (status == 0)
         status = datadir_continue(&dir, options->data_dir, options->name, -1, 0, why);
     if (status == 0)

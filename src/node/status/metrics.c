@@ -118,6 +118,19 @@ static void add_scrub(struct page *p, const struct scrub_state *scrub)
         add_labelled(p, "scrub_result", "result", scrub_result_name(r), r == scrub->result);
 }
 
+static void add_clients(struct page *p, const struct clients_counts *clients)
+{
+    const struct number numbers[] = {
+        {"clients", "gauge", "Clients that are connected to this member.", clients->connected},
+        {"client_refusals_total", "counter",
+         "Connections to -client-addr that were ended for a wrong key, bad input or a limit.",
+         clients->refused},
+        {"client_copies_made_total", "counter", "Copies of volumes that were made for clients.",
+         clients->copies},
+    };
+    add_numbers(p, numbers, sizeof(numbers) / sizeof(numbers[0]));
+}
+
 /* ---- Who ---- */
 
 static void add_node(struct page *p, const struct metrics_source *s)
@@ -255,6 +268,8 @@ size_t metrics_format(const struct metrics_source *s, char *out, size_t out_byte
     add_members(&p, s->raft);
     add_space(&p, s);
     add_scrub(&p, &s->scrub);
+    if (s->clients)
+        add_clients(&p, s->clients);
     add_counters(&p, s);
     add_histograms(&p, s);
     return p.text.used;

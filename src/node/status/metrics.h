@@ -12,6 +12,7 @@
 #include "base/file.h"
 #include "base/histogram.h"
 #include "fuse/request/op_stats.h"
+#include "node/clients/clients.h"
 #include "node/repair/scrub_state.h"
 #include "raft/driver/driver.h"
 #include "store/snapshot/snapshot.h"
@@ -34,6 +35,7 @@ struct metrics_source {
     uint64_t overdue_rewrites; /* ended by this node as the leader */
     struct scrub_state scrub;
     const struct op_stats *fuse;
+    const struct clients_counts *clients; /* NULL: it serves none */
 };
 
 /* Bytes written to `out`, at most out_bytes - 1 and then a NUL. */

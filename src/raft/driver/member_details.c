@@ -61,6 +61,7 @@ void raft_driver_member_details(struct raft_driver *d, const struct raft_driver_
             .keys = m->up && details && details->keys.count ? &details->keys : NULL,
             .lag = status->role == RAFT_LEADER ? (int64_t)lag_on_leader(status, m)
                                                : lag_by_report(d, status, m->member.id),
+            .client_address = details ? details->client_address : "",
             .refusal = m->up ? NULL : raft_net_peer_refusal(d->net, m->member.id)};
     }
 }

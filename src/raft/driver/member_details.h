@@ -19,6 +19,7 @@ struct member_details {
     const struct key_ids *keys; /* NULL: unknown */
     int64_t lag;                /* in entries; -1: unknown */
     const char *refusal;        /* why a member that is down refuses this node; or NULL */
+    const char *client_address; /* "": it has none, or that is unknown */
 };
 
 /* Fills in one for each member of `status`. */

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/bytes.h"
+#include "raft/net/net.h"
 
 size_t details_put(uint8_t out[DETAILS_MAX_BYTES], const struct details *d)
 {
@@ -17,6 +18,8 @@ size_t details_put(uint8_t out[DETAILS_MAX_BYTES], const struct details *d)
         bytes_put_u64(&w, d->lags.members[i]);
         bytes_put_u32(&w, d->lags.entries[i]);
     }
+    if (d->client_address[0])
+        bytes_put_string(&w, d->client_address);
     assert(!w.bad);
     return bytes_written(&w);
 }
@@ -43,8 +46,13 @@ static bool decode(struct details *d, struct bytes_reader *r)
 void details_get(struct details *details, const uint8_t *data, size_t bytes)
 {
     struct bytes_reader r = bytes_reader(data, bytes);
-    if (!decode(details, &r))
+    if (!decode(details, &r)) {
         *details = (struct details){0};
+        return;
+    }
+    bytes_get_string(&r, details->client_address, sizeof(details->client_address));
+    if (!raft_net_is_address(details->client_address, strlen(details->client_address)))
+        details->client_address[0] = '\0';
 }
 
 bool details_equal(const struct details *a, const struct details *b)

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * details.h - what a node tells its peers only for their status displays: its key IDs and, if it
- * leads, each member's lag. No decision depends on them.
+ * leads, each member's lag; and where clients reach it. No member's decision depends on them.
  *
  * They follow the fields of a report (wire.h), where releases before 0.3.0 skip them:
  *
  *     u8 count   count * key ID   u64 term   u8 count   count * (u64 member, u32 lag)
+ *     u16 length   -client-addr   (if it has one)
  *
  * Pure; any thread.
  */
@@ -15,7 +16,10 @@
 #include "raft/net/keys.h"
 #include "raft/raft.h"
 
-enum { DETAILS_MAX_BYTES = 1 + KEYS_MAX * KEY_ID_BYTES + 8 + 1 + RAFT_MAX_MEMBERS * 12 };
+enum {
+    DETAILS_MAX_BYTES =
+        1 + KEYS_MAX * KEY_ID_BYTES + 8 + 1 + RAFT_MAX_MEMBERS * 12 + 1 + RAFT_ADDRESS_BYTES
+};
 
 /* In the order of the key file; all zeroes is `none`. */
 struct key_ids {
@@ -33,6 +37,7 @@ struct member_lags {
 struct details {
     struct key_ids keys;
     struct member_lags lags;
+    char client_address[RAFT_ADDRESS_BYTES]; /* empty: it serves no clients */
 };
 
 size_t details_put(uint8_t out[DETAILS_MAX_BYTES], const struct details *details);

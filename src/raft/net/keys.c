@@ -38,6 +38,14 @@ static void name_by_hash(struct key *key)
     memcpy(key->id, hash, sizeof(key->id));
 }
 
+struct key key_from_secret(const uint8_t secret[KEY_SECRET_BYTES])
+{
+    struct key key;
+    memcpy(key.secret, secret, sizeof(key.secret));
+    name_by_hash(&key);
+    return key;
+}
+
 bool key_is_none(const struct key *key)
 {
     return memcmp(key->id, no_id, sizeof(no_id)) == 0;

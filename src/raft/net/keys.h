@@ -43,6 +43,9 @@ struct keys {
 /* Generates a random key; 0 or a negative errno. */
 int key_new(char text[KEY_TEXT_BYTES]);
 
+/* The key with this secret, and its ID. */
+struct key key_from_secret(const uint8_t secret[KEY_SECRET_BYTES]);
+
 bool key_is_none(const struct key *key);
 
 /* Its id in hexadecimal digits, or "none". */

@@ -59,12 +59,12 @@ void raft_net_bound_address(const struct raft_net *net, char out[RAFT_ADDRESS_BY
 
 void net_report_to(struct net_peer *peer)
 {
-    uint8_t body[WIRE_MAX_GREETING_BYTES];
+    uint8_t body[WIRE_REPORT_BYTES + DETAILS_MAX_BYTES];
     struct net_conn *c = peer->dialled[WIRE_CONTROL];
     bool empty = peer->net->report.disk_total_bytes == 0 && peer->net->report.index == 0;
     if (!peer->up || c->protocol <= RAFT_NET_PROTOCOL_OLDEST || empty)
         return;
-    _Static_assert(WIRE_REPORT_BYTES + DETAILS_MAX_BYTES <= sizeof(body), "both fit");
+    _Static_assert(WIRE_MAX_GREETING_BYTES <= sizeof(body), "as wire_put_report() needs it");
     size_t bytes = wire_put_report(body, &peer->net->report);
     if (bytes == WIRE_REPORT_BYTES)
         bytes += details_put(body + bytes, &peer->net->details);
@@ -95,6 +95,7 @@ static void report_tick(struct raft_net *net, uint64_t now_ms)
     net->report_ms = now_ms;
     net->callbacks.report(net->callbacks.ctx, &report);
     struct details details = {.keys = net->details.keys};
+    memcpy(details.client_address, net->identity.client_address, RAFT_ADDRESS_BYTES);
     if (net->callbacks.fill_lags)
         net->callbacks.fill_lags(net->callbacks.ctx, &details.lags);
     if (!is_news(&net->report, &report) && details_equal(&net->details, &details))

@@ -45,12 +45,13 @@ struct raft_net_identity {
     uint64_t cluster; /* 0: not known yet (a node that joins) */
     raft_id id;
     char name[RAFT_NAME_BYTES];
-    char address[RAFT_ADDRESS_BYTES]; /* where peers reach this node */
-    char listen[RAFT_ADDRESS_BYTES];  /* where it listens; empty: at `address` */
-    bool dials_only;                  /* it does not listen */
-    uint64_t boot_id;                 /* numbers the starts of this node */
-    const char *build;                /* what others are told of its release; NULL: the version */
-    struct keyring *keyring;          /* outlives the net; NULL: everybody is let in */
+    char address[RAFT_ADDRESS_BYTES];        /* where peers reach this node */
+    char listen[RAFT_ADDRESS_BYTES];         /* where it listens; empty: at `address` */
+    char client_address[RAFT_ADDRESS_BYTES]; /* which it tells its peers; empty: it has none */
+    bool dials_only;                         /* it does not listen */
+    uint64_t boot_id;                        /* numbers the starts of this node */
+    const char *build;       /* what others are told of its release; NULL: the version */
+    struct keyring *keyring; /* outlives the net; NULL: everybody is let in */
 };
 
 /* Which start of a node greets, and of which release. All 0 and empty: it speaks protocol 5. */

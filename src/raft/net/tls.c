@@ -23,8 +23,9 @@ struct flow {
 
 struct tls {
     SSL *ssl;
-    const struct keys *keys; /* that a client may use; NULL: this node is the client */
-    struct key key;          /* that is spoken */
+    tls_find_key_fn *find; /* the keys that a client may use; NULL: this node is the client */
+    const void *find_ctx;
+    struct key key; /* that is spoken */
     bool open;
     const char *refusal;
     uint32_t records; /* sealed under one key */
@@ -105,7 +106,7 @@ static int offer_key(SSL *ssl, const EVP_MD *hash, const unsigned char **id, siz
 static int find_key(SSL *ssl, const unsigned char *id, size_t bytes, SSL_SESSION **session)
 {
     struct tls *t = SSL_get_app_data(ssl);
-    const struct key *key = bytes == KEY_ID_BYTES ? keys_find(t->keys, id) : NULL;
+    const struct key *key = bytes == KEY_ID_BYTES ? t->find(t->find_ctx, id) : NULL;
     *session = NULL;
     if (!key || key_is_none(key)) {
         t->refusal = "it has another key";
@@ -176,12 +177,23 @@ struct tls *tls_dial(const struct key *key)
     return t;
 }
 
-struct tls *tls_answer(const struct keys *keys)
+struct tls *tls_answer_with(tls_find_key_fn *find, const void *ctx)
 {
     struct tls *t = new_tls();
-    t->keys = keys;
+    t->find = find;
+    t->find_ctx = ctx;
     SSL_set_accept_state(t->ssl);
     return t;
+}
+
+static const struct key *find_in_keys(const void *keys, const uint8_t id[KEY_ID_BYTES])
+{
+    return keys_find(keys, id);
+}
+
+struct tls *tls_answer(const struct keys *keys)
+{
+    return tls_answer_with(find_in_keys, keys);
 }
 
 void tls_free(struct tls *t)
@@ -274,4 +286,16 @@ void tls_sent(struct tls *t, size_t bytes)
 {
     t->left_bytes += bytes;
     assert(t->left_bytes <= t->leaving.bytes);
+}
+
+/* Not SSL_free_buffers(), which is unsafe after a partial record before OpenSSL 3.0.14. */
+void tls_trim(struct tls *t)
+{
+    SSL_set_mode(t->ssl, SSL_MODE_RELEASE_BUFFERS);
+    if (t->left_bytes < t->leaving.bytes || t->filling.bytes)
+        return;
+    memory_free(t->filling.data);
+    memory_free(t->leaving.data);
+    t->filling = t->leaving = (struct flow){0};
+    t->left_bytes = 0;
 }

@@ -44,6 +44,11 @@ bool tls_begins(const uint8_t first[TLS_FIRST_BYTES]);
 /* The keys must outlive the connection. */
 struct tls *tls_dial(const struct key *key);
 struct tls *tls_answer(const struct keys *keys);
+
+/* As tls_answer(), for many keys: `find` gives the one with that ID, or NULL. */
+typedef const struct key *tls_find_key_fn(const void *ctx, const uint8_t id[KEY_ID_BYTES]);
+struct tls *tls_answer_with(tls_find_key_fn *find, const void *ctx);
+
 void tls_free(struct tls *tls);
 
 /* Both ends have proved that they have the key; before that nothing may be written. */
@@ -70,5 +75,8 @@ bool tls_write(struct tls *tls, const void *data, size_t bytes);
  */
 const void *tls_sealed(struct tls *tls, size_t *bytes);
 void tls_sent(struct tls *tls, size_t bytes);
+
+/* Frees the buffers that are empty, for those who keep many idle connections. */
+void tls_trim(struct tls *tls);
 
 #endif

@@ -250,6 +250,23 @@ SCRIPTS = {
             BLOCK 0
             } | grep "web1 .* apps/web"
             """,
+        "Mount a volume on a client": NETWORK + """
+            raftfs() { command raftfs "$@"; }
+            raftfs --new-key >/etc/raftfs/key
+            mkdir /etc/web
+            BLOCK 0
+            await "feature_level: [3-9]"
+            raftfsctl volume create apps/web
+            raftfsctl client add web1 apps/web ro >web1.key
+            echo value >/mnt/raft/apps/web/key
+            mount -t tmpfs tmpfs /var/cache
+            BLOCK 1
+            grep value /etc/web/key
+            umount /etc/web
+            mount -t raftfs -o "connect=10.0.0.1:8100,key=$PWD/web1.key,data=/var/cache/raftfs-web" \\
+                web /etc/web
+            grep value /etc/web/key
+            """,
     },
     "docs/transactions.md": {
         "Writing one": IN_MOUNT + """

@@ -1,0 +1,237 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * backend.c - backend.h for a client's mount.
+ *
+ * A barrier is a round trip to the member, shared by all requests that have arrived before it is
+ * sent. The same message is the heartbeat, and tells the replica's age. After -o timeout without
+ * any answer, barriers fail at once until there is one again.
+ */
+#include <errno.h>
+#include <stdio.h>
+
+#include "base/clock.h"
+#include "client/client_state.h"
+#include "store/tables/tree.h"
+
+static struct backend_barrier *first_of(const struct queue *q)
+{
+    struct backend_link *link = queue_first(q);
+    return link ? queue_entry(link, struct backend_barrier, link) : NULL;
+}
+
+static void finish(struct backend_barrier *barrier, int status)
+{
+    queue_remove(&barrier->link);
+    barrier->done(barrier, status);
+}
+
+/* ---- Barriers ---- */
+
+void client_barriers_init(struct client_barriers *b)
+{
+    queue_init(&b->waiting);
+    queue_init(&b->repairing);
+}
+
+void client_barriers_send(struct client *c, bool anyway)
+{
+    struct client_barriers *b = &c->barriers;
+    struct array *out = uplink_out(c);
+    bool urgent = !queue_empty(&b->waiting);
+    if (!out || (!anyway && (!urgent || b->urgent > b->passed)))
+        return;
+    b->sent++;
+    b->sent_us[b->sent % BARRIERS_TIMED] = clock_boot_us();
+    b->urgent = urgent ? b->sent : b->urgent;
+    b->idle_ms = 0;
+    feed_put_barrier(
+        out, &(struct feed_barrier){.token = b->sent,
+                                    .applied = store_applied_index(c->store),
+                                    .urgent = urgent || c->uplink.state == UPLINK_WELCOMED});
+}
+
+void client_barriers_pass(struct client *c, uint64_t token)
+{
+    struct client_barriers *b = &c->barriers;
+    if (token <= b->passed || c->inflow.corrupt)
+        return;
+    b->passed = token;
+    b->stalled_ms = 0;
+    if (b->sent - token < BARRIERS_TIMED)
+        b->current_us = b->sent_us[token % BARRIERS_TIMED];
+    uplink_confirm(c);
+    for (struct backend_barrier *first; (first = first_of(&b->waiting)) && first->index <= token;)
+        finish(first, 0);
+}
+
+void client_barriers_repaired(struct client *c)
+{
+    for (struct backend_barrier *first; (first = first_of(&c->barriers.repairing));)
+        finish(first, 0);
+}
+
+static bool is_stalled(const struct client *c)
+{
+    return c->barriers.stalled_ms >= c->options->timeout_ms;
+}
+
+void client_barriers_tick(struct client *c)
+{
+    struct client_barriers *b = &c->barriers;
+    struct backend_barrier *first;
+    bool waits = b->passed < b->sent || c->uplink.state != UPLINK_CONFIRMED;
+    if (waits && b->stalled_ms < INT32_MAX)
+        b->stalled_ms += CLIENT_TICK_MS;
+    while (is_stalled(c) && (first = first_of(&b->waiting)))
+        finish(first, -ETIMEDOUT);
+    while ((first = first_of(&b->repairing)) &&
+           clock_mono_us() >= first->asked_us + c->options->timeout_ms * 1000ull)
+        finish(first, -EUCLEAN);
+    b->idle_ms += CLIENT_TICK_MS;
+    if (b->idle_ms >= FEED_HEARTBEAT_MS)
+        client_barriers_send(c, true);
+}
+
+/* An empty store is no state of the volume, so even local reads wait for the first copy. */
+static bool is_current(void *ctx)
+{
+    const struct client *c = ctx;
+    return c->options->local_reads && client_has_replica(c);
+}
+
+static void submit_barrier(void *ctx, struct backend_barrier *barrier)
+{
+    struct client *c = ctx;
+    barrier->asked_us = clock_mono_us();
+    barrier->index = c->barriers.sent + 1;
+    if (barrier->need_repaired)
+        inflow_check_corruption(c);
+    if (barrier->need_repaired && c->inflow.corrupt)
+        queue_push(&c->barriers.repairing, &barrier->link);
+    else if (barrier->need_session)
+        barrier->done(barrier, -EROFS);
+    else if (barrier->need_repaired || (!barrier->need_quorum && is_current(c)))
+        barrier->done(barrier, 0);
+    else if (is_stalled(c))
+        barrier->done(barrier, -ETIMEDOUT);
+    else
+        queue_push(&c->barriers.waiting, &barrier->link);
+}
+
+static void cancel_barrier(void *ctx, struct backend_barrier *barrier)
+{
+    (void)ctx;
+    if (queue_linked(&barrier->link))
+        finish(barrier, -EINTR);
+}
+
+/* ---- What a client does not do ---- */
+
+static void refuse_change(void *ctx, struct backend_change *change)
+{
+    (void)ctx;
+    buf_unref(change->command);
+    change->command = NULL;
+    change->done(change, -EROFS, NULL);
+}
+
+static void refuse_order(void *ctx, struct backend_order *order)
+{
+    (void)ctx;
+    if (order->why)
+        snprintf(order->why, BACKEND_WHY_BYTES, "this is a client's mount: use a member's");
+    order->done(order, -EPERM);
+}
+
+static void cancel_change(void *ctx, struct backend_change *change)
+{
+    (void)ctx, (void)change; /* none waits */
+}
+
+static void cancel_order(void *ctx, struct backend_order *order)
+{
+    (void)ctx, (void)order;
+}
+
+static uint64_t zero(void *ctx)
+{
+    (void)ctx;
+    return 0;
+}
+
+/* ---- What it shows ---- */
+
+static bool has_leader(void *ctx)
+{
+    const struct client *c = ctx;
+    return c->uplink.state >= UPLINK_WELCOMED && c->notes.view.leader != 0;
+}
+
+static size_t status_text(void *ctx, char *out, size_t out_bytes)
+{
+    return client_status_text(ctx, out, out_bytes);
+}
+
+static size_t leader_text(void *ctx, char *out, size_t out_bytes)
+{
+    return client_leader_text(ctx, out, out_bytes);
+}
+
+static size_t metrics_text(void *ctx, const struct op_stats *fuse, char *out, size_t out_bytes)
+{
+    return client_metrics_text(ctx, fuse, out, out_bytes);
+}
+
+static size_t no_text(void *ctx, char *out, size_t out_bytes)
+{
+    (void)ctx, (void)out, (void)out_bytes;
+    return 0;
+}
+
+static bool member(void *ctx, unsigned k, char *name, size_t name_bytes, char *text,
+                   size_t text_bytes)
+{
+    const struct feed_cluster *view = &((const struct client *)ctx)->notes.view;
+    if (k >= view->count)
+        return false;
+    const struct feed_member *m = &view->members[k];
+    snprintf(name, name_bytes, "%s", m->name);
+    snprintf(text, text_bytes, "%s %s", m->address, m->voter ? "voter" : "nonvoter");
+    return true;
+}
+
+static bool writer(void *ctx, uint64_t number, char *name, size_t name_bytes)
+{
+    const struct feed_cluster *view = &((const struct client *)ctx)->notes.view;
+    for (uint32_t i = 0; number && i < view->count; i++)
+        if (tree_writer(view->members[i].id) == number)
+            return snprintf(name, name_bytes, "%s", view->members[i].name) > 0;
+    return false;
+}
+
+struct backend client_backend(struct client *c)
+{
+    return (struct backend){.ctx = c,
+                            .store = c->store,
+                            .history = c->history,
+                            .is_client = true,
+                            .is_current = is_current,
+                            .has_leader = has_leader,
+                            .barrier = submit_barrier,
+                            .change = refuse_change,
+                            .order = refuse_order,
+                            .cancel_barrier = cancel_barrier,
+                            .cancel_change = cancel_change,
+                            .cancel_order = cancel_order,
+                            .session = zero,
+                            .status_text = status_text,
+                            .leader_text = leader_text,
+                            .snapshot_text = no_text,
+                            .scrub_text = no_text,
+                            .connections_text = no_text,
+                            .metrics_text = metrics_text,
+                            .member = member,
+                            .writer = writer,
+                            .free_bytes = zero,
+                            .timeout_ms = c->options->timeout_ms};
+}

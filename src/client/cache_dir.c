@@ -1,0 +1,195 @@
+/* SPDX-License-Identifier: MIT */
+#include "client/cache_dir.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/crc32c.h"
+#include "base/file.h"
+#include "base/report.h"
+#include "node/identity/directory_lock.h"
+
+#define NOTES_MAGIC UINT64_C(0x0a31746e65696c63) /* "client1\n" */
+
+enum {
+    INCARNATION = 2, /* of every replica; a member's is odd */
+    NOTES_HEAD_BYTES = 28,
+    NOTES_BYTES = 2 * FEED_BODY_BYTES,
+};
+
+void cache_dir_path(const char *dir, const char *name, char path[PATH_MAX])
+{
+    snprintf(path, PATH_MAX, "%s/%s", dir, name);
+}
+
+static bool has(const char *dir, const char *name)
+{
+    char path[PATH_MAX];
+    cache_dir_path(dir, name, path);
+    return faccessat(AT_FDCWD, path, F_OK, AT_SYMLINK_NOFOLLOW) == 0;
+}
+
+static void discard_file(const char *dir, const char *name)
+{
+    char path[PATH_MAX];
+    cache_dir_path(dir, name, path);
+    unlink(path);
+}
+
+/* ---- The directory ---- */
+
+/* A store without DIR/client may be a member's, or a backup. */
+static const char *foreign_file(const char *dir)
+{
+    static const char *const members[] = {"identity", "log", "snapshots"};
+    for (size_t i = 0; i < sizeof(members) / sizeof(members[0]); i++)
+        if (has(dir, members[i]))
+            return members[i];
+    return has(dir, "store.db") && !has(dir, "client") && !has(dir, "lock") ? "store.db" : NULL;
+}
+
+static int refuse(const char *dir, const char *file, char why[CACHE_DIR_WHY_BYTES])
+{
+    snprintf(why, CACHE_DIR_WHY_BYTES,
+             "the data directory %s has a member's %s, and was left untouched: give this client "
+             "a directory of its own with -data",
+             dir, file);
+    return -EEXIST;
+}
+
+static int make_directories(const char *dir)
+{
+    char part[PATH_MAX];
+    snprintf(part, sizeof(part), "%s", dir);
+    for (char *slash = strchr(part + 1, '/'); slash; slash = strchr(slash + 1, '/')) {
+        *slash = '\0';
+        if (mkdir(part, 0755) < 0 && errno != EEXIST)
+            return -errno;
+        *slash = '/';
+    }
+    return mkdir(part, 0700) < 0 && errno != EEXIST ? -errno : 0;
+}
+
+int cache_dir_lock(const char *dir, char why[CACHE_DIR_WHY_BYTES])
+{
+    char path[PATH_MAX];
+    const char *foreign = foreign_file(dir);
+    if (foreign)
+        return refuse(dir, foreign, why);
+    cache_dir_path(dir, "lock", path);
+    int status = make_directories(dir);
+    int fd = status < 0 ? -1 : open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    if (fd < 0) {
+        status = status < 0 ? status : -errno;
+        snprintf(why, CACHE_DIR_WHY_BYTES, "the data directory %s cannot be used: %s", dir,
+                 strerror(-status));
+        return status;
+    }
+    if ((status = directory_lock_take(fd, dir)) < 0)
+        snprintf(why, CACHE_DIR_WHY_BYTES,
+                 "the data directory %s is in use by another raftfs: stop that one, or give this "
+                 "client a directory of its own with -data",
+                 dir);
+    else if ((foreign = foreign_file(dir))) /* a member has started there meanwhile */
+        status = refuse(dir, foreign, why);
+    if (status < 0)
+        close(fd);
+    return status < 0 ? status : fd;
+}
+
+/* ---- The store ---- */
+
+int cache_dir_open_store(struct store_options options, bool discard, struct store **out,
+                         char why[CACHE_DIR_WHY_BYTES])
+{
+    static const char *const parts[] = {"store.db", "store.db-wal", "store.db-shm",
+                                        "store.db-journal", STORE_CORRUPT_MARKER};
+    options.incarnation = INCARNATION;
+    options.replica = true;
+    discard_file(options.dir, "incoming.db");
+    if (!discard && has(options.dir, "store.db")) {
+        int status = store_open(&options, out, why);
+        if (status == -ESTALE)
+            return refuse(options.dir, "store.db", why);
+        if (status != -EUCLEAN && status != -EPROTO)
+            return status;
+        report_warn("%s. It is only a cache: fetching the volume again", why);
+    }
+    for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++)
+        discard_file(options.dir, parts[i]);
+    options.create = true;
+    why[0] = '\0';
+    return store_open(&options, out, why);
+}
+
+/* ---- DIR/client: a head, WELCOME and CLUSTER as they were sent, and a checksum ---- */
+
+struct buf *cache_dir_encode(const struct cache_notes *notes)
+{
+    struct array all = {0};
+    struct bytes_writer w = bytes_writer(array_extend(&all, NOTES_HEAD_BYTES), NOTES_HEAD_BYTES);
+    bytes_put_u64(&w, NOTES_MAGIC);
+    bytes_put_u64(&w, notes->cluster);
+    bytes_put_u32(&w, notes->volume);
+    bytes_put_u64(&w, notes->current_ns);
+    feed_put_welcome(&all, &notes->welcome);
+    feed_put_cluster(&all, &notes->view);
+    uint32_t checksum = htole32(crc32c(0, all.data, all.bytes));
+    array_append(&all, &checksum, sizeof(checksum));
+    struct buf *encoded = buf_copy(all.data, (uint32_t)all.bytes);
+    array_free(&all);
+    return encoded;
+}
+
+static bool decode(struct cache_notes *notes, const uint8_t *data, size_t bytes)
+{
+    struct bytes_reader r = bytes_reader(data, bytes), welcome, view;
+    uint8_t type;
+    uint64_t magic = bytes_get_u64(&r);
+    notes->cluster = bytes_get_u64(&r);
+    notes->volume = bytes_get_u32(&r);
+    notes->current_ns = bytes_get_u64(&r);
+    if (magic != NOTES_MAGIC || feed_next(&r, FEED_BODY_BYTES, &type, &welcome) != FEED_WHOLE ||
+        feed_next(&r, FEED_BODY_BYTES, &type, &view) != FEED_WHOLE)
+        return false;
+    uint32_t checksum = crc32c(0, data, bytes - bytes_left(&r));
+    return bytes_get_u32(&r) == checksum && !r.bad && feed_get_welcome(&welcome, &notes->welcome) &&
+           feed_get_cluster(&view, &notes->view);
+}
+
+void cache_dir_load(const char *dir, struct cache_notes *notes)
+{
+    char path[PATH_MAX];
+    cache_dir_path(dir, "client", path);
+    memset(notes, 0, sizeof(*notes));
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return;
+    uint8_t *data = memory_alloc(NOTES_BYTES);
+    ssize_t bytes = read(fd, data, NOTES_BYTES);
+    close(fd);
+    if (bytes < 0 || !decode(notes, data, (size_t)bytes)) {
+        report_warn("%s is corrupt: fetching the volume again", path);
+        memset(notes, 0, sizeof(*notes));
+    }
+    memory_free(data);
+}
+
+int cache_dir_save(const char *dir, const struct buf *encoded)
+{
+    char path[PATH_MAX], aside[PATH_MAX];
+    cache_dir_path(dir, "client", path);
+    cache_dir_path(dir, "client.new", aside);
+    int fd = open(aside, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    if (fd < 0)
+        return -errno;
+    ssize_t written = write(fd, encoded->data, encoded->bytes);
+    int status = written < 0 ? -errno : (size_t)written < encoded->bytes ? -ENOSPC : 0;
+    if (status == 0 && (fsync(fd) < 0 || rename(aside, path) < 0))
+        status = -errno;
+    close(fd);
+    return status < 0 ? status : file_sync_dir(dir);
+}

@@ -1,0 +1,186 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * client_state.h - the running client, as its own files see it.
+ *
+ * The loop owns it, except for what is atomic; the main thread does before and after the loop.
+ * Deadlines count ticks, so the time for which the process was paused is not held against a member.
+ */
+#ifndef RAFTFS_CLIENT_CLIENT_STATE_H
+#define RAFTFS_CLIENT_CLIENT_STATE_H
+
+#include "base/map.h"
+#include "client/cache_dir.h"
+#include "client/client.h"
+#include "client/replica.h"
+#include "feed/link.h"
+#include "fuse/mount.h"
+#include "node/requests/queue.h"
+
+enum { CLIENT_TICK_MS = 100, CLIENT_HEALTH_BYTES = 1024, CLIENT_PROBLEM_BYTES = 640 };
+
+/* Of all that went wrong with the members, the most telling is shown: the last in this list. */
+enum problem_kind {
+    PROBLEM_NONE = 0,
+    PROBLEM_UNREACHABLE,
+    PROBLEM_NOT_SERVED, /* by a member that has answered */
+    PROBLEM_KEY,
+    PROBLEM_LOCAL,
+};
+
+struct problem {
+    enum problem_kind kind;
+    char text[CLIENT_PROBLEM_BYTES];
+};
+
+enum uplink_state {
+    UPLINK_DOWN = 0,
+    UPLINK_RESOLVING,
+    UPLINK_CONNECTING,
+    UPLINK_WELCOMED,
+    UPLINK_CONFIRMED, /* a barrier has passed on this connection, and all before it is applied */
+};
+
+struct uplink {
+    enum uplink_state state;
+    char address[RAFT_ADDRESS_BYTES]; /* of this attempt, or the last */
+    struct socket_lookup *lookup;
+    struct link *link;
+    uint32_t silent_ms;
+    uint32_t wait_ms; /* until the next attempt */
+
+    struct array untried; /* the addresses left in this round */
+    bool in_round;
+    uint32_t failed_rounds; /* in a row */
+    uint32_t nth_key;
+    uint64_t keys_version;
+    uint8_t key_id[KEY_ID_BYTES];
+    uint8_t revoked_id[KEY_ID_BYTES];
+
+    struct problem problem;
+    struct problem of_round;
+    enum problem_kind reported;
+    uint64_t reported_us;
+    uint64_t connections;
+};
+
+struct inflow {
+    struct feed_item item; /* that is arriving, unless `received` is its size */
+    uint64_t received;
+    struct buf *record;
+    struct list held; /* jobs */
+    size_t held_bytes;
+    uint32_t held_ms;
+    bool corrupt; /* the replica, until a copy replaces it */
+    uint32_t saved_ms_ago;
+    uint64_t copies;
+    uint64_t records;
+};
+
+enum { BARRIERS_TIMED = 64 };
+
+struct client_barriers {
+    struct queue waiting;   /* by `index`, the token that passes them */
+    struct queue repairing; /* for a sound replica */
+    uint64_t sent;          /* the last token */
+    uint64_t urgent;        /* the last one for which a request waits */
+    uint64_t passed;
+    uint64_t sent_us[BARRIERS_TIMED]; /* by token; CLOCK_BOOTTIME */
+    uint32_t idle_ms;                 /* since one was sent */
+    uint32_t stalled_ms;              /* without a connection, or waiting in vain */
+    uint64_t current_us;              /* when the last one that passed was sent; 0: none has */
+};
+
+struct client {
+    const struct node_options *options;
+    char *why;
+    uint64_t started_us;
+    int lock_fd;
+    struct cache_notes notes;
+
+    uv_loop_t loop;
+    pthread_t loop_thread;
+    struct inbox inbox;
+    struct inbox_item stop;
+    uv_prepare_t iteration_end;
+    uv_timer_t ticker;
+    uint64_t alive_us; /* when the service manager was last told */
+    bool closing;
+
+    struct store *store;
+    struct history *history;
+    struct replica *replica;
+    struct backend backend;
+    struct mount *_Atomic mount;
+    struct uplink uplink;
+    struct inflow inflow;
+    struct client_barriers barriers;
+    char health[CLIENT_HEALTH_BYTES]; /* as pollers were last told */
+
+    atomic_bool may_mount;       /* waiting longer for the members is of no use */
+    atomic_bool corruption_seen; /* by a query */
+    atomic_bool starts_over;     /* with an empty store */
+};
+
+static inline bool client_has_replica(const struct client *c)
+{
+    return store_applied_index(c->store) > 0;
+}
+
+/* ---- uplink.c ---- */
+
+void uplink_tick(struct client *c);
+void uplink_close(struct client *c);
+
+/* Where to append a message, which leaves at the end of the iteration; NULL: not connected. */
+struct array *uplink_out(struct client *c);
+void uplink_flush(struct client *c);
+
+/* A barrier has passed, and all before it is applied. */
+void uplink_confirm(struct client *c);
+
+/* Gives up the connection, if there is one, and tries the next member. */
+void uplink_fail(struct client *c, enum problem_kind kind, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+
+/* ---- inflow.c ---- */
+
+void inflow_open(struct client *c);
+void inflow_close(struct client *c);
+void inflow_tick(struct client *c);
+
+/* ITEM, DATA or PASSED. False: it is malformed or out of place. */
+bool inflow_receive(struct client *c, uint8_t type, struct bytes_reader *body);
+
+/* The connection has ended: drops what is incomplete or held back. */
+void inflow_reset(struct client *c);
+
+/* The replica's position, for HELLO. False: jobs are pending, so it is not known yet. */
+bool inflow_position(struct client *c, struct feed_position *position);
+
+bool inflow_is_full(const struct client *c);
+void inflow_check_corruption(struct client *c);
+void inflow_save_notes(struct client *c);
+
+/* ---- backend.c ---- */
+
+struct backend client_backend(struct client *c);
+void client_barriers_init(struct client_barriers *b);
+void client_barriers_tick(struct client *c);
+
+/* Sends BARRIER if a request waits for one; with `anyway`, as a heartbeat too. */
+void client_barriers_send(struct client *c, bool anyway);
+void client_barriers_pass(struct client *c, uint64_t token);
+void client_barriers_repaired(struct client *c);
+
+/* ---- status.c ---- */
+
+/* How long ago the replica was known to be current; -1: unknown. */
+int64_t client_age_ms(const struct client *c);
+
+void client_health(struct client *c, char out[CLIENT_HEALTH_BYTES]);
+size_t client_status_text(struct client *c, char *out, size_t out_bytes);
+size_t client_leader_text(const struct client *c, char *out, size_t out_bytes);
+size_t client_metrics_text(struct client *c, const struct op_stats *fuse, char *out,
+                           size_t out_bytes);
+
+#endif

@@ -1,0 +1,281 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * inflow.c - turns the member's items into jobs for the apply thread, and acts on their results.
+ *
+ * With consistency=local, an item that leaves a file half rewritten is *held back* until the item
+ * that completes it, or an outage could freeze half a value. A writer that takes long cannot stop
+ * the replica, though: after HOLD_MS, all that is held is applied.
+ */
+#include <stdio.h>
+
+#include "base/clock.h"
+#include "base/report.h"
+#include "client/client_state.h"
+#include "fuse/special/event_line.h"
+
+enum {
+    HOLD_MS = 2000,
+    HELD_BYTES = 16 * 1024 * 1024,
+    PENDING_BYTES = 2 * 1024 * 1024, /* beyond that the connection is not read */
+    SAVE_MS = 60 * 1000,             /* the age that is shown after a crash is that much too high */
+};
+
+/* ---- The notes ---- */
+
+static void note_age(struct client *c)
+{
+    int64_t age_ms = client_age_ms(c);
+    if (age_ms >= 0)
+        c->notes.current_ns = clock_real_ns() - (uint64_t)age_ms * 1000000;
+}
+
+void inflow_save_notes(struct client *c)
+{
+    if (c->closing || c->notes.welcome.cluster == 0)
+        return;
+    note_age(c);
+    c->inflow.saved_ms_ago = 0;
+    replica_add(c->replica, job_new(JOB_NOTES, 0, cache_dir_encode(&c->notes)));
+}
+
+/* ---- Holding back ---- */
+
+static bool is_holding(const struct inflow *in)
+{
+    return !list_is_empty(&in->held);
+}
+
+static struct job *pop_held(struct inflow *in)
+{
+    return list_entry(list_pop_front(&in->held), struct job, link);
+}
+
+/* Until another volume's copy is installed, a crash could leave either. */
+static void disown_if_replaced(struct client *c)
+{
+    struct cache_notes *notes = &c->notes;
+    if (notes->cluster == 0 ||
+        (notes->cluster == notes->welcome.cluster && notes->volume == notes->welcome.volume))
+        return;
+    report_warn("%s has a replica of another %s: replacing it", c->options->data_dir,
+                notes->cluster == notes->welcome.cluster ? "volume" : "cluster");
+    notes->cluster = 0;
+    inflow_save_notes(c);
+}
+
+static void release(struct client *c)
+{
+    struct inflow *in = &c->inflow;
+    for (struct job *job; (job = pop_held(in));) {
+        if (job->kind == JOB_INSTALL)
+            disown_if_replaced(c);
+        replica_add(c->replica, job);
+    }
+    in->held_bytes = in->held_ms = 0;
+}
+
+static void hold(struct inflow *in, struct job *job)
+{
+    list_push_back(&in->held, &job->link);
+    in->held_bytes += sizeof(*job) + (job->data ? job->data->bytes : 0);
+}
+
+static void add_item(struct client *c, struct job *job)
+{
+    struct inflow *in = &c->inflow;
+    hold(in, job);
+    if (!in->item.partial || !c->options->local_reads || in->held_bytes > HELD_BYTES ||
+        c->barriers.urgent > c->barriers.passed)
+        release(c);
+}
+
+/* ---- Receiving ---- */
+
+static bool take_item(struct client *c, struct bytes_reader *body)
+{
+    struct inflow *in = &c->inflow;
+    struct feed_item item;
+    if (in->received < in->item.bytes || !feed_get_item(body, &item))
+        return false;
+    in->item = item;
+    in->received = 0;
+    if (item.is_copy)
+        release(c); /* its pieces would overwrite a copy that is held */
+    else
+        in->record = buf_new((uint32_t)item.bytes);
+    return true;
+}
+
+static bool take_data(struct client *c, struct bytes_reader *body)
+{
+    struct inflow *in = &c->inflow;
+    size_t bytes = bytes_left(body);
+    if (bytes == 0 || bytes > in->item.bytes - in->received)
+        return false;
+    if (in->item.is_copy)
+        replica_add(c->replica,
+                    job_new(JOB_PIECE, in->received, buf_copy(body->at, (uint32_t)bytes)));
+    else
+        memcpy(in->record->data + in->received, body->at, bytes);
+    in->received += bytes;
+    if (in->received < in->item.bytes)
+        return true;
+    add_item(c, job_new(in->item.is_copy ? JOB_INSTALL : JOB_RECORD, in->item.index, in->record));
+    in->record = NULL;
+    return true;
+}
+
+static bool take_passed(struct client *c, struct bytes_reader *body)
+{
+    struct inflow *in = &c->inflow;
+    uint64_t token;
+    if (!feed_get_passed(body, &token) || token > c->barriers.sent)
+        return false;
+    if (is_holding(in))
+        hold(in, job_new(JOB_PASSED, token, NULL));
+    else if (replica_pending_bytes(c->replica))
+        replica_add(c->replica, job_new(JOB_PASSED, token, NULL));
+    else
+        client_barriers_pass(c, token);
+    if (is_holding(in) && c->barriers.urgent > c->barriers.passed)
+        release(c);
+    return true;
+}
+
+bool inflow_receive(struct client *c, uint8_t type, struct bytes_reader *body)
+{
+    if (type == FEED_ITEM)
+        return take_item(c, body);
+    return type == FEED_DATA ? take_data(c, body) : take_passed(c, body);
+}
+
+void inflow_reset(struct client *c)
+{
+    struct inflow *in = &c->inflow;
+    for (struct job *job; (job = pop_held(in));)
+        job_free(job);
+    buf_unref(in->record);
+    in->record = NULL;
+    in->item.bytes = in->received = in->held_bytes = in->held_ms = 0;
+}
+
+bool inflow_is_full(const struct client *c)
+{
+    return replica_pending_bytes(c->replica) > PENDING_BYTES;
+}
+
+bool inflow_position(struct client *c, struct feed_position *position)
+{
+    if (replica_pending_bytes(c->replica))
+        return false;
+    replica_resume(c->replica);
+    *position = (struct feed_position){0};
+    if (c->notes.cluster && !c->inflow.corrupt)
+        *position = (struct feed_position){c->notes.cluster, c->notes.volume,
+                                           store_applied_index(c->store)};
+    return true;
+}
+
+/* ---- Results ---- */
+
+static void note_corruption(struct client *c)
+{
+    c->inflow.corrupt = true;
+    c->notes.cluster = 0;
+    uplink_fail(c, PROBLEM_LOCAL,
+                "%s/store.db is corrupt: fetching the volume again. Check this machine's disk",
+                c->options->data_dir);
+}
+
+void inflow_check_corruption(struct client *c)
+{
+    if (atomic_exchange(&c->corruption_seen, false) && !c->inflow.corrupt)
+        note_corruption(c);
+}
+
+/* No other member is dialled while a job is pending, so the copy is of the last WELCOME. */
+static void on_installed(struct client *c)
+{
+    bool was_unknown = c->notes.cluster == 0;
+    c->inflow.copies++;
+    c->inflow.corrupt = false;
+    c->corruption_seen = false;
+    c->notes.cluster = c->notes.welcome.cluster;
+    c->notes.volume = c->notes.welcome.volume;
+    if (was_unknown)
+        inflow_save_notes(c);
+    if (c->mount) {
+        mount_snapshot_installed(c->mount);
+        (was_unknown ? mount_events_rewound : mount_events_missed)(c->mount);
+    }
+    client_barriers_repaired(c);
+}
+
+static void on_replayed(struct client *c, const struct store_event *events)
+{
+    c->inflow.records++;
+    for (const struct store_event *e = events; e && c->mount && store_events_from(c->store);
+         e = e->next) {
+        const struct feed_member *member = feed_find_member(&c->notes.view, e->node);
+        mount_event(c->mount, event_line_of_change(e, member ? member->name : "-"));
+    }
+}
+
+static void on_failed(struct client *c, const struct job *job)
+{
+    if (job->status == -ECANCELED || c->closing)
+        return;
+    if (job->kind != JOB_INSTALL && (job->status == -EUCLEAN || job->status == -EBADMSG))
+        note_corruption(c);
+    else
+        uplink_fail(c, PROBLEM_LOCAL, "cannot update the replica in %s: %s. Check that disk",
+                    c->options->data_dir, strerror(-job->status));
+}
+
+static void on_done(void *ctx, struct job *job)
+{
+    struct client *c = ctx;
+    if (job->status < 0)
+        on_failed(c, job);
+    else if (job->kind == JOB_INSTALL)
+        on_installed(c);
+    else if (job->kind == JOB_RECORD)
+        on_replayed(c, job->result.events);
+    else if (job->kind == JOB_PASSED)
+        client_barriers_pass(c, job->number);
+}
+
+/* ---- Time, start and end ---- */
+
+void inflow_tick(struct client *c)
+{
+    struct inflow *in = &c->inflow;
+    inflow_check_corruption(c);
+    in->held_ms += is_holding(in) ? CLIENT_TICK_MS : 0;
+    if (in->held_ms >= HOLD_MS && c->uplink.silent_ms < HOLD_MS - FEED_HEARTBEAT_MS / 2)
+        release(c);
+    in->saved_ms_ago += CLIENT_TICK_MS;
+    if (in->saved_ms_ago >= SAVE_MS && c->uplink.state == UPLINK_CONFIRMED)
+        inflow_save_notes(c);
+}
+
+void inflow_open(struct client *c)
+{
+    list_init(&c->inflow.held);
+    c->replica = replica_open(&(struct replica_options){.store = c->store,
+                                                        .dir = c->options->data_dir,
+                                                        .inbox = &c->inbox,
+                                                        .ctx = c,
+                                                        .done = on_done});
+}
+
+void inflow_close(struct client *c)
+{
+    replica_close(c->replica);
+    if (c->notes.welcome.cluster == 0 || c->starts_over || store_sync(c->store) < 0)
+        return;
+    note_age(c);
+    struct buf *encoded = cache_dir_encode(&c->notes);
+    (void)cache_dir_save(c->options->data_dir, encoded); /* or the next start finds older notes */
+    buf_unref(encoded);
+}

@@ -1,0 +1,238 @@
+/* SPDX-License-Identifier: MIT */
+#include "client/replica.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/map.h"
+#include "base/thread.h"
+#include "client/cache_dir.h"
+#include "store/fleet.h"
+#include "store/snapshot/install.h"
+
+enum {
+    BATCH_JOBS = 256,
+    RECLAIM_RETRY_US = 1000 * 1000,
+};
+
+struct replica {
+    struct replica_options options;
+    char incoming[PATH_MAX];
+    pthread_t thread;
+    size_t pending_bytes; /* the loop's */
+
+    pthread_mutex_t lock;
+    pthread_cond_t added;
+    struct list jobs;
+    atomic_bool failed;
+    atomic_bool closing;
+
+    /* The thread's. */
+    int incoming_fd;
+    uint64_t reclaim_us; /* no garbage is freed before */
+};
+
+struct job *job_new(enum job_kind kind, uint64_t number, struct buf *data)
+{
+    struct job *job = memory_alloc(sizeof(*job));
+    *job = (struct job){.kind = kind, .number = number, .data = data};
+    return job;
+}
+
+void job_free(struct job *job)
+{
+    store_free_events(job->result.events);
+    buf_unref(job->data);
+    memory_free(job);
+}
+
+static size_t job_bytes(const struct job *job)
+{
+    return sizeof(*job) + (job->data ? job->data->bytes : 0);
+}
+
+/* ---- The jobs ---- */
+
+static void discard_incoming(struct replica *r)
+{
+    if (r->incoming_fd >= 0)
+        close(r->incoming_fd);
+    r->incoming_fd = -1;
+    unlink(r->incoming);
+}
+
+static int write_piece(struct replica *r, const struct job *job)
+{
+    if (job->number == 0) {
+        discard_incoming(r);
+        r->incoming_fd = open(r->incoming, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+        if (r->incoming_fd < 0)
+            return -errno;
+    }
+    ssize_t written = pwrite(r->incoming_fd, job->data->data, job->data->bytes, (off_t)job->number);
+    return written < 0 ? -errno : (size_t)written < job->data->bytes ? -ENOSPC : 0;
+}
+
+static int install(struct replica *r)
+{
+    uint64_t index, term;
+    int status = store_install(r->options.store, r->incoming, &index, &term);
+    discard_incoming(r);
+    return status;
+}
+
+/* The notes say how current the replica is, which must hold after a power loss too. */
+static int save_notes(struct replica *r, const struct job *job)
+{
+    struct store *store = r->options.store;
+    int status = store_durable_index(store) < store_applied_index(store) ? store_sync(store) : 0;
+    return status < 0 && status != -EBUSY ? status : cache_dir_save(r->options.dir, job->data);
+}
+
+static int replay(struct replica *r, struct job *const *jobs, uint32_t count)
+{
+    struct buf *records[BATCH_JOBS];
+    struct store_result *results = memory_zalloc(count * sizeof(*results));
+    for (uint32_t i = 0; i < count; i++)
+        records[i] = jobs[i]->data;
+    int status = store_replay(r->options.store, records, count, 0, results);
+    for (uint32_t i = 0; i < count && status == 0; i++)
+        jobs[i]->result = results[i];
+    memory_free(results);
+    return status;
+}
+
+static int run_jobs(struct replica *r, struct job *const *jobs, uint32_t count)
+{
+    switch (jobs[0]->kind) {
+    case JOB_PIECE:
+        return write_piece(r, jobs[0]);
+    case JOB_INSTALL:
+        return install(r);
+    case JOB_RECORD:
+        return replay(r, jobs, count);
+    case JOB_NOTES:
+        return save_notes(r, jobs[0]);
+    case JOB_PASSED:
+        break;
+    }
+    return 0;
+}
+
+/* ---- The thread ---- */
+
+static void on_done(struct inbox_item *item)
+{
+    struct job *job = map_entry(item, struct job, item);
+    struct replica *r = job->replica;
+    r->pending_bytes -= job_bytes(job);
+    r->options.done(r->options.ctx, job);
+    job_free(job);
+}
+
+static struct job *first_job(struct replica *r)
+{
+    return list_entry(list_first(&r->jobs), struct job, link);
+}
+
+/* Under the lock, which it gives up meanwhile. */
+static void run_batch(struct replica *r)
+{
+    struct job *jobs[BATCH_JOBS];
+    uint32_t count = 0;
+    do
+        jobs[count++] = list_entry(list_pop_front(&r->jobs), struct job, link);
+    while (count < BATCH_JOBS && jobs[0]->kind == JOB_RECORD && first_job(r) &&
+           first_job(r)->kind == JOB_RECORD);
+    pthread_mutex_unlock(&r->lock);
+    int status = r->failed || r->closing ? -ECANCELED : run_jobs(r, jobs, count);
+    if (status < 0 && !atomic_exchange(&r->failed, true))
+        discard_incoming(r);
+    for (uint32_t i = 0; i < count; i++) {
+        jobs[i]->status = status;
+        jobs[i]->item.deliver = on_done;
+        inbox_put(r->options.inbox, &jobs[i]->item);
+    }
+    pthread_mutex_lock(&r->lock);
+}
+
+/* Likewise. A piece is followed by a rest that is as long. */
+static void reclaim(struct replica *r)
+{
+    pthread_mutex_unlock(&r->lock);
+    uint64_t since_us = clock_mono_us();
+    int status = store_reclaim(r->options.store);
+    uint64_t now_us = clock_mono_us();
+    r->reclaim_us = now_us + (status < 0 ? RECLAIM_RETRY_US : now_us - since_us);
+    pthread_mutex_lock(&r->lock);
+}
+
+static void *run(void *arg)
+{
+    struct replica *r = arg;
+    pthread_mutex_lock(&r->lock);
+    while (first_job(r) || !r->closing) {
+        bool garbage = !r->closing && store_has_garbage(r->options.store);
+        if (garbage && clock_mono_us() >= r->reclaim_us)
+            reclaim(r);
+        else if (first_job(r))
+            run_batch(r);
+        else
+            thread_wait_until(&r->added, &r->lock, garbage ? r->reclaim_us : UINT64_MAX);
+    }
+    pthread_mutex_unlock(&r->lock);
+    return NULL;
+}
+
+/* ---- The loop ---- */
+
+void replica_add(struct replica *r, struct job *job)
+{
+    job->replica = r;
+    r->pending_bytes += job_bytes(job);
+    pthread_mutex_lock(&r->lock);
+    list_push_back(&r->jobs, &job->link);
+    pthread_mutex_unlock(&r->lock);
+    pthread_cond_signal(&r->added);
+}
+
+size_t replica_pending_bytes(const struct replica *r)
+{
+    return r->pending_bytes;
+}
+
+void replica_resume(struct replica *r)
+{
+    assert(r->pending_bytes == 0);
+    r->failed = false;
+}
+
+struct replica *replica_open(const struct replica_options *options)
+{
+    struct replica *r = memory_zalloc(sizeof(*r));
+    r->options = *options;
+    r->incoming_fd = -1;
+    cache_dir_path(options->dir, "incoming.db", r->incoming);
+    list_init(&r->jobs);
+    pthread_mutex_init(&r->lock, NULL);
+    pthread_cond_init(&r->added, NULL);
+    thread_start(&r->thread, "apply", run, r);
+    return r;
+}
+
+void replica_close(struct replica *r)
+{
+    pthread_mutex_lock(&r->lock);
+    r->closing = true;
+    pthread_cond_signal(&r->added);
+    pthread_mutex_unlock(&r->lock);
+    pthread_join(r->thread, NULL);
+    inbox_deliver(r->options.inbox);
+    discard_incoming(r);
+    pthread_cond_destroy(&r->added);
+    pthread_mutex_destroy(&r->lock);
+    memory_free(r);
+}

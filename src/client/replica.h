@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * replica.h - a client's apply thread: does jobs on the data directory, in order, and frees garbage
+ * in between. Records that wait together are replayed in one transaction.
+ *
+ * A job builds on those before it. So after a failure all are cancelled, until replica_resume().
+ *
+ * Thread: the loop's, also for `done`.
+ */
+#ifndef RAFTFS_CLIENT_REPLICA_H
+#define RAFTFS_CLIENT_REPLICA_H
+
+#include "base/inbox.h"
+#include "base/list.h"
+#include "store/store.h"
+
+enum job_kind {
+    JOB_PIECE = 1, /* writes `data` at offset `number` of the incoming copy */
+    JOB_INSTALL,   /* that copy replaces the replica */
+    JOB_RECORD,    /* replays `data` */
+    JOB_NOTES,     /* makes the replica durable, then saves `data` as DIR/client */
+    JOB_PASSED,    /* nothing: all that came before barrier `number` is applied */
+};
+
+struct job {
+    struct list_link link;
+    struct inbox_item item;
+    struct replica *replica;
+    enum job_kind kind;
+    uint64_t number;
+    struct buf *data;
+    int status;                 /* 0, -ECANCELED or another negative errno */
+    struct store_result result; /* of a record; `done` takes its events */
+};
+
+struct replica_options {
+    struct store *store;
+    const char *dir;
+    struct inbox *inbox;
+    void *ctx;
+    void (*done)(void *ctx, struct job *job); /* it is freed afterwards */
+};
+
+/* Takes over the reference to `data`. */
+struct job *job_new(enum job_kind kind, uint64_t number, struct buf *data);
+void job_free(struct job *job);
+
+struct replica *replica_open(const struct replica_options *options);
+
+/* Once the loop has ended: cancels the jobs that have not begun, and delivers the inbox. */
+void replica_close(struct replica *replica);
+
+void replica_add(struct replica *replica, struct job *job);
+
+/* The memory of the jobs that are not done; 0: there are none. */
+size_t replica_pending_bytes(const struct replica *replica);
+
+/* With no job pending. */
+void replica_resume(struct replica *replica);
+
+#endif

@@ -1,0 +1,232 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * status.c - a client's .status, health and metrics. Lines and metrics that a member has too keep
+ * their names, so raftfsctl and alerts work on both.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/build.h"
+#include "base/clock.h"
+#include "base/degraded.h"
+#include "base/misconfig.h"
+#include "base/report.h"
+#include "base/text.h"
+#include "client/client_state.h"
+#include "fuse/request/op_stats.h"
+#include "node/restart/successor.h"
+
+enum { BEHIND_MS = 5000 };
+
+int64_t client_age_ms(const struct client *c)
+{
+    uint64_t now_ns = clock_real_ns(), noted_ns = c->notes.current_ns;
+    if (c->barriers.current_us)
+        return (int64_t)(clock_boot_us() - c->barriers.current_us) / 1000;
+    bool known = client_has_replica(c) && noted_ns && noted_ns <= now_ns;
+    return known ? (int64_t)(now_ns - noted_ns) / 1000000 : -1;
+}
+
+static bool is_connected(const struct client *c)
+{
+    return c->uplink.state >= UPLINK_WELCOMED;
+}
+
+static const char *name_of(const struct client *c)
+{
+    return c->notes.welcome.cluster ? c->notes.welcome.name : c->options->name;
+}
+
+static const struct feed_member *leader_of(const struct client *c)
+{
+    return is_connected(c) ? feed_find_member(&c->notes.view, c->notes.view.leader) : NULL;
+}
+
+/* ---- Health ---- */
+
+static bool add_feed_problem(const struct client *c, struct text *t)
+{
+    const struct uplink *u = &c->uplink;
+    if (u->state == UPLINK_CONFIRMED && c->barriers.stalled_ms < BEHIND_MS)
+        return false;
+    if (u->problem.kind != PROBLEM_NONE)
+        text_add(t, "%s", u->problem.text);
+    else if (is_connected(c))
+        text_add(t, "catching up with %s at %s", c->notes.welcome.member, u->address);
+    else
+        text_add(t, "connecting to %s", c->options->connect);
+    if (!client_has_replica(c))
+        text_add(t, ". Reads fail until the volume has been fetched");
+    else if (c->options->local_reads)
+        text_add(t, ". Serving the last known state: see age_ms");
+    else
+        text_add(t, ". Reads fail meanwhile, except in .raft/local");
+    return true;
+}
+
+void client_health(struct client *c, char out[CLIENT_HEALTH_BYTES])
+{
+    struct text t = {.out = out, .bytes = CLIENT_HEALTH_BYTES};
+    char degraded[DEGRADED_BYTES], setting[MISCONFIG_BYTES];
+    struct mount_stuck stuck = {0};
+    if (c->mount)
+        stuck = mount_stuck(c->mount, clock_mono_us());
+    if (add_feed_problem(c, &t))
+        return;
+    if (misconfig_get(MISCONFIG_KEY_FILE, setting) || misconfig_get(MISCONFIG_CONF_FILE, setting))
+        text_add(&t, "%s", setting);
+    else if (stuck.requests || stuck.notifier_ms)
+        text_add(&t, "%s stuck. Check the disk of %s; if it responds, restart this client",
+                 stuck.requests ? "requests" : "cache invalidation", c->options->data_dir);
+    else if (c->notes.welcome.writes)
+        text_add(&t,
+                 "read-only: the credential %s is rw, but raftfs %s cannot write through a "
+                 "client. Write on a member, and give this client an ro credential",
+                 name_of(c), build_text);
+    else
+        text_add(&t, "%s", degraded_describe(degraded) ? degraded : "ok");
+}
+
+/* ---- .status and .leader ---- */
+
+static void add_cluster(struct text *t, const struct client *c)
+{
+    const struct feed_cluster *view = &c->notes.view;
+    const struct feed_member *leader = leader_of(c);
+    unsigned voters = 0, up = 0;
+    for (uint32_t i = 0; i < view->count; i++) {
+        voters += view->members[i].voter;
+        up += view->members[i].voter && view->members[i].up && is_connected(c);
+    }
+    bool quorum = view->quorum && c->uplink.state == UPLINK_CONFIRMED;
+    text_add(t, "term: %" PRIu64 "\n", view->term);
+    text_add(t, "leader: %s\n", leader ? leader->name : "-");
+    text_add(t, "quorum: %s %u/%u\n", quorum ? "yes" : "no", up, voters);
+}
+
+static void add_members(struct text *t, const struct client *c)
+{
+    const struct feed_member *all = c->notes.view.members, *end = all + c->notes.view.count;
+    for (const struct feed_member *m = all; m < end; m++)
+        text_add(t, "member.%s: %s %s client_addr=%s\n", m->name, m->address,
+                 m->voter ? "voter" : "nonvoter", m->client_address[0] ? m->client_address : "-");
+    for (const struct feed_member *m = all; m < end; m++)
+        text_add(t, "replica.%s: up=%s\n", m->name, m->up && is_connected(c) ? "yes" : "no");
+}
+
+size_t client_status_text(struct client *c, char *out, size_t out_bytes)
+{
+    struct text t = {.out = out, .bytes = out_bytes};
+    struct restart_history restarts = successor_history();
+    struct store_totals totals;
+    char health[CLIENT_HEALTH_BYTES];
+    store_totals(c->store, &totals);
+    client_health(c, health);
+    text_add(&t, "id: %s\n", name_of(c));
+    text_add(&t, "cluster: %016" PRIx64 "\n", c->notes.welcome.cluster);
+    text_add(&t, "version: %s\n", build_text);
+    text_add(&t, "state: client\n");
+    add_cluster(&t, c);
+    text_add(&t, "commit_index: %" PRIu64 "\n", totals.applied_index);
+    text_add(&t, "applied_index: %" PRIu64 "\n", totals.applied_index);
+    text_add(&t, "keys: %" PRIu64 "\n", totals.keys);
+    text_add(&t, "bytes: %" PRIu64 "\n", totals.bytes);
+    text_add(&t, "uptime_ms: %" PRIu64 "\n", (clock_mono_us() - c->started_us) / 1000);
+    text_add(&t, "health: %s\n", health);
+    text_add(&t, "feature_level: %u\n", store_level(c->store));
+    text_add(&t, "credential: %s\n",
+             !c->notes.welcome.cluster ? "-"
+             : c->notes.welcome.writes ? "rw"
+                                       : "ro");
+    text_add(&t, "consistency: %s\n", c->options->local_reads ? "local" : "linearizable");
+    if (is_connected(c))
+        text_add(&t, "connected: %s %s\n", c->notes.welcome.member, c->uplink.address);
+    else
+        text_add(&t, "connected: -\n");
+    text_add(&t, "age_ms: %" PRId64 "\n", client_age_ms(c));
+    text_add(&t, "copies_received: %" PRIu64 "\n", c->inflow.copies);
+    text_add(&t, "records_received: %" PRIu64 "\n", c->inflow.records);
+    text_add(&t, "stored_bytes: %" PRIu64 "\n", store_stored_bytes(c->store));
+    text_add(&t, "pid: %" PRIu64 "\n", restarts.pid);
+    text_add(&t, "pid_start_ticks: %" PRIu64 "\n", restarts.pid_start_ticks);
+    text_add(&t, "restarts: %" PRIu64 "\n", restarts.restarts);
+    text_add(&t, "restart_failures: %" PRIu64 "\n", restarts.failures);
+    text_add(&t, "restart_error: %s\n", restarts.error[0] ? restarts.error : "-");
+    add_members(&t, c);
+    return t.used;
+}
+
+size_t client_leader_text(const struct client *c, char *out, size_t out_bytes)
+{
+    struct text t = {.out = out, .bytes = out_bytes};
+    const struct feed_member *leader = leader_of(c);
+    if (leader)
+        text_add(&t, "%s %s\n", leader->name, leader->address);
+    return t.used;
+}
+
+/* ---- .raft/metrics ---- */
+
+struct page {
+    struct text text;
+    char labels[FEED_NAME_BYTES + 64];
+};
+
+static void add_head(struct page *p, const char *name, const char *help)
+{
+    text_add(&p->text, "# HELP raftfs_%s %s\n# TYPE raftfs_%s %s\n", name, help, name,
+             strstr(name, "_total") ? "counter" : "gauge");
+}
+
+static void add_metric(struct page *p, const char *name, const char *help, double value)
+{
+    add_head(p, name, help);
+    text_add(&p->text, "raftfs_%s{%s} %.15g\n", name, p->labels, value);
+}
+
+static void add_labelled(struct page *p, const char *name, const char *label, const char *is,
+                         uint64_t value)
+{
+    text_add(&p->text, "raftfs_%s{%s,%s=\"%s\"} %" PRIu64 "\n", name, p->labels, label, is, value);
+}
+
+/* Machines share credentials, so `node` is the name of -id, or the host's. */
+size_t client_metrics_text(struct client *c, const struct op_stats *fuse, char *out,
+                           size_t out_bytes)
+{
+    struct page p = {.text = {.out = out, .bytes = out_bytes}};
+    struct report_counts logged = report_counts();
+    char health[CLIENT_HEALTH_BYTES];
+    int64_t age_ms = client_age_ms(c);
+    client_health(c, health);
+    snprintf(p.labels, sizeof(p.labels), "cluster=\"%016" PRIx64 "\",node=\"%s\"",
+             c->notes.welcome.cluster, c->options->name);
+    add_head(&p, "client_info", "Version of the client's daemon.");
+    add_labelled(&p, "client_info", "version", build_text, 1);
+    add_metric(&p, "uptime_seconds", "Time since the node started.",
+               (double)(clock_mono_us() - c->started_us) / 1e6);
+    add_metric(&p, "healthy", "Whether the health line of .status says ok.",
+               strcmp(health, "ok") == 0);
+    add_metric(&p, "client_connected", "Whether a member with a quorum feeds this client.",
+               c->uplink.state == UPLINK_CONFIRMED);
+    if (age_ms >= 0)
+        add_metric(&p, "client_age_seconds", "Time since the replica was known to be current.",
+                   (double)age_ms / 1000);
+    add_metric(&p, "client_applied_index", "The log index whose state the replica has.",
+               (double)store_applied_index(c->store));
+    add_metric(&p, "client_connections_total", "Connections that a member has accepted.",
+               (double)c->uplink.connections);
+    add_metric(&p, "client_copies_total", "Copies of the volume that were installed.",
+               (double)c->inflow.copies);
+    add_metric(&p, "client_records_total", "Changes of the volume that were replayed.",
+               (double)c->inflow.records);
+    add_head(&p, "messages_total", "Warnings and errors that the daemon has logged.");
+    add_labelled(&p, "messages_total", "priority", "warning", logged.warnings);
+    add_labelled(&p, "messages_total", "priority", "error", logged.errors);
+    add_head(&p, "fuse_failures_total",
+             "File operations that failed because of the cluster or a disk.");
+    for (int i = 0; i < OP_STATS_FAILURES; i++)
+        add_labelled(&p, "fuse_failures_total", "error",
+                     op_stats_failure_name((enum op_stats_failure)i), fuse->failures[i]);
+    return p.text.used;
+}

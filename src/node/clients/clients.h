@@ -1,0 +1,63 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * clients.h - a member's service for clients (-client-addr): the node's side of it.
+ *
+ * Clients are served by a thread with an event loop of its own (server.h), since a message to each
+ * of a thousand sockets would hold up commits. Everything reaches it through its inbox, in order:
+ *
+ *     the applying thread --changes of volumes and credentials-->
+ *     the node's loop     --the members and the leader---------->   the server
+ *     the node's loop     <--"a barrier, please"-- --"passed"--->
+ *
+ * The store reports a change before the node counts it as applied. So "passed" comes after all the
+ * changes that the barrier covers. One barrier at a time serves all clients that have asked.
+ *
+ * Nothing here waits for the server. A node without -client-addr has none of this.
+ */
+#ifndef RAFTFS_NODE_CLIENTS_CLIENTS_H
+#define RAFTFS_NODE_CLIENTS_CLIENTS_H
+
+#include "raft/net/net.h"
+#include "store/fleet.h"
+
+struct clients;
+struct node;
+struct node_options;
+
+/* ---- The main thread, in this order ---- */
+
+/* Where clients reach a node with these options; empty if it serves none. */
+void clients_advertised(const struct node_options *options, char out[RAFT_ADDRESS_BYTES]);
+
+/* Listens, and sets node->clients; before the store is opened. 0, or a negative errno with why. */
+int clients_open(struct node *node);
+
+/* Just before the node's loop starts, and before it stops. */
+void clients_start(struct clients *clients);
+void clients_stop(struct clients *clients);
+
+/* Once nothing is applied any more, and before the barriers are closed. */
+void clients_close(struct clients *clients);
+
+/* ---- The applying thread (store_options) ---- */
+
+void clients_volume_changed(struct clients *clients, const struct store_volume_change *change);
+void clients_credentials_changed(struct clients *clients);
+void clients_tree_replaced(struct clients *clients);
+
+/* ---- The node's loop ---- */
+
+/* The members, their addresses or the leader may have changed. */
+void clients_cluster_changed(struct clients *clients);
+
+/* The text of .raft/connections: a line for each client that is connected to this member. */
+size_t clients_text(struct clients *clients, char *out, size_t out_bytes);
+
+struct clients_counts {
+    uint64_t connected;
+    uint64_t refused; /* connections, for a wrong key, bad input or a limit */
+    uint64_t copies;  /* made */
+};
+struct clients_counts clients_counts(struct clients *clients);
+
+#endif

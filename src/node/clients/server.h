@@ -1,0 +1,247 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * server.h - the thread that serves clients, as its own files see it.
+ *
+ *     server.c        the loop, the listener, barrier rounds, timers
+ *     credentials.c   a cache of the store's credentials
+ *     connection.c    one client: what it may send, and what it is sent next
+ *     volumes.c       each volume's recent records
+ *     copies.c        copies of volumes, for clients that those records cannot bring up to date
+ *
+ * No client has a queue. A connection has a position in its volume, and takes the next bytes from
+ * the shared records or a shared copy whenever its socket has room. So a slow client costs no
+ * memory: it falls behind the records, and then needs a copy.
+ *
+ * Handlers only note what there is to do. The end of each loop iteration first reloads the
+ * credentials if they have changed, and then sends, so nothing follows a revocation.
+ *
+ * Deadlines count ticks, so the time for which this thread was paused is not held against clients.
+ * The thread may wait for the disk; its clients then move to another member.
+ */
+#ifndef RAFTFS_NODE_CLIENTS_SERVER_H
+#define RAFTFS_NODE_CLIENTS_SERVER_H
+
+#include "base/inbox.h"
+#include "base/list.h"
+#include "base/map.h"
+#include "feed/link.h"
+#include "store/fleet.h"
+
+enum {
+    SERVER_TICK_MS = 100,
+    SERVER_CLIENTS = 4096,
+    SERVER_HANDSHAKES = 1024,                /* connections that have not said HELLO yet */
+    SERVER_RECORDS_BYTES = 32 * 1024 * 1024, /* of all volumes together */
+};
+
+#define SERVER_TICKS(ms) ((uint64_t)(ms) / SERVER_TICK_MS)
+
+struct credential {
+    struct map_link by_id;
+    struct map_link by_key;
+    struct key key;
+    char name[FEED_NAME_BYTES];
+    bool writes;
+    struct volume *volume;
+    struct list connections;
+    uint32_t connection_count;
+    uint64_t listed; /* the last reload that found it */
+};
+
+struct record {
+    struct list_link link; /* in server->records, oldest first */
+    struct volume *volume;
+    struct feed_item item;
+    struct buf *data;
+};
+
+/* An unlinked file. */
+struct copy {
+    struct list_link link; /* in volume->copies, oldest first */
+    struct feed_item item;
+    int fd;
+    uint32_t readers;
+    uint64_t used_tick;
+};
+
+/* One that has credentials. */
+struct volume {
+    struct map_link link;
+    uint64_t changed; /* the index of its last change */
+    uint64_t listed;
+    struct list connections;
+    struct list_link dirty; /* in server->dirty: its connections have not been told */
+
+    struct array records; /* pointers, by index */
+    size_t first_record;  /* those before it are gone */
+
+    struct list copies;
+    struct list_link wanted; /* in server->wanted */
+};
+
+enum barrier_state { BARRIER_NONE = 0, BARRIER_ASKED, BARRIER_IN_ROUND, BARRIER_PASSED };
+
+struct connection {
+    struct link link;
+    struct server *server;
+    struct list_link of_server; /* in `handshakes`, oldest first, or in `clients` */
+    struct list_link runnable;
+    char remote[RAFT_ADDRESS_BYTES];
+    uint64_t heard_tick; /* the last message, or the accept */
+    uint64_t moved_tick; /* the last time that it was not blocked */
+    uint32_t unanswered; /* messages, in this second */
+
+    /* From HELLO on. */
+    struct credential *credential;
+    struct list_link of_credential;
+    struct list_link of_volume;
+    char build[FEED_BUILD_BYTES];
+    uint32_t level;
+    uint64_t claimed_index; /* in HELLO; 0 once a barrier has confirmed it */
+    uint64_t applied_index; /* as it says */
+    uint64_t cluster_version;
+
+    uint64_t position;     /* the index that it has after the items that were sent whole */
+    uint64_t needs_copy;   /* it waits for a copy with at least this index; 0: it does not */
+    struct feed_item item; /* on its way, unless `sent` is its size */
+    uint64_t sent;
+    struct copy *copy; /* if that is one */
+
+    enum barrier_state barrier;
+    struct list_link of_round; /* in `asking` or `round` */
+    struct feed_barrier asked; /* the newest */
+    uint64_t token;            /* that is in the round, or has passed */
+    uint64_t pass_at;          /* the position from which it is answered */
+};
+
+struct server {
+    struct store *store;
+    char member[RAFT_NAME_BYTES];
+    char *copy_path;
+    void *ctx;
+    void (*ask_barrier)(void *ctx); /* server_barrier_done() follows */
+
+    uv_loop_t loop;
+    struct inbox inbox;
+    int listener;
+    uv_poll_t accepting;
+    uv_prepare_t iteration_end;
+    uv_idle_t rerun;
+    uv_timer_t ticker;
+    uv_timer_t batch; /* active: changes wait to be pushed together */
+    uint64_t tick;
+    bool stopping;
+
+    struct list handshakes;
+    struct list clients;
+    struct list runnable;
+    uint32_t handshake_count;
+    uint32_t most_clients;
+    uint64_t reported_us;
+
+    uint64_t cluster;
+    struct array cluster_message;
+    uint64_t cluster_version;
+
+    struct map credentials;
+    struct map keys;
+    struct map volumes;
+    uint64_t reloads;
+    bool stale;     /* the credentials are to be reloaded */
+    int load_error; /* nobody is served meanwhile */
+
+    struct list dirty;
+    struct list records;
+    size_t record_bytes;
+
+    struct list wanted; /* volumes, for a copy */
+    struct copying *copying;
+    uv_timer_t rest; /* active: the last copy was too recent */
+
+    struct list asking;
+    struct list round;
+    bool round_is_due;
+    enum { ROUND_NONE = 0, ROUND_ASKED, ROUND_PASSED } round_state;
+    uint64_t round_index;
+
+    /* For other threads. */
+    bool text_is_stale;
+    pthread_mutex_t text_lock;
+    struct buf *text;
+    _Atomic(uint32_t) client_count;
+    _Atomic(uint64_t) refusals;
+    _Atomic(uint64_t) copies_made;
+};
+
+/* ---- server.c ---- */
+
+/* The main thread; the fields up to `ask_barrier` are set by the time that the server runs. */
+void server_init(struct server *s, int listener);
+void server_free(struct server *s);
+
+/* The thread, until server_stop(). */
+void *server_run(void *server);
+void server_stop(struct server *s);
+
+/* Takes over a CLUSTER message. */
+void server_set_cluster(struct server *s, uint64_t cluster, struct array message);
+void server_barrier_done(struct server *s, int status, uint64_t index);
+
+/* connection_pump() follows in this iteration. */
+void server_schedule(struct connection *c);
+
+/* Why it serves nobody now, or NULL. */
+const char *server_unavailable(const struct server *s);
+
+/* ---- credentials.c ---- */
+
+/* Also the volumes' last changes. Ends the connections of credentials that are gone. */
+void known_credentials_reload(struct server *s);
+void known_credentials_free(struct server *s);
+
+struct credential *known_credentials_find(const struct server *s,
+                                          const uint8_t key_id[KEY_ID_BYTES]);
+
+/* The one with the most connections; there must be some. */
+struct credential *known_credentials_busiest(const struct server *s);
+
+/* ---- connection.c ---- */
+
+void connection_accept(struct server *s, int fd, const char *remote);
+void connection_pump(struct connection *c);
+void connection_tick(struct connection *c);
+void connection_pass(struct connection *c, uint64_t read_index);
+void connection_end(struct connection *c);
+
+/* Tells the client why, if it can be told, and closes. */
+void connection_refuse(struct connection *c, enum feed_reason reason, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+
+/* ---- volumes.c ---- */
+
+struct volume *served_volumes_find(const struct server *s, uint32_t id);
+struct volume *served_volumes_add(struct server *s, uint32_t id);
+void served_volumes_remove(struct server *s, struct volume *v); /* without connections */
+
+/* Takes over the record's reference. */
+void served_volumes_note_change(struct server *s, const struct store_volume_change *change);
+void served_volumes_advance(struct server *s, struct volume *v, uint64_t changed);
+void served_volumes_drop_records(struct server *s);
+
+/* The record that applies to a replica at this index; NULL: there is none. */
+const struct record *served_volumes_next_record(const struct volume *v, uint64_t position);
+
+/* ---- copies.c ---- */
+
+/* A copy for this connection, until copies_release(); NULL: it is scheduled once there is one. */
+struct copy *copies_take(struct connection *c);
+void copies_release(struct server *s, struct volume *v, struct copy *copy);
+
+/* Starts the next copy, if one is wanted. */
+void copies_pump(struct server *s);
+
+/* Frees those that nobody reads: after a while, or `now`. */
+void copies_expire(struct server *s, struct volume *v, bool now);
+void copies_cancel(struct server *s);
+
+#endif

@@ -1,0 +1,175 @@
+# SPDX-License-Identifier: MIT
+"""Clients whose members fail."""
+import errno
+import itertools
+import os
+import shutil
+import subprocess
+import threading
+import time
+
+import pytest
+
+from cluster import PATIENCE_S, write_until_done
+from commands import CTL
+from linearizable import Op, violation
+from mock_client import MockClient
+from restarts import eventually
+
+
+def wait_addresses(client, fleet):
+    client.wait("all addresses", lambda s: all(
+        s.get(f"member.{n.name}", "").endswith(f"client_addr={n.client_address}") for n in fleet.nodes))
+
+
+def test_reads_are_linearizable_while_members_fail(fleet):
+    fleet.start(3)
+    key = fleet.volume("v")
+    fleet.nodes[0].write("v/key", "initial")
+    clients = [fleet.client(key, [node], ["-o", "consistency=linearizable"]) for node in fleet.nodes[:2]]
+    for client in clients:
+        wait_addresses(client, fleet)
+    ops, numbers, lock, done = [], itertools.count(), threading.Lock(), threading.Event()
+    writers = list(fleet.nodes)
+
+    def attempt(op, call):
+        try:
+            op.value = call() or op.value
+            op.ret = time.monotonic()
+        except OSError as e:
+            assert e.errno in (errno.ETIMEDOUT, errno.EROFS), e
+        if op.ret or op.kind == "write":
+            ops.append(op)
+
+    def write():
+        while not done.wait(0.02):
+            with lock:
+                value = f"value {next(numbers)}"
+                node = writers[len(ops) % len(writers)]
+                attempt(Op("write", value, time.monotonic()), lambda: node.write("v/key", value))
+
+    def read(client):
+        while not done.wait(0.01):
+            attempt(Op("read", None, time.monotonic(), who=client.name), lambda: client.read("key"))
+
+    def await_progress():
+        since = len(ops)
+        eventually("new values on both clients", lambda: all(
+            len({op.value for op in ops[since:] if op.who == client.name}) >= 5 for client in clients))
+
+    threads = [threading.Thread(target=write), *(threading.Thread(target=read, args=[c]) for c in clients)]
+    for thread in threads:
+        thread.start()
+    try:
+        await_progress()
+        for client, fail, mend in (clients[0], "kill", "restart"), (clients[1], "pause", "resume"):
+            member = fleet.member_of(client)
+            with lock:
+                writers.remove(member)
+            getattr(member, fail)()
+            await_progress()
+            assert fleet.member_of(client) is not member
+            getattr(member, mend)()
+            fleet.wait_whole()
+            writers.append(member)
+            await_progress()
+    finally:
+        done.set()
+        for thread in threads:
+            thread.join()
+    assert violation(ops, "initial") is None
+
+
+def test_an_outage_with_a_restart_of_the_client(fleet):
+    fleet.start(3)
+    first, second, third = fleet.nodes
+    key = fleet.volume("v")
+    first.write("v/key", "old")
+    local = fleet.client(key, [first])
+    current = fleet.client(key, [first], ["-o", "consistency=linearizable,timeout=1"])
+    wait_addresses(local, fleet)
+
+    second.kill()
+    third.kill()
+    local.wait_health("has no quorum")
+    current.wait_health("Reads fail")
+    with pytest.raises(TimeoutError):
+        current.read("key")
+    assert local.read("key") == current.read(".raft/local/key") == "old"
+
+    first.kill()
+    local.kill()
+    local.restart()
+    assert local.read("key") == "old" and os.listdir(local.mount) == ["key"]
+    assert "Serving the last known state" in local.wait_health("cannot connect")
+    status = local.status()
+    assert int(status["age_ms"]) > 1000 and status["quorum"] == "no 0/3" and status["id"] == "v"
+    assert subprocess.run([CTL, "-m", local.mount, "wait"], timeout=PATIENCE_S).returncode == 0
+
+    second.restart()  # it was told only of the first
+    third.restart()
+    write_until_done(second, "v/key", "new")
+    local.wait_value("key", "new")
+    assert fleet.member_of(local) is not first
+    assert local.count("copies") == 0
+
+
+def test_half_a_value_is_held_back(fleet):
+    """The member dies while a file is being rewritten, and its local client keeps the old value."""
+    fleet.start(1)
+    (member,) = fleet.nodes
+    key = fleet.volume("v")
+    member.write("v/key", "old")
+    client = fleet.client(key)
+    with MockClient(member.client_address, key) as witness:
+        witness.greet()
+        started = time.monotonic()
+        fd = os.open(member.path("v/key"), os.O_WRONLY | os.O_TRUNC)
+        os.write(fd, b"half")
+        witness.catch_up()
+        member.kill()
+        in_time = time.monotonic() - started < 0.2  # or the rewrite has ended, as a stream
+    with pytest.raises(OSError):
+        os.close(fd)
+    client.wait_health("Serving the last known state")
+    assert client.read("key") in (["old"] if in_time else ["old", "half"])
+
+
+def test_a_cluster_that_was_restored_replaces_the_replica(fleet):
+    fleet.start(1)
+    (member,) = fleet.nodes
+    key = fleet.volume("v")
+    member.write("v/key", "in the backup")
+    fleet.ctl("backup", f"{fleet.top}/backup.db")
+    member.write("v/key", "lost")
+    client = fleet.client(key)
+    member.stop()
+    shutil.rmtree(member.data)
+    subprocess.run([member.program, "--restore", f"{fleet.top}/backup.db", "-data", member.data,
+                    "-id", member.name, "-addr", member.address],
+                   check=True, capture_output=True, timeout=PATIENCE_S)
+    assert client.read("key") == "lost"
+    member.restart()
+    client.wait_value("key", "in the backup")
+    client.hear("a replica of another cluster")
+    assert client.status()["cluster"] == member.status()["cluster"]
+
+
+def test_a_member_that_installs_a_snapshot_serves_what_it_brought(fleet):
+    fleet.start(3, ["-o", "snapshot=20"])
+    kept, revoked = fleet.volume("kept"), fleet.volume("revoked")
+    leader = fleet.leader()
+    behind = fleet.others(leader)[0]
+    behind.stop()
+    fleet.ctl("client", "remove", "revoked")
+    added = fleet.credential("added", "kept")
+    applied = int(leader.status()["applied_index"])
+    for k in itertools.takewhile(lambda _: leader.metric("first_index") <= applied, itertools.count()):
+        leader.write("kept/key", "x" * 100000 + str(k))
+    behind.restart()
+    fleet.wait_equal()
+    for key in kept, added:
+        assert fleet.client(key, [behind]).read("key") == leader.read("kept/key")
+    client = fleet.new_client(revoked, [behind])
+    client.start(options=["-o", "timeout=0.5"])
+    client.wait_health("has refused the key")

@@ -1,0 +1,159 @@
+# SPDX-License-Identifier: MIT
+"""clients.py - a cluster that serves clients, and real clients of it."""
+import os
+import stat
+import subprocess
+
+from cluster import PATIENCE_S, Cluster, Node, free_port, until_done
+from commands import CTL
+from key_files import new_key, put_keys
+
+
+class Client(Node):
+    def __init__(self, top, name, key, addresses):
+        super().__init__(top, name, ",".join(addresses))
+        self.key_options = put_keys(self, key)
+
+    def argv(self, join=None, options=()):
+        return [self.program, "-f", "-connect", self.address, "-data", self.data, *self.key_options,
+                *options, self.mount]
+
+    def wait_healthy(self):
+        return self.wait("health", lambda s: s["health"] == "ok")
+
+    def wait_health(self, text):
+        return self.wait(text, lambda s: text in s["health"])["health"]
+
+    def wait_value(self, key, value):
+        def has(_):
+            try:
+                return self.read(key) == value
+            except (FileNotFoundError, TimeoutError):
+                return False
+        self.wait(f"{key} = {value[:40]!r}", has)
+
+    def count(self, what):
+        return int(self.status()[f"{what}_received"])
+
+
+class Fleet(Cluster):
+    """`nodes` are the members, each with a `client_address`."""
+
+    def __init__(self, top):
+        super().__init__(top)
+        self.key = new_key()
+        self.clients = []
+
+    def add(self, name=None, address=None, netns=None):
+        node = super().add(name, address, netns)
+        node.client_address = f"127.0.0.1:{free_port()}"
+        node.own_options = [*put_keys(node, self.key), "-client-addr", node.client_address]
+        return node
+
+    def start(self, count, options=()):
+        super().start(count, options)
+        for node in self.nodes:
+            node.wait_level()
+
+    def ctl(self, *args):
+        node = next(n for n in self.nodes if n.process)
+        until_done(lambda: os.listdir(node.mount))
+        r = subprocess.run([CTL, "-m", node.mount, *args], capture_output=True, text=True,
+                           timeout=PATIENCE_S)
+        assert r.returncode == 0, r
+        return r.stdout
+
+    def volume(self, name, access="ro"):
+        """Makes a volume and a credential of that name; returns the key."""
+        self.ctl("volume", "create", name)
+        return self.credential(name, name, access)
+
+    def credential(self, name, volume, access="ro"):
+        key = self.ctl("client", "add", name, volume, access)
+        for node in self.nodes:
+            if node.process:
+                until_done(lambda node=node: os.listdir(node.mount))
+        return key
+
+    def new_client(self, key, members=None):
+        addresses = [node.client_address for node in members or self.nodes]
+        client = Client(self.top, f"client{len(self.clients) + 1}", key, addresses)
+        self.clients.append(client)
+        return client
+
+    def client(self, key, members=None, options=()):
+        client = self.new_client(key, members)
+        client.start(options=options)
+        client.wait_healthy()
+        return client
+
+    def member_of(self, client):
+        name = client.wait_healthy()["connected"].split()[0]
+        return next(node for node in self.nodes if node.name == name)
+
+    def stop_clients(self):
+        for client in self.clients:
+            if client.process:
+                client.resume()
+                client.stop()
+
+    def describe(self):
+        members = self.nodes
+        self.nodes = members + self.clients
+        try:
+            return super().describe()
+        finally:
+            self.nodes = members
+
+    def close(self):
+        self.nodes += self.clients
+        self.clients = []
+        super().close()
+
+
+def tree(root):
+    """All that a program can see of the tree, by path."""
+    found = {}
+
+    def visit(relative):
+        path = os.path.join(root, relative)
+        st = os.lstat(path)
+        attributes = {name: os.getxattr(path, name, follow_symlinks=False)
+                      for name in os.listxattr(path, follow_symlinks=False)}
+        content = None
+        if stat.S_ISREG(st.st_mode):
+            with open(path, "rb") as f:
+                content = f.read()
+        elif stat.S_ISLNK(st.st_mode):
+            content = os.readlink(path)
+        elif stat.S_ISDIR(st.st_mode):
+            content = os.listdir(path)
+            for name in content:
+                visit(os.path.join(relative, name))
+        found[relative] = (st.st_ino if relative else 0, st.st_mode, st.st_uid, st.st_gid, st.st_nlink,
+                           st.st_size, st.st_mtime_ns, st.st_ctime_ns, attributes, content)
+
+    visit("")
+    return found
+
+
+def random_command(rng, txn, prefix):
+    """A line of shell; `prefix` leads from the mount's root to the working directory."""
+    a, b = (rng.choice(["", "d/", "e/", "d/e/"]) + rng.choice("deABC") for _ in range(2))
+    return rng.choice([
+        f"echo {rng.random()} >{a}", f"echo more >>{a}", f"mkdir {a}", f"rm -r {a}", f"mv -T {a} {b}",
+        f"ln {a} {b}", f"ln -sT nowhere/x {a}", f"truncate -s {rng.randrange(300000)} {a}",
+        f"chmod {rng.randrange(8)}55 {a}", f"chown {rng.randrange(3)} {a}", f"touch -d @5 {a}",
+        f"setfattr -n user.{rng.choice('xy')} -v {rng.random()} {a}", f"setfattr -x user.x {a}",
+        f"setfacl -m u:7:rx {a}", f"dd if=/dev/urandom of={a} bs=70001 count=2 seek=1 conv=notrunc",
+        f"fallocate -p -o 5 -l 140000 {a}",
+        f"printf 'put {prefix}{a} x\\nput {prefix}{b} y\\ncommit' >{txn}"])
+
+
+def fails_with(number, call, *arguments):
+    try:
+        call(*arguments)
+    except OSError as e:
+        assert e.errno == number, e
+    else:
+        raise AssertionError(f"{call.__name__}{arguments} does not fail")
