@@ -82,7 +82,7 @@ def traefik(server: Server) -> None:
             return 0
         until(f"{status} for {path}", ask, lambda got: got == status)
 
-    with http.server.HTTPServer(("127.0.0.1", 0), Backend) as backend:
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Backend) as backend:
         threading.Thread(target=backend.serve_forever, daemon=True).start()
         server.put("app/http/services/web/loadbalancer/servers/0/url",
                    f"http://127.0.0.1:{backend.server_port}")

@@ -107,6 +107,8 @@ def run(ours: Client, theirs: Client, rng: random.Random, requests: int) -> coll
     sides, counts = (ours, theirs), collections.Counter[str]()
     entries: list[Entries] = [{}, {}]
     indexes = [0, 0]
+    for side in sides:  # the index of an unused Consul is 1, so index=1 would block there
+        assert side.put("first").json and side.delete("first").json
     for _ in range(requests):
         seed = rng.getrandbits(64)
         generators = [Generator(seed, known) for known in entries]
