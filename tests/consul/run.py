@@ -12,8 +12,8 @@ import sys
 
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "e2e/support"))
 
-import clients  # noqa: E402
 import compare  # noqa: E402
+import programs  # noqa: E402
 from real_consul import consul_cluster, raftfs_cluster, require  # noqa: E402
 
 
@@ -24,9 +24,9 @@ def main() -> None:
     options = parser.parse_args()
     require("consul", "traefik")
     with raftfs_cluster(1) as (ours,):
-        clients.consul_command(ours)
+        programs.consul_command(ours)
         print("ok: consul kv get, put, delete, export and import; consul watch", flush=True)
-        clients.traefik(ours)
+        programs.traefik(ours)
         print("ok: Traefik's Consul provider", flush=True)
         with consul_cluster(1) as (theirs,):
             print(f"comparing {options.requests} requests, --seed {options.seed}", flush=True)

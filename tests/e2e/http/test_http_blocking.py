@@ -5,9 +5,10 @@ import os
 import resource
 import signal
 
+from clients import Fleet
 from cluster import run, until_done
 from transactions import commit
-from web import APP_TOKEN, TOKEN, Reply, until
+from web import APP_TOKEN, TOKEN, Reply, Server, until
 
 
 def send(server, path, index, token=TOKEN, wait="10m"):
@@ -143,6 +144,30 @@ def test_limit_departed_clients_and_revoked_tokens(node, serve):
     assert receive(revoked).status == 403 and receive(kept).values == {"app/key": b"secret"}
     until("umount", lambda: run("umount", node.mount, check=False).returncode == 0)
     assert node.reap() == 0
+
+
+def test_a_clients_mount_serves_its_volume(top):
+    with contextlib.closing(Fleet(top)) as fleet:
+        fleet.start(1, ("-o", "timeout=30"))
+        member = fleet.nodes[0]
+        client = fleet.client(fleet.volume("web"))
+        commit(member.mount, "put outside secret", "put web/a 1", "put web/b 2")
+        client.wait_value("b", "2")
+        server = Server(top, client.mount)
+        server.start()
+        try:
+            server.wait("/health", 200)
+            assert server.ask("/v1/status/leader").json == member.address
+            listing = server.get("?recurse")
+            assert listing.values == server.get("?recurse&stale").values == {"a": b"1", "b": b"2"}
+            waiting = [send(server, "?recurse", listing.consul_index),
+                       send(server, "a", server.get("a").consul_index)]
+            server.wait_blocked(2)
+            os.unlink(member.path("web/a"))
+            assert [receive(query).values for query in waiting] == [{"b": b"2"}, {}]
+            assert server.put("b").status == 403
+        finally:
+            server.stop()
 
 
 def test_a_thousand_queries_sleep_until_their_change(node, server):

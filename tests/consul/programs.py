@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""clients.py - unchanged programs that were written for Consul, against raftfs-http."""
+"""programs.py - unchanged programs that were written for Consul, against raftfs-http."""
 import base64
 import contextlib
 import http.server
