@@ -21,9 +21,11 @@
 #include <stdint.h>
 
 #include "base/buf.h"
+#include "base/history_query.h"
 #include "store/snapshot/history.h"
 #include "store/store.h"
 
+struct array;
 struct op_stats; /* fuse/request/op_stats.h */
 
 /* A singly linked hook by which the node queues a request; the mount leaves it alone. */
@@ -143,6 +145,12 @@ struct backend {
 
     /* The name of the member that store_writer() tells of; false if it is none any more. */
     bool (*writer)(void *ctx, uint64_t writer, char *name, size_t name_bytes);
+
+    /*
+     * Appends the text of a file below .raft/history. 0 or a negative errno. On a thread that may
+     * wait, not the loop's. NULL: this node keeps no history.
+     */
+    int (*read_history)(void *ctx, const struct history_query *query, struct array *text);
 
     /* What can still be written: see node/backend.c. Never waits for anything. */
     uint64_t (*free_bytes)(void *ctx);

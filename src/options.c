@@ -14,6 +14,7 @@
 
 #include "base/build.h"
 #include "base/duration.h"
+#include "base/size.h"
 #include "host/absolute.h"
 #include "raft/net/net.h"
 
@@ -25,6 +26,8 @@ enum {
     DEFAULT_SNAPSHOT_ENTRIES = 10000,
     DEFAULT_SCRUB_S = 24 * 3600,
     MOST_SCRUB_S = 366 * 24 * 3600,
+    DEFAULT_HISTORY_BYTES = 64 << 20,
+    LEAST_HISTORY_BYTES = 1 << 20,
     PATH_BYTES = ABSOLUTE_BYTES,
     FUSE_OPTIONS_BYTES = 4096,
     JOIN_BYTES = 2 * RAFT_MAX_MEMBERS * RAFT_ADDRESS_BYTES,
@@ -82,6 +85,8 @@ static const char usage[] =
     "                      hours, 7 days and 4 weeks with changes, in .raft/snapshots. Each is\n"
     "                      a full copy; the oldest are deleted before the disk fills\n"
     "                      (default: keep the newest two)\n"
+    "  -o history=SIZE|off disk space for this node's record of changes and earlier values,\n"
+    "                      for raftfsctl log, diff and undo (default 64M)\n"
     "  -o scrub=TIME|off   time between background scrubs, which check all stored data\n"
     "                      against its fingerprint (default 1d)\n"
     "  -o log=info|debug   debug also logs role changes, connections and slow requests\n"
@@ -186,6 +191,16 @@ static int set_scrub(struct options *o, const char *value)
     return OPTIONS_RUN;
 }
 
+static int set_history(struct options *o, const char *value)
+{
+    bool off = strcasecmp(value, "off") == 0 || strcmp(value, "0") == 0;
+    o->node.history_bytes = off ? 0 : size_parse(value, (uint64_t)1 << 40);
+    if (!off && o->node.history_bytes < LEAST_HISTORY_BYTES)
+        return fail(OPTIONS_USAGE, "-o history=%s: give a size from 1M to 1T, such as 256M; or off",
+                    value);
+    return OPTIONS_RUN;
+}
+
 static int set_retention(struct options *o, const char *value)
 {
     if (!retention_parse(&o->node.retention, value))
@@ -256,6 +271,8 @@ static int mount_option(struct options *o, char *option)
         return set_snapshot(o, option + 9);
     if (strncmp(option, "scrub=", 6) == 0)
         return set_scrub(o, option + 6);
+    if (strncmp(option, "history=", 8) == 0)
+        return set_history(o, option + 8);
     if (strncmp(option, "keep=", 5) == 0)
         return set_retention(o, option + 5);
     if (strncmp(option, "consistency=", 12) == 0)
@@ -598,6 +615,7 @@ static int parse_words(struct options *o, int argc, char **argv)
                                    .special_hidden = true,
                                    .timeout_ms = DEFAULT_TIMEOUT_S * 1000,
                                    .lock_lease_ms = DEFAULT_LOCK_LEASE_S * 1000,
+                                   .history_bytes = DEFAULT_HISTORY_BYTES,
                                    .scrub_interval_ms = DEFAULT_SCRUB_S * 1000ull,
                                    .snapshot_entries = DEFAULT_SNAPSHOT_ENTRIES}};
     int option, status = OPTIONS_RUN;

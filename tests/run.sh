@@ -14,7 +14,7 @@ packages=(gcc meson ninja-build pkg-config python3 python3-pytest python3-pytest
     libmicrohttpd-dev libjansson-dev acl curl python3-consul openssl chromium chromium-driver
     libcmocka-dev sqlite3 mmdebstrap clang-format clang-tidy flake8 mypy shellcheck git rsync attr
     busybox-static python3-lmdb lsyncd inotify-tools strace bindfs etcd-server etcd-client
-    e2fsprogs xfsprogs btrfs-progs)
+    e2fsprogs xfsprogs btrfs-progs vim)
 quick_e2e=(tests/e2e/replication/test_cluster.py tests/e2e/files/test_{posix,shells}.py)
 results=$PWD/build/results
 at_once=$((2 * $(nproc))) # tests: they wait for disks and for each other more than they compute

@@ -34,6 +34,7 @@
  *                              RESUME_WAIT (store/locks/locks.h);
  *                              transactions on modes, links and subtrees (store/apply/steps.h);
  *                              a removed member's session ends (store/apply/session.h);
+ *                              FORGET_HISTORY (store/apply/capture.h);
  *                              root has only the capabilities that it lists (store/apply/permit.h);
  *                              the close of a rewrite that ended early (store/apply/rewrites.h)
  *                              volumes, quotas and credentials (store/fleet.h)
@@ -59,6 +60,7 @@ enum {
     LEVEL_REMOVAL_ENDS_SESSION = 3,
     LEVEL_VOLUMES = 3,
     LEVEL_TREE_STEPS = 3,
+    LEVEL_HISTORY = 3,
     LEVEL_HIGHEST = 3, /* that this program understands */
 };
 

@@ -82,6 +82,12 @@ bool space_allows_history(struct disk_space disk, uint64_t tree_bytes, uint64_t 
            disk.free_bytes >= margin_bytes + max_of(tree_bytes, newest_bytes);
 }
 
+bool space_allows_recording(struct disk_space disk, uint64_t tree_bytes, uint64_t growth_bytes)
+{
+    uint64_t lead_bytes = 8 * SPACE_MIB + min_of(growth_bytes, 64 * SPACE_MIB);
+    return space_allows_history(disk, tree_bytes + lead_bytes, 0);
+}
+
 uint64_t space_missing_to_install(uint64_t free_bytes, uint64_t snapshot_bytes)
 {
     return minus(INSTALL_COPIES * snapshot_bytes + 8 * SPACE_MIB, free_bytes);

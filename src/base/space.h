@@ -8,6 +8,7 @@
  *
  * As a disk fills, a node gives up in this order:
  *
+ *     free space below the tree size + 1/8 of the disk + 8 MiB   the history of changes
  *     free space below the next snapshot + 1/8 of the disk    snapshots retained by -o keep
  *     headroom below SPACE_RETURN_BYTES                       SQLite's free pages, at once
  *     headroom below SPACE_COMPACT_BYTES                      all but the newest of the Raft log
@@ -87,6 +88,11 @@ bool space_could_install(uint64_t disk_bytes, uint64_t snapshot_bytes);
 
 /* Whether a disk of this size can install one and evict nothing. */
 bool space_is_ample(uint64_t disk_bytes, uint64_t tree_bytes);
+
+/* ---- The history of changes ---- */
+
+/* Whether a node may keep one, if that is yet to grow by `growth_bytes`. */
+bool space_allows_recording(struct disk_space disk, uint64_t tree_bytes, uint64_t growth_bytes);
 
 /* ---- Users ---- */
 

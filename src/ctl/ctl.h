@@ -21,6 +21,7 @@
  *     keys.c        get, put, txn
  *     key_paths.c   which key an argument means
  *     sync.c        sync; source_tree.c scans the source, deploy*.c change the mount
+ *     history_log.c log, forget; history_diff.c: diff; undo.c
  *     results.c     what .raft/txn answers, as text or JSON
  *
  * The tool knows nothing that the files do not say, and does nothing that `cat`, `echo` and
@@ -60,6 +61,9 @@ struct ctl {
     const char *value; /* put's, if it starts with a dash; or NULL */
     bool delete_extra; /* --delete */
     bool dry_run;
+    bool skip_missing;
+    const char *to;    /* --to, or NULL */
+    const char *lines; /* -n, or NULL */
     bool atomic;
     const char *quota; /* --quota, or NULL */
     const char *files; /* --files, or NULL */
@@ -72,6 +76,11 @@ ctl_command_fn ctl_status, ctl_members, ctl_watch, ctl_wait, ctl_lead, ctl_snaps
     ctl_verify, ctl_lock, ctl_get, ctl_put, ctl_txn, ctl_restart;
 
 ctl_command_fn ctl_sync;
+ctl_command_fn ctl_log, ctl_diff, ctl_undo, ctl_forget;
+
+/* From the working directory, and by its text alone; NULL if that fails. Valid until the next call.
+ */
+const char *ctl_absolute(const char *path);
 
 /* Before put's options are parsed: moves a value that starts with a dash out of their way. */
 int ctl_protect_value(struct ctl *ctl);

@@ -75,8 +75,9 @@ struct deploy {
     /* In any order. There is one for "", and one for the directory of each other. */
     const struct deploy_entry *entries;
     size_t entry_count;
-    bool delete_extra;    /* removes names that have no entry */
-    bool keeps_root_type; /* -ENOTDIR, if the root exists as something else */
+    bool replaces_directories; /* one that is in an entry's way goes, with all in it */
+    bool delete_extra;         /* removes names that have no entry */
+    bool keeps_root_type;      /* -ENOTDIR, if the root exists as something else */
 
     /* Called after each transaction: changes from `first` up to `end` are made. May be NULL. */
     void (*applied)(const struct deploy *deploy, size_t first, size_t end);

@@ -425,7 +425,7 @@ static int plan_pair(struct planner *p, const struct pair *pair, const char *key
     if (!S_ISREG(wanted->mode) && !S_ISLNK(wanted->mode))
         return deploy_fail(p->d, -EINVAL, key, "it is no file, directory or symbolic link");
     if (pair->found && S_ISDIR(pair->found->entry.mode))
-        return plan_over_directory(p, pair, key, deletes);
+        return plan_over_directory(p, pair, key, deletes || p->d->replaces_directories);
     plan_leaf(p->d, pair, key);
     return 0;
 }

@@ -11,6 +11,7 @@
 #include "base/build.h"
 #include "base/duration.h"
 #include "ctl/ctl.h"
+#include "ctl/mounts.h"
 
 static const char usage[] =
     "usage: raftfsctl [-m DIR] [-o json] [-t SECONDS] COMMAND\n"
@@ -22,6 +23,14 @@ static const char usage[] =
     "  sync SRC DEST [--delete] [--dry-run] [--atomic]\n"
     "                      make the directory DEST in the mount equal to the local one SRC\n"
     "  txn [FILE]          run a transaction (default: from standard input); see raftfs-files(7)\n"
+    "  log [PATH] [-n LINES]\n"
+    "                      list who changed what, newest first\n"
+    "  diff PATH [--to WHEN]\n"
+    "                      compare with the previous value, or with that of WHEN: an index\n"
+    "                      from log, a duration ago such as 10m, or a time\n"
+    "  undo PATH [--to WHEN] [--dry-run] [--delete] [--skip-missing]\n"
+    "                      put that value back; a directory needs --to\n"
+    "  forget PATH         remove a path, such as a deleted secret, from every member's history\n"
     "  status              show the cluster's health and its nodes\n"
     "  members             list the members: name, address, voter or nonvoter\n"
     "  members add NAME HOST:PORT [voter|nonvoter]\n"
@@ -86,6 +95,10 @@ static const struct command {
     {"put", ONE_OR_TWO, ctl_put},
     {"txn", PERHAPS_ONE, ctl_txn},
     {"sync", 2, ctl_sync},
+    {"log", PERHAPS_ONE, ctl_log},
+    {"diff", 1, ctl_diff},
+    {"undo", 1, ctl_undo},
+    {"forget", 1, ctl_forget},
 };
 
 static bool progress_shown;
@@ -169,6 +182,8 @@ static int parse(struct ctl *ctl, char **argv, bool anywhere)
                                                  {"parents", no_argument, NULL, 'p'},
                                                  {"delete", no_argument, NULL, 'E'},
                                                  {"dry-run", no_argument, NULL, 'Y'},
+                                                 {"to", required_argument, NULL, 'W'},
+                                                 {"skip-missing", no_argument, NULL, 'K'},
                                                  {"atomic", no_argument, NULL, 'A'},
                                                  {"quota", required_argument, NULL, 'Q'},
                                                  {"files", required_argument, NULL, 'F'},
@@ -177,7 +192,7 @@ static int parse(struct ctl *ctl, char **argv, bool anywhere)
     int option, status = CTL_DONE;
     optind = 0;
     while (status == CTL_DONE &&
-           (option = getopt_long(count(argv), argv, anywhere ? ":hm:o:pt:" : "+:hm:o:pt:",
+           (option = getopt_long(count(argv), argv, anywhere ? ":hm:n:o:pt:" : "+:hm:n:o:pt:",
                                  long_options, NULL)) != -1) {
         if (option == 'm')
             ctl->given = optarg;
@@ -199,6 +214,12 @@ static int parse(struct ctl *ctl, char **argv, bool anywhere)
             ctl->delete_extra = true;
         else if (option == 'Y')
             ctl->dry_run = true;
+        else if (option == 'W')
+            ctl->to = optarg;
+        else if (option == 'K')
+            ctl->skip_missing = true;
+        else if (option == 'n')
+            ctl->lines = optarg;
         else if (option == 'A')
             ctl->atomic = true;
         else if (option == 'Q')
@@ -256,8 +277,21 @@ static int run(struct ctl *ctl, const struct command *command)
         ctl->near = ctl->args[1];
     if (ctl->parents && command->run != ctl_put)
         return ctl_fail(CTL_USAGE, "-p applies only to put");
-    if ((ctl->delete_extra || ctl->dry_run || ctl->atomic) && command->run != ctl_sync)
-        return ctl_fail(CTL_USAGE, "--delete, --dry-run and --atomic apply only to sync");
+    if ((ctl->delete_extra || ctl->dry_run) && command->run != ctl_sync && command->run != ctl_undo)
+        return ctl_fail(CTL_USAGE, "--delete and --dry-run apply only to sync and undo");
+    if (ctl->atomic && command->run != ctl_sync)
+        return ctl_fail(CTL_USAGE, "--atomic applies only to sync");
+    if (ctl->to && command->run != ctl_diff && command->run != ctl_undo)
+        return ctl_fail(CTL_USAGE, "--to applies only to diff and undo");
+    if (ctl->skip_missing && command->run != ctl_undo)
+        return ctl_fail(CTL_USAGE, "--skip-missing applies only to undo");
+    if (ctl->lines && command->run != ctl_log)
+        return ctl_fail(CTL_USAGE, "-n applies only to log");
+    bool about_history = command->run == ctl_log || command->run == ctl_diff ||
+                         command->run == ctl_undo || command->run == ctl_forget;
+    const char *absolute = about_history && ctl->args[0] ? ctl_absolute(ctl->args[0]) : NULL;
+    if (absolute && mounts_containing(absolute))
+        ctl->near = absolute;
     if (command->run == ctl_sync && ctl->args[1][0] == '/')
         ctl->near = ctl->args[1];
     if ((command->run == ctl_lock || command->run == ctl_watch) && ctl->args[0] &&

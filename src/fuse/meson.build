@@ -21,6 +21,7 @@ sources = files(
   'ops/ops_look.c', 'ops/ops_open.c', 'ops/ops_xattr.c',
   'request/query.c', 'request/request.c', 'request/op_stats.c',
   'request/timer.c', 'request/waiter.c', 'request/walk.c', 'request/watchdog.c',
+  'special/history_files.c',
   'special/allowance.c', 'special/special_pages.c',
   'special/fleet_file.c', 'special/fleet_text.c',
   'special/event_file.c', 'special/event_ring.c', 'special/special.c', 'special/txn_file.c',

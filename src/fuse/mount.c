@@ -31,6 +31,7 @@
 #include "fuse/mount_handover.h"
 #include "fuse/mount_state.h"
 #include "fuse/mountpoint.h"
+#include "fuse/special/history_files.h"
 #include "fuse/special/special.h"
 
 enum { INIT_WAIT_S = 10, CHECKED_US = 10 * 1000 * 1000 };
@@ -171,6 +172,7 @@ void mount_free(struct mount *m)
     sem_destroy(&m->begun);
     pthread_mutex_destroy(&m->open_lock);
     memory_free(m->mountpoint);
+    history_files_free(m);
     memory_free(m);
 }
 

@@ -105,6 +105,7 @@ struct mount {
 
     uint64_t state_counter; /* grows when .status or .leader change (special.h) */
     struct list special_files;
+    struct history_name **history_names; /* special/history_files.c's */
     struct allowances allowances;
     uint64_t txn_nodeid;     /* the last one that .raft/txn was given */
     uint32_t txn_nodeid_uid; /* for which it was looked up */

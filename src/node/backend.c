@@ -142,6 +142,7 @@ static size_t backend_status_text(void *ctx, char *out, size_t out_bytes)
                                    .scrub_round = n->integrity.round,
                                    .restart = successor_history(),
                                    .health = health,
+                                   .history = recorder_state(n->recorder),
                                    .access = access};
     size_t used = status_format(&source, out, out_bytes);
     memory_free(raft);
@@ -262,6 +263,12 @@ static size_t backend_metrics_text(void *ctx, const struct op_stats *op_stats, c
     return used;
 }
 
+static int backend_read_history(void *ctx, const struct history_query *query, struct array *text)
+{
+    struct node *n = ctx;
+    return recorder_read(n->recorder, query, text);
+}
+
 struct backend node_backend(struct node *n)
 {
     return (struct backend){.ctx = n,
@@ -284,6 +291,7 @@ struct backend node_backend(struct node *n)
                             .metrics_text = backend_metrics_text,
                             .member = backend_member,
                             .writer = backend_writer,
+                            .read_history = n->recorder ? backend_read_history : NULL,
                             .free_bytes = backend_free_bytes,
                             .timeout_ms = n->options->timeout_ms};
 }

@@ -2,6 +2,8 @@ sources = files(
   'applier.c', 'backend.c', 'loop.c', 'node.c', 'opening.c', 'reconcile.c',
   'clients/clients.c', 'clients/connection.c', 'clients/copies.c', 'clients/credentials.c',
   'clients/server.c', 'clients/volumes.c',
+  'history/archive.c', 'history/eviction.c', 'history/past.c', 'history/path_tree.c',
+  'history/recorder.c', 'history/runs.c', 'history/timeline.c',
   'identity/belonging.c', 'identity/datadir.c', 'identity/persisting.c', 'identity/joining.c',
   'identity/directory_check.c', 'identity/directory_lock.c', 'identity/gaps.c', 'identity/keyed.c',
   'identity/rollback.c', 'identity/renamed.c', 'identity/boot_ids.c',
@@ -19,4 +21,4 @@ sources = files(
 )
 daemon_sources += sources
 node_lib = static_library('node', sources,
-  include_directories: inc, dependencies: [uv, threads])
+  include_directories: inc, dependencies: [uv, sqlite, threads, xxhash])

@@ -194,6 +194,8 @@ static void on_result(void *ctx, const struct store_result *result)
     struct node *n = ctx;
     if (result->incarnation && result->status == 0)
         node_note_boot_id(n, result->incarnation, result->boot);
+    if (recorder_lacks_name(n->recorder, result->author))
+        recorder_set_name(n->recorder, result->author, event_lines_author(n, result->author));
     bool opened = changes_applied(n->changes, result);
     if (n->mount)
         mount_locks_changed(n->mount, result);
@@ -291,6 +293,11 @@ static void init_requests(struct node *n)
     overdue_init(&n->overdue, n->store, n->changes, &n->loop);
     expiring_init(&n->expiring, n->store, n->changes, &n->loop);
     n->barriers = barriers_init(&n->contact, n->options->local_reads);
+    n->recorder =
+        recorder_open(&(struct recorder_options){.store = n->store,
+                                                 .data_dir = n->dir.path,
+                                                 .incarnation = n->dir.identity.id,
+                                                 .limit_bytes = n->options->history_bytes});
     n->applier = applier_init(&(struct applier_options){.store = n->store,
                                                         .inbox = &n->inbox,
                                                         .ctx = n,
@@ -382,6 +389,7 @@ static void serve(struct node *n, void (*on_serving)(void *ctx), void *ctx)
     report_info("access: %s", access);
     while (signal != SIGTERM && signal != SIGINT && !n->restarts) {
         service_resend();
+        recorder_check_disk(n->recorder);
         signal = sigtimedwait(&signals, NULL, &(struct timespec){.tv_sec = 1});
         if (signal == SIGHUP)
             reread_keys(n);
@@ -524,6 +532,7 @@ static int run(struct node *n, void (*on_serving)(void *ctx), void *ctx)
     node_close_loop(n);
     if (!n->options->mountpoint)
         status_files_stop(n);
+    recorder_close(n->recorder);
     if (n->store)
         store_close(n->store);
     return status;

@@ -36,6 +36,7 @@ struct node_options {
     struct retention retention;    /* of snapshots */
     uint64_t scrub_interval_ms;    /* 0: only on request */
     void (*check_conf_file)(void); /* the main thread calls it every second; or NULL */
+    uint64_t history_bytes;        /* 0: off */
 };
 
 enum { NODE_RESTARTS = 1 };

@@ -12,6 +12,7 @@
 #include "fuse/mount.h"
 #include "node/applier.h"
 #include "node/clients/clients.h"
+#include "node/history/recorder.h"
 #include "node/identity/boot_ids.h"
 #include "node/identity/gaps.h"
 #include "node/identity/joining.h"
@@ -109,6 +110,7 @@ struct node {
     struct expiring expiring;
     struct overdue overdue;
     struct applier *applier;
+    struct recorder *recorder; /* NULL: history is off */
     struct view view;
     struct leader_transfer leader_transfer;
     struct members *members;

@@ -101,6 +101,18 @@ static void on_credentials_changed(void *ctx)
     clients_credentials_changed(((struct node *)ctx)->clients);
 }
 
+static void on_captured(void *ctx, uint64_t first, uint64_t last, const void *records, size_t bytes)
+{
+    struct node *n = ctx;
+    recorder_add(n->recorder, first, last, records, bytes);
+}
+
+static size_t capture_room(void *ctx)
+{
+    struct node *n = ctx;
+    return recorder_room(n->recorder);
+}
+
 static int open_store(struct node *n, bool create)
 {
     struct store_options options = {.dir = n->dir.path,
@@ -120,6 +132,10 @@ static int open_store(struct node *n, bool create)
     if (n->clients) {
         options.volume_changed = on_volume_changed;
         options.credentials_changed = on_credentials_changed;
+    }
+    if (n->options->history_bytes) {
+        options.captured = on_captured;
+        options.capture_room = capture_room;
     }
     return store_open(&options, &n->store, n->why);
 }

@@ -38,6 +38,7 @@
 
 #include "base/level.h"
 #include "store/apply/apply.h"
+#include "store/apply/capture.h"
 #include "store/apply/operations.h"
 #include "store/apply/session.h"
 #include "store/apply/transaction.h"
@@ -83,9 +84,11 @@ static void apply_entry(struct store *s, const struct store_entry *entry,
     *result = (struct store_result){0};
     t->index = entry->index;
     struct command command;
+    bool is_command = decode(s, entry, &command);
+    capture_begin_entry(t, is_command ? &command : NULL);
     if (entry->kind == STORE_ENTRY_CONFIG)
         apply_config(t, entry);
-    else if (decode(s, entry, &command) && command_refusal(command.op, t->level) == 0)
+    else if (is_command && command_refusal(command.op, t->level) == 0)
         apply_command(t, &command, result);
     else if (entry->kind == STORE_ENTRY_COMMAND && t->level >= 1)
         t->sql->error = -EPROTO;
@@ -154,6 +157,7 @@ static int end_transaction(struct store *s)
     s->txn_open = false;
     if (error) {
         session_table_drop(&s->sessions);
+        capture_discard(s->changes.capture);
         s->xattrs = (struct xattrs_totals){0};
     }
     return error;
@@ -232,6 +236,7 @@ static void announce(struct store *s)
 static void show(struct store *s)
 {
     struct change_set *t = &s->changes;
+    capture_deliver(s->changes.capture, s->applied_index + 1, s->txn.state.applied_index);
     store_publish(s, &s->txn.state);
     cache_begin_epoch(s->cache, t->items + t->visible, t->count - t->visible);
     t->visible = t->count;
@@ -280,6 +285,8 @@ int store_apply(struct store *s, const struct store_entry *entries, uint32_t cou
     pthread_mutex_lock(&s->writer_lock);
     int error = batch_save_locked(s); /* so that no query has to wait for what follows */
     if (error == 0)
+        error = apply_batch(s, entries, count, results);
+    if (error && store_is_saved(s) && capture_excuses(s->changes.capture))
         error = apply_batch(s, entries, count, results);
     if (error == -EUCLEAN && store_is_saved(s) && !s->defer_deletes) {
         s->defer_deletes = true; /* the bad page may be in content that the batch only removes */
@@ -422,6 +429,14 @@ bool store_is_saved(const struct store *s)
     return atomic_load(&s->saved_index) >= applied;
 }
 
+uint64_t store_captured_index(struct store *s)
+{
+    pthread_mutex_lock(&s->writer_lock);
+    uint64_t index = store_applied_index(s);
+    pthread_mutex_unlock(&s->writer_lock);
+    return index;
+}
+
 /* False: another thread has had it for a moment. */
 static bool lock_soon(struct store *s)
 {
@@ -487,8 +502,10 @@ static void note_freed(struct store *s, enum garbage_left left)
 /* False: none are missing, or there is no room for all. */
 static bool add_names(struct store *s)
 {
-    if (s->names != NAMES_SOME || store_free_bytes(s) / NAME_BYTES < (int64_t)s->saved.inodes)
+    bool wanted = s->names == NAMES_SOME || (s->names == NAMES_NONE && s->changes.capture);
+    if (!wanted || store_free_bytes(s) / NAME_BYTES < (int64_t)s->saved.inodes)
         return false;
+    inode_names_want(&(struct txn){.sql = &s->writer, .names = s->names});
     inode_names_add_some(&s->writer);
     return true;
 }

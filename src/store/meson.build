@@ -6,6 +6,7 @@ sources = files(
   'apply/operations.c', 'apply/permit.c', 'apply/rewrites.c',
   'apply/session.c', 'apply/session_table.c', 'apply/steps.c', 'apply/transaction.c',
   'apply/transaction_change.c', 'apply/transaction_paths.c', 'apply/transaction_read.c',
+  'apply/capture.c', 'apply/record.c',
   'cache/cache.c', 'cache/unsaved.c',
   'apply/apply_volumes.c', 'tables/credentials.c', 'tables/volumes.c',
   'feed/effects.c', 'feed/replay.c', 'feed/volume_copy.c', 'feed/volume_record.c',

@@ -10,6 +10,7 @@
 #include "base/file.h"
 #include "base/level.h"
 #include "base/memory.h"
+#include "store/apply/capture.h"
 #include "store/scrub.h"
 #include "store/sqlite/vfs.h"
 #include "store/store_state.h"
@@ -212,6 +213,7 @@ int store_open(const struct store_options *options, struct store **out, char why
     struct store *s = new_store();
     s->options = *options;
     s->changes.effects.wanted = options->volume_changed;
+    s->changes.capture = capture_open(&s->options);
     snprintf(s->path, sizeof(s->path), "%s/store.db", options->dir);
     overwrite_in_place(options->dir);
     drop_cached_wal(s);
@@ -255,6 +257,7 @@ void store_close(struct store *s)
     ballast_close(s->ballast);
     pthread_cond_destroy(&s->copy_changed);
     pthread_mutex_destroy(&s->copy_lock);
+    capture_close(s->changes.capture);
     change_set_free(&s->changes);
     session_table_free(&s->sessions);
     unsaved_clear(&s->unsaved);

@@ -190,6 +190,12 @@ struct store_options {
     void (*credentials_changed)(void *ctx);
     void (*volume_changed)(void *ctx, const struct store_volume_change *change);
     bool replica; /* of a volume: store_install() also takes an earlier index */
+    /*
+     * The records (apply/record.h) of the entries from `first` to `last`, which are being made
+     * visible; and how many bytes of them may be large values. As changes_pending. Both or neither.
+     */
+    void (*captured)(void *ctx, uint64_t first, uint64_t last, const void *records, size_t bytes);
+    size_t (*capture_room)(void *ctx);
 };
 
 /*
@@ -283,6 +289,7 @@ struct store_result {
     struct buf *output; /* a transaction's (apply/transaction.h), for buf_unref(); or NULL */
 
     /* For every node. */
+    uint64_t author;   /* the incarnation that sent it; 0: it had no effect */
     uint64_t unlocked; /* the inode that has fewer locks now, or STORE_ANY_INO */
     struct store_turns turns;
     uint64_t ended_session; /* whose lease has ended; 0: none has */
@@ -359,6 +366,9 @@ int store_reclaim(struct store *store);
 
 uint64_t store_applied_index(const struct store *store); /* any thread, cheap */
 uint64_t store_applied_term(const struct store *store);
+
+/* Waits for a running batch: store_options.captured has had all that a query could see before. */
+uint64_t store_captured_index(struct store *store);
 
 /* The feature level in force behind what is saved. Any thread, cheap. */
 uint32_t store_level(const struct store *store);

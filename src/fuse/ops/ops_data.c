@@ -269,6 +269,7 @@ static void write_start(struct request *r)
                               .data_bytes = (uint32_t)r->bytes};
     op->carries = false;
     if (r->fi.writepage) {
+        command.caller.uid = COMMAND_NO_USER;
         rewrite_note_plain_change(r->mount, command.ino, r->handle);
     } else if (!op->looked && rewrite_needs_barrier(r->handle)) {
         op->looked = true;

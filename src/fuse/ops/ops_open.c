@@ -30,6 +30,7 @@
 #include "fuse/request/request.h"
 #include "fuse/special/event_file.h"
 #include "fuse/special/fleet_file.h"
+#include "fuse/special/history_files.h"
 #include "fuse/special/special.h"
 #include "store/apply/permit.h"
 
@@ -295,6 +296,10 @@ void op_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
     }
     if (special_is_fleet(nodeid) && (fi->flags & O_ACCMODE) == O_RDONLY) {
         fleet_file_open(req, nodeid, fi);
+        return;
+    }
+    if (history_files_has(nodeid)) {
+        history_files_open(req, nodeid, fi);
         return;
     }
     if (nodeid_is_special(nodeid)) {

@@ -16,6 +16,7 @@
 #include "fuse/request/request.h"
 #include "fuse/special/event_file.h"
 #include "fuse/special/fleet_file.h"
+#include "fuse/special/history_files.h"
 #include "fuse/special/txn_file.h"
 #include "store/fleet.h"
 
@@ -71,6 +72,7 @@ static const struct {
     {NODEID(RAFT_DIR), "clients", SPECIAL_CLIENTS},
     {NODEID(RAFT_DIR), "connections", NODEID(CONNECTIONS)},
     {NODEID(RAFT_DIR), "events", EVENTS(SPECIAL_EVENTS_NOW)},
+    {NODEID(RAFT_DIR), "history", HISTORY_FILES_ROOT},
     {NODEID(RAFT_DIR), "local", LOCAL_ROOT},
     {NODEID(RAFT_DIR), "members", NODEID(MEMBERS_DIR)},
     {NODEID(RAFT_DIR), "metrics", NODEID(METRICS)},
@@ -162,6 +164,8 @@ static uint64_t take_txn_nodeid(struct mount *m)
 
 static bool is_writable(uint64_t nodeid)
 {
+    if (history_files_has(nodeid))
+        return nodeid & HISTORY_FILES_WRITABLE;
     return special_is_txn(nodeid) || nodeid == NODEID(LEADER) || nodeid == NODEID(SNAPSHOT) ||
            nodeid == NODEID(SCRUB) || is_member(nodeid) || special_is_fleet(nodeid);
 }
@@ -188,6 +192,8 @@ static void fill_stat(struct mount *m, uint64_t nodeid, struct stat *stat)
         stat->st_mode = S_IFREG | 0600;
     if (nodeid == NODEID(CONNECTIONS))
         stat->st_mode = S_IFREG | 0400;
+    if (history_files_has(nodeid))
+        history_files_stat(m, nodeid, stat);
     if (!special_is_txn(nodeid))
         return;
     stat->st_ino = TXN;
@@ -223,7 +229,9 @@ static int fill_entry(struct mount *m, uint64_t nodeid, struct fuse_entry_param 
         return special_getattr(m, nodeid, &entry->attr);
     }
     *entry = (struct fuse_entry_param){.ino = nodeid};
-    if (!is_member(nodeid))
+    if (nodeid == HISTORY_FILES_ROOT && !m->backend->read_history)
+        return -ENOENT;
+    if (!is_member(nodeid) && !history_files_has(nodeid))
         entry->entry_timeout = DAY_S;
     if (nodeid != LOCAL_ROOT) {
         /* A file's size is never cached: O_TRUNC leaves 0, and lseek(2) needs the text's. */
@@ -249,6 +257,11 @@ int special_lookup(struct mount *m, uint64_t parent, const char *name,
             return fill_entry(m, names[i].nodeid, entry);
     if (parent == NODEID(MEMBERS_DIR))
         return fill_entry(m, member_nodeid(name), entry) == 0 ? 0 : -ENOENT;
+    if (history_files_has(parent)) {
+        uint64_t nodeid;
+        int status = history_files_lookup(m, parent, name, &nodeid);
+        return status < 0 ? status : fill_entry(m, nodeid, entry);
+    }
     uint64_t from;
     if (parent == NODEID(RAFT_DIR) && read_events_from(name, &from))
         return fill_entry(m, EVENTS(from), entry);
@@ -275,7 +288,8 @@ bool special_entry(struct mount *m, uint64_t dir, unsigned k, char name[NAME_MAX
         return false;
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
         bool hidden = names[i].nodeid == NODEID(RAFT_DIR) || special_is_events(names[i].nodeid) ||
-                      special_is_txn(names[i].nodeid) || special_is_fleet(names[i].nodeid);
+                      special_is_txn(names[i].nodeid) || special_is_fleet(names[i].nodeid) ||
+                      history_files_has(names[i].nodeid);
         bool listed = names[i].parent == dir && !hidden && names[i].nodeid != NODEID(CONNECTIONS);
         if (listed && k-- == 0) {
             snprintf(name, NAME_MAX + 1, "%s", names[i].name);
@@ -325,6 +339,8 @@ void special_set_text(struct handle *handle, const char *text, size_t bytes)
 /* False: the allowance does not cover the text. An open file is never refused a newer one. */
 static bool format(struct special_file *file)
 {
+    if (history_files_has(file->nodeid))
+        return true;
     size_t most = file->nodeid == NODEID(METRICS)       ? METRICS_BYTES
                   : file->nodeid == NODEID(CONNECTIONS) ? CONNECTIONS_BYTES
                                                         : TEXT_BYTES;
@@ -552,6 +568,8 @@ void special_write(fuse_req_t req, uint64_t nodeid, const char *data, size_t byt
         txn_file_write(req, data, bytes, fi);
     else if (special_is_fleet(nodeid))
         fleet_file_write(req, nodeid, data, bytes, fi);
+    else if (history_files_has(nodeid))
+        history_files_write(req, nodeid, bytes, fi);
     else
         write_order(req, nodeid, data, bytes, fi);
 }

@@ -16,6 +16,7 @@
  *                             comment does not apply to it
  *     .raft/volumes           volumes and their quotas (fleet_file.h). Likewise
  *     .raft/clients           credentials. Likewise
+ *     .raft/history/          earlier versions (history_files.h). Likewise
  *     .raft/local/            the root of the local tree (nodeid.h)
  *     .raft/snapshots/TIME/   the root of a snapshot's tree (store/snapshot/history.h)
  *

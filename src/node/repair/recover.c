@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/report.h"
+#include "node/history/recorder.h"
 #include "node/identity/datadir.h"
 #include "node/identity/keyed.h"
 #include "node/repair/offline.h"
@@ -48,6 +49,7 @@ static int recover(struct datadir *dir, const char *key_file, bool force, char w
         status = offline_stand_alone(dir, false, why);
     if (status < 0)
         return status;
+    recorder_delete(dir->path); /* it may have entries that this node's log has lost */
     snapshot_erase_cluster(snapshots);
     dir->identity.cluster = datadir_draw();
     dir->peers[0] = '\0';

@@ -181,6 +181,7 @@ size_t status_format(const struct status_source *source, char *out, size_t out_b
     text_add(&t, "stored_bytes: %" PRIu64 "\n", store_stored_bytes(source->replica));
     add_restarts(&t, &source->restart);
     add_settings(&t);
+    text_add(&t, "history: %s\n", source->history);
     for (uint32_t i = 0; i < raft->member_count; i++)
         if (!is_successor(raft, i))
             add_member(&t, source, i);

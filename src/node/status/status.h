@@ -25,8 +25,9 @@ struct status_source {
     uint64_t snapshot_index;
     uint64_t uptime_ms;
     uint32_t lock_lease_ms;
-    const char *health; /* health.h */
-    const char *access; /* who is let in (raft/net/keyring.h) */
+    const char *health;  /* health.h */
+    const char *history; /* recorder_state() */
+    const char *access;  /* who is let in (raft/net/keyring.h) */
     struct restart_history restart;
     struct scrub_state scrub;
     uint64_t scrub_round; /* the last that was requested on this node; 0: none */

@@ -71,12 +71,14 @@ void apply_command(struct txn *t, const struct command *c, struct store_result *
     t->session = c->session;
     if (c->op == COMMAND_SESSION) {
         r->status = session_open(t, c, r);
+        r->author = c->incarnation;
         if (r->unlocked) /* it has replaced the node's previous session */
             events_add_session_end(t, c->incarnation);
         return;
     }
     if (!session_admit(t, c, r))
         return;
+    r->author = t->node;
     if (c->ends_claim)
         rewrites_end(t, c->ends_ino, c->session, c->ends_claim);
     r->status = lock_leases_allow(t, c) ? apply_op(t, c, r) : -EOWNERDEAD;

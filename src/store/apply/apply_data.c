@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 
 #include "store/apply/apply.h"
+#include "store/apply/capture.h"
 #include "store/apply/change_set.h"
 #include "store/apply/permit.h"
 #include "store/apply/rewrites.h"
@@ -64,6 +65,7 @@ int apply_data(struct txn *t, const struct inode *inode, const struct command *c
         error = rewrites_claim(t, c, &after);
     if (error)
         return error;
+    capture_prepare(t, c, inode);
     content_resize(t, &after, end);
     content_write(t, &after, offset, c->data, c->data_bytes);
     if (write_kills_suid(c))
@@ -103,6 +105,7 @@ int apply_fallocate(struct txn *t, const struct command *c, struct store_result 
 
     struct inode after = before;
     uint64_t end = c->offset + c->size;
+    capture_prepare(t, c, &before);
     if (c->mode & (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE))
         content_punch(t, &after, c->offset, end);
     if (!(c->mode & FALLOC_FL_KEEP_SIZE) && end > after.attr.size_bytes)
@@ -200,6 +203,7 @@ int apply_setattr(struct txn *t, const struct command *c, struct store_result *r
     if (error)
         return error;
 
+    capture_prepare(t, c, &before);
     if (c->set & COMMAND_SET_SIZE) {
         content_resize(t, &after, c->size);
         if (write_kills_suid(c))

@@ -13,6 +13,7 @@
 
 #include "store/apply/acl.h"
 #include "store/apply/apply.h"
+#include "store/apply/capture.h"
 #include "store/apply/change_set.h"
 #include "store/apply/expiry.h"
 #include "store/apply/permit.h"
@@ -205,6 +206,7 @@ static int change(struct txn *t, const struct command *c, struct store_result *r
     if (!tree_get(t, c->ino, &before))
         return -ESTALE;
     struct inode after = before;
+    capture_prepare(t, c, &before);
     int error = check_space(t, c, &before);
     if (error == 0)
         error = how(t, c, &after);

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/memory.h"
+#include "store/apply/capture.h"
 #include "store/apply/events.h"
 #include "store/apply/rewrites.h"
 #include "store/cache/cache.h"
@@ -49,7 +50,7 @@ struct change_set_mark change_set_mark(struct txn *t)
         return (struct change_set_mark){0};
     set->sealed = set->count;
     return (struct change_set_mark){set->count, set->end_count, set->next_event,
-                                    set->effects.log.bytes};
+                                    set->effects.log.bytes, capture_mark(t)};
 }
 
 void change_set_truncate(struct txn *t, struct change_set_mark mark)
@@ -59,6 +60,7 @@ void change_set_truncate(struct txn *t, struct change_set_mark mark)
         return;
     set->count = set->sealed = mark.count;
     drop_ends(set, mark.end_count);
+    capture_truncate(t, mark.captured);
     set->next_event = mark.next_event;
     set->effects.log.bytes = mark.effects_bytes;
     if (mark.next_event) {
@@ -188,6 +190,8 @@ void change_set_classify(struct txn *t, enum store_change_kind kind, const struc
     effects_add(t, inode, (struct effect){.kind = EFFECT_CLASSIFY, .numbers = {0, kind}});
     if (t->changes)
         classify(t, kind, inode, true);
+    if (kind != STORE_CHANGE_REWRITE_END)
+        capture_changed(t, inode);
 }
 
 void change_set_close(struct txn *t, const struct inode *inode)
@@ -241,6 +245,7 @@ void change_set_name(struct txn *t, enum store_change_kind kind, uint64_t dir, s
     change->attr = inode->attr;
     change->partial = kind == STORE_CHANGE_LINK && change_set_is_partial(t, inode);
     set_name(&change->name, dir, name);
+    capture_name(t, kind == STORE_CHANGE_LINK, dir, name, inode);
     events_add(t, change);
 }
 
@@ -254,6 +259,7 @@ void change_set_rename(struct txn *t, const struct rename_end *from, const struc
     change->attr = from->inode.attr;
     set_name(&change->from, from->dir.attr.ino, from->name);
     set_name(&change->name, to->dir.attr.ino, to->name);
+    capture_rename(t, from, to, exchange);
     if (to->exists) {
         change->other = to->dentry.ino;
         change->other_mode = to->inode.attr.mode;

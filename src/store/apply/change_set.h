@@ -20,10 +20,12 @@
 #include "store/tables/tree.h"
 
 struct cache;
+struct capture;
 
 struct change_set {
-    struct cache *cache;  /* keeps small contents; NULL: there is none */
-    uint64_t incarnation; /* this node's */
+    struct cache *cache;     /* keeps small contents; NULL: there is none */
+    struct capture *capture; /* for history; NULL: that is off */
+    uint64_t incarnation;    /* this node's */
     struct store_change *items;
     uint32_t count;
     uint32_t sealed;  /* this many are final: nothing is merged into them */
@@ -53,6 +55,7 @@ struct change_set_mark {
     uint32_t end_count;
     struct store_event **next_event;
     size_t effects_bytes;
+    size_t captured;
 };
 
 /* Truncating drops all records, ends of rewrites and events since a mark of the same entry. */

@@ -69,6 +69,7 @@ enum command_op {
     COMMAND_REMOVE_VOLUME,
     COMMAND_ADD_CREDENTIAL,
     COMMAND_REMOVE_CREDENTIAL,
+    COMMAND_FORGET_HISTORY, /* capture.h */
 };
 
 enum command_flags {
@@ -137,6 +138,9 @@ static inline bool command_ids_are_all(const struct command_ids *ids)
 
 /* Among the capabilities of uid 0, from feature level 3 on: it has only those that are listed. */
 enum { COMMAND_LIMITED_ROOT = 1 << 30 };
+
+/* The uid of a WRITE that has no caller: the writeback of a mapping. No rule looks at it. */
+#define COMMAND_NO_USER UINT32_MAX
 
 /* Who asks; checked again when the command is applied. */
 struct command_caller {

@@ -7,6 +7,7 @@
 #include "base/level.h"
 #include "store/apply/apply.h"
 #include "store/apply/apply_volumes.h"
+#include "store/apply/capture.h"
 #include "store/apply/elapsed.h"
 #include "store/apply/expiry.h"
 #include "store/apply/rewrites.h"
@@ -175,6 +176,13 @@ static const struct operation operations[] = {
                                        .level = 2,
                                        .refused_before = EOPNOTSUPP,
                                        .frees_space = true},
+
+    [COMMAND_FORGET_HISTORY] = {.fields = {FIELD_TARGET},
+                                .apply = capture_forget,
+                                .work = WORK_LITTLE,
+                                .level = LEVEL_HISTORY,
+                                .refused_before = EOPNOTSUPP,
+                                .frees_space = true},
 
     [COMMAND_TICK] = {.fields = {FIELD_IF_VERSION, FIELD_SIZE},
                       .apply = elapsed_tick,

@@ -13,6 +13,7 @@
  * orphans have there: their rows go with it.
  */
 #include "store/snapshot/install.h"
+#include "store/apply/capture.h"
 
 #include <errno.h>
 #include <string.h>
@@ -199,6 +200,7 @@ static int replace(struct install *in, const char *path)
             s->level = in->level;
             store_forget_marks(s);
             paths_forget(s);
+            capture_discard(s->changes.capture);
             store_publish(s, &in->state);
             if (s->options.tree_replaced)
                 s->options.tree_replaced(s->options.ctx);

@@ -20,7 +20,7 @@ _raftfsctl() {
     for ((i = 1; i < COMP_CWORD; i++)); do
         case ${COMP_WORDS[i]} in
         -m) mount=${COMP_WORDS[++i]} ;;
-        -o | -t | --quota | --files | --if-revision) ((++i)) ;;
+        -o | -t | -n | --to | --quota | --files | --if-revision) ((++i)) ;;
         -*) ;;
         *) if [ -z "$command" ]; then command=${COMP_WORDS[i]}; else args+=("${COMP_WORDS[i]}"); fi ;;
         esac
@@ -30,8 +30,8 @@ _raftfsctl() {
     case $before:$command in
     -m:*) mapfile -t COMPREPLY < <(compgen -d -- "$word") && return ;;
     -o:*) words=json ;;
-    -t:* | --quota:* | --files:* | --if-revision:*) return ;;
-    *:) words='get put txn sync status members volume client watch wait lead restart snapshot backup verify lock -m -o -t --help --version' ;;
+    -t:* | -n:* | --to:* | --quota:* | --files:* | --if-revision:*) return ;;
+    *:) words='get put txn sync log diff undo forget status members volume client watch wait lead restart snapshot backup verify lock -m -o -t --help --version' ;;
     *:lead) words=$(_raftfsctl_members "$mount") ;;
     *:members)
         case ${#args[@]}:${args[0]-} in
@@ -63,6 +63,10 @@ _raftfsctl() {
             mapfile -t COMPREPLY < <(_raftfsctl_keys "$mount" "$word") && return
         fi
         ;;
+    *:log) mapfile -t COMPREPLY < <(compgen -f -W '-n -m -o' -- "$word") && return ;;
+    *:diff) mapfile -t COMPREPLY < <(compgen -f -W '--to -m' -- "$word") && return ;;
+    *:undo) mapfile -t COMPREPLY < <(compgen -f -W '--to --dry-run --delete --skip-missing -m -o' -- "$word") && return ;;
+    *:forget) mapfile -t COMPREPLY < <(compgen -f -- "$word") && return ;;
     *:restart) words='-m -t' ;;
     *:verify) words='--deep -m -t' ;;
     *:get | *:put)

@@ -268,6 +268,33 @@ SCRIPTS = {
             grep value /etc/web/key
             """,
     },
+    "docs/history.md": {
+        "History: who changed it, what changed, and undo": IN_MOUNT + """
+            await "feature_level: [3-9]"
+            mkdir app && echo port=5432 >app/config && sed -i s/2/3/ app/config
+            BLOCK 0
+            grep -x port=5432 app/config
+            """,
+        "Undo": IN_MOUNT + """
+            await "feature_level: [3-9]"
+            mkdir app && echo port=5432 >app/config
+            then=$(date +@%s.%N)
+            raftfsctl() { command raftfsctl "${@/#5m/$then}"; }
+            BLOCK 0
+            grep -x port=5432 app/config
+            """,
+        "Forgetting a secret": IN_MOUNT + """
+            await "feature_level: [3-9]"
+            mkdir app && echo secret >app/password
+            BLOCK 0
+            raftfsctl log app/password | grep forget
+            """,
+        "The files": IN_MOUNT + """
+            mkdir app && echo 1 >app/config && echo 2 >app/config
+            BLOCK 0
+            grep -x 1 app/config.old
+            """,
+    },
     "docs/transactions.md": {
         "Writing one": IN_MOUNT + """
             await "feature_level: [2-9]"

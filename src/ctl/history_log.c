@@ -1,0 +1,223 @@
+/* SPDX-License-Identifier: MIT */
+/* history_log.c - log and forget. */
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <pwd.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "ctl/facts.h"
+#include "ctl/history.h"
+#include "ctl/json.h"
+#include "ctl/keys.h"
+
+enum { USERS = 64, USER_BYTES = 64 };
+
+struct listing {
+    bool json;
+    uint64_t left; /* lines */
+    uint64_t printed;
+};
+
+static bool is_known(const char *field)
+{
+    return strcmp(field, "-") != 0;
+}
+
+/* NULL: this machine does not know it. Each lookup may ask a directory service. */
+static const char *user_name(uid_t uid)
+{
+    static struct {
+        bool filled;
+        uid_t uid;
+        char name[USER_BYTES];
+    } users[USERS];
+    unsigned slot = uid % USERS;
+    if (!users[slot].filled || users[slot].uid != uid) {
+        const struct passwd *entry = getpwuid(uid);
+        snprintf(users[slot].name, USER_BYTES, "%s", entry ? entry->pw_name : "");
+        users[slot].filled = true;
+        users[slot].uid = uid;
+    }
+    return users[slot].name[0] ? users[slot].name : NULL;
+}
+
+static const char *user_of(const struct history_line *line)
+{
+    return is_known(line->user) ? user_name((uid_t)strtoul(line->user, NULL, 10)) : NULL;
+}
+
+static bool is_gap(const struct history_line *line)
+{
+    return strcmp(line->kind, "gap") == 0;
+}
+
+/* In the local zone, and as one word that --to accepts. */
+static void print_time(const char *utc)
+{
+    char text[32] = "-";
+    struct tm tm = {0};
+    const char *fraction = strptime(utc, "%Y-%m-%dT%H:%M:%S", &tm);
+    time_t seconds = timegm(&tm);
+    if (fraction && localtime_r(&seconds, &tm))
+        strftime(text, sizeof(text), "%Y-%m-%dT%H:%M:%S", &tm);
+    printf("%s%.4s", text, fraction ? fraction : "");
+}
+
+static void print_remark(const struct history_line *line)
+{
+    uint64_t first = line->index - line->count + 1;
+    if (is_gap(line) && first == 1)
+        printf("(the history starts here)");
+    else if (is_gap(line))
+        printf("(nothing is known of indexes %" PRIu64 " to %" PRIu64 ")", first, line->index);
+    else if (line->other)
+        printf(" (%s %s)",
+               strcmp(line->kind, "moved_from") == 0 ? "to"
+               : strcmp(line->kind, "moved_to") == 0 ? "from"
+                                                     : "with",
+               line->other);
+    else if (line->count > 1)
+        printf(" (%" PRIu64 " changes)", line->count);
+}
+
+static void print_text(const struct history_line *line)
+{
+    const char *user = user_of(line);
+    printf("%-8" PRIu64 " ", line->index);
+    print_time(line->time);
+    printf(" %-8s %-8s %-10s %7s %s", line->node, user ? history_shown(user) : line->user,
+           line->kind, line->size, is_gap(line) ? "" : line->path);
+    print_remark(line);
+    putchar('\n');
+}
+
+static void add_number(const char *name, const char *field)
+{
+    if (is_known(field))
+        json_add_number(name, strtoull(field, NULL, 10));
+    else
+        json_add_null(name);
+}
+
+static void add_path(const char *name, char *field)
+{
+    const char *path = field ? history_decode_path(field) : NULL;
+    if (path && !path[0])
+        path = "/";
+    json_add_bytes(name, path, path ? strlen(path) : 0);
+}
+
+static void print_json(struct history_line *line)
+{
+    json_begin_object(NULL);
+    json_add_number("index", line->index);
+    json_add_string("time", line->time);
+    history_decode(line->node);
+    json_add_string("node", is_known(line->node) ? line->node : NULL);
+    json_add_string("user", user_of(line));
+    add_number("uid", line->user);
+    json_add_string("kind", line->kind);
+    add_number("size", line->size);
+    json_add_number("count", line->count);
+    json_add_bool("directory", !is_gap(line) && line->path[strlen(line->path) - 1] == '/');
+    add_path("path", is_gap(line) ? NULL : line->path);
+    add_path("other", line->other);
+    json_end_object();
+}
+
+static bool print_line(void *ctx, struct history_line *line)
+{
+    struct listing *listing = ctx;
+    if (listing->json && listing->printed == 0)
+        json_begin_array(NULL);
+    if (listing->json)
+        print_json(line);
+    else
+        print_text(line);
+    listing->printed++;
+    return --listing->left > 0 && !ferror(stdout);
+}
+
+static bool parse_count(const char *text, uint64_t *count)
+{
+    text += strspn(text, " \t");
+    size_t digits = strspn(text, "0123456789");
+    *count = strtoull(text, NULL, 10);
+    return *count > 0 && digits && !text[digits + strspn(text + digits, " \t\r\n")];
+}
+
+int ctl_log(const struct ctl *ctl)
+{
+    struct history_path h;
+    struct listing listing = {.json = ctl->json, .left = UINT64_MAX};
+    if (ctl->lines && !parse_count(ctl->lines, &listing.left))
+        return ctl_fail(CTL_USAGE, "-n %s: give a number of lines, such as 20", ctl->lines);
+    int status = history_open(&h, ctl, "log", ctl->args[0]);
+    if (status == CTL_DONE)
+        status = history_read_log(&h, listing.left, print_line, &listing);
+    if (status == CTL_DONE && ctl->json) {
+        if (listing.printed == 0)
+            json_begin_array(NULL);
+        json_end_array();
+    } else if (status == CTL_DONE && listing.printed == 0) {
+        ctl_fail(CTL_DONE, "log %s: no change of it is recorded", history_shown(h.path));
+    }
+    history_close(&h);
+    return keys_flush_output(status);
+}
+
+/* ---- forget ---- */
+
+static void warn_of_absent_members(const struct ctl *ctl)
+{
+    static struct facts facts;
+    struct facts_member member;
+    int fd = ctl_open(ctl, ".status", O_RDONLY);
+    if (fd < 0 || !facts_read(fd, &facts))
+        ctl_fail(CTL_DONE, "forget: which members it has reached is not known: %s",
+                 strerror(errno));
+    for (int k = 0; facts_member(&facts, k, &member); k++)
+        if (!member.up)
+            ctl_fail(CTL_DONE, "forget: %s is unreachable; run this again when it is back",
+                     member.name);
+    if (fd >= 0)
+        close(fd);
+}
+
+static int fail_forget(const struct history_path *h, int error)
+{
+    const char *why = strerror(error);
+    if (error == EOPNOTSUPP)
+        why = "that needs raftfs 0.3.0 on every member. Meanwhile, a start with -o history=off "
+              "deletes a node's history";
+    else if (error == EROFS)
+        why = "there is no quorum, or the mount is read-only; nothing was forgotten";
+    else if (error == ETIMEDOUT)
+        why = "no quorum answered in time; run it again";
+    return ctl_fail(error == EROFS || error == ETIMEDOUT ? CTL_NO_QUORUM : CTL_FAILED,
+                    "forget %s: %s", history_shown(h->path), why);
+}
+
+int ctl_forget(const struct ctl *ctl)
+{
+    struct history_path h;
+    int status = history_open(&h, ctl, "forget", ctl->args[0]);
+    int fd = status == CTL_DONE ? history_open_file(&h, "forget", O_WRONLY) : -1;
+    if (status == CTL_DONE && (fd < 0 || write(fd, "\n", 1) < 0))
+        status = fail_forget(&h, errno);
+    if (status == CTL_DONE)
+        warn_of_absent_members(ctl);
+    if (status == CTL_DONE && ctl->json) {
+        json_begin_object(NULL);
+        json_add_bytes("path", h.path[0] ? h.path : "/", h.path[0] ? strlen(h.path) : 1);
+        json_end_object();
+    }
+    if (fd >= 0)
+        close(fd);
+    history_close(&h);
+    return keys_flush_output(status);
+}

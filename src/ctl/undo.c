@@ -1,0 +1,290 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * undo.c - makes a path as it was: the history says how that was, and deploy.h makes it so.
+ *
+ * The history lists only the paths that have changed; all others stay. A change made after it was
+ * read is never overwritten: until the plan is made the log shows it, and from then on the
+ * conditions of the plan's transactions do.
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "ctl/history.h"
+#include "ctl/json.h"
+#include "ctl/keys.h"
+#include "ctl/txn_client.h"
+
+enum { NAMED_MISSING = 20, KEPT_BYTES = 1024 * 1024, RECENT_LINES = 16 };
+
+struct undo {
+    const struct ctl *ctl;
+    struct history_path history;
+    struct past past;
+    struct deploy deploy;
+    struct array entries;
+    const char *dir; /* the last directory among them; so are all above it */
+    size_t missing;
+    size_t left; /* paths that were created later, and stay */
+    size_t done; /* changes */
+    const char *overtaken;
+};
+
+static int fail(const struct undo *u, int status, const char *why)
+{
+    return ctl_fail(status, "undo %s: %s", history_shown(u->history.path), why);
+}
+
+/* Its mode is 0 if it does not exist. */
+static struct stat stat_of(const struct undo *u, const char *path)
+{
+    struct stat st;
+    if (fstatat(u->deploy.mount_fd, path[0] ? path + 1 : ".", &st, AT_SYMLINK_NOFOLLOW) < 0)
+        return (struct stat){0};
+    return st;
+}
+
+/* ---- What is wanted ---- */
+
+static void add_entry(struct undo *u, const char *path, struct deploy_entry entry)
+{
+    const char *below = path + strlen(u->history.path);
+    entry.path = below + (*below == '/');
+    array_append(&u->entries, &entry, sizeof(entry));
+    if (entry.kind == DEPLOY_PRESENT && S_ISDIR(entry.mode))
+        u->dir = path;
+}
+
+/* Directories that have not changed are wanted as they are. False: one of them is none. */
+static bool add_parents(struct undo *u, const char *path)
+{
+    for (const char *slash = path + strlen(u->history.path); (slash = strchr(slash, '/'));
+         slash++) {
+        size_t bytes = (size_t)(slash - path);
+        if (u->dir && strncmp(u->dir, path, bytes) == 0 && strchr("/", u->dir[bytes]))
+            continue;
+        char *dir = memcpy(past_own(&u->past, memory_zalloc(bytes + 1)), path, bytes);
+        uint32_t mode = stat_of(u, dir).st_mode;
+        if (!S_ISDIR(mode))
+            return false;
+        add_entry(u, dir, (struct deploy_entry){.mode = mode});
+    }
+    return true;
+}
+
+static void note_missing(struct undo *u, const struct past_entry *entry, const char *why)
+{
+    if (u->missing++ < NAMED_MISSING)
+        ctl_fail(CTL_DONE, "undo %s: %s", history_shown(entry->path), why);
+}
+
+static void warn_of_xattrs(const struct past_entry *entry)
+{
+    for (size_t i = 0; i < entry->version.xattr_count; i++)
+        if (!deploy_takes_xattr(entry->version.xattrs[i].name)) {
+            ctl_fail(CTL_DONE, "undo %s: attributes outside user.* and ACLs are not restored",
+                     history_shown(entry->path));
+            return;
+        }
+}
+
+/* Only the path itself is removed unasked, and only if that can be undone. */
+static bool may_remove(const struct undo *u, const struct past_entry *entry, const struct stat *now)
+{
+    return u->ctl->delete_extra ||
+           (entry == u->past.entries && !S_ISDIR(now->st_mode) && now->st_size <= KEPT_BYTES);
+}
+
+static int want(struct undo *u, struct past_entry *entry)
+{
+    uint32_t mode = entry->version.mode;
+    int status = past_read_content(&u->history, &u->past, entry);
+    if (status != CTL_DONE)
+        return status;
+    if (entry->kind == PAST_MISSING) {
+        note_missing(u, entry, entry->missing);
+    } else if (entry->kind == PAST_ABSENT) {
+        struct stat now = stat_of(u, entry->path);
+        if (!may_remove(u, entry, &now))
+            u->left += now.st_mode != 0;
+        else if (add_parents(u, entry->path))
+            add_entry(u, entry->path, (struct deploy_entry){.kind = DEPLOY_ABSENT});
+    } else if (!S_ISREG(mode) && !S_ISDIR(mode) && !S_ISLNK(mode)) {
+        if (stat_of(u, entry->path).st_mode != mode)
+            note_missing(u, entry, "a FIFO, socket or device cannot be restored");
+    } else if (!add_parents(u, entry->path)) {
+        note_missing(u, entry, "its directory cannot be restored");
+    } else {
+        warn_of_xattrs(entry);
+        add_entry(u, entry->path, entry->version);
+    }
+    return CTL_DONE;
+}
+
+static int want_all(struct undo *u)
+{
+    const struct past *past = &u->past;
+    bool is_dir =
+        S_ISDIR(past->entries->version.mode) || S_ISDIR(stat_of(u, u->history.path).st_mode);
+    if (is_dir && !u->ctl->to)
+        return fail(u, CTL_USAGE,
+                    "a directory needs --to WHEN: a duration such as 10m, a time, or an index "
+                    "from raftfsctl log that precedes the mistake");
+    if (past->gap_first && !(is_dir && u->ctl->skip_missing))
+        return past_report_gap(&u->history, past, CTL_FAILED,
+                               is_dir
+                                   ? "; nothing was changed. Try another member, or "
+                                     "--skip-missing to restore what is known"
+                                   : "; nothing was changed. Try another member, or another --to");
+    if (past->gap_first)
+        past_report_gap(&u->history, past, CTL_DONE, "; restoring only what is known");
+    for (size_t i = 0; i < past->count; i++) {
+        int status = want(u, &past->entries[i]);
+        if (status != CTL_DONE)
+            return status;
+    }
+    if (u->missing > NAMED_MISSING)
+        ctl_fail(CTL_DONE, "undo: and %zu more", u->missing - NAMED_MISSING);
+    if (u->missing && !u->ctl->skip_missing)
+        return ctl_fail(CTL_FAILED, "undo: nothing was changed. Try another member%s",
+                        is_dir ? ", or --skip-missing to restore the rest" : "");
+    return CTL_DONE;
+}
+
+/* ---- Changes by others ---- */
+
+static bool look_at_line(void *ctx, struct history_line *line)
+{
+    struct undo *u = ctx;
+    if (line->index <= u->past.through)
+        return false;
+    const char *path = history_decode_path(line->path);
+    for (size_t i = 0; i < u->deploy.change_count && !u->overtaken; i++)
+        if (!path[0] || ctl_is_beneath(u->deploy.changes[i].key, path + 1))
+            u->overtaken = u->deploy.changes[i].key;
+    return !u->overtaken;
+}
+
+static int check_log(struct undo *u)
+{
+    int status = history_read_log(&u->history, RECENT_LINES, look_at_line, u);
+    if (status == CTL_DONE && u->overtaken)
+        return ctl_fail(CTL_CONDITION, "undo: /%s was changed meanwhile; nothing was changed",
+                        u->overtaken[0] ? history_shown(u->overtaken) : "");
+    return status;
+}
+
+/* ---- Output ---- */
+
+static void print_changes(const struct deploy *d, size_t first, size_t end)
+{
+    struct undo *u = d->ctx;
+    u->done = u->ctl->dry_run ? 0 : end;
+    for (size_t i = first; i < end && !u->ctl->json; i++) {
+        const struct deploy_change *change = &d->changes[i];
+        printf("%s /%s%s\n", deploy_action_name(change->action),
+               change->key[0] ? history_shown(change->key) : "",
+               change->key[0] && S_ISDIR(change->mode) ? "/" : "");
+    }
+}
+
+static void print_json(const struct undo *u)
+{
+    const struct deploy *d = &u->deploy;
+    json_begin_object(NULL);
+    json_add_number("to", u->past.index);
+    if (d->index)
+        json_add_number("index", d->index);
+    else
+        json_add_null("index");
+    json_add_bool("dry_run", u->ctl->dry_run);
+    json_add_bool("atomic", d->atomic);
+    json_add_number("missing", u->missing);
+    json_add_number("left", u->left);
+    json_begin_array("changes");
+    for (size_t i = 0; i < (u->ctl->dry_run ? d->change_count : u->done); i++) {
+        json_begin_object(NULL);
+        json_add_string("action", deploy_action_name(d->changes[i].action));
+        json_add_bytes("key", d->changes[i].key, strlen(d->changes[i].key));
+        json_add_string("type", txn_type_name(d->changes[i].mode));
+        json_end_object();
+    }
+    json_end_array();
+    json_end_object();
+}
+
+static int report_error(const struct undo *u, int error)
+{
+    int status = ctl_fail(keys_exit_status(error, u->deploy.read_only), "undo: %s", u->deploy.why);
+    if (u->done)
+        ctl_fail(status, "undo: %zu of %zu changes were made; --to %" PRIu64 " makes the rest",
+                 u->done, u->deploy.change_count, u->past.index);
+    return status;
+}
+
+static int report_outcome(const struct undo *u)
+{
+    const struct past_entry *top = u->past.entries;
+    if (u->left && top->kind == PAST_ABSENT)
+        return fail(u, CTL_FAILED, "it did not exist then; --delete removes it");
+    if (u->left)
+        ctl_fail(CTL_DONE, "undo: left %zu newer path%s in place; --delete removes them", u->left,
+                 u->left == 1 ? "" : "s");
+    else if (u->deploy.change_count == 0 && !u->missing)
+        ctl_fail(CTL_DONE, "undo %s: nothing to do: it is as it was at index %" PRIu64,
+                 history_shown(u->history.path), u->past.index);
+    return CTL_DONE;
+}
+
+/* ---- The command ---- */
+
+static int restore(struct undo *u)
+{
+    struct deploy *d = &u->deploy;
+    d->root = u->history.path;
+    d->entries = (const void *)u->entries.data;
+    d->entry_count = u->entries.bytes / sizeof(*d->entries);
+    d->replaces_directories = u->ctl->delete_extra;
+    d->applied = print_changes;
+    d->ctx = u;
+    int error = d->entry_count ? deploy_plan(d) : 0;
+    int status = error ? report_error(u, error) : check_log(u);
+    if (status != CTL_DONE)
+        return status;
+    if (d->change_count && !d->atomic)
+        ctl_fail(CTL_DONE, "undo: %zu changes do not fit one transaction; they are made in batches",
+                 d->change_count);
+    if (u->ctl->dry_run)
+        print_changes(d, 0, d->change_count);
+    else if (d->change_count)
+        error = deploy_apply(d);
+    if (u->ctl->json)
+        print_json(u);
+    return error ? report_error(u, error) : report_outcome(u);
+}
+
+int ctl_undo(const struct ctl *ctl)
+{
+    static struct undo undo;
+    struct undo *u = &undo;
+    *u = (struct undo){.ctl = ctl, .deploy.mount_fd = -1};
+    int status = history_open(&u->history, ctl, "undo", ctl->args[0]);
+    if (status == CTL_DONE)
+        status = keys_open_mount(ctl, &u->deploy.mount_fd);
+    if (status == CTL_DONE)
+        status = past_read(&u->history, &u->past);
+    if (status == CTL_DONE)
+        status = want_all(u);
+    if (status == CTL_DONE)
+        status = restore(u);
+    if (u->deploy.mount_fd >= 0)
+        close(u->deploy.mount_fd);
+    deploy_free(&u->deploy);
+    array_free(&u->entries);
+    past_free(&u->past);
+    history_close(&u->history);
+    return keys_flush_output(status);
+}

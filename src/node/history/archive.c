@@ -1,0 +1,342 @@
+/* SPDX-License-Identifier: MIT */
+#include "node/history/archive.h"
+
+#include <assert.h>
+#include <fcntl.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "base/crc32c.h"
+#include "base/file.h"
+
+enum { FORMAT = 1, PAGE_BYTES = 4096, ROW_BYTES = 96, MOST_GAPS = 1000, WAL_PAGES = 1000 };
+
+#define COPY_SUFFIX ".new"
+
+static const char schema[] =
+    "CREATE TABLE IF NOT EXISTS meta(format, incarnation, through, next_seq, has_residue);"
+    "CREATE TABLE IF NOT EXISTS gap(last INTEGER PRIMARY KEY, first, time_ns);"
+    "CREATE TABLE IF NOT EXISTS author(node INTEGER PRIMARY KEY, name);"
+    "CREATE TABLE IF NOT EXISTS item(id INTEGER PRIMARY KEY, kind, path, bytes, changes,"
+    " last_index, first_ns, last_ns, ino, revision, crc, records);"
+    "CREATE INDEX IF NOT EXISTS by_path ON item(path, id, kind, bytes, changes, last_index);"
+    "CREATE UNIQUE INDEX IF NOT EXISTS by_content ON item(ino, revision) WHERE kind & 1;"
+    "CREATE INDEX IF NOT EXISTS subtrees ON item(id, last_index) WHERE kind & 4;";
+
+/* ---- Statements ---- */
+
+static void check(struct archive *a, int rc)
+{
+    if (a->error == 0 && rc != SQLITE_OK && rc != SQLITE_ROW && rc != SQLITE_DONE)
+        a->error = rc;
+}
+
+static void execute(struct archive *a, const char *text)
+{
+    if (a->error == 0)
+        check(a, sqlite3_exec(a->db, text, NULL, NULL, NULL));
+}
+
+static sqlite3_stmt *prepare(struct archive *a, const char *text)
+{
+    int i = 0;
+    while (a->prepared[i].text && a->prepared[i].text != text)
+        i++;
+    assert(i < ARCHIVE_STATEMENTS - 1);
+    if (!a->prepared[i].text) {
+        a->prepared[i].text = text;
+        check(a, sqlite3_prepare_v2(a->db, text, -1, &a->prepared[i].statement, NULL));
+    }
+    return a->prepared[i].statement;
+}
+
+sqlite3_stmt *archive_query(struct archive *a, const char *text, const char *types, ...)
+{
+    sqlite3_stmt *s = a->error ? NULL : prepare(a, text);
+    va_list args;
+    va_start(args, types);
+    for (int i = 0; s && types[i]; i++) {
+        if (types[i] == 'n') {
+            check(a, sqlite3_bind_int64(s, i + 1, (int64_t)va_arg(args, uint64_t)));
+        } else {
+            const char *string = va_arg(args, const char *);
+            check(a, sqlite3_bind_blob(s, i + 1, string, (int)strlen(string), SQLITE_TRANSIENT));
+        }
+    }
+    va_end(args);
+    return s;
+}
+
+bool archive_step(struct archive *a, sqlite3_stmt *s)
+{
+    int rc = a->error ? SQLITE_DONE : sqlite3_step(s);
+    check(a, rc);
+    if (rc != SQLITE_ROW)
+        sqlite3_reset(s);
+    return rc == SQLITE_ROW;
+}
+
+uint64_t archive_run(struct archive *a, sqlite3_stmt *s)
+{
+    uint64_t number = archive_step(a, s) ? archive_number(s, 0) : 0;
+    sqlite3_reset(s);
+    return number;
+}
+
+/* ---- The file ---- */
+
+static void remove_beside(const char *path, const char *suffix)
+{
+    char name[PATH_MAX + 16];
+    snprintf(name, sizeof(name), "%s%s", path, suffix);
+    unlink(name);
+}
+
+void archive_delete(const char *path)
+{
+    remove_beside(path, "");
+    remove_beside(path, "-wal");
+    remove_beside(path, "-journal");
+    remove_beside(path, COPY_SUFFIX);
+}
+
+void archive_close(struct archive *a)
+{
+    for (int i = 0; i < ARCHIVE_STATEMENTS; i++)
+        sqlite3_finalize(a->prepared[i].statement);
+    memset(a->prepared, 0, sizeof(a->prepared));
+    sqlite3_close(a->db);
+    a->db = NULL;
+}
+
+/* SQLite would make it readable for all. Its other files get the mode of this one. */
+static void create_private(const char *path)
+{
+    int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+    if (fd >= 0)
+        close(fd);
+}
+
+static void connect(struct archive *a)
+{
+    char settings[512];
+    uint64_t share = a->limit_bytes / 16 / PAGE_BYTES;
+    int wal_pages = share < WAL_PAGES ? (int)share : WAL_PAGES;
+    snprintf(settings, sizeof(settings),
+             "PRAGMA locking_mode=EXCLUSIVE; PRAGMA page_size=%d; PRAGMA synchronous=OFF;"
+             "PRAGMA journal_mode=WAL; PRAGMA synchronous=NORMAL; PRAGMA secure_delete=OFF;"
+             "PRAGMA temp_store=MEMORY; PRAGMA cache_size=-1024;"
+             "PRAGMA wal_autocheckpoint=%d; PRAGMA journal_size_limit=%d",
+             PAGE_BYTES, wal_pages, wal_pages * PAGE_BYTES);
+    create_private(a->path);
+    a->error = 0;
+    check(a, sqlite3_open_v2(a->path, &a->db, SQLITE_OPEN_READWRITE | SQLITE_OPEN_NOMUTEX, NULL));
+    execute(a, settings);
+    execute(a, "BEGIN");
+    execute(a, schema);
+    execute(a, "COMMIT");
+}
+
+/* False: the file is of no use. */
+static bool read_meta(struct archive *a)
+{
+    bool is_ours = true;
+    a->through = 0;
+    a->next_seq = 1;
+    a->has_residue = false;
+    sqlite3_stmt *s = archive_query(a, "SELECT * FROM meta", "");
+    while (archive_step(a, s)) {
+        is_ours = archive_number(s, 0) == FORMAT && archive_number(s, 1) == a->incarnation;
+        a->through = archive_number(s, 2);
+        a->next_seq = archive_number(s, 3);
+        a->has_residue = archive_number(s, 4);
+    }
+    return is_ours && a->error == 0;
+}
+
+static uint64_t file_bytes(struct archive *a)
+{
+    return archive_run(a, archive_query(a, "PRAGMA page_count", "")) * PAGE_BYTES;
+}
+
+uint64_t archive_used_bytes(struct archive *a)
+{
+    return file_bytes(a) -
+           archive_run(a, archive_query(a, "PRAGMA freelist_count", "")) * PAGE_BYTES;
+}
+
+void archive_open(struct archive *a)
+{
+    remove_beside(a->path, COPY_SUFFIX);
+    connect(a);
+    if (read_meta(a))
+        return;
+    archive_close(a);
+    archive_delete(a->path);
+    connect(a);
+    read_meta(a);
+}
+
+static void write_meta(struct archive *a)
+{
+    archive_run(a, archive_query(a,
+                                 "REPLACE INTO meta(rowid, format, incarnation, through,"
+                                 " next_seq, has_residue) VALUES(1, ?, ?, ?, ?, ?)",
+                                 "nnnnn", (uint64_t)FORMAT, a->incarnation, a->through, a->next_seq,
+                                 (uint64_t)a->has_residue));
+}
+
+static bool sync_file(const char *path)
+{
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    bool synced = fd >= 0 && fsync(fd) == 0;
+    if (fd >= 0)
+        close(fd);
+    return synced;
+}
+
+/* Into a new file, which has no free page and nothing that was deleted. */
+static void compact(struct archive *a)
+{
+    char copy[PATH_MAX + 16];
+    snprintf(copy, sizeof(copy), "%s" COPY_SUFFIX, a->path);
+    create_private(copy);
+    archive_run(a, archive_query(a, "VACUUM INTO CAST(? AS TEXT)", "s", copy));
+    if (a->error)
+        return;
+    archive_close(a);
+    remove_beside(a->path, "-wal");
+    if (!sync_file(copy) || rename(copy, a->path) < 0) {
+        a->error = SQLITE_IOERR;
+        return;
+    }
+    connect(a);
+    a->has_residue = false;
+    write_meta(a);
+}
+
+void archive_begin(struct archive *a)
+{
+    archive_run(a, archive_query(a, "BEGIN", ""));
+}
+
+void archive_commit(struct archive *a)
+{
+    write_meta(a);
+    archive_run(a, archive_query(a, "COMMIT", ""));
+    /* The second: -o history was lowered. */
+    if (a->has_residue || file_bytes(a) / 2 > a->limit_bytes)
+        compact(a);
+}
+
+/* ---- Items ---- */
+
+void archive_put(struct archive *a, unsigned flags, const void *records, size_t bytes)
+{
+    struct bytes_reader in = bytes_reader(records, bytes);
+    struct record first, last;
+    if (!record_next(&in, &first))
+        return;
+    uint64_t changes = first.head.count;
+    for (last = first; record_next(&in, &last);)
+        changes += last.head.count;
+    sqlite3_stmt *s = archive_query(
+        a, "REPLACE INTO item VALUES(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", "nnsnnnnnnnn",
+        last.head.seq, (uint64_t)flags, first.path,
+        (uint64_t)(bytes + 2 * first.head.path_bytes + ROW_BYTES), changes, last.head.index,
+        (uint64_t)first.head.time_ns, (uint64_t)last.head.time_ns, first.head.before.ino,
+        first.head.before.revision, (uint64_t)crc32c(0, records, bytes));
+    if (s)
+        check(a, sqlite3_bind_blob64(s, 12, records, bytes, SQLITE_STATIC));
+    archive_run(a, s);
+}
+
+void archive_remove(struct archive *a, uint64_t id)
+{
+    archive_run(a, archive_query(a, "DELETE FROM item WHERE id=?", "n", id));
+}
+
+bool archive_get(struct archive *a, uint64_t id, struct array *records)
+{
+    sqlite3_stmt *s = archive_query(a, "SELECT crc, records FROM item WHERE id=?", "n", id);
+    records->bytes = 0;
+    while (archive_step(a, s)) {
+        const void *data = sqlite3_column_blob(s, 1);
+        size_t bytes = (size_t)sqlite3_column_bytes(s, 1);
+        if (data && crc32c(0, data, bytes) == archive_number(s, 0))
+            array_append(records, data, bytes);
+        else
+            a->error = SQLITE_CORRUPT;
+    }
+    return records->bytes > 0;
+}
+
+uint64_t archive_find_value(struct archive *a, uint64_t ino, uint64_t revision)
+{
+    return archive_run(
+        a, archive_query(a, "SELECT id FROM item WHERE kind & 1 AND ino=? AND revision=?", "nn",
+                         ino, revision));
+}
+
+#define RUNS_WHERE "SELECT id, last_index FROM item WHERE NOT kind & 1 AND "
+
+sqlite3_stmt *archive_list(struct archive *a, const char *path, enum archive_scope scope)
+{
+    char low[PATH_MAX + 1], high[PATH_MAX + 1];
+    if (scope == SCOPE_ALL_SUBTREES)
+        return archive_query(a, "SELECT id, last_index FROM item WHERE kind & 4 ORDER BY id DESC",
+                             "");
+    if (scope == SCOPE_PATH_SUBTREES)
+        return archive_query(a, RUNS_WHERE "path=? AND kind & 4 ORDER BY id DESC", "s", path);
+    if (scope == SCOPE_PATH)
+        return archive_query(a, RUNS_WHERE "path=? ORDER BY id DESC", "s", path);
+    if (!path[0])
+        return archive_query(a, RUNS_WHERE "1 ORDER BY id DESC", "");
+    snprintf(low, sizeof(low), "%s/", path);
+    snprintf(high, sizeof(high), "%s%c", path, '/' + 1);
+    return archive_query(a,
+                         RUNS_WHERE "path=? UNION ALL SELECT id, last_index FROM item INDEXED BY"
+                                    " by_path WHERE NOT kind & 1 AND path>? AND path<?"
+                                    " ORDER BY id DESC",
+                         "sss", path, low, high);
+}
+
+/* ---- Gaps ---- */
+
+void archive_add_gap(struct archive *a, struct gap gap, uint64_t time_ns)
+{
+    sqlite3_stmt *s = archive_query(a,
+                                    "DELETE FROM gap WHERE last>=?-1 AND first<=?+1"
+                                    " RETURNING first, last, time_ns",
+                                    "nn", gap.first, gap.last);
+    while (archive_step(a, s)) {
+        if (archive_number(s, 0) < gap.first)
+            gap.first = archive_number(s, 0);
+        if (archive_number(s, 1) >= gap.last) {
+            gap.last = archive_number(s, 1);
+            time_ns = archive_number(s, 2);
+        }
+    }
+    archive_run(a, archive_query(a, "INSERT INTO gap VALUES(?, ?, ?)", "nnn", gap.last, gap.first,
+                                 time_ns));
+
+    /* The oldest ones become one. */
+    uint64_t oldest =
+        archive_run(a, archive_query(a, "SELECT last FROM gap ORDER BY last DESC LIMIT 1 OFFSET ?",
+                                     "n", (uint64_t)MOST_GAPS));
+    if (oldest == 0)
+        return;
+    archive_run(a, archive_query(a, "DELETE FROM gap WHERE last<?", "n", oldest));
+    archive_run(a, archive_query(a, "UPDATE gap SET first=1 WHERE last=?", "n", oldest));
+}
+
+struct gap archive_gap_after(struct archive *a, uint64_t index)
+{
+    struct gap gap = {0};
+    sqlite3_stmt *s = archive_query(
+        a, "SELECT first, last FROM gap WHERE last>? ORDER BY last LIMIT 1", "n", index);
+    while (archive_step(a, s))
+        gap = (struct gap){archive_number(s, 0), archive_number(s, 1)};
+    return gap;
+}

@@ -1,0 +1,121 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * archive.h - DIR/history.db: the records (store/apply/record.h) of one node, in SQLite.
+ *
+ *     item     a *run*: consecutive records of one path, so that a busy file costs one row per
+ *              flush and not one per write. Its id is the seq of its last record.
+ *              Or a *value*: content that is too large for a record, by inode and revision
+ *     gap      ranges of indexes of which nothing is known. All before the oldest item is one
+ *     author   the names of nodes
+ *     meta     whose file it is, and the last index that it covers
+ *
+ * The file is expendable. Errors are sticky, later calls do nothing, and the owner then discards
+ * it. A commit survives kill -9; a power cut may lose the last ones, which then become a gap.
+ *
+ * One thread at a time.
+ */
+#ifndef RAFTFS_NODE_HISTORY_ARCHIVE_H
+#define RAFTFS_NODE_HISTORY_ARCHIVE_H
+
+#include <limits.h>
+#include <sqlite3.h>
+
+#include "store/apply/record.h"
+
+#define ARCHIVE_FILE "history.db"
+
+enum { ARCHIVE_STATEMENTS = 40 };
+
+/* The column `kind`. Statements have these numbers too. */
+enum item_flags {
+    ITEM_VALUE = 1,
+    ITEM_TRANSIENT = 2, /* of a path that existed for less than a second */
+    ITEM_SUBTREE = 4,   /* has a record with RECORD_SUBTREE */
+    ITEM_RENAMED = 8,   /* transient, and it was renamed instead of deleted */
+};
+
+struct archive {
+    char path[PATH_MAX];
+    uint64_t incarnation;
+    uint64_t limit_bytes;
+
+    sqlite3 *db; /* NULL: closed */
+    int error;   /* SQLite's code */
+    uint64_t through;
+    uint64_t next_seq;
+    bool has_residue; /* free pages may hold what is to be forgotten */
+    struct {
+        const char *text;
+        sqlite3_stmt *statement;
+    } prepared[ARCHIVE_STATEMENTS];
+};
+
+/* The first three members are set. Replaces a file that is not this incarnation's. */
+void archive_open(struct archive *a);
+void archive_close(struct archive *a);
+void archive_delete(const char *path); /* that is not open */
+
+void archive_begin(struct archive *a);
+void archive_commit(struct archive *a); /* and rewrites the file if it has residue */
+
+uint64_t archive_used_bytes(struct archive *a);
+
+/* ---- Statements: `text` is a literal. One runs at most once at a time ---- */
+
+/* `types` has a letter for each parameter: n for uint64_t, s for a string, bound as a blob. */
+sqlite3_stmt *archive_query(struct archive *a, const char *text, const char *types, ...);
+
+/* False at the end, which resets it. A loop that ends early calls sqlite3_reset(). */
+bool archive_step(struct archive *a, sqlite3_stmt *s);
+
+/* Runs it, and returns the first column of its first row, or 0. */
+uint64_t archive_run(struct archive *a, sqlite3_stmt *s);
+
+static inline uint64_t archive_number(sqlite3_stmt *s, int column)
+{
+    return (uint64_t)sqlite3_column_int64(s, column);
+}
+
+/* ---- Items ---- */
+
+/* `records` are encoded. For a value, that is one RECORD_VALUE. */
+void archive_put(struct archive *a, unsigned flags, const void *records, size_t bytes);
+void archive_remove(struct archive *a, uint64_t id);
+
+/* Replaces the content of `records`. False: there is no such item. */
+bool archive_get(struct archive *a, uint64_t id, struct array *records);
+
+/* The id of a value, or 0. */
+uint64_t archive_find_value(struct archive *a, uint64_t ino, uint64_t revision);
+
+enum archive_scope {
+    SCOPE_PATH,
+    SCOPE_TREE,          /* the path and all below it */
+    SCOPE_PATH_SUBTREES, /* only its runs with ITEM_SUBTREE */
+    SCOPE_ALL_SUBTREES,  /* all of those, whatever the path */
+};
+
+/* The ids of runs, newest first, as a statement's first column; and their last indexes. */
+sqlite3_stmt *archive_list(struct archive *a, const char *path, enum archive_scope scope);
+
+/* ---- Gaps ---- */
+
+struct gap {
+    uint64_t first; /* 0: there is none */
+    uint64_t last;
+};
+
+/* `time_ns` is not before its last entry. */
+void archive_add_gap(struct archive *a, struct gap gap, uint64_t time_ns);
+
+/* The first one that has an entry after `index`. */
+struct gap archive_gap_after(struct archive *a, uint64_t index);
+
+/* Whether `path` is `dir`, or below it. */
+static inline bool archive_is_within(const char *path, const char *dir)
+{
+    size_t bytes = strlen(dir);
+    return strncmp(path, dir, bytes) == 0 && (path[bytes] == '\0' || path[bytes] == '/');
+}
+
+#endif

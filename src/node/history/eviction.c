@@ -1,0 +1,258 @@
+/* SPDX-License-Identifier: MIT */
+#include "node/history/eviction.h"
+
+#include <stdlib.h>
+
+/* A path keeps this many changes however busy it is, if they fit its share. */
+enum { KEPT_CHANGES = 16, PASSES = 8 };
+
+/* Fractions of the limit. */
+enum { PATH_SHARE = 16, SMALL_SHARE = 1024, TRANSIENT_SHARE = 32, STEP_SHARE = 8 };
+
+struct item {
+    uint64_t id;
+    uint64_t bytes;
+    uint64_t changes;
+};
+
+struct items {
+    struct array array;
+    size_t count;
+    uint64_t bytes;
+};
+
+/* All of them first: a table must not change under a statement that reads it. */
+static struct items collect(struct archive *a, sqlite3_stmt *s)
+{
+    struct items items = {0};
+    for (; archive_step(a, s); items.count++) {
+        struct item item = {archive_number(s, 0), archive_number(s, 1), archive_number(s, 2)};
+        array_append(&items.array, &item, sizeof(item));
+        items.bytes += item.bytes;
+    }
+    return items;
+}
+
+static const struct item *item_at(const struct items *items, size_t i)
+{
+    return (const struct item *)items->array.data + i;
+}
+
+static uint64_t min_of(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+/* ---- The three steps. Each returns about how much it has freed ---- */
+
+/* `class` is ITEM_RENAMED or 0. Each has a share, so saves by rename do not evict deleted files. */
+static uint64_t drop_transient(struct archive *a, uint64_t class, uint64_t wanted)
+{
+    uint64_t freed = 0;
+    struct items items = collect(a, archive_query(a,
+                                                  "SELECT id, bytes, 0 FROM item INDEXED BY by_path"
+                                                  " WHERE kind & 2 AND kind & 8 = ? ORDER BY id",
+                                                  "n", class));
+    for (size_t i = 0; freed < wanted && items.bytes - freed > a->limit_bytes / TRANSIENT_SHARE;
+         i++) {
+        archive_remove(a, item_at(&items, i)->id);
+        freed += item_at(&items, i)->bytes;
+    }
+    array_free(&items.array);
+    return freed;
+}
+
+/* How many of the newest items stay. Two are one change: its run, and the value that it replaced.
+ */
+static size_t count_kept(const struct archive *a, const struct items *items)
+{
+    uint64_t bytes = 0, changes = 0;
+    size_t kept = 0;
+    for (; kept < items->count; kept++) {
+        bytes += item_at(items, kept)->bytes;
+        bool recent = changes < KEPT_CHANGES && bytes <= a->limit_bytes / PATH_SHARE;
+        if (kept >= 2 && !recent && bytes > a->limit_bytes / SMALL_SHARE)
+            break;
+        changes += item_at(items, kept)->changes;
+    }
+    return kept;
+}
+
+/* The run `id` becomes the record that stands for it and the dropped ones before it. */
+static void leave_marker(struct archive *a, uint64_t id, uint64_t changes)
+{
+    struct array run = {0}, encoded = {0};
+    struct record last = {0};
+    if (archive_get(a, id, &run)) {
+        for (struct bytes_reader in = bytes_reader(run.data, run.bytes); record_next(&in, &last);)
+            ;
+        record_append(&encoded,
+                      &(struct record){.head = {.kind = RECORD_DROPPED,
+                                                .seq = id,
+                                                .index = last.head.index,
+                                                .time_ns = last.head.time_ns,
+                                                .uid = RECORD_NO_USER,
+                                                .count = (uint32_t)min_of(changes, UINT32_MAX)},
+                                       .path = last.path});
+        archive_put(a, 0, encoded.data, encoded.bytes);
+    }
+    array_free(&run);
+    array_free(&encoded);
+}
+
+/* At most half, so that equally busy paths end up with about the same. */
+static uint64_t trim_path(struct archive *a, const char *path, uint64_t wanted)
+{
+    uint64_t freed = 0, changes = 0, last_run = 0;
+    struct items items = collect(a, archive_query(a,
+                                                  "SELECT id, bytes, changes FROM item"
+                                                  " WHERE path=? AND NOT kind & 6 ORDER BY id DESC",
+                                                  "s", path));
+    size_t kept = count_kept(a, &items);
+    for (size_t i = items.count; i > kept && freed < min_of(wanted, items.bytes / 2); i--) {
+        const struct item *item = item_at(&items, i - 1);
+        archive_remove(a, item->changes ? last_run : item->id);
+        last_run = item->changes ? item->id : last_run;
+        changes += item->changes;
+        freed += item->bytes;
+    }
+    leave_marker(a, last_run, changes);
+    array_free(&items.array);
+    return freed;
+}
+
+static uint64_t trim_busy(struct archive *a, uint64_t wanted)
+{
+    uint64_t freed = 0;
+    struct array paths = {0};
+    sqlite3_stmt *s = archive_query(a,
+                                    "SELECT path, sum(bytes) FROM item WHERE NOT kind & 6"
+                                    " GROUP BY path HAVING sum(bytes)>? AND count(*)>2"
+                                    " ORDER BY 2 DESC",
+                                    "n", a->limit_bytes / SMALL_SHARE);
+    while (archive_step(a, s)) {
+        const void *path = sqlite3_column_blob(s, 0);
+        array_append(&paths, path, (size_t)sqlite3_column_bytes(s, 0));
+        array_append(&paths, "", 1);
+    }
+    for (size_t at = 0; at < paths.bytes && freed < wanted; at += strlen(paths.data + at) + 1)
+        freed += trim_path(a, paths.data + at, wanted - freed);
+    array_free(&paths);
+    return freed;
+}
+
+static uint64_t drop_oldest(struct archive *a, uint64_t wanted)
+{
+    uint64_t freed = 0, id = 0, index = 0, time_ns = 0;
+    sqlite3_stmt *s = archive_query(
+        a, "SELECT id, bytes, changes, last_index, last_ns FROM item ORDER BY id", "");
+    while (freed < wanted && archive_step(a, s)) {
+        id = archive_number(s, 0);
+        freed += archive_number(s, 1);
+        index = archive_number(s, 2) ? archive_number(s, 3) : index;
+        time_ns = archive_number(s, 2) ? archive_number(s, 4) : time_ns;
+    }
+    sqlite3_reset(s);
+    archive_run(a, archive_query(a, "DELETE FROM item WHERE id<=?", "n", id));
+    if (index)
+        archive_add_gap(a, (struct gap){1, index}, time_ns);
+    return freed;
+}
+
+static uint64_t excess(struct archive *a, uint64_t allowed)
+{
+    uint64_t used = archive_used_bytes(a);
+    return used > allowed ? used - allowed : 0;
+}
+
+/* The rest of the limit is for the write-ahead log. It evicts a step ahead: that reads all items.
+ */
+void eviction_run(struct archive *a)
+{
+    uint64_t step = a->limit_bytes / STEP_SHARE, most = a->limit_bytes - step, goal = most - step;
+    if (!excess(a, most))
+        return;
+    for (int pass = 0; pass < PASSES; pass++) {
+        uint64_t wanted = excess(a, goal);
+        uint64_t freed = wanted ? drop_transient(a, ITEM_RENAMED, wanted) : 0;
+        if (freed < wanted)
+            freed += drop_transient(a, 0, wanted - freed);
+        if (freed < wanted)
+            freed += trim_busy(a, wanted - freed);
+        if (freed == 0 || !excess(a, goal + step / 4))
+            break;
+    }
+    while (excess(a, most - step / 4) && drop_oldest(a, excess(a, goal) / 2 + 1))
+        ;
+}
+
+/* ---- Forgetting ---- */
+
+static int compare_numbers(const void *a, const void *b)
+{
+    uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
+    return (x > y) - (x < y);
+}
+
+static bool has_ino(const struct array *inos, uint64_t ino)
+{
+    return ino && inos->bytes &&
+           bsearch(&ino, inos->data, inos->bytes / sizeof(ino), sizeof(ino), compare_numbers);
+}
+
+static void add_ino(struct array *inos, uint64_t ino)
+{
+    if (ino && (inos->bytes == 0 ||
+                memcmp(inos->data + inos->bytes - sizeof(ino), &ino, sizeof(ino)) != 0))
+        array_append(inos, &ino, sizeof(ino));
+}
+
+static bool erase(const struct array *inos, struct record_version *version)
+{
+    if (!has_ino(inos, version->ino) || version->data_bytes + version->xattr_bytes == 0)
+        return false;
+    version->lacks_xattrs = version->lacks_xattrs || version->xattr_bytes;
+    version->data_bytes = version->xattr_bytes = 0;
+    return true;
+}
+
+void eviction_forget(struct archive *a, const char *path)
+{
+    struct array inos = {0}, records = {0}, erased = {0};
+    struct record r;
+    sqlite3_stmt *s = archive_list(a, path, SCOPE_TREE);
+    while (archive_step(a, s) && archive_get(a, archive_number(s, 0), &records)) {
+        for (struct bytes_reader in = bytes_reader(records.data, records.bytes);
+             record_next(&in, &r);) {
+            add_ino(&inos, r.head.before.ino);
+            add_ino(&inos, r.head.after.ino);
+        }
+    }
+    sqlite3_reset(s);
+    if (inos.bytes)
+        qsort(inos.data, inos.bytes / sizeof(uint64_t), sizeof(uint64_t), compare_numbers);
+
+    /* Here `bytes` is the item's kind. */
+    struct items items = collect(a, archive_query(a, "SELECT id, kind, 0 FROM item", ""));
+    for (size_t i = 0; i < items.count && archive_get(a, item_at(&items, i)->id, &records); i++) {
+        unsigned flags = (unsigned)item_at(&items, i)->bytes;
+        bool changed = false, within = false;
+        erased.bytes = 0;
+        for (struct bytes_reader in = bytes_reader(records.data, records.bytes);
+             record_next(&in, &r);) {
+            within = archive_is_within(r.path, path);
+            changed |= erase(&inos, &r.head.before);
+            changed |= erase(&inos, &r.head.after);
+            record_append(&erased, &r);
+        }
+        if (within || (changed && (flags & ITEM_VALUE)))
+            archive_remove(a, item_at(&items, i)->id);
+        else if (changed)
+            archive_put(a, flags, erased.data, erased.bytes);
+    }
+    a->has_residue = true;
+    array_free(&items.array);
+    array_free(&inos);
+    array_free(&records);
+    array_free(&erased);
+}

@@ -1,0 +1,309 @@
+/* SPDX-License-Identifier: MIT */
+#include "node/history/recorder.h"
+
+#include <stdio.h>
+
+#include "base/clock.h"
+#include "base/report.h"
+#include "base/space.h"
+#include "base/thread.h"
+#include "node/history/past.h"
+#include "node/history/runs.h"
+#include "node/history/timeline.h"
+
+enum {
+    FLUSH_US = 200 * 1000,
+    RETRY_US = 10 * 1000 * 1000, /* after a failure of the archive */
+    URGENT_BYTES = SPACE_MIB,    /* a queue of this length is written at once */
+    VALUE_ROOM_BYTES = 32 * SPACE_MIB,
+    QUEUE_BYTES = 48 * SPACE_MIB,
+    NAMED_NODES = 256,
+    READ_ATTEMPTS = 5,
+};
+
+enum state { STATE_RECORDING, STATE_DISK_FULL, STATE_FAILED };
+
+struct recorder {
+    struct recorder_options options;
+    pthread_t thread;
+    _Atomic(enum state) state;
+    atomic_bool disk_is_full;
+    atomic_size_t queued_bytes; /* including those that are being written */
+
+    pthread_mutex_t lock; /* of the queue; never held during I/O */
+    pthread_cond_t changed;
+    struct array queue;
+    uint64_t first;    /* it has all records of the entries from here */
+    uint64_t last;     /* up to here, or says that it lacks them */
+    uint64_t flush_us; /* 0: there is nothing to do */
+    bool closing;
+
+    pthread_mutex_t archive_lock;
+    struct archive archive;
+    uint64_t retry_us;
+    uint64_t reported_us;
+    atomic_uint deletions;
+
+    /* The loop's: the nodes whose names the archive has got since its last deletion. */
+    unsigned named_deletions;
+    uint64_t named[NAMED_NODES];
+};
+
+/* ---- The queue, under its lock ---- */
+
+static void flush_by(struct recorder *r, uint64_t when_us)
+{
+    if (r->flush_us && r->flush_us <= when_us)
+        return;
+    r->flush_us = when_us;
+    pthread_cond_signal(&r->changed);
+}
+
+static void enqueue(struct recorder *r, const struct record *record)
+{
+    size_t bytes = r->queue.bytes;
+    record_append(&r->queue, record);
+    r->queued_bytes += r->queue.bytes - bytes;
+}
+
+/* The entries up to `index` that the queue has not seen are a gap. */
+static void skip_to(struct recorder *r, uint64_t index)
+{
+    if (index <= r->last)
+        return;
+    enqueue(r, &(struct record){.head = {.kind = RECORD_GAP, .first = r->last + 1, .index = index},
+                                .path = ""});
+    r->last = index;
+}
+
+static bool has_forget(const void *records, size_t bytes)
+{
+    struct record record;
+    for (struct bytes_reader in = bytes_reader(records, bytes); record_next(&in, &record);)
+        if (record.head.kind == RECORD_FORGET)
+            return true;
+    return false;
+}
+
+void recorder_add(struct recorder *r, uint64_t first, uint64_t last, const void *records,
+                  size_t bytes)
+{
+    if (!r || r->state == STATE_DISK_FULL)
+        return;
+    bool forgets = bytes && has_forget(records, bytes);
+    if (r->queued_bytes + bytes > QUEUE_BYTES && !forgets)
+        return;
+    pthread_mutex_lock(&r->lock);
+    skip_to(r, first - 1);
+    array_append(&r->queue, records, bytes);
+    r->queued_bytes += bytes;
+    r->last = last;
+    if (forgets || r->queue.bytes >= URGENT_BYTES)
+        flush_by(r, 1);
+    else if (!r->flush_us)
+        flush_by(r, clock_mono_us() + FLUSH_US);
+    pthread_mutex_unlock(&r->lock);
+}
+
+size_t recorder_room(struct recorder *r)
+{
+    size_t queued = r && r->state == STATE_RECORDING ? r->queued_bytes : VALUE_ROOM_BYTES;
+    return queued < VALUE_ROOM_BYTES ? VALUE_ROOM_BYTES - queued : 0;
+}
+
+bool recorder_lacks_name(struct recorder *r, uint64_t node)
+{
+    if (!r || !node || r->state == STATE_DISK_FULL || r->queued_bytes > QUEUE_BYTES)
+        return false;
+    unsigned deletions = r->deletions;
+    if (r->named_deletions != deletions)
+        memset(r->named, 0, sizeof(r->named));
+    r->named_deletions = deletions;
+    return r->named[node % NAMED_NODES] != node;
+}
+
+void recorder_set_name(struct recorder *r, uint64_t node, const char *name)
+{
+    if (strcmp(name, "-") == 0) /* an earlier name stays, and a later one may come */
+        return;
+    r->named[node % NAMED_NODES] = node;
+    pthread_mutex_lock(&r->lock);
+    enqueue(r, &(struct record){.head = {.kind = RECORD_AUTHOR, .node = node}, .path = name});
+    flush_by(r, clock_mono_us() + FLUSH_US);
+    pthread_mutex_unlock(&r->lock);
+}
+
+/* ---- The archive, under its lock ---- */
+
+static void discard(struct recorder *r, enum state state)
+{
+    archive_close(&r->archive);
+    archive_delete(r->archive.path);
+    r->state = state;
+}
+
+/* Returns whether the archive is usable. */
+static bool check_archive(struct recorder *r)
+{
+    if (r->state != STATE_RECORDING || r->archive.error == 0)
+        return r->state == STATE_RECORDING;
+    if (r->archive.error != SQLITE_FULL && report_is_due(&r->reported_us))
+        report_warn("%s: %s. This node's history was deleted, and starts afresh; files are not "
+                    "affected",
+                    r->archive.path, sqlite3_errstr(r->archive.error));
+    discard(r, STATE_FAILED);
+    r->retry_us = clock_mono_us() + RETRY_US;
+    return false;
+}
+
+static void follow_disk(struct recorder *r)
+{
+    bool is_full = r->disk_is_full;
+    if (is_full && r->state != STATE_DISK_FULL) {
+        report_info("history is deleted and paused: the disk of %s has little free space",
+                    r->options.data_dir);
+        discard(r, STATE_DISK_FULL);
+    }
+    if (is_full || r->archive.db || clock_mono_us() < r->retry_us)
+        return;
+    if (r->state == STATE_DISK_FULL)
+        report_info("history is recorded again");
+    r->deletions++;
+    r->state = STATE_RECORDING;
+    archive_open(&r->archive);
+}
+
+/* The store has applied `index`, perhaps by installing a snapshot. */
+static bool flush(struct recorder *r, uint64_t index)
+{
+    follow_disk(r);
+    pthread_mutex_lock(&r->lock);
+    skip_to(r, index);
+    struct array records = r->queue;
+    uint64_t first = r->first, last = r->last;
+    r->queue = (struct array){0};
+    r->first = last + 1;
+    r->flush_us = 0;
+    pthread_mutex_unlock(&r->lock);
+    if (check_archive(r) && (records.bytes || last > r->archive.through))
+        runs_write(&r->archive, &records, first, last);
+    r->queued_bytes -= records.bytes;
+    array_free(&records);
+    return check_archive(r);
+}
+
+static void *run(void *arg)
+{
+    struct recorder *r = arg;
+    for (bool closing = false; !closing;) {
+        pthread_mutex_lock(&r->lock);
+        while (!r->closing && (!r->flush_us || clock_mono_us() < r->flush_us))
+            thread_wait_until(&r->changed, &r->lock, r->flush_us ? r->flush_us : UINT64_MAX);
+        closing = r->closing;
+        pthread_mutex_unlock(&r->lock);
+        pthread_mutex_lock(&r->archive_lock);
+        flush(r, store_applied_index(r->options.store));
+        pthread_mutex_unlock(&r->archive_lock);
+    }
+    return NULL;
+}
+
+void recorder_check_disk(struct recorder *r)
+{
+    if (!r)
+        return;
+    bool was_full = r->disk_is_full;
+    r->disk_is_full =
+        !space_allows_recording(disk_space(r->options.data_dir), store_tree_bytes(r->options.store),
+                                was_full ? r->options.limit_bytes : 0);
+    if (r->disk_is_full == was_full && r->state != STATE_FAILED)
+        return;
+    pthread_mutex_lock(&r->lock);
+    flush_by(r, 1);
+    pthread_mutex_unlock(&r->lock);
+}
+
+/* ---- Queries ---- */
+
+static void catch_up(void *ctx)
+{
+    struct recorder *r = ctx;
+    flush(r, store_captured_index(r->options.store));
+}
+
+int recorder_read(struct recorder *r, const struct history_query *query, struct array *text)
+{
+    const struct past_source source = {&r->archive, r->options.store, catch_up, r};
+    int status = -EBUSY;
+    pthread_mutex_lock(&r->archive_lock);
+    for (int i = 0; i < READ_ATTEMPTS && status == -EBUSY; i++) {
+        text->bytes = 0;
+        status = 0;
+        if (!flush(r, store_applied_index(r->options.store)))
+            break;
+        if (query->kind == HISTORY_LOG)
+            timeline_print(&r->archive, query, text);
+        else
+            status = past_read(&source, query, text);
+    }
+    if (!check_archive(r))
+        status = r->state == STATE_DISK_FULL ? -ENOSPC : -ENOMEDIUM;
+    pthread_mutex_unlock(&r->archive_lock);
+    return status;
+}
+
+const char *recorder_state(struct recorder *r)
+{
+    static const char *const texts[] = {[STATE_RECORDING] = "on",
+                                        [STATE_DISK_FULL] = "paused: little free disk space",
+                                        [STATE_FAILED] = "paused: history.db has failed"};
+    return r ? texts[r->state] : "off";
+}
+
+/* ---- Beginning and end ---- */
+
+void recorder_delete(const char *data_dir)
+{
+    char path[PATH_MAX];
+    snprintf(path, sizeof(path), "%s/" ARCHIVE_FILE, data_dir);
+    archive_delete(path);
+}
+
+struct recorder *recorder_open(const struct recorder_options *options)
+{
+    if (options->limit_bytes == 0) { /* it would miss every request to forget */
+        recorder_delete(options->data_dir);
+        return NULL;
+    }
+    struct recorder *r = memory_zalloc(sizeof(*r));
+    r->options = *options;
+    snprintf(r->archive.path, sizeof(r->archive.path), "%s/" ARCHIVE_FILE, options->data_dir);
+    r->archive.incarnation = options->incarnation;
+    r->archive.limit_bytes = options->limit_bytes;
+    r->last = store_applied_index(options->store);
+    r->first = r->last + 1;
+    r->flush_us = 1;
+    pthread_mutex_init(&r->lock, NULL);
+    pthread_mutex_init(&r->archive_lock, NULL);
+    pthread_cond_init(&r->changed, NULL);
+    recorder_check_disk(r);
+    thread_start(&r->thread, "history", run, r);
+    return r;
+}
+
+void recorder_close(struct recorder *r)
+{
+    if (!r)
+        return;
+    pthread_mutex_lock(&r->lock);
+    r->closing = true;
+    pthread_cond_signal(&r->changed);
+    pthread_mutex_unlock(&r->lock);
+    pthread_join(r->thread, NULL);
+    archive_close(&r->archive);
+    pthread_cond_destroy(&r->changed);
+    pthread_mutex_destroy(&r->archive_lock);
+    pthread_mutex_destroy(&r->lock);
+    array_free(&r->queue);
+    memory_free(r);
+}

@@ -1,0 +1,233 @@
+/* SPDX-License-Identifier: MIT */
+#include "node/history/runs.h"
+
+#include <xxhash.h>
+
+#include "base/clock.h"
+#include "base/map.h"
+#include "node/history/eviction.h"
+
+enum { RUN_BYTES = 32 * 1024, SLICE_BYTES = 1024 * 1024, MERGE_S = 60 };
+
+static const int64_t second_ns = 1000000000;
+
+/* What a path has in this transaction. */
+struct run {
+    struct map_link link; /* by the hash of the path */
+    const char *path;
+    struct array records;
+    size_t last; /* the offset of the last one */
+    struct array values;
+};
+
+struct writer {
+    struct archive *archive;
+    struct map runs;
+    struct array scratch;
+};
+
+static struct record record_at(const struct array *records, size_t offset)
+{
+    struct record r = {0};
+    struct bytes_reader in = bytes_reader(records->data + offset, records->bytes - offset);
+    record_next(&in, &r);
+    return r;
+}
+
+/* ---- Merging ---- */
+
+static bool is_partial(const struct record_head *h)
+{
+    return h->kind == RECORD_APPEND || h->kind == RECORD_IN_PLACE;
+}
+
+static bool may_merge(const struct record_head *last, const struct record_head *next)
+{
+    bool made_value = last->kind == RECORD_CREATE || last->kind == RECORD_WRITE;
+    if (last->node != next->node || last->after.ino != next->before.ino ||
+        last->after.revision != next->before.revision)
+        return false;
+    if (next->kind == RECORD_ATTRIB)
+        return last->index == next->index && (made_value || last->kind == RECORD_ATTRIB);
+    if (next->flags & RECORD_CONTINUES)
+        return made_value;
+    return is_partial(last) && is_partial(next) && last->uid == next->uid &&
+           next->time_ns - last->time_ns < MERGE_S * second_ns;
+}
+
+static struct record merge(struct record last, const struct record *next)
+{
+    if (next->head.index != last.head.index && !(next->head.flags & RECORD_MARKED))
+        last.head.flags |= RECORD_TORN;
+    if (next->head.kind == RECORD_IN_PLACE)
+        last.head.kind = RECORD_IN_PLACE;
+    last.head.seq = next->head.seq;
+    last.head.index = next->head.index;
+    last.head.time_ns = next->head.time_ns;
+    last.head.count += is_partial(&next->head) && last.head.count < UINT32_MAX;
+    last.head.after = next->head.after;
+    last.after = next->after;
+    return last;
+}
+
+/* ---- Runs ---- */
+
+static bool is_transient(const struct record_head *first, const struct record_head *last)
+{
+    return first->kind == RECORD_CREATE && last->after.mode == 0 &&
+           last->time_ns - first->time_ns < second_ns;
+}
+
+static void put_run(struct writer *w, struct run *run)
+{
+    struct record r;
+    struct bytes_reader in = bytes_reader(run->records.data, run->records.bytes);
+    unsigned flags = 0;
+    while (record_next(&in, &r))
+        flags |= r.head.flags & RECORD_SUBTREE ? ITEM_SUBTREE : 0;
+    if (!flags && run->records.bytes) {
+        struct record first = record_at(&run->records, 0);
+        flags = is_transient(&first.head, &r.head) ? ITEM_TRANSIENT : 0;
+        flags |= flags && r.head.kind == RECORD_MOVED_FROM ? ITEM_RENAMED : 0;
+    }
+    const struct bytes_reader *values = (const void *)run->values.data;
+    for (size_t i = 0; i < run->values.bytes / sizeof(*values); i++)
+        archive_put(w->archive, ITEM_VALUE | (flags & ~(unsigned)ITEM_SUBTREE), values[i].at,
+                    bytes_left(&values[i]));
+    archive_put(w->archive, flags, run->records.data, run->records.bytes);
+    run->records.bytes = run->values.bytes = 0;
+}
+
+static void put_all(struct writer *w)
+{
+    map_for_each (link, &w->runs) {
+        struct run *run = map_entry(link, struct run, link);
+        put_run(w, run);
+        map_remove(&w->runs, link);
+        array_free(&run->records);
+        array_free(&run->values);
+        memory_free(run);
+    }
+}
+
+static struct run *run_of(struct writer *w, const char *path)
+{
+    uint64_t hash = XXH3_64bits(path, strlen(path));
+    for (struct map_link *link = map_find(&w->runs, hash); link; link = map_next(link))
+        if (strcmp(map_entry(link, struct run, link)->path, path) == 0)
+            return map_entry(link, struct run, link);
+    struct run *run = memory_zalloc(sizeof(*run));
+    run->path = path;
+    map_insert(&w->runs, hash, &run->link);
+    return run;
+}
+
+/* Takes the path's last run out of the archive, if `next` merges into it or makes it transient. */
+static void reopen(struct writer *w, struct run *run, const struct record_head *next)
+{
+    struct archive *a = w->archive;
+    if (!is_partial(next) && !(next->flags & RECORD_CONTINUES) && next->after.mode)
+        return;
+    uint64_t id = archive_run(a, archive_list(a, run->path, SCOPE_PATH));
+    if (!id || !archive_get(a, id, &run->records))
+        return;
+    struct record first = record_at(&run->records, 0), last = first;
+    struct bytes_reader in = bytes_reader(run->records.data, run->records.bytes);
+    for (size_t at = 0; record_next(&in, &last); at = run->records.bytes - bytes_left(&in))
+        run->last = at;
+    if (may_merge(&last.head, next) || is_transient(&first.head, next))
+        archive_remove(a, id);
+    else
+        run->records.bytes = 0;
+}
+
+static void add_change(struct writer *w, const struct record *r)
+{
+    struct run *run = run_of(w, r->path);
+    if (run->records.bytes == 0)
+        reopen(w, run, &r->head);
+    struct record last = run->records.bytes ? record_at(&run->records, run->last) : *r;
+    if (run->records.bytes && may_merge(&last.head, &r->head)) {
+        struct record merged = merge(last, r);
+        w->scratch.bytes = 0;
+        record_append(&w->scratch, &merged);
+        run->records.bytes = run->last;
+        array_append(&run->records, w->scratch.data, w->scratch.bytes);
+        return;
+    }
+    if (run->records.bytes > RUN_BYTES)
+        put_run(w, run);
+    run->last = run->records.bytes;
+    record_append(&run->records, r);
+}
+
+/* ---- Records ---- */
+
+/* `encoded` is where the record stands, and stays until the commit. */
+static void add(struct writer *w, struct record *r, struct bytes_reader encoded, uint64_t covered)
+{
+    struct archive *a = w->archive;
+    if (r->head.kind == RECORD_AUTHOR) {
+        archive_run(
+            a, archive_query(a, "REPLACE INTO author VALUES(?, ?)", "ns", r->head.node, r->path));
+        return;
+    }
+    if (r->head.index <= covered) /* the log is replayed */
+        return;
+    if (r->head.kind == RECORD_GAP) {
+        uint64_t first = r->head.first > covered ? r->head.first : covered + 1;
+        archive_add_gap(a, (struct gap){first, r->head.index}, clock_real_ns());
+        return;
+    }
+    r->head.seq = a->next_seq++;
+    if (r->head.kind == RECORD_VALUE) {
+        memcpy((void *)encoded.at, &r->head, sizeof(r->head));
+        if (bytes_left(&encoded) <= a->limit_bytes / 4)
+            array_append(&run_of(w, r->path)->values, &encoded, sizeof(encoded));
+        return;
+    }
+    if (r->head.kind == RECORD_FORGET) {
+        put_all(w);
+        eviction_forget(a, r->path);
+    }
+    add_change(w, r);
+}
+
+static void evict(struct writer *w)
+{
+    put_all(w);
+    eviction_run(w->archive);
+}
+
+/* In slices, so that the file outgrows its limit by little, and the write-ahead log stays short. */
+void runs_write(struct archive *a, const struct array *records, uint64_t first, uint64_t last)
+{
+    struct writer w = {.archive = a};
+    struct record r;
+    struct bytes_reader in = bytes_reader(records->data, records->bytes);
+    const uint8_t *at = in.at, *slice = in.at;
+    uint64_t covered = a->through, index = 0;
+    size_t slice_bytes = a->limit_bytes / 16 < SLICE_BYTES ? a->limit_bytes / 16 : SLICE_BYTES;
+    map_init(&w.runs);
+    archive_begin(a);
+    if (first > covered + 1)
+        archive_add_gap(a, (struct gap){covered + 1, first - 1}, clock_real_ns());
+    for (; a->error == 0 && record_next(&in, &r); at = in.at) {
+        if ((size_t)(at - slice) > slice_bytes) {
+            evict(&w);
+            slice = at;
+            if (r.head.index > index && index > covered) { /* an entry is written whole */
+                a->through = index;
+                archive_commit(a);
+                archive_begin(a);
+            }
+        }
+        index = r.head.index > index ? r.head.index : index;
+        add(&w, &r, bytes_reader(at, (size_t)(in.at - at)), covered);
+    }
+    evict(&w);
+    a->through = last > covered ? last : covered;
+    archive_commit(a);
+    map_close(&w.runs);
+    array_free(&w.scratch);
+}

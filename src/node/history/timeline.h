@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * timeline.h - the changes of a path, newest first: the log, and what a moment means as an index.
+ *
+ * A path's changes include the renames of the directories above it, and all gaps. The cost depends
+ * on the lines that are asked for and on the path's own history, not on the rest of the archive.
+ *
+ * Thread: the one that has the archive.
+ */
+#ifndef RAFTFS_NODE_HISTORY_TIMELINE_H
+#define RAFTFS_NODE_HISTORY_TIMELINE_H
+
+#include "base/history_query.h"
+#include "node/history/archive.h"
+
+/* The text of HISTORY_LOG; docs/history.md has its format. */
+void timeline_print(struct archive *a, const struct history_query *query, struct array *text);
+
+/* The last index that is known not to be after that time. */
+uint64_t timeline_index_at(struct archive *a, uint64_t time_ns);
+
+/* The last change of a path, as a user sees it: an editor's save may be several records. */
+struct last_change {
+    uint64_t first;              /* its first index; 0: none is recorded */
+    bool is_own;                 /* not a rename above the path */
+    struct record_version after; /* if it is */
+    struct gap later_gap;
+};
+struct last_change timeline_last_change(struct archive *a, const char *path);
+
+/*
+ * The run with the record that has left the path as it was at `index`, and that record's seq. 0: a
+ * gap, a rename above it or an eviction lies between them, or there is none.
+ */
+uint64_t timeline_find_before(struct archive *a, const char *path, uint64_t index, uint64_t *seq);
+
+/* For the texts of both modules. A path is escaped, and a directory's ends with a slash. */
+void timeline_add_text(struct array *text, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+void timeline_add_escaped(struct array *text, const void *data, size_t bytes);
+void timeline_add_path(struct array *text, const char *path, bool is_dir);
+
+#endif

@@ -1,0 +1,64 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: MIT
+"""history.py RAFTFS [ROUNDS [FILES]] - what history costs writers, and how `log PATH` scales.
+
+Two clusters run side by side as in pairs.py, one with -o history=off. The ratio of `per_s` is the share
+of the write rate that remains. Then `raftfsctl log PATH` is timed with the changes of FILES other files
+(default 5000) in a new cluster's history, and with ten times as many.
+$BENCH is raftfs-bench (build/none/tests/bench/raftfs-bench).
+"""
+import contextlib
+import pathlib
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+
+from pairs import Cluster, compare
+
+BATCH = 500
+
+
+def add_files(mount: pathlib.Path, first: int, end: int) -> None:
+    for start in range(first, end, BATCH):
+        puts = "".join(f"put other{n} {n:100}\n" for n in range(start, min(start + BATCH, end)))
+        (mount / ".raft/txn").write_text(puts + "commit\n")
+
+
+def log_ms(ctl: pathlib.Path, mount: pathlib.Path) -> float:
+    taken = []
+    for _ in range(21):
+        start = time.perf_counter()
+        lines = subprocess.check_output([ctl, "-m", mount, "log", "/quiet"]).splitlines()
+        taken.append((time.perf_counter() - start) * 1000)
+        assert len(lines) == 10, lines
+    return statistics.median(taken)
+
+
+def main() -> int:
+    if len(sys.argv) < 2:
+        print(__doc__, file=sys.stderr)
+        return 2
+    program = sys.argv[1]
+    rounds = int(sys.argv[2]) if len(sys.argv) > 2 else 5
+    files = int(sys.argv[3]) if len(sys.argv) > 3 else 5000
+    with tempfile.TemporaryDirectory(prefix="raftfs-history-") as work:
+        with contextlib.ExitStack() as end:
+            clusters = [end.enter_context(contextlib.closing(Cluster(line, pathlib.Path(work) / name)))
+                        for name, line in (("off", f"{program} -o history=off"), ("on", program))]
+            print(f"{'':34}{'off':>10}{'on':>10}{'on/off':>9}")
+            for figure in "write on the leader", "64 writers":
+                compare(clusters, figure, rounds)
+        with contextlib.closing(Cluster(program, pathlib.Path(work) / "log")) as cluster:
+            for n in range(10):
+                (cluster.leader / "quiet").write_text(str(n))
+            for first, count in (0, files), (files, 10 * files):
+                add_files(cluster.leader, first, count)
+                taken = log_ms(pathlib.Path(program).parent / "ctl/raftfsctl", cluster.leader)
+                print(f"log PATH beside {count} files: {taken:.2f} ms")
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

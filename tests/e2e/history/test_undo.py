@@ -1,0 +1,222 @@
+# SPDX-License-Identifier: MIT
+"""raftfsctl undo, with default options, on another node than the one that made the mistake."""
+import ctypes
+import datetime
+import fcntl
+import os
+import random
+import shutil
+import subprocess
+import time
+
+import pytest
+
+from commands import CTL
+from histories import ctl, describe, index, kinds, log, shell
+from restarts import eventually
+
+MISTAKES = {
+    "echo": "echo oops >f",
+    "append": "echo oops >>f",
+    "truncate": ": >f",
+    "sed": "sed -i s/1/oops/ f",
+    "vim": "vim -u NONE -N -e -c 'set backupskip=' -c '1s/1/oops/' -c wq f",
+    "vim by rename": "vim -u NONE -N -e -c 'set backupskip= backupcopy=no' -c '1s/1/oops/' -c wq f",
+    "cp": "cp /etc/passwd f",
+    "cp -p": "cp -p /etc/passwd f",
+    "install": "install -m 600 /etc/passwd f",
+    "rm": "rm f",
+    "mv over": "echo oops >g; mv g f",
+    "mv away": "mv f g",
+    "chmod": "chmod 777 f",
+    "chown": "chown 0:0 f",
+    "ln -sf": "ln -sf /etc/passwd f",
+    "transaction": "printf 'put %s/f oops\\ncommit\\n' \"${PWD##*/}\" >../.raft/txn",
+}
+
+
+@pytest.mark.parametrize("lines", [3, 3000])  # in the inode's row, and beyond it
+@pytest.mark.parametrize("mistake", MISTAKES)
+def test_a_mistake_is_undone_and_so_is_the_undo(pair, mistake, lines):
+    a, b = pair
+    name = f"{mistake.replace(' ', '_')}{lines}"
+    path = b.path(f"{name}/f")
+    shell(a, f"mkdir {name}; cd {name}; seq {lines} >f; chown 7:8 f; chmod 664 f")
+    os.setxattr(path, "user.note", b"a \0b\n")
+    before = describe(path)
+    shell(a, f"cd {name}; {MISTAKES[mistake]}")
+    after = describe(path)
+    assert after != before
+    printed = ctl(b, "undo", "--dry-run", path).stdout
+    assert describe(path) == after and printed.endswith(f" /{name}/f\n")
+    assert ctl(b, "undo", path).stdout == printed
+    assert describe(path) == before
+    ctl(a, "undo", f"{name}/f")
+    assert describe(path) == after
+
+
+def test_an_expiry(pair):
+    a, b = pair
+    a.write("expires", "value")
+    os.setxattr(a.path("expires"), "user.raftfs.ttl", b"1s")
+    eventually("the expiry", lambda: not os.path.exists(b.path("expires")))
+    line, _, created = log(b, "expires")
+    assert (line["kind"], line["node"], line["uid"]) == ("expire", None, None)
+    ctl(b, "undo", "expires")  # with its TTL, so it may be gone again by now
+    restored = next(x for x in log(a, "expires") if x["kind"] == "create")
+    assert restored["index"] > line["index"]
+    assert a.read(f".raft/history/expires/@{restored['index']}") == "value"
+    ctl(b, "undo", "expires", "--to", created["index"])
+    assert a.read("expires") == "value" and os.listxattr(a.path("expires")) == []
+
+
+def test_files_created_later_stay_unless_delete_is_given(pair):
+    a, b = pair
+    shell(a, "mkdir -p t/sub; echo 1 >t/sub/f; echo 2 >t/kept; echo 3 >t/file; ln -s kept t/link")
+    then, before = index(a), describe(a.path("t"))
+    shell(a, "rm -r t/sub t/link; mkdir t/new; echo 4 >t/new/f")
+    assert "needs --to" in ctl(b, "undo", "t", status=2).stderr
+    r = ctl(b, "undo", "t", "--to", then)
+    assert r.stdout == "create /t/link\ncreate /t/sub/\ncreate /t/sub/f\n" and "1 newer" in r.stderr
+    assert a.read("t/new/f") == "4\n"
+    assert len({x["index"] for x in log(a, "-n", "3", "t")}) == 1  # one transaction
+    shell(a, "rm t/file; mkdir t/file; touch t/file/x")
+    assert "--delete" in ctl(b, "undo", "t", "--to", then, status=1).stderr
+    ctl(b, "undo", "t", "--to", then, "--delete")
+    assert describe(a.path("t")) == before
+
+
+def test_no_symbolic_link_is_followed(pair, top):
+    a, b = pair
+    shell(a, f"mkdir s s/dir; echo 1 >s/dir/f; echo outside >{top}/f")
+    then, before = index(a), describe(a.path("s"))
+    shell(a, f"rm -r s/dir; ln -s {top} s/dir")
+    ctl(b, "undo", "s/dir/f", "--to", then, status=1)
+    ctl(b, "undo", "s", "--to", then)
+    assert describe(a.path("s")) == before and describe(f"{top}/f")[-1] == b"outside\n"
+
+
+def test_what_was_not_kept_is_said_and_nothing_changes(pair):
+    a, b = pair
+    shell(a, "mkdir m; echo 1 >m/small; head -c 1100000 /dev/urandom >m/large; mkfifo m/fifo")
+    then = index(a)
+    shell(a, "chmod 600 m/large")
+    assert ctl(b, "undo", "m/large").stdout == "attributes /m/large\n"
+    assert "--delete" in ctl(b, "undo", "m/large", "--to", 1, status=1).stderr
+    shell(a, "rm -r m")
+    r = ctl(b, "undo", "m", "--to", then, status=1)
+    assert "/m/large: its content was not kept" in r.stderr and "/m/fifo: " in r.stderr
+    assert not os.path.exists(a.path("m"))
+    ctl(b, "undo", "m", "--to", then, "--skip-missing")
+    assert os.listdir(a.path("m")) == ["small"]
+
+
+def test_when_may_be_a_time_or_a_duration(pair):
+    a, b = pair
+    a.write("when", "first")
+    shown = log(b, "when")[0]["time"]
+    moment = datetime.datetime.fromisoformat(shown.replace("Z", "+00:00"))
+    eventually("the next millisecond", lambda: time.time() > moment.timestamp() + 0.002)
+    a.write("when", "second")
+    east = moment.astimezone(datetime.timezone(datetime.timedelta(hours=2)))
+    for when in (shown, shown.lower(), f" {east.isoformat(' ', 'milliseconds')}\r\n",
+                 east.isoformat(timespec="milliseconds")[:-6], f"@{moment.timestamp():.3f}",
+                 east.time().isoformat("milliseconds")):
+        r = ctl(b, "diff", "when", "--to", when, env={**os.environ, "TZ": "EAST-2"})
+        assert "-first" in r.stdout, when
+    for when in "1h", "2 Days ago", "-90s9m", "2020-01-01":
+        assert ctl(b, "undo", "when", f"--to={when}", "--dry-run").stdout == "delete /when\n"
+    assert "nothing to do" in ctl(b, "undo", "when", "--to", "0s").stderr
+
+
+def blocked_on_a_warning(node, *args):
+    """The process, which waits to write its first line to standard error, and that pipe."""
+    reader, writer = os.pipe()
+    os.write(writer, b"\n" * fcntl.fcntl(writer, fcntl.F_GETPIPE_SZ))
+    process = subprocess.Popen([CTL, "-m", node.mount, *args], stderr=writer, stdout=subprocess.DEVNULL)
+    os.close(writer)
+
+    def blocks():
+        with open(f"/proc/{process.pid}/syscall") as f:
+            return f.read().split()[1:2] == ["0x2"]
+    eventually("the warning", blocks)
+    return process, open(reader)
+
+
+@pytest.mark.parametrize("phase", ["reading", "planned"])
+def test_a_change_made_meanwhile_is_not_overwritten(pair, phase):
+    a, b = pair
+    warned_of = "mkfifo x" if phase == "reading" else "for f in x y; do seq 100000 >$f; done"
+    shell(a, f"mkdir {phase}; cd {phase}; echo old >f; {warned_of}")
+    then = index(a)
+    shell(a, f"cd {phase}; rm -f x y; echo oops >f")
+    process, errors = blocked_on_a_warning(b, "undo", phase, "--to", str(then), "--skip-missing")
+    a.write(f"{phase}/f", "newer")
+    with errors:
+        errors.read()
+    assert process.wait() == 6 and b.read(f"{phase}/f") == "newer"
+    assert kinds(b, f"{phase}/f") == ["write", "write", "create"]
+
+
+# ---- Random workloads ---------------------------------------------------------------------------
+
+def change(rng, node, top, appends):
+    """One call, which may well fail."""
+    def path():
+        return "/".join([top, *rng.choices("abc", k=rng.choice([1, 1, 2, 2, 3]))])
+
+    first, second = node.path(path()), node.path(path())
+    value = rng.randbytes(rng.choice([0, 5, 5, 1024, 1025, 70000]))
+    kind = rng.choice(["write"] * 5 + ["mkdir"] * 4 + ["rename"] * 4 + ["append"] * 2 * appends + [
+        "exchange", "unlink", "rmtree", "symlink", "link", "chmod", "chown", "xattr", "txn"])
+    if kind in ("write", "append"):
+        with open(first, "wb" if kind == "write" else "ab") as f:
+            f.write(value)
+    elif kind == "exchange":
+        ctypes.CDLL(None).renameat2(-100, first.encode(), -100, second.encode(), 2)
+    elif kind == "txn":
+        with open(node.path(".raft/txn"), "w") as f:
+            f.write(f"put {path()} {rng.random()}\nrename {path()} {path()}\ncommit\n")
+    else:
+        {"mkdir": lambda: os.mkdir(first),
+         "rename": lambda: os.rename(first, second),
+         "unlink": lambda: os.unlink(first),
+         "rmtree": lambda: shutil.rmtree(first),
+         "symlink": lambda: os.symlink(f"/nowhere/{rng.random()}", first),
+         "link": lambda: os.link(first, second, follow_symlinks=False),
+         "chmod": lambda: os.chmod(first, rng.choice([0o700, 0o755, 0o640, 0o2755])),
+         "chown": lambda: os.lchown(first, rng.randrange(3), rng.randrange(3)),
+         "xattr": lambda: os.setxattr(first, f"user.{rng.randrange(2)}", value[:9])}[kind]()
+
+
+def part_of(tree, names):
+    for name in names:
+        tree = tree[-1].get(name) if tree and isinstance(tree[-1], dict) else None
+    return tree
+
+
+@pytest.mark.parametrize("seed", range(int(os.environ.get("RAFTFS_HISTORY_SEEDS", "3"))))
+def test_undo_gives_the_tree_of_any_index(pair, seed):
+    """Only a moment between merged appends may be refused, and then nothing changes."""
+    a, _ = pair
+    rng, top, appends = random.Random(seed), f"random{seed}", seed % 3 == 2
+    os.mkdir(a.path(top))
+    trees, restored = {}, 0
+    for _ in range(12):
+        for _ in range(12):
+            try:
+                change(rng, a, top, appends)
+            except OSError:
+                pass
+            trees[index(a)] = describe(a.path(top))
+        now, then = describe(a.path(top)), rng.choice(list(trees))
+        names = rng.choices("abc", k=rng.choice([0, 0, 1]))
+        r = ctl(rng.choice(pair), "undo", "/".join([top, *names]), "--to", then, "--delete",
+                status=None if appends else 0)
+        result = describe(a.path(top))
+        if r.returncode == 0:
+            assert part_of(result, names) == part_of(trees[then], names), (then, names, r)
+            restored += 1
+        else:
+            assert result == now and "nothing was changed" in r.stderr, r
+    assert restored >= 3
