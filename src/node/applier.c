@@ -114,8 +114,10 @@ static void report_failure(struct applier *a, int status)
 {
     if (report_is_due(&a->reported_us))
         report_error("store.db: changes cannot be written: %s. Reads fail or return older data; "
-                     "the node resumes when there is free space",
-                     strerror(-status));
+                     "the node resumes when %s",
+                     strerror(-status),
+                     status == -ENOSPC || status == -EDQUOT ? "there is free space"
+                                                            : "its disk works again");
 }
 
 static bool is_closing(struct applier *a)
