@@ -110,7 +110,7 @@ bool ctl_is_beneath(const char *path, const char *dir);
 /* Whether its first component is . or .. */
 bool ctl_starts_with_dot(const char *path);
 
-/* Fails on such a path in a subdirectory of a mount, where it would not mean what it seems to. */
+/* Fails on such a path if, from the working directory, it leads to another key than its own. */
 int ctl_check_relative(const char *path);
 
 /* Replaces a path under the mount point by its key. Fails as above, or on one in another raftfs. */

@@ -33,11 +33,23 @@ static int only_a_part(const struct mount_entry *m)
                     m->dir, m->root);
 }
 
+static bool is_data_directory(const char *dir)
+{
+    char path[CTL_PATH_BYTES + 16];
+    snprintf(path, sizeof(path), "%s/store.db", dir);
+    return access(path, F_OK) == 0;
+}
+
 /* Keys would be relative to the root all the same, so a part of the tree is not accepted. */
 static int not_a_root(const char *dir)
 {
     char path[CTL_PATH_BYTES];
     const struct mount_entry *m = realpath(dir, path) ? mounts_containing(path) : NULL;
+    if (!m && is_data_directory(dir))
+        return ctl_fail(CTL_NO_MOUNT,
+                        "%s is the data directory of a node that is stopped or has a mount: start "
+                        "it, or give its mount point with -m",
+                        dir);
     if (!m)
         return ctl_fail(CTL_NO_MOUNT, "no raftfs is mounted at %s", dir);
     const struct mount_entry *whole = mounts_whole(m->device);
@@ -90,11 +102,11 @@ static int use_the_only_one(struct ctl *ctl)
 
 int ctl_find_mount(struct ctl *ctl)
 {
-    char working_dir[CTL_PATH_BYTES];
+    char working_dir[CTL_PATH_BYTES], resolved[PATH_MAX];
     if (ctl->given)
         return use(ctl, ctl->given);
     const char *near = ctl->near ? ctl->near : getcwd(working_dir, sizeof(working_dir));
-    const struct mount_entry *here = near ? mounts_containing(near) : NULL;
+    const struct mount_entry *here = near ? mounts_resolve(near, resolved) : NULL;
     if (!here)
         return use_the_only_one(ctl);
     const struct mount_entry *whole = here->root[0] ? mounts_whole(here->device) : here;

@@ -2,7 +2,8 @@
 /*
  * key_paths.c - which key an argument means. A key is relative to the root of the tree, wherever
  * the working directory is. An absolute path inside a mount stands for its key, also in a bind
- * mount of a subdirectory. Paths are taken by their text, since another mount may hang.
+ * mount of a subdirectory, or behind a local symbolic link. Inside a mount, paths are taken by
+ * their text, since it may hang.
  */
 #include <fcntl.h>
 #include <stdio.h>
@@ -38,13 +39,34 @@ bool ctl_starts_with_dot(const char *path)
     return ctl_is_beneath(path, ".") || ctl_is_beneath(path, "..");
 }
 
+/* The key that was probably meant is `dir`/`rest`. */
+static int refuse_relative(const char *path, const char *dir, const char *rest)
+{
+    return ctl_fail(CTL_USAGE,
+                    "%s: keys are relative to the root of the mount, not to the working "
+                    "directory; did you mean %s%s%s?",
+                    path, dir, !*dir == !*rest ? "/" : "", rest);
+}
+
+/* From a working directory outside the mounts, as in ./mnt/node1/key. */
+static int check_from_outside(const char *dir, const char *path)
+{
+    char joined[PATH_MAX], resolved[PATH_MAX];
+    bool fits = snprintf(joined, sizeof(joined), "%s/%s", dir, path) < PATH_MAX;
+    const struct mount_entry *mount = fits ? mounts_resolve(joined, resolved) : NULL;
+    return mount ? refuse_relative(path, key_in(mount, resolved), "") : CTL_DONE;
+}
+
 int ctl_check_relative(const char *path)
 {
     char dir[CTL_PATH_BYTES];
-    const struct mount_entry *mount =
-        ctl_starts_with_dot(path) && getcwd(dir, sizeof(dir)) ? mounts_containing(dir) : NULL;
-    char *key = mount ? key_in(mount, dir) : NULL;
-    if (!key || !*key)
+    if (!ctl_starts_with_dot(path) || !getcwd(dir, sizeof(dir)))
+        return CTL_DONE;
+    const struct mount_entry *mount = mounts_containing(dir);
+    if (!mount)
+        return check_from_outside(dir, path);
+    char *key = key_in(mount, dir);
+    if (!*key)
         return CTL_DONE;
     const char *rest = path;
     for (; ctl_starts_with_dot(rest); rest += strspn(rest, "/")) {
@@ -53,10 +75,7 @@ int ctl_check_relative(const char *path)
             *(slash ? slash : key) = '\0';
         rest += strspn(rest, ".");
     }
-    return ctl_fail(CTL_USAGE,
-                    "%s: keys are relative to the root of the mount, not to the working "
-                    "directory; did you mean %s%s%s?",
-                    path, key, !*key == !*rest ? "/" : "", rest);
+    return refuse_relative(path, key, rest);
 }
 
 int ctl_to_key(const struct ctl *ctl, char **path)
@@ -70,12 +89,13 @@ int ctl_to_key(const struct ctl *ctl, char **path)
         *path += bytes + 1;
         return CTL_DONE;
     }
-    const struct mount_entry *mount = mounts_containing(*path);
+    char resolved[PATH_MAX];
+    const struct mount_entry *mount = mounts_resolve(*path, resolved);
     if (mount && !is_chosen(ctl, mount))
         return ctl_fail(CTL_USAGE, "%s is in the mount %s, not in %s; name keys of one mount",
                         *path, mount->dir, ctl->mount);
     if (mount)
-        *path = key_in(mount, *path);
+        *path = key_in(mount, resolved);
     return CTL_DONE;
 }
 

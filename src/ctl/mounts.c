@@ -1,15 +1,19 @@
 /* SPDX-License-Identifier: MIT */
 #include "ctl/mounts.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
+#include <unistd.h>
 
 #include "base/escape.h"
 #include "ctl/ctl.h"
+
+enum { MOST_LINKS = 40 }; /* as in Linux */
 
 /* Of a line, before its optional fields. */
 enum field { ID, PARENT, DEVICE, ROOT, DIRECTORY, OPTIONS, FIELDS };
@@ -88,6 +92,64 @@ const struct mount_entry *mounts_containing(const char *path)
         if (ctl_is_beneath(path, m->dir) && (!best || strlen(m->dir) >= strlen(best->dir)))
             best = m;
     return best;
+}
+
+static bool append(char path[PATH_MAX], const char *more, size_t bytes)
+{
+    size_t used = strlen(path);
+    if (used + bytes >= PATH_MAX)
+        return false;
+    memcpy(path + used, more, bytes);
+    path[used + bytes] = '\0';
+    return true;
+}
+
+static void go_up(char *dir)
+{
+    char *slash = strrchr(dir, '/');
+    *(slash ? slash : dir) = '\0';
+}
+
+/* Moves the first name of `rest` to `dir`, which is "" for the root. */
+static bool descend(char dir[PATH_MAX], char *rest)
+{
+    const char *name = rest + strspn(rest, "/");
+    size_t bytes = strcspn(name, "/");
+    if (ctl_is_beneath(name, ".."))
+        go_up(dir);
+    else if (bytes && !ctl_is_beneath(name, ".") &&
+             !(append(dir, "/", 1) && append(dir, name, bytes)))
+        return false;
+    memmove(rest, name + bytes, strlen(name + bytes) + 1);
+    return true;
+}
+
+const struct mount_entry *mounts_resolve(const char *path, char out[PATH_MAX])
+{
+    char rest[PATH_MAX] = "", target[PATH_MAX];
+    out[0] = '\0';
+    if (!append(rest, path, strlen(path)))
+        return NULL;
+    for (int links = 0; *rest && links <= MOST_LINKS && descend(out, rest);) {
+        if (mounts_containing(out))
+            return append(out, rest, strlen(rest)) ? mounts_containing(out) : NULL;
+        ssize_t bytes = readlink(*out ? out : "/", target, sizeof(target) - 1);
+        if (bytes < 0 && errno == EINVAL)
+            continue;
+        if (bytes < 0)
+            return NULL;
+        while (bytes > 1 && target[bytes - 1] == '/')
+            bytes--;
+        target[bytes] = '\0';
+        if (!append(target, rest, strlen(rest)))
+            return NULL;
+        memcpy(rest, target, strlen(target) + 1);
+        if (*target == '/')
+            out[0] = '\0';
+        go_up(out);
+        links++;
+    }
+    return NULL;
 }
 
 const struct mount_entry *mounts_whole(dev_t device)

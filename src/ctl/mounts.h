@@ -9,6 +9,7 @@
 #ifndef RAFTFS_CTL_MOUNTS_H
 #define RAFTFS_CTL_MOUNTS_H
 
+#include <limits.h>
 #include <stdbool.h>
 #include <sys/types.h>
 
@@ -26,6 +27,12 @@ const struct mount_entry *mounts_first(void);
 
 /* The innermost one that contains an absolute path, by its text; or NULL. */
 const struct mount_entry *mounts_containing(const char *path);
+
+/*
+ * The one that an absolute path leads into, also through symbolic links outside it; or NULL. Then
+ * `out` is the path without those links. What follows the mount's directory is taken by its text.
+ */
+const struct mount_entry *mounts_resolve(const char *path, char out[PATH_MAX]);
 
 /* A node's mount of the whole tree, a writable one if possible; or NULL. */
 const struct mount_entry *mounts_whole(dev_t device);

@@ -228,11 +228,18 @@ static bool serves_its_replica(const struct facts *f)
            strcmp(facts_get(f, "applied_index"), "0") != 0;
 }
 
+/* A joining node sees the quorum as soon as the leader replicates to it, before it is added. */
+static bool is_ready(const struct facts *f)
+{
+    static const char joining[] = "not a member yet";
+    return facts_has_quorum(f) && strncmp(facts_get(f, "health"), joining, strlen(joining)) != 0;
+}
+
 int ctl_wait(const struct ctl *ctl)
 {
     double end_s = now_s() + ctl->timeout_s;
     int status;
-    while ((status = read_status(ctl)) == CTL_DONE && !facts_has_quorum(&file.facts) &&
+    while ((status = read_status(ctl)) == CTL_DONE && !is_ready(&file.facts) &&
            !serves_its_replica(&file.facts)) {
         double left_s = end_s - now_s();
         if (ctl->timeout_s >= 0 && left_s <= 0)

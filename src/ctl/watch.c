@@ -32,7 +32,7 @@ static bool resolve(const char *given, char out[PATH_MAX])
     char there[GIVEN_BYTES];
     size_t end = strlen(given);
     memcpy(there, given, end + 1);
-    while (!realpath(there, out)) {
+    while (!realpath(*there ? there : "/", out)) {
         if (errno != ENOENT || end == 0)
             return false;
         while (end > 0 && there[--end] != '/')
@@ -80,11 +80,12 @@ static int path_in_mount(const struct ctl *ctl, char out[PATH_MAX])
         return ctl_fail(CTL_FAILED, "%s: %s", ctl->mount, strerror(errno));
     snprintf(given, sizeof(given), "%s%s%s", absolute ? "" : mount, absolute ? "" : "/", name);
     if (!resolve(given, out))
-        return ctl_fail(CTL_FAILED, "%s: %s", given, strerror(errno));
+        return ctl_fail(errno == ETIMEDOUT ? CTL_NO_QUORUM : CTL_FAILED, "%s: %s", given,
+                        strerror(errno));
     leave_bind_mount(out, mount);
     if (!ctl_is_beneath(out, mount))
         return ctl_fail(CTL_FAILED, "%s is not in the raftfs at %s", name, ctl->mount);
-    if (access(out, F_OK) != 0)
+    if (access(out, F_OK) != 0 && errno == ENOENT)
         ctl_fail(CTL_DONE, "%s does not exist yet", out);
     int status = check_dirs(out, strlen(mount));
     size_t bytes = strlen(out + strlen(mount));

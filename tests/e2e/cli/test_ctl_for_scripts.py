@@ -5,9 +5,10 @@ import json
 import os
 import select
 import subprocess
+from pathlib import Path
 
-from cluster import PATIENCE_S
-from commands import CTL, ctl_json
+from cluster import PATIENCE_S, run
+from commands import CTL, ctl_json, fails
 from machine import run_on_machine
 
 
@@ -94,3 +95,37 @@ def test_beside_bind_mounts():
             cd '/mnt/the app'
             refused 'shows only the part /app'"
     """)
+
+
+def test_paths_that_reach_the_mount_through_links(cluster, top):
+    """As with /etc/app -> /mnt/raft/app: such a path was taken for the key etc/app."""
+    cluster.start(1)
+    node = cluster.nodes[0]
+    node.shell(f"mkdir app {top}/etc {top}/source; echo new >{top}/source/synced; ln -s {top}/source out")
+    os.symlink(node.path("app"), f"{top}/absolute")
+    os.symlink(os.path.relpath(node.mount, f"{top}/etc"), f"{top}/etc/relative")
+    os.symlink("etc/../etc/relative/app/", f"{top}/chain")
+    os.symlink("loop", f"{top}/loop")
+    for i, app in enumerate([f"{top}/absolute", f"{top}/etc/relative/app", f"{top}/chain",
+                             f"/{top}/./etc/..//absolute"]):
+        run(CTL, "-m", node.mount, "put", "-p", f"{app}/dir{i}/key", app)
+        assert node.read(f"app/dir{i}/key") == run(CTL, "get", f"{app}/dir{i}/key").stdout == app
+    run(CTL, "-m", node.mount, "sync", f"{top}/source", f"{top}/chain/new")
+    run(CTL, "-m", node.mount, "sync", "--delete", f"{top}/source", f"{top}/absolute")
+    assert os.listdir(node.path("app")) == ["synced"]
+    fails([CTL, "-m", node.mount, "put", f"{top}/etc/relative/out/key", "v"], 1, "links are not followed")
+    fails([CTL, "-m", node.mount, "get", f"{top}/loop/key"], 1, "no such key")
+    fails([CTL, "-m", node.mount, "watch", "/no-such-directory"], 1, "is not in the raftfs")
+    for words in ["put", "-p", "./chain/key", "v"], ["sync", "source", "./chain/key"]:
+        fails(["env", "-C", top, CTL, "-m", node.mount, *words], 2, "did you mean app/key")
+    assert sorted(os.listdir(node.mount)) == ["app", "out"]
+    fails([CTL, "-m", node.data, "status"], 3, "stopped or has a mount")
+
+
+def test_wait_does_not_end_before_the_node_has_joined(top):
+    """The text is that of a node which is catching up, a state too short to wait for."""
+    status = Path(top, ".status")
+    status.write_text("id: two\nleader: one\nquorum: yes 1/1\nhealth: not a member yet: it is catching up\n")
+    fails([CTL, "-m", top, "wait", "-t", "0"], 4, "catching up")
+    status.write_text("id: two\nleader: one\nquorum: yes 2/3\nhealth: three cannot be reached\n")
+    run(CTL, "-m", top, "wait", "-t", "0")
