@@ -648,12 +648,17 @@ int options_parse(struct options *o, int argc, char **argv)
         return fail(OPTIONS_USAGE, "--force applies only to --recover");
     if (o->recover || o->restore)
         return set_offline(o, optind < argc);
+    for (int i = optind; i < argc && argc - optind > !o->no_mount; i++)
+        if (argv[i][0] == '#')
+            return fail(OPTIONS_USAGE, "'#' starts no comment here: in a conf file, put a comment "
+                                       "on a line of its own");
     if (o->no_mount && optind < argc)
         return fail(OPTIONS_USAGE, "-nomount and a mount point: choose one");
     if (!o->no_mount && optind != argc - 1)
         return fail(OPTIONS_USAGE, argc == optind
                                        ? "missing mount point: raftfs [options] MOUNTPOINT"
-                                       : "more than one mount point");
+                                       : "more than one mount point: look for a space in a path or "
+                                         "list, or a missing dash");
     if (o->node.name[0] == '\0' && (status = set_host_name(o)) != OPTIONS_RUN)
         return status;
     if ((status = set_data(o)) != OPTIONS_RUN || o->no_mount)

@@ -7,7 +7,7 @@ import subprocess
 import pytest
 
 from cluster import PATIENCE_S, RAFTFS, run
-from commands import CTL, SOURCE, ctl_json
+from commands import CTL, SOURCE, ctl_json, fails
 from key_files import hang_up, new_key, put_keys, set_keys
 from released import THIRD, released
 
@@ -151,3 +151,9 @@ def test_the_unit_does_not_restart_a_removed_member(cluster):
     subprocess.run([CTL, "-m", one.mount, "members", "remove", two.name], check=True, timeout=PATIENCE_S)
     assert two.reap() == 2
     assert "was removed from its cluster" in start_is_refused(two)
+
+
+@pytest.mark.parametrize("words", ["# first node /mnt", "/mnt #raft", "-nomount # tie-breaker"])
+def test_a_comment_after_a_setting(top, words):
+    """systemd passes it on as arguments."""
+    fails([RAFTFS, "-data", f"{top}/data", *words.split()], 2, "a comment on a line of its own")
