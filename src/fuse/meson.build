@@ -25,7 +25,7 @@ sources = files(
   'special/allowance.c', 'special/special_pages.c',
   'special/fleet_file.c', 'special/fleet_text.c',
   'special/event_file.c', 'special/event_ring.c', 'special/special.c', 'special/txn_file.c',
-  'special/event_line.c', 'special/txn_directories.c',
+  'special/event_line.c', 'special/txn_commit.c', 'special/txn_directories.c',
   'special/txn_executables.c', 'special/txn_text.c', 'special/txn_turns.c',
 )
 daemon_sources += sources

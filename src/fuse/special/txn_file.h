@@ -2,17 +2,14 @@
 /*
  * txn_file.h - a descriptor of .raft/txn: one transaction (store/apply/transaction.h).
  *
- *     WRITEs -> txn_text.h -> `commit` -> one command, repeated while rewrites block it
- *            -> the kernel's caches are invalidated -> the WRITE returns the outcome -> READs
+ *     WRITEs -> txn_text.h -> `commit` -> txn_commit.h -> the kernel's caches are invalidated
+ *            -> the WRITE returns the outcome -> READs
  *
- * A transaction that changes nothing is a barrier and a query instead of that command. Only if a
- * rewrite blocks it does it send a command, without steps, to get the file's turn; then it repeats
- * the query. Its text may also come by ioctl(2), which a read-only mount allows
- * (base/txn_limits.h).
+ * The text of a transaction that changes nothing may also come by ioctl(2), which a read-only mount
+ * allows (base/txn_limits.h).
  *
- * An error is final, and each later write returns it. The rights are those that both the opener and
- * the writer of `commit` have. Unless root has opened the file, every writer must have the opener's
- * ids, or a set-user-ID program could be made to print a transaction.
+ * An error is final, and each later write returns it. Unless root has opened the file, every writer
+ * must have the opener's ids, or a set-user-ID program could be made to print a transaction.
  *
  * Text and results count against the opener's allowance (allowance.h). Results beyond it fail a
  * transaction that only reads; one that has changed something succeeds, and its READs fail.

@@ -47,4 +47,9 @@ static inline bool txn_text_has(const struct txn_text *text, enum step_kind kind
     return text->kinds & 1u << kind;
 }
 
+static inline bool txn_text_changes(const struct txn_text *text)
+{
+    return text->kinds & STEPS_CHANGING;
+}
+
 #endif

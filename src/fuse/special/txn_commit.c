@@ -1,0 +1,361 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/special/txn_commit.h"
+
+#include <errno.h>
+
+#include "base/level.h"
+#include "fuse/caller/credentials.h"
+#include "fuse/file/deferred.h"
+#include "fuse/file/propose.h"
+#include "fuse/special/special.h"
+#include "fuse/special/txn_directories.h"
+#include "fuse/special/txn_turns.h"
+
+/* A longer command would use up the reserve of a full disk. */
+enum { NO_GROWTH_BYTES = 64 * 1024 };
+
+struct txn_request {
+    struct request request;
+    struct txn_text *text;
+    txn_succeeded_fn *succeeded;
+    txn_failed_fn *failed;
+    struct command_caller caller; /* of `commit` */
+    uint32_t umask;
+    struct txn_turns turns;
+    struct txn_flight flight;
+    bool names_directory; /* it is counted in mount->directory_txns */
+    struct array steps;   /* of a query: the text's, and the caller's rewrites */
+    uint64_t session;     /* likewise */
+};
+
+static struct txn_request *op_of(struct request *r)
+{
+    return request_state(r, struct txn_request);
+}
+
+static const struct txn_text *text_of(const struct request *r)
+{
+    return request_state(r, struct txn_request)->text;
+}
+
+static bool reads_only(const struct request *r)
+{
+    return !txn_text_changes(text_of(r));
+}
+
+/* ---- The outcome ---- */
+
+static const char *explain_too_much(const struct request *r)
+{
+    unsigned kinds = text_of(r)->kinds;
+    if (!(kinds & STEPS_OF_TREES))
+        return "the results exceed 1 MiB";
+    return reads_only(r) && (kinds & 1u << STEP_LIST)
+               ? "the results exceed 32 MiB"
+               : "it exceeds a limit: 10000 names, 1 MiB of results, or 64 KiB in an attribute";
+}
+
+const char *txn_commit_explain(const struct request *r, int error)
+{
+    switch (-error) {
+    case ECANCELED:
+        return "the condition is false";
+    case ELOOP:
+        return "symbolic links are not followed";
+    case ENXIO:
+        return "not a regular file";
+    case ETXTBSY:
+        return "it is running on this node; put another file and rename it";
+    case E2BIG:
+        return explain_too_much(r);
+    case EROFS:
+        return "no quorum; nothing was changed";
+    case ETIMEDOUT:
+        return reads_only(r) ? "no answer from a quorum"
+                             : "no answer from a quorum; the transaction may have been applied";
+    case EINTR:
+        return reads_only(r) ? "interrupted" : "interrupted; the transaction may have been applied";
+    case EIO:
+        return "the process has lost a lock, or this node's disk has failed";
+    default:
+        return strerror(-error);
+    }
+}
+
+static void refuse(struct request *r, int error, const char *why)
+{
+    op_of(r)->failed(r, error, 0, why);
+}
+
+static void fail(struct request *r, int error, uint64_t line)
+{
+    op_of(r)->failed(r, error, line, txn_commit_explain(r, error));
+}
+
+static void succeed(struct request *r, const struct store_result *result)
+{
+    txn_turns_free(&op_of(r)->turns);
+    op_of(r)->succeeded(r, result);
+}
+
+/* ---- Waiting for rewrites ---- */
+
+static void attempt(struct request *r);
+
+static void await_turn(struct request *r)
+{
+    if (!txn_turns_hold(&op_of(r)->turns, r, await_turn))
+        attempt(r);
+}
+
+static void take_turn(struct request *r, uint64_t ino)
+{
+    txn_turns_take(&op_of(r)->turns, r, ino);
+    await_turn(r);
+}
+
+/* ---- Reading without a command ---- */
+
+static int read_query(const struct request *r, struct query_result *result)
+{
+    const struct txn_request *op = request_state(r, struct txn_request);
+    const struct command command = {.session = op->session,
+                                    .caller = op->caller,
+                                    .data = op->steps.data,
+                                    .data_bytes = (uint32_t)op->steps.bytes};
+    struct store_result outcome;
+    if (store_is_suspect(r->store))
+        return -EUCLEAN;
+    int status = store_read_transaction(r->store, &command, &outcome);
+    result->attr = outcome.attr;
+    result->value = outcome.output;
+    result->number = outcome.offset;
+    return status;
+}
+
+static void on_read(struct request *r)
+{
+    if (r->status == 0)
+        succeed(r, &(struct store_result){.offset = r->result.number, .output = r->result.value});
+    else if (r->status == TRANSACTION_BLOCKED)
+        take_turn(r, r->result.attr.ino);
+    else
+        fail(r, r->status, r->result.number);
+}
+
+static void read_replica(struct request *r)
+{
+    struct txn_request *op = op_of(r);
+    const struct backend *backend = r->mount->backend;
+    op->session = backend->session(backend->ctx);
+    op->steps.bytes = 0;
+    array_append(&op->steps, op->text->steps.data, op->text->steps.bytes);
+    txn_turns_add_held(&op_of(r)->turns, &op->steps);
+    request_ask(r, read_query, on_read);
+}
+
+static void read_when_current(struct request *r)
+{
+    if (text_of(r)->kinds & TXN_TEXT_STALE)
+        read_replica(r);
+    else
+        request_confirm(r, read_replica);
+}
+
+/* A node that may not change the tree has no turn, and can only look again. */
+static void poll_replica(struct request *r)
+{
+    txn_turns_free(&op_of(r)->turns);
+    r->handle = handle_find(r->mount, r->fi.fh);
+    request_park(r, NULL, read_replica);
+    waiter_poll(&r->waiter, &r->mount->timers, TIMER_10_MS);
+}
+
+/* ---- Commands ---- */
+
+static void on_result(struct request *r, int status, const struct store_result *result)
+{
+    struct txn_turns *turns = &op_of(r)->turns;
+    txn_turns_answered(turns);
+    txn_executables_answered(&op_of(r)->flight);
+    if (status == 0 && reads_only(r))
+        read_replica(r);
+    else if (status == 0)
+        succeed(r, result);
+    else if (reads_only(r) && (status == -EROFS || status == -EACCES || status == -EPERM))
+        poll_replica(r);
+    else if (status == REWRITES_QUEUED)
+        txn_turns_await(turns, r, attempt);
+    else if (status == TRANSACTION_BLOCKED && result->attr.ino)
+        take_turn(r, result->attr.ino);
+    else if (status == TRANSACTION_BLOCKED)
+        attempt(r); /* a replayed result, and the file is gone */
+    else
+        fail(r, status, result ? result->offset : 0);
+}
+
+/* The command of a transaction that only reads has no steps: it just takes the turn. */
+static void attempt(struct request *r)
+{
+    struct txn_request *op = op_of(r);
+    struct txn_text *text = op->text;
+    size_t parsed_bytes = text->steps.bytes, sent_from = reads_only(r) ? parsed_bytes : 0;
+    bool creates = text->kinds & (1u << STEP_PUT | 1u << STEP_MKDIR | 1u << STEP_MKDIRS);
+    bool grows = (text->kinds & STEPS_GROWING) || parsed_bytes - sent_from > NO_GROWTH_BYTES;
+    struct command command = {.op = grows ? COMMAND_TRANSACTION : COMMAND_TRANSACTION_NO_GROWTH,
+                              .caller = op->caller,
+                              .mode = creates ? op->umask : 0};
+    r->handle = handle_find(r->mount, r->fi.fh);
+    txn_turns_add(&op->turns, &command, &text->steps);
+    if (txn_text_has(text, STEP_PUT))
+        txn_executables_add(r->mount, &op->flight, &text->steps);
+    command.data = text->steps.data + sent_from;
+    command.data_bytes = (uint32_t)(text->steps.bytes - sent_from);
+    text->steps.bytes = parsed_bytes;
+    struct submit_options options = propose_options(r);
+    options.passed_fence = reads_only(r);
+    options.lease = reads_only(r) ? 0 : options.lease;
+    propose_with(r, &command, &options, on_result);
+}
+
+/* ---- Committing ---- */
+
+static bool has_name(struct slice path, const char *name, bool anywhere)
+{
+    struct slice rest = anywhere ? path : steps_last_name(path), one;
+    while (steps_next_name(&rest, &one))
+        if (one.bytes == strlen(name) && memcmp(one.data, name, one.bytes) == 0)
+            return true;
+    return false;
+}
+
+/* Directories are resolved only when the command is applied, so any of them may be meant. */
+static bool may_name(struct request *r, const char *name)
+{
+    const struct array *encoded = &text_of(r)->steps;
+    struct bytes_reader steps = bytes_reader(encoded->data, encoded->bytes);
+    struct step step;
+    if (op_of(r)->names_directory)
+        return true;
+    while (steps_next(&steps, &step))
+        if (has_name(step.path, name, step.kind == STEP_MKDIRS) ||
+            (step.kind == STEP_RENAME && has_name(step.argument, name, false)))
+            return true;
+    return false;
+}
+
+static void await_deferred(struct request *r)
+{
+    if (deferred_hold_paths(r, may_name, await_deferred))
+        return;
+    if (reads_only(r))
+        read_when_current(r);
+    else
+        attempt(r);
+}
+
+static int directories_query(const struct request *r, struct query_result *result)
+{
+    return txn_directories_find(r->store, text_of(r), result);
+}
+
+static void on_directories_found(struct request *r)
+{
+    if (r->status < 0) {
+        fail(r, r->status, 0);
+        return;
+    }
+    op_of(r)->names_directory = r->result.number;
+    r->mount->directory_txns += op_of(r)->names_directory;
+    await_deferred(r);
+}
+
+static void find_directories(struct request *r)
+{
+    const struct txn_text *text = text_of(r);
+    if ((text->kinds & STEPS_REMOVING) || txn_text_has(text, STEP_RENAME))
+        request_ask(r, directories_query, on_directories_found);
+    else
+        await_deferred(r);
+}
+
+static void on_rights(void *ctx, int status, const struct command_caller *caller, uint32_t umask)
+{
+    struct txn_request *op = ctx;
+    if (status < 0) {
+        refuse(&op->request, status,
+               status == -EPERM
+                   ? "the writer has other credentials than the opener, or has changed them since"
+                   : "/proc has not shown the writer's credentials in time; try again");
+        return;
+    }
+    op->caller = *caller;
+    op->umask = umask;
+    find_directories(&op->request);
+}
+
+/*
+ * Not propose_as_caller(): where it cannot read the caller's groups it relies on the kernel's
+ * permission check, and the kernel has checked none of these paths.
+ */
+static void ask_rights(struct request *r)
+{
+    caller_ask_writer(r->fuse, special_opener(r->handle), on_rights, op_of(r));
+}
+
+static bool level_suffices(const struct request *r)
+{
+    bool of_trees = !reads_only(r) && (text_of(r)->kinds & STEPS_OF_TREES);
+    return store_level(r->mount->store) >= (of_trees ? LEVEL_TREE_STEPS : LEVEL_TRANSACTIONS);
+}
+
+static void check_level(struct request *r)
+{
+    if (level_suffices(r))
+        ask_rights(r);
+    else if (store_level(r->mount->store) < LEVEL_TRANSACTIONS)
+        refuse(
+            r, -EOPNOTSUPP,
+            "transactions need feature level 2: every member must have run raftfs 0.2.0 or later");
+    else
+        refuse(r, -EOPNOTSUPP,
+               "this needs feature level 3: every member must have run raftfs 0.3.0 or later");
+}
+
+static void fail_without_quorum(struct request *r)
+{
+    fail(r, -EROFS, 0);
+}
+
+struct request *txn_commit_new_request(fuse_req_t req, uint64_t nodeid)
+{
+    return &request_new_with(struct txn_request, req, nodeid)->request;
+}
+
+void txn_commit_start(struct request *r, struct txn_text *text, txn_succeeded_fn *succeeded,
+                      txn_failed_fn *failed)
+{
+    struct txn_request *op = op_of(r);
+    op->text = text;
+    op->succeeded = succeeded;
+    op->failed = failed;
+    if (!reads_only(r) && r->opcode == FUSE_IOCTL) {
+        refuse(r, -EROFS, "the mount is read-only; nothing was changed");
+    } else if (!reads_only(r) && (text_of(r)->kinds & TXN_TEXT_STALE)) {
+        refuse(r, -EINVAL, "stale applies only to a transaction that changes nothing");
+    } else if (level_suffices(r)) {
+        ask_rights(r);
+    } else {
+        r->unreached = fail_without_quorum;
+        request_look(r, check_level); /* this replica may only be lagging */
+    }
+}
+
+void txn_commit_end(struct request *r)
+{
+    struct txn_request *op = op_of(r);
+    caller_close(&op->caller);
+    array_free(&op->steps);
+    r->mount->directory_txns -= op->names_directory;
+    txn_turns_free(&op->turns);
+}

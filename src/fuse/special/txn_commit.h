@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * txn_commit.h - runs a transaction whose text is complete, for the request that has completed it.
+ *
+ *     the feature level -> the caller's rights -> deferred creations that it may concern
+ *                       -> one command, repeated while rewrites block it (txn_turns.h)
+ *
+ * A transaction that changes nothing is a barrier and a query instead of that command. Only if a
+ * rewrite blocks it does it send a command, without steps, to get the file's turn; then it repeats
+ * the query.
+ *
+ * The rights are those that both the opener and the writer of `commit` have.
+ *
+ * Thread: the loop's.
+ */
+#ifndef RAFTFS_FUSE_TXN_COMMIT_H
+#define RAFTFS_FUSE_TXN_COMMIT_H
+
+#include "fuse/request/request.h"
+#include "fuse/special/txn_text.h"
+
+/* Each replies. Line 0: none is to blame. */
+typedef void txn_succeeded_fn(struct request *r, const struct store_result *result);
+typedef void txn_failed_fn(struct request *r, int error, uint64_t line, const char *why);
+
+/* A WRITE or an IOCTL that may start a commit. */
+struct request *txn_commit_new_request(fuse_req_t req, uint64_t nodeid);
+
+/*
+ * Calls one of the two, unless a wait ends the request: by its deadline, a fatal signal or a
+ * restart. The text is borrowed until txn_commit_end(), which the request's cleanup must call.
+ */
+void txn_commit_start(struct request *r, struct txn_text *text, txn_succeeded_fn *succeeded,
+                      txn_failed_fn *failed);
+void txn_commit_end(struct request *r);
+
+/* What an errno means for this transaction. */
+const char *txn_commit_explain(const struct request *r, int error);
+
+#endif
