@@ -413,8 +413,7 @@ bool deferred_hold_name(struct request *r, uint64_t parent, const char *name, re
     return false;
 }
 
-bool deferred_hold_paths(struct request *r, bool (*may_name)(struct request *r, const char *name),
-                         request_fn *again)
+bool deferred_hold_paths(struct request *r, deferred_may_name_fn *may_name, request_fn *again)
 {
     struct deferred *awaited =
         list_entry(list_first(&r->mount->released), struct deferred, of_mount);
@@ -422,7 +421,7 @@ bool deferred_hold_paths(struct request *r, bool (*may_name)(struct request *r, 
         return false;
     map_for_each (link, &r->mount->creations) {
         struct deferred *d = map_entry(link, struct deferred, creation);
-        if (!awaited && must_wait(d, DEFERRED_LOOK) && may_name(r, d->name))
+        if (!awaited && must_wait(d, DEFERRED_LOOK) && may_name(r, d->name, d->attr.ino))
             awaited = d;
     }
     if (awaited)

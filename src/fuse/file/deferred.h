@@ -48,8 +48,8 @@ bool deferred_hold(struct request *r, enum deferred_need need, uint64_t ino, req
 bool deferred_hold_name(struct request *r, uint64_t parent, const char *name, request_fn *again);
 
 /* For a request with unresolved paths: creations that it may name, and changes of closed files. */
-bool deferred_hold_paths(struct request *r, bool (*may_name)(struct request *r, const char *name),
-                         request_fn *again);
+typedef bool deferred_may_name_fn(struct request *r, const char *name, uint64_t ino);
+bool deferred_hold_paths(struct request *r, deferred_may_name_fn *may_name, request_fn *again);
 
 /* Whether the inode is still to be created; then *attr is what it will look like. */
 bool deferred_shows(struct mount *m, uint64_t ino, struct store_attr *attr);

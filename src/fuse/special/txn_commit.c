@@ -21,6 +21,7 @@ struct txn_request {
     txn_failed_fn *failed;
     struct command_caller caller; /* of `commit` */
     uint32_t umask;
+    uint32_t inode_counter; /* the mount's, at `commit` */
     struct txn_turns turns;
     struct txn_flight flight;
     bool names_directory; /* it is counted in mount->directory_txns */
@@ -229,8 +230,15 @@ static bool has_name(struct slice path, const char *name, bool anywhere)
     return false;
 }
 
+/* Not one that was created after `commit`, or a busy node would hold up a listing for ever. */
+static bool may_list(struct request *r, const struct step *step, uint64_t ino)
+{
+    return step->kind == STEP_LIST && (step_options(step) & STEP_NAMES) &&
+           !(text_of(r)->kinds & TXN_TEXT_STALE) && (uint32_t)ino <= op_of(r)->inode_counter;
+}
+
 /* Directories are resolved only when the command is applied, so any of them may be meant. */
-static bool may_name(struct request *r, const char *name)
+static bool may_name(struct request *r, const char *name, uint64_t ino)
 {
     const struct array *encoded = &text_of(r)->steps;
     struct bytes_reader steps = bytes_reader(encoded->data, encoded->bytes);
@@ -238,7 +246,7 @@ static bool may_name(struct request *r, const char *name)
     if (op_of(r)->names_directory)
         return true;
     while (steps_next(&steps, &step))
-        if (has_name(step.path, name, step.kind == STEP_MKDIRS) ||
+        if (has_name(step.path, name, step.kind == STEP_MKDIRS) || may_list(r, &step, ino) ||
             (step.kind == STEP_RENAME && has_name(step.argument, name, false)))
             return true;
     return false;
@@ -339,6 +347,7 @@ void txn_commit_start(struct request *r, struct txn_text *text, txn_succeeded_fn
     op->text = text;
     op->succeeded = succeeded;
     op->failed = failed;
+    op->inode_counter = r->mount->inode_counter;
     if (!reads_only(r) && r->opcode == FUSE_IOCTL) {
         refuse(r, -EROFS, "the mount is read-only; nothing was changed");
     } else if (!reads_only(r) && (text_of(r)->kinds & TXN_TEXT_STALE)) {

@@ -43,6 +43,15 @@ def test_its_directory_is_not_empty(node, removal):
         assert os.listdir(node.path(directory)) == ["f"]
 
 
+def test_a_transaction_lists_it(node):
+    node.wait_level()
+    commit(node.mount, "mkdirs d/e")
+    for i in range(ROUNDS):
+        for name, lines in (f"d/e/{i}", ["tree /"]), (f"d/{i}", ["put k v", "list none", "list d"]):
+            with open(node.path(name), "wb"):
+                assert f"entry {name} file " in commit(node.mount, *lines).text
+
+
 def test_a_creation_beside_a_transaction_fails_or_stays(node):
     script = """for ((i = 0; i < 200; i++)); do
                     mkdir d$i
