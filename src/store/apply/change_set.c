@@ -39,6 +39,7 @@ void change_set_begin_entry(struct change_set *set, struct store_event **events)
 {
     set->sealed = set->count;
     set->next_event = events;
+    set->last_event = NULL;
 }
 
 /* ---- Rolling back ---- */
@@ -64,6 +65,7 @@ void change_set_truncate(struct txn *t, struct change_set_mark mark)
     set->next_event = mark.next_event;
     set->effects.log.bytes = mark.effects_bytes;
     if (mark.next_event) {
+        set->last_event = NULL;
         store_free_events(*mark.next_event);
         *mark.next_event = NULL;
     }

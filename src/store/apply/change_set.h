@@ -32,7 +32,8 @@ struct change_set {
     uint32_t visible; /* this many are visible to queries */
     uint32_t capacity;
 
-    struct store_event **next_event; /* the end of the entry's events; NULL: none are wanted */
+    struct store_event **next_event;      /* the end of the entry's events; NULL: none are wanted */
+    const struct store_event *last_event; /* or NULL; no rename has changed its directories */
 
     struct store_rewrite_end *ends; /* which own their values */
     uint32_t end_count;

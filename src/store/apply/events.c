@@ -30,6 +30,7 @@ static void append(struct txn *t, const struct store_event *head, const struct p
     event->path = text;
     *t->changes->next_event = event;
     t->changes->next_event = &event->next;
+    t->changes->last_event = event;
 }
 
 static void add(struct txn *t, const struct store_change *change, enum store_event_kind kind,
@@ -40,7 +41,7 @@ static void add(struct txn *t, const struct store_change *change, enum store_eve
         .kind = kind, .node = change->node, .is_dir = S_ISDIR(mode), .partial = change->partial};
     if (change->ino == STORE_ROOT_INO)
         append(t, &head, NULL);
-    else if (name->bytes && paths_of_name(t->sql, name, &path))
+    else if (name->bytes && paths_of_name(t->sql, name, t->changes->last_event, &path))
         append(t, &head, &path);
 }
 

@@ -77,10 +77,31 @@ static void clear_path(struct path *path)
     path->text[path->start] = '\0';
 }
 
-static bool add_dirs(struct sql *sql, uint64_t dir, struct path *path)
+/* Puts the path of event->dirs[level] in front. */
+static bool add_known(struct path *path, const struct store_event *event, uint32_t level)
+{
+    const char *end = strrchr(event->path, '/');
+    for (uint32_t i = 0; i < level; i++)
+        end = memrchr(event->path, '/', (size_t)(end - event->path));
+    uint32_t bytes = (uint32_t)(end - event->path), dirs = event->dir_count - level - 1;
+    if (path->start < bytes)
+        return false;
+    path->start -= bytes;
+    memcpy(path->text + path->start, event->path, bytes);
+    memcpy(path->dirs + path->dir_count, event->dirs + level + 1, dirs * sizeof(*path->dirs));
+    path->dir_count += dirs;
+    return true;
+}
+
+/* A walk of a tree goes on below the previous name's directory, or has just left it. */
+static bool add_dirs(struct sql *sql, uint64_t dir, const struct store_event *previous,
+                     struct path *path)
 {
     while (dir != STORE_ROOT_INO) {
         struct store_name above = {0};
+        for (uint32_t level = 0; previous && level < 2 && level < previous->dir_count; level++)
+            if (previous->dirs[level] == dir)
+                return add_known(path, previous, level);
         if (!paths_next_name(sql, dir, &above) || !add_front(path, &above))
             return false;
         dir = above.dir;
@@ -88,10 +109,11 @@ static bool add_dirs(struct sql *sql, uint64_t dir, struct path *path)
     return true;
 }
 
-bool paths_of_name(struct sql *sql, const struct store_name *name, struct path *path)
+bool paths_of_name(struct sql *sql, const struct store_name *name,
+                   const struct store_event *previous, struct path *path)
 {
     clear_path(path);
-    return add_front(path, name) && add_dirs(sql, name->dir, path);
+    return add_front(path, name) && add_dirs(sql, name->dir, previous, path);
 }
 
 /* ---- Lookups by other threads ---- */
@@ -121,7 +143,7 @@ int store_dir_path(struct store *s, uint64_t dir, char out[PATH_MAX])
     clear_path(&path);
     pthread_mutex_lock(&s->writer_lock);
     if (s->paths.state == PATHS_ALL)
-        status = end_lookup(s, add_dirs(&s->writer, dir, &path));
+        status = end_lookup(s, add_dirs(&s->writer, dir, NULL, &path));
     pthread_mutex_unlock(&s->writer_lock);
     if (status == 0)
         memcpy(out, path.text + path.start, PATH_MAX - path.start);

@@ -47,7 +47,12 @@ struct path {
     char text[PATH_MAX];
 };
 
-/* False: the name's directory was removed, or the path is longer than any program could use. */
-bool paths_of_name(struct sql *sql, const struct store_name *name, struct path *path);
+/*
+ * False: the name's directory was removed, or the path is longer than any program could use.
+ * `previous` is the entry's last event, or NULL. What the two paths share is copied from it, so
+ * that the lookups for a whole subtree do not grow with its depth.
+ */
+bool paths_of_name(struct sql *sql, const struct store_name *name,
+                   const struct store_event *previous, struct path *path);
 
 #endif

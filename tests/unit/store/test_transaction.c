@@ -3,6 +3,7 @@
  */
 #include "harness.h"
 
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <xxhash.h>
@@ -541,6 +542,48 @@ static void a_rollback_larger_than_the_page_cache_survives_a_crash(void **state)
     assert_int_equal(recovered.applied_index, store_applied_index(store));
 }
 
+/* ---- Cost ---- */
+
+/* SQLite's steps to make and remove a chain of directories, each of which must have its event. */
+static uint64_t cost_of_chain(unsigned depth)
+{
+    char path[PATH_MAX] = {0};
+    for (size_t i = 0; i < depth; i++)
+        memcpy(path + 2 * i, i % 3 ? "/a" : "/b", 2);
+    add(STEP_MKDIRS, path, "");
+    add(STEP_RENAME, "b", "c");
+    add_step((struct step){.kind = STEP_RMTREE, .path = text("c"), .argument = {"", 1}});
+    struct command c = transaction(root_user);
+    uint64_t cost = harness_steps();
+    assert_int_equal(run(&c), 0);
+    cost = harness_steps() - cost;
+
+    unsigned count = 0;
+    for (const struct store_event *e = result.events; e; e = e->next, count++) {
+        unsigned level = count < depth ? count + 1 : count < depth + 2 ? 1 : 2 * depth + 2 - count;
+        path[1] = count <= depth ? 'b' : 'c';
+        assert_int_equal(strlen(e->path), 2 * level);
+        assert_memory_equal(e->path, path, 2 * level);
+        assert_int_equal(e->dir_count, level);
+        assert_int_equal(e->dirs[level - 1], ROOT);
+    }
+    assert_int_equal(count, 2 * depth + 2);
+    store_free_events(result.events);
+    return cost;
+}
+
+static void the_events_of_a_deep_tree_take_linear_work(void **state)
+{
+    (void)state;
+    uint64_t from = 0;
+    assert_int_equal(apply_config("members", LEVEL_TREE_STEPS), 0);
+    harness_count_steps();
+    while (from == 0)
+        assert_int_equal(store_start_events(store, &from), 0);
+    uint64_t shallow = cost_of_chain(100);
+    assert_in_range(cost_of_chain(1000), shallow, 12 * shallow);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -557,6 +600,7 @@ int main(void)
         T(a_failed_transaction_leaves_no_trace),
         T(a_rollback_keeps_earlier_entries_of_its_batch),
         T(a_rollback_larger_than_the_page_cache_survives_a_crash),
+        T(the_events_of_a_deep_tree_take_linear_work),
     };
     return cmocka_run_group_tests_name("transaction", tests, NULL, NULL);
 }
