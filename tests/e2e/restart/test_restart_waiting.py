@@ -40,6 +40,14 @@ with open("../.raft/txn", "r+b", buffering=0) as f:
     assert f.read(4096).startswith(b"index ") and os.path.isdir(f"{i}.{n}")
 """
 
+# As on a read-only mount.
+IOCTL = """
+with open("../.raft/txn", "rb", buffering=0) as f:
+    text = b"get public/key\\ncommit"
+    fcntl.ioctl(f, 0x5000F574, bytearray(len(text).to_bytes(4, sys.byteorder) + text.ljust(4092, b"\\0")))
+    assert f.read(4096).split()[2:4] == [b"value", b"public/key"]
+"""
+
 COPY = """
 if n == 0:
     source, target = os.open("key", os.O_RDONLY), os.open(f"copy{i}", os.O_WRONLY | os.O_CREAT)
@@ -66,8 +74,8 @@ fcntl.lockf(fd, fcntl.LOCK_UN)
 assert os.pread(fd, 1, 0)[0] == n % 256
 """
 
-LOADS = {"transactions": [(2, REWRITE), (4, TRANSACTION)], "copies": [(2, REWRITE), (4, COPY)],
-         "lookups": [(8, CREATE)], "unlocks": [(48, UNLOCK)]}
+LOADS = {"transactions": [(2, REWRITE), (4, TRANSACTION), (3, IOCTL)],
+         "copies": [(2, REWRITE), (4, COPY)], "lookups": [(8, CREATE)], "unlocks": [(48, UNLOCK)]}
 
 
 def as_user(held, directory, script, *args, **options):
