@@ -67,13 +67,21 @@ int deploy_open_parent(struct deploy *d, const char *key, const char **name)
 
 /* ---- Content ---- */
 
+bool deploy_is_source(const struct deploy_entry *entry, const struct stat *st)
+{
+    if (!entry->source_inode)
+        return (st->st_mode & S_IFMT) == (entry->mode & S_IFMT);
+    return st->st_dev == entry->source_device && st->st_ino == entry->source_inode &&
+           st->st_mode == entry->mode;
+}
+
 static int check_source(struct deploy *d, const struct content *content)
 {
     const struct deploy_entry *entry = content->entry;
     struct stat st;
     if (content->fd < 0 || fstat(content->fd, &st) < 0)
         return deploy_fail(d, -EIO, entry->source, strerror(errno));
-    if (!S_ISREG(st.st_mode) || (uint64_t)st.st_size != entry->bytes)
+    if (!deploy_is_source(entry, &st) || (uint64_t)st.st_size != entry->bytes)
         return deploy_fail(d, -EIO, entry->source, "it has changed meanwhile; run this again");
     return 0;
 }

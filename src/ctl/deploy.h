@@ -38,6 +38,8 @@ struct deploy_entry {
     /* A file's content or a link's target: `data`, or if that is NULL the local file `source`. */
     const char *data;
     const char *source;
+    uint64_t source_device; /* `source` must lead to this inode when it is read; 0: to any */
+    uint64_t source_inode;
     uint64_t bytes;
 
     bool sets_owner; /* else it stays, or is the caller */
@@ -102,6 +104,13 @@ int deploy_plan(struct deploy *deploy);
 int deploy_apply(struct deploy *deploy);
 
 void deploy_free(struct deploy *deploy);
+
+/*
+ * Whether it is the file that the entry describes. A directory on the way to `source` may have been
+ * replaced by a symbolic link, and what that leads to must not be published with the entry's mode.
+ */
+struct stat;
+bool deploy_is_source(const struct deploy_entry *entry, const struct stat *st);
 
 /* Whether a transaction may set it. */
 bool deploy_takes_xattr(const char *name);

@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <stdio.h>
 #include <sys/xattr.h>
 #include <unistd.h>
@@ -20,8 +21,9 @@ enum { PIECE_BYTES = 1024 * 1024, NAME_BYTES = 64 };
 struct batch {
     struct deploy *d;
     struct txn_script script;
-    char *piece;       /* PIECE_BYTES; NULL: sizes are only counted */
-    const char *fresh; /* a directory that this batch creates, or NULL */
+    char *piece;              /* PIECE_BYTES; NULL: sizes are only counted */
+    const char *fresh;        /* a directory that this batch creates, or NULL */
+    const struct task *first; /* of this batch */
     size_t changes_done;
 };
 
@@ -81,13 +83,25 @@ static void add_guard(struct batch *b, const struct task *task)
     if (!task->guards || is_fresh(b, task->key))
         return;
     txn_line(&b->script, "if", task->key);
-    /* An earlier batch that removes one of a file's hard links changes its tag. */
-    if (task->found && task->found->entry.links > 1 && task->found->entry.revision)
-        txn_words(&b->script, "revision %" PRIu64, task->found->entry.revision);
-    else if (task->found)
-        txn_words(&b->script, "tag %" PRIu64, task->found->entry.tag);
+    if (task->found)
+        txn_words(&b->script, "tag %" PRIu64, task->tag);
     else
         txn_words(&b->script, "absent");
+}
+
+/* Follows the removal of a hard link, which changes the tag of the file's other names. */
+static void add_tag_query(struct batch *b, const struct task *task)
+{
+    if (task->next_link)
+        txn_line(&b->script, "stat", task->next_link->key);
+}
+
+/* A directory has no condition, so a trailing slash keeps what has taken its place. */
+static void add_delete(struct batch *b, const struct task *task)
+{
+    char path[PATH_MAX];
+    snprintf(path, sizeof(path), "%s%s", task->key, S_ISDIR(task->found->entry.mode) ? "/" : "");
+    txn_line(&b->script, "delete", path);
 }
 
 static void add_parents(struct batch *b, const struct task *task)
@@ -177,7 +191,8 @@ static int add_task(struct batch *b, const struct task *task)
         return 0;
     }
     if (task->kind != TASK_CREATE)
-        txn_line(&b->script, "delete", task->key);
+        add_delete(b, task);
+    add_tag_query(b, task);
     if (task->kind == TASK_DELETE)
         return 0;
     add_parents(b, task);
@@ -196,11 +211,29 @@ static int add_task(struct batch *b, const struct task *task)
 static int explain(struct deploy *d, int error)
 {
     char *reason = strrchr(d->why, ':');
-    bool raced = error == -ECANCELED || error == -ENOTEMPTY || error == -ENOENT;
-    if (!raced || !reason || !d->plan->reply.line)
+    if (!reason || reason == d->why || !d->plan->reply.line)
+        return error;
+    bool raced = error == -ECANCELED || error == -ENOTEMPTY || error == -ENOENT ||
+                 ((error == -ELOOP || error == -ENOTDIR) && reason[-1] == '/'); /* add_delete() */
+    if (!raced)
         return error;
     snprintf(reason, sizeof(d->why) - (size_t)(reason - d->why), ": it was changed meanwhile");
     return -ECANCELED;
+}
+
+/* Takes the answers to add_tag_query(), for the conditions of later batches. */
+static void take_tags(struct batch *b, const struct task *last)
+{
+    struct txn_result r;
+    for (const struct task *task = b->first; task <= last; task++) {
+        bool known = task->next_link != NULL;
+        while (known && (known = txn_next(&b->d->plan->reply, &r)) && r.kind == TXN_TARGET)
+            continue;
+        if (!known || task->next_link <= last)
+            continue;
+        for (struct task *next = task->next_link; next; next = next->next_link)
+            next->tag = r.tag;
+    }
 }
 
 static void clear(struct batch *b)
@@ -219,6 +252,8 @@ static int flush(struct batch *b, const struct task *last)
     clear(b);
     if (error && !d->plan->reply.applied)
         return explain(d, error);
+    take_tags(b, last);
+    b->first = last + 1;
     d->index = d->plan->reply.index;
     d->transactions++;
     if (d->applied)
@@ -279,10 +314,11 @@ static int publish(struct batch *b, const struct task *task, int dir, int fd, si
     snprintf(staged, dir_bytes + NAME_BYTES, "%.*s%s", (int)dir_bytes, task->key, name);
     add_guard(b, task);
     if (task->found && S_ISDIR(task->found->entry.mode))
-        txn_line(&b->script, "delete", task->key);
+        add_delete(b, task);
     txn_line(&b->script, "rename", staged);
     txn_name(&b->script, task->key);
     memory_free(staged);
+    add_tag_query(b, task);
     int error = flush(b, task);
     if (error)
         unlinkat(dir, name, 0);
@@ -330,7 +366,7 @@ int deploy_apply(struct deploy *d)
 {
     const struct task *tasks = (const void *)d->plan->tasks.data;
     size_t count = d->plan->tasks.bytes / sizeof(*tasks);
-    struct batch b = {.d = d, .piece = memory_alloc(PIECE_BYTES)};
+    struct batch b = {.d = d, .first = tasks, .piece = memory_alloc(PIECE_BYTES)};
     int error = 0;
     for (size_t i = 0; error == 0 && i < count; i++)
         error = apply_task(&b, &tasks[i]);

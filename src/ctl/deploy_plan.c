@@ -228,7 +228,31 @@ static int compare_contents(struct planner *p, struct pair *pairs, size_t count)
 static void add_task(struct deploy *d, struct task task)
 {
     task.changes_end = d->plan->changes.bytes / sizeof(struct deploy_change);
+    task.tag = task.found ? task.found->entry.tag : 0;
     array_append(&d->plan->tasks, &task, sizeof(task));
+}
+
+static int compare_tags(const void *left, const void *right)
+{
+    const struct task *a = *(struct task *const *)left, *b = *(struct task *const *)right;
+    return a->tag != b->tag ? (a->tag > b->tag) - (a->tag < b->tag) : (a > b) - (a < b);
+}
+
+/* The names of one file have one tag. */
+static void chain_hard_links(struct deploy *d)
+{
+    struct task *tasks = (void *)d->plan->tasks.data;
+    size_t count = d->plan->tasks.bytes / sizeof(*tasks), linked = 0;
+    struct task **sorted = memory_alloc((count + 1) * sizeof(void *));
+    for (size_t i = 0; i < count; i++)
+        if (tasks[i].found && tasks[i].found->entry.links > 1 &&
+            !S_ISDIR(tasks[i].found->entry.mode))
+            sorted[linked++] = &tasks[i];
+    qsort(sorted, linked, sizeof(void *), compare_tags);
+    for (size_t i = 1; i < linked; i++)
+        if (sorted[i - 1]->tag == sorted[i]->tag)
+            sorted[i - 1]->next_link = sorted[i];
+    memory_free(sorted);
 }
 
 static void add_change(struct deploy *d, enum deploy_action action, const char *key, uint32_t mode)
@@ -274,7 +298,12 @@ static void plan_leaf(struct deploy *d, const struct pair *pair, const char *key
 {
     const struct deploy_entry *wanted = pair->wanted;
     const struct found *found = pair->found;
-    struct task task = {TASK_CREATE, key, wanted, found, wanted->mode, true, 0};
+    struct task task = {.kind = TASK_CREATE,
+                        .key = key,
+                        .wanted = wanted,
+                        .found = found,
+                        .mode = wanted->mode,
+                        .guards = true};
     bool same = pair->same_content;
     if (found && S_ISLNK(wanted->mode))
         same = found->target && strlen(found->target) == wanted->bytes &&
@@ -321,6 +350,12 @@ static bool is_special(const char *key)
     return !strcmp(key, ".raft") || !strcmp(key, ".status") || !strcmp(key, ".leader");
 }
 
+static bool is_staged(const struct pair *pair)
+{
+    return pair->found && S_ISREG(pair->found->entry.mode) &&
+           !strncmp(pair->name, DEPLOY_STAGING_PREFIX, strlen(DEPLOY_STAGING_PREFIX));
+}
+
 /* Deletions come first, so that they make room under a quota. */
 static int plan_names(struct planner *p, const char *key, const char *dir, bool exists,
                       bool deletes)
@@ -335,8 +370,7 @@ static int plan_names(struct planner *p, const char *key, const char *dir, bool 
     error = compare_contents(p, pairs, count);
     for (size_t i = 0; error == 0 && i < 2 * count; i++) {
         const struct pair *pair = &pairs[i % count];
-        bool staged = !strncmp(pair->name, DEPLOY_STAGING_PREFIX, strlen(DEPLOY_STAGING_PREFIX));
-        if (pair->wanted ? i >= count : i < count && (deletes || staged))
+        if (pair->wanted ? i >= count : i < count && (deletes || is_staged(pair)))
             error = plan_pair(p, pair, join(p->d, key, pair->name), deletes);
     }
     memory_free(pairs);
@@ -354,11 +388,16 @@ static int plan_removal(struct planner *p, const struct found *found, const char
     struct deploy *d = p->d;
     uint32_t mode = found->entry.mode;
     if (S_ISDIR(mode) && is_closed(d, mode) && owns(d, found))
-        add_task(d, (struct task){TASK_OPEN_UP, key, NULL, found, mode | S_IRWXU, true, 0});
+        add_task(d, (struct task){.kind = TASK_OPEN_UP,
+                                  .key = key,
+                                  .found = found,
+                                  .mode = mode | S_IRWXU,
+                                  .guards = true});
     int error = S_ISDIR(mode) ? plan_names(p, key, NULL, true, true) : 0;
     /* Earlier batches change a directory's tag. It is not removed unless it is empty. */
     add_change(d, DEPLOY_DELETE, key, mode);
-    add_task(d, (struct task){TASK_DELETE, key, NULL, found, 0, !S_ISDIR(mode), 0});
+    add_task(d, (struct task){
+                    .kind = TASK_DELETE, .key = key, .found = found, .guards = !S_ISDIR(mode)});
     return error;
 }
 
@@ -368,7 +407,12 @@ static int plan_directory(struct planner *p, const struct pair *pair, const char
     const struct deploy_entry *wanted = pair->wanted;
     const struct found *found = pair->found;
     bool exists = found && S_ISDIR(found->entry.mode), closed = is_closed(d, wanted->mode);
-    struct task task = {TASK_OPEN_UP, key, wanted, found, wanted->mode, true, 0};
+    struct task task = {.kind = TASK_OPEN_UP,
+                        .key = key,
+                        .wanted = wanted,
+                        .found = found,
+                        .mode = wanted->mode,
+                        .guards = true};
     task.mode |= closed ? S_IRWXU : 0;
     if (!exists || !has_same_attributes(wanted, found)) {
         task.kind = exists ? TASK_ATTRIBUTES : found ? TASK_REPLACE : TASK_CREATE;
@@ -386,7 +430,11 @@ static int plan_directory(struct planner *p, const struct pair *pair, const char
     if (task.kind == TASK_OPEN_UP && d->plan->tasks.bytes == before)
         d->plan->tasks.bytes -= sizeof(task);
     else if (closed)
-        add_task(d, (struct task){TASK_SEAL, key, wanted, found, wanted->mode, false, 0});
+        add_task(d, (struct task){.kind = TASK_SEAL,
+                                  .key = key,
+                                  .wanted = wanted,
+                                  .found = found,
+                                  .mode = wanted->mode});
     return error;
 }
 
@@ -403,8 +451,11 @@ static int plan_over_directory(struct planner *p, const struct pair *pair, const
     d->plan->changes.bytes -= sizeof(struct deploy_change);
     d->plan->tasks.bytes -= sizeof(struct task);
     add_change(d, DEPLOY_UPDATE, key, pair->wanted->mode);
-    add_task(d, (struct task){TASK_REPLACE, key, pair->wanted, pair->found, pair->wanted->mode,
-                              false, 0});
+    add_task(d, (struct task){.kind = TASK_REPLACE,
+                              .key = key,
+                              .wanted = pair->wanted,
+                              .found = pair->found,
+                              .mode = pair->wanted->mode});
     return error;
 }
 
@@ -469,6 +520,7 @@ int deploy_plan(struct deploy *d)
         return error;
     d->changes = (void *)d->plan->changes.data;
     d->change_count = d->plan->changes.bytes / sizeof(*d->changes);
+    chain_hard_links(d);
     d->atomic = deploy_fits(d);
     return 0;
 }

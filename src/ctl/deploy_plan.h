@@ -45,6 +45,8 @@ struct task {
     uint32_t mode;                     /* to give it */
     bool guards;                       /* it has the condition that the path is as it was found */
     size_t changes_end;                /* deploy.changes up to here are made with it */
+    uint64_t tag;                      /* for that condition */
+    struct task *next_link;            /* the next task that removes a hard link of the same file */
 };
 
 struct deploy_plan {
@@ -72,7 +74,7 @@ struct content {
     int fd;
 };
 
-/* Reads exactly so many bytes. It fails if the source no longer has the entry's size. */
+/* Reads exactly so many bytes. It fails if the source was replaced, or has another size. */
 int deploy_read(struct deploy *d, struct content *content, char *out, size_t bytes);
 void deploy_close(struct content *content);
 

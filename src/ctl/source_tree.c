@@ -23,14 +23,21 @@ static int fail(const char *path, const char *why)
     return ctl_fail(CTL_FAILED, "sync: %s: %s; nothing was changed", path, why);
 }
 
+static void describe(struct deploy_entry *entry, const struct stat *st)
+{
+    entry->mode = st->st_mode;
+    entry->bytes = (uint64_t)st->st_size;
+    entry->source_device = st->st_dev;
+    entry->source_inode = st->st_ino;
+}
+
 static int inspect(const struct scan *scan, int dir, const char *name, struct deploy_entry *entry)
 {
     char target[PATH_MAX];
     struct stat st;
     if (fstatat(dir, name, &st, AT_SYMLINK_NOFOLLOW) < 0)
         return fail(entry->source, strerror(errno));
-    entry->mode = st.st_mode;
-    entry->bytes = (uint64_t)st.st_size;
+    describe(entry, &st);
     if (S_ISDIR(st.st_mode))
         return st.st_dev == scan->avoided ? fail(entry->source, "that is the destination's mount")
                                           : CTL_DONE;
@@ -48,12 +55,18 @@ static int inspect(const struct scan *scan, int dir, const char *name, struct de
     return CTL_DONE;
 }
 
-static int add_names(struct scan *scan, const char *path)
+static int add_names(struct scan *scan, const struct deploy_entry *parent)
 {
+    const char *path = parent->source;
+    struct stat st;
     int status = CTL_DONE;
     DIR *dir = opendir(path);
     if (!dir)
         return fail(path, strerror(errno));
+    if (fstat(dirfd(dir), &st) < 0)
+        status = fail(path, strerror(errno));
+    else if (!deploy_is_source(parent, &st))
+        status = fail(path, "it has changed meanwhile; run this again");
     while (status == CTL_DONE) {
         errno = 0;
         const struct dirent *d = readdir(dir);
@@ -85,12 +98,13 @@ int source_tree_scan(struct source_tree *tree, const char *top, dev_t device)
     if (!S_ISDIR(st.st_mode))
         return fail(top, strerror(ENOTDIR));
     struct scan scan = {.top_bytes = strlen(top), .avoided = st.st_dev == device ? 0 : device};
-    struct deploy_entry entry = {.path = "", .mode = st.st_mode, .source = memory_strdup(top)};
+    struct deploy_entry entry = {.path = "", .source = memory_strdup(top)};
     int status = CTL_DONE;
+    describe(&entry, &st);
     array_append(&scan.entries, &entry, sizeof(entry));
     for (size_t at = 0; status == CTL_DONE && at < scan.entries.bytes; at += sizeof(entry)) {
         memcpy(&entry, scan.entries.data + at, sizeof(entry));
-        status = S_ISDIR(entry.mode) ? add_names(&scan, entry.source) : CTL_DONE;
+        status = S_ISDIR(entry.mode) ? add_names(&scan, &entry) : CTL_DONE;
     }
     *tree = (struct source_tree){(void *)scan.entries.data, scan.entries.bytes / sizeof(entry)};
     return status;

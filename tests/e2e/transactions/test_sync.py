@@ -163,7 +163,9 @@ def test_batches_and_large_files(one, src):
     assert tree(one.path("app")) == tree(src) and sync(one, src) == []
     shell(src, "printf x | dd of=large bs=1 seek=2M conv=notrunc status=none")
     one.write("app/.raftfs-staging.1f", "left by a killed run")
+    one.shell("mkdir -p app/.raftfs-staging.2f/not-ours")
     assert sync(one, src) == ["delete app/.raftfs-staging.1f", "update app/large"]
+    shutil.rmtree(one.path("app/.raftfs-staging.2f"))
     one.shell("ln -f app/0000 app/lines")  # replaced in different batches
     shell(src, "echo > 0000; echo >> limit")
     assert len(sync(one, src)) == 3
@@ -190,6 +192,38 @@ def test_a_change_meanwhile_is_kept_and_a_killed_run_can_be_repeated(one, src):
         assert 0 < len(sync(one, src)) < 800
         assert commit(one.mount, "tree app values").text.count(" 0640 ") == 800 and sync(one, src) == []
         make_files(long, 800, "2")
+
+
+def sync_beside(node, src, interfere, *args):
+    """Calls `interfere` before the second batch, which has the names after "d": the first one's
+    output does not fit the pipe. Returns the exit status and the error messages."""
+    shutil.rmtree(long := f"{src}/{'d' * 250}", ignore_errors=True)
+    os.mkdir(long)
+    make_files(long, 500, "")
+    commit(node.mount, f"rmtree app/{'d' * 250}")
+    with subprocess.Popen([CTL, "-m", node.mount, "sync", src, "app", *args], stdout=subprocess.PIPE,
+                          stderr=subprocess.PIPE, bufsize=0) as process:
+        process.stdout.read(1)
+        interfere()
+        errors = process.communicate(timeout=PATIENCE_S)[1].decode()
+    return process.returncode, errors
+
+
+def test_changes_between_batches(one, src, top):
+    shell(src, "echo new | tee a y z")
+    for change in "chmod 600 app/z", ":":
+        one.shell("mkdir -p app; cd app; rm -f a y z; echo old > a; ln a y; ln a z")
+        status, errors = sync_beside(one, src, lambda change=change: one.shell(change))
+        assert (status, one.read("app/z")) == ((0, "new\n") if change == ":" else (6, "old\n")), errors
+
+    one.shell("rm app/z; mkdir app/z")
+    status, errors = sync_beside(one, src, lambda: one.shell("rmdir app/z; echo theirs > app/z"))
+    assert (status, one.read("app/z")) == (6, "theirs\n") and "it was changed meanwhile" in errors
+
+    shell(top, "mkdir src/sub other; echo mine > src/sub/f; echo hers > other/f; chmod 600 other/f")
+    status, errors = sync_beside(one, src, lambda: shell(src, "rm -r sub; ln -s ../other sub"))
+    assert status == 1 and "sub/f: it has changed meanwhile" in errors
+    assert not os.path.exists(one.path("app/sub/f"))
 
 
 def test_a_reader_never_sees_two_runs(three, src):
