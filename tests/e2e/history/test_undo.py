@@ -14,6 +14,7 @@ import pytest
 from commands import CTL
 from histories import ctl, describe, index, kinds, log, shell
 from restarts import eventually
+from transactions import commit
 
 MISTAKES = {
     "echo": "echo oops >f",
@@ -147,11 +148,13 @@ def blocked_on_a_warning(node, *args):
 def test_a_change_made_meanwhile_is_not_overwritten(pair, phase):
     a, b = pair
     warned_of = "mkfifo x" if phase == "reading" else "for f in x y; do seq 100000 >$f; done"
-    shell(a, f"mkdir {phase}; cd {phase}; echo old >f; {warned_of}")
+    commit(a.mount, f"mkdir {phase}", f"put {phase}/f old")  # a rewrite that stalls would be two lines
+    shell(a, f"cd {phase}; {warned_of}")
     then = index(a)
-    shell(a, f"cd {phase}; rm -f x y; echo oops >f")
+    shell(a, f"cd {phase}; rm -f x y")
+    commit(a.mount, f"put {phase}/f oops")
     process, errors = blocked_on_a_warning(b, "undo", phase, "--to", str(then), "--skip-missing")
-    a.write(f"{phase}/f", "newer")
+    commit(a.mount, f"put {phase}/f newer")
     with errors:
         errors.read()
     assert process.wait() == 6 and b.read(f"{phase}/f") == "newer"
