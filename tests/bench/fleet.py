@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: MIT
 """
-clients.py [CLIENTS [MOUNTS [SECONDS]]] - what a fleet of clients costs three members, on loopback.
+fleet.py [CLIENTS [MOUNTS [SECONDS]]] - what a fleet of clients costs three members, on loopback.
 
 MOUNTS of the CLIENTS are real. The others speak the protocol from this process, so the time until
 a change has reached them all includes Python's for reading it. One in ten of those reads nothing.
