@@ -61,6 +61,7 @@ enum {
     LEVEL_VOLUMES = 3,
     LEVEL_TREE_STEPS = 3,
     LEVEL_HISTORY = 3,
+    LEVEL_CONFIG_CHECKSUM = 3,
     LEVEL_HIGHEST = 3, /* that this program understands */
 };
 

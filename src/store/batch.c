@@ -43,6 +43,7 @@
 #include "store/apply/session.h"
 #include "store/apply/transaction.h"
 #include "store/feed/replay.h"
+#include "store/scrub.h"
 #include "store/store_state.h"
 #include "store/tables/body.h"
 #include "store/tables/garbage.h"
@@ -63,6 +64,7 @@ static void apply_config(struct txn *t, const struct store_entry *entry)
     sql_bind_blob(t->sql, s, 2, entry->data, entry->bytes);
     sql_run(t->sql, s);
     tree_raise_level(t, entry->level);
+    scrub_note_config(t, entry);
     if (entry->level > LEVEL_HIGHEST)
         t->sql->error = -EPROTO;
     if (t->level >= LEVEL_REMOVAL_ENDS_SESSION && entry->has_member)

@@ -3,7 +3,9 @@
 
 #include <string.h>
 #include <sys/stat.h>
+#include <xxhash.h>
 
+#include "base/level.h"
 #include "base/memory.h"
 #include "store/apply/elapsed.h"
 #include "store/apply/expiry.h"
@@ -50,20 +52,25 @@ static const struct small_table {
 };
 
 /*
- * What no hash needs is read for its page checksums. The statement lists rows after the key
- * (?1, ?2, ?3), which is their first columns; that of a small one lists all, with one key.
+ * The checks of what no hash covers. The statement lists rows after the key (?1, ?2, ?3), which is
+ * their first columns; the next column says whether the row is sound. A small table is one row.
  */
 static const struct unhashed_table {
     const char *name;
     enum sql_statement rows;
 } unhashed_tables[] = {
     {"meta", SQL_SCRUB_META},
-    {"config", SQL_SCRUB_CONFIG},
     {"lock_owner", SQL_SCRUB_LOCK_OWNERS},
     {"lock_wait_ticket", SQL_SCRUB_LOCK_TICKETS},
-    {"lock_wait_range", SQL_SCRUB_LOCK_RANGES},
+    {"lock_wait_class", SQL_SCRUB_LOCK_CLASSES},
+    {"lock_wait_owner", SQL_SCRUB_LOCK_WAIT_OWNERS},
+    {"xattr", SQL_SCRUB_XATTR_KEYS},
+    {"sqlite_autoindex_body_1", SQL_SCRUB_BODY_KEYS},
+    {"sqlite_autoindex_body_2", SQL_SCRUB_BODY_HASHES},
     {"garbage", SQL_SCRUB_GARBAGE},
     {"names", SQL_SCRUB_NAMES},
+    {"names", SQL_SCRUB_NAMED},
+    {"expiry", SQL_SCRUB_EXPIRY_INDEXED},
     {"expiry_age", SQL_SCRUB_EXPIRY_AGES},
     {"expiry_holder", SQL_SCRUB_EXPIRY_HOLDERS},
 };
@@ -170,16 +177,39 @@ static void hash_range(struct scrub *scrub, const struct row_key *from, const st
     sql_done(s);
 }
 
+void scrub_note_config(struct txn *t, const struct store_entry *entry)
+{
+    if (t->level < LEVEL_CONFIG_CHECKSUM)
+        return;
+    sqlite3_stmt *s = sql_get(t->sql, SQL_CONFIG_PUT_CHECKSUM);
+    sql_bind_u64(t->sql, s, 1, XXH3_64bits_withSeed(entry->data, entry->bytes, entry->index));
+    sql_run(t->sql, s);
+}
+
+/* A restored store has no configuration yet. */
+static bool config_matches(struct sql *sql)
+{
+    bool sound = true;
+    sqlite3_stmt *s = sql_get(sql, SQL_SCRUB_CONFIG);
+    if (sql_step(sql, s) && sqlite3_column_type(s, 2) != SQLITE_NULL) {
+        const void *data = sqlite3_column_blob(s, 1);
+        size_t bytes = (size_t)sqlite3_column_bytes(s, 1);
+        sound = XXH3_64bits_withSeed(data, bytes, sql_u64(s, 0)) == sql_u64(s, 2);
+    }
+    sql_done(s);
+    return sound;
+}
+
 static bool matches(struct scrub *scrub, const struct store_state *state)
 {
     uint64_t sum = scrub->sum + state->scrubbed;
     for (size_t i = 0; i < sizeof(small_tables) / sizeof(small_tables[0]); i++)
         if (has_table(&scrub->sql, small_tables[i].name))
             sum += small_tables[i].hash_all(&scrub->sql);
-    return sum == state->fingerprint;
+    return config_matches(&scrub->sql) && sum == state->fingerprint;
 }
 
-/* ---- Reading, within a read transaction ---- */
+/* ---- Comparing, within a read transaction ---- */
 
 /* Reads about `rows` rows, and stops only between two keys. False: the table has no more. */
 static bool read_range(struct sql *sql, struct unhashed_position *at, uint32_t rows)
@@ -193,6 +223,8 @@ static bool read_range(struct sql *sql, struct unhashed_position *at, uint32_t r
         more = count >= rows && memcmp(key, at->key, sizeof(key)) != 0;
         if (!more)
             memcpy(at->key, key, sizeof(key));
+        if (!sql_u64(s, KEY_COLUMNS))
+            sql->error = SCRUB_MISMATCH;
     }
     sql_done(s);
     at->begun = true;

@@ -109,20 +109,126 @@ bool lock_queue_end_session(struct txn *t, uint64_t session)
     return any;
 }
 
+/* ---- Reading a queue ---- */
+
+/*
+ * Waiters that want the same range in the same mode are a *class*. Whoever conflicts with one of a
+ * class conflicts with its first, or with its first of another owner. So a long queue is read only
+ * up to those *representatives*, and costs as much as it has classes.
+ */
+struct waiters {
+    struct lock_waiter *items;
+    size_t count;
+    size_t capacity;
+};
+
+static void waiters_add(struct waiters *all, struct lock_waiter w)
+{
+    if (all->count == all->capacity) {
+        all->capacity = all->capacity ? 2 * all->capacity : 8;
+        all->items = memory_realloc(all->items, all->capacity * sizeof(*all->items));
+    }
+    all->items[all->count++] = w;
+}
+
+static int compare_places(const void *a, const void *b)
+{
+    const struct lock_waiter *x = a, *y = b;
+    if (x->waiting != y->waiting)
+        return x->waiting < y->waiting ? -1 : 1;
+    return (x->place > y->place) - (x->place < y->place);
+}
+
+static void waiters_sort(struct waiters *all)
+{
+    if (all->count)
+        qsort(all->items, all->count, sizeof(*all->items), compare_places);
+}
+
+/* The first few, in order. True: there are no more. */
+static bool read_front(struct sql *sql, uint64_t ino, uint64_t kind, struct waiters *front)
+{
+    enum { FEW = 8 };
+    struct lock_waiter w;
+    sqlite3_stmt *s = list_queue(sql, ino, kind);
+    while (front->count < FEW && next_row(sql, s, &w))
+        waiters_add(front, w);
+    sql_done(s);
+    return front->count < FEW;
+}
+
+static sqlite3_stmt *list_class(struct sql *sql, enum sql_statement statement,
+                                const struct lock_row *l)
+{
+    sqlite3_stmt *s = sql_get(sql, statement);
+    const uint64_t key[] = {l->ino, l->kind, l->first, l->last, l->exclusive};
+    for (int i = 0; i < 5; i++)
+        sql_bind_u64(sql, s, i + 1, key[i]);
+    return s;
+}
+
+static bool is_same_class(const struct lock_row *a, const struct lock_row *b)
+{
+    return a->first == b->first && a->last == b->last && a->exclusive == b->exclusive;
+}
+
+/*
+ * Adds waiters from the class *from on, until one class has had two owners. *last is then its last
+ * representative. False: the queue has ended. In shared memory, shared locks of different nodes
+ * conflict, so there all shared waiters are added.
+ */
+static bool add_classes(struct sql *sql, const struct lock_row *from, bool shared_memory,
+                        struct waiters *all, struct lock_waiter *last)
+{
+    struct lock_row previous = {.first = 1}; /* of no class */
+    bool represented = false;
+    sqlite3_stmt *s = list_class(sql, SQL_LOCK_WAIT_FROM_CLASS, from);
+    while (!represented && next_row(sql, s, last)) {
+        waiters_add(all, *last);
+        represented = is_same_class(&previous, &last->wanted) &&
+                      !conflicts_same_owner(&previous, &last->wanted) &&
+                      (last->wanted.exclusive || !shared_memory);
+        previous = last->wanted;
+    }
+    sql_done(s);
+    return represented;
+}
+
+/* Replaces *all, in order. `cut` gets the last of each shared class that may have more waiters. */
+static void read_representatives(struct sql *sql, uint64_t ino, uint64_t kind, struct waiters *all,
+                                 struct waiters *cut)
+{
+    struct lock_waiter last;
+    struct lock_row from = {.ino = ino, .kind = kind};
+    bool shared_memory = shm_names_guards(sql, &from);
+    all->count = 0;
+    while (from.first <= INT64_MAX && add_classes(sql, &from, shared_memory, all, &last)) {
+        if (cut && !last.wanted.exclusive)
+            waiters_add(cut, last);
+        from = last.wanted;
+        bool to_end = from.exclusive && from.last == INT64_MAX;
+        from.first += to_end;
+        from.last = to_end ? 0 : from.last + from.exclusive;
+        from.exclusive = !from.exclusive;
+    }
+    waiters_sort(all);
+}
+
 /* ---- Order ---- */
 
 static bool holds_what_is_awaited(struct sql *sql, const struct lock_row *wanted)
 {
     struct lock_row own;
-    struct lock_waiter w;
+    struct waiters all = {0};
     bool found = false;
-    if (!lock_table_find(sql, wanted, 0, INT64_MAX, &own))
-        return false;
-    sqlite3_stmt *s = list_queue(sql, wanted->ino, wanted->kind);
-    while (!found && next_row(sql, s, &w))
-        found = conflicts_between(&w.wanted, wanted, false) &&
-                lock_table_find(sql, wanted, w.wanted.first, w.wanted.last, &own);
-    sql_done(s);
+    if (lock_table_find(sql, wanted, 0, INT64_MAX, &own))
+        read_representatives(sql, wanted->ino, wanted->kind, &all, NULL);
+    for (size_t i = 0; i < all.count && !found; i++) {
+        const struct lock_row *other = &all.items[i].wanted;
+        found = conflicts_between(other, wanted, false) &&
+                lock_table_find(sql, wanted, other->first, other->last, &own);
+    }
+    memory_free(all.items);
     return found;
 }
 
@@ -131,132 +237,119 @@ uint64_t lock_queue_new_place(struct txn *t, const struct lock_row *wanted)
     return t->index + (holds_what_is_awaited(t->sql, wanted) ? 0 : ORDINARY_PLACE);
 }
 
+static bool is_ahead(const struct lock_waiter *w, uint64_t place)
+{
+    return !w->waiting || w->place < place;
+}
+
+/* lock_queue_find_ahead() among these, which are in order. */
+static bool find_ahead(struct sql *sql, const struct waiters *all, const struct lock_row *wanted,
+                       uint64_t place, struct lock_row *found)
+{
+    bool shared_memory = all->count && shm_names_guards(sql, wanted);
+    for (size_t i = 0; i < all->count && is_ahead(&all->items[i], place); i++) {
+        *found = all->items[i].wanted;
+        if (conflicts_between(found, wanted, shared_memory))
+            return true;
+    }
+    return false;
+}
+
 bool lock_queue_find_ahead(struct sql *sql, const struct lock_row *wanted, uint64_t place,
                            struct lock_row *found)
 {
-    struct lock_waiter w;
-    bool any = false;
-    sqlite3_stmt *s = list_queue(sql, wanted->ino, wanted->kind);
-    bool more = next_row(sql, s, &w);
-    bool shared_memory = more && shm_names_guards(sql, wanted);
-    for (; more && !any && (!w.waiting || w.place < place); more = next_row(sql, s, &w)) {
-        any = conflicts_between(&w.wanted, wanted, shared_memory);
-        *found = w.wanted;
+    struct waiters all = {0};
+    bool complete = read_front(sql, wanted->ino, wanted->kind, &all);
+    bool any = find_ahead(sql, &all, wanted, place, found);
+    if (!any && !complete && is_ahead(&all.items[all.count - 1], place)) {
+        read_representatives(sql, wanted->ino, wanted->kind, &all, NULL);
+        any = find_ahead(sql, &all, wanted, place, found);
     }
-    sql_done(s);
+    memory_free(all.items);
     return any;
 }
 
 /* ---- Turns ---- */
-
-/* The head of a queue, as far as it has been read. */
-struct head {
-    struct seen {
-        struct lock_waiter waiter;
-        bool gets_turn;
-    } * items;
-    size_t count;
-    size_t capacity;
-};
-
-static void head_add(struct head *head, struct seen seen)
-{
-    if (head->count == head->capacity) {
-        head->capacity = head->capacity ? 2 * head->capacity : 8;
-        head->items = memory_realloc(head->items, head->capacity * sizeof(*head->items));
-    }
-    head->items[head->count++] = seen;
-}
-
-static bool head_excludes(const struct head *head, const struct lock_row *wanted,
-                          bool shared_memory)
-{
-    for (size_t i = 0; i < head->count; i++)
-        if (conflicts_between(&head->items[i].waiter.wanted, wanted, shared_memory))
-            return true;
-    return false;
-}
 
 static bool excludes_all(const struct lock_row *l)
 {
     return l->exclusive && l->first == 0 && l->last == INT64_MAX;
 }
 
-/* Adds the next waiter. False: it excludes all that follow, or waits for a lock that does. */
-static bool consider(struct sql *sql, struct head *head, struct lock_waiter w)
+/*
+ * Sets `turns` to the candidates that get their turn. True: one of them excludes all that follow,
+ * or waits for a lock that does.
+ */
+static bool choose(struct sql *sql, const struct waiters *candidates, const struct waiters *ahead,
+                   struct waiters *turns)
 {
-    struct lock_row held;
-    bool first = w.waiting && !head_excludes(head, &w.wanted, shm_names_guards(sql, &w.wanted));
-    bool is_held = first && conflicts_find_holder(sql, &w.wanted, &held);
-    head_add(head, (struct seen){.waiter = w, .gets_turn = first && !is_held});
-    return !excludes_all(&w.wanted) && !(is_held && excludes_all(&held));
+    turns->count = 0;
+    for (size_t i = 0; i < candidates->count; i++) {
+        struct lock_row by;
+        const struct lock_waiter *w = &candidates->items[i];
+        bool first = w->waiting && !find_ahead(sql, ahead, &w->wanted, w->place, &by);
+        bool is_held = first && conflicts_find_holder(sql, &w->wanted, &by);
+        if (first && !is_held)
+            waiters_add(turns, *w);
+        if (excludes_all(&w->wanted) || (is_held && excludes_all(&by)))
+            return true;
+    }
+    return false;
 }
 
-/* False: the waiters that matter do not end within the first few. */
-static bool read_short_head(struct sql *sql, uint64_t ino, uint64_t kind, struct head *head)
+/* The waiters of this owner that follow `w` in its class. */
+static void add_of_owner(struct sql *sql, const struct lock_waiter *w, const struct lock_row *owner,
+                         struct waiters *candidates)
 {
-    enum { FEW = 8 };
-    struct lock_waiter w;
-    bool ended = false;
-    sqlite3_stmt *s = list_queue(sql, ino, kind);
-    while (!ended && head->count < FEW)
-        ended = !next_row(sql, s, &w) || !consider(sql, head, w);
+    struct lock_waiter own;
+    sqlite3_stmt *s = list_class(sql, SQL_LOCK_WAIT_OF_OWNER, &w->wanted);
+    sql_bind_u64(sql, s, 6, w->place);
+    sql_bind_u64(sql, s, 7, owner->session);
+    sql_bind_u64(sql, s, 8, owner->owner);
+    while (next_row(sql, s, &own))
+        waiters_add(candidates, own);
     sql_done(s);
-    return ended;
 }
 
 /*
- * Adds the waiters from the range *from on, ordered by range, until one range has had exclusive
- * waiters of two owners. Any owner conflicts with one of those, so the rest of that range gets no
- * turn, and excludes no more than they do. *from is then the next range; false: there is none.
+ * Adds those that follow `last` in its shared class and may get their turn. A lock that blocks one
+ * of them blocks all later ones, except those of its own owner.
  */
-static bool add_until_excluded(struct sql *sql, struct lock_row *from, struct head *head)
+static void add_rest_of_class(struct sql *sql, const struct lock_waiter *last,
+                              const struct waiters *ahead, struct waiters *candidates)
 {
     struct lock_waiter w;
-    struct lock_row exclusive = {0};
-    bool excluded = false;
-    sqlite3_stmt *s = sql_get(sql, SQL_LOCK_WAIT_BY_RANGE);
-    const uint64_t key[] = {from->ino, from->kind, from->first, from->last};
-    for (int i = 0; i < 4; i++)
-        sql_bind_u64(sql, s, i + 1, key[i]);
-    while (!excluded && next_row(sql, s, &w)) {
-        head_add(head, (struct seen){.waiter = w});
-        if (!w.wanted.exclusive)
-            continue;
-        excluded = exclusive.exclusive && exclusive.first == w.wanted.first &&
-                   exclusive.last == w.wanted.last && !conflicts_same_owner(&exclusive, &w.wanted);
-        exclusive = w.wanted;
+    struct lock_row by;
+    bool blocked = false;
+    sqlite3_stmt *s = list_class(sql, SQL_LOCK_WAIT_IN_CLASS, &last->wanted);
+    sql_bind_u64(sql, s, 6, last->waiting ? last->place : 0);
+    while (!blocked && next_row(sql, s, &w)) {
+        waiters_add(candidates, w);
+        blocked = (find_ahead(sql, ahead, &w.wanted, w.place, &by) ||
+                   conflicts_find_holder(sql, &w.wanted, &by)) &&
+                  by.ino == w.wanted.ino && conflicts_between(&by, &w.wanted, false);
     }
     sql_done(s);
-    bool to_end = exclusive.last == INT64_MAX;
-    from->first = exclusive.first + to_end;
-    from->last = to_end ? 0 : exclusive.last + 1;
-    return excluded && from->first <= INT64_MAX;
+    if (blocked)
+        add_of_owner(sql, &w, &by, candidates);
 }
 
-static int compare_places(const void *a, const void *b)
+/* Of an exclusive class only representatives can get a turn: the rest conflict with one of them. */
+static void find_turns(struct sql *sql, uint64_t ino, uint64_t kind, struct waiters *turns)
 {
-    const struct lock_waiter *x = &((const struct seen *)a)->waiter;
-    const struct lock_waiter *y = &((const struct seen *)b)->waiter;
-    if (x->waiting != y->waiting)
-        return x->waiting < y->waiting ? -1 : 1;
-    return (x->place > y->place) - (x->place < y->place);
-}
-
-/* The cost depends on how many ranges are awaited, and not on how many owners await each. */
-static void read_head(struct sql *sql, uint64_t ino, uint64_t kind, struct head *head)
-{
-    struct head candidates = {0};
-    struct lock_row from = {.ino = ino, .kind = kind};
-    if (read_short_head(sql, ino, kind, head))
-        return;
-    while (add_until_excluded(sql, &from, &candidates))
-        continue;
-    if (candidates.count)
-        qsort(candidates.items, candidates.count, sizeof(*candidates.items), compare_places);
-    head->count = 0;
-    for (size_t i = 0; i < candidates.count && consider(sql, head, candidates.items[i].waiter); i++)
-        continue;
+    struct waiters ahead = {0}, cut = {0}, candidates = {0};
+    bool complete = read_front(sql, ino, kind, &ahead);
+    if (!choose(sql, &ahead, &ahead, turns) && !complete) {
+        read_representatives(sql, ino, kind, &ahead, &cut);
+        for (size_t i = 0; i < ahead.count; i++)
+            waiters_add(&candidates, ahead.items[i]);
+        for (size_t i = 0; i < cut.count; i++)
+            add_rest_of_class(sql, &cut.items[i], &ahead, &candidates);
+        waiters_sort(&candidates);
+        choose(sql, &candidates, &ahead, turns);
+    }
+    memory_free(ahead.items);
+    memory_free(cut.items);
     memory_free(candidates.items);
 }
 
@@ -277,7 +370,7 @@ static bool is_vacant(struct txn *t, const struct lock_row *wanted, uint64_t pla
 /* If turns stayed, one that was passed on at each CANCEL_WAIT would never come back. */
 bool lock_queue_return(struct txn *t, const struct lock_row *wanted, uint64_t place)
 {
-    struct head later = {0};
+    struct waiters later = {0};
     struct lock_waiter w;
     if (!is_vacant(t, wanted, place))
         return false;
@@ -285,12 +378,12 @@ bool lock_queue_return(struct txn *t, const struct lock_row *wanted, uint64_t pl
     sqlite3_stmt *s = list_queue(t->sql, wanted->ino, wanted->kind);
     while (next_row(t->sql, s, &w) && !w.waiting)
         if (w.place > place && conflicts_between(&w.wanted, wanted, shared_memory))
-            head_add(&later, (struct seen){.waiter = w});
+            waiters_add(&later, w);
     sql_done(s);
     for (size_t i = 0; i < later.count; i++) {
-        remove_row(t, &later.items[i].waiter);
-        later.items[i].waiter.waiting = 1;
-        lock_queue_add(t, &later.items[i].waiter);
+        remove_row(t, &later.items[i]);
+        later.items[i].waiting = 1;
+        lock_queue_add(t, &later.items[i]);
     }
     memory_free(later.items);
     return true;
@@ -310,18 +403,16 @@ static void report_turn(struct store_turns *turns, const struct lock_waiter *w)
 
 static void advance(struct txn *t, uint64_t ino, uint64_t kind, struct store_turns *turns)
 {
-    struct head head = {0};
-    read_head(t->sql, ino, kind, &head);
-    for (size_t i = 0; i < head.count; i++) {
-        struct lock_waiter *w = &head.items[i].waiter;
-        if (!head.items[i].gets_turn)
-            continue;
+    struct waiters chosen = {0};
+    find_turns(t->sql, ino, kind, &chosen);
+    for (size_t i = 0; i < chosen.count; i++) {
+        struct lock_waiter *w = &chosen.items[i];
         remove_row(t, w);
         w->waiting = 0;
         lock_queue_add(t, w);
         report_turn(turns, w);
     }
-    memory_free(head.items);
+    memory_free(chosen.items);
 }
 
 /* The next inode after `ino` that has waiters; 0: there is none. */

@@ -22,13 +22,39 @@
 
 #define SKIPPING " LIMIT -1 OFFSET ?3"
 
+#define LATER_IN_CLASS(index)                                                               \
+    "SELECT " WAIT_COLUMNS " FROM lock_wait INDEXED BY " index " WHERE ino=?1 AND kind=?2 " \
+    "AND first=?3 AND last=?4 AND exclusive=?5 AND waiting=1 AND place>?6"
+
+#define EXPIRY_IN(how, a, b) \
+    "EXISTS(SELECT 1 FROM expiry " how " WHERE " a "=e." a " AND " b "=e." b " AND ino=e.ino)"
+#define EXPIRY_IS_INDEXED                                \
+    EXPIRY_IN("INDEXED BY expiry_age", "ttl", "changed") \
+    " AND " EXPIRY_IN("INDEXED BY expiry_holder", "session", "lease")
+
 /* SQLite does not seek to a row value that ends in the rowid. */
-#define EXPIRY_WHERE(index, a, b) "SELECT " a ", " b ", ino FROM expiry INDEXED BY " index " WHERE "
+#define EXPIRY_WHERE(index, a, b)                                                                  \
+    "SELECT " a ", " b ", ino, " EXPIRY_IN("NOT INDEXED", a, b) " FROM expiry e INDEXED BY " index \
+                                                                " WHERE "
 #define EXPIRY_AFTER(index, a, b)                                        \
     EXPIRY_WHERE(index, a, b)                                            \
     a "=?1 AND " b                                                       \
       "=?2 AND ino>?3 UNION ALL " EXPIRY_WHERE(index, a, b) "(" a ", " b \
                                                             ") >= (?1, ?2 + 1) ORDER BY 1, 2, 3"
+
+/* Of a small table of locks. No index has `pid`, so the table itself is read for it. */
+#define INDEX_AGREES(table, index, columns)                                          \
+    "WITH i AS MATERIALIZED (SELECT " columns " FROM " table " INDEXED BY " index    \
+    " ORDER BY " columns "), t AS MATERIALIZED (SELECT " columns ", pid FROM " table \
+    " NOT INDEXED) "                                                                 \
+    "SELECT 0, 0, 0, (SELECT count(*) FROM i) = (SELECT count(pid) FROM t) "         \
+    "AND NOT EXISTS(SELECT " columns " FROM t EXCEPT SELECT * FROM i)"
+
+/* Without a look at the table, whose pages of deleted content may be bad. */
+#define BODY_KEYS_IN(index, other)                                      \
+    "SELECT ino, n, 0, rowid=(SELECT rowid FROM body INDEXED BY " other \
+    " WHERE ino=b.ino AND n=b.n) "                                      \
+    "FROM body b INDEXED BY " index " WHERE (ino, n) > (?1, ?2) ORDER BY ino, n"
 
 #define NAMES_LEFT                                                   \
     "(parent, name) > (SELECT parent, name FROM names WHERE ino=0) " \
@@ -63,6 +89,7 @@ static const char *const texts[SQL_STATEMENTS] = {
 
     [SQL_CONFIG_GET] = "SELECT log_index, data FROM config",
     [SQL_CONFIG_PUT] = "REPLACE INTO config(id, log_index, data) VALUES(1, ?1, ?2)",
+    [SQL_CONFIG_PUT_CHECKSUM] = "UPDATE progress SET b=?1 WHERE slot=-1",
     [SQL_CONFIG_DELETE] = "DELETE FROM config",
 
     [SQL_INODE_GET] = "SELECT " INODE_COLUMNS ", head FROM inode WHERE ino=?1",
@@ -146,9 +173,12 @@ static const char *const texts[SQL_STATEMENTS] = {
     [SQL_LOCK_WAIT_ALL] = "SELECT " WAIT_COLUMNS " FROM lock_wait",
     [SQL_LOCK_WAIT_LIST] = "SELECT " WAIT_COLUMNS " FROM lock_wait WHERE ino=?1 AND kind=?2 "
                            "ORDER BY waiting, place",
-    [SQL_LOCK_WAIT_BY_RANGE] = "SELECT " WAIT_COLUMNS " FROM lock_wait INDEXED BY lock_wait_range "
-                               "WHERE ino=?1 AND kind=?2 AND (first, last) >= (?3, ?4) "
-                               "ORDER BY first, last, waiting, place",
+    [SQL_LOCK_WAIT_FROM_CLASS] =
+        "SELECT " WAIT_COLUMNS " FROM lock_wait INDEXED BY lock_wait_class "
+        "WHERE ino=?1 AND kind=?2 AND (first, last, exclusive) >= (?3, ?4, ?5) "
+        "ORDER BY first, last, exclusive, waiting, place",
+    [SQL_LOCK_WAIT_IN_CLASS] = LATER_IN_CLASS("lock_wait_class") " ORDER BY place",
+    [SQL_LOCK_WAIT_OF_OWNER] = LATER_IN_CLASS("lock_wait_owner") " AND session=?7 AND owner=?8",
     [SQL_LOCK_WAIT_AT] = "SELECT 1 FROM lock_wait WHERE ino=?1 AND kind=?2 AND waiting IN (0,1) "
                          "AND place=?3",
     [SQL_LOCK_WAIT_GET] = "SELECT " WAIT_COLUMNS " FROM lock_wait WHERE session=?1 "
@@ -237,17 +267,35 @@ static const char *const texts[SQL_STATEMENTS] = {
     [SQL_SCRUB_LOCKS] = "SELECT " LOCK_COLUMNS " FROM lock",
     [SQL_SCRUB_LEASES] = "SELECT session, node, number FROM lease",
     [SQL_SCRUB_REWRITES] = "SELECT ino, place, session, number, since FROM rewrite",
-    [SQL_SCRUB_META] = "SELECT 0, 0, 0, * FROM meta",
-    [SQL_SCRUB_CONFIG] = "SELECT 0, 0, 0, * FROM config",
-    [SQL_SCRUB_LOCK_OWNERS] = "SELECT 0, 0, 0 FROM lock INDEXED BY lock_owner ORDER BY session",
-    [SQL_SCRUB_LOCK_TICKETS] = "SELECT 0, 0, 0 FROM lock_wait INDEXED BY lock_wait_ticket "
-                               "ORDER BY session",
-    [SQL_SCRUB_LOCK_RANGES] = "SELECT 0, 0, 0 FROM lock_wait INDEXED BY lock_wait_range "
-                              "ORDER BY ino, kind, first",
-    [SQL_SCRUB_GARBAGE] = "SELECT ino, first, 0 FROM garbage WHERE (ino, first) > (?1, ?2) "
-                          "ORDER BY ino, first",
-    [SQL_SCRUB_NAMES] = "SELECT ino, parent, 0 FROM names WHERE (ino, parent) > (?1, ?2) "
-                        "ORDER BY ino, parent",
+    [SQL_SCRUB_META] = "SELECT 0, 0, 0, (SELECT format<>3 FROM meta) "
+                       "OR NOT EXISTS(SELECT 1 FROM progress WHERE slot=-1)",
+    [SQL_SCRUB_CONFIG] =
+        "SELECT log_index, data, (SELECT b FROM progress WHERE slot=-1) FROM config",
+    [SQL_SCRUB_LOCK_OWNERS] =
+        INDEX_AGREES("lock", "lock_owner", "session, owner, ino, kind, first"),
+    [SQL_SCRUB_LOCK_TICKETS] =
+        INDEX_AGREES("lock_wait", "lock_wait_ticket", "session, ticket, ino, kind, waiting, place"),
+    [SQL_SCRUB_LOCK_CLASSES] = INDEX_AGREES("lock_wait", "lock_wait_class",
+                                            "ino, kind, first, last, exclusive, waiting, place"),
+    [SQL_SCRUB_LOCK_WAIT_OWNERS] =
+        INDEX_AGREES("lock_wait", "lock_wait_owner", "session, owner, ino, kind, waiting, place"),
+    [SQL_SCRUB_GARBAGE] = "SELECT ino, first, 0, 1 FROM garbage " /* it shows in the fingerprint */
+                          "WHERE (ino, first) > (?1, ?2) ORDER BY ino, first",
+    [SQL_SCRUB_XATTR_KEYS] = "SELECT rowid, 0, 0, rowid=(SELECT rowid FROM xattr "
+                             "WHERE ino=x.ino AND name=x.name) FROM xattr x "
+                             "WHERE rowid>?1 ORDER BY rowid",
+    [SQL_SCRUB_BODY_KEYS] = BODY_KEYS_IN("sqlite_autoindex_body_1", "sqlite_autoindex_body_2"),
+    [SQL_SCRUB_BODY_HASHES] = BODY_KEYS_IN("sqlite_autoindex_body_2", "sqlite_autoindex_body_1"),
+    [SQL_SCRUB_NAMES] = "SELECT ino, parent, 0, ino=0 OR ino=(SELECT ino FROM dentry "
+                        "WHERE parent=n.parent AND name=n.name) FROM names n "
+                        "WHERE (ino, parent) > (?1, ?2) ORDER BY ino, parent",
+    [SQL_SCRUB_NAMED] =
+        "SELECT parent, cookie, 0, (parent, name) > (SELECT parent, name FROM names WHERE ino=0) "
+        "OR EXISTS(SELECT 1 FROM names WHERE ino=d.ino AND parent=d.parent AND name=d.name) "
+        "FROM dentry d INDEXED BY dentry_order WHERE EXISTS(SELECT 1 FROM names WHERE ino=0) "
+        "AND (parent, cookie) > (?1, ?2) ORDER BY parent, cookie",
+    [SQL_SCRUB_EXPIRY_INDEXED] =
+        "SELECT ino, 0, 0, " EXPIRY_IS_INDEXED " FROM expiry e WHERE ino>?1 ORDER BY ino",
     [SQL_SCRUB_EXPIRY_AGES] = EXPIRY_AFTER("expiry_age", "ttl", "changed"),
     [SQL_SCRUB_EXPIRY_HOLDERS] = EXPIRY_AFTER("expiry_holder", "session", "lease"),
 

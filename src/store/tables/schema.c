@@ -30,15 +30,16 @@
     "CREATE TABLE IF NOT EXISTS names(ino INTEGER NOT NULL, parent INTEGER NOT NULL,"      \
     " name BLOB NOT NULL, PRIMARY KEY(ino, parent, name)) WITHOUT ROWID;"
 
-#define LOCK_WAIT_TABLE                                                                         \
-    "CREATE TABLE IF NOT EXISTS lock_wait(ino INTEGER NOT NULL, kind INTEGER NOT NULL,"         \
-    " session INTEGER NOT NULL, owner INTEGER NOT NULL, first INTEGER NOT NULL,"                \
-    " last INTEGER NOT NULL, exclusive INTEGER NOT NULL, pid INTEGER NOT NULL,"                 \
-    " waiting INTEGER NOT NULL, place INTEGER NOT NULL, ticket INTEGER NOT NULL,"               \
-    " PRIMARY KEY(ino, kind, waiting, place)) WITHOUT ROWID;"                                   \
-    "CREATE UNIQUE INDEX IF NOT EXISTS lock_wait_ticket ON lock_wait(session, ticket);"         \
-    "CREATE INDEX IF NOT EXISTS lock_wait_range ON lock_wait(ino, kind, first, last, waiting, " \
-    "place);"
+#define LOCK_WAIT_TABLE                                                                          \
+    "CREATE TABLE IF NOT EXISTS lock_wait(ino INTEGER NOT NULL, kind INTEGER NOT NULL,"          \
+    " session INTEGER NOT NULL, owner INTEGER NOT NULL, first INTEGER NOT NULL,"                 \
+    " last INTEGER NOT NULL, exclusive INTEGER NOT NULL, pid INTEGER NOT NULL,"                  \
+    " waiting INTEGER NOT NULL, place INTEGER NOT NULL, ticket INTEGER NOT NULL,"                \
+    " PRIMARY KEY(ino, kind, waiting, place)) WITHOUT ROWID;"                                    \
+    "CREATE UNIQUE INDEX IF NOT EXISTS lock_wait_ticket ON lock_wait(session, ticket);"          \
+    "CREATE INDEX IF NOT EXISTS lock_wait_class ON lock_wait(ino, kind, first, last, exclusive," \
+    " waiting, place);"                                                                          \
+    "CREATE INDEX IF NOT EXISTS lock_wait_owner ON lock_wait(session, owner);"
 
 #define LEVEL_2_TABLES                                                                 \
     LOCK_WAIT_TABLE                                                                    \
@@ -58,10 +59,10 @@
 #define LEVEL_TABLES LEVEL_1_TABLES LEVEL_2_TABLES LEVEL_3_TABLES
 
 /*
- * A row of `progress` with slot 0 is the state; slot -1 has the feature level in a, and is there
- * once it is above 0. Of the others, one with b = 0 is a session, whose id is in a; otherwise a
- * result of session a with number b. One of a session that is gone, or below its mark, is left
- * over.
+ * A row of `progress` with slot 0 is the state; slot -1 has the feature level in a and the
+ * configuration's checksum in b (scrub.h), and is there once the level is above 0. Of the others,
+ * one with b = 0 is a session, whose id is in a; otherwise a result of session a with number b. One
+ * of a session that is gone, or below its mark, is left over.
  */
 static const char tables[] =
     "CREATE TABLE meta(id INTEGER PRIMARY KEY CHECK(id=1), format INTEGER NOT NULL,"
@@ -151,7 +152,9 @@ static const char copying[] =
     "INSERT INTO volume SELECT * FROM store.volume;"
     "INSERT INTO credential SELECT * FROM store.credential;"
     "INSERT INTO names SELECT 0, 0, x'' FROM store.names WHERE ino=0;"
-    "INSERT INTO body SELECT ino, n, hash, data FROM store.content WHERE live;";
+    /* Through the index, like every other reader: a lost write can leave a row that it lacks. */
+    "INSERT INTO body SELECT ino, n, hash, data FROM store.content"
+    " WHERE live AND ino BETWEEN -9223372036854775808 AND 9223372036854775807;";
 
 static int attach(struct sql *sql, const char *path)
 {

@@ -417,10 +417,37 @@ static void test_a_long_queue_for_a_range_costs_no_more_per_waiter(void **state)
     assert_in_range(steps_per_waiter(600), 0, few * 3 / 2);
 }
 
-/* Replicas of version 0.2.0 read each queue in order, and must come to the same turns. */
-static void test_long_queues_give_the_turns_of_the_last_release(void **state)
+/* The same for readers behind a writer. Every third gives up. */
+static uint64_t steps_per_reader(int count)
+{
+    uint64_t before = harness_steps();
+    assert_int_equal(run(0, range_waiter(0, EXCLUSIVE, 0, 0)), 0);
+    for (int i = 1; i <= count; i++)
+        assert_int_equal(run(i, range_waiter(i, SHARED, 0, 0)), LOCKS_QUEUED);
+    for (int i = 3; i <= count; i += 3) {
+        assert_int_equal(run(i, (struct command){.op = COMMAND_CANCEL_WAIT, .ticket = i + 1u}), 0);
+        assert_int_equal(result.turns.ino, 0);
+    }
+    unlock(0, 0);
+    assert_true(result.turns.first < result.turns.last);
+    for (int i = 1; i <= count; i += 1 + (i % 3 == 2)) {
+        assert_int_equal(run(i, range_waiter(i, SHARED, 0, 0)), 0);
+        unlock(i, 0);
+    }
+    return (harness_steps() - before) / (uint64_t)count;
+}
+
+static void test_a_long_queue_for_a_shared_range_costs_no_more_per_waiter(void **state)
 {
     (void)state;
+    harness_count_steps();
+    uint64_t few = steps_per_reader(60);
+    assert_in_range(steps_per_reader(600), 0, few * 3 / 2);
+}
+
+/* Of the results of random commands, of which so many sixteenths want a shared lock. */
+static uint64_t digest_of_turns(uint64_t ino, unsigned shared, int owner_count)
+{
     static const uint64_t ranges[][2] = {{0, 0}, {0, 0},         {0, 0}, {0, 1},
                                          {1, 1}, {2, INT64_MAX}, {2, 2}, {INT64_MAX, INT64_MAX}};
     uint64_t random = 34, digest = 0;
@@ -429,16 +456,37 @@ static void test_long_queues_give_the_turns_of_the_last_release(void **state)
         random = random * 6364136223846793005u + 1442695040888963407u;
         const uint64_t *range = ranges[random >> 61];
         int ticket = (int)((random >> 40) % 120), choice = (int)((random >> 20) % 10);
-        struct command c =
-            range_waiter(ticket % 40, random >> 16 & 3 ? EXCLUSIVE : SHARED, range[0], range[1]);
+        unsigned sixteenth = (random >> 16 & 3) * 4 + (random >> 18 & 3);
+        struct command c = range_waiter(
+            ticket % owner_count, sixteenth < shared ? SHARED : EXCLUSIVE, range[0], range[1]);
+        if (shared > 4 && (random >> 50) % 64 == 0)
+            c.offset = 0, c.size = INT64_MAX;
         if (choice >= 7)
             c = choice == 7 ? (struct command){.op = COMMAND_CANCEL_WAIT}
-                            : whole_file(COMMAND_UNLOCK, ticket % 40, 0);
+                            : whole_file(COMMAND_UNLOCK, ticket % owner_count, 0);
+        c.ino = c.ino ? ino : 0;
         c.ticket = choice <= 7 ? (uint64_t)ticket + 1 : 0;
         digest = digest * 31 + (uint64_t)run(ticket, c);
         digest = (digest * 31 + result.turns.first) * 31 + result.turns.last;
     }
-    assert_int_equal(digest, 0x31282a6411f5dbb5);
+    return digest;
+}
+
+/* Replicas of version 0.2.0 read each queue in order, and must come to the same turns. */
+static void test_long_queues_give_the_turns_of_the_last_release(void **state)
+{
+    (void)state;
+    assert_int_equal(digest_of_turns(FILE_INO, 4, 40), 0x31282a6411f5dbb5);
+}
+
+static void test_long_queues_of_readers_give_the_turns_of_the_last_release(void **state)
+{
+    (void)state;
+    assert_int_equal(do_put(STORE_ROOT_INO, "db-shm", ""), 0);
+    uint64_t shm = result.attr.ino;
+    uint64_t digest = digest_of_turns(FILE_INO, 14, 40);
+    digest = digest * 31 + digest_of_turns(FILE_INO, 13, 6);
+    assert_int_equal(digest * 31 + digest_of_turns(shm, 14, 10), 0xbc14c94c604dc1c7);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, harness_teardown)
@@ -459,6 +507,8 @@ int main(void)
                                         harness_teardown),
         TEST(test_a_long_queue_for_a_range_costs_no_more_per_waiter),
         TEST(test_long_queues_give_the_turns_of_the_last_release),
+        TEST(test_a_long_queue_for_a_shared_range_costs_no_more_per_waiter),
+        TEST(test_long_queues_of_readers_give_the_turns_of_the_last_release),
         TEST(test_no_waiter_is_passed_over_or_forgotten),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

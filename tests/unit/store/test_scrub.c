@@ -14,6 +14,7 @@
 #include "store/snapshot/install.h"
 #include "store/sqlite/sql.h"
 #include "store/sqlite/vfs.h"
+#include "store/tables/schema.h"
 
 #define ROOT STORE_ROOT_INO
 
@@ -127,6 +128,11 @@ static void any_changed_row_is_found(void **state)
         "UPDATE progress SET e=e+1 WHERE slot>0 AND b=0",
         "UPDATE progress SET d=d+1 WHERE slot>0 AND b>0",
         "UPDATE progress SET i=0 WHERE slot=0",
+        "UPDATE config SET data=x'00'",
+        "UPDATE config SET log_index=log_index-1",
+        "UPDATE meta SET format=3",
+        "INSERT INTO names VALUES(77, 1, x'41')",
+        "UPDATE names SET parent=9223372036854775807 WHERE ino=0; DELETE FROM names WHERE ino<>0",
     };
     assert_int_equal(scrub(), 0);
     for (size_t i = 0; i < sizeof(changes) / sizeof(changes[0]); i++)
@@ -173,6 +179,93 @@ static void a_bad_page_of_any_table_or_index_is_found(void **state)
         flip_bit(path, page);
     }
     assert_int_equal(scrub(), 0);
+}
+
+static void change_every_table(uint64_t round)
+{
+    char name[32];
+    snprintf(name, sizeof(name), "round%ju", (uintmax_t)round);
+    assert_int_equal(apply_config(name, LEVEL_HIGHEST), 0);
+    assert_int_equal(do_put(ROOT, name, "v"), 0);
+    uint64_t ino = result.attr.ino;
+    assert_int_equal(do_write(ino, 0, data, 3000, 0), 0);
+    assert_int_equal(apply(set_attribute(ino, "user.a", "value")), 0);
+    assert_int_equal(apply(set_attribute(ino, "user.raftfs.ttl", "1h")), 0);
+    for (uint64_t owner = 0; owner < 2; owner++)
+        apply((struct command){.op = COMMAND_AWAIT_LOCK,
+                               .mode = COMMAND_LOCK_EXCLUSIVE | COMMAND_LOCK_WAITS,
+                               .ino = ino,
+                               .owner = owner,
+                               .ticket = 2 * round + owner});
+    while (store_has_garbage(store)) /* completes `names` */
+        assert_int_equal(store_reclaim(store), 0);
+}
+
+/* False: they were equal. */
+static bool swap_page(const char *a, const char *b, uint64_t page)
+{
+    uint8_t content[2][VFS_PAGE_BYTES];
+    const int fds[] = {open(a, O_RDWR), open(b, O_RDWR)};
+    off_t at = (off_t)(page - 1) * VFS_PAGE_BYTES;
+    for (int i = 0; i < 2; i++)
+        assert_int_equal(pread(fds[i], content[i], VFS_PAGE_BYTES, at), VFS_PAGE_BYTES);
+    for (int i = 0; i < 2; i++) {
+        assert_int_equal(pwrite(fds[i], content[!i], VFS_PAGE_BYTES, at), VFS_PAGE_BYTES);
+        close(fds[i]);
+    }
+    return memcmp(content[0], content[1], VFS_PAGE_BYTES) != 0;
+}
+
+/* A row of content that no index has is never read, not even for a snapshot. */
+static void check_copy_is_sound(const char *path)
+{
+    struct sql to;
+    char copy[REPLICA_PATH_BYTES + 8];
+    snprintf(copy, sizeof(copy), "%s.copy", path);
+    assert_int_equal(sql_open(&to, copy, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE), 0);
+    assert_int_equal(schema_copy(&to, path, 1, 1), 0);
+    sql_close(&to);
+    assert_int_equal(scrub_snapshot(copy, &never), 0);
+    assert_int_equal(unlink(copy), 0);
+}
+
+/* Either way: the page is older than the rest, or the writes of all the rest were lost. */
+static void a_lost_write_to_any_table_or_index_is_found(void **state)
+{
+    (void)state;
+    struct sql sql;
+    sqlite3_stmt *roots;
+    char dirs[2][32] = {"/tmp/raftfs-store-XXXXXX", "/tmp/raftfs-store-XXXXXX"};
+    char paths[2][REPLICA_PATH_BYTES];
+    for (int i = 0; i < 2; i++) {
+        change_every_table(i + 1u);
+        assert_non_null(mkdtemp(dirs[i]));
+        snprintf(paths[i], sizeof(paths[i]), "%s/store.db", dirs[i]);
+        store_close(store);
+        replica_copy_store(top, dirs[i]);
+        replica_open(top);
+        assert_int_equal(scrub_snapshot(paths[i], &never), 0);
+    }
+    int changed = 0;
+    assert_int_equal(sql_open_alone(&sql, paths[1]), 0);
+    sqlite3_prepare_v2(sql.db, "SELECT rootpage, name FROM sqlite_schema WHERE rootpage>0", -1,
+                       &roots, NULL);
+    while (sqlite3_step(roots) == SQLITE_ROW) {
+        if (!swap_page(paths[0], paths[1], sql_u64(roots, 0)))
+            continue;
+        const char *name = (const char *)sqlite3_column_text(roots, 1);
+        for (int i = 0; i < 2; i++)
+            if (i == 0 && strcmp(name, "body") == 0)
+                check_copy_is_sound(paths[i]);
+            else if (scrub_snapshot(paths[i], &never) == 0)
+                fail_msg("not found: %s in copy %d", name, i);
+        changed += swap_page(paths[0], paths[1], sql_u64(roots, 0));
+    }
+    sqlite3_finalize(roots);
+    sql_close(&sql);
+    assert_in_range(changed, 18, 100);
+    replica_remove_dir(dirs[0]);
+    replica_remove_dir(dirs[1]);
 }
 
 static void garbage_does_not_count(void **state)
@@ -330,6 +423,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(any_changed_row_is_found),
         TEST(a_bad_page_of_any_table_or_index_is_found),
+        TEST(a_lost_write_to_any_table_or_index_is_found),
         TEST(garbage_does_not_count),
         TEST(a_table_and_its_index_must_agree),
         TEST(changes_between_steps_raise_no_alarm),
