@@ -42,6 +42,31 @@ int file_sync_dir(const char *path)
     return 0;
 }
 
+ssize_t file_load(const char *path, void *out, size_t bytes)
+{
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return -errno;
+    size_t done = 0;
+    ssize_t n = 0;
+    while (done < bytes && (n = read(fd, (char *)out + done, bytes - done)) > 0)
+        done += (size_t)n;
+    ssize_t result = n < 0 ? -errno : (ssize_t)done;
+    close(fd);
+    return result;
+}
+
+int file_write_all(int fd, const void *data, size_t bytes)
+{
+    for (size_t done = 0; done < bytes;) {
+        ssize_t n = write(fd, (const char *)data + done, bytes - done);
+        if (n <= 0)
+            return n < 0 ? -errno : -ENOSPC;
+        done += (size_t)n;
+    }
+    return 0;
+}
+
 void file_drop_cache(const char *path)
 {
     int fd = open(path, O_RDONLY | O_CLOEXEC);

@@ -4,6 +4,7 @@
 #define RAFTFS_BASE_FILE_H
 
 #include <stdint.h>
+#include <sys/types.h>
 
 /*
  * When a sync fails, Linux marks the pages clean although they never reached the disk, and the next
@@ -20,6 +21,12 @@ void file_sync(int fd, const char *path);
  * cut. 0, or a negative errno if it cannot be opened.
  */
 int file_sync_dir(const char *path);
+
+/* Reads a small file to its end, or `bytes` of it. How many there were, or a negative errno. */
+ssize_t file_load(const char *path, void *out, size_t bytes);
+
+/* Writes at the descriptor's position, also after a short count. 0 or a negative errno. */
+int file_write_all(int fd, const void *data, size_t bytes);
 
 /* Drops a file's clean pages from the page cache, so that reads show what is on the disk. */
 void file_drop_cache(const char *path);

@@ -39,8 +39,7 @@ static int write_synced(const char *path, const char *text, size_t bytes)
     int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     if (fd < 0)
         return -errno;
-    ssize_t n = write(fd, text, bytes);
-    int status = n < 0 ? -errno : (size_t)n < bytes ? -ENOSPC : 0;
+    int status = file_write_all(fd, text, bytes);
     if (status == 0 && fsync(fd) < 0)
         status = -errno;
     close(fd);
@@ -97,13 +96,10 @@ static int load(struct datadir *dir, char why[DATADIR_WHY_BYTES])
 {
     char path[PATH_BYTES], text[TEXT_BYTES] = "";
     path_in(dir, "identity", path);
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0 && errno == ENOENT)
+    ssize_t bytes = file_load(path, text, sizeof(text) - 1);
+    if (bytes == -ENOENT)
         return -ENOENT;
-    ssize_t n = fd < 0 ? -1 : read(fd, text, sizeof(text) - 1);
-    int status = n < 0 ? -errno : 0;
-    if (fd >= 0)
-        close(fd);
+    int status = bytes < 0 ? (int)bytes : 0;
     unsigned format = 0;
     if (status < 0) {
         snprintf(why, DATADIR_WHY_BYTES, "%s cannot be read: %s", path, strerror(-status));
@@ -405,15 +401,30 @@ static int remove_one(const char *path, const struct stat *st, int type, struct 
     return remove(path);
 }
 
-int datadir_clear(const struct datadir *dir)
+static int remove_all(const struct datadir *dir, const char *const *names, size_t count)
 {
-    for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++) {
+    for (size_t i = 0; i < count; i++) {
         char path[PATH_BYTES];
-        path_in(dir, parts[i], path);
+        path_in(dir, names[i], path);
         if (access(path, F_OK) == 0 && nftw(path, remove_one, 8, FTW_DEPTH | FTW_PHYS) < 0)
             return -errno;
     }
-    return file_sync_dir(dir->path);
+    return 0;
+}
+
+int datadir_clear(const struct datadir *dir)
+{
+    int status = remove_all(dir, parts, sizeof(parts) / sizeof(parts[0]));
+    return status < 0 ? status : file_sync_dir(dir->path);
+}
+
+int datadir_empty_again(const struct datadir *dir)
+{
+    static const char *const rest[] = {"identity",         "identity.new",
+                                       "ballast",          "orphans",
+                                       "store.db-journal", "store.db.restoring-journal"};
+    int status = remove_all(dir, rest, sizeof(rest) / sizeof(rest[0]));
+    return status < 0 ? status : datadir_clear(dir);
 }
 
 /* ---- Starting over ---- */

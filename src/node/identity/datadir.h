@@ -98,6 +98,9 @@ int datadir_save(const struct datadir *dir);
 /* Removes what an unfinished founding left: DIR/log and DIR/store.db. */
 int datadir_clear(const struct datadir *dir);
 
+/* Removes all that was made since datadir_open_empty(), so that it succeeds again. As above. */
+int datadir_empty_again(const struct datadir *dir);
+
 /* A number for a new incarnation, never 0; or 0 if the system has no random numbers. */
 uint64_t datadir_draw(void);
 

@@ -11,11 +11,9 @@
 #include "base/crc32c.h"
 #include "base/file.h"
 
-static int open_file(const char *data_dir, int flags)
+static void gaps_path(const char *data_dir, char path[PATH_MAX])
 {
-    char path[PATH_MAX];
-    snprintf(path, sizeof(path), "%s/gaps", data_dir);
-    return open(path, flags | O_CLOEXEC, 0600);
+    snprintf(path, PATH_MAX, "%s/gaps", data_dir);
 }
 
 static uint32_t checksum(const struct gaps *gaps)
@@ -25,14 +23,12 @@ static uint32_t checksum(const struct gaps *gaps)
 
 int gaps_load(struct gaps *gaps, const char *data_dir, uint64_t incarnation)
 {
-    int fd = open_file(data_dir, O_RDONLY);
-    ssize_t bytes = fd < 0 ? -1 : read(fd, gaps, sizeof(*gaps));
-    int status = bytes < 0 && errno != ENOENT ? -errno : 0;
+    char path[PATH_MAX];
+    gaps_path(data_dir, path);
+    ssize_t bytes = file_load(path, gaps, sizeof(*gaps));
     if (bytes != sizeof(*gaps) || gaps->crc != checksum(gaps) || gaps->incarnation != incarnation)
         *gaps = (struct gaps){.incarnation = incarnation};
-    if (fd >= 0)
-        close(fd);
-    return status;
+    return bytes < 0 && bytes != -ENOENT ? (int)bytes : 0;
 }
 
 void gaps_add(struct gaps *gaps, uint64_t previous_boot_id, uint64_t boot_id)
@@ -53,10 +49,12 @@ bool gaps_contain(const struct gaps *gaps, uint64_t boot_id)
 
 void gaps_save(const struct gaps *gaps, const char *data_dir)
 {
-    int fd = open_file(data_dir, O_WRONLY | O_CREAT);
+    char path[PATH_MAX];
+    gaps_path(data_dir, path);
+    int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
     if (fd < 0)
         return;
-    if (write(fd, gaps, sizeof(*gaps)) == sizeof(*gaps))
+    if (file_write_all(fd, gaps, sizeof(*gaps)) == 0)
         file_sync(fd, data_dir);
     close(fd);
 }

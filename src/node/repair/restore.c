@@ -17,7 +17,7 @@ static int restore(struct datadir *dir, const char *snapshot_path, char why[NODE
     if (status == 0)
         status = offline_save(dir, why);
     if (status < 0)
-        (void)datadir_clear(dir);
+        (void)datadir_empty_again(dir);
     return status;
 }
 

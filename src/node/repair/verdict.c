@@ -16,11 +16,8 @@ int verdict_load(struct node *n)
     char path[NODE_PATH_BYTES];
     struct verdict_record record;
     node_path(n, "diverged", path);
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    ssize_t bytes = fd < 0 ? -1 : read(fd, &record, sizeof(record));
-    int status = bytes < 0 && errno != ENOENT ? -errno : 0;
-    if (fd >= 0)
-        close(fd);
+    ssize_t bytes = file_load(path, &record, sizeof(record));
+    int status = bytes < 0 && bytes != -ENOENT ? (int)bytes : 0;
     if (status < 0)
         snprintf(n->why, NODE_WHY_BYTES, "%s cannot be read: %s; check this node's disk", path,
                  strerror(-status));
@@ -39,8 +36,7 @@ static int write_record(const char *path, const struct verdict_record *record)
     int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
     if (fd < 0)
         return -errno;
-    ssize_t bytes = write(fd, record, sizeof(*record));
-    int status = bytes < 0 ? -errno : bytes != sizeof(*record) ? -ENOSPC : 0;
+    int status = file_write_all(fd, record, sizeof(*record));
     if (status == 0)
         file_sync(fd, path);
     close(fd);
