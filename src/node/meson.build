@@ -6,7 +6,7 @@ sources = files(
   'history/recorder.c', 'history/runs.c', 'history/timeline.c',
   'identity/belonging.c', 'identity/datadir.c', 'identity/persisting.c', 'identity/joining.c',
   'identity/directory_check.c', 'identity/directory_lock.c', 'identity/gaps.c', 'identity/keyed.c',
-  'identity/rollback.c', 'identity/renamed.c', 'identity/boot_ids.c',
+  'identity/rollback.c', 'identity/renamed.c', 'identity/boot_ids.c', 'identity/listened.c',
   'repair/divergence.c', 'repair/integrity.c', 'repair/scrubber.c', 'repair/verdict.c',
   'repair/damage.c', 'repair/offline.c', 'repair/probe.c', 'repair/recover.c', 'repair/restore.c',
   'requests/ages.c', 'requests/barriers.c', 'requests/changes.c', 'requests/contact.c',

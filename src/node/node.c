@@ -26,6 +26,7 @@
 #include "base/service.h"
 #include "node/identity/directory_lock.h"
 #include "node/identity/keyed.h"
+#include "node/identity/listened.h"
 #include "node/identity/renamed.h"
 #include "node/node_state.h"
 #include "node/repair/damage.h"
@@ -236,6 +237,38 @@ static void on_applied(void *ctx, uint64_t index, uint64_t log_bytes)
 
 /* ---- Up and down ---- */
 
+/*
+ * If its name is slow to resolve, the node listens where it did before. After a restart in place it
+ * does so whatever has failed: the name passed the preflight, and giving up would end the mount.
+ */
+static int listen_on(struct node *n, struct raft_net_identity identity,
+                     const struct raft_driver_callbacks *callbacks)
+{
+    struct raft_net_identity before = identity;
+    const char *bound = n->predecessor ? handover_text(n->predecessor, HANDOVER_TEXT_BOUND) : NULL;
+    if (bound)
+        snprintf(before.listen, sizeof(before.listen), "%s", bound);
+    if (bound || listened_load(n->dir.path, identity.listen, before.listen))
+        identity.lookup_ms = RAFT_NET_LOOKUP_MS;
+    int status = raft_driver_init(&n->driver, &n->loop, &identity, callbacks, n->why);
+    bool slow = status == UV_ETIMEDOUT;
+    if (status == 0 || !(slow || bound) || strcmp(before.listen, identity.listen) == 0)
+        return status;
+    if (slow)
+        report_warn("%s is slow to resolve: check DNS; listening on %s as before", identity.listen,
+                    before.listen);
+    else
+        report_warn("%s; listening on %s as before", n->why, before.listen);
+    n->why[0] = '\0';
+    status = raft_driver_init(&n->driver, &n->loop, &before, callbacks, n->why);
+    if (status == 0 || !slow)
+        return status;
+    report_warn("%s; waiting for DNS", n->why); /* this host has another address now */
+    n->why[0] = '\0';
+    identity.lookup_ms = 0;
+    return raft_driver_init(&n->driver, &n->loop, &identity, callbacks, n->why);
+}
+
 static int init_driver(struct node *n)
 {
     struct raft_driver_callbacks callbacks = {.ctx = n,
@@ -270,18 +303,12 @@ static int init_driver(struct node *n)
     identity.boot_id = n->dir.start;
     identity.build = build_text;
     identity.keyring = n->options->keyring;
-    int status = raft_driver_init(&n->driver, &n->loop, &identity, &callbacks, n->why);
-    /* The name resolved in the preflight, and giving up now would end the mount. */
-    const char *bound = n->predecessor ? handover_text(n->predecessor, HANDOVER_TEXT_BOUND) : NULL;
-    if (status < 0 && bound && strcmp(bound, identity.listen) != 0) {
-        report_warn("%s; listening on %s as before", n->why, bound);
-        n->why[0] = '\0';
-        snprintf(identity.listen, sizeof(identity.listen), "%s", bound);
-        status = raft_driver_init(&n->driver, &n->loop, &identity, &callbacks, n->why);
-    }
-    if (status == 0)
-        raft_driver_bound_address(n->driver, n->bound_address);
-    return status;
+    int status = listen_on(n, identity, &callbacks);
+    if (status < 0)
+        return status;
+    raft_driver_bound_address(n->driver, n->bound_address);
+    listened_save(n->dir.path, n->options->address, n->bound_address);
+    return 0;
 }
 
 static void init_requests(struct node *n)

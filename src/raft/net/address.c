@@ -79,7 +79,7 @@ static int try_bind(struct sockaddr_storage address)
     return rc;
 }
 
-int net_find_own(const char *text, struct sockaddr_storage *out)
+int net_find_own(const char *text, unsigned limit_ms, struct sockaddr_storage *out)
 {
     char host[RAFT_ADDRESS_BYTES];
     const char *port;
@@ -88,7 +88,7 @@ int net_find_own(const char *text, struct sockaddr_storage *out)
         return UV_EINVAL;
     if (is_numeric(host, port, out))
         return try_bind(*out);
-    int rc = net_getaddrinfo(host, port, &all);
+    int rc = net_getaddrinfo_within(host, port, limit_ms, &all);
     for (const struct addrinfo *found = all; found; found = found->ai_next) {
         *out = (struct sockaddr_storage){0};
         memcpy(out, found->ai_addr, found->ai_addrlen);

@@ -184,7 +184,7 @@ static void on_tick(uv_timer_t *timer)
 static int listen_on(struct raft_net *net, const char *address)
 {
     struct sockaddr_storage own;
-    int rc = net_find_own(address, &own);
+    int rc = net_find_own(address, net->identity.lookup_ms, &own);
     if (rc == 0)
         rc = uv_tcp_bind(&net->listener, (struct sockaddr *)&own, 0);
     if (rc == 0 && !net_is_loopback(address) && net_is_bound_to_loopback(&net->listener))
@@ -205,8 +205,8 @@ static int cannot_listen(const char *listen, int rc, char why[RAFT_NET_WHY_BYTES
 int raft_net_check_listen(const char *listen, char why[RAFT_NET_WHY_BYTES])
 {
     struct sockaddr_storage own;
-    int rc = net_find_own(listen, &own);
-    return rc < 0 ? cannot_listen(listen, rc, why) : 0;
+    int rc = net_find_own(listen, RAFT_NET_LOOKUP_MS, &own);
+    return rc < 0 && rc != UV_ETIMEDOUT ? cannot_listen(listen, rc, why) : 0;
 }
 
 static void init_handles(struct raft_net *net)

@@ -41,6 +41,9 @@ enum {
     RAFT_NET_PIECE_BYTES = 256 * 1024, /* of a snapshot, at most in one answer */
 };
 
+/* How long a node waits for its own name, if it knows where it has listened before. */
+enum { RAFT_NET_LOOKUP_MS = 1000 };
+
 struct raft_net_identity {
     uint64_t cluster; /* 0: not known yet (a node that joins) */
     raft_id id;
@@ -48,8 +51,9 @@ struct raft_net_identity {
     char address[RAFT_ADDRESS_BYTES];        /* where peers reach this node */
     char listen[RAFT_ADDRESS_BYTES];         /* where it listens; empty: at `address` */
     char client_address[RAFT_ADDRESS_BYTES]; /* which it tells its peers; empty: it has none */
-    bool dials_only;                         /* it does not listen */
-    uint64_t boot_id;                        /* numbers the starts of this node */
+    unsigned lookup_ms;      /* UV_ETIMEDOUT if its own name takes longer; 0: no limit */
+    bool dials_only;         /* it does not listen */
+    uint64_t boot_id;        /* numbers the starts of this node */
     const char *build;       /* what others are told of its release; NULL: the version */
     struct keyring *keyring; /* outlives the net; NULL: everybody is let in */
 };

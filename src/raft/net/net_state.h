@@ -196,13 +196,17 @@ void net_resolve(struct raft_net *net, const char *text, unsigned nth, net_resol
 /* False if the host is a name. */
 bool net_numeric(const char *text, struct sockaddr_storage *out);
 
-/* The first of its addresses that is this host's; waits for the resolver. 0 or a libuv error. */
-int net_find_own(const char *text, struct sockaddr_storage *out);
+/* The first of its addresses that is this host's; waits as net_getaddrinfo_within(). */
+int net_find_own(const char *text, unsigned limit_ms, struct sockaddr_storage *out);
 
 /* ---- resolver.c ---- */
 
 /* Waits; any thread. 0 or a libuv error; the list is for uv_freeaddrinfo(). */
 int net_getaddrinfo(const char *host, const char *port, struct addrinfo **found);
+
+/* The same, but UV_ETIMEDOUT after limit_ms, unless that is 0. */
+int net_getaddrinfo_within(const char *host, const char *port, unsigned limit_ms,
+                           struct addrinfo **found);
 
 void net_resolver_start(struct raft_net *net, const char *host, const char *port, unsigned nth,
                         net_resolved_fn *done, uint64_t key);

@@ -14,7 +14,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "base/memory.h"
+#include "base/thread.h"
 #include "raft/net/net_state.h"
 
 struct net_lookup {
@@ -46,6 +48,64 @@ int net_getaddrinfo(const char *host, const char *port, struct addrinfo **found)
         uv_loop_close(&loop);
     }
     *found = status == 0 ? request.addrinfo : NULL;
+    return status;
+}
+
+/* A lookup that a thread waits for. Whichever of the two is done with it last frees it. */
+struct awaited {
+    char host[RAFT_ADDRESS_BYTES];
+    char port[RAFT_ADDRESS_BYTES];
+    pthread_cond_t ended;
+    bool finished;
+    bool abandoned;
+    int status;
+    struct addrinfo *found;
+};
+
+static void free_awaited(struct awaited *a)
+{
+    uv_freeaddrinfo(a->found);
+    pthread_cond_destroy(&a->ended);
+    memory_free(a);
+}
+
+static void *look_up_awaited(void *arg)
+{
+    struct awaited *a = arg;
+    a->status = net_getaddrinfo(a->host, a->port, &a->found);
+    pthread_mutex_lock(&lock);
+    a->finished = true;
+    pthread_cond_signal(&a->ended);
+    if (a->abandoned)
+        free_awaited(a);
+    pthread_mutex_unlock(&lock);
+    return NULL;
+}
+
+int net_getaddrinfo_within(const char *host, const char *port, unsigned limit_ms,
+                           struct addrinfo **found)
+{
+    if (limit_ms == 0)
+        return net_getaddrinfo(host, port, found);
+    pthread_t thread;
+    uint64_t until_us = clock_mono_us() + (uint64_t)limit_ms * 1000;
+    struct awaited *a = memory_zalloc(sizeof(*a));
+    snprintf(a->host, sizeof(a->host), "%s", host);
+    snprintf(a->port, sizeof(a->port), "%s", port);
+    pthread_cond_init(&a->ended, NULL);
+    thread_start(&thread, "resolver", look_up_awaited, a);
+    pthread_detach(thread);
+    pthread_mutex_lock(&lock);
+    while (!a->finished && thread_wait_until(&a->ended, &lock, until_us))
+        continue;
+    int status = a->finished ? a->status : UV_ETIMEDOUT;
+    *found = a->finished ? a->found : NULL;
+    a->abandoned = true;
+    if (a->finished) {
+        a->found = NULL;
+        free_awaited(a);
+    }
+    pthread_mutex_unlock(&lock);
     return status;
 }
 

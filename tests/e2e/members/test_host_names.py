@@ -100,3 +100,27 @@ def test_a_name_whose_ipv6_address_is_not_this_hosts(cluster, names):
     node.start()
     port = int(node.address.rpartition(":")[2])
     assert f"0100007F:{port:04X} 00000000:0000 0A" in proc_text("/proc/net/tcp")
+
+
+def test_a_slow_lookup_of_the_nodes_own_name_delays_no_start(cluster, names):
+    node = add(cluster, names)
+    node.start()
+    node.write("key", "value")
+    node.stop()
+    stall, stalled = names / "host1.test.stall", names / "host1.test.stalled"
+    stall.touch()
+    try:
+        node.restart()
+        node.hear("is slow to resolve")
+        restart(node)
+        assert until_done(lambda: node.read("key")) == "value"
+        node.stop()
+
+        # The address of last time is not this host's any more.
+        pathlib.Path(node.data, "listened").write_text(f"{node.address} 192.0.2.1:8001\n")
+        stalled.unlink()
+        node.respawn()
+        node.hear("waiting for DNS")
+    finally:
+        stall.unlink()
+    node.hear("serves")
