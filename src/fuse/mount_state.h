@@ -109,6 +109,8 @@ struct mount {
     struct allowances allowances;
     uint64_t txn_nodeid;     /* the last one that .raft/txn was given */
     uint32_t txn_nodeid_uid; /* for which it was looked up */
+
+    struct store_attr root_attr; /* as GETATTR has read them last; ino 0: never */
     bool txn_nodeid_is_free;
     struct txn_executables executables;
     struct events events; /* event_file.h */

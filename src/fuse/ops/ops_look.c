@@ -205,8 +205,28 @@ static void reply_attributes(struct request *r)
     request_reply_attr(r, request_state(r, struct getattr_request)->timeout_s);
 }
 
+/*
+ * The path to .status leads through the root, and health: is needed most when the store cannot be
+ * read. A root that has never been read lets only this node's user in.
+ */
+static void reply_last_root(struct request *r)
+{
+    static const struct store_attr unknown = {
+        .ino = STORE_ROOT_INO, .mode = S_IFDIR | S_IRWXU, .nlink = 2};
+    r->status = 0;
+    r->result.attr = r->mount->root_attr.ino ? r->mount->root_attr : unknown;
+    own_new_root(r->mount, &r->result.attr);
+    request_reply_attr(r, 0);
+}
+
 static void reply_getattr(struct request *r)
 {
+    if (r->nodeid == STORE_ROOT_INO && (r->status == -EIO || r->status == -EUCLEAN)) {
+        reply_last_root(r);
+        return;
+    }
+    if (r->nodeid == STORE_ROOT_INO && r->status == 0)
+        r->mount->root_attr = r->result.attr;
     if (r->status < 0) {
         request_reply(r, r->status);
         return;

@@ -53,7 +53,7 @@ static void make_room(struct intake *in, const struct snapshot *what, uint64_t r
     if (disk.total_bytes == 0 || what->bytes <= STORE_SPARE_BYTES)
         return;
     int status = store_evict(in->store, what->bytes, free_bytes);
-    int count = status == -EFBIG ? snapshot_list(in->dir, all) : 0, kept = count;
+    int count = status == -EFBIG ? snapshot_list(in->dir, all, NULL) : 0, kept = count;
     while (status == -EFBIG && kept > 0 && all[kept - 1].index < what->index) {
         free_bytes += all[--kept].bytes;
         status = store_evict(in->store, what->bytes, free_bytes);

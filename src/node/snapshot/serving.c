@@ -280,7 +280,8 @@ void serving_pump(struct serving *s, struct raft_driver *driver)
 {
     struct slot answered;
     while (take_answer(s, &answered)) {
-        if (answered.piece.status == -ENOENT && answered.ask.id == 0)
+        bool lacking = answered.piece.status == -ENOENT || answered.piece.status == -EIO;
+        if (lacking && answered.ask.id == 0)
             s->options.on_missing(s->options.ctx, answered.ask.min_index);
         if (answered.piece.status == -EUCLEAN)
             s->options.on_damaged(s->options.ctx);

@@ -39,14 +39,15 @@ struct snapshots {
     uint64_t wanted_index; /* another node needs one at or above it */
     bool damaged;          /* the newest */
     bool failed;
-    bool arrived;        /* one was received: those that need not stay are to go */
-    int count;           /* how many there are */
-    int64_t period;      /* the last one that was looked at (retention_period()) */
-    bool begins;         /* a period, and the one before has changed something */
-    bool told;           /* that it failed, and none was taken since */
-    struct queue asked;  /* for the next one */
-    struct queue taking; /* for the one that is being taken */
-    struct queue ended;  /* to be answered */
+    struct snapshot_fault fault; /* at the last look; there is another every RETRY_S */
+    bool arrived;                /* one was received: those that need not stay are to go */
+    int count;                   /* how many there are */
+    int64_t period;              /* the last one that was looked at (retention_period()) */
+    bool begins;                 /* a period, and the one before has changed something */
+    bool told;                   /* that it failed, and none was taken since */
+    struct queue asked;          /* for the next one */
+    struct queue taking;         /* for the one that is being taken */
+    struct queue ended;          /* to be answered */
 };
 
 static bool is_due(const struct snapshots *s)
@@ -107,12 +108,16 @@ static void remove_oldest(const struct snapshots *s, const struct snapshot *olde
 }
 
 /* Without the lock. Returns how many there are. */
-static int look_over(const struct snapshots *s, bool again, bool short_of_space)
+static int look_over(struct snapshots *s, bool again, bool short_of_space)
 {
+    struct snapshot_fault fault;
     struct snapshot all[SNAPSHOT_MOST_LISTED];
-    int count = snapshot_list(s->dir, all);
+    int count = snapshot_list(s->dir, all, &fault);
     if (count < 0)
         return 0; /* next time */
+    pthread_mutex_lock(&s->lock);
+    s->fault = fault;
+    pthread_mutex_unlock(&s->lock);
     count = retention_prune(&s->options.retention, s->dir, all, count, again);
     if (short_of_space && count > SNAPSHOT_KEPT)
         remove_oldest(s, &all[--count]);
@@ -190,9 +195,12 @@ static void take(struct snapshots *s)
 static void wait_for_work(struct snapshots *s)
 {
     bool watches = retention_any(&s->options.retention);
-    uint64_t until_us = clock_mono_us() + (s->failed ? RETRY_S : WATCH_S) * 1000000u;
-    if (!thread_wait_until(&s->changed, &s->lock, s->failed || watches ? until_us : UINT64_MAX))
+    bool retries = s->failed || s->fault.status;
+    uint64_t until_us = clock_mono_us() + (retries ? RETRY_S : WATCH_S) * 1000000u;
+    if (!thread_wait_until(&s->changed, &s->lock, retries || watches ? until_us : UINT64_MAX)) {
         s->failed = false;
+        s->arrived = s->arrived || s->fault.status;
+    }
     if (watches)
         watch(s);
 }
@@ -220,7 +228,8 @@ int snapshots_init(struct snapshots **out, const struct snapshots_options *optio
                    char why[STORE_WHY_BYTES])
 {
     struct snapshot all[SNAPSHOT_MOST_LISTED];
-    int count = snapshot_open_dir(options->dir, all, why);
+    struct snapshot_fault fault;
+    int count = snapshot_open_dir(options->dir, all, &fault, why);
     if (count < 0)
         return count;
     struct snapshots *s = memory_zalloc(sizeof(*s));
@@ -232,6 +241,7 @@ int snapshots_init(struct snapshots **out, const struct snapshots_options *optio
         history_restore(s->history, options->handover);
     history_set(s->history, all, count);
     s->count = count;
+    s->fault = fault;
     if (count > 0)
         s->newest = all[0];
     s->period = retention_period(&options->retention, s->newest.made_ns);
@@ -359,6 +369,14 @@ bool snapshots_have_failed(struct snapshots *s)
     bool failed = s->told;
     pthread_mutex_unlock(&s->lock);
     return failed;
+}
+
+struct snapshot_fault snapshots_fault(struct snapshots *s)
+{
+    pthread_mutex_lock(&s->lock);
+    struct snapshot_fault fault = s->fault;
+    pthread_mutex_unlock(&s->lock);
+    return fault;
 }
 
 size_t snapshots_text(struct snapshots *s, char *out, size_t out_bytes)

@@ -74,6 +74,9 @@ struct snapshot snapshots_newest(struct snapshots *snapshots);
 /* The last one could not be taken. */
 bool snapshots_have_failed(struct snapshots *snapshots);
 
+/* A file in the directory that cannot be read, if any. */
+struct snapshot_fault snapshots_fault(struct snapshots *snapshots);
+
 /* The text of .raft/snapshot; bytes written. */
 size_t snapshots_text(struct snapshots *snapshots, char *out, size_t out_bytes);
 

@@ -186,6 +186,16 @@ static bool scrub_failed(const struct health_facts *f, struct text *t)
     return failed;
 }
 
+static bool bad_snapshot(const struct health_facts *f, struct text *t)
+{
+    if (f->bad_snapshot.status)
+        text_add(t,
+                 "snapshot unreadable: %s/snapshots/%s: %s. Check this node's disk; if this "
+                 "persists, delete the file",
+                 f->data_dir, f->bad_snapshot.name, strerror(-f->bad_snapshot.status));
+    return f->bad_snapshot.status != 0;
+}
+
 static bool member_corrupt(const struct health_facts *f, struct text *t)
 {
     uint32_t others = 0;
@@ -392,29 +402,18 @@ static bool feature_off(const struct health_facts *f, struct text *t)
 
 /* The most urgent first. */
 static bool (*const faults[])(const struct health_facts *facts, struct text *text) = {
-    directory_lost,
-    bootstrapped_by_mistake,
-    key_dropped,
-    former_member,
-    ignored_join,
-    cannot_join,
-    no_quorum,
-    own_replica,
-    trees_differ,
-    has_evicted,
-    own_disk,
-    own_store,
-    requests_stuck,
-    notifier_stuck,
-    far_behind,
-    member_down,
-    member_far_behind,
-    member_corrupt,
-    scrub_failed,
-    member_disk_full,
-    member_disk_stalled,
-    upgrade_not_over,
-    left_open,
+    directory_lost,    bootstrapped_by_mistake,
+    key_dropped,       former_member,
+    ignored_join,      cannot_join,
+    no_quorum,         own_replica,
+    trees_differ,      has_evicted,
+    own_disk,          own_store,
+    requests_stuck,    notifier_stuck,
+    far_behind,        member_down,
+    member_far_behind, member_corrupt,
+    scrub_failed,      bad_snapshot,
+    member_disk_full,  member_disk_stalled,
+    upgrade_not_over,  left_open,
     feature_off,
 };
 

@@ -16,6 +16,7 @@
 #include "fuse/mount.h"
 #include "node/repair/scrub_state.h"
 #include "raft/driver/member_details.h"
+#include "store/snapshot/snapshot.h"
 
 enum { HEALTH_BYTES = 2048 };
 
@@ -42,6 +43,7 @@ struct health_facts {
     const struct raft_member *other_tree; /* one whose replica differs from this node's; or NULL */
     uint64_t no_leader_ms;                /* for how long none has been known; 0: one is */
     bool outvoted;                        /* repair/divergence.h */
+    struct snapshot_fault bad_snapshot;
     struct scrub_state scrub;
     struct mount_stuck stuck;
     const char *degraded;             /* the line of base/degraded.h; or NULL */

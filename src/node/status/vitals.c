@@ -104,6 +104,7 @@ void node_health(struct node *n, const struct raft_driver_status *raft, char out
             .has_evicted = n->evicted || store_has_evicted(n->store),
             .needs_snapshot = fetching_is_needed(n->fetching, now_us),
             .snapshot_failed = snapshots_have_failed(n->snapshots),
+            .bad_snapshot = snapshots_fault(n->snapshots),
             .unreadable = store_is_unreadable(now_us) || raft->log_unreadable,
             .other_tree = divergence_find_member(&replicas),
             .outvoted = n->integrity.majority.count > 0,

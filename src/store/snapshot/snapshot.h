@@ -50,6 +50,12 @@ struct snapshot {
     char name[SNAPSHOT_NAME_BYTES];
 };
 
+/* A file that is named like a snapshot, but cannot be read as one. */
+struct snapshot_fault {
+    int status; /* 0: there is none. If there are several, one whose error may pass */
+    char name[SNAPSHOT_NAME_BYTES];
+};
+
 /* The cluster of this process's node; 0 until it has joined one. Any thread. */
 void snapshot_set_own_cluster(uint64_t cluster);
 uint64_t snapshot_own_cluster(void);
@@ -65,7 +71,7 @@ void snapshot_erase_cluster(const char *dir);
  * others are reported and left alone. Their number, or a negative errno with `why`.
  */
 int snapshot_open_dir(const char *dir, struct snapshot out[SNAPSHOT_MOST_LISTED],
-                      char why[STORE_WHY_BYTES]);
+                      struct snapshot_fault *fault, char why[STORE_WHY_BYTES]);
 
 /*
  * Takes one of what is applied now. Waits for the disk; one thread at a time. 0; -ECANCELED once

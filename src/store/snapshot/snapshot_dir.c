@@ -68,13 +68,14 @@ int snapshot_look(const char *path, struct snapshot *out)
         return status;
     sql_begin(&sql, false);
     status = read_rows(&sql, out);
-    int end = sql_end(&sql);
+    sql.error = status ? status : sql.error; /* SQLite may have ended the transaction */
+    status = sql_end(&sql);
     sql_close(&sql);
     const char *slash = strrchr(path, '/');
     out->bytes = (uint64_t)st.st_size;
     out->made_ns = (int64_t)st.st_mtim.tv_sec * NS_A_SECOND + st.st_mtim.tv_nsec;
     snprintf(out->name, sizeof(out->name), "%s", slash ? slash + 1 : path);
-    return status ? status : end;
+    return status;
 }
 
 static bool is_snapshot(const char *name)
@@ -109,9 +110,29 @@ static bool is_own(const char *path, const struct snapshot *s)
     return false;
 }
 
-int snapshot_list(const char *dir, struct snapshot out[SNAPSHOT_MOST_LISTED])
+bool snapshot_is_useless(int status)
+{
+    return status == -EUCLEAN || status == -EPROTO || status == -EISDIR;
+}
+
+static void note_fault(const char *dir, const char *name, int status, struct snapshot_fault *fault)
 {
     static _Thread_local uint64_t reported_us;
+    bool useless = snapshot_is_useless(status);
+    if (report_is_due(&reported_us))
+        report_warn("%s/%s cannot be read as a snapshot: %s; %s", dir, name, strerror(-status),
+                    useless ? "ignoring it; delete it" : "check this node's disk");
+    if (fault && (fault->status == 0 || !useless)) {
+        fault->status = status;
+        snprintf(fault->name, sizeof(fault->name), "%.*s", SNAPSHOT_NAME_BYTES - 1, name);
+    }
+}
+
+int snapshot_list(const char *dir, struct snapshot out[SNAPSHOT_MOST_LISTED],
+                  struct snapshot_fault *fault)
+{
+    if (fault)
+        *fault = (struct snapshot_fault){0};
     DIR *d = opendir(dir);
     if (!d)
         return -errno;
@@ -127,17 +148,15 @@ int snapshot_list(const char *dir, struct snapshot out[SNAPSHOT_MOST_LISTED])
             count = is_own(path, &found) ? add(out, count, &found) : count;
         else if (status == -EMFILE || status == -ENFILE) /* which says nothing of the file */
             error = status;
-        else if (status != -ENOENT && /* pushed out by a newer one meanwhile */
-                 report_is_due(&reported_us))
-            report_warn("%s cannot be read as a snapshot: %s; ignoring it; delete it", path,
-                        strerror(-status));
+        else if (status != -ENOENT) /* pushed out by a newer one meanwhile */
+            note_fault(dir, e->d_name, status, fault);
     }
     closedir(d);
     return error ? error : count;
 }
 
 int snapshot_open_dir(const char *dir, struct snapshot out[SNAPSHOT_MOST_LISTED],
-                      char why[STORE_WHY_BYTES])
+                      struct snapshot_fault *fault, char why[STORE_WHY_BYTES])
 {
     char path[SNAPSHOT_PATH_BYTES];
     snapshot_path(path, dir, SNAPSHOT_NEW);
@@ -145,7 +164,7 @@ int snapshot_open_dir(const char *dir, struct snapshot out[SNAPSHOT_MOST_LISTED]
     if (status == 0 && unlink(path) < 0 && errno != ENOENT)
         status = -errno;
     if (status == 0)
-        status = snapshot_list(dir, out);
+        status = snapshot_list(dir, out, fault);
     if (status < 0) {
         snprintf(why, STORE_WHY_BYTES, "%s cannot be used: %s; check its owner and mode", dir,
                  strerror(-status));
@@ -171,7 +190,7 @@ void snapshot_erase_cluster(const char *dir)
 {
     struct snapshot all[SNAPSHOT_MOST_LISTED];
     char path[SNAPSHOT_PATH_BYTES];
-    int count = snapshot_list(dir, all);
+    int count = snapshot_list(dir, all, NULL);
     for (int i = 0; i < count; i++) {
         snapshot_path(path, dir, all[i].name);
         int status = all[i].cluster ? erase_cluster(path, all[i].made_ns) : 0;

@@ -17,8 +17,15 @@ void snapshot_path(char path[SNAPSHOT_PATH_BYTES], const char *dir, const char *
  */
 int snapshot_look(const char *path, struct snapshot *out);
 
-/* All that can be read, newest first: their number or a negative errno. Others are reported. */
-int snapshot_list(const char *dir, struct snapshot out[SNAPSHOT_MOST_LISTED]);
+/* Whether the error is the file's for good, and not the disk's for now. */
+bool snapshot_is_useless(int status);
+
+/*
+ * All that can be read, newest first: their number or a negative errno. Others are logged, and do
+ * not fail the call: one bad sector would stop all pruning and sending. `fault` may be NULL.
+ */
+int snapshot_list(const char *dir, struct snapshot out[SNAPSHOT_MOST_LISTED],
+                  struct snapshot_fault *fault);
 
 /*
  * Gives the file this time or, so that names are unique and in order, the second after those that

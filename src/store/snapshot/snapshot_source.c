@@ -18,7 +18,8 @@ struct snapshot_source {
 static int find(const char *dir, uint64_t id, uint64_t min_index, struct snapshot *out)
 {
     struct snapshot all[SNAPSHOT_MOST_LISTED];
-    int count = snapshot_list(dir, all);
+    struct snapshot_fault fault;
+    int count = snapshot_list(dir, all, &fault);
     for (int i = 0; i < count; i++) {
         bool fits = id ? all[i].id == id : all[i].id != 0;
         if (fits && all[i].index >= min_index) {
@@ -26,7 +27,9 @@ static int find(const char *dir, uint64_t id, uint64_t min_index, struct snapsho
             return 0;
         }
     }
-    return count < 0 ? count : -ENOENT;
+    if (count < 0)
+        return count;
+    return fault.status && !snapshot_is_useless(fault.status) ? fault.status : -ENOENT;
 }
 
 int snapshot_source_open(struct snapshot_source **out, const char *dir, uint64_t id,

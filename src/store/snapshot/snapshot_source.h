@@ -16,7 +16,7 @@ struct snapshot_source;
 
 /*
  * The newest snapshot in `dir` with this id (0: any) and an index of at least `min_index`. 0,
- * -ENOENT if there is none, or another negative errno.
+ * -ENOENT if there is none, or another negative errno: also of a file that might have been it.
  */
 int snapshot_source_open(struct snapshot_source **out, const char *dir, uint64_t id,
                          uint64_t min_index);

@@ -1,16 +1,20 @@
 # SPDX-License-Identifier: MIT
 """A disk that fails to read is no damage of the data: the node says which file, and keeps it."""
 import concurrent.futures
+import contextlib
 import errno
 import os
 import shutil
+import sqlite3
 
 import pytest
 
 from cluster import until_done, write_until_done
-from corruption import incarnation
+from corruption import flip, incarnation
 from faults import FaultyDisk
 from orders import fails_with
+from restarts import eventually
+from snapshots import first_index
 
 VALUE = "v7" * 20000
 
@@ -136,3 +140,61 @@ def test_a_record_that_cannot_be_read_is_not_taken_for_absent(cluster):
     node.restart()
     node.hear("scrub completed")
     assert until_done(lambda: node.read("key")) == "value"
+
+
+def test_a_snapshot_that_cannot_be_read_is_reported(cluster):
+    node = cluster.add()
+    disk = FaultyDisk(node, "snapshots/")
+    node.start()
+    node.write(".raft/snapshot", "now")
+    (name,) = os.listdir(f"{node.data}/snapshots")
+    node.stop()
+    disk.make("unreadable")
+    node.restart()
+    assert not [line for line in node.lines if "delete it" in line]
+    disk.remove("unreadable")
+    eventually("the snapshot's return", lambda: os.listdir(node.path(".raft/snapshots")))
+    node.stop()
+
+    flip(f"{node.data}/snapshots/{name}", 4096 + 100)
+    node.restart()
+    node.wait("the report", lambda s: s["health"].startswith(
+        f"snapshot unreadable: {node.data}/snapshots/{name}: "))
+    os.unlink(f"{node.data}/snapshots/{name}")
+    node.wait("health", lambda s: s["health"] == "ok")
+
+
+def test_a_needed_snapshot_that_cannot_be_read_is_not_taken_for_absent(cluster):
+    node = cluster.add()
+    disk = FaultyDisk(node, "snapshots/")
+    node.start(options=["-o", "snapshot=4"])
+    node.stop()
+    shutil.copy(f"{node.data}/store.db", f"{cluster.top}/early.db")
+    node.restart()
+    while first_index(node) < 10:
+        write_until_done(node, "filler", VALUE * 25)
+    node.write("key", "value")
+    node.stop()
+    shutil.copy(f"{cluster.top}/early.db", f"{node.data}/store.db")  # only a snapshot fills the gap
+    disk.make("unreadable")
+    node.respawn()
+    assert node.reap() == 1
+    assert "covers the gap: Input/output error" in node.lines[-2], node.lines
+    disk.remove("unreadable")
+    node.restart()
+    assert until_done(lambda: node.read("key")) == "value"
+
+
+def test_status_answers_although_the_root_cannot_be_read(cluster):
+    node = cluster.add()
+    node.start(options=["-o", "timeout=1"])
+    node.write("key", "value")
+    node.stop()
+    with contextlib.closing(sqlite3.connect(f"file:{node.data}/store.db?immutable=1", uri=True)) as db:
+        (page,) = db.execute("SELECT rootpage FROM sqlite_schema WHERE name = 'inode'").fetchone()
+    flip(f"{node.data}/store.db", page * 4096 - 100)
+    node.restart()
+    node.wait("the report", lambda s: "store.db is corrupt" in s["health"])
+    with pytest.raises(OSError) as refusal:
+        node.read("key")
+    assert refusal.value.errno in (errno.EUCLEAN, errno.ETIMEDOUT)

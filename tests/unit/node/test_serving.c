@@ -120,7 +120,7 @@ static int set_up(void **state)
     sent_to = 0;
     sent = (struct raft_net_snapshot_piece){0};
     if (!error)
-        error = snapshot_open_dir(dir, found, why);
+        error = snapshot_open_dir(dir, found, NULL, why);
     serving = serving_init(&(struct serving_options){
         .dir = dir, .wake = on_wake, .on_missing = on_missing, .on_damaged = on_damaged});
     return error;

@@ -358,7 +358,7 @@ int thin_snapshots(const char *dir, bool again)
 {
     const struct retention newest = {0};
     static struct snapshot all[SNAPSHOT_MOST_LISTED];
-    int count = snapshot_list(dir, all);
+    int count = snapshot_list(dir, all, NULL);
     assert_true(count >= 0);
     return retention_prune(&newest, dir, all, count, again);
 }

@@ -131,7 +131,7 @@ static int make_new(unsigned files, unsigned file_bytes)
     add_new_kinds();
     replica.fingerprint = fingerprint();
     snprintf(replica.dir, sizeof(replica.dir), "%s/s", top);
-    snapshot_open_dir(replica.dir, found, why);
+    snapshot_open_dir(replica.dir, found, NULL, why);
     int error = snapshot_take(store, replica.dir, &never, &replica.snapshot);
     snprintf(replica.file, sizeof(replica.file), "%s/%s", replica.dir, replica.snapshot.name);
     return error;

@@ -427,7 +427,7 @@ static void a_snapshot_holds_it(void **state)
     struct snapshot found[SNAPSHOT_MOST_LISTED], snapshot;
     char dir[128], why[STORE_WHY_BYTES];
     snprintf(dir, sizeof(dir), "%s/snapshots", top);
-    assert_int_equal(snapshot_open_dir(dir, found, why), 0);
+    assert_int_equal(snapshot_open_dir(dir, found, NULL, why), 0);
     put_unsaved("key", "value");
     assert_int_equal(snapshot_take(store, dir, &never, &snapshot), 0);
     assert_int_equal(snapshot.index, store_applied_index(store));

@@ -152,7 +152,7 @@ static void check_snapshot(const char *dir, uint64_t id)
 static void check_snapshots(const char *dir, unsigned step)
 {
     struct snapshot found[SNAPSHOT_MOST_LISTED];
-    int count = snapshot_open_dir(dir, found, why);
+    int count = snapshot_open_dir(dir, found, NULL, why);
     assert_true(count >= 0);
     for (int i = 0; i < count; i++)
         check_snapshot(dir, found[i].id);
@@ -227,7 +227,7 @@ static void old_or_new_and_never_less_than_promised(void **state)
     char dir[128], before[sizeof(top)];
     memcpy(before, top, sizeof(top));
     snprintf(dir, sizeof(dir), "%s/snapshots", top);
-    assert_int_equal(snapshot_open_dir(dir, found, why), 0);
+    assert_int_equal(snapshot_open_dir(dir, found, NULL, why), 0);
     load_original();
     store_close(store);
     fingerprints[replica.snapshot.index] = replica.fingerprint;

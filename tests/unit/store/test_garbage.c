@@ -441,7 +441,7 @@ static void a_snapshot_may_hold_some(void **state)
     fill(ino, 10, 12, 'b');
     uint64_t want = fingerprint();
     snprintf(dir, sizeof(dir), "%s/s", top);
-    assert_int_equal(snapshot_open_dir(dir, found, why), 0);
+    assert_int_equal(snapshot_open_dir(dir, found, NULL, why), 0);
     assert_int_equal(snapshot_take(store, dir, &never, &snapshot), 0);
     snprintf(file, sizeof(file), "%s/%s", dir, snapshot.name);
     store_close(store);

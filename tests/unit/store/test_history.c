@@ -23,7 +23,7 @@ static int setup(void **state)
     snprintf(dir, sizeof(dir), "%s/snapshots", top);
     snprintf(links, sizeof(links), "%s/orphans", top);
     history = history_open(dir, links);
-    return error ? error : snapshot_open_dir(dir, found, why);
+    return error ? error : snapshot_open_dir(dir, found, NULL, why);
 }
 
 static int teardown(void **state)
@@ -35,7 +35,7 @@ static int teardown(void **state)
 static void refresh(void)
 {
     static struct snapshot all[SNAPSHOT_MOST_LISTED];
-    int count = snapshot_list(dir, all);
+    int count = snapshot_list(dir, all, NULL);
     assert_true(count >= 0);
     history_set(history, all, count);
 }

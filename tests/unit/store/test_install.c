@@ -314,7 +314,7 @@ static void snapshots_are_taken_meanwhile(void **state)
     char dir[128];
     pthread_t thread;
     snprintf(dir, sizeof(dir), "%s/snapshots", top);
-    assert_int_equal(snapshot_open_dir(dir, found, why), 0);
+    assert_int_equal(snapshot_open_dir(dir, found, NULL, why), 0);
     stop = false;
     seen[0] = seen[1] = 0;
     pthread_create(&thread, NULL, take_on, dir);
@@ -323,7 +323,7 @@ static void snapshots_are_taken_meanwhile(void **state)
     await(&seen[1]);
     stop = true;
     pthread_join(thread, NULL);
-    assert_true(snapshot_open_dir(dir, found, why) >= 1);
+    assert_true(snapshot_open_dir(dir, found, NULL, why) >= 1);
     assert_int_equal(found[0].index, replica.snapshot.index);
     assert_int_not_equal(found[0].id, replica.snapshot.id);
 }

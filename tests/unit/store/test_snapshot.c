@@ -35,7 +35,7 @@ static int setup(void **state)
     int error = harness_setup(state);
     snprintf(dir, sizeof(dir), "%s/snapshots", top);
     struct snapshot found[SNAPSHOT_MOST_LISTED];
-    return error ? error : snapshot_open_dir(dir, found, why);
+    return error ? error : snapshot_open_dir(dir, found, NULL, why);
 }
 
 static void put_many(unsigned from, unsigned count)
@@ -223,7 +223,7 @@ static void the_newest_two_are_kept(void **state)
     }
     assert_int_equal(thin_snapshots(dir, false), 2);
     assert_int_equal(count_files(), 2);
-    assert_int_equal(snapshot_open_dir(dir, found, why), 2);
+    assert_int_equal(snapshot_open_dir(dir, found, NULL, why), 2);
     assert_int_equal(found[0].index, indexes[3]);
     assert_int_equal(found[1].index, indexes[2]);
     assert_int_equal(found[0].bytes, s.bytes);
@@ -247,7 +247,7 @@ static void what_was_left_half_made_goes(void **state)
     int fd = open(path, O_CREAT | O_WRONLY, 0600);
     assert_int_equal(write(fd, "no snapshot", 11), 11);
     close(fd);
-    assert_int_equal(snapshot_open_dir(dir, found, why), 1);
+    assert_int_equal(snapshot_open_dir(dir, found, NULL, why), 1);
     assert_int_equal(found[0].index, s.index);
     assert_int_equal(count_files(), 2); /* what cannot be read is the operator's to remove */
 }
@@ -268,7 +268,7 @@ static void no_room_for_the_directory_is_said(void **state)
     struct snapshot found[SNAPSHOT_MOST_LISTED];
     char path[PATH_BYTES];
     snprintf(path, sizeof(path), "%s/store.db/snapshots", top);
-    assert_int_equal(snapshot_open_dir(path, found, why), -ENOTDIR);
+    assert_int_equal(snapshot_open_dir(path, found, NULL, why), -ENOTDIR);
     assert_non_null(strstr(why, path));
 }
 
@@ -318,7 +318,7 @@ static void a_kill_leaves_whole_ones(void **state)
         while (read(pipes[0], &told, sizeof(told)) == sizeof(told))
             ;
         close(pipes[0]);
-        int count = snapshot_open_dir(dir, found, why);
+        int count = snapshot_open_dir(dir, found, NULL, why);
         assert_true(count >= 1);
         assert_true(found[0].index >= told.index); /* what was told of is there */
         for (int i = 0; i < count; i++) {

@@ -47,9 +47,9 @@ static int setup(void **state)
     snprintf(from_dir, sizeof(from_dir), "%s/snapshots", top);
     snprintf(to_dir, sizeof(to_dir), "%s/received", top);
     if (error == 0)
-        error = snapshot_open_dir(from_dir, found, why);
+        error = snapshot_open_dir(from_dir, found, NULL, why);
     if (error == 0)
-        error = snapshot_open_dir(to_dir, found, why);
+        error = snapshot_open_dir(to_dir, found, NULL, why);
     static char value[300000];
     memset(value, 'v', sizeof(value) - 1);
     do_put(ROOT, "big", value);
