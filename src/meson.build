@@ -16,17 +16,20 @@ build_c = vcs_tag(input: 'build.c.in', output: 'build.c', replace_string: '@COMM
 subdir('ctl')
 subdir('http')
 
+daemon_libraries = [client_lib, node_lib, feed_lib, mount_lib, store_lib, raft_driver, raft_core,
+  raft_log, raft_net, base]
+
 # The daemon is optimized as a whole, which saves 3 % of a write's processor time. The libraries
 # are not, so that the many test programs link quickly.
 if get_option('b_sanitize') == 'none' and cc.has_link_argument('-flto=auto')
   parts = {'sources': daemon_sources, 'c_args': ['-flto', '-fno-plt'], 'link_args': '-flto=auto'}
 else
-  parts = {'link_with': [client_lib, node_lib, feed_lib, mount_lib, store_lib, raft_driver,
-    raft_core, raft_log, raft_net, base]}
+  parts = {'link_with': daemon_libraries}
 endif
 
-raftfs = executable('raftfs', 'background.c', 'main.c', 'options.c', 'host/absolute.c', 'host/host.c',
-  'host/env_file.c', 'host/privileges.c', 'host/unit_conf.c', build_c,
+daemon_main = files('background.c', 'main.c', 'options.c', 'host/absolute.c', 'host/host.c',
+  'host/env_file.c', 'host/privileges.c', 'host/unit_conf.c')
+raftfs = executable('raftfs', daemon_main, build_c,
   kwargs: parts,
   include_directories: inc,
   dependencies: [uv, sqlite, fuse, isal, ssl, xxhash, threads],

@@ -46,7 +46,7 @@ static int close_failed(int fd)
 int socket_listen(const char *text)
 {
     struct sockaddr_storage address;
-    int status = net_find_own(text, &address);
+    int status = net_find_own(text, 0, &address);
     int fd = status < 0 ? status : new_socket(&address);
     if (fd < 0)
         return fd;

@@ -1,0 +1,32 @@
+# SPDX-License-Identifier: MIT
+"""A seeded sample of tests/faults/sweep.py, which describes it, and the points that have failed."""
+import re
+import subprocess
+import sys
+
+import pytest
+
+from commands import SOURCE
+
+pytestmark = pytest.mark.common_paths  # it counts calls
+
+
+def sweep(*arguments):
+    """How many points there were."""
+    argv = [sys.executable, f"{SOURCE}/tests/faults/sweep.py", "--jobs", "4", "--verbose", *arguments]
+    with subprocess.Popen(argv, stdout=subprocess.PIPE, text=True) as run:
+        try:
+            output = run.communicate()[0]
+        finally:
+            run.terminate()  # it unmounts
+    assert run.returncode == 0, output
+    return int(re.search(r"^swept (\d+) points", output, re.MULTILINE)[1])
+
+
+def test_a_sample():
+    assert sweep("--seed", "1", "--sample", "16") == 16
+
+
+def test_a_short_count_on_a_small_file_and_a_restore_that_fails():
+    assert sweep("start:read:identity:1:short", "start:write:identity.new:1:short",
+                 "restore:allocate:log/first.new:1:once") == 3

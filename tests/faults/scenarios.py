@@ -1,0 +1,338 @@
+# SPDX-License-Identifier: MIT
+"""scenarios.py - what the cluster does while the sweep injects a fault into node1.
+
+A scenario starts from a copy of prepared data directories. Its action can be repeated: that is how
+it is completed after the fault. Scenarios are small, since each call in one is several points.
+"""
+import contextlib
+import errno
+import glob
+import os
+import shutil
+import sqlite3
+import subprocess
+from collections.abc import Callable
+from typing import NamedTuple
+
+from cluster import Node
+from corruption import flip
+from injector import Point
+from released import FIRST, released
+from soak_worker import root_of
+from trial import Interrupted, Trial, value
+
+PAGE_BYTES = 4096
+SEGMENT_BYTES = 512 * 1024  # as in small_segments.c
+FILLER = bytes(range(256)) * 256
+
+
+# ---- Prepared data directories ----
+
+def found(t: Trial) -> None:
+    t.start(t.victim)
+    for node in t.others:
+        t.spawn(node, t.victim)
+    t.start(*t.others)
+    t.wait_voters()
+    for name, size in ("small", 20), ("medium", 3000), ("large", 10000), ("doomed", 5000):
+        t.do("a write", lambda: t.put(t.victim, name, value(name, size)))
+
+
+def stop(t: Trial, *nodes: Node) -> None:
+    for node in nodes:
+        t.do("catching up", lambda: t.check_files(node))
+    for node in nodes:
+        t.end(node, Node.stop)
+
+
+def prepare_plain(t: Trial) -> None:
+    found(t)
+    t.victim.wait_level()
+    t.do("an attribute", lambda: os.setxattr(t.victim.path("small"), "user.note", b"kept"))
+    t.do("a TTL", lambda: os.setxattr(t.victim.path("medium"), "user.raftfs.ttl", b"1000d"))
+    take_snapshot(t)
+    shutil.copy(glob.glob(f"{t.victim.data}/snapshots/*")[0], f"{t.cluster.top}/backup.db")
+    stop(t, *t.nodes)
+
+
+def prepare_old(t: Trial) -> None:
+    for node in t.nodes:
+        node.program = released(FIRST)
+    t.options = "timeout=1"
+    found(t)
+    stop(t, *t.nodes)
+
+
+def segments(node: Node) -> list[str]:
+    return sorted(glob.glob(f"{node.data}/log/*.seg"))
+
+
+def used_bytes(segment: str) -> int:
+    with open(segment, "rb") as f:
+        return len(f.read().rstrip(b"\0"))
+
+
+def fill(t: Trial, node: Node, size: int) -> None:
+    """Grows the log, but not the store."""
+    for _ in range(size // len(FILLER)):
+        t.do("a write", lambda: t.put(node, "filler", FILLER))
+    t.do("a write", lambda: t.put(node, "filler", b"x" * (size % len(FILLER))))
+
+
+def prepare_long_log(t: Trial) -> None:
+    """The victim's only segment is almost full."""
+    found(t)
+    while (left := SEGMENT_BYTES - used_bytes(segments(t.victim)[0])) > 128 * 1024:
+        fill(t, t.victim, (left - 96 * 1024) // 2)
+    t.do("a write", lambda: t.put(t.victim, "filler", b""))
+    stop(t, *t.nodes)
+    assert len(segments(t.victim)) == 1
+
+
+def prepare_behind(t: Trial) -> None:
+    """The other nodes have compacted entries that the victim lacks."""
+    def compacted() -> bool:
+        t.put(t.others[0], "filler", b"")
+        return not any(segments(node)[0].endswith("01.seg") for node in t.others)
+
+    found(t)
+    stop(t, t.victim)
+    fill(t, t.others[0], SEGMENT_BYTES)
+    stop(t, *t.others)  # only what the store has synced is compacted
+    t.options += ",snapshot=4"
+    t.start(*t.others)
+    t.until("compaction", compacted)
+    t.do("a write", lambda: t.put(t.others[0], "large", value("missed", 9000)))
+    t.do("a delete", lambda: t.remove(t.others[0], "doomed"))
+    for node in t.others:
+        t.do("catching up", lambda: t.check_files(node))
+        t.do("a snapshot", lambda: t.request(node, ".raft/snapshot", "\n"))
+    stop(t, *t.others)
+
+
+TEMPLATES = {"plain": prepare_plain, "old": prepare_old, "long log": prepare_long_log,
+             "behind": prepare_behind}
+
+
+# ---- Bits ----
+
+def pages(data: str) -> dict[str, list[int]]:
+    """Of each table and index in a stopped node's store."""
+    found: dict[str, list[int]] = {}
+    with contextlib.closing(sqlite3.connect(f"file:{data}/store.db?immutable=1", uri=True)) as db:
+        for name, page in db.execute("SELECT name, pageno FROM dbstat"):
+            found.setdefault(name, []).append(page)
+    return found
+
+
+def flip_page(t: Trial, page: int) -> None:
+    """The bit is in the last row, if the page has one."""
+    flip(f"{t.victim.data}/store.db", page * PAGE_BYTES - 10)
+
+
+# ---- Before the fault ----
+
+def start_others(t: Trial) -> None:
+    t.start(*t.others)
+    t.do("a leader", lambda: t.check_files(t.others[0]))
+
+
+def start_with(t: Trial, leader: Node) -> None:
+    t.start(*t.nodes)
+    t.wait_voters()
+    t.do("a transfer of leadership", lambda: t.request(leader, ".leader", leader.name))
+    t.do("catching up", lambda: t.check_files(t.victim))
+
+
+def as_leader(t: Trial) -> None:
+    start_with(t, t.victim)
+
+
+def as_follower(t: Trial) -> None:
+    start_with(t, t.others[0])
+
+
+def after_kill(t: Trial) -> None:
+    """With a WAL to recover, and entries to catch up on."""
+    as_follower(t)
+    t.do("a write", lambda: t.put(t.victim, "small", b"before the kill"))
+    t.do("a flush of the store", t.verify)
+    t.end(t.victim)
+    t.do("a write", lambda: t.put(t.others[0], "missed", b"while it was down"))
+
+
+def before_compaction(t: Trial) -> None:
+    """A stop syncs the store. Only the newest entries, which always stay, hold the first segment."""
+    as_follower(t)
+    next_segment(t)
+    t.do("a write", lambda: t.put(t.victim, "small", b"in the second segment"))
+    t.end(t.victim, Node.stop)
+    t.options += ",snapshot=10"
+    start(t)
+
+
+def wiped(t: Trial) -> None:
+    shutil.rmtree(t.victim.data)
+    start_others(t)
+
+
+def with_bad_page(t: Trial) -> None:
+    flip_page(t, pages(t.victim.data)["body"][1])
+    t.start(*t.nodes)
+    t.wait_voters()
+
+
+def with_bad_log(t: Trial) -> None:
+    flip(segments(t.victim)[0], 4096 + 64)
+    start_others(t)
+
+
+def without_data(t: Trial) -> None:
+    for node in t.nodes:
+        shutil.rmtree(node.data)
+
+
+# ---- Actions ----
+
+def start(t: Trial) -> None:
+    t.start(t.victim)
+    t.do("reading", lambda: t.check_files(t.victim))
+
+
+def write(t: Trial) -> None:
+    t.do("a creation", lambda: t.put(t.victim, "new", b"value"))
+    t.do("an overwrite", lambda: t.put(t.victim, "large", value("second", 6000)))
+    t.do("a delete", lambda: t.remove(t.victim, "doomed"))
+    t.do("reading", lambda: t.check_files(t.victim))
+
+
+def write_and_stop(t: Trial) -> None:
+    """A stop makes the checkpoint that otherwise takes 8 MiB of changes."""
+    t.start(t.victim)
+    t.do("an overwrite", lambda: t.put(t.victim, "large", value("second", 6000)))
+    t.victim.process.terminate()
+    t.until("the stop", lambda: t.victim.process.poll() is not None)
+    if t.victim.process.returncode:
+        raise Interrupted("the stop")
+    t.end(t.victim, Node.reap)
+
+
+def take_snapshot(t: Trial) -> None:
+    t.do("a snapshot", lambda: t.request(t.victim, ".raft/snapshot", "\n"))
+
+
+def snapshot(t: Trial) -> None:
+    t.do("a write", lambda: t.put(t.victim, "small", b"in the snapshot"))
+    take_snapshot(t)
+
+
+def next_segment(t: Trial) -> None:
+    def begun() -> bool:
+        t.put(t.victim, "filler", FILLER[:30000])
+        return not segments(t.victim)[-1].endswith("01.seg")
+
+    t.until("the next segment", begun)
+
+
+def compact(t: Trial) -> None:
+    def compacted() -> bool:
+        t.put(t.victim, "small", b"after the first segment")
+        return not segments(t.victim)[0].endswith("01.seg")
+
+    t.until("compaction", compacted)
+
+
+def change_members(t: Trial) -> None:
+    def set_role(node: Node, role: str) -> None:
+        try:
+            t.request(t.victim, f".raft/members/{node.name}", role)
+        except OSError as e:  # EBUSY: it has not heard from enough voters yet
+            raise OSError(errno.EROFS, str(e)) if e.errno == errno.EBUSY else e
+
+    def remove(name: str) -> None:
+        with contextlib.suppress(FileNotFoundError), root_of(t.victim) as root:
+            os.unlink(f"{root}/.raft/members/{name}")
+
+    if len(t.nodes) == 3:
+        t.add_node(Point(t.point.scenario)).own_options = ["-nonvoter"]
+        t.spawn(t.nodes[3], t.victim)
+    guest = t.nodes[3]
+    if guest.name not in t.removed:
+        t.until("the join", lambda: f"member.{guest.name}" in t.status(t.victim))
+        t.do("a promotion", lambda: set_role(guest, "voter"))
+        t.do("a demotion", lambda: set_role(guest, "nonvoter"))
+    t.removed.add(guest.name)
+    t.do("a removal", lambda: remove(guest.name))
+
+
+def join(t: Trial) -> None:
+    if not t.victim.process:
+        t.spawn(t.victim, t.others[0])
+    start(t)
+    t.wait_voters()
+
+
+def upgrade(t: Trial) -> None:
+    start(t)
+    t.until("the new level", lambda: t.status(t.victim)["feature_level"] != "0")
+    t.do("a write", lambda: t.put(t.victim, "large", value("upgraded", 6000)))
+
+
+def scrub(t: Trial) -> None:
+    t.until("a clean scrub", t.verify)
+
+
+def repair(t: Trial) -> None:
+    start(t)
+    t.until("the repair", lambda: t.has_said(t.victim, "is repaired") or t.exits)
+
+
+def resynchronize(t: Trial) -> None:
+    start(t)
+    t.wait_voters()
+
+
+def restore(t: Trial) -> None:
+    """A restore that fails leaves a directory that the next one accepts."""
+    node = t.victim
+    if not node.process:
+        done = subprocess.run([node.program, "--restore", f"{t.cluster.top}/backup.db", "-id", node.name,
+                               "-addr", node.address, "-data", node.data], capture_output=True, text=True,
+                              env={**os.environ, **node.environment})
+        t.log += done.stderr.splitlines()
+        if done.returncode:
+            assert t.plan.armed and t.plan.fired, "a restore fails without a fault"
+            assert done.stderr if done.returncode == 1 else t.point.effect in ("kill", "power-cut"), done
+            if done.returncode < 0 or "fatal: " in done.stderr:  # it could not clean up
+                shutil.rmtree(node.data)
+            raise Interrupted("the restore")
+        t.plan.armed = False
+        t.spawn(node)
+        for other in t.others:
+            t.spawn(other, node)
+    t.start(*t.nodes)
+
+
+class Scenario(NamedTuple):
+    template: str
+    before: Callable[[Trial], None]
+    action: Callable[[Trial], None]
+    corrupts: bool = False
+
+
+SCENARIOS = {
+    "start": Scenario("plain", after_kill, start),
+    "write": Scenario("plain", as_leader, write),
+    "stop": Scenario("plain", as_follower, write_and_stop),
+    "snapshot": Scenario("plain", as_follower, snapshot),
+    "install": Scenario("behind", start_others, start),
+    "roll": Scenario("long log", as_follower, next_segment),
+    "compact": Scenario("long log", before_compaction, compact),
+    "members": Scenario("plain", as_leader, change_members),
+    "join": Scenario("plain", wiped, join),
+    "upgrade": Scenario("old", start_others, upgrade),
+    "scrub": Scenario("plain", as_follower, scrub),
+    "repair": Scenario("plain", with_bad_page, repair, corrupts=True),
+    "resync": Scenario("plain", with_bad_log, resynchronize, corrupts=True),
+    "restore": Scenario("plain", without_data, restore),
+}
