@@ -256,6 +256,15 @@ static bool own_store(const struct health_facts *f, struct text *t)
     return f->repairing || f->unreadable;
 }
 
+static bool own_identity(const struct health_facts *f, struct text *t)
+{
+    if (f->identity_unwritable)
+        text_add(t,
+                 "%s/identity cannot be written, so this node accepts no changes: check its disk",
+                 f->data_dir);
+    return f->identity_unwritable;
+}
+
 static bool requests_stuck(const struct health_facts *f, struct text *t)
 {
     if (f->stuck.requests == 0)
@@ -402,18 +411,31 @@ static bool feature_off(const struct health_facts *f, struct text *t)
 
 /* The most urgent first. */
 static bool (*const faults[])(const struct health_facts *facts, struct text *text) = {
-    directory_lost,    bootstrapped_by_mistake,
-    key_dropped,       former_member,
-    ignored_join,      cannot_join,
-    no_quorum,         own_replica,
-    trees_differ,      has_evicted,
-    own_disk,          own_store,
-    requests_stuck,    notifier_stuck,
-    far_behind,        member_down,
-    member_far_behind, member_corrupt,
-    scrub_failed,      bad_snapshot,
-    member_disk_full,  member_disk_stalled,
-    upgrade_not_over,  left_open,
+    directory_lost,
+    bootstrapped_by_mistake,
+    key_dropped,
+    former_member,
+    ignored_join,
+    cannot_join,
+    no_quorum,
+    own_replica,
+    trees_differ,
+    has_evicted,
+    own_disk,
+    own_store,
+    own_identity,
+    requests_stuck,
+    notifier_stuck,
+    far_behind,
+    member_down,
+    member_far_behind,
+    member_corrupt,
+    scrub_failed,
+    bad_snapshot,
+    member_disk_full,
+    member_disk_stalled,
+    upgrade_not_over,
+    left_open,
     feature_off,
 };
 

@@ -105,6 +105,7 @@ void node_health(struct node *n, const struct raft_driver_status *raft, char out
             .needs_snapshot = fetching_is_needed(n->fetching, now_us),
             .snapshot_failed = snapshots_have_failed(n->snapshots),
             .bad_snapshot = snapshots_fault(n->snapshots),
+            .identity_unwritable = n->persisting.warned,
             .unreadable = store_is_unreadable(now_us) || raft->log_unreadable,
             .other_tree = divergence_find_member(&replicas),
             .outvoted = n->integrity.majority.count > 0,

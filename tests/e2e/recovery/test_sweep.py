@@ -27,6 +27,6 @@ def test_a_sample():
     assert sweep("--seed", "1", "--sample", "16") == 16
 
 
-def test_a_short_count_on_a_small_file_and_a_restore_that_fails():
+def test_points_that_have_failed():
     assert sweep("start:read:identity:1:short", "start:write:identity.new:1:short",
-                 "restore:allocate:log/first.new:1:once") == 3
+                 "restore:allocate:log/first.new:1:once", "start:rename:identity:1:persistent") == 4
