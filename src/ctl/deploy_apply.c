@@ -327,7 +327,7 @@ static int publish(struct batch *b, const struct task *task, int dir, int fd, si
 
 static int stage(struct batch *b, const struct task *task)
 {
-    const char *name;
+    const char *name = task->key;
     clear(b);
     if (!S_ISREG(task->mode))
         return deploy_fail(b->d, -E2BIG, task->key, "its attributes do not fit a transaction");

@@ -176,16 +176,17 @@ static bool is_compared_in_bulk(const struct pair *pair)
 }
 
 /* The script asks for the values of such pairs, from the first on. Each gives an entry or none. */
-static int compare_values(struct planner *p, const struct txn_script *script, struct pair *next)
+static int compare_values(struct planner *p, const struct txn_script *script, struct pair *next,
+                          const struct pair *end)
 {
     struct pair *pair = NULL;
     struct txn_result r;
     int error = script->lines ? deploy_run(p->d, script) : 0;
     while (error == 0 && script->lines && txn_next(&p->d->plan->reply, &r)) {
         if (r.kind == TXN_ENTRY || r.kind == TXN_ABSENT) {
-            while (!is_compared_in_bulk(next))
+            while (next < end && !is_compared_in_bulk(next))
                 next++;
-            pair = next++;
+            pair = next < end ? next++ : NULL;
         } else if (pair && r.kind == TXN_VALUE && r.revision == pair->found->entry.revision &&
                    r.bytes == pair->wanted->bytes) {
             struct content content = {.entry = pair->wanted, .fd = -1};
@@ -214,7 +215,7 @@ static int compare_contents(struct planner *p, struct pair *pairs, size_t count)
                     script.bytes > TXN_TEXT_BYTES / 2;
         if (error || !(full || i + 1 == count))
             continue;
-        error = compare_values(p, &script, pairs + first);
+        error = compare_values(p, &script, pairs + first, pairs + i + 1);
         txn_rewind(&script, &(struct txn_script){0});
         first = i + 1;
         asked = 0;
@@ -368,11 +369,12 @@ static int plan_names(struct planner *p, const char *key, const char *dir, bool 
     struct pair *pairs =
         make_pairs(p, dir, found_count ? found + 1 : NULL, found_count - !!found_count, &count);
     error = compare_contents(p, pairs, count);
-    for (size_t i = 0; error == 0 && i < 2 * count; i++) {
-        const struct pair *pair = &pairs[i % count];
-        if (pair->wanted ? i >= count : i < count && (deletes || is_staged(pair)))
-            error = plan_pair(p, pair, join(p->d, key, pair->name), deletes);
-    }
+    for (size_t i = 0; error == 0 && i < count; i++)
+        if (!pairs[i].wanted && (deletes || is_staged(&pairs[i])))
+            error = plan_pair(p, &pairs[i], join(p->d, key, pairs[i].name), deletes);
+    for (size_t i = 0; error == 0 && i < count; i++)
+        if (pairs[i].wanted)
+            error = plan_pair(p, &pairs[i], join(p->d, key, pairs[i].name), deletes);
     memory_free(pairs);
     return error;
 }

@@ -223,7 +223,8 @@ static void set_steps(struct command *c)
             step.argument = any_path();
         steps_add(&steps, &step);
     }
-    c->data = memcpy(bytes, steps.data, steps.bytes);
+    assert_true(steps.bytes > 0);
+    c->data = steps.data ? memcpy(bytes, steps.data, steps.bytes) : NULL;
     c->data_bytes = (uint32_t)steps.bytes;
     c->offset = 0;
     array_free(&steps);
