@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "base/escape.h"
 #include "ctl/moment.h"
+#include "ctl/mounts.h"
 
 enum { PAGE_LINES = 10000, NAME_BYTES = 96, READ_BYTES = 128 * 1024 };
 
@@ -33,32 +34,78 @@ static bool append(char path[CTL_PATH_BYTES], const char *more)
     return true;
 }
 
-const char *ctl_absolute(const char *path)
+/* Also one that was removed, as by the rm -r that is to be undone. */
+static bool get_working_directory(char dir[CTL_PATH_BYTES])
 {
-    static char absolute[CTL_PATH_BYTES];
-    char dir[CTL_PATH_BYTES] = "";
-    absolute[0] = '\0';
-    bool known = *path == '/' || getcwd(dir, sizeof(dir));
-    return known && append(absolute, dir) && append(absolute, path) ? absolute : NULL;
+    static const char mark[] = " (deleted)";
+    const ssize_t mark_bytes = sizeof(mark) - 1;
+    if (getcwd(dir, CTL_PATH_BYTES))
+        return true;
+    ssize_t bytes = readlink("/proc/self/cwd", dir, CTL_PATH_BYTES - 1) - mark_bytes;
+    if (bytes <= 0 || memcmp(dir + bytes, mark, mark_bytes) != 0)
+        return false;
+    dir[bytes] = '\0';
+    return true;
 }
 
-/* A relative path starts at the working directory if that leads into the mount, else at its root.
+const char *ctl_absolute(const char *path)
+{
+    static char absolute[CTL_PATH_BYTES], resolved[PATH_MAX];
+    char dir[CTL_PATH_BYTES] = "";
+    absolute[0] = '\0';
+    bool known = *path == '/' || get_working_directory(dir);
+    if (!known || !append(absolute, dir) || !append(absolute, path))
+        return NULL;
+    return mounts_resolve(absolute, resolved) ? resolved : absolute;
+}
+
+static bool goes_up(const char *path)
+{
+    for (; (path = strchr(path, '/')); path++)
+        if (ctl_is_beneath(path + 1, ".."))
+            return true;
+    return false;
+}
+
+static int set_path(struct history_path *h, const char *dir, const char *rest)
+{
+    if (append(h->path, dir) && append(h->path, rest))
+        return CTL_DONE;
+    return ctl_fail(CTL_USAGE, "%s: %s", h->command, strerror(ENAMETOOLONG));
+}
+
+/*
+ * It starts at the working directory if that leads into a mount, which may be another member's than
+ * that of -m. Otherwise it is a key; but "." never stands for the whole tree.
  */
-static int resolve(struct history_path *h, const char *argument)
+static int resolve_relative(struct history_path *h, const char *argument)
 {
     const char *absolute = ctl_absolute(argument);
-    char given[CTL_PATH_BYTES], *rooted = given;
-    const char *key = absolute ? ctl_key_at(h->ctl, absolute) : NULL;
-    if (!argument[0])
-        return ctl_fail(CTL_USAGE, "%s: the path is empty; the root of the tree is /", h->command);
-    if (!key && argument[0] != '/' && (ctl_is_beneath(argument, "..") || strstr(argument, "/../")))
+    if (!absolute)
+        return ctl_fail(CTL_USAGE, "%s: the working directory is unknown, or the path too long",
+                        h->command);
+    const struct mount_entry *mount = mounts_containing(absolute);
+    if (mount)
+        return set_path(h, mount->root, absolute + strlen(mount->dir));
+    if (ctl_starts_with_dot(argument) || goes_up(argument))
         return ctl_fail(CTL_USAGE, "%s: %s is not in the raftfs at %s", h->command,
                         history_shown(argument), h->ctl->mount);
-    bool fits = (size_t)snprintf(given, sizeof(given), "%s", argument) < sizeof(given);
-    int status = key ? CTL_DONE : ctl_to_key(h->ctl, &rooted);
-    if (status == CTL_DONE && !(fits && append(h->path, key ? key : rooted)))
-        status = ctl_fail(CTL_USAGE, "%s: %s", h->command, strerror(ENAMETOOLONG));
-    return status;
+    return set_path(h, "", argument);
+}
+
+static int resolve(struct history_path *h, const char *argument)
+{
+    char given[CTL_PATH_BYTES], *rooted = given;
+    if (!argument[0])
+        return ctl_fail(CTL_USAGE, "%s: the path is empty; the root of the tree is /", h->command);
+    if (argument[0] != '/')
+        return resolve_relative(h, argument);
+    const char *absolute = ctl_absolute(argument);
+    const char *key = absolute ? ctl_key_at(h->ctl, absolute) : NULL;
+    if (key || (size_t)snprintf(given, sizeof(given), "%s", argument) >= sizeof(given))
+        return set_path(h, "", key ? key : argument);
+    int status = ctl_to_key(h->ctl, &rooted);
+    return status == CTL_DONE ? set_path(h, "", rooted) : status;
 }
 
 const char *history_shown(const char *path)

@@ -96,6 +96,22 @@ def test_paths_may_be_relative_to_the_working_directory(pair):
         assert (r.stdout, r.stderr) == (wanted, "")
 
 
+def test_a_relative_path_never_turns_into_the_root(pair, top):
+    a, b = pair
+    program = os.path.abspath(CTL)
+    shell(a, "mkdir -p cwd/sub; echo 1 >cwd/sub/f")
+    then = index(a)
+    os.symlink(a.path("cwd"), f"{top}/link")
+    wanted = ctl(b, "log", "cwd/sub/f").stdout
+    for cwd, path in [(a.path("cwd"), "sub/f"), (top, "link/sub/f"), (top, "./link/sub/f")]:
+        assert subprocess.check_output([program, "-m", b.mount, "log", path], cwd=cwd, text=True) == wanted
+    for command in ["forget", "."], ["undo", ".", "--to", "1", "--delete"], ["log", "x/.."]:
+        r = subprocess.run([program, "-m", a.mount, *command], cwd=top, capture_output=True, text=True)
+        assert r.returncode == 2 and "is not in the raftfs" in r.stderr, r
+    shell(a, f"echo 2 >outside-cwd; cd cwd/sub; rm -r ../sub; '{program}' undo . --to {then} --delete")
+    assert (b.read("cwd/sub/f"), b.read("outside-cwd")) == ("1\n", "2\n")
+
+
 def test_versions_can_be_read_with_cat_and_cp(pair, top):
     a, b = pair
     values = [os.urandom(size) for size in (10, 0, 5000, 1024 * 1024, 1024 * 1024 + 1, 3)]
