@@ -349,18 +349,9 @@ static bool parse_past(struct past *past, char *text)
     return is_recorded && past->count;
 }
 
-int past_read(const struct history_path *h, struct past *past)
+static int read_changes(const struct history_path *h, const char *name, struct past *past)
 {
-    char name[NAME_BYTES] = "changes.previous";
     struct array text = {0};
-    struct moment moment;
-    const char *to = h->ctl->to, *wrong = to ? moment_parse(to, clock_real_ns(), &moment) : NULL;
-    *past = (struct past){0};
-    if (wrong)
-        return ctl_fail(CTL_USAGE, "--to %s: %s", to, wrong);
-    if (to)
-        snprintf(name, sizeof(name), "changes.%s%" PRIu64, moment.is_index ? "" : "ns",
-                 moment.number);
     int error = read_all(history_open_file(h, name, O_RDONLY), &text);
     past_own(past, text.data);
     if (error)
@@ -369,6 +360,28 @@ int past_read(const struct history_path *h, struct past *past)
         return ctl_fail(CTL_FAILED, "%s %s: no change of it is recorded", h->command,
                         history_shown(h->path));
     return CTL_DONE;
+}
+
+int past_read_at(const struct history_path *h, uint64_t index, struct past *past)
+{
+    char name[NAME_BYTES];
+    snprintf(name, sizeof(name), "changes.%" PRIu64, index);
+    *past = (struct past){0};
+    return read_changes(h, name, past);
+}
+
+int past_read(const struct history_path *h, struct past *past)
+{
+    char name[NAME_BYTES] = "changes.previous";
+    struct moment moment;
+    const char *to = h->ctl->to, *wrong = to ? moment_parse(to, clock_real_ns(), &moment) : NULL;
+    *past = (struct past){0};
+    if (wrong)
+        return ctl_fail(CTL_USAGE, "--to %s: %s", to, wrong);
+    if (to)
+        snprintf(name, sizeof(name), "changes.%s%" PRIu64, moment.is_index ? "" : "ns",
+                 moment.number);
+    return read_changes(h, name, past);
 }
 
 int past_read_content(const struct history_path *h, struct past *past, struct past_entry *entry)

@@ -79,6 +79,7 @@ struct past {
 
 /* As of --to, or before the path's last change. Without content. */
 int past_read(const struct history_path *h, struct past *past);
+int past_read_at(const struct history_path *h, uint64_t index, struct past *past);
 
 /* Fills in version.data or version.source, or makes the entry PAST_MISSING. */
 int past_read_content(const struct history_path *h, struct past *past, struct past_entry *entry);

@@ -24,6 +24,8 @@ struct undo {
     const struct ctl *ctl;
     struct history_path history;
     struct past past;
+    struct past above; /* of `root`, if that is not the path */
+    const char *root;  /* the path, or the highest directory above it that is gone */
     struct deploy deploy;
     struct array entries;
     const char *dir; /* the last directory among them; so are all above it */
@@ -51,28 +53,71 @@ static struct stat stat_of(const struct undo *u, const char *path)
 
 static void add_entry(struct undo *u, const char *path, struct deploy_entry entry)
 {
-    const char *below = path + strlen(u->history.path);
+    const char *below = path + strlen(u->root);
     entry.path = below + (*below == '/');
     array_append(&u->entries, &entry, sizeof(entry));
     if (entry.kind == DEPLOY_PRESENT && S_ISDIR(entry.mode))
         u->dir = path;
 }
 
+static const char *copy_prefix(struct undo *u, const char *path, size_t bytes)
+{
+    return memcpy(past_own(&u->past, memory_zalloc(bytes + 1)), path, bytes);
+}
+
 /* Directories that have not changed are wanted as they are. False: one of them is none. */
 static bool add_parents(struct undo *u, const char *path)
 {
-    for (const char *slash = path + strlen(u->history.path); (slash = strchr(slash, '/'));
-         slash++) {
+    for (const char *slash = path + strlen(u->root); (slash = strchr(slash, '/')); slash++) {
         size_t bytes = (size_t)(slash - path);
         if (u->dir && strncmp(u->dir, path, bytes) == 0 && strchr("/", u->dir[bytes]))
             continue;
-        char *dir = memcpy(past_own(&u->past, memory_zalloc(bytes + 1)), path, bytes);
+        const char *dir = copy_prefix(u, path, bytes);
         uint32_t mode = stat_of(u, dir).st_mode;
         if (!S_ISDIR(mode))
             return false;
         add_entry(u, dir, (struct deploy_entry){.mode = mode});
     }
     return true;
+}
+
+static void want_directory_above(struct undo *u, const char *dir)
+{
+    for (size_t i = 0; i < u->above.count; i++) {
+        const struct past_entry *entry = &u->above.entries[i];
+        if (entry->kind == PAST_PRESENT && S_ISDIR(entry->version.mode) &&
+            strcmp(entry->path, dir) == 0) {
+            add_entry(u, dir, entry->version);
+            return;
+        }
+    }
+    ctl_fail(CTL_DONE, "undo %s: its mode and owner of that time are not known; it gets mode 700",
+             history_shown(dir));
+    add_entry(u, dir, (struct deploy_entry){.mode = S_IFDIR | 0700});
+}
+
+/* Those that are gone come back as they were: their permissions may be all that guards the path. */
+static int want_directories_above(struct undo *u)
+{
+    const char *path = u->history.path;
+    for (const char *slash = path; *slash && (slash = strchr(slash + 1, '/'));) {
+        const char *dir = copy_prefix(u, path, (size_t)(slash - path));
+        if (u->root == path) {
+            uint32_t mode = stat_of(u, dir).st_mode;
+            if (S_ISDIR(mode))
+                continue;
+            if (mode)
+                break; /* the plan says what is in the way */
+            struct history_path h = u->history;
+            h.path[slash - path] = '\0';
+            int status = past_read_at(&h, u->past.index, &u->above);
+            if (status != CTL_DONE)
+                return status;
+            u->root = dir;
+        }
+        want_directory_above(u, dir);
+    }
+    return CTL_DONE;
 }
 
 static void note_missing(struct undo *u, const struct past_entry *entry, const char *why)
@@ -118,10 +163,12 @@ static int want(struct undo *u, struct past_entry *entry)
     } else if (!add_parents(u, entry->path)) {
         note_missing(u, entry, "its directory cannot be restored");
     } else {
+        if (entry == u->past.entries)
+            status = want_directories_above(u);
         warn_of_xattrs(entry);
         add_entry(u, entry->path, entry->version);
     }
-    return CTL_DONE;
+    return status;
 }
 
 static int want_all(struct undo *u)
@@ -168,8 +215,18 @@ static bool look_at_line(void *ctx, struct history_line *line)
     return !u->overtaken;
 }
 
+static bool is_created(const struct deploy *d, const char *key)
+{
+    for (size_t i = 0; i < d->change_count; i++)
+        if (d->changes[i].action == DEPLOY_CREATE && strcmp(d->changes[i].key, key) == 0)
+            return true;
+    return false;
+}
+
 static int check_log(struct undo *u)
 {
+    if (u->root != u->history.path && !is_created(&u->deploy, u->root + 1))
+        u->overtaken = u->root + 1; /* the path's log does not show that */
     int status = history_read_log(&u->history, RECENT_LINES, look_at_line, u);
     if (status == CTL_DONE && u->overtaken)
         return ctl_fail(CTL_CONDITION, "undo: /%s was changed meanwhile; nothing was changed",
@@ -244,7 +301,7 @@ static int report_outcome(const struct undo *u)
 static int restore(struct undo *u)
 {
     struct deploy *d = &u->deploy;
-    d->root = u->history.path;
+    d->root = u->root;
     d->entries = (const void *)u->entries.data;
     d->entry_count = u->entries.bytes / sizeof(*d->entries);
     d->replaces_directories = u->ctl->delete_extra;
@@ -270,7 +327,7 @@ int ctl_undo(const struct ctl *ctl)
 {
     static struct undo undo;
     struct undo *u = &undo;
-    *u = (struct undo){.ctl = ctl, .deploy.mount_fd = -1};
+    *u = (struct undo){.ctl = ctl, .root = u->history.path, .deploy.mount_fd = -1};
     int status = history_open(&u->history, ctl, "undo", ctl->args[0]);
     if (status == CTL_DONE)
         status = keys_open_mount(ctl, &u->deploy.mount_fd);
@@ -285,6 +342,7 @@ int ctl_undo(const struct ctl *ctl)
     deploy_free(&u->deploy);
     array_free(&u->entries);
     past_free(&u->past);
+    past_free(&u->above);
     history_close(&u->history);
     return keys_flush_output(status);
 }

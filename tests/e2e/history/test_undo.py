@@ -87,6 +87,24 @@ def test_files_created_later_stay_unless_delete_is_given(pair):
     assert describe(a.path("t")) == before
 
 
+def test_directories_above_come_back_with_their_permissions(pair):
+    a, b = pair
+    shell(a, "mkdir -p up/private/keys; cd up; echo 1 >private/keys/f; chmod 2750 private;"
+             "chown 7:8 private/keys")
+    os.setxattr(a.path("up/private"), "user.note", b"x")
+    then, before = index(a), describe(a.path("up"))
+    shell(a, "echo 2 >up/private/other; rm -r up/private")
+    assert ctl(b, "undo", "up/private/keys/f").stdout == (
+        "create /up/private/\ncreate /up/private/keys/\ncreate /up/private/keys/f\n")
+    assert describe(a.path("up")) == before
+    shell(a, "mv up away")
+    ctl(b, "undo", "up/private/keys", "--to", then)
+    assert describe(a.path("up")) == before
+    shell(a, "rm -r up")
+    ctl(b, "undo", "up/private/keys/never", "--to", then)
+    assert describe(a.path("up")) is None
+
+
 def test_no_symbolic_link_is_followed(pair, top):
     a, b = pair
     shell(a, f"mkdir s s/dir; echo 1 >s/dir/f; echo outside >{top}/f")
