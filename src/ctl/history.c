@@ -115,6 +115,35 @@ const char *history_shown(const char *path)
     return path[0] ? shown : "/";
 }
 
+/* Shortens the path to the first symbolic link that it leads through. False: there is none. */
+static bool cut_at_link(const struct ctl *ctl, char *path)
+{
+    char full[2 * CTL_PATH_BYTES];
+    struct stat st;
+    for (char *slash = path; *slash && (slash = strchr(slash + 1, '/'));) {
+        snprintf(full, sizeof(full), "%s%.*s", ctl->mount, (int)(slash - path), path);
+        if (lstat(full, &st) < 0)
+            break;
+        if (S_ISLNK(st.st_mode)) {
+            *slash = '\0';
+            return true;
+        }
+    }
+    return false;
+}
+
+int history_report_unrecorded(const struct history_path *h, int status)
+{
+    struct history_path link = *h;
+    ctl_fail(status, "%s %s: no change of it is recorded", h->command, history_shown(h->path));
+    if (cut_at_link(h->ctl, link.path))
+        ctl_fail(status, "%s: %s is a symbolic link, which is not followed; name its target",
+                 h->command, history_shown(link.path));
+    else if (strchr(h->path, '\\'))
+        ctl_fail(status, "%s: where the log shows \\ooo, type the character itself", h->command);
+    return status;
+}
+
 /* ---- Files ---- */
 
 static int fail_open(const struct history_path *h)
@@ -238,8 +267,9 @@ static struct history_line parse_line(char *text)
     return line;
 }
 
-int history_read_log(const struct history_path *h, uint64_t lines,
-                     bool (*each)(void *ctx, struct history_line *line), void *ctx)
+/* 0 or an errno. */
+static int read_log(const struct history_path *h, uint64_t lines,
+                    bool (*each)(void *ctx, struct history_line *line), void *ctx)
 {
     struct array text = {0};
     uint64_t index = INT64_MAX;
@@ -262,7 +292,27 @@ int history_read_log(const struct history_path *h, uint64_t lines,
         }
     }
     array_free(&text);
+    return error;
+}
+
+int history_read_log(const struct history_path *h, uint64_t lines,
+                     bool (*each)(void *ctx, struct history_line *line), void *ctx)
+{
+    int error = read_log(h, lines, each, ctx);
     return error ? fail_read(h, error) : CTL_DONE;
+}
+
+static bool find_change(void *ctx, struct history_line *line)
+{
+    bool *found = ctx;
+    *found = strcmp(line->kind, "gap") != 0;
+    return !*found;
+}
+
+bool history_is_unrecorded(const struct history_path *h)
+{
+    bool found = false;
+    return read_log(h, 1, find_change, &found) == 0 && !found;
 }
 
 /* ---- An earlier state ---- */
@@ -357,8 +407,7 @@ static int read_changes(const struct history_path *h, const char *name, struct p
     if (error)
         return fail_read(h, error);
     if (!parse_past(past, text.data))
-        return ctl_fail(CTL_FAILED, "%s %s: no change of it is recorded", h->command,
-                        history_shown(h->path));
+        return history_report_unrecorded(h, CTL_FAILED);
     return CTL_DONE;
 }
 

@@ -32,6 +32,9 @@ int history_open_file(const struct history_path *h, const char *name, int flags)
 /* A path for messages, escaped as in the log. Valid until the next call. */
 const char *history_shown(const char *path);
 
+/* Says that no change of the path is recorded, and the likely cause. */
+int history_report_unrecorded(const struct history_path *h, int status);
+
 /* ---- The log ---- */
 
 /* The fields of a line, as it has them: "-" where one is not known, and paths escaped. */
@@ -50,6 +53,9 @@ struct history_line {
 /* Calls `each` for the lines, newest first, until it returns false. It expects `lines` of them. */
 int history_read_log(const struct history_path *h, uint64_t lines,
                      bool (*each)(void *ctx, struct history_line *line), void *ctx);
+
+/* Whether its log can be read, and has no change. It prints nothing. */
+bool history_is_unrecorded(const struct history_path *h);
 
 /* Unescapes a field in place, and returns its length. A path loses its trailing slash. */
 size_t history_decode(char *field);

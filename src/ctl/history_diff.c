@@ -224,6 +224,13 @@ static int compare_all(const struct history_path *h, struct past *past, int moun
     return past->gap_first ? past_report_gap(h, past, CTL_FAILED, "; try another member") : lacking;
 }
 
+static bool is_directory(int mount_fd, const char *path)
+{
+    struct stat st;
+    return fstatat(mount_fd, path[0] ? path + 1 : ".", &st, AT_SYMLINK_NOFOLLOW) == 0 &&
+           S_ISDIR(st.st_mode);
+}
+
 int ctl_diff(const struct ctl *ctl)
 {
     struct history_path h;
@@ -234,6 +241,11 @@ int ctl_diff(const struct ctl *ctl)
         status = past_read(&h, &past);
     if (status == CTL_DONE)
         status = keys_open_mount(ctl, &mount_fd);
+    if (status == CTL_DONE && !ctl->to && is_directory(mount_fd, h.path))
+        ctl_fail(CTL_DONE,
+                 "diff %s: this is the last change of the directory itself; for its files, give "
+                 "--to WHEN",
+                 history_shown(h.path));
     bool prints_json = status == CTL_DONE && ctl->json;
     if (prints_json)
         json_begin_array(NULL);

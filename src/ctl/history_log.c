@@ -164,7 +164,7 @@ int ctl_log(const struct ctl *ctl)
             json_begin_array(NULL);
         json_end_array();
     } else if (status == CTL_DONE && listing.printed == 0) {
-        ctl_fail(CTL_DONE, "log %s: no change of it is recorded", history_shown(h.path));
+        history_report_unrecorded(&h, CTL_DONE);
     }
     history_close(&h);
     return keys_flush_output(status);
@@ -206,9 +206,12 @@ int ctl_forget(const struct ctl *ctl)
 {
     struct history_path h;
     int status = history_open(&h, ctl, "forget", ctl->args[0]);
+    bool is_unrecorded = status == CTL_DONE && history_is_unrecorded(&h);
     int fd = status == CTL_DONE ? history_open_file(&h, "forget", O_WRONLY) : -1;
     if (status == CTL_DONE && (fd < 0 || write(fd, "\n", 1) < 0))
         status = fail_forget(&h, errno);
+    if (status == CTL_DONE && is_unrecorded) /* probably mistyped; but others may have had it */
+        history_report_unrecorded(&h, CTL_DONE);
     if (status == CTL_DONE)
         warn_of_absent_members(ctl);
     if (status == CTL_DONE && ctl->json) {

@@ -30,8 +30,9 @@ struct undo {
     struct array entries;
     const char *dir; /* the last directory among them; so are all above it */
     size_t missing;
-    size_t left; /* paths that were created later, and stay */
-    size_t done; /* changes */
+    bool others_may_know; /* something that is missing here */
+    size_t left;          /* paths that were created later, and stay */
+    size_t done;          /* changes */
     const char *overtaken;
 };
 
@@ -151,6 +152,7 @@ static int want(struct undo *u, struct past_entry *entry)
         return status;
     if (entry->kind == PAST_MISSING) {
         note_missing(u, entry, entry->missing);
+        u->others_may_know |= entry->version.bytes <= KEPT_BYTES;
     } else if (entry->kind == PAST_ABSENT) {
         struct stat now = stat_of(u, entry->path);
         if (!may_remove(u, entry, &now))
@@ -196,8 +198,9 @@ static int want_all(struct undo *u)
     if (u->missing > NAMED_MISSING)
         ctl_fail(CTL_DONE, "undo: and %zu more", u->missing - NAMED_MISSING);
     if (u->missing && !u->ctl->skip_missing)
-        return ctl_fail(CTL_FAILED, "undo: nothing was changed. Try another member%s",
-                        is_dir ? ", or --skip-missing to restore the rest" : "");
+        return ctl_fail(CTL_FAILED, "undo: nothing was changed%s%s",
+                        u->others_may_know ? ". Try another member" : "",
+                        is_dir ? "; --skip-missing restores the rest" : "");
     return CTL_DONE;
 }
 
@@ -311,7 +314,7 @@ static int restore(struct undo *u)
     int status = error ? report_error(u, error) : check_log(u);
     if (status != CTL_DONE)
         return status;
-    if (d->change_count && !d->atomic)
+    if (d->change_count > 1 && !d->atomic)
         ctl_fail(CTL_DONE, "undo: %zu changes do not fit one transaction; they are made in batches",
                  d->change_count);
     if (u->ctl->dry_run)

@@ -112,6 +112,20 @@ def test_a_relative_path_never_turns_into_the_root(pair, top):
     assert (b.read("cwd/sub/f"), b.read("outside-cwd")) == ("1\n", "2\n")
 
 
+def test_an_answer_that_could_mislead_says_so(pair):
+    a, b = pair
+    shell(a, "mkdir real; ln -s real alias; echo 1 >'alias/a b'; head -c 1100000 /dev/zero >real/large;"
+             "head -c 1048576 /dev/zero >real/fits; rm real/large real/fits")
+    for command, status in ("log", 0), ("diff", 1), ("undo", 1), ("forget", 0):
+        assert "/alias is a symbolic link" in ctl(b, command, "alias/a b", status=status).stderr
+    assert "the character itself" in ctl(b, "log", "real/a\\040b").stderr
+    assert "no change of it is recorded" in ctl(b, "forget", "real/mistyped").stderr
+    assert ctl(b, "forget", "real/a b").stderr == ""
+    assert "give --to" in ctl(b, "diff", "real").stderr
+    assert "another member" not in ctl(b, "undo", "real/large", status=1).stderr
+    assert ctl(b, "undo", "real/fits").stderr == ""
+
+
 def test_versions_can_be_read_with_cat_and_cp(pair, top):
     a, b = pair
     values = [os.urandom(size) for size in (10, 0, 5000, 1024 * 1024, 1024 * 1024 + 1, 3)]
