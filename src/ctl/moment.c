@@ -6,11 +6,15 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <time.h>
 
 #include "base/duration.h"
 
-enum { TEXT_BYTES = 128, DAY_S = 24 * 3600 };
+enum { TEXT_BYTES = 128, DAY_S = 24 * 3600, YEAR_DIGITS = 4 };
+
+/* What is left out is the latest that is not in the future. */
+enum date_given { NO_DATE, NO_YEAR, WHOLE_DATE };
 
 static const uint64_t second_ns = 1000000000;
 
@@ -53,11 +57,68 @@ static const char *take_fraction(const char *at, uint64_t *ns)
 
 static const char *take_clock(const char *at, struct tm *tm, uint64_t *ns)
 {
-    at = strptime(at, "%H:%M", tm);
-    if (!at || *at != ':')
-        return at;
-    at = strptime(at, ":%S", tm);
-    return at ? take_fraction(at, ns) : NULL;
+    at = strptime(at, "%H", tm);
+    bool has_minutes = at && *at == ':';
+    if (has_minutes)
+        at = strptime(at, ":%M", tm);
+    if (at && *at == ':') {
+        at = strptime(at, ":%S", tm);
+        at = at ? take_fraction(at, ns) : NULL;
+    }
+    if (!at)
+        return NULL;
+    const char *half = at + strspn(at, " ");
+    if (strncmp(half, "am", 2) != 0 && strncmp(half, "pm", 2) != 0)
+        return has_minutes ? at : NULL;
+    if (tm->tm_hour < 1 || tm->tm_hour > 12)
+        return NULL;
+    tm->tm_hour = tm->tm_hour % 12 + (*half == 'p' ? 12 : 0);
+    return half + 2;
+}
+
+static void go_back_a_day(struct tm *tm)
+{
+    struct tm day = {.tm_year = tm->tm_year, .tm_mon = tm->tm_mon, .tm_mday = tm->tm_mday};
+    time_t seconds = timegm(&day) - DAY_S;
+    gmtime_r(&seconds, &day);
+    tm->tm_year = day.tm_year;
+    tm->tm_mon = day.tm_mon;
+    tm->tm_mday = day.tm_mday;
+}
+
+/* `tm` is today at first. Dates such as 3/4/2026 are read differently by country, so are none. */
+static enum date_given take_date(const char **at, struct tm *tm)
+{
+    static const char *const formats[] = {"%Y-%m-%d",  "%Y/%m/%d", "%d %b %Y", "%b %d %Y",
+                                          "%b %d, %Y", "%d %b",    "%b %d",    "today",
+                                          "yesterday", NULL};
+    struct tm weekday = {0};
+    const char *start = strptime(*at, "%a", &weekday);
+    start = start ? start + strspn(start, ", ") : *at;
+    for (const char *const *format = formats; *format; format++) {
+        struct tm date = *tm;
+        const char *end = strptime(start, *format, &date);
+        if (!end || date.tm_year < 70)
+            continue;
+        if (strcmp(*format, "yesterday") == 0)
+            go_back_a_day(&date);
+        *tm = date;
+        *at = end;
+        return strstr(*format, "%b") && !strstr(*format, "%Y") ? NO_YEAR : WHOLE_DATE;
+    }
+    return NO_DATE;
+}
+
+/* date(1) prints the year after the zone, and git before it. It is removed from `rest`. */
+static bool take_late_year(char *rest, struct tm *tm)
+{
+    for (char *at = rest; (at = strchr(at, ' ')); at++)
+        if (strspn(at + 1, "0123456789") == YEAR_DIGITS) {
+            const char *end = strptime(at, " %Y", tm);
+            memmove(at, end, strlen(end) + 1);
+            return true;
+        }
+    return false;
 }
 
 /* -1: it is no zone, or there is no such day. */
@@ -73,33 +134,40 @@ static time_t to_seconds(struct tm tm, const char *zone)
         return mktime(&tm);
     if (strcmp(zone, "z") == 0 || strcmp(zone, "utc") == 0 || strcmp(zone, "gmt") == 0)
         return timegm(&tm);
+    for (tm.tm_isdst = 0; tm.tm_isdst < 2; tm.tm_isdst++)
+        if (isalpha((unsigned char)*zone) && strcasecmp(zone, tzname[tm.tm_isdst]) == 0)
+            return mktime(&tm);
     const char *end = strptime(zone, "%z", &offset);
     return end && !*end ? timegm(&tm) - offset.tm_gmtoff : -1;
 }
 
 static bool parse_time(const char *text, uint64_t now_ns, uint64_t *time_ns)
 {
-    struct tm tm = {0};
+    struct tm tm;
+    char zone[TEXT_BYTES];
     time_t now = (time_t)(now_ns / second_ns);
     uint64_t ns = 0;
-    const char *at = strptime(text, "%Y-%m-%d", &tm);
-    bool has_date = at;
-    if (!has_date) {
-        localtime_r(&now, &tm);
-        tm.tm_sec = 0;
-        at = take_clock(text, &tm, &ns);
-    } else if (*at == 't' || (*at == ' ' && isdigit((unsigned char)at[strspn(at, " ")]))) {
+    tzset();
+    localtime_r(&now, &tm);
+    tm.tm_hour = tm.tm_min = tm.tm_sec = 0;
+    const char *at = text;
+    enum date_given date = take_date(&at, &tm);
+    if (date == NO_DATE)
+        at = take_clock(at, &tm, &ns);
+    else if (*at == 't' || (*at == ' ' && isdigit((unsigned char)at[strspn(at, " ")])))
         at = take_clock(at + 1, &tm, &ns);
-    }
-    time_t seconds = at ? to_seconds(tm, at) : -1;
-    if (!has_date && seconds > now) {
-        now -= DAY_S;
-        struct tm yesterday;
-        localtime_r(&now, &yesterday);
-        tm.tm_year = yesterday.tm_year;
-        tm.tm_mon = yesterday.tm_mon;
-        tm.tm_mday = yesterday.tm_mday;
-        seconds = to_seconds(tm, at);
+    if (!at)
+        return false;
+    snprintf(zone, sizeof(zone), "%s", at);
+    if (date == NO_YEAR && take_late_year(zone, &tm))
+        date = WHOLE_DATE;
+    time_t seconds = to_seconds(tm, zone);
+    if (date != WHOLE_DATE && seconds > now) {
+        if (date == NO_YEAR)
+            tm.tm_year--;
+        else
+            go_back_a_day(&tm);
+        seconds = to_seconds(tm, zone);
     }
     *time_ns =
         seconds < INT64_MAX / (int64_t)second_ns ? (uint64_t)seconds * second_ns + ns : INT64_MAX;
@@ -133,6 +201,8 @@ const char *moment_parse(const char *given, uint64_t now_ns, struct moment *mome
     char text[TEXT_BYTES];
     if (!normalize(given, text))
         return invalid;
+    if (strcmp(text, "yesterday") == 0)
+        return "that is a whole day; give a time, as in 'yesterday 18:00', or 1d for 24 hours ago";
     *moment = (struct moment){.is_index = is_digits(text)};
     if (moment->is_index) {
         errno = 0;

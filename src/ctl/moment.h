@@ -6,6 +6,7 @@
  *     10m, 1h30m, 2 days ago            a duration before now
  *     2026-03-14 09:30[:15[.5]] [ZONE]  a time; also with T, or a date alone. ZONE: Z, UTC, +01:00
  *     09:30[:15]                        the last time that the local clock showed that
+ *     yesterday 6pm, Mar 14 09:30       also today, and what date(1), ls, git and journalctl print
  *     @1773480615                       seconds since 1970
  */
 #ifndef RAFTFS_CTL_MOMENT_H

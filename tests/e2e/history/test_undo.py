@@ -148,6 +148,26 @@ def test_when_may_be_a_time_or_a_duration(pair):
     assert "nothing to do" in ctl(b, "undo", "when", "--to", "0s").stderr
 
 
+def test_times_as_people_and_programs_write_them(pair):
+    a, b = pair
+    a.write("typed", "first")
+    moment = datetime.datetime.fromisoformat(log(b, "typed")[0]["time"].replace("Z", "+00:00"))
+    eventually("the next second", lambda: time.time() > int(moment.timestamp()) + 1.01)
+    a.write("typed", "second")
+    hours = 13 - moment.hour  # a zone in which it is 1 pm, far from a change of the date
+    local = moment.astimezone(datetime.timezone(datetime.timedelta(hours=hours)))
+    env = {**os.environ, "TZ": f"ZONE{-hours}"}
+    for form in ("%a %b %e %T ZONE %Y", "%a %d %b %Y %I:%M:%S %p ZONE", "%a, %d %b %Y %T %z",
+                 "%a %b %d %T %Y %z", "%b %d %T", "%B %d, %Y %T", "%Y/%m/%d %T", "today %T", "1:%M:%Spm"):
+        r = ctl(b, "diff", "typed", "--to", local.strftime(form), env=env)
+        assert "-first" in r.stdout, form
+    for when in "Yesterday 6pm", "yesterday 23:59", "12am", "today", "3 PM", local.strftime("%b %d 15:00"):
+        if when != "Feb 29 15:00":  # the year before has none
+            assert ctl(b, "undo", "typed", "--to", when, "--dry-run", env=env).stdout == "delete /typed\n"
+    for when in "yesterday", "3/4/2026", "13pm", "today 3pm", "Feb 30", "09:30 MARS", "today 9":
+        ctl(b, "undo", "typed", "--to", when, status=2, env=env)
+
+
 def blocked_on_a_warning(node, *args):
     """The process, which waits to write its first line to standard error, and that pipe."""
     reader, writer = os.pipe()
