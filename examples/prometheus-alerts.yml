@@ -21,7 +21,8 @@ groups:
       - record: raftfs:node_expected
         expr: >
           (raftfs:node_seen and on (cluster, node)
-            label_replace(raftfs_member_up and on (cluster, node) raftfs:node_live, "node", "$1", "member", "(.*)"))
+            label_replace(group by (cluster, member) (raftfs_member_up and on (cluster, node) raftfs:node_live),
+              "node", "$1", "member", "(.*)"))
           or (raftfs:node_seen unless on (cluster) (raftfs:node_seen and on (instance, node) raftfs:node_live))
 
       - alert: RaftfsNoQuorum

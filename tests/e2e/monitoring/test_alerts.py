@@ -24,8 +24,10 @@ RULES = f"{SOURCE}/examples/prometheus-alerts.yml"
 
 
 class Recording:
-    def __init__(self, cluster):
+    def __init__(self, cluster, host=None):
+        """With `host`, one node_exporter there reads all nodes."""
         self.cluster = cluster
+        self.host = host
         with open(RULES) as f:
             self.used = set(re.findall(r"raftfs_\w+", f.read()))
         self.minutes = 0
@@ -40,7 +42,7 @@ class Recording:
                 with contextlib.suppress(OSError), open(f"{directory}/.raft/metrics") as f:
                     for name, labels, value in re.findall(r"^(\w+)\{(.*)\} (\S+)$", f.read(), re.M):
                         if name in self.used:
-                            series = f'{name}{{instance="{node.name}:9100",{labels}}}'
+                            series = f'{name}{{instance="{self.host or node.name}:9100",{labels}}}'
                             self.series.setdefault(series, {})[self.minutes] = value
             self.minutes += 1
 
@@ -116,7 +118,7 @@ def test_the_files_of_a_dead_node_hide_nothing(cluster, end):
         with open(f"{breaker.data}/.raft/metrics") as f:
             return re.search(r"^raftfs_quorum\{.*\} 1$", f.read(), re.M)
     one.wait("the tie-breaker's quorum", has_quorum)
-    r = Recording(cluster)
+    r = Recording(cluster, host="shared")
     r.scrape(2)
     r.expect("NoQuorum|NodeGone")
     getattr(breaker, end)()
