@@ -9,10 +9,11 @@
 
 #include "base/clock.h"
 #include "base/list.h"
+#include "http/consul/view.h"
 #include "http/mount.h"
 #include "http/server.h"
 
-enum { RETRY_US = 200 * 1000 };
+enum { RETRY_US = 200 * 1000, SILENCE_MS = 2000 };
 
 /* Its last member frees it. */
 struct round {
@@ -80,6 +81,18 @@ void blocking_note_outage(void)
 
 /* ---- The thread `feed` ---- */
 
+/* A node that is cut from its leader, or cannot apply, is as silent as an idle cluster. */
+static void check_silence(void)
+{
+    struct view *view = view_new(false);
+    view_add(view, &(struct scope){.kind = SCOPE_KEY}, VIEW_NAMES);
+    struct reply refusal = view_run(&view);
+    if (refusal.status)
+        end_rounds(needs_quorum);
+    reply_free(&refusal);
+    view_free(view);
+}
+
 /* 0 when no round is left, or -errno. */
 static int follow_events(void)
 {
@@ -94,7 +107,8 @@ static int follow_events(void)
     while ((status = feed_read(&events)) == 0 && end_rounds(is_outdated)) {
         struct pollfd fds[] = {{.fd = events.fd, .events = POLLIN},
                                {.fd = feed_stop, .events = POLLIN}};
-        poll(fds, 2, -1);
+        if (poll(fds, 2, SILENCE_MS) == 0)
+            check_silence();
         eventfd_read(feed_stop, &(eventfd_t){0});
     }
     events_close(&events);

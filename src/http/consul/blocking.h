@@ -10,7 +10,8 @@
  * A thousand watchers of one key thus cost the mount one read for each change.
  *
  * While there is a round, the thread `feed` keeps .raft/events open and ends the rounds that it
- * concerns. Nothing polls.
+ * concerns. While no event comes, it makes one linearizable read every two seconds, however many
+ * queries sleep. If that fails, silence proves nothing, and they read for themselves.
  *
  * Thread: a connection's, which sleeps on its round and its socket.
  */

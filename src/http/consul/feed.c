@@ -90,10 +90,11 @@ struct feed_marks feed_look(const struct scope *scope)
     return marks;
 }
 
-void feed_reset(void)
+void feed_reset(uint64_t newest)
 {
     pthread_mutex_lock(&lock);
-    memset(&table, 0, sizeof(table));
+    if (table.newest >= newest) /* else another query has, and the table holds the new log */
+        memset(&table, 0, sizeof(table));
     pthread_mutex_unlock(&lock);
 }
 

@@ -96,7 +96,7 @@ struct answer query_read(const struct query *query, bool woken)
     struct answer answer;
     if (!read_once(query, woken, &answer)) {
         reply_free(&answer.reply);
-        feed_reset();
+        feed_reset(answer.marks.newest);
         read_once(query, false, &answer);
     }
     return answer;

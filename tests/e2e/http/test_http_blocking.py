@@ -3,10 +3,11 @@
 import contextlib
 import os
 import resource
+import select
 import signal
 
 from clients import Fleet
-from cluster import run, until_done
+from cluster import run, until_done, write_until_done
 from transactions import commit
 from web import APP_TOKEN, TOKEN, Reply, Server, until
 
@@ -120,6 +121,28 @@ def test_changes_across_compacted_events_and_restarts(node, server, serve):
     server.wait_blocked(2)
     os.unlink(node.path("app/key"))
     deletion_is_seen(waiting)
+
+
+def test_a_node_that_is_cut_from_its_leader_ends_its_queries(cluster, serve):
+    """It still reaches a majority, but gets no events."""
+    cluster.add_namespaces(3)
+    cluster.start_all(["-o", "timeout=1"])
+    leader, _, behind = cluster.nodes
+    write_until_done(leader, "key", "old")
+    write_until_done(leader, ".leader", leader.name)
+    server = serve(behind.mount)
+    # After a recursive read the events are known, so their start does not wake the query.
+    index = until("a get", lambda: server.get("?recurse"), lambda r: r.status == 200).json[0]["ModifyIndex"]
+    query = send(server, "key", index)
+    until("a blocked query", lambda: server.threads()["blocked"] or select.select([query.sock], [], [], 0)[0])
+    with contextlib.ExitStack() as stack:
+        for source, target in (leader, behind), (behind, leader):
+            route = ["blackhole", target.address.partition(":")[0]]
+            run("ip", "-n", source.netns, "route", "add", *route)
+            stack.callback(run, "ip", "-n", source.netns, "route", "del", *route)
+        write_until_done(leader, "key", "new")
+        reply = receive(query)
+        assert reply.status == 503 or reply.values == {"key": b"new"}  # the third node may have been elected
 
 
 def test_limit_departed_clients_and_revoked_tokens(node, serve):
