@@ -153,6 +153,7 @@ static void record(struct period period, struct reply reply, const struct rates 
     if (period.state == STATE_LEADER)
         history.leader_us = period.since_us;
     pthread_mutex_unlock(&lock);
+    mount_set_leaderless(period.state == STATE_NO_QUORUM || period.state == STATE_NO_LEADER);
     if (period.state == STATE_UNAVAILABLE || period.state == STATE_NO_QUORUM)
         report_outage();
     if (was_available && period.state == STATE_UNAVAILABLE)

@@ -49,6 +49,7 @@ static const char mountinfo[] = "/proc/self/mountinfo";
 static const char *mount_path;
 static int mount_changes;                                /* that file, only to be polled */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* lanes, calls and workers */
+static _Atomic bool leaderless;
 static struct list idle; /* the latest is used first, so that the others time out */
 static struct lane lanes[MOUNT_LANES] = {
     [MOUNT_STATUS] = {LIMIT_STATUS_MS, LIMIT_READS, .has_slot = PTHREAD_COND_INITIALIZER},
@@ -227,8 +228,16 @@ int mount_read_metrics(int root, struct array *out)
 
 /* ---- On the caller's thread ---- */
 
+void mount_set_leaderless(bool is_so)
+{
+    leaderless = is_so;
+}
+
 static struct reply late(const struct lane *lane)
 {
+    if (leaderless && lane != &lanes[MOUNT_STATUS])
+        return reply_line(503, "No cluster leader within %u s: see /health",
+                          lane->deadline_ms / 1000);
     return reply_line(503, "the mount %s does not answer within %u s: check its daemon", mount_path,
                       lane->deadline_ms / 1000);
 }

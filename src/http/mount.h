@@ -42,6 +42,9 @@ struct reply mount_call(enum mount_lane lane, mount_fn *run, void *argument, siz
 struct reply mount_call_with(enum mount_lane lane, mount_fn *run, void **argument,
                              void (*release)(void *argument));
 
+/* Whether the daemon answers, but has no leader. That is then named as the cause of a late call. */
+void mount_set_leaderless(bool is_so);
+
 /* The root as a call gets it, or -errno; -ENOENT: no raftfs is there. It has no deadline. */
 int mount_open_root(void);
 

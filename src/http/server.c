@@ -161,7 +161,7 @@ static struct reply refuse(unsigned status)
 {
     if (status == MHD_HTTP_TOO_MANY_REQUESTS)
         return reply_line(status, "512 MiB of bodies and replies are in transit: try again");
-    return reply_line(status, "the body is larger than 1 MiB");
+    return reply_line(status, "the body is larger than 1 MiB; a value in it may have 512 KiB");
 }
 
 /* False: that much more is beyond the limit of all requests together. */
@@ -228,6 +228,7 @@ static enum MHD_Result on_request(void *unused, struct MHD_Connection *connectio
     if (!client) {
         *context = client =
             MHD_get_connection_info(connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT)->socket_context;
+        renew_deadline(client); /* the time that it was idle is not taken from its body's */
         const char *length = request_header(&request, "Content-Length");
         if (length && strtoull(length, NULL, 10) > LIMIT_BODY_BYTES)
             return send_reply(connection, refuse(413));

@@ -5,6 +5,7 @@
 #include <stdint.h>
 #include <stdio.h>
 #include <string.h>
+#include <strings.h>
 
 #include "base/escape.h"
 #include "base/memory.h"
@@ -62,7 +63,7 @@ static const char *parse_line(struct tokens *tokens, char *line)
         return NULL;
     char *access = strtok_r(NULL, blanks, &save), *prefix = strtok_r(NULL, blanks, &save);
     size_t bytes = strlen(secret);
-    if (!access || (strcmp(access, "ro") != 0 && strcmp(access, "rw") != 0))
+    if (!access || (strcasecmp(access, "ro") != 0 && strcasecmp(access, "rw") != 0))
         return "expected TOKEN ro|rw [PREFIX]";
     const char *why = prefix ? parse_prefix(prefix, key) : NULL;
     if (why)
@@ -81,7 +82,7 @@ static const char *parse_line(struct tokens *tokens, char *line)
     struct token *token = &tokens->all[tokens->count++];
     memcpy(token->secret, secret, bytes);
     token->bytes = bytes;
-    token->writes = strcmp(access, "rw") == 0;
+    token->writes = strcasecmp(access, "rw") == 0;
     token->prefix = memory_strdup(key);
     return NULL;
 }

@@ -171,6 +171,8 @@ static struct reply explain(const struct view *view)
         return reply_line(500, "the change was applied, but its results are lost: %s", why);
     switch (-view->error) {
     case EACCES:
+        return reply_line(403, "%s; give the user that runs raftfs-http an ACL: see raftfs-http(8)",
+                          why);
     case EPERM:
         return reply_line(403, "Permission denied to the user that runs raftfs-http: %s", why);
     case ELOOP:
@@ -180,7 +182,8 @@ static struct reply explain(const struct view *view)
             413,
             view->changes
                 ? "too large for one transaction, which takes 1 MiB of values, returns 1 MiB, and "
-                  "deletes or lists 10,000 names; nothing was changed"
+                  "deletes or lists 10,000 names; nothing was changed. Do it in parts, or use "
+                  "rm -r in a mount"
                 : "these keys and values exceed 32 MiB: read a longer prefix");
     case ENOSPC:
     case EDQUOT:
@@ -237,7 +240,7 @@ struct reply view_run(struct view **view)
     *view = argument;
     if (argument || !changes)
         return reply;
+    struct reply late = reply_line(503, "%.*s; %s", (int)reply.bytes - 1, reply.body, unknown);
     reply_free(&reply);
-    return reply_line(503, "the mount does not answer within %d s: %s", LIMIT_KEYS_MS / 1000,
-                      unknown);
+    return late;
 }

@@ -3,7 +3,6 @@
 import contextlib
 import os
 import resource
-import select
 import signal
 
 from clients import Fleet
@@ -126,7 +125,7 @@ def test_changes_across_compacted_events_and_restarts(node, server, serve):
 def test_a_node_that_is_cut_from_its_leader_ends_its_queries(cluster, serve):
     """It still reaches a majority, but gets no events."""
     cluster.add_namespaces(3)
-    cluster.start_all(["-o", "timeout=1"])
+    cluster.start_all(["-o", "timeout=30"])  # longer than raftfs-http waits
     leader, _, behind = cluster.nodes
     write_until_done(leader, "key", "old")
     write_until_done(leader, ".leader", leader.name)
@@ -134,7 +133,7 @@ def test_a_node_that_is_cut_from_its_leader_ends_its_queries(cluster, serve):
     # After a recursive read the events are known, so their start does not wake the query.
     index = until("a get", lambda: server.get("?recurse"), lambda r: r.status == 200).json[0]["ModifyIndex"]
     query = send(server, "key", index)
-    until("a blocked query", lambda: server.threads()["blocked"] or select.select([query.sock], [], [], 0)[0])
+    server.wait_blocked(1)
     with contextlib.ExitStack() as stack:
         for source, target in (leader, behind), (behind, leader):
             route = ["blackhole", target.address.partition(":")[0]]
@@ -142,7 +141,10 @@ def test_a_node_that_is_cut_from_its_leader_ends_its_queries(cluster, serve):
             stack.callback(run, "ip", "-n", source.netns, "route", "del", *route)
         write_until_done(leader, "key", "new")
         reply = receive(query)
-        assert reply.status == 503 or reply.values == {"key": b"new"}  # the third node may have been elected
+    if reply.status == 503:
+        assert "No cluster leader" in reply.text or "does not answer" in server.log()
+    else:  # the third node was elected
+        assert reply.values == {"key": b"new"}
 
 
 def test_limit_departed_clients_and_revoked_tokens(node, serve):

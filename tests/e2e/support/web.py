@@ -16,7 +16,7 @@ HTTP = os.path.abspath(f"{os.path.dirname(RAFTFS)}/http/raftfs-http")
 TOKEN = "whole-tree-0123456789"
 APP_TOKEN = "only-app-0123456789"
 APP_WRITER = "writes-app-0123456789"
-TOKENS = f"# for the tests\n\n{TOKEN} rw\n{APP_TOKEN} ro app\n{APP_WRITER} rw app\n"
+TOKENS = f"# for the tests\n\n{TOKEN} rw\n{APP_TOKEN} Ro app\n{APP_WRITER} RW app\n"
 
 
 class Reply(collections.namedtuple("Reply", "status headers body")):
