@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "host/unit_conf.h"
 
+#include <assert.h>
 #include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -190,6 +191,7 @@ static bool is_on_command_line(const struct reading *r, const char *value)
 static void check_setting(struct reading *r, const struct env_entry *e, enum setting s)
 {
     char names[NAMES_BYTES];
+    assert(r->last[s]);
     if (r->has_mark && e->line == 1) {
         find(r, e,
              "systemd ignores %s after a byte order mark; save the file as UTF-8 without a BOM",

@@ -168,7 +168,7 @@ static struct reply refuse(unsigned status)
 static bool hold(struct exchange *exchange, size_t bytes)
 {
     exchange->held_bytes += bytes;
-    size_t all = held += bytes;
+    size_t all = atomic_fetch_add(&held, bytes) + bytes;
     return all <= LIMIT_HELD_BYTES || exchange->held_bytes <= LIMIT_SMALL_BYTES;
 }
 

@@ -126,7 +126,7 @@ def test_a_node_that_is_cut_from_its_leader_ends_its_queries(cluster, serve):
     """It still reaches a majority, but gets no events."""
     cluster.add_namespaces(3)
     cluster.start_all(["-o", "timeout=30"])  # longer than raftfs-http waits
-    leader, _, behind = cluster.nodes
+    leader, third, behind = cluster.nodes
     write_until_done(leader, "key", "old")
     write_until_done(leader, ".leader", leader.name)
     server = serve(behind.mount)
@@ -139,11 +139,11 @@ def test_a_node_that_is_cut_from_its_leader_ends_its_queries(cluster, serve):
             route = ["blackhole", target.address.partition(":")[0]]
             run("ip", "-n", source.netns, "route", "add", *route)
             stack.callback(run, "ip", "-n", source.netns, "route", "del", *route)
-        write_until_done(leader, "key", "new")
+        write_until_done(third, "key", "new")
         reply = receive(query)
     if reply.status == 503:
         assert "No cluster leader" in reply.text or "does not answer" in server.log()
-    else:  # the third node was elected
+    else:  # another node was elected
         assert reply.values == {"key": b"new"}
 
 
