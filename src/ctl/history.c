@@ -11,6 +11,7 @@
 
 #include "base/clock.h"
 #include "base/escape.h"
+#include "base/utf8.h"
 #include "ctl/moment.h"
 #include "ctl/mounts.h"
 
@@ -111,7 +112,18 @@ static int resolve(struct history_path *h, const char *argument)
 const char *history_shown(const char *path)
 {
     static char shown[ESCAPE_BYTES * CTL_PATH_BYTES + 1];
-    *escape_encode(shown, path, strnlen(path, CTL_PATH_BYTES)) = '\0';
+    char *out = shown;
+    for (size_t at = 0, bytes = strnlen(path, CTL_PATH_BYTES); at < bytes;) {
+        uint32_t code;
+        size_t length = utf8_decode(path + at, bytes - at, &code);
+        if (length && utf8_is_printable(code)) {
+            out = escape_encode(out, path + at, length);
+            at += length;
+        } else {
+            out += snprintf(out, ESCAPE_BYTES + 1, "\\%03o", (unsigned char)path[at++]);
+        }
+    }
+    *out = '\0';
     return path[0] ? shown : "/";
 }
 

@@ -67,7 +67,14 @@ static void print_time(const char *utc)
     printf("%s%.4s", text, fraction ? fraction : "");
 }
 
-static void print_remark(const struct history_line *line)
+/* The log's own escaping leaves control characters beyond ASCII as they are. */
+static const char *shown(char *field)
+{
+    history_decode(field);
+    return history_shown(field);
+}
+
+static void print_remark(struct history_line *line)
 {
     uint64_t first = line->index - line->count + 1;
     if (is_gap(line) && first == 1)
@@ -79,18 +86,20 @@ static void print_remark(const struct history_line *line)
                strcmp(line->kind, "moved_from") == 0 ? "to"
                : strcmp(line->kind, "moved_to") == 0 ? "from"
                                                      : "with",
-               line->other);
+               shown(line->other));
     else if (line->count > 1)
         printf(" (%" PRIu64 " changes)", line->count);
 }
 
-static void print_text(const struct history_line *line)
+static void print_text(struct history_line *line)
 {
     const char *user = user_of(line);
     printf("%-8" PRIu64 " ", line->index);
     print_time(line->time);
-    printf(" %-8s %-8s %-10s %7s %s", line->node, user ? history_shown(user) : line->user,
-           line->kind, line->size, is_gap(line) ? "" : line->path);
+    printf(" %-8s %-8s %-10s %7s ", line->node, user ? history_shown(user) : line->user, line->kind,
+           line->size);
+    if (!is_gap(line))
+        fputs(shown(line->path), stdout);
     print_remark(line);
     putchar('\n');
 }

@@ -5,28 +5,18 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/utf8.h"
+
 static unsigned depth;
 static bool needs_comma;
 
 /* ---- Strings ---- */
 
-/* The length of the UTF-8 sequence at the start; 0 if it is invalid. */
+/* 0 if it is invalid. */
 static size_t sequence_bytes(const uint8_t *at, size_t left)
 {
-    static const uint32_t lowest[] = {0, 0, 0x80, 0x800, 0x10000};
-    if (*at < 0x80)
-        return 1;
-    size_t bytes = *at < 0xc0 || *at >= 0xf8 ? 0 : *at < 0xe0 ? 2 : *at < 0xf0 ? 3 : 4;
-    if (bytes == 0 || bytes > left)
-        return 0;
-    uint32_t code = *at & (0x7fu >> bytes);
-    for (size_t i = 1; i < bytes; i++) {
-        if ((at[i] & 0xc0) != 0x80)
-            return 0;
-        code = code << 6 | (at[i] & 0x3f);
-    }
-    bool surrogate = code >= 0xd800 && code < 0xe000;
-    return code >= lowest[bytes] && code <= 0x10ffff && !surrogate ? bytes : 0;
+    uint32_t code;
+    return utf8_decode(at, left, &code);
 }
 
 static bool is_utf8(const uint8_t *data, size_t bytes)

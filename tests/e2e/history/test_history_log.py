@@ -84,6 +84,12 @@ def test_names_are_escaped_and_stay_exact(pair):
     assert ctl(b, "log", name).stdout.endswith(" /@log\\040\\033[2J\\012\\134x\n")
     assert log(b, name)[0]["path"] == f"/{name}"
     assert b.read(f".raft/history/@{name}/@{index(a)}") == "1"
+    name = "caf\xe9\x9b2J\u202e\udcff"  # CSI, right-to-left override, and an invalid byte
+    escaped = "/caf\xe9\\302\\2332J\\342\\200\\256\\377"
+    a.write(name, "1")
+    os.rename(a.path(name), a.path(f"{name}2"))
+    assert f" {escaped} (to {escaped}2)\n" in ctl(b, "log", name).stdout
+    assert ctl(b, "undo", name).stdout == f"create {escaped}\n"
 
 
 def test_paths_may_be_relative_to_the_working_directory(pair):
