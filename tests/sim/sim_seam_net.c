@@ -121,8 +121,9 @@ bool raft_net_forward(struct raft_net *net, raft_id to, uint64_t seq, struct buf
                       uint32_t count)
 {
     struct sim_node *n = node_of(net);
-    const struct sim_packet head = {
-        .kind = SIM_FORWARD, .msg = {.from = n->id, .to = to}, .forward = {seq, count}};
+    const struct sim_packet head = {.kind = SIM_FORWARD,
+                                    .msg = {.from = n->id, .to = to},
+                                    .forward = {.seq = seq, .count = count}};
     uint64_t bytes = 0;
     for (uint32_t i = 0; i < count; i++)
         bytes += payloads[i]->bytes;
