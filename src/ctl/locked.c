@@ -15,6 +15,7 @@
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <sys/vfs.h>
 #include <time.h>
 #include <unistd.h>
@@ -130,8 +131,19 @@ static void *enforce(void *arg)
 
 /* ---- Locking ---- */
 
+/* Otherwise EROFS means that there is no quorum. */
+static bool is_read_only(const struct ctl *ctl)
+{
+    struct statvfs filesystem;
+    return statvfs(ctl->mount, &filesystem) == 0 && filesystem.f_flag & ST_RDONLY;
+}
+
 static int fail(const struct ctl *ctl, const char *path, int error)
 {
+    if (error == EROFS && is_read_only(ctl))
+        return ctl_fail(CTL_FAILED,
+                        "lock %s: the mount is read-only; create the file through a writable one",
+                        path);
     if (error == ENOTCONN || error == ECONNABORTED)
         return ctl_fail(CTL_NO_MOUNT,
                         "lock %s: the daemon of %s has exited; the command was not run", path,

@@ -129,3 +129,11 @@ def test_wait_does_not_end_before_the_node_has_joined(top):
     fails([CTL, "-m", top, "wait", "-t", "0"], 4, "catching up")
     status.write_text("id: two\nleader: one\nquorum: yes 2/3\nhealth: three cannot be reached\n")
     run(CTL, "-m", top, "wait", "-t", "0")
+
+
+def test_a_read_only_mount_is_not_taken_for_an_outage(cluster):
+    """A script retries after exit status 4."""
+    node = cluster.add()
+    node.start(options=["-o", "ro"])
+    node.wait_quorum(1)
+    fails([CTL, "-m", node.mount, "lock", "job", "--", "true"], 1, "the mount is read-only")
