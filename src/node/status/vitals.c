@@ -82,12 +82,17 @@ void node_health(struct node *n, const struct raft_driver_status *raft, char out
     struct replicas replicas = node_replicas(n, raft);
     struct member_details details[RAFT_MAX_MEMBERS];
     raft_driver_member_details(n->driver, raft, details);
+    /* A follower knows of the others' disks only from the leader's report. */
+    struct raft_driver_status *known = memory_alloc(sizeof(*known));
+    *known = *raft;
+    for (uint32_t i = 0; i < known->member_count; i++)
+        known->members[i].disk = details[i].disk;
     if (n->dir.state == DATADIR_JOINING)
         joining_why(&n->joining, why);
     health_describe(
         &(struct health_facts){
             .self = &n->dir.identity,
-            .raft = raft,
+            .raft = known,
             .details = details,
             .data_dir = n->dir.path,
             .claimed_at = n->claimed_at,
@@ -116,6 +121,7 @@ void node_health(struct node *n, const struct raft_driver_status *raft, char out
             .key_file = misconfig_get(MISCONFIG_KEY_FILE, key_file) ? key_file : NULL,
             .stuck = stuck},
         out);
+    memory_free(known);
 }
 
 /* ---- The quorum ---- */

@@ -23,21 +23,25 @@ void raft_driver_fill_lags(void *ctx, struct member_lags *lags)
         if (!m->up)
             continue;
         lags->members[lags->count] = m->member.id;
+        lags->disks[lags->count] = m->disk;
         lags->entries[lags->count++] = lag < UINT32_MAX ? (uint32_t)lag : UINT32_MAX;
     }
     memory_free(status);
 }
 
-static int64_t lag_by_report(const struct raft_driver *d, const struct raft_driver_status *status,
-                             raft_id member)
+static void add_leaders_report(const struct raft_driver *d, const struct raft_driver_status *status,
+                               raft_id member, struct member_details *out)
 {
     const struct details *leader = raft_net_details(d->net, status->leader);
     if (!status->quorum || !leader || leader->lags.term != status->term)
-        return -1;
-    for (uint32_t i = 0; i < leader->lags.count; i++)
-        if (leader->lags.members[i] == member)
-            return leader->lags.entries[i];
-    return -1;
+        return;
+    for (uint32_t i = 0; i < leader->lags.count; i++) {
+        if (leader->lags.members[i] != member)
+            continue;
+        out->lag = leader->lags.entries[i];
+        if (member != d->identity.id)
+            out->disk = leader->lags.disks[i];
+    }
 }
 
 static const char *version_of(const struct raft_driver *d, raft_id member)
@@ -59,9 +63,11 @@ void raft_driver_member_details(struct raft_driver *d, const struct raft_driver_
         out[i] = (struct member_details){
             .version = m->up ? version_of(d, m->member.id) : NULL,
             .keys = m->up && details && details->keys.count ? &details->keys : NULL,
-            .lag = status->role == RAFT_LEADER ? (int64_t)lag_on_leader(status, m)
-                                               : lag_by_report(d, status, m->member.id),
+            .lag = status->role == RAFT_LEADER ? (int64_t)lag_on_leader(status, m) : -1,
+            .disk = m->disk,
             .client_address = details ? details->client_address : "",
             .refusal = m->up ? NULL : raft_net_peer_refusal(d->net, m->member.id)};
+        if (status->role != RAFT_LEADER)
+            add_leaders_report(d, status, m->member.id, &out[i]);
     }
 }

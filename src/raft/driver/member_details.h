@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * member_details.h - a member's version, key IDs and lag, as any node can show them.
+ * member_details.h - a member's version, key IDs, lag and disk state, as any node can show them.
  *
- * The version is from the member's handshake, the key IDs are from its last report, and the lag is
+ * The version is from the member's handshake, the key IDs are from its last report, and the rest is
  * from the leader's (raft/net/details.h). What may no longer hold is unknown: a member that is down
  * may return with another version or other keys, and a former leader's figures are void.
  *
@@ -15,11 +15,12 @@
 
 /* The pointers are borrowed until the loop goes on. */
 struct member_details {
-    const char *version;        /* NULL: unknown */
-    const struct key_ids *keys; /* NULL: unknown */
-    int64_t lag;                /* in entries; -1: unknown */
-    const char *refusal;        /* why a member that is down refuses this node; or NULL */
-    const char *client_address; /* "": it has none, or that is unknown */
+    const char *version;         /* NULL: unknown */
+    const struct key_ids *keys;  /* NULL: unknown */
+    int64_t lag;                 /* in entries; -1: unknown */
+    struct raft_disk_state disk; /* no fault if it is unknown */
+    const char *refusal;         /* why a member that is down refuses this node; or NULL */
+    const char *client_address;  /* "": it has none, or that is unknown */
 };
 
 /* Fills in one for each member of `status`. */

@@ -7,6 +7,8 @@
 #include "base/bytes.h"
 #include "raft/net/net.h"
 
+enum { DISK_FULL = 1, DISK_STALLED = 2 };
+
 size_t details_put(uint8_t out[DETAILS_MAX_BYTES], const struct details *d)
 {
     struct bytes_writer w = bytes_writer(out, DETAILS_MAX_BYTES);
@@ -17,6 +19,8 @@ size_t details_put(uint8_t out[DETAILS_MAX_BYTES], const struct details *d)
     for (uint32_t i = 0; i < d->lags.count; i++) {
         bytes_put_u64(&w, d->lags.members[i]);
         bytes_put_u32(&w, d->lags.entries[i]);
+        struct raft_disk_state disk = d->lags.disks[i];
+        bytes_put_u8(&w, (uint8_t)(disk.full * DISK_FULL | disk.stalled * DISK_STALLED));
     }
     if (d->client_address[0])
         bytes_put_string(&w, d->client_address);
@@ -39,6 +43,9 @@ static bool decode(struct details *d, struct bytes_reader *r)
     for (uint32_t i = 0; i < d->lags.count; i++) {
         d->lags.members[i] = bytes_get_u64(r);
         d->lags.entries[i] = bytes_get_u32(r);
+        uint8_t disk = bytes_get_u8(r);
+        d->lags.disks[i] =
+            (struct raft_disk_state){.full = disk & DISK_FULL, .stalled = disk & DISK_STALLED};
     }
     return !r->bad;
 }

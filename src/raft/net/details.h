@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * details.h - what a node tells its peers only for their status displays: its key IDs and, if it
- * leads, each member's lag; and where clients reach it. No member's decision depends on them.
+ * leads, each member's lag and disk state; and where clients reach it. No member's decision depends
+ * on them.
  *
  * They follow the fields of a report (wire.h), where releases before 0.3.0 skip them:
  *
- *     u8 count   count * key ID   u64 term   u8 count   count * (u64 member, u32 lag)
+ *     u8 count   count * key ID   u64 term   u8 count   count * (u64 member, u32 lag, u8 disk)
  *     u16 length   -client-addr   (if it has one)
  *
  * Pure; any thread.
@@ -18,7 +19,7 @@
 
 enum {
     DETAILS_MAX_BYTES =
-        1 + KEYS_MAX * KEY_ID_BYTES + 8 + 1 + RAFT_MAX_MEMBERS * 12 + 1 + RAFT_ADDRESS_BYTES
+        1 + KEYS_MAX * KEY_ID_BYTES + 8 + 1 + RAFT_MAX_MEMBERS * 13 + 1 + RAFT_ADDRESS_BYTES
 };
 
 /* In the order of the key file; all zeroes is `none`. */
@@ -32,6 +33,7 @@ struct member_lags {
     uint32_t count;
     raft_id members[RAFT_MAX_MEMBERS];
     uint32_t entries[RAFT_MAX_MEMBERS];
+    struct raft_disk_state disks[RAFT_MAX_MEMBERS];
 };
 
 struct details {

@@ -50,7 +50,11 @@ def test_a_followers_disk_stalls(cluster):
             slow.hear("disk stalled")
             writers.wait_progress(20)
             assert slow.leader() == leader.name
+            for node in cluster.others(slow):  # also on the other follower
+                node.wait("the cause", lambda s: f"{slow.address}: disk stalled" in s["health"])
         slow.hear("is responding again")
+        for node in cluster.nodes:
+            node.wait("health", lambda s: s["health"] == "ok")
     assert cluster.leader() is leader
     assert leader.status()["term"] == term
 

@@ -392,10 +392,12 @@ static void details_come_back_or_are_unknown(void **state)
     memset(most.keys.list, 3, sizeof(most.keys.list));
     memset(most.lags.members, 4, sizeof(most.lags.members));
     memset(most.lags.entries, 5, sizeof(most.lags.entries));
+    most.lags.disks[0].full = most.lags.disks[1].stalled = true;
     snprintf(most.client_address, sizeof(most.client_address), "%0*d:1", RAFT_ADDRESS_BYTES - 3, 0);
     assert_int_equal(details_put(out, &most), DETAILS_MAX_BYTES);
     details_get(&back, out, sizeof(out)); /* with a later version's field */
     assert_true(details_equal(&back, &most));
+    assert_memory_equal(back.lags.disks, most.lags.disks, sizeof(most.lags.disks));
     assert_false(details_equal(&back, &unknown));
     for (size_t n = 0; n < DETAILS_MAX_BYTES - 1 - RAFT_ADDRESS_BYTES; n++) {
         details_get(&back, out, n);
