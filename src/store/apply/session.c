@@ -129,6 +129,7 @@ int session_open(struct txn *t, const struct command *c, struct store_result *re
         return 0;
     }
     if (old) {
+        t->node = 0; /* not the previous command's, which depends on the batch */
         end_session(t, old, false);
         result->unlocked = STORE_ANY_INO;
         lock_queue_advance(t, STORE_ANY_INO, result);
