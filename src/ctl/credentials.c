@@ -60,13 +60,26 @@ static bool new_key(char key[KEY_BYTES])
     return true;
 }
 
+/* `key` may be NULL. */
+static bool print_json(const char *name, const char *key)
+{
+    json_begin_object(NULL);
+    json_add_string("name", name);
+    if (key)
+        json_add_string("key", key);
+    json_end_object();
+    return fflush(stdout) == 0;
+}
+
 /* A shell makes files that everybody may read; a key file must not be one. */
-static bool print_key(const char *name, const char *key)
+static bool print_key(const struct ctl *ctl, const char *name, const char *key)
 {
     struct stat st;
     if (fstat(STDOUT_FILENO, &st) == 0 && S_ISREG(st.st_mode) && (st.st_mode & S_IRWXO) &&
         fchmod(STDOUT_FILENO, st.st_mode & 07777 & ~S_IRWXO) < 0)
         fprintf(stderr, "raftfsctl: chmod 600 the key file before it is used\n");
+    if (ctl->json)
+        return print_json(name, key);
     return dprintf(STDOUT_FILENO, "# raftfs client %s\n%s\n", name, key) > 0;
 }
 
@@ -82,7 +95,7 @@ static int add(const struct ctl *ctl, int fd, const char *what)
         return status;
     snprintf(line, sizeof(line), "add %s %" PRIu64 " %s %s", name, dir.ino, ctl->args[3], key);
     status = send_request(fd, line, what);
-    if (status == CTL_DONE && !print_key(name, key))
+    if (status == CTL_DONE && !print_key(ctl, name, key))
         return ctl_fail(CTL_FAILED, "%s: its key cannot be written: %s; remove it and add it again",
                         what, strerror(errno));
     return status;
@@ -117,6 +130,8 @@ int ctl_client(const struct ctl *ctl)
         return status;
     snprintf(line, sizeof(line), "remove %s", ctl->args[1]);
     status = ctl->args[2] ? add(ctl, fd, what) : send_request(fd, line, what);
+    if (status == CTL_DONE && ctl->json && !ctl->args[2])
+        print_json(ctl->args[1], NULL);
     close(fd);
     return status;
 }

@@ -5,7 +5,6 @@
  * The daemon knows directories by their inode numbers, so paths are resolved here: one name at a
  * time and without following links, so that nothing is created outside the mount.
  */
-#include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <ftw.h>
@@ -16,39 +15,21 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/size.h"
 #include "ctl/fleet.h"
 #include "ctl/json.h"
 
 #define VOLUMES   ".raft/volumes"
-#define MAX_QUOTA 0x1p60
+#define MAX_QUOTA (UINT64_C(1) << 60)
 
 static const char units[] = "KMGTP";
 
 /* ---- Arguments ---- */
 
-/* As coreutils: 64M and 64MiB are binary, 64MB is decimal. 0: it is no size. */
-static uint64_t parse_size(const char *text)
-{
-    char *end;
-    text += strspn(text, " ");
-    double size = strtod(text, &end);
-    if (end == text || strspn(text, "0123456789.") != (size_t)(end - text))
-        return 0;
-    end += strspn(end, " ");
-    const char *unit = *end ? strchr(units, toupper((unsigned char)*end)) : NULL;
-    const char *suffix = unit ? end + 1 : end;
-    bool decimal = strcasecmp(suffix, "B") == 0;
-    if (*suffix && !decimal && !(unit && strcasecmp(suffix, "iB") == 0))
-        return 0;
-    for (const char *u = units; unit && u <= unit; u++)
-        size *= decimal ? 1000 : 1024;
-    return size <= MAX_QUOTA ? (uint64_t)size : 0;
-}
-
 static uint64_t parse_count(const char *text)
 {
     bool digits = text[strspn(text, "0123456789")] == '\0';
-    return digits && strtod(text, NULL) <= MAX_QUOTA ? strtoull(text, NULL, 10) : 0;
+    return digits && strtod(text, NULL) <= (double)MAX_QUOTA ? strtoull(text, NULL, 10) : 0;
 }
 
 int ctl_check_volume(const struct ctl *ctl)
@@ -65,7 +46,7 @@ int ctl_check_volume(const struct ctl *ctl)
         return ctl_fail(CTL_USAGE, "--quota and --files apply only to volume create and set");
     if (sets && !ctl->quota && !ctl->files)
         return ctl_fail(CTL_USAGE, "volume set: give --quota SIZE or --files N");
-    if (ctl->quota && !parse_size(ctl->quota))
+    if (ctl->quota && !size_parse(ctl->quota, MAX_QUOTA))
         return ctl_fail(CTL_USAGE, "--quota %s: give a size from 1 to 1024P, such as 64M or 1.5G",
                         ctl->quota);
     if (ctl->files && !parse_count(ctl->files))
@@ -173,7 +154,7 @@ static int change(const struct ctl *ctl, int fd, const char *what)
         volume_dir_find(ctl, ctl->args[1], strcmp(ctl->args[0], "create") == 0, what, &dir);
     text_add(&request, "%s %" PRIu64, ctl->args[0], dir.ino);
     if (ctl->quota)
-        text_add(&request, " quota=%" PRIu64, parse_size(ctl->quota));
+        text_add(&request, " quota=%" PRIu64, size_parse(ctl->quota, MAX_QUOTA));
     if (ctl->files)
         text_add(&request, " max_files=%" PRIu64, parse_count(ctl->files));
     if (status == CTL_DONE)
@@ -182,6 +163,13 @@ static int change(const struct ctl *ctl, int fd, const char *what)
         explain(&dir, what, reason);
     if (status != CTL_DONE && status != CTL_NO_QUORUM)
         remove_created(&dir);
+    if (status == CTL_DONE && ctl->json) {
+        const char *key = dir.path + strlen(ctl->mount);
+        key += *key == '/';
+        json_begin_object(NULL);
+        json_add_bytes("path", key, strlen(key));
+        json_end_object();
+    }
     return status;
 }
 

@@ -17,6 +17,22 @@ def clients(node):
     return [(row["name"], row["volume"], row["access"]) for row in rows]
 
 
+def test_changes_answer_in_json(cluster):
+    cluster.start(1)
+    node, = cluster.nodes
+    node.wait_level()
+
+    def answer(*args):
+        return json.loads(ctl(node, "-o", "json", *args))
+
+    assert answer("volume", "create", "apps/my web") == {"path": "apps/my web"}
+    assert answer("volume", "set", node.path("apps/my web"), "--quota", "1M") == {"path": "apps/my web"}
+    added = answer("client", "add", "web1", "apps/my web", "ro")
+    assert added["name"] == "web1" and re.fullmatch("[0-9a-f]{64}", added["key"])
+    assert answer("client", "remove", "web1") == {"name": "web1"}
+    assert answer("volume", "remove", "apps/my web") == {"path": "apps/my web"}
+
+
 def test_credentials(cluster, top):
     cluster.start(2, ("-o", "timeout=30"))
     one, two = cluster.nodes
