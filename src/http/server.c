@@ -99,13 +99,29 @@ void server_drain(void)
 
 /* ---- Requests ---- */
 
+struct parameter {
+    const char *name;
+    const char *value; /* NULL: not found yet */
+};
+
+/* The library would ignore case, and not decode: a missed `cas` makes a write unconditional. */
+static enum MHD_Result match_parameter(void *ctx, enum MHD_ValueKind kind, const char *name,
+                                       const char *value)
+{
+    (void)kind;
+    struct parameter *wanted = ctx;
+    char decoded[64];
+    if ((size_t)snprintf(decoded, sizeof(decoded), "%s", name) < sizeof(decoded) &&
+        MHD_http_unescape(decoded) == strlen(wanted->name) && strcmp(decoded, wanted->name) == 0)
+        wanted->value = value ? value : "";
+    return wanted->value ? MHD_NO : MHD_YES;
+}
+
 const char *request_parameter(const struct request *request, const char *name)
 {
-    const char *value = NULL;
-    if (MHD_lookup_connection_value_n(request->connection, MHD_GET_ARGUMENT_KIND, name,
-                                      strlen(name), &value, NULL) != MHD_YES)
-        return NULL;
-    return value ? value : "";
+    struct parameter wanted = {.name = name};
+    MHD_get_connection_values(request->connection, MHD_GET_ARGUMENT_KIND, match_parameter, &wanted);
+    return wanted.value;
 }
 
 const char *request_header(const struct request *request, const char *name)

@@ -49,6 +49,7 @@ def test_curl(node, server):
     node.write("app/db/port", "5433\n")
     assert curl("kv/app/db/port?raw") == "5433\n"
     assert curl(f"kv/app/db/port?cas={index}", "-X", "PUT", "-d", "late") == "false"
+    assert curl(f"kv/app/db/port?%63as={index}", "-X", "PUT", "-d", "late") == "false"
     assert curl("kv/app/db/port", "-X", "PUT", "-H", "Transfer-Encoding: chunked", "-d", "x" * 5000) == "true"
     assert node.read("app/db/port") == "x" * 5000
     assert curl("kv/app?recurse", "-X", "DELETE") == "true"
