@@ -14,6 +14,9 @@ die() { echo "deploy-git.sh: $*" >&2; exit 1; }
 private=$(mktemp -d)
 trap 'rm -rf "$private"' EXIT
 mkdir "$private/tree"
-git -C "$2" -c tar.umask=022 archive --end-of-options "$3" |
-    tar -x --no-same-owner --no-same-permissions -C "$private/tree"
+# Not `git archive`, which leaves out the files marked export-ignore.
+umask go-w
+export GIT_INDEX_FILE=$private/index
+git -C "$2" read-tree --end-of-options "$3"
+git -C "$2" --work-tree="$private/tree" checkout-index --all
 raftfsctl -m "$1" sync --delete "${@:5}" -- "$private/tree" "$4"

@@ -278,6 +278,7 @@ def example(name, *args, status=0, **environment):
 def test_deploying_from_git(one, src):
     shell(src,
           """git init -q; commit() { git add -A; git -c user.name=t -c user.email=t@localhost commit -qm t; }
+        echo 'port export-ignore' > .git/info/attributes
         mkdir conf; echo 1 > conf/port; echo 1 > conf/old; commit
         echo 2 > conf/port; chmod +x conf/port; rm conf/old; commit; echo 3 > conf/port""")
     example("deploy-git.sh", one.mount, src, "HEAD~:conf", "my app")
