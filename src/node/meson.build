@@ -3,7 +3,7 @@ sources = files(
   'clients/clients.c', 'clients/connection.c', 'clients/copies.c', 'clients/credentials.c',
   'clients/server.c', 'clients/volumes.c',
   'history/archive.c', 'history/eviction.c', 'history/past.c', 'history/path_tree.c',
-  'history/recorder.c', 'history/runs.c', 'history/timeline.c',
+  'history/recorder.c', 'history/runs.c', 'history/timeline.c', 'history/traces.c',
   'identity/belonging.c', 'identity/datadir.c', 'identity/persisting.c', 'identity/joining.c',
   'identity/directory_check.c', 'identity/directory_lock.c', 'identity/gaps.c', 'identity/keyed.c',
   'identity/rollback.c', 'identity/renamed.c', 'identity/boot_ids.c', 'identity/listened.c',

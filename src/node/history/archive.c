@@ -10,13 +10,15 @@
 #include "base/crc32c.h"
 #include "base/file.h"
 
-enum { FORMAT = 1, PAGE_BYTES = 4096, ROW_BYTES = 96, MOST_GAPS = 1000, WAL_PAGES = 1000 };
+enum { FORMAT = 2, PAGE_BYTES = 4096, ROW_BYTES = 96, MOST_GAPS = 1000, WAL_PAGES = 1000 };
 
 #define COPY_SUFFIX ".new"
 
 static const char schema[] =
     "CREATE TABLE IF NOT EXISTS meta(format, incarnation, through, next_seq, has_residue);"
     "CREATE TABLE IF NOT EXISTS gap(last INTEGER PRIMARY KEY, first, time_ns);"
+    "CREATE TABLE IF NOT EXISTS trace(dir, last, name, first, first_ns, last_ns,"
+    " PRIMARY KEY(dir, last, name)) WITHOUT ROWID;"
     "CREATE TABLE IF NOT EXISTS author(node INTEGER PRIMARY KEY, name);"
     "CREATE TABLE IF NOT EXISTS item(id INTEGER PRIMARY KEY, kind, path, bytes, changes,"
     " last_index, first_ns, last_ns, ino, revision, crc, records);"
@@ -245,7 +247,7 @@ void archive_put(struct archive *a, unsigned flags, const void *records, size_t 
         a, "REPLACE INTO item VALUES(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", "nnsnnnnnnnn",
         last.head.seq, (uint64_t)flags, first.path,
         (uint64_t)(bytes + 2 * first.head.path_bytes + ROW_BYTES), changes, last.head.index,
-        (uint64_t)first.head.time_ns, (uint64_t)last.head.time_ns, first.head.before.ino,
+        (uint64_t)first.head.first_ns, (uint64_t)last.head.time_ns, first.head.before.ino,
         first.head.before.revision, (uint64_t)crc32c(0, records, bytes));
     if (s)
         check(a, sqlite3_bind_blob64(s, 12, records, bytes, SQLITE_STATIC));

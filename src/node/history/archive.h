@@ -6,6 +6,7 @@
  *              flush and not one per write. Its id is the seq of its last record.
  *              Or a *value*: content that is too large for a record, by inode and revision
  *     gap      ranges of indexes of which nothing is known. All before the oldest item is one
+ *     trace    when evicted transient paths existed (traces.h)
  *     author   the names of nodes
  *     meta     whose file it is, and the last index that it covers
  *
@@ -24,7 +25,7 @@
 
 #define ARCHIVE_FILE "history.db"
 
-enum { ARCHIVE_STATEMENTS = 40 };
+enum { ARCHIVE_STATEMENTS = 56 };
 
 /* The column `kind`. Statements have these numbers too. */
 enum item_flags {

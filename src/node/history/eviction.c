@@ -3,8 +3,10 @@
 
 #include <stdlib.h>
 
+#include "node/history/traces.h"
+
 /* A path keeps this many changes however busy it is, if they fit its share. */
-enum { KEPT_CHANGES = 16, PASSES = 8 };
+enum { KEPT_CHANGES = 16, PASSES = 8, TRACE_BYTES = 64 };
 
 /* Fractions of the limit. */
 enum { PATH_SHARE = 16, SMALL_SHARE = 1024, TRANSIENT_SHARE = 32, STEP_SHARE = 8 };
@@ -45,19 +47,48 @@ static uint64_t min_of(uint64_t a, uint64_t b)
 
 /* ---- The three steps. Each returns about how much it has freed ---- */
 
+/* False: the run stays as an ordinary one, or the path's earlier change would seem its last. */
+static bool leave_trace(struct archive *a, uint64_t id)
+{
+    struct array run = {0};
+    struct record first, last;
+    bool has_earlier = false;
+    archive_get(a, id, &run);
+    struct bytes_reader in = bytes_reader(run.data ? run.data : "", run.bytes);
+    if (record_next(&in, &first)) {
+        for (last = first; record_next(&in, &last);)
+            ;
+        has_earlier =
+            archive_run(a, archive_query(a, "SELECT id FROM item WHERE path=? AND id<? AND changes",
+                                         "sn", first.path, id));
+        if (has_earlier)
+            archive_run(a, archive_query(a, "UPDATE item SET kind=0 WHERE id=?", "n", id));
+        else
+            traces_add(a, &first, &last);
+    }
+    array_free(&run);
+    return !has_earlier;
+}
+
 /* `class` is ITEM_RENAMED or 0. Each has a share, so saves by rename do not evict deleted files. */
 static uint64_t drop_transient(struct archive *a, uint64_t class, uint64_t wanted)
 {
     uint64_t freed = 0;
     struct items items = collect(a, archive_query(a,
-                                                  "SELECT id, bytes, 0 FROM item INDEXED BY by_path"
-                                                  " WHERE kind & 2 AND kind & 8 = ? ORDER BY id",
+                                                  "SELECT id, bytes, changes FROM item"
+                                                  " INDEXED BY by_path WHERE kind & 2"
+                                                  " AND kind & 8 = ? ORDER BY id",
                                                   "n", class));
-    for (size_t i = 0; freed < wanted && items.bytes - freed > a->limit_bytes / TRANSIENT_SHARE;
-         i++) {
-        archive_remove(a, item_at(&items, i)->id);
-        freed += item_at(&items, i)->bytes;
+    for (size_t i = 0; freed < wanted && items.bytes > a->limit_bytes / TRANSIENT_SHARE; i++) {
+        const struct item *item = item_at(&items, i);
+        items.bytes -= item->bytes;
+        if (item->changes && !leave_trace(a, item->id))
+            continue;
+        archive_remove(a, item->id);
+        freed += item->bytes;
     }
+    if (freed)
+        traces_merge(a, a->limit_bytes / SMALL_SHARE / TRACE_BYTES);
     array_free(&items.array);
     return freed;
 }
@@ -154,8 +185,10 @@ static uint64_t drop_oldest(struct archive *a, uint64_t wanted)
     }
     sqlite3_reset(s);
     archive_run(a, archive_query(a, "DELETE FROM item WHERE id<=?", "n", id));
-    if (index)
+    if (index) {
         archive_add_gap(a, (struct gap){1, index}, time_ns);
+        traces_drop(a, index);
+    }
     return freed;
 }
 
@@ -250,6 +283,7 @@ void eviction_forget(struct archive *a, const char *path)
         else if (changed)
             archive_put(a, flags, erased.data, erased.bytes);
     }
+    traces_forget(a, path);
     a->has_residue = true;
     array_free(&items.array);
     array_free(&inos);

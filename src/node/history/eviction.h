@@ -4,7 +4,8 @@
  *
  * Busy paths pay first, so that they do not evict the history of quiet ones:
  *
- *  1. transient files, such as the temporary names of saves by rename, beyond a share for all;
+ *  1. transient files, such as the temporary names of saves by rename, beyond a share for all.
+ *     A trace (traces.h) stands for each;
  *  2. the older items of the paths that take the most space. A RECORD_DROPPED stands for them;
  *  3. the oldest items of all. The gap at the start of the history grows over them.
  *

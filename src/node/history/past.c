@@ -7,6 +7,7 @@
 
 #include "node/history/path_tree.h"
 #include "node/history/timeline.h"
+#include "node/history/traces.h"
 
 /* A record that is to be undone. */
 struct step {
@@ -376,6 +377,7 @@ static int reconstruct(struct past *p)
         return -EBUSY;
     add_steps(p);
     undo_steps(p);
+    traces_mark(p->archive, p->index, &p->tree);
     for (const struct path_node *above = p->top; above; above = above->parent)
         p->top->state.forgotten = p->top->state.forgotten || above->state.forgotten;
     settle_gap(p);

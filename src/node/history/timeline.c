@@ -9,6 +9,7 @@
 #include <time.h>
 
 #include "base/escape.h"
+#include "node/history/traces.h"
 
 enum { SAVE_LINES = 16, SAVE_S = 10 };
 
@@ -224,12 +225,31 @@ void timeline_print(struct archive *a, const struct history_query *query, struct
 
 /* ---- Moments ---- */
 
+static uint64_t max_of(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+/* All changes recorded after `index` are later than the moment. Only one of them rules a gap out.
+ */
+static uint64_t enter_gap(struct archive *a, uint64_t index)
+{
+    struct gap gap = archive_gap_after(a, index);
+    if (gap.first <= index)
+        return index;
+    sqlite3_stmt *s = archive_query(
+        a, "SELECT id FROM item INDEXED BY by_path WHERE changes AND last_index>? AND last_index<?",
+        "nn", index, gap.first);
+    return archive_run(a, s) ? index : gap.first;
+}
+
 uint64_t timeline_index_at(struct archive *a, uint64_t time_ns)
 {
     struct array records = {0};
     struct record r;
     uint64_t index = archive_run(
         a, archive_query(a, "SELECT max(last) FROM gap WHERE time_ns<=?", "n", time_ns));
+    index = max_of(index, traces_index_at(a, time_ns));
     sqlite3_stmt *s = archive_query(
         a, "SELECT id, last_index, first_ns FROM item WHERE NOT kind & 1 ORDER BY id DESC", "");
     while (archive_step(a, s) && archive_number(s, 1) > index) {
@@ -237,12 +257,13 @@ uint64_t timeline_index_at(struct archive *a, uint64_t time_ns)
             continue;
         for (struct bytes_reader in = bytes_reader(records.data, records.bytes);
              record_next(&in, &r);)
-            if ((uint64_t)r.head.time_ns <= time_ns && r.head.index > index)
-                index = r.head.index;
+            if ((uint64_t)r.head.first_ns <= time_ns)
+                index = max_of(index,
+                               (uint64_t)r.head.time_ns <= time_ns ? r.head.index : r.head.first);
     }
     sqlite3_reset(s);
     array_free(&records);
-    return index;
+    return enter_gap(a, index);
 }
 
 /* Whether line i + 1 is by the same program as line i, as far as one can tell. */

@@ -16,7 +16,7 @@
 /* The text of HISTORY_LOG; docs/history.md has its format. */
 void timeline_print(struct archive *a, const struct history_query *query, struct array *text);
 
-/* The last index that is known not to be after that time. */
+/* The last index that is known not to be after that time, or a gap in which that time may lie. */
 uint64_t timeline_index_at(struct archive *a, uint64_t time_ns);
 
 /* The last change of a path, as a user sees it: an editor's save may be several records. */

@@ -284,7 +284,7 @@ static void add(struct capture *cap, const struct txn *t, struct record r,
     if (cap->has_value && before == &cap->before)
         add_value(cap, t, r.path);
     r.head.first = r.head.index = t->index;
-    r.head.time_ns = t->stamp;
+    r.head.first_ns = r.head.time_ns = t->stamp;
     r.head.node = t->node;
     r.head.uid = t->node ? cap->uid : RECORD_NO_USER;
     r.head.count = 1;

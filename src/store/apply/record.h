@@ -61,8 +61,9 @@ struct record_head {
     uint64_t seq;   /* its place in this node's history */
     uint64_t first; /* the indexes of the first and last change that it stands for */
     uint64_t index;
-    int64_t time_ns; /* of the last */
-    uint64_t node;   /* an incarnation; 0: none */
+    int64_t first_ns; /* the time of the first */
+    int64_t time_ns;  /* and of the last */
+    uint64_t node;    /* an incarnation; 0: none */
     uint32_t uid;
     uint32_t count; /* of changes */
     uint16_t kind;

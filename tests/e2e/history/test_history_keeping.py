@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: MIT
 """How long history lasts: restarts, crashes, gaps, its limit, full disks, and forgetting."""
+import errno
 import os
 import sqlite3
 import subprocess
+import time
 
 import pytest
 
@@ -90,6 +92,7 @@ def test_a_value_older_than_the_history_is_kept_and_a_gap_is_never_guessed_over(
     subprocess.run(["cp", f"{node.data}/history.db", f"{node.data}/saved"], check=True)
     node.restart()
     until_done(lambda: node.write("d/hidden", "3\n"))
+    in_gap = time.time_ns()
     node.stop()
     os.rename(f"{node.data}/saved", f"{node.data}/history.db")  # as if a crash had lost the rest
     node.restart()
@@ -97,6 +100,8 @@ def test_a_value_older_than_the_history_is_kept_and_a_gap_is_never_guessed_over(
     assert kinds(node, "d/hidden") == ["gap", "write", "create", "gap"]
     assert "has a gap" in ctl(node, "undo", "d/hidden", status=1).stderr
     assert "has a gap" in ctl(node, "undo", "d", "--to", then, status=1).stderr
+    with pytest.raises(OSError, match=os.strerror(errno.ENODATA)):
+        node.read(f".raft/history/d/hidden/@ns{in_gap}")
     assert node.read("d/hidden") == "3\n"
     ctl(node, "undo", "d/hidden", "--to", then)
     ctl(node, "undo", "d/quiet")
@@ -174,6 +179,57 @@ def test_a_quiet_file_survives_ten_times_the_limit_in_writes_to_another(cluster)
         ctl(node, "txn", input="".join(f"put many{n}.{i} {i:900}\n" for i in range(400)) + "commit\n")
     assert "history starts after" in ctl(node, "undo", "d", "--to", then, status=1).stderr
     assert os.path.getsize(f"{node.data}/history.db") < 1.25 * MIB
+
+
+def test_an_evicted_transient_name_is_reported_as_missing(cluster):
+    node = start_alone(cluster, "history=1M")
+    shell(node, "mkdir few many quiet; echo 1 >quiet/old")
+    time.sleep(1.1)  # it is not transient
+    start = index(node)
+
+    def live_briefly(path):
+        """An index and a time at which it existed. A stalled machine makes it an ordinary file."""
+        node.write(path, "x")
+        moments = index(node), time.time_ns()
+        os.unlink(node.path(path))
+        return moments
+
+    def is_restored_or_missing(path, moments, stand_in):
+        top = os.path.dirname(path)
+        r = ctl(node, "undo", top, "--to", moments[0], "--dry-run", status=None)
+        assert f"/{path}" in r.stdout if r.returncode == 0 else f"/{stand_in}:" in r.stderr, r
+        for when in moments[0], f"ns{moments[1]}":
+            try:
+                assert node.read(f".raft/history/{path}/@{when}") == "x"
+            except OSError as e:
+                assert e.errno == errno.ENODATA
+
+    alone, among = live_briefly("few/SECRET"), live_briefly("many/0")
+    for n in range(1, 30):
+        live_briefly(f"many/{n}")
+    os.unlink(node.path("quiet/old"))
+    assert kinds(node, "quiet/old") == ["delete", "create"]
+    live_briefly("quiet/old")
+    for n in range(3):
+        ctl(node, "txn", input="".join(
+            f"put tmp{n}.{i} {i:1000}\ndelete tmp{n}.{i}\n" for i in range(400)) + "commit\n")
+    assert len(log(node, "many")) < 30
+    is_restored_or_missing("few/SECRET", alone, "few/SECRET")
+    is_restored_or_missing("many/0", among, "many/*")
+    assert node.read(".raft/history/quiet/old/@previous") == "x"
+    for path in "few", "many", "quiet":
+        ctl(node, "undo", path, "--to", start)
+    ctl(node, "forget", "few")
+    assert b"SECRET" not in stored_bytes(node)
+
+
+def test_a_time_within_merged_appends_is_not_guessed(cluster):
+    node = start_alone(cluster)
+    shell(node, "echo 1 >f; echo 2 >>f")
+    between = time.time_ns()
+    shell(node, "echo 3 >>f")
+    with pytest.raises(OSError, match=os.strerror(errno.ENODATA)):
+        node.read(f".raft/history/f/@ns{between}")
 
 
 def read_calls(node):
