@@ -504,7 +504,8 @@ static void note_freed(struct store *s, enum garbage_left left)
 /* False: none are missing, or there is no room for all. */
 static bool add_names(struct store *s)
 {
-    bool wanted = s->names == NAMES_SOME || (s->names == NAMES_NONE && s->changes.capture);
+    bool for_history = s->changes.capture && s->level >= LEVEL_INODE_NAMES;
+    bool wanted = s->names == NAMES_SOME || (s->names == NAMES_NONE && for_history);
     if (!wanted || store_free_bytes(s) / NAME_BYTES < (int64_t)s->saved.inodes)
         return false;
     inode_names_want(&(struct txn){.sql = &s->writer, .names = s->names});

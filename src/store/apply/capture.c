@@ -481,7 +481,7 @@ void capture_begin_entry(struct txn *t, const struct command *c)
     if (!cap)
         return;
     cap->uid = c ? c->caller.uid : RECORD_NO_USER;
-    if (t->names == NAMES_NONE && !cap->blind && !t->sql->error) {
+    if (t->names == NAMES_NONE && t->level >= LEVEL_INODE_NAMES && !cap->blind && !t->sql->error) {
         inode_names_want(t);
         end(cap, t);
     }

@@ -20,6 +20,9 @@
 
 #include "store/tables/tree.h"
 
+/* Below it, a downgrade can lead to a release that changes names without updating the table. */
+enum { LEVEL_INODE_NAMES = 1 };
+
 enum inode_names inode_names_state(struct sql *sql);
 
 /* Requests that the index be built. */

@@ -15,6 +15,7 @@ from commands import CTL, fails
 from corruption import scrub
 from locking import COUNT, finish, holder, is_free, opened, python, wait_free
 from released import FIRST, LEVELS, SECOND, released
+from restarts import eventually
 from stored import fill, go_on
 from writers import MOUNT_GONE, Writer, Writers
 
@@ -163,6 +164,28 @@ def test_a_member_that_is_away_holds_back_the_level_and_nothing_else(cluster, re
     for node in cluster.nodes:
         node.wait_level()
         node.wait("health", lambda s: s["health"] == "ok")
+    cluster.wait_equal()
+
+
+def test_a_file_that_was_renamed_during_a_downgrade_expires(cluster):
+    """History wants the index of names, which the first release leaves stale and expiry trusts."""
+    start_old(cluster, released(FIRST), 2)
+    node, other = cluster.nodes
+    run_instead(node, RAFTFS)
+    cluster.wait_whole()
+    for i in range(20):
+        node.write("before", str(i))
+    run_instead(node, released(FIRST))
+    cluster.wait_whole()
+    os.rename(node.path("before"), node.path("after"))
+    cluster.wait_equal()
+    for member in cluster.nodes:
+        run_instead(member, RAFTFS)
+    cluster.wait_whole()
+    other.wait_level()
+    os.setxattr(other.path("after"), "user.raftfs.ttl", b"1s")
+    eventually("expiry", lambda: not os.path.exists(other.path("after")))
+    assert os.listdir(node.mount) == []
     cluster.wait_equal()
 
 
