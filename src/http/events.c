@@ -52,7 +52,7 @@ static bool parse(char *line, struct event *event)
 static int read_more(struct events *events)
 {
     struct array *text = &events->text;
-    if (events->taken)
+    if (text->data)
         memmove(text->data, text->data + events->taken, text->bytes - events->taken);
     text->bytes -= events->taken;
     events->taken = 0;

@@ -392,6 +392,8 @@ static void reply_setattr(struct request *r, int status, const struct store_resu
     r->status = status;
     if (status == 0)
         r->result.attr = result->attr;
+    if (status == 0 && r->nodeid == STORE_ROOT_INO)
+        r->mount->root_attr = result->attr;
     if (status == 0 && (op->to_set & FUSE_SET_ATTR_SIZE))
         handle_note_change(r->mount, r->ino, (struct process){.thread = r->caller},
                            op->stat.st_size == 0);
