@@ -98,7 +98,7 @@ def test_directories_in_use_stay(three):
         inside = os.open(here.path("dir/sub/deep"), os.O_RDONLY)
         here.shell("mount -t tmpfs none dir/sub/deep && echo 1 >dir/sub/deep/foreign")
         try:
-            watcher.take(1)
+            assert watcher.take(PATIENCE_S)  # a later replay would look up the old name
             there.shell("mkdir dir/other; mv dir/sub dir/moved; mkdir dir/end")
             watcher.wait(("create dir", "end"))
             assert os.listdir(here.path("dir/moved/deep")) == ["foreign"]
