@@ -124,9 +124,9 @@ static bool name_path(const char *path, char file[FILE_BYTES])
 
 static bool name_fd(int fd, char file[FILE_BYTES])
 {
-    char link[64], path[PATH_MAX] = "";
-    snprintf(link, sizeof(link), "/proc/self/fd/%d", fd);
-    return readlink(link, path, sizeof(path) - 1) > 0 && name_path(path, file);
+    char path[64], target[PATH_MAX] = "";
+    snprintf(path, sizeof(path), "/proc/self/fd/%d", fd);
+    return readlink(path, target, sizeof(target) - 1) > 0 && name_path(target, file);
 }
 
 /* ---- Dirty pages, under dirty_lock ---- */
@@ -202,7 +202,7 @@ static enum outcome fire(enum call call)
         pthread_mutex_lock(&dirty_lock);
         for (struct dirty_file *f = dirty_files; f; f = f->next)
             clean(f, true);
-        /* fall through */
+        __attribute__((fallthrough));
     case KILL:
         raise(SIGKILL);
         abort();

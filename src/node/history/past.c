@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "node/history/past.h"
 
+#include <assert.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -291,9 +292,9 @@ static void undo_steps(struct past *p)
         node->state.forgotten = forgotten;
         if (node->dropped)
             node->state.knowledge = PATH_UNKNOWN;
-        for (struct path_node *below = node; below && step->kind == RECORD_FORGET;
-             below = path_tree_next(node, below, true))
-            below->state.forgotten = true;
+        for (struct path_node *n = node; n && step->kind == RECORD_FORGET;
+             n = path_tree_next(node, n, true))
+            n->state.forgotten = true;
     }
 }
 
@@ -336,6 +337,7 @@ static void find_previous(struct past *p)
 
 static void settle_gap(struct past *p)
 {
+    assert(p->top);
     struct path_state *state = &p->top->state;
     p->gap = archive_gap_after(p->archive, p->index);
     if (state->knowledge == PATH_KNOWN && !state->forgotten && !is_certain(p, state) &&
