@@ -48,7 +48,7 @@ static void a_wrong_line_is_named_but_not_quoted(void **state)
 {
     (void)state;
     static const char *const lines[] = {"SECRET",
-                                        "SECRET RO",
+                                        "SECRET read",
                                         "ro SECRET",
                                         "SECRET ro a b",
                                         "SECRET ro # me",
