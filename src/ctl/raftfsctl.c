@@ -310,7 +310,9 @@ static int run(struct ctl *ctl, const struct command *command)
         status = ctl_check_client(ctl);
     if (status == CTL_DONE)
         status = ctl_find_mount(ctl);
-    if (status == CTL_DONE && ctl->is_data_dir && !needs_only_status(ctl, command))
+    /* lock refuses a data directory itself, with exit status 3. */
+    if (status == CTL_DONE && ctl->is_data_dir && !needs_only_status(ctl, command) &&
+        command->run != ctl_lock)
         return ctl_fail(CTL_FAILED, "%s: run this on a node that has a mount", command->name);
     return status == CTL_DONE ? command->run(ctl) : status;
 }
