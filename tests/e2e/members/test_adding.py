@@ -56,7 +56,7 @@ def test_the_order_may_come_before_its_node(cluster):
     new = cluster.add()
     writes = threading.Thread(target=order, args=(cluster.nodes[0], new.name, new.address))
     writes.start()
-    waits_for_nobody(new)
+    new.start(join=f"127.0.0.1:{free_port()}")  # it may be a member by the time it serves
     writes.join()
     cluster.wait_whole()
 

@@ -6,6 +6,7 @@ import subprocess
 
 from cluster import free_port
 from faults import FaultyDisk
+from locking import enqueue
 
 
 def wait_health(node, *words):
@@ -73,8 +74,8 @@ def test_a_stuck_request_is_reported_but_no_waiter(cluster):
     node.write("lock", "")
     with open(node.path("lock")) as held, concurrent.futures.ThreadPoolExecutor() as pool:
         fcntl.flock(held, fcntl.LOCK_EX)
-        waiters = [subprocess.Popen(argv, cwd=node.mount, stdout=subprocess.DEVNULL)
-                   for argv in (["cat", ".raft/events"], ["flock", "lock", "true"])]
+        waiters = [subprocess.Popen(["cat", ".raft/events"], cwd=node.mount, stdout=subprocess.DEVNULL),
+                   enqueue(node, lambda: subprocess.Popen(["flock", "lock", "true"], cwd=node.mount))]
         try:
             with disk.stall("stall-read"):
                 cold = pool.submit(node.read, "cold")
