@@ -171,7 +171,7 @@ def test_a_needed_snapshot_that_cannot_be_read_is_not_taken_for_absent(cluster):
     node.stop()
     shutil.copy(f"{node.data}/store.db", f"{cluster.top}/early.db")
     node.restart()
-    while first_index(node) < 10:
+    while first_index(node) < 10 or os.path.exists(f"{node.data}/log/00000001.seg"):
         write_until_done(node, "filler", VALUE * 25)
     node.write("key", "value")
     node.stop()
