@@ -136,7 +136,10 @@ def test_the_callers_permissions_count(one):
     assert as_user(one, "chown own/k 0", wrapper=("unshare", "-r"))[0].startswith("error 1 EPERM ")
 
 
-def test_limits(one):
+def test_limits(cluster):
+    cluster.start(1, ("-o", "timeout=60"))  # 8,000 levels take seconds under a sanitizer
+    one, = cluster.nodes
+    one.wait_level()
     deep = "/".join("d" * 2000)
     commit(one.mount, *(f"mkdirs top/{i}/{deep}" for i in range(4)))
     commit(one.mount, f"mkdirs top/4/{deep}", f"mkdirs top/5/{deep}")
