@@ -47,18 +47,10 @@ static void lines_give_grants(void **state)
 static void a_wrong_line_is_named_but_not_quoted(void **state)
 {
     (void)state;
-    static const char *const lines[] = {"SECRET",
-                                        "SECRET read",
-                                        "ro SECRET",
-                                        "SECRET ro a b",
-                                        "SECRET ro # me",
-                                        "SECRET ro a/../b",
-                                        "SECRET ro //",
-                                        "SECRET ro a\\9",
-                                        "SECRET ro \\000",
-                                        "SECRET ro .raft/local",
-                                        "SECRET\xc3\xa9 ro",
-                                        "first rw"};
+    static const char *const lines[] = {
+        "SECRET",          "SECRET read",           "ro SECRET",         "SECRET ro a b",
+        "SECRET ro # me",  "SECRET ro a/../b",      "SECRET ro //",      "SECRET ro a\\9",
+        "SECRET ro \\000", "SECRET ro .raft/local", "SECRET\xc3\xa9 ro", "first rw"};
     for (size_t i = 0; i < sizeof(lines) / sizeof(lines[0]); i++) {
         char text[100], why[TOKENS_WHY_BYTES];
         snprintf(text, sizeof(text), "first ro\n%s\nlast ro\n", lines[i]);
