@@ -338,6 +338,15 @@ def snapshots(folder):
         return file.read().rstrip()
 
 
+def features(folder):
+    """Figures that publish.sh does not measure; the file names their commands."""
+    path = os.path.join(folder, "features.md")
+    if not os.path.exists(path):
+        return ""
+    with open(path) as file:
+        return file.read().rstrip()
+
+
 def wrapped(text):
     """Paragraphs with lines of equal length again, now that figures stand in them."""
     blocks = text.split("\n\n")
@@ -349,7 +358,8 @@ def page(folder):
     f = figures.Figures(folder)
     text = "\n\n".join((
         HEAD.format(machines=machines(f)), *(section(f, folder, *row) for row in SECTIONS),
-        snapshots(folder), targets(f), HOW.format(parts=", ".join(f"`{part}`" for part in PARTS))))
+        snapshots(folder), features(folder), targets(f),
+        HOW.format(parts=", ".join(f"`{part}`" for part in PARTS))))
     return wrapped(re.sub("\n\n\n+", "\n\n", text))
 
 
