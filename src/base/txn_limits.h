@@ -15,7 +15,7 @@ enum {
 };
 
 /*
- * The kernel lets nobody write(2) on a read-only mount. This ioctl(2) passes a piece of text to any
+ * The kernel refuses write(2) on a read-only mount. This ioctl(2) passes a piece of text to any
  * descriptor of .raft/txn instead, for a transaction that changes nothing.
  */
 struct txn_piece {

@@ -357,7 +357,7 @@ static bool is_staged(const struct pair *pair)
            !strncmp(pair->name, DEPLOY_STAGING_PREFIX, strlen(DEPLOY_STAGING_PREFIX));
 }
 
-/* Deletions come first, so that they make room under a quota. */
+/* Deletions come first, so that they free up space under a quota. */
 static int plan_names(struct planner *p, const char *key, const char *dir, bool exists,
                       bool deletes)
 {

@@ -7,7 +7,7 @@
  * second, it returns to its place by RESUME_WAIT (store/locks/locks.h).
  *
  * Counterexample: processes with a timer that fires more often than a commit takes. Each would join
- * the end of the queue and leave it before its turn, for ever, although nobody holds the lock.
+ * the end of the queue and leave it before its turn, for ever, although the lock is free.
  *
  * Thread: the loop's.
  */

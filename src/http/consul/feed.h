@@ -28,7 +28,7 @@ struct feed_marks {
 
 struct feed_marks feed_look(const struct scope *scope);
 
-/* Empties the table, for a mount whose log has begun anew. `newest` is a mark of the old one. */
+/* Empties the table, for a mount whose log was replaced. `newest` is a mark of the old one. */
 void feed_reset(uint64_t newest);
 
 /* Opens the events where the table ends. 0 or -errno. May block on the mount. */

@@ -245,7 +245,7 @@ static bool begin_item(struct connection *c)
     return true;
 }
 
-/* A record is found anew for each piece, so that no connection keeps one beyond the budget. */
+/* A record is looked up for each piece, so that no connection keeps one beyond the budget. */
 static void put_piece(struct connection *c)
 {
     uint8_t piece[FULL_BYTES];

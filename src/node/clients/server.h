@@ -148,7 +148,7 @@ struct server {
     struct map volumes;
     uint64_t reloads;
     bool stale;     /* the credentials are to be reloaded */
-    int load_error; /* nobody is served meanwhile */
+    int load_error; /* no client is served meanwhile */
 
     struct list dirty;
     struct list records;
@@ -190,7 +190,7 @@ void server_barrier_done(struct server *s, int status, uint64_t index);
 /* connection_pump() follows in this iteration. */
 void server_schedule(struct connection *c);
 
-/* Why it serves nobody now, or NULL. */
+/* Why it serves no client now, or NULL. */
 const char *server_unavailable(const struct server *s);
 
 /* ---- credentials.c ---- */
@@ -240,7 +240,7 @@ void copies_release(struct server *s, struct volume *v, struct copy *copy);
 /* Starts the next copy, if one is wanted. */
 void copies_pump(struct server *s);
 
-/* Frees those that nobody reads: after a while, or `now`. */
+/* Frees those that no client reads: after a while, or `now`. */
 void copies_expire(struct server *s, struct volume *v, bool now);
 void copies_cancel(struct server *s);
 

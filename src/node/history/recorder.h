@@ -6,7 +6,7 @@
  *                                                     |
  *     fuse/special/history_files.h <- timeline.h, past.h
  *
- * History is not replicated state. Whoever applies entries only appends their records to a queue.
+ * History is not replicated state. The thread that applies only appends records to a queue.
  * A thread writes that to the archive a moment later; so does a query, before it reads.
  *
  * Nothing waits for history. A long queue takes no large values, and a full one makes a gap. When

@@ -27,7 +27,7 @@ struct status_source {
     uint32_t lock_lease_ms;
     const char *health;  /* health.h */
     const char *history; /* recorder_state() */
-    const char *access;  /* who is let in (raft/net/keyring.h) */
+    const char *access;  /* which peers are admitted (raft/net/keyring.h) */
     struct restart_history restart;
     struct scrub_state scrub;
     uint64_t scrub_round; /* the last that was requested on this node; 0: none */

@@ -6,7 +6,7 @@
  * atomically every 15 seconds, and soon after the members, leader, quorum, keys or health change.
  * They are removed when the node exits, and voided if it dies (status_guard.h). An older file means
  * that the node hangs or cannot write, or that the machine went down. raftfsctl treats it as no
- * answer, and so do the alerts, for which its raftfs_uptime_seconds stands still.
+ * answer, and so do the alerts, for which its raftfs_uptime_seconds stops rising.
  *
  * The files are world-readable; the data directory's mode, at first owner-only, controls access.
  *

@@ -55,7 +55,7 @@ struct raft_net_identity {
     bool dials_only;         /* it does not listen */
     uint64_t boot_id;        /* numbers the starts of this node */
     const char *build;       /* what others are told of its release; NULL: the version */
-    struct keyring *keyring; /* outlives the net; NULL: everybody is let in */
+    struct keyring *keyring; /* outlives the net; NULL: all peers are admitted */
 };
 
 /* Which start of a node greets, and of which release. All 0 and empty: it speaks protocol 5. */

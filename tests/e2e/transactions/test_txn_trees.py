@@ -119,8 +119,8 @@ def test_a_tag_changes_with_anything(one):
 
 
 def test_the_callers_permissions_count(one):
-    one.shell(f"""mkdir -m 700 closed; mkdir -p own/root; echo s > closed/k; echo s > secret; chmod 600 secret
-        touch own/root/k own/k; chown {USER}:{USER} own own/k""")
+    one.shell(f"""mkdir -m 700 closed; mkdir -p own/adm; echo s > closed/k; echo s > secret; chmod 600 secret
+        touch own/adm/k own/k; chown {USER}:{USER} own own/k""")
     for line, error in [("chmod secret 666", "EPERM"), (f"chown secret {USER}", "EPERM"),
                         ("chown own/k 0", "EPERM"), ("setxattr secret user.a v", "EACCES"),
                         ("mkdirs closed/d", "EACCES"), ("mkdirs d", "EACCES"), ("symlink l x", "EACCES"),
