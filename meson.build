@@ -16,9 +16,10 @@ add_project_arguments(
     '-Wno-format-truncation'), # messages are cut, paths are checked
   language: 'c')
 
-# Test builds, which are those with a sanitizer, can be made to take rare paths (base/rare.h).
-if get_option('b_sanitize') != 'none'
-  add_project_arguments('-DRAFTFS_RARE_PATHS', language: 'c')
+# A test build has hooks: it can be made to take rare paths (base/rare.h), and to stretch its
+# deadlines (base/stretch.h).
+if get_option('hooks') or get_option('b_sanitize') != 'none'
+  add_project_arguments('-DRAFTFS_HOOKS', language: 'c')
 endif
 
 threads = dependency('threads')

@@ -22,7 +22,7 @@ daemon_libraries = [client_lib, node_lib, daemon_lib, feed_lib, mount_lib, store
 
 # The daemon is optimized as a whole, which saves 3 % of a write's processor time. The libraries
 # are not, so that the many test programs link quickly; they are built only for what links them.
-if get_option('b_sanitize') == 'none' and cc.has_link_argument('-flto=auto')
+if get_option('lto') and get_option('b_sanitize') == 'none' and cc.has_link_argument('-flto=auto')
   parts = {'sources': daemon_sources, 'c_args': ['-flto', '-fno-plt'], 'link_args': '-flto=auto'}
 else
   parts = {'link_with': daemon_libraries}

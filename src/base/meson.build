@@ -1,6 +1,6 @@
 sources = files('buf.c', 'crc32c.c', 'duration.c', 'file.c', 'inbox.c', 'map.c', 'memory.c', 'report.c',
   'degraded.c', 'escape.c', 'handover.c', 'misconfig.c', 'rare.c',
-  'service.c', 'space.c', 'text.c', 'thread.c')
+  'service.c', 'space.c', 'stretch.c', 'text.c', 'thread.c')
 daemon_sources += sources
 base = static_library('base', sources, build_by_default: false,
   include_directories: inc, dependencies: [isal, uv])

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "base/rare.h"
 
-#ifdef RAFTFS_RARE_PATHS
+#ifdef RAFTFS_HOOKS
 
 #include <pthread.h>
 #include <stdatomic.h>

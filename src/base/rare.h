@@ -28,7 +28,7 @@ enum rare_path {
     RARE_PATHS
 };
 
-#ifdef RAFTFS_RARE_PATHS
+#ifdef RAFTFS_HOOKS
 bool rare(enum rare_path path);
 #else
 static inline bool rare(enum rare_path path)

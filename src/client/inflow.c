@@ -10,6 +10,7 @@
 
 #include "base/clock.h"
 #include "base/report.h"
+#include "base/stretch.h"
 #include "client/client_state.h"
 #include "fuse/special/event_line.h"
 
@@ -276,7 +277,7 @@ void inflow_tick(struct client *c)
     struct inflow *in = &c->inflow;
     inflow_check_corruption(c);
     in->held_ms += is_holding(in) ? CLIENT_TICK_MS : 0;
-    if (in->held_ms >= HOLD_MS && c->uplink.silent_ms < HOLD_MS - FEED_HEARTBEAT_MS / 2)
+    if (in->held_ms >= stretched(HOLD_MS) && c->uplink.silent_ms < HOLD_MS - FEED_HEARTBEAT_MS / 2)
         release(c);
     in->saved_ms_ago += CLIENT_TICK_MS;
     if (in->saved_ms_ago >= SAVE_MS && c->uplink.state == UPLINK_CONFIRMED)

@@ -9,7 +9,7 @@ import tempfile
 import pytest
 
 from clients import Fleet
-from cluster import PATIENCE_S, RAFTFS, RARE, SOAK_S, Cluster, Timeout, rare_seed
+from cluster import PATIENCE_S, RAFTFS, RARE, SOAK_S, STRETCH, STRETCH_FACTOR, Cluster, Timeout, rare_seed
 from links import Links
 
 MOST_S = 10 * PATIENCE_S + SOAK_S  # for one test: five times what the longest takes
@@ -46,6 +46,7 @@ def pytest_runtest_setup(item):
     seed = rare_seed(item.nodeid, "rare_paths" in item.keywords)
     seed = seed if GIVEN_RARE_SEED is None else GIVEN_RARE_SEED
     os.environ[RARE] = "" if "common_paths" in item.keywords else seed
+    os.environ[STRETCH] = "1" if "real_deadlines" in item.keywords else str(STRETCH_FACTOR)
 
 
 @pytest.hookimpl(hookwrapper=True)

@@ -134,14 +134,14 @@ static void close_handle(struct handle *handle)
 void deferred_truncation(struct handle *handle, uint64_t version,
                          const struct command_caller *caller)
 {
-    add(handle, caller, TIMER_1_S)->version = version;
+    add(handle, caller, TIMER_STRETCHED_1_S)->version = version;
     rewrite_note_base(handle, version);
 }
 
 void deferred_creation(struct handle *handle, uint64_t parent, const char *name, uint32_t mode,
                        const struct command_caller *caller, const struct store_attr *attr)
 {
-    struct deferred *d = add(handle, caller, TIMER_20_MS);
+    struct deferred *d = add(handle, caller, TIMER_STRETCHED_20_MS);
     d->is_creation = true;
     d->attr = *attr;
     d->mode = mode;
@@ -342,7 +342,7 @@ static void on_deadline(struct timer *timer)
         return;
     }
     step(d, delayed ? DEFERRED_ON_POSTPONE : DEFERRED_ON_DEADLINE);
-    timer_start(&d->handle->mount->timers, &d->deadline, TIMER_1_S);
+    timer_start(&d->handle->mount->timers, &d->deadline, TIMER_STRETCHED_1_S);
 }
 
 /* ---- Waiting ---- */
@@ -607,7 +607,7 @@ static void restore(struct handle *handle, const struct handover_deferred *recor
         deferred_creation(handle, record->parent, data + group_bytes, (uint32_t)record->mode,
                           &caller, &attr);
     else
-        add(handle, &caller, TIMER_1_S);
+        add(handle, &caller, TIMER_STRETCHED_1_S);
     struct deferred *d = handle->deferred;
     d->lease = record->lease;
     d->version = record->version;

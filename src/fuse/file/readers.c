@@ -5,6 +5,7 @@
 #include <linux/fuse.h>
 
 #include "base/clock.h"
+#include "base/stretch.h"
 #include "fuse/file/handle.h"
 #include "fuse/file/holder.h"
 
@@ -51,7 +52,7 @@ static bool local_read_gives_up(struct request *r)
     struct inode *inode = r->handle->inode;
     if (!m->notifier.caches_names)
         return false;
-    if (clock_mono_us() + POLL_US > r->since_us + LONGEST_LOCAL_WAIT_US)
+    if (clock_mono_us() + POLL_US > r->since_us + stretched(LONGEST_LOCAL_WAIT_US))
         inode->overdue_version = r->result.attr.version;
     return inode->overdue_version == r->result.attr.version ||
            !m->backend->has_leader(m->backend->ctx);

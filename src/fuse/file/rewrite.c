@@ -7,6 +7,7 @@
 
 #include "base/level.h"
 #include "base/memory.h"
+#include "base/stretch.h"
 #include "fuse/file/ending.h"
 #include "fuse/file/handle.h"
 #include "fuse/file/holder.h"
@@ -206,7 +207,7 @@ static void on_tick(struct timer *timer)
     w->idle_ms = is_idle(handle) ? w->idle_ms + TICK_MS : 0;
     w->age_ms += is_ageing(handle) ? TICK_MS : 0;
     uint32_t most_idle_ms = w->guessed && !w->written ? GUESSED_IDLE_MS : IDLE_MS;
-    if (w->idle_ms < most_idle_ms && w->age_ms < LONGEST_MS && !m->leaving)
+    if (w->idle_ms < stretched(most_idle_ms) && w->age_ms < stretched(LONGEST_MS) && !m->leaving)
         return;
     m->op_stats.rewrite_timeouts += w->state != REWRITE_TURN;
     if (w->written)

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/memory.h"
+#include "base/stretch.h"
 #include "fuse/caller/caller.h"
 #include "fuse/nodeid.h"
 
@@ -143,7 +144,7 @@ static void on_resumed(struct waiter *waiter, int status)
 /* What it waits for may need a barrier and a command, each of which has the node's timeout. */
 uint64_t request_deadline_ms(const struct mount *m)
 {
-    return LONGEST_REWRITE_MS + 2 * (uint64_t)m->backend->timeout_ms;
+    return stretched(LONGEST_REWRITE_MS) + 2 * (uint64_t)m->backend->timeout_ms;
 }
 
 /* The tick outlasts a resumption, or a request that is resumed often would never be charged. */

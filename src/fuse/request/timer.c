@@ -8,11 +8,12 @@
 
 #include "base/clock.h"
 #include "base/report.h"
+#include "base/stretch.h"
 
 enum { LATE_US = 5 * 1000 }; /* the loop was away: it looks sooner even on busy machines */
 
-static const uint64_t delay_us[TIMER_DELAYS] = {0,         150,        10 * 1000,  20 * 1000,
-                                                50 * 1000, 250 * 1000, 1000 * 1000};
+static const uint64_t delay_us[TIMER_DELAYS] = {
+    0, 150, 10 * 1000, 20 * 1000, 50 * 1000, 250 * 1000, 1000 * 1000, 20 * 1000, 1000 * 1000};
 
 static void append(struct timer *head, struct timer *timer)
 {
@@ -53,7 +54,8 @@ static void set_alarm(struct timers *timers, uint64_t due_us)
 /* Most timers are stopped long before they are due, so the alarm is only ever set earlier. */
 static void start(struct timers *timers, struct timer *timer)
 {
-    timer->due_us = clock_mono_us() + delay_us[timer->delay];
+    uint64_t us = delay_us[timer->delay];
+    timer->due_us = clock_mono_us() + (timer->delay >= TIMER_STRETCHED_20_MS ? stretched(us) : us);
     append(&timers->queues[timer->delay], timer);
     if (timer->due_us < timers->alarm_us && !timers->closed)
         set_alarm(timers, timer->due_us);

@@ -3,6 +3,7 @@
 
 #include "base/level.h"
 #include "base/map.h"
+#include "base/stretch.h"
 #include "store/apply/command.h"
 
 void overdue_init(struct overdue *o, struct store *store, struct changes *changes, uv_loop_t *loop)
@@ -82,7 +83,7 @@ uint64_t overdue_pump(struct overdue *o, bool leads, uint64_t now_us)
     if (store_applied_index(o->store) <= o->clear_index)
         return UINT64_MAX; /* an idle leader does not wake up for this */
     if (now_us >= o->tick_us) {
-        o->tick_us = now_us + OVERDUE_TICK_MS * 1000;
+        o->tick_us = now_us + stretched(OVERDUE_TICK_MS) * 1000;
         tick(o);
     }
     return o->tick_us;

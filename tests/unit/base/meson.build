@@ -6,4 +6,4 @@ endforeach
 
 # With a copy of rare.c that is compiled as in a test build.
 test('base-rare', executable('test-base-rare', 'test_rare.c', '../../../src/base/rare.c',
-  c_args: '-DRAFTFS_RARE_PATHS', include_directories: inc, dependencies: [cmocka, threads]), suite: 'unit')
+  c_args: '-DRAFTFS_HOOKS', include_directories: inc, dependencies: [cmocka, threads]), suite: 'unit')

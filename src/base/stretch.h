@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * stretch.h - makes a test build give writers more time.
+ *
+ * Whole values and "no empty value" hold only for a writer that is prompt: after a deadline the
+ * rewrite ends, or the deferred change is committed alone. On a loaded machine any writer misses
+ * 250 ms sooner or later, so a test of those promises would have to excuse some wrong results.
+ * Instead, each such deadline, and each that must outlast one, is written as
+ *
+ *     if (w->idle_ms >= stretched(IDLE_MS))
+ *
+ * That is the duration itself, unless this is a test build (meson.build) and RAFTFS_STRETCH is set
+ * in the environment: then it is that many times as long. Nodes of one cluster need the same
+ * factor.
+ *
+ * Any thread.
+ */
+#ifndef RAFTFS_BASE_STRETCH_H
+#define RAFTFS_BASE_STRETCH_H
+
+#include <stdint.h>
+
+#ifdef RAFTFS_HOOKS
+uint64_t stretched(uint64_t duration);
+#else
+static inline uint64_t stretched(uint64_t duration)
+{
+    return duration;
+}
+#endif
+
+#endif
