@@ -18,7 +18,8 @@ add_project_arguments(
 
 # A test build has hooks: it can be made to take rare paths (base/rare.h), and to stretch its
 # deadlines (base/stretch.h).
-if get_option('hooks') or get_option('b_sanitize') != 'none'
+test_build = get_option('hooks') or get_option('b_sanitize') != 'none'
+if test_build
   add_project_arguments('-DRAFTFS_HOOKS', language: 'c')
 endif
 

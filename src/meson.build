@@ -20,20 +20,24 @@ subdir('http')
 daemon_libraries = [client_lib, node_lib, daemon_lib, feed_lib, mount_lib, store_lib, raft_driver,
   raft_core, raft_log, raft_net, base]
 
-# The daemon is optimized as a whole, which saves 3 % of a write's processor time. The libraries
-# are not, so that the many test programs link quickly; they are built only for what links them.
-if get_option('lto') and get_option('b_sanitize') == 'none' and cc.has_link_argument('-flto=auto')
-  parts = {'sources': daemon_sources, 'c_args': ['-flto', '-fno-plt'], 'link_args': '-flto=auto'}
-else
-  parts = {'link_with': daemon_libraries}
-endif
-
 daemon_main = files('background.c', 'main.c', 'options.c', 'host/absolute.c', 'host/host.c',
   'host/env_file.c', 'host/privileges.c', 'host/unit_conf.c')
-raftfs = executable('raftfs', daemon_main, build_c,
-  kwargs: parts,
-  include_directories: inc,
-  dependencies: [uv, sqlite, fuse, isal, ssl, xxhash, threads],
-  install: true)
+daemon_dependencies = [uv, sqlite, fuse, isal, ssl, xxhash, threads]
+
+# The daemon is optimized as a whole, which saves 3 % of a write's processor time. The libraries
+# are not, so that the many test programs link quickly; they are built only for what links them.
+# A test build has the libraries anyway, and makes the optimized daemon only on request.
+from_libraries = {'link_with': daemon_libraries}
+optimized = from_libraries
+if cc.has_link_argument('-flto=auto')
+  optimized = {'sources': daemon_sources, 'c_args': ['-flto', '-fno-plt'], 'link_args': '-flto=auto'}
+endif
+
+raftfs = executable('raftfs', daemon_main, build_c, kwargs: test_build ? from_libraries : optimized,
+  include_directories: inc, dependencies: daemon_dependencies, install: true)
+if test_build and get_option('b_sanitize') == 'none'
+  executable('raftfs-lto', daemon_main, build_c, kwargs: optimized,
+    include_directories: inc, dependencies: daemon_dependencies, build_by_default: false)
+endif
 
 subdir('system')

@@ -1,20 +1,24 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: MIT
-# run.sh [all|quick|lint|unit|sim|e2e] - installs what is missing, builds, runs the tests and counts.
+# run.sh [short|long|all|quick|lint|unit|sim|e2e] - installs what is missing, builds, tests and counts.
+#
+# `short`, the default, tests each feature once, in one build. `long` is the rest, and `all` both.
+# The other runs are parts of these (CONTRIBUTING.md).
 #
 # A run is a list of phases, at the end of this file. A phase that fails does not stop the others,
-# and no test runs twice: a failure is final. Each phase leaves its exit status, its times and its
-# test report in build/results, from which count.py prints the summary. It names every failed and
-# every skipped test (most need root and /dev/fuse), and its last line is the count.
+# and no test runs twice in one build: a failure is final. Each phase leaves its exit status, its
+# times and its test report in build/results, from which count.py prints the summary. It names every
+# failed and every skipped test (most need root and /dev/fuse), and its last line is the count.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-packages=(gcc meson ninja-build pkg-config python3 python3-pytest python3-pytest-xdist fuse3 iproute2
-    libfuse3-dev libuv1-dev libsqlite3-dev libisal-dev libssl-dev libxxhash-dev
-    libmicrohttpd-dev libjansson-dev acl curl python3-consul openssl chromium chromium-driver
-    libcmocka-dev sqlite3 mmdebstrap clang-format clang-tidy flake8 mypy shellcheck git rsync attr
-    busybox-static python3-lmdb lsyncd inotify-tools strace bindfs etcd-server etcd-client
-    e2fsprogs xfsprogs btrfs-progs vim)
+packages=(gcc libc6-dev meson ninja-build pkg-config python3 python3-pytest python3-pytest-xdist fuse3
+    libfuse3-dev libuv1-dev libsqlite3-dev libisal-dev libssl-dev libxxhash-dev libcmocka-dev
+    libmicrohttpd-dev libjansson-dev iproute2 procps acl attr curl python3-consul openssl sqlite3 git
+    rsync busybox-static python3-lmdb lsyncd inotify-tools strace vim)
+long_packages=(chromium chromium-driver mmdebstrap clang-format clang-tidy flake8 mypy shellcheck
+    bindfs etcd-server etcd-client e2fsprogs xfsprogs btrfs-progs
+    libaio-dev) # for the releases before 0.3.0
 quick_e2e=(tests/e2e/replication/test_cluster.py tests/e2e/files/test_{posix,shells}.py)
 results=$PWD/build/results
 at_once=$((2 * $(nproc))) # tests: they wait for disks and for each other more than they compute
@@ -24,7 +28,7 @@ export ASAN_OPTIONS=abort_on_error=1 UBSAN_OPTIONS=halt_on_error=1 TSAN_OPTIONS=
 
 install_packages() {
     local package missing=()
-    for package in "${packages[@]}"; do
+    for package; do
         [[ $(dpkg-query -W -f='${db:Status-Status} ' "$package" 2>/dev/null) == installed* ]] ||
             missing+=("$package")
     done
@@ -41,33 +45,43 @@ install_packages() {
 
 # phase NAME COMMAND...: runs it and records the outcome, in count.py's format. The command may
 # write $report.json or $report.xml. It runs without `set -e`: its last status is the phase's.
+# Runs share phases, so one that has begun already is left out.
 phase() {
     local name=$1 report=$results/$1 status=0 TIMEFORMAT=$'%R\t%U\t%S'
     shift
+    ! grep -qx "$name" "$results/phases" || return 0
     echo "== $name"
     echo "$name" >>"$results/phases"
     (LC_NUMERIC=C && { time "$@" 2>&3; } 3>&2 2>"$report.time") || status=$?
     printf '%s\t%s\t%s\n' "$name" "$status" "$(tail -n 1 "$report.time")" >>"$results/phases"
 }
 
-# in_background COMMAND...: runs it beside the next phases, until `join` prints its output.
+# in_background COMMAND...: runs it beside the next phases. Its output is printed at the end.
 in_background() {
-    "$@" >"$results/background.log" 2>&1 &
-    background_pid=$!
+    "$@" >"$(mktemp "$results/background.XXXXXX")" 2>&1 &
 }
 
-join() {
-    wait "$background_pid"
-    cat "$results/background.log"
+# when_idle COMMAND...: in the background, on the processor time that other phases leave. It is for
+# work that only computes, which must not delay the tests that have deadlines.
+when_idle() {
+    in_background at_idle_priority "$@"
 }
 
-# configure SANITIZER: each has a build directory of its own. A sanitizer's reports need only line
-# numbers, and with less optimization it compiles in two thirds of the time.
+at_idle_priority() {
+    chrt --idle --pid 0 $BASHPID && "$@"
+}
+
+# configure SANITIZER: each has a build directory of its own, and all have the tests' hooks. A
+# sanitizer's reports need only line numbers, and with less optimization it compiles in two thirds
+# of the time.
 configure() {
     local options=(-Doptimization=1 -Ddebug=false -Dc_args=-g1)
     [ "$1" != none ] || options=(-Dbuildtype=debugoptimized)
-    [ -f "build/$1/build.ninja" ] ||
-        meson setup "build/$1" --werror -Db_sanitize="$1" -Db_lundef=false "${options[@]}"
+    if [ ! -f "build/$1/build.ninja" ]; then
+        meson setup "build/$1" --werror -Dhooks=true -Db_sanitize="$1" -Db_lundef=false "${options[@]}"
+    elif ! grep -q RAFTFS_HOOKS "build/$1/build.ninja"; then
+        meson setup --reconfigure "build/$1" && meson configure "build/$1" -Dhooks=true
+    fi
 }
 
 # build SANITIZER [TARGET...]: shows the compiler's messages, but no progress.
@@ -77,19 +91,23 @@ build() {
 }
 
 lint() {
-    configure none && chrt --idle 0 tests/lint.py build/none
+    configure none && tests/lint.py build/none
 }
 
-# meson_test SANITIZER OPTION...: builds what the selected tests need, and runs them.
+# meson_test SANITIZER OPTION...: runs the selected tests of a build that has been made.
 meson_test() {
     local log=build/$1/meson-logs/${report##*/} status=0
     rm -f "$log.json"
-    configure "$1" || return
-    meson test -C "build/$1" --logbase "${log##*/}" --print-errorlogs --timeout-multiplier 4 \
-        --num-processes "$at_once" "${@:2}" | sed -E '/^\[[0-9]+\/[0-9]+\] (Compiling|Linking) /d' ||
-        status=1
+    meson test -C "build/$1" --no-rebuild --logbase "${log##*/}" --print-errorlogs \
+        --timeout-multiplier 4 --num-processes "$at_once" "${@:2}" || status=1
     cp "$log.json" "$report.json" && return $status
 }
+
+# simulate SANITIZER OPTION...: it may get little of the processor, so its limit is of that time.
+simulate() (
+    ulimit -t 3600
+    meson_test "$@" --timeout-multiplier 0 --num-processes "$(nproc)"
+)
 
 # debian13: the store's unit tests with a newer SQLite. A root that cannot be made is a failure.
 debian13() {
@@ -119,81 +137,112 @@ get_program() {
     PATH=$PATH:$dir/${2%/*}
 }
 
-# e2e SANITIZER PATH...: tests on real mounts; half of the nodes run the build with that sanitizer.
+# e2e DAEMON PLAIN ARGUMENT...: tests on real mounts, whose nodes run the two daemons by turns.
 # conftest.py ends a test that hangs. The limit here is for a worker that not even that can end.
 # Other plugins that are installed are not loaded: they could reorder or repeat tests.
 e2e() {
-    PYTEST_DISABLE_PLUGIN_AUTOLOAD=1 RAFTFS=$PWD/build/$1/src/raftfs RAFTFS_PLAIN=$PWD/build/none/src/raftfs \
-        timeout --foreground --signal INT --kill-after 60 3000 /usr/bin/python3 -m pytest "${@:2}" \
+    # fusermount3 needs it to unmount for a user, and a system that has never booted lacks it.
+    [ -e /etc/mtab ] || [ "$(id -u)" != 0 ] || ln -sf ../proc/self/mounts /etc/mtab
+    get_program prometheus usr/bin/promtool
+    get_program nginx usr/sbin/nginx
+    PYTEST_DISABLE_PLUGIN_AUTOLOAD=1 RAFTFS=$PWD/$1 RAFTFS_PLAIN=$PWD/$2 \
+        timeout --foreground --signal INT --kill-after 60 4200 /usr/bin/python3 -m pytest "${@:3}" \
         -p xdist.plugin --numprocesses "$at_once" --durations 20 --junitxml="$report.xml"
 }
 
 # ---- Runs ----
+
+plain=build/none/src/raftfs
+
+short_unit() {
+    phase build build none
+    phase unit meson_test none --suite unit --no-suite slow
+}
+
+short_sim() {
+    phase build build none
+    phase sim simulate none --suite sim
+}
+
+long_unit() {
+    in_background phase unit-debian13 debian13 # begins with a long download
+    phase build-tsan build thread
+    phase unit-slow meson_test none --suite slow
+    phase unit-asan meson_test address,undefined --suite unit
+    phase unit-tsan meson_test thread --suite unit --no-suite sequential
+}
+
+long_sim() {
+    phase sim-long simulate none --suite sim-long
+    phase sim-asan simulate address,undefined --suite sim --suite sim-long
+}
+
+build_both() {
+    phase build build none
+    phase build-asan build address,undefined
+}
 
 run_lint() {
     phase lint lint
 }
 
 run_quick() {
-    phase build build none
-    phase unit meson_test none --suite unit --no-suite slow
-    phase e2e e2e none "${quick_e2e[@]}"
+    short_unit
+    phase e2e e2e $plain $plain "${quick_e2e[@]}"
 }
 
 run_unit() {
-    in_background phase unit-debian13 debian13 # begins with a long download
-    phase build build none
-    phase build-asan build address,undefined
-    join
-    in_background phase build-tsan build thread
-    phase unit meson_test none --suite unit
-    phase unit-asan meson_test address,undefined --suite unit
-    join
-    phase unit-tsan meson_test thread --suite unit --no-suite sequential
+    build_both
+    short_unit
+    long_unit
 }
 
 run_sim() {
-    phase sim meson_test none --suite sim
-    phase sim-asan meson_test address,undefined --suite sim
-}
-
-build_e2e() {
-    build none && build address,undefined && /usr/bin/python3 tests/e2e/support/released.py
-}
-
-prepare_e2e() {
-    # fusermount3 needs it to unmount for a user, and a system that has never booted lacks it.
-    [ -e /etc/mtab ] || [ "$(id -u)" != 0 ] || ln -sf ../proc/self/mounts /etc/mtab
-    get_program prometheus usr/bin/promtool
-    get_program nginx usr/sbin/nginx
-    phase build-e2e build_e2e
+    build_both
+    short_sim
+    long_sim
 }
 
 run_e2e() {
-    prepare_e2e
-    phase e2e e2e address,undefined tests/e2e
+    build_both
+    phase build-lto build none src/raftfs-lto
+    phase build-releases /usr/bin/python3 tests/e2e/support/released.py
+    phase e2e-long e2e build/address,undefined/src/raftfs $plain-lto tests/e2e
 }
 
-# They only compute, and use the processor time that the end-to-end tests leave while they wait.
-lint_and_sim() {
-    run_lint
-    at_once=1 run_sim
+run_short() {
+    phase build build none
+    when_idle short_sim
+    short_unit
+    phase e2e e2e $plain $plain tests/e2e -m 'not long'
+}
+
+run_long() {
+    build_both
+    when_idle run_lint
+    when_idle long_sim
+    long_unit
+    run_e2e
 }
 
 run_all() {
-    run_unit
-    prepare_e2e
-    in_background lint_and_sim
-    phase e2e e2e address,undefined tests/e2e
-    join
+    phase build build none
+    when_idle run_lint
+    run_short
+    run_long
 }
 
-if [ $# -gt 1 ] || [ "$(type -t "run_${1:-all}")" != function ]; then
-    echo "usage: tests/run.sh [all|quick|lint|unit|sim|e2e]" >&2
+run=${1:-short}
+if [ $# -gt 1 ] || [ "$(type -t "run_$run")" != function ]; then
+    echo "usage: tests/run.sh [short|long|all|quick|lint|unit|sim|e2e]" >&2
     exit 2
 fi
-install_packages
+[[ $run = short || $run = quick ]] || packages+=("${long_packages[@]}")
+install_packages "${packages[@]}"
 rm -rf "$results"
 mkdir -p "$results"
-"run_${1:-all}"
+touch "$results/phases"
+"run_$run"
+wait
+find "$results" -name 'background.*' -exec cat {} +
 exec /usr/bin/python3 tests/count.py "$results"

@@ -30,4 +30,10 @@ uint64_t stretched(uint64_t duration)
     return duration * factor;
 }
 
+void stretch_set(uint64_t new_factor)
+{
+    pthread_once(&once, read_factor);
+    factor = new_factor;
+}
+
 #endif

@@ -27,7 +27,21 @@ def missing():
     return None
 
 
+def mark_further_parameters(items):
+    """The short run takes a test's first parameter that is not `long`."""
+    seen = set()
+    for item in items:
+        test = item.nodeid.partition("[")[0]
+        if item.get_closest_marker("long") or item.get_closest_marker("each_parameter"):
+            continue
+        if test in seen:
+            item.add_marker(pytest.mark.long)
+        seen.add(test)
+
+
+@pytest.hookimpl(tryfirst=True)  # before -m selects
 def pytest_collection_modifyitems(items):
+    mark_further_parameters(items)
     reason = missing()
     for item in items:
         if reason and "needs_no_mount" not in item.keywords:

@@ -7,5 +7,5 @@ if get_option('b_sanitize') == 'none'
     link_with: daemon_libraries,
     link_args: '-Wl,--wrap=raft_log_open',
     include_directories: inc,
-    dependencies: [uv, sqlite, fuse, isal, ssl, xxhash, threads])
+    dependencies: daemon_dependencies)
 endif

@@ -24,16 +24,20 @@ raft_sim = executable('raft-sim', link_args: sim_link_args,
 
 sanitize = get_option('b_sanitize')
 sanitized = sanitize != 'none'
-test('sim-seeds', raft_sim, args: ['--seeds', sanitized ? '1-1000' : '1-10000'],
-  suite: 'sim', timeout: 600)
-test('sim-slow', raft_sim, args: ['--slow', sanitized ? '1-5' : '1-50'],
-  suite: 'sim', timeout: 600)
-test('sim-leases', raft_sim, args: ['--leases', sanitized ? '1-200' : '1-2000'],
-  suite: 'sim', timeout: 600)
-test('sim-links', raft_sim, args: ['--links', sanitized ? '1-5' : '1-50'],
-  suite: 'sim', timeout: 600)
-test('sim-replay', raft_sim, args: ['--same', sanitized ? '1-50' : '1-200'],
-  suite: 'sim', timeout: 600)
+searches = { # name: the option; the last seed of the short run, of the long one, and with a sanitizer
+  'seeds': ['--seeds', 500, 10000, 1000],
+  'slow': ['--slow', 2, 50, 5],
+  'leases': ['--leases', 100, 2000, 200],
+  'links': ['--links', 2, 50, 5],
+  'replay': ['--same', 10, 200, 50],
+}
+foreach name, search : searches
+  test('sim-' + name, raft_sim, args: [search[0], '1-@0@'.format(search[1])],
+    suite: 'sim', timeout: 600)
+  test('sim-' + name + '-long', raft_sim,
+    args: [search[0], '@0@-@1@'.format(search[1] + 1, search[sanitized ? 3 : 2])],
+    suite: 'sim-long', timeout: 600)
+endforeach
 
 # Whether the search finds what is wrong does not depend on how it is built: once is enough.
 if not sanitized
@@ -43,6 +47,6 @@ if not sanitized
       '--out', meson.current_build_dir() / 'mutants', '--seeds', '10000', '--leases', '2000',
       '--cc', ' '.join(cc.cmd_array() + sim_link_args),
       sim_world, sim_node, raft_driver, raft_core, base],
-    suite: 'sim', timeout: 1200, priority: 1)
+    suite: 'sim-long', timeout: 1200, priority: 1)
 endif
 endif

@@ -1,4 +1,4 @@
-# A part's unit tests live in unit/PART, each listed by its own meson.build. `tests/run.sh quick`
+# A part's unit tests live in unit/PART, each listed by its own meson.build. The short run
 # leaves out the suite `slow`, and the run under ThreadSanitizer the suite `sequential`.
 if cmocka.found()
   # The core has no threads for ThreadSanitizer to watch.

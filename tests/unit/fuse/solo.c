@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/stretch.h"
 #include "base/thread.h"
 #include "solo_state.h"
 
@@ -180,9 +181,10 @@ void solo_unmount(struct solo *s)
     assert_int_equal(uv_loop_close(&in->loop), 0); /* it has all its handles back */
 }
 
-int solo_setup(void **state)
+static int set_up(void **state, unsigned stretch)
 {
     *state = NULL;
+    stretch_set(stretch);
     int fuse = open("/dev/fuse", O_RDWR | O_CLOEXEC);
     if (fuse < 0) {
         print_message("skipped: /dev/fuse cannot be opened (%s)\n", strerror(errno));
@@ -208,6 +210,16 @@ int solo_setup(void **state)
     solo_mount(s, "");
     *state = s;
     return 0;
+}
+
+int solo_setup(void **state)
+{
+    return set_up(state, 20);
+}
+
+int solo_setup_real_deadlines(void **state)
+{
+    return set_up(state, 1);
 }
 
 static void stop_applying(struct solo_inside *in)

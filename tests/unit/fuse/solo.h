@@ -49,6 +49,11 @@ struct solo {
     skip()
 #define ON_A_MOUNT(test) cmocka_unit_test_setup_teardown(test, solo_setup, solo_teardown)
 int solo_setup(void **state);
+
+/* For a test that waits for a writer's deadline. The others stretch it (base/stretch.h). */
+#define WITH_REAL_DEADLINES(test) \
+    cmocka_unit_test_setup_teardown(test, solo_setup_real_deadlines, solo_teardown)
+int solo_setup_real_deadlines(void **state);
 int solo_teardown(void **state);
 
 /* The mount is taken away with mount_close(); the store stays. */

@@ -119,9 +119,11 @@ static void a_truncation_left_unwritten_is_committed_alone(void **state)
 {
     NEEDS_MOUNT(s);
     put(s, "f", "value");
+    solo_be_leaderless(s, true); /* puts the deadline off */
     struct solo_child *child = solo_start(s, "bash", "exec 3> f; echo open; read; echo late >&3");
     assert_string_equal(solo_hear(child), "open");
     assert_string_equal(solo_value(s, "f"), "value");
+    solo_be_leaderless(s, false);
     solo_await_count(s, 1);
     assert_int_equal(solo_nth(s, 0).op, COMMAND_SETATTR);
     assert_int_equal(solo_bash(s, "cat f"), 0);
@@ -517,13 +519,13 @@ int main(void)
         ON_A_MOUNT(emptying_is_seen_by_the_next_command),
         ON_A_MOUNT(creating_an_empty_file_is_seen_by_the_next_command),
         ON_A_MOUNT(a_creation_left_unwritten_is_committed_alone),
-        ON_A_MOUNT(a_truncation_left_unwritten_is_committed_alone),
+        WITH_REAL_DEADLINES(a_truncation_left_unwritten_is_committed_alone),
         ON_A_MOUNT(a_truncation_stays_hidden_from_others),
         ON_A_MOUNT(fsync_commits_what_is_pending),
         ON_A_MOUNT(closing_empties_the_file_beside_an_appender),
         ON_A_MOUNT(closing_leaves_a_value_that_was_written_since_the_open),
         ON_A_MOUNT(an_overtaken_truncation_is_kept_for_its_write),
-        ON_A_MOUNT(the_first_write_replaces_however_late),
+        WITH_REAL_DEADLINES(the_first_write_replaces_however_late),
         ON_A_MOUNT(writers_of_parts_replace_nothing),
         ON_A_MOUNT(a_late_close_is_seen_by_the_next_command),
         ON_A_MOUNT(setattr_commits_a_creation_first),

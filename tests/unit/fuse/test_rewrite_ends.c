@@ -184,14 +184,14 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         ON_A_MOUNT(a_rewrite_becomes_a_stream),
-        ON_A_MOUNT(an_idle_writer_and_a_slow_one_end_by_time),
-        ON_A_MOUNT(a_late_first_write_replaces_a_value_but_not_ranges),
+        WITH_REAL_DEADLINES(an_idle_writer_and_a_slow_one_end_by_time),
+        WITH_REAL_DEADLINES(a_late_first_write_replaces_a_value_but_not_ranges),
         ON_A_MOUNT(a_first_write_that_is_delayed_does_not_mix),
         ON_A_MOUNT(a_first_write_leaves_a_concurrent_write_of_another_range),
         ON_A_MOUNT(a_truncation_that_has_failed_empties_nothing_later),
-        ON_A_MOUNT(close_commits_what_the_deadline_could_not),
+        WITH_REAL_DEADLINES(close_commits_what_the_deadline_could_not),
         ON_A_MOUNT(closing_a_copy_empties_nothing),
-        ON_A_MOUNT(a_truncation_outlasts_its_deadline_without_a_leader),
+        WITH_REAL_DEADLINES(a_truncation_outlasts_its_deadline_without_a_leader),
         ON_A_MOUNT(unmounting_ends_rewrites),
     };
     return cmocka_run_group_tests_name("rewrite_ends", tests, NULL, NULL);
