@@ -89,7 +89,7 @@ struct feed_position {
 struct feed_hello {
     uint16_t oldest_version;
     uint16_t version;
-    uint32_t level; /* the highest feature level whose copies the client can open */
+    uint32_t level; /* the client's LEVEL_HIGHEST; it needs only LEVEL_FEED (base/level.h) */
     char build[FEED_BUILD_BYTES];
     struct feed_position position;
 };

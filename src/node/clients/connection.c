@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "base/level.h"
 #include "base/report.h"
 #include "node/clients/server.h"
 
@@ -123,7 +124,6 @@ static void admit(struct connection *c, struct credential *credential,
     if (hello->position.cluster == welcome.cluster && hello->position.volume == welcome.volume)
         c->position = c->claimed_index = c->applied_index = hello->position.index;
     memcpy(c->build, hello->build, sizeof(c->build));
-    c->level = hello->level;
     c->credential = credential;
     list_remove(&c->of_server);
     list_push_back(&s->clients, &c->of_server);
@@ -146,6 +146,10 @@ static void on_hello(struct connection *c, const struct feed_hello *hello)
                           "the client speaks feed protocol %u to %u, and the member %d to %d: "
                           "upgrade the older one",
                           hello->oldest_version, hello->version, FEED_OLDEST_VERSION, FEED_VERSION);
+    else if (hello->level < LEVEL_FEED)
+        connection_refuse(c, FEED_BY_TEXT,
+                          "the feed needs feature level %d, and the client supports %u: upgrade it",
+                          LEVEL_FEED, hello->level);
     else if (!credential)
         connection_refuse(c, FEED_BY_REVOCATION, "the credential was revoked");
     else if (unavailable)
@@ -225,14 +229,6 @@ static void put_passed(struct connection *c)
 static bool begin_item(struct connection *c)
 {
     const struct record *record = served_volumes_next_record(c->credential->volume, c->position);
-    uint32_t level = store_level(c->server->store);
-    if (level > c->level) {
-        connection_refuse(
-            c, FEED_BY_TEXT,
-            "the cluster has feature level %u, and the client supports %u: upgrade it", level,
-            c->level);
-        return false;
-    }
     if (record)
         c->needs_copy = 0;
     else if (!(c->copy = copies_take(c)))

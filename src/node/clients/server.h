@@ -120,7 +120,6 @@ struct connection {
     struct list_link of_credential;
     struct list_link of_volume;
     char build[FEED_BUILD_BYTES];
-    uint32_t level;
     uint64_t claimed_index; /* in HELLO; 0 once a barrier has confirmed it */
     uint64_t applied_index; /* as it says */
     uint64_t cluster_version;

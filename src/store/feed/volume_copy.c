@@ -128,7 +128,7 @@ static int fill(struct copy *c, uint32_t id)
         return -ENOENT;
     c->t = (struct txn){.sql = &c->to, .index = c->volume.changed, .replays = true};
     tree_load_state(&c->to, &c->t.state);
-    tree_raise_level(&c->t, LEVEL_VOLUMES);
+    tree_raise_level(&c->t, LEVEL_FEED);
     volumes_add(&c->t, &(struct store_volume){.id = id,
                                               .root = STORE_ROOT_INO,
                                               .quota_bytes = c->volume.quota_bytes,

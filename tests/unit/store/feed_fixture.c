@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "base/level.h"
 #include "store/snapshot/install.h"
 
 struct feed feed;
@@ -70,7 +71,7 @@ static struct store *open_store(const char *dir, struct told *told)
 int feed_setup(void **state)
 {
     feed = (struct feed){0};
-    if (volume_setup(state))
+    if (volume_setup(state) || apply_config("members", LEVEL_HIGHEST))
         return -1;
     store_close(store);
     store = open_store(top, &feed.member);
@@ -154,6 +155,7 @@ void feed_install_copy(void)
     assert_int_equal(store_copy_volume(store, feed.volume, feed.copy, &never, &index), 0);
     assert_int_equal(store_install(feed.replica, feed.copy, &installed, &term), 0);
     assert_int_equal(installed, index);
+    assert_int_equal(store_level(feed.replica), LEVEL_FEED);
     feed_forget();
 }
 
