@@ -7,8 +7,8 @@
  * program's: the commands that are proposed, what applying them gives, fingerprints, and the format
  * of snapshots that are sent to others.
  *
- * Level 0 has store format 3, log format 2 and protocol 5. Level 2 came with version 0.2.0, and
- * level 3 with 0.3.0; docs/upgrading.md has the table of formats.
+ * Level 0 has store format 3, log format 2 and protocol 5. Level 2 came with version 0.2.0,
+ * level 3 with 0.3.0 and level 4 with 0.4.0; docs/upgrading.md has the table of formats.
  *
  * The level is part of the replicated configuration (struct raft_config). It starts at 0, and the
  * leader raises it, permanently, once every member has announced a release that supports the
@@ -59,7 +59,7 @@ enum {
     LEVEL_HISTORY = 3,              /* FORGET_HISTORY (store/apply/capture.h) */
     LEVEL_CONFIG_CHECKSUM = 3,
 
-    LEVEL_HIGHEST = 3, /* that this program understands */
+    LEVEL_HIGHEST = 4, /* that this program understands */
 };
 
 /*
