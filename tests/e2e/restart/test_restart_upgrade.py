@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Version 0.2.0 restarts in place into this one. Its handover and its lock records are released formats."""
+"""Releases from 0.2.0 on restart in place into this one. Handovers and lock records are released formats."""
 import errno
 import fcntl
 import os
@@ -11,10 +11,11 @@ import pytest
 from cluster import PATIENCE_S, RAFTFS
 from listings import Stream
 from locking import enqueue, is_free, release
-from released import LEVELS, THIRD, released
+from released import FOURTH, LEVELS, THIRD, released
 from restarts import await_request, install, restart
 from transactions import read_text, write_text
 
+VERSIONS = {THIRD: "0.2.0", FOURTH: "0.3.0"}
 MIB = 1024 * 1024
 ACL = struct.pack("<I" + "HHi" * 5, 2, 1, 6, -1, 2, 4, 1000, 4, 0, -1, 16, 4, -1, 32, 0, -1)  # u:1000:r
 
@@ -47,22 +48,22 @@ print(lines, times[-1] - times[0] > 1.8 or any(b - a > 0.2 for a, b in zip(times
 """
 
 
-def start_released(cluster, count):
+def start_released(cluster, commit, count):
     for _ in range(count):
         node = cluster.add()
         node.program = f"{cluster.top}/{node.name}.raftfs"
-        install(node.program, released(THIRD))
+        install(node.program, released(commit))
     cluster.start_all(["-o", "timeout=30,lock_lease=60"])
     for node in cluster.nodes:
-        node.wait_level(LEVELS[THIRD])
+        node.wait_level(LEVELS[commit])
     return cluster.nodes
 
 
-def upgrade(node):
-    assert node.status()["version"].startswith("0.2.0")
+def upgrade(node, commit):
+    assert node.status()["version"].startswith(VERSIONS[commit])
     install(node.program, RAFTFS)
     restart(node)
-    assert not node.status()["version"].startswith("0.2.0")
+    assert not node.status()["version"].startswith(VERSIONS[commit])
 
 
 def hold_changes(held, node, other):
@@ -197,15 +198,16 @@ def hold_locks(held, node, other):
     return check
 
 
-def test_a_rolling_upgrade_under_open_files_and_locks(cluster, held):
+@pytest.mark.parametrize("commit", VERSIONS)
+def test_a_rolling_upgrade_under_open_files_and_locks(cluster, held, commit):
     """The first node restarts beside the old release; the last one raises the level."""
-    nodes = start_released(cluster, 2)
+    nodes = start_released(cluster, commit, 2)
     for node, other in nodes, reversed(nodes):
-        assert node.status()["feature_level"] == str(LEVELS[THIRD])
+        assert node.status()["feature_level"] == str(LEVELS[commit])
         holds = (hold_locks, hold_listing, hold_view, hold_orphan, hold_transactions, hold_events,
                  hold_rewrite, hold_changes)  # what ends by itself comes last, and is checked first
         checks = [hold(held, node, other) for hold in holds]
-        upgrade(node)
+        upgrade(node, commit)
         for check in reversed(checks):
             check()
     for node in nodes:
@@ -213,22 +215,23 @@ def test_a_rolling_upgrade_under_open_files_and_locks(cluster, held):
     cluster.wait_equal()
 
 
-def test_the_way_back_is_open_until_the_level_rises(cluster, held):
-    node, other = start_released(cluster, 2)
-    upgrade(node)
+@pytest.mark.parametrize("commit", VERSIONS)
+def test_the_way_back_is_open_until_the_level_rises(cluster, held, commit):
+    node, other = start_released(cluster, commit, 2)
+    upgrade(node, commit)
     holds = hold_locks, hold_listing, hold_view, hold_orphan, hold_transactions, hold_events, hold_changes
     checks = [hold(held, node, other) for hold in holds]
-    install(node.program, released(THIRD))
+    install(node.program, released(commit))
     restart(node)
-    assert node.status()["version"].startswith("0.2.0")
+    assert node.status()["version"].startswith(VERSIONS[commit])
     for check in reversed(checks):
         check()
     cluster.wait_equal()
 
 
-@pytest.mark.parametrize("ends", [["kill"], ["upgrade", "kill"]], ids="-".join)
-def test_a_lock_record_of_the_release_still_fences(cluster, held, ends):
-    node, = start_released(cluster, 1)
+@pytest.mark.parametrize("commit, ends", [(THIRD, "kill"), (THIRD, "upgrade-kill"), (FOURTH, "kill")])
+def test_a_lock_record_of_the_release_still_fences(cluster, held, commit, ends):
+    node, = start_released(cluster, commit, 1)
     append = ("import sys\ntry: open(sys.argv[1], 'ab', 0).write(sys.argv[2].encode()); print(0)\n"
               "except OSError as e: print(e.errno)")
     script = 'echo ready; read line; "$0" -S -c "$1" "$2" "$3"'
@@ -244,7 +247,7 @@ def test_a_lock_record_of_the_release_still_fences(cluster, held, ends):
              start("lockf", "sh", "-c", 'exec "$@" 9<> "$0"', node.path("b"), sys.executable, "-c", lockf)]
     bystander = start("bystander", "sh", "-c", 'exec "$@" 9< "$0"', node.path("a"))
     if "upgrade" in ends:
-        upgrade(node)
+        upgrade(node, commit)
     node.kill()
     install(node.program, RAFTFS)
     node.restart()

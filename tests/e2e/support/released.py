@@ -14,7 +14,8 @@ import subprocess
 FIRST = "7478b5e"  # store format 3, log format 2, protocol 5
 SECOND = "0730486"  # store format 4, protocol 6
 THIRD = "fa7cf65"  # version 0.2.0, the first that restarts in place
-LEVELS = {FIRST: 0, SECOND: 1, THIRD: 2}  # the highest feature level of each release, oldest first
+FOURTH = "c04b373e"  # version 0.3.0, the first with volumes, clients and history
+LEVELS = {FIRST: 0, SECOND: 1, THIRD: 2, FOURTH: 3}  # the highest feature level of each, oldest first
 REPOSITORY = pathlib.Path(__file__).resolve().parents[3]
 
 
@@ -43,7 +44,8 @@ def released(commit):
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not (top / "build/build.ninja").exists():
             extract(commit, top / "source")
-            run("meson", "setup", "-Dwerror=false", "-Dbuildtype=debugoptimized",
+            # Optimized as for users. Debug information would only cost time.
+            run("meson", "setup", "-Dwerror=false", "-Doptimization=2", "-Ddebug=false",
                 str(top / "build"), str(top / "source"))
         run("ninja", "-C", str(top / "build"), "src/raftfs")
     return str(top / "build/src/raftfs")

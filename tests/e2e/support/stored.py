@@ -3,10 +3,11 @@
 """stored.py - data directories as earlier releases left them, for this one to open.
 
 tests/e2e/support/stored/COMMIT.tar.xz holds one that its founder's process left by kill -9: `data`, and in
-`expected.json` what its mount showed last and when the snapshot was taken. A release's directory
-is made once, by its own program, and never again:
+`expected.json` what its mount showed last and when the snapshot was taken. From 0.3.0 on it also holds
+`ro` and `rw`, the data directories of two killed clients of the volume VOLUME. A release's archive
+is made once, by its own daemon, and never again:
 
-    tests/e2e/support/stored.py COMMIT        # as root; one of the commits in released.py
+    tests/e2e/support/stored.py COMMIT        # as root, after a build; one of the commits in released.py
 """
 import argparse
 import contextlib
@@ -24,13 +25,18 @@ import subprocess
 import tarfile
 import tempfile
 
+from clients import Fleet
 from cluster import Cluster
+from fleets import volumes
+from histories import shell, wait_written
 from locking import enqueue
-from released import LEVELS, SECOND, THIRD, released
+from released import FOURTH, LEVELS, SECOND, THIRD, released
 from transactions import commit as commit_transaction
 
 STORED = pathlib.Path(__file__).resolve().parent / "stored"
 CHUNK = 64 * 1024
+VOLUME = "apps/web"
+ACCESSES = "ro", "rw"  # also the names of the credentials
 
 
 def look(path):
@@ -138,6 +144,39 @@ def go_on_level_2(root):
     commit_transaction(root, "if atomic/a equals three", "put atomic/d four", "rename atomic/d atomic/b")
 
 
+def fill_level_3(fleet):
+    """What a user may have from feature level 3 on. Returns the credentials' keys."""
+    (node,) = fleet.nodes
+    fill(node.path(VOLUME))
+    fleet.ctl("volume", "create", VOLUME, "--quota", "1M", "--files", "100")
+    fleet.ctl("volume", "create", "apps/db", "--symlinks", "any")
+    commit_transaction(node.mount, "mkdirs steps/a/b", "put steps/a/b/c one", "put steps/kept two",
+                       "symlink steps/link kept", "chmod steps/kept 640", "chown steps/kept 1000:100",
+                       "setxattr steps/kept user.a 1", "setxattr steps/kept user.b 2")
+    shell(node, "echo one >edited; echo two >edited; echo gone >deleted; chmod 600 deleted; rm deleted")
+    return {name: fleet.credential(name, VOLUME, access)
+            for name, access in [*zip(ACCESSES, ACCESSES), ("revoked", "rw")]}
+
+
+def go_on_level_3(fleet, keys, program):
+    """Commands of feature level 3 after the snapshot. Returns the clients, which have a copy and records."""
+    (node,) = fleet.nodes
+    commit_transaction(node.mount, "rmtree steps/a", "removexattr steps/kept user.b", "mkdirs steps/x/y")
+    fleet.ctl("volume", "set", "apps/db", "--quota", "2M")
+    fleet.ctl("client", "remove", "revoked")
+    shell(node, "echo three >edited.new; mv edited.new edited; echo secret >forgotten; rm forgotten")
+    fleet.ctl("forget", "/forgotten")
+    ro, rw = clients = [fleet.new_client(keys[access]) for access in ACCESSES]
+    for client in clients:
+        client.program = program
+        client.start()
+        client.wait_healthy()
+    shell(rw, "ln etc/app/head linked; setfattr -n user.by -v client linked; mv etc/app/body moved")
+    commit_transaction(rw.mount, "mkdirs by/client", "put by/client/key last")
+    ro.wait_value("by/client/key", "last")
+    return clients
+
+
 def begin_rewrite(path):
     """The file stays marked for 250 ms."""
     f = open(path, "wb", buffering=0)
@@ -166,8 +205,10 @@ def has_rows(data, table):
 
 
 def make(top, commit):
+    """Returns the names in `top` that belong in the archive."""
     level = LEVELS[commit]
-    cluster = Cluster(top)
+    has_clients = level >= LEVELS[FOURTH]
+    cluster = Fleet(top) if has_clients else Cluster(top)
     node = cluster.add("node1")
     node.program = released(commit)
     node.start()
@@ -177,12 +218,25 @@ def make(top, commit):
         fill_level_1(node.mount)
     if level >= LEVELS[THIRD]:
         fill_level_2(node.mount)
-    expected = {"snapshot": describe(node.mount)}
+    expected = {"keys": fill_level_3(cluster)} if has_clients else {}
+    expected["snapshot"] = describe(node.mount)
     assert node.shell("echo > .raft/snapshot").returncode == 0
+    if has_clients:
+        expected["snapshot volumes"] = volumes(node)
+        wait_written(node)
     node.kill()
     node.restart()
+    clients = go_on_level_3(cluster, expected["keys"], node.program) if has_clients else []
+    if has_clients:
+        expected["volumes"] = volumes(node)
+        expected["replica"] = describe(clients[0].mount)
+        expected["log"] = node.read(".raft/history/edited/@log")
+        wait_written(node)
     go_on(node.mount)
     held = hold_level_1(node.mount) if level >= LEVELS[SECOND] else []
+    if has_clients:
+        held.append(open(clients[1].path("linked")))
+        fcntl.flock(held[-1], fcntl.LOCK_EX)
     if level >= LEVELS[THIRD]:
         go_on_level_2(node.mount)
         waiter = enqueue(node, lambda: subprocess.Popen(["flock", node.path("locked"), "true"]))
@@ -194,7 +248,8 @@ def make(top, commit):
     del expected["data"]["large"]
     os.unlink(node.path("large"))  # its content is garbage, which is freed soon
     expected["data"]["."] = look(node.mount)
-    node.kill()
+    for process in node, *clients:
+        process.kill()
     for f in held:
         with contextlib.suppress(OSError):  # the mount is dead
             f.close()
@@ -203,9 +258,12 @@ def make(top, commit):
     cluster.close()
     for table in ["garbage"] + (["rewrite", "lock_wait", "tick"] if level >= LEVELS[THIRD] else []):
         assert has_rows(node.data, table), f"the table {table} was empty at the end: try again"
-    os.rename(node.data, f"{top}/data")
+    directories = dict(zip(["data", *ACCESSES], [node, *clients]))
+    for name, process in directories.items():
+        os.rename(process.data, f"{top}/{name}")
     with open(f"{top}/expected.json", "w") as f:
         json.dump(expected, f)
+    return [*directories, "expected.json"]
 
 
 def main():
@@ -213,12 +271,12 @@ def main():
     parser.add_argument("commit", choices=LEVELS)
     commit = parser.parse_args().commit
     with tempfile.TemporaryDirectory() as top:
-        make(top, commit)
+        names = make(top, commit)
         os.makedirs(STORED, exist_ok=True)
         path = STORED / f"{commit}.tar.xz"
         with tarfile.open(path, "w:xz", preset=9) as tar:
-            tar.add(f"{top}/data", "data")
-            tar.add(f"{top}/expected.json", "expected.json")
+            for name in names:
+                tar.add(f"{top}/{name}", name)
         print(path, path.stat().st_size, "bytes")
 
 

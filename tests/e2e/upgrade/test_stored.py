@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """What an earlier release stored opens whole."""
+import errno
 import fcntl
 import glob
 import os
@@ -8,10 +9,17 @@ import time
 
 import pytest
 
+from clients import fails_with, tree
 from cluster import PATIENCE_S, RAFTFS
 from corruption import scrub
-from released import LEVELS
-from stored import describe, look, unpack
+from fleets import volumes
+from histories import ctl, kinds, log
+from locking import opened, wait_free
+from released import FOURTH, LEVELS
+from restarts import eventually
+from stored import ACCESSES, VOLUME, describe, look, unpack
+
+SINCE_FOURTH = [commit for commit, level in LEVELS.items() if level >= LEVELS[FOURTH]]
 
 
 def without_numbers(tree):
@@ -69,4 +77,58 @@ def test_a_snapshot_is_restored(cluster, commit):
                     "-data", node.data], check=True)
     node.start()
     assert describe(node.mount) == expected["snapshot"]
+    assert volumes(node) == expected.get("snapshot volumes", {})
     scrub(node)
+
+
+@pytest.mark.parametrize("commit", SINCE_FOURTH)
+def test_history_goes_on(cluster, commit):
+    node = cluster.add("node1")
+    node.data, expected = unpack(commit, cluster.top)
+    node.start()
+    node.wait_level()
+
+    def changes(text):  # the kill may have left a gap
+        return [line for line in text.splitlines() if " gap " not in line]
+    assert changes(node.read(".raft/history/edited/@log")) == changes(expected["log"]) != []
+    assert "rw" in [line["node"] for line in log(node, f"/{VOLUME}/by/client/key")]
+    assert set(kinds(node, "/forgotten")) - {"gap"} == {"forget"}
+    assert "\n-two\n+three\n" in ctl(node, "diff", "/edited").stdout
+    for value in "two\n", "three\n":  # the second undo reverts the first
+        ctl(node, "undo", "/edited")
+        assert node.read("edited") == value
+    ctl(node, "undo", "/deleted")
+    assert node.read("deleted") == "gone\n" and os.stat(node.path("deleted")).st_mode & 0o777 == 0o600
+
+
+@pytest.mark.parametrize("commit", SINCE_FOURTH)
+def test_replicas_are_served_offline_and_resume_without_a_copy(fleet, commit):
+    fleet.add_namespaces(1)  # the clients also dial the loopback address that they remember
+    (node,) = fleet.nodes
+    node.data, expected = unpack(commit, fleet.top)
+    ro, rw = clients = [fleet.new_client(expected["keys"][access]) for access in ACCESSES]
+    for client, access in zip(clients, ACCESSES):
+        client.data = f"{fleet.top}/{access}"
+        client.start(options=["-o", "consistency=local"])
+        assert client.status()["credential"] == access
+        assert describe(client.mount) == expected["replica"]
+
+    node.start(options=["-o", "lock_lease=3"])
+    node.wait_level()
+    assert volumes(node) == expected["volumes"]
+    for client in clients:
+        client.wait_healthy()
+    with opened(node.path(f"{VOLUME}/linked")) as fd:
+        wait_free(fd)  # the killed client held it
+    rw.write("by/client/key", "resumed")
+    with opened(rw.path("by/client/key")) as fd:
+        fails_with(errno.EDQUOT, os.ftruncate, fd, expected["volumes"][VOLUME]["quota"])
+    ro.wait_value("by/client/key", "resumed")
+    volume = tree(node.path(VOLUME))
+    for client in clients:
+        eventually("the same tree in the kernel's cache", lambda: tree(client.mount) == volume)
+        assert client.count("copies") == 0
+
+    revoked = fleet.new_client(expected["keys"]["revoked"])
+    revoked.start(options=["-o", "timeout=1"])
+    revoked.wait_health("refused the key")
