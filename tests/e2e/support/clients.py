@@ -4,7 +4,7 @@ import os
 import stat
 import subprocess
 
-from cluster import PATIENCE_S, Cluster, Node, free_port, until_done
+from cluster import LEVEL_HIGHEST, PATIENCE_S, Cluster, Node, free_port, until_done
 from commands import CTL
 from key_files import new_key, put_keys
 
@@ -51,10 +51,10 @@ class Fleet(Cluster):
         node.own_options = [*put_keys(node, self.key), "-client-addr", node.client_address]
         return node
 
-    def start_all(self, options=()):
+    def start_all(self, options=(), level=LEVEL_HIGHEST):
         super().start_all(options)
         for node in self.nodes:
-            node.wait_level()
+            node.wait_level(level)
 
     def ctl(self, *args):
         node = next(n for n in self.nodes if n.process)

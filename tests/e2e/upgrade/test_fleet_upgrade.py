@@ -1,0 +1,215 @@
+# SPDX-License-Identifier: MIT
+"""Clients and members are upgraded independently: either may run 0.3.0 while the other runs this release."""
+import errno
+import fcntl
+import os
+
+import pytest
+
+from clients import fails_with, tree
+from cluster import LEVEL_FEED, LEVEL_HIGHEST, RAFTFS
+from corruption import scrub
+from fleets import volumes
+from histories import ctl, log, shell
+from locking import COUNT, finish, is_free, opened, python
+from released import FOURTH, LEVELS, released
+from restarts import eventually, install, restart
+from stored import fill, fill_level_1
+from transactions import attempt, commit, revision
+from writers import Writer
+
+# No call may fail and no lock may expire, however slow the machine is.
+TIMEOUT = ["-o", "timeout=30"]
+CALM = [*TIMEOUT, "-o", "lock_lease=60"]
+
+
+@pytest.fixture
+def old():
+    return released(FOURTH)
+
+
+def link_program(fleet, daemon, program):
+    daemon.program = f"{fleet.top}/{daemon.name}.raftfs"
+    install(daemon.program, program)
+
+
+def restart_as(daemon, program):
+    install(daemon.program, program)
+    restart(daemon)
+    assert daemon.status()["version"].startswith("0.3.0 ") == (program != RAFTFS)
+
+
+def start_members(fleet, count, program):
+    """With the volume v, which has every kind of file."""
+    for _ in range(count):
+        link_program(fleet, fleet.add(), program)
+    fleet.start_all(CALM, LEVEL_HIGHEST if program == RAFTFS else LEVELS[FOURTH])
+    fleet.ctl("volume", "create", "v", "--quota", "8M", "--files", "500")
+    fill_all(fleet.nodes[0].path("v/copied"))
+
+
+def fill_all(root):
+    fill(root)
+    fill_level_1(root)
+
+
+def start_client(fleet, program, access):
+    client = fleet.new_client(fleet.credential(f"client{len(fleet.clients) + 1}", "v", access))
+    link_program(fleet, client, program)
+    client.start(options=TIMEOUT)
+    client.wait_healthy()
+    return client
+
+
+def check_replicas(fleet):
+    """Returns how many copies each client has received. A record that it cannot replay costs one."""
+    member = fleet.nodes[0]
+    mark = member.status()["applied_index"]
+    member.write("v/mark", mark)
+    expected = tree(member.path("v"))
+    for client in fleet.clients:
+        client.wait_value("mark", mark)
+        eventually("the same tree in the kernel's cache", lambda: tree(client.mount) == expected)
+        assert client.wait_healthy()["feature_level"] == str(LEVEL_FEED)
+    return [client.count("copies") for client in fleet.clients]
+
+
+def work(fleet, rw, top):
+    """What a member and an rw client can do to a volume, in its new directory `top`."""
+    member = fleet.nodes[0]
+    here, there = rw.path(top), member.path(f"v/{top}")
+    fill_all(there)
+    shell(rw, f"""cd {top}
+        echo one >value; echo two >value; echo three >>value; seq 40000 >large; truncate -s 150000 large
+        fallocate -p -o 5 -l 140000 large; mv large etc/app/chunks; ln value hard; ln -s value soft
+        chmod 640 value; setfattr -n user.a -v 1 value; setfattr -x user.short etc/app/head; rm -r shared""")
+    assert member.read(f"v/{top}/value") == "two\nthree\n"
+    with opened(f"{here}/value") as fd:
+        fails_with(errno.EDQUOT, os.ftruncate, fd, 8 << 20)
+
+    lines = [f"if {top}/value revision {revision(f'{here}/value')}", f"put {top}/value 0\\012",
+             f"mkdirs {top}/a/b", f"rmtree {top}/etc/app/conf.d", f"get {top}/hard"]
+    assert commit(rw.mount, *lines).values() == {f"{top}/hard": b"0\n"}
+    assert attempt(rw.mount, *lines).error == "ECANCELED"
+
+    for how in "flock", "lockf":
+        for counter in [python(COUNT, f"{path}/value", how, 5) for path in (here, there)]:
+            finish(counter)
+    assert rw.read(f"{top}/value") == "20\n"
+
+    rw.write(f"{top}/expires", "")
+    os.setxattr(f"{here}/expires", "user.raftfs.ttl", b"1s")
+    eventually("expiry", lambda: not os.path.exists(f"{there}/expires"))
+
+
+def hold(rw, fd):
+    """A lock and an ephemeral file, which last as long as the client's session."""
+    fcntl.flock(fd, fcntl.LOCK_EX)
+    rw.write("ephemeral", "")
+    os.setxattr(rw.path("ephemeral"), "user.raftfs.lease", b"")
+
+
+def check_held(member, fd):
+    with opened(member.path("v/locked")) as wanted:
+        assert not is_free(wanted) and os.path.exists(member.path("v/ephemeral"))
+    os.write(fd, b"the lock is not lost\n")
+
+
+def stop_and_expire(member, rw):
+    """Only now may the lease be short."""
+    rw.stop()
+    member.stop()
+    member.start(options=[*TIMEOUT, "-o", "lock_lease=3"])
+    eventually("the lease's end", lambda: "ephemeral" not in os.listdir(member.path("v")))
+
+
+def test_released_clients_of_a_new_cluster_work_and_are_upgraded_in_place(fleet, old):
+    start_members(fleet, 1, RAFTFS)
+    (member,) = fleet.nodes
+    ro, rw = clients = [start_client(fleet, old, access) for access in ("ro", "rw")]
+    fails_with(errno.EROFS, ro.write, "key", "")
+    with opened(rw.path("locked")) as fd, opened(ro.path("copied/etc/app/short"), os.O_RDONLY) as reading:
+        hold(rw, fd)
+        work(fleet, rw, "released")
+        assert check_replicas(fleet) == [1, 1]
+        for program in RAFTFS, old:  # no level keeps a client from going back
+            for client in clients:
+                restart_as(client, program)
+            check_held(member, fd)
+            assert os.pread(reading, 100, 0) == b"short"
+            assert check_replicas(fleet) == [0, 0]
+    stop_and_expire(member, rw)
+
+
+def test_new_clients_of_a_released_cluster_work_and_leave_replicas_that_the_release_resumes(fleet, old):
+    start_members(fleet, 1, old)
+    (member,) = fleet.nodes
+    _, rw = clients = [start_client(fleet, RAFTFS, access) for access in ("ro", "rw")]
+    with opened(rw.path("locked")) as fd:
+        hold(rw, fd)
+        work(fleet, rw, "new")
+        assert check_replicas(fleet) == [1, 1]
+        check_held(member, fd)
+    for client in clients:
+        client.stop()
+    member.write("v/missed", "while they were stopped")
+    for client in clients:
+        install(client.program, old)
+        client.restart()
+    assert check_replicas(fleet) == [0, 0]
+    stop_and_expire(member, rw)
+
+
+class Appender(Writer):
+    """Its file shows a change that was lost or applied twice."""
+
+    def write(self, value):
+        with opened(self.node.path(self.key), os.O_WRONLY | os.O_CREAT | os.O_APPEND) as fd:
+            os.write(fd, f"{value}\n".encode())
+        self.done += 1
+
+
+def test_a_rolling_upgrade_keeps_clients_volumes_and_history(fleet, old):
+    """The level rises under connected clients of both releases, and while another one is stopped."""
+    start_members(fleet, 3, old)
+    first = fleet.nodes[0]
+    _, rw, new, absent = (start_client(fleet, *kind)
+                          for kind in [(old, "ro"), (old, "rw"), (RAFTFS, "rw"), (old, "ro")])
+    absent.stop()
+    for value in "one\n", "two\n":
+        rw.write("edited", value)
+    appenders = [Appender(client, client.name) for client in (rw, new)]
+    with opened(rw.path("locked")) as fd:
+        hold(rw, fd)
+        for appender in appenders:
+            appender.start()
+        try:
+            for node in fleet.nodes:
+                assert node.status()["feature_level"] == str(LEVELS[FOURTH])
+                history = log(node, "/v/edited")
+                restart_as(node, RAFTFS)
+                fleet.wait_whole()
+                assert log(node, "/v/edited") == history
+                for appender in appenders:
+                    appender.wait_progress(3)
+                check_held(node, fd)
+            for node in fleet.nodes:
+                node.wait_level()
+            for appender in appenders:
+                appender.wait_progress(3)
+        finally:
+            for appender in appenders:
+                appender.stop.set()
+                appender.join()
+        check_held(first, fd)
+    for appender in appenders:
+        assert appender.failed is None
+        assert first.read(f"v/{appender.key}").split() == [str(n + 1) for n in range(appender.done)]
+
+    work(fleet, rw, "upgraded")
+    ctl(first, "undo", "/v/edited")
+    assert rw.read("edited") == "one\n"
+    absent.restart()
+    check_replicas(fleet)  # a member that has restarted lacks older records, and sends a copy
+    assert [(v["quota"], v["max_files"]) for v in volumes(first).values()] == [(8 << 20, 500)]
+    scrub(first)
