@@ -7,8 +7,8 @@
  * program's: the commands that are proposed, what applying them gives, fingerprints, and the format
  * of snapshots that are sent to others.
  *
- * Level 0 has store format 3, log format 2 and protocol 5. Level 2 came with version 0.2.0, and
- * level 3 with 0.3.0; docs/upgrading.md has the table of formats.
+ * Level 0 has store format 3, log format 2 and protocol 5. Level 2 came with version 0.2.0,
+ * level 3 with 0.3.0 and level 4 with 0.4.0; docs/upgrading.md has the table of formats.
  *
  * The level is part of the replicated configuration (struct raft_config). It starts at 0, and the
  * leader raises it, permanently, once every member has announced a release that supports the
@@ -59,7 +59,24 @@ enum {
     LEVEL_HISTORY = 3,              /* FORGET_HISTORY (store/apply/capture.h) */
     LEVEL_CONFIG_CHECKSUM = 3,
 
-    LEVEL_HIGHEST = 3, /* that this program understands */
+    LEVEL_HIGHEST = 4, /* that this program understands */
 };
+
+/*
+ * The level does not wait for clients, so the feed stays at this one, whatever the cluster's is.
+ * Every copy of a volume has it. So it is store_level() on a client of any release, for the mount
+ * and for the replay of records, and a replica is valid for all releases and at all members.
+ *
+ * A later level must therefore look like this one to a client:
+ *
+ * - A new kind of change is sent as existing effects (store/feed/volume_record.h), which must give
+ *   the same rows at both levels, or it is left out of both records and copies.
+ * - A command, as a mount of this level sends it, stays valid, and gets a result that such a mount
+ *   knows. New behaviour that needs the mount's help takes a new operation or flag.
+ *
+ * To give newer clients more, negotiate it for each connection (feed/protocol.h), and keep it out
+ * of the replica. Raising this number would refuse every released client.
+ */
+enum { LEVEL_FEED = 3 };
 
 #endif
