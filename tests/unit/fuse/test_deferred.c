@@ -527,7 +527,7 @@ int main(void)
         ON_A_MOUNT(an_overtaken_truncation_is_kept_for_its_write),
         WITH_REAL_DEADLINES(the_first_write_replaces_however_late),
         ON_A_MOUNT(writers_of_parts_replace_nothing),
-        ON_A_MOUNT(a_late_close_is_seen_by_the_next_command),
+        WITH_REAL_DEADLINES(a_late_close_is_seen_by_the_next_command),
         ON_A_MOUNT(setattr_commits_a_creation_first),
         ON_A_MOUNT(a_write_of_another_handle_comes_behind_the_truncation),
         ON_A_MOUNT(two_truncations_of_one_inode),
