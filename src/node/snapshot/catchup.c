@@ -213,7 +213,8 @@ void node_open_catchup(struct node *n)
 {
     char path[NODE_PATH_BYTES];
     node_path(n, "snapshots", path);
-    n->compaction = compaction_init(n->options->snapshot_entries, disk_space(path).total_bytes);
+    n->compaction = compaction_init(n->dir.identity.id, n->options->snapshot_entries,
+                                    disk_space(path).total_bytes);
     compaction_applied(n->compaction, store_applied_index(n->store), 0);
     rescue_init(&n->rescue, n->store, n->snapshots);
     n->serving = serving_init(&(struct serving_options){.dir = path,

@@ -3,6 +3,7 @@
 
 #include "base/memory.h"
 #include "base/space.h"
+#include "base/stretch.h"
 
 enum {
     EVERY_US = 1000 * 1000,
@@ -11,9 +12,19 @@ enum {
     RESTARTS_SNAPSHOTS = 10,        /* that many times the kept entries are kept for it */
     MARK_BYTES = 1024 * 1024,       /* of log between two marks */
     MARKS = 64,                     /* what stays is at most about MARKS * MARK_BYTES */
+    REPORT_BYTES = 4 * 1024 * 1024, /* of log between two reports: less than always stays */
+    STANDSTILL_US = (RAFT_NET_REPORT_MS + 4000) * 1000, /* without a higher index in its reports */
+};
+
+/* What a member has reported. */
+struct position {
+    raft_id id;
+    uint64_t index;    /* it has applied at least this; 0: not known yet */
+    uint64_t moved_us; /* when that last changed, or was not behind this node's */
 };
 
 struct compaction {
+    raft_id self;
     uint64_t kept_entries;
     uint64_t share_bytes; /* what the log may take before it waits for no member */
     uint64_t next_us;
@@ -25,6 +36,9 @@ struct compaction {
     uint64_t marked_bytes; /* of log since the newest mark */
     uint64_t marks[MARKS]; /* a ring of applied indexes, MARK_BYTES of log apart; 0: none yet */
     uint32_t next_mark;
+
+    uint64_t unreported_bytes;
+    struct position positions[RAFT_MAX_MEMBERS]; /* in the order of the configuration */
 };
 
 static uint64_t min_of(uint64_t a, uint64_t b)
@@ -37,9 +51,10 @@ static uint64_t max_of(uint64_t a, uint64_t b)
     return a > b ? a : b;
 }
 
-struct compaction *compaction_init(uint64_t entries, uint64_t disk_bytes)
+struct compaction *compaction_init(raft_id self, uint64_t entries, uint64_t disk_bytes)
 {
     struct compaction *c = memory_zalloc(sizeof(*c));
+    c->self = self;
     c->kept_entries = entries ? entries : COMPACTION_KEPT_ENTRIES;
     c->share_bytes = space_log_share(disk_bytes);
     return c;
@@ -53,6 +68,7 @@ void compaction_close(struct compaction *c)
 void compaction_applied(struct compaction *c, uint64_t index, uint64_t log_bytes)
 {
     c->applied_index = index;
+    c->unreported_bytes += log_bytes;
     c->marked_bytes += log_bytes;
     if (c->marked_bytes >= MARK_BYTES) {
         c->marked_bytes = 0;
@@ -82,6 +98,35 @@ static uint64_t members_allow(struct compaction *c, struct raft_driver *driver, 
     return min_of(there, max_of(gone, behind(applied, RESTARTS_SNAPSHOTS * c->kept_entries)));
 }
 
+/* The least index reported by another follower that is behind and makes progress, or UINT64_MAX. */
+static uint64_t least_moving_index(struct compaction *c, struct raft_driver *driver,
+                                   uint64_t now_us)
+{
+    struct raft_driver_status *status = raft_driver_status(driver);
+    uint64_t least = UINT64_MAX;
+    for (uint32_t i = 0; i < status->member_count; i++) {
+        raft_id id = status->members[i].member.id;
+        uint64_t index = status->members[i].report.index;
+        struct position *p = &c->positions[i];
+        bool lags = id != c->self && id != status->leader && index < c->applied_index;
+        if (!lags || p->id != id || p->index != index)
+            *p = (struct position){.id = id, .index = index, .moved_us = now_us};
+        if (lags && now_us < p->moved_us + stretched(STANDSTILL_US))
+            least = min_of(least, index);
+    }
+    memory_free(status);
+    return least;
+}
+
+static void report_if_due(struct compaction *c, struct raft_driver *driver)
+{
+    if (c->unreported_bytes < REPORT_BYTES)
+        return;
+    c->unreported_bytes = 0;
+    if (!raft_driver_leads(driver))
+        raft_driver_report_now(driver);
+}
+
 /* The last entry that is not among the newest, which stay: half of the log's share at most. */
 static uint64_t last_old(struct compaction *c, uint64_t applied)
 {
@@ -93,6 +138,7 @@ static uint64_t last_old(struct compaction *c, uint64_t applied)
 uint64_t compaction_pump(struct compaction *c, struct raft_driver *driver,
                          const struct compaction_needs *needs, uint64_t now_us)
 {
+    report_if_due(c, driver);
     bool news =
         needs->durable_index != c->durable_index || needs->snapshot_index != c->snapshot_index;
     if (now_us < c->next_us && !news)
@@ -107,12 +153,17 @@ uint64_t compaction_pump(struct compaction *c, struct raft_driver *driver,
     if (too_large || needs->needs_room)
         old = max_of(old, raft_driver_log_old_index(driver));
     uint64_t index = min_of(old, needs->durable_index);
+    bool below_limit =
+        log_bytes < c->share_bytes + needs->tree_bytes + raft_driver_unapplied_bytes(driver);
     if (!too_large || log_bytes < needs->snapshot_bytes)
         index = min_of(index, allowed);
-    else if (log_bytes < c->share_bytes + needs->tree_bytes)
+    else if (below_limit)
         index = min_of(index, raft_driver_catching_up_index(driver));
     if (!too_large && !needs->needs_room)
         index = min_of(index, needs->snapshot_index);
+    uint64_t moving_index = least_moving_index(c, driver, now_us);
+    if (moving_index < index && below_limit && raft_driver_is_crowded(driver))
+        index = moving_index;
     raft_driver_compact(driver, index);
     c->next_us = now_us + EVERY_US;
     return needs->needs_room ? c->next_us : UINT64_MAX;

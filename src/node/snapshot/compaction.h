@@ -17,6 +17,11 @@
  * one that makes progress the log may exceed its share by the size of the tree, since a snapshot
  * would take that room, too.
  *
+ * Where a snapshot might find no space, the log is that member's only way back, and leadership may
+ * change before it has arrived. So there every node keeps what it lacks, within the same limit.
+ * Followers know no match index, but each member reports an index that it has applied. A follower
+ * also reports after every few MiB, so that nothing more is kept for one that keeps up.
+ *
  * When the disk is full, or soon will be, only the newest two segments stay, and what a member
  * lacks.
  *
@@ -33,7 +38,7 @@ enum { COMPACTION_KEPT_ENTRIES = 10000 };
 
 /* Keeps the newest `entries` (0: COMPACTION_KEPT_ENTRIES), on a disk of this size (0: not known).
  */
-struct compaction *compaction_init(uint64_t entries, uint64_t disk_bytes);
+struct compaction *compaction_init(raft_id self, uint64_t entries, uint64_t disk_bytes);
 void compaction_close(struct compaction *compaction);
 
 /* Up to index is applied; those entries took log_bytes in the log. */

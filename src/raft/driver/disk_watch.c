@@ -45,6 +45,11 @@ static bool is_full(struct raft_driver *d)
     return atomic_load(&d->log_full) || d->short_of_space;
 }
 
+bool raft_driver_is_crowded(const struct raft_driver *d)
+{
+    return d->callbacks.is_crowded(d->callbacks.ctx);
+}
+
 void raft_driver_tell_disk(struct raft_driver *d)
 {
     bool full = is_full(d), news = full != d->told_full;
@@ -54,7 +59,7 @@ void raft_driver_tell_disk(struct raft_driver *d)
     d->told_packed = d->packed;
     if (news)
         report_full(d);
-    bool crowded = full && d->callbacks.is_crowded(d->callbacks.ctx);
+    bool crowded = full && raft_driver_is_crowded(d);
     raft_driver_step(d,
                      &(struct raft_event){.kind = RAFT_DISK, .disk = {full, !d->packed, crowded}});
 }
@@ -71,8 +76,8 @@ static void watch_space(struct raft_driver *d, uint64_t now_us)
         return;
     d->unlooked_bytes = 0;
     d->looked_us = now_us;
-    int64_t space = d->callbacks.room_bytes(d->callbacks.ctx) -
-                    (int64_t)raft_bytes_behind(d->core, d->applied_index);
+    int64_t space =
+        d->callbacks.room_bytes(d->callbacks.ctx) - (int64_t)raft_driver_unapplied_bytes(d);
     d->short_of_space = space < (d->short_of_space ? SPACE_RESUME_BYTES : SPACE_FULL_BYTES);
     d->nearly_short = space < SPACE_COMPACT_BYTES;
     /* A segment that is merely late holds up no more than the leader's RAFT_MAX_INFLIGHT_BYTES. */

@@ -208,8 +208,9 @@ void raft_driver_transfer(struct raft_driver *driver, raft_id to);
 /* Asks the healthiest voter to lead; false: this node does not lead, or no other voter is there. */
 bool raft_driver_hand_over(struct raft_driver *driver);
 
-/* As raft_net_report_soon(). */
+/* As raft_net_report_soon() and raft_net_report_now(). */
 void raft_driver_report_soon(struct raft_driver *driver);
+void raft_driver_report_now(struct raft_driver *driver);
 
 /* Becomes known to the cluster through any of `addresses`; as raft_net_join_start(). */
 void raft_driver_join(struct raft_driver *driver, const char *addresses,
@@ -265,6 +266,12 @@ void raft_driver_compact(struct raft_driver *driver, uint64_t index);
 
 /* What the log takes on disk. */
 uint64_t raft_driver_log_bytes(const struct raft_driver *driver);
+
+/* The size of the entries that are not applied yet. */
+uint64_t raft_driver_unapplied_bytes(const struct raft_driver *driver);
+
+/* As raft_driver_callbacks.is_crowded. */
+bool raft_driver_is_crowded(const struct raft_driver *driver);
 
 /* As raft_log_took(). */
 void raft_driver_log_took(const struct raft_driver *driver, struct histogram *out);

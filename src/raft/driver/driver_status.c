@@ -26,6 +26,11 @@ uint64_t raft_driver_log_bytes(const struct raft_driver *d)
     return raft_log_bytes(d->log);
 }
 
+uint64_t raft_driver_unapplied_bytes(const struct raft_driver *d)
+{
+    return raft_bytes_behind(d->core, d->applied_index);
+}
+
 void raft_driver_log_took(const struct raft_driver *d, struct histogram *out)
 {
     raft_log_took(d->log, out);

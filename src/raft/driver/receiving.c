@@ -160,6 +160,12 @@ void raft_driver_report_soon(struct raft_driver *d)
         raft_net_report_soon(d->net);
 }
 
+void raft_driver_report_now(struct raft_driver *d)
+{
+    if (runs(d))
+        raft_net_report_now(d->net);
+}
+
 static uint64_t known_boot_id(void *ctx, raft_id peer)
 {
     struct raft_driver *d = ctx;

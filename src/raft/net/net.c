@@ -106,6 +106,12 @@ static void report_tick(struct raft_net *net, uint64_t now_ms)
         net_report_to(peer);
 }
 
+void raft_net_report_now(struct raft_net *net)
+{
+    raft_net_report_soon(net);
+    report_tick(net, uv_now(net->loop));
+}
+
 const struct details *raft_net_details(const struct raft_net *net, raft_id id)
 {
     const struct net_peer *peer = net_peer_find(net, id);

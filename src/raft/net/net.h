@@ -327,6 +327,9 @@ const char *raft_net_peer_lookup_error(const struct raft_net *net, raft_id peer)
 /* Asks for this node's report with the next tick. */
 void raft_net_report_soon(struct raft_net *net);
 
+/* Asks for it within this call. */
+void raft_net_report_now(struct raft_net *net);
+
 /* Dials the members that are new in `config`, of entry `index`; hangs up on those that left. */
 void raft_net_set_members(struct raft_net *net, const struct raft_config *config, uint64_t index);
 

@@ -7,7 +7,6 @@ import glob
 import os
 import re
 import shutil
-import threading
 import time
 from concurrent.futures import ThreadPoolExecutor, wait
 
@@ -22,7 +21,6 @@ DISK_MIB = 160
 PIECE_MIB = 16
 KEPT_MIB = 60
 WRITERS = 16
-STANDSTILL_S = 2.5  # a leader waits a little longer for a member's progress (raft/core/lagging.c)
 
 
 @pytest.fixture
@@ -349,48 +347,25 @@ def test_a_small_leader_does_not_wait_for_a_slow_follower(cluster):
         slow_down(slow, write_past_the_transfer)
 
 
-def longest_standstill_s(leader, node, stop):
-    """An upper bound of the time between two of the node's acknowledgements, while it leads."""
-    longest_s, match = 0, None
-    moved = looked = time.monotonic()
-    while not stop.wait(0.05):
-        before, status = time.monotonic(), leader.status()
-        longest_s = max(longest_s, time.monotonic() - moved)
-        if status["state"] != "leader":
-            break
-        if match_of(node, status) != match:
-            match, moved = match_of(node, status), looked
-        looked = before
-    return longest_s
-
-
 def test_a_slow_follower_is_not_left_behind(cluster):
-    """
-    No snapshot of a full tree finds space, so the log has to keep what that follower lacks. Only the
-    leader's does, and only for a follower that makes progress. An overloaded machine may break that
-    premise; the remedy is then to delete through the leader.
-    """
+    """No snapshot of a full tree finds space, so whoever leads next must have kept what it lacks."""
     leader, other, slow = nodes = [cluster.add() for _ in range(3)]
-    with small_disks(cluster, nodes, IMAGE_MIB), ThreadPoolExecutor(1) as pool:
-        cluster.start_all(["-o", f"timeout={PATIENCE_S},log=debug"])
+    with small_disks(cluster, nodes, IMAGE_MIB):
+        cluster.start_all(["-o", f"timeout={PATIENCE_S}"])
         leader.write(".leader", leader.name)
-        stop = threading.Event()
-        standstill_s = pool.submit(longest_standstill_s, leader, slow, stop)
-        try:
-            slow_down(slow, lambda: write_until_full(leader, "big"))
-            commit = int(leader.status()["commit_index"])
-            status = slow.wait("an outcome",
-                               lambda s: match_of(slow, s) >= commit or "far behind" in s["health"])
-        finally:
-            stop.set()
-        left_behind = match_of(slow, status) < commit
-        timed_out = any("won the pre-vote" in line for line in other.lines)
-        assert not left_behind or standstill_s.result() > STANDSTILL_S or timed_out
-        os.unlink((other if left_behind else slow).path("big"))
+        slow.pause()  # for less than the stretched time after which a member counts as standing still
+        write_until_full(leader, "big")
+        other.write(".leader", other.name)
+        commit = int(other.status()["commit_index"])
+        slow.resume()
+        status = slow.wait("an outcome", lambda s: match_of(slow, s) >= commit or "far behind" in s["health"])
+        assert match_of(slow, status) >= commit
+        os.unlink(slow.path("big"))
         write_soon(slow, "again", "x" * MIB)
         cluster.wait_equal()
 
 
+@pytest.mark.real_deadlines
 def test_a_member_needs_a_snapshot_that_has_no_space(three):
     """It gets one once files were removed."""
     late = three.others(three.leader())[0]

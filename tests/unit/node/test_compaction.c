@@ -8,9 +8,11 @@
 
 #include <cmocka.h>
 
+#include "base/memory.h"
 #include "node/snapshot/compaction.h"
 
 enum { SECOND_US = 1000 * 1000 };
+enum { SELF = 1, MEMBER, LEADER };
 
 /* The world that compaction.c sees: one member besides this node. */
 static struct {
@@ -23,6 +25,10 @@ static struct {
     uint64_t snapshot_bytes;
     uint64_t tree_bytes;
     bool catches_up;
+    bool crowded;
+    uint64_t reported_index; /* the member's */
+    uint64_t unapplied_bytes;
+    unsigned reports; /* this node's */
     uint64_t cut;
 } world;
 
@@ -45,6 +51,36 @@ uint64_t raft_driver_catching_up_index(const struct raft_driver *d)
 {
     (void)d;
     return world.catches_up ? world.match : UINT64_MAX;
+}
+
+struct raft_driver_status *raft_driver_status(struct raft_driver *d)
+{
+    (void)d;
+    struct raft_driver_status *status = memory_zalloc(sizeof(*status));
+    status->leader = world.leads ? SELF : LEADER;
+    status->member_count = world.leads ? 2 : 3;
+    for (uint32_t i = 0; i < status->member_count; i++)
+        status->members[i].member.id = SELF + i;
+    status->members[MEMBER - SELF].report.index = world.reported_index;
+    return status;
+}
+
+bool raft_driver_is_crowded(const struct raft_driver *d)
+{
+    (void)d;
+    return world.crowded;
+}
+
+void raft_driver_report_now(struct raft_driver *d)
+{
+    (void)d;
+    world.reports++;
+}
+
+uint64_t raft_driver_unapplied_bytes(const struct raft_driver *d)
+{
+    (void)d;
+    return world.unapplied_bytes;
 }
 
 uint64_t raft_driver_log_bytes(const struct raft_driver *d)
@@ -81,7 +117,7 @@ static int set_up(void **state)
     (void)state;
     memset(&world, 0, sizeof(world));
     world.now_us = 1000 * (uint64_t)SECOND_US;
-    compaction = compaction_init(100, 0);
+    compaction = compaction_init(SELF, 100, 0);
     compaction_applied(compaction, 100000, 1000);
     return 0;
 }
@@ -151,6 +187,50 @@ static void one_that_catches_up_while_a_snapshot_would_take_more(void **state)
     assert_int_equal(cut_after(2 * SECOND_US, 200000), 100000 - 100);
 }
 
+static void a_follower_keeps_what_no_snapshot_can_replace(void **state)
+{
+    (void)state;
+    const uint64_t gib = (uint64_t)1 << 30;
+    world.reported_index = 7;
+    world.tree_bytes = 2 * gib;
+    world.log_bytes = 3 * gib - 1;
+    assert_int_equal(cut_after(0, 200000), 100000 - 100);
+    world.crowded = true;
+    assert_int_equal(cut_after(SECOND_US, 200000), 7);
+    world.log_bytes++;
+    assert_int_equal(cut_after(SECOND_US, 200000), 100000 - 100);
+    world.unapplied_bytes = 1; /* the tree will grow by that */
+    assert_int_equal(cut_after(SECOND_US, 200000), 7);
+}
+
+static void but_only_for_a_member_that_makes_progress(void **state)
+{
+    (void)state;
+    world.crowded = true;
+    assert_int_equal(cut_after(0, 200000), 0); /* its first report may be on its way */
+    for (world.reported_index = 1; world.reported_index < 4; world.reported_index++) {
+        assert_int_equal(cut_after(SECOND_US, 200000), world.reported_index);
+        assert_int_equal(cut_after(6 * SECOND_US, 200000), world.reported_index);
+        assert_int_equal(cut_after(SECOND_US, 200000), 100000 - 100);
+    }
+    world.reported_index = 100000; /* time without anything to do is no standstill */
+    cut_after(SECOND_US, 200000);
+    cut_after(600 * SECOND_US, 200000);
+    compaction_applied(compaction, 200000, 1000);
+    assert_int_equal(cut_after(SECOND_US, 200000), 100000);
+}
+
+static void a_follower_reports_every_few_mib(void **state)
+{
+    (void)state;
+    for (uint64_t i = 1; i <= 16; i++) {
+        world.leads = i > 8;
+        compaction_applied(compaction, 100000 + i, 1024 * 1024);
+        cut_after(1, 200000);
+    }
+    assert_int_equal(world.reports, 2);
+}
+
 static void one_that_has_gone_silent_for_a_while(void **state)
 {
     (void)state;
@@ -186,7 +266,7 @@ static void beyond_its_share_it_waits_for_no_snapshot(void **state)
     const uint64_t mib = 1024 * 1024;
     struct compaction_needs needs = {.durable_index = 100080, .snapshot_index = 5000};
     compaction_close(compaction);
-    compaction = compaction_init(100, 800 * mib);
+    compaction = compaction_init(SELF, 100, 800 * mib);
     for (uint64_t i = 1; i <= 90; i++)
         compaction_applied(compaction, 100000 + i, mib);
     world.log_bytes = 99 * mib;
@@ -213,7 +293,7 @@ static void beyond_its_share_it_waits_for_no_snapshot(void **state)
 static void a_short_log_stays_whole(void **state)
 {
     (void)state;
-    struct compaction *young = compaction_init(0, 0);
+    struct compaction *young = compaction_init(SELF, 0, 0);
     compaction_applied(young, COMPACTION_KEPT_ENTRIES, 1000);
     world.cut = 99;
     compaction_pump(young, NULL, &(struct compaction_needs){200000, 200000, 0, false, 0},
@@ -231,6 +311,9 @@ int main(void)
         TEST(fewer_stay_where_they_are_large),
         TEST(a_member_that_answers_is_waited_for),
         TEST(one_that_catches_up_while_a_snapshot_would_take_more),
+        TEST(a_follower_keeps_what_no_snapshot_can_replace),
+        TEST(but_only_for_a_member_that_makes_progress),
+        TEST(a_follower_reports_every_few_mib),
         TEST(one_that_has_gone_silent_for_a_while),
         TEST(a_new_leader_waits_to_hear_from_all),
         TEST(beyond_its_share_it_waits_for_no_snapshot),
