@@ -411,6 +411,8 @@ struct raft_options {
      */
     uint32_t renew_us;
     uint32_t idle_us; /* 0: it takes none */
+    /* A silent member's free space counts this much longer than an election timeout (disk.c). */
+    uint32_t room_grace_us;
 };
 
 /* The bytes that a core with these options needs, aligned as max_align_t. */

@@ -8,7 +8,7 @@
  *  - a leader whose own disk is full, or that needs a full one for a majority of those that answer,
  *    takes only proposals that free space, so that its callers hear "no space" instead of waiting.
  *    If the others have room it hands over. Where no snapshot would find room, a member that is
- *    catching up goes first: no other log keeps what it lacks, so it would stay behind for good;
+ *    catching up goes first: before 0.4.0, no other member's log keeps what it lacks;
  *  - while it does so it says so in its appends, and then its followers use their reserve for
  *    whatever it sends;
  *  - a disk counts as full while there is some room still, so that followers with equal disks do
@@ -53,9 +53,10 @@ struct raft_disk_state disk_state(const struct raft *r)
 }
 
 /* Or it may yet, since this leader is new. */
-static bool answers(const struct raft *r, const struct progress *p)
+static bool answers(const struct raft *r, const struct progress *p, uint32_t grace_us)
 {
     uint64_t since_us = p->contact_us > r->role_since_us ? p->contact_us : r->role_since_us;
+    since_us += grace_us;
     return peer_is_self(r, p->id) ||
            election_silence_us(r, since_us, r->now_us) < r->options.election_us;
 }
@@ -66,10 +67,11 @@ enum asked { ANSWERS, WITH_ROOM, NOT_STALLED };
 static bool quorum_of(const struct raft *r, enum asked asked)
 {
     bool yes[RAFT_MAX_MEMBERS];
+    uint32_t grace_us = asked == WITH_ROOM ? r->options.room_grace_us : 0;
     for (uint32_t i = 0; i < r->config.count; i++) {
         const struct progress *p = &r->peers[i];
         struct raft_disk_state disk = peer_is_self(r, p->id) ? disk_state(r) : p->disk;
-        yes[i] = answers(r, p) && !(asked == WITH_ROOM && disk.full) &&
+        yes[i] = answers(r, p, grace_us) && !(asked == WITH_ROOM && disk.full) &&
                  !(asked == NOT_STALLED && disk.stalled);
     }
     return quorum_reached(&r->config, yes);

@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/report.h"
+#include "base/stretch.h"
 #include "raft/driver/driver_state.h"
 
 enum { TERM_RUNS = 16384, ENTRY_SIZES = 65536 };
@@ -196,12 +197,14 @@ int raft_driver_recover(struct raft_driver_start *start, const struct raft_net_i
 
 static void init_core(struct raft_driver *d, bool lease)
 {
+    uint64_t room_grace_us = stretched(RAFT_DRIVER_ELECTION_US) - RAFT_DRIVER_ELECTION_US;
     struct raft_options options = {.id = d->identity.id,
                                    .heartbeat_us = RAFT_DRIVER_HEARTBEAT_US,
                                    .election_us = RAFT_DRIVER_ELECTION_US,
                                    .lease_us = RAFT_DRIVER_LEASE_US,
                                    .renew_us = RAFT_DRIVER_RENEW_US,
                                    .idle_us = RAFT_DRIVER_IDLE_US,
+                                   .room_grace_us = (uint32_t)room_grace_us,
                                    .lease = lease,
                                    .term_run_capacity = TERM_RUNS,
                                    .entry_size_capacity = ENTRY_SIZES};

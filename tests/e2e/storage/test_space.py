@@ -268,9 +268,7 @@ def test_the_tree_outgrows_one_disk(cluster, kind, mib, kept_mib):
         cluster.start_all(["-o", f"timeout={PATIENCE_S}"])
         leader.write(".leader", leader.name)
         leader.write("kept", kept)
-        with open(leader.path("big"), "wb", buffering=0) as big:
-            while big.tell() < mib * MIB:  # while the third node is silent, no majority has space
-                once_there_is_space(lambda: big.write(os.urandom(MIB)))
+        write_mib(leader, "big", mib)
         small.hear("no space in")
         os.unlink(leader.path("big"))
         write_soon(small, "again", "x" * MIB)
