@@ -15,5 +15,5 @@ raftfs_http = executable('raftfs-http', 'base64.c', 'browse.c', 'changes.c', 'ev
   'listener.c', 'main.c', 'monitor.c', 'mount.c', 'probes.c', 'rates.c', 'reply.c', 'routes.c',
   'server.c', 'tokens.c', 'tree.c', consul, '../ctl/facts.c', '../ctl/txn_client.c',
   '../base/duration.c', '../base/escape.c', '../base/memory.c', '../base/report.c',
-  '../base/service.c', '../base/thread.c', page_c, build_c,
+  '../base/service.c', '../base/stretch.c', '../base/thread.c', page_c, build_c,
   include_directories: inc, dependencies: [jansson, microhttpd, threads], install: true)

@@ -12,6 +12,7 @@
 
 #include "base/clock.h"
 #include "base/list.h"
+#include "base/stretch.h"
 #include "base/thread.h"
 #include "http/client_limits.h"
 
@@ -62,6 +63,7 @@ void mount_init(const char *path)
     mount_path = path;
     mount_changes = open(mountinfo, O_RDONLY | O_CLOEXEC);
     list_init(&idle);
+    lanes[MOUNT_STATUS].deadline_ms = (unsigned)stretched(LIMIT_STATUS_MS);
 }
 
 /* ---- On a call's thread ---- */

@@ -142,7 +142,7 @@ def test_a_node_that_is_cut_from_its_leader_ends_its_queries(cluster, serve):
         write_until_done(third, "key", "new")
         reply = receive(query)
     if reply.status == 503:
-        assert "No cluster leader" in reply.text or "does not answer" in server.log()
+        assert "No cluster leader" in reply.text
     else:  # another node was elected
         assert reply.values == {"key": b"new"}
 
@@ -220,6 +220,6 @@ def test_a_thousand_queries_sleep_until_their_change(node, server):
     server.put("other")
     assert receive(other).status == 200
     after = until("sleep", switches, lambda counts: len(counts) == 1000)
-    assert after == before or "does not answer" in server.log()  # a starved daemon wakes them, too
+    assert after == before
     node.write("key", "new")
     assert {receive(query).body for query in waiting} == {b"new"}
