@@ -6,5 +6,5 @@ raftfsctl = executable('raftfsctl', 'backup.c', 'facts.c', 'find.c', 'json.c', '
   'verify.c', 'watch.c', '../base/duration.c', '../base/escape.c', '../base/text.c',
   'history.c', 'history_diff.c', 'history_log.c', 'moment.c', 'undo.c',
   'deploy.c', 'deploy_apply.c', 'deploy_plan.c', 'key_paths.c', 'source_tree.c', 'sync.c',
-  'txn_client.c', '../base/memory.c', '../base/report.c', build_c,
+  'txn_client.c', '../base/memory.c', '../base/report.c', '../base/stretch.c', build_c,
   include_directories: inc, dependencies: threads, install: true)

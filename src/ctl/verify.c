@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "base/level.h"
+#include "base/stretch.h"
 #include "base/text.h"
 #include "ctl/ctl.h"
 #include "ctl/json.h"
@@ -110,7 +111,7 @@ static int compare(const struct ctl *ctl, struct comparison *c, const struct fac
 {
     struct facts_member m;
     int open = 0;
-    bool connecting = strtoull(facts_get(f, "uptime_ms"), NULL, 10) < CONNECT_MS;
+    bool connecting = strtoull(facts_get(f, "uptime_ms"), NULL, 10) < stretched(CONNECT_MS);
     for (int k = 0; facts_member(f, k, &m); k++) {
         struct compared *known = find(c, m.name);
         known->up = m.up;

@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import pty
 import select
 import shlex
 import signal
@@ -106,6 +107,7 @@ def test_refused_member_changes_say_why(cluster):
     refused("the node at that address is node2, not node3", "add", "node3", other.address)
 
 
+@pytest.mark.real_deadlines
 def test_fingerprints_of_all(three):
     one = three.nodes[0]
     one.write("key", "value")
@@ -126,13 +128,22 @@ def test_verify_waits_for_the_first_connections(three):
     for node in others:
         node.pause()
     one.restart()
-    with ThreadPoolExecutor(1) as pool:
-        verifying = pool.submit(ctl, "verify", node=one)
-        early = wait([verifying], timeout=0.5).done and int(one.status()["uptime_ms"]) < 5000
+    ours, terminal = pty.openpty()  # where it shows that it waits
+    argv = [CTL, "-m", one.mount, "verify", "-t", str(PATIENCE_S)]
+    with open(ours, "rb", buffering=0) as screen, \
+            subprocess.Popen(argv, stdout=subprocess.PIPE, stderr=terminal, text=True) as verifying:
+        os.close(terminal)
+        shown = b""
+        with contextlib.suppress(OSError):  # EIO: it has exited
+            while shown.count(b"still to be compared") < 3:
+                shown += screen.read(1)
         for node in others:
             node.resume()
-    assert not early, verifying.result()
-    assert verifying.result().returncode == 0 or int(one.status()["uptime_ms"]) >= 5000, verifying.result()
+        with contextlib.suppress(OSError):
+            while True:
+                shown += screen.read(4096)
+        rows = [line.split() for line in verifying.stdout]
+    assert verifying.returncode == 0 and [row[3] for row in rows[1:]] == ["yes"] * 3, (rows, shown)
 
 
 def test_verify_covers_the_last_change_while_more_trickle_in(three):

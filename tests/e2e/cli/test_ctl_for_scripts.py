@@ -7,11 +7,14 @@ import select
 import subprocess
 from pathlib import Path
 
+import pytest
+
 from cluster import PATIENCE_S, run
 from commands import CTL, ctl_json, fails
 from machine import run_on_machine
 
 
+@pytest.mark.real_deadlines
 def test_admin_commands_print_json(three, top):
     one, two, last = three.nodes
     assert ctl_json(one.mount, "wait")["id"] == one.name

@@ -92,6 +92,7 @@ def test_verify_deep_finds_a_lost_write_on_another_node(three):
     assert [node.status()["scrub_result"] for node in three.nodes] == ["ok"] * 3
 
 
+@pytest.mark.real_deadlines
 def test_a_member_that_restarts_still_counts_as_scrubbed(three):
     """Or a verify --deep that has not seen its result yet would wait for ever."""
     asked, _, other = three.nodes
