@@ -225,16 +225,14 @@ def test_half_a_value_is_held_back(fleet):
     client = fleet.client(key)
     with MockClient(member.client_address, key) as witness:
         witness.handshake()
-        started = time.monotonic()
         fd = os.open(member.path("v/key"), os.O_WRONLY | os.O_TRUNC)
         os.write(fd, b"half")
         witness.catch_up()
         member.kill()
-        in_time = time.monotonic() - started < 0.2  # or the rewrite has ended, as a stream
     with pytest.raises(OSError):
         os.close(fd)
     client.wait_health("Serving the last known state")
-    assert client.read("key") in (["old"] if in_time else ["old", "half"])
+    assert client.read("key") == "old"
 
 
 def test_a_cluster_that_was_restored_replaces_the_replica(fleet):

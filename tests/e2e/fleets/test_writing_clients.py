@@ -9,7 +9,7 @@ import struct
 import subprocess
 
 from clients import fails_with, random_command, tree
-from cluster import PATIENCE_S, until_done
+from cluster import PATIENCE_S
 from commands import CTL
 from inotify import Watcher
 from key_files import set_keys
@@ -71,13 +71,13 @@ def test_transactions_and_refusals(shared):
 
 
 def test_a_reading_transaction_does_not_wait_for_a_rewrite_of_its_own_process(shared):
-    """A wait would end every rewrite by time; a busy machine may end some."""
+    """A wait would end the rewrite by time."""
     (client,) = two_writers(shared, "own", [None])
     for _ in range(10):
         r = client.shell("exec 3> k 5<> .raft/txn; printf a >&3; printf 'get k\\ncommit' >&5\n"
                          "exec 3>&-; cut -d' ' -f4 <&5")
         assert r.stdout.split() == ["a"], r
-    assert client.metric("rewrite_timeouts_total") < 10
+    assert client.metric("rewrite_timeouts_total") == 0
 
 
 def test_locks_exclude_and_survive_a_restart_in_place(shared):
@@ -118,19 +118,16 @@ def test_a_second_machine_displaces_the_first(shared):
 
 
 def test_appends_happen_once_while_members_die(fleet):
-    fleet.start(3)
-    (client,) = two_writers(fleet, "v", [None])
-    client.write("lock", "")
-    unknown, lines = set(), []
+    """A majority remains, so each one succeeds."""
+    patient = ["-o", f"timeout={PATIENCE_S}"]
+    fleet.start(3, patient)
+    client = fleet.client(fleet.volume("v", "rw"), options=patient)
+    lines = []
 
     def append(fd, count):
         for _ in range(count):
             lines.append(f"{len(lines)}\n")
-            try:
-                os.write(fd, lines[-1].encode())
-            except OSError as e:
-                assert e.errno in (errno.ETIMEDOUT, errno.EROFS), e
-                unknown.add(lines[-1])
+            os.write(fd, lines[-1].encode())
 
     with opened(client.path("log"), os.O_WRONLY | os.O_APPEND | os.O_CREAT) as fd:
         for victim, fail, recover in [(lambda: fleet.member_of(client), "pause", "resume"),
@@ -142,9 +139,7 @@ def test_appends_happen_once_while_members_die(fleet):
             append(fd, 10)
             getattr(member, recover)()
             fleet.wait_whole()
-    found = until_done(lambda: client.read("log")).splitlines(keepends=True)
-    assert found == [line for line in lines if line not in unknown or line in found]
-    assert len(unknown) < 30
+    assert client.read("log") == "".join(lines)
 
 
 def test_leases_last_while_a_client_lives_and_fence_it_afterwards(fleet):
