@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Open files, mappings, working directories and bind mounts outlive a restart in place."""
 import errno
-import json
 import mmap
 import os
 import sys
@@ -218,20 +217,17 @@ def test_a_reader_keeps_its_version(pair, held):
 # Rewrites a file line by line until told to stop. Prints the number of lines, and whether it was
 # too slow for the promise of a whole value.
 REWRITE = """
-import json, os, select, sys, time
-times = [time.monotonic()]
+import os, select, sys
+lines = 1
 fd = os.open(sys.argv[1], os.O_WRONLY | os.O_TRUNC)
 os.write(fd, b"line\\n")
 print("ready", flush=True)
 while not select.select([0], [], [], 0.01)[0]:
-    times.append(time.monotonic())
+    lines += 1
     os.write(fd, b"line\\n")
-lines = len(times)
 os.write(fd, b"end\\n")
 os.close(fd)
-times.append(time.monotonic())
-slow = times[-1] - times[0] > 1.8 or any(b - a > 0.2 for a, b in zip(times, times[2:]))
-print(json.dumps([lines, slow]))
+print(lines)
 """
 
 
@@ -245,11 +241,11 @@ def test_readers_wait_for_a_rewrite(pair, held, restarted):
     restart(node if restarted == "writer" else other)
     readers += [held.start("cat", n.path("key")) for n in pair]
     release(writer)
-    lines, slow = json.loads(writer.stdout.readline())
+    lines = int(writer.stdout.readline())
     value = "line\n" * lines + "end\n"
     for reader in readers:
         got = reader.communicate(timeout=PATIENCE_S)[0]
-        assert reader.returncode == 0 and (got == value or (slow and value.startswith(got)))
+        assert reader.returncode == 0 and got == value
     assert other.read("key") == value
 
 
