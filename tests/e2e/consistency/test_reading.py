@@ -10,6 +10,7 @@ import time
 
 import pytest
 
+from changes import commands_on
 from cluster import PATIENCE_S
 
 KERNEL = [int(number) for number in re.findall(r"\d+", os.uname().release)[:2]]
@@ -114,25 +115,15 @@ def write_unaligned(path, fill):
         os.close(fd)
 
 
-def commands_of(reader, change):
-    """How many log entries a rewrite takes besides its end: the fewest of some tries."""
-    counts = []
-    for _ in range(10):
-        before = int(reader.status()["applied_index"])
-        change()
-        reader.read("key")  # waits for the end
-        counts.append(int(reader.status()["applied_index"]) - before - 1)
-        if counts[-1] <= 1:
-            break
-    return min(counts)
-
-
 @pytest.mark.common_paths
 def test_a_large_write_is_one_command(two):
     writer, = two.others(two.leader())
     reader = two.leader()
     path = writer.path("key")
-    assert commands_of(reader, lambda: write_unaligned(path, ord("0"))) == 1
+    put(writer, "key", b"old")
+    with commands_on(reader, "key") as commands:
+        write_unaligned(path, ord("0"))
+    assert len(commands) == 1
     stop = threading.Event()
 
     def read():
@@ -152,8 +143,6 @@ def test_a_large_write_is_one_command(two):
         finally:
             stop.set()
         found = seen.result()
-    if two.rewrite_timeouts():
-        found.discard((b"", 0))  # a write came over a second after its open
     assert all(len(values) == 1 and n == WRITE_BYTES for values, n in found), found
 
 

@@ -17,17 +17,6 @@ REWRITE = os.O_WRONLY | os.O_CREAT | os.O_TRUNC
 NOBODY = 65534
 
 
-def in_time(cluster, rewrite):
-    """The result of a rewrite that did not end by time, as one may on a busy machine."""
-    end = time.monotonic() + 3 * PATIENCE_S
-    while time.monotonic() < end:
-        before = cluster.rewrite_timeouts()
-        result = rewrite()
-        if cluster.rewrite_timeouts() == before:
-            return result
-    raise AssertionError("every rewrite has ended by time")
-
-
 @pytest.fixture
 def pair(three):
     """The node that watches and the one that writes."""
@@ -72,20 +61,16 @@ def lines_until(stream, last):
 
 def test_updates_has_one_line_and_events_has_all(three, pair):
     here, there = pair
-
-    def rewrite():
+    three.wait_equal()
+    with open(here.path(".raft/events"), "rb", 0) as events, \
+            open(here.path(".raft/updates"), "rb", 0) as updates:
         with open(there.path("dir/conf"), "wb", buffering=0) as file:
             file.write(b"one")
             os.fchmod(file.fileno(), 0o600)
             file.write(b"two")
         there.shell("echo more >>dir/conf; mkdir end; rmdir end")
-        return [[line.split(" ", 1)[1] for line in lines_until(stream, f"delete {there.name} /end/")
-                 if " /dir/conf" in line] for stream in (events, updates)]
-
-    three.wait_equal()
-    with open(here.path(".raft/events"), "rb", 0) as events, \
-            open(here.path(".raft/updates"), "rb", 0) as updates:
-        every, whole = in_time(three, rewrite)
+        every, whole = ([line.split(" ", 1)[1] for line in lines_until(stream, f"delete {there.name} /end/")
+                         if " /dir/conf" in line] for stream in (events, updates))
     whole = [line for line in whole if there.name in line]  # not the fixture's own end
     assert whole == [f"{kind} {there.name} /dir/conf" for kind in ("rewrite", "modify")]
     assert [line.split()[0] for line in every][-4:] == ["modify", "attrib", "modify", "modify"]
@@ -97,22 +82,17 @@ def test_exec_runs_after_the_end(three, pair):
     here, there = pair
     # Local reads do not wait for a rewrite.
     show = f"cat {shlex.quote(here.path('.raft/local/dir/conf'))}; echo"
-
-    def rewrite():
-        """What the command shows after its first run."""
-        there.shell("echo old >dir/conf; mkdir ended; rmdir ended")
-        three.wait_equal()
-        with open(here.path(".raft/events"), "rb", 0) as events, subprocess.Popen(
-                [CTL, "-m", here.mount, "watch", "dir/conf", "--exec", show], stdout=subprocess.PIPE,
-                bufsize=0, start_new_session=True) as runs:
-            try:
-                lines_until(runs.stdout, "old")
-                with open(there.path("dir/conf"), "wb", buffering=0) as file:
-                    for part in b"1 ", b"2 ", b"3 ", b"4 ", b"last":
-                        file.write(part)
-                        lines_until(events, f"modify {there.name} /dir/conf")
-                return [line for line in lines_until(runs.stdout, "last") if line]
-            finally:
-                os.killpg(runs.pid, signal.SIGKILL)
-
-    assert in_time(three, rewrite) == ["1 2 3 4 last"]
+    there.shell("echo old >dir/conf; mkdir ended; rmdir ended")
+    three.wait_equal()
+    with open(here.path(".raft/events"), "rb", 0) as events, subprocess.Popen(
+            [CTL, "-m", here.mount, "watch", "dir/conf", "--exec", show], stdout=subprocess.PIPE,
+            bufsize=0, start_new_session=True) as runs:
+        try:
+            lines_until(runs.stdout, "old")
+            with open(there.path("dir/conf"), "wb", buffering=0) as file:
+                for part in b"1 ", b"2 ", b"3 ", b"4 ", b"last":
+                    file.write(part)
+                    lines_until(events, f"modify {there.name} /dir/conf")
+            assert [line for line in lines_until(runs.stdout, "last") if line] == ["1 2 3 4 last"]
+        finally:
+            os.killpg(runs.pid, signal.SIGKILL)

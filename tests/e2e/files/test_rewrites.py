@@ -4,7 +4,6 @@
 RAFTFS_REWRITES is the number of rewrites by each kind of writer (default 32; try 1000).
 """
 import errno
-import itertools
 import os
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -81,21 +80,11 @@ def test_readers_get_whole_values_and_nobody_starves(cluster, writer):
     sizes = (2, 5, 25, 200) if writer == "bash" else (2, 200, 3000, 10000)
     share = min(MOST_PER_BATCH, max(1, REWRITES // (2 * len(sizes))))
     batches = max(len(sizes), -(-REWRITES // (2 * share)))
-    checked = 0
-    end = time.monotonic() + 3 * PATIENCE_S
-    for batch in itertools.count():
-        if batch >= batches and (checked or time.monotonic() > end):
-            break
+    for batch in range(batches):
         lines = sizes[batch % len(sizes)]
         nodes = ((a, b), (c, c), (b, c))[batch % 3]
-        before = cluster.rewrite_timeouts()
         wrong = run_batch(cluster, writer, nodes, lines, share)
-        # On a slow machine a rewrite may end by time; the contract then promises no whole value.
-        if cluster.rewrite_timeouts() == before:
-            assert not wrong, f"partial or mixed values of {lines} lines"
-            checked += 1
-    print(f"{checked} of {batch} batches had no rewrite that ended by time")
-    assert checked
+        assert not wrong, f"partial or mixed values of {lines} lines"
 
 
 def write_lines_for_ever():
@@ -110,6 +99,7 @@ def write_lines_for_ever():
         os._exit(0)
 
 
+@pytest.mark.real_deadlines
 def test_the_output_of_a_program_can_be_followed_and_survives_its_node(three):
     node, other, _ = three.nodes
     with processes(three) as group:
@@ -143,6 +133,7 @@ def test_a_log_is_emptied_beside_an_appender(three):
         group.stop()
 
 
+@pytest.mark.real_deadlines
 def test_a_slow_writer_that_opened_within_the_ttl_keeps_the_key(three):
     a, b, _ = three.nodes
     ttl_s = 3

@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from cluster import PATIENCE_S
+from cluster import PATIENCE_S, STRETCH
 
 READER = r"""
 n=0
@@ -50,16 +50,8 @@ def read_while_overwritten(cluster, shell):
 
 
 def overwrite(cluster, shell):
-    """Until a round has no empty value, which only a rewrite that ended by time may show."""
-    end = time.monotonic() + 3 * PATIENCE_S
-    while True:
-        before = cluster.rewrite_timeouts()
-        results = read_while_overwritten(cluster, shell)
-        others = [(status, out) for status, out in results if out != "empty\n"]
-        assert all(status == 0 and int(out) > 0 for status, out in others), results
-        if others == results:
-            return
-        assert cluster.rewrite_timeouts() > before and time.monotonic() < end, results
+    results = read_while_overwritten(cluster, shell)
+    assert all(status == 0 and int(out) > 0 for status, out in results), results
 
 
 def test_readers_see_whole_values_of_bash(three):
@@ -78,34 +70,31 @@ def entries_of(three, node, script):
     return int(three.nodes[0].status()["applied_index"]) - before
 
 
-def check_entries(three, node, script, entries, value):
-    """Of a script that changes `fresh`. An election adds one, and so does a write that is a second late,
-    or a close after its rewrite has ended by time."""
+def check_entries(three, node, script, entries, value, old="old\n"):
+    """Of a script that changes `fresh`, or creates it if `old` is None. An election adds some, so it is
+    counted within one term."""
     end = time.monotonic() + PATIENCE_S
     while True:
-        timeouts = node.metric("rewrite_timeouts_total")
-        node.write("fresh", "old\n")
-        assert three.nodes[0].read("fresh") == "old\n"  # after the end of that rewrite
-        term, begun = node.status()["term"], time.monotonic()
+        node.write("fresh", old or "")
+        assert three.nodes[0].read("fresh") == (old or "")  # after the end of that rewrite
+        if old is None:
+            os.unlink(node.path("fresh"))
+        term = three.leader().status()["term"]
         counted = entries_of(three, node, script)
-        disturbed = (time.monotonic() - begun >= 1 or three.nodes[0].status()["term"] != term
-                     or node.metric("rewrite_timeouts_total") != timeouts)
         assert three.nodes[0].read("fresh") == value
         if counted == entries:
             return
-        assert disturbed and time.monotonic() < end, (script, counted)
+        assert three.nodes[0].status()["term"] != term and time.monotonic() < end, (script, counted)
 
 
 @pytest.mark.common_paths
-def test_one_echo_is_one_entry_and_its_end(three):
-    node = three.nodes[1]
-    late = 0
-    while entries_of(three, node, "echo new > fresh") != 2:  # no write within 20 ms of the open
-        os.unlink(node.path("fresh"))
-        late += 1
-        assert late < 10
-    check_entries(three, node, "echo again > fresh", 2, "again\n")
-    check_entries(three, node, "echo more >> fresh", 1, "old\nmore\n")
+def test_one_echo_is_one_entry_and_its_end(cluster, monkeypatch):
+    monkeypatch.setenv(STRETCH, "250")  # a creation waits 5 s for its write
+    cluster.start(3)
+    node = cluster.nodes[1]
+    check_entries(cluster, node, "echo new > fresh", 2, "new\n", old=None)
+    check_entries(cluster, node, "echo again > fresh", 2, "again\n")
+    check_entries(cluster, node, "echo more >> fresh", 1, "old\nmore\n")
 
 
 CLOSES = """

@@ -11,18 +11,19 @@ import time
 
 import pytest
 
-from cluster import PATIENCE_S
+from changes import commands_on
+from cluster import PATIENCE_S, STRETCH
 
-STOPPED_S = 1.5  # what is pending for a truncation's write is given up after 1 s
-PROMPT_S = {"old": 0.9, "fresh": 0.018}  # just short of that deadline, and of a creation's
+DEADLINES_MS = {"old": 1000, "fresh": 20}  # of a truncation and of a creation, for their write
+STRETCHED_MS = 2000  # so that the client stops the node in time on a slow machine
+STOPPED_S = 2.5
 
 CLIENT = """
-import os, signal, sys, time
-begun = time.monotonic()
+import os, signal, sys
 fd = os.open(sys.argv[1], os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
 for pid in sys.argv[2:]:
     os.kill(int(pid), signal.SIGSTOP)
-print(time.monotonic() - begun, flush=True)
+print("opened", flush=True)
 sys.stdin.readline()
 os.write(fd, b"new\\n")
 """
@@ -34,7 +35,7 @@ class Writer:
     def __init__(self, node, key, stops=False):
         argv = [sys.executable, "-c", CLIENT, node.path(key), *[str(node.process.pid)] * stops]
         self.process = subprocess.Popen(argv, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-        self.open_s = float(self.process.stdout.readline())
+        assert self.process.stdout.readline() == "opened\n"
 
     def write(self):
         """Returns once the write waits for the node."""
@@ -73,8 +74,15 @@ def read_or_none(node, key):
         return None
 
 
+@pytest.fixture
+def three(cluster, monkeypatch, key):
+    monkeypatch.setenv(STRETCH, str(STRETCHED_MS // DEADLINES_MS[key]))
+    cluster.start(3)
+    return cluster
+
+
 def stop_between(cluster, key, meanwhile=lambda: None):
-    """The values that readers saw afterwards, or None; and whether it was stopped before the deadline."""
+    """The values that readers saw afterwards."""
     leader = cluster.leader()
     stopped, other = cluster.others(leader)
     writer = Writer(stopped, key, stops=True)
@@ -82,17 +90,13 @@ def stop_between(cluster, key, meanwhile=lambda: None):
     writer.write()
     meanwhile()
     time.sleep(STOPPED_S)
-    if read_or_none(leader, key) == "":  # the deadline passed before the node was stopped
-        stopped.resume()
-        writer.wait()
-        return None, False
     readers = [Reader(node, key) for node in (leader, other)]
     stopped.resume()
     writer.wait()
     for reader in readers:
         reader.join(PATIENCE_S)
     assert stopped.read(key) == "new\n"
-    return set.union(*[reader.seen for reader in readers]), writer.open_s < PROMPT_S[key]
+    return set.union(*[reader.seen for reader in readers])
 
 
 @pytest.mark.parametrize("key", ["old", "fresh"])
@@ -102,23 +106,12 @@ def test_nobody_sees_the_empty_value(three, key):
     before = {"old": "a longer value\n", "fresh": None}[key]
     if before:
         three.nodes[0].write(key, before)
-    in_time = late = 0
-    while in_time < 4:
+    for _ in range(4):
         for node in three.nodes:
             read_or_none(node, key)  # waits for the end of the last rewrite
-        three.wait_equal()
-        start, timeouts = three.leader().status(), three.rewrite_timeouts()
-        seen, prompt = stop_between(three, key)
-        end = three.leader().status()
-        entries = int(end["applied_index"]) - int(start["applied_index"])
-        closed_late = entries == 3 and three.rewrite_timeouts() > timeouts  # after an end by time
-        if seen is not None and seen <= {before, "new\n"} and (entries == 2 or closed_late):  # with its end
-            in_time += 1
-        else:
-            # A node that is stopped just after the deadline sends that command when it goes on.
-            assert not prompt or (seen <= {before, "new\n"} and end["term"] != start["term"]), (seen, entries)
-            late += 1
-            assert late < 20
+        with commands_on(three.leader(), key) as commands:
+            assert stop_between(three, key) <= {before, "new\n"}
+        assert len(commands) == 1
         if before:
             three.nodes[0].write(key, before)
         else:
@@ -130,7 +123,7 @@ def test_a_value_of_another_node_does_not_mix(three, key):
     if key == "old":
         three.nodes[0].write(key, "value\n")
     leader = three.leader()
-    seen, _ = stop_between(three, key, lambda: leader.write(key, "a longer value\n"))
+    seen = stop_between(three, key, lambda: leader.write(key, "a longer value\n"))
     assert seen <= {"a longer value\n", "new\n"}
 
 

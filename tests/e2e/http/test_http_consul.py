@@ -330,7 +330,7 @@ def test_a_recursive_read_is_one_view_of_whole_values(node, server):
                 for query in "recurse", "recurse&stale":
                     values = server.get(f"app?{query}").values
                     assert values["app/a"] == values["app/z/z"]
-                    assert values["app/rewritten"] == b"<>" or node.metric("rewrite_timeouts_total")
+                    assert values["app/rewritten"] == b"<>"
                     seen.add(values["app/a"])
         finally:
             stop.set()

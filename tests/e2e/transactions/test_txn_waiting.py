@@ -1,15 +1,12 @@
 # SPDX-License-Identifier: MIT
 """What a transaction waits for: rewrites of the files that it names, and no other transaction."""
-import itertools
 import os
 import subprocess
-import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 from cluster import PATIENCE_S
-from late_writes import may_be_torn, slow
 from locking import opened
 from processes import iterations, processes
 from transactions import commit
@@ -17,29 +14,23 @@ from watchdog import connections, fusectl
 
 
 def rewrite(name, letter):
-    """In pieces, and without a pause in which the file would be free. Returns the span of each."""
-    spans = []
+    """In pieces, and without a pause in which the file would be free."""
     for _ in iterations(10):
-        start = time.monotonic()
         fd = os.open(name, os.O_WRONLY | os.O_TRUNC)
         for _ in range(3):
             os.write(fd, letter.encode() * 4)
         os.close(fd)
-        spans.append((start, time.monotonic()))
-    return spans
 
 
 def transact(names, letter):
-    """Returns the values that were not whole, each with its name and the span of its transaction."""
+    """Returns the values that were not whole, each with its name."""
     torn = []
     text = "".join(f"get {name}\nput {name} {letter * 12}\n" for name in names) + "commit"
     for _ in iterations(10):
         fd = os.open(".raft/txn", os.O_RDWR)
-        start = time.monotonic()
         os.write(fd, text.encode())
-        span = start, time.monotonic()
         values = [line.split(" ")[3] for line in os.read(fd, 4096).decode().splitlines()[1:]]
-        torn += [(value, name, span) for name, value in zip(names, values, strict=True)
+        torn += [(name, value) for name, value in zip(names, values, strict=True)
                  if not value or value != value[0] * 12]
         os.close(fd)
     return torn
@@ -55,11 +46,7 @@ def test_it_gets_whole_values_and_its_turn_among_loops_of_writers(three, writers
             group.python(three.nodes[node], rewrite, name, name)
         for node, names in (a, "xyz"), (a, "zyx"), (b, "zyx"):
             group.python(node, transact, names, "T")
-        results = group.finish()
-    writes = dict(zip("xyz", results))
-    for value, name, span in itertools.chain(*results[3:]):  # only from a writer that was starved of CPU
-        assert may_be_torn(span, slow(writes[name]), writes[name]), (name, value)
-        three.nodes[0].wait("a rewrite's end by time", lambda _: three.rewrite_timeouts() > 0)
+        assert group.finish()[3:] == [[], [], []]
     three.wait_equal()
 
 
@@ -91,6 +78,7 @@ def test_waiting_ends_with_its_process_or_its_node(three):
     commit(b.mount, "get x", "get y")
 
 
+@pytest.mark.real_deadlines
 def test_it_waits_until_an_idle_rewrite_ends(three):
     a, b, _ = three.nodes
     with opened(a.path("k"), os.O_WRONLY | os.O_CREAT | os.O_TRUNC) as fd:
@@ -100,13 +88,13 @@ def test_it_waits_until_an_idle_rewrite_ends(three):
 
 
 def test_it_does_not_wait_for_a_rewrite_of_its_own_process(three):
-    """A wait would end every rewrite by time; a busy machine may end some."""
+    """A wait would end the rewrites by time."""
     a = three.nodes[0]
     for _ in range(10):
         r = a.shell("""exec 3> k 4> l 5<> .raft/txn; printf a >&3; printf b >&4
             printf 'get k\nget l\ncommit' >&5; cut -d' ' -f4 <&5""")
         assert r.stdout.split() == ["a", "b"], r
-    assert three.rewrite_timeouts() < 10
+    assert three.rewrite_timeouts() == 0
 
 
 def test_transactions_of_one_node_run_side_by_side(cluster):
