@@ -160,13 +160,13 @@ def test_a_process_is_searched_for_lost_locks_once(lose, worker):
 
 
 # Executes another program with dirty pages, once it is sent a line. Its child appends when it is
-# sent a second one.
+# sent a second one. They share a pipe, and with PYTHONUNBUFFERED print() writes a line in two parts.
 STUCK = """
 import mmap, os, sys
 fd = os.open(sys.argv[1], os.O_RDWR)
 if os.fork() == 0:
     os.close(fd)
-    print("ready", flush=True)
+    os.write(1, b"ready\\n")
     os.read(int(sys.argv[3]), 1)
     print(os.write(os.open(sys.argv[2], os.O_WRONLY | os.O_APPEND), b"."), flush=True)
     os._exit(0)
@@ -175,7 +175,7 @@ pages[0] = 1
 for number in range(3, 20):  # so that it sends no FLUSH first
     if os.path.exists(f"/proc/self/fd/{number}"):
         os.set_inheritable(number, True)
-print("ready", flush=True)
+os.write(1, b"ready\\n")
 sys.stdin.readline()
 pages[0] = 2  # a late invalidation may have written it back
 os.execv("/bin/true", ["true"])
@@ -214,6 +214,7 @@ def test_a_change_does_not_wait_for_a_parent_that_is_stuck_in_execve(cluster, lo
 
 # ---- Holders of a rewrite's descriptor ---------------------------------------------------------------
 
+@pytest.mark.real_deadlines
 def test_a_call_beside_a_rewrite_or_after_a_truncation_searches_few_descriptors(node, worker):
     node.write("key", "old")
     pair = [worker(node, idle) for idle in (FEW, MANY)]
@@ -254,23 +255,17 @@ os.write(fd, b"two")
 
 @pytest.mark.parametrize("inherits", ["", "3>&-"], ids=["inherited by the writer", "the reader's alone"])
 def test_another_open_of_the_file_makes_no_holder(node, inherits):
-    """A rewrite that ends by time, on a loaded machine, proves nothing."""
     go = f"{node.data}.go"
-    for _ in range(10):
-        node.write("key", "old")
-        early_ends = node.metric("rewrite_timeouts_total")
-        with open(f"{node.data}.py", "w") as f:
-            f.write(REWRITER)
-        result = node.shell(f"""rm -f {go}; exec 3<> key
-            {sys.executable} -S {node.data}.py {go} {inherits} | {{
-                read begun
-                cat key &
-                sleep 0.3; : > {go}; wait
-            }}""")
-        if node.metric("rewrite_timeouts_total") == early_ends:
-            assert (result.stdout, result.stderr) == ("one two", "")
-            return
-    pytest.fail("every rewrite has ended by time")
+    node.write("key", "old")
+    with open(f"{node.data}.py", "w") as f:
+        f.write(REWRITER)
+    result = node.shell(f"""exec 3<> key
+        {sys.executable} -S {node.data}.py {go} {inherits} | {{
+            read begun
+            cat key &
+            sleep 0.3; : > {go}; wait
+        }}""")
+    assert (result.stdout, result.stderr) == ("one two", "")
 
 
 def test_a_holder_is_one_beside_another_open_of_the_file(node):
