@@ -40,7 +40,11 @@ class Rig:
             raise
 
     def workers(self, count: int) -> list[Worker]:
-        self.pool += [Worker() for _ in range(count - len(self.pool))]
+        """They are ready for work: on a slow machine, a fault would otherwise come before their jobs."""
+        started = [Worker() for _ in range(count - len(self.pool))]
+        self.pool += started
+        for worker in started:
+            worker.call(os.getpid)
         return self.pool[:count]
 
     def guard(self, what: str, extra: float = 0) -> contextlib.AbstractContextManager[None]:
