@@ -35,6 +35,9 @@ class Event:
     error: int | None = None
     failed_at: float = math.inf
     atomic: bool = False  # a write that tears no value, however late it is
+    written: Record | bytes = b""  # of a rewrite: its whole value
+    sizes: tuple[int, ...] = ()  # of a rewrite: the file's, after each change that it has attempted
+    leaderless: bool = False  # of a local read: its node may have had no leader meanwhile
 
 
 class Client:

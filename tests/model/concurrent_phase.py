@@ -5,7 +5,6 @@ The seed fixes the workload, its parameters, each process's choices and the faul
 interleaving: a failing seed may need several runs to fail again.
 """
 import functools
-import math
 import os
 import random
 import shutil
@@ -16,7 +15,6 @@ from collections.abc import Callable
 from client import Client, Event
 from cluster import until_done
 from data import Violation, describe
-from late_writes import Span
 from nemesis import Fault
 from rig import NODES, Rig
 from syscalls import read_file
@@ -38,17 +36,15 @@ MOST_S = 8  # to wait for slow jobs
 
 
 class Round:
-    def __init__(self, rig: Rig, seed: int, faults: bool, restarts: bool) -> None:
+    def __init__(self, rig: Rig, seed: int, faults: bool) -> None:
         rng = random.Random(seed)
         self.rig = rig
         self.seed = seed
-        self.restarts = restarts
-        self.setting = Setting(rng, rig.local, faults)
+        self.setting = Setting(rng, rig.local, faults, rig.stretched)
         self.workload = WORKLOADS[seed % len(WORKLOADS)](self.setting)
         spread = rng.sample(range(NODES), rng.choice((1, 1, 2, 3, 3, 3)))
         self.nodes = [spread[i % len(spread)] for i in range(len(self.workload.jobs()))]
         self.fault = Fault.draw(rng) if faults else None
-        self.outage: Span | None = (-math.inf, math.inf) if restarts else None
         self.signals = rng.random() < 0.25
         self.directories = rig.new_directory()
 
@@ -61,21 +57,11 @@ class Round:
         with rig.guard("preparing the workload"):
             until_done(self._prepare)
             self._catch_up("prepared")
-            timeouts = rig.cluster.rewrite_timeouts()
         with rig.guard("a request of the workload, or a node's restart", extra=2 * MOST_S):
             events = self._run_jobs()
-
-        @functools.cache
-        def timed_out() -> bool:
-            metric_was_reset = self.restarts or (self.fault and self.fault.action == "kill")
-            if metric_was_reset or rig.eventually(lambda: rig.cluster.rewrite_timeouts() > timeouts):
-                rig.counts["seeds with a torn read beside a slow write"] += 1
-                return True
-            return False
-
         with rig.guard("reading the result"):
             self._catch_up("finished")
-            self.workload.check(History(events, self.setting, self._final, timed_out, self.outage))
+            self.workload.check(History(events, self.setting, self._final))
         rig.counts["operations checked"] += sum(not e.error for e in events)
         with rig.guard("removing the result"):
             shutil.rmtree(self.directories[0], ignore_errors=self.setting.faults)
@@ -101,9 +87,7 @@ class Round:
             client = Client(number, node, self.seed, control, self.workload.ITERATIONS, self.setting.faults)
             worker.submit(client.run, job, self.directories[node], self.signals)
         if self.fault:
-            start = time.monotonic() + self.fault.after_s
             self.fault.inject(self.rig.cluster, self.setting.rng)
-            self.outage = start, time.monotonic()
         time.sleep(LEAST_S)
         end = time.monotonic() + MOST_S
         while len(os.listdir(control)) < len(workers) and time.monotonic() < end:
@@ -125,8 +109,8 @@ class Round:
         return contents[0]
 
 
-def run_seed(rig: Rig, seed: int, faults: bool = False, restarts: bool = False) -> None:
-    round = Round(rig, seed, faults, restarts)
+def run_seed(rig: Rig, seed: int, faults: bool = False) -> None:
+    round = Round(rig, seed, faults)
     try:
         round.play()
     except (AssertionError, OSError) as e:

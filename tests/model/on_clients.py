@@ -3,8 +3,8 @@
 """
 on_clients.py [run.py's options] - the model test on three rw clients of one volume.
 
-Faults hit their three members, which are also partitioned. The phases fencing and restarts are left
-out: they need the mounts to be members.
+Faults hit their three members, which are also partitioned. The phases with fencing and restarts
+are left out: they need the mounts to be members.
 """
 import collections
 import itertools
@@ -30,9 +30,6 @@ class Mounts(Cluster):
         self.fleet = fleet
         self.nodes = fleet.clients
 
-    def rewrite_timeouts(self) -> int:
-        return super().rewrite_timeouts() + self.fleet.rewrite_timeouts()
-
     def wait_equal(self) -> None:
         self.fleet.wait_equal()
 
@@ -41,8 +38,10 @@ class Mounts(Cluster):
 
 
 class ClientRig(Rig):
-    def __init__(self, options: str, patience: float, rare_seed: int | None, level: int) -> None:
+    def __init__(self, options: str, patience: float, rare_seed: int | None, level: int,
+                 stretched: bool) -> None:
         self.rare_seed = rare_seed
+        self.stretched = stretched
         self.local = "consistency=local" in options
         self.patience = patience
         self.top = tempfile.mkdtemp(prefix="raftfs-model-")
@@ -75,7 +74,7 @@ def inject(fault: Fault, mounts: Mounts, rng: random.Random) -> None:
 
 if __name__ == "__main__":
     ACTIONS[:] = "kill", "pause", "partition"
-    del run.PHASES["fencing"], run.PHASES["restarts"]
+    del run.PHASES["fencing"], run.PHASES["restarts"], run.PHASES["restarted-turns"]
     setattr(Fault, "inject", inject)
     setattr(run, "Rig", ClientRig)
     sys.exit(run.main())

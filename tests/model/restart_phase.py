@@ -10,6 +10,7 @@ import os
 import sqlite3
 import subprocess
 import time
+from collections.abc import Callable, Sequence
 
 import concurrent_phase
 import sequential_phase
@@ -21,7 +22,7 @@ from rig import NODES, Rig
 
 RESTARTS_PER_WORKLOAD = 10
 REST_S = 0.1  # between restarts; without it the workloads hardly advance
-SPARE_DESCRIPTORS = 12  # for connections, log segments and the like; a leak would be 33
+SPARE_DESCRIPTORS = 12  # for connections, log segments and the like; a leak would be 26
 
 
 def insert_rows() -> int:
@@ -68,12 +69,7 @@ def restart_in_turn(rig: Rig) -> None:
         rig.counts["restarts"] += 1
 
 
-def run_workloads(rig: Rig, seed: int) -> None:
-    """Every concurrent workload, then two programs of turns: 100 restarts in all."""
-    names = concurrent_phase.WORKLOAD_NAMES
-    runs = [functools.partial(concurrent_phase.run_seed, rig, seed * len(names) + i, restarts=True)
-            for i in sorted(set(map(names.index, names)))]
-    runs += [functools.partial(sequential_phase.run_seed, rig, 2 * seed + i) for i in range(2)]
+def run_workloads(rig: Rig, runs: Sequence[Callable[[], None]]) -> None:
     with concurrent.futures.ThreadPoolExecutor() as pool:
         for run in runs:
             restarts = pool.submit(restart_in_turn, rig)
@@ -121,7 +117,7 @@ def check_leaks(node: Node, before: list[str]) -> None:
     assert len(children(node.process.pid)) <= 2, f"{node.name} has leaked children"
 
 
-def run_seed(rig: Rig, seed: int) -> None:
+def run_with_bystanders(rig: Rig, seed: int, runs: Sequence[Callable[[], None]]) -> None:
     nodes = rig.cluster.nodes
     before = [descriptors(node.process.pid) for node in nodes]
     nodes[0].write("log", "")
@@ -133,10 +129,21 @@ def run_seed(rig: Rig, seed: int) -> None:
                            stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as tail):
         try:
             waiters = start_bystanders(group, nodes, bound)
-            run_workloads(rig, seed)
+            run_workloads(rig, runs)
             check_bystanders(group, nodes, waiters, tail)
         finally:
             tail.kill()
     subprocess.run(["rm", "-r", "db", "log", "lock", "shared"], cwd=nodes[0].mount, check=True)
     for node, had in zip(nodes, before):
         check_leaks(node, had)
+
+
+def run_seed(rig: Rig, seed: int, workload: str | None = None) -> None:
+    """Every concurrent workload, or that one."""
+    names = concurrent_phase.WORKLOAD_NAMES
+    seeds = sorted({seed * len(names) + names.index(name) for name in names if workload in (None, name)})
+    run_with_bystanders(rig, seed, [functools.partial(concurrent_phase.run_seed, rig, s) for s in seeds])
+
+
+def run_seed_in_turns(rig: Rig, seed: int) -> None:
+    run_with_bystanders(rig, seed, [functools.partial(sequential_phase.run_seed, rig, seed)])

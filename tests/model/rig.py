@@ -18,9 +18,11 @@ NODES = 3
 
 
 class Rig:
-    def __init__(self, options: str, patience: float, rare_seed: int | None, level: int) -> None:
+    def __init__(self, options: str, patience: float, rare_seed: int | None, level: int,
+                 stretched: bool) -> None:
         """Each node forces other rare paths (src/base/rare.h), unless `rare_seed` is None."""
         self.rare_seed = rare_seed
+        self.stretched = stretched
         self.local = "consistency=local" in options
         self.patience = patience
         self.top = tempfile.mkdtemp(prefix="raftfs-model-")

@@ -3,20 +3,25 @@
 """The model test: seeded workloads on three real mounts, checked against docs/consistency.md.
 
 Phases:
-  turns       processes take turns; each result is compared with a model and a local file system
-  concurrent  processes run at once; their histories are checked afterwards
-  faults      the same while nodes are killed and paused
-  fencing     a holder loses its lock with its node, and then tries every kind of change
-  watchers    one node changes names and files; inotify on another must report the same
-  restarts    turns and concurrent, while the nodes restart in place 100 times
+  turns            processes take turns; each result is compared with a model and a local file system
+  concurrent       processes run at once; their histories are checked afterwards
+  faults           the same while nodes are killed and paused
+  fencing          a holder loses its lock with its node, and then tries every kind of change
+  watchers         one node changes names and files; inotify on another must report the same
+  restarts         concurrent, while the nodes restart in place: 10 times for each workload
+  restarted-turns  turns, while they restart 10 times
 
 A request that does not return is a failure. Needs root and /dev/fuse. RAFTFS names the daemon.
 
-A daemon that was built with a sanitizer is made to take rare paths at random. Each cluster's seed
-for that is its first workload's, unless RAFTFS_RARE_SEED gives one; an empty value turns this off.
+The phases that check whole values stretch the writers' deadlines (src/base/stretch.h), so that time
+excuses no partial value. That needs a test build: one with -Dhooks=true or a sanitizer.
+
+A test build is also made to take rare paths at random. Each cluster's seed for that is its first
+workload's, unless RAFTFS_RARE_SEED gives one; an empty value turns this off.
 """
 import argparse
 import collections
+import functools
 import itertools
 import os
 import pathlib
@@ -25,6 +30,7 @@ import signal
 import sys
 import time
 from collections.abc import Callable, Iterable
+from typing import NamedTuple
 
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "e2e/support"))
 
@@ -37,23 +43,42 @@ import sequential_phase  # noqa: E402
 import watcher_phase  # noqa: E402
 from rig import Rig  # noqa: E402
 
+
+class Phase(NamedTuple):
+    run_seed: Callable[[Rig, int], None]
+    options: str
+    stretched: bool
+
+
 # Without injected faults no error is allowed, so a slow machine must not cause a timeout.
 CALM = "timeout=60,lock_lease=60"
-PHASES: dict[str, tuple[Callable[[Rig, int], None], str]] = {
-    "turns": (sequential_phase.run_seed, CALM),
-    "concurrent": (concurrent_phase.run_seed, CALM),
-    "faults": (concurrent_phase.run_seed_with_faults, "timeout=2,lock_lease=3,snapshot=300"),
-    "fencing": (fencing_phase.run_seed, "timeout=2,lock_lease=3"),
-    "watchers": (watcher_phase.run_seed, CALM),
-    "restarts": (restart_phase.run_seed, CALM),
+# Processes in turns wait for each other's idle rewrites, and a successor for a dead holder's: those
+# phases need real deadlines, and their checks hold whenever one expires. In `faults` every node comes
+# back, which ends its rewrites long before the leader would.
+PHASES = {
+    "turns": Phase(sequential_phase.run_seed, CALM, stretched=False),
+    "concurrent": Phase(concurrent_phase.run_seed, CALM, stretched=True),
+    "faults": Phase(concurrent_phase.run_seed_with_faults, "timeout=2,lock_lease=3,snapshot=300",
+                    stretched=True),
+    "fencing": Phase(fencing_phase.run_seed, "timeout=2,lock_lease=3", stretched=False),
+    "watchers": Phase(watcher_phase.run_seed, CALM, stretched=True),
+    "restarts": Phase(restart_phase.run_seed, CALM, stretched=True),
+    "restarted-turns": Phase(restart_phase.run_seed_in_turns, CALM, stretched=False),
 }
 SEEDS_PER_CLUSTER = 40  # then other rare paths get their turn
 
 
+def obeys(program: str, variable: str) -> bool:
+    return variable.encode() in pathlib.Path(program).read_bytes()
+
+
 def rare_seed(seed: int) -> int | None:
     given = os.environ.get(cluster.RARE, str(seed))
-    obeyed = cluster.RARE.encode() in pathlib.Path(cluster.RAFTFS).read_bytes()
-    return int(given) if given and obeyed else None
+    return int(given) if given and obeys(cluster.RAFTFS, cluster.RARE) else None
+
+
+def can_stretch() -> bool:
+    return all(obeys(program, cluster.STRETCH) for program in (cluster.RAFTFS, cluster.PLAIN))
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -64,8 +89,10 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--seconds", type=float, help="instead of --count: run for this long in all")
     parser.add_argument("--phase", nargs="+", choices=PHASES, default=list(PHASES))
     parser.add_argument("--workload", choices=sorted(set(concurrent_phase.WORKLOAD_NAMES)),
-                        help="in the concurrent phases, use only the seeds of this workload")
+                        help="in the concurrent phases, use only this workload")
     parser.add_argument("--local", action="store_true", help="mount with -o consistency=local")
+    parser.add_argument("--real-deadlines", action="store_true",
+                        help="do not stretch them in the concurrent phases, so that rewrites end by time")
     parser.add_argument("--replay", type=argparse.FileType(), metavar="FILE",
                         help="run a reproducer that the phase 'turns' has printed")
     parser.add_argument("--level", type=int, default=cluster.LEVEL_HIGHEST,
@@ -85,7 +112,11 @@ def parse_arguments() -> argparse.Namespace:
 
 def run_phase(phase: str, seeds: Iterable[int], args: argparse.Namespace) -> int:
     """Returns the number of failures. After each, the cluster is replaced."""
-    run_seed, options = PHASES[phase]
+    run_seed, options, stretched = PHASES[phase]
+    if phase == "restarts":
+        run_seed = functools.partial(restart_phase.run_seed, workload=args.workload)
+    stretched = stretched and can_stretch() and (phase == "watchers" or not args.real_deadlines)
+    os.environ[cluster.STRETCH] = str(cluster.STRETCH_FACTOR if stretched else 1)
     options += ",consistency=local" if args.local else ""
     counts: collections.Counter[str] = collections.Counter()
     rig = None
@@ -94,7 +125,7 @@ def run_phase(phase: str, seeds: Iterable[int], args: argparse.Namespace) -> int
             if rig and counts["seeds"] % SEEDS_PER_CLUSTER == 0 and rig.rare_seed != rare_seed(seed):
                 used, rig = rig, None
                 used.close()
-            rig = rig or Rig(options, args.patience, rare_seed(seed), args.level)
+            rig = rig or Rig(options, args.patience, rare_seed(seed), args.level, stretched)
             rig.counts = counts
             counts["seeds"] += 1
             try:
@@ -105,7 +136,8 @@ def run_phase(phase: str, seeds: Iterable[int], args: argparse.Namespace) -> int
             except (AssertionError, OSError) as e:
                 counts["failed"] += 1
                 rare = "" if rig.rare_seed is None else f" with {cluster.RARE}={rig.rare_seed}"
-                print(f"FAILED: --phase {phase} --seed {seed}{' --local' * args.local}{rare}\n  {e}")
+                flags = " --local" * args.local + " --real-deadlines" * args.real_deadlines
+                print(f"FAILED: --phase {phase} --seed {seed}{flags}{rare}\n  {e}")
                 for node in rig.cluster.nodes:
                     if node.process and node.process.poll():
                         print(f"  {node.name} exited:", *node.lines[-40:], sep="\n    ")
@@ -145,6 +177,9 @@ def main() -> int:
         return run_phase("turns", [0], args)
     first = random.randrange(10 ** 6) if args.seed is None else args.seed
     print(f"first seed: {first}; rare paths are {'not ' * (rare_seed(first) is None)}forced", flush=True)
+    if not can_stretch():
+        print("the daemon has no hooks (-Dhooks=true), so deadlines are not stretched: a slow writer "
+              "excuses a partial value, and may fail the phase `watchers`", flush=True)
     failures = 0
     for phase in args.phase:
         failures += run_phase(phase, seeds_for(phase, first, args), args)

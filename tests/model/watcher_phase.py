@@ -148,16 +148,14 @@ class Run:
                 bool(have["move_self"]) != bool(want["move_self"]) and not have["delete_self"]):
             raise Violation(f"a watched file's events differ: {got}, expected {expected}")
 
-    def _check_write(self, name: str, got: list[Event], timeouts: int) -> None:
+    def _check_write(self, name: str, got: list[Event]) -> None:
         path = path_in(self.reference, name)
         for link in (n for n in self._files() if os.path.samefile(path_in(self.reference, n), path)):
             own = [what for what, n, _ in got if n == link and what in ("modify", "close_write")]
-            if "modify" not in own or own[-1] != "close_write" or (
-                    own.count("close_write") > 1 and self.rig.cluster.rewrite_timeouts() == timeouts):
+            if "modify" not in own or own[-1] != "close_write" or own.count("close_write") > 1:
                 raise Violation(f"a write does not give one IN_CLOSE_WRITE, last: {link}: {got}")
 
     def one_change(self) -> None:
-        timeouts = self.rig.cluster.rewrite_timeouts()
         call, name = self._change((*CALLS, "rewrite", "rename"))
         got, expected = self._events()
         have, want = of_names(got), of_names(expected)
@@ -166,7 +164,7 @@ class Run:
         check_cookies(got)
         self._check_selves(got, expected)
         if call in ("rewrite", "append"):
-            self._check_write(name, got, timeouts)
+            self._check_write(name, got)
         elif call == "chmod" and not any(w.startswith("attrib") and n == name for w, n, _ in got):
             raise Violation(f"no IN_ATTRIB: {got}")
         elif call != "link" and any(what == "close_write" for what, _, _ in got):

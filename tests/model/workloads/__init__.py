@@ -14,16 +14,15 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from client import Client, Event
-from late_writes import Span, may_be_torn, slow
 
 Job = Callable[[Client], None]
-LOCAL_WAIT_S = 2.5  # a little less than the longest that a local read waits for a rewrite
 
 
 class Setting(NamedTuple):
     rng: random.Random
     local: bool  # consistency=local
     faults: bool
+    stretched: bool  # the deadlines are (src/base/stretch.h)
 
 
 @dataclass
@@ -31,34 +30,12 @@ class History:
     events: list[Event]
     setting: Setting
     final: Callable[[str], bytes]  # a file's content afterwards, equal on all nodes
-    timed_out: Callable[[], bool]  # whether a rewrite may have ended by time; slow if none has
-    outage: Span | None  # during which nodes were killed, paused or restarted
 
     def attempted(self, kind: str) -> list[Event]:
         return [e for e in self.events if e.kind == kind]
 
     def returned(self, kind: str) -> list[Event]:
         return [e for e in self.attempted(kind) if e.end < math.inf]
-
-    def may_be_torn(self, read: Event | None, writes: Sequence[Event], replica: bool = False) -> bool:
-        """
-        Whether a late one of a file's `writes` explains that `read` got no whole value (late_writes.py).
-        None stands for the final read. `replica`: it is a local one, which may be as old as its node's
-        last write, and waits for a rewrite only so long, and only while there is a leader.
-        """
-        if replica and read and (read.end - read.start > LOCAL_WAIT_S or (
-                self.outage and read.end > self.outage[0] and read.start < self.outage[1])):
-            return True
-        completed = [e for e in writes if not e.error]
-        span = (read.start, read.end) if read else (math.inf, math.inf)
-        seen = [(e.start, e.end) for e in completed if not (replica and read) or e.node == read.node]
-        # What failed may still take effect, but not after a later change of its node.
-        failed = [(e.start, min((later.end for later in completed
-                                 if later.node == e.node and later.start > e.failed_at), default=math.inf))
-                  for e in writes if e.error and not e.atomic]
-        return may_be_torn(span, failed, seen) or (
-            may_be_torn(span, slow((e.start, e.end) for e in completed if not e.atomic), seen)
-            and (replica or self.timed_out()))
 
 
 class Workload(abc.ABC):

@@ -9,6 +9,7 @@ from collections.abc import Sequence
 
 from client import Client, Event
 from data import HEADER_BYTES, KIB, Violation, describe, pick_size, whole_record
+from partial_values import PartialValues, leader_watch
 from syscalls import opened, read_file, rewind_and_list, write_all
 from workloads import History, Job, Setting, Workload
 
@@ -24,6 +25,7 @@ class Names(Workload):
         self.racers = rng.randint(2, 6)
         self.lists_per_open = rng.choice((1, 10 ** 6))
         self.name_bytes = rng.choice((3, 200))  # a listing takes one request, or many
+        self.local = setting.local
 
     def prepare(self, directory: str) -> None:
         os.mkdir(f"{directory}/names")
@@ -33,12 +35,15 @@ class Names(Workload):
     def jobs(self) -> Sequence[Job]:
         return [self.race] * self.racers + [self.list_names] * 2
 
-    def _create(self, c: Client, path: str) -> None:
+    def _create(self, c: Client, event: Event, path: str) -> None:
         if self.call == "open":
-            data = c.record(pick_size(c.rng, 5 * KIB, HEADER_BYTES)).encode()
+            event.written = c.record(pick_size(c.rng, 5 * KIB, HEADER_BYTES))
+            data = event.written.encode()
+            event.sizes = (0,)
             with opened(path, "WRONLY|CREAT|EXCL") as fd:
-                write_all(fd, data[:10])
-                write_all(fd, data[10:])
+                for start, end in (0, 10), (10, len(data)):
+                    event.sizes += (end,)
+                    write_all(fd, data[start:end])
         elif self.call == "mkdir":
             os.mkdir(path)
         elif self.call == "link":
@@ -50,14 +55,19 @@ class Names(Workload):
         while c.running() and (number := sum(e.kind == "create" for e in c.events)) < NAMES:
             path = f"names/{number:0{self.name_bytes}}"
             try:
-                with c.event("create", number):
-                    self._create(c, path)
+                with c.event("create", number) as event:
+                    self._create(c, event, path)
             except FileExistsError:
                 if self.call == "open":  # as the loser reads a pid file
-                    with c.event("read") as event, contextlib.suppress(FileNotFoundError):
-                        event.value = number, "ENOENT"
-                        data = read_file(path)
-                        event.value = number, None if whole_record(data) else describe(data)
+                    self._read(c, number, path)
+
+    def _read(self, c: Client, number: int, path: str) -> None:
+        with (leader_watch(self.local) as lacked_leader, c.event("read") as event,
+              contextlib.suppress(FileNotFoundError)):
+            event.value = number, None
+            data = read_file(path)
+            event.value = number, whole_record(data) or data
+            event.leaderless = isinstance(event.value[1], bytes) and lacked_leader()
 
     def list_names(self, c: Client) -> None:
         while True:
@@ -85,14 +95,15 @@ class Names(Workload):
             if missing and not local:
                 raise Violation(f"a stale listing: node{listing.node + 1} misses name {min(missing)}")
         for read in history.returned("read"):
-            number, wrong = read.value
-            if wrong and not (local if wrong == "ENOENT" else self._may_be_torn(history, read, number)):
-                raise Violation(f"a value is not whole: after EEXIST, node{read.node + 1} read {wrong}")
+            number, got = read.value
+            if got is None and not local:
+                raise Violation(f"a name is missing: after EEXIST, node{read.node + 1} got ENOENT")
+            if isinstance(got, bytes) and not self._may_be_left(history, read, number, got):
+                raise Violation(f"a value is not whole: after EEXIST, node{read.node + 1} read "
+                                f"{describe(got)}")
 
-    @staticmethod
-    def _may_be_torn(history: History, read: Event, number: int) -> bool:
+    def _may_be_left(self, history: History, read: Event, number: int, data: bytes) -> bool:
         """The winner is the only writer, so the value is whole once it has closed the file."""
-        local = history.setting.local
         writes = [e for e in history.attempted("create")
-                  if e.value == number and e.error != errno.EEXIST and (local or e.end > read.start)]
-        return history.may_be_torn(read, writes, replica=local)
+                  if e.value == number and e.error != errno.EEXIST and (self.local or e.end > read.start)]
+        return PartialValues(writes, stretched=history.setting.stretched, local=self.local).allows(data, read)

@@ -12,6 +12,7 @@ from collections.abc import Sequence
 
 from client import Client
 from data import Violation, pick_size
+from partial_values import PartialValues
 from syscalls import opened, read_file, write_all
 from transactions import Outcome, commit
 from workloads import History, Job, Setting, Workload, highest_before
@@ -96,9 +97,12 @@ class Transfers(Workload):
 
     def rewrite(self, c: Client) -> None:
         while c.running():
-            with c.event("write"), opened("memo", "WRONLY|TRUNC") as fd:
-                for _ in range(PIECES):
-                    write_all(fd, b"%d" % ((c.number + c.iterations) % 10))
+            digit = b"%d" % ((c.number + c.iterations) % 10)
+            with c.event("write") as event, opened("memo", "WRONLY|TRUNC") as fd:
+                event.written = digit * PIECES
+                for size in range(1, PIECES + 1):
+                    event.sizes += (size,)
+                    write_all(fd, digit)
 
     def check(self, history: History) -> None:
         done = history.returned("transfer")
@@ -106,12 +110,12 @@ class Transfers(Workload):
             raise Violation("two transactions succeeded on the same revisions")
         known = highest_before([*((e.end, e.value) for e in done),
                                 *((e.end, e.value[0]) for e in history.returned("view"))])
-        writes = history.attempted("write")
+        partial = PartialValues(history.attempted("write"), stretched=history.setting.stretched)
         for e in history.returned("view"):
             serial, memo = e.value
             if serial < known(e.start):
                 raise Violation(f"a stale view: node{e.node + 1} read {serial} after {known(e.start)}")
-            if (not memo or memo != memo[:1] * PIECES) and not history.may_be_torn(e, writes):
+            if (not memo or memo != memo[:1] * PIECES) and not partial.allows(memo, e):
                 raise Violation(f"a transaction did not wait for a rewrite: it read {memo!r}")
         final = [parse(history.final(str(i))) for i in range(self.accounts)]
         last = max(serial for serial, _ in final)
