@@ -8,6 +8,7 @@ import sys
 import pytest
 
 RUN = pathlib.Path(__file__).resolve().parents[2] / "model/run.py"
+ON_CLIENTS = RUN.with_name("on_clients.py")
 
 pytestmark = pytest.mark.rare_paths
 
@@ -22,28 +23,46 @@ def run_model(*arguments, program=RUN):
     return output
 
 
-@pytest.mark.parametrize("phase, consistency, first, count", [
-    ("turns", "linearizable", 1, 10),
-    ("turns", "local", 101, 4),
-    ("concurrent", "linearizable", 16, 16),
-    ("concurrent", "local", 104, 6),
-    ("faults", "linearizable", 9, 6),
-    ("faults", "linearizable", 16, 1),  # transactions
-    ("fencing", "linearizable", 1, 3),
-    ("watchers", "linearizable", 1, 3),
-    ("watchers", "local", 101, 2),
+def check_seeds(phase, first, count, *options, program=RUN):
+    output = run_model("--phase", phase, "--seed", str(first), "--count", str(count), *options,
+                       program=program)
+    assert f"{phase}: {count} seeds" in output
+
+
+@pytest.mark.each_parameter
+@pytest.mark.parametrize("phase, first", [
+    ("turns", 1), ("concurrent", 16), ("faults", 8), ("fencing", 1), ("watchers", 1)])
+def test_the_mounts_keep_the_contract(phase, first):
+    check_seeds(phase, first, 2)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("phase, first, count, options", [
+    ("turns", 3, 8, ""),
+    ("turns", 101, 4, "--local"),
+    ("concurrent", 18, 14, ""),
+    ("concurrent", 104, 6, "--local"),
+    ("faults", 10, 5, ""),
+    ("faults", 16, 1, ""),  # transactions
+    ("faults", 1242, 1, "--real-deadlines"),  # a writer's node is paused for longer than they are
+    ("faults", 1358, 1, "--local"),  # rewrites are read without a leader
+    ("fencing", 3, 1, ""),
+    ("watchers", 3, 1, ""),
+    ("watchers", 101, 2, "--local"),
 ])
-def test_the_mounts_keep_the_contract(phase, consistency, first, count):
-    output = run_model("--phase", phase, "--seed", str(first), "--count", str(count),
-                       *["--local"] * (consistency == "local"))
-    assert f"{phase}: {count} seeds" in output
+def test_they_keep_it_with_more_seeds(phase, first, count, options):
+    check_seeds(phase, first, count, *options.split())
 
 
-@pytest.mark.parametrize("phase, count", [("turns", 3), ("concurrent", 4), ("faults", 3), ("watchers", 1)])
-def test_clients_keep_it_too(phase, count):
-    output = run_model("--phase", phase, "--seed", "1", "--count", str(count),
-                       program=RUN.with_name("on_clients.py"))
-    assert f"{phase}: {count} seeds" in output
+def test_clients_keep_it_too():
+    check_seeds("turns", 1, 2, program=ON_CLIENTS)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("phase, first, count", [
+    ("turns", 3, 1), ("concurrent", 1, 4), ("faults", 1, 3), ("watchers", 1, 1)])
+def test_clients_keep_it_with_more_seeds(phase, first, count):
+    check_seeds(phase, first, count, program=ON_CLIENTS)
 
 
 def test_a_client_locks_a_deleted_file(tmp_path):
@@ -52,8 +71,7 @@ def test_a_client_locks_a_deleted_file(tmp_path):
         p1@node1 open(0, 'a', 'RDWR')
         p0@node2 unlink('a')
         p1@node1 lock(0, 'flock', 'exclusive', 0, 1)""")
-    assert " 4 operations checked" in run_model("--replay", tmp_path / "program",
-                                                program=RUN.with_name("on_clients.py"))
+    assert " 4 operations checked" in run_model("--replay", tmp_path / "program", program=ON_CLIENTS)
 
 
 # What few seeds reach, in the form of the reproducers that the phase `turns` prints.
