@@ -18,9 +18,11 @@ NODES = 3
 
 
 class Rig:
-    def __init__(self, options: str, patience: float, rare_seed: int | None, level: int) -> None:
+    def __init__(self, options: str, patience: float, rare_seed: int | None, level: int,
+                 stretched: bool) -> None:
         """Each node forces other rare paths (src/base/rare.h), unless `rare_seed` is None."""
         self.rare_seed = rare_seed
+        self.stretched = stretched
         self.local = "consistency=local" in options
         self.patience = patience
         self.top = tempfile.mkdtemp(prefix="raftfs-model-")
@@ -40,7 +42,11 @@ class Rig:
             raise
 
     def workers(self, count: int) -> list[Worker]:
-        self.pool += [Worker() for _ in range(count - len(self.pool))]
+        """They are ready for work: on a slow machine, a fault would otherwise come before their jobs."""
+        started = [Worker() for _ in range(count - len(self.pool))]
+        self.pool += started
+        for worker in started:
+            worker.call(os.getpid)
         return self.pool[:count]
 
     def guard(self, what: str, extra: float = 0) -> contextlib.AbstractContextManager[None]:
