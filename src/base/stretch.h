@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * stretch.h - makes a test build give writers more time.
+ * stretch.h - makes a test build stretch deadlines that a slow machine would miss.
  *
  * Whole values and "no empty value" hold only for a writer that is prompt: after a deadline the
  * rewrite ends, or the deferred change is committed alone. On a loaded machine any writer misses
@@ -9,9 +9,11 @@
  *
  *     if (w->idle_ms >= stretched(IDLE_MS))
  *
- * That is the duration itself, unless this is a test build (meson.build) and RAFTFS_STRETCH is set
- * in the environment: then it is that many times as long. Nodes of one cluster need the same
- * factor.
+ * So are the few other times after which a peer or the mount counts as silent.
+ *
+ * stretched() gives the duration itself, unless this is a test build (meson.build) and
+ * RAFTFS_STRETCH is set in the environment: then it is that many times as long. Nodes of one
+ * cluster need the same factor.
  *
  * Any thread.
  */

@@ -11,6 +11,7 @@ import pytest
 from clients import Fleet
 from cluster import PATIENCE_S, RAFTFS, RARE, SOAK_S, STRETCH, STRETCH_FACTOR, Cluster, Timeout, rare_seed
 from links import Links
+from released import SHORT
 
 MOST_S = 10 * PATIENCE_S + SOAK_S  # for one test: five times what the longest takes
 GIVEN_RARE_SEED = os.environ.get(RARE)  # for all tests; if it is empty, none has a seed
@@ -61,6 +62,7 @@ def pytest_runtest_setup(item):
     seed = seed if GIVEN_RARE_SEED is None else GIVEN_RARE_SEED
     os.environ[RARE] = "" if "common_paths" in item.keywords else seed
     os.environ[STRETCH] = "1" if "real_deadlines" in item.keywords else str(STRETCH_FACTOR)
+    os.environ[SHORT] = "" if item.get_closest_marker("long") else "1"
 
 
 @pytest.hookimpl(hookwrapper=True)

@@ -67,6 +67,7 @@ def test_appends_from_three_nodes_are_not_torn(three, mode, initial_bytes):
     assert len(lines) == sum(counts)
 
 
+@pytest.mark.long
 @pytest.mark.skipif(KERNEL < [6, 6], reason="before Linux 6.6 these reads go through the page cache")
 @pytest.mark.parametrize("mode, initial_bytes", [("rb", 2 * MIB), ("r+b", 0)])
 def test_a_follower_of_a_log_reads_no_nul_bytes(three, mode, initial_bytes):
@@ -120,6 +121,7 @@ def use(share, kind):
         os.close(fd)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("kind", ["large", "symlink", "directory", "fifo"])
 def test_what_another_node_keeps_replacing_stays_readable(three, kind):
     a, b, c = three.nodes

@@ -228,6 +228,7 @@ def test_histories_are_linearizable(cluster, seed):
     assert check_histories(cluster, dice, faults) > 1000
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("round_trip_ms", [2, 40])
 def test_histories_are_linearizable_over_delayed_links(cluster, links, round_trip_ms):
     """Followers hold read leases, and hear of a commit long after its writer."""
@@ -252,6 +253,7 @@ def of_a_client(fault):
     return lambda fleet, node, dice: fault(fleet, dice.choice(fleet.clients), dice)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", [1])
 def test_histories_on_clients_are_linearizable(fleet, seed):
     """Each is told of one member."""
@@ -320,6 +322,7 @@ def check_mounts(cluster, mounts, dice, faults, reads=0.5):
 
 # ---- Descriptors that looked before -------------------------------------------------------------
 
+@pytest.mark.long
 def test_a_look_is_no_older_than_its_call(cluster):
     """What each thread did last is a look at the file as it was before the write that it must see."""
     cluster.start(3)

@@ -129,6 +129,7 @@ def test_own_changes_at_once(two):
             == "0\n3\n"
 
 
+@pytest.mark.long
 def test_parallel_load_comes_to_an_end(two):
     """
     Notifications wait for locks that requests hold: neither may wait for the other for ever. And
@@ -148,6 +149,7 @@ def test_parallel_load_comes_to_an_end(two):
     eventually(lambda: names(a, "p") == [] and names(b, "p") == [])
 
 
+@pytest.mark.long
 def test_nothing_stale_stays(two):
     """Readers fill b's caches all the time while a changes what they look at."""
     a, b = two

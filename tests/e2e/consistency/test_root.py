@@ -73,6 +73,7 @@ def test_own_changes_at_once(three):
     os.chmod(three.nodes[0].mount, 0o755)
 
 
+@pytest.mark.long
 def test_changes_of_others_soon(three):
     a, b, c = three.nodes
     os.utime(a.mount)  # what an earlier test changed may not be shown yet

@@ -417,6 +417,7 @@ def test_no_section_is_left_out():
         assert sorted(sections(page)) == sorted(known), page
 
 
+@pytest.mark.each_parameter
 @pytest.mark.parametrize("page, title", [(page, title) for page, all in SCRIPTS.items() for title in all])
 def test_every_command(page, title):
     script = SCRIPTS[page][title]

@@ -70,6 +70,7 @@ def write_mapped(fd):
         pages.flush()
 
 
+@pytest.mark.long
 def test_each_early_end(cluster):
     here, there, _ = start(cluster, LONG_LEASE)
 
@@ -225,6 +226,7 @@ def test_a_close_without_a_quorum(cluster):
         watch.expect_close(there, "log")
 
 
+@pytest.mark.long
 def test_restarts_in_place_from_the_last_release(cluster):
     for _ in range(2):
         node = cluster.add()
@@ -260,6 +262,7 @@ def test_restarts_in_place_from_the_last_release(cluster):
     cluster.wait_equal()
 
 
+@pytest.mark.long
 def test_a_watcher_that_boots_again_and_installs_a_snapshot(cluster):
     cluster.add_namespaces(3)
     there, here, _ = start(cluster, OFTEN + LONG_LEASE)

@@ -147,6 +147,7 @@ def test_reading_goes_on_where_it_was(three):
         assert reader.lines(5) == lines
 
 
+@pytest.mark.long
 def test_a_slow_reader_holds_nobody_up(cluster):
     cluster.start(1)
     node = cluster.nodes[0]
@@ -256,6 +257,7 @@ def test_the_cluster_is_told_of(three):
         assert other.reap() == 1
 
 
+@pytest.mark.long
 def test_nothing_is_missing_without_a_word(three):
     """What two nodes tell, of which one is killed, is what a third one has written."""
     writer, steady, killed = three.others(three.leader())[0], three.leader(), None
@@ -282,6 +284,7 @@ def test_nothing_is_missing_without_a_word(three):
         assert compacted == "compacted" and int(start) > int(index)
 
 
+@pytest.mark.long
 def test_a_snapshot_takes_the_trees_place(cluster):
     cluster.start(3, OFTEN)
     leader = cluster.leader()

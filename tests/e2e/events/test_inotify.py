@@ -230,6 +230,7 @@ def test_a_read_only_mount(cluster):
     assert not os.path.exists(here.path(".raft/replay"))
 
 
+@pytest.mark.long
 @pytest.mark.common_paths
 def test_cost_is_linear_in_watched_directories(cluster):
     cluster.start(2)
@@ -269,6 +270,7 @@ def test_own_changes_overtake(two):
             here.shell("umount dir/c/deep")
 
 
+@pytest.mark.long
 def test_more_changes_than_can_wait_are_summed_up(cluster):
     cluster.start(2)
     there, here = cluster.nodes
@@ -286,6 +288,7 @@ def test_more_changes_than_can_wait_are_summed_up(cluster):
             watcher.events.clear()
 
 
+@pytest.mark.long
 def test_what_comes_with_a_snapshot(cluster):
     cluster.add_namespaces(3)
     cluster.start_all(OFTEN)
@@ -332,6 +335,7 @@ done >/dev/null 2>&1
 """
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("consistency", ["linearizable", "local"])
 def test_all_at_once(cluster, consistency):
     """Readers, writers, renames and watchers on all nodes: nothing hangs, nothing is changed."""

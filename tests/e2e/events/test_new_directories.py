@@ -87,6 +87,7 @@ def test_inotifywait_beside_a_loop_of_ls(two):
     assert created == [here.path(f"dir/{name}") for name in (*range(COUNT), "end")]
 
 
+@pytest.mark.long
 def test_lsyncd_beside_a_loop_of_ls(cluster, tmp_path):
     """It copies a file only if it watches the directory, or finds it with the directory."""
     cluster.start(2)

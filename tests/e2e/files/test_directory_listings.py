@@ -101,6 +101,7 @@ def test_each_stream_has_its_own_end_until_it_is_rewound(pair):
         assert list(fresh) == [*NAMES[1:], "second", "third"]
 
 
+@pytest.mark.long
 def test_directories_that_the_last_release_has_opened(cluster):
     """Below feature level 3 no name is missed, and from then on their listings end."""
     for _ in range(2):

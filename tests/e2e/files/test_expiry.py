@@ -148,6 +148,7 @@ def test_a_restart_begins_with_no_files_of_before(three):
     assert names(node, "services") == []
 
 
+@pytest.mark.long
 def test_many_files_of_a_dead_node_go_without_stalling_the_others(cluster):
     cluster.start(3, ("-o", "lock_lease=3"))
     leader = cluster.leader()

@@ -24,6 +24,7 @@ def increment(share, offset):
     return i + 1
 
 
+@pytest.mark.long
 def test_sixteen_processes_lock_read_and_write_one_file(three):
     node = three.others(three.leader())[0]
     node.write("counters", "0" * 8192)
@@ -51,6 +52,7 @@ def write_until_the_mount_fails(mapped, seed):
             assert mapping[offset + 50] in b".x"  # SIGBUS once the daemon is gone
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("mapped", [False, True], ids=["pwrite", "pwrite and mmap"])
 def test_a_node_is_killed_while_two_write_one_file(three, mapped):
     three.nodes[0].write("shared", "." * 16384)

@@ -192,6 +192,7 @@ def test_it_does_what_the_disk_does(cluster, top, what):
     assert list(what(a.path("d"), b.path("d"))) == expected
 
 
+@pytest.mark.long
 def test_an_outage_leaves_what_is_mounted_on_a_directory(cluster):
     cluster.start(3)
     node = cluster.others(cluster.leader())[0]

@@ -13,6 +13,7 @@ from orders import fails_with, order
 from snapshots import files, newest
 
 
+@pytest.mark.long
 def test_status_shows_every_member_and_the_remedy(cluster):
     cluster.start(1)
     first = cluster.nodes[0]

@@ -43,6 +43,7 @@ def test_a_node_takes_all_descriptors_that_it_may_have(cluster):
     assert resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE) == (most, most)
 
 
+@pytest.mark.long
 def test_many_files_that_were_just_looked_up_can_be_removed(patient):
     a, b, c = patient.nodes
     assert a.shell(f"mkdir d && cd d && for i in {{1..{FILES}}}; do echo $i > $i; done").returncode == 0
@@ -61,6 +62,7 @@ def test_many_files_that_were_just_looked_up_can_be_removed(patient):
     patient.wait_equal()
 
 
+@pytest.mark.long
 def test_many_removed_files_can_be_open_and_written_to(patient):
     a, b, _ = patient.nodes
     most = descriptors(a) + SPARE_DESCRIPTORS
@@ -87,6 +89,7 @@ def read_and_check(f, blocks):
         assert f.read(BLOCK) == bytes([i % 251]) * BLOCK
 
 
+@pytest.mark.long
 def test_who_has_a_large_removed_file_open_stops_nobody(patient):
     """What the others write is done long before the file has gone for good."""
     blocks = 40
@@ -114,6 +117,7 @@ def test_who_has_a_large_removed_file_open_stops_nobody(patient):
     patient.wait_equal()
 
 
+@pytest.mark.long
 @pytest.mark.common_paths
 def test_closing_costs_the_same_however_much_is_open(cluster):
     """Counted in the node's calls of read(2): it looks into /proc for the caller's descriptors."""

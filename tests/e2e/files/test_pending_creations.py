@@ -52,6 +52,7 @@ def test_a_transaction_lists_it(node):
                 assert f"entry {name} file " in commit(node.mount, *lines).text
 
 
+@pytest.mark.long
 def test_a_creation_beside_a_transaction_fails_or_stays(node):
     script = """for ((i = 0; i < 200; i++)); do
                     mkdir d$i

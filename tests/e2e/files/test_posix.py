@@ -141,6 +141,7 @@ def test_inode_numbers_and_times_are_the_same_everywhere(three):
     assert second.st_mtime_ns > first[0].st_mtime_ns and second.st_ctime_ns > first[0].st_ctime_ns
 
 
+@pytest.mark.long
 def test_times_tell_every_change(three):
     """ctime grows with each, wherever it is made; another content has another mtime."""
     a, b, c = three.nodes
@@ -216,6 +217,7 @@ def test_large_and_sparse_files(three):
         assert f.read() == data[:1000] + bytes(199000) + b"end"
 
 
+@pytest.mark.long
 def test_a_large_directory_is_listed_whole(three):
     a, b, _ = three.nodes
     os.mkdir(a.path("many"))

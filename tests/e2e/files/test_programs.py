@@ -28,6 +28,7 @@ def run(script, directory):
 
 # ---- Files by the hundred, locks and mappings ----------------------------------------------------
 
+@pytest.mark.long
 def test_git_works_on_a_clone_of_another_node(two):
     a, b = two
     identity = "git config --global user.name n && git config --global user.email n@localhost\n"
@@ -47,6 +48,7 @@ def test_git_works_on_a_clone_of_another_node(two):
                " && cat new", a.mount) == "more\n"
 
 
+@pytest.mark.long
 def test_a_package_is_unpacked_and_a_program_built(two, top):
     a, b = two
     run("""

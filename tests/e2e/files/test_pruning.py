@@ -12,6 +12,8 @@ from file_handles import by_handle, handle_of
 from inotify import Watcher
 from transactions import commit
 
+pytestmark = pytest.mark.long
+
 KEPT = 16 * 1024 + 128  # PRUNE_KEPT, and those for which no batch is due yet
 DIRS, FILES = 24, 998
 KERNEL = tuple(map(int, re.findall(r"\d+", os.uname().release)[:2]))

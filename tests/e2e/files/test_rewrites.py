@@ -99,6 +99,7 @@ def write_lines_for_ever():
         os._exit(0)
 
 
+@pytest.mark.long
 @pytest.mark.real_deadlines
 def test_the_output_of_a_program_can_be_followed_and_survives_its_node(three):
     node, other, _ = three.nodes

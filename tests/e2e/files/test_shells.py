@@ -54,10 +54,12 @@ def overwrite(cluster, shell):
     assert all(status == 0 and int(out) > 0 for status, out in results), results
 
 
+@pytest.mark.long
 def test_readers_see_whole_values_of_bash(three):
     overwrite(three, "bash")
 
 
+@pytest.mark.long
 def test_readers_see_whole_values_of_dash(three):
     overwrite(three, "dash")
 

@@ -28,6 +28,7 @@ def wait_addresses(client, fleet):
         s.get(f"member.{n.name}", "").endswith(f"client_addr={n.client_address}") for n in fleet.nodes))
 
 
+@pytest.mark.long
 def test_reads_are_linearizable_while_members_fail(fleet):
     fleet.start(3)
     key = fleet.volume("v")
@@ -255,6 +256,7 @@ def test_a_cluster_that_was_restored_replaces_the_replica(fleet):
     assert client.status()["cluster"] == member.status()["cluster"]
 
 
+@pytest.mark.long
 def test_a_member_that_installs_a_snapshot_serves_what_it_brought(fleet):
     fleet.start(3, ["-o", "snapshot=20"])
     kept, revoked = fleet.volume("kept"), fleet.volume("revoked")

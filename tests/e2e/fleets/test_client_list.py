@@ -8,6 +8,8 @@ import struct
 import subprocess
 import time
 
+import pytest
+
 from cluster import PATIENCE_S
 from commands import CTL, ctl_json
 from mock_client import PASSED, MockClient, barrier
@@ -82,6 +84,7 @@ def test_lag_counts_only_changes_of_the_volume(fleet):
             eventually(f"lag={lag}", shows_it)
 
 
+@pytest.mark.long
 def test_a_thousand_clients(fleet):
     fleet.start(2)
     one, two = fleet.nodes

@@ -9,6 +9,8 @@ import re
 import shutil
 import subprocess
 
+import pytest
+
 from clients import Client, fails_with, random_command, tree
 from cluster import PATIENCE_S, RAFTFS, free_port
 from commands import CTL, ctl_json, fails
@@ -68,6 +70,7 @@ def test_it_mounts_the_volume_read_only(shared):
     eventually("its end", lambda: member.read(".raft/connections") == "")
 
 
+@pytest.mark.long
 def test_after_a_random_workload_its_tree_equals_the_volume(shared):
     (member,) = shared.nodes
     key = shared.volume("random")
@@ -205,6 +208,7 @@ def test_the_directories_of_members_and_clients_are_not_confused(shared, top):
         assert files_of(client.data) == before
 
 
+@pytest.mark.long
 def test_the_data_directory_is_only_a_cache(shared):
     (member,) = shared.nodes
     key = shared.volume("cached")

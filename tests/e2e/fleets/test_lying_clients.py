@@ -361,6 +361,7 @@ def close_quietly(fd):
         os.close(fd)
 
 
+@pytest.mark.long
 def test_the_leases_of_many_dead_holders_end_together(fleet):
     fleet.start(1, ["-o", "lock_lease=1h"])
     (member,) = fleet.nodes
@@ -404,6 +405,7 @@ def test_readers_that_never_read_delay_nobody(shared):
         assert late.catch_up()[0][0]
 
 
+@pytest.mark.long
 def test_idle_sockets_and_one_credential_cannot_keep_others_out(fleet):
     member = fleet.add()
     member.start_argv = ["prlimit", "--nofile=256", *member.argv()]  # which leaves 64 for clients

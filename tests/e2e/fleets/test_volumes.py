@@ -171,6 +171,7 @@ def test_racing_writers_snapshots_and_backups(cluster, top):
         new.close()
 
 
+@pytest.mark.long
 def test_volumes_wait_for_the_last_upgrade(cluster):
     for _ in range(2):
         cluster.add().program = released(THIRD)

@@ -160,6 +160,7 @@ def write_pages(node, n):
         return f.write(n.to_bytes(4, "big") * 16384)
 
 
+@pytest.mark.long
 def test_a_quiet_file_survives_ten_times_the_limit_in_writes_to_another(cluster):
     node = start_alone(cluster, "history=1M")
     shell(node, "mkdir d; echo 0 >busy")

@@ -248,6 +248,7 @@ def part_of(tree, names):
     return tree
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(int(os.environ.get("RAFTFS_HISTORY_SEEDS", "3"))))
 def test_undo_gives_the_tree_of_any_index(pair, seed):
     """Only a moment between merged appends may be refused, and then nothing changes."""

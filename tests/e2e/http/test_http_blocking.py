@@ -5,6 +5,8 @@ import os
 import resource
 import signal
 
+import pytest
+
 from clients import Fleet
 from cluster import run, until_done, write_until_done
 from transactions import commit
@@ -122,6 +124,7 @@ def test_changes_across_compacted_events_and_restarts(node, server, serve):
     deletion_is_seen(waiting)
 
 
+@pytest.mark.long
 def test_a_node_that_is_cut_from_its_leader_ends_its_queries(cluster, serve):
     """It still reaches a majority, but gets no events."""
     cluster.add_namespaces(3)
@@ -195,6 +198,7 @@ def test_a_clients_mount_serves_its_volume(top):
             server.stop()
 
 
+@pytest.mark.long
 def test_a_thousand_queries_sleep_until_their_change(node, server):
     def switches():
         """Of each blocked thread."""

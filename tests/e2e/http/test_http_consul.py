@@ -114,6 +114,7 @@ class Model:
         return [(k, self.keys[k][0] if verb.startswith("get") else b"", self.keys[k][1]) for k in shown]
 
 
+@pytest.mark.long
 def test_random_transactions_against_a_model(server):
     def plain(entry):
         return entry["Key"], base64.b64decode(entry["Value"] or ""), entry["Flags"]
@@ -397,6 +398,7 @@ def test_a_read_only_mount_serves_reads(cluster, node, serve):
     refused(server.put("key"), 403, "read-only")
 
 
+@pytest.mark.long
 def test_a_counter_loses_nothing_while_leaders_are_killed(three, serve):
     """The value lists every increment, so a lost, repeated or wrongly refused one shows by name."""
     def over_http(server):

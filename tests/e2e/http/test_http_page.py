@@ -3,9 +3,13 @@
 import os
 import signal
 
+import pytest
+
 from browser import Browser
 from cluster import write_until_done
 from web import APP_TOKEN, until
+
+pytestmark = pytest.mark.long
 
 MARKUP = "<img src=x onerror=alert(1)>"
 

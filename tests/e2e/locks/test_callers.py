@@ -134,6 +134,7 @@ def lose(cluster):
     return lost, pause
 
 
+@pytest.mark.long
 def test_a_process_is_searched_for_lost_locks_once(lose, worker):
     node, pause = lose
     bystanders = [worker(node, idle) for idle in (FEW, MANY)]
@@ -214,6 +215,7 @@ def test_a_change_does_not_wait_for_a_parent_that_is_stuck_in_execve(cluster, lo
 
 # ---- Holders of a rewrite's descriptor ---------------------------------------------------------------
 
+@pytest.mark.long
 @pytest.mark.real_deadlines
 def test_a_call_beside_a_rewrite_or_after_a_truncation_searches_few_descriptors(node, worker):
     node.write("key", "old")

@@ -106,6 +106,7 @@ def test_contenders_on_all_nodes_take_turns(nodes, how):
     assert 2 * min(counts.values()) >= max(counts.values()), counts
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("how, patient_count", [("lockf", 0), ("flock", 3)])
 def test_waiters_get_the_lock_although_signals_come_faster_than_commits(cluster, links, tmp_path, how,
                                                                         patient_count):
@@ -133,6 +134,7 @@ def test_waiters_get_the_lock_although_signals_come_faster_than_commits(cluster,
     assert sorted(first.read("log").split()) == sorted(str(worker.pid) for worker in signalled * 2)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("count", [30, 300])
 def test_waiters_cost_at_most_four_commands_each(nodes, count):
     """Three as a rule: to queue, to take and to release. None while other files are locked."""
@@ -263,6 +265,7 @@ def test_a_wait_times_out_and_can_be_killed(nodes, name):
     assert subprocess.run(command, timeout=PATIENCE_S).returncode == 0
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("consistency", ["linearizable", "local"])
 def test_a_counter_in_a_shared_mapping_loses_nothing(cluster, consistency):
     cluster.start(3, ("-o", f"consistency={consistency}"))

@@ -98,6 +98,7 @@ def test_a_wait_ends_with_the_lock_or_a_signal(three):
     assert b.read("f") == "1\n"
 
 
+@pytest.mark.long
 def test_each_unlock_lets_one_of_many_ask(three):
     """So what a lock costs does not grow with those who wait for it."""
     a, b, _ = three.nodes
@@ -287,6 +288,7 @@ fcntl.fcntl(g, 38, whole)
     both[0].communicate()
 
 
+@pytest.mark.long
 def test_a_file_has_a_thousand_locks_at_most(three):
     a, b, _ = three.nodes
     with opened(a.path("f")) as mine, opened(b.path("f")) as other:

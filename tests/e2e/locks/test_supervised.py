@@ -79,6 +79,7 @@ def test_the_command_is_gone_before_another_node_has_the_lock(cluster, fault, co
         assert lost.reap() == 0
 
 
+@pytest.mark.long
 def test_a_clients_command_is_gone_before_another_client_has_the_lock(fleet):
     """The lease is shorter than the default. A plain flock(1) runs on, but is fenced."""
     fleet.add_namespaces(3)

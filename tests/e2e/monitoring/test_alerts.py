@@ -81,6 +81,7 @@ def lead(node):
     node.wait("its quorum", lambda s: s["state"] == "leader" and s["quorum"].startswith("yes"))
 
 
+@pytest.mark.long
 def test_nodes_die_one_by_one(three):
     one, two, last = three.nodes
     lead(one)

@@ -2,6 +2,8 @@
 """Any node shows each member's version, key IDs and lag, and calls unknown what it does not know."""
 import re
 
+import pytest
+
 from cluster import run, write_until_done
 from commands import CTL, ctl_json
 from key_files import new_key, put_keys, set_keys
@@ -54,6 +56,7 @@ def test_a_rotation_and_a_failure_seen_from_any_node(cluster):
     assert [m["match"] for m in status["members"][:2]] == [None] * 2
 
 
+@pytest.mark.long
 def test_beside_a_member_of_the_last_release(cluster):
     old, one, two = (cluster.add() for _ in range(3))
     old.program = released(THIRD)

@@ -32,6 +32,7 @@ def compact_configurations(cluster, node):
     raise AssertionError("the log is not compacted")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("log", ["has it", "is compacted"])
 def test_its_page_is_corrupt(cluster, log):
     cluster.start(3, ["-o", "snapshot=10"] if log == "is compacted" else [])

@@ -112,6 +112,7 @@ def test_a_member_that_restarts_still_counts_as_scrubbed(three):
     assert "scrub=" not in asked.status()[line], "a progress, or the result of an earlier scrub"
 
 
+@pytest.mark.long
 def test_background_scrubs_beside_writers(cluster):
     cluster.start(3, options=["-o", "scrub=1s"])
     node = cluster.nodes[1]

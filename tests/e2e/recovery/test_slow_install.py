@@ -21,6 +21,7 @@ def shows_new_tree(node):
     return is_new and not os.path.exists(node.path("dir/gone"))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("restarts", [False, True])
 def test_the_kernel_forgets_the_old_tree(cluster, restarts):
     leader, _, lags = [cluster.add() for _ in range(3)]

@@ -85,6 +85,7 @@ def test_a_mistake_is_undone(three):
     assert [node.read("config") for node in three.nodes] == ["right\n"] * 3
 
 
+@pytest.mark.long
 def test_a_tree_is_copied_whole(cluster):
     cluster.start(1)
     (node,) = cluster.nodes
@@ -346,6 +347,7 @@ def test_keep_says_what_it_wants(cluster):
         assert r.returncode == 2 and f"-o keep={bad}: " in r.stderr and "24h+7d+4w" in r.stderr, r
 
 
+@pytest.mark.long
 def test_reading_from_more_snapshots_than_there_are_tree_numbers(cluster):
     """The kernel keeps the inodes of a removed snapshot, and so its number, unless it is told."""
     cluster.start(1)

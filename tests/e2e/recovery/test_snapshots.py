@@ -23,6 +23,7 @@ def content(path):
         db.close()
 
 
+@pytest.mark.long
 def test_ten_thousand_writes_a_snapshot_and_a_restart(three):
     put_many(three.nodes[0], 10000)
     for node in three.nodes:
@@ -42,6 +43,7 @@ def test_ten_thousand_writes_a_snapshot_and_a_restart(three):
             assert f.read() == f"v{i}"
 
 
+@pytest.mark.long
 def test_an_option_says_how_often_and_two_are_kept(cluster):
     cluster.start(3, ["-o", "snapshot=100"])
 

@@ -7,6 +7,8 @@ import pytest
 
 from commands import SOURCE
 
+pytestmark = pytest.mark.long
+
 
 @pytest.mark.rare_paths
 def test_a_mixed_workload_survives_one_fault_after_another():

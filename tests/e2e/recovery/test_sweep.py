@@ -8,7 +8,7 @@ import pytest
 
 from commands import SOURCE
 
-pytestmark = pytest.mark.common_paths  # it counts calls
+pytestmark = [pytest.mark.long, pytest.mark.common_paths]  # it counts calls
 
 
 def sweep(*arguments):

@@ -59,6 +59,7 @@ def check_shown(node):
     assert not glob.glob(f"{node.data}/snapshots/incoming*")
 
 
+@pytest.mark.long
 def test_a_new_node_joins_while_others_write(cluster):
     cluster.start(3, OFTEN)
     fill(cluster.leader())
@@ -100,6 +101,7 @@ def test_one_that_was_away_and_one_that_lost_its_disk(cluster):
     assert filled(wiped)
 
 
+@pytest.mark.long
 def test_receiver_and_sender_die(cluster, links):
     cluster.start(3, OFTEN)
     fill(cluster.leader(), pad=8000)
@@ -128,6 +130,7 @@ def test_receiver_and_sender_die(cluster, links):
         check_shown(node)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("consistency", ["linearizable", "local"])
 def test_files_that_are_open_meanwhile(cluster, consistency):
     """…on a node that stands still and is left behind; its own writer sees no error either."""
@@ -211,6 +214,7 @@ def begins_to_install(node):
     raise AssertionError(node.lines)
 
 
+@pytest.mark.long
 def test_kill_at_any_moment(cluster, links):
     cluster.start(3, OFTEN)
     fill(cluster.leader(), pad=4000)

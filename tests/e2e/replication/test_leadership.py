@@ -44,6 +44,7 @@ def test_without_a_quorum_it_times_out(cluster):
     assert e.value.errno == errno.ETIMEDOUT
 
 
+@pytest.mark.long
 def test_transfers_under_load_fail_no_write(three):
     with Writers(three) as writers:
         for i in range(12):
@@ -53,6 +54,7 @@ def test_transfers_under_load_fail_no_write(three):
             writers.wait_progress()
 
 
+@pytest.mark.long
 def test_a_rolling_restart_under_load_fails_no_write(three):
     with Writers(three) as writers:
         for _ in range(2):

@@ -7,6 +7,8 @@ import errno
 import sqlite3
 import threading
 
+import pytest
+
 from cluster import PATIENCE_S, until_done, write_until_done
 
 ROUNDS = 4
@@ -81,6 +83,7 @@ def test_another_leaders_change_takes_its_place(cluster):
         check_replaced(cluster, old, f"other{i}")
 
 
+@pytest.mark.long
 def test_it_is_in_no_snapshot_and_gone_after_kill_9(cluster):
     cluster.start(3, ["-o", "timeout=1"])
     for i in range(ROUNDS):
@@ -103,6 +106,7 @@ def check_acknowledged(cluster, key, done):
     assert int(values.pop().split(" ")[0]) in (done, done + 1)
 
 
+@pytest.mark.long
 def test_what_a_killed_node_had_not_saved_it_applies_again(cluster):
     cluster.start(3)
     for i in range(KILLS):
@@ -116,6 +120,7 @@ def test_what_a_killed_node_had_not_saved_it_applies_again(cluster):
         check_acknowledged(cluster, writer.key, writer.done)
 
 
+@pytest.mark.long
 def test_all_nodes_may_be_killed_at_once(cluster):
     cluster.start(3)
     for i in range(ROUNDS):

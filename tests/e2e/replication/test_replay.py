@@ -5,6 +5,8 @@ import os
 import re
 import subprocess
 
+import pytest
+
 from cluster import close_of_gone, until_done, write_until_done
 from disks import MIB
 from faults import FaultyDisk
@@ -47,6 +49,7 @@ def test_an_overwritten_entry_is_not_applied(cluster):
     cluster.wait_equal()
 
 
+@pytest.mark.long
 def test_an_overwritten_configuration_is_dropped(cluster):
     """One append replaces the uncommitted removal of a member by another removal, at the same index."""
     old, *others = (cluster.add() for _ in range(3))
@@ -100,6 +103,7 @@ def heap_bytes(node):
         return int(re.search(r"RssAnon:\s*(\d+) kB", f.read())[1]) * 1024
 
 
+@pytest.mark.long
 def test_a_stalled_store_leaves_its_backlog_on_disk(cluster):
     """The follower soon applies nothing more, but goes on acknowledging."""
     leader, slow = cluster.add(), cluster.add()

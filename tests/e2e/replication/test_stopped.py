@@ -2,6 +2,8 @@
 """A process that is stopped for a while and goes on does not take its own absence for silence."""
 import time
 
+import pytest
+
 STOPPED_S = 1.5  # longer than any election timer, unless the machine has been slow
 TIMES = 10
 
@@ -11,6 +13,7 @@ def elections(node):
     return int(node.status()["elections"])
 
 
+@pytest.mark.long
 def test_a_stopped_follower_gives_nobody_up(three):
     """It finds its timer run out, and the heartbeats still unread; not even it doubts the leader."""
     leader = three.leader()

@@ -122,6 +122,7 @@ def test_all_nodes_at_once(pair, cluster, held):
         assert node.read("log") == "xxx"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("release", LEVELS)
 def test_in_a_cluster_with_an_earlier_release(cluster, held, release):
     """At feature level 0, locks are in the daemon's memory alone."""

@@ -89,6 +89,7 @@ def test_a_lock_that_is_freed_during_the_restart_reaches_its_waiter(pair, held):
     assert not is_free(held.open(other.path("lock")))
 
 
+@pytest.mark.long
 def test_the_lease_is_renewed_and_ends_with_the_node(cluster, held):
     cluster.start(3, ["-o", "timeout=30,lock_lease=9"])
     node, other, _ = cluster.nodes

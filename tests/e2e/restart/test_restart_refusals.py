@@ -38,6 +38,7 @@ def refused(node, *words):
     node.hear(f"error: not restarted: {after['restart_error']}")
 
 
+@pytest.mark.long
 def test_binaries_that_cannot_take_over(node, held):
     fd = held.open(node.path("log"), os.O_WRONLY | os.O_CREAT | os.O_APPEND)
     os.unlink(node.program)
@@ -69,6 +70,7 @@ def test_a_binary_that_vanishes_after_the_preflight(node, held):
     assert node.read("log") == "xxx"
 
 
+@pytest.mark.long
 def test_a_request_that_does_not_finish(cluster, held):
     cluster.start(2, ["-o", "timeout=300"])
     one, two = cluster.nodes
@@ -154,6 +156,7 @@ def test_the_time_limit_holds_while_requests_are_paused(node, top):
     node.wait("the restart", lambda s: s["restarts"] == "1")
 
 
+@pytest.mark.long
 def test_a_daemon_that_is_too_old_gets_no_signal(cluster):
     node = cluster.add()
     node.program = released(SECOND)

@@ -36,6 +36,7 @@ def test_a_lock_that_expired_meanwhile_is_fenced(slow, held):
     assert job.returncode != 0 and until_done(lambda: node.read("data")) == "newer"
 
 
+@pytest.mark.long
 def test_open_files_outlive_the_snapshot_that_it_then_needs(slow, held):
     node, other, between = slow
     content = os.urandom(2 << 20)
@@ -47,7 +48,8 @@ def test_open_files_outlive_the_snapshot_that_it_then_needs(slow, held):
         os.unlink(other.path("during"))
         other.write("kept", "new")
         fill(other, pad=10, without=node)
-    assert node.read("kept") == "new" and int(node.status()["snapshot_index"]) > 0
+    # If that took longer than the timeout, reads fail until the node has caught up.
+    assert until_done(lambda: node.read("kept")) == "new" and int(node.status()["snapshot_index"]) > 0
     assert [os.pread(fd, 4 << 20, 0) == content for fd in fds.values()] == [True, True, False]
     assert os.pread(fds["kept"], 10, 0) == b"new"
 

@@ -15,6 +15,8 @@ from released import FOURTH, LEVELS, THIRD, released
 from restarts import await_request, install, restart
 from transactions import read_text, write_text
 
+pytestmark = pytest.mark.long
+
 VERSIONS = {THIRD: "0.2.0", FOURTH: "0.3.0"}
 MIB = 1024 * 1024
 ACL = struct.pack("<I" + "HHi" * 5, 2, 1, 6, -1, 2, 4, 1000, 4, 0, -1, 16, 4, -1, 32, 0, -1)  # u:1000:r

@@ -209,6 +209,7 @@ def test_aio_gains_nothing_by_exec(node, programs):
         check_late_transactions(node, programs, open_transactions(stack, node))
 
 
+@pytest.mark.long
 def test_aio_gains_nothing_on_a_mount_that_was_taken_over(released_node, programs):
     node = released_node
     with contextlib.ExitStack() as stack:

@@ -173,6 +173,7 @@ GAINED = {"chown": {"chown", "give away", "chown unlinked"},
           "fowner": {"chmod", "utime", "unlink sticky", "set acl"}}
 
 
+@pytest.mark.long
 def test_without_capabilities(cluster, top):
     assert not compare(start(cluster), top, "none", []) & set.union(*GAINED.values())
 
@@ -186,6 +187,7 @@ def test_each_capability(cluster, top, name):
         assert allowed - allowed_locally(top) == GAINED[name]
 
 
+@pytest.mark.long
 def test_in_a_user_namespace_they_reach_mapped_ids_only(cluster, top):
     node = start(cluster)
 

@@ -73,6 +73,7 @@ def test_another_key_under_load(cluster):
     kept_out(cluster, leaver, put_keys(leaver, old))
 
 
+@pytest.mark.long
 def test_from_none_to_a_key_under_load(cluster):
     key = new_key()
     cluster.start(3)
@@ -97,6 +98,7 @@ def test_from_none_to_a_key_under_load(cluster):
     kept_out(cluster, outsider(cluster, "keyless"), [])
 
 
+@pytest.mark.long
 def test_the_last_release_is_admitted_while_none_stands(cluster):
     key = new_key()
     for _ in range(3):

@@ -61,6 +61,7 @@ class User:
         assert self.process.wait(PATIENCE_S) == 0
 
 
+@pytest.mark.long
 def test_a_secret_is_not_opened_by_who_creates_its_name_too(three):
     """Who comes first makes the file; the other one is refused, or knows by EEXIST that he lost."""
     for flags in os.O_RDONLY, os.O_RDWR, os.O_WRONLY, os.O_WRONLY | os.O_TRUNC:

@@ -86,6 +86,7 @@ def test_the_text_of_transactions(node, open_as):
     assert len(fill(open_as, USER, 2)) == 2
 
 
+@pytest.mark.long
 def test_the_results_of_transactions(node, open_as):
     fds, errors = get_large(node, open_as, USER, 66)
     assert errors == [None] * 64 + ["ENOBUFS"] * 2
@@ -98,6 +99,7 @@ def test_the_results_of_transactions(node, open_as):
     assert refusal.value.errno == errno.ENOBUFS and node.read("public/k") == "v"
 
 
+@pytest.mark.long
 def test_many_user_ids_share_a_limit(node, open_as):
     """A user may have thousands of subordinate ids. It spares root, and users who hold little."""
     errors = [error for uid in range(100000, 100006) for error in get_large(node, open_as, uid, 43)[1]]
@@ -115,6 +117,7 @@ def test_the_texts_of_metrics(node, open_as):
     assert read_text(open_as(USER, ".leader")).startswith(node.name)
 
 
+@pytest.mark.long
 def test_the_copies_of_rewrites(node):
     """They hold at most 128 MiB. The margin is for a sanitizer."""
     def peak_bytes():

@@ -104,6 +104,7 @@ def test_a_lock_is_refused_but_can_be_released(cluster):
             until_room(lambda: fcntl.flock(other, fcntl.LOCK_EX | fcntl.LOCK_NB))
 
 
+@pytest.mark.long
 def test_one_of_three_is_full(small):
     """Whoever it is, writes go on: a leader hands over, a follower lags until there is room."""
     cluster, disks = small
@@ -142,6 +143,7 @@ def test_to_the_last_byte(small, full):
     cluster.wait_equal()
 
 
+@pytest.mark.long
 @pytest.mark.common_paths
 def test_more_deletes_than_the_log_has_blocks(cluster):
     """Each takes 4 KiB of two 16 MiB segments, and the other program takes whatever becomes free."""
@@ -166,6 +168,7 @@ def lag(node, leader):
     return int(leader.status()["commit_index"]) - int(node.status()["applied_index"])
 
 
+@pytest.mark.long
 def test_a_follower_is_full(one_small):
     """The others go on; it falls behind, says so, shows what it has, and catches up by itself."""
     cluster, disk = one_small

@@ -11,6 +11,8 @@ import pytest
 from cluster import PATIENCE_S
 from writers import Writers
 
+pytestmark = pytest.mark.long
+
 MIB = 1 << 20
 BLOCK = 1044480  # what one command takes
 BIG_MIB = 24

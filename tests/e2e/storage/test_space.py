@@ -99,6 +99,7 @@ def test_df_counts_what_is_stored(three):
     node.wait("freeing", lambda s: int(s["stored_bytes"]) < 4 * MIB)
 
 
+@pytest.mark.long
 def test_an_open_deleted_sparse_file_stays_sparse_when_a_snapshot_is_installed(cluster):
     nodes = [cluster.add() for _ in range(3)]
     with small_disks(cluster, nodes, DISK_MIB):
@@ -125,6 +126,7 @@ def test_an_open_deleted_sparse_file_stays_sparse_when_a_snapshot_is_installed(c
             assert len(copies) == 1 and os.stat(copies[0]).st_blocks * 512 < MIB
 
 
+@pytest.mark.long
 def test_a_full_tree_is_emptied(three):
     """From any node, and with nodes that were killed or stopped while their disks were full."""
     for i, node in enumerate(three.nodes):
@@ -151,6 +153,7 @@ def used_mib(node):
     return (disk.f_blocks - disk.f_bfree) * disk.f_frsize // MIB
 
 
+@pytest.mark.long
 def test_twice_a_disk_goes_through_it(three):
     """In pieces, each removed before the next: what stays is the log's and the store's reserve."""
     before = [used_mib(node) for node in three.nodes]
@@ -202,6 +205,7 @@ def check_emptied(node, values):
     write_soon(node, "again", "x" * MIB)
 
 
+@pytest.mark.long
 def test_a_burst_fills_a_real_disk(real):
     node, _ = real
     keys = [f"k{i}" for i in range(WRITERS)]
@@ -212,6 +216,7 @@ def test_a_burst_fills_a_real_disk(real):
     check_emptied(node, values)
 
 
+@pytest.mark.long
 def test_a_burst_finds_no_next_log_segment(cluster):
     """Only the log's disk is small, so nothing warns of it until a segment cannot be created."""
     node = cluster.add()
@@ -245,6 +250,7 @@ def test_a_burst_finds_no_next_log_segment(cluster):
         run("umount", "-l", log)
 
 
+@pytest.mark.long
 def test_another_program_fills_a_real_disk(real):
     """While much waits for a checkpoint. Its file stays, so the tree alone has to free up space."""
     node, disk = real
@@ -258,6 +264,7 @@ def test_another_program_fills_a_real_disk(real):
     check_emptied(node, values)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("kind, mib, kept_mib", [("tmpfs", DISK_MIB, 2), ("xfs", IMAGE_MIB, 2),
                                                  *((kind, 400, 30) for kind in MKFS_OPTIONS)])
 def test_the_tree_outgrows_one_disk(cluster, kind, mib, kept_mib):
@@ -276,6 +283,7 @@ def test_the_tree_outgrows_one_disk(cluster, kind, mib, kept_mib):
         cluster.wait_equal()
 
 
+@pytest.mark.long
 def test_older_snapshots_make_way(cluster):
     """The follower's disk has space for the new one only without them."""
     leader, _, small = [cluster.add() for _ in range(3)]
@@ -294,6 +302,7 @@ def test_older_snapshots_make_way(cluster):
         assert filecmp.cmp(leader.path("kept"), small.path(".raft/local/kept"), shallow=False)
 
 
+@pytest.mark.long
 def test_a_new_member_has_space_for_the_tree_twice(cluster):
     leader, new = cluster.add(), cluster.add()
     with small_disks(cluster, [new], IMAGE_MIB):
@@ -324,6 +333,7 @@ def slow_down(node, work):
         working.result()
 
 
+@pytest.mark.long
 def test_a_small_leader_does_not_wait_for_a_slow_follower(cluster):
     """The others have space for a snapshot, so it hands over and no write fails."""
     small, other, slow = [cluster.add() for _ in range(3)]
@@ -345,6 +355,7 @@ def test_a_small_leader_does_not_wait_for_a_slow_follower(cluster):
         slow_down(slow, write_past_the_transfer)
 
 
+@pytest.mark.long
 def test_a_slow_follower_is_not_left_behind(cluster):
     """No snapshot of a full tree finds space, so whoever leads next must have kept what it lacks."""
     leader, other, slow = nodes = [cluster.add() for _ in range(3)]
@@ -363,6 +374,7 @@ def test_a_slow_follower_is_not_left_behind(cluster):
         cluster.wait_equal()
 
 
+@pytest.mark.long
 @pytest.mark.real_deadlines
 def test_a_member_needs_a_snapshot_that_has_no_space(three):
     """It gets one once files were removed."""

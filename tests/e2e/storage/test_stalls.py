@@ -19,6 +19,7 @@ def start(cluster, paths="", options=()):
     return disks
 
 
+@pytest.mark.long
 def test_the_leaders_disk_stalls(cluster):
     """Somebody else leads; nobody else's writes fail; the node says so, and then catches up."""
     disks = start(cluster)
@@ -59,6 +60,7 @@ def test_a_followers_disk_stalls(cluster):
     assert leader.status()["term"] == term
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("stopped", ["device", "file system"])
 def test_the_event_loop_runs_while_a_real_disk_is_stopped(cluster, stopped):
     slow, *others = (cluster.add() for _ in range(3))
@@ -75,6 +77,7 @@ def test_the_event_loop_runs_while_a_real_disk_is_stopped(cluster, stopped):
         assert slow.read("key") == "value"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("role", ["leader", "follower"])
 def test_a_sync_fails(cluster, role):
     """What the disk holds is unknown: the process ends and says so; back, it has everything."""
@@ -92,6 +95,7 @@ def test_a_sync_fails(cluster, role):
         writers.wait_progress()
 
 
+@pytest.mark.long
 def test_a_majority_stalls(cluster):
     """As without a quorum: changes time out, `.status` answers; all is well when the disks move."""
     disks = start(cluster, options=["-o", "timeout=1"])

@@ -164,6 +164,7 @@ def test_a_snapshot_that_cannot_be_read_is_reported(cluster):
     node.wait("health", lambda s: s["health"] == "ok")
 
 
+@pytest.mark.long
 def test_a_needed_snapshot_that_cannot_be_read_is_not_taken_for_absent(cluster):
     node = cluster.add()
     disk = FaultyDisk(node, "snapshots/")

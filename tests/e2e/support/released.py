@@ -16,6 +16,7 @@ SECOND = "0730486"  # store format 4, protocol 6
 THIRD = "fa7cf65"  # version 0.2.0, the first that restarts in place
 FOURTH = "c04b373e"  # version 0.3.0, the first with volumes, clients and history
 LEVELS = {FIRST: 0, SECOND: 1, THIRD: 2, FOURTH: 3}  # the highest feature level of each, oldest first
+SHORT = "RAFTFS_SHORT_TEST"  # set during a test that is part of the short run
 REPOSITORY = pathlib.Path(__file__).resolve().parents[3]
 
 
@@ -35,9 +36,14 @@ def extract(commit, source):
     run("tar", "-x", "-C", str(source), input=run("git", "archive", commit))
 
 
-@functools.cache
 def released(commit):
     """The path of its daemon."""
+    assert not os.environ.get(SHORT), "the short run has no git history: mark this test `long`"
+    return build(commit)
+
+
+@functools.cache
+def build(commit):
     top = REPOSITORY / "build/released" / commit
     os.makedirs(top, exist_ok=True)
     with open(top / "lock", "w") as lock:

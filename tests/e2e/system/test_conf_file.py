@@ -91,7 +91,7 @@ def test_a_member_starts_and_says_so_beside_other_faults(cluster, top):
     assert "line 2" in start_is_refused(restored)
 
 
-@pytest.mark.parametrize("from_release", [False, True])
+@pytest.mark.parametrize("from_release", [False, pytest.param(True, marks=pytest.mark.long)])
 def test_an_edit_is_reported_until_it_is_in_effect(cluster, top, from_release):
     node = cluster.add()
     os.symlink(released(THIRD) if from_release else os.path.abspath(node.program), f"{top}/raftfs")

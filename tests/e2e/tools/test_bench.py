@@ -12,6 +12,8 @@ import pytest
 
 from cluster import PATIENCE_S, RAFTFS
 
+pytestmark = pytest.mark.long
+
 BENCH = os.path.join(os.path.dirname(os.path.abspath(RAFTFS)), "../tests/bench/raftfs-bench")
 
 

@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-pytestmark = pytest.mark.needs_no_mount
+pytestmark = [pytest.mark.needs_no_mount, pytest.mark.long]
 
 COUNT = pathlib.Path(__file__).resolve().parents[2] / "count.py"
 

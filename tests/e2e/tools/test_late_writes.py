@@ -6,7 +6,7 @@ import pytest
 
 from late_writes import may_be_torn, slow
 
-pytestmark = pytest.mark.needs_no_mount
+pytestmark = [pytest.mark.needs_no_mount, pytest.mark.long]
 
 # The third overlaps the late second, so only the fourth is certain to leave a whole value.
 WRITES = [(1, 1.1), (2, 3), (2.95, 3.05), (4, 4.1), (5, 5.1)]

@@ -7,7 +7,7 @@ import pytest
 
 from commands import SOURCE
 
-pytestmark = pytest.mark.needs_no_mount
+pytestmark = [pytest.mark.needs_no_mount, pytest.mark.long]
 
 
 @pytest.fixture

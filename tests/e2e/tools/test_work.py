@@ -9,6 +9,8 @@ import pytest
 
 from cluster import PATIENCE_S, RAFTFS
 
+pytestmark = pytest.mark.long
+
 BENCH = pathlib.Path(__file__).resolve().parents[2] / "bench"
 
 # At a scale of 0.02: 16 files in 25 directories, 40 empty files, and 5 MiB. The most commands and

@@ -100,6 +100,7 @@ def test_get_reads_whatever_put_stores(one):
         fails([CTL, "-m", one.mount, "get", "big", key], 1, words)
 
 
+@pytest.mark.long
 def test_large_values_are_of_one_moment(one):
     one.shell("truncate -s 2M big")
     commit(one.mount, "put a 0", "put b 0")

@@ -290,6 +290,7 @@ def test_deploying_from_git(one, src):
     assert tree(one.path("my app")) == (0o40755, {"port": (0o100755, b"2\n")})
 
 
+@pytest.mark.long
 def test_importing_from_etcd(one, top):
     client, peer = (f"http://127.0.0.1:{free_port()}" for _ in range(2))
 

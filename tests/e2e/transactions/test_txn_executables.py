@@ -49,6 +49,7 @@ def test_a_program_that_runs_on_another_node_is_not_protected_from_either(three)
     assert there.read("cat") == "put"
 
 
+@pytest.mark.long
 def test_a_program_that_starts_during_a_put_runs_one_version(one):
     versions = []
     for name in "true", "false":

@@ -93,6 +93,7 @@ def partition(cluster, node):
     cluster.mend(node)
 
 
+@pytest.mark.long
 def test_transfers_keep_the_sum_and_are_applied_once(cluster):
     cluster.add_namespaces(3)
     cluster.start_all(["-o", "timeout=2,snapshot=200"])
@@ -136,6 +137,7 @@ def test_transfers_keep_the_sum_and_are_applied_once(cluster):
     print({error: errors.count(error) for error in set(errors)})
 
 
+@pytest.mark.long
 def test_results_that_a_snapshot_overtook(cluster):
     """The entry reaches the leader's log, and is committed only after its node is partitioned."""
     cluster.add_namespaces(3)
@@ -203,6 +205,7 @@ def test_full_disks_take_gets_and_deletes(cluster):
         assert commit(node.mount, "if a equals 1", "delete a", "get b").values() == {"b": b"2"}
 
 
+@pytest.mark.long
 def test_an_upgraded_cluster(cluster):
     old = released(SECOND)
     a, b = cluster.add(), cluster.add()

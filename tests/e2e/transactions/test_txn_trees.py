@@ -5,6 +5,8 @@ import stat
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
+
 from cluster import PATIENCE_S
 from commands import CTL, ctl_json, fails
 from inotify import Watcher
@@ -136,6 +138,7 @@ def test_the_callers_permissions_count(one):
     assert as_user(one, "chown own/k 0", wrapper=("unshare", "-r"))[0].startswith("error 1 EPERM ")
 
 
+@pytest.mark.long
 def test_limits(cluster):
     cluster.start(1, ("-o", "timeout=60"))  # 8,000 levels take seconds under a sanitizer
     one, = cluster.nodes
@@ -181,6 +184,7 @@ def test_listed_values_are_whole(three):
         assert reading.result()[-1][-1] == "half" + "." * 20
 
 
+@pytest.mark.long
 def test_beside_the_previous_release(cluster, tmp_path):
     old, new = cluster.add(), cluster.add()
     old.program = released(THIRD)

@@ -36,6 +36,7 @@ def transact(names, letter):
     return torn
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("writers", [(0, 0, 0), (1, 2, 0)], ids=["this node", "all nodes"])
 def test_it_gets_whole_values_and_its_turn_among_loops_of_writers(three, writers):
     """Two name the files in opposite orders: neither may hold a turn that the other needs first."""

@@ -18,6 +18,8 @@ from stored import fill, fill_level_1
 from transactions import attempt, commit, revision
 from writers import Writer
 
+pytestmark = pytest.mark.long
+
 # No call may fail and no lock may expire, however slow the machine is.
 TIMEOUT = ["-o", "timeout=30"]
 CALM = [*TIMEOUT, "-o", "lock_lease=60"]

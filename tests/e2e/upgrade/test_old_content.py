@@ -11,6 +11,8 @@ from cluster import PATIENCE_S, RAFTFS, until_done
 from released import FIRST, released
 from snapshots import OFTEN, fill
 
+pytestmark = pytest.mark.long
+
 MIB = 1024 * 1024
 
 

@@ -38,6 +38,7 @@ def wait_released(node):
         time.sleep(0.01)
 
 
+@pytest.mark.each_parameter
 @pytest.mark.parametrize("commit", LEVELS)
 def test_a_data_directory_goes_on(cluster, commit):
     node = cluster.add("node1")
@@ -68,6 +69,7 @@ def test_a_data_directory_goes_on(cluster, commit):
         assert found == expected["data"]
 
 
+@pytest.mark.each_parameter
 @pytest.mark.parametrize("commit", LEVELS)
 def test_a_snapshot_is_restored(cluster, commit):
     data, expected = unpack(commit, cluster.top)

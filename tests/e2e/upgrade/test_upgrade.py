@@ -19,6 +19,8 @@ from restarts import eventually
 from stored import fill, go_on
 from writers import MOUNT_GONE, Writer, Writers
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture(params=LEVELS)
 def release(request):
