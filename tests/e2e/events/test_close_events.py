@@ -70,6 +70,7 @@ def write_mapped(fd):
         pages.flush()
 
 
+@pytest.mark.real_deadlines
 @pytest.mark.long
 def test_each_early_end(cluster):
     here, there, _ = start(cluster, LONG_LEASE)
@@ -193,6 +194,7 @@ def test_a_writer_that_is_stopped_or_boots_again(cluster):
         watch.expect_close(there, "killed")
 
 
+@pytest.mark.real_deadlines
 @pytest.mark.parametrize("fate", ["dead", "removed"])
 def test_the_lease_of_a_dead_leader_ends(cluster, fate):
     there, here, third = start(cluster, ["-o", "lock_lease=3"])

@@ -17,6 +17,8 @@ from mock_client import (BARRIER, BUSY, COMMAND, DATA, DECLINED, FIND_LOCK, HELL
                          RESULT, WELCOME, Closed, MockClient, barrier, command, hello, message)
 from restarts import eventually, proc_text
 
+pytestmark = pytest.mark.real_deadlines
+
 MARKER = b"MARKER-OF-ANOTHER-VOLUME"
 
 

@@ -126,6 +126,7 @@ def scene(request, cluster):
     return lost, other, lose
 
 
+@pytest.mark.real_deadlines
 def test_a_job_that_has_lost_its_lock_changes_nothing(scene):
     lost, other, lose = scene
     scripts = {

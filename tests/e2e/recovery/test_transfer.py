@@ -130,6 +130,7 @@ def test_receiver_and_sender_die(cluster, links):
         check_shown(node)
 
 
+@pytest.mark.real_deadlines
 @pytest.mark.long
 @pytest.mark.parametrize("consistency", ["linearizable", "local"])
 def test_files_that_are_open_meanwhile(cluster, consistency):

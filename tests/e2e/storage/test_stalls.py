@@ -95,6 +95,7 @@ def test_a_sync_fails(cluster, role):
         writers.wait_progress()
 
 
+@pytest.mark.real_deadlines
 @pytest.mark.long
 def test_a_majority_stalls(cluster):
     """As without a quorum: changes time out, `.status` answers; all is well when the disks move."""
