@@ -2,6 +2,7 @@
 #include "fuse/caller/credentials.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <linux/capability.h>
 #include <linux/fuse.h>
 #include <pthread.h>
@@ -76,6 +77,7 @@ struct status {
     uint32_t ambient_capabilities;
     uint64_t blocked_signals;
     uint32_t umask;
+    bool by_worker;
     uint32_t worker_lacks; /* capabilities, if the request is a worker's that was started under its
                               ids */
 };
@@ -176,6 +178,7 @@ static enum visibility inspect(const struct fuse_ctx *ctx, struct status *s)
         uint32_t lacks = s->uid == ctx->uid ? ~s->capabilities : 0;
         array_free(&s->groups);
         visibility = read_status(s->process, s);
+        s->by_worker = true;
         s->worker_lacks = lacks;
     }
     if (visibility == VISIBLE && (s->uid != ctx->uid || s->gid != ctx->gid))
@@ -261,14 +264,20 @@ enum check {
     UNCHECKED_AMBIENT, /* only capabilities count that no execve(2) can have added */
 };
 
+/* What else the same read of /proc shows. */
+struct details {
+    uint32_t umask;
+    bool by_worker;
+};
+
 /* Lists the capabilities also of root; abbreviate() makes that the form of a command. */
 static enum visibility read_credentials(struct command_caller *caller, const struct fuse_ctx *ctx,
-                                        enum check check, uint32_t *umask)
+                                        enum check check, struct details *details)
 {
     struct status s;
     enum visibility visibility = inspect(ctx, &s);
-    if (umask)
-        *umask = s.umask;
+    if (details)
+        *details = (struct details){.umask = s.umask, .by_worker = s.by_worker};
     size_t count = s.groups.bytes / sizeof(uint32_t);
     *caller = (struct command_caller){
         .uid = ctx->uid,
@@ -478,11 +487,12 @@ struct rights_inquiry {
     struct inquiry inquiry;
     struct fuse_ctx sender;
     enum check check;
+    struct fuse_write_in write; /* zeros for other requests */
 
     /* The inquiry's thread writes these. */
     enum visibility visibility;
     struct command_caller caller;
-    uint32_t umask;
+    struct details details;
 
     /* The loop's. */
     fuse_req_t req;
@@ -492,10 +502,26 @@ struct rights_inquiry {
     void *ctx;
 };
 
+/*
+ * A WRITE tells whether CAP_FSETID was missing from the credentials of its submission, which is all
+ * that the kernel shows of their capabilities. Only the initial user namespace counts for that, and
+ * a security module can deny it, so a writer that certainly waits is not judged by it.
+ */
+static bool has_raised_capabilities(const struct rights_inquiry *q)
+{
+    bool asynchronous = q->details.by_worker || (q->write.flags & O_DIRECT);
+    return asynchronous && (q->write.write_flags & FUSE_WRITE_KILL_SUIDGID) &&
+           (q->caller.capabilities & 1u << CAP_FSETID) &&
+           command_ids_are_all(&q->caller.mapped_uids) &&
+           read_id_map(getpid(), "uid_map").lines[0][2] == UINT32_MAX;
+}
+
 static void read_rights(struct inquiry *inquiry)
 {
     struct rights_inquiry *q = (struct rights_inquiry *)inquiry;
-    q->visibility = read_credentials(&q->caller, &q->sender, q->check, &q->umask);
+    q->visibility = read_credentials(&q->caller, &q->sender, q->check, &q->details);
+    if (has_raised_capabilities(q))
+        q->caller.capabilities = 0;
 }
 
 static void free_rights(struct inquiry *inquiry)
@@ -536,11 +562,12 @@ static void on_rights_read(struct inquiry *inquiry, bool known)
     }
     const struct command_caller caller = q->caller;
     q->caller = (struct command_caller){0};
-    q->done(q->ctx, 0, &caller, q->umask);
+    q->done(q->ctx, 0, &caller, q->details.umask);
 }
 
-static void ask_rights(fuse_req_t req, const struct command_caller *opener, bool writes,
-                       caller_rights_fn *done, void *ctx)
+/* `writer` is NULL for a reader. */
+static void ask_rights(fuse_req_t req, const struct fuse_in_header *writer,
+                       const struct command_caller *opener, caller_rights_fn *done, void *ctx)
 {
     const struct mount *m = fuse_req_userdata(req);
     const struct fuse_ctx *sender = fuse_req_ctx(req);
@@ -553,22 +580,24 @@ static void ask_rights(fuse_req_t req, const struct command_caller *opener, bool
         .check = borrowed ? UNCHECKED_AMBIENT : UNCHECKED,
         .req = req,
         .opener = opener,
-        .writes = writes,
+        .writes = writer != NULL,
         .done = done,
         .ctx = ctx};
+    if (writer && writer->opcode == FUSE_WRITE)
+        memcpy(&q->write, writer + 1, sizeof(q->write));
     inquiry_start(&q->inquiry, m->inbox, sender->uid);
 }
 
 void caller_ask_reader(fuse_req_t req, const struct command_caller *opener, caller_rights_fn *done,
                        void *ctx)
 {
-    ask_rights(req, opener, false, done, ctx);
+    ask_rights(req, NULL, opener, done, ctx);
 }
 
-void caller_ask_writer(fuse_req_t req, const struct command_caller *opener, caller_rights_fn *done,
-                       void *ctx)
+void caller_ask_writer(fuse_req_t req, const struct fuse_in_header *raw,
+                       const struct command_caller *opener, caller_rights_fn *done, void *ctx)
 {
-    ask_rights(req, opener, true, done, ctx);
+    ask_rights(req, raw, opener, done, ctx);
 }
 
 _Static_assert((int)COMMAND_ID_RANGES == (int)HANDOVER_ID_RANGES, "the handover has them all");

@@ -35,7 +35,9 @@
  * Transactions and the paths in .raft/events are *unchecked*: these credentials alone decide. There
  * no request has more rights than the file's opener had, and another user's has only its ambient
  * capabilities. An unknown caller has the opener's groups and no capabilities if it has the
- * opener's ids, and is refused otherwise.
+ * opener's ids, and is refused otherwise. The sender of an asynchronous request may have raised
+ * capabilities since. A WRITE shows that of CAP_FSETID, and then has none at all. Otherwise only
+ * the opener's and the worker's limit them.
  *
  * Thread: the functions for checked requests and for openers need a waiting caller (caller.h), and
  * may then run on any thread. The sender of a READ or WRITE need not wait, so its rights are read
@@ -45,6 +47,7 @@
 #define RAFTFS_FUSE_CREDENTIALS_H
 
 #include <fuse_lowlevel.h>
+#include <linux/fuse.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -116,10 +119,10 @@ void caller_ask_reader(fuse_req_t req, const struct command_caller *opener, call
 
 /*
  * For a command: the rights that both the request and the opener have. -EPERM also if the opener
- * could not act under the request's ids (permit_may_act_as()).
+ * could not act under the request's ids (permit_may_act_as()). `raw` is the request as read.
  */
-void caller_ask_writer(fuse_req_t req, const struct command_caller *opener, caller_rights_fn *done,
-                       void *ctx);
+void caller_ask_writer(fuse_req_t req, const struct fuse_in_header *raw,
+                       const struct command_caller *opener, caller_rights_fn *done, void *ctx);
 
 void caller_save_opener(const struct command_caller *opener, uint64_t handle, struct handover *h);
 void caller_restore_opener(struct command_caller *opener, const struct handover_opener *record,

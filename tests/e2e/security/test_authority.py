@@ -17,6 +17,7 @@ import subprocess
 
 import pytest
 
+from async_io import Aio
 from cluster import PATIENCE_S, RAFTFS
 from released import LEVELS, THIRD, released
 from restarts import children, eventually, install, proc_text, restart, restart_twice
@@ -241,9 +242,10 @@ def test_aio_sees_no_more_events_by_exec(request, programs, taken_over):
 # ---- io_uring ----
 
 class Ring:
-    """One operation at a time, always by a worker thread."""
+    """One operation at a time, always by a worker thread that is as old as the ring."""
     SETUP, ENTER, REGISTER = 425, 426, 427  # the same on all architectures
-    NOP, READ, WRITE, MKDIRAT, ASYNC, REGISTER_PERSONALITY, SQES = 0, 22, 23, 37, 16, 9, 0x10000000
+    NOP, READ, WRITE, MKDIRAT, ASYNC, SQES = 0, 22, 23, 37, 16, 0x10000000
+    REGISTER_PERSONALITY, REGISTER_IOWQ_MAX_WORKERS = 9, 19
 
     def __init__(self):
         parameters = ctypes.create_string_buffer(120)
@@ -254,27 +256,35 @@ class Ring:
         self.rings = mmap.mmap(self.fd, fields[16] + 4)
         self.entry = mmap.mmap(self.fd, 64, offset=self.SQES)
         self.count = 0
-        self.run(self.NOP, -1, b"", 0)  # starts the worker, with the credentials of now
+        # There are two pools of workers. Which one reads and writes a regular file depends on the
+        # kernel, and a pool grows unless its worker is idle. So each gets its only worker now.
+        one_each = (ctypes.c_uint * 2)(1, 1)
+        assert LIBC.syscall(self.REGISTER, self.fd, self.REGISTER_IOWQ_MAX_WORKERS, one_each, 2) == 0
+        with open(os.devnull, "w") as null:
+            assert self.run(self.NOP, -1, b"", 0) is self.run(self.WRITE, null.fileno(), b"x", 1) is None
+        assert len(os.listdir("/proc/self/task")) == 3
 
     def personality(self):
         return LIBC.syscall(self.REGISTER, self.fd, self.REGISTER_PERSONALITY, None, 0)
 
-    def run(self, opcode, fd, data, length, personality=0):
+    def run(self, opcode, fd, data, length, personality=0, meanwhile=lambda: None):
         """The name of the errno, or None."""
         buffer = ctypes.create_string_buffer(data)
         self.entry[:] = struct.pack("BBHiQQIIQHH20x", opcode, self.ASYNC, 0, fd, 0, ctypes.addressof(buffer),
                                     length, 0, 0, 0, personality)
         struct.pack_into("I", self.rings, self.sq_tail, self.count + 1)
-        assert LIBC.syscall(self.ENTER, self.fd, 1, 1, 1, None, None) == 1
+        assert LIBC.syscall(self.ENTER, self.fd, 1, 0, 0, None, None) == 1
+        meanwhile()
+        assert LIBC.syscall(self.ENTER, self.fd, 0, 1, 1, None, None) == 0
         result, = struct.unpack_from("i", self.rings, self.cqes + 16 * (self.count % 2) + 8)
         self.count += 1
         self.data = buffer.raw[:max(result, 0)]
         struct.pack_into("I", self.rings, self.cq_head, self.count)
         return errno.errorcode[-result] if result < 0 else None
 
-    def commit(self, fd, line, personality=0):
+    def commit(self, fd, line, personality=0, meanwhile=lambda: None):
         text = f"{line}\ncommit\n".encode()
-        return self.run(self.WRITE, fd, text, len(text), personality)
+        return self.run(self.WRITE, fd, text, len(text), personality, meanwhile)
 
     def mkdir(self, path, personality=0):
         return self.run(self.MKDIRAT, -100, path.encode(), 0o755, personality)
@@ -293,16 +303,54 @@ def test_an_io_uring_worker_has_the_rights_of_its_process(node, uid):
     assert sorted(os.listdir(node.path("group"))) == ["d", "k"]
 
 
-def test_an_io_uring_worker_gains_no_capabilities_that_are_raised_later(node):
-    """The daemon cannot tell whether that was before or after the submission."""
-    def program():
-        fd = os.open(".raft/txn", os.O_RDWR)
-        set_capabilities(0, CONTAINER)
-        ring = Ring()
-        set_capabilities(CONTAINER)
-        return ring.commit(fd, "get secret")
+def get_secret_late(node, queue, at_start, at_submission, afterwards):
+    """
+    The errno's name, or the value. The capabilities are the effective ones when the queue is made,
+    when the write is submitted, and when the daemon reads it. The opener has them all.
+    """
+    def change_and_resume():
+        set_capabilities(afterwards, CONTAINER)
+        os.kill(node.process.pid, signal.SIGCONT)
 
-    assert in_child(node, program) == "EACCES"
+    def by_aio(aio, fd):
+        try:
+            aio.write(fd, b"get secret\ncommit\n", 0, change_and_resume)
+        except OSError as e:
+            return errno.errorcode[e.errno]
+
+    def program():
+        fd = os.open(".raft/txn", os.O_RDWR | (os.O_DIRECT if queue is Aio else 0))
+        set_capabilities(at_start, CONTAINER)
+        made = queue()
+        set_capabilities(at_submission, CONTAINER)
+        os.kill(node.process.pid, signal.SIGSTOP)
+        eventually("the pause", lambda: set(node.thread_states()) == {"T"})
+        error = by_aio(made, fd) if queue is Aio else made.commit(fd, "get secret", 0, change_and_resume)
+        return error or read_text(fd).split()[-1]
+
+    return in_child(node, program)
+
+
+@pytest.mark.parametrize("queue", [Ring, Aio])
+def test_capabilities_that_are_raised_after_the_submission_give_nothing(node, queue):
+    assert get_secret_late(node, queue, 0, 0, CONTAINER) == "EACCES"
+    assert get_secret_late(node, queue, CONTAINER, 0, CONTAINER) == "EACCES"
+    assert get_secret_late(node, queue, CONTAINER, CONTAINER, CONTAINER) == "secret\\012"
+    assert get_secret_late(node, queue, DAC_OVERRIDE, DAC_OVERRIDE, DAC_OVERRIDE) == "secret\\012"
+
+
+def test_an_io_uring_worker_gains_no_capabilities_that_are_raised_later(node):
+    """Here the request does not show the change: only the worker's own capabilities do."""
+    assert get_secret_late(node, Ring, 0, 0, DAC_OVERRIDE) == "EACCES"
+    assert get_secret_late(node, Ring, FSETID, FSETID, CONTAINER) == "EACCES"
+
+
+def test_an_io_uring_worker_keeps_the_capabilities_of_its_user_namespace(node):
+    """Its writes always say that it lacks CAP_FSETID."""
+    node.write("sealed", "value")
+    os.chmod(node.path("sealed"), 0)
+    assert in_child(node, enter_user_namespace,
+                    lambda: Ring().commit(os.open(".raft/txn", os.O_RDWR), "get sealed")) is None
 
 
 def test_an_io_uring_personality_has_only_its_own_rights(node):
