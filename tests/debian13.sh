@@ -18,9 +18,11 @@ die() { echo "debian13.sh: $*" >&2; exit 1; }
 if [ "${1:-}" != in-namespace ]; then
     [ "$(id -u)" = 0 ] || die "must be root, to make another Debian's root directory"
     command -v mmdebstrap >/dev/null || die "install this Debian package first: mmdebstrap"
-    exec unshare --mount --propagation private "$0" in-namespace
+    exec unshare --mount --propagation private tests/debian13.sh in-namespace
 fi
 
+umask 022
+unset TMPDIR # apt works in the root as another user
 build=build/debian13
 mkdir -p $build
 root=$(mktemp -d)
@@ -38,7 +40,8 @@ mkdir "$root/raftfs"
 mount --bind . "$root/raftfs"
 mount --bind /dev "$root/dev"
 mount -t proc proc "$root/proc"
-chroot "$root" /bin/bash -euo pipefail -c "cd /raftfs
+env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LC_ALL=C.UTF-8 \
+    chroot "$root" /bin/bash -euo pipefail -c "cd /raftfs
     [ -f $build/build.ninja ] || meson setup $build -Dtests=enabled -Db_lundef=false -Doptimization=1 -Ddebug=false
     ninja -C $build src/http/raftfs-http
     meson test -C $build --print-errorlogs --timeout-multiplier 4 'store-*'"

@@ -266,7 +266,7 @@ def test_wrong_usage(args, why):
 def complete(shell_line, path):
     words = shell_line.split(" ")
     script = f"""
-        source {COMPLETION}/raftfsctl.bash
+        source {shlex.quote(COMPLETION)}/raftfsctl.bash
         COMP_WORDS=("$@") COMP_CWORD=$(($# - 1))
         _raftfsctl
         printf '%s\\n' "${{COMPREPLY[@]}}"

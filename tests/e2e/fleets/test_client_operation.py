@@ -3,6 +3,7 @@
 import fcntl
 import os
 import re
+import shlex
 import struct
 import subprocess
 import time
@@ -48,7 +49,7 @@ def test_raftfsctl_works_or_says_why_not(shared, top):
     refused(reader, f"sync {top}/source other", 1, "read-only")
     refused(reader, "lock key -- true", 1, "needs an rw credential")
 
-    words = f"""source {SOURCE}/src/system/completion/raftfsctl.bash
+    words = f"""source {shlex.quote(SOURCE)}/src/system/completion/raftfsctl.bash
         COMP_WORDS=(raftfsctl -m {member.mount} client remove ctl) COMP_CWORD=5
         _raftfsctl && echo ${{COMPREPLY[*]}}"""
     r = subprocess.run(["bash", "-c", words], capture_output=True, text=True, timeout=PATIENCE_S,

@@ -24,7 +24,10 @@ import threading
 import time
 import zlib
 
-RAFTFS = os.environ.get("RAFTFS", "build/none/src/raftfs")
+import surroundings
+
+surroundings.settle()
+RAFTFS = os.environ["RAFTFS"]
 PLAIN = os.environ.get("RAFTFS_PLAIN", RAFTFS)
 PATIENCE_S = int(os.environ.get("RAFTFS_PATIENCE_S", "60"))  # more under emulation
 LEVEL_HIGHEST = 3  # as in src/base/level.h, like these:

@@ -16,8 +16,6 @@
 
 #include <cmocka.h>
 
-extern char **environ;
-
 struct solo_child {
     pid_t pid;
     FILE *to;
@@ -27,7 +25,9 @@ struct solo_child {
 
 struct solo_child *solo_start(struct solo *s, const char *interpreter, const char *script)
 {
-    static const char prefix[] = "cd \"$1\" || exit 99; shift; exec \"$@\" 2>&1";
+    static const char prefix[] = "umask 022; cd \"$1\" || exit 99; shift; exec \"$@\" 2>&1";
+    char path[] = "PATH=/usr/sbin:/usr/bin:/sbin:/bin", locale[] = "LANG=C.UTF-8";
+    char *environment[] = {path, locale, NULL}; /* tests compare messages and modes */
     int to[2], from[2];
     assert_int_equal(pipe2(to, O_CLOEXEC), 0);
     assert_int_equal(pipe2(from, O_CLOEXEC), 0);
@@ -39,7 +39,7 @@ struct solo_child *solo_start(struct solo *s, const char *interpreter, const cha
     char *argv[sizeof(words) / sizeof(words[0])]; /* exec's type is older than const */
     memcpy(argv, words, sizeof(argv));
     struct solo_child *child = calloc(1, sizeof(*child));
-    assert_int_equal(posix_spawn(&child->pid, "/bin/sh", &actions, NULL, argv, environ), 0);
+    assert_int_equal(posix_spawn(&child->pid, "/bin/sh", &actions, NULL, argv, environment), 0);
     posix_spawn_file_actions_destroy(&actions);
     close(to[0]);
     close(from[1]);
