@@ -12,6 +12,7 @@ dir=$(realpath -m "${RAFTFS_QUICKSTART:-quickstart}")
 nodes=(1 2 3)
 
 say() { printf '\n\033[1m%s\033[0m\n' "$*"; }
+quoted() { printf %q "$1"; }
 die() { echo "quickstart.sh: $*" >&2; exit 1; }
 raftfs() { "$top/build/use/src/raftfs" "$@"; }
 raftfsctl() { "$top/build/use/src/ctl/raftfsctl" "$@"; }
@@ -177,15 +178,15 @@ up() {
     read -r token _ <"$dir/tokens"
     say "The cluster is up. Try"
     cat <<TEXT
-    cd $dir
+    cd $(quoted "$dir")
     echo hello > node1/greeting; cat node3/greeting
     echo port=8080 > node1/web/config; sleep 0.1; cat client/config
-    $top/build/use/src/ctl/raftfsctl -m node1 status
+    $(quoted "$top")/build/use/src/ctl/raftfsctl -m node1 status
     watch -n 0.2 cat node2/.status
 Watch it in a browser; ports 8501 and 8503 show the other nodes' views:
     http://127.0.0.1:8502/#token=$token
 Stop it with
-    ${RAFTFS_QUICKSTART:+RAFTFS_QUICKSTART=$dir }$top/examples/quickstart.sh down
+    ${RAFTFS_QUICKSTART:+RAFTFS_QUICKSTART=$(quoted "$dir") }$(quoted "$top")/examples/quickstart.sh down
 The logs are $dir/node1.log, node2.log, node3.log and client.log.
 TEXT
 }

@@ -11,6 +11,7 @@
 # on: a part that fails takes no other with it, and can be repeated alone.
 
 set -euo pipefail
+export LC_ALL=C.UTF-8 # figures have a decimal point, also in $EPOCHREALTIME and for printf
 top=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 me=$(basename "$0")
 work=
