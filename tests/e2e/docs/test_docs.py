@@ -75,6 +75,8 @@ SCRIPTS = {
             BLOCK 0
             """,
         "Try it": """
+            mkdir "my clone" && cd "my clone"
+            umask 077
             cp -r /run/examples .
             mkdir -p build/use/src/{ctl,http}
             # Its packages are installed, and it is built.
@@ -86,7 +88,7 @@ SCRIPTS = {
             printf '#!/bin/sh\\necho installed\\n' >/run/bin/dpkg-query
             chmod +x /run/bin/{ninja,dpkg-query}
             git init -q .
-            cp "$source/.gitignore" .
+            cp /run/.gitignore .
             before=$(git status --porcelain)
             BLOCK 0
             grep serves quickstart/node3.log
@@ -99,7 +101,8 @@ SCRIPTS = {
             test "$(git status --porcelain | grep -v said)" = "$before"
             # The next example's ports are free.
             for port in 8001 8002 8003; do if : </dev/tcp/127.0.0.1/$port; then false; fi; done
-            examples/quickstart.sh down
+            (eval "$(grep '^    cd ' said)" && test -e node1/.status)
+            eval "$(grep 'quickstart.sh down' said)"
             if curl "${link%#*}"; then false; fi
             test -z "$(findmnt -t fuse.raftfs)"
             """,
@@ -407,7 +410,7 @@ def sections(page):
 
 
 def pages():
-    return ["README.md", *(os.path.relpath(page, SOURCE) for page in glob.glob(f"{SOURCE}/docs/*.md"))]
+    return ["README.md", *glob.glob("docs/*.md", root_dir=SOURCE)]
 
 
 @pytest.mark.needs_no_mount
@@ -423,7 +426,7 @@ def test_every_command(page, title):
     for k, block in enumerate(sections(page)[title]):
         assert f"BLOCK {k}\n" in f"{script}\n"
         script = script.replace(f"BLOCK {k}", textwrap.dedent(block).strip())
-    run_on_machine(script)
+    run_on_machine(script, copied=[f"{SOURCE}/.gitignore"])
 
 
 @pytest.mark.needs_no_mount

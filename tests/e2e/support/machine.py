@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 """machine.py - runs a script in its own namespaces, with what the package would install."""
-import os
 import subprocess
+import tempfile
 
 from cluster import PATIENCE_S, RAFTFS
 from commands import SOURCE
@@ -10,27 +10,33 @@ MACHINE = r"""
 set -e
 umount --all --lazy --types fuse.raftfs || true  # here alone, what other tests have mounted
 ip link set lo up
-mount -t tmpfs tmpfs /run
-mkdir -p /run/bin /run/etc/raftfs /run/work
-cp "$raftfs" "$(dirname "$raftfs")/ctl/raftfsctl" "$source/src/system/mount.raftfs" /run/bin/
-cp "$(dirname "$raftfs")/http/raftfs-http" /run/bin/ || true  # earlier releases lack it
-cp "$source/tests/e2e/support/systemctl.py" /run/bin/systemctl
-cp -r "$source/examples" "${@:2}" /run
-sed s,@bindir@,/run/bin, "$source/src/system/raftfs@.service.in" >/run/raftfs@.service
-chmod 755 /run/bin/*
-export PATH=/run/bin:$PATH RAFTFS_UNIT=/run/raftfs@.service
+script=$1 raftfs=$2 source=$3
+# The future /run is filled first, since any of the mounts below may hide the clone or the build.
+mount -t tmpfs tmpfs "$4"
+cd "$4"
+mkdir -p bin etc/raftfs home work
+cp "$raftfs" "$(dirname "$raftfs")/ctl/raftfsctl" "$source/src/system/mount.raftfs" bin/
+cp "$(dirname "$raftfs")/http/raftfs-http" bin/ || true  # earlier releases lack it
+cp "$source/tests/e2e/support/systemctl.py" bin/systemctl
+cp -r "$source/examples" "${@:5}" .
+sed s,@bindir@,/run/bin, "$source/src/system/raftfs@.service.in" >raftfs@.service
+chmod -R a+rX bin examples
+chmod 755 bin/*
+mount --no-mtab --bind . /run
+unset TMPDIR
+export PATH=/run/bin:$PATH HOME=/run/home RAFTFS_UNIT=/run/raftfs@.service
 mount -t overlay overlay -o "lowerdir=/run/bin:$(readlink -f /sbin)" "$(readlink -f /sbin)"
 mount -t overlay overlay -o lowerdir=/etc,upperdir=/run/etc,workdir=/run/work /etc
 for dir in /mnt /var/lib /tmp; do mount -t tmpfs tmpfs $dir; done
 cd /tmp
-bash -euxo pipefail -c "$1"
+bash -euxo pipefail -c "$script"
 """
 
 
 def run_on_machine(script, copied=()):
-    """The directories `copied` are in /run there."""
-    r = subprocess.run(["unshare", "--mount", "--net", "--pid", "--fork", "--kill-child",
-                        "--mount-proc", "bash", "-c", MACHINE, "machine", script, *copied],
-                       capture_output=True, text=True, timeout=3 * PATIENCE_S,
-                       env={**os.environ, "raftfs": os.path.abspath(RAFTFS), "source": SOURCE})
+    """The files and directories `copied` are in /run there. The clone may be out of reach."""
+    with tempfile.TemporaryDirectory(prefix="raftfs-machine-") as run:
+        r = subprocess.run(["unshare", "--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc",
+                            "bash", "-c", MACHINE, "machine", script, RAFTFS, SOURCE, run, *copied],
+                           capture_output=True, text=True, timeout=3 * PATIENCE_S)
     assert r.returncode == 0, f"{r.stdout}\n{r.stderr}"
