@@ -12,17 +12,19 @@
 # programs and the build that are here. It has no network.
 #
 # COMMAND runs in the top directory of the source; the default is the model test and the tests of
-# files. Environment:
+# files and of security. Environment:
 #   RAFTFS       the daemon (default: build/none/src/raftfs)
 #   MODEL_S      how long the model test runs (default: 300)
 #   QEMU_ACCEL   kvm is much faster, where it works (default: tcg)
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd -P "$(dirname "$0")/.."
+export LC_ALL=C.UTF-8 # apt-cache translates its output
 
 declare -A metapackages=([6.1]=linux-image-amd64 [6.12]=linux-image-6.12-amd64)
 modules=(virtio_pci virtio_blk 9pnet_virtio 9p crc32c_generic ext4 loop overlay fuse veth bridge)
 file_tests=(tests/e2e/files/test_{rewrites,hangs,open_files,shells,posix,special_reads}.py
     tests/e2e/consistency/test_{coherence,reading}.py tests/e2e/locks/test_{locks,callers}.py
+    tests/e2e/security
     tests/e2e/storage/test_stalls.py::test_the_event_loop_runs_while_a_real_disk_is_stopped
     tests/e2e/locks/test_fencing.py::test_a_job_that_outlives_its_daemon_changes_nothing)
 patience_s=300
@@ -58,15 +60,16 @@ unpack() {
 make_initrd() {
     local tree=$work/initrd module number=100
     rm -rf "$tree"
-    mkdir -p "$tree"/{bin,modules,dev,host,disk,new}
+    mkdir -p "$tree"/{bin,modules,dev,host,disk,new,kept}
     cp /bin/busybox "$tree/bin/"
     while read -r module; do
         number=$((number + 1))
-        xz -dcf "$module" >"$tree/modules/$number.ko"
+        xz -dcf "$root/lib/modules/$module" >"$tree/modules/$number.ko"
     done < <(modprobe -d "$root" -S "$release" --show-depends -a "${modules[@]}" |
-        awk '$1 == "insmod" && !seen[$2]++ { print $2 }')
+        awk '$1 == "insmod" && sub(".*/lib/modules/", "") && !seen[$1]++ { print $1 }')
+    printf %s "$PWD" >"$tree/clone"
     printf '%s\n' "cd ${PWD@Q}" "export RAFTFS=${RAFTFS@Q} RAFTFS_PATIENCE_S=$patience_s" \
-        "export PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root TMPDIR=/var/tmp" "$job" >"$tree/job"
+        "export PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root TMPDIR=/scratch" "$job" >"$tree/job"
     cat >"$tree/init" <<'INIT'
 #!/bin/busybox sh
 /bin/busybox --install -s /bin
@@ -77,12 +80,15 @@ mount -t 9p -o ro,trans=virtio,version=9p2000.L,cache=loose,msize=512000 host /h
 mount -t ext4 /dev/vda /disk
 mkdir /disk/upper /disk/work && mkdir -m 1777 /disk/tmp
 mount -t overlay -o lowerdir=/host,upperdir=/disk/upper,workdir=/disk/work root /new
-mount --bind /disk/tmp /new/var/tmp
+clone=/new$(cat /clone)
+mount --bind "$clone" /kept # /run or /dev may hide it
+mkdir -p /new/scratch && mount --bind /disk/tmp /new/scratch
 mount -t proc proc /new/proc
 mount -t sysfs sys /new/sys
 mount -t devtmpfs dev /new/dev
 mount -t tmpfs run /new/run
 mkdir /new/dev/shm && mount -t tmpfs shm /new/dev/shm
+[ -d "$clone" ] || { mkdir -p "$clone" && mount --bind /kept "$clone"; }
 ln -s /proc/self/fd /new/dev/fd
 chmod 666 /new/dev/fuse
 ip link set lo up
@@ -133,6 +139,10 @@ for package in qemu-system-x86 busybox-static cpio kmod xz-utils e2fsprogs; do
 done
 RAFTFS=$(realpath -m "${RAFTFS:-build/none/src/raftfs}")
 [ -x "$RAFTFS" ] || die "$RAFTFS is not executable; build it, or set RAFTFS to the daemon"
+
+# A guest would build them slowly, and anew each time.
+/usr/bin/python3 tests/e2e/support/released.py >/dev/null ||
+    echo "kernels.sh: tests that need an earlier release will fail" >&2
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
