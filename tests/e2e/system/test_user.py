@@ -84,12 +84,12 @@ def test_a_user_has_a_node_of_their_own(user):
 
 
 def test_they_are_told_what_other_nodes_change(user, top):
-    shutil.copy(f"{os.path.dirname(__file__)}/../support/inotify.py", f"{top}/inotify.py")
+    shutil.copyfile(f"{os.path.dirname(__file__)}/../support/inotify.py", f"{top}/inotify.py")
     r = user("""
         set -e
         start n1
         mkdir there mnt/dir
-        trap 'fusermount3 -uzq there mnt || true' EXIT
+        trap 'for dir in there mnt; do fusermount3 -uzq $dir || true; done' EXIT
         ../raftfs -id n2 -addr "$other" -join "$address" there
         PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=.. python3 -c '
 import inotify, os
