@@ -13,7 +13,8 @@ PROBE = """
 import json, os, subprocess, tempfile, time
 from cluster import RAFTFS
 from commands import CTL
-said = subprocess.check_output(f"umask; command -v python3; {RAFTFS}; {CTL}", shell=True, user=65534, text=True)
+script = f"umask; command -v python3; {RAFTFS}; {CTL}"
+said = subprocess.check_output(script, shell=True, user=65534, text=True)
 print(json.dumps([said.split(), time.localtime().tm_gmtoff, tempfile.gettempdir(), dict(os.environ)]))
 """
 
@@ -32,6 +33,7 @@ def test_nothing_of_the_caller_reaches_a_test(top):
                        timeout=PATIENCE_S)
     assert r.returncode == 0 and f"TMPDIR={private} is ignored" in r.stderr, r
     said, offset_s, tmpdir, environment = json.loads(r.stdout)
-    assert (said, offset_s, tmpdir) == (["0022", "/usr/bin/python3", "src/raftfs", "src/ctl/raftfsctl"], 0, "/tmp")
+    assert said == ["0022", "/usr/bin/python3", "src/raftfs", "src/ctl/raftfsctl"]
+    assert (offset_s, tmpdir) == (0, "/tmp")
     assert [name for name in given if environment.get(name) == given[name]] == ["RAFTFS_SOAK_S"]
     assert not os.path.exists(environment["HOME"]) and not os.path.exists(environment["RAFTFS"])
