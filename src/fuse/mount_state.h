@@ -95,9 +95,10 @@ struct mount {
     struct request_activity activity[MOUNT_ACTIVITY_SLOTS]; /* by thread id */
 
     /* revocation.h: by thread, the nodeid that */
-    struct walk looked;  /* it was told of last */
-    struct walk retried; /* was stale, so that it walks the path again */
-    struct walk refused; /* it has found in a root that it may not search */
+    struct walk looked;     /* it was told of last */
+    struct walk retried;    /* was stale, so that it walks the path again */
+    struct walk refused;    /* it has found in a root that it may not search */
+    struct walk retried_at; /* not a nodeid: the applied index when it was told ESTALE */
 
     pthread_mutex_t open_lock; /* for other threads; held for microseconds (inode.h) */
     struct map inodes;         /* in use, by number */

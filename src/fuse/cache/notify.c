@@ -303,6 +303,7 @@ void notify_everything(struct mount *m)
     pthread_mutex_lock(&n->lock);
     n->everything = true;
     n->revocations.queued = ++n->revocations.made;
+    n->revocations.after_index = store_applied_index(m->store);
     pthread_cond_signal(&n->added);
     pthread_mutex_unlock(&n->lock);
     take_back_root(m);

@@ -21,6 +21,7 @@ enum { RECENT_US = 1000 * 1000 };
 static void revoke_access(struct mount *m, uint64_t ino)
 {
     m->notifier.revocations.made++;
+    m->notifier.revocations.after_index = store_applied_index(m->store);
     notify_take_back_attributes(m, ino);
 }
 
@@ -126,17 +127,38 @@ bool revocation_is_unchecked(struct request *r, uint64_t retried)
     return !checked && !nodeid_is_local(r->nodeid) && revocation_is_recent(r->mount);
 }
 
+/* A revocation that is only about to be visible has not been seen by any check of this OPEN. */
 void revocation_begin_open(struct request *r)
 {
-    r->handle->admission.revocations = made_until_now(r->mount);
+    struct notifier *n = &r->mount->notifier;
+    pthread_mutex_lock(&n->lock);
+    r->handle->admission.revocations = n->caches_names ? n->revocations.queued : 0;
+    pthread_mutex_unlock(&n->lock);
 }
 
-void revocation_opened(struct request *r)
+/* Whether a revocation may have come after the replica was at this index. */
+static bool is_revoked_since(struct mount *m, uint64_t index)
 {
-    uint32_t uid = fuse_req_ctx(r->fuse)->uid;
-    r->handle->admission.version = r->result.attr.version;
-    if (uid != r->result.attr.uid)
-        r->handle->admission.at_us = clock_mono_us();
+    struct notifier *n = &m->notifier;
+    pthread_mutex_lock(&n->lock);
+    bool revoked = n->caches_names && n->revocations.made && n->revocations.after_index >= index;
+    pthread_mutex_unlock(&n->lock);
+    return revoked;
+}
+
+int revocation_opened(struct request *r)
+{
+    struct admission *a = &r->handle->admission;
+    uint64_t retried_at = walk_take(&r->mount->retried_at, request_walker(r));
+    a->version = r->result.attr.version;
+    if (fuse_req_ctx(r->fuse)->uid == r->result.attr.uid)
+        return 0;
+    a->at_us = clock_mono_us();
+    if (!r->stale || !retried_at || !is_revoked_since(r->mount, retried_at))
+        return 0;
+    a->revocations = 0; /* for READ, the revocation has come after this open */
+    bool shows_newer = handle_reads(r->handle) && a->version > retried_at;
+    return shows_newer && !caller_is_root_with(r->fuse, CAP_DAC_OVERRIDE) ? -ESTALE : 0;
 }
 
 void revocation_check_read(struct request *r)

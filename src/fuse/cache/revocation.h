@@ -11,7 +11,9 @@
  *     OPEN, OPENDIR  fail with ESTALE. The kernel then repeats the path walk and looks up each
  *                    component. The open that ends this walk counts as checked if its inode is the
  *                    stale one or the one that the thread has just looked up. A walk that ends at
- *                    a directory which the caller may not search opens nothing else
+ *                    a directory which the caller may not search opens nothing else. If access is
+ *                    revoked during this walk, it does not open for reading what was written since
+ *                    it began
  *     READ           fails with ESTALE if the file was opened just before this replica learned of
  *                    the revocation, and has been written since; not with CAP_DAC_OVERRIDE
  *
@@ -38,12 +40,13 @@ struct revocations {
     uint64_t queued;         /* visible; the other invalidations are queued */
     uint64_t invalidated;    /* the kernel has forgotten all of it */
     uint64_t invalidated_us; /* when the last of these was */
+    uint64_t after_index;    /* the replica did not show the last one made at this index */
 };
 
 /* The state at the time when a user opened another user's file. */
 struct admission {
     uint64_t at_us;       /* 0: opened by its owner, or read since */
-    uint64_t revocations; /* made until then */
+    uint64_t revocations; /* that its checks have seen */
     uint64_t version;     /* of the data */
 };
 
@@ -75,9 +78,9 @@ uint64_t revocation_take_stale(struct request *r);
 /* Whether OPEN or OPENDIR has to fail with ESTALE; `retried` is from revocation_take_stale(). */
 bool revocation_is_unchecked(struct request *r, uint64_t retried);
 
-/* OPEN asks for the attributes, and has got them. */
+/* OPEN asks for the attributes, and has got them: 0 or -ESTALE. */
 void revocation_begin_open(struct request *r);
-void revocation_opened(struct request *r);
+int revocation_opened(struct request *r);
 
 /* The store has answered a READ: r->status may become -ESTALE. */
 void revocation_check_read(struct request *r);

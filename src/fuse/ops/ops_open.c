@@ -214,12 +214,13 @@ static void opened(struct request *r)
     bool misled = removed && handle_writes(handle) && !r->replays && !r->stale;
     if (r->status == 0 && (misled || revocation_is_unchecked(r, r->stale)))
         r->status = -ESTALE;
+    if (r->status == 0)
+        r->status = revocation_opened(r);
     if (r->status < 0) {
         request_reply(r, r->status);
         return;
     }
     handle->inode->orphan = handle->inode->orphan || removed;
-    revocation_opened(r);
     if (r->fi.flags & O_TRUNC)
         open_for_truncation(r);
     else

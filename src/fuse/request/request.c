@@ -297,8 +297,10 @@ void request_reply(struct request *r, int status)
 {
     if (status == -ESTALE && store_is_removed_directory(r->mount->store, r->nodeid))
         status = -ENOENT;
-    if (status == -ESTALE)
+    if (status == -ESTALE) {
         walk_note(&r->mount->retried, request_walker(r), r->nodeid);
+        walk_note(&r->mount->retried_at, request_walker(r), store_applied_index(r->mount->store));
+    }
     r->status = status;
     begin_end(r);
     op_stats_status(&r->mount->op_stats, status);

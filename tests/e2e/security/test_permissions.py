@@ -1,13 +1,17 @@
 # SPDX-License-Identifier: MIT
 """Two users on two nodes: no race between them grants what the permissions refuse."""
 import os
+import pathlib
+import select
 import subprocess
 import sys
 import time
 
 import pytest
 
-from cluster import PATIENCE_S
+from cluster import PATIENCE_S, run, until_done, write_until_done
+from restarts import eventually
+from watchdog import connections, fusectl
 
 USER = 65534
 TIMES = 200
@@ -162,6 +166,56 @@ def test_a_file_opened_just_before_it_was_closed_shows_nothing_newer(cluster):
         if time.monotonic() < begun + 1:  # later it is a descriptor like any other
             assert answer == "ESTALE"
             break
+    user.end()
+
+
+def test_a_walk_that_a_revocation_overtakes_shows_nothing_newer(cluster):
+    """The walk that the kernel repeats after ESTALE has passed `dir`, and waits in a mount below it."""
+    a, b, c = (cluster.add() for _ in range(3))
+    b.own_options = ["-o", "consistency=local"]
+    cluster.start_all()
+    os.makedirs(a.path("dir/sub/detour"))
+    os.mkdir(a.path("other"))
+    os.chmod(a.mount, 0o705)  # or the kernel asks for the root's ACL in every walk
+    cluster.wait_equal()
+    script = READER.replace("dir/file", "dir/sub/detour/other/../../file")
+    user = User(b.mount, script.replace('os.listdir(".")', ""))  # a listing expires cached attributes
+
+    def requests(node):
+        with fusectl() as top:
+            return int(pathlib.Path(top, connections(cluster)[node.mount], "waiting").read_text())
+
+    def wait_blocked_in(node):
+        """Or until the user has an answer: over a second after the last chmod, no walk is repeated."""
+        eventually("a request", lambda: requests(node) or select.select([user.process.stdout], [], [], 0)[0])
+
+    run("mount", "--bind", c.mount, b.path("dir/sub/detour"))
+    try:
+        for _ in range(3):
+            a.write("dir/sub/file", "public")
+            os.chmod(a.path("dir"), 0o755)
+            cluster.wait_equal()
+            b.wait("the chmod", lambda _: os.stat(b.path("dir")).st_mode & 0o777 == 0o755)
+            for _ in range(2):  # until the kernel has cached the whole path
+                user.say("read")
+                assert user.hear() == "public"
+            eventually("the releases", lambda: not requests(b))
+            b.pause()
+            user.say("read")
+            wait_blocked_in(b)
+            c.pause()
+            b.resume()
+            wait_blocked_in(c)
+            until_done(lambda: os.chmod(a.path("dir"), 0o700))
+            write_until_done(a, "dir/sub/file", "secret")
+            b.wait("the secret", lambda _: b.read("dir/sub/file") == "secret")
+            c.resume()
+            assert user.hear() in ["ESTALE", "EACCES", "public"]
+            cluster.wait_whole()
+    finally:
+        b.resume()
+        c.resume()
+        run("umount", "--lazy", "--no-canonicalize", b.path("dir/sub/detour"))
     user.end()
 
 
