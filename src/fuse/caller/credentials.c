@@ -2,7 +2,6 @@
 #include "fuse/caller/credentials.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <linux/capability.h>
 #include <linux/fuse.h>
 #include <pthread.h>
@@ -18,6 +17,7 @@
 #include "base/level.h"
 #include "base/memory.h"
 #include "fuse/caller/inquiry.h"
+#include "fuse/caller/system_call.h"
 #include "fuse/mount_state.h"
 #include "store/apply/permit.h"
 
@@ -77,7 +77,6 @@ struct status {
     uint32_t ambient_capabilities;
     uint64_t blocked_signals;
     uint32_t umask;
-    bool by_worker;
     uint32_t worker_lacks; /* capabilities, if the request is a worker's that was started under its
                               ids */
 };
@@ -178,7 +177,6 @@ static enum visibility inspect(const struct fuse_ctx *ctx, struct status *s)
         uint32_t lacks = s->uid == ctx->uid ? ~s->capabilities : 0;
         array_free(&s->groups);
         visibility = read_status(s->process, s);
-        s->by_worker = true;
         s->worker_lacks = lacks;
     }
     if (visibility == VISIBLE && (s->uid != ctx->uid || s->gid != ctx->gid))
@@ -264,20 +262,14 @@ enum check {
     UNCHECKED_AMBIENT, /* only capabilities count that no execve(2) can have added */
 };
 
-/* What else the same read of /proc shows. */
-struct details {
-    uint32_t umask;
-    bool by_worker;
-};
-
 /* Lists the capabilities also of root; abbreviate() makes that the form of a command. */
 static enum visibility read_credentials(struct command_caller *caller, const struct fuse_ctx *ctx,
-                                        enum check check, struct details *details)
+                                        enum check check, uint32_t *umask)
 {
     struct status s;
     enum visibility visibility = inspect(ctx, &s);
-    if (details)
-        *details = (struct details){.umask = s.umask, .by_worker = s.by_worker};
+    if (umask)
+        *umask = s.umask;
     size_t count = s.groups.bytes / sizeof(uint32_t);
     *caller = (struct command_caller){
         .uid = ctx->uid,
@@ -487,12 +479,12 @@ struct rights_inquiry {
     struct inquiry inquiry;
     struct fuse_ctx sender;
     enum check check;
-    struct fuse_write_in write; /* zeros for other requests */
+    bool sent_without_fsetid;
 
     /* The inquiry's thread writes these. */
     enum visibility visibility;
     struct command_caller caller;
-    struct details details;
+    uint32_t umask;
 
     /* The loop's. */
     fuse_req_t req;
@@ -505,21 +497,21 @@ struct rights_inquiry {
 /*
  * A WRITE tells whether CAP_FSETID was missing from the credentials of its submission, which is all
  * that the kernel shows of their capabilities. Only the initial user namespace counts for that, and
- * a security module can deny it, so a writer that certainly waits is not judged by it.
+ * a security module can deny it, so a writer that still waits in write(2) is not judged by it.
  */
 static bool has_raised_capabilities(const struct rights_inquiry *q)
 {
-    bool asynchronous = q->details.by_worker || (q->write.flags & O_DIRECT);
-    return asynchronous && (q->write.write_flags & FUSE_WRITE_KILL_SUIDGID) &&
+    return q->sent_without_fsetid && q->visibility == VISIBLE &&
            (q->caller.capabilities & 1u << CAP_FSETID) &&
            command_ids_are_all(&q->caller.mapped_uids) &&
-           read_id_map(getpid(), "uid_map").lines[0][2] == UINT32_MAX;
+           read_id_map(getpid(), "uid_map").lines[0][2] == UINT32_MAX &&
+           !system_call_read(q->sender.pid).writes;
 }
 
 static void read_rights(struct inquiry *inquiry)
 {
     struct rights_inquiry *q = (struct rights_inquiry *)inquiry;
-    q->visibility = read_credentials(&q->caller, &q->sender, q->check, &q->details);
+    q->visibility = read_credentials(&q->caller, &q->sender, q->check, &q->umask);
     if (has_raised_capabilities(q))
         q->caller.capabilities = 0;
 }
@@ -562,7 +554,7 @@ static void on_rights_read(struct inquiry *inquiry, bool known)
     }
     const struct command_caller caller = q->caller;
     q->caller = (struct command_caller){0};
-    q->done(q->ctx, 0, &caller, q->details.umask);
+    q->done(q->ctx, 0, &caller, q->umask);
 }
 
 /* `writer` is NULL for a reader. */
@@ -584,7 +576,8 @@ static void ask_rights(fuse_req_t req, const struct fuse_in_header *writer,
         .done = done,
         .ctx = ctx};
     if (writer && writer->opcode == FUSE_WRITE)
-        memcpy(&q->write, writer + 1, sizeof(q->write));
+        q->sent_without_fsetid =
+            ((const struct fuse_write_in *)(writer + 1))->write_flags & FUSE_WRITE_KILL_SUIDGID;
     inquiry_start(&q->inquiry, m->inbox, sender->uid);
 }
 

@@ -37,6 +37,14 @@ static bool is_ftruncate(long number)
     return number == SYS_ftruncate;
 }
 
+/* It returns only when its data has been written. */
+static bool is_write(long number)
+{
+    return number == SYS_write || number == SYS_writev || number == SYS_pwrite64 ||
+           number == SYS_pwritev || number == SYS_pwritev2 || number == SYS_sendfile ||
+           number == SYS_splice || number == SYS_copy_file_range;
+}
+
 /* The call's number and arguments, or -1 outside of one; then the stack pointer. */
 static struct system_call parse(const char *line)
 {
@@ -54,26 +62,29 @@ static struct system_call parse(const char *line)
         call.kind = SYSTEM_CALL_NONE;
     else if (!has_other_numbers)
         call.kind = is_ftruncate(number) ? SYSTEM_CALL_FTRUNCATE : SYSTEM_CALL_OTHER;
+    call.writes = call.kind == SYSTEM_CALL_OTHER && is_write(number);
     return call;
+}
+
+struct system_call system_call_read(pid_t thread)
+{
+    char line[LINE_BYTES];
+    useconds_t pause_us = FIRST_PAUSE_US;
+    for (int i = 0; i < TRIES; i++) {
+        if (process_phase(thread) == PROCESS_EXECUTES)
+            return (struct system_call){.kind = SYSTEM_CALL_OTHER};
+        if (!proc_read(thread, "syscall", line, sizeof(line)) || line[0] != 'r')
+            return parse(line);
+        usleep(pause_us);
+        pause_us = pause_us < LAST_PAUSE_US ? 2 * pause_us : pause_us;
+    }
+    return (struct system_call){.kind = SYSTEM_CALL_UNKNOWN};
 }
 
 static void ask(struct inquiry *inquiry)
 {
     struct call_inquiry *q = (struct call_inquiry *)inquiry;
-    char line[LINE_BYTES];
-    useconds_t pause_us = FIRST_PAUSE_US;
-    for (int i = 0; i < TRIES; i++) {
-        if (process_phase(q->thread) == PROCESS_EXECUTES) {
-            q->call.kind = SYSTEM_CALL_OTHER;
-            return;
-        }
-        if (!proc_read(q->thread, "syscall", line, sizeof(line)) || line[0] != 'r') {
-            q->call = parse(line);
-            return;
-        }
-        usleep(pause_us);
-        pause_us = pause_us < LAST_PAUSE_US ? 2 * pause_us : pause_us;
-    }
+    q->call = system_call_read(q->thread);
 }
 
 static void answered(struct inquiry *inquiry, bool known)

@@ -29,7 +29,11 @@ enum system_call_kind {
 struct system_call {
     enum system_call_kind kind;
     bool locks_open_file; /* if it waits for a lock: that is an open file's (F_OFD_SETLKW) */
+    bool writes;          /* write(2), or another synchronous call that sends data */
 };
+
+/* For the thread of an inquiry (inquiry.h): it may block. */
+struct system_call system_call_read(pid_t thread);
 
 typedef void system_call_fn(void *ctx, struct system_call call);
 

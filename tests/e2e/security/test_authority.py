@@ -10,6 +10,7 @@ import errno
 import mmap
 import os
 import pickle
+import re
 import shutil
 import signal
 import struct
@@ -26,6 +27,8 @@ from transactions import attempt, commit, read_text, write_text
 USER, OTHER, GROUP = 65534, 1234, 4242
 CHOWN, DAC_OVERRIDE, DAC_READ_SEARCH, FOWNER, FSETID, SETGID, SETUID = 1, 2, 4, 8, 16, 64, 128
 CONTAINER = CHOWN | DAC_OVERRIDE | FOWNER | FSETID | SETGID | SETUID
+# To be asynchronous on a file that the daemon opens for direct I/O. It may have ended a little earlier.
+AIO_NEEDS_O_DIRECT = [int(number) for number in re.findall(r"\d+", os.uname().release)[:2]] < [7, 3]
 LIBC = ctypes.CDLL(None, use_errno=True)
 PR_SET_KEEPCAPS, CAPABILITY_VERSION_3, CLONE_NEWUSER = 8, 0x20080522, 0x10000000
 
@@ -320,7 +323,7 @@ def get_secret_late(node, queue, at_start, at_submission, afterwards):
             return errno.errorcode[e.errno]
 
     def program():
-        fd = os.open(".raft/txn", os.O_RDWR | (os.O_DIRECT if queue is Aio else 0))
+        fd = os.open(".raft/txn", os.O_RDWR | (os.O_DIRECT if queue is Aio and AIO_NEEDS_O_DIRECT else 0))
         set_capabilities(at_start, CONTAINER)
         made = queue()
         set_capabilities(at_submission, CONTAINER)
@@ -352,6 +355,21 @@ def test_an_io_uring_worker_keeps_the_capabilities_of_its_user_namespace(node):
     os.chmod(node.path("sealed"), 0)
     assert in_child(node, enter_user_namespace,
                     lambda: Ring().commit(os.open(".raft/txn", os.O_RDWR), "get sealed")) is None
+
+
+def test_a_waiting_writer_keeps_its_capabilities_whatever_its_write_says(node):
+    """In a namespace that maps every id it says that CAP_FSETID is missing, as under a security module."""
+    node.write("sealed", "value")
+    os.chmod(node.path("sealed"), 0)
+    script = "echo ready; read line; printf 'get sealed\\ncommit' | dd oflag=direct of=.raft/txn"
+    with subprocess.Popen(["unshare", "--user", "sh", "-c", script],
+                          cwd=node.mount, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as job:
+        assert job.stdout.readline() == b"ready\n"
+        for name in "uid_map", "gid_map":
+            with open(f"/proc/{job.pid}/{name}", "w") as f:
+                f.write("0 0 4294967295")
+        job.communicate(b"\n", timeout=PATIENCE_S)
+    assert job.returncode == 0
 
 
 def test_an_io_uring_personality_has_only_its_own_rights(node):
