@@ -17,7 +17,8 @@ add_project_arguments(
   language: 'c')
 
 # A test build has hooks: it can be made to take rare paths (base/rare.h), and to stretch its
-# deadlines (base/stretch.h).
+# deadlines (base/stretch.h). Only those two sources may test the macro, so that all others are
+# tested as they are shipped.
 test_build = get_option('hooks') or get_option('b_sanitize') != 'none'
 if test_build
   add_project_arguments('-DRAFTFS_HOOKS', language: 'c')

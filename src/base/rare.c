@@ -38,4 +38,12 @@ bool rare(enum rare_path path)
     return percent[path] && mix(seed + ++asked[path] * RARE_PATHS + path) % 100 < percent[path];
 }
 
+#else
+
+bool rare(enum rare_path path)
+{
+    (void)path;
+    return false;
+}
+
 #endif

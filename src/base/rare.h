@@ -28,14 +28,6 @@ enum rare_path {
     RARE_PATHS
 };
 
-#ifdef RAFTFS_HOOKS
 bool rare(enum rare_path path);
-#else
-static inline bool rare(enum rare_path path)
-{
-    (void)path;
-    return false;
-}
-#endif
 
 #endif

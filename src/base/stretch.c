@@ -36,4 +36,16 @@ void stretch_set(uint64_t new_factor)
     factor = new_factor;
 }
 
+#else
+
+uint64_t stretched(uint64_t duration)
+{
+    return duration;
+}
+
+void stretch_set(uint64_t new_factor)
+{
+    (void)new_factor;
+}
+
 #endif

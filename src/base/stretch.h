@@ -22,21 +22,9 @@
 
 #include <stdint.h>
 
-#ifdef RAFTFS_HOOKS
 uint64_t stretched(uint64_t duration);
 
 /* Overrides the environment. For a unit test, while no mount exists. */
 void stretch_set(uint64_t new_factor);
-#else
-static inline void stretch_set(uint64_t new_factor)
-{
-    (void)new_factor;
-}
-
-static inline uint64_t stretched(uint64_t duration)
-{
-    return duration;
-}
-#endif
 
 #endif

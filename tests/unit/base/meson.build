@@ -7,3 +7,7 @@ endforeach
 # With a copy of rare.c that is compiled as in a test build.
 test('base-rare', executable('test-base-rare', 'test_rare.c', '../../../src/base/rare.c',
   c_args: '-DRAFTFS_HOOKS', include_directories: inc, dependencies: [cmocka, threads]), suite: 'unit')
+
+test('base-no-hooks', executable('test-base-no-hooks', 'test_no_hooks.c', '../../../src/base/rare.c',
+  '../../../src/base/stretch.c', c_args: '-URAFTFS_HOOKS', include_directories: inc, dependencies: cmocka),
+  suite: 'unit')
