@@ -68,7 +68,8 @@ when_idle() {
 }
 
 at_idle_priority() {
-    chrt --idle --pid 0 $BASHPID && "$@"
+    chrt --idle --pid 0 $BASHPID || true # a sandbox may refuse it; the phases must run all the same
+    "$@"
 }
 
 # configure SANITIZER: each has a build directory of its own, and all have the tests' hooks. A
@@ -79,7 +80,7 @@ configure() {
     [ "$1" != none ] || options=(-Dbuildtype=debugoptimized)
     if [ ! -f "build/$1/build.ninja" ]; then
         meson setup "build/$1" --werror -Dhooks=true -Db_sanitize="$1" -Db_lundef=false "${options[@]}"
-    elif ! grep -q RAFTFS_HOOKS "build/$1/build.ninja"; then
+    elif ! grep -qix 'hooks = true' "build/$1/meson-private/cmd_line.txt"; then
         meson setup --reconfigure "build/$1" && meson configure "build/$1" -Dhooks=true
     fi
 }
