@@ -356,14 +356,18 @@ def test_a_small_leader_does_not_wait_for_a_slow_follower(cluster):
 
 
 @pytest.mark.long
-def test_a_slow_follower_is_not_left_behind(cluster):
+@pytest.mark.parametrize("moves", [False, True])
+def test_a_slow_follower_is_not_left_behind(cluster, moves):
     """No snapshot of a full tree finds space, so whoever leads next must have kept what it lacks."""
     leader, other, slow = nodes = [cluster.add() for _ in range(3)]
     with small_disks(cluster, nodes, IMAGE_MIB):
         cluster.start_all(["-o", f"timeout={PATIENCE_S}"])
         leader.write(".leader", leader.name)
-        slow.pause()  # for less than the stretched time after which a member counts as standing still
-        write_until_full(leader, "big")
+        if moves:
+            slow_down(slow, lambda: write_until_full(leader, "big"))
+        slow.pause()  # for less than the stretched time after which a member counts as stalled
+        if not moves:
+            write_until_full(leader, "big")
         other.write(".leader", other.name)
         commit = int(other.status()["commit_index"])
         slow.resume()
