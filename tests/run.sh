@@ -22,6 +22,7 @@ long_packages=(chromium chromium-driver mmdebstrap clang-format clang-tidy flake
 quick_e2e=(tests/e2e/replication/test_cluster.py tests/e2e/files/test_{posix,shells}.py)
 results=$PWD/build/results
 at_once=$((2 * $(nproc))) # tests: they wait for disks and for each other more than they compute
+light_at_once=$((3 * $(nproc)))
 apt_get=(apt-get -q -o Acquire::Retries=5 -o DPkg::Lock::Timeout=300)
 
 export ASAN_OPTIONS=abort_on_error=1 UBSAN_OPTIONS=halt_on_error=1 TSAN_OPTIONS=halt_on_error=1
@@ -72,12 +73,12 @@ at_idle_priority() {
     "$@"
 }
 
-# configure SANITIZER: each has a build directory of its own, and all have the tests' hooks. A
-# sanitizer's reports need only line numbers, and with less optimization it compiles in two thirds
-# of the time.
+# configure SANITIZER: each has a build directory of its own, and all have the tests' hooks.
+# Reports need only line numbers, and with less optimization a sanitizer's build takes two thirds of
+# the time. A directory that a developer has set up keeps its other options.
 configure() {
     local options=(-Doptimization=1 -Ddebug=false -Dc_args=-g1)
-    [ "$1" != none ] || options=(-Dbuildtype=debugoptimized)
+    [ "$1" != none ] || options[0]=-Doptimization=2
     if [ ! -f "build/$1/build.ninja" ]; then
         meson setup "build/$1" --werror -Dhooks=true -Db_sanitize="$1" -Db_lundef=false "${options[@]}"
     elif ! grep -qix 'hooks = true' "build/$1/meson-private/cmd_line.txt"; then
@@ -215,7 +216,7 @@ run_short() {
     phase build build none
     when_idle short_sim
     short_unit
-    phase e2e e2e $plain $plain tests/e2e -m 'not long'
+    at_once=$light_at_once phase e2e e2e $plain $plain tests/e2e -m 'not long'
 }
 
 run_long() {

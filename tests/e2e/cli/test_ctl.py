@@ -146,6 +146,7 @@ def test_verify_waits_for_the_first_connections(three):
     assert verifying.returncode == 0 and [row[3] for row in rows[1:]] == ["yes"] * 3, (rows, shown)
 
 
+@pytest.mark.long
 def test_verify_covers_the_last_change_while_more_trickle_in(three):
     one = three.nodes[0]
     one.wait_level()

@@ -4,6 +4,8 @@ import os
 import re
 import threading
 
+import pytest
+
 ROUND_TRIP_MS = 10
 PATH = "a/b/c/file"
 LOOKUPS = PATH.count("/") + 1
@@ -43,6 +45,7 @@ def test_with_lease_off_every_read_asks(cluster, links):
     assert requests_for_reads(follower, 10) >= 10 * LOOKUPS
 
 
+@pytest.mark.long
 def test_a_holder_sees_a_write_before_it_hears_of_the_commit(cluster, links):
     leader, follower = start(cluster, links)
     for i in range(1, 50):

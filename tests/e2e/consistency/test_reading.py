@@ -157,6 +157,7 @@ def read_requests(node):
     return next(line for line in lines if line.startswith("raftfs_read_requests_total"))
 
 
+@pytest.mark.long
 @pytest.mark.common_paths
 def test_a_follower_that_reads_on_need_not_ask_the_leader(two):
     leader = two.leader()

@@ -368,6 +368,7 @@ def forget(watcher):
     watcher.events.clear()
 
 
+@pytest.mark.long
 def test_a_killed_daemon_leaves_nothing(three):
     here, there = three.nodes[:2]
     here.shell("mkdir dir")

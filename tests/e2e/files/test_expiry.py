@@ -72,6 +72,7 @@ def test_elections_make_nothing_go_early(three):
     three.wait_equal()
 
 
+@pytest.mark.long
 def test_a_ttl_runs_out_while_nodes_restart_in_turn(three):
     ttl_s = 10
     for node in three.nodes:

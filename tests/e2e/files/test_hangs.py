@@ -153,6 +153,7 @@ for i in range(150):
 """
 
 
+@pytest.mark.long
 def test_the_sender_of_a_transaction_may_exit(cluster):
     cluster.start(1)
     node = cluster.nodes[0]

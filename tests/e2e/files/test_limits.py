@@ -35,6 +35,7 @@ def test_status_shows_every_member_and_the_remedy(cluster):
     assert all(f"member.{n.name}" in status and f"replica.{n.name}" in status for n in cluster.nodes)
 
 
+@pytest.mark.long
 def test_a_tenth_voter_is_refused_until_one_leaves(cluster):
     cluster.start(1)
     first = cluster.nodes[0]

@@ -43,6 +43,7 @@ def test_its_directory_is_not_empty(node, removal):
         assert os.listdir(node.path(directory)) == ["f"]
 
 
+@pytest.mark.long
 def test_a_transaction_lists_it(node):
     node.wait_level()
     commit(node.mount, "mkdirs d/e")

@@ -29,6 +29,7 @@ def test_exclusive_creation_has_one_winner(three):
     assert won == sorted([str(i) for i in range(1, 41)] + [f"d{i}" for i in range(1, 41)])
 
 
+@pytest.mark.long
 def test_appends_of_all_nodes_are_all_there(three):
     three.nodes[0].write("log", "")
     outs = in_parallel(three.nodes, "for i in $(seq 50); do echo line-$i >> log || echo bad; done")
@@ -37,6 +38,7 @@ def test_appends_of_all_nodes_are_all_there(three):
     assert sorted(lines) == sorted([f"line-{i}" for i in range(1, 51)] * 3)
 
 
+@pytest.mark.long
 def test_renames_are_atomic_for_readers(three):
     a, b, _ = three.nodes
     a.write("current", "0")

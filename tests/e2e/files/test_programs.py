@@ -92,6 +92,7 @@ def deliver(path, kind, sender):
             box.close()  # unlocks
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("kind", [mailbox.mbox, mailbox.Maildir], ids=lambda kind: kind.__name__)
 def test_two_nodes_deliver_to_one_mailbox(two, kind):
     kind(two[0].path("box")).close()

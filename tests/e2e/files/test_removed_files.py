@@ -107,6 +107,7 @@ def transcript(here, there, kind, take_away, cached=False):
         return [(i, outcome(call, fd, *args), state(fd)) for i, (call, *args) in enumerate(calls)]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("consistency", ["linearizable", "local"])
 def test_calls_on_a_descriptor(cluster, consistency):
     cluster.start(2, ["-o", f"timeout=30,consistency={consistency}"])

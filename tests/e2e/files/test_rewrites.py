@@ -122,6 +122,7 @@ def append_lines(share):
         os.write(fd, b"line %d\n" % i)
 
 
+@pytest.mark.long
 def test_a_log_is_emptied_beside_an_appender(three):
     a, b, _ = three.nodes
     a.write("log", "")

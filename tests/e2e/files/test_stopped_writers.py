@@ -99,6 +99,7 @@ def stop_between(cluster, key, meanwhile=lambda: None):
     return set.union(*[reader.seen for reader in readers])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("key", ["old", "fresh"])
 @pytest.mark.common_paths
 def test_nobody_sees_the_empty_value(three, key):

@@ -143,6 +143,7 @@ def nginx(top, root):
             process.terminate()
 
 
+@pytest.mark.long
 @pytest.mark.skipif(not shutil.which("nginx"), reason="no nginx: tests/run.sh fetches it")
 def test_nginx_serves_from_a_client_that_starts_while_all_members_are_down(fleet):
     fleet.start(3)

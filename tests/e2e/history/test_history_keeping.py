@@ -324,6 +324,7 @@ def test_a_failed_sync_of_the_history_does_not_stop_the_node(cluster):
     node.stop()
 
 
+@pytest.mark.long
 def test_forget_removes_a_secret_from_every_member_and_backups_never_had_it(three, top):
     a, b, c = three.nodes
     for node in three.nodes:

@@ -76,6 +76,7 @@ def test_other_changes_leave_a_query_and_its_index_alone(node, server):
     assert receive(from_the_future).values == {"app/key": b"new"}
 
 
+@pytest.mark.long
 def test_changes_across_compacted_events_and_restarts(node, server, serve):
     def start():
         server.put("app/key", b"value")

@@ -338,6 +338,7 @@ def test_a_recursive_read_is_one_view_of_whole_values(node, server):
         writer.result()
 
 
+@pytest.mark.long
 def test_concurrent_writes_of_one_key_all_succeed(server):
     def work(i):
         reply = server.delete("a/key") if i % 3 == 0 else server.put(f"a/key?flags={i}", str(i).encode())
@@ -350,6 +351,7 @@ def test_concurrent_writes_of_one_key_all_succeed(server):
         assert sum(pool.map(lambda _: server.put("once?cas=0").json, range(16))) == 1
 
 
+@pytest.mark.long
 def test_concurrent_reads_get_their_own_answers(node, server):
     """They share transactions, which a symbolic link fails as a whole."""
     def work(i):

@@ -9,6 +9,8 @@ import signal
 import stat
 import urllib.parse
 
+import pytest
+
 from cluster import run, until_done
 from web import APP_TOKEN, HTTP, TOKEN, until
 
@@ -225,6 +227,7 @@ def test_it_has_only_its_users_rights(node, serve, top):
     assert server.key("private/key").json["value"] == "1\n"
 
 
+@pytest.mark.long
 def test_a_key_that_another_node_replaces_is_always_there_and_whole(cluster, serve):
     cluster.start(2, ("-o", "timeout=30"))
     reader, writer = cluster.nodes

@@ -126,6 +126,7 @@ def test_a_subdirectory_is_not_a_mount(node, serve):
     serve(node.path("sub")).wait("/health", 503, "no raftfs is mounted")
 
 
+@pytest.mark.long
 @pytest.mark.real_deadlines
 def test_a_stopped_daemon_gives_503_and_holds_few_threads(node, server, serve):
     node.write("key", "value")

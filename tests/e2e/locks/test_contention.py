@@ -211,6 +211,7 @@ def test_a_waiter_on_a_node_that_stops_gets_a_real_errno(nodes):
     assert os.strerror(errno.ENOTCONN) in said or os.strerror(errno.ECONNABORTED) in said, said
 
 
+@pytest.mark.long
 def test_a_waiter_outlives_its_nodes_lease_and_a_snapshot(cluster):
     cluster.start(3, ("-o", "lock_lease=3,snapshot=20"))
     leader = cluster.leader()
@@ -229,6 +230,7 @@ def test_a_waiter_outlives_its_nodes_lease_and_a_snapshot(cluster):
     assert waiters[0].wait(PATIENCE_S) == 0
 
 
+@pytest.mark.long
 def test_threads_share_an_owner_but_not_their_refusals(nodes):
     a, b, _ = nodes
     errors = collections.Counter()

@@ -163,6 +163,7 @@ def test_a_job_that_has_lost_its_lock_changes_nothing(scene):
     assert {key: other.read(key) for key in keys} == dict.fromkeys(keys, "newer\n")
 
 
+@pytest.mark.long
 def test_the_next_job_on_that_node_works_while_the_old_one_lives(scene):
     lost, other, lose = scene
     with Jobs(lost) as jobs:
@@ -180,6 +181,7 @@ def test_the_next_job_on_that_node_works_while_the_old_one_lives(scene):
     assert other.read("reacquired") == "again\n"
 
 
+@pytest.mark.long
 def test_the_next_job_works_before_the_old_one_has_ended(scene):
     lost, other, lose = scene
     with Jobs(lost) as jobs, opened(other.path("lock"), os.O_RDONLY | os.O_CREAT):
@@ -304,6 +306,7 @@ def test_a_job_that_outlives_its_daemon_changes_nothing(cluster, ends):
     node.wait("the end of fencing", has_noticed)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("scene", ["pause"], indirect=True)
 def test_a_job_that_lost_its_lock_stays_fenced_on_a_replaced_node(scene, cluster):
     lost, other, lose = scene

@@ -28,6 +28,7 @@ for i in range(int(sys.argv[3])):
 """
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("how", ["flock", "lockf"])
 def test_a_counter_that_three_nodes_raise_loses_nothing(three, how):
     three.nodes[0].write("counter", "0\n")
@@ -191,6 +192,7 @@ def test_a_partitioned_holder_overwrites_nothing(cluster):
         wait_free(fd)
 
 
+@pytest.mark.long
 def test_a_leader_that_wakes_up_deposed_ends_no_lease(cluster):
     """As after a pause of its virtual machine: its network returns a moment after it does."""
     cluster.add_namespaces(3)
@@ -242,6 +244,7 @@ def test_sqlite_takes_writers_on_three_nodes(three):
             assert sorted(db.execute("SELECT node, i FROM t")) == sorted(done)
 
 
+@pytest.mark.long
 def test_a_database_with_shared_memory_is_one_nodes_at_a_time(three):
     """On another one SQLite says that it is busy, and does not try for ten seconds to find out."""
     a, b, _ = three.nodes
@@ -302,6 +305,7 @@ def test_a_file_has_a_thousand_locks_at_most(three):
         fcntl.lockf(other, fcntl.LOCK_EX, 1, 5000)
 
 
+@pytest.mark.long
 def test_a_file_is_closed_without_a_quorum(cluster):
     """What was locked is given up, and nothing fails."""
     cluster.start(3)

@@ -51,6 +51,7 @@ def descendants(pid):
     return children + [p for child in children for p in descendants(child)]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("fault, consistency", [
     ("partition", "linearizable"), ("partition", "local"), ("partition-leader", "linearizable"),
     ("pause", "linearizable"), ("stop", "linearizable"), ("kill", "linearizable"),

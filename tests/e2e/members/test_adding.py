@@ -7,6 +7,8 @@ import socket
 import threading
 import time
 
+import pytest
+
 from cluster import PATIENCE_S, free_port
 from orders import fails_with, member, order
 
@@ -61,6 +63,7 @@ def test_the_order_may_come_before_its_node(cluster):
     cluster.wait_whole()
 
 
+@pytest.mark.long
 def test_who_cannot_be_added_is_not(cluster):
     cluster.start(2, ["-o", "timeout=1"])
     one, two = cluster.nodes
@@ -126,6 +129,7 @@ def log_names(node):
     return any(holds(path) for path in glob.glob(f"{node.data}/log/*.seg"))
 
 
+@pytest.mark.long
 def test_what_let_it_in_is_overwritten(three):
     """A node learns of its membership before that is committed, and must not rely on it."""
     leader = three.leader()

@@ -8,6 +8,8 @@ import socket
 import threading
 import time
 
+import pytest
+
 from cluster import Node, free_port
 from orders import fails_with, order
 
@@ -88,6 +90,7 @@ def it_stops_taking_changes_when_it_hears_later(three, victim):
     assert victim.read("k") == "v" and "mine" not in os.listdir(victim.mount)
 
 
+@pytest.mark.long
 def test_it_is_told(three):
     three.nodes[0].write("k", "v")
     it_ends_and_names_join(three, three.leader())

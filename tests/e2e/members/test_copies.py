@@ -168,6 +168,7 @@ done
 """
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("who, count", [("follower", 3), ("leader", 3), ("follower", 2)])
 def test_who_moved_while_its_machine_is_gone_is_back(cluster, who, count):
     """

@@ -74,6 +74,7 @@ def test_starting_over(three, moment):
     assert len(glob.glob(f"{node.data}/corrupt-*")) == 1
 
 
+@pytest.mark.long
 def test_removing_while_the_leader_dies(three):
     three.nodes[0].write("k", "v")
     for _ in range(2):

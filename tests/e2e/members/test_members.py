@@ -59,6 +59,7 @@ def test_a_node_removes_itself(three):
     hears_that_it_is_out(gone)
 
 
+@pytest.mark.long
 def test_a_dead_nonvoter_is_not_promoted(cluster):
     voter, nonvoter = cluster.add(), cluster.add()
     voter.start(options=["-o", "timeout=1"])
@@ -192,6 +193,7 @@ def test_who_is_removed_before_it_knows_that_it_was_let_in_stays_out(three):
     assert sorted(os.listdir(leader.path(".raft/members"))) == sorted(n.name for n in three.nodes)
 
 
+@pytest.mark.long
 def test_growing_and_shrinking_under_load(cluster):
     cluster.start(1)
     with Writers(cluster) as writers:

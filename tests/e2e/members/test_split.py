@@ -159,6 +159,7 @@ def test_recover_beside_a_majority(cluster, top):
     assert any(other.address in health for other in others)
 
 
+@pytest.mark.long
 def test_recover_beside_a_minority(cluster):
     cluster.start(2)
     voter, other = cluster.nodes
@@ -217,6 +218,7 @@ def compact_log(node):
     return take_snapshot(node)
 
 
+@pytest.mark.long
 def test_a_snapshot_of_another_cluster_is_not_sent(cluster):
     other, node, joiner = cluster.add(), cluster.add(), cluster.add()
     other.start()

@@ -205,6 +205,7 @@ def test_a_disk_fills_up(cluster):
     r.check()
 
 
+@pytest.mark.long
 def test_clients_are_revoked_displaced_cut_off_and_killed(fleet):
     fleet.start(1)
     (member,) = fleet.nodes

@@ -4,6 +4,8 @@ import concurrent.futures
 import fcntl
 import subprocess
 
+import pytest
+
 from cluster import free_port
 from faults import FaultyDisk
 from locking import enqueue
@@ -60,6 +62,7 @@ def test_a_node_that_joins_without_a_quorum_says_what_is_missing(cluster):
     wait_health(node, "ok")
 
 
+@pytest.mark.long
 def test_a_stuck_request_is_reported_but_no_waiter(cluster):
     """A reader of events and a waiter for a lock wait as long, and leave the node healthy."""
     node = cluster.add()

@@ -70,6 +70,7 @@ def damage_value(node, value):
     flip(path, 4096 * page + 2000)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("meets", ["a reader", "a writer", "the leader's reader"])
 def test_damage_is_met_while_it_runs(three, meets):
     """Whoever meets it waits until the others have sent what is damaged, and notices nothing."""
@@ -119,6 +120,7 @@ def test_what_is_all_that_is_left_is_left_alone(cluster):
     assert sorted(os.listdir(node.data)) == files
 
 
+@pytest.mark.long
 def test_without_a_majority_of_the_others_nothing_is_touched(three):
     fill(three)
     one, two, other = three.nodes

@@ -84,6 +84,7 @@ def test_it_is_told_while_it_starts(three):
     three.wait_equal()
 
 
+@pytest.mark.long
 def test_what_only_it_and_one_that_is_down_had_stays(three):
     behind, other, node = three.nodes
     copy_of(node)
@@ -106,6 +107,7 @@ def test_what_only_it_and_one_that_is_down_had_stays(three):
     assert all(has_keys(n, 50) for n in three.nodes)
 
 
+@pytest.mark.long
 def test_one_of_two(cluster):
     """No majority can be without it: both say what to do, and who does just that loses nothing."""
     cluster.start(2)
@@ -162,6 +164,7 @@ def test_the_only_voter_hears_of_it_late(cluster, starts):
     assert nonvoter.read(".raft/local/k") == "old"
 
 
+@pytest.mark.long
 def test_the_one_that_has_what_the_others_lost_keeps_it(three):
     node, *others = three.nodes
     # Copied while they run: a later start of theirs would prove the rollback, and stop them.

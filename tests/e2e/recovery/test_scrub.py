@@ -206,6 +206,7 @@ def test_a_truncated_store_is_never_served(cluster, size):
         bad.hear("store.db is repaired")
 
 
+@pytest.mark.long
 def test_a_corrupt_snapshot_repairs_nothing(three):
     """The only member that can be reached has lost another write, and does not know yet."""
     first, second, sound = three.nodes
@@ -247,6 +248,7 @@ def test_a_node_that_a_majority_contradicts_repairs_itself(three, role):
     assert not any("is corrupt" in line for line in one.lines + two.lines)
 
 
+@pytest.mark.long
 def test_the_verdict_of_a_majority_survives_kill(cluster):
     one, two, odd = [cluster.add() for _ in range(3)]
     disk = FaultyDisk(odd, "snapshots/")
@@ -383,6 +385,7 @@ def test_a_lone_node_that_cannot_apply_lets_its_files_be_copied(cluster):
         assert node.read(".raft/local/good") == value("good", "new")
 
 
+@pytest.mark.long
 def test_the_advice_frees_a_node_that_cannot_apply_while_no_member_is_sound(cluster):
     cluster.start(2)
     stuck, other = cluster.nodes

@@ -71,6 +71,7 @@ def make_tree(node):
     os.utime(f"{top}/deep/f3", ns=(1, 987654321012345678))
 
 
+@pytest.mark.long
 def test_a_mistake_is_undone(three):
     for node in three.nodes:
         node.write("config", "right\n")

@@ -63,6 +63,7 @@ def test_an_option_says_how_often_and_two_are_kept(cluster):
         assert os.path.basename(newest(node)["file"]) in files(node)
 
 
+@pytest.mark.long
 def test_a_snapshot_on_demand_is_a_database(three):
     node = three.nodes[1]
     assert node.read(".raft/snapshot") == ""

@@ -245,6 +245,7 @@ def test_a_joining_node_waits_for_its_cluster(cluster):
     assert first.read("k") == "v"
 
 
+@pytest.mark.long
 def test_an_idle_cluster_writes_nothing(three):
     three.wait_equal()
 

@@ -3,6 +3,8 @@
 import os
 import subprocess
 
+import pytest
+
 MEGABYTE = 1000 * 1000
 MOST_OVERHEAD = 1.3
 PATIENT = ["-o", "timeout=60"]  # on a busy machine the link is slower than its rate
@@ -29,6 +31,7 @@ def test_a_slow_link_carries_each_byte_once(cluster, links):
         assert {key: node.read(key) for key in values} == values
 
 
+@pytest.mark.long
 def test_catching_up_from_the_disk_carries_each_byte_once(cluster, links):
     """A restarted leader has no entries in memory and knows none of their sizes."""
     link = links(3, round_trip_ms=2, rate=2 * MEGABYTE)

@@ -72,6 +72,7 @@ def check_replaced(cluster, old, key):
     cluster.wait_equal()
 
 
+@pytest.mark.long
 def test_another_leaders_change_takes_its_place(cluster):
     cluster.start(3, ["-o", "timeout=1"])
     for i in range(ROUNDS):

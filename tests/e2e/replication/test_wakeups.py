@@ -19,6 +19,7 @@ def stop_without_lost_wakeup(cluster):
         assert not [line for line in node.lines if "about to sleep" in line]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("role", ["leader", "follower"])
 def test_a_change_that_waited_for_another_change(three, role):
     """touch sets the times of a file whose creation is deferred."""

@@ -55,6 +55,7 @@ def test_a_lock_is_held_until_its_holder_exits(pair, held, how):
     wait_free(fds[1], probe(how))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("how", ["flock", "fcntl"])
 def test_waiters_keep_their_order_and_can_be_interrupted(pair, held, how):
     node, other = pair

@@ -90,6 +90,7 @@ def test_a_request_that_does_not_finish(cluster, held):
     restart(one)
 
 
+@pytest.mark.long
 def test_a_binary_that_hangs(node, top):
     install(node.program, script=f"echo $$ >{top}/pid.new; mv {top}/pid.new {top}/pid; exec sleep 600")
     fails([CTL, "-m", node.mount, "restart", "-t", "0.1"], 4, "may still take effect")
@@ -101,6 +102,7 @@ def test_a_binary_that_hangs(node, top):
     assert node.read("key") == "served meanwhile"
 
 
+@pytest.mark.long
 def test_a_stop_during_the_preflight(node, top):
     install(node.program, script=f"touch {top}/started; exec sleep 600")
     node.process.send_signal(signal.SIGUSR2)

@@ -83,6 +83,7 @@ def as_user(held, directory, script, *args, **options):
                       extra_groups=[], **options)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("load", LOADS)
 def test_a_user_cannot_prevent_it(lone, held, top, load):
     os.chmod(top, 0o755)

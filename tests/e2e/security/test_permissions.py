@@ -219,6 +219,7 @@ def test_a_walk_that_a_revocation_overtakes_shows_nothing_newer(cluster):
     user.end()
 
 
+@pytest.mark.long
 def test_who_may_write_takes_suid_away(three):
     """The kernel asks for it in the writer's name, who may not chmod, and is not in the group."""
     a, b = three.nodes[:2]

@@ -117,6 +117,7 @@ def test_one_of_three_is_full(small):
     cluster.wait_equal()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("full", [1, 3])
 def test_to_the_last_byte(small, full):
     """By another program's file: whoever it is that has no room, files can be removed there."""

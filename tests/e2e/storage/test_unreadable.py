@@ -59,6 +59,7 @@ def test_a_read_that_must_not_wait_ends_early(cluster):
     check_kept(node, before)
 
 
+@pytest.mark.long
 def test_who_waits_for_the_disk_delays_nobody(cluster):
     """One file's content has to come from a stalled disk; other requests continue."""
     node, disk = start(cluster, "store.db")
@@ -142,6 +143,7 @@ def test_a_record_that_cannot_be_read_is_not_taken_for_absent(cluster):
     assert until_done(lambda: node.read("key")) == "value"
 
 
+@pytest.mark.long
 def test_a_snapshot_that_cannot_be_read_is_reported(cluster):
     node = cluster.add()
     disk = FaultyDisk(node, "snapshots/")

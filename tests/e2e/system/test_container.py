@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: MIT
 """A node in a container, which has processes, mounts and capabilities of its own."""
+import pytest
+
 from machine import run_on_machine
 
 
@@ -28,6 +30,7 @@ def test_the_host_sees_its_mount():
     """)
 
 
+@pytest.mark.real_deadlines
 def test_callers_outside_its_pid_namespace():
     """They have no thread id there, and must be told apart all the same."""
     run_on_machine("""

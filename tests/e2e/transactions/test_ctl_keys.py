@@ -86,6 +86,7 @@ def test_sendfile_of_results_fails_so_that_programs_read(one, tmp_path):
         assert txn.read().endswith(b"absent k\n")
 
 
+@pytest.mark.long
 def test_get_reads_whatever_put_stores(one):
     for value in bytes(1000000), random.Random(1).randbytes(1000000):
         ctl(one, "put", "k", stdin=value)

@@ -172,6 +172,7 @@ def test_batches_and_large_files(one, src):
     assert tree(one.path("app")) == tree(src)
 
 
+@pytest.mark.long
 def test_a_change_meanwhile_is_kept_and_a_killed_run_can_be_repeated(one, src):
     """Its output holds it up between batches: the pipe takes 64 KiB."""
     os.mkdir(long := f"{src}/{'d' * 250}")
@@ -209,6 +210,7 @@ def sync_beside(node, src, interfere, *args):
     return process.returncode, errors
 
 
+@pytest.mark.long
 def test_changes_between_batches(one, src, top):
     shell(src, "echo new | tee a y z")
     for change in "chmod 600 app/z", ":":

@@ -240,6 +240,7 @@ def test_no_cache_of_the_kernel_stays_stale(cluster, consistency):
            and not os.path.exists(b.path("k48")))
 
 
+@pytest.mark.long
 def test_open_files(one):
     commit(one.mount, "put replaced old value", "put deleted kept")
     with opened(one.path("replaced"), os.O_RDONLY) as replaced, opened(one.path("deleted")) as deleted:

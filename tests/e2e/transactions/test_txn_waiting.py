@@ -51,6 +51,7 @@ def test_it_gets_whole_values_and_its_turn_among_loops_of_writers(three, writers
     three.wait_equal()
 
 
+@pytest.mark.long
 def test_waiting_ends_with_its_process_or_its_node(three):
     """Neither leaves a turn behind that would hold the writers up."""
     a, b, c = three.nodes

@@ -14,8 +14,9 @@ endforeach
 # The tests with threads of their own, and those that keep the checkpointer busy.
 threaded = ['batch', 'cache-races', 'content', 'full', 'history', 'install', 'open', 'snapshot',
   'transfer', 'unsavable', 'unsaved-races', 'vfs', 'wal-reset']
-slow = ['cache', 'confine', 'content', 'events', 'evict', 'expiry', 'feed', 'full', 'garbage-whenever',
-  'install', 'lock-queue', 'locks', 'rot', 'saved-later', 'scrub', 'snapshot', 'unsaved-races']
+slow = ['cache', 'cache-races', 'confine', 'content', 'events', 'evict', 'expiry', 'feed', 'full',
+  'garbage', 'garbage-whenever', 'install', 'lock-queue', 'locks', 'open',
+  'rot', 'saved-later', 'scrub', 'snapshot', 'unsaved-races']
 # These run a second time, with commands applied ahead of the database.
 also_unsaved = ['apply', 'cache-races', 'content', 'ephemeral', 'events', 'evict', 'expiry', 'full',
   'links', 'lock-queue', 'locks', 'retention', 'rewrites', 'session', 'setter', 'transaction', 'xattrs']
