@@ -92,6 +92,7 @@ mkdir /new/dev/shm && mount -t tmpfs shm /new/dev/shm
 ln -s /proc/self/fd /new/dev/fd
 chmod 666 /new/dev/fuse
 ip link set lo up
+hostname guest # the default name of a node
 cp /job /bin/busybox /new/run/
 exec switch_root /new /bin/bash -c 'bash /run/job </dev/null 2>&1 | cat
     echo "guest exit status: ${PIPESTATUS[0]}"; /run/busybox poweroff -f'
