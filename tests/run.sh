@@ -15,9 +15,9 @@ cd "$(dirname "$0")/.."
 packages=(gcc libc6-dev meson ninja-build pkg-config python3 python3-pytest python3-pytest-xdist fuse3
     libfuse3-dev libuv1-dev libsqlite3-dev libisal-dev libssl-dev libxxhash-dev libcmocka-dev
     libmicrohttpd-dev libjansson-dev iproute2 procps acl attr curl python3-consul openssl sqlite3 git
-    rsync busybox-static python3-lmdb lsyncd inotify-tools strace vim)
+    rsync busybox-static python3-lmdb lsyncd inotify-tools strace vim e2fsprogs)
 long_packages=(chromium chromium-driver mmdebstrap clang-format clang-tidy flake8 mypy shellcheck
-    bindfs etcd-server etcd-client e2fsprogs xfsprogs btrfs-progs
+    bindfs etcd-server etcd-client xfsprogs btrfs-progs
     libaio-dev) # for the releases before 0.3.0
 quick_e2e=(tests/e2e/replication/test_cluster.py tests/e2e/files/test_{posix,shells}.py)
 results=$PWD/build/results
