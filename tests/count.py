@@ -2,9 +2,10 @@
 # SPDX-License-Identifier: MIT
 """count.py DIR - sums up a run of tests/run.sh, and exits 1 unless it passed.
 
-DIR/phases has a line `NAME` for each phase that began, and `NAME STATUS WALL USER SYSTEM` (seconds)
-when it ended, separated by tabs. A phase that runs tests leaves a report: DIR/NAME.json (meson's
-test log) or DIR/NAME.xml (JUnit, from pytest). Any other phase counts as one test.
+DIR/phases has a line `NAME` for each phase that began, and `NAME STATUS WALL USER SYSTEM` (seconds,
+with the locale's decimal sign) when it ended, separated by tabs. A phase that runs tests leaves a
+report: DIR/NAME.json (meson's test log) or DIR/NAME.xml (JUnit, from pytest). Any other phase
+counts as one test.
 
 A phase that failed or never ended counts as a failure even if its report names none: its runner may
 have crashed or hung. Each failed or skipped test is named. A cmocka program counts as one test, and
@@ -96,7 +97,7 @@ def main() -> int:
     print(f"\n{'phase':28}  wall s   CPU s  passed  failed  skipped")
     for phase, end in {name: end for name, *end in lines}.items():
         count = count_phase(results, phase, int(end[0]) if end else None)
-        wall, user, system = map(float, end[1:] or (0, 0, 0))
+        wall, user, system = [float(time.replace(",", ".")) for time in end[1:]] or (0, 0, 0)
         print(f"{phase:28}{wall:8.0f}{user + system:8.0f}"
               f"{count.passed:8}{len(count.failed):8}{len(count.skipped):9}")
         total.passed += count.passed

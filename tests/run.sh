@@ -53,7 +53,7 @@ phase() {
     ! grep -qx "$name" "$results/phases" || return 0
     echo "== $name"
     echo "$name" >>"$results/phases"
-    (LC_NUMERIC=C && { time "$@" 2>&3; } 3>&2 2>"$report.time") || status=$?
+    ({ time "$@" 2>&3; } 3>&2 2>"$report.time") || status=$?
     printf '%s\t%s\t%s\n' "$name" "$status" "$(tail -n 1 "$report.time")" >>"$results/phases"
 }
 

@@ -38,7 +38,7 @@ test('crashes', find_program('sh'), args: ['-c', 'kill -SEGV $$'])
 def count(results, *phases):
     """The exit status and the lines printed; a phase is its name, and its status if it ended."""
     (results / "phases").write_text("".join(
-        f"{name}\n" + "".join(f"{name}\t{s}\t1.0\t0.5\t0.1\n" for s in status)
+        f"{name}\n" + "".join(f"{name}\t{s}\t1.0\t0,5\t0.1\n" for s in status)
         for name, *status in phases))
     done = subprocess.run([sys.executable, COUNT, results], capture_output=True, text=True)
     return done.returncode, done.stdout.splitlines()
