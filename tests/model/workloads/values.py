@@ -89,7 +89,8 @@ class Values(Workload):
         for read in history.returned("read"):
             if not isinstance(read.value, Record):
                 if not may_be_left(read.value, read):
-                    raise Violation(f"a value is not whole: node{read.node + 1} read {describe(read.value)}")
+                    raise Violation(f"a value is not whole: node{read.node + 1} read {describe(read.value)}"
+                                    + ", without a leader" * read.leaderless)
             elif ordered and ends[read.value] < latest_start(read.start):
                 raise Violation(f"a stale read: node{read.node + 1} read {read.value}, whose "
                                 "replacement had returned")
