@@ -90,10 +90,11 @@ def test_after_a_random_workload_its_tree_equals_the_volume(shared):
 
 
 def test_changes_raise_events(shared):
+    """The command has a file of its own: one that is opened before its event gives no IN_CREATE."""
     (member,) = shared.nodes
     client = shared.client(shared.volume("watched"))
-    command = f"cat {client.mount}/key; echo ."
-    watch = subprocess.Popen([CTL, "-m", client.mount, "watch", "key", "--exec", command],
+    command = f"cat {client.mount}/followed; echo ."
+    watch = subprocess.Popen([CTL, "-m", client.mount, "watch", "followed", "--exec", command],
                              stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
     try:
         assert watch.stdout.readline() == ".\n"
@@ -102,7 +103,8 @@ def test_changes_raise_events(shared):
             member.write("watched/key", "one\n")
             assert events.readline().split()[1:] == ["create", member.name, "/key"]
             watcher.wait(("create", "key"), ("close_write", "key"))
-            assert watch.stdout.readline() == "one\n"
+            member.write("watched/followed", "two\n")
+            assert watch.stdout.readline() == "two\n"
             member.shell("cd watched; mkdir sub; mv key other; rm other")
             watcher.wait(("create dir", "sub"), ("moved_from", "key"), ("moved_to", "other"),
                          ("delete", "other"))
