@@ -222,11 +222,23 @@ void suspension_save(struct mount *m, struct handover *h)
     }
 }
 
+/*
+ * libfuse clears FATTR_FH in the request that it parses, before that is copied. Without its handle
+ * an ftruncate(2) would be no rewrite. No handle has the number 0.
+ */
+static void restore_handle_flag(struct fuse_in_header *in)
+{
+    struct fuse_setattr_in *setattr = (void *)(in + 1);
+    if (in->opcode == FUSE_SETATTR && setattr->fh)
+        setattr->valid |= FATTR_FH;
+}
+
 void suspension_restore(struct mount *m, const struct handover *h)
 {
     struct handover_request record;
     handover_for_each (cursor, h, HANDOVER_REQUEST, record) {
         m->suspension.lock_ticket = record.lock_ticket;
+        restore_handle_flag((void *)cursor.data);
         channel_serve(m, cursor.data, cursor.data_bytes);
     }
     m->suspension.lock_ticket = 0;

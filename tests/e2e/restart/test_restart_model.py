@@ -20,8 +20,9 @@ def check_restarts(restarts, *arguments):
     assert run.returncode == 0 and f" {restarts} restarts" in output, output
 
 
-def test_no_appender_notices_restarts():
-    check_restarts(20, "--phase", "restarts", "--seed", "1", "--count", "2", "--workload", "log")
+def test_local_readers_get_whole_values_while_their_node_has_a_leader():
+    check_restarts(20, "--phase", "restarts", "--seed", "1", "--count", "2", "--local",
+                   "--workload", "values")
 
 
 def test_no_program_in_turns_notices_restarts():
@@ -30,5 +31,4 @@ def test_no_program_in_turns_notices_restarts():
 
 @pytest.mark.long
 def test_no_concurrent_workload_notices_restarts():
-    """Not yet exact: a reader can get an empty value from a rewrite that spans a restart."""
-    check_restarts(80, "--phase", "restarts", "--seed", "1", "--real-deadlines")
+    check_restarts(80, "--phase", "restarts", "--seed", "1")

@@ -138,6 +138,8 @@ def test_a_change_that_waits_for_another_node_is_handed_over(pair, held, top, fl
     eventually("the request", lambda: writer.poll() is not None
                or proc_text(f"/proc/{writer.pid}/wchan") == "request_wait_answer")
     restart(node)
+    node.write("later", "")
+    assert os.stat(node.path("key")).st_mode & 0o7777 == 0o4777, "it no longer waits for its turn"
     held.kill(rewriter)
     writer.communicate(timeout=PATIENCE_S)
     assert writer.returncode == 0 and other.read("key") == value
