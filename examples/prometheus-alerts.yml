@@ -84,6 +84,17 @@ groups:
         annotations:
           summary: "{{ $labels.node }} has {{ $value | humanizePercentage }} of its disk left"
 
+      - alert: RaftfsVolumeFillsUp
+        expr: >
+          max by (cluster, volume) (
+            (raftfs_volume_bytes / raftfs_volume_quota_bytes > 0.9 or raftfs_volume_files / raftfs_volume_quota_files > 0.9)
+            and on (cluster, node) raftfs:node_live)
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The volume with ID {{ $labels.volume }} uses {{ $value | humanizePercentage }} of a quota: see raftfsctl volume list"
+
       - alert: RaftfsSlowDisk
         expr: histogram_quantile(0.99, rate(raftfs_log_sync_duration_seconds_bucket[5m])) > 0.1
         for: 10m

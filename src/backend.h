@@ -108,7 +108,7 @@ struct backend {
     struct store *store;
     struct history *history; /* what .raft/snapshots shows */
     bool is_client;          /* its store holds one volume, or nothing while its index is 0 */
-    bool refuses_locks;
+    bool is_read_only;       /* locks are shared ones only, and no other node knows of them */
 
     /* Whether a barrier that needs neither session nor mending would be passed at once. */
     bool (*is_current)(void *ctx);

@@ -13,14 +13,15 @@
 #include "base/memory.h"
 #include "base/report.h"
 #include "base/service.h"
+#include "base/unit_conf.h"
 #include "client/cache_dir.h"
 #include "client/client.h"
 #include "daemon/successor.h"
+#include "fuse/cache/flusher.h"
 #include "fuse/inotify/replayer.h"
 #include "fuse/mount.h"
 #include "host/host.h"
 #include "host/privileges.h"
-#include "host/unit_conf.h"
 #include "node/identity/datadir.h"
 #include "node/node.h"
 #include "node/repair/recover.h"
@@ -89,6 +90,18 @@ static bool has_run(const struct node_options *node)
     return node->connect ? cache_dir_has_run(node->data_dir) : datadir_has_run(node->data_dir);
 }
 
+/* A node that has run with such a key goes on: its cluster may be in use. */
+static bool lacks_connect(const struct node_options *node, char why[NODE_WHY_BYTES])
+{
+    if (node->connect || !keyring_is_of_client(node->keyring) || has_run(node))
+        return false;
+    snprintf(why, NODE_WHY_BYTES,
+             "%.800s is a client's key: add -connect HOST:PORT, with a member's -client-addr. A "
+             "member needs the cluster's key",
+             keyring_path(node->keyring));
+    return true;
+}
+
 static int run(struct options *options, enum unit_conf_verdict conf, char why[NODE_WHY_BYTES])
 {
     if (mount_check_options(options->node.fuse_options, why) < 0)
@@ -100,6 +113,10 @@ static int run(struct options *options, enum unit_conf_verdict conf, char why[NO
                     OPTIONS_USAGE);
     if (keyring_open(&options->node.keyring, options->key_file, why) < 0)
         return fail(why, OPTIONS_FAILED);
+    if (lacks_connect(&options->node, why)) {
+        keyring_close(options->node.keyring);
+        return fail(why, OPTIONS_USAGE);
+    }
     report_set_node(options->node.name);
     report_set_debug(options->debug_log);
     file_raise_limit();
@@ -166,7 +183,8 @@ static int run_offline(struct options *options, char why[NODE_WHY_BYTES])
     if (host_check_data_disk(options->node.data_dir, why, NODE_WHY_BYTES) < 0 ||
         keyring_open(&options->node.keyring, options->key_file, why) < 0)
         return fail(why, OPTIONS_FAILED);
-    int status = options->recover ? node_recover(&options->node, options->force, why)
+    struct recover_options how = {.force = options->force, .cut_log = options->cut_log};
+    int status = options->recover ? node_recover(&options->node, &how, why)
                                   : node_restore(options->restore, &options->node, why);
     keyring_close(options->node.keyring);
     return status < 0 ? fail(why, OPTIONS_FAILED) : 0;
@@ -182,6 +200,9 @@ int main(int argc, char **argv)
                    ? 1
                    : replayer_main(argv[1], read_only);
     }
+    if (argc == 3 && strcmp(argv[0], FLUSHER_NAME) == 0)
+        return privileges_drop(privileges_of_replayer(false)) < 0 ? 1
+                                                                  : flusher_main(argv[1], argv[2]);
     memory_init();
     umask(S_IRWXG | S_IRWXO); /* what it stores is its own */
     if (argc > 1 && strcmp(argv[1], SUCCESSOR_PREFLIGHT) == 0)

@@ -38,7 +38,7 @@ static const char usage[] =
     "       raftfs [options] -nomount\n"
     "       raftfs -connect HOST:PORT[,…] -key FILE [options] MOUNTPOINT\n"
     "       raftfs --new-key > FILE\n"
-    "       raftfs --recover [--force] -data DIR\n"
+    "       raftfs --recover [--force] [--cut-log] -data DIR\n"
     "       raftfs --restore FILE -data DIR [-id NAME] [-addr HOST:PORT]\n"
     "\n"
     "Runs one node of a cluster and mounts its Raft-replicated filesystem. See raftfs(8).\n"
@@ -69,6 +69,7 @@ static const char usage[] =
     "  --recover           after permanent loss of the majority, make this stopped node a\n"
     "                      cluster of one; writes that it had not received are lost\n"
     "  --force             with --recover: proceed even if the other members have a leader\n"
+    "  --cut-log           with --recover: cut a corrupt end of the log, and lose its writes\n"
     "  --restore FILE      create a new cluster from the snapshot FILE, in an empty DIR\n"
     "  -o timeout=SECONDS  how long an operation waits for a quorum (default 5)\n"
     "  -o lock_lease=SECONDS\n"
@@ -472,6 +473,7 @@ enum {
     OPTION_NOMOUNT,
     OPTION_RECOVER,
     OPTION_FORCE,
+    OPTION_CUT_LOG,
     OPTION_RESTORE,
     OPTION_HELP,
     OPTION_VERSION
@@ -491,6 +493,7 @@ static const struct option long_options[] = {
     {"nomount", no_argument, NULL, OPTION_NOMOUNT},
     {"recover", no_argument, NULL, OPTION_RECOVER},
     {"force", no_argument, NULL, OPTION_FORCE},
+    {"cut-log", no_argument, NULL, OPTION_CUT_LOG},
     {"restore", required_argument, NULL, OPTION_RESTORE},
     {"help", no_argument, NULL, OPTION_HELP},
     {"version", no_argument, NULL, OPTION_VERSION},
@@ -544,6 +547,9 @@ static int one_option(struct options *o, int option)
         return OPTIONS_RUN;
     case OPTION_FORCE:
         o->force = true;
+        return OPTIONS_RUN;
+    case OPTION_CUT_LOG:
+        o->cut_log = true;
         return OPTIONS_RUN;
     case OPTION_RESTORE:
         o->restore = optarg;
@@ -645,6 +651,8 @@ int options_parse(struct options *o, int argc, char **argv)
         return status;
     if (o->force && !o->recover)
         return fail(OPTIONS_USAGE, "--force applies only to --recover");
+    if (o->cut_log && !o->recover)
+        return fail(OPTIONS_USAGE, "--cut-log applies only to --recover");
     if (o->recover || o->restore)
         return set_offline(o, optind < argc);
     for (int i = optind; i < argc && argc - optind > !o->no_mount; i++)

@@ -15,7 +15,7 @@ cd "$(dirname "$0")/.."
 packages=(gcc libc6-dev meson ninja-build pkg-config python3 python3-pytest python3-pytest-xdist fuse3
     libfuse3-dev libuv1-dev libsqlite3-dev libisal-dev libssl-dev libxxhash-dev libcmocka-dev
     libmicrohttpd-dev libjansson-dev iproute2 procps acl attr curl python3-consul openssl sqlite3 git
-    rsync busybox-static python3-lmdb lsyncd inotify-tools strace vim e2fsprogs)
+    rsync busybox-static python3-lmdb lsyncd inotify-tools strace vim nano e2fsprogs)
 long_packages=(chromium chromium-driver mmdebstrap clang-format clang-tidy flake8 mypy shellcheck
     bindfs etcd-server etcd-client xfsprogs btrfs-progs
     libaio-dev) # for the releases before 0.3.0
@@ -105,8 +105,9 @@ meson_test() {
     cp "$log.json" "$report.json" && return $status
 }
 
-# simulate SANITIZER OPTION...: it may get little of the processor, so its limit is of that time.
-simulate() (
+# compute SANITIZER OPTION...: tests without deadlines. They may get little of the processor, so their
+# limit is of that time.
+compute() (
     ulimit -t 3600
     meson_test "$@" --timeout-multiplier 0 --num-processes "$(nproc)"
 )
@@ -163,20 +164,25 @@ short_unit() {
 
 short_sim() {
     phase build build none
-    phase sim simulate none --suite sim
+    phase sim compute none --suite sim
 }
 
 long_unit() {
     in_background phase unit-debian13 debian13 # begins with a long download
     phase build-tsan build thread
-    phase unit-slow meson_test none --suite slow
-    phase unit-asan meson_test address,undefined --suite unit
+    phase unit-slow meson_test none --suite slow --no-suite sequential
+    phase unit-asan meson_test address,undefined --suite unit --no-suite sequential
     phase unit-tsan meson_test thread --suite unit --no-suite sequential
 }
 
+long_sequential() {
+    phase store-slow compute none --suite slow-sequential
+    phase store-asan compute address,undefined --suite sequential
+}
+
 long_sim() {
-    phase sim-long simulate none --suite sim-long
-    phase sim-asan simulate address,undefined --suite sim --suite sim-long
+    phase sim-long compute none --suite sim-long
+    phase sim-asan compute address,undefined --suite sim --suite sim-long
 }
 
 build_both() {
@@ -197,6 +203,7 @@ run_unit() {
     build_both
     short_unit
     long_unit
+    long_sequential
 }
 
 run_sim() {
@@ -223,6 +230,7 @@ run_long() {
     build_both
     when_idle run_lint
     when_idle long_sim
+    when_idle long_sequential
     long_unit
     run_e2e
 }

@@ -17,8 +17,8 @@
  * order of records counts only within one type.
  *
  * To change it, append a field or a type: a field that a record lacks reads as 0, and what a reader
- * does not know is ignored. If an earlier release must not ignore it, raise HANDOVER_VERSION too; a
- * successor refuses versions above its own, and accepts all below.
+ * does not know is ignored. If an earlier release must not ignore it, add a version too, and give
+ * it to the handovers that need it; a successor refuses versions above its own.
  *
  * A module writes its records in NAME_save(), and reads them in NAME_restore(). One thread at a
  * time.
@@ -31,7 +31,11 @@
 
 #include "base/array.h"
 
-enum { HANDOVER_VERSION = 1 };
+enum {
+    HANDOVER_VERSION_FIRST = 1,
+    HANDOVER_VERSION_EPOCHS = 2, /* the kernel's node IDs have a base (fuse/epoch.h) */
+    HANDOVER_VERSION = 2,        /* the highest that is understood */
+};
 
 enum handover_type {
     HANDOVER_PROCESS = 1,
@@ -61,6 +65,7 @@ enum handover_type {
     HANDOVER_OPENER,
     HANDOVER_LISTING,
     HANDOVER_ENDING,
+    HANDOVER_CARRIED,
 };
 
 /* ---- The process. The preflight gets these three types alone. ---- */
@@ -82,7 +87,7 @@ enum handover_text_key {
     HANDOVER_TEXT_RESTART_ERROR,
     HANDOVER_TEXT_UNPROTECTED,   /* why -o protect=on has failed; it cannot be tried again */
     HANDOVER_TEXT_BOUND,         /* the numeric address on which the node listened */
-    HANDOVER_TEXT_UNIT_SETTINGS, /* the conf file's at the first start (host/unit_conf.h) */
+    HANDOVER_TEXT_UNIT_SETTINGS, /* the conf file's at the first start (base/unit_conf.h) */
 };
 
 /* Data: the text. */
@@ -104,6 +109,8 @@ struct handover_node {
     uint64_t heard_us;          /* until then it had a leader: the age of its lock lease */
     uint64_t covers_install;    /* 0: a snapshot may have replaced the tree without invalidations */
     uint64_t renewed_us, lease_us; /* of a client's lock lease (client/session.c); CLOCK_BOOTTIME */
+    uint64_t discards_store;       /* a client's successor is to start with an empty one */
+    uint64_t cluster;              /* whose inode numbers a client's mount has; 0: unknown */
 };
 
 struct handover_attr {
@@ -117,6 +124,7 @@ struct handover_orphan {
     struct handover_attr attr;
     uint64_t expired, marked, needs_rows, old_bytes, chunks, has_file;
     uint64_t head_bytes, acl_bytes, moved_bytes, xattrs_bytes;
+    uint64_t volume, charged_bytes;
 };
 
 /* store/snapshot/history.h: a number that the kernel knows. Data: the snapshot's file name. */
@@ -137,6 +145,13 @@ struct handover_mount {
     uint64_t revocations_made, revocations_invalidated, revocations_invalidated_us;
     uint64_t invalidate_everything;
     uint64_t changes_lost_after; /* fuse/inotify/relay.h */
+    uint64_t epoch_base, epoch_highest;
+    uint64_t caches_names;
+};
+
+/* A directory with the kernel ID of an earlier epoch (fuse/epoch.h). */
+struct handover_carried {
+    uint64_t nodeid, id;
 };
 
 /* A request that was waiting, to be served afresh. Data: as the kernel sent it. */
@@ -146,7 +161,7 @@ struct handover_request {
 
 /* fuse/request/walk.h */
 struct handover_walk {
-    uint64_t table; /* 0: looked, 1: retried, 2: refused */
+    uint64_t table; /* 0: looked, 1: retried, 2: refused, 3: retried_at, 4: rewalks */
     uint64_t thread, nodeid;
 };
 
@@ -186,6 +201,7 @@ struct handover_handle {
     uint64_t handle, nodeid, ino, flags, opener;
     uint64_t flushed, copied, lost, fenced;
     uint64_t admitted_us, admitted_revocations, admitted_version;
+    uint64_t opening_process;
 };
 
 /* Of some handle. */
@@ -227,6 +243,7 @@ struct handover_deferred {
     struct handover_id_range mapped_uids[HANDOVER_ID_RANGES], mapped_gids[HANDOVER_ID_RANGES];
     uint64_t is_creation, parent, mode;
     struct handover_attr attr;
+    uint64_t never_applied; /* it has failed, and not by a timeout */
 };
 
 /* fuse/file/listings.h */
@@ -263,7 +280,7 @@ struct handover_event_reader {
     uint64_t handle, from;
 };
 
-/* Data: the encoded steps (store/apply/steps.h), the incomplete line, the results. */
+/* Data: the encoded steps (store/transaction/steps.h), the incomplete line, the results. */
 struct handover_transaction {
     uint64_t handle, uid, gid;
     int64_t error;
@@ -278,7 +295,8 @@ struct handover_transaction {
 /* All zero is an empty one. */
 struct handover {
     struct array records;
-    size_t last; /* where the last record starts */
+    size_t last;      /* where the last record starts */
+    uint64_t version; /* that a successor needs; 0: the first */
 };
 
 void handover_add_record(struct handover *h, enum handover_type type, const void *fields,

@@ -39,7 +39,7 @@ enum {
 
     LEVEL_REWRITES = 2,           /* store/apply/rewrites.h */
     LEVEL_LOCK_QUEUES = 2,        /* store/locks/lock_queue.h; LMDB's rule in shm_names.h */
-    LEVEL_TRANSACTIONS = 2,       /* store/apply/transaction.h */
+    LEVEL_TRANSACTIONS = 2,       /* store/transaction/transaction.h */
     LEVEL_RENEWALS = 2,           /* of a TTL (store/apply/expiry.h) */
     LEVEL_TTL_DURATIONS = 2,      /* such as 1h30m */
     LEVEL_TICKS = 2,              /* store/apply/elapsed.h */
@@ -56,8 +56,12 @@ enum {
     LEVEL_REMOVAL_ENDS_SESSION = 3, /* store/apply/session.h */
     LEVEL_VOLUMES = 3,              /* with quotas and credentials (store/fleet.h) */
     LEVEL_TREE_STEPS = 3,           /* transactions on modes, links and subtrees (steps.h) */
-    LEVEL_HISTORY = 3,              /* FORGET_HISTORY (store/apply/capture.h) */
+    LEVEL_HISTORY = 3,              /* FORGET_HISTORY (store/capture/capture.h) */
     LEVEL_CONFIG_CHECKSUM = 3,
+
+    LEVEL_VOLUME_STAMPS = 4, /* store_volume.stamp (store/fleet.h) */
+    LEVEL_ROOT_TAGS = 4,     /* of a client's root (store/transaction/transaction_read.c) */
+    LEVEL_SHORT_WALKS = 4,   /* STEP_SHORT (store/transaction/steps.h) */
 
     LEVEL_HIGHEST = 4, /* that this program understands */
 };
@@ -69,8 +73,8 @@ enum {
  *
  * A later level must therefore look like this one to a client:
  *
- * - A new kind of change is sent as existing effects (store/feed/volume_record.h), which must give
- *   the same rows at both levels, or it is left out of both records and copies.
+ * - A new kind of change is sent as existing effects (store/tables/volume_record.h), which must
+ * give the same rows at both levels, or it is left out of both records and copies.
  * - A command, as a mount of this level sends it, stays valid, and gets a result that such a mount
  *   knows. New behaviour that needs the mount's help takes a new operation or flag.
  *

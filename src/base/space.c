@@ -5,6 +5,9 @@ enum {
     STORE_RESERVE_BYTES = 4 * SPACE_MIB, /* for deletes, and for writes that are no change */
     INSTALL_COPIES = 2,                  /* the snapshot's file and the WAL (snapshot/install.c) */
     LARGEST_SHARE_BYTES = 1024 * SPACE_MIB,
+    RECORDING_FREE_BYTES = 16 * SPACE_MIB,
+    RECORDING_LEAD_BYTES = 8 * SPACE_MIB, /* before the next threshold; also the hysteresis */
+    RECORDING_GROWTH_BYTES = 64 * SPACE_MIB,
 };
 
 static uint64_t min_of(uint64_t a, uint64_t b)
@@ -82,10 +85,46 @@ bool space_allows_history(struct disk_space disk, uint64_t tree_bytes, uint64_t 
            disk.free_bytes >= margin_bytes + max_of(tree_bytes, newest_bytes);
 }
 
-bool space_allows_recording(struct disk_space disk, uint64_t tree_bytes, uint64_t growth_bytes)
+static bool recording_fits(struct disk_space disk, const struct space_recording *r, uint64_t bytes)
 {
-    uint64_t lead_bytes = 8 * SPACE_MIB + min_of(growth_bytes, 64 * SPACE_MIB);
-    return space_allows_history(disk, tree_bytes + lead_bytes, 0);
+    bool grows = bytes > r->limit_bytes;
+    if (bytes < r->limit_bytes && bytes < r->file_bytes && bytes > disk.free_bytes / 2)
+        return false; /* it shrinks by being copied */
+    /* A limit far above the file's size takes no space yet. */
+    uint64_t size_bytes = min_of(bytes, r->file_bytes + RECORDING_GROWTH_BYTES);
+    uint64_t snapshot_bytes = r->takes_snapshot && !grows ? 0 : r->tree_bytes;
+    uint64_t lead_bytes = grows ? 2 * RECORDING_LEAD_BYTES : RECORDING_LEAD_BYTES;
+    disk.free_bytes += r->file_bytes;
+    return space_allows_history(disk, snapshot_bytes + lead_bytes + size_bytes, 0);
+}
+
+uint64_t space_recording_limit(struct disk_space disk, const struct space_recording *r)
+{
+    uint64_t bytes = r->wanted_bytes;
+    if (disk.total_bytes == 0)
+        return bytes;
+    if (disk.free_bytes < RECORDING_FREE_BYTES + (r->limit_bytes ? 0 : RECORDING_LEAD_BYTES))
+        return 0;
+    while (bytes > SPACE_MIB && !recording_fits(disk, r, bytes))
+        bytes = max_of(bytes / 2, SPACE_MIB);
+    return bytes;
+}
+
+/* Small copies need less, so that a nearly full member still serves small volumes. */
+static uint64_t copies_reserve(uint64_t bytes)
+{
+    return min_of(8 * bytes, SPACE_RETURN_BYTES);
+}
+
+uint64_t space_missing_to_copy(struct disk_space disk, uint64_t bytes, uint64_t other_bytes)
+{
+    uint64_t needed_bytes = bytes + copies_reserve(bytes + other_bytes);
+    return disk.total_bytes ? minus(needed_bytes, disk.free_bytes) : 0;
+}
+
+bool space_allows_copies(struct disk_space disk, uint64_t bytes)
+{
+    return disk.total_bytes == 0 || disk.free_bytes >= copies_reserve(bytes) / 4 * 3;
 }
 
 uint64_t space_missing_to_install(uint64_t free_bytes, uint64_t snapshot_bytes)
@@ -102,6 +141,12 @@ bool space_could_install(uint64_t disk_bytes, uint64_t snapshot_bytes)
 bool space_is_ample(uint64_t disk_bytes, uint64_t tree_bytes)
 {
     return disk_bytes >= (INSTALL_COPIES + 2) * tree_bytes + 256 * SPACE_MIB;
+}
+
+bool space_allows_orphan(struct disk_space disk, uint64_t bytes)
+{
+    uint64_t reserve_bytes = min_of(disk.total_bytes / 4, SPACE_RETURN_BYTES);
+    return disk.total_bytes == 0 || disk.free_bytes >= reserve_bytes + bytes;
 }
 
 /* Less the reserves of log and store, and at most what Debian 12's SQLite puts into one file. */

@@ -8,13 +8,18 @@
  *
  * As a disk fills, a node gives up in this order:
  *
- *     free space below the tree size + 1/8 of the disk + 8 MiB   the history of changes
+ *     free space below the tree size + 1/8 of the disk + 8 MiB   the history of changes, to 1 MiB
  *     free space below the next snapshot + 1/8 of the disk    snapshots retained by -o keep
+ *     free space below 48 MiB, or 6 times their size          copies of volumes for clients
+ *     free space below 64 MiB, or 1/4 of a smaller disk       writes to removed files
  *     headroom below SPACE_RETURN_BYTES                       SQLite's free pages, at once
  *     headroom below SPACE_COMPACT_BYTES                      all but the newest of the Raft log
+ *     free space below 16 MiB                                 the rest of the history of changes
  *     headroom below SPACE_SNAPSHOT_BYTES                     a snapshot that is being taken
  *     headroom below SPACE_FULL_BYTES                         changes other than deletes
  *     headroom below SPACE_PACKED_BYTES                       appending to the Raft log
+ *
+ * For the first two, copies of volumes count as free space: they only borrow it.
  *
  * The callers measure (disk_space()) and act; this module only decides. A disk whose size is 0 has
  * not reported one, and counts as large enough.
@@ -91,10 +96,29 @@ bool space_is_ample(uint64_t disk_bytes, uint64_t tree_bytes);
 
 /* ---- The history of changes ---- */
 
-/* Whether a node may keep one, if that is yet to grow by `growth_bytes`. */
-bool space_allows_recording(struct disk_space disk, uint64_t tree_bytes, uint64_t growth_bytes);
+struct space_recording {
+    uint64_t wanted_bytes; /* -o history */
+    uint64_t limit_bytes;  /* so far */
+    uint64_t file_bytes;
+    uint64_t tree_bytes;
+    bool takes_snapshot; /* which is using the space that is otherwise kept free for it */
+};
+
+/* Its limit from now on: the wanted one, halved until it fits. 0: the node can keep none. */
+uint64_t space_recording_limit(struct disk_space disk, const struct space_recording *recording);
+
+/* ---- Copies of volumes, for clients ---- */
+
+/* How much must be freed before one is made, beside `other_bytes` of them. */
+uint64_t space_missing_to_copy(struct disk_space disk, uint64_t bytes, uint64_t other_bytes);
+
+/* Whether this much of them may stay. */
+bool space_allows_copies(struct disk_space disk, uint64_t bytes);
 
 /* ---- Users ---- */
+
+/* Whether this much may be written to a removed file, which takes space on this node alone. */
+bool space_allows_orphan(struct disk_space disk, uint64_t bytes);
 
 /* What df(1) shows as available, where the store occupies `stored_bytes`. */
 uint64_t space_writable(uint64_t free_bytes, uint64_t stored_bytes);

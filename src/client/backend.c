@@ -4,8 +4,9 @@
  *
  * A barrier is a round trip to the member, shared by all requests that have arrived before it is
  * sent. The same message is the heartbeat, and tells the replica's age. After -o timeout without
- * any answer, barriers fail at once until there is one again.
+ * any answer, or a revocation, barriers fail at once until there is an answer again.
  */
+#include <assert.h>
 #include <errno.h>
 #include <stdio.h>
 
@@ -54,6 +55,7 @@ void client_barriers_send(struct client *c, bool anyway)
 void client_barriers_pass(struct client *c, uint64_t token)
 {
     struct client_barriers *b = &c->barriers;
+    assert(token <= b->sent);
     if (token <= b->passed || c->inflow.corrupt)
         return;
     b->passed = token;
@@ -72,19 +74,21 @@ void client_barriers_repaired(struct client *c)
 
 void client_barriers_session_open(struct client *c)
 {
+    assert(session_number(c) != 0);
     for (struct backend_barrier *first; (first = first_of(&c->barriers.sessionless));)
         finish(first, 0);
 }
 
 static bool is_stalled(const struct client *c)
 {
-    return c->barriers.stalled_ms >= c->options->timeout_ms;
+    return c->uplink.revoked || c->barriers.stalled_ms >= c->options->timeout_ms;
 }
 
 void client_barriers_tick(struct client *c)
 {
     struct client_barriers *b = &c->barriers;
     struct backend_barrier *first;
+    assert(b->passed <= b->sent && b->urgent <= b->sent);
     bool waits = b->passed < b->sent || c->uplink.state != UPLINK_CONFIRMED;
     if (waits && b->stalled_ms < INT32_MAX)
         b->stalled_ms += CLIENT_TICK_MS;
@@ -96,6 +100,8 @@ void client_barriers_tick(struct client *c)
     while (contact_refuses(&c->session.contact, clock_mono_us()) &&
            (first = first_of(&b->sessionless)))
         finish(first, -ETIMEDOUT);
+    while (!client_may_write(c) && (first = first_of(&b->sessionless)))
+        finish(first, -EROFS);
     b->idle_ms += CLIENT_TICK_MS;
     if (b->idle_ms >= FEED_HEARTBEAT_MS)
         client_barriers_send(c, true);
@@ -117,7 +123,7 @@ static void submit_barrier(void *ctx, struct backend_barrier *barrier)
         inflow_check_corruption(c);
     if (barrier->need_repaired && c->inflow.corrupt)
         queue_push(&c->barriers.repairing, &barrier->link);
-    else if (barrier->need_session && !c->writes)
+    else if (barrier->need_session && !client_may_write(c))
         barrier->done(barrier, -EROFS);
     else if (barrier->need_session && session_number(c) == 0)
         queue_push(&c->barriers.sessionless, &barrier->link);
@@ -232,7 +238,7 @@ struct backend client_backend(struct client *c)
                             .store = c->store,
                             .history = c->history,
                             .is_client = true,
-                            .refuses_locks = !c->writes,
+                            .is_read_only = !c->writes,
                             .is_current = is_current,
                             .has_leader = has_leader,
                             .barrier = submit_barrier,

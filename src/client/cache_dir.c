@@ -130,6 +130,27 @@ int cache_dir_open_store(struct store_options options, bool discard, struct stor
     return store_open(&options, out, why);
 }
 
+static uint64_t allocated_bytes(const char *dir, const char *name)
+{
+    char path[PATH_MAX];
+    struct stat st;
+    cache_dir_path(dir, name, path);
+    return stat(path, &st) == 0 ? (uint64_t)st.st_blocks * 512 : 0;
+}
+
+/*
+ * The copy is stored as a file, and again in the write-ahead log, which may use the space that the
+ * store has reserved. The database can then grow into the file's space (store_install()).
+ */
+uint64_t cache_dir_missing_bytes(const char *dir, uint64_t copy_bytes)
+{
+    struct disk_space disk = disk_space(dir);
+    uint64_t reserved = allocated_bytes(dir, "store.db-wal") + allocated_bytes(dir, "ballast");
+    uint64_t in_log = copy_bytes + copy_bytes / 32; /* with the frames' headers */
+    uint64_t needed = copy_bytes + (in_log > reserved ? in_log - reserved : 0);
+    return disk.total_bytes && needed > disk.free_bytes ? needed - disk.free_bytes : 0;
+}
+
 /* ---- DIR/client: a head, WELCOME and CLUSTER as they were sent, and a checksum ---- */
 
 struct buf *cache_dir_encode(const struct cache_notes *notes)
@@ -170,13 +191,12 @@ void cache_dir_load(const char *dir, struct cache_notes *notes)
     char path[PATH_MAX];
     cache_dir_path(dir, "client", path);
     memset(notes, 0, sizeof(*notes));
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0)
-        return;
     uint8_t *data = memory_alloc(NOTES_BYTES);
-    ssize_t bytes = read(fd, data, NOTES_BYTES);
-    close(fd);
-    if (bytes < 0 || !decode(notes, data, (size_t)bytes)) {
+    ssize_t bytes = file_load(path, data, NOTES_BYTES);
+    if (bytes < 0 && bytes != -ENOENT) {
+        report_warn("%s cannot be read: %s; fetching the volume again. Check that disk", path,
+                    strerror((int)-bytes));
+    } else if (bytes >= 0 && !decode(notes, data, (size_t)bytes)) {
         report_warn("%s is corrupt: fetching the volume again", path);
         memset(notes, 0, sizeof(*notes));
     }
@@ -191,8 +211,7 @@ int cache_dir_save(const char *dir, const struct buf *encoded)
     int fd = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     if (fd < 0)
         return -errno;
-    ssize_t written = write(fd, encoded->data, encoded->bytes);
-    int status = written < 0 ? -errno : (size_t)written < encoded->bytes ? -ENOSPC : 0;
+    int status = file_write_all(fd, encoded->data, encoded->bytes);
     if (status == 0 && (fsync(fd) < 0 || rename(temporary, path) < 0))
         status = -errno;
     close(fd);

@@ -40,6 +40,9 @@ int cache_dir_lock(const char *dir, char why[CACHE_DIR_WHY_BYTES]);
 int cache_dir_open_store(struct store_options options, bool discard, struct store **out,
                          char why[CACHE_DIR_WHY_BYTES]);
 
+/* How much more must be free before a copy of this size can be received and installed. */
+uint64_t cache_dir_missing_bytes(const char *dir, uint64_t copy_bytes);
+
 /* All 0 if the file is missing or corrupt. */
 void cache_dir_load(const char *dir, struct cache_notes *notes);
 

@@ -5,114 +5,72 @@
  * It mounts once its replica is current, so that what starts next finds the volume. If the members
  * are away it mounts all the same: with the last state, or without data and failing all reads.
  *
- * A store that cannot stay open, because its write-ahead log is corrupt or its files were deleted,
- * makes the client unmount and mount again with an empty one. It also mounts again for a credential
- * that the mount was not made for. Without an earlier run to go by, it expects an ro one.
+ * It never mounts twice, since writes would reach the bare directory in between. It restarts in
+ * place instead: with an empty store if its write-ahead log is corrupt or its files were deleted,
+ * and with the other access if its credential changes between ro and rw. Without an earlier run to
+ * go by, it expects an ro one.
  */
 #include "client/client.h"
 
 #include <errno.h>
-#include <signal.h>
 #include <stdio.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/build.h"
 #include "base/clock.h"
-#include "base/misconfig.h"
 #include "base/report.h"
 #include "base/service.h"
 #include "base/thread.h"
 #include "client/client_state.h"
 #include "daemon/directory_lock.h"
+#include "daemon/mount_slot.h"
+#include "daemon/signals.h"
+#include "daemon/stop_deadline.h"
 #include "daemon/successor.h"
-#include "raft/net/keyring.h"
+#include "fuse/connection.h"
+#include "fuse/mountpoint.h"
 
-enum { FUSE_OPTIONS_BYTES = 4096 + 4, START_POLL_NS = 10 * 1000 * 1000 };
+enum { FUSE_OPTIONS_BYTES = 4096 + 4, START_POLL_MS = 10 };
 
-/* What lasts across a remount. */
+/* What lasts when a credential with the other access is found before the mount. */
 struct run {
     const struct node_options *options;
     struct node_handovers *handovers;
     void (*on_serving)(void *ctx); /* NULL: it was called */
     void *ctx;
     char *why;
-    struct feed_welcome welcome; /* that has ended the last mount; cluster 0: none has */
-    bool discard;                /* the store */
+    struct feed_welcome welcome; /* that has ended the last attempt; cluster 0: none has */
 };
 
-enum ending { ENDING_NONE = 0, ENDING_STOP, ENDING_RESTART, ENDING_REMOUNT };
+enum ending { ENDING_NONE = 0, ENDING_STOP, ENDING_RESTART, ENDING_START_OVER };
+
+enum { RESTART_RETRY_US = 30 * 1000 * 1000 };
 
 /* ---- The store's callbacks: any thread ---- */
 
-static struct mount *mount_of(void *ctx)
+static struct client *client_of(void *slot)
 {
-    return ((struct client *)ctx)->mount;
-}
-
-static bool is_open(void *ctx, uint64_t ino)
-{
-    return mount_of(ctx) && mount_is_open(mount_of(ctx), ino);
-}
-
-static bool has_descriptor(void *ctx, uint64_t ino)
-{
-    return mount_of(ctx) && mount_has_descriptor(mount_of(ctx), ino);
-}
-
-static bool has_readers(void *ctx, uint64_t ino)
-{
-    return mount_of(ctx) && mount_has_readers(mount_of(ctx), ino);
-}
-
-static void on_rewrite_ended(void *ctx, const struct store_rewrite_end *end)
-{
-    if (mount_of(ctx))
-        mount_rewrite_ended(mount_of(ctx), end);
-}
-
-static void on_changes_pending(void *ctx, const struct store_change *items, uint32_t count)
-{
-    if (mount_of(ctx))
-        mount_changes_pending(mount_of(ctx), items, count);
-}
-
-static void on_changes_visible(void *ctx, const struct store_change *items, uint32_t count)
-{
-    if (mount_of(ctx))
-        mount_changes_visible(mount_of(ctx), items, count);
-}
-
-static void on_tree_replaced(void *ctx)
-{
-    if (mount_of(ctx))
-        mount_tree_replaced(mount_of(ctx));
+    return map_entry(slot, struct client, mount);
 }
 
 static void on_corruption(void *ctx)
 {
-    ((struct client *)ctx)->corruption_seen = true;
+    client_of(ctx)->corruption_seen = true;
 }
 
 static void on_wal_corruption(void *ctx)
 {
-    ((struct client *)ctx)->discards_store = true;
+    client_of(ctx)->discards_store = true;
 }
 
 static int open_store(struct client *c, const struct handover *predecessor, bool discard)
 {
-    const struct store_options options = {.dir = c->options->data_dir,
-                                          .handover = predecessor,
-                                          .ctx = c,
-                                          .is_open = is_open,
-                                          .has_descriptor = has_descriptor,
-                                          .has_readers = has_readers,
-                                          .rewrite_ended = on_rewrite_ended,
-                                          .on_damage = on_corruption,
-                                          .on_wal_corruption = on_wal_corruption,
-                                          .tree_replaced = on_tree_replaced,
-                                          .changes_pending = on_changes_pending,
-                                          .changes_visible = on_changes_visible};
+    struct store_options options = {.dir = c->options->data_dir,
+                                    .handover = predecessor,
+                                    .on_damage = on_corruption,
+                                    .on_wal_corruption = on_wal_corruption};
+    mount_slot_connect(&c->mount, &options);
     return cache_dir_open_store(options, discard, &c->store, c->why);
 }
 
@@ -218,57 +176,12 @@ static void close_loop(struct client *c)
 
 /* ---- Signals: the main thread ---- */
 
-static sigset_t signal_set(bool all)
-{
-    sigset_t signals;
-    sigemptyset(&signals);
-    sigaddset(&signals, SIGTERM);
-    sigaddset(&signals, SIGINT);
-    if (all) {
-        sigaddset(&signals, SIGHUP);
-        sigaddset(&signals, SIGUSR1);
-        sigaddset(&signals, SIGUSR2);
-    }
-    return signals;
-}
-
-static int check_keys(struct keyring *ring, char why[NODE_WHY_BYTES])
-{
-    if (!keyring_left_open(ring))
-        return 0;
-    snprintf(why, NODE_WHY_BYTES,
-             "%s has the word none, but a client needs a key: make one with raftfsctl client add",
-             keyring_path(ring));
-    return -EINVAL;
-}
-
-static void reread_keys(struct keyring *ring)
-{
-    char why[NODE_WHY_BYTES];
-    if (keyring_reread(ring, why) < 0 || check_keys(ring, why) < 0)
-        report_error("keys not reloaded on SIGHUP: %s", why);
-    else
-        report_info("keys reloaded");
-}
-
-static void check_settings(const struct node_options *options)
-{
-    char why[KEYRING_WHY_BYTES], text[MISCONFIG_BYTES] = "";
-    int status = keyring_check(options->keyring, why);
-    if (status < 0)
-        snprintf(text, sizeof(text), "%s: %s", why,
-                 status == -ESTALE ? "send SIGHUP" : "the next start will fail");
-    if (misconfig_set(MISCONFIG_KEY_FILE, text) && status < 0)
-        report_warn("%s", text);
-    if (options->check_conf_file)
-        options->check_conf_file();
-}
-
 static bool prepare_restart(struct client *c, const struct handover *settings)
 {
     char answer[SUCCESSOR_TEXT_BYTES];
     struct handover h = {0};
     array_append(&h.records, settings->records.data, settings->records.bytes);
+    mount_set_handover_version(c->mount, &h);
     int status = successor_ask(&h, answer);
     handover_free(&h);
     if (status == 0) {
@@ -288,63 +201,60 @@ static uint64_t store_inode(const struct client *c)
     return stat(path, &st) == 0 ? st.st_ino : errno == ENOENT ? 0 : UINT64_MAX;
 }
 
+/*
+ * Only root can change the flag of a mount. One that stays writable does no harm: the client
+ * refuses changes itself.
+ */
+static bool adjust_mount_flag(struct client *c)
+{
+    if (connection_has_option(c->options->fuse_options, "ro"))
+        return true;
+    return mountpoint_set_read_only(c->options->mountpoint, c->writes) == 0 || c->writes;
+}
+
+static bool needs_restart(struct client *c)
+{
+    c->switches_access = c->access_differs && adjust_mount_flag(c);
+    if (c->discards_store)
+        report_error("%s/store.db is corrupt or was deleted: restarting with a new one",
+                     c->options->data_dir);
+    else if (c->switches_access)
+        report_info("the credential is %s now: restarting", c->writes ? "ro" : "rw");
+    return c->discards_store || c->switches_access;
+}
+
 static enum ending serve(struct client *c, struct run *run, uint64_t inode)
 {
-    sigset_t signals = signal_set(true);
     if (run->on_serving)
         run->on_serving(run->ctx);
     run->on_serving = NULL;
     report_info("serves %s as a client%s", c->options->mountpoint, c->writes ? "" : ", read-only");
-    for (;;) {
-        service_resend();
-        int signal = sigtimedwait(&signals, NULL, &(struct timespec){.tv_sec = 1});
+    for (uint64_t retry_us = 0;;) {
+        enum signals_event event = signals_next(c->options);
         uint64_t found = store_inode(c);
-        if (signal == SIGTERM || signal == SIGINT)
+        if (event == SIGNALS_STOP)
             return ENDING_STOP;
-        if (c->discards_store || (found != inode && found != UINT64_MAX)) {
+        if (found != inode && found != UINT64_MAX)
             c->discards_store = true;
-            return ENDING_REMOUNT;
-        }
-        if (c->mounts_again)
-            return ENDING_REMOUNT;
-        if (signal == SIGHUP) {
-            reread_keys(c->options->keyring);
-        } else if (signal == SIGUSR1) {
-            report_set_debug(!report_debugging());
-            report_info("debug logging is %s", report_debugging() ? "on" : "off");
-        } else if (signal == SIGUSR2 && prepare_restart(c, &run->handovers->successor)) {
+        if (event == SIGNALS_KEYS_RELOADED)
+            report_info("keys reloaded");
+        bool due = (event == SIGNALS_RESTART || clock_mono_us() >= retry_us) && needs_restart(c);
+        if ((due || event == SIGNALS_RESTART) && prepare_restart(c, &run->handovers->successor))
             return ENDING_RESTART;
-        }
-        check_settings(c->options);
+        if (due)
+            retry_us = clock_mono_us() + RESTART_RETRY_US;
     }
 }
 
 /* ---- Mounting ---- */
 
-static void on_unmounted(void *ctx)
-{
-    (void)ctx;
-    kill(getpid(), SIGTERM);
-}
-
 /* ENDING_NONE: it is to mount now. */
 static enum ending await_members(const struct client *c)
 {
-    sigset_t signals = signal_set(false);
     while (!c->may_mount)
-        if (sigtimedwait(&signals, NULL, &(struct timespec){.tv_nsec = START_POLL_NS}) > 0)
+        if (signals_await_stop(START_POLL_MS))
             return ENDING_STOP;
-    return c->mounts_again ? ENDING_REMOUNT : ENDING_NONE;
-}
-
-static int open_mount(struct client *c, const struct mount_options *options)
-{
-    struct mount *mount = NULL;
-    int status = mount_open(options, &mount, c->why);
-    c->mount = mount;
-    if (mount)
-        mount_tree_replaced(mount); /* it was not told of what changed meanwhile */
-    return status;
+    return c->access_differs ? ENDING_START_OVER : ENDING_NONE;
 }
 
 /* The mount is restored before the loop runs, and with it before anything is applied. */
@@ -359,15 +269,19 @@ static void resume_mount(struct client *c, const struct mount_options *options, 
     report_info("restarted in place");
 }
 
+/* Until a member has answered the credential may be rw, and a user could not clear the flag. */
+static void format_fuse_options(const struct client *c, char out[FUSE_OPTIONS_BYTES])
+{
+    const char *given = c->options->fuse_options;
+    bool read_only = !c->writes && (geteuid() == 0 || client_has_replica(c));
+    snprintf(out, FUSE_OPTIONS_BYTES, "%s%s%s", given, read_only && *given ? "," : "",
+             read_only ? "ro" : "");
+}
+
 /* Starts and stops the loop. An enum ending, or a negative errno. */
 static int run_mount(struct client *c, struct run *run)
 {
     char fuse_options[FUSE_OPTIONS_BYTES];
-    const char *given = c->options->fuse_options;
-    snprintf(fuse_options, sizeof(fuse_options), "%s%s", given,
-             c->writes ? ""
-             : *given  ? ",ro"
-                       : "ro");
     const struct mount_options options = {.mountpoint = c->options->mountpoint,
                                           .fuse_options = fuse_options,
                                           .cache_names = c->local_reads,
@@ -375,22 +289,24 @@ static int run_mount(struct client *c, struct run *run)
                                           .loop = &c->loop,
                                           .inbox = &c->inbox,
                                           .backend = &c->backend,
-                                          .on_unmounted = on_unmounted,
-                                          .ctx = c};
+                                          .on_unmounted = signals_request_stop};
     uint64_t inode = store_inode(c);
     int status = 0;
     if (run->handovers->predecessor.records.bytes) {
+        format_fuse_options(c, fuse_options);
         resume_mount(c, &options, &run->handovers->predecessor);
     } else {
         thread_start(&c->loop_thread, "loop", run_loop, c);
         status = (int)await_members(c);
+        format_fuse_options(c, fuse_options);
         if (status == ENDING_NONE)
-            status = open_mount(c, &options);
+            status = mount_slot_open(&c->mount, &options, c->why);
     }
     if (status == 0) {
         status = (int)serve(c, run, inode);
         if (status == ENDING_STOP) {
             directory_lock_announce_exit(c->options->data_dir);
+            stop_deadline_start(c->backend.timeout_ms);
             report_info("stopping");
         }
         if (status != ENDING_RESTART)
@@ -404,10 +320,14 @@ static int run_mount(struct client *c, struct run *run)
 
 static void save(struct client *c, struct handover *h)
 {
-    struct handover_node record = {.lock_fd = (uint64_t)c->lock_fd, .covers_install = true};
+    struct handover_node record = {.lock_fd = (uint64_t)c->lock_fd,
+                                   .covers_install = true,
+                                   .discards_store = c->discards_store,
+                                   .cluster = c->inflow.diverged ? 0 : c->inflow.cluster};
     client_session_save(c, &record);
     handover_add(h, HANDOVER_NODE, record);
-    store_save_orphans(c->store, h);
+    if (!record.discards_store)
+        store_save_orphans(c->store, h);
     mount_save(c->mount, h);
 }
 
@@ -427,7 +347,7 @@ static int run_store(struct client *c, struct run *run, const struct handover_no
     c->backend = client_backend(c);
     client_barriers_init(&c->barriers);
     init_loop(c);
-    inflow_open(c);
+    inflow_open(c, predecessor->cluster);
     int status = run_mount(c, run);
     inflow_close(c);
     if (status == ENDING_RESTART)
@@ -451,18 +371,15 @@ static int run_once(struct run *run)
     c->options = run->options;
     c->why = run->why;
     c->started_us = clock_mono_us();
-    c->lock_fd = resumes ? (int)record.lock_fd : cache_dir_lock(c->options->data_dir, c->why);
+    bool keeps_store = resumes && !record.discards_store;
+    if (record.discards_store) /* DIR/lock may have been deleted too */
+        close((int)record.lock_fd);
+    c->lock_fd = keeps_store ? (int)record.lock_fd : cache_dir_lock(c->options->data_dir, c->why);
     int status = c->lock_fd;
     if (status >= 0)
-        status = open_store(c, resumes ? predecessor : NULL, run->discard);
+        status = open_store(c, keeps_store ? predecessor : NULL, record.discards_store);
     if (status == 0)
         status = run_store(c, run, &record);
-    if (status == ENDING_REMOUNT && c->discards_store)
-        report_error("%s/store.db is corrupt or was deleted: mounting again with a new one",
-                     c->options->data_dir);
-    else if (status == ENDING_REMOUNT && !run->on_serving)
-        report_warn("mounting again, for the credential %s", c->notes.welcome.name);
-    run->discard = c->discards_store;
     run->welcome = c->notes.welcome;
     if (c->lock_fd >= 0 && status != ENDING_RESTART)
         close(c->lock_fd);
@@ -478,11 +395,9 @@ int client_run(const struct node_options *options, struct node_handovers *handov
                       .on_serving = on_serving,
                       .ctx = ctx,
                       .why = why};
-    sigset_t signals = signal_set(true);
-    pthread_sigmask(SIG_BLOCK, &signals, NULL); /* every thread inherits this */
-    signal(SIGPIPE, SIG_IGN);
-    int status = check_keys(options->keyring, why);
-    while (status == 0 && (status = run_once(&run)) == ENDING_REMOUNT)
+    signals_block();
+    int status = signals_check_keys(options, why);
+    while (status == 0 && (status = run_once(&run)) == ENDING_START_OVER)
         status = 0;
     if (handovers->predecessor.records.bytes) {
         mount_abandon(options->mountpoint, &handovers->predecessor);
@@ -496,5 +411,5 @@ int client_preflight(const struct node_options *options, const struct handover *
                      char why[NODE_WHY_BYTES])
 {
     (void)h;
-    return check_keys(options->keyring, why);
+    return signals_check_keys(options, why);
 }

@@ -43,7 +43,7 @@ enum uplink_state {
 struct uplink {
     enum uplink_state state;
     char address[RAFT_ADDRESS_BYTES]; /* of this attempt, or the last */
-    struct socket_lookup *lookup;
+    struct lookup *lookup;
     struct link *link;
     uint32_t silent_ms;
     uint32_t wait_ms; /* until the next attempt */
@@ -55,6 +55,7 @@ struct uplink {
     uint64_t keys_version;
     uint8_t key_id[KEY_ID_BYTES];
     uint8_t revoked_id[KEY_ID_BYTES];
+    bool revoked; /* a member has said so, of the key in use: no request waits */
 
     struct problem problem;
     struct problem of_round;
@@ -70,7 +71,10 @@ struct inflow {
     struct list held; /* jobs */
     size_t held_bytes;
     uint32_t held_ms;
-    bool corrupt; /* the replica, until a copy replaces it */
+    uint64_t cluster;      /* whose inode numbers the mount has; 0: unknown */
+    bool corrupt;          /* the replica, until a copy replaces it */
+    bool diverged;         /* likewise: it has changes that the cluster has lost */
+    uint32_t renumberings; /* pending jobs that renumber: changes are refused meanwhile */
     uint32_t saved_ms_ago;
     uint64_t copies;
     uint64_t records;
@@ -135,13 +139,19 @@ struct client {
 
     atomic_bool may_mount;       /* waiting longer for the members is of no use */
     atomic_bool corruption_seen; /* by a query */
-    atomic_bool discards_store;  /* with an empty store */
-    atomic_bool mounts_again;    /* for another credential */
+    atomic_bool discards_store;  /* it is to restart with an empty one */
+    atomic_bool access_differs;  /* of the credential, from `writes`; no change is sent meanwhile */
+    bool switches_access;        /* by the restart that is under way; the main thread's */
 };
 
 static inline bool client_has_replica(const struct client *c)
 {
     return store_applied_index(c->store) > 0;
+}
+
+static inline bool client_may_write(const struct client *c)
+{
+    return c->writes && !c->access_differs && !c->uplink.revoked;
 }
 
 /* ---- uplink.c ---- */
@@ -156,6 +166,9 @@ void uplink_flush(struct client *c);
 /* A barrier has passed, and all before it is applied. */
 void uplink_confirm(struct client *c);
 
+/* Closes the connection, and starts afresh at the next tick. */
+void uplink_redial(struct client *c);
+
 /* Gives up the connection, if there is one, and tries the next member. */
 void uplink_fail(struct client *c, enum problem_kind kind, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
@@ -164,7 +177,8 @@ void uplink_fail_by_message(struct client *c, uint8_t type);
 
 /* ---- inflow.c ---- */
 
-void inflow_open(struct client *c);
+/* `cluster`: a predecessor's inflow.cluster, or 0. */
+void inflow_open(struct client *c, uint64_t cluster);
 void inflow_close(struct client *c);
 void inflow_tick(struct client *c);
 
@@ -190,6 +204,14 @@ void client_session_save(const struct client *c, struct handover_node *record);
 void client_session_close(struct client *c);
 
 uint64_t session_number(const struct client *c); /* 0: none yet */
+
+/* The session is of no use any more: locks are lost, pending changes fail, and another follows. */
+void session_forget(struct client *c);
+
+/* Pending changes fail, and new ones do until the next connection or the second call. */
+void session_abandon_changes(struct client *c);
+void session_accept_changes(struct client *c);
+
 void session_connected(struct client *c);
 void session_disconnected(struct client *c);
 void session_note_leader(struct client *c);

@@ -6,6 +6,7 @@
  * that completes it, or an outage could freeze half a value. A writer that takes long cannot stop
  * the replica, though: after HOLD_MS, all that is held is applied.
  */
+#include <assert.h>
 #include <stdio.h>
 
 #include "base/clock.h"
@@ -90,7 +91,8 @@ static void add_item(struct client *c, struct job *job)
 {
     struct inflow *in = &c->inflow;
     hold(in, job);
-    if (!in->item.partial || !c->local_reads || in->held_bytes > HELD_BYTES || is_awaited(c))
+    if (job->renumbers || !in->item.partial || !c->local_reads || in->held_bytes > HELD_BYTES ||
+        is_awaited(c))
         release(c);
 }
 
@@ -102,6 +104,28 @@ static uint64_t own_credential(const struct client *c)
 
 /* ---- Receiving ---- */
 
+/*
+ * A cluster that is new or has gone back gives out the same inode numbers again. Members of 0.3.0
+ * do not say that a replica has diverged, nor can others if it is corrupt.
+ */
+static bool copy_renumbers(const struct client *c)
+{
+    const struct inflow *in = &c->inflow;
+    return in->diverged || in->cluster != c->notes.welcome.cluster ||
+           in->item.index < store_applied_index(c->store);
+}
+
+/* Changes that wait to be sent could reach other files than they were meant for. */
+static struct job *new_install_job(struct client *c)
+{
+    struct job *job = job_new(JOB_INSTALL, 0, NULL);
+    job->renumbers = copy_renumbers(c);
+    c->inflow.renumberings += job->renumbers;
+    if (job->renumbers)
+        session_abandon_changes(c);
+    return job;
+}
+
 static bool take_item(struct client *c, struct bytes_reader *body)
 {
     struct inflow *in = &c->inflow;
@@ -110,10 +134,14 @@ static bool take_item(struct client *c, struct bytes_reader *body)
         return false;
     in->item = item;
     in->received = 0;
-    if (item.is_copy)
+    if (item.diverged || (c->notes.cluster && c->notes.cluster != c->notes.welcome.cluster))
+        in->diverged = true;
+    if (item.is_copy) {
         release(c); /* its pieces would overwrite a copy that is held */
-    else
+        replica_add(c->replica, job_new(JOB_BEGIN, item.bytes, NULL));
+    } else {
         in->record = buf_new((uint32_t)item.bytes);
+    }
     return true;
 }
 
@@ -123,6 +151,7 @@ static bool take_data(struct client *c, struct bytes_reader *body)
     size_t bytes = bytes_left(body);
     if (bytes == 0 || bytes > in->item.bytes - in->received)
         return false;
+    assert(in->item.is_copy || (in->record && in->record->bytes == in->item.bytes));
     if (in->item.is_copy)
         replica_add(c->replica,
                     job_new(JOB_PIECE, in->received, buf_copy(body->at, (uint32_t)bytes)));
@@ -131,8 +160,8 @@ static bool take_data(struct client *c, struct bytes_reader *body)
     in->received += bytes;
     if (in->received < in->item.bytes)
         return true;
-    add_item(c,
-             job_new(in->item.is_copy ? JOB_INSTALL : JOB_RECORD, own_credential(c), in->record));
+    add_item(c, in->item.is_copy ? new_install_job(c)
+                                 : job_new(JOB_RECORD, own_credential(c), in->record));
     in->record = NULL;
     return true;
 }
@@ -151,13 +180,15 @@ static bool deliver(struct client *c, uint8_t type, struct bytes_reader *body)
 bool inflow_receive(struct client *c, uint8_t type, struct bytes_reader *body)
 {
     struct inflow *in = &c->inflow;
+    assert(c->uplink.state >= UPLINK_WELCOMED);
+    assert(in->received <= in->item.bytes);
     if (type == FEED_ITEM)
         return take_item(c, body);
     if (type == FEED_DATA)
         return take_data(c, body);
     if (!is_holding(in) && replica_pending_bytes(c->replica) == 0)
         return deliver(c, type, body);
-    bool holds = is_holding(in) && !is_awaited(c) && (type == FEED_PASSED || type == FEED_RENEWED);
+    bool holds = is_holding(in) && !is_awaited(c) && type == FEED_PASSED;
     hold(in, job_new(JOB_MESSAGE, type, buf_copy(body->at, (uint32_t)bytes_left(body))));
     if (!holds)
         release(c);
@@ -185,9 +216,11 @@ bool inflow_position(struct client *c, struct feed_position *position)
         return false;
     replica_resume(c->replica);
     *position = (struct feed_position){0};
-    if (c->notes.cluster && !c->inflow.corrupt)
-        *position = (struct feed_position){c->notes.cluster, c->notes.volume,
-                                           store_applied_index(c->store)};
+    struct store_volume_state state = replica_state(c->replica);
+    if (c->notes.cluster && state.changed && !c->inflow.corrupt && !c->inflow.diverged)
+        *position =
+            (struct feed_position){c->notes.cluster, c->notes.volume, store_applied_index(c->store),
+                                   state.changed, state.stamp};
     return true;
 }
 
@@ -211,11 +244,11 @@ void inflow_check_corruption(struct client *c)
 /* No other member is dialled while a job is pending, so the copy is of the last WELCOME. */
 static void on_installed(struct client *c)
 {
-    bool was_unknown = c->notes.cluster == 0;
+    bool was_unknown = c->notes.cluster == 0 || c->inflow.diverged;
     c->inflow.copies++;
-    c->inflow.corrupt = false;
+    c->inflow.corrupt = c->inflow.diverged = false;
     c->corruption_seen = false;
-    c->notes.cluster = c->notes.welcome.cluster;
+    c->notes.cluster = c->inflow.cluster = c->notes.welcome.cluster;
     c->notes.volume = c->notes.welcome.volume;
     if (was_unknown)
         inflow_save_notes(c);
@@ -226,7 +259,7 @@ static void on_installed(struct client *c)
     client_barriers_repaired(c);
 }
 
-static void on_replayed(struct client *c, const struct store_event *events)
+static void on_redone(struct client *c, const struct store_event *events)
 {
     c->inflow.records++;
     for (const struct store_event *e = events; e && c->mount && store_events_from(c->store);
@@ -245,6 +278,11 @@ static void on_failed(struct client *c, const struct job *job)
         return;
     if (job->kind != JOB_INSTALL && (job->status == -EUCLEAN || job->status == -EBADMSG))
         note_corruption(c);
+    else if (job->kind == JOB_BEGIN && job->number > 0)
+        uplink_fail(c, PROBLEM_LOCAL,
+                    "cannot update the replica in %s: a copy of the volume needs %ju MiB more free "
+                    "space. Free up space on that disk, or choose another with -data",
+                    c->options->data_dir, (uintmax_t)(job->number >> 20) + 1);
     else
         uplink_fail(c, PROBLEM_LOCAL, "cannot update the replica in %s: %s. Check that disk",
                     c->options->data_dir, strerror(-job->status));
@@ -257,15 +295,28 @@ static void on_message(struct client *c, const struct job *job)
         uplink_fail_by_message(c, (uint8_t)job->number);
 }
 
+/* The cluster has gone back, so the session may hold locks again that the mount has released. */
+static void replace_session(struct client *c)
+{
+    if (c->closing || session_number(c) == 0 || c->session.displaced)
+        return;
+    uplink_redial(c);
+    session_forget(c);
+}
+
 static void on_done(void *ctx, struct job *job)
 {
     struct client *c = ctx;
+    if (job->renumbers && job->installed && c->inflow.cluster == c->notes.welcome.cluster)
+        replace_session(c);
+    if (job->renumbers && --c->inflow.renumberings == 0)
+        session_accept_changes(c);
+    if (job->installed)
+        on_installed(c);
     if (job->status < 0)
         on_failed(c, job);
-    else if (job->kind == JOB_INSTALL)
-        on_installed(c);
     else if (job->kind == JOB_RECORD)
-        on_replayed(c, job->result.events);
+        on_redone(c, job->result.events);
     else if (job->kind == JOB_MESSAGE && !c->closing)
         on_message(c, job);
 }
@@ -284,12 +335,14 @@ void inflow_tick(struct client *c)
         inflow_save_notes(c);
 }
 
-void inflow_open(struct client *c)
+void inflow_open(struct client *c, uint64_t cluster)
 {
     list_init(&c->inflow.held);
+    c->inflow.cluster = cluster ? cluster : c->notes.cluster;
     c->replica = replica_open(&(struct replica_options){.store = c->store,
                                                         .dir = c->options->data_dir,
                                                         .inbox = &c->inbox,
+                                                        .mount = &c->mount,
                                                         .ctx = c,
                                                         .done = on_done});
 }

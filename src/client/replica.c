@@ -10,8 +10,9 @@
 #include "base/map.h"
 #include "base/thread.h"
 #include "client/cache_dir.h"
-#include "store/fleet.h"
+#include "fuse/mount.h"
 #include "store/snapshot/install.h"
+#include "store/tables/volume_record.h"
 
 enum {
     BATCH_JOBS = 256,
@@ -32,7 +33,8 @@ struct replica {
 
     /* The thread's. */
     int incoming_fd;
-    uint64_t reclaim_us; /* no garbage is freed before */
+    struct store_volume_state state; /* the loop's while no job is pending */
+    uint64_t reclaim_us;             /* no garbage is freed before */
 };
 
 struct job *job_new(enum job_kind kind, uint64_t number, struct buf *data)
@@ -64,23 +66,50 @@ static void discard_incoming(struct replica *r)
     unlink(r->incoming);
 }
 
+static int begin_copy(struct replica *r, struct job *job)
+{
+    discard_incoming(r);
+    (void)store_sync(r->options.store); /* or the write-ahead log has space that is not free */
+    job->number = cache_dir_missing_bytes(r->options.dir, job->number);
+    if (job->number > 0)
+        return -ENOSPC;
+    r->incoming_fd = open(r->incoming, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    return r->incoming_fd < 0 ? -errno : 0;
+}
+
 static int write_piece(struct replica *r, const struct job *job)
 {
-    if (job->number == 0) {
-        discard_incoming(r);
-        r->incoming_fd = open(r->incoming, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-        if (r->incoming_fd < 0)
-            return -errno;
-    }
+    assert(r->incoming_fd >= 0);
     ssize_t written = pwrite(r->incoming_fd, job->data->data, job->data->bytes, (off_t)job->number);
     return written < 0 ? -errno : (size_t)written < job->data->bytes ? -ENOSPC : 0;
 }
 
-static int install(struct replica *r)
+static void read_state(struct replica *r)
 {
+    if (store_replica_state(r->options.store, &r->state) < 0)
+        r->state = (struct store_volume_state){0};
+}
+
+static int install_incoming(void *ctx)
+{
+    struct replica *r = ctx;
     uint64_t index, term;
-    int status = store_install(r->options.store, r->incoming, &index, &term);
+    return store_install(r->options.store, r->incoming, &index, &term);
+}
+
+/* The file is closed first, so that the store can free its space. */
+static int install(struct replica *r, struct job *job)
+{
+    struct mount *mount = *r->options.mount;
+    const struct store_volume_state before = r->state;
+    close(r->incoming_fd);
+    r->incoming_fd = -1;
+    int status = job->renumbers && mount ? mount_renumber(mount, &r->closing, install_incoming, r)
+                                         : install_incoming(r);
     discard_incoming(r);
+    read_state(r);
+    job->installed =
+        status == 0 || (r->state.changed && memcmp(&before, &r->state, sizeof(before)) != 0);
     return status;
 }
 
@@ -92,28 +121,42 @@ static int save_notes(struct replica *r, const struct job *job)
     return status < 0 && status != -EBUSY ? status : cache_dir_save(r->options.dir, job->data);
 }
 
-static int replay(struct replica *r, struct job *const *jobs, uint32_t count)
+/* A record that the replica had already has changed nothing. */
+static void note_redone(struct replica *r, const struct buf *data, uint64_t index_before)
+{
+    struct volume_record record;
+    struct bytes_reader reader = bytes_reader(data->data, data->bytes);
+    if (volume_record_get(&reader, &record) && record.volume.changed > index_before)
+        r->state = (struct store_volume_state){record.volume.changed, (uint64_t)record.stamp};
+}
+
+static int redo(struct replica *r, struct job *const *jobs, uint32_t count)
 {
     struct buf *records[BATCH_JOBS];
     struct store_result *results = memory_zalloc(count * sizeof(*results));
     for (uint32_t i = 0; i < count; i++)
         records[i] = jobs[i]->data;
-    int status = store_replay(r->options.store, records, count, jobs[0]->number, results);
+    uint64_t index_before = store_applied_index(r->options.store);
+    int status = store_redo(r->options.store, records, count, jobs[0]->number, results);
     for (uint32_t i = 0; i < count && status == 0; i++)
         jobs[i]->result = results[i];
     memory_free(results);
+    if (status == 0)
+        note_redone(r, records[count - 1], index_before);
     return status;
 }
 
 static int run_jobs(struct replica *r, struct job *const *jobs, uint32_t count)
 {
     switch (jobs[0]->kind) {
+    case JOB_BEGIN:
+        return begin_copy(r, jobs[0]);
     case JOB_PIECE:
         return write_piece(r, jobs[0]);
     case JOB_INSTALL:
-        return install(r);
+        return install(r, jobs[0]);
     case JOB_RECORD:
-        return replay(r, jobs, count);
+        return redo(r, jobs, count);
     case JOB_NOTES:
         return save_notes(r, jobs[0]);
     case JOB_MESSAGE:
@@ -128,6 +171,7 @@ static void on_done(struct inbox_item *item)
 {
     struct job *job = map_entry(item, struct job, item);
     struct replica *r = job->replica;
+    assert(r->pending_bytes >= job_bytes(job));
     r->pending_bytes -= job_bytes(job);
     r->options.done(r->options.ctx, job);
     job_free(job);
@@ -210,12 +254,19 @@ void replica_resume(struct replica *r)
     r->failed = false;
 }
 
+struct store_volume_state replica_state(const struct replica *r)
+{
+    assert(r->pending_bytes == 0);
+    return r->state;
+}
+
 struct replica *replica_open(const struct replica_options *options)
 {
     struct replica *r = memory_zalloc(sizeof(*r));
     r->options = *options;
     r->incoming_fd = -1;
     cache_dir_path(options->dir, "incoming.db", r->incoming);
+    read_state(r);
     list_init(&r->jobs);
     pthread_mutex_init(&r->lock, NULL);
     pthread_cond_init(&r->added, NULL);
@@ -231,6 +282,7 @@ void replica_close(struct replica *r)
     pthread_mutex_unlock(&r->lock);
     pthread_join(r->thread, NULL);
     inbox_deliver(r->options.inbox);
+    assert(list_is_empty(&r->jobs));
     discard_incoming(r);
     pthread_cond_destroy(&r->added);
     pthread_mutex_destroy(&r->lock);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * replica.h - a client's apply thread: does jobs on the data directory, in order, and frees garbage
- * in between. Records that wait together are replayed in one transaction.
+ * in between. Records that wait together are redone in one transaction.
  *
  * A job builds on those before it. So after a failure all are cancelled, until replica_resume().
  *
@@ -12,12 +12,15 @@
 
 #include "base/inbox.h"
 #include "base/list.h"
-#include "store/store.h"
+#include "store/fleet.h"
+
+struct mount;
 
 enum job_kind {
-    JOB_PIECE = 1, /* writes `data` at offset `number` of the incoming copy */
+    JOB_BEGIN = 1, /* a copy of `number` bytes comes; -ENOSPC: `number` more must be free */
+    JOB_PIECE,     /* writes `data` at offset `number` of the incoming copy */
     JOB_INSTALL,   /* that copy replaces the replica */
-    JOB_RECORD,    /* replays `data`; changes by the credential `number` are this mount's own */
+    JOB_RECORD,    /* redoes `data`; changes by the credential `number` are this mount's own */
     JOB_NOTES,     /* makes the replica durable, then saves `data` as DIR/client */
     JOB_MESSAGE,   /* nothing: `data`, a message of type `number`, waits for the jobs before it */
 };
@@ -29,7 +32,9 @@ struct job {
     enum job_kind kind;
     uint64_t number;
     struct buf *data;
+    bool renumbers;             /* the copy may have the same inode numbers for other files */
     int status;                 /* 0, -ECANCELED or another negative errno */
+    bool installed;             /* the copy shows, even if `status` says that it is not durable */
     struct store_result result; /* of a record; `done` takes its events */
 };
 
@@ -37,6 +42,7 @@ struct replica_options {
     struct store *store;
     const char *dir;
     struct inbox *inbox;
+    struct mount *_Atomic const *mount; /* NULL until it is mounted */
     void *ctx;
     void (*done)(void *ctx, struct job *job); /* it is freed afterwards */
 };
@@ -57,5 +63,8 @@ size_t replica_pending_bytes(const struct replica *replica);
 
 /* With no job pending. */
 void replica_resume(struct replica *replica);
+
+/* Likewise. All 0: the replica is empty or cannot be read. */
+struct store_volume_state replica_state(const struct replica *replica);
 
 #endif

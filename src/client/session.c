@@ -5,12 +5,14 @@
  * Changes are numbered, sent again and timed out by a member's code (daemon/changes.h), with
  * the connection in the leader's place.
  *
- * A run has one session. If another client starts with the same credential, that session ends and
- * this client only reads from then on: opening another would have the two displace each other.
+ * A session lasts as long as its credential and its cluster; the mount then goes on with another.
+ * If another client starts with the same credential, the session ends and this client only reads
+ * from then on: opening another would have the two displace each other.
  *
  * The lock lease counts from when the last heartbeat that the leader has confirmed was sent, and is
  * trusted for a quarter less than the leader grants it.
  */
+#include <assert.h>
 #include <errno.h>
 #include <semaphore.h>
 
@@ -41,7 +43,7 @@ static void send_open(struct client *c)
 {
     struct client_session *s = &c->session;
     struct array *out = uplink_out(c);
-    if (!out || !c->writes || !c->notes.welcome.writes || s->displaced || c->mounts_again)
+    if (!out || !c->writes || c->access_differs || s->displaced)
         return;
     s->open_ms_ago = 0;
     feed_put_number(out, FEED_OPEN, s->boot);
@@ -58,6 +60,8 @@ static void attach(struct client *c, const struct feed_session *granted)
     struct client_session *s = &c->session;
     if (session_number(c) == 0)
         changes_continue(s->changes, granted->session, 1);
+    assert(session_number(c) == granted->session && !s->displaced);
+    session_accept_changes(c);
     s->attached = true;
     s->first_seq = changes_next_seq(s->changes);
     s->lease_us = granted->lock_lease_ms * 1000ull;
@@ -83,6 +87,33 @@ static void give_up(struct client *c)
     }
 }
 
+void session_abandon_changes(struct client *c)
+{
+    if (c->mount)
+        mount_doubt_lease(c->mount);
+    changes_abandon(c->session.changes);
+}
+
+static void drop_session(struct client *c)
+{
+    struct client_session *s = &c->session;
+    assert(!s->attached);
+    session_abandon_changes(c);
+    changes_continue(s->changes, 0, 1);
+    s->displaced = false;
+}
+
+/*
+ * The cluster may still have the session. With the same boot it would be granted again, and changes
+ * that are renumbered would get the results of earlier ones instead of being applied.
+ */
+void session_forget(struct client *c)
+{
+    if (session_number(c))
+        c->session.boot++;
+    drop_session(c);
+}
+
 static bool take_session(struct client *c, struct bytes_reader *body)
 {
     struct client_session *s = &c->session;
@@ -91,7 +122,9 @@ static bool take_session(struct client *c, struct bytes_reader *body)
         return false;
     if (!uplink_out(c) || s->attached || s->displaced)
         return true;
-    if (session_number(c) && granted.session != session_number(c)) {
+    if (session_number(c) && granted.session && granted.session != session_number(c))
+        drop_session(c); /* the cluster has gone back to before it was opened */
+    if (session_number(c) && granted.session == 0) {
         give_up(c);
     } else if (granted.session) {
         attach(c, &granted);
@@ -103,8 +136,15 @@ static bool take_session(struct client *c, struct bytes_reader *body)
     return true;
 }
 
+void session_accept_changes(struct client *c)
+{
+    if (client_may_write(c) && !c->session.displaced && !c->inflow.renumberings)
+        changes_accept(c->session.changes);
+}
+
 void session_connected(struct client *c)
 {
+    session_accept_changes(c);
     send_open(c);
 }
 
@@ -114,11 +154,14 @@ void session_disconnected(struct client *c)
     session_note_leader(c);
 }
 
-/* A lock that was taken before the first renewal would be doubted at once. */
+/*
+ * A lock that was taken before the first renewal would be doubted at once. Until the replica is
+ * confirmed, its inode numbers may mean other files to the cluster.
+ */
 static bool has_leader(void *ctx)
 {
     const struct client *c = ctx;
-    return c->session.renewed && c->notes.view.leader != 0;
+    return c->session.renewed && c->uplink.state == UPLINK_CONFIRMED && c->notes.view.leader != 0;
 }
 
 void session_note_leader(struct client *c)
@@ -250,8 +293,6 @@ int session_find_lock(void *ctx, const struct command *lock, struct store_lock *
 {
     struct client *c = ctx;
     struct command asked = *lock;
-    if (!c->writes)
-        return -ENOLCK;
     if (pthread_equal(pthread_self(), c->loop_thread))
         return -EAGAIN;
     asked.op = COMMAND_LOCK;
@@ -298,6 +339,8 @@ void session_tick(struct client *c)
 {
     struct client_session *s = &c->session;
     uint64_t now_us = clock_mono_us();
+    assert(!s->renewed || s->attached);
+    assert(!s->attached || (uplink_out(c) && session_number(c) && !s->displaced));
     contact_poll(&s->contact, now_us);
     changes_expire(s->changes, now_us);
     list_for_each (link, &s->lock_queries) {
@@ -332,7 +375,7 @@ void client_session_open(struct client *c, const struct handover_node *predecess
 void client_session_save(const struct client *c, struct handover_node *record)
 {
     const struct client_session *s = &c->session;
-    record->boot = c->writes ? s->boot : 0;
+    record->boot = c->writes != c->switches_access ? s->boot : 0;
     record->session = session_number(c);
     record->next_seq = changes_next_seq(s->changes);
     record->renewed_us = s->renewed_us;
@@ -341,5 +384,6 @@ void client_session_save(const struct client *c, struct handover_node *record)
 
 void client_session_close(struct client *c)
 {
+    assert(!c->session.attached);
     changes_close(c->session.changes);
 }

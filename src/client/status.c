@@ -10,13 +10,15 @@
 #include "base/clock.h"
 #include "base/degraded.h"
 #include "base/misconfig.h"
-#include "base/report.h"
-#include "base/text.h"
 #include "client/client_state.h"
-#include "daemon/successor.h"
-#include "fuse/request/op_stats.h"
+#include "daemon/exposition.h"
+#include "store/sqlite/vfs.h"
 
-enum { BEHIND_MS = 5000 };
+enum {
+    BEHIND_MS = 5000,
+    UNREADABLE_US = 60 * 1000 * 1000,
+    LABELS_BYTES = RAFT_NAME_BYTES + 3 * PATH_MAX + 64
+};
 
 int64_t client_age_ms(const struct client *c)
 {
@@ -88,6 +90,7 @@ static void add_problem(const struct client *c, struct text *t)
 {
     char degraded[DEGRADED_BYTES];
     struct mount_stuck stuck = {0};
+    uint64_t read_failed_us = vfs_read_failed_us();
     if (c->mount)
         stuck = mount_stuck(c->mount, clock_mono_us());
     if (add_feed_problem(c, t))
@@ -95,6 +98,15 @@ static void add_problem(const struct client *c, struct text *t)
     if (stuck.requests || stuck.notifier_ms)
         text_add(t, "%s stuck. Check the disk of %s; if it responds, restart this client",
                  stuck.requests ? "requests" : "cache invalidation", c->options->data_dir);
+    else if (c->discards_store)
+        text_add(t,
+                 "%s/store.db is corrupt or was deleted. If this lasts, stop and start this client",
+                 c->options->data_dir);
+    else if (c->access_differs)
+        text_add(t,
+                 "read-only: the credential has changed to %s. If this lasts, stop and start this "
+                 "client",
+                 c->writes ? "ro" : "rw");
     else if (c->session.displaced)
         text_add(t,
                  "read-only: another client has started with the credential %s. Give each machine "
@@ -102,6 +114,9 @@ static void add_problem(const struct client *c, struct text *t)
                  name_of(c));
     else if (c->writes && !c->session.renewed)
         text_add(t, "opening a session through %s: changes wait for it", c->notes.welcome.member);
+    else if (read_failed_us && clock_mono_us() < read_failed_us + UNREADABLE_US)
+        text_add(t, "%s/store.db cannot be read, so some reads fail: check this machine's disk",
+                 c->options->data_dir);
     else if (degraded_describe(degraded))
         text_add(t, "%s", degraded);
 }
@@ -150,9 +165,8 @@ static void add_members(struct text *t, const struct client *c)
 size_t client_status_text(struct client *c, char *out, size_t out_bytes)
 {
     struct text t = {.out = out, .bytes = out_bytes};
-    struct restart_history restarts = successor_history();
     struct store_totals totals;
-    char health[CLIENT_HEALTH_BYTES], conf_error[MISCONFIG_BYTES];
+    char health[CLIENT_HEALTH_BYTES];
     store_totals(c->store, &totals);
     client_health(c, health);
     text_add(&t, "id: %s\n", name_of(c));
@@ -182,14 +196,7 @@ size_t client_status_text(struct client *c, char *out, size_t out_bytes)
     text_add(&t, "copies_received: %" PRIu64 "\n", c->inflow.copies);
     text_add(&t, "records_received: %" PRIu64 "\n", c->inflow.records);
     text_add(&t, "stored_bytes: %" PRIu64 "\n", store_stored_bytes(c->store));
-    text_add(&t, "pid: %" PRIu64 "\n", restarts.pid);
-    text_add(&t, "pid_start_ticks: %" PRIu64 "\n", restarts.pid_start_ticks);
-    text_add(&t, "restarts: %" PRIu64 "\n", restarts.restarts);
-    text_add(&t, "restart_failures: %" PRIu64 "\n", restarts.failures);
-    text_add(&t, "restart_error: %s\n", restarts.error[0] ? restarts.error : "-");
-    text_add(&t, "options: %s\n", successor_options());
-    text_add(&t, "conf_error: %s\n",
-             misconfig_get(MISCONFIG_CONF_FILE, conf_error) ? conf_error : "-");
+    status_add_process(&t);
     text_add(&t, "history: off\n");
     add_members(&t, c);
     return t.used;
@@ -206,36 +213,13 @@ size_t client_leader_text(const struct client *c, char *out, size_t out_bytes)
 
 /* ---- .raft/metrics ---- */
 
-struct page {
-    struct text text;
-    char labels[RAFT_NAME_BYTES + 3 * PATH_MAX + 64];
-};
-
-static void add_head(struct page *p, const char *name, const char *help)
-{
-    text_add(&p->text, "# HELP raftfs_%s %s\n# TYPE raftfs_%s %s\n", name, help, name,
-             strstr(name, "_total") ? "counter" : "gauge");
-}
-
-static void add_metric(struct page *p, const char *name, const char *help, double value)
-{
-    add_head(p, name, help);
-    text_add(&p->text, "raftfs_%s{%s} %.15g\n", name, p->labels, value);
-}
-
-static void add_labelled(struct page *p, const char *name, const char *label, const char *is,
-                         uint64_t value)
-{
-    text_add(&p->text, "raftfs_%s{%s,%s=\"%s\"} %" PRIu64 "\n", name, p->labels, label, is, value);
-}
-
 /*
  * Machines share credentials, so `node` is the name of -id, or the host's. `mount` keeps two
  * clients of one host apart, and is percent-encoded since a label must be UTF-8.
  */
-static void set_labels(struct page *p, const struct client *c)
+static void write_labels(const struct client *c, char out[LABELS_BYTES])
 {
-    struct text t = {.out = p->labels, .bytes = sizeof(p->labels)};
+    struct text t = {.out = out, .bytes = LABELS_BYTES};
     text_add(&t, "cluster=\"%016" PRIx64 "\",node=\"%s\",mount=\"", c->notes.welcome.cluster,
              c->options->name);
     for (const uint8_t *at = (const uint8_t *)c->options->mountpoint; *at; at++)
@@ -246,46 +230,34 @@ static void set_labels(struct page *p, const struct client *c)
 size_t client_metrics_text(struct client *c, const struct op_stats *fuse, char *out,
                            size_t out_bytes)
 {
-    struct page p = {.text = {.out = out, .bytes = out_bytes}};
-    struct report_counts logged = report_counts();
-    char health[CLIENT_HEALTH_BYTES];
+    char labels[LABELS_BYTES], health[CLIENT_HEALTH_BYTES];
+    struct metrics_page p = {.text = {.out = out, .bytes = out_bytes}, .labels = labels};
     int64_t age_ms = client_age_ms(c);
+    const struct metric_number numbers[] = {
+        {"client_connected", "gauge", "Whether a member with a quorum feeds this client.",
+         c->uplink.state == UPLINK_CONFIRMED},
+        {"client_key_refused", "gauge", "Whether the members refuse the key as wrong or revoked.",
+         c->uplink.problem.kind == PROBLEM_KEY},
+        {"client_displaced", "gauge", "Whether another client has taken over the rw credential.",
+         c->session.displaced},
+        {"client_applied_index", "gauge", "The log index whose state the replica has.",
+         store_applied_index(c->store)},
+        {"client_connections_total", "counter", "Connections that a member has accepted.",
+         c->uplink.connections},
+        {"client_copies_total", "counter", "Copies of the volume that were installed.",
+         c->inflow.copies},
+        {"client_records_total", "counter", "Changes of the volume that were replayed.",
+         c->inflow.records},
+    };
     client_health(c, health);
-    set_labels(&p, c);
-    add_head(&p, "client_info", "Version of the client's daemon.");
-    add_labelled(&p, "client_info", "version", build_text, 1);
-    add_metric(&p, "uptime_seconds", "Time since the node started.",
-               (double)(clock_mono_us() - c->started_us) / 1e6);
-    add_metric(&p, "healthy", "Whether the health line of .status says ok.",
-               strcmp(health, "ok") == 0);
-    add_metric(&p, "client_connected", "Whether a member with a quorum feeds this client.",
-               c->uplink.state == UPLINK_CONFIRMED);
-    add_metric(&p, "client_key_refused", "Whether the members refuse the key as wrong or revoked.",
-               c->uplink.problem.kind == PROBLEM_KEY);
-    add_metric(&p, "client_displaced", "Whether another client has taken over the rw credential.",
-               c->session.displaced);
+    write_labels(c, labels);
+    metric_begin(&p, "client_info", "gauge", "Version of the client's daemon.");
+    metric_add_labelled(&p, "client_info", "version", build_text, 1);
+    metric_add_shared(&p, (clock_mono_us() - c->started_us) / 1000, strcmp(health, "ok") == 0, fuse,
+                      0);
+    metric_add_numbers(&p, numbers, sizeof(numbers) / sizeof(numbers[0]));
     if (age_ms >= 0)
-        add_metric(&p, "client_age_seconds", "Time since the replica was known to be current.",
-                   (double)age_ms / 1000);
-    add_metric(&p, "client_applied_index", "The log index whose state the replica has.",
-               (double)store_applied_index(c->store));
-    add_metric(&p, "client_connections_total", "Connections that a member has accepted.",
-               (double)c->uplink.connections);
-    add_metric(&p, "client_copies_total", "Copies of the volume that were installed.",
-               (double)c->inflow.copies);
-    add_metric(&p, "client_records_total", "Changes of the volume that were replayed.",
-               (double)c->inflow.records);
-    add_metric(
-        &p, "rewrite_timeouts_total",
-        "Rewrites that this node ended by time, so that readers may have seen part of a value.",
-        (double)fuse->rewrite_timeouts);
-    add_head(&p, "messages_total", "Warnings and errors that the daemon has logged.");
-    add_labelled(&p, "messages_total", "priority", "warning", logged.warnings);
-    add_labelled(&p, "messages_total", "priority", "error", logged.errors);
-    add_head(&p, "fuse_failures_total",
-             "File operations that failed because of the cluster or a disk.");
-    for (int i = 0; i < OP_STATS_FAILURES; i++)
-        add_labelled(&p, "fuse_failures_total", "error",
-                     op_stats_failure_name((enum op_stats_failure)i), fuse->failures[i]);
+        metric_add_duration(&p, "client_age_seconds",
+                            "Time since the replica was known to be current.", (uint64_t)age_ms);
     return p.text.used;
 }

@@ -7,6 +7,7 @@
  * one without a quorum passes no barrier, so it counts as silent. After a round that fails, the
  * client backs off, raises its timeout, and offers its next key.
  */
+#include <assert.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -39,7 +40,7 @@ static struct client *client_of(struct link *link)
 static void hang_up(struct client *c)
 {
     struct uplink *u = &c->uplink;
-    socket_lookup_free(u->lookup);
+    lookup_free(u->lookup);
     if (u->link)
         link_close(u->link);
     u->lookup = NULL;
@@ -47,6 +48,15 @@ static void hang_up(struct client *c)
     u->state = UPLINK_DOWN;
     inflow_reset(c);
     session_disconnected(c);
+}
+
+void uplink_redial(struct client *c)
+{
+    struct uplink *u = &c->uplink;
+    hang_up(c);
+    u->in_round = u->revoked = false;
+    u->wait_ms = u->failed_rounds = 0;
+    u->problem.kind = u->reported = PROBLEM_NONE;
 }
 
 static void note_problem(struct uplink *u, const struct problem *problem)
@@ -86,8 +96,11 @@ static void fail_by_key(struct client *c, bool revoked)
 {
     struct uplink *u = &c->uplink;
     const char *path = keyring_path(c->options->keyring);
-    if (revoked)
+    if (revoked) {
         memcpy(u->revoked_id, u->key_id, KEY_ID_BYTES);
+        u->revoked = true;
+        session_abandon_changes(c);
+    }
     if (memcmp(u->revoked_id, u->key_id, KEY_ID_BYTES) == 0)
         uplink_fail(c, PROBLEM_KEY,
                     "the key in %s was revoked: replace it with one from raftfsctl client add, and "
@@ -140,16 +153,14 @@ static bool take_welcome(struct client *c, struct bytes_reader *body)
     if (!feed_get_welcome(body, &welcome) || welcome.version < FEED_OLDEST_VERSION ||
         welcome.version > FEED_VERSION)
         return false;
-    /* The kind of credential decides the mount's options, and a mount has only one session. */
-    if (welcome.writes != c->writes ||
-        (session_number(c) && (welcome.credential != c->notes.welcome.credential ||
-                               welcome.cluster != c->notes.welcome.cluster))) {
-        c->notes.welcome = welcome;
-        c->mounts_again = c->may_mount = true;
-        hang_up(c);
-        return true;
-    }
+    if (welcome.credential != c->notes.welcome.credential ||
+        welcome.cluster != c->notes.welcome.cluster || welcome.writes != c->notes.welcome.writes)
+        session_forget(c);
     c->notes.welcome = welcome;
+    c->uplink.revoked = false;
+    c->access_differs = welcome.writes != c->writes;
+    if (c->access_differs)
+        c->may_mount = true;
     c->uplink.state = UPLINK_WELCOMED;
     c->uplink.connections++;
     session_connected(c);
@@ -213,6 +224,9 @@ static bool take(struct client *c, uint8_t type, struct bytes_reader *body)
     case FEED_BUSY:
         u->silent_ms = 0;
         return true;
+    case FEED_RENEWED: /* does not wait for the replica */
+        u->silent_ms = 0;
+        return session_receive(c, type, body);
     default:
         u->silent_ms = type == FEED_DECLINED || type == FEED_RESEND ? u->silent_ms : 0;
         return inflow_receive(c, type, body);
@@ -250,6 +264,7 @@ void uplink_confirm(struct client *c)
     u->in_round = false;
     u->failed_rounds = 0;
     u->problem.kind = u->reported = PROBLEM_NONE;
+    session_note_leader(c);
     report_info("connected to %s at %s as %s; up to date at index %ju", c->notes.welcome.member,
                 u->address, c->notes.welcome.name, (uintmax_t)store_applied_index(c->store));
     inflow_save_notes(c);
@@ -278,6 +293,7 @@ static void dial(struct client *c, const struct sockaddr_storage *address,
                                .level = LEVEL_HIGHEST,
                                .position = *position};
     struct keys keys;
+    assert(u->state == UPLINK_RESOLVING && !u->link);
     int fd = socket_dial(address);
     if (fd < 0) {
         uplink_fail(c, PROBLEM_UNREACHABLE, "cannot connect to %s: %s", u->address, strerror(-fd));
@@ -285,6 +301,7 @@ static void dial(struct client *c, const struct sockaddr_storage *address,
     }
     struct client_link *own = memory_alloc(sizeof(*own));
     u->keys_version = keyring_get(c->options->keyring, &keys);
+    assert(keys.count > 0);
     const struct key *key = &keys.list[u->nth_key % keys.count];
     memcpy(u->key_id, key->id, KEY_ID_BYTES);
     own->client = c;
@@ -301,7 +318,7 @@ static void dial_if_ready(struct client *c)
     struct uplink *u = &c->uplink;
     struct sockaddr_storage address;
     struct feed_position position;
-    int status = socket_lookup_poll(u->lookup, &address);
+    int status = socket_resolve(u->address, u->failed_rounds, &u->lookup, &address);
     if (status < 0)
         uplink_fail(c, PROBLEM_UNREACHABLE, "cannot resolve %s: %s", u->address,
                     uv_strerror(status));
@@ -316,6 +333,7 @@ static void dial_if_ready(struct client *c)
 static void add_address(struct uplink *u, const char *address, size_t bytes)
 {
     char entry[RAFT_ADDRESS_BYTES] = "";
+    assert(bytes < sizeof(entry));
     memcpy(entry, address, bytes);
     for (size_t at = 0; at < u->untried.bytes; at += sizeof(entry))
         if (strcmp(u->untried.data + at, entry) == 0)
@@ -364,6 +382,7 @@ static void pick_address(struct uplink *u)
 {
     uint32_t count = (uint32_t)(u->untried.bytes / RAFT_ADDRESS_BYTES);
     char(*all)[RAFT_ADDRESS_BYTES] = (void *)u->untried.data;
+    assert(u->in_round && count > 0);
     uint32_t k = arc4random_uniform(count);
     while (count > 1 && strcmp(all[k], u->address) == 0)
         k = arc4random_uniform(count);
@@ -384,7 +403,6 @@ static void try_next(struct client *c)
             begin_round(c);
         pick_address(u);
         u->wait_ms = u->silent_ms = 0;
-        u->lookup = socket_lookup_start(u->address, u->failed_rounds);
         u->state = UPLINK_RESOLVING;
     }
 }
@@ -400,12 +418,8 @@ static void check_keys(struct client *c)
     bool in_use = u->link && memcmp(keys.list[0].id, u->key_id, KEY_ID_BYTES) == 0;
     explicit_bzero(&keys, sizeof(keys));
     u->nth_key = 0;
-    if (in_use)
-        return;
-    hang_up(c);
-    u->in_round = false;
-    u->wait_ms = u->failed_rounds = 0;
-    u->problem.kind = u->reported = PROBLEM_NONE;
+    if (!in_use)
+        uplink_redial(c);
 }
 
 static uint32_t adaptive_timeout_ms(const struct uplink *u)
@@ -419,8 +433,8 @@ static uint32_t adaptive_timeout_ms(const struct uplink *u)
 void uplink_tick(struct client *c)
 {
     struct uplink *u = &c->uplink;
-    if (c->mounts_again)
-        return;
+    assert((u->link != NULL) == (u->state >= UPLINK_CONNECTING));
+    assert(!u->lookup || u->state != UPLINK_DOWN);
     check_keys(c);
     if (u->state == UPLINK_DOWN)
         try_next(c);

@@ -2,27 +2,15 @@
 /*
  * ctl.h - raftfsctl: the special files of a mount as commands.
  *
- *     raftfsctl.c   the command line and the table of commands
- *     find.c        which mount is meant
- *     mounts.c      lists the mounts and bind mounts
- *     facts.c       parses .status
- *     status_file.c reads it, also of a -nomount node
- *     json.c        prints JSON
- *     show.c        status, members, watch, wait
- *     watch.c       watch PATH
- *     admin.c       lead, snapshot
- *     members.c     members add, remove, promote, demote
- *     volumes.c     volume create, list, set, remove; fleet.c talks to the daemon
- *     credentials.c client add, list, remove
- *     restart.c     restart
- *     backup.c      backup
- *     verify.c      verify
- *     locked.c      lock; supervisor.c runs its command
- *     keys.c        get, put, txn
- *     key_paths.c   which key an argument means
- *     sync.c        sync; source_tree.c scans the source, deploy*.c change the mount
- *     history_log.c log, forget; history_diff.c: diff; undo.c
- *     results.c     what .raft/txn answers, as text or JSON
+ *     raftfsctl.c   the command line and the table of commands; help.c
+ *     history/      log, diff, undo, forget
+ *     deploy/       sync, and changing a tree for undo
+ *     keys/         get, put, rm, txn, watch PATH, lock
+ *     cluster/      status, members, wait, lead, restart, snapshot, backup, verify
+ *     fleet/        volume, client
+ *     the rest      what they share: finding the mount, paths, questions, .status, errors
+ *
+ * Calls go down this list only.
  *
  * The tool knows nothing that the files do not say, and does nothing that `cat`, `echo` and
  * `kill` could not do. Each command is one function, which returns the exit status.
@@ -31,6 +19,8 @@
 #define RAFTFS_CTL_H
 
 #include <stdbool.h>
+
+#include "access/key_path.h"
 
 enum ctl_exit {
     CTL_DONE = 0,
@@ -47,11 +37,17 @@ enum ctl_exit {
 enum { CTL_PATH_BYTES = 4096 };
 
 struct ctl {
-    const char *given; /* -m, or NULL */
-    const char *near;  /* an absolute path that the command is about, or NULL */
+    const char *given;   /* -m, or NULL */
+    const char *command; /* its name */
+    const char *near;    /* the argument that is a path in the mount, or NULL */
+    enum key_origin origin;
     char mount[CTL_PATH_BYTES];
     bool is_data_dir; /* `mount` is that of a -nomount node, which has only .status */
     bool json;
+    bool yes;
+    bool help;
+    bool prefix;
+    const char *ttl;         /* or NULL */
     bool deep;               /* --deep */
     double timeout_s;        /* -t, or a negative number */
     const char *exec;        /* --exec, or NULL */
@@ -62,26 +58,26 @@ struct ctl {
     bool delete_extra; /* --delete */
     bool dry_run;
     bool skip_missing;
+    bool last;
+    const char *since; /* --since, or NULL */
     const char *to;    /* --to, or NULL */
     const char *lines; /* -n, or NULL */
     bool atomic;
-    const char *quota;    /* --quota, or NULL */
-    const char *files;    /* --files, or NULL */
-    const char *symlinks; /* --symlinks, or NULL */
-    char **args;          /* of the command, ended by NULL */
+    bool no_perms;
+    const char **excludes; /* ended by NULL; or NULL */
+    const char *quota;     /* --quota, or NULL */
+    const char *files;     /* --files, or NULL */
+    const char *symlinks;  /* --symlinks, or NULL */
+    char **args;           /* of the command, ended by NULL */
 };
 
 typedef int ctl_command_fn(const struct ctl *ctl);
 
 ctl_command_fn ctl_status, ctl_members, ctl_watch, ctl_wait, ctl_lead, ctl_snapshot, ctl_backup,
-    ctl_verify, ctl_lock, ctl_get, ctl_put, ctl_txn, ctl_restart;
+    ctl_verify, ctl_lock, ctl_get, ctl_put, ctl_rm, ctl_txn, ctl_restart;
 
 ctl_command_fn ctl_sync;
 ctl_command_fn ctl_log, ctl_diff, ctl_undo, ctl_forget;
-
-/* From the working directory, and by its text alone; NULL if that fails. Valid until the next call.
- */
-const char *ctl_absolute(const char *path);
 
 /* Before put's options are parsed: moves a value that starts with a dash out of their way. */
 int ctl_protect_value(struct ctl *ctl);
@@ -107,18 +103,6 @@ int ctl_fail(int status, const char *format, ...) __attribute__((format(printf, 
 
 /* Whether the path is that directory, or in it. */
 bool ctl_is_beneath(const char *path, const char *dir);
-
-/* Whether its first component is . or .. */
-bool ctl_starts_with_dot(const char *path);
-
-/* Fails on such a path if, from the working directory, it leads to another key than its own. */
-int ctl_check_relative(const char *path);
-
-/* Replaces a path under the mount point by its key. Fails as above, or on one in another raftfs. */
-int ctl_to_key(const struct ctl *ctl, char **path);
-
-/* The key of an absolute path; NULL if it is not in this node's tree. */
-const char *ctl_key_at(const struct ctl *ctl, const char *path);
 
 /* Fills in ctl->mount. */
 int ctl_find_mount(struct ctl *ctl);

@@ -13,16 +13,15 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
+#include "access/mounts.h"
 #include "base/text.h"
 #include "ctl/ctl.h"
-#include "ctl/mounts.h"
 
 enum { LIST_BYTES = 8192 };
 
 bool ctl_is_beneath(const char *path, const char *dir)
 {
-    size_t n = strlen(dir);
-    return strncmp(path, dir, n) == 0 && (path[n] == '/' || path[n] == '\0');
+    return mounts_is_beneath(path, dir);
 }
 
 static int only_a_part(const struct mount_entry *m)
@@ -102,11 +101,9 @@ static int use_the_only_one(struct ctl *ctl)
 
 int ctl_find_mount(struct ctl *ctl)
 {
-    char working_dir[CTL_PATH_BYTES], resolved[PATH_MAX];
     if (ctl->given)
         return use(ctl, ctl->given);
-    const char *near = ctl->near ? ctl->near : getcwd(working_dir, sizeof(working_dir));
-    const struct mount_entry *here = near ? mounts_resolve(near, resolved) : NULL;
+    const struct mount_entry *here = key_path_find_mount(ctl->near, ctl->origin);
     if (!here)
         return use_the_only_one(ctl);
     const struct mount_entry *whole = here->root[0] ? mounts_whole(here->device) : here;

@@ -2,38 +2,44 @@
 /* raftfsctl.c - the command line. */
 #include <errno.h>
 #include <getopt.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "base/array.h"
 #include "base/build.h"
 #include "base/duration.h"
 #include "ctl/ctl.h"
-#include "ctl/mounts.h"
+#include "ctl/help.h"
 #include "ctl/status_file.h"
 
 static const char usage[] =
     "usage: raftfsctl [-m DIR] [-o json] [-t SECONDS] COMMAND\n"
     "\n"
     "  get KEY…            print values, all as of one moment\n"
-    "  put KEY [VALUE] [-p] [--if-revision N | --if-absent]\n"
+    "  get --prefix PREFIX print each key that starts with PREFIX, and on the next line its value\n"
+    "  put KEY [VALUE] [-p] [--ttl DURATION] [--if-revision N | --if-absent]\n"
     "                      set a value atomically (default: from standard input); -p creates\n"
-    "                      missing directories\n"
-    "  sync SRC DEST [--delete] [--dry-run] [--atomic]\n"
+    "                      missing directories, and --ttl makes the key expire\n"
+    "  rm KEY… [--if-revision N]\n"
+    "                      delete keys, all or none\n"
+    "  sync SRC DEST [--delete] [--dry-run] [--atomic] [--exclude PATTERN]… [--no-perms]\n"
     "                      make the directory DEST in the mount equal to the local one SRC\n"
     "  txn [FILE]          run a transaction (default: from standard input); see raftfs-files(7)\n"
-    "  log [PATH] [-n LINES]\n"
+    "  log [PATH] [-n LINES] [--since WHEN]\n"
     "                      list who changed what, newest first\n"
-    "  diff PATH [--to WHEN]\n"
+    "  diff PATH [--to WHEN | --last]\n"
     "                      compare with the previous value, or with that of WHEN: an index\n"
     "                      from log, a duration ago such as 10m, or a time\n"
-    "  undo PATH [--to WHEN] [--dry-run] [--delete] [--skip-missing]\n"
-    "                      put that value back; a directory needs --to\n"
-    "  forget PATH         remove a path, such as a deleted secret, from every member's history\n"
+    "  undo PATH [--to WHEN | --last] [--dry-run] [--delete] [--skip-missing] [--exclude "
+    "PATTERN]…\n"
+    "                      put that value back; a directory needs --to, or --last for the\n"
+    "                      latest change in it, such as a sync\n"
+    "  forget PATH [--dry-run]\n"
+    "                      remove a path, such as a deleted secret, from every member's history\n"
     "  status              show the cluster's health and its nodes\n"
-    "  members             list the members: name, address, voter or nonvoter\n"
+    "  members [list]      list the members: name, address, voter or nonvoter\n"
     "  members add NAME HOST:PORT [voter|nonvoter]\n"
     "                      add the node that is waiting to join at that address\n"
     "  members remove|promote|demote NAME\n"
@@ -60,17 +66,19 @@ static const char usage[] =
     "                      each node check all its stored data against its fingerprint\n"
     "  lock FILE -- COMMAND…\n"
     "                      run a command here while holding a cluster-wide lock on FILE\n"
+    "  help [COMMAND]      describe all commands, or one with an example\n"
     "\n"
     "  -m DIR              the mount point (default: the mount that contains the working\n"
     "                      directory, or the only one)\n"
     "  -t SECONDS          time limit for wait, lock and restart (default: none) and\n"
     "                      verify (15; none for the scrubs of --deep)\n"
     "  -o json             print the result as JSON, with null for what is unknown\n"
+    "  --yes               do not ask or warn before a change that may be a mistake\n"
     "  --help, --version\n"
     "\n"
     "Exit status: 0 success, 1 failed or refused, 2 usage error, 3 no mount or several mounts,\n"
     "4 timed out (no quorum, or restart -t), 5 unhealthy (status) or replicas differ or are\n"
-    "corrupt (verify), 6 a condition is false (put, txn, sync, undo).\n"
+    "corrupt (verify), 6 a condition is false (put, rm, txn, sync, undo).\n"
     "lock exits with the status of COMMAND; 124 if -t has passed, 125 if the lock was lost.\n";
 
 enum { ANY = -1, PERHAPS_ONE = -2, UP_TO_FOUR = -3, ONE_OR_TWO = -4, SOME = -5 };
@@ -94,6 +102,7 @@ static const struct command {
     {"lock", ANY, ctl_lock},
     {"get", SOME, ctl_get},
     {"put", ONE_OR_TWO, ctl_put},
+    {"rm", SOME, ctl_rm},
     {"txn", PERHAPS_ONE, ctl_txn},
     {"sync", 2, ctl_sync},
     {"log", PERHAPS_ONE, ctl_log},
@@ -101,34 +110,6 @@ static const struct command {
     {"undo", 1, ctl_undo},
     {"forget", 1, ctl_forget},
 };
-
-static bool progress_shown;
-
-int ctl_fail(int status, const char *format, ...)
-{
-    va_list args;
-    ctl_progress("%s", "");
-    va_start(args, format);
-    fprintf(stderr, "raftfsctl: ");
-    vfprintf(stderr, format, args);
-    fprintf(stderr, "%s\n", status == CTL_USAGE ? " (see raftfsctl --help)" : "");
-    va_end(args);
-    return status;
-}
-
-void ctl_progress(const char *format, ...)
-{
-    char line[256];
-    va_list args;
-    va_start(args, format);
-    vsnprintf(line, sizeof(line), format, args);
-    va_end(args);
-    if (!isatty(STDERR_FILENO) || (!line[0] && !progress_shown))
-        return;
-    fprintf(stderr, "\r\033[K%s", line);
-    fflush(stderr);
-    progress_shown = line[0] != '\0';
-}
 
 static const struct command *find_command(const char *name)
 {
@@ -154,6 +135,15 @@ static int set_timeout(struct ctl *ctl, const char *value)
     return CTL_DONE;
 }
 
+static void add_exclude(struct ctl *ctl, const char *pattern)
+{
+    static struct array patterns; /* until the exit */
+    const char *added[] = {pattern, NULL};
+    array_append(&patterns, added, sizeof(added));
+    patterns.bytes -= sizeof(added[1]);
+    ctl->excludes = (void *)patterns.data;
+}
+
 /* `word` is the last that getopt has finished. It may be a secret, so only its start is shown. */
 static int refuse_option(int option, const char *word)
 {
@@ -171,19 +161,39 @@ static int refuse_option(int option, const char *word)
 /*
  * Parses options up to the first other word or, with `anywhere`, all of them. Leaves the other
  * words, without argv[0], in ctl->args. Returns CTL_DONE to continue, an exit status, or -1 after
- * --help or --version.
+ * --version.
  */
 static int parse(struct ctl *ctl, char **argv, bool anywhere)
 {
     static const struct option long_options[] = {
-        {"help", no_argument, NULL, 'h'},        {"version", no_argument, NULL, 'V'},
-        {"exec", required_argument, NULL, 'x'},  {"if-revision", required_argument, NULL, 'r'},
-        {"if-absent", no_argument, NULL, 'a'},   {"parents", no_argument, NULL, 'p'},
-        {"delete", no_argument, NULL, 'E'},      {"dry-run", no_argument, NULL, 'Y'},
-        {"to", required_argument, NULL, 'W'},    {"skip-missing", no_argument, NULL, 'K'},
-        {"atomic", no_argument, NULL, 'A'},      {"quota", required_argument, NULL, 'Q'},
-        {"files", required_argument, NULL, 'F'}, {"symlinks", required_argument, NULL, 'L'},
-        {"deep", no_argument, NULL, 'D'},        {NULL, 0, NULL, 0}};
+        {"help", no_argument, NULL, 'h'},
+        {"version", no_argument, NULL, 'V'},
+        {"exec", required_argument, NULL, 'x'},
+        {"if-revision", required_argument, NULL, 'r'},
+        {"if-absent", no_argument, NULL, 'a'},
+        {"parents", no_argument, NULL, 'p'},
+        {"delete", no_argument, NULL, 'E'},
+        {"dry-run", no_argument, NULL, 'Y'},
+        {"to", required_argument, NULL, 'W'},
+        {"last", no_argument, NULL, 'Z'},
+        {"since", required_argument, NULL, 'S'},
+        {"skip-missing", no_argument, NULL, 'K'},
+        {"atomic", no_argument, NULL, 'A'},
+        {"exclude", required_argument, NULL, 'X'},
+        {"no-perms", no_argument, NULL, 'M'},
+        {"quota", required_argument, NULL, 'Q'},
+        {"files", required_argument, NULL, 'F'},
+        {"symlinks", required_argument, NULL, 'L'},
+        {"deep", no_argument, NULL, 'D'},
+        {"yes", no_argument, NULL, 'y'},
+        {"prefix", no_argument, NULL, '^'},
+        {"ttl", required_argument, NULL, '~'},
+        /* Abbreviations that later options would make ambiguous. */
+        {"e", required_argument, NULL, 'x'},
+        {"ex", required_argument, NULL, 'x'},
+        {"p", no_argument, NULL, 'p'},
+        {"t", required_argument, NULL, 'W'},
+        {NULL, 0, NULL, 0}};
     int option, status = CTL_DONE;
     optind = 0;
     while (status == CTL_DONE &&
@@ -211,12 +221,20 @@ static int parse(struct ctl *ctl, char **argv, bool anywhere)
             ctl->dry_run = true;
         else if (option == 'W')
             ctl->to = optarg;
+        else if (option == 'Z')
+            ctl->last = true;
+        else if (option == 'S')
+            ctl->since = optarg;
         else if (option == 'K')
             ctl->skip_missing = true;
         else if (option == 'n')
             ctl->lines = optarg;
         else if (option == 'A')
             ctl->atomic = true;
+        else if (option == 'X')
+            add_exclude(ctl, optarg);
+        else if (option == 'M')
+            ctl->no_perms = true;
         else if (option == 'Q')
             ctl->quota = optarg;
         else if (option == 'F')
@@ -225,11 +243,17 @@ static int parse(struct ctl *ctl, char **argv, bool anywhere)
             ctl->symlinks = optarg;
         else if (option == 'D')
             ctl->deep = true;
+        else if (option == 'y')
+            ctl->yes = true;
+        else if (option == '^')
+            ctl->prefix = true;
+        else if (option == '~')
+            ctl->ttl = optarg;
         else if (option == 'h')
-            return fputs(usage, stdout), -1;
+            ctl->help = true;
         else if (option == 'V')
             return printf("raftfsctl %s\n", build_text), -1;
-        else
+        else if (!ctl->help)
             status = refuse_option(option, argv[optind - 1]);
     }
     ctl->args = argv + optind;
@@ -256,11 +280,14 @@ static bool needs_a_member(const struct ctl *ctl, const struct command *command)
 static int run_on_mount(const struct ctl *ctl, const struct command *command)
 {
     ctl_command_fn *run = command->run;
+    if (run == ctl_watch && !ctl->args[0] && !ctl->exec)
+        run = ctl_watch_status;
     if (needs_a_member(ctl, command) && status_file_of_client(ctl))
         return ctl_fail(CTL_FAILED, "%s: %s is a client's mount; run this on a member",
                         command->name, ctl->mount);
     int status = run(ctl);
-    bool of_keys = run == ctl_get || run == ctl_put || run == ctl_txn || run == ctl_sync;
+    bool of_keys =
+        run == ctl_get || run == ctl_put || run == ctl_rm || run == ctl_txn || run == ctl_sync;
     return status == CTL_NO_QUORUM && of_keys ? status_file_explain_outage(ctl) : status;
 }
 
@@ -285,40 +312,53 @@ static int run(struct ctl *ctl, const struct command *command)
         return ctl_fail(CTL_USAGE, "--exec applies only to watch");
     if (ctl->deep && command->run != ctl_verify)
         return ctl_fail(CTL_USAGE, "--deep applies only to verify");
-    if ((ctl->if_revision || ctl->if_absent) && command->run != ctl_put)
-        return ctl_fail(CTL_USAGE, "--if-revision and --if-absent apply only to put");
+    if ((ctl->if_absent || ctl->ttl) && command->run != ctl_put)
+        return ctl_fail(CTL_USAGE, "--if-absent and --ttl apply only to put");
+    if (ctl->if_revision && command->run != ctl_put && command->run != ctl_rm)
+        return ctl_fail(CTL_USAGE, "--if-revision applies only to put and rm");
+    if (ctl->prefix && command->run != ctl_get)
+        return ctl_fail(CTL_USAGE, "--prefix applies only to get");
+    if (command->run == ctl_members && words == 1 && strcmp(ctl->args[0], "list") == 0)
+        ctl->args++;
     if ((ctl->quota || ctl->files || ctl->symlinks) && command->run != ctl_volume)
         return ctl_fail(CTL_USAGE,
                         "--quota, --files and --symlinks apply only to volume create and set");
-    if (command->run == ctl_volume && words > 1 && ctl->args[1][0] == '/')
+    if (command->run == ctl_volume && words > 1)
         ctl->near = ctl->args[1];
     if (ctl->parents && command->run != ctl_put)
         return ctl_fail(CTL_USAGE, "-p applies only to put");
-    if ((ctl->delete_extra || ctl->dry_run) && command->run != ctl_sync && command->run != ctl_undo)
-        return ctl_fail(CTL_USAGE, "--delete and --dry-run apply only to sync and undo");
+    bool deploys = command->run == ctl_sync || command->run == ctl_undo;
+    if (!deploys && (ctl->delete_extra || (ctl->dry_run && command->run != ctl_forget)))
+        return ctl_fail(
+            CTL_USAGE,
+            "--delete and --dry-run apply only to sync and undo; --dry-run also to forget");
     if (ctl->atomic && command->run != ctl_sync)
         return ctl_fail(CTL_USAGE, "--atomic applies only to sync");
+    if (ctl->no_perms && command->run != ctl_sync)
+        return ctl_fail(CTL_USAGE, "--no-perms applies only to sync");
+    if (ctl->excludes && !deploys)
+        return ctl_fail(CTL_USAGE, "--exclude applies only to sync and undo");
     if (ctl->to && command->run != ctl_diff && command->run != ctl_undo)
         return ctl_fail(CTL_USAGE, "--to applies only to diff and undo");
+    if (ctl->last && (ctl->to || (command->run != ctl_diff && command->run != ctl_undo)))
+        return ctl_fail(CTL_USAGE, "--last applies only to diff and undo, in place of --to");
+    if (ctl->since && command->run != ctl_log)
+        return ctl_fail(CTL_USAGE, "--since applies only to log");
     if (ctl->skip_missing && command->run != ctl_undo)
         return ctl_fail(CTL_USAGE, "--skip-missing applies only to undo");
     if (ctl->lines && command->run != ctl_log)
         return ctl_fail(CTL_USAGE, "-n applies only to log");
     bool about_history = command->run == ctl_log || command->run == ctl_diff ||
                          command->run == ctl_undo || command->run == ctl_forget;
-    const char *absolute = about_history && ctl->args[0] ? ctl_absolute(ctl->args[0]) : NULL;
-    if (absolute && mounts_containing(absolute))
-        ctl->near = absolute;
-    if (command->run == ctl_sync && ctl->args[1][0] == '/')
+    ctl->command = command->name;
+    ctl->origin = about_history ? KEY_FROM_WORKING_DIRECTORY : KEY_FROM_ROOT;
+    if (command->run == ctl_sync)
         ctl->near = ctl->args[1];
-    if ((command->run == ctl_lock || command->run == ctl_watch) && ctl->args[0] &&
-        ctl_check_relative(ctl->args[0]) != CTL_DONE)
-        return CTL_USAGE;
-    if (command->run == ctl_client && words > 2 && ctl->args[2][0] == '/')
+    if (command->run == ctl_client && words > 2)
         ctl->near = ctl->args[2];
     bool about_path = command->run == ctl_lock || command->run == ctl_watch ||
-                      command->run == ctl_get || command->run == ctl_put;
-    if (about_path && ctl->args[0] && ctl->args[0][0] == '/')
+                      command->run == ctl_get || command->run == ctl_put || command->run == ctl_rm;
+    if (about_path || about_history)
         ctl->near = ctl->args[0];
     int status = command->run == ctl_members ? ctl_check_members(ctl) : CTL_DONE;
     if (command->run == ctl_volume)
@@ -334,25 +374,46 @@ static int run(struct ctl *ctl, const struct command *command)
     return status == CTL_DONE ? run_on_mount(ctl, command) : status;
 }
 
+static int refuse_command(const char *name)
+{
+    return ctl_fail(CTL_USAGE, "unknown command %s", name);
+}
+
+static int help(const struct ctl *ctl, const char *name)
+{
+    return help_print(usage, name, ctl->json) ? CTL_DONE : refuse_command(name);
+}
+
+/* ctl->args starts with the command's name. Returns as parse(). */
+static int parse_and_run(struct ctl *ctl)
+{
+    const char *name = ctl->args[0];
+    const struct command *command = name ? find_command(name) : NULL;
+    bool is_help = name && strcmp(name, "help") == 0;
+    if (!command && !is_help && ctl->help)
+        return help(ctl, NULL);
+    if (!name)
+        return ctl_fail(CTL_USAGE, "missing command; try raftfsctl status");
+    if (!command && !is_help)
+        return refuse_command(name);
+    if (command && command->run == ctl_put && ctl_protect_value(ctl) != CTL_DONE)
+        return CTL_USAGE;
+    int status = parse(ctl, ctl->args, !command || command->words != ANY);
+    if (status != CTL_DONE)
+        return status;
+    if (ctl->help)
+        return help(ctl, name);
+    return command ? run(ctl, command) : help(ctl, ctl->args[0]);
+}
+
 int main(int argc, char **argv)
 {
     struct ctl ctl = {.timeout_s = -1};
     (void)argc;
     int status = parse(&ctl, argv, false);
-    if (status == CTL_DONE && !ctl.args[0])
-        return ctl_fail(CTL_USAGE, "missing command; try raftfsctl status");
-    if (status != CTL_DONE)
-        return status < 0 ? CTL_DONE : status;
-    const struct command *command = find_command(ctl.args[0]);
-    if (!command)
-        return ctl_fail(CTL_USAGE, "unknown command %s", ctl.args[0]);
-    if (command->run == ctl_put && ctl_protect_value(&ctl) != CTL_DONE)
-        return CTL_USAGE;
-    status = parse(&ctl, ctl.args, command->words != ANY);
-    if (status != CTL_DONE)
-        return status < 0 ? CTL_DONE : status;
-    status = run(&ctl, command);
-    if (status == CTL_DONE && (fflush(stdout) != 0 || ferror(stdout)))
+    if (status == CTL_DONE)
+        status = parse_and_run(&ctl);
+    if (status <= CTL_DONE && (fflush(stdout) != 0 || ferror(stdout)))
         return ctl_fail(CTL_FAILED, "standard output: %s", strerror(errno));
-    return status;
+    return status < 0 ? CTL_DONE : status;
 }

@@ -8,8 +8,8 @@
 #ifndef RAFTFS_CTL_STATUS_FILE_H
 #define RAFTFS_CTL_STATUS_FILE_H
 
+#include "access/facts.h"
 #include "ctl/ctl.h"
-#include "ctl/facts.h"
 
 /* Large: make it static. Set `ctl`, and leave the rest zero. It stays open until the exit. */
 struct status_file {

@@ -123,6 +123,11 @@ void changes_refuse(struct changes *c)
     c->refusing = true;
 }
 
+void changes_accept(struct changes *c)
+{
+    c->refusing = false;
+}
+
 /* Takes a sealed change out of the window. */
 static void forget(struct changes *c, uint64_t seq)
 {
@@ -368,15 +373,26 @@ static struct backend_change *oldest(struct changes *c)
     return link ? queue_entry(link, struct backend_change, link) : NULL;
 }
 
+static void give_up(struct changes *c, struct backend_change *change)
+{
+    take_out(c, change);
+    finish(change, change->copies ? -ETIMEDOUT : -EROFS, NULL);
+}
+
+void changes_abandon(struct changes *c)
+{
+    changes_refuse(c);
+    for (struct backend_change *change; (change = oldest(c));)
+        give_up(c, change);
+}
+
 void changes_expire(struct changes *c, uint64_t now_us)
 {
     struct backend_change *change = oldest(c);
     if (change)
         contact_watch(c->contact, change->asked_us, now_us);
-    while ((change = oldest(c)) && contact_expired(c->contact, change->asked_us, now_us)) {
-        take_out(c, change);
-        finish(change, change->copies ? -ETIMEDOUT : -EROFS, NULL);
-    }
+    while ((change = oldest(c)) && contact_expired(c->contact, change->asked_us, now_us))
+        give_up(c, change);
 }
 
 const struct histogram *changes_took(const struct changes *c)

@@ -43,6 +43,12 @@ uint64_t changes_session(struct changes *changes);
 /* Takes no more changes: they fail with -EROFS. */
 void changes_refuse(struct changes *changes);
 
+/* The same, and those that are pending fail now, as if they were overdue. */
+void changes_abandon(struct changes *changes);
+
+/* Takes changes again. */
+void changes_accept(struct changes *changes);
+
 /* Sends what can be sent; returns the time at which to call again, or UINT64_MAX. */
 uint64_t changes_pump(struct changes *changes, struct raft_driver *driver, uint64_t now_us);
 

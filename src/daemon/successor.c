@@ -123,7 +123,8 @@ void successor_note_failure(const char *why)
 static int write_handover(struct handover *h, bool succeeds)
 {
     size_t bytes = h->records.bytes;
-    const struct handover_process record = {.version = HANDOVER_VERSION,
+    uint64_t version = h->version ? h->version : HANDOVER_VERSION_FIRST;
+    const struct handover_process record = {.version = version,
                                             .restarts = history.restarts + succeeds,
                                             .failures = history.failures,
                                             .debug_log = report_debugging()};

@@ -88,6 +88,8 @@ void feed_put_hello(struct array *out, const struct feed_hello *hello)
     bytes_put_u64(&w, hello->position.cluster);
     bytes_put_u32(&w, hello->position.volume);
     bytes_put_u64(&w, hello->position.index);
+    bytes_put_u64(&w, hello->position.changed);
+    bytes_put_u64(&w, hello->position.stamp);
     feed_put_fields(out, FEED_HELLO, &w, NULL);
 }
 
@@ -101,6 +103,8 @@ bool feed_get_hello(struct bytes_reader *r, struct feed_hello *hello)
     hello->position.cluster = bytes_get_u64(r);
     hello->position.volume = bytes_get_u32(r);
     hello->position.index = bytes_get_u64(r);
+    hello->position.changed = bytes_left(r) ? bytes_get_u64(r) : 0;
+    hello->position.stamp = bytes_left(r) ? bytes_get_u64(r) : 0;
     return !r->bad && magic == FEED_MAGIC && hello->oldest_version <= hello->version;
 }
 
@@ -209,6 +213,7 @@ void feed_put_item(struct array *out, const struct feed_item *item)
     bytes_put_u64(&w, item->previous);
     bytes_put_u64(&w, item->index);
     bytes_put_u64(&w, item->bytes);
+    bytes_put_u8(&w, item->diverged);
     feed_put_fields(out, FEED_ITEM, &w, NULL);
 }
 
@@ -219,6 +224,7 @@ bool feed_get_item(struct bytes_reader *r, struct feed_item *item)
     item->previous = bytes_get_u64(r);
     item->index = bytes_get_u64(r);
     item->bytes = bytes_get_u64(r);
+    item->diverged = bytes_left(r) && bytes_get_bool(r);
     return !r->bad && item->previous < item->index && item->bytes > 0 &&
            item->bytes <= (item->is_copy ? INT64_MAX : FEED_RECORD_BYTES);
 }

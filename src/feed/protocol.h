@@ -16,7 +16,9 @@
  * A *position* says which state a replica has: a cluster, a volume and a log index. An *item* moves
  * it forward. It is the record of one log entry or a copy of the whole volume (store/fleet.h), and
  * its bytes follow in DATA messages, between which others may come. Positions and records are the
- * same on all members, so a client resumes at any of them.
+ * same on all members, so a client resumes at any of them. A cluster that returns to an earlier
+ * image of its disks uses indexes again, so a position also names the volume's last change. If the
+ * member knows of another one there, the replica has *diverged*, and gets a copy.
  *
  * BARRIER is also the heartbeat. A member without a quorum does not answer it, and the client then
  * tries another. PASSED answers its token and all earlier ones.
@@ -84,6 +86,8 @@ struct feed_position {
     uint64_t cluster;
     uint32_t volume;
     uint64_t index;
+    uint64_t changed; /* these two as store_volume_state; 0 from 0.3.0 */
+    uint64_t stamp;
 };
 
 struct feed_hello {
@@ -138,6 +142,7 @@ struct feed_item {
     uint64_t previous; /* a record applies to a replica at this index or later */
     uint64_t index;
     uint64_t bytes;
+    bool diverged; /* the replica that this copy replaces; false from 0.3.0 */
 };
 
 struct feed_barrier {

@@ -13,9 +13,9 @@
  *     BARRIER                          ->
  *                                      <-   PASSED, and later RENEWED: the leader has heard of it
  *
- * SESSION, RESULT and LOCK_NEWS follow the items with their effects. The client numbers its
- * commands as a member does, and sends them again on its next connection: they are applied once.
- * Errors are Linux's generic errno values. Pure; any thread.
+ * SESSION, RESULT and LOCK_NEWS follow the items with their effects. RENEWED overtakes them, and
+ * PASSED too. The client numbers its commands as a member does, and sends them again on its next
+ * connection: they are applied once. Errors are Linux's generic errno values. Pure; any thread.
  */
 #ifndef RAFTFS_FEED_SESSIONS_H
 #define RAFTFS_FEED_SESSIONS_H

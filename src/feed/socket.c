@@ -4,13 +4,10 @@
 #include <errno.h>
 #include <netdb.h>
 #include <netinet/tcp.h>
-#include <pthread.h>
-#include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "base/memory.h"
 #include "raft/net/net_state.h"
 
 enum {
@@ -79,70 +76,19 @@ int socket_dial(const struct sockaddr_storage *address)
     return fd;
 }
 
-/* ---- Lookups ---- */
-
-struct socket_lookup {
-    atomic_int references;
-    atomic_int status;
-    char host[RAFT_ADDRESS_BYTES];
-    const char *port; /* within `host` */
-    unsigned nth;
-    struct sockaddr_storage found;
-};
-
-void socket_lookup_free(struct socket_lookup *lookup)
+int socket_resolve(const char *address, unsigned nth, struct lookup **lookup,
+                   struct sockaddr_storage *found)
 {
-    if (lookup && atomic_fetch_sub(&lookup->references, 1) == 1)
-        memory_free(lookup);
-}
-
-static void *resolve(void *arg)
-{
-    struct socket_lookup *lookup = arg;
-    struct addrinfo *all;
+    const struct addrinfo *all;
+    if (!*lookup)
+        return net_begin_lookup(address, NULL, found, lookup);
+    int status = lookup_result(*lookup, 0, &all);
     unsigned count = 0;
-    pthread_setname_np(pthread_self(), "resolver");
-    int status = net_getaddrinfo(lookup->host, lookup->port, &all);
     for (const struct addrinfo *at = all; at; at = at->ai_next)
         count++;
-    unsigned skipped = count ? lookup->nth % count : 0;
+    unsigned skipped = count ? nth % count : 0;
     for (const struct addrinfo *at = all; at; at = at->ai_next)
         if (skipped-- == 0)
-            memcpy(&lookup->found, at->ai_addr, at->ai_addrlen);
-    uv_freeaddrinfo(all);
-    lookup->status = status;
-    socket_lookup_free(lookup);
-    return NULL;
-}
-
-struct socket_lookup *socket_lookup_start(const char *address, unsigned nth)
-{
-    pthread_t thread;
-    struct socket_lookup *lookup = memory_zalloc(sizeof(*lookup));
-    lookup->references = 1;
-    if (net_numeric(address, &lookup->found))
-        return lookup;
-    const char *colon = strrchr(address, ':');
-    snprintf(lookup->host, sizeof(lookup->host), "%s", address);
-    lookup->host[colon - address] = '\0';
-    lookup->port = lookup->host + (colon - address) + 1;
-    lookup->nth = nth;
-    lookup->status = SOCKET_LOOKUP_PENDING;
-    lookup->references = 2;
-    int error = pthread_create(&thread, NULL, resolve, lookup);
-    if (error) {
-        lookup->status = -error;
-        lookup->references = 1;
-    } else {
-        pthread_detach(thread);
-    }
-    return lookup;
-}
-
-int socket_lookup_poll(struct socket_lookup *lookup, struct sockaddr_storage *found)
-{
-    int status = lookup->status;
-    if (status == 0)
-        *found = lookup->found;
+            memcpy(found, at->ai_addr, at->ai_addrlen);
     return status;
 }

@@ -9,6 +9,7 @@
 
 #include <sys/socket.h>
 
+#include "raft/net/resolver.h"
 #include "raft/raft.h"
 
 /* Waits for the resolver. The error is libuv's, for uv_strerror(). */
@@ -18,16 +19,10 @@ int socket_accept(int listener, char remote[RAFT_ADDRESS_BYTES]);
 int socket_dial(const struct sockaddr_storage *address);
 
 /*
- * Looks HOST:PORT up, and picks its nth address modulo their number. A name takes a detached
- * thread, because getaddrinfo(3) cannot be cancelled; the caller polls, and may free it at any
- * time.
+ * Picks the nth address of HOST:PORT, modulo their number. Returns 0, an error of libuv, or
+ * LOOKUP_PENDING: then call it again. `*lookup` is NULL at first, and is for lookup_free().
  */
-struct socket_lookup;
-struct socket_lookup *socket_lookup_start(const char *address, unsigned nth);
-void socket_lookup_free(struct socket_lookup *lookup); /* or NULL */
-
-/* 0, SOCKET_LOOKUP_PENDING, or an error of libuv. */
-enum { SOCKET_LOOKUP_PENDING = 1 };
-int socket_lookup_poll(struct socket_lookup *lookup, struct sockaddr_storage *found);
+int socket_resolve(const char *address, unsigned nth, struct lookup **lookup,
+                   struct sockaddr_storage *found);
 
 #endif

@@ -8,6 +8,7 @@
 
 #include "base/clock.h"
 #include "fuse/mount_state.h"
+#include "fuse/request/share.h"
 
 enum { ITERATION_REQUESTS = 16, REQUESTS_PER_CHANGE = 8, ITERATION_MAX_REQUESTS = 256 };
 
@@ -20,6 +21,7 @@ enum { LONGEST_QUEUE = 4096 };
 static void process(struct mount *m, const struct fuse_buf *buf)
 {
     m->channel.request = buf->mem;
+    share_note_sender(m, (pid_t)m->channel.request->pid);
     m->op_stats.opcode = m->channel.request->opcode;
     m->channel.requests++;
     fuse_session_process_buf(m->session, buf);

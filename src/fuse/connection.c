@@ -24,7 +24,11 @@ enum {
      * search all descriptors of the process (file/holder.h).
      */
     MAX_BACKGROUND = 4096,
-    CONGESTION_THRESHOLD = 48, /* background requests from which the kernel reads no more ahead */
+    /*
+     * From here on the kernel neither reads ahead nor starts writeback by itself. So it is above
+     * the number of requests that may wait for ever (request/allowance.c).
+     */
+    CONGESTION_THRESHOLD = 3072,
     LINE_BYTES = 256,
     DIRECT_IO_ALLOW_MMAP = 1 << 4, /* in flags2; since Linux 6.6 */
 };
@@ -117,14 +121,17 @@ static ssize_t pass_read(int fd, void *out, size_t bytes, void *userdata)
 {
     struct mount *m = userdata;
     struct fuse_in_header *in = out;
-    ssize_t got = read(fd, out, bytes);
-    while (got >= (ssize_t)sizeof(*in) && suspension_hold_back(m, in))
-        got = read(fd, out, bytes);
-    if (got >= (ssize_t)sizeof(*in) && in->opcode == FUSE_TMPFILE)
-        in->opcode = FUSE_CREATE;
-    if (got >= (ssize_t)sizeof(*in) && in->opcode == FUSE_INIT)
-        note_init(m, in);
-    return got;
+    for (;;) {
+        ssize_t got = read(fd, out, bytes);
+        if (got < (ssize_t)sizeof(*in))
+            return got;
+        if (in->opcode == FUSE_TMPFILE)
+            in->opcode = FUSE_CREATE;
+        if (in->opcode == FUSE_INIT)
+            note_init(m, in);
+        if (epoch_admit(m, in) && !suspension_hold_back(m, in))
+            return got;
+    }
 }
 
 static bool is_aborted(int fd)

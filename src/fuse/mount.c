@@ -110,6 +110,7 @@ static struct mount *new_mount(const struct mount_options *options)
     pthread_mutex_init(&m->open_lock, NULL);
     sem_init(&m->begun, 0, 0);
     sem_init(&m->ended, 0, 0);
+    epoch_init(&m->epoch);
     pins_init(&m->pins);
     held_locks_init(&m->locks);
     fence_init(&m->fence);
@@ -119,10 +120,12 @@ static struct mount *new_mount(const struct mount_options *options)
     watchdog_init(&m->watchdog);
     list_init(&m->handles);
     list_init(&m->newly_paged);
-    list_init(&m->released);
+    list_init(&m->pending);
     list_init(&m->rewriters);
     list_init(&m->special_files);
     allowances_init(&m->allowances);
+    txn_admission_init(&m->admission);
+    map_init(&m->senders);
     list_init(&m->executables.in_flight);
     map_init(&m->handle_ids);
     map_init(&m->inodes);
@@ -162,11 +165,15 @@ void mount_free(struct mount *m)
     listings_free(m);
     map_close(&m->inodes);
     map_close(&m->handle_ids);
+    map_close(&m->senders);
+    allowances_close(&m->allowances);
     array_free(&m->init_request);
     relay_free(m);
     notify_free(m);
     event_file_close(m);
+    txn_admission_close(&m->admission);
     pins_close(&m->pins);
+    epoch_free(&m->epoch);
     memory_free(m->spare_out);
     sem_destroy(&m->ended);
     sem_destroy(&m->begun);
@@ -262,6 +269,7 @@ static void stop_serving(struct timer *notice)
     channel_close(m);
     held_locks_leave(m);
     event_file_leave(m);
+    flusher_leave(m);
     m->leaving = true;
     m->on_drained = leave;
     leave(m);

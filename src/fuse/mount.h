@@ -8,6 +8,7 @@
 #ifndef RAFTFS_FUSE_MOUNT_H
 #define RAFTFS_FUSE_MOUNT_H
 
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -80,6 +81,15 @@ void mount_changes_visible(struct mount *mount, const struct store_change *items
 void mount_tree_replaced(struct mount *mount);
 void mount_snapshot_installed(struct mount *mount);
 
+/*
+ * Calls `replace`, which installs a tree whose inode numbers may mean other files, and returns its
+ * result. What was opened before gives ESTALE from then on (epoch.h). The backend must refuse
+ * changes meanwhile. On the thread that applies; -ECANCELED if *cancel is set, once the loop has
+ * ended.
+ */
+int mount_renumber(struct mount *mount, const atomic_bool *cancel, int (*replace)(void *ctx),
+                   void *ctx);
+
 /* A command was applied, which may have released locks or ended a lock lease. The loop. */
 void mount_locks_changed(struct mount *mount, const struct store_result *result);
 
@@ -97,6 +107,9 @@ struct mount_stuck {
     uint64_t notifier_ms;  /* how long its current invalidation has been blocked */
 };
 struct mount_stuck mount_stuck(struct mount *mount, uint64_t now_us);
+
+/* Whether a user's transactions overload the node (base/admission.h). The loop. */
+bool mount_overloading_user(struct mount *mount, uint64_t now_us, uint32_t *uid);
 
 /* Whether the inode is open, or the kernel holds it (store_options.is_open). Any thread. */
 bool mount_is_open(struct mount *mount, uint64_t ino);
@@ -120,6 +133,9 @@ void mount_close(struct mount *mount);
  * kernel. 0; or -EBUSY with a line in `why`, and the mount serves as before.
  */
 int mount_suspend(struct mount *mount, char why[MOUNT_WHY_BYTES]);
+
+/* Gives `h` the version that mount_save() will need. Any thread. */
+void mount_set_handover_version(struct mount *mount, struct handover *h);
 
 /* Instead of mount_free(). Nothing is freed or closed, since exec follows. */
 void mount_save(struct mount *mount, struct handover *h);

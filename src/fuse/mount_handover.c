@@ -7,28 +7,39 @@
 #include "fuse/file/listings.h"
 #include "fuse/special/special.h"
 
-enum { WALK_TABLES = 3 };
+enum { WALK_TABLES = 5 };
 
 static struct walk *walk_table(struct mount *m, uint64_t table)
 {
-    return table == 0 ? &m->looked : table == 1 ? &m->retried : &m->refused;
+    struct walk *tables[WALK_TABLES] = {&m->looked, &m->retried, &m->refused, &m->retried_at,
+                                        &m->rewalks};
+    return tables[table];
 }
 
 static void save_walks(struct mount *m, struct handover *h)
 {
     for (unsigned table = 0; table < WALK_TABLES; table++) {
         const struct walk *walk = walk_table(m, table);
-        for (unsigned i = 0; i < WALK_THREADS; i++) {
-            const struct handover_walk record = {table, (uint32_t)walk->last[i].thread,
-                                                 walk->last[i].nodeid};
+        for (unsigned i = 0; i < WALK_SETS * WALK_WAYS; i++) {
+            const struct walk_record *noted = &walk->sets[i % WALK_SETS][i / WALK_SETS];
+            const struct handover_walk record = {table, noted->walker, noted->value};
             if (record.thread)
                 handover_add(h, HANDOVER_WALK, record);
         }
     }
 }
 
+void mount_set_handover_version(struct mount *m, struct handover *h)
+{
+    pthread_mutex_lock(&m->epoch.lock);
+    if (m->epoch.base > 0)
+        h->version = HANDOVER_VERSION_EPOCHS;
+    pthread_mutex_unlock(&m->epoch.lock);
+}
+
 void mount_save(struct mount *m, struct handover *h)
 {
+    mount_set_handover_version(m, h);
     const struct revocations *revocations = &m->notifier.revocations;
     notify_save(m, h);
     uint64_t changes_lost_after = relay_save(m, h);
@@ -48,9 +59,13 @@ void mount_save(struct mount *m, struct handover *h)
                                           .revocations_invalidated = revocations->invalidated,
                                           .revocations_invalidated_us = revocations->invalidated_us,
                                           .invalidate_everything = m->notifier.everything,
+                                          .caches_names = m->notifier.caches_names,
+                                          .epoch_base = m->epoch.base,
+                                          .epoch_highest = m->epoch.highest,
                                           .changes_lost_after = changes_lost_after};
     handover_add(h, HANDOVER_MOUNT, record);
     handover_add_data(h, m->init_request.data, m->init_request.bytes);
+    epoch_save(&m->epoch, h);
     save_walks(m, h);
     handle_save_all(m, h);
     listings_save(m, h);
@@ -70,6 +85,8 @@ static void restore_counters(struct mount *m, const struct handover_mount *recor
     m->claim_counter = record->claim_counter;
     m->state_counter = record->state_counter + 1; /* .status has changed */
     m->txn_nodeid = record->txn_nodeid;
+    m->epoch.base = record->epoch_base;
+    m->epoch.highest = record->epoch_highest;
     m->locks.lease = record->lock_lease;
     m->locks.lost_leases = (uint32_t)record->lost_leases;
     m->locks.ticket = record->lock_ticket;
@@ -89,8 +106,10 @@ void mount_handover_restore(struct mount *m, const struct handover *h)
     handover_get(h, HANDOVER_MOUNT, record);
     restore_counters(m, &record);
     handover_for_each (cursor, h, HANDOVER_WALK, walk)
-        walk_note(walk_table(m, walk.table), (pid_t)walk.thread, walk.nodeid);
-    notify_restore(m, h);
+        if (walk.table < WALK_TABLES)
+            walk_note(walk_table(m, walk.table), walk.thread, walk.nodeid);
+    epoch_restore(&m->epoch, h);
+    notify_restore(m, h, record.caches_names);
     relay_restore(m, h, record.changes_lost_after);
     handle_restore_all(m, h);
     listings_restore(m, h);

@@ -19,21 +19,25 @@
 #include "base/inbox.h"
 #include "base/list.h"
 #include "base/map.h"
+#include "fuse/cache/flusher.h"
 #include "fuse/cache/notify.h"
 #include "fuse/channel.h"
+#include "fuse/epoch.h"
 #include "fuse/file/ending.h"
 #include "fuse/file/pins.h"
+#include "fuse/file/submit.h"
 #include "fuse/inotify/relay.h"
 #include "fuse/lock/fence.h"
 #include "fuse/lock/held_locks.h"
 #include "fuse/mount.h"
+#include "fuse/request/allowance.h"
 #include "fuse/request/hooks.h"
 #include "fuse/request/op_stats.h"
 #include "fuse/request/timer.h"
 #include "fuse/request/walk.h"
 #include "fuse/request/watchdog.h"
-#include "fuse/special/allowance.h"
 #include "fuse/special/event_file.h"
+#include "fuse/special/txn_admission.h"
 #include "fuse/special/txn_executables.h"
 #include "fuse/suspension.h"
 
@@ -63,14 +67,18 @@ struct mount {
     uint32_t owner_gid;
     int64_t mounted_ns;
     struct channel channel;
+    struct epoch epoch;
     struct suspension suspension;
     struct timers timers;
     struct pins pins;
     char *spare_out; /* of the last large read (request_alloc_content()); NULL: none */
     struct notifier notifier;
+    struct flusher flusher;
     struct relay relay;
     struct op_stats op_stats;
     struct watchdog watchdog;
+    struct allowances allowances;
+    struct map senders; /* request/share.c's */
 
     uint32_t running;       /* requests not yet answered, changes not yet settled */
     uint32_t changing;      /* requests that wait for the result of their change */
@@ -80,13 +88,15 @@ struct mount {
     uint64_t handle_counter; /* the last id */
     struct map creations;    /* pending ones, by parent (deferred.h) */
     uint32_t directory_txns; /* while there are any, none is deferred (txn_directories.h) */
-    struct list released;    /* pending changes of closed handles */
+    struct list pending;     /* all deferred changes, oldest first */
     struct map kept;         /* removed inodes, by number (kept.h) */
+    uint32_t kept_releases;  /* of those, that are running */
     struct map listings;     /* of open directories (listings.h) */
     struct list rewriters;   /* that have a turn (rewrite.h) */
     size_t rewrite_copy_bytes;
     uint64_t claim_counter; /* the number of the last claim */
     struct endings endings;
+    enum submit_fault next_fault;
     struct held_locks locks;
     struct fence fence;
     struct list newly_paged;     /* inodes, since a lock was last released (lock/mappings.h) */
@@ -99,6 +109,7 @@ struct mount {
     struct walk retried;    /* was stale, so that it walks the path again */
     struct walk refused;    /* it has found in a root that it may not search */
     struct walk retried_at; /* not a nodeid: the applied index when it was told ESTALE */
+    struct walk rewalks;    /* likewise, with a stage, by user and inode: of unidentified callers */
 
     pthread_mutex_t open_lock; /* for other threads; held for microseconds (inode.h) */
     struct map inodes;         /* in use, by number */
@@ -107,13 +118,13 @@ struct mount {
     uint64_t state_counter; /* grows when .status or .leader change (special.h) */
     struct list special_files;
     struct history_name **history_names; /* special/history_files.c's */
-    struct allowances allowances;
-    uint64_t txn_nodeid;     /* the last one that .raft/txn was given */
-    uint32_t txn_nodeid_uid; /* for which it was looked up */
+    uint64_t txn_nodeid;                 /* the last one that .raft/txn was given */
+    uint32_t txn_nodeid_uid;             /* for which it was looked up */
 
     struct store_attr root_attr; /* as GETATTR has read them last; ino 0: never */
     bool txn_nodeid_is_free;
     struct txn_executables executables;
+    struct txn_admission admission;
     struct events events; /* event_file.h */
 
     struct fuse_session *session; /* from here on: mount.c's and connection.c's */

@@ -10,6 +10,7 @@
 
 #include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <spawn.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -17,10 +18,12 @@
 #include <string.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
+#include <sys/sysmacros.h>
 #include <sys/vfs.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/mountinfo.h"
 #include "base/report.h"
 #include "fuse/mount.h"
 
@@ -57,46 +60,19 @@ int mountpoint_detach(const char *mountpoint)
 
 /* ---- Before mounting ---- */
 
-/* /proc/self/mountinfo writes blanks and backslashes in a path as \ooo. */
-static void unescape(char *path)
-{
-    char *out = path;
-    for (const char *in = path; *in; out++) {
-        if (in[0] == '\\' && in[1] && in[2] && in[3]) {
-            *out = (char)((in[1] - '0') * 64 + (in[2] - '0') * 8 + (in[3] - '0'));
-            in += 4;
-        } else {
-            *out = *in++;
-        }
-    }
-    *out = '\0';
-}
-
-/* A line: ID PARENT MAJ:MIN ROOT MOUNTPOINT OPTIONS [FIELDS] - TYPE SOURCE ... */
-static bool is_raftfs_at(const char *line, const char *mountpoint)
-{
-    char path[PATH_BYTES];
-    const char *type = strstr(line, " - ");
-    if (!type || strncmp(type, " - fuse.raftfs ", 15) != 0 ||
-        sscanf(line, "%*d %*d %*s %*s %4095s", path) != 1)
-        return false;
-    unescape(path);
-    return strcmp(path, mountpoint) == 0;
-}
-
 /* Of several that lie upon each other, the last line is the one on top. */
 int mountpoint_device(const char *mountpoint, unsigned *major, unsigned *minor)
 {
-    char *line = NULL;
-    size_t size = 0;
+    struct mountinfo mounts;
     int status = -ENOENT;
-    FILE *file = fopen("/proc/self/mountinfo", "re");
-    while (file && getline(&line, &size, file) > 0)
-        if (is_raftfs_at(line, mountpoint) && sscanf(line, "%*d %*d %u:%u", major, minor) == 2)
-            status = 0;
-    free(line);
-    if (file)
-        fclose(file);
+    for (mountinfo_open(&mounts); mountinfo_next(&mounts);) {
+        if (strcmp(mounts.dir, mountpoint) != 0)
+            continue;
+        *major = major(mounts.device);
+        *minor = minor(mounts.device);
+        status = 0;
+    }
+    mountinfo_close(&mounts);
     return status;
 }
 
@@ -172,6 +148,19 @@ int mount_prepare(const char *mountpoint, char why[MOUNT_WHY_BYTES])
 }
 
 /* ---- After mounting ---- */
+
+int mountpoint_set_read_only(const char *mountpoint, bool read_only)
+{
+    struct mountinfo mounts;
+    bool is_so = false;
+    for (mountinfo_open(&mounts); mountinfo_next(&mounts);)
+        if (strcmp(mounts.dir, mountpoint) == 0)
+            is_so = mounts.read_only == read_only;
+    mountinfo_close(&mounts);
+    struct mount_attr attr = {.attr_set = read_only ? MOUNT_ATTR_RDONLY : 0,
+                              .attr_clr = read_only ? 0 : MOUNT_ATTR_RDONLY};
+    return is_so || mount_setattr(AT_FDCWD, mountpoint, 0, &attr, sizeof(attr)) == 0 ? 0 : -errno;
+}
 
 void mountpoint_look_up_special(const char *mountpoint)
 {

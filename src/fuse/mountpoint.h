@@ -7,6 +7,8 @@
 #ifndef RAFTFS_FUSE_MOUNTPOINT_H
 #define RAFTFS_FUSE_MOUNTPOINT_H
 
+#include <stdbool.h>
+
 /* Takes the topmost mount away from its path; files open in it stay open. A negative errno, or 0.
  */
 int mountpoint_detach(const char *mountpoint);
@@ -19,5 +21,8 @@ int mountpoint_device(const char *mountpoint, unsigned *major, unsigned *minor);
  * one would wait for itself if the mount did not answer.
  */
 void mountpoint_look_up_special(const char *mountpoint);
+
+/* Needs root, and to set the flag that no file is open for writing. 0 or a negative errno. */
+int mountpoint_set_read_only(const char *mountpoint, bool read_only);
 
 #endif

@@ -7,8 +7,8 @@
  *     10   special files and directories, which no node replicates
  *     11   .raft/snapshots/TIME: 8 bits say which (history.h), the rest is the store's number
  *
- * Numbers are never reused, so a nodeid needs no table and no generation. Those of a snapshot are,
- * once the kernel has forgotten all of them.
+ * Numbers are not reused within an epoch (epoch.h), so a nodeid needs no table and no generation.
+ * Those of a snapshot are, once the kernel has forgotten all of them.
  */
 #ifndef RAFTFS_FUSE_NODEID_H
 #define RAFTFS_FUSE_NODEID_H
@@ -26,6 +26,9 @@
 
 /* .raft/snapshots itself; special.c has the lower numbers. */
 #define NODEID_SNAPSHOTS (NODEID_SPECIAL | 64)
+
+/* No file has it: see handle_reopen_revoked(). */
+#define NODEID_REVOKED (NODEID_SNAPSHOT - 1)
 
 /* What is left for the store's number: enough for four million starts of nodes. */
 enum { NODEID_SNAPSHOT_INO_BITS = 54 };

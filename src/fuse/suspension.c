@@ -140,7 +140,8 @@ static void hand_over_all(struct mount *m)
 static bool needs_requests(struct mount *m, const struct census *census, uint64_t now_us)
 {
     uint64_t notifying_us = m->watchdog.notify_since_us;
-    return census->orders || (notifying_us && now_us > notifying_us + BLOCKED_US);
+    return census->orders || m->writeback || m->flusher.state != FLUSHER_IDLE ||
+           (notifying_us && now_us > notifying_us + BLOCKED_US);
 }
 
 static void finish(struct mount *m)

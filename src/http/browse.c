@@ -3,17 +3,22 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <stdlib.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
-#include "http/base64.h"
+#include "access/base64.h"
+#include "access/volume_statfs.h"
 #include "http/client_limits.h"
+#include "http/consul/parameters.h"
+#include "http/consul/readout.h"
+#include "http/consul/session_id.h"
 #include "http/mount.h"
 #include "http/request.h"
 #include "http/tree.h"
 
-enum { ATTEMPTS = 100 };
+enum { ATTEMPTS = 100, ATTRIBUTE_BYTES = 64 };
 
 struct entry {
     char *name;
@@ -55,18 +60,69 @@ static void add_value(json_t *result, const struct array *value, off_t size)
                         text ? json_stringn(value->data, value->bytes) : base64(value));
 }
 
-static int describe_file(const struct tree_file *file, json_t *result)
+/* Its length, or -errno. One that is absent, or too long to be valid, is empty. */
+static int read_attribute(const struct tree_file *file, const char *name,
+                          char text[ATTRIBUTE_BYTES])
 {
-    /* Before the open, so that it is never newer than the value. */
-    char revision[32] = "";
-    if (getxattr(file->link, "user.raftfs.revision", revision, sizeof(revision) - 1) < 0 &&
-        errno != ENODATA && errno != EOPNOTSUPP)
+    ssize_t bytes = getxattr(file->link, name, text, ATTRIBUTE_BYTES - 1);
+    text[bytes < 0 ? 0 : bytes] = '\0';
+    if (bytes >= 0)
+        return (int)bytes;
+    return errno == ENODATA || errno == EOPNOTSUPP || errno == ERANGE ? 0 : -errno;
+}
+
+/* What the page needs to change the file through /v1/kv, and to ask there for its holder. */
+static int describe_consul_key(const struct tree_file *file, const char *path, json_t *result)
+{
+    char text[ATTRIBUTE_BYTES], key[KEY_BYTES];
+    uint64_t flags = 0;
+    int bytes = read_attribute(file, XATTR_FLAGS, text);
+    if (bytes < 0)
+        return bytes;
+    parameters_parse_number(text, (size_t)bytes, &flags);
+    bytes = read_attribute(file, XATTR_SESSION, text);
+    if (bytes < 0)
+        return bytes;
+    bool has_session = session_id_is_valid(text, (size_t)bytes);
+    *(char *)mempcpy(key, path, scope_key_bytes(path)) = '\0';
+    json_t *name = *key && !scope_is_hidden(path) ? reply_string(key) : json_null();
+    /* The flags are a string, since JavaScript would round a number of 64 bits. */
+    json_object_set_new(result, "consul",
+                        json_pack("{s:o, s:o, s:b}", "key", name, "flags",
+                                  json_sprintf("%" PRIu64, flags), "has_session", has_session));
+    return 0;
+}
+
+static int describe_volume(const struct tree_file *file, json_t *result)
+{
+    struct statvfs st;
+    if (fstatvfs(file->fd, &st) < 0)
         return -errno;
+    json_int_t block = (json_int_t)st.f_frsize;
+    json_t *volume = json_null();
+    if (volume_statfs_has_quotas(&st))
+        volume = json_pack(
+            "{s:I, s:I, s:I, s:I}", "bytes", (json_int_t)(st.f_blocks - st.f_bfree) * block,
+            "quota", (json_int_t)st.f_blocks * block, "files",
+            (json_int_t)(st.f_files - st.f_ffree), "max_files", (json_int_t)st.f_files);
+    json_object_set_new(result, "volume", volume);
+    return 0;
+}
+
+static int describe_file(const struct tree_file *file, const char *path, json_t *result)
+{
+    /* First, so that it is never newer than the flags and the value. */
+    char revision[ATTRIBUTE_BYTES];
+    int status = read_attribute(file, "user.raftfs.revision", revision);
+    if (status >= 0)
+        status = describe_consul_key(file, path, result);
+    if (status < 0)
+        return status;
     int fd = open(file->link, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return -errno;
     struct array value = {0};
-    int status = mount_read(fd, &value, LIMIT_VALUE_BYTES + 1);
+    status = mount_read(fd, &value, LIMIT_VALUE_BYTES + 1);
     close(fd);
     if (status == 0) {
         json_object_set_new(result, "revision", *revision ? reply_string(revision) : json_null());
@@ -127,9 +183,11 @@ static int describe(int root, const char *key, struct reply *reply)
     mode_t mode = file.stat.st_mode;
     json_t *result = json_pack("{s:o, s:s}", "key", reply_string(key), "type", type_name(mode));
     if (S_ISREG(mode))
-        status = describe_file(&file, result);
+        status = describe_file(&file, key, result);
     else if (S_ISDIR(mode))
         status = describe_directory(&file, *key == '\0', result);
+    if (status == 0 && (S_ISREG(mode) || S_ISDIR(mode)))
+        status = describe_volume(&file, result);
     close(file.fd);
     if (status == 0)
         *reply = reply_json(result);

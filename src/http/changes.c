@@ -15,8 +15,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "access/events.h"
 #include "http/client_limits.h"
-#include "http/events.h"
 #include "http/mount.h"
 #include "http/request.h"
 

@@ -13,11 +13,14 @@ enum {
     LIMIT_HELD_BYTES = 512 * 1024 * 1024, /* all bodies and replies in transit */
     LIMIT_READS = 16,                     /* on the mount at once, in each such lane (mount.h) */
     LIMIT_WRITES = 64,                    /* likewise; concurrent ones share an fsync */
+    LIMIT_RENEWALS = 16,                  /* likewise */
     LIMIT_STATUS_MS = 2000,               /* for the mount to answer about itself */
     LIMIT_KEYS_MS = 8000,                 /* about keys: longer than the daemon's default timeout */
     LIMIT_VALUE_BYTES = 1024 * 1024,      /* the most that a reader sees as one version */
     LIMIT_ENTRIES = 5000,                 /* of a listing */
     LIMIT_CHANGES = 500,                  /* in one reply */
+    LIMIT_SESSIONS = 1000,                /* in one directory */
+    LIMIT_SESSION_BYTES = 4096,           /* the body that creates one */
 
     /* These are Consul's. */
     LIMIT_PUT_BYTES = 512 * 1024,

@@ -31,7 +31,9 @@
 #include "base/build.h"
 #include "base/report.h"
 #include "base/service.h"
+#include "base/unit_conf.h"
 #include "http/consul/blocking.h"
+#include "http/consul/prune.h"
 #include "http/listener.h"
 #include "http/monitor.h"
 #include "http/mount.h"
@@ -41,7 +43,8 @@
 enum { EXIT_USAGE = 2, PEM_BYTES = 1024 * 1024, GUESSABLE_BYTES = 16 };
 
 static const char help[] =
-    "usage: raftfs-http -m DIR [-listen HOST:PORT] [-tokens FILE] [-tls-cert FILE -tls-key FILE]\n"
+    "usage: raftfs-http -m DIR [-listen HOST:PORT] [-tokens FILE] [-sessions DIR]\n"
+    "                   [-tls-cert FILE -tls-key FILE]\n"
     "\n"
     "Serves a raftfs mount's status page, /health and /metrics; with a token, also its keys,\n"
     "through Consul's key-value API.\n"
@@ -49,6 +52,7 @@ static const char help[] =
     "  -m DIR              the mount point; it need not be mounted yet\n"
     "  -listen HOST:PORT   where to listen (default 127.0.0.1:8500)\n"
     "  -tokens FILE        lines of TOKEN ro|rw [PREFIX]; SIGHUP reloads it\n"
+    "  -sessions DIR       keep Consul's sessions in DIR/.#sessions (default: the mount's root)\n"
     "  -tls-cert FILE      serve HTTPS with this certificate chain (PEM)\n"
     "  -tls-key FILE       its private key (PEM)\n"
     "  -help, -version\n"
@@ -56,7 +60,7 @@ static const char help[] =
     "See raftfs-http(8).\n";
 
 struct options {
-    const char *mount, *listen, *tokens, *certificate, *private_key;
+    const char *mount, *listen, *tokens, *sessions, *certificate, *private_key;
 };
 
 __attribute__((noreturn)) static void usage_error(const char *what, const char *detail)
@@ -67,11 +71,15 @@ __attribute__((noreturn)) static void usage_error(const char *what, const char *
 
 static struct options parse_options(int argc, char **argv)
 {
-    static const struct option known[] = {
-        {"m", required_argument, NULL, 'm'},       {"listen", required_argument, NULL, 'l'},
-        {"tokens", required_argument, NULL, 't'},  {"tls-cert", required_argument, NULL, 'c'},
-        {"tls-key", required_argument, NULL, 'k'}, {"help", no_argument, NULL, 'h'},
-        {"version", no_argument, NULL, 'v'},       {0}};
+    static const struct option known[] = {{"m", required_argument, NULL, 'm'},
+                                          {"listen", required_argument, NULL, 'l'},
+                                          {"tokens", required_argument, NULL, 't'},
+                                          {"tls-cert", required_argument, NULL, 'c'},
+                                          {"tls-key", required_argument, NULL, 'k'},
+                                          {"help", no_argument, NULL, 'h'},
+                                          {"version", no_argument, NULL, 'v'},
+                                          {"sessions", required_argument, NULL, 's'},
+                                          {0}};
     struct options o = {.listen = "127.0.0.1:8500"};
     for (int option; (option = getopt_long_only(argc, argv, ":", known, NULL)) != -1;) {
         switch (option) {
@@ -83,6 +91,9 @@ static struct options parse_options(int argc, char **argv)
             break;
         case 't':
             o.tokens = optarg;
+            break;
+        case 's':
+            o.sessions = optarg;
             break;
         case 'c':
             o.certificate = optarg;
@@ -109,6 +120,29 @@ static struct options parse_options(int argc, char **argv)
     if (!o.certificate != !o.private_key)
         usage_error("-tls-cert and -tls-key must be given together", "");
     return o;
+}
+
+/*
+ * The mount may be missing, so an absolute path is compared as text. The last name is always
+ * SESSIONS_NAME, by which other servers and raftfsctl know to leave the directory alone.
+ */
+static void set_sessions(const char *mount, const char *argument)
+{
+    static char key[KEY_BYTES];
+    const char *path = argument;
+    size_t bytes = strlen(mount);
+    while (bytes > 0 && mount[bytes - 1] == '/')
+        bytes--;
+    if (*path == '/' && strncmp(path, mount, bytes) == 0 && path[bytes] == '/')
+        path += bytes + strspn(path + bytes, "/");
+    else if (strncmp(path, "./", 2) == 0)
+        path += 2;
+    if (key_from_path(path, strlen(path), key) || strlen(key) + sizeof(SESSIONS_NAME) >= KEY_BYTES)
+        usage_error("-sessions needs a directory in the mount, such as app, not ", argument);
+    const char *slash = strrchr(key, '/');
+    if (strcmp(slash ? slash + 1 : key, SESSIONS_NAME) != 0)
+        snprintf(key + strlen(key), KEY_BYTES - strlen(key), "%s" SESSIONS_NAME, *key ? "/" : "");
+    scope_set_sessions(key);
 }
 
 /* Reads a file of at most `most` bytes, and adds a NUL that is not counted. False after a message.
@@ -165,8 +199,10 @@ static void wait_for_stop(const sigset_t *signals, const char *tokens)
         int signal = sigtimedwait(signals, NULL, &(struct timespec){.tv_sec = 1});
         if (signal == SIGTERM || signal == SIGINT)
             return;
-        if (signal == SIGHUP && tokens && !load_tokens(tokens))
+        if (signal == SIGHUP && tokens && !load_tokens(tokens)) {
+            tokens_mark_outdated();
             report_warn("tokens not reloaded: the previous ones remain valid");
+        }
         server_expire();
     }
 }
@@ -175,9 +211,17 @@ int main(int argc, char **argv)
 {
     static struct listener listener;
     static struct array certificate, private_key;
+    memory_init();
+    report_set_node("http");
+    if (unit_conf_open(argv) != UNIT_CONF_GOOD) { /* what has no effect may be -tls-cert */
+        report_error("not started: correct the conf file");
+        return EXIT_USAGE;
+    }
     struct options o = parse_options(argc, argv);
     if (!listener_parse(&listener, o.listen))
         usage_error("-listen needs HOST:PORT or [IPV6]:PORT, not ", o.listen);
+    if (o.sessions)
+        set_sessions(o.mount, o.sessions);
 
     sigset_t signals;
     sigemptyset(&signals);
@@ -186,10 +230,8 @@ int main(int argc, char **argv)
     sigaddset(&signals, SIGHUP);
     pthread_sigmask(SIG_BLOCK, &signals, NULL);
     signal(SIGPIPE, SIG_IGN);
-    memory_init();
     json_set_alloc_funcs(memory_alloc, memory_free);
     json_object_seed(0);
-    report_set_node("http");
 
     if (o.tokens && !load_tokens(o.tokens))
         return EXIT_USAGE;
@@ -200,6 +242,7 @@ int main(int argc, char **argv)
         return EXIT_FAILURE;
     if (o.tokens && !o.certificate && !listener.loopback)
         report_warn("tokens and keys cross the network unencrypted: give -tls-cert and -tls-key");
+    prune_init();
     mount_init(o.mount);
     monitor_start(blocking_note_outage);
     if (!server_start(listener.fd, certificate.data, private_key.data)) {

@@ -4,16 +4,21 @@ if not microhttpd.found() or not jansson.found()
 endif
 
 page_c = custom_target('page.c', output: 'page.c', capture: true,
-  input: ['page/index.html', 'page/page.css', 'page/page.js', 'page/icon.svg'],
+  input: ['page/index.html', 'page/page.css', 'page/page.js', 'page/keys.js', 'page/editor.js',
+    'page/icon.svg'],
   command: [find_program('embed.sh'), '@INPUT@'])
 
-consul = files('consul/batch.c', 'consul/blocking.c', 'consul/feed.c', 'consul/kv.c',
+consul = files('consul/batch.c', 'consul/blocking.c', 'consul/kv.c',
   'consul/operations.c', 'consul/output.c', 'consul/parameters.c', 'consul/query.c',
-  'consul/scope.c', 'consul/status.c', 'consul/txn.c', 'consul/view.c')
+  'consul/scope.c', 'consul/status.c', 'consul/txn.c', 'consul/readout.c')
+consul += files('consul/body.c', 'consul/change_tree.c', 'consul/level.c', 'consul/tracker.c')
+consul += files('consul/draft.c', 'consul/holders.c', 'consul/prune.c', 'consul/session.c',
+  'consul/session_api.c', 'consul/session_end.c')
 
-raftfs_http = executable('raftfs-http', 'base64.c', 'browse.c', 'changes.c', 'events.c', 'key.c',
+raftfs_http = executable('raftfs-http', 'browse.c', 'changes.c', 'key.c',
   'listener.c', 'main.c', 'monitor.c', 'mount.c', 'probes.c', 'rates.c', 'reply.c', 'routes.c',
-  'server.c', 'tokens.c', 'tree.c', consul, '../ctl/facts.c', '../ctl/txn_client.c',
-  '../base/duration.c', '../base/escape.c', '../base/memory.c', '../base/report.c',
-  '../base/service.c', '../base/stretch.c', '../base/thread.c', page_c, build_c,
-  include_directories: inc, dependencies: [jansson, microhttpd, threads], install: true)
+  'server.c', 'tokens.c', 'tree.c', consul, '../base/service.c', '../base/thread.c', page_c, build_c,
+  '../base/env_file.c', '../base/handover.c', '../base/misconfig.c', '../base/unit_conf.c',
+  'txn_pool.c',
+  link_with: access, include_directories: inc, dependencies: [jansson, microhttpd, threads, xxhash],
+  install: true)

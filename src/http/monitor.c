@@ -48,10 +48,14 @@ static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static struct {
     struct reply latest;
     uint64_t latest_us;
-    uint64_t leader_us;             /* of the latest sample with a leader; 0: none had one */
+    uint64_t leader_us; /* of the latest sample with a leader; 0: none had one */
+    uint64_t term;      /* of that sample */
+    uint64_t outage_us; /* of the latest without one, or with a new term */
+    uint64_t first_us;
     struct period periods[PERIODS]; /* rings; the counts only grow */
     struct point points[POINTS];
     size_t period_count, point_count;
+    double clients; /* NAN: unknown */
 } history;
 static void (*report_outage)(void);
 
@@ -72,6 +76,18 @@ static json_t *member_json(const struct facts *f, const struct facts_member *m)
     return json_pack("{s:o, s:o, s:s, s:b, s:o, s:o}", "name", reply_string(m->name), "address",
                      reply_string(m->address), "role", role, "up", m->up, "lag", lag, "version",
                      version);
+}
+
+static json_t *client_json(const struct facts *f)
+{
+    const char *connected = facts_get(f, "connected");
+    char member[NAME_MAX + 1];
+    snprintf(member, sizeof(member), "%.*s", (int)strcspn(connected, " "), connected);
+    return json_pack("{s:o, s:o, s:o, s:o}", "connected",
+                     strchr(connected, ' ') ? reply_string(member) : json_null(), "age_ms",
+                     number(f, "age_ms") < 0 ? json_null() : json_integer(number(f, "age_ms")),
+                     "credential", reply_string(facts_get(f, "credential")), "consistency",
+                     reply_string(facts_get(f, "consistency")));
 }
 
 static json_t *node_json(const struct facts *f, struct period *period)
@@ -104,6 +120,7 @@ static json_t *node_json(const struct facts *f, struct period *period)
     json_object_set_new(node, "voters", json_integer(voters));
     json_object_set_new(node, "voters_up", json_integer(up));
     json_object_set_new(node, "members", members);
+    json_object_set_new(node, "client", facts_is_client(f) ? client_json(f) : json_null());
     return node;
 }
 
@@ -133,7 +150,8 @@ static struct reply take_sample(int root, void *argument)
 /* ---- The history ---- */
 
 /* Takes over the reply. */
-static void record(struct period period, struct reply reply, const struct rates *rates)
+static void record(struct period period, struct reply reply, const struct rates *rates,
+                   double clients)
 {
     if (reply.status != 200)
         reply.body[--reply.bytes] = '\0'; /* the newline */
@@ -149,9 +167,16 @@ static void record(struct period period, struct reply reply, const struct rates 
         history.points[history.point_count++ % POINTS] = (struct point){period.since_us, *rates};
     reply_free(&history.latest);
     history.latest = reply;
+    history.clients = clients;
     history.latest_us = period.since_us;
-    if (period.state == STATE_LEADER)
+    if (!last)
+        history.first_us = period.since_us;
+    if (period.state != STATE_LEADER || (last && history.term != (uint64_t)period.term))
+        history.outage_us = period.since_us;
+    if (period.state == STATE_LEADER) {
         history.leader_us = period.since_us;
+        history.term = (uint64_t)period.term;
+    }
     pthread_mutex_unlock(&lock);
     mount_set_leaderless(period.state == STATE_NO_QUORUM || period.state == STATE_NO_LEADER);
     if (period.state == STATE_UNAVAILABLE || period.state == STATE_NO_QUORUM)
@@ -175,7 +200,8 @@ static void sample_once(void)
     bool has_rates = comparable && rates_between(&previous.counters, &sample.counters, &rates);
     if (sample.wants_counters || reply.status != 200)
         previous = sample;
-    record(sample.period, reply, has_rates ? &rates : NULL);
+    record(sample.period, reply, has_rates ? &rates : NULL,
+           previous.has_counters ? previous.counters.clients : NAN);
 }
 
 static void *run(void *argument)
@@ -203,6 +229,24 @@ bool monitor_has_leader(uint64_t *lost_ms)
     *lost_ms = has_leader ? 0 : (clock_boot_us() - history.leader_us) / 1000;
     pthread_mutex_unlock(&lock);
     return has_leader;
+}
+
+uint64_t monitor_term(void)
+{
+    pthread_mutex_lock(&lock);
+    uint64_t term = history.term;
+    pthread_mutex_unlock(&lock);
+    return term;
+}
+
+uint64_t monitor_since_outage_ms(uint64_t known_term)
+{
+    pthread_mutex_lock(&lock);
+    uint64_t outage_us = history.outage_us;
+    if (!outage_us && (!known_term || known_term != history.term))
+        outage_us = history.first_us;
+    pthread_mutex_unlock(&lock);
+    return outage_us ? (clock_boot_us() - outage_us) / 1000 : UINT64_MAX;
 }
 
 /* ---- /api/status ---- */
@@ -260,6 +304,9 @@ struct reply serve_status(const struct request *request)
         json_pack("{s:s, s:I, s:o, s:o, s:o, s:o}", "state", state_names[state], "age_ms",
                   age_ms(now_us, history.latest_us), "error", error, "node", node, "timeline",
                   periods_json(now_us), "writes", points_json(now_us));
+    json_object_set_new(status, "clients",
+                        isfinite(history.clients) ? json_integer((json_int_t)history.clients)
+                                                  : json_null());
     pthread_mutex_unlock(&lock);
     struct reply reply = reply_json(status);
     if (!available)

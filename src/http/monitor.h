@@ -26,4 +26,14 @@ void monitor_start(void (*on_outage)(void));
 /* Whether the latest sample had a leader. If not, *lost_ms says since when none has; else 0. */
 bool monitor_has_leader(uint64_t *lost_ms);
 
+/* Of the latest sample that had a leader; 0: none had. */
+uint64_t monitor_term(void);
+
+/*
+ * Since the latest sample without a leader or the mount, or with a new term. What preceded the
+ * first sample is unknown, so that one counts too, unless `known_term`, an earlier monitor_term()
+ * of any server, still lasts. UINT64_MAX if there was none.
+ */
+uint64_t monitor_since_outage_ms(uint64_t known_term);
+
 #endif

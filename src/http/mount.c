@@ -12,6 +12,7 @@
 
 #include "base/clock.h"
 #include "base/list.h"
+#include "base/mountinfo.h"
 #include "base/stretch.h"
 #include "base/thread.h"
 #include "http/client_limits.h"
@@ -46,9 +47,8 @@ struct worker {
     struct call *call;
 };
 
-static const char mountinfo[] = "/proc/self/mountinfo";
 static const char *mount_path;
-static int mount_changes;                                /* that file, only to be polled */
+static int mount_changes;                                /* mountinfo, only to be polled */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* lanes, calls and workers */
 static _Atomic bool leaderless;
 static struct list idle; /* the latest is used first, so that the others time out */
@@ -56,14 +56,20 @@ static struct lane lanes[MOUNT_LANES] = {
     [MOUNT_STATUS] = {LIMIT_STATUS_MS, LIMIT_READS, .has_slot = PTHREAD_COND_INITIALIZER},
     [MOUNT_KEYS] = {LIMIT_KEYS_MS, LIMIT_READS, .has_slot = PTHREAD_COND_INITIALIZER},
     [MOUNT_WRITES] = {LIMIT_KEYS_MS, LIMIT_WRITES, .has_slot = PTHREAD_COND_INITIALIZER},
+    [MOUNT_RENEWALS] = {LIMIT_KEYS_MS, LIMIT_RENEWALS, .has_slot = PTHREAD_COND_INITIALIZER},
 };
 
 void mount_init(const char *path)
 {
     mount_path = path;
-    mount_changes = open(mountinfo, O_RDONLY | O_CLOEXEC);
+    mount_changes = open(MOUNTINFO_PATH, O_RDONLY | O_CLOEXEC);
     list_init(&idle);
     lanes[MOUNT_STATUS].deadline_ms = (unsigned)stretched(LIMIT_STATUS_MS);
+}
+
+const char *mount_point(void)
+{
+    return mount_path;
 }
 
 /* ---- On a call's thread ---- */
@@ -80,30 +86,16 @@ struct reply mount_failure(const char *name, int error)
     return reply_line(503, "%s/%s: %s", mount_path, name, strerror(error));
 }
 
-/* A line of mountinfo begins with ID PARENT MAJOR:MINOR ROOT, and has the type after " - ". */
-static bool describes(const char *line, const char *device_and_root)
-{
-    const char *parent = strchr(line, ' '), *device = parent ? strchr(parent + 1, ' ') : NULL;
-    return device && strncmp(device, device_and_root, strlen(device_and_root)) == 0 &&
-           strstr(device, " - fuse.raftfs ");
-}
-
 /* 0 if this device's root is mounted as a raftfs, -ENOENT if not, or another -errno. */
-static int find_device(const struct statx *st)
+static int find_device(dev_t device)
 {
-    char wanted[32], *line = NULL;
-    size_t capacity = 0;
-    int status = -ENOENT;
-    snprintf(wanted, sizeof(wanted), " %u:%u / ", st->stx_dev_major, st->stx_dev_minor);
-    FILE *mounts = fopen(mountinfo, "re");
-    if (!mounts)
-        return -errno;
-    while (status < 0 && getline(&line, &capacity, mounts) > 0)
-        if (describes(line, wanted))
-            status = 0;
-    free(line);
-    fclose(mounts);
-    return status;
+    struct mountinfo mounts;
+    int status = mountinfo_open(&mounts);
+    bool found = false;
+    while (!found && mountinfo_next(&mounts))
+        found = mounts.device == device && !mounts.root[0];
+    mountinfo_close(&mounts);
+    return status < 0 || found ? status : -ENOENT;
 }
 
 /* The same for a descriptor. Sends no FUSE request. A yes holds until any mount changes. */
@@ -121,7 +113,7 @@ static int check_root(int fd)
     struct pollfd changes = {.fd = mount_changes, .events = POLLPRI};
     int status = 0;
     if (mount_changes < 0 || poll(&changes, 1, 0) != 0 || device != known) {
-        status = find_device(&st);
+        status = find_device(device);
         known = status == 0 ? device : 0;
     }
     pthread_mutex_unlock(&known_lock);

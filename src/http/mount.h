@@ -6,7 +6,8 @@
  * call runs on another thread, and its caller waits only until the deadline. It then abandons
  * the call, which frees itself when it ends. A lane has a number of slots; if abandoned calls fill
  * them all, further ones fail at once. Status, reads and writes have separate lanes, so that calls
- * that wait for a quorum never delay /health, and a slow disk delays no read.
+ * that wait for a quorum never delay /health, and a slow disk delays no read. So have renewals of
+ * sessions, which must not expire behind slow requests for keys.
  *
  * Each call opens the mount point, checks that this is the root of a raftfs, and works relative to
  * that descriptor. So it never reaches the directory beneath a missing mount, it follows a remount,
@@ -17,11 +18,11 @@
 #ifndef RAFTFS_HTTP_MOUNT_H
 #define RAFTFS_HTTP_MOUNT_H
 
+#include "access/facts.h"
 #include "base/array.h"
-#include "ctl/facts.h"
 #include "http/reply.h"
 
-enum mount_lane { MOUNT_STATUS, MOUNT_KEYS, MOUNT_WRITES, MOUNT_LANES };
+enum mount_lane { MOUNT_STATUS, MOUNT_KEYS, MOUNT_WRITES, MOUNT_RENEWALS, MOUNT_LANES };
 
 /* `root` is an O_PATH descriptor. It may outlive its caller, so it uses nothing but `argument`. */
 typedef struct reply mount_fn(int root, void *argument);
@@ -41,6 +42,9 @@ struct reply mount_call(enum mount_lane lane, mount_fn *run, void *argument, siz
  */
 struct reply mount_call_with(enum mount_lane lane, mount_fn *run, void **argument,
                              void (*release)(void *argument));
+
+/* As mount_init() got it. */
+const char *mount_point(void);
 
 /* Whether the daemon answers, but has no leader. That is then named as the cause of a late call. */
 void mount_set_leaderless(bool is_so);

@@ -5,7 +5,8 @@
 
 #include <stddef.h>
 
-extern const unsigned char index_html[], page_css[], page_js[], icon_svg[];
-extern const size_t index_html_bytes, page_css_bytes, page_js_bytes, icon_svg_bytes;
+extern const unsigned char index_html[], page_css[], page_js[], keys_js[], editor_js[], icon_svg[];
+extern const size_t index_html_bytes, page_css_bytes, page_js_bytes, keys_js_bytes, editor_js_bytes,
+    icon_svg_bytes;
 
 #endif

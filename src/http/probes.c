@@ -25,7 +25,18 @@ static struct reply read_health(int root, void *argument)
 struct reply serve_health(const struct request *request)
 {
     bool quorum_is_enough = request_parameter(request, "quorum") != NULL;
-    return mount_call(MOUNT_STATUS, read_health, &quorum_is_enough, sizeof(quorum_is_enough));
+    struct reply reply =
+        mount_call(MOUNT_STATUS, read_health, &quorum_is_enough, sizeof(quorum_is_enough));
+    if (quorum_is_enough || !tokens_are_outdated())
+        return reply;
+    struct reply both = reply_line(
+        503,
+        "%.*s%sthe tokens file was not reloaded, so revoked tokens still work: correct the error "
+        "in the log, and reload",
+        reply.status == 200 ? 0 : (int)reply.bytes - 1, reply.body,
+        reply.status == 200 ? "" : "; ");
+    reply_free(&reply);
+    return both;
 }
 
 static struct reply read_metrics(int root, void *argument)

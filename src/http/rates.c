@@ -32,6 +32,8 @@ bool rates_parse(char *text, struct counters *c)
             c->uptime_s = value;
         else if (is_metric(line, "raftfs_commit_index"))
             c->committed = value;
+        else if (is_metric(line, "raftfs_clients"))
+            c->clients = value;
         else if (is_metric(line, "raftfs_change_duration_seconds_count"))
             c->changes = value;
         else if (is_metric(line, "raftfs_change_duration_seconds_sum"))

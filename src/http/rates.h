@@ -14,6 +14,7 @@ struct counters {
     double committed; /* log entries, of the whole cluster */
     double changes;   /* made on this node */
     double changes_s; /* the sum of their latencies */
+    double clients;   /* connected to this member; 0 if it serves none */
     size_t buckets;
     double limit_s[RATES_BUCKETS];
     double within[RATES_BUCKETS]; /* cumulative */

@@ -37,12 +37,14 @@ static inline bool request_only_reads(const struct request *request)
 
 typedef struct reply handler_fn(const struct request *request);
 
-handler_fn serve_health, serve_metrics;                           /* probes.c */
-handler_fn serve_status;                                          /* monitor.c */
-handler_fn serve_keys;                                            /* browse.c */
-handler_fn serve_changes;                                         /* changes.c */
-handler_fn serve_kv;                                              /* consul/kv.c */
-handler_fn serve_txn;                                             /* consul/txn.c */
+handler_fn serve_health, serve_metrics;                                      /* probes.c */
+handler_fn serve_status;                                                     /* monitor.c */
+handler_fn serve_keys;                                                       /* browse.c */
+handler_fn serve_changes;                                                    /* changes.c */
+handler_fn serve_kv;                                                         /* consul/kv.c */
+handler_fn serve_txn;                                                        /* consul/txn.c */
+handler_fn serve_session_create, serve_session_destroy, serve_session_renew; /* session_api.c */
+handler_fn serve_session_info, serve_session_list, serve_session_node;
 handler_fn serve_leader, serve_peers, serve_agent, serve_unknown; /* consul/status.c */
 
 /* routes.c: whether the body is worth keeping, since the route takes one and the token is valid. */

@@ -18,10 +18,24 @@ static struct reply serve_style(const struct request *request)
     return reply_copy("text/css; charset=utf-8", page_css, page_css_bytes);
 }
 
-static struct reply serve_script(const struct request *request)
+static const char javascript[] = "text/javascript; charset=utf-8";
+
+static struct reply serve_page_script(const struct request *request)
 {
     (void)request;
-    return reply_copy("text/javascript; charset=utf-8", page_js, page_js_bytes);
+    return reply_copy(javascript, page_js, page_js_bytes);
+}
+
+static struct reply serve_keys_script(const struct request *request)
+{
+    (void)request;
+    return reply_copy(javascript, keys_js, keys_js_bytes);
+}
+
+static struct reply serve_editor_script(const struct request *request)
+{
+    (void)request;
+    return reply_copy(javascript, editor_js, editor_js_bytes);
 }
 
 static struct reply serve_icon(const struct request *request)
@@ -52,7 +66,9 @@ static const struct route {
 } routes[] = {
     {"/", reading, 0, serve_html},
     {"/page.css", reading, 0, serve_style},
-    {"/page.js", reading, 0, serve_script},
+    {"/page.js", reading, 0, serve_page_script},
+    {"/keys.js", reading, 0, serve_keys_script},
+    {"/editor.js", reading, 0, serve_editor_script},
     {"/icon.svg", reading, 0, serve_icon},
     {"/health", reading, 0, serve_health},
     {"/metrics", reading, 0, serve_metrics},
@@ -62,6 +78,12 @@ static const struct route {
     {"/api/keys", reading, TOKEN | SUBTREE, serve_keys},
     {"/v1/kv", "GET, HEAD, PUT, DELETE", TOKEN | SUBTREE, serve_kv},
     {"/v1/txn", "PUT", TOKEN, serve_txn},
+    {"/v1/session/create", "PUT", TOKEN, serve_session_create},
+    {"/v1/session/destroy", "PUT", TOKEN | SUBTREE, serve_session_destroy},
+    {"/v1/session/renew", "PUT", TOKEN | SUBTREE, serve_session_renew},
+    {"/v1/session/info", reading, TOKEN | SUBTREE, serve_session_info},
+    {"/v1/session/list", reading, TOKEN, serve_session_list},
+    {"/v1/session/node", reading, TOKEN | SUBTREE, serve_session_node},
     {"/v1/status/leader", reading, 0, serve_leader},
     {"/v1/status/peers", reading, 0, serve_peers},
     {"/v1/agent/self", reading, 0, serve_agent},

@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 #include <microhttpd.h>
+#include <poll.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -28,6 +29,7 @@ enum {
 /* Its current request; the connection's thread. */
 struct exchange {
     bool keeps_body;
+    bool unread_body; /* it was refused by its length */
     bool writes;      /* it is counted in `writing` */
     unsigned refusal; /* the status to answer once the body has arrived, or 0 */
     size_t body_bytes;
@@ -177,7 +179,8 @@ static struct reply refuse(unsigned status)
 {
     if (status == MHD_HTTP_TOO_MANY_REQUESTS)
         return reply_line(status, "512 MiB of bodies and replies are in transit: try again");
-    return reply_line(status, "the body is larger than 1 MiB; a value in it may have 512 KiB");
+    /* At the words "too large", Terraform and OpenTofu split their state. */
+    return reply_line(status, "Request body too large: at most 1 MiB, and 512 KiB for a value");
 }
 
 /* False: that much more is beyond the limit of all requests together. */
@@ -246,7 +249,8 @@ static enum MHD_Result on_request(void *unused, struct MHD_Connection *connectio
             MHD_get_connection_info(connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT)->socket_context;
         renew_deadline(client); /* the time that it was idle is not taken from its body's */
         const char *length = request_header(&request, "Content-Length");
-        if (length && strtoull(length, NULL, 10) > LIMIT_BODY_BYTES)
+        client->exchange.unread_body = length && strtoull(length, NULL, 10) > LIMIT_BODY_BYTES;
+        if (client->exchange.unread_body)
             return send_reply(connection, refuse(413));
         client->exchange.keeps_body = request_needs_body(&request);
         return MHD_YES;
@@ -258,6 +262,19 @@ static enum MHD_Result on_request(void *unused, struct MHD_Connection *connectio
     return MHD_YES;
 }
 
+/*
+ * A lingering close: a client that is still sending would get EPIPE instead of the reply. It ends
+ * when the client closes, or at server_expire().
+ */
+static void linger(const struct client *client)
+{
+    char discarded[16 * 1024];
+    struct pollfd readable = {.fd = client->fd, .events = POLLIN};
+    shutdown(client->fd, SHUT_WR);
+    while (poll(&readable, 1, -1) > 0 && recv(client->fd, discarded, sizeof(discarded), 0) > 0)
+        continue;
+}
+
 static void on_completed(void *unused, struct MHD_Connection *connection, void **context,
                          enum MHD_RequestTerminationCode code)
 {
@@ -266,6 +283,8 @@ static void on_completed(void *unused, struct MHD_Connection *connection, void *
     struct client *client = *context;
     if (!client)
         return;
+    if (client->exchange.unread_body && code == MHD_REQUEST_TERMINATED_COMPLETED_OK)
+        linger(client);
     release(&client->exchange);
     writing -= client->exchange.writes;
     client->exchange = (struct exchange){0};

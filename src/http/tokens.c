@@ -25,6 +25,7 @@ struct tokens {
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static struct tokens *current;
 static _Atomic unsigned generation;
+static _Atomic bool outdated;
 
 /* The token's position plus one, or 0. No branch depends on a secret. */
 static size_t search(const struct tokens *tokens, const char *token, size_t bytes)
@@ -133,8 +134,19 @@ void tokens_install(struct tokens *tokens)
     struct tokens *previous = current;
     current = tokens;
     generation++;
+    outdated = false;
     pthread_mutex_unlock(&lock);
     tokens_free(previous);
+}
+
+void tokens_mark_outdated(void)
+{
+    outdated = true;
+}
+
+bool tokens_are_outdated(void)
+{
+    return outdated;
 }
 
 bool tokens_is_current(const struct grant *grant)

@@ -45,6 +45,10 @@ size_t tokens_shortest(const struct tokens *tokens);
 /* Makes them the current set, which then owns them. */
 void tokens_install(struct tokens *tokens);
 
+/* After a failed reload, until the next set is installed: the file may have revoked a token. */
+void tokens_mark_outdated(void);
+bool tokens_are_outdated(void);
+
 /* Whether no other set was installed since the lookup. */
 bool tokens_is_current(const struct grant *grant);
 

@@ -13,6 +13,7 @@
 #include "base/rare.h"
 #include "base/report.h"
 #include "base/thread.h"
+#include "store/apply/work.h"
 
 enum {
     BATCH_ENTRIES = 1024,
@@ -20,7 +21,7 @@ enum {
     AT_ONCE_ENTRIES = 64,
     RECORD_BYTES = 32, /* about what the log adds to a payload */
     RETRY_MS = 200,
-    SAVE_US = 10 * 1000, /* what is unsaved waits for more */
+    SAVE_US = 100 * 1000, /* what is unsaved waits for more: each save writes whole pages */
     RECLAIM_RETRY_US = 1000 * 1000,
     RECLAIM_OPEN_US = 250 * 1000, /* all garbage belongs to files that are still open */
 };
@@ -94,16 +95,21 @@ static struct store_entry store_entry(const struct raft_entry *e)
 
 /* ---- The apply thread: one batch ---- */
 
-/* Under the lock: moves the next batch out of the ring. */
+/*
+ * Under the lock: moves the next batch out of the ring. Its changes, events and results stay in
+ * memory until it ends, and a short transaction may have many.
+ */
 static struct batch *take_batch(struct applier *a)
 {
     uint32_t most = a->count < BATCH_ENTRIES ? a->count : BATCH_ENTRIES;
     struct batch *b = memory_zalloc(sizeof(*b) + most * sizeof(b->entries[0]));
     b->applier = a;
-    for (size_t bytes = 0; b->count < most && bytes < BATCH_BYTES; b->count++) {
+    uint64_t bytes = 0, weight = 0;
+    for (; b->count < most && bytes < BATCH_BYTES && weight < WORK_WALK; b->count++) {
         b->entries[b->count] = a->ring[(a->head + b->count) & (a->capacity - 1)];
         const struct buf *payload = b->entries[b->count].payload;
         bytes += payload ? payload->bytes : 0;
+        weight += payload ? work_weight_of_transaction(payload->data, payload->bytes) : 0;
     }
     a->head = (a->head + b->count) & (a->capacity - 1);
     a->count -= b->count;

@@ -147,7 +147,6 @@ static size_t backend_status_text(void *ctx, char *out, size_t out_bytes)
                                    .lock_lease_ms = n->options->lock_lease_ms,
                                    .scrub = scrubber_state(n->integrity.scrubber),
                                    .scrub_round = n->integrity.round,
-                                   .restart = successor_history(),
                                    .health = health,
                                    .history = recorder_state(n->recorder),
                                    .access = access};
@@ -243,6 +242,7 @@ static size_t backend_metrics_text(void *ctx, const struct op_stats *op_stats, c
     struct snapshot snapshot = snapshots_newest(n->snapshots);
     struct clients_counts clients =
         n->clients ? clients_counts(n->clients) : (struct clients_counts){0};
+    struct array volumes = fleet_watch_shown(&n->fleet_watch);
     struct metrics_source source = {.identity = &n->dir.identity,
                                     .raft = raft,
                                     .store = &totals,
@@ -255,11 +255,14 @@ static size_t backend_metrics_text(void *ctx, const struct op_stats *op_stats, c
                                     .writable_bytes = backend_free_bytes(n),
                                     .changes_took = changes_took(n->changes),
                                     .log_took = &log_took,
+                                    .history = recorder_usage(n->recorder),
                                     .overdue_rewrites = n->overdue.ended,
                                     .scrub = scrubber_state(n->integrity.scrubber),
                                     .clients = n->clients ? &clients : NULL,
+                                    .volumes = &volumes,
                                     .fuse = op_stats};
     size_t used = metrics_format(&source, out, out_bytes);
+    array_free(&volumes);
     memory_free(raft);
     return used;
 }

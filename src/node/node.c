@@ -12,7 +12,6 @@
  * comes up again.
  */
 #include <errno.h>
-#include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -23,8 +22,10 @@
 #include "base/file.h"
 #include "base/memory.h"
 #include "base/report.h"
-#include "base/service.h"
 #include "daemon/directory_lock.h"
+#include "daemon/mount_slot.h"
+#include "daemon/signals.h"
+#include "daemon/stop_deadline.h"
 #include "node/identity/keyed.h"
 #include "node/identity/listened.h"
 #include "node/identity/renamed.h"
@@ -51,7 +52,7 @@ static void on_read_done(void *ctx, uint64_t token, uint64_t index, bool ok)
 {
     struct node *n = ctx;
     barriers_read_done(n->barriers, token, index, ok);
-    view_read_done(&n->view, token, index, ok);
+    freshness_read_done(&n->freshness, token, index, ok);
     node_rerun(n);
 }
 
@@ -88,7 +89,7 @@ bool node_ends(struct node *n, enum node_fault fault)
 {
     if (!note_fault(n, fault))
         return false;
-    kill(getpid(), SIGTERM);
+    signals_request_stop(NULL);
     return true;
 }
 
@@ -117,7 +118,7 @@ void node_fail(struct node *n, const char *format, ...)
     va_start(args, format);
     vsnprintf(n->why, NODE_WHY_BYTES, format, args);
     va_end(args);
-    kill(getpid(), SIGTERM);
+    signals_request_stop(NULL);
 }
 
 static int64_t on_room_bytes(void *ctx)
@@ -211,6 +212,8 @@ static void on_result(void *ctx, const struct store_result *result)
     if (recorder_lacks_name(n->recorder, result->author))
         recorder_set_name(n->recorder, result->author,
                           event_lines_author(n, result->author, result->client));
+    if (result->grant.kind != STORE_GRANT_NONE)
+        fleet_watch_log_grant(&result->grant, event_lines_author(n, result->author, ""));
     bool opened = changes_applied(n->changes, result);
     if (n->mount)
         mount_locks_changed(n->mount, result);
@@ -350,18 +353,12 @@ static void init_requests(struct node *n)
                                                         .on_damage = on_damage,
                                                         .on_unknown = on_unknown,
                                                         .on_applied = on_applied});
-    view_init(&n->view);
+    freshness_init(&n->freshness);
     list_init(&n->surveys);
     orders_init(&n->leader_transfer.orders, &n->contact);
     n->members = members_init(&n->contact);
     node_open_integrity(n);
     node_open_catchup(n);
-}
-
-static void on_unmounted(void *ctx)
-{
-    (void)ctx;
-    kill(getpid(), SIGTERM);
 }
 
 static struct mount_options mount_options_of(struct node *n)
@@ -373,58 +370,21 @@ static struct mount_options mount_options_of(struct node *n)
                                   .loop = &n->loop,
                                   .inbox = &n->inbox,
                                   .backend = &n->backend,
-                                  .on_unmounted = on_unmounted,
-                                  .ctx = n};
+                                  .on_unmounted = signals_request_stop};
 }
 
-static int open_mount(struct node *n, const struct mount_options *options)
+static void note_reloaded_keys(struct node *n)
 {
-    struct mount *mount = NULL;
-    int status = mount_open(options, &mount, n->why);
-    n->mount = mount;
-    if (mount)
-        mount_tree_replaced(mount); /* it was not told of what was touched meanwhile */
-    return status;
-}
-
-static void reread_keys(struct node *n)
-{
-    char why[KEYRING_WHY_BYTES], access[KEYRING_TEXT_BYTES];
-    int status = keyring_reread(n->options->keyring, why);
-    node_check_settings(n);
-    if (status < 0) {
-        report_error("keys not reloaded on SIGHUP: %s", why);
-        return;
-    }
+    char access[KEYRING_TEXT_BYTES];
     keyed_record(n->dir.path, n->options->keyring);
     keyring_describe(n->options->keyring, access);
     report_info("keys reloaded; access: %s", access);
 }
 
-static void toggle_debug_log(void)
-{
-    bool on = !report_debugging();
-    report_set_debug(on);
-    report_info("debug logging is %s", on ? "on" : "off");
-}
-
-static sigset_t handled_signals(void)
-{
-    sigset_t signals;
-    sigemptyset(&signals);
-    sigaddset(&signals, SIGHUP);
-    sigaddset(&signals, SIGUSR1);
-    sigaddset(&signals, SIGUSR2);
-    sigaddset(&signals, SIGTERM);
-    sigaddset(&signals, SIGINT);
-    return signals;
-}
-
 static void serve(struct node *n, void (*on_serving)(void *ctx), void *ctx)
 {
     char access[KEYRING_TEXT_BYTES];
-    sigset_t signals = handled_signals();
-    int signal = 0;
+    enum signals_event event = SIGNALS_NONE;
     if (!n->served)
         on_serving(ctx);
     n->served = true;
@@ -432,25 +392,23 @@ static void serve(struct node *n, void (*on_serving)(void *ctx), void *ctx)
     report_info("serves %s", mountpoint ? mountpoint : "the other members, without a mount");
     keyring_describe(n->options->keyring, access);
     report_info("access: %s", access);
-    while (signal != SIGTERM && signal != SIGINT && !n->restarts) {
-        service_resend();
-        recorder_check_disk(n->recorder);
-        signal = sigtimedwait(&signals, NULL, &(struct timespec){.tv_sec = 1});
-        if (signal == SIGHUP)
-            reread_keys(n);
-        else if (signal == SIGUSR1)
-            toggle_debug_log();
-        else if (signal == SIGUSR2)
+    while (event != SIGNALS_STOP && !n->restarts) {
+        recorder_check_disk(n->recorder, snapshots_is_taking(n->snapshots));
+        fleet_watch_check(&n->fleet_watch, n->store);
+        event = signals_next(n->options);
+        if (event == SIGNALS_KEYS_RELOADED)
+            note_reloaded_keys(n);
+        else if (event == SIGNALS_RESTART)
             n->restarts = node_prepare_restart(n);
-        else if (signal < 0)
+        else if (event == SIGNALS_NONE)
             node_check_directory(n);
-        if (signal < 0)
-            node_check_settings(n);
     }
     if (n->restarts)
         return;
-    if (n->fault != FAULT_CORRUPT && n->fault != FAULT_ROLLED_BACK) /* these start over */
+    if (n->fault != FAULT_CORRUPT && n->fault != FAULT_ROLLED_BACK) { /* these start over */
         directory_lock_announce_exit(n->dir.path);
+        stop_deadline_start(n->backend.timeout_ms);
+    }
     report_info("stopping");
 }
 
@@ -476,7 +434,7 @@ static int start_serving(struct node *n, const struct mount_options *mount, bool
     if (asks_to_join && joins)
         joining_await_answer(&n->joining);
     int status = joining_check_refusal(&n->joining, n->why);
-    return status == 0 && mount->mountpoint ? open_mount(n, mount) : status;
+    return status == 0 && mount->mountpoint ? mount_slot_open(&n->mount, mount, n->why) : status;
 }
 
 /* Everything is restored before the loop runs, and with it before anything is applied. */
@@ -599,6 +557,7 @@ static int live(struct datadir *dir, const struct node_options *options,
     n->persisting.copy = *dir;
     joining_init(&n->joining);
     boot_ids_init(&n->boot_ids);
+    fleet_watch_init(&n->fleet_watch);
     size_t own_bytes = n->successor->records.bytes;
     int status = run(n, on_serving, ctx);
     if (n->restarts && status == 0 && n->fault == FAULT_NONE)
@@ -608,6 +567,7 @@ static int live(struct datadir *dir, const struct node_options *options,
     *dir = n->dir;
     *served = n->served;
     *fault = dir->state == DATADIR_REMOVED ? FAULT_NONE : (enum node_fault)n->fault;
+    fleet_watch_close(&n->fleet_watch);
     boot_ids_close(&n->boot_ids);
     joining_close(&n->joining);
     memory_free(n);
@@ -628,11 +588,7 @@ static int open_directory(struct datadir *dir, const struct node_options *o,
 int node_run(const struct node_options *options, struct node_handovers *handovers,
              void (*on_serving)(void *ctx), void *ctx, char why[NODE_WHY_BYTES])
 {
-    /* Every thread inherits this: signals are for sigwait() alone. */
-    sigset_t signals = handled_signals();
-    pthread_sigmask(SIG_BLOCK, &signals, NULL);
-    signal(SIGPIPE, SIG_IGN);
-
+    signals_block();
     struct datadir dir;
     bool served = false, over;
     enum node_fault fault;

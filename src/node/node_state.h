@@ -26,17 +26,18 @@
 #include "node/repair/verdict.h"
 #include "node/requests/barriers.h"
 #include "node/requests/expiring.h"
+#include "node/requests/freshness.h"
 #include "node/requests/leader_transfer.h"
 #include "node/requests/leases.h"
 #include "node/requests/members.h"
 #include "node/requests/overdue.h"
-#include "node/requests/view.h"
 #include "node/snapshot/compaction.h"
 #include "node/snapshot/fetching.h"
 #include "node/snapshot/rescue.h"
 #include "node/snapshot/serving.h"
 #include "node/snapshot/snapshots.h"
 #include "node/status/event_lines.h"
+#include "node/status/fleet_watch.h"
 #include "node/status/health.h"
 #include "node/status/status_files.h"
 
@@ -113,11 +114,12 @@ struct node {
     struct overdue overdue;
     struct applier *applier;
     struct recorder *recorder; /* NULL: history is off */
-    struct view view;
+    struct freshness freshness;
     struct leader_transfer leader_transfer;
     struct members *members;
     struct clients *clients; /* NULL: it serves none */
     struct list surveys;
+    struct fleet_watch fleet_watch;
     struct snapshots *snapshots;
     struct compaction *compaction;
     struct rescue rescue;
@@ -212,9 +214,6 @@ struct raft_driver_status *node_raft_status(struct node *node);
 
 /* The health: line of .status. */
 void node_health(struct node *node, const struct raft_driver_status *raft, char out[HEALTH_BYTES]);
-
-/* The main thread: whether the key file and the conf file still say what is in effect. */
-void node_check_settings(struct node *node);
 
 /* Says in the log when the quorum is lost and when it is back; returns when to call again. */
 uint64_t node_watch_quorum(struct node *node, uint64_t now_us);

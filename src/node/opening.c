@@ -9,6 +9,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/map.h"
+#include "daemon/mount_slot.h"
 #include "node/node_state.h"
 #include "node/reconcile.h"
 #include "raft/log/log.h"
@@ -22,94 +24,51 @@ void node_path(const struct node *n, const char *name, char path[NODE_PATH_BYTES
 
 /* ---- The store ---- */
 
-static bool is_open(void *ctx, uint64_t ino)
+static struct node *node_of(void *slot)
 {
-    struct node *n = ctx;
-    struct mount *mount = n->mount;
-    return mount && mount_is_open(mount, ino);
-}
-
-static bool has_descriptor(void *ctx, uint64_t ino)
-{
-    struct node *n = ctx;
-    struct mount *mount = n->mount;
-    return mount && mount_has_descriptor(mount, ino);
-}
-
-static bool has_readers(void *ctx, uint64_t ino)
-{
-    struct node *n = ctx;
-    struct mount *mount = n->mount;
-    return mount && mount_has_readers(mount, ino);
-}
-
-static void on_rewrite_ended(void *ctx, const struct store_rewrite_end *end)
-{
-    struct node *n = ctx;
-    struct mount *mount = n->mount;
-    if (mount)
-        mount_rewrite_ended(mount, end);
+    return map_entry(slot, struct node, mount);
 }
 
 /* A query's thread says so, perhaps again and again. */
 static void on_damaged_query(void *ctx)
 {
-    struct node *n = ctx;
+    struct node *n = node_of(ctx);
     n->corruption_seen = true;
     node_wake(n);
 }
 
 static void on_wal_corruption(void *ctx)
 {
-    node_ends(ctx, FAULT_CORRUPT);
+    node_ends(node_of(ctx), FAULT_CORRUPT);
 }
 
-static void on_changes_pending(void *ctx, const struct store_change *items, uint32_t count)
-{
-    struct node *n = ctx;
-    struct mount *mount = n->mount;
-    if (mount)
-        mount_changes_pending(mount, items, count);
-}
-
-static void on_changes_visible(void *ctx, const struct store_change *items, uint32_t count)
-{
-    struct node *n = ctx;
-    struct mount *mount = n->mount;
-    if (mount)
-        mount_changes_visible(mount, items, count);
-}
-
-/* The installation may take long yet, or fail to sync: the kernel's permissions must not wait. */
 static void on_tree_replaced(void *ctx)
 {
-    struct node *n = ctx;
-    struct mount *mount = n->mount;
-    if (mount)
-        mount_tree_replaced(mount);
+    struct node *n = node_of(ctx);
+    mount_slot_tree_replaced(ctx);
     if (n->clients)
         clients_tree_replaced(n->clients);
 }
 
 static void on_volume_changed(void *ctx, const struct store_volume_change *change)
 {
-    clients_volume_changed(((struct node *)ctx)->clients, change);
+    clients_volume_changed(node_of(ctx)->clients, change);
 }
 
 static void on_credentials_changed(void *ctx)
 {
-    clients_credentials_changed(((struct node *)ctx)->clients);
+    clients_credentials_changed(node_of(ctx)->clients);
 }
 
 static void on_captured(void *ctx, uint64_t first, uint64_t last, const void *records, size_t bytes)
 {
-    struct node *n = ctx;
+    struct node *n = node_of(ctx);
     recorder_add(n->recorder, first, last, records, bytes);
 }
 
 static size_t capture_capacity(void *ctx)
 {
-    struct node *n = ctx;
+    struct node *n = node_of(ctx);
     return recorder_capacity(n->recorder);
 }
 
@@ -119,16 +78,10 @@ static int open_store(struct node *n, bool create)
                                     .incarnation = n->dir.identity.id,
                                     .create = create,
                                     .handover = n->predecessor,
-                                    .ctx = n,
-                                    .is_open = is_open,
-                                    .has_descriptor = has_descriptor,
-                                    .has_readers = has_readers,
-                                    .rewrite_ended = on_rewrite_ended,
                                     .on_damage = on_damaged_query,
-                                    .on_wal_corruption = on_wal_corruption,
-                                    .tree_replaced = on_tree_replaced,
-                                    .changes_pending = on_changes_pending,
-                                    .changes_visible = on_changes_visible};
+                                    .on_wal_corruption = on_wal_corruption};
+    mount_slot_connect(&n->mount, &options);
+    options.tree_replaced = on_tree_replaced;
     if (n->clients) {
         options.volume_changed = on_volume_changed;
         options.credentials_changed = on_credentials_changed;

@@ -4,7 +4,7 @@
  *
  * A batch is one transaction: its entries' changes and the state, whose applied index says how far
  * it got. Either all of it is in the database or none of it; after a crash the rest comes out of
- * the Raft log again. The state and the sessions in memory are copies that are thrown away if the
+ * the Raft log again. The state, sessions and claims in memory are copies, thrown away if the
  * transaction fails; the state is published once it is visible to queries.
  *
  * To commit a transaction costs several times what a small change itself does, and a client that
@@ -38,17 +38,17 @@
 
 #include "base/level.h"
 #include "store/apply/apply.h"
-#include "store/apply/capture.h"
 #include "store/apply/operations.h"
 #include "store/apply/session.h"
-#include "store/apply/transaction.h"
-#include "store/feed/replay.h"
+#include "store/capture/capture.h"
+#include "store/replica/redo.h"
 #include "store/scrub.h"
+#include "store/sqlite/waiting.h"
 #include "store/store_state.h"
 #include "store/tables/body.h"
 #include "store/tables/garbage.h"
 #include "store/tables/inode_names.h"
-#include "store/waiting.h"
+#include "store/transaction/transaction.h"
 
 enum {
     UNSAVED_PAGES = UNSAVED_ENTRIES * 16, /* of the write-ahead log: they take no more */
@@ -110,6 +110,7 @@ static void prepare(struct store *s)
                           .level = s->level,
                           .names = s->names,
                           .sessions = &s->sessions,
+                          .claims = &s->claims,
                           .orphans = s->orphans,
                           .scrub_cursor = s->scrub_cursor,
                           .paths = s->paths.state,
@@ -159,6 +160,7 @@ static int end_transaction(struct store *s)
     s->txn_open = false;
     if (error) {
         session_table_drop(&s->sessions);
+        claim_table_drop(&s->claims);
         capture_discard(s->changes.capture);
         s->xattrs = (struct xattrs_totals){0};
     }
@@ -194,6 +196,7 @@ static uint32_t apply_entries(struct store *s, const struct store_entry *entries
 static int commit(struct store *s)
 {
     session_table_save(&s->sessions, &s->writer);
+    claim_table_save(&s->claims, &s->writer);
     tree_save_state(&s->txn);
     store_measure(s);
     int error = end_transaction(s);
@@ -303,8 +306,8 @@ int store_apply(struct store *s, const struct store_entry *entries, uint32_t cou
     return 0;
 }
 
-int store_replay(struct store *s, struct buf *const *records, uint32_t count, uint64_t self,
-                 struct store_result *results)
+int store_redo(struct store *s, struct buf *const *records, uint32_t count, uint64_t self,
+               struct store_result *results)
 {
     uint32_t done = 0;
     pthread_mutex_lock(&s->writer_lock);
@@ -314,7 +317,7 @@ int store_replay(struct store *s, struct buf *const *records, uint32_t count, ui
     for (; done < count && s->writer.error == 0; done++) {
         results[done] = (struct store_result){0};
         change_set_begin_entry(&s->changes, s->events_from ? &results[done].events : NULL);
-        replay_record(&s->txn, records[done], self);
+        redo_record(&s->txn, records[done], self);
     }
     s->txn.changes = NULL;
     int error = end_batch(s, results, done);

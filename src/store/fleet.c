@@ -16,6 +16,21 @@ bool store_is_replica(const struct store *s)
     return s->options.replica;
 }
 
+/* A replica has one volume, and its last stamp is that volume's. */
+int store_replica_state(struct store *s, struct store_volume_state *out)
+{
+    int error;
+    struct store_state state = {0};
+    struct store_volume volume = {0};
+    struct sql *sql = query_begin_saved(s, &error);
+    if (!sql)
+        return error;
+    tree_load_state(sql, &state);
+    bool found = state.applied_index > 0 && volumes_read_next(sql, &volume);
+    *out = (struct store_volume_state){volume.changed, state.last_stamp};
+    return query_end(s, sql, found ? 0 : -ENOENT);
+}
+
 int store_get_volume(struct store *s, uint32_t id, struct store_volume *volume)
 {
     int error;
@@ -40,19 +55,6 @@ int store_volume_of(struct store *s, uint64_t ino, struct store_volume *volume)
 }
 
 /* ---- Credentials ---- */
-
-/* Not isalnum(): a rule must not depend on the locale. */
-bool store_is_credential_name(const char *name, size_t bytes)
-{
-    for (size_t i = 0; i < bytes; i++) {
-        char c = name[i];
-        bool alphanumeric =
-            (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9');
-        if (!alphanumeric && (i == 0 || (c != '.' && c != '_' && c != '-')))
-            return false;
-    }
-    return bytes > 0 && bytes <= STORE_CREDENTIAL_NAME_BYTES;
-}
 
 int store_list_credentials(struct store *s, store_credential_fn *each, void *ctx)
 {
@@ -183,4 +185,37 @@ int store_list_volumes(struct store *s, store_volume_fn *each, void *ctx)
         return error;
     list_volumes(sql, each, ctx);
     return query_end(s, sql, 0);
+}
+
+/* ---- The disk space of copies ---- */
+
+/* Sizes include holes, which the whole store does not. */
+uint64_t store_copy_bytes(struct store *s, const struct store_volume *volume)
+{
+    enum { EMPTY_BYTES = 128 * 1024, FILE_BYTES = 512 };
+    uint64_t bytes = EMPTY_BYTES + volume->bytes + volume->bytes / 16 + volume->files * FILE_BYTES;
+    uint64_t most_bytes = EMPTY_BYTES + store_stored_bytes(s);
+    return bytes < most_bytes ? bytes : most_bytes;
+}
+
+void store_lend_space(struct store *s, uint64_t bytes)
+{
+    s->lent_bytes = bytes;
+}
+
+struct disk_space store_disk_space(const struct store *s, const char *path)
+{
+    struct disk_space disk = disk_space(path);
+    disk.free_bytes += s->lent_bytes;
+    return disk;
+}
+
+void store_recall_space(struct store *s)
+{
+    s->space_recalled = true;
+}
+
+bool store_space_was_recalled(struct store *s)
+{
+    return atomic_exchange(&s->space_recalled, false);
 }

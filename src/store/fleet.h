@@ -6,7 +6,7 @@
  * lets a client use one. The client keeps a *replica*: an ordinary store whose root is the volume.
  *
  *     member   store_copy_volume()            ->   store_install()   client
- *              store_options.volume_changed   ->   store_replay()
+ *              store_options.volume_changed   ->   store_redo()
  *
  * Threads and errors are as for the queries of store.h. All of this needs LEVEL_VOLUMES; below it
  * there are no volumes.
@@ -14,6 +14,7 @@
 #ifndef RAFTFS_STORE_FLEET_H
 #define RAFTFS_STORE_FLEET_H
 
+#include "base/file.h"
 #include "store/store.h"
 
 enum {
@@ -36,6 +37,7 @@ struct store_volume {
     uint64_t quota_bytes;
     uint64_t quota_files;
     uint64_t changed;     /* the index of its last change */
+    uint64_t stamp;       /* of that entry; 0 below LEVEL_VOLUME_STAMPS, so also in a replica */
     uint64_t marks;       /* files that are being rewritten */
     uint64_t credentials; /* that name it; 0 in a replica */
     bool any_symlinks;    /* clients may make links that lead out of it; false in a replica */
@@ -110,11 +112,26 @@ int store_find_volume_lock(struct store *store, uint32_t id, const struct comman
 int store_copy_volume(struct store *store, uint32_t id, const char *path, const atomic_bool *cancel,
                       uint64_t *index);
 
+/* About how large that file would be. */
+uint64_t store_copy_bytes(struct store *store, const struct store_volume *volume);
+
+/*
+ * Copies only borrow their disk space (base/space.h). Their owner says how much they have, and
+ * store_disk_space() is disk_space() with that much more free. store_recall_space() asks for it
+ * back; store_space_was_recalled() is then true once. Any thread; none waits.
+ */
+void store_lend_space(struct store *store, uint64_t bytes);
+struct disk_space store_disk_space(const struct store *store, const char *path);
+void store_recall_space(struct store *store);
+bool store_space_was_recalled(struct store *store);
+
 /* An entry has changed a volume that has credentials. It is the same on all members. */
 struct store_volume_change {
     uint32_t volume;
     uint64_t previous; /* a replica needs this one next if previous <= its index < index */
     uint64_t index;
+    uint64_t previous_stamp; /* as store_volume.stamp, before and afterwards */
+    uint64_t stamp;
     uint64_t marks;     /* as store_volume.marks, afterwards */
     struct buf *record; /* borrowed. NULL: it would be too large, so replicas need a copy */
 };
@@ -122,11 +139,23 @@ struct store_volume_change {
 bool store_is_replica(const struct store *store); /* store_options.replica; cheap */
 
 /*
+ * Names a volume's state by its last change. A cluster that has gone back uses the same indexes
+ * again, but at another time. A stamp of 0 is unknown.
+ */
+struct store_volume_state {
+    uint64_t changed;
+    uint64_t stamp;
+};
+
+/* That of a replica. -ENOENT: it is empty. */
+int store_replica_state(struct store *store, struct store_volume_state *state);
+
+/*
  * As store_apply(), on a replica, whose applied index becomes that of the last record. Those that
  * it has already are skipped. Only `events` counts in the results. Changes by the credential `self`
  * are store_change.local; 0: none are. -EBADMSG: a record does not fit, so it needs a copy.
  */
-int store_replay(struct store *store, struct buf *const *records, uint32_t count, uint64_t self,
-                 struct store_result *results);
+int store_redo(struct store *store, struct buf *const *records, uint32_t count, uint64_t self,
+               struct store_result *results);
 
 #endif

@@ -19,15 +19,15 @@
 #include "store/apply/expiry.h"
 #include "store/apply/permit.h"
 #include "store/apply/rewrites.h"
-#include "store/apply/transaction.h"
 #include "store/locks/lock_leases.h"
 #include "store/locks/locks.h"
 #include "store/orphans/orphan_xattrs.h"
+#include "store/sqlite/waiting.h"
 #include "store/store_state.h"
 #include "store/tables/content.h"
 #include "store/tables/inode_names.h"
 #include "store/tables/xattrs.h"
-#include "store/waiting.h"
+#include "store/transaction/transaction.h"
 
 /* What was so when a query began. */
 struct look {
@@ -676,6 +676,14 @@ int store_orphan_apply(struct store *s, const struct command *c, struct store_at
         return orphans_apply(s->orphans, NULL, c, attr);
     struct sql *sql = query_begin_saved(s, &error);
     return sql ? query_end(s, sql, orphans_apply(s->orphans, sql, c, attr)) : error;
+}
+
+void store_orphan_add_empty(struct store *s, const struct store_attr *attr)
+{
+    struct inode inode = {.attr = *attr};
+    inode.attr.size_bytes = inode.attr.blocks = 0;
+    inode.attr.has_xattrs = false;
+    orphans_add(s->orphans, NULL, &inode, attr->ctime_ns);
 }
 
 void store_orphan_mark(struct store *s, uint64_t ino, bool marked)

@@ -10,7 +10,7 @@
 #include "base/file.h"
 #include "base/level.h"
 #include "base/memory.h"
-#include "store/apply/capture.h"
+#include "store/capture/capture.h"
 #include "store/scrub.h"
 #include "store/sqlite/vfs.h"
 #include "store/store_state.h"
@@ -261,6 +261,7 @@ void store_close(struct store *s)
     capture_close(s->changes.capture);
     change_set_free(&s->changes);
     session_table_free(&s->sessions);
+    claim_table_drop(&s->claims);
     unsaved_clear(&s->unsaved);
     pthread_mutex_destroy(&s->writer_lock);
     pthread_mutex_destroy(&s->published_lock);

@@ -26,6 +26,7 @@
 #include <stdint.h>
 
 #include "base/buf.h"
+#include "base/work.h"
 #include "store/apply/command.h"
 
 enum {
@@ -191,7 +192,7 @@ struct store_options {
     void (*volume_changed)(void *ctx, const struct store_volume_change *change);
     bool replica; /* of a volume: store_install() also takes an earlier index */
     /*
-     * The records (apply/record.h) of the entries from `first` to `last`, which are being made
+     * The records (capture/record.h) of the entries from `first` to `last`, which are being made
      * visible; and how many bytes of them may be large values. As changes_pending. Both or neither.
      */
     void (*captured)(void *ctx, uint64_t first, uint64_t last, const void *records, size_t bytes);
@@ -253,6 +254,7 @@ enum store_event_kind {
     STORE_EVENT_MOVED_TO,
     STORE_EVENT_REWRITE_END,
     STORE_EVENT_SESSION_END, /* the node's, and its locks have ended with it */
+    STORE_EVENT_LOST,        /* stands for the command's further events, which are too many */
 };
 
 enum { STORE_CREDENTIAL_NAME_BYTES = 63 };
@@ -278,6 +280,14 @@ struct store_turns {
     uint64_t last;
 };
 
+/* A credential that a command has added or removed, for the log. */
+struct store_grant {
+    enum { STORE_GRANT_NONE = 0, STORE_GRANT_ADDED, STORE_GRANT_REMOVED } kind;
+    uint32_t volume;
+    bool writes;
+    char name[STORE_CREDENTIAL_NAME_BYTES + 1];
+};
+
 /* What a command came to; meaningful on the node whose session it is. */
 struct store_result {
     uint64_t session; /* COMMAND_SESSION: the number that was granted */
@@ -289,7 +299,8 @@ struct store_result {
     struct store_attr attr;
     uint64_t offset;    /* WRITE and CREATE with data: where it went; a lock: its lease, or place */
     bool replayed;      /* it was applied before */
-    struct buf *output; /* a transaction's (apply/transaction.h), for buf_unref(); or NULL */
+    struct buf *output; /* a transaction's (transaction/transaction.h), for buf_unref(); or NULL */
+    struct work work;   /* that it has cost this node (apply/work.h) */
 
     /* For every node. */
     uint64_t author; /* the incarnation that sent it; 0: it had no effect */
@@ -298,6 +309,7 @@ struct store_result {
     struct store_turns turns;
     uint64_t ended_session; /* whose lease has ended; 0: none has */
     uint64_t ended_lease;
+    struct store_grant grant;
     struct store_event *events; /* for store_free_events(); see store_start_events() */
 };
 
@@ -456,8 +468,8 @@ int store_has_ttl(struct store *store, uint64_t ino, bool *has);
 int store_writer(struct store *store, uint64_t ino, struct store_attr *attr, uint64_t *writer);
 
 /*
- * Runs a transaction that changes nothing (apply/transaction.h) on one state of this replica. The
- * result is that of its command, with the index of that state.
+ * Runs a transaction that changes nothing (transaction/transaction.h) on one state of this replica.
+ * The result is that of its command, with the index of that state.
  */
 int store_read_transaction(struct store *store, const struct command *command,
                            struct store_result *result);
@@ -606,6 +618,9 @@ bool store_is_removed_directory(struct store *store, uint64_t ino); /* an orphan
  * no such orphan; or it has expired, and its content or extended attributes are to change.
  */
 int store_orphan_apply(struct store *store, const struct command *command, struct store_attr *attr);
+
+/* For a file that has left the tree without being kept: one without content. Never waits. */
+void store_orphan_add_empty(struct store *store, const struct store_attr *attr);
 
 /* Sets or clears the mark of a rewrite, which store_read() then reports. Never waits. */
 void store_orphan_mark(struct store *store, uint64_t ino, bool marked);

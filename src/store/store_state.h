@@ -7,6 +7,7 @@
 #include <stdatomic.h>
 
 #include "store/apply/change_set.h"
+#include "store/apply/claim_table.h"
 #include "store/apply/session_table.h"
 #include "store/cache/cache.h"
 #include "store/cache/unsaved.h"
@@ -39,6 +40,8 @@ struct store {
     _Atomic(uint64_t) applied_index;
     _Atomic(uint64_t) saved_index;  /* what SQLite shows */
     _Atomic(uint64_t) stored_bytes; /* store_measure() */
+    _Atomic(uint64_t) lent_bytes;   /* fleet.h has both */
+    atomic_bool space_recalled;
 
     /* batch.c: the transaction, which may be open still, and what it holds. */
     pthread_mutex_t writer_lock;
@@ -49,6 +52,7 @@ struct store {
     _Atomic(uint32_t) level;  /* likewise: the feature level */
     struct unsaved unsaved;
     struct session_table sessions;
+    struct claim_table claims;
     struct xattrs_totals xattrs;
     uint32_t groups[COMMAND_MAX_GROUPS]; /* room for a decoded command */
     int wal_pages;                       /* the write-ahead log's length */
@@ -92,6 +96,10 @@ void store_measure(struct store *store);
 /* This state comes behind an entry whose fingerprint is to be remembered. */
 void store_set_mark(struct store *store, const struct store_state *state);
 void store_forget_marks(struct store *store);
+
+/* Outside a transaction. The index is built again on demand. */
+void paths_forget(struct store *store);
+void paths_forget_unwanted(struct store *store);
 
 /* The state that SQLite shows from now on. Under writer_lock. */
 void batch_saved(struct store *store, const struct store_state *state);

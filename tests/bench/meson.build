@@ -4,3 +4,8 @@ executable('raftfs-bench', 'events.c', 'file.c', 'grpc.c', 'lag.c', 'load.c', 'm
   'target_limits.c', dependencies: threads)
 
 executable('raftfs-link', 'link.c')
+
+# Not under sanitizers, whose own runtime must be the first library that is loaded.
+if get_option('b_sanitize') == 'none'
+  shared_module('sql_count', 'sql_count.c', name_prefix: '', dependencies: sqlite)
+endif

@@ -52,6 +52,7 @@ runs in a temporary directory and cleans up; one that fails keeps its earlier fi
 builds of the daemon, and measure them in turns:
 
     tests/bench/work.py OLD NEW            # tar, git, ls, cp and others
+    tests/bench/counts.py OLD NEW          # commands, calls and bytes per write
     tests/bench/changes.py OLD NEW         # each kind of small change
     tests/bench/pairs.py OLD NEW           # writes and reads, with their CPU time
     tests/bench/scrub.py RAFTFS            # a scrub's time and memory, and its cost to writers

@@ -26,7 +26,8 @@ class ThreeNodes:
     through raftfs-link. `leader` and `follower` are mount points.
     """
 
-    def __init__(self, program: str, top: pathlib.Path, round_trip_ms: float = 0) -> None:
+    def __init__(self, program: str, top: pathlib.Path, round_trip_ms: float = 0,
+                 environment: dict[str, str] | None = None) -> None:
         top.mkdir(parents=True, exist_ok=True)
         self.cluster = Cluster(top)
         self.links = Links(self.cluster, NODES, round_trip_ms, proxy=PROXY) if round_trip_ms else None
@@ -35,6 +36,7 @@ class ThreeNodes:
         daemon, *options = shlex.split(program)
         for node in self.nodes:
             node.program = daemon
+            node.environment.update(environment or {})
         try:
             self.cluster.start_all(options)
             self.leader = pathlib.Path(self.cluster.leader().mount)

@@ -37,16 +37,19 @@ def consul_command(server: Server) -> None:
     assert "CAS failed" in kv("put", "-cas", f"-modify-index={index}", "app/port", "late", status=1)
     assert kv("get", "-keys", "app/") == "app/db/\napp/port\n"
     assert kv("get", "-recurse", "-stale", "app") == "app/db/:\napp/db/name:two\nlines\napp/port:5433\n"
-    assert "cannot also be a prefix" in kv("put", "app/port/x", "", status=1)
+    kv("put", "app/port/x", "beneath")
+    assert (kv("get", "app/port"), node.read("app/port/.#value")) == ("5433\n", "5433")
     assert "read-only" in kv("put", f"-token={APP_TOKEN}", "app/port", "", status=1)
 
     exported = kv("export", "app")
-    assert [entry["key"] for entry in json.loads(exported)] == ["app/db/", "app/db/name", "app/port"]
+    assert [entry["key"] for entry in json.loads(exported)] == [
+        "app/db/", "app/db/name", "app/port", "app/port/x"]
     kv("delete", "app/port")
     kv("delete", "-recurse", "app")
     assert os.listdir(node.mount) == []
     kv("import", "-", text=exported)
     assert kv("export") == exported
+    kv("delete", "app/port/x")
 
     for options in ["-type=key", "-key=app/port"], ["-type=keyprefix", "-prefix=app/"]:
         log = pathlib.Path(f"{server.log_path}.watch")

@@ -8,6 +8,7 @@ import tempfile
 
 import pytest
 
+from client_cluster import ClientCluster
 from clients import Fleet
 from cluster import PATIENCE_S, RAFTFS, RARE, SOAK_S, STRETCH, STRETCH_FACTOR, Cluster, Timeout, rare_seed
 from links import Links
@@ -40,13 +41,26 @@ def mark_further_parameters(items):
         seen.add(test)
 
 
+def pytest_addoption(parser):
+    parser.addoption("--on-clients", action="store_true",
+                     help="run the tests on rw clients instead of members, except those marked members_only")
+
+
+def pytest_generate_tests(metafunc):
+    if metafunc.definition.get_closest_marker("on_clients") and not metafunc.config.option.on_clients:
+        metafunc.parametrize("cluster", ["members", pytest.param("clients", marks=pytest.mark.long)],
+                             indirect=True)
+
+
 @pytest.hookimpl(tryfirst=True)  # before -m selects
-def pytest_collection_modifyitems(items):
+def pytest_collection_modifyitems(config, items):
     mark_further_parameters(items)
     reason = missing()
     for item in items:
         if reason and "needs_no_mount" not in item.keywords:
             item.add_marker(pytest.mark.skip(reason=reason))
+        if config.option.on_clients and (mark := item.get_closest_marker("members_only")):
+            item.add_marker(pytest.mark.skip(reason=mark.args[0]))
 
 
 def pytest_configure(config):
@@ -104,7 +118,8 @@ def pytest_runtest_makereport(item):
 
 @pytest.fixture
 def cluster(top, request):
-    request.node.cluster = c = Cluster(top)
+    on_clients = request.config.option.on_clients or getattr(request, "param", None) == "clients"
+    request.node.cluster = c = (ClientCluster if on_clients else Cluster)(top)
     yield c
     c.close()
 

@@ -12,9 +12,10 @@ MODULE = os.path.abspath(f"{os.path.dirname(PLAIN)}/../tests/faults/nth_call.so"
 SMALL = f"{os.path.dirname(MODULE)}/raftfs-small"  # see small_segments.c
 
 # In the order of the enums in nth_call.c, which explains them.
-CALLS = ["read", "write", "sync", "rename", "unlink", "allocate", "lookup"]
-EFFECTS = ["trace", "once", "persistent", "short", "full", "slow", "kill", "power-cut", "restart"]
-LASTING = {"persistent", "full", "slow"}
+CALLS = ["read", "write", "sync", "rename", "unlink", "allocate", "lookup", "send", "receive"]
+EFFECTS = ["trace", "once", "persistent", "short", "full", "slow", "kill", "power-cut", "restart", "cut",
+           "lag"]
+LASTING = {"persistent", "full", "slow", "lag"}
 
 # A kill before a read leaves what one before the next change leaves.
 EFFECTS_OF = {
@@ -25,7 +26,10 @@ EFFECTS_OF = {
     "unlink": ["once", "persistent", "kill", "restart"],
     "allocate": ["once", "persistent", "kill", "restart"],
     "lookup": ["once", "persistent", "slow"],
+    "send": ["short", "kill", "restart"],
+    "receive": ["short", "kill", "restart"],
 }
+FEED_EFFECTS = ["cut", "lag"]  # at any call, where there is a client
 
 
 class Point(NamedTuple):

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * nth_call.c - makes the k-th disk call or name lookup go wrong, in the process that preloads this.
+ * nth_call.c - makes the k-th disk call, name lookup or transfer on the feed go wrong, in the
+ * process that preloads this.
  *
  *     LD_PRELOAD=…/nth_call.so  NTH_CALL_PLAN=FILE  NTH_CALL_DIR=DIR  program…
  *
@@ -12,6 +13,10 @@
  * Syncs never reach the disk. Instead, a plan for syncs keeps the previous content of every write
  * until its file is synced. A failed sync or a power cut puts that content back, as if the dirty
  * pages had been dropped. Nor is space preallocated, which is costly on tmpfs: files only grow.
+ *
+ * The feed, between a client and its member, is the only user of send(2) and recv(2) on TCP. Peers
+ * use read(2). With NTH_CALL_LAG=FILE, a member reads nothing from them while that plan's LAG
+ * lasts.
  *
  * Every host name that ends in .test is 127.0.0.1; DNS is never asked. Any thread.
  */
@@ -32,6 +37,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/uio.h>
@@ -39,7 +45,7 @@
 #include <unistd.h>
 
 /* injector.py has the same two lists, and the same struct. */
-enum call { READ, WRITE, SYNC, RENAME, UNLINK, ALLOCATE, LOOKUP };
+enum call { READ, WRITE, SYNC, RENAME, UNLINK, ALLOCATE, LOOKUP, SEND, RECEIVE };
 enum effect {
     TRACE,      /* nothing goes wrong: each call and its stack go to FILE.trace */
     ONCE,       /* it fails */
@@ -50,6 +56,8 @@ enum effect {
     KILL,       /* SIGKILL before it */
     POWER_CUT,  /* the same, and what was not synced is lost */
     RESTART,    /* SIGUSR2 before it, which gets a moment to take effect */
+    CUT,        /* the connection of the feed that was used last is shut down before it */
+    LAG,        /* the member that serves the client falls behind, until the plan is disarmed */
 };
 
 enum { FILE_BYTES = 64, SECTOR_BYTES = 512, RESTART_WAIT_MS = 100, MOST_FRAMES = 100 };
@@ -78,23 +86,32 @@ struct dirty_file {
     struct undo *undo;
 };
 
-static struct plan no_plan, *plan = &no_plan;
+static struct plan no_plan, *plan = &no_plan, *lag_plan = &no_plan;
+static _Atomic(int) feed_fd = -1;
+static _Atomic(ino_t) feed_ino; /* the descriptor may have been reused */
 static const char *dir = "";
 static int trace_fd = -1;
 static pthread_mutex_t dirty_lock = PTHREAD_MUTEX_INITIALIZER;
 static struct dirty_file *dirty_files;
 
-__attribute__((constructor)) static void load_plan(void)
+static struct plan *map_plan(const char *path)
 {
-    char trace[PATH_MAX];
-    const char *path = getenv("NTH_CALL_PLAN");
-    dir = getenv("NTH_CALL_DIR");
-    int fd = path && dir ? open(path, O_RDWR | O_CLOEXEC) : -1;
+    int fd = path ? open(path, O_RDWR | O_CLOEXEC) : -1;
     void *shared = mmap(NULL, sizeof(*plan), PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
     if (fd < 0 || shared == MAP_FAILED)
         abort();
     close(fd);
-    plan = shared;
+    return shared;
+}
+
+__attribute__((constructor)) static void load_plan(void)
+{
+    char trace[PATH_MAX];
+    const char *path = getenv("NTH_CALL_PLAN"), *lag_path = getenv("NTH_CALL_LAG");
+    dir = getenv("NTH_CALL_DIR");
+    plan = map_plan(dir ? path : NULL);
+    if (lag_path)
+        lag_plan = map_plan(lag_path);
     snprintf(trace, sizeof(trace), "%s.trace", path);
     if (plan->effect == TRACE)
         trace_fd = open(trace, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
@@ -170,6 +187,33 @@ static void clean(struct dirty_file *f, bool lost)
     }
 }
 
+/* ---- Sockets ---- */
+
+static bool is_tcp(int fd)
+{
+    int protocol = 0;
+    getsockopt(fd, SOL_SOCKET, SO_PROTOCOL, &protocol, &(socklen_t){sizeof(protocol)});
+    return protocol == IPPROTO_TCP;
+}
+
+static ino_t ino_of(int fd)
+{
+    struct stat st;
+    return fstat(fd, &st) == 0 ? st.st_ino : 0;
+}
+
+/* False: there is no connection. */
+static bool cut_feed(void)
+{
+    int fd = feed_fd;
+    return fd >= 0 && ino_of(fd) == feed_ino && shutdown(fd, SHUT_RDWR) == 0;
+}
+
+static bool lags(int fd)
+{
+    return lag_plan->effect == LAG && lag_plan->armed && lag_plan->fired && is_tcp(fd);
+}
+
 /* ---- The plan ---- */
 
 static enum outcome fail(enum call call)
@@ -209,6 +253,9 @@ static enum outcome fire(enum call call)
     case RESTART:
         kill(getpid(), SIGUSR2);
         sleep_ms(RESTART_WAIT_MS);
+        return PASS;
+    case CUT:
+        plan->fired = cut_feed();
         return PASS;
     default:
         return lasting_effect(call);
@@ -252,6 +299,15 @@ static enum outcome count_path(enum call call, const char *path)
     return name_path(path, file) ? count(call, file) : PASS;
 }
 
+static enum outcome count_transfer(enum call call, int fd)
+{
+    if (!is_tcp(fd))
+        return PASS;
+    feed_ino = ino_of(fd);
+    feed_fd = fd;
+    return count(call, "feed");
+}
+
 /* Half, but whole sectors of a large transfer: direct I/O takes no others. */
 static size_t share(enum outcome outcome, size_t bytes)
 {
@@ -263,6 +319,11 @@ static size_t share(enum outcome outcome, size_t bytes)
 
 ssize_t read(int fd, void *buf, size_t nbytes)
 {
+    if (lags(fd)) {
+        sleep_ms(10); /* the socket stays readable, so the caller is back at once */
+        errno = EAGAIN;
+        return -1;
+    }
     enum outcome o = count_fd(READ, fd);
     return o == FAIL ? -1 : syscall(SYS_read, fd, buf, share(o, nbytes));
 }
@@ -310,6 +371,16 @@ ssize_t write(int fd, const void *buf, size_t n)
 ssize_t pwrite64(int fd, const void *buf, size_t n, off64_t offset)
 {
     return write_at(fd, buf, n, offset);
+}
+
+ssize_t send(int fd, const void *buf, size_t n, int flags)
+{
+    return sendto(fd, buf, share(count_transfer(SEND, fd), n), flags, NULL, 0);
+}
+
+ssize_t recv(int fd, void *buf, size_t n, int flags)
+{
+    return recvfrom(fd, buf, share(count_transfer(RECEIVE, fd), n), flags, NULL, NULL);
 }
 
 int fsync(int fd)

@@ -13,7 +13,7 @@ import shutil
 import sqlite3
 import subprocess
 from collections.abc import Callable
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from cluster import PATIENCE_S, Node
 from corruption import flip
@@ -360,9 +360,10 @@ def restore(t: Trial) -> None:
 
 class Scenario(NamedTuple):
     template: str
-    before: Callable[[Trial], None]
-    action: Callable[[Trial], None]
+    before: Callable[[Any], None]  # both take a `trial`
+    action: Callable[[Any], None]
     corrupts: bool = False
+    trial: type[Trial] = Trial
 
 
 SCENARIOS = {

@@ -11,7 +11,11 @@ bit in each page of store.db and history.db, while the node is stopped and while
 Points run tier by tier, so that a partial sweep covers the most code. Tier 1 has the flipped bits and the
 first call with each distinct call stack, tier 2 the first such call in each later scenario, tier 3 the rest.
 
-trial.py has what is checked. Timing moves the calls a little, so a point may not be reached, and one
+The scenarios client-* and server-* (client_scenarios.py) have a client. The faults hit it, or the member
+that serves it, and also include a cut connection and a lagging member.
+
+trial.py and client_trial.py have what is checked.
+Timing moves the calls a little, so a point may not be reached, and one
 that failed may need several runs. Needs root, /dev/fuse and network namespaces. RAFTFS names the
 daemon; if that has a sanitizer, RAFTFS_PLAIN names one without.
 """
@@ -31,19 +35,22 @@ import subprocess
 import sys
 import tempfile
 import traceback
-from collections.abc import Iterator
-from typing import NamedTuple, TextIO
+from collections.abc import Callable, Iterator
+from typing import Any, NamedTuple, TextIO
 
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "e2e/support"))
 
+import client_scenarios  # noqa: E402
 import scenarios  # noqa: E402
 from cluster import PATIENCE_S  # noqa: E402
 from commands import CTL  # noqa: E402
 from injector import EFFECTS_OF, MODULE, SMALL, Call, Point  # noqa: E402
-from scenarios import SCENARIOS, TEMPLATES  # noqa: E402
 from trial import Contents, Interrupted, Trial  # noqa: E402
 from watchdog import abort_mounts, watchdog  # noqa: E402
 
+GROUPS = {"members": scenarios.SCENARIOS, "clients": client_scenarios.SCENARIOS}
+SCENARIOS = scenarios.SCENARIOS | client_scenarios.SCENARIOS
+TEMPLATES: dict[str, Callable[[Any], None]] = {**scenarios.TEMPLATES, **client_scenarios.TEMPLATES}
 CLONE_NEWNET = 0x40000000
 MNT_DETACH = 2
 PASSED = "survived", "exited", "not reached"
@@ -89,6 +96,7 @@ def running(t: Trial) -> Iterator[None]:
             if node.process:
                 node.process.wait()
             libc.umount2(node.mount.encode(), MNT_DETACH)
+        t.close()
         signal.signal(signal.SIGTERM, signal.SIG_DFL)
         if t.cancelled:
             sys.exit(1)
@@ -96,9 +104,11 @@ def running(t: Trial) -> Iterator[None]:
 
 def prepare(path: str) -> Contents:
     os.mkdir(path)
-    t = Trial(path, Point("prepare"), Contents({}, {}, {}))
+    template = os.path.basename(path)
+    name = next(name for name, scenario in SCENARIOS.items() if scenario.template == template)
+    t = SCENARIOS[name].trial(path, Point(name), Contents({}, {}, {}))
     with running(t):
-        TEMPLATES[os.path.basename(path)](t)
+        TEMPLATES[template](t)
     for segment in pathlib.Path(path).glob("*/log/*.seg"):  # holes cost nothing to copy
         subprocess.run(["fallocate", "--dig-holes", segment], check=True)
     return Contents(t.files, t.listings, t.past)
@@ -155,20 +165,20 @@ def run_flip(t: Trial) -> None:
 def run_point(job: Job) -> Result:
     top = f"{job.top}/{os.getpid()}"
     subprocess.run(["cp", "-a", f"{job.top}/{SCENARIOS[job.point.scenario].template}", top], check=True)
-    t = Trial(top, job.point, job.contents)
+    t = SCENARIOS[job.point.scenario].trial(top, job.point, job.contents)
     report = []
     try:
         with running(t):
             try:
                 run_flip(t) if job.point.call == "flip" else run_fault(t)
             except Exception:
-                report = ["---- node1, earlier:", *t.log, t.cluster.describe()]
+                report = [f"---- {t.victim.name}, earlier:", *t.log, t.cluster.describe()]
                 raise
         outcome = "not reached" if not t.plan.fired else "exited" if t.exits else "survived"
     except Exception as e:
         report += [traceback.format_exc(), f"FAILED: {job.point}: {str(e)[:300]}"]
         outcome = "failed"
-    calls = t.injectors[0].traced()
+    calls = t.injector.traced()
     shutil.rmtree(top)
     return Result(job.point, outcome, "\n".join(report), calls)
 
@@ -183,7 +193,7 @@ def tiers_of(traces: list[Result]) -> dict[Point, int]:
             counts[call[:2]] += 1
             tier = 3 if scenario in first_in[call] else 2 if first_in[call] else 1
             first_in[call].append(scenario)
-            for effect in EFFECTS_OF[call.kind]:
+            for effect in EFFECTS_OF[call.kind] + SCENARIOS[scenario].trial.more_effects:
                 if effect != "restart" or scenario not in ("stop", "restore"):  # no daemon stays
                     tiers[Point(scenario, call.kind, call.file, counts[call[:2]], effect)] = tier
     return tiers
@@ -204,7 +214,7 @@ def read_journal(journal: TextIO) -> dict[str, str]:
 
 
 def sweep(top: str, pool: multiprocessing.pool.Pool, args: argparse.Namespace) -> int:
-    names = [name for name in SCENARIOS
+    names = [name for name in GROUPS.get(args.only, SCENARIOS)
              if any(fnmatch.fnmatchcase(name, pattern.partition(":")[0]) for pattern in args.patterns)]
     templates = sorted({SCENARIOS[name].template for name in names})
     contents = dict(zip(templates, pool.map(prepare, [f"{top}/{name}" for name in templates], 1)))
@@ -244,6 +254,7 @@ def main() -> int:
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("patterns", nargs="*", default=["*"], metavar="POINT",
                         help="only the points whose name begins so; * matches anything")
+    parser.add_argument("--only", choices=GROUPS, help="only the scenarios without, or with, a client")
     parser.add_argument("--list", action="store_true", help="print the points instead of running them")
     parser.add_argument("--tiers", type=int, nargs="+", choices=(1, 2, 3), default=(1, 2, 3),
                         help="only the points of these tiers")

@@ -33,7 +33,7 @@ from soak_worker import OUTAGE, root_of
 OPTIONS = "timeout=1,snapshot=0,scrub=off"
 REFUSALS = OUTAGE | {errno.EIO, errno.EUCLEAN, errno.ENOSPC, errno.ESTALE}
 VOLUME, EDITED = "volume", "edited"
-ALARM = re.compile("(?<!no )corrupt|quarantined|rolled back")
+ALARM = re.compile("(?<!no )corrupt(?! or unreadable)|quarantined|rolled back")
 GRACE_S = 1.2  # how long an action may go on under a lasting fault
 VERIFY_S = PATIENCE_S // 4  # under a lasting fault it waits in vain
 
@@ -56,6 +56,8 @@ def value(seed: str, size: int) -> bytes:
 
 
 class Trial:
+    more_effects: list[str] = []  # than those of each kind of call
+
     def __init__(self, top: str, point: Point, contents: Contents) -> None:
         self.point = point
         self.files = {name: set(values) for name, values in contents.files.items()}
@@ -63,15 +65,19 @@ class Trial:
         self.cluster = Cluster(top)
         self.nodes: list[Node] = []
         self.injectors: list[Injector] = []
-        self.victim = self.add_node(point)
-        self.others = [self.add_node(Point(point.scenario)) for _ in range(2)]
-        self.plan = self.injectors[0].plan
+        self.victim, *self.others = self.add_nodes()
+        self.injector = self.injectors[self.nodes.index(self.victim)]
+        self.plan = self.injector.plan
         self.options = OPTIONS
         self.log: list[str] = []  # of the victim's earlier processes
         self.exits = 0
         self.cancelled = False
         self.removed: set[str] = set()  # members
         self.fired_at: float | None = None
+
+    def add_nodes(self) -> list[Node]:
+        """The victim comes first."""
+        return [self.add_node(self.point), *(self.add_node(Point(self.point.scenario)) for _ in range(2))]
 
     def add_node(self, point: Point) -> Node:
         """Ports are fixed, because each trial has a network namespace to itself."""
@@ -80,6 +86,9 @@ class Trial:
         self.nodes.append(node)
         self.injectors.append(Injector(node, point))
         return node
+
+    def close(self) -> None:
+        """Once no node runs."""
 
     # ---- Processes ----
 
@@ -112,6 +121,8 @@ class Trial:
     def revive(self) -> None:
         """Checks that the victim had a reason to exit, and starts it again."""
         status, served = self.victim.process.returncode, self.serves(self.victim)
+        if self.has_said(self.victim, "restarting in place") and self.point.scenario.endswith("-restart"):
+            served = self.has_said(self.victim, "restarted in place")  # a successor may fail as a start may
         self.end(self.victim, Node.reap)
         self.exits += 1
         assert self.plan.fired and self.exits == 1, "the victim has exited without a fault"
@@ -122,7 +133,8 @@ class Trial:
         else:
             assert status == 1, f"the victim has exited with {status}"
             assert any(re.search("error: |fatal: |^raftfs: ", line) for line in self.log), "a silent exit"
-            assert self.point.effect not in ("restart", "short", "slow"), "an exit, although nothing failed"
+            assert self.point.effect not in ("restart", "short", "slow", "cut", "lag"), (
+                "an exit, although nothing failed")
             joins = self.point.scenario in ("join", "resync")
             unrecorded = joins and any("identity cannot be written" in line for line in self.log)
             assert not served or self.point.call == "sync" or unrecorded, (

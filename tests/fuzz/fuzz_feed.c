@@ -53,6 +53,12 @@ static void recode(uint8_t type, struct bytes_reader body, struct array *out)
         buf_unref(m.result.output);
 }
 
+/* The fields that 0.3.0 does not send, and that are always encoded. */
+static size_t optional_bytes(uint8_t type)
+{
+    return type == FEED_HELLO ? 2 * sizeof(uint64_t) : type == FEED_ITEM ? 1 : 0;
+}
+
 void fuzz_one(const uint8_t *input, size_t bytes)
 {
     struct bytes_reader stream = bytes_reader(input, bytes), body;
@@ -63,7 +69,7 @@ void fuzz_one(const uint8_t *input, size_t bytes)
         if (first.bytes == 0)
             continue;
         struct bytes_reader again = bytes_reader(first.data, first.bytes);
-        if (first.bytes > FEED_HEADER_BYTES + bytes_left(&body) ||
+        if (first.bytes > FEED_HEADER_BYTES + bytes_left(&body) + optional_bytes(type) ||
             feed_next(&again, FEED_BODY_BYTES, &type, &body) != FEED_WHOLE)
             abort();
         recode(type, body, &second);

@@ -5,10 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "access/base64.h"
 #include "base/escape.h"
 #include "base/memory.h"
 #include "fuzz.h"
-#include "http/base64.h"
 #include "http/tokens.h"
 
 static void try_url(const char *input, size_t bytes)

@@ -13,14 +13,14 @@ if cc.has_argument(traced) and get_option('b_sanitize') != 'thread'
     'fleet': [files(source / 'fuse/special/fleet_text.c'), '200000', [store_lib]],
     'frames': [wire, '1000000', []],
     'handshake': [wire, '1000000', []],
-    'http': [files(source / 'http/base64.c', source / 'http/key.c', source / 'http/tokens.c'),
+    'http': [files(source / 'access/base64.c', source / 'http/key.c', source / 'http/tokens.c'),
       '30000', []],
     'keys': [files(net / 'keys.c'), '500000', []],
     'log': [files(source / 'raft/log/format.c', source / 'raft/log/recovery.c'), '30000', []],
     'options': [files(source / 'host/absolute.c', source / 'options.c'), '200000', [raft_net, store_lib]],
     'member_spec': [files(net / 'names.c', source / 'node/requests/member_spec.c'), '1000000', []],
     'txn': [files(source / 'base/escape.c', source / 'fuse/special/txn_text.c',
-      source / 'store/apply/steps.c'), '100000', []],
+      source / 'store/transaction/steps.c'), '100000', []],
   }
   foreach name, what : fuzzed
     decoder = static_library('fuzzed-' + name, what[0], c_args: traced,

@@ -146,9 +146,41 @@ the_status_page_runs_as_its_own_user() {
     systemctl reload raftfs-http@node1
     await answers 403 /api/keys/app/port first-token-0123456789
     answers 200 /api/keys/app/port second-token-0123456789
-    curl -f -X PUT -d 10 'http://127.0.0.1:8500/v1/kv/app/pool/size?token=second-token-0123456789'
+    curl -sSf -o /run/reply -X PUT -d 10 'http://127.0.0.1:8500/v1/kv/app/pool/size?token=second-token-0123456789'
     [ "$(cat /mnt/node1/app/pool/size)" = 10 ]
     fails logged raftfs-http@node1 token-0123456789
+}
+
+# consul METHOD PATH [BODY]: prints the answer, unless it is a refusal.
+consul() {
+    curl -sSf -X "$1" -d "${3:-}" -H 'X-Consul-Token: second-token-0123456789' "http://127.0.0.1:8500/v1/$2"
+}
+
+new_session() { consul PUT session/create "$1" | cut -d '"' -f 4; }
+acquires() { [ "$(consul PUT "kv/app/leader?acquire=$1")" = true ]; }
+is_free() { [[ $(consul GET "kv/$1") == *'"Value":null,"CreateIndex"'* ]]; }
+
+# Without the documentation's line for sessions, the refusal must name one that is enough.
+sessions_work_under_the_unit() {
+    local holder rival
+    holder=$(new_session '{}')
+    [ "$(consul PUT "session/destroy/$holder")" = true ]
+    rm -r '/mnt/node1/.#sessions'
+    curl -s -X PUT 'http://127.0.0.1:8500/v1/session/create?token=second-token-0123456789' |
+        sed -n 's/.*As root, run: //p' | bash -e
+    holder=$(new_session '{"TTL": "1h", "LockDelay": "1s"}')
+    rival=$(new_session '{"Behavior": "delete"}')
+    acquires "$holder"
+    systemctl restart raftfs-http@node1
+    consul PUT "session/renew/$holder" >/run/reply
+    [ "$(consul PUT "kv/app/leader?acquire=$rival")" = false ]
+    [ "$(consul PUT "session/destroy/$holder")" = true ]
+    await acquires "$rival"
+    [ "$(consul PUT "session/destroy/$rival")" = true ]
+    [ ! -e /mnt/node2/app/leader ]
+    holder=$(new_session '{"TTL": "2s"}')
+    [ "$(consul PUT "kv/app/brief?acquire=$holder")" = true ]
+    await is_free app/brief
 }
 
 # Its sandbox has a mount namespace, which must neither keep the old mount nor miss the new one.
@@ -319,7 +351,7 @@ FSTAB
 first_boot=(three_nodes_start another_users_watcher_sees_remote_changes a_stricter_sandbox_is_reported
     a_mistyped_name_fails a_skipped_setting_fails writes_fail_while_a_node_is_down
     reload_rereads_the_keys a_killed_node_is_restarted the_status_page_runs_as_its_own_user
-    the_status_page_follows_its_mount a_service_follows_its_mount
+    sessions_work_under_the_unit the_status_page_follows_its_mount a_service_follows_its_mount
     fstab_mounts_again_at_once an_upgrade_restarts_no_node an_upgrade_in_place_keeps_files_and_locks
     the_watchdog_is_fed_after_a_restart clients_run_under_the_unit_and_from_fstab data_moves_to_late_disks)
 

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: MIT
 """includes.py SOURCES - fails if a folder of src/ includes one that it must not depend on.
 
-docs/architecture.md describes the dependencies; fuse/layers.py checks those within src/fuse/.
+docs/architecture.md describes the dependencies; layers.py checks those within three of its parts.
 """
 import pathlib
 import re
@@ -16,11 +16,12 @@ MAY_INCLUDE: dict[str, list[str]] = {
     "host": [],
     "fuse": ["store"],
     "feed": ["raft", "store"],
-    "daemon": ["raft", "store"],
+    "daemon": ["fuse", "raft", "store"],
     "node": ["daemon", "feed", "fuse", "raft", "store"],
     "client": ["daemon", "feed", "fuse", "raft", "store"],
-    "ctl": [],
-    "http": ["ctl"],
+    "access": [],
+    "ctl": ["access"],
+    "http": ["access"],
 }
 
 

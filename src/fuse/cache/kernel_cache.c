@@ -212,15 +212,38 @@ bool kernel_cache_has_dir_access(struct kernel_cache *cache, uint64_t ino)
 
 /* ---- All of it ---- */
 
+static void list_inode(const struct known_inode *inode, kernel_cache_each_fn *each, void *ctx)
+{
+    list_for_each (name, &inode->names)
+        each(ctx, 0, (struct kernel_name){name_of(name)->dir, name_of(name)->text});
+    each(ctx, inode->link.key, (struct kernel_name){0});
+}
+
 void kernel_cache_list(const struct kernel_cache *cache, kernel_cache_each_fn *each, void *ctx)
 {
+    map_for_each (link, &cache->inodes)
+        if (!nodeid_is_local(link->key))
+            list_inode(map_entry(link, struct known_inode, link), each, ctx);
+}
+
+void kernel_cache_list_directories(const struct kernel_cache *cache, kernel_cache_each_fn *each,
+                                   void *ctx)
+{
+    map_for_each (link, &cache->names) {
+        const struct known_name *name = map_entry(link, struct known_name, link);
+        if (name->inode->is_dir && !nodeid_is_local(name->inode->link.key))
+            each(ctx, name->inode->link.key, (struct kernel_name){name->dir, name->text});
+    }
+}
+
+void kernel_cache_forget_all_but(struct kernel_cache *cache, const struct map *kept,
+                                 kernel_cache_each_fn *each, void *ctx)
+{
     map_for_each (link, &cache->inodes) {
-        const struct known_inode *inode = map_entry(link, struct known_inode, link);
-        if (nodeid_is_local(link->key))
+        if (map_find(kept, link->key))
             continue;
-        list_for_each (name, &inode->names)
-            each(ctx, 0, (struct kernel_name){name_of(name)->dir, name_of(name)->text});
-        each(ctx, link->key, (struct kernel_name){0});
+        list_inode(map_entry(link, struct known_inode, link), each, ctx);
+        kernel_cache_forget(cache, link->key, UINT64_MAX);
     }
 }
 

@@ -80,6 +80,14 @@ bool kernel_cache_has_dir_access(struct kernel_cache *cache, uint64_t ino);
 typedef void kernel_cache_each_fn(void *ctx, uint64_t nodeid, struct kernel_name name);
 void kernel_cache_list(const struct kernel_cache *cache, kernel_cache_each_fn *each, void *ctx);
 
+/* The directories of the replicated tree that have a name, each with it. */
+void kernel_cache_list_directories(const struct kernel_cache *cache, kernel_cache_each_fn *each,
+                                   void *ctx);
+
+/* Forgets the inodes that are no key of `kept`, and lists them as kernel_cache_list() does. */
+void kernel_cache_forget_all_but(struct kernel_cache *cache, const struct map *kept,
+                                 kernel_cache_each_fn *each, void *ctx);
+
 void kernel_cache_save(const struct kernel_cache *cache, struct handover *h);
 void kernel_cache_restore(struct kernel_cache *cache, const struct handover *h);
 

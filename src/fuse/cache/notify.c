@@ -181,7 +181,7 @@ double notify_attr_timeout(struct mount *m, uint64_t nodeid, const struct store_
 void notify_take_back_attributes(struct mount *m, uint64_t ino)
 {
     if (!m->notifier.closing)
-        (void)fuse_lowlevel_notify_inval_inode(m->session, ino, -1, 0);
+        (void)fuse_lowlevel_notify_inval_inode(m->session, epoch_kernel_id(m, ino), -1, 0);
 }
 
 static void take_back_root(struct mount *m)
@@ -309,6 +309,45 @@ void notify_everything(struct mount *m)
     take_back_root(m);
 }
 
+/* ---- The end of an epoch ---- */
+
+void notify_list_directories(struct mount *m, kernel_cache_each_fn *each, void *ctx)
+{
+    pthread_mutex_lock(&m->notifier.lock);
+    kernel_cache_list_directories(&m->notifier.cache, each, ctx);
+    pthread_mutex_unlock(&m->notifier.lock);
+}
+
+struct forgetting {
+    struct mount *mount;
+    const struct map *carried;
+};
+
+/* Names in a stale directory cannot be reached without its attributes. */
+static void invalidate_stale(void *ctx, uint64_t nodeid, struct kernel_name name)
+{
+    const struct forgetting *f = ctx;
+    struct notifier *n = &f->mount->notifier;
+    if (!name.text) {
+        notify_take_back_attributes(f->mount, nodeid);
+    } else if (n->caches_names && (name.dir == STORE_ROOT_INO || map_find(f->carried, name.dir))) {
+        const struct invalidation item = of_name(name.dir, name.text);
+        append(n, &item);
+    }
+}
+
+void notify_forget_all_but(struct mount *m, const struct map *carried)
+{
+    struct notifier *n = &m->notifier;
+    pthread_mutex_lock(&n->lock);
+    size_t before = n->cache.inodes.count;
+    kernel_cache_forget_all_but(&n->cache, carried, invalidate_stale,
+                                &(struct forgetting){m, carried});
+    count_inodes(m, before);
+    pthread_cond_signal(&n->added);
+    pthread_mutex_unlock(&n->lock);
+}
+
 /* ---- Jobs ---- */
 
 /* Under the lock. */
@@ -391,11 +430,12 @@ void notify_drop_pages_later(struct mount *m, uint64_t nodeid)
 static void notify(struct mount *m, const struct invalidation *item)
 {
     struct fuse_session *se = m->session;
+    uint64_t id = epoch_kernel_id(m, item->nodeid);
     watchdog_notify_begin(&m->watchdog);
     if (item->name[0])
-        (void)fuse_lowlevel_notify_inval_entry(se, item->nodeid, item->name, strlen(item->name));
+        (void)fuse_lowlevel_notify_inval_entry(se, id, item->name, strlen(item->name));
     else
-        (void)fuse_lowlevel_notify_inval_inode(se, item->nodeid, item->pages ? 0 : -1, 0);
+        (void)fuse_lowlevel_notify_inval_inode(se, id, item->pages ? 0 : -1, 0);
     watchdog_notify_end(&m->watchdog);
 }
 
@@ -478,7 +518,7 @@ static bool prune(struct mount *m)
         return false;
     n->prune_due -= PRUNE_BATCH;
     for (int i = 0; i < PRUNE_BATCH; i++)
-        nodeids[i] = kernel_cache_rotate(&n->cache);
+        nodeids[i] = epoch_kernel_id(m, kernel_cache_rotate(&n->cache));
     pthread_mutex_unlock(&n->lock);
     watchdog_notify_begin(&m->watchdog);
     int status = prune_send(fuse_session_fd(m->session), nodeids);
@@ -589,7 +629,7 @@ void notify_save(struct mount *m, struct handover *h)
     kernel_cache_save(&n->cache, h);
 }
 
-void notify_restore(struct mount *m, const struct handover *h)
+void notify_restore(struct mount *m, const struct handover *h, bool cached_names)
 {
     struct handover_invalidation record;
     handover_for_each (cursor, h, HANDOVER_INVALIDATION, record) {
@@ -598,5 +638,7 @@ void notify_restore(struct mount *m, const struct handover *h)
         append(&m->notifier, &item);
     }
     kernel_cache_restore(&m->notifier.cache, h);
+    if (cached_names && !m->notifier.caches_names) /* no change would invalidate them */
+        kernel_cache_list(&m->notifier.cache, append_known, &m->notifier);
     m->op_stats.kernel_inodes = m->notifier.cache.inodes.count;
 }

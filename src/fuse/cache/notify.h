@@ -67,11 +67,17 @@ bool notify_suspend(struct mount *m);
 
 /* What is queued, and what the kernel has cached. */
 void notify_save(struct mount *m, struct handover *h);
-void notify_restore(struct mount *m, const struct handover *h);
+void notify_restore(struct mount *m, const struct handover *h, bool cached_names);
 
 /* Invalidates what these visible changes have outdated; or all that is cached. Any thread. */
 void notify_changes(struct mount *m, const struct store_change *items, uint32_t count);
 void notify_everything(struct mount *m);
+
+/* kernel_cache_list_directories(). Any thread. */
+void notify_list_directories(struct mount *m, kernel_cache_each_fn *each, void *ctx);
+
+/* The epoch is about to end: invalidates and forgets all inodes but the keys of `carried`. */
+void notify_forget_all_but(struct mount *m, const struct map *carried);
 
 /* How long the kernel may keep an entry. Any thread. */
 double notify_entry_timeout(const struct mount *m, uint64_t parent, const char *name);

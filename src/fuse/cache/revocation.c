@@ -16,6 +16,10 @@ enum { RECENT_US = 1000 * 1000 };
 /* Marks a retried walk that has ended at a directory; no number of the tree has this bit. */
 #define ONLY_ITSELF NODEID_SPECIAL
 
+/* The stages of a record in mount->rewalks, above its index. With none, ESTALE was replied. */
+#define REWALK_FOUND  (UINT64_C(1) << 62) /* a LOOKUP has found the inode since */
+#define REWALK_OPENED (UINT64_C(1) << 63) /* and it was opened */
+
 /* ---- Counting (any thread) ---- */
 
 static void revoke_access(struct mount *m, uint64_t ino)
@@ -96,9 +100,19 @@ int revocation_check_lookup(const struct request *r, struct query_result *result
     return status == -EAGAIN ? status : 0;
 }
 
+static void note_rewalk(const struct request *r)
+{
+    uint64_t walker = request_user_walker(r, r->result.attr.ino);
+    uint64_t rewalk = walk_take(&r->mount->rewalks, walker);
+    if (rewalk)
+        walk_note(&r->mount->rewalks, walker, rewalk | REWALK_FOUND);
+}
+
 void revocation_looked_up(struct request *r)
 {
     struct mount *m = r->mount;
+    if (!r->caller && !(r->result.number & LOOKUP_FORBIDDEN))
+        note_rewalk(r);
     walk_note(&m->looked, r->caller, r->result.attr.ino);
     if (r->result.number & LOOKUP_FORBIDDEN)
         walk_note(&m->refused, r->caller, r->result.attr.ino);
@@ -121,9 +135,34 @@ uint64_t revocation_take_stale(struct request *r)
     return stale;
 }
 
+/* Whether a revocation may have come after the replica was at this index. */
+static bool is_revoked_since(struct mount *m, uint64_t index)
+{
+    struct notifier *n = &m->notifier;
+    pthread_mutex_lock(&n->lock);
+    bool revoked = n->caches_names && n->revocations.made && n->revocations.after_index >= index;
+    pthread_mutex_unlock(&n->lock);
+    return revoked;
+}
+
+/* The index at which the rewalk began that checks an unidentified caller's open; or 0. */
+static uint64_t use_rewalk(const struct request *r)
+{
+    uint64_t walker = r->caller ? 0 : request_user_walker(r, r->nodeid);
+    uint64_t rewalk = walk_take(&r->mount->rewalks, walker);
+    uint64_t index = rewalk & ~(REWALK_FOUND | REWALK_OPENED);
+    bool counts =
+        (rewalk & REWALK_FOUND) && !((rewalk & REWALK_OPENED) && is_revoked_since(r->mount, index));
+    if (rewalk)
+        walk_note(&r->mount->rewalks, walker, counts ? rewalk | REWALK_OPENED : rewalk);
+    return counts ? index : 0;
+}
+
 bool revocation_is_unchecked(struct request *r, uint64_t retried)
 {
-    bool checked = retried && (retried == r->nodeid || r->just_looked == r->nodeid);
+    r->rewalked_at = use_rewalk(r);
+    bool checked =
+        r->rewalked_at || (retried && (retried == r->nodeid || r->just_looked == r->nodeid));
     return !checked && !nodeid_is_local(r->nodeid) && revocation_is_recent(r->mount);
 }
 
@@ -136,25 +175,16 @@ void revocation_begin_open(struct request *r)
     pthread_mutex_unlock(&n->lock);
 }
 
-/* Whether a revocation may have come after the replica was at this index. */
-static bool is_revoked_since(struct mount *m, uint64_t index)
-{
-    struct notifier *n = &m->notifier;
-    pthread_mutex_lock(&n->lock);
-    bool revoked = n->caches_names && n->revocations.made && n->revocations.after_index >= index;
-    pthread_mutex_unlock(&n->lock);
-    return revoked;
-}
-
 int revocation_opened(struct request *r)
 {
     struct admission *a = &r->handle->admission;
     uint64_t retried_at = walk_take(&r->mount->retried_at, request_walker(r));
+    retried_at = r->rewalked_at ? r->rewalked_at : r->stale ? retried_at : 0;
     a->version = r->result.attr.version;
     if (fuse_req_ctx(r->fuse)->uid == r->result.attr.uid)
         return 0;
     a->at_us = clock_mono_us();
-    if (!r->stale || !retried_at || !is_revoked_since(r->mount, retried_at))
+    if (!retried_at || !is_revoked_since(r->mount, retried_at))
         return 0;
     a->revocations = 0; /* for READ, the revocation has come after this open */
     bool shows_newer = handle_reads(r->handle) && a->version > retried_at;

@@ -17,6 +17,10 @@
  *     READ           fails with ESTALE if the file was opened just before this replica learned of
  *                    the revocation, and has been written since; not with CAP_DAC_OVERRIDE
  *
+ * Callers in other PID namespaces have no thread ID, so the open that ends a walk cannot be told
+ * from their others. A *rewalk* is therefore recorded by user and inode. Once a LOOKUP has found
+ * the inode again, the next open counts as checked, and so do all until the next revocation.
+ *
  * A LOOKUP in a root that the caller may not search must not fail, or the kernel would drop the
  * dentry and anything mounted on it: the following request fails instead. A path walk in progress
  * at that moment can still see names and attributes, but no content.

@@ -111,6 +111,19 @@ uid_t process_owner(pid_t thread)
     return stat(path, &st) == 0 ? st.st_uid : 0;
 }
 
+/* Unlike /proc, which may be hidden, this call finds any thread. */
+bool process_has_exited(pid_t thread)
+{
+    return getpgid(thread) < 0 && errno == ESRCH;
+}
+
+bool process_is_kernel_worker(pid_t thread)
+{
+    static const char prefix[] = "kworker/";
+    char start[sizeof(prefix)];
+    return proc_read(thread, "comm", start, sizeof(start)) && strcmp(start, prefix) == 0;
+}
+
 /* ---- Status ---- */
 
 struct status_line {

@@ -33,6 +33,12 @@ void process_identify(struct process *p);
 /* The effective user; root if that cannot be told. */
 uid_t process_owner(pid_t thread);
 
+/* False also if that cannot be told. A zombie has not. */
+bool process_has_exited(pid_t thread);
+
+/* By its name, which any thread can take: ask only about root's. */
+bool process_is_kernel_worker(pid_t thread);
+
 /* Whether one of the daemon's own threads is runnable. */
 bool process_thread_runs(pid_t thread);
 

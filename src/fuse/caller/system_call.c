@@ -37,12 +37,29 @@ static bool is_ftruncate(long number)
     return number == SYS_ftruncate;
 }
 
-/* It returns only when its data has been written. */
+static bool is_read(long number)
+{
+    return number == SYS_read || number == SYS_readv || number == SYS_pread64 ||
+           number == SYS_preadv || number == SYS_preadv2;
+}
+
 static bool is_write(long number)
 {
     return number == SYS_write || number == SYS_writev || number == SYS_pwrite64 ||
-           number == SYS_pwritev || number == SYS_pwritev2 || number == SYS_sendfile ||
-           number == SYS_splice || number == SYS_copy_file_range;
+           number == SYS_pwritev || number == SYS_pwritev2;
+}
+
+static bool is_copy(long number)
+{
+    return number == SYS_sendfile || number == SYS_splice || number == SYS_copy_file_range;
+}
+
+static enum system_call_transfer transfer_of(long number)
+{
+    if (is_read(number) || is_write(number))
+        return TRANSFER_DESCRIPTOR;
+    bool loads = number == SYS_execve || number == SYS_execveat || number == SYS_finit_module;
+    return is_copy(number) || loads ? TRANSFER_UNKNOWN : TRANSFER_NONE;
 }
 
 /* The call's number and arguments, or -1 outside of one; then the stack pointer. */
@@ -62,7 +79,11 @@ static struct system_call parse(const char *line)
         call.kind = SYSTEM_CALL_NONE;
     else if (!has_other_numbers)
         call.kind = is_ftruncate(number) ? SYSTEM_CALL_FTRUNCATE : SYSTEM_CALL_OTHER;
-    call.writes = call.kind == SYSTEM_CALL_OTHER && is_write(number);
+    call.writes = call.kind == SYSTEM_CALL_OTHER && (is_write(number) || is_copy(number));
+    call.is_worker = line[0] && stack == 0;
+    if (call.kind == SYSTEM_CALL_OTHER || call.kind == SYSTEM_CALL_FTRUNCATE)
+        call.transfer = transfer_of(number);
+    call.descriptor = (int)arguments[0];
     return call;
 }
 

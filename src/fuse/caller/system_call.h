@@ -26,10 +26,20 @@ enum system_call_kind {
     SYSTEM_CALL_OTHER,
 };
 
+/* Which file the call itself reads or writes, and waits for. */
+enum system_call_transfer {
+    TRANSFER_UNKNOWN, /* also for sendfile(2), execve(2) and their like */
+    TRANSFER_NONE,
+    TRANSFER_DESCRIPTOR,
+};
+
 struct system_call {
     enum system_call_kind kind;
     bool locks_open_file; /* if it waits for a lock: that is an open file's (F_OFD_SETLKW) */
     bool writes;          /* write(2), or another synchronous call that sends data */
+    bool is_worker;       /* the thread runs no user code */
+    enum system_call_transfer transfer;
+    int descriptor; /* of TRANSFER_DESCRIPTOR */
 };
 
 /* For the thread of an inquiry (inquiry.h): it may block. */

@@ -4,27 +4,30 @@
  *
  * The handle's first WRITE carries it, or it is committed alone. states.h has its states.
  *
- * It is committed alone by fsync, a lock call, the last close, a holder's read, any other change of
- * the inode by this node, and a deadline: 20 ms for a creation, for which lookups of its name wait,
- * and 1 s for a truncation, which stays hidden from other processes. Deadlines expire only once the
- * requests that came before have been read (timer.h), or a node that was stopped would show an
- * empty file while the write waits. For the same reason a truncation's deadline is put off while
- * the node has no leader, or another rewrite's write holds the inode's lock.
+ * The rule: on this node it has happened when its open(2) returned. So a later change that it could
+ * destroy, or that could prevent it, first commits it, also after an earlier commit has failed; and
+ * so does any unlock. Only a write that empties the file itself goes ahead. If that succeeds, the
+ * truncation is *overtaken*, and dropped. If the cluster fails, so does the later change. If the
+ * commit is *refused* (fenced, no space, no permission), the later change goes on.
  *
- * A truncation takes effect at some moment between its open and its close. If another one has
- * emptied the file since the open, that moment was just before: it is *overtaken*, and dropped.
- * Otherwise `exec 3> f` would destroy a later value a second after it was written. Other changes
- * overtake nothing: `: > log` empties the log beside an appender. Only if close(2) has returned
- * already, because the last one could not be recognized, must it yield to every later change.
+ * It is also committed alone by fsync, a lock call, the last close, a holder's read, and a
+ * deadline: 20 ms for a creation, for which lookups of its name wait, and 1 s for a truncation,
+ * which stays hidden from other processes. Deadlines expire only once the requests that came before
+ * have been read (timer.h), or a node that was stopped would show an empty file while the write
+ * waits. For the same reason a truncation's deadline is put off while the node has no leader, or
+ * another rewrite's write holds the inode's lock.
+ *
+ * For other nodes a truncation takes effect at some moment between its open and its close. If one
+ * of them has emptied the file since the open, that moment was just before, and it is overtaken
+ * too. Their other changes overtake nothing: `: > log` empties the log beside an appender. Only if
+ * close(2) has returned already, because the last one could not be recognized, must it yield to
+ * every later change.
  *
  * A creation says the number that the kernel was told. If another node has made the name meanwhile,
  * the command acts on that file, and our number becomes an alias of it.
  *
- * A commit that failed (EROFS, EINTR: nothing happened; ETIMEDOUT: unknown; or refused when it was
- * applied) leaves the change FAILED: no timer runs, no request waits, the handle's next write
- * carries it again, and close drops it, unless no request has reported the failure. Carrying it
- * again after ETIMEDOUT is safe, because what timed out never lands after a later change of this
- * node.
+ * A command that has timed out is never repeated blindly. What timed out never lands after a later
+ * change of this node, so one that does nothing *resolves* the outcome first.
  *
  * An inode may have several pending truncations, each carried by its own handle's write. A pending
  * creation's inode has nothing else. A change that is being committed is freed only by its result.
@@ -35,21 +38,33 @@
 #include <errno.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "base/memory.h"
 #include "fuse/caller/caller.h"
 #include "fuse/file/holder.h"
+#include "fuse/file/kept.h"
 #include "fuse/file/stream.h"
 #include "fuse/file/submit.h"
 #include "store/apply/permit.h"
 #include "store/handover_attr.h"
 
+/* What its handle is owed. */
+enum duty {
+    DUTY_OWED,     /* the program believes that it has happened: a failed commit is repeated */
+    DUTY_REPORTED, /* a call on the handle has failed with it, so close drops it */
+    DUTY_LEAVING,  /* RELEASE has come: every request waits, and the handle is closed afterwards */
+};
+
 struct deferred {
     struct handle *handle;
+    enum duty duty;
     struct deferred *next; /* on the same inode */
     struct timer deadline;
-    struct list_link of_mount; /* once it is released */
-    struct list held;
-    uint64_t lease; /* of this node's locks, when the file was opened */
+    struct list_link of_mount;
+    struct list held;    /* waiters that hear only of the cluster's failure */
+    struct list needing; /* requests that fail with its commit */
+    uint64_t refused_us; /* when it was last */
+    uint64_t lease;      /* of this node's locks, when the file was opened */
     struct command_caller caller;
     uint64_t version; /* a truncation's: what its open found */
 
@@ -93,6 +108,8 @@ static struct deferred *add(struct handle *handle, const struct command_caller *
     d->lease = handle->mount->hooks->lock_lease(handle->mount);
     d->turn.resume = on_turn;
     list_init(&d->held);
+    list_init(&d->needing);
+    list_push_back(&handle->mount->pending, &d->of_mount);
     d->deadline = (struct timer){.expired = on_deadline, .behind_requests = true};
     timer_start(&handle->mount->timers, &d->deadline, deadline);
     d->next = handle->inode->pending;
@@ -112,12 +129,11 @@ static void unlink_from_inode(struct deferred *d)
 
 static void remove_and_free(struct deferred *d)
 {
-    assert(list_is_empty(&d->held) && state_of(d) == DEFERRED_NONE);
+    assert(list_is_empty(&d->held) && list_is_empty(&d->needing) && state_of(d) == DEFERRED_NONE);
     unlink_from_inode(d);
     d->handle->deferred = NULL;
     timer_stop(&d->deadline);
-    if (list_is_linked(&d->of_mount))
-        list_remove(&d->of_mount);
+    list_remove(&d->of_mount);
     if (d->is_creation)
         map_remove(&d->handle->mount->creations, &d->creation);
     caller_close(&d->caller);
@@ -154,7 +170,7 @@ void deferred_creation(struct handle *handle, uint64_t parent, const char *name,
 /* Its open(2) may have failed: see deferred_release(). */
 static bool may_be_refused(const struct deferred *d)
 {
-    return d->is_creation && state_of(d) == DEFERRED_CLOSING && !d->handle->flushed;
+    return d->is_creation && d->duty == DUTY_LEAVING && !d->handle->flushed;
 }
 
 static struct command creation_command(const struct deferred *d)
@@ -180,42 +196,100 @@ static struct command truncation_command(const struct deferred *d)
                             .if_version = d->if_version};
 }
 
-/* With local reads the open has passed no barrier, so what looks later may have been earlier. */
+/*
+ * By another node, or by its own command that has timed out. With local reads the open has passed
+ * no barrier, so another node's change that looks later may have been earlier.
+ */
 static bool is_overtaken(const struct deferred *d)
 {
-    return !d->is_creation && !d->handle->mount->notifier.caches_names &&
-           d->handle->inode->emptied_version > d->version;
+    bool can_tell = !d->handle->mount->notifier.caches_names || deferred_is_in_doubt(state_of(d));
+    return state_of(d) == DEFERRED_OVERTAKEN ||
+           (!d->is_creation && can_tell && d->handle->inode->emptied_version > d->version);
 }
 
-/* False: it is being committed already. */
-static bool begin_commit(struct deferred *d, enum deferred_event event)
+/* Requests that it holds go on. */
+static void drop(struct deferred *d)
 {
-    bool begun = deferred_is_committing(state_of(d));
-    step(d, event);
-    assert(deferred_is_committing(state_of(d)));
-    if (begun)
-        return false;
-    timer_stop(&d->deadline);
-    d->queued_ms = 0;
-    d->handle->mount->running++;
-    return true;
+    struct list held;
+    step(d, DEFERRED_ON_DROP);
+    if (state_of(d) != DEFERRED_NONE)
+        return;
+    waiters_move(&d->held, &held);
+    remove_and_free(d);
+    waiters_resume(&held, 0);
 }
 
-/* Alone or carried. A write whose claim was queued carries the change again later. */
-static void finish_commit(struct deferred *d, int status)
+/* This node has emptied the file for `handle`. Nothing waits for a truncation at rest. */
+static void overtake_others(const struct handle *handle, uint64_t version)
+{
+    for (struct deferred *d = handle->inode->pending, *next; d; d = next) {
+        next = d->next;
+        if (d->handle != handle && !d->is_creation &&
+            (version > d->version || d->handle->inode->orphan))
+            drop(d);
+    }
+}
+
+static void begin_commit(struct deferred *d)
+{
+    const uint64_t emptied_version = d->handle->inode->emptied_version;
+    step(d, DEFERRED_ON_COMMIT);
+    if (state_of(d) == DEFERRED_COMMITTING && !is_overtaken(d) && emptied_version > d->version)
+        d->version = emptied_version; /* what is emptied from now on may be its own doing */
+    timer_stop(&d->deadline);
+    d->queued_ms = d->refused_us = 0;
+    d->handle->mount->running++;
+}
+
+static bool is_outage(int status)
+{
+    return status == -EROFS || status == -ETIMEDOUT || status == -EINTR;
+}
+
+static enum deferred_event event_of(int status)
+{
+    if (status == 0)
+        return DEFERRED_ON_SUCCESS;
+    return status == -ETIMEDOUT || status == -EINTR ? DEFERRED_ON_TIMEOUT : DEFERRED_ON_FAILURE;
+}
+
+static bool is_needed_by_handle(const struct deferred *d)
+{
+    list_for_each_entry (const struct request, r, &d->needing, waiter.link)
+        if (r->handle == d->handle)
+            return true;
+    return false;
+}
+
+/* Alone or carried. `error` is for the waiters; with 0 they look again. */
+static void finish_commit(struct deferred *d, enum deferred_event event, int error)
 {
     struct handle *handle = d->handle;
     struct mount *m = handle->mount;
-    struct list held;
-    bool released = state_of(d) == DEFERRED_CLOSING;
+    struct list held, needing;
+    bool leaves = d->duty == DUTY_LEAVING;
+    step(d, event);
+    if (leaves && state_of(d) != DEFERRED_NONE)
+        step(d, DEFERRED_ON_DROP);
+    bool is_pending = state_of(d) != DEFERRED_NONE;
+    bool is_refused = error < 0 && !is_outage(error) && state_of(d) == DEFERRED_FAILED;
+    if (error < 0 && is_needed_by_handle(d))
+        d->duty = DUTY_REPORTED;
     waiters_move(&d->held, &held);
-    step(d, status == 0 ? DEFERRED_ON_SUCCESS : DEFERRED_ON_FAILURE);
-    if (state_of(d) == DEFERRED_NONE)
+    waiters_move(&d->needing, &needing);
+    if (!is_pending)
         remove_and_free(d);
+    else if (is_refused)
+        d->refused_us = clock_mono_us();
+    else if (d->is_creation && state_of(d) == DEFERRED_WAITING)
+        timer_start(&m->timers, &d->deadline, TIMER_STRETCHED_20_MS);
+    else if (d->duty == DUTY_OWED)
+        timer_start(&m->timers, &d->deadline, TIMER_STRETCHED_1_S);
     states_check(handle);
-    if (released)
+    if (leaves)
         close_handle(handle);
-    waiters_resume(&held, status == REWRITES_QUEUED ? 0 : status);
+    waiters_resume(&needing, error);
+    waiters_resume(&held, is_pending && !is_refused ? error : 0);
     mount_ran(m);
 }
 
@@ -238,6 +312,7 @@ void deferred_follow(struct handle *handle, int status, const struct store_resul
     unlink_from_inode(d);
     rewrite_move(handle, result->attr.ino);
     rewrite_note_base(handle, d->version);
+    kept_note_found(handle->inode, &result->attr);
     d->next = handle->inode->pending;
     handle->inode->pending = d;
 }
@@ -248,8 +323,10 @@ static void finish_alone(struct deferred *d, int status, const struct store_resu
 {
     bool yielded = result && d->if_version && result->attr.size_bytes > 0;
     rewrite_emptied(d->handle, d->claims, status, yielded ? NULL : result);
+    if (status == 0 && result->attr.size_bytes == 0 && (d->handle->flags & O_TRUNC))
+        overtake_others(d->handle, result->attr.version);
     if (status != REWRITES_QUEUED) {
-        finish_commit(d, status);
+        finish_commit(d, event_of(status), status);
         return;
     }
     struct list held; /* lookups of a creation's name need not wait for a truncation */
@@ -275,7 +352,11 @@ static void send_unless_fenced(void *ctx, int status)
     struct deferred *d = ctx;
     struct mount *m = d->handle->mount;
     if (status < 0 || is_overtaken(d)) {
-        finish_commit(d, status);
+        finish_commit(d, event_of(status), status);
+        return;
+    }
+    if (d->handle->inode->emptying) { /* that may overtake it */
+        waiters_add(&d->handle->inode->behind_emptying, &d->turn);
         return;
     }
     if (d->lease == 0) /* a lock may have been taken since the open */
@@ -307,15 +388,39 @@ static void on_turn(struct waiter *waiter, int status)
     d->queued_ms += status == -ETIME ? TURN_POLL_MS : 0;
     d->progress = inode->progress;
     if (d->queued_ms > request_deadline_ms(inode->mount))
-        finish_commit(d, -ETIMEDOUT);
+        finish_commit(d, DEFERRED_ON_FAILURE, -ETIMEDOUT);
     else
         send_alone(d);
 }
 
-/* If it ends at once, the requests that it holds have gone on afterwards. */
-static void commit_alone(struct deferred *d, enum deferred_event event)
+static void on_resolved(void *ctx, int status, const struct store_result *result)
 {
-    if (begin_commit(d, event))
+    struct deferred *d = ctx;
+    bool exists = status == 0 || store_is_orphan(d->handle->mount->store, handle_ino(d->handle));
+    if (!result || (status < 0 && status != -ESTALE)) {
+        finish_commit(d, DEFERRED_ON_TIMEOUT, status);
+    } else if (d->is_creation ? exists : is_overtaken(d)) {
+        finish_commit(d, DEFERRED_ON_SUCCESS, 0);
+    } else if (d->duty == DUTY_REPORTED) {
+        finish_commit(d, DEFERRED_ON_FAILURE, 0); /* the handle's next write may carry it */
+    } else {
+        step(d, DEFERRED_ON_FAILURE);
+        step(d, DEFERRED_ON_COMMIT);
+        send_alone(d);
+    }
+}
+
+/* If it ends at once, the requests that it holds have gone on afterwards. */
+static void commit_alone(struct deferred *d)
+{
+    const struct command nothing = {
+        .op = COMMAND_SETATTR, .ino = handle_ino(d->handle), .if_version = UINT64_MAX};
+    if (deferred_is_committing(state_of(d)))
+        return;
+    begin_commit(d);
+    if (state_of(d) == DEFERRED_RESOLVING)
+        submit(d->handle->mount, &nothing, on_resolved, d);
+    else
         send_alone(d);
 }
 
@@ -333,128 +438,194 @@ static bool is_write_delayed(const struct deferred *d)
     return !list_is_empty(&inode->claims) || !backend->has_leader(backend->ctx);
 }
 
+/* After a failure: a mount that is coming to rest would never get there without a quorum. */
+static bool may_repeat(const struct mount *m)
+{
+    return !m->leaving && !m->channel.paused && m->backend->has_leader(m->backend->ctx);
+}
+
 static void on_deadline(struct timer *timer)
 {
     struct deferred *d = map_entry(timer, struct deferred, deadline);
-    bool delayed = !d->is_creation && is_write_delayed(d);
-    if (!delayed && state_of(d) == DEFERRED_WAITING) {
-        commit_alone(d, DEFERRED_ON_DEADLINE);
+    struct mount *m = d->handle->mount;
+    bool failed = deferred_has_failed(state_of(d));
+    bool delayed = failed ? !may_repeat(m) : !d->is_creation && is_write_delayed(d);
+    if (!delayed && state_of(d) != DEFERRED_POSTPONED) {
+        commit_alone(d);
         return;
     }
-    step(d, delayed ? DEFERRED_ON_POSTPONE : DEFERRED_ON_DEADLINE);
-    timer_start(&d->handle->mount->timers, &d->deadline, TIMER_STRETCHED_1_S);
+    if (!failed)
+        step(d, delayed ? DEFERRED_ON_POSTPONE : DEFERRED_ON_WAIT);
+    timer_start(&m->timers, &d->deadline, TIMER_STRETCHED_1_S);
 }
 
 /* ---- Waiting ---- */
 
-static void hold(struct deferred *d, struct request *r, request_fn *again)
+static void hold(struct deferred *d, struct request *r, struct list *queue, request_fn *again)
 {
     if (d->is_creation)
-        request_park(r, &d->held, again);
+        request_park(r, queue, again);
     else /* a truncation may be queued behind other nodes' rewrites */
-        request_park_in_line(r, &d->held, &d->handle->inode->progress, again);
+        request_park_in_line(r, queue, &d->handle->inode->progress, again);
 }
 
-/* `needs_it`: the request fails if the commit does. */
-static void hold_and_commit(struct deferred *d, struct request *r, bool needs_it, request_fn *again)
+static void hold_and_commit(struct deferred *d, struct request *r, struct list *queue,
+                            request_fn *again)
 {
-    hold(d, r, again);
-    r->fails_with_wait = needs_it;
-    commit_alone(d, needs_it ? DEFERRED_ON_NEED : DEFERRED_ON_PUSH);
+    hold(d, r, queue, again);
+    r->fails_with_wait = true;
+    commit_alone(d);
 }
 
-static bool must_wait(const struct deferred *d, enum deferred_need need)
+/* A refusal counts for the changes that had been asked for by then. Later ones try again. */
+static bool precedes(const struct deferred *d, uint64_t asked_us)
 {
-    if (deferred_has_failed(state_of(d)))
-        return need == DEFERRED_CHANGE && d->is_creation;
-    return state_of(d) == DEFERRED_CLOSING || need == DEFERRED_CHANGE ||
-           (need == DEFERRED_LOOK && d->is_creation);
+    return d->refused_us == 0 || d->refused_us < asked_us;
 }
 
-static struct deferred *find_awaited(const struct inode *inode, enum deferred_need need)
+static bool must_wait(const struct deferred *d, const struct request *r, enum deferred_need need)
+{
+    if (need == DEFERRED_CHANGE)
+        return precedes(d, r->since_us);
+    return d->duty == DUTY_LEAVING ||
+           (need == DEFERRED_LOOK && d->is_creation && !deferred_has_failed(state_of(d)));
+}
+
+/* A change of the content or the attributes. It needs a file that is still to be created. */
+static bool hold_change(struct deferred *d, struct request *r, request_fn *again)
+{
+    if (!d->is_creation && !precedes(d, r->since_us))
+        return false;
+    hold_and_commit(d, r, d->is_creation ? &d->needing : &d->held, again);
+    return true;
+}
+
+/* A creation is left to its first write, if that can still come: its deadline is short. */
+static void hold_for_name(struct deferred *d, struct request *r, enum deferred_need need,
+                          request_fn *again)
+{
+    if (need == DEFERRED_CHANGE && !(d->is_creation && deferred_is_waiting(state_of(d))))
+        hold_and_commit(d, r, &d->held, again);
+    else
+        hold(d, r, &d->held, again);
+}
+
+/* The opener's other threads race with it like other processes: they must see no empty value. */
+static bool hold_holders_read(struct request *r, const struct inode *inode, request_fn *again)
 {
     struct deferred *d = inode->pending;
-    while (d && !must_wait(d, need))
+    while (d && deferred_has_failed(state_of(d)))
         d = d->next;
-    return d;
+    if (!d)
+        return false;
+    if (holder_ask(r, inode, again))
+        return true;
+    if (r->holder != HOLDER_YES)
+        return false;
+    hold(d, r, &d->held, again);
+    commit_alone(d);
+    return true;
 }
 
 bool deferred_hold(struct request *r, enum deferred_need need, uint64_t ino, request_fn *again)
 {
     const struct inode *inode = r->replays ? NULL : inode_find(r->mount, ino);
-    if (!inode || !find_awaited(inode, DEFERRED_CHANGE))
-        return false;
-    if (need == DEFERRED_CONTENT && holder_ask(r, inode, again))
+    if (!inode) /* as for every directory */
+        return need == DEFERRED_CHANGE && deferred_hold_name(r, need, ino, "", again);
+    if (need == DEFERRED_CONTENT && hold_holders_read(r, inode, again))
         return true;
-    /* The opener's other threads race with it like other processes: they must see no empty value.
-     */
-    if (need == DEFERRED_CONTENT && r->holder == HOLDER_YES)
-        need = DEFERRED_CHANGE;
-    struct deferred *d = find_awaited(inode, need);
-    if (!d)
-        return false;
-    if (need == DEFERRED_CHANGE)
-        hold_and_commit(d, r, d->is_creation, again);
-    else
-        hold(d, r, again);
-    return true;
-}
-
-bool deferred_hold_name(struct request *r, uint64_t parent, const char *name, request_fn *again)
-{
-    struct map_link *link = r->replays ? NULL : map_find(&r->mount->creations, parent);
-    for (; link; link = map_next(link)) {
-        struct deferred *d = map_entry(link, struct deferred, creation);
-        if ((*name == '\0' || strcmp(d->name, name) == 0) && must_wait(d, DEFERRED_LOOK)) {
-            hold(d, r, again);
+    for (struct deferred *d = inode->pending; d; d = d->next) {
+        if (need == DEFERRED_CHANGE && hold_change(d, r, again))
+            return true;
+        if (must_wait(d, r, need)) {
+            hold(d, r, &d->held, again);
             return true;
         }
     }
     return false;
 }
 
-bool deferred_hold_paths(struct request *r, deferred_may_name_fn *may_name, request_fn *again)
+bool deferred_hold_name(struct request *r, enum deferred_need need, uint64_t parent,
+                        const char *name, request_fn *again)
 {
-    struct deferred *awaited =
-        list_entry(list_first(&r->mount->released), struct deferred, of_mount);
-    if (!awaited && r->mount->creations.count == 0)
-        return false;
-    map_for_each (link, &r->mount->creations) {
+    struct map_link *link = r->replays ? NULL : map_find(&r->mount->creations, parent);
+    for (; link; link = map_next(link)) {
         struct deferred *d = map_entry(link, struct deferred, creation);
-        if (!awaited && must_wait(d, DEFERRED_LOOK) && may_name(r, d->name, d->attr.ino))
-            awaited = d;
+        if ((*name == '\0' || strcmp(d->name, name) == 0) && must_wait(d, r, need)) {
+            hold_for_name(d, r, need, again);
+            return true;
+        }
     }
-    if (awaited)
-        hold(awaited, r, again);
-    return awaited != NULL;
+    return false;
 }
 
-bool deferred_shows(struct mount *m, uint64_t ino, struct store_attr *attr)
+bool deferred_hold_paths(struct request *r, enum deferred_need need, deferred_may_name_fn *may_name,
+                         request_fn *again)
+{
+    list_for_each_entry (struct deferred, d, &r->mount->pending, of_mount) {
+        if (must_wait(d, r, need) &&
+            (d->duty == DUTY_LEAVING || may_name(r, d->is_creation ? d->name : NULL, d->handle))) {
+            hold_for_name(d, r, need, again);
+            return true;
+        }
+    }
+    return false;
+}
+
+struct deferred_horizon deferred_horizon(const struct mount *m)
+{
+    return (struct deferred_horizon){.handle_id = m->handle_counter, .asked_us = clock_mono_us()};
+}
+
+static struct deferred *first_within(const struct mount *m, struct deferred_horizon horizon)
+{
+    list_for_each_entry (struct deferred, d, &m->pending, of_mount)
+        if (d->handle->id.key <= horizon.handle_id && precedes(d, horizon.asked_us))
+            return d;
+    return NULL;
+}
+
+bool deferred_hold_all(struct request *r, struct deferred_horizon horizon, request_fn *again)
+{
+    struct deferred *d = first_within(r->mount, horizon);
+    if (d)
+        hold_and_commit(d, r, &d->held, again);
+    return d != NULL;
+}
+
+bool deferred_await_all(struct mount *m, struct deferred_horizon horizon, struct waiter *waiter)
+{
+    struct deferred *d = first_within(m, horizon);
+    if (!d)
+        return false;
+    waiters_add(&d->held, waiter);
+    commit_alone(d);
+    return true;
+}
+
+const struct store_attr *deferred_attributes(struct mount *m, uint64_t ino, bool *may_exist)
 {
     const struct inode *inode = inode_find(m, ino);
-    if (!inode || !inode->pending || !inode->pending->is_creation)
-        return false;
-    *attr = inode->pending->attr;
-    return true;
+    const struct deferred *d = inode ? inode->pending : NULL;
+    bool creates = d && d->is_creation;
+    if (may_exist)
+        *may_exist = !creates || deferred_is_in_doubt(state_of(d));
+    return creates ? &d->attr : NULL;
+}
+
+bool deferred_hides_content(const struct inode *inode)
+{
+    const struct deferred *d = inode->pending;
+    while (d && (d->is_creation || is_overtaken(d)))
+        d = d->next;
+    return d != NULL;
 }
 
 /* ---- A write ---- */
 
-/*
- * Whether a write of this handle must wait for a pending change. A rewrite does not wait for
- * another handle's truncation: committed first, that would only empty the file once more.
- */
-static bool is_in_the_way(const struct handle *handle, const struct deferred *d)
-{
-    if (d == handle->deferred)
-        return deferred_is_committing(state_of(d));
-    bool empties = handle->deferred || rewrite_has_turn(handle->rewriter.state);
-    return !(empties && !d->is_creation) && must_wait(d, DEFERRED_CHANGE);
-}
-
 static void carry(struct deferred *d, struct command *command)
 {
-    begin_commit(d, DEFERRED_ON_NEED);
+    begin_commit(d);
     if (!d->is_creation) {
         command->flags |= COMMAND_TRUNCATE;
         return;
@@ -470,27 +641,49 @@ static void carry(struct deferred *d, struct command *command)
 bool deferred_hold_write(struct request *r, struct command *command, request_fn *again)
 {
     struct handle *handle = r->handle;
-    struct deferred *d = handle->inode->pending, *own = handle->deferred;
-    while (d && !is_in_the_way(handle, d))
-        d = d->next;
-    if (d) {
-        /* Its own change it can carry, if that fails. */
-        hold_and_commit(d, r, d->is_creation && d != own, again);
+    struct deferred *own = handle->deferred;
+    if (own && deferred_is_in_doubt(state_of(own))) {
+        hold_and_commit(own, r, &own->held, again);
         return true;
     }
-    bool starts_value = command->offset == 0 && !(command->flags & COMMAND_APPEND);
-    if (own && !starts_value && is_overtaken(own)) {
-        step(own, DEFERRED_ON_DROP);
-        remove_and_free(own);
+    if (own && deferred_is_committing(state_of(own))) {
+        hold(own, r, &own->held, again); /* if that fails, the write carries it */
+        return true;
     }
+    if (own && is_overtaken(own))
+        drop(own);
+    bool empties = handle->deferred || rewrite_write_empties(handle, command);
+    for (struct deferred *d = handle->inode->pending; d; d = d->next)
+        if (d->handle != handle && (d->is_creation || !empties) && hold_change(d, r, again))
+            return true;
     if (handle->deferred)
         carry(handle->deferred, command);
     return false;
 }
 
+struct inode *deferred_begin_emptying(struct handle *handle)
+{
+    handle->inode->emptying++;
+    return inode_get(handle->mount, handle->inode->link.key);
+}
+
+void deferred_end_emptying(struct inode *inode, const struct handle *handle, int status,
+                           const struct store_result *result)
+{
+    if (status == 0)
+        overtake_others(handle, result->attr.version);
+    if (--inode->emptying == 0)
+        waiters_resume(&inode->behind_emptying, 0);
+    inode_put(inode);
+}
+
+/* A write whose claim was queued carries it again later. EFBIG says nothing about the open. */
 void deferred_written(struct handle *handle, int status)
 {
-    finish_commit(handle->deferred, status);
+    struct deferred *d = handle->deferred;
+    if (status != -EFBIG && d->duty == DUTY_OWED)
+        d->duty = DUTY_REPORTED;
+    finish_commit(d, d->duty == DUTY_OWED ? DEFERRED_ON_WAIT : event_of(status), 0);
 }
 
 /* ---- fsync, close ---- */
@@ -498,23 +691,22 @@ void deferred_written(struct handle *handle, int status)
 bool deferred_hold_commit(struct request *r, request_fn *again)
 {
     struct deferred *d = r->handle->deferred;
-    if (!d)
-        return false;
-    hold_and_commit(d, r, true, again);
-    return true;
+    if (d)
+        hold_and_commit(d, r, &d->needing, again);
+    return d != NULL;
 }
 
 bool deferred_concerns_close(const struct handle *handle)
 {
-    return handle->deferred && handle->deferred_state != DEFERRED_FAILED;
+    return handle->deferred && handle->deferred->duty == DUTY_OWED;
 }
 
 static void release(struct deferred *d)
 {
     if (!deferred_is_committing(state_of(d)))
         d->if_version = d->version;
-    list_push_front(&d->handle->mount->released, &d->of_mount);
-    commit_alone(d, DEFERRED_ON_RELEASE);
+    d->duty = DUTY_LEAVING;
+    commit_alone(d);
 }
 
 void deferred_release(struct handle *handle)
@@ -527,28 +719,21 @@ void deferred_release(struct handle *handle)
 
 void deferred_abandon(struct handle *handle)
 {
-    struct deferred *d = handle->deferred;
-    struct list held;
-    list_init(&held);
     if (deferred_is_committing(handle->deferred_state)) {
-        release(d);
+        release(handle->deferred);
         return;
     }
-    if (d) {
-        waiters_move(&d->held, &held);
-        step(d, DEFERRED_ON_DROP);
-        remove_and_free(d);
-    }
+    if (handle->deferred)
+        drop(handle->deferred);
     close_handle(handle);
-    waiters_resume(&held, 0);
 }
 
 /* Some change that waits for its write, or NULL. */
 static struct deferred *any_waiting(struct mount *m)
 {
-    list_for_each_entry (struct handle, handle, &m->handles, of_mount)
-        if (deferred_is_waiting(handle->deferred_state))
-            return handle->deferred;
+    list_for_each_entry (struct deferred, d, &m->pending, of_mount)
+        if (deferred_is_waiting(state_of(d)))
+            return d;
     return NULL;
 }
 
@@ -556,7 +741,7 @@ void deferred_commit_all(struct mount *m)
 {
     struct deferred *d;
     while ((d = any_waiting(m)))
-        commit_alone(d, DEFERRED_ON_PUSH);
+        commit_alone(d);
 }
 
 /* ---- A restart in place ---- */
@@ -565,7 +750,9 @@ static void save(const struct deferred *d, struct handover *h)
 {
     struct handover_deferred record = {.handle = d->handle->id.key,
                                        .failed = deferred_has_failed(state_of(d)),
-                                       .unreported = state_of(d) == DEFERRED_UNREPORTED,
+                                       .unreported =
+                                           deferred_has_failed(state_of(d)) && d->duty == DUTY_OWED,
+                                       .never_applied = state_of(d) == DEFERRED_FAILED,
                                        .lease = d->lease,
                                        .version = d->version,
                                        .uid = d->caller.uid,
@@ -612,8 +799,11 @@ static void restore(struct handle *handle, const struct handover_deferred *recor
     d->lease = record->lease;
     d->version = record->version;
     if (record->failed) {
-        step(d, record->unreported ? DEFERRED_ON_PUSH : DEFERRED_ON_NEED);
-        step(d, DEFERRED_ON_FAILURE);
+        step(d, DEFERRED_ON_COMMIT);
+        step(d, record->never_applied ? DEFERRED_ON_FAILURE : DEFERRED_ON_TIMEOUT);
+    }
+    if (record->failed && !record->unreported) {
+        d->duty = DUTY_REPORTED;
         timer_stop(&d->deadline);
     }
 }

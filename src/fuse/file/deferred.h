@@ -24,7 +24,7 @@ enum deferred_need {
     DEFERRED_ATTRIBUTES, /* GETATTR, GETXATTR, a READ for the page cache */
     DEFERRED_CONTENT,    /* READ, LSEEK: a holder (holder.h) must find the file emptied */
     DEFERRED_LOOK,       /* LOOKUP, OPEN: the file must exist */
-    DEFERRED_CHANGE,     /* SETATTR, a WRITE of another handle: after what is pending */
+    DEFERRED_CHANGE,     /* after what is pending; of a directory: after the creations in it */
 };
 
 /* ---- Opening ---- */
@@ -45,14 +45,36 @@ void deferred_creation(struct handle *handle, uint64_t parent, const char *name,
 bool deferred_hold(struct request *r, enum deferred_need need, uint64_t ino, request_fn *again);
 
 /* For a creation of `name` in `parent`; with "", of any name there. */
-bool deferred_hold_name(struct request *r, uint64_t parent, const char *name, request_fn *again);
+bool deferred_hold_name(struct request *r, enum deferred_need need, uint64_t parent,
+                        const char *name, request_fn *again);
 
-/* For a request with unresolved paths: creations that it may name, and changes of closed files. */
-typedef bool deferred_may_name_fn(struct request *r, const char *name, uint64_t ino);
-bool deferred_hold_paths(struct request *r, deferred_may_name_fn *may_name, request_fn *again);
+/*
+ * For a request with unresolved paths: the changes that it may name, and those of closed files.
+ * `name` is a creation's, or NULL.
+ */
+typedef bool deferred_may_name_fn(struct request *r, const char *name, const struct handle *handle);
+bool deferred_hold_paths(struct request *r, enum deferred_need need, deferred_may_name_fn *may_name,
+                         request_fn *again);
 
-/* Whether the inode is still to be created; then *attr is what it will look like. */
-bool deferred_shows(struct mount *m, uint64_t ino, struct store_attr *attr);
+/* All that is pending at one moment. A lock is released or weakened only after that. */
+struct deferred_horizon {
+    uint64_t handle_id;
+    uint64_t asked_us;
+};
+struct deferred_horizon deferred_horizon(const struct mount *m);
+bool deferred_hold_all(struct request *r, struct deferred_horizon horizon, request_fn *again);
+
+/* True: `waiter` is resumed, perhaps at once, with the cluster's error or with 0 to ask again. */
+bool deferred_await_all(struct mount *m, struct deferred_horizon horizon, struct waiter *waiter);
+
+/*
+ * What the inode will look like if it is still to be created, or NULL. *may_exist, unless that is
+ * NULL: the store may have it, and then knows better.
+ */
+const struct store_attr *deferred_attributes(struct mount *m, uint64_t ino, bool *may_exist);
+
+/* Whether a truncation is pending, so that the file is empty for its holders. */
+bool deferred_hides_content(const struct inode *inode);
 
 /* ---- A write ---- */
 
@@ -62,6 +84,11 @@ bool deferred_shows(struct mount *m, uint64_t ino, struct store_attr *attr);
  * valid until deferred_written().
  */
 bool deferred_hold_write(struct request *r, struct command *command, request_fn *again);
+
+/* Around a write with COMMAND_TRUNCATE, which may overtake others. The second takes the first's. */
+struct inode *deferred_begin_emptying(struct handle *handle);
+void deferred_end_emptying(struct inode *inode, const struct handle *handle, int status,
+                           const struct store_result *result);
 
 /*
  * The result of a carrying write comes in two steps, around rewrite_written(). The first moves the

@@ -11,7 +11,7 @@
 #include "fuse/file/stream.h"
 #include "fuse/file/submit.h"
 
-enum { LONGEST_LINGER_US = 4000 };
+enum { LINGER_US = 4000, LINGER_PER_END_US = 250, LONGEST_LINGER_US = 20000 };
 
 /* It counts as running while it lingers; afterwards its command does. */
 struct ending {
@@ -50,6 +50,8 @@ static void enter_state(struct ending *e)
     case ENDING_LINGERING:
         assert(!e->inode->ending);
         e->inode->ending = e;
+        if (m->endings.count++ == 0 || m->endings.count > m->endings.peak)
+            m->endings.peak = m->endings.count;
         list_push_back(&m->endings.lingering, &e->link);
         m->running++;
         break;
@@ -75,8 +77,10 @@ static void step(struct ending *e, enum ending_event event)
     assert(list_is_linked(&e->link) == (lingered || e->state == ENDING_FAILED));
     if (list_is_linked(&e->link))
         list_remove(&e->link);
-    if (lingered)
+    if (lingered) {
         e->inode->ending = NULL;
+        m->endings.count--;
+    }
     ending_step(&e->state, event);
     enter_state(e);
     if (lingered)
@@ -95,16 +99,26 @@ static void start_timer(struct mount *m)
     timer_start(&m->timers, &m->endings.timer, rare(RARE_EARLY_TIMER) ? TIMER_NOW : TIMER_150_US);
 }
 
+/* By the peak, because the last ends of a burst have waited for all the others. */
+static uint64_t linger_us(const struct endings *endings)
+{
+    uint64_t us = LINGER_US + (uint64_t)(endings->peak - 1) * LINGER_PER_END_US;
+    return us < LONGEST_LINGER_US ? us : LONGEST_LINGER_US;
+}
+
+void ending_send_overdue(struct mount *m, uint64_t now_us)
+{
+    struct ending *e;
+    while ((e = first_of(&m->endings.lingering)) && now_us >= e->since_us + linger_us(&m->endings))
+        step(e, ENDING_ON_TIMER);
+}
+
 static void on_timer(struct timer *timer)
 {
     struct mount *m = map_entry(timer, struct mount, endings.timer);
     bool quiet = m->endings.requests == m->channel.requests;
-    uint64_t now_us = clock_mono_us();
-    struct ending *e;
-    while ((e = first_of(&m->endings.lingering)) &&
-           (quiet || now_us >= e->since_us + LONGEST_LINGER_US))
-        step(e, ENDING_ON_TIMER);
-    if (e)
+    ending_send_overdue(m, quiet ? UINT64_MAX : clock_mono_us());
+    if (m->endings.count)
         start_timer(m);
 }
 

@@ -4,8 +4,11 @@
  *
  * A command of its own would double the cost of `echo v > key`. So an end *lingers*, and is
  * piggybacked on the next change of this node, whatever that is. Requests that arrive may lead to
- * one, so it is sent alone once the mount has been quiet for a moment, or after a few milliseconds.
- * It is also sent alone if its carrier fails, as a write does on full disks.
+ * one, so it is sent alone once the mount has been quiet for a moment, or after 4 ms. Many writers
+ * take longer to reach their next changes, so that limit grows with the number of lingering ends.
+ * Readers on other nodes wait meanwhile, so it stops at 20 ms.
+ *
+ * An end is also sent alone if its carrier fails, as a write does on full disks.
  *
  * If that fails too, it is retried each second, unless the leader has ended the claim first. An end
  * keeps its inode, which tells this node's readers that the marked value is whole (readers.h).
@@ -27,6 +30,8 @@ struct mount;
 /* A mount's. */
 struct endings {
     struct list lingering; /* oldest first */
+    uint32_t count;        /* of them */
+    uint32_t peak;         /* the highest count since there were none */
     struct timer timer;
     uint64_t requests; /* that the channel had read when the timer was started */
     struct list failed;
@@ -44,6 +49,9 @@ void ending_begin(struct inode *inode);
  * the command's own inode goes first: it must not land after a new claim.
  */
 struct ending *ending_piggyback(struct mount *m, struct command *command);
+
+/* Sends the ends alone that have lingered for too long at that time, as the timer does. */
+void ending_send_overdue(struct mount *m, uint64_t now_us);
 
 /* What became of its carrier: 0 if it was applied, whatever the result. NULL is allowed. */
 void ending_note_carrier(struct ending *ending, int status);

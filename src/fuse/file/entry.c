@@ -57,14 +57,15 @@ bool entry_reply_create(struct request *r, const struct store_attr *attr)
     return request_reply_create(r, attr);
 }
 
-void entry_note_listing(struct mount *m, uint64_t dir, const char *entries, size_t bytes)
+void entry_note_listing(struct mount *m, uint64_t dir, char *entries, size_t bytes)
 {
     char name[NAME_MAX + 1];
     for (const char *end = entries + bytes; entries < end;) {
-        const struct fuse_direntplus *entry = (const void *)entries;
+        struct fuse_direntplus *entry = (void *)entries;
         memcpy(name, entry->dirent.name, entry->dirent.namelen);
         name[entry->dirent.namelen] = '\0';
         note(m, dir, name, entry->entry_out.nodeid, entry->entry_out.attr.mode, false);
+        entry->entry_out.nodeid = epoch_kernel_id(m, entry->entry_out.nodeid);
         entries += FUSE_DIRENTPLUS_SIZE(entry);
     }
 }

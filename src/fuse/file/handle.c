@@ -57,12 +57,25 @@ struct handle *handle_open(struct mount *m, uint64_t nodeid, int flags, pid_t op
     struct handle *handle = add(m, ++m->handle_counter, nodeid, ino);
     handle->flags = flags;
     handle->opener = opener;
-    if (handle_writes(handle)) {
+    bool may_look_lost =
+        handle->inode->locks || !list_is_empty(&m->fence.lost) || m->fence.has_survivors;
+    if (handle_writes(handle) || may_look_lost) { /* the thread may exit before that is needed */
         handle->opening_process = process_id(opener);
         handle->opened_us = clock_boot_us();
     }
     if ((flags & O_ACCMODE) == O_RDWR && handle->inode->paged)
         inode_note_paged(handle->inode); /* pages that are cached already may be dirtied now */
+    return handle;
+}
+
+struct handle *handle_reopen_revoked(const struct handle *was)
+{
+    struct handle *handle = add(was->mount, was->id.key, was->nodeid, NODEID_REVOKED);
+    handle->flags = was->flags;
+    handle->opener = was->opener;
+    handle->opening_process = was->opening_process;
+    handle->opened_us = was->opened_us;
+    handle->opened = true;
     return handle;
 }
 
@@ -120,19 +133,20 @@ void handle_note_transaction(struct mount *m, uint64_t index, pid_t thread)
 void handle_save_all(struct mount *m, struct handover *h)
 {
     list_for_each_entry (struct handle, handle, &m->handles, of_mount) {
-        const struct handover_handle record = {.handle = handle->id.key,
-                                               .nodeid = handle->nodeid,
-                                               .ino = handle->inode->link.key,
-                                               .flags = (uint32_t)handle->flags,
-                                               .opener = (uint32_t)handle->opener,
-                                               .flushed = handle->flushed,
-                                               .copied = handle->copied,
-                                               .lost = handle->lost,
-                                               .fenced = handle->fenced,
-                                               .admitted_us = handle->admission.at_us,
-                                               .admitted_revocations =
-                                                   handle->admission.revocations,
-                                               .admitted_version = handle->admission.version};
+        const struct handover_handle record = {
+            .handle = handle->id.key,
+            .nodeid = handle->nodeid,
+            .ino = handle->inode->link.key,
+            .flags = (uint32_t)handle->flags,
+            .opener = (uint32_t)handle->opener,
+            .flushed = handle->flushed,
+            .copied = handle->copied,
+            .lost = handle->lost,
+            .fenced = handle->fenced,
+            .admitted_us = handle->admission.at_us,
+            .admitted_revocations = handle->admission.revocations,
+            .admitted_version = handle->admission.version,
+            .opening_process = (uint32_t)handle->opening_process};
         handover_add(h, HANDOVER_HANDLE, record);
         if (handle->view.active)
             pins_save_view(&handle->view, handle->id.key, handle_ino(handle), h);
@@ -153,7 +167,9 @@ void handle_restore_all(struct mount *m, const struct handover *h)
         handle->opener = (pid_t)record.opener;
         handle->opened = true;
         handle->flushed = handle->closed_by_opener = record.flushed;
-        handle->opening_process = handle_writes(handle) ? process_id(handle->opener) : 0;
+        handle->opening_process = (pid_t)record.opening_process;
+        if (!handle->opening_process && handle_writes(handle))
+            handle->opening_process = process_id(handle->opener);
         handle->copied = record.copied;
         handle->fenced = record.fenced;
         handle->admission = (struct admission){.at_us = record.admitted_us,

@@ -53,7 +53,7 @@ struct handle {
     int flags;       /* open(2)'s */
     pid_t opener;    /* thread id */
 
-    /* If it writes (holder.h): */
+    /* If it writes (holder.h), or could be taken for a lost one (lock/lost_descriptors.h): */
     pid_t opening_process; /* 0: unknown */
     uint64_t opened_us;    /* clock_boot_us(); 0: under an earlier daemon */
     bool closed_by_opener; /* that process may have closed one of its descriptors */
@@ -81,6 +81,9 @@ struct handle {
 };
 
 struct handle *handle_open(struct mount *m, uint64_t nodeid, int flags, pid_t opener);
+
+/* Takes the place of a handle that was closed with its epoch. It has no file, and gets RELEASE. */
+struct handle *handle_reopen_revoked(const struct handle *was);
 
 /* Its deferred change is settled, and its rewrite has ended: see deferred_release(). */
 void handle_close(struct handle *handle);
@@ -115,6 +118,12 @@ static inline struct handle *handle_of(fuse_req_t req, const struct fuse_file_in
 static inline uint64_t handle_ino(const struct handle *handle)
 {
     return nodeid_ino(handle->inode->link.key);
+}
+
+/* A thread of the process that opened it; one that is still there, if that is known. */
+static inline pid_t handle_opener(const struct handle *handle)
+{
+    return handle->opening_process ? handle->opening_process : handle->opener;
 }
 
 static inline bool handle_reads(const struct handle *handle)

@@ -11,6 +11,8 @@
 #include "fuse/file/handle.h"
 #include "fuse/file/sharing.h"
 
+enum { MOST_LOOKALIKES = 8 }; /* that a close(2) compares, or it would cost what is open */
+
 static bool is_held(const struct handle *h)
 {
     return h->deferred || rewrite_has_turn(h->rewriter.state);
@@ -131,7 +133,7 @@ static void add_lookalikes(struct shared_handle *shared, const struct request *r
 {
     struct array all = {0};
     list_for_each_entry (struct handle, h, &held->inode->handles, of_inode)
-        if (looks_alike(h, held) && !is_held(h))
+        if (looks_alike(h, held) && (shared->doubts || !is_held(h)))
             *(struct lookalike *)array_extend(&all, sizeof(struct lookalike)) =
                 (struct lookalike){.opener = h->opening_process, .is_callers = h == r->handle};
     shared->lookalikes = (struct lookalike *)(void *)all.data;
@@ -194,8 +196,14 @@ static void search_remaining(struct inquiry *inquiry)
         s->answer = HOLDER_YES;
     else if (own == DESCRIPTORS_PARTIAL || openers == DESCRIPTORS_PARTIAL)
         s->answer = s->if_partial;
-    else if (own == DESCRIPTORS_COMPLETE)
-        s->answer = HOLDER_NO;
+    else if (own == DESCRIPTORS_COMPLETE) /* but a lookalike may have taken the handle's */
+        s->answer = s->handle.lookalike_count ? s->if_partial : HOLDER_NO;
+}
+
+static void guess_remaining(struct inquiry *inquiry)
+{
+    struct search *s = (struct search *)inquiry;
+    s->answer = s->if_partial;
 }
 
 /*
@@ -217,9 +225,6 @@ static enum request_holder decide_after_close(const struct request *r)
     const struct handle *handle = r->handle;
     if (!handle->closed_by_opener)
         return HOLDER_YES;
-    list_for_each_entry (const struct handle, h, &handle->inode->handles, of_inode)
-        if (looks_alike(h, handle) && !h->flushed && r->caller && h->opener == r->caller)
-            return HOLDER_NO; /* /proc would take that one for this */
     return is_standard_output(r) ? HOLDER_YES : HOLDER_UNKNOWN;
 }
 
@@ -235,10 +240,14 @@ void holder_ask_after_close(struct request *r, request_fn *then)
         then(r);
         return;
     }
-    bool creates = deferred_shows(r->mount, handle_ino(handle), &(struct store_attr){0});
+    bool creates = deferred_attributes(r->mount, handle_ino(handle), NULL);
     bool is_marked = rewrite_is_active(handle->rewriter.state) && rewrite_is_enabled(r->mount);
     struct search *s = new_search(r, handle, then, search_remaining);
-    s->handle.at_start = true;
+    s->handle.doubts = true;
+    add_lookalikes(&s->handle, r, handle);
+    s->handle.at_start = s->handle.lookalike_count == 0; /* else each must find its own */
+    if (s->handle.lookalike_count > MOST_LOOKALIKES)
+        s->inquiry.ask = guess_remaining;
     s->range = creates || is_marked ? DESCRIPTORS_ENDS : DESCRIPTORS_ALL;
     s->if_partial = is_marked ? HOLDER_UNKNOWN : HOLDER_NO;
     start_search(s);

@@ -42,7 +42,12 @@ struct inode {
     int write_error;                  /* of its last WRITE, or 0 (failed_write.h) */
     uint64_t write_end;               /* of its last WRITE */
 
-    struct deferred *pending; /* deferred.h */
+    /* deferred.h */
+    struct deferred *pending;
+    uint32_t emptying;           /* writes in flight that empty the file */
+    struct list behind_emptying; /* truncations that wait for them */
+
+    struct store_attr found; /* kept_note_found(); its number is 0 otherwise */
 
     /* rewrite.h */
     struct list rewriters; /* which have this node's turn */

@@ -58,6 +58,7 @@ static void on_released(uv_work_t *work, int status)
     struct kept *k = work->data;
     struct mount *m = k->mount;
     memory_free(k);
+    m->kept_releases--;
     mount_ran(m);
 }
 
@@ -70,6 +71,7 @@ static void start_release(struct kept *k)
         return;
     }
     m->running++;
+    m->kept_releases++;
     uv_queue_work(m->loop, &k->release, release, on_released);
 }
 
@@ -125,6 +127,22 @@ static void on_kept(struct inbox_item *item)
     kept_unused(m, ino); /* it may be by now */
 }
 
+void kept_note_found(struct inode *inode, const struct store_attr *attr)
+{
+    inode->found = *attr;
+    if (store_getattr(inode->mount->store, attr->ino, &(struct store_attr){0}) == -ESTALE)
+        kept_note_missing(inode);
+}
+
+void kept_note_missing(struct inode *inode)
+{
+    struct mount *m = inode->mount;
+    if (!inode->found.ino || store_is_orphan(m->store, inode->found.ino))
+        return;
+    store_orphan_add_empty(m->store, &inode->found);
+    on_kept(&new_kept(m, inode->found.ino)->item);
+}
+
 bool mount_has_descriptor(struct mount *m, uint64_t ino)
 {
     pthread_mutex_lock(&m->open_lock);
@@ -135,6 +153,8 @@ bool mount_has_descriptor(struct mount *m, uint64_t ino)
 
 bool mount_is_open(struct mount *m, uint64_t ino)
 {
+    if (m->epoch.state == EPOCH_DRAINED) /* an orphan would hide the next file of its number */
+        return false;
     if (!mount_has_descriptor(m, ino) && !notify_holds(m, ino))
         return false;
     struct kept *k = new_kept(m, ino);

@@ -20,8 +20,10 @@
 #include <stdint.h>
 
 struct handover;
+struct inode;
 struct mount;
 struct request;
+struct store_attr;
 
 /*
  * A change of r->ino has found it removed. Whether the caller may have come to it by a name that
@@ -30,13 +32,22 @@ struct request;
  */
 bool kept_may_mislead(struct request *r);
 
+/*
+ * A creation has found this file, and reads none of its old content. The handle came too late to be
+ * counted, so the store may have removed the file without keeping it.
+ */
+void kept_note_found(struct inode *inode, const struct store_attr *attr);
+
+/* The tree lacks the inode. If it was found like that, an empty orphan takes its place. */
+void kept_note_missing(struct inode *inode);
+
 /* The kernel has been given a name of the inode. */
 void kept_named(struct mount *m, uint64_t ino);
 
 /* The inode was closed or forgotten. For a nodeid in a snapshot: it was closed. */
 void kept_unused(struct mount *m, uint64_t ino);
 
-/* At the end, when every handle is closed. */
+/* At the end of the mount or of an epoch, when every handle is closed. */
 void kept_release_all(struct mount *m);
 
 /* Keeps the orphans of a handover, once handles and the kernel's inodes are restored. */

@@ -174,6 +174,12 @@ void rewrite_end_all(struct mount *m)
         rewrite_end(list_entry(link, struct handle, rewriter.of_mount));
 }
 
+void rewrite_age_all(struct mount *m)
+{
+    list_for_each_entry (struct handle, handle, &m->rewriters, rewriter.of_mount)
+        handle->rewriter.age_ms = (uint32_t)stretched(LONGEST_MS);
+}
+
 static bool is_idle(struct handle *handle)
 {
     struct rewriter *w = &handle->rewriter;
@@ -413,6 +419,12 @@ static bool replaces(const struct handle *handle)
     return meets_other_value(handle) || (may_replace(handle) && was_deferred(handle) && unchanged);
 }
 
+bool rewrite_write_empties(const struct handle *handle, const struct command *command)
+{
+    return command->op == COMMAND_WRITE && command->offset == 0 &&
+           !(command->flags & COMMAND_APPEND) && replaces(handle);
+}
+
 /* One byte at a large offset takes a large copy, so their sum is limited. Small ones always fit. */
 static bool grow_copy(struct handle *handle, size_t bytes)
 {
@@ -452,8 +464,10 @@ void rewrite_write(struct request *r, struct command *command)
         rewrite_note_plain_change(r->mount, handle_ino(handle), NULL);
         return;
     }
-    if (command->op == COMMAND_WRITE && command->offset == 0 && replaces(handle))
+    if (rewrite_write_empties(handle, command))
         command->flags |= COMMAND_TRUNCATE;
+    if (!w->written && command->offset > 0) /* a range, which starts no value */
+        rewrite_note_plain_change(r->mount, handle_ino(handle), NULL);
     if (!rewrite_is_enabled(r->mount))
         return;
     w->thread = r->caller;

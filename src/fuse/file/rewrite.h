@@ -102,6 +102,9 @@ void rewrite_empty(struct handle *handle, struct command *command);
 /* Whether rewrite_write() must see all that other nodes have written. */
 bool rewrite_needs_barrier(const struct handle *handle);
 
+/* Whether rewrite_write() would make this write empty the file. */
+bool rewrite_write_empties(const struct handle *handle, const struct command *command);
+
 /* r->handle is about to write `command`, which may gain a claim, a truncation and earlier data. */
 void rewrite_write(struct request *r, struct command *command);
 
@@ -138,6 +141,9 @@ void rewrite_request_end(struct inode *inode);
 
 /* The mount goes. */
 void rewrite_end_all(struct mount *m);
+
+/* For a test: all that run now end by time, at their next tick. */
+void rewrite_age_all(struct mount *m);
 
 /* A rewrite in progress goes on, and keeps its claim. Restored after the handles. */
 void rewrite_save_all(struct mount *m, struct handover *h);

@@ -61,7 +61,9 @@ static bool is_handles(const struct shared_handle *handle, const struct descript
         if (used[i] ||
             (with_opener == SAMENESS_SAME && process_descends_from(other->opener, handle->opener)))
             continue;
-        used[i] = is_shared_with(handle, own, k, other->opener) == SAMENESS_SAME ||
+        const enum sameness with_other = is_shared_with(handle, own, k, other->opener);
+        used[i] = with_other == SAMENESS_SAME ||
+                  (handle->doubts && with_other == SAMENESS_UNKNOWN) ||
                   (other->is_callers && with_opener != SAMENESS_SAME);
         if (used[i])
             return false;

@@ -27,6 +27,7 @@ struct shared_handle {
     uint64_t ino;  /* differs for an alias (inode.h); /proc shows either */
     int flags;     /* the access mode and O_APPEND count */
     bool at_start; /* its position is 0 */
+    bool doubts;   /* a lookalike accounts for a descriptor unless that is disproved */
     pid_t opener;  /* process id; 0: unknown */
     size_t lookalike_count;
     struct lookalike *lookalikes;

@@ -20,23 +20,22 @@ enum deferred_state {
     DEFERRED_NONE,
     DEFERRED_WAITING,    /* for the first write, until a deadline */
     DEFERRED_POSTPONED,  /* likewise, but at the last deadline that write could not have come */
-    DEFERRED_COMMITTING, /* for a request, which reports a failure */
-    DEFERRED_EXPIRED,    /* being committed for its deadline: no request would report a failure */
-    DEFERRED_CLOSING,    /* being committed after RELEASE: every request waits for it */
-    DEFERRED_FAILED,     /* the next write or fsync tries again; close drops it */
-    DEFERRED_UNREPORTED, /* it has failed in silence, so close tries again too */
+    DEFERRED_COMMITTING, /* alone, or carried by that write */
+    DEFERRED_OVERTAKEN,  /* likewise, but needless: this node has emptied the file since */
+    DEFERRED_FAILED,     /* it has not happened, and is still pending */
+    DEFERRED_UNKNOWN,    /* its command has timed out, and may have been applied */
+    DEFERRED_RESOLVING,  /* another command is finding that out */
     DEFERRED_STATES
 };
 
 enum deferred_event {
     DEFERRED_ON_OPEN,
     DEFERRED_ON_POSTPONE, /* the deadline, while its write cannot come */
-    DEFERRED_ON_DEADLINE,
-    DEFERRED_ON_NEED, /* a request needs it committed, and waits for that */
-    DEFERRED_ON_PUSH, /* it has to be committed first, but a failure concerns its handle alone */
-    DEFERRED_ON_RELEASE,
+    DEFERRED_ON_WAIT,     /* it gets another deadline */
+    DEFERRED_ON_COMMIT,
     DEFERRED_ON_SUCCESS,
     DEFERRED_ON_FAILURE,
+    DEFERRED_ON_TIMEOUT,
     DEFERRED_ON_DROP, /* it is overtaken or abandoned */
     DEFERRED_EVENTS
 };
@@ -98,12 +97,18 @@ static inline bool deferred_is_waiting(enum deferred_state state)
 
 static inline bool deferred_is_committing(enum deferred_state state)
 {
-    return state == DEFERRED_COMMITTING || state == DEFERRED_EXPIRED || state == DEFERRED_CLOSING;
+    return state == DEFERRED_COMMITTING || state == DEFERRED_OVERTAKEN ||
+           state == DEFERRED_RESOLVING;
 }
 
 static inline bool deferred_has_failed(enum deferred_state state)
 {
-    return state == DEFERRED_FAILED || state == DEFERRED_UNREPORTED;
+    return state == DEFERRED_FAILED || state == DEFERRED_UNKNOWN;
+}
+
+static inline bool deferred_is_in_doubt(enum deferred_state state)
+{
+    return state == DEFERRED_UNKNOWN || state == DEFERRED_RESOLVING;
 }
 
 static inline bool rewrite_is_active(enum rewrite_state state)

@@ -7,6 +7,7 @@
 #include "base/memory.h"
 #include "fuse/file/ending.h"
 #include "fuse/file/handle.h"
+#include "fuse/file/kept.h"
 #include "fuse/file/stream.h"
 #include "fuse/request/request.h"
 
@@ -15,6 +16,7 @@ struct submission {
     struct submit_options options;
     struct buf *command; /* NULL: it was refused */
     bool claims;
+    enum submit_fault fault;
     struct ending *ending; /* that is piggybacked on it, or NULL */
     submit_fn *done;
     void *ctx;
@@ -66,6 +68,8 @@ static void on_orphan_changed(uv_work_t *work, int status)
 /* Only -EAGAIN is tried again: an append that has failed otherwise may be half done. */
 static void send_to_orphan(struct submission *s)
 {
+    if (s->options.origin.handle)
+        kept_note_missing(s->options.origin.handle->inode);
     if (s->claims)
         rewrite_mark_orphan(s->options.origin.handle);
     s->orphan.work.data = s;
@@ -92,8 +96,8 @@ static void on_applied(struct backend_change *change, int status, const struct s
         m->changing--;
         s->options.request->wait = REQUEST_RUNS;
     }
-    if (status < 0) {
-        refuse(s, status);
+    if (status < 0 || s->fault == SUBMIT_FAULT_LANDS) {
+        refuse(s, status < 0 ? status : -ETIMEDOUT);
         return;
     }
     ending_note_carrier(s->ending, 0);
@@ -113,8 +117,8 @@ static void send_unless_fenced(void *ctx, int status)
     struct submission *s = ctx;
     struct mount *m = s->mount;
     struct request *r = s->options.request;
-    if (status < 0) {
-        refuse(s, status);
+    if (status < 0 || s->fault == SUBMIT_FAULT_LOST) {
+        refuse(s, status < 0 ? status : -ETIMEDOUT);
         return;
     }
     s->change = (struct backend_change){.command = buf_ref(s->command), .done = on_applied};
@@ -158,6 +162,8 @@ void submit_change(struct mount *m, const struct command *command,
     assert(!command->claim || options->origin.handle);
     *s = (struct submission){
         .mount = m, .options = *options, .claims = command->claim, .done = done, .ctx = ctx};
+    s->fault = m->next_fault;
+    m->next_fault = SUBMIT_FAULT_NONE;
     change.lease = options->lease;
     stream_flag_change(options->origin.handle, &change);
     if (options->target != SUBMIT_ORPHAN)

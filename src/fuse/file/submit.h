@@ -36,6 +36,9 @@ enum submit_target {
     SUBMIT_ORPHAN,         /* as is this: the file is known to be removed */
 };
 
+/* What a test does to a change (ops/test_control.h): it times out, applied or not. */
+enum submit_fault { SUBMIT_FAULT_NONE, SUBMIT_FAULT_LANDS, SUBMIT_FAULT_LOST };
+
 struct submit_options {
     enum submit_target target;
     uint64_t lease;             /* if it has ended, the status is -EIO; for a lock -EOWNERDEAD */

@@ -21,7 +21,7 @@ enum {
 
 static bool prune(struct mount *m, uint64_t ino)
 {
-    const uint64_t nodeids[PRUNE_BATCH] = {ino};
+    const uint64_t nodeids[PRUNE_BATCH] = {epoch_kernel_id(m, ino)};
     return prune_send(fuse_session_fd(m->session), nodeids) == 0;
 }
 

@@ -209,7 +209,8 @@ static void invalidate_name(struct mount *m, const struct store_name *name, uint
 {
     struct store_attr present = present_at(m, name);
     if (!S_ISDIR(present.mode) && !answers_is_in_use(m, &present, index))
-        (void)fuse_lowlevel_notify_inval_entry(m->session, name->dir, name->text, name->bytes);
+        (void)fuse_lowlevel_notify_inval_entry(m->session, epoch_kernel_id(m, name->dir),
+                                               name->text, name->bytes);
 }
 
 static void invalidate_names(struct mount *m, const struct store_change *change)

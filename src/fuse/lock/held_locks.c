@@ -7,6 +7,7 @@
 #include "base/level.h"
 #include "base/memory.h"
 #include "base/report.h"
+#include "fuse/file/deferred.h"
 #include "fuse/file/handle.h"
 #include "fuse/file/submit.h"
 #include "fuse/lock/interrupted_waits.h"
@@ -24,6 +25,10 @@ struct delivery {
     bool failed;          /* its last try did not get through */
     uint32_t lost_leases; /* of the mount when it was begun */
     struct request *request;
+
+    /* An UNLOCK follows the deferred changes that were pending when it was asked for. */
+    struct deferred_horizon horizon;
+    struct waiter behind_deferred;
 };
 
 void held_locks_init(struct held_locks *locks)
@@ -75,6 +80,7 @@ static void clear_owner(struct mount *m, struct lock_owner **at)
     assert(m->locks.holders >= o->replicated);
     m->locks.holders -= o->replicated;
     o->replicated = o->local = o->replicating = o->unsure = false;
+    ranges_clear(&o->bytes);
     set_handle(o, NULL);
     if (o->asking == 0) {
         *at = o->next;
@@ -103,12 +109,12 @@ static struct command unlock_all(const struct inode *inode, const struct lock_ow
 
 static bool is_decided_here(const struct mount *m, uint64_t ino)
 {
-    return nodeid_is_own(ino) || store_level(m->store) < LEVEL_LOCKS;
+    return nodeid_is_own(ino) || m->backend->is_read_only || store_level(m->store) < LEVEL_LOCKS;
 }
 
 bool held_locks_are_queued(const struct mount *m, uint64_t ino)
 {
-    return !nodeid_is_own(ino) && store_level(m->store) >= LEVEL_LOCK_QUEUES;
+    return !is_decided_here(m, ino) && store_level(m->store) >= LEVEL_LOCK_QUEUES;
 }
 
 static struct local_locks *open_table(struct mount *m)
@@ -155,6 +161,7 @@ static void free_delivery(struct delivery *d)
 {
     list_remove(&d->link);
     timer_stop(&d->again);
+    waiter_remove(&d->behind_deferred);
     memory_free(d);
 }
 
@@ -224,7 +231,21 @@ static void send_again(struct delivery *d)
     if (d->mount->suspension.done)
         return; /* the successor sends it */
     d->failed = false;
-    submit(d->mount, &d->command, on_delivered, d);
+    if (d->command.op != COMMAND_UNLOCK ||
+        !deferred_await_all(d->mount, d->horizon, &d->behind_deferred))
+        submit(d->mount, &d->command, on_delivered, d);
+}
+
+/* Unlocking works on full disks. */
+static void on_deferred_settled(struct waiter *waiter, int status)
+{
+    struct delivery *d = map_entry(waiter, struct delivery, behind_deferred);
+    if (status == -ENOSPC)
+        submit(d->mount, &d->command, on_delivered, d);
+    else if (status < 0)
+        on_delivered(d, status, NULL);
+    else
+        send_again(d);
 }
 
 static void deliver(struct mount *m, const struct command *command, struct request *r)
@@ -235,6 +256,8 @@ static void deliver(struct mount *m, const struct command *command, struct reque
     d->again.expired = on_again;
     d->lost_leases = m->locks.lost_leases;
     d->request = r;
+    d->horizon = deferred_horizon(m);
+    d->behind_deferred.resume = on_deferred_settled;
     list_push_back(&m->locks.sent, &d->link);
     send_again(d);
 }
@@ -266,12 +289,16 @@ static void give_up(struct mount *m, struct inode *inode, struct lock_owner **at
 
 /* ---- Locking ---- */
 
-/* Whether this command, should it land late, could end a lock that is taken now. */
+/*
+ * Whether this command, should it land late, could end a lock that is taken now. Nor may a lock
+ * overtake an UNLOCK that waits here: it would be refused although close(2) has returned.
+ */
 static bool could_end(const struct delivery *d, const struct command *lock)
 {
     const struct command *c = &d->command;
     return c->op == COMMAND_END_LEASE ||
-           (c->op != COMMAND_CANCEL_WAIT && c->ino == lock->ino && c->owner == lock->owner &&
+           (c->op != COMMAND_CANCEL_WAIT && c->ino == lock->ino &&
+            (c->owner == lock->owner || list_is_linked(&d->behind_deferred.link)) &&
             !(c->mode & COMMAND_LOCK_WAITS));
 }
 
@@ -340,6 +367,7 @@ void held_locks_grant(struct lock_request *l, uint64_t lease)
     struct lock_owner *o = *find_of(l);
     assert(l->expected && o->asking > 0);
     o->asking--;
+    ranges_add(&o->bytes, (struct range){l->lock.offset, l->lock.size});
     if (lease)
         set_replicated(l->request.mount, o, lease);
     else
@@ -394,7 +422,7 @@ void held_locks_replicate(struct mount *m)
     if (!m->locks.local || store_level(m->store) < LEVEL_LOCKS)
         return;
     list_for_each_entry (struct handle, h, &m->handles, of_mount) {
-        bool shared = !nodeid_is_own(h->inode->link.key);
+        bool shared = !is_decided_here(m, h->inode->link.key);
         for (struct lock_owner *o = shared ? h->inode->locks : NULL; o; o = o->next)
             if (o->local && !o->replicating)
                 replicate(m, h->inode, o);
@@ -409,11 +437,14 @@ void held_locks_unlock(struct lock_request *l)
     bool all = l->lock.offset == 0 && l->lock.size == INT64_MAX;
     if (!*at) {
         request_reply(&l->request, 0);
-    } else if (all) {
-        give_up(l->request.mount, l->request.handle->inode, at, &l->request);
-    } else {
-        unlock(l->request.mount, &l->lock, &l->request);
+        return;
     }
+    /* An owner that holds nothing has nothing to lose, and must not be fenced. */
+    ranges_remove(&(*at)->bytes, (struct range){l->lock.offset, l->lock.size});
+    if (all || (ranges_are_empty(&(*at)->bytes) && !(*at)->asking))
+        give_up(l->request.mount, l->request.handle->inode, at, &l->request);
+    else
+        unlock(l->request.mount, &l->lock, &l->request);
 }
 
 bool held_locks_flush(struct request *r)
@@ -582,6 +613,7 @@ static void save_owner(struct mount *m, const struct lock_owner *o, struct hando
                                                .unsure = o->unsure};
     struct command lock = unlock_all(o->handle->inode, o);
     handover_add(h, HANDOVER_LOCK_OWNER, record);
+    handover_add_data(h, o->bytes.items.data, o->bytes.items.bytes);
     for (bool more = o->local; more && local_locks_last(m->locks.local, &lock);) {
         save_command(&lock, h);
         more = lock.offset > 0;
@@ -603,7 +635,8 @@ void held_locks_save(struct mount *m, struct handover *h)
     }
 }
 
-static void restore_owner(struct mount *m, const struct handover_lock_owner *record)
+static void restore_owner(struct mount *m, const struct handover_lock_owner *record,
+                          const struct handover_cursor *ranges)
 {
     struct handle *handle = handle_find(m, record->handle);
     struct lock_owner *o = memory_alloc(sizeof(*o));
@@ -614,6 +647,9 @@ static void restore_owner(struct mount *m, const struct handover_lock_owner *rec
                              .whole = record->whole,
                              .replicated = record->replicated,
                              .local = record->local};
+    array_append(&o->bytes.items, ranges->data, ranges->data_bytes);
+    if (ranges_are_empty(&o->bytes)) /* releases before 0.4.0 do not say */
+        ranges_add(&o->bytes, (struct range){0, INT64_MAX});
     handle->inode->locks = o;
     m->locks.holders += o->replicated;
     if (o->local)
@@ -627,7 +663,7 @@ void held_locks_restore(struct mount *m, const struct handover *h)
     struct handover_lock_owner owner;
     struct handover_lock_command record;
     handover_for_each (cursor, h, HANDOVER_LOCK_OWNER, owner)
-        restore_owner(m, &owner);
+        restore_owner(m, &owner, &cursor);
     handover_for_each (cursor, h, HANDOVER_LOCK_COMMAND, record) {
         const struct command command = {.op = (enum command_op)record.op,
                                         .mode = (uint32_t)record.mode,

@@ -17,10 +17,10 @@
  * Its holders are then fenced (fence.h).
  *
  * Below feature level 1 locks are not replicated, and a node-local table decides
- * (store/locks/local_locks.h), as it always does for special files. Once the level rises, each
- * local lock is also taken in the cluster, and only then leaves that table; until then it blocks
- * this node's callers, which check both. A local lock that another node also holds stays local
- * until it is released.
+ * (store/locks/local_locks.h), as it always does for special files and on an ro client. Once the
+ * level rises, each local lock is also taken in the cluster, and only then leaves that table; until
+ * then it blocks this node's callers, which check both. A local lock that another node also holds
+ * stays local until it is released.
  *
  * Thread: the loop's.
  */
@@ -32,6 +32,7 @@
 
 #include "base/list.h"
 #include "base/map.h"
+#include "fuse/lock/ranges.h"
 #include "fuse/request/timer.h"
 #include "store/apply/command.h"
 
@@ -48,6 +49,7 @@ struct lock_owner {
     struct lock_owner *next;
     struct handle *handle; /* through which it locked last; NULL once that is closed */
     uint64_t owner;
+    struct ranges bytes; /* it holds no others */
     uint32_t asking;  /* its requests for a lock that have no answer yet: threads share an owner */
     bool unsure;      /* one of them has failed, but may have been granted */
     bool whole;       /* flock(2)'s */

@@ -7,6 +7,7 @@
 #ifndef RAFTFS_FUSE_LOCK_LOCK_REQUEST_H
 #define RAFTFS_FUSE_LOCK_LOCK_REQUEST_H
 
+#include "fuse/file/deferred.h"
 #include "fuse/request/request.h"
 
 /* Of a byte-range lock. FUSE does not say, and it matters only at a deadlock. */
@@ -23,6 +24,8 @@ struct lock_request {
     /* While it waits (lock_waiters.h). */
     uint64_t place; /* in the cluster's queue, or 0 */
     uint32_t stalled_s;
+
+    struct deferred_horizon horizon; /* of a holder that may weaken its lock */
 };
 
 static inline struct lock_request *lock_request_of(struct request *r)

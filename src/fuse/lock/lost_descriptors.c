@@ -36,7 +36,7 @@ static void add_files(struct array *files, const struct inode *inode)
                 (struct open_file){.nodeid = h->nodeid,
                                    .ino = nodeid_tree(h->nodeid) | handle_ino(h),
                                    .access = h->flags & O_ACCMODE,
-                                   .opener = h->opener,
+                                   .opener = handle_opener(h),
                                    .lost = h->lost,
                                    .locked = held_locks_through(h)};
 }

@@ -2,6 +2,7 @@
 #include "fuse/lock/mappings.h"
 
 #include "base/array.h"
+#include "base/clock.h"
 #include "base/memory.h"
 #include "fuse/file/handle.h"
 
@@ -12,13 +13,12 @@ struct writeback {
     struct mount *mount;
     uint32_t files;        /* that are not done */
     struct array requests; /* pointers to those that wait for it */
+    struct timer timer;
+    uint64_t read_us; /* when all of its WRITEs had been read; 0: not yet */
 };
 
-static void on_written_back(void *ctx)
+static void finish(struct writeback *w)
 {
-    struct writeback *w = ctx;
-    if (--w->files > 0)
-        return;
     if (w->mount->writeback == w)
         w->mount->writeback = NULL;
     struct request **waiting = (struct request **)(void *)w->requests.data;
@@ -26,6 +26,34 @@ static void on_written_back(void *ctx)
         waiting[i]->then(waiting[i]);
     array_free(&w->requests);
     memory_free(w);
+}
+
+static void await_writes(struct timer *timer)
+{
+    struct writeback *w = map_entry(timer, struct writeback, timer);
+    if (!w->read_us)
+        w->read_us = clock_mono_us();
+    if (flusher_has_writeback(w->mount, w->read_us))
+        timer_start(&w->mount->timers, timer, TIMER_10_MS);
+    else
+        finish(w);
+}
+
+/*
+ * Older kernels, 6.1 among them, drop a page as soon as its WRITE is queued, unless they launder it
+ * (cache/flusher.h). So those WRITEs are read and answered first.
+ */
+static void on_written_back(void *ctx)
+{
+    struct writeback *w = ctx;
+    if (--w->files > 0)
+        return;
+    if (w->mount->writeback != w && w->requests.bytes == 0) {
+        finish(w); /* it had no file */
+        return;
+    }
+    w->timer = (struct timer){.expired = await_writes, .behind_requests = true};
+    timer_start(&w->mount->timers, &w->timer, TIMER_NOW);
 }
 
 /* The kernel writes dirty pages back before it invalidates them. An alias has pages of its own. */

@@ -21,7 +21,6 @@
 #include "fuse/ops/ops.h"
 #include "fuse/request/request.h"
 #include "fuse/special/special.h"
-#include "store/apply/permit.h"
 
 struct name_request {
     struct request request;
@@ -59,7 +58,8 @@ static void made(struct request *r, int status, const struct store_result *resul
 
 static void send_new(struct request *r, struct command *command, request_fn *again)
 {
-    if (!request_take_number(r, again))
+    if (deferred_hold_name(r, DEFERRED_CHANGE, r->nodeid, r->name, again) ||
+        !request_take_number(r, again))
         return;
     command->ino = r->ino;
     command->mode = request_new_mode(r, request_state(r, struct name_request)->mode);
@@ -138,7 +138,8 @@ static void linked(struct request *r, int status, const struct store_result *res
 static void link_send(struct request *r)
 {
     uint64_t ino = inode_resolve(r->mount, r->ino);
-    if (deferred_hold(r, DEFERRED_CHANGE, ino, link_send))
+    if (deferred_hold(r, DEFERRED_CHANGE, ino, link_send) ||
+        deferred_hold_name(r, DEFERRED_CHANGE, r->nodeid, r->name, link_send))
         return;
     struct command command = command_for_name(r, COMMAND_LINK);
     command.ino = ino;
@@ -184,7 +185,7 @@ void op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 
 static void rmdir_send(struct request *r)
 {
-    if (deferred_hold_name(r, r->ino, "", rmdir_send))
+    if (deferred_hold_name(r, DEFERRED_CHANGE, r->ino, "", rmdir_send))
         return;
     struct command command = command_for_name(r, COMMAND_RMDIR);
     propose_as_caller(r, &command, SUBMIT_TREE, unlinked);
@@ -249,7 +250,8 @@ static void renamed(struct request *r, int status, const struct store_result *re
 static void rename_send(struct request *r)
 {
     const struct rename_request *op = request_state(r, struct rename_request);
-    if (deferred_hold_name(r, r->ino, "", rename_send))
+    if (deferred_hold_name(r, DEFERRED_CHANGE, r->ino, "", rename_send) ||
+        deferred_hold_name(r, DEFERRED_CHANGE, op->new_parent, op->new_name, rename_send))
         return;
     struct command command = command_for_name(r, COMMAND_RENAME);
     command.flags = (op->flags & RENAME_NOREPLACE ? COMMAND_NOREPLACE : 0) |
@@ -317,7 +319,6 @@ struct setattr_request {
     struct request request;
     struct stat stat;
     uint32_t to_set; /* FUSE's bits */
-    bool kills_suid; /* a chmod that is sent as an empty write: see kills_suid() */
     bool claims;
     struct truncation_doubt doubt;
 };
@@ -369,8 +370,6 @@ static struct command setattr_command(const struct setattr_request *op)
     const struct request *r = &op->request;
     bool sets_size = op->to_set & FUSE_SET_ATTR_SIZE;
     bool by_path = !r->handle; /* truncate(2), which needs permission, unlike ftruncate(2) */
-    if (op->kills_suid)
-        return (struct command){.op = COMMAND_WRITE, .flags = COMMAND_KILL_SUID, .ino = r->ino};
     return (struct command){.op = COMMAND_SETATTR,
                             .flags = (sets_size ? caller_suid_flag(r->fuse, r->ino) : 0) |
                                      (sets_size && by_path ? COMMAND_CHECK_WRITE : 0),
@@ -438,28 +437,6 @@ static bool starts_rewrite(const struct setattr_request *op)
            !(handle->flags & O_APPEND);
 }
 
-/*
- * Before a write by another user than the owner the kernel takes suid and sgid away, by a chmod in
- * that user's name, which the owner alone may do. A write does the same, and so does an empty one.
- */
-static bool kills_suid(struct request *r)
-{
-    uint32_t had = r->result.attr.mode & 07777, mode = setattr_of(r)->stat.st_mode & 07777,
-             taken = had & ~mode;
-    if (!S_ISREG(r->result.attr.mode) || !taken || (mode | taken) != had || (taken & 01777))
-        return false;
-    struct command_caller caller;
-    caller_init(&caller, r->fuse);
-    bool may_chmod = permit_is_owner(&caller, &r->result.attr);
-    caller_close(&caller);
-    return !may_chmod;
-}
-
-static int getattr_query(const struct request *r, struct query_result *result)
-{
-    return store_getattr(r->mount->store, r->ino, &result->attr);
-}
-
 static void setattr_send(struct request *r)
 {
     struct setattr_request *op = setattr_of(r);
@@ -479,20 +456,10 @@ static void setattr_send(struct request *r)
     propose_as_caller(r, &command, SUBMIT_TREE, attributes_set);
 }
 
-static void chmod_by_user(struct request *r)
-{
-    setattr_of(r)->kills_suid = r->status == 0 && kills_suid(r);
-    setattr_send(r);
-}
-
 static void setattr_start(struct request *r)
 {
     r->ino = inode_resolve(r->mount, r->nodeid);
-    if (deferred_hold(r, DEFERRED_CHANGE, r->ino, setattr_start))
-        return;
-    if (fuse_req_ctx(r->fuse)->uid != 0 && to_set_bits(setattr_of(r)->to_set) == COMMAND_SET_MODE)
-        request_ask(r, getattr_query, chmod_by_user);
-    else
+    if (!deferred_hold(r, DEFERRED_CHANGE, r->ino, setattr_start))
         setattr_send(r);
 }
 

@@ -24,6 +24,7 @@
 #include "fuse/nodeid.h"
 #include "fuse/ops/ops.h"
 #include "fuse/request/request.h"
+#include "fuse/request/share.h"
 #include "fuse/special/event_file.h"
 #include "fuse/special/special.h"
 #include "fuse/special/special_pages.h"
@@ -42,6 +43,7 @@ struct data_request {
     bool looked;    /* it has passed a barrier */
     bool carries;   /* it also does what its handle had pending */
     bool claims;
+    struct inode *emptied; /* by it; or NULL */
 };
 
 static struct data_request *data_of(struct request *r)
@@ -221,7 +223,9 @@ void op_read(fuse_req_t req, fuse_ino_t nodeid, size_t bytes, off_t offset,
     }
     struct request *r = new_request(req, nodeid, fi, offset, bytes);
     r->fi = *fi;
-    if (handle->special && !direct)
+    if (direct)
+        share_admit(r, ALLOWANCE_TRANSFERS, read_content);
+    else if (handle->special)
         special_pages_read(r);
     else
         read_content(r);
@@ -240,6 +244,8 @@ static void written(struct request *r, int status, const struct store_result *re
     if (op->carries)
         deferred_follow(handle, status, result);
     bool again = !r->fi.writepage && rewrite_written(handle, op->claims, status, result);
+    if (op->emptied)
+        deferred_end_emptying(op->emptied, handle, status, result);
     if (op->carries)
         deferred_written(handle, status);
     if (status == 0 && !r->fi.writepage)
@@ -283,6 +289,7 @@ static void write_start(struct request *r)
         rewrite_write(r, &command);
     }
     op->claims = command.claim;
+    op->emptied = command.flags & COMMAND_TRUNCATE ? deferred_begin_emptying(r->handle) : NULL;
     propose(r, &command, r->handle->inode->orphan ? SUBMIT_ORPHAN : SUBMIT_TREE_OR_ORPHAN, written);
 }
 
@@ -308,7 +315,12 @@ void op_write(fuse_req_t req, fuse_ino_t nodeid, const char *data, size_t bytes,
     if (rewrite_is_active(handle->rewriter.state) || !handle->rewriter.written)
         request_keep_data(r);
     failed_write_watch(r);
-    write_start(r);
+    if (fi->writepage)
+        flusher_admit(r, write_start);
+    else if (fi->lock_owner == 0) /* through the page cache, which blocks */
+        write_start(r);
+    else
+        share_admit(r, ALLOWANCE_TRANSFERS, write_start);
 }
 
 /* ---- COPY_FILE_RANGE ---- */

@@ -65,6 +65,7 @@ static void opendir_ask(struct request *r)
 void op_opendir(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
     struct mount *m = fuse_req_userdata(req);
+    flusher_note_opendir(m, fuse_req_ctx(req)->pid);
     fi->fh = ++m->handle_counter;
     if (nodeid_is_special(nodeid)) {
         fuse_reply_open(req, fi);
@@ -236,7 +237,7 @@ static void readdir_start(struct request *r)
 {
     if (r->offset > 0 || nodeid_is_special(r->nodeid) || nodeid_is_local(r->nodeid))
         readdir_ask(r);
-    else if (!deferred_hold_name(r, r->nodeid, "", readdir_start))
+    else if (!deferred_hold_name(r, DEFERRED_LOOK, r->nodeid, "", readdir_start))
         request_look(r, readdir_ask);
 }
 

@@ -35,6 +35,7 @@
 #include "fuse/lock/interrupted_waits.h"
 #include "fuse/lock/lock_waiters.h"
 #include "fuse/lock/mappings.h"
+#include "fuse/nodeid.h"
 #include "fuse/ops/ops.h"
 #include "fuse/request/request.h"
 
@@ -99,6 +100,9 @@ static void granted(struct lock_request *l, const struct store_result *result)
     /* Without a thread id only the owner of a POSIX lock tells the process. */
     pins_drop_all_of(&m->pins,
                      (struct process){.thread = r->caller, .files = r->caller ? 0 : l->lock.owner});
+    /* After `exec 9> lock; flock 9` it is the shell that holds the lock. */
+    if (l->lock.mode & COMMAND_LOCK_WHOLE)
+        pins_drop_all_of(&m->pins, (struct process){.thread = handle_opener(r->handle)});
     if (!r->caller && (l->lock.mode & COMMAND_LOCK_WHOLE))
         list_for_each_entry (struct handle, h, &inode->handles, of_inode)
             pins_drop(&m->pins, &h->view);
@@ -215,6 +219,17 @@ static void lock_or_unlock(struct request *r)
         ask(r);
 }
 
+/* A holder's LOCK may weaken what it has. An UNLOCK waits likewise, but cannot fail (held_locks.c).
+ */
+static void after_pending(struct request *r)
+{
+    const struct lock_request *l = lock_request_of(r);
+    bool weakens = l->lock.op == COMMAND_LOCK && !(l->lock.mode & COMMAND_LOCK_EXCLUSIVE) &&
+                   !nodeid_is_own(r->nodeid);
+    if (!weakens || !deferred_hold_all(r, l->horizon, after_pending))
+        mappings_write_back(r, lock_or_unlock);
+}
+
 static void begin(struct request *r);
 
 static void readmit(struct request *r)
@@ -240,8 +255,9 @@ static void begin(struct request *r)
         return;
     rewrite_end(handle);
     l->lock.ino = handle->inode->link.key;
+    l->horizon = deferred_horizon(r->mount);
     if (held_locks_has_any(l))
-        mappings_write_back(r, lock_or_unlock);
+        after_pending(r);
     else
         lock_or_unlock(r);
 }
@@ -330,8 +346,8 @@ static void set_range(struct request *r, const struct flock *lock)
 static void begin_lock(struct request *r, bool unlock, bool waits)
 {
     struct lock_request *l = lock_request_of(r);
-    if (r->mount->backend->refuses_locks) {
-        request_reply(r, unlock ? 0 : -ENOLCK);
+    if (r->mount->backend->is_read_only && (l->lock.mode & COMMAND_LOCK_EXCLUSIVE)) {
+        request_reply(r, -ENOLCK);
         return;
     }
     if (unlock)
@@ -347,7 +363,7 @@ void op_getlk(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi, stru
 {
     struct request *r = new_request(req, nodeid, fi);
     set_range(r, lock);
-    if (r->handle->special) {
+    if (r->handle->special || r->mount->backend->is_read_only) {
         find_lock(r);
     } else if (r->handle->lost) {
         request_reply(r, -EIO);

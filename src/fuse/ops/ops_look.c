@@ -11,6 +11,7 @@
  * makes the handle stale.
  */
 #include <errno.h>
+#include <fcntl.h>
 #include <string.h>
 
 #include "fuse/file/deferred.h"
@@ -103,7 +104,8 @@ static void lookup_unreached(struct request *r)
 static void lookup_start(struct request *r)
 {
     r->unreached = lookup_unreached;
-    if (nodeid_is_local(r->nodeid) || !deferred_hold_name(r, r->nodeid, r->name, lookup_start))
+    if (nodeid_is_local(r->nodeid) ||
+        !deferred_hold_name(r, DEFERRED_LOOK, r->nodeid, r->name, lookup_start))
         request_look(r, lookup_ask);
 }
 
@@ -194,14 +196,26 @@ static int getattr_query(const struct request *r, struct query_result *result)
 }
 
 /* A deferred truncation shows only to its holders: lseek(SEEK_END) would leave a hole otherwise. */
+/*
+ * cp sizes its writes by the st_blksize of its empty target, and each write is a command. Readers
+ * would pay for a large buffer (request.c), and a log's lines would be held back in it.
+ */
+static bool awaits_content(const struct inode *inode, const struct store_attr *attr)
+{
+    const struct handle *newest =
+        inode ? list_entry(list_first(&inode->handles), struct handle, of_inode) : NULL;
+    return newest && attr->size_bytes == 0 && (newest->flags & (O_ACCMODE | O_APPEND)) == O_WRONLY;
+}
+
 static void reply_attributes(struct request *r)
 {
     const struct inode *inode = nodeid_is_local(r->nodeid) ? NULL : inode_find(r->mount, r->ino);
-    bool hidden = inode && inode->pending && r->result.attr.size_bytes > 0;
+    bool hidden = inode && deferred_hides_content(inode) && r->result.attr.size_bytes > 0;
     if (hidden && holder_ask(r, inode, reply_attributes))
         return;
     if (hidden && holder_is_caller(r))
         r->result.attr.size_bytes = 0;
+    r->awaits_content = awaits_content(inode, &r->result.attr);
     request_reply_attr(r, request_state(r, struct getattr_request)->timeout_s);
 }
 
@@ -219,8 +233,21 @@ static void reply_last_root(struct request *r)
     request_reply_attr(r, 0);
 }
 
+/* Only this node knows the inode yet. */
+static void reply_uncreated(struct request *r)
+{
+    r->status = 0;
+    r->result.attr = *deferred_attributes(r->mount, r->ino, NULL);
+    r->awaits_content = awaits_content(inode_find(r->mount, r->ino), &r->result.attr);
+    request_reply_attr(r, 0);
+}
+
 static void reply_getattr(struct request *r)
 {
+    if (r->status == -ESTALE && deferred_attributes(r->mount, r->ino, NULL)) {
+        reply_uncreated(r);
+        return;
+    }
     if (r->nodeid == STORE_ROOT_INO && (r->status == -EIO || r->status == -EUCLEAN)) {
         reply_last_root(r);
         return;
@@ -250,6 +277,7 @@ static void getattr_behind_barrier(struct request *r)
 
 static void getattr_start(struct request *r)
 {
+    bool may_exist;
     r->ino = inode_resolve(r->mount, r->nodeid);
     if (r->nodeid == STORE_ROOT_INO || nodeid_is_local(r->nodeid))
         getattr_ask(r);
@@ -257,8 +285,8 @@ static void getattr_start(struct request *r)
         request_reply(r, -EACCES);
     else if (deferred_hold(r, DEFERRED_ATTRIBUTES, r->ino, getattr_start))
         return;
-    else if (deferred_shows(r->mount, r->ino, &r->result.attr))
-        request_reply_attr(r, 0); /* only this node knows the inode yet */
+    else if (deferred_attributes(r->mount, r->ino, &may_exist) && !may_exist)
+        reply_uncreated(r);
     else
         request_look(r, getattr_behind_barrier);
 }

@@ -21,6 +21,7 @@
 #include "fuse/file/entry.h"
 #include "fuse/file/handle.h"
 #include "fuse/file/holder.h"
+#include "fuse/file/kept.h"
 #include "fuse/file/propose.h"
 #include "fuse/file/readers.h"
 #include "fuse/lock/held_locks.h"
@@ -32,6 +33,7 @@
 #include "fuse/special/fleet_file.h"
 #include "fuse/special/history_files.h"
 #include "fuse/special/special.h"
+#include "store/apply/acl.h"
 #include "store/apply/permit.h"
 
 /* OPEN's and CREATE's. */
@@ -187,10 +189,21 @@ static int open_query(const struct request *r, struct query_result *result)
     return caller_access(r->fuse, r->store, &result->attr, wanted_access(r->handle));
 }
 
+/* The kernel refuses other writers before OPEN, but O_RDONLY|O_TRUNC only afterwards. */
+static bool is_running(const struct inode *inode)
+{
+    list_for_each_entry (const struct handle, h, &inode->handles, of_inode)
+        if (handle_executes(h) && h->opened)
+            return true;
+    return false;
+}
+
 static void open_for_truncation(struct request *r)
 {
     const struct command renew = {.op = COMMAND_RENEW, .ino = r->ino};
-    if (!is_write_only(r->fi.flags) && !r->handle->inode->orphan)
+    if (!handle_writes(r->handle) && is_running(r->handle->inode))
+        request_reply(r, -ETXTBSY);
+    else if (!is_write_only(r->fi.flags) && !r->handle->inode->orphan)
         truncate_now(r);
     else if (r->result.number && command_refusal(renew.op, store_level(r->mount->store)) == 0)
         propose(r, &renew, SUBMIT_TREE,
@@ -285,6 +298,7 @@ static void open_special(fuse_req_t req, uint64_t nodeid, struct fuse_file_info 
     }
     fi->fh = handle->id.key;
     fi->direct_io = true;
+    fi->noflush = special_is_txn(nodeid); /* saves each transaction a round trip */
     if (fuse_reply_open(req, fi) != 0)
         special_close(handle);
 }
@@ -338,16 +352,29 @@ static void open_new(struct request *r)
         rewrite_begin(r->handle);
 }
 
+/* The directory's default ACL, which parent_query() has read, counts instead of the umask. */
+static uint32_t mode_of_new(struct request *r)
+{
+    const struct buf *value = r->result.value;
+    uint32_t mode = S_IFREG | (open_of(r)->mode & 07777);
+    struct acl acl;
+    if (!value || !acl_decode(&acl, value->data, value->bytes) || acl.count == 0)
+        return mode & ~fuse_req_ctx(r->fuse)->umask;
+    acl_inherit(&acl, &mode);
+    return mode;
+}
+
 /* What a new file will look like; the group is that of a setgid directory. */
 static struct store_attr attr_of_new(struct request *r, const struct store_attr *parent)
 {
     const struct fuse_ctx *ctx = fuse_req_ctx(r->fuse);
     int64_t now_ns = (int64_t)clock_real_ns();
     return (struct store_attr){.ino = r->ino,
-                               .mode = S_IFREG | (open_of(r)->mode & 07777 & ~ctx->umask),
+                               .mode = mode_of_new(r),
                                .uid = ctx->uid,
                                .gid = parent->mode & S_ISGID ? parent->gid : ctx->gid,
                                .nlink = 1,
+                               .has_xattrs = parent->has_xattrs, /* perhaps */
                                .atime_ns = now_ns,
                                .mtime_ns = now_ns,
                                .ctime_ns = now_ns};
@@ -356,7 +383,11 @@ static struct store_attr attr_of_new(struct request *r, const struct store_attr 
 static int parent_query(const struct request *r, struct query_result *result)
 {
     int status = store_getattr(r->mount->store, r->nodeid, &result->attr);
-    return status == 0 && result->attr.nlink == 0 ? -ENOENT : status; /* it was removed */
+    if (status == 0 && result->attr.nlink == 0)
+        return -ENOENT; /* it was removed */
+    if (status == 0 && result->attr.has_xattrs)
+        status = store_getxattr(r->mount->store, r->nodeid, ACL_DEFAULT, &result->value);
+    return status == -ENODATA ? 0 : status;
 }
 
 static void create_now(struct request *r);
@@ -415,6 +446,8 @@ static void created(struct request *r, int status, const struct store_result *re
         request_reply(r, status);
     } else {
         r->result.attr = result->attr;
+        if (found && (r->fi.flags & O_TRUNC))
+            kept_note_found(r->handle->inode, &result->attr);
         if (queued)
             defer_truncation(r, r->result.attr.version);
         reply_create(r, &r->result.attr);
@@ -460,9 +493,21 @@ static void create_now(struct request *r)
     propose_as_caller(r, &command, SUBMIT_TREE, created);
 }
 
+/* A creation of this name has failed before, and is repeated first. */
+static bool hold_behind_creation(struct request *r, request_fn *again)
+{
+    return deferred_hold_name(r, DEFERRED_CHANGE, r->nodeid, r->name, again);
+}
+
+static void create_afterwards(struct request *r)
+{
+    if (!hold_behind_creation(r, create_afterwards))
+        create_now(r);
+}
+
 static void create_start(struct request *r)
 {
-    if (!request_take_number(r, create_start))
+    if (!request_take_number(r, create_start) || hold_behind_creation(r, create_afterwards))
         return;
     if (is_tmpfile_name(r->name))
         create_tmpfile(r);
@@ -592,6 +637,7 @@ void op_fsync(fuse_req_t req, fuse_ino_t nodeid, int datasync, struct fuse_file_
     (void)datasync;
     struct request *r = request_new(req, nodeid);
     r->handle = handle_of(req, fi);
+    flusher_note_fsync(r->mount);
     fsync_start(r);
 }
 

@@ -18,6 +18,7 @@
 #include "fuse/nodeid.h"
 #include "fuse/ops/changed.h"
 #include "fuse/ops/ops.h"
+#include "fuse/ops/test_control.h"
 #include "fuse/request/request.h"
 
 /* ---- Changes ---- */
@@ -113,7 +114,7 @@ static void reply_query(struct request *r)
 {
     if (r->status == -ESTALE && (store_is_orphan(r->mount->store, r->ino)
                                      ? changed_is_name(r->name)
-                                     : deferred_shows(r->mount, r->ino, &r->result.attr)))
+                                     : deferred_attributes(r->mount, r->ino, NULL) != NULL))
         r->status = *r->name ? -ENODATA : 0;
     else if (r->status == 0 && changed_is_name(r->name))
         changed_format(r);
@@ -151,20 +152,27 @@ static bool is_for_path_walk(const struct request *r)
                                            strncmp(r->name, "security.", strlen("security.")) == 0);
 }
 
+/* What a new file inherits from its directory is known once it exists. */
+static enum deferred_need need_of(const struct request *r)
+{
+    const struct store_attr *attr = deferred_attributes(r->mount, r->ino, NULL);
+    return attr && attr->has_xattrs ? DEFERRED_LOOK : DEFERRED_ATTRIBUTES;
+}
+
 static void query_start(struct request *r)
 {
     r->ino = inode_resolve(r->mount, r->nodeid);
     if (is_for_path_walk(r) || precedes_write(r))
         query_ask(r);
-    else if (nodeid_is_local(r->nodeid) ||
-             !deferred_hold(r, DEFERRED_ATTRIBUTES, r->ino, query_start))
+    else if (nodeid_is_local(r->nodeid) || !deferred_hold(r, need_of(r), r->ino, query_start))
         request_look(r, query_ask);
 }
 
 void op_getxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name, size_t bytes)
 {
     if (nodeid_is_special(nodeid)) {
-        fuse_reply_err(req, ENODATA);
+        if (!test_control(req, nodeid, name, bytes))
+            fuse_reply_err(req, ENODATA);
         return;
     }
     struct request *r = request_new(req, nodeid);

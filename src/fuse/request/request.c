@@ -5,11 +5,13 @@
 #include <errno.h>
 #include <linux/fuse.h>
 #include <string.h>
+#include <xxhash.h>
 
 #include "base/memory.h"
 #include "base/stretch.h"
 #include "fuse/caller/caller.h"
 #include "fuse/nodeid.h"
+#include "fuse/request/share.h"
 
 enum {
     DEADLINE_TICK_MS = 250,
@@ -137,6 +139,8 @@ static void on_resumed(struct waiter *waiter, int status)
     r->deadline.progress = NULL;
     if (status < 0 && r->fails_with_wait)
         request_reply(r, status);
+    else if (r->deadline.outlasts_mount)
+        request_reply(r, -ENOTCONN);
     else
         r->then(r);
 }
@@ -153,13 +157,16 @@ static void on_deadline_tick(struct timer *timer)
     struct request *r = map_entry(timer, struct request, deadline.tick);
     struct request_deadline *d = &r->deadline;
     d->waited_ms += r->mount->channel.paused ? 0 : DEADLINE_TICK_MS;
+    d->outlasts_mount = r->mount->leaving && d->in_line;
     if (r->wait != REQUEST_PARKED)
         return;
     if (d->progress && *d->progress != d->progress_seen) {
         d->progress_seen = *d->progress;
         d->waited_ms = 0;
     }
-    if (d->waited_ms > request_deadline_ms(r->mount))
+    if (d->outlasts_mount)
+        request_reply(r, -ENOTCONN);
+    else if (d->waited_ms > request_deadline_ms(r->mount))
         request_reply(r, -ETIMEDOUT);
     else
         timer_start(&r->mount->timers, timer, TIMER_250_MS);
@@ -261,6 +268,14 @@ uint32_t request_new_mode(const struct request *r, uint32_t mode)
     return mode | umask << COMMAND_UMASK_SHIFT;
 }
 
+/* ---- The caller ---- */
+
+uint64_t request_user_walker(const struct request *r, uint64_t nodeid)
+{
+    const uint64_t fields[] = {r->raw->uid, r->raw->gid, nodeid};
+    return XXH3_64bits(fields, sizeof(fields));
+}
+
 /* ---- The end of a request ---- */
 
 /* No interrupt comes any more once this returns. */
@@ -281,6 +296,7 @@ static void finish(struct request *r)
     activity->finished++;
     if (r->cleanup)
         r->cleanup(r);
+    share_leave(r);
     watchdog_remove(r);
     op_stats_add(&m->op_stats, r->opcode, r->since_us);
     buf_unref(r->result.value);
@@ -293,14 +309,23 @@ static void finish(struct request *r)
     mount_ran(m);
 }
 
+/* The kernel walks the path again. */
+static void note_stale(const struct request *r)
+{
+    struct mount *m = r->mount;
+    uint64_t index = store_applied_index(m->store);
+    walk_note(&m->retried, request_walker(r), r->nodeid);
+    walk_note(&m->retried_at, request_walker(r), index);
+    if (!r->caller)
+        walk_note(&m->rewalks, request_user_walker(r, r->nodeid), index);
+}
+
 void request_reply(struct request *r, int status)
 {
     if (status == -ESTALE && store_is_removed_directory(r->mount->store, r->nodeid))
         status = -ENOENT;
-    if (status == -ESTALE) {
-        walk_note(&r->mount->retried, request_walker(r), r->nodeid);
-        walk_note(&r->mount->retried_at, request_walker(r), store_applied_index(r->mount->store));
-    }
+    if (status == -ESTALE)
+        note_stale(r);
     r->status = status;
     begin_end(r);
     op_stats_status(&r->mount->op_stats, status);
@@ -318,7 +343,7 @@ void request_drop(struct request *r)
 bool request_reply_entry(struct request *r, const struct fuse_entry_param *entry)
 {
     begin_end(r);
-    bool taken = fuse_reply_entry(r->fuse, entry) == 0;
+    bool taken = epoch_reply_entry(r->fuse, *entry, NULL);
     finish(r);
     return taken;
 }
@@ -344,6 +369,8 @@ void request_reply_attr(struct request *r, double timeout_s)
 {
     struct fuse_entry_param entry;
     attr_to_entry(&r->result.attr, nodeid_tree(r->nodeid), &entry);
+    if (r->awaits_content)
+        entry.attr.st_blksize = COMMAND_DATA_BYTES;
     if (!begin_answer(r))
         return;
     fuse_reply_attr(r->fuse, &entry.attr, timeout_s);
@@ -432,7 +459,7 @@ bool request_reply_create(struct request *r, const struct store_attr *attr)
     struct fuse_entry_param entry;
     attr_to_entry(attr, 0, &entry);
     begin_end(r);
-    bool taken = fuse_reply_create(r->fuse, &entry, &r->fi) == 0;
+    bool taken = epoch_reply_entry(r->fuse, entry, &r->fi);
     finish(r);
     return taken;
 }

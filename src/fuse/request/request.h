@@ -66,7 +66,8 @@ struct request_deadline {
     uint64_t waited_ms;
     const uint32_t *progress; /* request_park_in_line()'s, while it is parked */
     uint32_t progress_seen;
-    bool in_line; /* it has been: it may be of any age */
+    bool in_line;        /* it has been: it may be of any age */
+    bool outlasts_mount; /* so it fails instead of going on */
 };
 
 struct request {
@@ -83,7 +84,10 @@ struct request {
     enum request_holder holder;
     uint64_t just_looked; /* the nodeid of which it has just been told (walk.h) */
     uint64_t stale;       /* the nodeid for which it was told ESTALE, once that is asked */
+    uint64_t rewalked_at; /* the index since which its user has walked to it again, if known */
     uint64_t lease;       /* of this node's locks, when it arrived (held_locks.h) */
+
+    struct allowance allowance; /* share.h */
 
     /* As the kernel sent it, but a WRITE without its data: for a restart (suspension.h). */
     const struct fuse_in_header *raw;
@@ -94,6 +98,7 @@ struct request {
     uint64_t ino; /* the store's number, or the one given to what is made */
     struct handle *handle;
     struct fuse_file_info fi;
+    bool awaits_content; /* GETATTR: the file is empty, and about to be written */
     uint64_t offset;
     size_t bytes;
     const void *data; /* libfuse's, until request_keep_data() */
@@ -196,7 +201,8 @@ void request_park(struct request *r, struct list *queue, request_fn *then);
 
 /*
  * The same behind any number of others, each of which is bounded: the deadline starts afresh
- * whenever *progress has changed.
+ * whenever *progress has changed. A mount that goes does not wait for such a line, which may move
+ * for ever: the request fails with ENOTCONN.
  */
 void request_park_in_line(struct request *r, struct list *queue, const uint32_t *progress,
                           request_fn *then);
@@ -219,6 +225,9 @@ static inline pid_t request_walker(const struct request *r)
 {
     return r->caller > 0 ? r->caller : INT_MAX;
 }
+
+/* For those callers: the walker that stands for all walks of the caller's user to this inode. */
+uint64_t request_user_walker(const struct request *r, uint64_t nodeid);
 
 /* ---- The end of a request ---- */
 

@@ -106,6 +106,17 @@ void timers_all_read(struct timers *timers)
     }
 }
 
+void timers_expire(struct timers *timers, enum timer_delay delay)
+{
+    struct timer *head = &timers->queues[delay];
+    while (head->next != head) {
+        struct timer *timer = head->next;
+        timer_stop(timer);
+        append(&timers->overdue, timer);
+    }
+    timers_all_read(timers);
+}
+
 void timers_init(struct timers *timers, uv_loop_t *loop, void (*read_requests)(void *ctx),
                  void *ctx)
 {

@@ -65,6 +65,9 @@ void timers_close(struct timers *timers);
 void timer_start(struct timers *timers, struct timer *timer, enum timer_delay delay);
 void timer_stop(struct timer *timer);
 
+/* For a test: those that run with this delay expire now. */
+void timers_expire(struct timers *timers, enum timer_delay delay);
+
 /* Whether timers wait for timers_all_read(). */
 bool timers_are_overdue(const struct timers *timers);
 

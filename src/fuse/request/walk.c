@@ -1,18 +1,28 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/request/walk.h"
 
-void walk_note(struct walk *walk, pid_t thread, uint64_t nodeid)
+#include <string.h>
+
+void walk_note(struct walk *walk, uint64_t walker, uint64_t value)
 {
-    if (thread <= 0)
+    struct walk_record *set = walk->sets[walker % WALK_SETS];
+    if (walker == 0)
         return;
-    walk->last[thread % WALK_THREADS].thread = thread;
-    walk->last[thread % WALK_THREADS].nodeid = nodeid;
+    (void)walk_take(walk, walker);
+    memmove(set + 1, set, (WALK_WAYS - 1) * sizeof(*set));
+    set[0] = (struct walk_record){walker, value};
 }
 
-uint64_t walk_take(struct walk *walk, pid_t thread)
+uint64_t walk_take(struct walk *walk, uint64_t walker)
 {
-    if (thread <= 0 || walk->last[thread % WALK_THREADS].thread != thread)
-        return 0;
-    walk->last[thread % WALK_THREADS].thread = 0;
-    return walk->last[thread % WALK_THREADS].nodeid;
+    struct walk_record *set = walk->sets[walker % WALK_SETS];
+    for (unsigned i = 0; i < WALK_WAYS && set[i].walker; i++) {
+        if (set[i].walker != walker)
+            continue;
+        uint64_t value = set[i].value;
+        memmove(set + i, set + i + 1, (WALK_WAYS - 1 - i) * sizeof(*set));
+        set[WALK_WAYS - 1] = (struct walk_record){0};
+        return value;
+    }
+    return 0;
 }

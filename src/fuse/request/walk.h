@@ -1,28 +1,30 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * walk.h - remembers one value from each thread's last path walk (see revocation.h).
+ * walk.h - remembers one value from each walker's last path walk (see revocation.h).
  *
- * A fixed-size table indexed by thread ID; on a collision the later record wins. A record can be
- * taken once. Thread 0 stands for an unidentified caller.
+ * A *walker* is a thread ID, or another number above those; 0 means none. No request says that a
+ * thread has exited, so the table has a fixed size. It is set-associative, and a full set evicts
+ * its oldest record.
  */
 #ifndef RAFTFS_FUSE_WALK_H
 #define RAFTFS_FUSE_WALK_H
 
 #include <stdint.h>
-#include <sys/types.h>
 
-enum { WALK_THREADS = 1024 };
+enum { WALK_SETS = 127, WALK_WAYS = 8 };
 
-struct walk {
-    struct {
-        pid_t thread;
-        uint64_t nodeid;
-    } last[WALK_THREADS];
+struct walk_record {
+    uint64_t walker;
+    uint64_t value;
 };
 
-void walk_note(struct walk *walk, pid_t thread, uint64_t nodeid);
+struct walk {
+    struct walk_record sets[WALK_SETS][WALK_WAYS]; /* each newest first, without gaps */
+};
 
-/* Removes and returns the thread's record, or 0. */
-uint64_t walk_take(struct walk *walk, pid_t thread);
+void walk_note(struct walk *walk, uint64_t walker, uint64_t value);
+
+/* Removes and returns the walker's value, or 0. */
+uint64_t walk_take(struct walk *walk, uint64_t walker);
 
 #endif

@@ -11,6 +11,7 @@
 #include "fuse/file/handle.h"
 #include "fuse/mount_state.h"
 #include "fuse/request/request.h"
+#include "fuse/request/share.h"
 #include "fuse/special/special.h"
 #include "store/apply/permit.h"
 
@@ -334,7 +335,7 @@ void event_file_read(fuse_req_t req, uint64_t nodeid, size_t bytes, const struct
     r->handle = handle_of(req, fi);
     r->fi = *fi;
     r->bytes = bytes;
-    read_events(r);
+    share_admit(r, fi->flags & O_NONBLOCK ? ALLOWANCE_TRANSFERS : ALLOWANCE_WAITS, read_events);
 }
 
 bool event_file_is_ready(const struct mount *m, struct event_reader *reader)

@@ -34,6 +34,11 @@ struct event *event_line_of_text(uint64_t index, const char *text)
 
 struct event *event_line_of_change(const struct store_event *change, const char *node)
 {
+    if (change->kind == STORE_EVENT_LOST) {
+        struct event *lost = event_new(change->index, 0, 0);
+        lost->hidden = EVENT_LOST;
+        return lost;
+    }
     size_t head_bytes = strlen(node) + 32, path_bytes = strlen(change->path);
     char *text = memory_alloc(head_bytes + ESCAPE_BYTES * path_bytes);
     bool has_path = path_bytes || change->is_dir;

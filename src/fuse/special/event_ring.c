@@ -61,6 +61,8 @@ static void grow(struct event_ring *ring)
 void event_ring_add(struct event_ring *ring, struct event *event)
 {
     size_t bytes = event_bytes(event);
+    if (event->hidden == EVENT_LOST)
+        event_ring_miss(ring, event->index + 1);
     if (event->index < ring->from) {
         memory_free(event);
         return;

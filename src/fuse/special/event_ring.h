@@ -17,8 +17,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Which file leaves an event out (event_file.h). */
-enum event_hidden { EVENT_SHOWN, EVENT_NOT_IN_EVENTS, EVENT_NOT_IN_UPDATES };
+/* Which file leaves an event out (event_file.h). EVENT_LOST stands for those of its index. */
+enum event_hidden { EVENT_SHOWN, EVENT_NOT_IN_EVENTS, EVENT_NOT_IN_UPDATES, EVENT_LOST };
 
 /* One allocation, of event_bytes(). */
 struct event {

@@ -45,7 +45,7 @@ static void print_volume(void *list, const struct store_volume *v, const char *p
     print_path(list, path);
     print(list, " bytes=%" PRIu64 " quota=%" PRIu64 " files=%" PRIu64 " max_files=%" PRIu64,
           v->bytes, v->quota_bytes, v->files, v->quota_files);
-    print(list, " symlinks=%s\n", v->any_symlinks ? "any" : "inside");
+    print(list, " symlinks=%s id=%" PRIu32 "\n", v->any_symlinks ? "any" : "inside", v->id);
 }
 
 int fleet_text_list_volumes(struct store *store, struct buf **text)

@@ -2,7 +2,7 @@
 /*
  * fleet_text.h - the lines of .raft/volumes and .raft/clients (fleet_file.h).
  *
- *     volumes   read    PATH bytes=N quota=N files=N max_files=N symlinks=inside|any
+ *     volumes   read    PATH bytes=N quota=N files=N max_files=N symlinks=inside|any id=N
  *               write   create|set INODE [quota=N] [max_files=N] [symlinks=inside|any]
  *                       remove INODE
  *     clients   read    NAME PATH ro|rw

@@ -239,6 +239,10 @@ static int fill_entry(struct mount *m, uint64_t nodeid, struct fuse_entry_param 
     }
     struct store_attr attr;
     int status = store_getattr(m->store, STORE_ROOT_INO, &attr);
+    if (status == -EAGAIN) { /* not in memory; the kernel caches none, and asks by GETATTR */
+        attr = (struct store_attr){.ino = STORE_ROOT_INO, .mode = S_IFDIR, .nlink = 2};
+        status = 0;
+    }
     if (status == 0)
         attr_to_stat(&attr, &entry->attr);
     entry->attr.st_ino = LOCAL_ROOT;
@@ -352,7 +356,7 @@ static struct special_file *add_file(struct handle *handle, uint32_t uid, const 
     file->mount = m;
     file->nodeid = handle->nodeid;
     file->opener.uid = uid;
-    allowance_open(&file->allowance, &m->allowances, uid);
+    allowance_open(&file->allowance, &m->allowances, uid, ALLOWANCE_TEXTS);
     snprintf(file->new_member, sizeof(file->new_member), "%s", new_member);
     handle->special = file;
     list_push_front(&m->special_files, &file->link);
@@ -677,7 +681,7 @@ void special_restore_all(struct mount *m, const struct handover *h)
         struct special_file *file = handle_find(m, opener.handle)->special;
         caller_restore_opener(&file->opener, &opener, cursor.data, cursor.data_bytes);
         allowance_close(&file->allowance);
-        allowance_open(&file->allowance, &m->allowances, file->opener.uid);
+        allowance_open(&file->allowance, &m->allowances, file->opener.uid, ALLOWANCE_TEXTS);
         allowance_charge(&file->allowance, file->text_bytes);
     }
     event_file_restore_all(m, h);

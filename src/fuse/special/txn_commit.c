@@ -8,11 +8,16 @@
 #include "fuse/file/deferred.h"
 #include "fuse/file/propose.h"
 #include "fuse/special/special.h"
+#include "fuse/special/txn_admission.h"
 #include "fuse/special/txn_directories.h"
 #include "fuse/special/txn_turns.h"
+#include "store/apply/work.h"
 
 /* A longer command would use up the reserve of a full disk. */
 enum { NO_GROWTH_BYTES = 64 * 1024 };
+
+/* The status of a query that is heavy, too long for the loop, and not admitted yet. */
+enum { NEEDS_ADMISSION = 1 };
 
 struct txn_request {
     struct request request;
@@ -21,9 +26,12 @@ struct txn_request {
     txn_failed_fn *failed;
     struct command_caller caller; /* of `commit` */
     uint32_t umask;
-    uint32_t inode_counter; /* the mount's, at `commit` */
+    uint32_t inode_counter;  /* the mount's, at `commit` */
+    uint64_t handle_counter; /* likewise, if it has a `put` and changes were pending; or 0 */
     struct txn_turns turns;
     struct txn_flight flight;
+    struct txn_ticket ticket;
+    enum { ATTEMPT_NONE = 0, ATTEMPT_SHORT, ATTEMPT_FULL } attempt; /* the latest command's */
     bool names_directory; /* it is counted in mount->directory_txns */
     struct array steps;   /* of a query: the text's, and the caller's rewrites */
     uint64_t session;     /* likewise */
@@ -103,6 +111,40 @@ static void succeed(struct request *r, const struct store_result *result)
     op_of(r)->succeeded(r, result);
 }
 
+/* ---- Admission ---- */
+
+/* A client does not know the cluster's level, but its member weighs the command again. */
+static uint64_t weight_of(const struct request *r)
+{
+    uint32_t level = r->mount->backend->is_client ? LEVEL_HIGHEST : store_level(r->store);
+    return work_weight_of_steps(text_of(r)->steps.data, text_of(r)->steps.bytes, level);
+}
+
+/* Only the first attempt may be short: a later one may hold turns, which a failure would end. */
+static void choose_attempt(struct request *r)
+{
+    struct txn_request *op = op_of(r);
+    bool is_short = op->attempt == ATTEMPT_NONE && !reads_only(r) &&
+                    steps_set_short(&op->text->steps, true) && weight_of(r) <= ADMISSION_LIGHT;
+    if (!is_short)
+        steps_set_short(&op->text->steps, false);
+    op->attempt = is_short ? ATTEMPT_SHORT : ATTEMPT_FULL;
+}
+
+static void ask_admission(struct request *r, bool is_query, request_fn *then)
+{
+    txn_admission_ask(&op_of(r)->ticket, r, op_of(r)->caller.uid, weight_of(r), is_query, then);
+}
+
+/* False: the request has failed. */
+static bool is_admitted(struct request *r)
+{
+    if (r->wait_status == 0)
+        return true;
+    refuse(r, r->wait_status, "the node is stopping; nothing was changed");
+    return false;
+}
+
 /* ---- Waiting for rewrites ---- */
 
 static void attempt(struct request *r);
@@ -132,15 +174,29 @@ static int read_query(const struct request *r, struct query_result *result)
     if (store_is_suspect(r->store))
         return -EUCLEAN;
     int status = store_read_transaction(r->store, &command, &outcome);
+    if (status == -EAGAIN && !r->query.may_wait && op->ticket.ticket.state == TICKET_NONE &&
+        weight_of(r) > ADMISSION_LIGHT)
+        return NEEDS_ADMISSION;
     result->attr = outcome.attr;
     result->value = outcome.output;
     result->number = outcome.offset;
     return status;
 }
 
+static void read_replica(struct request *r);
+
+static void read_admitted(struct request *r)
+{
+    if (is_admitted(r))
+        read_replica(r);
+}
+
 static void on_read(struct request *r)
 {
-    if (r->status == 0)
+    txn_admission_end(&op_of(r)->ticket, 0, NULL);
+    if (r->status == NEEDS_ADMISSION)
+        ask_admission(r, true, read_admitted);
+    else if (r->status == 0)
         succeed(r, &(struct store_result){.offset = r->result.number, .output = r->result.value});
     else if (r->status == TRANSACTION_BLOCKED)
         take_turn(r, r->result.attr.ino);
@@ -187,6 +243,7 @@ static bool only_takes_turn(struct request *r)
 static void on_result(struct request *r, int status, const struct store_result *result)
 {
     struct txn_turns *turns = &op_of(r)->turns;
+    txn_admission_end(&op_of(r)->ticket, status, result);
     txn_turns_answered(turns);
     txn_executables_answered(&op_of(r)->flight);
     if (status == 0 && only_takes_turn(r))
@@ -199,14 +256,15 @@ static void on_result(struct request *r, int status, const struct store_result *
         txn_turns_await(turns, r, attempt);
     else if (status == TRANSACTION_BLOCKED && result->attr.ino)
         take_turn(r, result->attr.ino);
-    else if (status == TRANSACTION_BLOCKED)
-        attempt(r); /* a replayed result, and the file is gone */
+    else if (status == TRANSACTION_BLOCKED || /* a replayed result, and the file is gone */
+             (status == -E2BIG && op_of(r)->attempt == ATTEMPT_SHORT))
+        attempt(r);
     else
         fail(r, status, result ? result->offset : 0);
 }
 
 /* The command of a transaction that only reads has no steps: it just takes the turn. */
-static void attempt(struct request *r)
+static void send_command(struct request *r)
 {
     struct txn_request *op = op_of(r);
     struct txn_text *text = op->text;
@@ -229,6 +287,21 @@ static void attempt(struct request *r)
     propose_with(r, &command, &options, on_result);
 }
 
+static void send_admitted(struct request *r)
+{
+    if (is_admitted(r))
+        send_command(r);
+}
+
+static void attempt(struct request *r)
+{
+    choose_attempt(r);
+    if (only_takes_turn(r))
+        send_command(r);
+    else
+        ask_admission(r, false, send_admitted);
+}
+
 /* ---- Committing ---- */
 
 static bool has_name(struct slice path, const char *name, bool anywhere)
@@ -247,12 +320,26 @@ static bool may_list(struct request *r, const struct step *step, uint64_t ino)
            !(text_of(r)->kinds & TXN_TEXT_STALE) && (uint32_t)ino <= op_of(r)->inode_counter;
 }
 
-/* Directories are resolved only when the command is applied, so any of them may be meant. */
-static bool may_name(struct request *r, const char *name, uint64_t ino)
+/* r->result is that of directories_query(). */
+static bool may_put(struct request *r, const struct handle *handle)
 {
+    const struct buf *files = handle->id.key <= op_of(r)->handle_counter ? r->result.value : NULL;
+    const uint64_t ino = handle_ino(handle);
+    for (uint32_t at = 0; files && at < files->bytes; at += sizeof(ino))
+        if (memcmp(files->data + at, &ino, sizeof(ino)) == 0)
+            return true;
+    return false;
+}
+
+/* Directories are resolved only when the command is applied, so any of them may be meant. */
+static bool may_name(struct request *r, const char *name, const struct handle *handle)
+{
+    const uint64_t ino = handle_ino(handle);
     const struct array *encoded = &text_of(r)->steps;
     struct bytes_reader steps = bytes_reader(encoded->data, encoded->bytes);
     struct step step;
+    if (!name)
+        return may_put(r, handle);
     if (op_of(r)->names_directory)
         return true;
     while (steps_next(&steps, &step))
@@ -264,8 +351,11 @@ static bool may_name(struct request *r, const char *name, uint64_t ino)
 
 static void await_deferred(struct request *r)
 {
-    if (deferred_hold_paths(r, may_name, await_deferred))
+    if (deferred_hold_paths(r, reads_only(r) ? DEFERRED_LOOK : DEFERRED_CHANGE, may_name,
+                            await_deferred))
         return;
+    buf_unref(r->result.value);
+    r->result.value = NULL;
     if (reads_only(r))
         read_when_current(r);
     else
@@ -274,7 +364,8 @@ static void await_deferred(struct request *r)
 
 static int directories_query(const struct request *r, struct query_result *result)
 {
-    return txn_directories_find(r->store, text_of(r), result);
+    return txn_directories_find(r->store, text_of(r),
+                                request_state(r, struct txn_request)->handle_counter != 0, result);
 }
 
 static void on_directories_found(struct request *r)
@@ -291,7 +382,9 @@ static void on_directories_found(struct request *r)
 static void find_directories(struct request *r)
 {
     const struct txn_text *text = text_of(r);
-    if ((text->kinds & STEPS_REMOVING) || txn_text_has(text, STEP_RENAME))
+    if (txn_text_has(text, STEP_PUT) && !list_is_empty(&r->mount->pending))
+        op_of(r)->handle_counter = r->mount->handle_counter;
+    if ((text->kinds & TXN_DIRECTORY_STEPS) || op_of(r)->handle_counter)
         request_ask(r, directories_query, on_directories_found);
     else
         await_deferred(r);
@@ -373,6 +466,7 @@ void txn_commit_start(struct request *r, struct txn_text *text, txn_succeeded_fn
 void txn_commit_end(struct request *r)
 {
     struct txn_request *op = op_of(r);
+    txn_admission_end(&op->ticket, 0, NULL);
     caller_close(&op->caller);
     array_free(&op->steps);
     r->mount->directory_txns -= op->names_directory;

@@ -3,7 +3,13 @@
  * txn_commit.h - runs a transaction whose text is complete, for the request that has completed it.
  *
  *     the feature level -> the caller's rights -> deferred creations that it may concern
- *                       -> one command, repeated while rewrites block it (txn_turns.h)
+ *                       -> admission (txn_admission.h) -> one command
+ *
+ * The last two are repeated while rewrites block it (txn_turns.h).
+ *
+ * Most subtrees are small, but admission must assume the largest. So a transaction that walks one
+ * is first sent as *short* (STEP_SHORT), which makes it light. If it has too many names for that,
+ * it fails without effect, and is sent again in full.
  *
  * A transaction that changes nothing is a barrier and a query instead of that command. Only if a
  * rewrite blocks it does it send a command, without steps, to get the file's turn; then it repeats

@@ -4,33 +4,63 @@
 #include <errno.h>
 #include <sys/stat.h>
 
-/* 1, 0, or a negative errno. What is wrong with the path is for the command to say. */
+/* attr->mode is 0 if nothing is there. What is wrong with the path is for the command to say. */
+static int resolve(struct store *store, struct slice path, struct store_attr *attr)
+{
+    struct slice name;
+    int status = 0;
+    *attr = (struct store_attr){.ino = STORE_ROOT_INO, .mode = S_IFDIR};
+    while (status == 0 && S_ISDIR(attr->mode) && steps_next_name(&path, &name))
+        status = store_lookup(store, attr->ino, name.data, name.bytes, attr);
+    if (status < 0)
+        attr->mode = 0;
+    return status == -ENOENT || status == -ESTALE ? 0 : status;
+}
+
+/* 1, 0, or a negative errno. */
 static int is_directory(struct store *store, struct slice path)
 {
-    struct store_attr attr = {.ino = STORE_ROOT_INO, .mode = S_IFDIR};
-    struct slice name;
-    while (S_ISDIR(attr.mode) && steps_next_name(&path, &name)) {
-        int status = store_lookup(store, attr.ino, name.data, name.bytes, &attr);
-        if (status < 0)
-            return status == -ENOENT || status == -ESTALE ? 0 : status;
+    struct store_attr attr;
+    int status = resolve(store, path, &attr);
+    return status < 0 ? status : S_ISDIR(attr.mode);
+}
+
+static int find_files(struct store *store, const struct txn_text *text, struct buf **numbers)
+{
+    struct bytes_reader steps = bytes_reader(text->steps.data, text->steps.bytes);
+    struct step step;
+    struct store_attr attr;
+    struct array found = {0};
+    int status = 0;
+    while (status == 0 && steps_next(&steps, &step)) {
+        if (step.kind != STEP_PUT && step.kind != STEP_RENAME)
+            continue;
+        status = resolve(store, step.path, &attr);
+        if (S_ISREG(attr.mode))
+            array_append(&found, &attr.ino, sizeof(attr.ino));
     }
-    return S_ISDIR(attr.mode);
+    if (status == 0 && found.bytes)
+        *numbers = buf_copy(found.data, (uint32_t)found.bytes);
+    array_free(&found);
+    return status;
 }
 
 /* A rename replaces a directory only by another, so its source tells. */
-int txn_directories_find(struct store *store, const struct txn_text *text,
+int txn_directories_find(struct store *store, const struct txn_text *text, bool with_files,
                          struct query_result *result)
 {
     struct bytes_reader steps = bytes_reader(text->steps.data, text->steps.bytes);
     struct step step;
     int found = 0;
     while (found == 0 && steps_next(&steps, &step)) {
-        if ((STEPS_REMOVING & 1u << step.kind) || step.kind == STEP_RENAME)
+        if (TXN_DIRECTORY_STEPS & 1u << step.kind)
             found = is_directory(store, step.path);
         if (found == 0 && step.kind == STEP_RENAME &&
             (txn_text_has(text, STEP_MKDIR) || txn_text_has(text, STEP_MKDIRS)))
             found = is_directory(store, step.argument); /* its source may be new */
     }
     result->number = found > 0;
-    return found < 0 ? found : 0;
+    if (found < 0)
+        return found;
+    return with_files ? find_files(store, text, &result->value) : 0;
 }

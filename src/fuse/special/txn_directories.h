@@ -4,8 +4,10 @@
  *
  * A deferred creation (file/deferred.h) is not in the store yet, so its directory looks empty.
  * rmdir(2) holds that directory's lock and can wait for its creations. A transaction holds no lock,
- * and resolves its paths only when it is applied. So one that deletes or renames any directory
- * waits for all pending creations, and no creation is deferred until it is answered.
+ * and resolves its paths only when it is applied. So one that deletes, renames or changes any
+ * directory waits for all pending creations, and no creation is deferred until it is answered.
+ *
+ * Likewise a `put` follows the pending truncations of its file, which would destroy the value.
  *
  * Thread: the loop's, except the query.
  */
@@ -15,8 +17,16 @@
 #include "fuse/request/query.h"
 #include "fuse/special/txn_text.h"
 
-/* A query's body. result->number: whether a removal or `rename` names a directory of the store. */
-int txn_directories_find(struct store *store, const struct txn_text *text,
+enum {
+    TXN_DIRECTORY_STEPS = STEPS_REMOVING | 1 << STEP_RENAME | 1 << STEP_CHMOD | 1 << STEP_CHOWN |
+                          1 << STEP_SETXATTR | 1 << STEP_REMOVEXATTR
+};
+
+/*
+ * A query's body. result->number: whether one of those steps names a directory of the store.
+ * result->value, if `with_files`: the u64 numbers of the files that a `put` or `rename` names.
+ */
+int txn_directories_find(struct store *store, const struct txn_text *text, bool with_files,
                          struct query_result *result);
 
 #endif

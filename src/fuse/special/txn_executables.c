@@ -3,7 +3,7 @@
 
 #include "fuse/file/handle.h"
 #include "fuse/request/request.h"
-#include "store/apply/steps.h"
+#include "store/transaction/steps.h"
 
 enum { MOST_LISTED = 1024 }; /* what fits into COMMAND_STEPS_BYTES beside the longest text */
 

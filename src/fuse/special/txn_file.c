@@ -8,6 +8,7 @@
 #include "base/escape.h"
 #include "fuse/file/handle.h"
 #include "fuse/file/propose.h"
+#include "fuse/request/share.h"
 #include "fuse/special/special.h"
 #include "fuse/special/txn_commit.h"
 
@@ -44,7 +45,7 @@ struct txn_file *txn_file_open(struct mount *m, uid_t uid, gid_t gid)
     struct txn_file *file = memory_zalloc(sizeof(*file));
     file->uid = uid;
     file->gid = gid;
-    allowance_open(&file->allowance, &m->allowances, uid);
+    allowance_open(&file->allowance, &m->allowances, uid, ALLOWANCE_TEXTS);
     return file;
 }
 
@@ -198,16 +199,10 @@ static void take_text(struct request *r)
         reply_taken(r);
 }
 
-void txn_file_write(fuse_req_t req, const char *data, size_t bytes, const struct fuse_file_info *fi)
+static void write_start(struct request *r)
 {
-    const struct fuse_ctx *writer = fuse_req_ctx(req);
-    struct handle *handle = handle_of(req, fi);
-    struct txn_file *file = handle->txn;
-    struct request *r = txn_commit_new_request(req, handle->nodeid);
-    r->handle = handle;
-    r->fi = *fi;
-    r->data = data;
-    r->bytes = bytes;
+    const struct fuse_ctx *writer = fuse_req_ctx(r->fuse);
+    struct txn_file *file = file_of(r);
     if (file->commit == COMMIT_RUNS) /* the kernel serializes writes, but not ioctls */
         request_reply(r, -EBUSY);
     else if (file->error)
@@ -218,6 +213,20 @@ void txn_file_write(fuse_req_t req, const char *data, size_t bytes, const struct
         commit(r);
     else
         take_text(r);
+}
+
+void txn_file_write(fuse_req_t req, const char *data, size_t bytes, const struct fuse_file_info *fi)
+{
+    struct handle *handle = handle_of(req, fi);
+    struct request *r = txn_commit_new_request(req, handle->nodeid);
+    r->handle = handle;
+    r->fi = *fi;
+    r->data = data;
+    r->bytes = bytes;
+    if (r->opcode == FUSE_IOCTL) /* which always blocks */
+        write_start(r);
+    else
+        share_admit(r, ALLOWANCE_TRANSFERS, write_start);
 }
 
 void txn_file_ioctl(fuse_req_t req, fuse_ino_t nodeid, unsigned command, void *argument,
@@ -305,7 +314,7 @@ void txn_file_restore_all(struct mount *m, const struct handover *h)
         array_append(&file->output, line + record.line_bytes, record.output_bytes);
         if (record.committed && record.output_bytes == 0)
             file->commit = COMMIT_HANDED_OVER;
-        allowance_open(&file->allowance, &m->allowances, file->uid);
+        allowance_open(&file->allowance, &m->allowances, file->uid, ALLOWANCE_TEXTS);
         update_charge(file);
         handle_find(m, record.handle)->txn = file;
     }

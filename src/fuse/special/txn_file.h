@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * txn_file.h - a descriptor of .raft/txn: one transaction (store/apply/transaction.h).
+ * txn_file.h - a descriptor of .raft/txn: one transaction (store/transaction/transaction.h).
  *
  *     WRITEs -> txn_text.h -> `commit` -> txn_commit.h -> the kernel's caches are invalidated
  *            -> the WRITE returns the outcome -> READs

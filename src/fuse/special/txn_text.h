@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * txn_text.h - the parser of .raft/txn: text in, steps (store/apply/steps.h) out.
+ * txn_text.h - the parser of .raft/txn: text in, steps (store/transaction/steps.h) out.
  *
  *     if PATH exists | absent | revision N | equals VALUE | tag N
  *     put PATH VALUE      delete PATH      mkdir PATH      rename FROM TO      symlink PATH TARGET
@@ -19,7 +19,7 @@
 #ifndef RAFTFS_FUSE_TXN_TEXT_H
 #define RAFTFS_FUSE_TXN_TEXT_H
 
-#include "store/apply/steps.h"
+#include "store/transaction/steps.h"
 
 enum { TXN_TEXT_STALE = 1 << 0 }; /* in `kinds`: the line `stale`, which is no step */
 

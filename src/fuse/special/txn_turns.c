@@ -3,7 +3,7 @@
 
 #include "fuse/file/handle.h"
 #include "fuse/file/holder.h"
-#include "store/apply/steps.h"
+#include "store/transaction/steps.h"
 
 struct txn_turn {
     uint64_t ino;

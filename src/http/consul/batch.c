@@ -3,6 +3,7 @@
 
 #include "base/clock.h"
 #include "base/thread.h"
+#include "http/consul/holders.h"
 
 enum {
     RUNNING_BATCHES = 2,
@@ -18,7 +19,7 @@ struct batch {
     uint64_t probe_us; /* when the next read leaves it */
     uint64_t interval_us;
     pthread_cond_t finished;
-    struct view *view;
+    struct readout *readout;
     struct reply refusal;
 };
 
@@ -33,16 +34,16 @@ static struct batch *new_batch(bool stale)
     *batch = (struct batch){.finished = PTHREAD_COND_INITIALIZER,
                             .probe_us = clock_mono_us() + PROBE_US,
                             .interval_us = PROBE_US,
-                            .view = view_new(stale)};
+                            .readout = readout_new(stale)};
     return batch;
 }
 
 static void enter(struct reading *reading, struct batch *batch, const struct scope *scope,
-                  enum view_detail detail)
+                  enum readout_detail detail)
 {
     batch->holders++;
-    *reading =
-        (struct reading){batch, &batch->view->sections[view_add(batch->view, scope, detail)], 0};
+    *reading = (struct reading){
+        batch, &batch->readout->sections[readout_add(batch->readout, scope, detail)], 0};
 }
 
 void batch_release(struct reading *reading)
@@ -52,14 +53,14 @@ void batch_release(struct reading *reading)
     if (!batch || --batch->holders > 0)
         return;
     pthread_cond_destroy(&batch->finished);
-    view_free(batch->view);
+    readout_free(batch->readout);
     reply_free(&batch->refusal);
     memory_free(batch);
 }
 
 static void run(struct batch *batch)
 {
-    batch->refusal = view_run(&batch->view);
+    batch->refusal = readout_run(&batch->readout);
     pthread_mutex_lock(&lock);
     batch->done = true;
     running--;
@@ -88,7 +89,7 @@ static void launch(struct batch *batch)
     pthread_mutex_unlock(&lock);
     pthread_t thread;
     batch->holders++;
-    if (batch->view->section_count > 1 &&
+    if (batch->readout->section_count > 1 &&
         pthread_create(&thread, NULL, run_and_release, batch) == 0) {
         pthread_detach(thread);
     } else {
@@ -113,18 +114,18 @@ static bool await(struct batch *batch)
     return batch->done;
 }
 
-static void read_alone(struct reading *reading, const struct scope *scope, enum view_detail detail,
-                       bool stale)
+static void read_alone(struct reading *reading, const struct scope *scope,
+                       enum readout_detail detail, bool stale)
 {
     enter(reading, new_batch(stale), scope, detail);
-    reading->batch->refusal = view_run(&reading->batch->view);
+    reading->batch->refusal = readout_run(&reading->batch->readout);
 }
 
 static void read_together(struct reading *reading, const struct scope *scope,
-                          enum view_detail detail)
+                          enum readout_detail detail)
 {
     pthread_mutex_lock(&lock);
-    bool first = !open_batch || open_batch->view->section_count == LIMIT_OPERATIONS;
+    bool first = !open_batch || open_batch->readout->section_count == LIMIT_OPERATIONS;
     if (first)
         open_batch = new_batch(false);
     struct batch *batch = open_batch;
@@ -134,8 +135,8 @@ static void read_together(struct reading *reading, const struct scope *scope,
     bool done = await(batch);
     pthread_mutex_unlock(&lock);
     /* A mount that is unavailable is so for all. */
-    if (done &&
-        (!batch->refusal.status || batch->refusal.status == 503 || batch->view->section_count == 1))
+    if (done && (!batch->refusal.status || batch->refusal.status == 503 ||
+                 batch->readout->section_count == 1))
         return;
     struct reading left = *reading;
     read_alone(reading, scope, detail, false);
@@ -146,8 +147,8 @@ static void read_together(struct reading *reading, const struct scope *scope,
     batch_release(&left);
 }
 
-struct reply batch_read(struct reading *reading, const struct scope *scope, enum view_detail detail,
-                        bool stale)
+static struct reply read_once(struct reading *reading, const struct scope *scope,
+                              enum readout_detail detail, bool stale)
 {
     if (stale || scope->kind != SCOPE_KEY)
         read_alone(reading, scope, detail, stale);
@@ -156,6 +157,20 @@ struct reply batch_read(struct reading *reading, const struct scope *scope, enum
     const struct batch *batch = reading->batch;
     if (batch->refusal.status)
         return reply_clone(&batch->refusal);
-    reading->index = batch->view->reply.index;
+    reading->index = batch->readout->reply.index;
     return (struct reply){0};
+}
+
+struct reply batch_read(struct reading *reading, const struct scope *scope,
+                        enum readout_detail detail, bool stale)
+{
+    for (unsigned reads = 1;; reads++) {
+        bool outdated = false;
+        struct reply refusal = read_once(reading, scope, detail, stale);
+        if (!refusal.status)
+            refusal = holders_check(reading->section, 1, stale, &outdated);
+        if (refusal.status || !outdated || reads == HOLDERS_READS)
+            return refusal;
+        batch_release(reading);
+    }
 }

@@ -16,7 +16,7 @@
 #ifndef RAFTFS_HTTP_CONSUL_BATCH_H
 #define RAFTFS_HTTP_CONSUL_BATCH_H
 
-#include "http/consul/view.h"
+#include "http/consul/readout.h"
 
 /* All zero: none. */
 struct reading {
@@ -25,9 +25,10 @@ struct reading {
     uint64_t index; /* the last log entry that it has seen */
 };
 
-/* Returns a refusal, or status 0. In either case, batch_release() follows. */
-struct reply batch_read(struct reading *reading, const struct scope *scope, enum view_detail detail,
-                        bool stale);
+/* Checks the keys' holders too (holders.h). Returns a refusal, or status 0. In either case,
+ * batch_release() follows. */
+struct reply batch_read(struct reading *reading, const struct scope *scope,
+                        enum readout_detail detail, bool stale);
 
 void batch_release(struct reading *reading);
 

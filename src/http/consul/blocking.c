@@ -9,7 +9,6 @@
 
 #include "base/clock.h"
 #include "base/list.h"
-#include "http/consul/view.h"
 #include "http/mount.h"
 #include "http/server.h"
 
@@ -19,24 +18,24 @@ enum { RETRY_US = 200 * 1000, SILENCE_MS = 2000 };
 struct round {
     struct list_link link; /* in `rounds` until it ends */
     unsigned members;
-    uint64_t affected;     /* the feed's mark, which their reads have covered */
-    int ended;             /* an eventfd */
-    _Atomic bool by_event; /* else the feed may be failing, which the read must find out */
+    uint64_t affected; /* the tracker's mark, which their reads have covered */
+    int ended;         /* an eventfd */
     pthread_mutex_t reading;
     struct answer answer; /* status 0 until a member has read */
     struct query query;
 };
 
-static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* before the feed's */
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* before the tracker's */
 static struct list rounds = {{&rounds.head, &rounds.head}};
-static int feed_stop = -1; /* an eventfd, while the thread `feed` runs: look whether it is needed */
+static int tracker_stop =
+    -1; /* an eventfd, while the thread `tracker` runs: look whether it is needed */
 static _Atomic unsigned blocked;
 
 /* ---- Ending rounds ---- */
 
 static bool is_outdated(const struct round *round)
 {
-    return feed_read_marks(&round->query.scope).affected != round->affected;
+    return tracker_marks(&round->query.scope).affected != round->affected;
 }
 
 /* Under the lock. */
@@ -44,8 +43,8 @@ static void end_round(struct round *round)
 {
     list_remove(&round->link);
     eventfd_write(round->ended, 1);
-    if (list_is_empty(&rounds) && feed_stop >= 0)
-        eventfd_write(feed_stop, 1);
+    if (list_is_empty(&rounds) && tracker_stop >= 0)
+        eventfd_write(tracker_stop, 1);
 }
 
 static bool is_any(const struct round *round)
@@ -64,10 +63,8 @@ static bool end_rounds(bool (*is_due)(const struct round *round))
     pthread_mutex_lock(&lock);
     list_for_each (link, &rounds) {
         struct round *round = list_entry(link, struct round, link);
-        if (is_due(round)) {
-            round->by_event = is_due == is_outdated;
+        if (is_due(round))
             end_round(round);
-        }
     }
     bool any = !list_is_empty(&rounds);
     pthread_mutex_unlock(&lock);
@@ -79,45 +76,44 @@ void blocking_note_outage(void)
     end_rounds(needs_quorum);
 }
 
-/* ---- The thread `feed` ---- */
+/* ---- The thread `tracker` ---- */
 
 /* A node that is cut from its leader, or cannot apply, is as silent as an idle cluster. */
 static void check_silence(void)
 {
-    struct view *view = view_new(false);
-    view_add(view, &(struct scope){.kind = SCOPE_KEY}, VIEW_NAMES);
-    struct reply refusal = view_run(&view);
+    struct reply refusal = tracker_sync(false, &(uint64_t){0});
     if (refusal.status)
         end_rounds(needs_quorum);
     reply_free(&refusal);
-    view_free(view);
 }
 
-/* 0 when no round is left, or -errno. */
+/* 0 when no round is left, or after a silence, in which the log may have been replaced; -errno. */
 static int follow_events(void)
 {
     struct events events;
     int root = mount_open_root();
     if (root < 0)
         return root;
-    int status = feed_open(&events, root);
+    int status = tracker_open(&events, root);
     close(root);
     if (status < 0)
         return status;
-    while ((status = feed_read(&events)) == 0 && end_rounds(is_outdated)) {
+    while ((status = tracker_read(&events)) == 0 && end_rounds(is_outdated)) {
         struct pollfd fds[] = {{.fd = events.fd, .events = POLLIN},
-                               {.fd = feed_stop, .events = POLLIN}};
-        if (poll(fds, 2, SILENCE_MS) == 0)
+                               {.fd = tracker_stop, .events = POLLIN}};
+        if (poll(fds, 2, SILENCE_MS) == 0) {
             check_silence();
-        eventfd_read(feed_stop, &(eventfd_t){0});
+            break;
+        }
+        eventfd_read(tracker_stop, &(eventfd_t){0});
     }
     events_close(&events);
     return status;
 }
 
-static void *run_feed(void *unused)
+static void *run_tracker(void *unused)
 {
-    pthread_setname_np(pthread_self(), "feed");
+    pthread_setname_np(pthread_self(), "tracker");
     for (bool needed = true; needed;) {
         if (follow_events() < 0) {
             end_rounds(is_any); /* their reads will say what is wrong */
@@ -126,8 +122,8 @@ static void *run_feed(void *unused)
         pthread_mutex_lock(&lock);
         needed = !list_is_empty(&rounds);
         if (!needed) {
-            close(feed_stop);
-            feed_stop = -1;
+            close(tracker_stop);
+            tracker_stop = -1;
         }
         pthread_mutex_unlock(&lock);
     }
@@ -135,18 +131,18 @@ static void *run_feed(void *unused)
 }
 
 /* Under the lock. 0 or an errno. */
-static int start_feed(void)
+static int start_tracker(void)
 {
-    if (feed_stop >= 0)
+    if (tracker_stop >= 0)
         return 0;
-    feed_stop = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    if (feed_stop < 0)
+    tracker_stop = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    if (tracker_stop < 0)
         return errno;
     pthread_t thread;
-    int error = pthread_create(&thread, NULL, run_feed, NULL);
+    int error = pthread_create(&thread, NULL, run_tracker, NULL);
     if (error) {
-        close(feed_stop);
-        feed_stop = -1;
+        close(tracker_stop);
+        tracker_stop = -1;
         return error;
     }
     return pthread_detach(thread);
@@ -166,7 +162,7 @@ static struct round *find(const struct query *query, uint64_t affected)
 /* Under the lock. NULL with errno. */
 static struct round *begin(const struct query *query, uint64_t affected)
 {
-    int error = start_feed();
+    int error = start_tracker();
     int ended = error ? -1 : eventfd(0, EFD_CLOEXEC);
     if (ended < 0) {
         errno = error ? error : errno;
@@ -188,7 +184,7 @@ static struct round *join(const struct query *query, uint64_t affected, struct r
     struct round *round = find(query, affected);
     if (!round) {
         pthread_mutex_unlock(&lock);
-        *refusal = feed_check_visible(&query->scope);
+        *refusal = tracker_check_visible(&query->scope);
         if (refusal->status)
             return NULL;
         pthread_mutex_lock(&lock);
@@ -226,9 +222,9 @@ static struct answer share_read(struct round *round)
 {
     pthread_mutex_lock(&round->reading);
     if (!round->answer.reply.status)
-        round->answer = query_read(&round->query, round->by_event);
+        round->answer = query_read(&round->query);
     pthread_mutex_unlock(&round->reading);
-    return (struct answer){reply_clone(&round->answer.reply), round->answer.marks};
+    return query_clone(&round->answer);
 }
 
 /* Replaces the answer with a later one. False: the time is up, or the client has left. */
@@ -251,55 +247,90 @@ static bool sleep_and_read(const struct query *query, struct answer *answer, uin
         *answer = share_read(round);
     leave(round);
     if (!ended)
-        *answer = query_read(query, false);
+        *answer = query_read(query);
     return ended && !fds[1].revents;
 }
 
 /* ---- What is news ---- */
+
+struct baseline {
+    uint64_t index;   /* the client's */
+    uint64_t version; /* when the query began */
+};
 
 static bool is_absent_key(const struct query *query, const struct answer *answer)
 {
     return query->scope.kind == SCOPE_KEY && answer->reply.status == 404;
 }
 
-/* Equal for equal answers, unlike the index of an absent key. */
+/* Changes with the content. Unlike the index, it stays while a key is absent. */
 static uint64_t version_of(const struct query *query, const struct answer *answer)
 {
+    if (query->scope.kind != SCOPE_KEY)
+        return answer->marks.changed;
     return is_absent_key(query, answer) ? 0 : answer->reply.consul.index;
 }
 
-/*
- * A rename can give a key a lower revision than the client has, so the feed is asked too. An index
- * from the future, as after a restore, is outdated by the first change during the wait.
- */
-static bool is_news(const struct query *query, const struct answer *answer, uint64_t known,
-                    uint64_t first)
+/* As after a restore, or from a node that is ahead of this one. */
+static bool is_from_the_future(const struct answer *answer, uint64_t index)
+{
+    return index / QUERY_LINES > answer->log_index;
+}
+
+/* An index from the future is outdated by the first change during the wait. */
+static bool is_news(const struct query *query, const struct answer *answer, struct baseline known)
 {
     uint64_t version = version_of(query, answer);
-    if (!answer->reply.consul.present || version != first)
-        return true;
-    return version != known && (version > known || answer->marks.changed * QUERY_LINES > known);
+    if (!answer->reply.consul.present)
+        return answer->reply.status != 0;
+    if (query->scope.kind != SCOPE_KEY)
+        return is_from_the_future(answer, known.index)
+                   ? version != known.version
+                   : answer->reply.consul.index / QUERY_LINES > known.index / QUERY_LINES;
+    /* A rename can give a key a lower revision than the client has, so the tracker is asked too. */
+    return version != known.version ||
+           (version != known.index &&
+            (version > known.index || answer->marks.changed * QUERY_LINES > known.index));
+}
+
+/* Whether the client's index also names this answer, which is no news. */
+static bool keeps_index(const struct query *query, const struct answer *answer, uint64_t index)
+{
+    if (is_from_the_future(answer, index))
+        return false;
+    return query->scope.kind != SCOPE_KEY ||
+           (is_absent_key(query, answer) && index % QUERY_LINES == QUERY_ABSENT_LINE);
+}
+
+/* A prefix that has not changed since the index is not read: the status is then 0. */
+static struct answer first_answer(const struct query *query, uint64_t index)
+{
+    struct answer answer = {0};
+    if (query->scope.kind == SCOPE_KEY)
+        return query_read(query);
+    answer.reply = tracker_sync(query->stale, &answer.log_index);
+    answer.marks = tracker_marks(&query->scope);
+    if (!answer.reply.status && answer.marks.changed > index / QUERY_LINES)
+        return query_read(query);
+    return answer;
 }
 
 struct reply blocking_query(const struct query *query, uint64_t index, uint64_t wait_ms, int socket)
 {
     uint64_t until_us = clock_mono_us() + wait_ms * 1000;
-    struct answer answer = query_read(query, false);
-    uint64_t first = version_of(query, &answer);
-    if (is_news(query, &answer, index, first))
+    struct answer answer = first_answer(query, index);
+    struct baseline known = {index, version_of(query, &answer)};
+    if (is_news(query, &answer, known))
         return answer.reply;
     if (++blocked > server_blocking_limit()) {
         reply_free(&answer.reply);
         answer.reply = reply_line(429, "%u queries are blocked already: try again later",
                                   server_blocking_limit());
     }
-    while (!is_news(query, &answer, index, first) &&
-           sleep_and_read(query, &answer, until_us, socket))
+    while (!is_news(query, &answer, known) && sleep_and_read(query, &answer, until_us, socket))
         continue;
     blocked--;
-    /* An absent key that has stayed so keeps its index, however the log has grown. */
-    if (is_absent_key(query, &answer) && !is_news(query, &answer, index, first) &&
-        index % QUERY_LINES == QUERY_ABSENT_LINE && index < answer.reply.consul.index)
+    if (!is_news(query, &answer, known) && keeps_index(query, &answer, index))
         answer.reply.consul.index = index;
     return answer.reply;
 }

@@ -3,11 +3,14 @@
  * kv.c - /v1/kv/KEY of Consul's HTTP API. docs/consul.md lists where it differs from Consul.
  *
  *     kv.c, txn.c, status.c   the endpoints
- *     blocking.c              a GET that waits; feed.c knows when its keys have changed
- *     query.c                 a GET
+ *     blocking.c              a GET that waits; tracker.c knows when its keys have changed
+ *     query.c                 a GET; level.c reads one level of a tree
  *     operations.c            PUT, DELETE and the verbs of /v1/txn
+ *     session_api.c           /v1/session/; session.h has the design of sessions and locks
+ *     holders.c               whether the keys that were read are held; session_end.c frees them
+ *     draft.c                 the changes of files that set and delete keys; then prune.c
  *     batch.c                 concurrent reads share a transaction
- *     view.c                  one transaction on the mount
+ *     readout.c                  one transaction on the mount
  *     scope.c                 from keys to files, within a token's prefix
  *     parameters.c, output.c
  */
@@ -46,19 +49,23 @@ static struct reply get(const struct request *request, const struct parameters *
         return refusal;
     if (parameters->index > 0)
         return blocking_query(&query, parameters->index, parameters->wait_ms, request->socket);
-    return query_read(&query, false).reply;
+    return query_read(&query).reply;
 }
 
 static struct reply parse_put(const struct request *request, struct operation *op)
 {
-    if (parameters_has(request, "acquire") || parameters_has(request, "release"))
-        return serve_unknown(request);
+    bool cas = parameters_has(request, "cas"), acquire = parameters_has(request, "acquire"),
+         release = parameters_has(request, "release");
+    if (cas + acquire + release > 1)
+        return reply_line(400, "Conflicting flags: give only one of cas, acquire and release");
     if (request->body.bytes > LIMIT_PUT_BYTES)
         return reply_line(413, "Request body(%zu bytes) too large, max size: %d bytes",
                           request->body.bytes, LIMIT_PUT_BYTES);
-    op->verb = parameters_has(request, "cas") ? VERB_CAS : VERB_SET;
+    op->verb = cas ? VERB_CAS : acquire ? VERB_LOCK : release ? VERB_UNLOCK : VERB_SET;
     op->value = request->body;
-    return parameters_get_number(request, "flags", &op->flags);
+    struct reply refusal =
+        parameters_get_text(request, acquire ? "acquire" : "release", op->session);
+    return refusal.status ? refusal : parameters_get_number(request, "flags", &op->flags);
 }
 
 static struct reply parse_delete(const struct request *request, struct operation *op)
@@ -73,7 +80,7 @@ static struct reply parse_delete(const struct request *request, struct operation
 static struct reply change(const struct request *request, const struct parameters *parameters)
 {
     struct operation op = {0};
-    struct operations operations = {.all = &op, .count = 1};
+    struct operations operations = {.all = &op, .count = 1, .grant = &request->grant};
     struct reply reply =
         strcmp(request->method, "PUT") == 0 ? parse_put(request, &op) : parse_delete(request, &op);
     if (!reply.status)
@@ -85,6 +92,8 @@ static struct reply change(const struct request *request, const struct parameter
     /* Not 409, which python-consul takes for a success. */
     if (!reply.status && op.verdict == VERDICT_CONFLICT)
         reply = reply_line(400, "%s", op.why);
+    if (!reply.status && op.verdict == VERDICT_NO_SESSION)
+        reply = reply_line(500, "%s", op.why);
     if (!reply.status) {
         struct array out = {0};
         output_format(&out, "%s", operations.passed ? "true" : "false");

@@ -8,11 +8,11 @@
 #include <sys/stat.h>
 
 #include "base/clock.h"
+#include "http/consul/holders.h"
+#include "http/consul/session.h"
+#include "http/txn_pool.h"
 
 enum { WHY_BYTES = 2 * KEY_BYTES + 200 };
-
-/* What the earlier operations have done to a key. */
-enum fate { FATE_UNTOUCHED, FATE_SET, FATE_DELETED };
 
 bool verb_writes(enum verb verb)
 {
@@ -26,12 +26,18 @@ bool verb_takes_prefix(enum verb verb)
 
 static bool sets(const struct operation *op)
 {
-    return op->verb == VERB_SET || op->verb == VERB_CAS;
+    return op->verb <= VERB_UNLOCK;
+}
+
+static bool names_session(const struct operation *op)
+{
+    return op->verb == VERB_LOCK || op->verb == VERB_UNLOCK || op->verb == VERB_CHECK_SESSION;
 }
 
 static bool compares(const struct operation *op)
 {
-    return op->verb == VERB_CAS || op->verb == VERB_DELETE_CAS || op->verb == VERB_CHECK_INDEX;
+    return op->verb == VERB_CAS || op->verb == VERB_DELETE_CAS || op->verb == VERB_CHECK_INDEX ||
+           names_session(op);
 }
 
 static bool gets(const struct operation *op)
@@ -41,102 +47,67 @@ static bool gets(const struct operation *op)
 
 static bool has_result(const struct operation *op)
 {
-    return sets(op) || gets(op) || op->verb == VERB_CHECK_INDEX;
+    return sets(op) || gets(op) || op->verb == VERB_CHECK_INDEX || op->verb == VERB_CHECK_SESSION;
 }
 
-static enum view_detail result_detail(const struct operation *op)
+static enum readout_detail result_detail(const struct operation *op)
 {
-    return gets(op) ? VIEW_VALUES : VIEW_METADATA;
+    return gets(op) ? READOUT_VALUES : READOUT_METADATA;
 }
 
 /* ---- The lookup ---- */
 
-static bool needs_lookup(const struct operation *op)
-{
-    return op->verb != VERB_DELETE_TREE || op->scope.kind == SCOPE_SUBTREE;
-}
-
+/* Always with the attributes: another operation may take the key's holder from this section. */
 static struct reply add_lookup(struct operations *ops, struct operation *op)
 {
-    struct scope scope = op->scope;
-    enum view_detail detail = has_result(op) || compares(op) ? result_detail(op) : VIEW_NAMES;
-    if (sets(op))
-        detail = VIEW_OBSTACLES;
-    if (op->verb == VERB_DELETE_TREE)
-        scope.kind = SCOPE_KEY; /* only whether it is a directory */
+    enum readout_detail detail = verb_writes(op->verb) ? READOUT_PARENT : result_detail(op);
     if (ops->count == 1) {
-        struct reply refusal = batch_read(&ops->only_lookup, &scope, detail, ops->stale);
+        struct reply refusal = batch_read(&ops->only_lookup, &op->scope, detail, ops->stale);
         op->lookup = ops->only_lookup.section;
         return refusal;
     }
     if (!ops->lookup)
-        ops->lookup = view_new(ops->stale);
-    op->lookup = &ops->lookup->sections[view_add(ops->lookup, &scope, detail)];
+        ops->lookup = readout_new(ops->stale);
+    op->lookup = &ops->lookup->sections[readout_add(ops->lookup, &op->scope, detail)];
     return (struct reply){0};
+}
+
+static struct reply read_keys(struct operations *ops, bool *outdated)
+{
+    struct reply refusal = {0};
+    readout_free(ops->lookup);
+    ops->lookup = NULL;
+    *outdated = false;
+    for (size_t i = 0; i < ops->count; i++)
+        if (ops->all[i].verb != VERB_DELETE_TREE)
+            refusal = add_lookup(ops, &ops->all[i]);
+    if (ops->lookup)
+        refusal = readout_run(&ops->lookup);
+    if (ops->lookup && !refusal.status)
+        refusal =
+            holders_check(ops->lookup->sections, ops->lookup->section_count, ops->stale, outdated);
+    return refusal;
 }
 
 static struct reply run_lookup(struct operations *ops)
 {
     struct reply refusal = {0};
-    for (size_t i = 0; i < ops->count; i++)
-        if (needs_lookup(&ops->all[i]))
-            refusal = add_lookup(ops, &ops->all[i]);
-    if (ops->lookup)
-        refusal = view_run(&ops->lookup);
+    bool outdated = true;
+    for (unsigned reads = 0; reads < HOLDERS_READS && outdated && !refusal.status; reads++)
+        refusal = read_keys(ops, &outdated);
     for (size_t i = 0; i < ops->count && !refusal.status; i++) {
         const struct operation *op = &ops->all[i];
         bool reads = compares(op) || (ops->wants_results && has_result(op));
         if (op->verb != VERB_DELETE_TREE)
-            refusal = view_check(op->lookup, &op->scope, reads ? result_detail(op) : VIEW_NAMES);
+            refusal =
+                readout_check(op->lookup, &op->scope, reads ? result_detail(op) : READOUT_NAMES);
     }
     return refusal;
 }
 
 /* ---- Deciding ---- */
 
-static enum fate fate_of(const struct operations *ops, const struct operation *op, const char *key)
-{
-    enum fate fate = FATE_UNTOUCHED;
-    for (const struct operation *earlier = ops->all; earlier < op; earlier++)
-        if (verb_writes(earlier->verb) && earlier->verdict == VERDICT_PASSED &&
-            scope_contains(&earlier->scope, key))
-            fate = sets(earlier) ? FATE_SET : FATE_DELETED;
-    return fate;
-}
-
-/* The file that the lookup has found, unless an earlier operation has set or deleted the key. */
-static const struct item *old_file(const struct operations *ops, const struct operation *op)
-{
-    const struct item *item = op->lookup->items;
-    return S_ISREG(item->mode) && fate_of(ops, op, op->scope.key) == FATE_UNTOUCHED ? item : NULL;
-}
-
-static bool key_exists(const struct operations *ops, const struct operation *op)
-{
-    return old_file(ops, op) || fate_of(ops, op, op->scope.key) == FATE_SET;
-}
-
-static bool sets_beneath(const struct operation *earlier, const struct operation *op)
-{
-    return sets(earlier) && strcmp(earlier->scope.path, op->scope.path) != 0 &&
-           key_is_within(earlier->scope.path, op->scope.path);
-}
-
-/* What keeps a directory with the key's name from being removed, or NULL. */
-static const char *find_obstacle(const struct operations *ops, const struct operation *op)
-{
-    for (size_t i = 0; i < op->lookup->count; i++) {
-        const struct item *item = &op->lookup->items[i];
-        bool occupies = S_ISDIR(item->mode) ? item->denied : i > 0;
-        if (occupies && fate_of(ops, op, item->key) != FATE_DELETED)
-            return item->key;
-    }
-    for (const struct operation *earlier = ops->all; earlier < op; earlier++)
-        if (sets_beneath(earlier, op) && fate_of(ops, op, earlier->scope.key) == FATE_SET)
-            return earlier->scope.key;
-    return NULL;
-}
-
+/* The texts of VERDICT_FALSE and VERDICT_NO_SESSION are Consul's: clients match on them. */
 __attribute__((format(printf, 3, 4))) static void fail(struct operation *op, enum verdict verdict,
                                                        const char *format, ...)
 {
@@ -148,176 +119,160 @@ __attribute__((format(printf, 3, 4))) static void fail(struct operation *op, enu
     va_end(args);
 }
 
-/* The texts of VERDICT_FALSE are Consul's: clients match on them. */
-static void decide(const struct operations *ops, struct operation *op)
+static const char *holder_of(const struct item *file)
+{
+    return file && file->session ? file->session : "";
+}
+
+/* Every token that reads a held key learns its session's ID, so the ID alone grants nothing. */
+static bool is_valid_session(struct operations *ops, const struct operation *op)
+{
+    struct draft *draft = &ops->commit;
+    struct session session;
+    if (draft->refusal.status)
+        return false;
+    draft->refusal = session_read(op->session, ops->grant, &session);
+    if (!draft->refusal.status && session.state != SESSION_LIVE)
+        draft->refusal = session_end_if_due(&session);
+    bool valid = !draft->refusal.status && session_is_valid(&session);
+    if (valid)
+        session_require(&draft->readout->script, op->session);
+    session_free(&session);
+    return valid;
+}
+
+static bool is_delayed(struct draft *draft, const char *key)
+{
+    char path[PATH_BYTES];
+    session_delay_path(key, path);
+    return draft_file(draft, path)->mode != 0;
+}
+
+static void decide_lock(struct operations *ops, struct operation *op, const struct item *file)
+{
+    const char *key = op->scope.key, *holder = holder_of(file);
+    bool holds = strcmp(holder, op->session) == 0;
+    if (op->verb == VERB_CHECK_SESSION) {
+        if (!file)
+            fail(op, VERDICT_FALSE, "failed to check session, key \"%s\" doesn't exist", key);
+        else if (!holds)
+            fail(op, VERDICT_FALSE,
+                 "failed session check for key \"%s\", current session \"%s\" != \"%s\"", key,
+                 holder, op->session);
+    } else if (op->verb == VERB_LOCK && !*holder && is_delayed(&ops->commit, key)) {
+        fail(op, VERDICT_FALSE, "failed to lock key \"%s\" due to lock delay", key);
+    } else if (!*op->session) {
+        fail(op, VERDICT_NO_SESSION, "missing session");
+    } else if (op->verb == VERB_UNLOCK) {
+        if (!holds || !is_valid_session(ops, op))
+            fail(op, VERDICT_FALSE,
+                 "failed to unlock key \"%s\", lock isn't held, or is held by another session",
+                 key);
+    } else if (!is_valid_session(ops, op)) {
+        fail(op, VERDICT_NO_SESSION, "invalid session \"%s\"", op->session);
+    } else if (*holder && !holds) {
+        fail(op, VERDICT_FALSE, "failed to lock key \"%s\", lock is already held", key);
+    }
+}
+
+/* `file` is NULL if the key is absent, and has no revision if an earlier operation has set it. */
+static void decide(struct operation *op, const struct item *file)
 {
     const char *key = op->scope.key;
-    const struct item *old = old_file(ops, op);
-    bool exists = key_exists(ops, op), current = old && old->revision == op->index;
-    const char *obstacle = sets(op) ? find_obstacle(ops, op) : NULL;
-    if (op->verb == VERB_CAS && (op->index ? !current : exists))
+    bool current = file && file->revision && readout_modify_index(file) == op->index;
+    if (op->verb == VERB_CAS && (op->index ? !current : file != NULL))
         fail(op, VERDICT_FALSE, "failed to set key \"%s\", index is stale", key);
-    else if (op->verb == VERB_DELETE_CAS && exists && !current)
+    else if (op->verb == VERB_DELETE_CAS && file && !current)
         fail(op, VERDICT_FALSE, "failed to delete key \"%s\", index is stale", key);
-    else if (op->verb == VERB_GET && !exists)
+    else if (op->verb == VERB_GET && !file)
         fail(op, VERDICT_FALSE, "key \"%s\" doesn't exist", key);
-    else if (op->verb == VERB_CHECK_NOT_EXISTS && exists)
+    else if (op->verb == VERB_CHECK_NOT_EXISTS && file)
         fail(op, VERDICT_FALSE, "key \"%s\" exists", key);
-    else if (op->verb == VERB_CHECK_INDEX && !exists)
+    else if (op->verb == VERB_CHECK_INDEX && !file)
         fail(op, VERDICT_FALSE, "failed to check index, key \"%s\" doesn't exist", key);
-    else if (op->verb == VERB_CHECK_INDEX && !old)
+    else if (op->verb == VERB_CHECK_INDEX && !file->revision)
         fail(op, VERDICT_FALSE, "failed index check for key \"%s\", this transaction has set it",
              key);
     else if (op->verb == VERB_CHECK_INDEX && !current)
         fail(op, VERDICT_FALSE,
              "failed index check for key \"%s\", current modify index %" PRIu64 " != %" PRIu64, key,
-             old->revision, op->index);
-    else if (obstacle)
-        fail(op, VERDICT_CONFLICT,
-             "cannot set \"%s\": it is a directory that holds \"%s\", and a key cannot also be a "
-             "prefix",
-             key, obstacle);
+             readout_modify_index(file), op->index);
 }
 
 /* ---- The commit ---- */
 
-static void require(struct txn_script *script, const char *path, const char *condition)
+static void add_set(struct draft *draft, struct operation *op, const struct item *old)
 {
-    txn_line(script, "if", path);
-    txn_words(script, "%s", condition);
-}
-
-/* With a trailing slash, only a directory exists. */
-static void require_directory(struct txn_script *script, const char *path, bool wanted)
-{
-    char with_slash[KEY_BYTES + 1];
-    if (snprintf(with_slash, sizeof(with_slash), "%s/", path) < KEY_BYTES)
-        require(script, with_slash, wanted ? "exists" : "absent");
-}
-
-static void add_conditions(struct txn_script *script, const struct operation *op)
-{
-    const struct item *item = op->lookup->items;
-    const char *path = op->scope.path;
-    if (!item->mode) {
-        require(script, path, "absent");
-    } else if (S_ISDIR(item->mode) && sets(op)) { /* a key that is new in it must not be removed */
-        for (; item < op->lookup->items + op->lookup->count; item++) {
-            if (S_ISDIR(item->mode)) {
-                txn_line(script, "if", item->key);
-                txn_words(script, "tag %" PRIu64, item->tag);
-            }
-        }
-    } else if (S_ISDIR(item->mode)) {
-        require_directory(script, path, true);
-    } else if (compares(op)) {
-        txn_line(script, "if", path);
-        txn_words(script, "revision %" PRIu64, item->revision);
-    } else if (S_ISREG(item->mode)) {
-        require(script, path, "exists");
-        require_directory(script, path, false);
+    struct txn_script *script = &draft->readout->script;
+    struct item *file = draft_put(draft, &op->scope, op->value.data, op->value.bytes);
+    if (!file) {
+        fail(op, VERDICT_CONFLICT,
+             "cannot set \"%s\": the name of one of its directories is taken by a file outside "
+             "this token's prefix, or by a FIFO, socket or device",
+             op->scope.key);
+        return;
+    }
+    if (op->flags || old)
+        draft_set_number(draft, file->path, XATTR_FLAGS, op->flags);
+    if (op->verb == VERB_LOCK && !file->session) {
+        file->session = op->session;
+        session_add_lock(script, op->session, op->scope.key, file->path);
+        draft_set_number(draft, file->path, XATTR_LOCKS, ++file->locks);
+    } else if (op->verb == VERB_UNLOCK) {
+        file->session = NULL;
+        session_add_unlock(script, op->session, op->scope.key, file->path);
+    } else if (op->verb != VERB_LOCK && file->locks) { /* as in Consul */
+        file->locks = 0;
+        draft_set_number(draft, file->path, XATTR_LOCKS, 0);
     }
 }
 
-static void set_number(struct txn_script *script, const char *path, const char *name,
-                       uint64_t number)
+static void add_delete(struct draft *draft, const struct operation *op, const struct item *file)
 {
-    txn_line(script, number ? "setxattr" : "removexattr", path);
-    txn_name(script, name);
-    if (number)
-        txn_words(script, "%" PRIu64, number);
+    if (file->session)
+        session_add_unlock(&draft->readout->script, file->session, op->scope.key, NULL);
+    draft_delete(draft, file);
 }
 
-/* Removes the directories without keys that have its name, and makes those above it. */
-static void prepare_path(struct txn_script *script, const struct operations *ops,
-                         const struct operation *op)
+static void add_key_operation(struct operations *ops, struct operation *op)
 {
-    const char *path = op->scope.path, *slash = strrchr(path, '/');
-    bool is_directory = S_ISDIR(op->lookup->items->mode);
-    for (const struct operation *earlier = ops->all; earlier < op; earlier++)
-        is_directory = is_directory || sets_beneath(earlier, op);
-    if (is_directory)
-        txn_line(script, "rmtree", path);
-    if (slash) {
-        char parent[KEY_BYTES];
-        *(char *)mempcpy(parent, path, (size_t)(slash - path)) = '\0';
-        txn_line(script, "mkdirs", parent);
-    }
-}
-
-static void add_set(struct txn_script *script, const struct operations *ops,
-                    const struct operation *op)
-{
-    const struct item *old = old_file(ops, op);
-    bool exists = key_exists(ops, op);
-    if (!exists)
-        prepare_path(script, ops, op);
-    txn_line(script, "put", op->scope.path);
-    txn_value(script, op->value.bytes ? op->value.data : "", op->value.bytes);
-    if (op->flags || exists)
-        set_number(script, op->scope.path, XATTR_FLAGS, op->flags);
-    if (old && !old->created && old->revision) /* its CreateIndex so far */
-        set_number(script, op->scope.path, XATTR_CREATED, old->revision);
-}
-
-/* A token's own directory stays, with its ACL. */
-static void add_delete_tree(struct txn_script *script, const struct operation *op)
-{
-    const char *name = op->scope.kind == SCOPE_PREFIX ? scope_name_prefix(&op->scope) : "";
-    txn_line(script, "rmtree", op->scope.path);
-    if (op->scope.kind == SCOPE_PREFIX || S_ISDIR(op->lookup->items->mode))
-        txn_words(script, "prefix");
-    if (*name)
-        txn_name(script, name);
-}
-
-static void add_operation(struct view *view, const struct operations *ops, struct operation *op)
-{
-    struct txn_script *script = &view->script;
-    op->first_line = script->lines + 1;
-    if (needs_lookup(op) && op->verb != VERB_GET_TREE)
-        add_conditions(script, op);
-    unsigned before = script->lines;
+    struct draft *draft = &ops->commit;
+    const struct item *file = draft_key(draft, &op->scope);
+    if (names_session(op))
+        decide_lock(ops, op, file);
+    else
+        decide(op, file);
+    if (op->verdict != VERDICT_PASSED)
+        return;
+    if (file && compares(op))
+        draft_require_revision(draft, file);
     if (sets(op))
-        add_set(script, ops, op);
-    else if (op->verb == VERB_DELETE_TREE)
-        add_delete_tree(script, op);
-    else if (verb_writes(op->verb) && key_exists(ops, op))
-        txn_line(script, "delete", op->scope.path);
-    view->changes = view->changes || script->lines > before;
-    if (ops->wants_results && has_result(op))
-        op->result = &view->sections[view_add(view, &op->scope, result_detail(op))];
+        add_set(draft, op, file);
+    else if (file && verb_writes(op->verb))
+        add_delete(draft, op, file);
 }
 
-/* Turns a parent that is a file, or a volume in a key's place, into its operation's verdict. */
-static bool blame_obstacle(struct operations *ops)
+static void add_operation(struct operations *ops, struct operation *op, bool writes)
 {
-    const struct view *view = ops->commit;
-    if (!view || (view->error != -ENOTDIR && view->error != -EEXIST && view->error != -EBUSY))
-        return false;
-    struct operation *op = &ops->all[ops->count - 1];
-    while (op > ops->all && op->first_line > view->reply.line)
-        op--;
-    fail(op, VERDICT_CONFLICT, "cannot set \"%s\": %s, and a key cannot also be a prefix",
-         op->scope.key,
-         view->error == -EBUSY ? "it is a volume's directory, or holds one"
-                               : "a file has the name of one of its directories");
-    ops->passed = false;
-    return true;
+    struct readout *readout = ops->commit.readout;
+    if (op->verb == VERB_DELETE_TREE)
+        draft_delete_tree(&ops->commit, &op->scope);
+    else if (op->verb != VERB_GET_TREE)
+        add_key_operation(ops, op);
+    op->result = NULL;
+    if (ops->wants_results && has_result(op))
+        op->result = writes
+                         ? &readout->sections[readout_add(readout, &op->scope, result_detail(op))]
+                         : op->lookup;
 }
 
 static struct reply commit(struct operations *ops)
 {
-    ops->commit = view_new(false);
-    for (size_t i = 0; i < ops->count; i++)
-        add_operation(ops->commit, ops, &ops->all[i]);
-    struct reply refusal = view_run(&ops->commit);
-    if (blame_obstacle(ops))
-        reply_free(&refusal);
-    for (size_t i = 0; i < ops->count && ops->passed && !refusal.status; i++) {
+    struct reply refusal = draft_commit(&ops->commit);
+    for (size_t i = 0; i < ops->count && !refusal.status; i++) {
         const struct operation *op = &ops->all[i];
         struct reply lack =
-            op->result ? view_check(op->result, &op->scope, result_detail(op)) : refusal;
+            op->result ? readout_check(op->result, &op->scope, result_detail(op)) : refusal;
         if (lack.status)
             refusal =
                 reply_line(500, "the change was applied, but %.*s", (int)lack.bytes - 1, lack.body);
@@ -328,34 +283,55 @@ static struct reply commit(struct operations *ops)
 
 /* ---- Both ---- */
 
-static struct reply attempt(struct operations *ops)
+static struct reply attempt(struct operations *ops, bool is_minimal)
 {
     struct reply refusal = run_lookup(ops);
     if (refusal.status)
         return refusal;
     bool writes = false;
+    draft_init(&ops->commit, ops->grant->prefix);
+    ops->commit.is_minimal = is_minimal;
+    for (const struct operation *op = ops->all; op < ops->all + ops->count; op++) {
+        writes = writes || verb_writes(op->verb);
+        if (!verb_takes_prefix(op->verb))
+            draft_learn(&ops->commit, op->lookup);
+    }
     ops->passed = true;
     for (struct operation *op = ops->all; op < ops->all + ops->count; op++) {
-        if (!verb_takes_prefix(op->verb))
-            decide(ops, op);
-        op->result = has_result(op) && ops->wants_results ? op->lookup : NULL;
+        add_operation(ops, op, writes);
         ops->passed = ops->passed && op->verdict == VERDICT_PASSED;
-        writes = writes || verb_writes(op->verb);
     }
+    if (ops->commit.refusal.status)
+        return reply_clone(&ops->commit.refusal);
     return ops->passed && writes ? commit(ops) : refusal;
 }
 
-struct reply operations_run(struct operations *ops)
+static struct reply repeat_attempts(struct operations *ops)
 {
     uint64_t until_us = clock_mono_us() + (uint64_t)LIMIT_KEYS_MS * 1000;
+    bool is_minimal = false;
     do {
-        struct reply refusal = attempt(ops);
-        if (!ops->commit || ops->commit->error != -ECANCELED)
+        struct reply refusal = attempt(ops, is_minimal);
+        int error = ops->commit.readout ? ops->commit.readout->error : 0;
+        if (error == -EDQUOT && ops->commit.has_optional)
+            is_minimal = true; /* they count against a quota, and must not keep out a value */
+        else if (error != -ECANCELED)
             return refusal;
         reply_free(&refusal);
         operations_clear(ops);
     } while (clock_mono_us() < until_us);
     return reply_line(503, "others keep creating and deleting these keys: nothing was changed");
+}
+
+struct reply operations_run(struct operations *ops)
+{
+    txn_pool_hold();
+    struct reply refusal = repeat_attempts(ops);
+    txn_pool_release();
+    for (size_t i = 0; i < ops->count; i++)
+        if (names_session(&ops->all[i]))
+            return session_status(refusal);
+    return refusal;
 }
 
 void operations_clear(struct operations *ops)
@@ -366,7 +342,7 @@ void operations_clear(struct operations *ops)
         op->verdict = VERDICT_PASSED;
     }
     batch_release(&ops->only_lookup);
-    view_free(ops->lookup);
-    view_free(ops->commit);
-    ops->lookup = ops->commit = NULL;
+    readout_free(ops->lookup);
+    ops->lookup = NULL;
+    draft_free(&ops->commit);
 }

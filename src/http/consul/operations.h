@@ -6,7 +6,8 @@
  * .raft/txn are checked first, and it stops at one failure. So there are two transactions:
  *
  *  1. The *lookup* reads what the operations name. Their checks are decided from it and from the
- *     operations before them. If one fails, or if none writes, that is the outcome.
+ *     operations before them, which a draft.h records. If one fails, or if none writes, that is the
+ * outcome.
  *  2. The *commit* has the changes, and as conditions what those decisions assumed. If a condition
  *     is false, nothing has changed, and it all begins again.
  *
@@ -19,10 +20,13 @@
 #define RAFTFS_HTTP_CONSUL_OPERATIONS_H
 
 #include "http/consul/batch.h"
+#include "http/consul/draft.h"
 
 enum verb {
     VERB_SET,
     VERB_CAS,
+    VERB_LOCK,
+    VERB_UNLOCK,
     VERB_DELETE,
     VERB_DELETE_CAS,
     VERB_DELETE_TREE,
@@ -30,13 +34,15 @@ enum verb {
     VERB_GET_OR_EMPTY,
     VERB_GET_TREE,
     VERB_CHECK_INDEX,
+    VERB_CHECK_SESSION,
     VERB_CHECK_NOT_EXISTS,
 };
 
 enum verdict {
     VERDICT_PASSED,
     VERDICT_FALSE,    /* the key is not as the operation requires */
-    VERDICT_CONFLICT, /* it would be both a file and a directory */
+    VERDICT_CONFLICT, /* a file that cannot be moved has the name of one of its directories */
+    VERDICT_NO_SESSION,
 };
 
 struct operation {
@@ -45,6 +51,7 @@ struct operation {
     struct array value; /* the caller's */
     uint64_t flags;
     uint64_t index;
+    char session[KEY_BYTES]; /* any text */
 
     /* Set by operations_run(). */
     enum verdict verdict;
@@ -52,19 +59,20 @@ struct operation {
     const struct section *result; /* if all passed, and it has one */
 
     const struct section *lookup;
-    unsigned first_line; /* of the commit */
 };
 
 struct operations {
     struct operation *all;
     size_t count;
+    const struct grant *grant;
     bool stale;
     bool wants_results;
 
     /* Set by operations_run(). */
     bool passed;
     struct reading only_lookup; /* of a single operation */
-    struct view *lookup, *commit;
+    struct readout *lookup;
+    struct draft commit;
 };
 
 bool verb_writes(enum verb verb);

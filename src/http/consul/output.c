@@ -6,8 +6,8 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "access/base64.h"
 #include "base/utf8.h"
-#include "http/base64.h"
 
 enum { FORMAT_BYTES = 160, INDENT = 4 };
 
@@ -56,14 +56,16 @@ void output_entry(struct array *out, const struct item *item)
 {
     /* The attribute may have been copied from another cluster. */
     bool knows_creation = item->created > 0 && item->created < item->revision;
-    output_format(out, "{\"LockIndex\":0,\"Key\":");
+    output_format(out, "{\"LockIndex\":%" PRIu64 ",\"Key\":", item->locks);
     output_string(out, item->key, strlen(item->key));
     output_format(out, ",\"Flags\":%" PRIu64 ",\"Value\":%s", item->flags,
                   item->bytes ? "\"" : "null");
     base64_encode(out, item->value, item->bytes);
-    output_format(out, "%s,\"CreateIndex\":%" PRIu64 ",\"ModifyIndex\":%" PRIu64 "}",
-                  item->bytes ? "\"" : "", knows_creation ? item->created : item->revision,
-                  item->revision);
+    output_format(out, "%s", item->bytes ? "\"" : "");
+    if (item->session)
+        output_format(out, ",\"Session\":\"%s\"", item->session); /* readout.c has validated it */
+    output_format(out, ",\"CreateIndex\":%" PRIu64 ",\"ModifyIndex\":%" PRIu64 "}",
+                  knows_creation ? item->created : item->revision, readout_modify_index(item));
 }
 
 static void new_line(struct array *out, size_t depth)

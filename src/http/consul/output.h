@@ -7,7 +7,7 @@
 #ifndef RAFTFS_HTTP_CONSUL_OUTPUT_H
 #define RAFTFS_HTTP_CONSUL_OUTPUT_H
 
-#include "http/consul/view.h"
+#include "http/consul/readout.h"
 
 /* Syntax and numbers, never a user's text. */
 void output_format(struct array *out, const char *format, ...)

@@ -7,7 +7,7 @@
 #include "http/client_limits.h"
 #include "http/monitor.h"
 
-enum { DEFAULT_WAIT_MS = 5 * 60 * 1000 };
+enum { DEFAULT_WAIT_MS = 5 * 60 * 1000, NS_PER_MS = 1000 * 1000 };
 
 bool parameters_has(const struct request *request, const char *name)
 {
@@ -55,19 +55,76 @@ struct reply parameters_get_number(const struct request *request, const char *na
     return (struct reply){0};
 }
 
-/* As in Go, only 0 needs no unit. */
+/* ---- Durations ---- */
+
+static const char *take_unit(const char *text, uint64_t *ns)
+{
+    static const struct {
+        const char *name;
+        uint64_t ns;
+    } units[] = {{"ns", 1},         {"us", 1000},      {"\u00b5s", 1000},  {"\u03bcs", 1000},
+                 {"ms", NS_PER_MS}, {"s", 1000000000}, {"m", 60000000000}, {"h", 3600000000000}};
+    size_t bytes = strcspn(text, "0123456789.");
+    for (size_t i = 0; i < sizeof(units) / sizeof(units[0]); i++) {
+        if (strlen(units[i].name) == bytes && memcmp(text, units[i].name, bytes) == 0) {
+            *ns = units[i].ns;
+            return text + bytes;
+        }
+    }
+    return NULL;
+}
+
+/* One number with its unit, which is added to *ns. Returns the rest, or NULL. */
+static const char *take_term(const char *text, uint64_t *ns)
+{
+    static const char digits[] = "0123456789";
+    size_t whole_bytes = strspn(text, digits);
+    const char *fraction = text + whole_bytes + (text[whole_bytes] == '.');
+    size_t fraction_bytes = strspn(fraction, digits);
+    uint64_t whole = 0, unit, part = 0;
+    const char *rest = take_unit(fraction + fraction_bytes, &unit);
+    if (!rest || whole_bytes + fraction_bytes == 0 ||
+        (whole_bytes > 0 && !parameters_parse_number(text, whole_bytes, &whole)))
+        return NULL;
+    while (fraction_bytes > 0)
+        part = (part + (uint64_t)(fraction[--fraction_bytes] - '0') * unit) / 10;
+    if (__builtin_mul_overflow(whole, unit, &whole) || __builtin_add_overflow(*ns, whole, ns) ||
+        __builtin_add_overflow(*ns, part, ns))
+        return NULL;
+    return rest;
+}
+
+bool parameters_parse_duration(const char *text, uint64_t *ns)
+{
+    text += *text == '+';
+    *ns = 0;
+    if (strcmp(text, "0") == 0)
+        return true;
+    do
+        text = take_term(text, ns);
+    while (text && *text);
+    return text && *ns <= INT64_MAX;
+}
+
+/* Go's syntax, in which a negative one counts as 0; or that of raftfs, but with a unit. */
 static struct reply get_duration(const struct request *request, const char *name, uint64_t *ms)
 {
     char text[KEY_BYTES] = "";
     struct reply refusal = parameters_get_text(request, name, text);
     size_t bytes = strlen(text);
-    if (refusal.status || bytes == 0 || strcmp(text, "0") == 0)
+    uint64_t ns;
+    if (refusal.status || bytes == 0)
         return refusal;
-    if (isdigit((unsigned char)text[bytes - 1]) || !duration_parse(text, bytes, ms))
+    bool is_negative = text[0] == '-' && text[1] != '+';
+    if (parameters_parse_duration(text + is_negative, &ns))
+        *ms = is_negative ? 0 : (ns + NS_PER_MS - 1) / NS_PER_MS;
+    else if (isdigit((unsigned char)text[bytes - 1]) || !duration_parse(text, bytes, ms))
         return reply_line(400, "Invalid %s time: expected a duration such as 500ms, 30s or 5m",
                           name);
     return refusal;
 }
+
+/* ---- The shared parameters ---- */
 
 /* A request for another datacenter or namespace must not reach these keys. */
 static struct reply check_destination(const struct request *request)

@@ -32,6 +32,9 @@ struct reply parameters_get_number(const struct request *request, const char *na
 /* Decimal digits only. False: *number is unchanged. */
 bool parameters_parse_number(const char *text, size_t bytes, uint64_t *number);
 
+/* As Go's time.ParseDuration, such as 1m2.5s or 300us, but never negative. */
+bool parameters_parse_duration(const char *text, uint64_t *ns);
+
 /* The headers of a read. */
 struct reply_consul parameters_headers(bool stale, uint64_t index);
 

@@ -4,6 +4,7 @@
 #include <string.h>
 
 static const char folder_file[] = ".#folder";
+static const char *sessions = SESSIONS_NAME;
 
 static bool begins_with(const char *text, const char *start)
 {
@@ -16,17 +17,32 @@ static const char *last_name(const char *path)
     return slash ? slash + 1 : path;
 }
 
-/* No key may have that name, and no prefix may match the file as if it were one. */
-static bool touches_folder_file(const struct scope *scope)
+/* No key may have that name. `in_part`: nor may a prefix match the file as if it were a key. */
+static bool has_name(const char *path, const char *reserved, bool in_part)
 {
-    for (const char *name = scope->key; *name;) {
+    for (const char *name = path; *name;) {
         size_t bytes = strcspn(name, "/");
-        bool is_open = scope->kind == SCOPE_PREFIX && name[bytes] == '\0';
-        if (strncmp(name, folder_file, bytes) == 0 && (is_open || bytes == strlen(folder_file)))
+        bool is_open = in_part && name[bytes] == '\0';
+        if (strncmp(name, reserved, bytes) == 0 && (is_open || bytes == strlen(reserved)))
             return true;
         name += bytes + (name[bytes] == '/');
     }
     return false;
+}
+
+void scope_set_sessions(const char *path)
+{
+    sessions = path;
+}
+
+const char *scope_sessions(void)
+{
+    return sessions;
+}
+
+bool scope_is_hidden(const char *path)
+{
+    return has_name(path, SESSIONS_NAME, false);
 }
 
 static const char *parse(struct scope *scope, const char *key, size_t bytes)
@@ -38,14 +54,15 @@ static const char *parse(struct scope *scope, const char *key, size_t bytes)
     if (is_folder && bytes + sizeof(folder_file) > KEY_BYTES)
         return "a key that ends in / may have at most 4,087 bytes";
     *(char *)mempcpy(scope->key, key, bytes) = '\0';
-    if (touches_folder_file(scope))
+    if (has_name(scope->key, folder_file, scope->kind == SCOPE_PREFIX))
         return "the name .#folder is reserved: that file holds the key that ends in /";
-    size_t directory_bytes = (size_t)(last_name(scope->key) - scope->key);
+    if (has_name(scope->key, VALUE_FILE, scope->kind == SCOPE_PREFIX))
+        return "the name " VALUE_FILE " is reserved: that file holds a key that is also a prefix";
     if (scope->kind == SCOPE_PREFIX)
-        scope->path[directory_bytes ? directory_bytes - 1 : 0] = '\0';
+        scope->path[scope_parent_bytes(scope->key)] = '\0';
     else if (is_folder)
         memcpy(mempcpy(scope->path, key, bytes), folder_file, sizeof(folder_file));
-    return NULL;
+    return scope_is_hidden(scope->key) ? "that directory is reserved: it holds the sessions" : NULL;
 }
 
 /* The prefix `app` also matches `apple`, which a token for `app` must not reach. */
@@ -92,5 +109,13 @@ bool scope_contains(const struct scope *scope, const char *key)
 size_t scope_key_bytes(const char *path)
 {
     const char *name = last_name(path);
+    if (strcmp(name, VALUE_FILE) == 0)
+        return scope_parent_bytes(path);
     return strcmp(name, folder_file) == 0 ? (size_t)(name - path) : strlen(path);
+}
+
+size_t scope_parent_bytes(const char *path)
+{
+    const char *slash = strrchr(path, '/');
+    return slash ? (size_t)(slash - path) : 0;
 }

@@ -4,15 +4,21 @@
  *
  * A Consul key is the path of a regular file. A *folder key* such as `a/` is the file a/.#folder,
  * so it has a value, flags and a revision like any other. A directory alone is no key: deleting
- * the last key in one leaves nothing visible, as in Consul.
+ * the last key in one leaves nothing visible, as in Consul. While `a` is a directory, the key `a`
+ * is its *value file*, a/.#value. The sessions' directory (session.h) holds no keys.
  *
- * Pure; any thread.
+ * Any thread.
  */
 #ifndef RAFTFS_HTTP_CONSUL_SCOPE_H
 #define RAFTFS_HTTP_CONSUL_SCOPE_H
 
 #include "http/reply.h"
 #include "http/tokens.h"
+
+#define VALUE_FILE    ".#value"
+#define SESSIONS_NAME ".#sessions"
+
+enum { PATH_BYTES = KEY_BYTES + 128 }; /* a key, and a name of this program's beneath it */
 
 enum scope_kind {
     SCOPE_KEY,
@@ -37,5 +43,15 @@ bool scope_contains(const struct scope *scope, const char *key);
 
 /* The key that a file holds is this long a prefix of its path. */
 size_t scope_key_bytes(const char *path);
+
+/* The length of the path's directory, without a slash. */
+size_t scope_parent_bytes(const char *path);
+
+/* Once, before any request. The path ends in SESSIONS_NAME, and outlives the program's threads. */
+void scope_set_sessions(const char *path);
+const char *scope_sessions(void);
+
+/* Whether the path is in a sessions' directory, this server's or another's. */
+bool scope_is_hidden(const char *path);
 
 #endif

@@ -36,12 +36,22 @@ static void describe_peers(struct array *out, const struct facts *facts)
     output_format(out, "]");
 }
 
-/* Only what `consul watch` asks for before it starts. */
+/* Only what `consul watch` and Vault ask for before they start: this node's name and host. */
 static void describe_agent(struct array *out, const struct facts *facts)
 {
     const char *name = facts_get(facts, "id");
+    struct facts_member m;
+    bool is_member = false;
+    for (int k = 0; !is_member && facts_member(facts, k, &m); k++)
+        is_member = strcmp(m.name, name) == 0;
+    const char *host = is_member ? m.address : "", *port = strrchr(host, ':');
+    size_t bytes = port ? (size_t)(port - host) : 0, bracket = bytes >= 2 && *host == '[';
     output_format(out, "{\"Config\":{\"Datacenter\":\"" CONSUL_DATACENTER "\",\"NodeName\":");
     output_string(out, name, strlen(name));
+    output_format(out, "},\"Member\":{\"Name\":");
+    output_string(out, name, strlen(name));
+    output_format(out, ",\"Addr\":");
+    output_string(out, host + bracket, bytes - 2 * bracket);
     output_format(out, "}}");
 }
 
@@ -83,7 +93,6 @@ struct reply serve_agent(const struct request *request)
 struct reply serve_unknown(const struct request *request)
 {
     (void)request;
-    return reply_line(501,
-                      "raftfs-http implements Consul's key-value API without sessions, locks or "
-                      "the catalog: use ?cas, or flock(1) in a mount");
+    return reply_line(501, "raftfs-http implements Consul's keys, sessions and locks, but not the "
+                           "catalog, services or checks");
 }

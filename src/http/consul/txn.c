@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: MIT */
 /* txn.c - /v1/txn of Consul's HTTP API: a JSON list of key-value operations, and their results. */
+#include <assert.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <strings.h>
 
-#include "http/base64.h"
+#include "access/base64.h"
+#include "http/consul/body.h"
 #include "http/consul/operations.h"
 #include "http/consul/output.h"
 #include "http/consul/parameters.h"
@@ -11,6 +14,8 @@
 static const char *const verb_names[] = {
     [VERB_SET] = "set",
     [VERB_CAS] = "cas",
+    [VERB_LOCK] = "lock",
+    [VERB_UNLOCK] = "unlock",
     [VERB_DELETE] = "delete",
     [VERB_DELETE_CAS] = "delete-cas",
     [VERB_DELETE_TREE] = "delete-tree",
@@ -18,6 +23,7 @@ static const char *const verb_names[] = {
     [VERB_GET_OR_EMPTY] = "get-or-empty",
     [VERB_GET_TREE] = "get-tree",
     [VERB_CHECK_INDEX] = "check-index",
+    [VERB_CHECK_SESSION] = "check-session",
     [VERB_CHECK_NOT_EXISTS] = "check-not-exists",
     NULL,
 };
@@ -53,33 +59,6 @@ static void add_error(struct transaction *txn, size_t position, const char *what
 }
 
 /* ---- The request ---- */
-
-/*
- * Jansson's integers are signed. So the numbers from 2^63 on are rewritten as the negative ones
- * with the same bits. False: the text has a negative number of its own, which no field takes.
- */
-static bool wrap_numbers(const struct array *body, struct array *out)
-{
-    bool quoted = false;
-    for (size_t at = 0, bytes; at < body->bytes; at += bytes) {
-        const char *next = body->data + at;
-        uint64_t number;
-        bytes = 0;
-        while (!quoted && at + bytes < body->bytes && next[bytes] >= '0' && next[bytes] <= '9')
-            bytes++;
-        if (parameters_parse_number(next, bytes, &number) && number > INT64_MAX) {
-            output_format(out, "%" PRId64, (int64_t)number);
-            continue;
-        }
-        if (!quoted && *next == '-')
-            return false;
-        if (bytes == 0)
-            bytes = quoted && *next == '\\' && at + 1 < body->bytes ? 2 : 1;
-        quoted ^= *next == '"';
-        array_append(out, next, bytes);
-    }
-    return true;
-}
 
 enum field {
     FIELD_FLAGS,
@@ -125,7 +104,6 @@ static const char *text_of(const json_t *field)
 
 static struct reply parse_kv(struct transaction *txn, size_t position, json_t *kv)
 {
-    static const char *const with_sessions[] = {"lock", "unlock", "check-session", NULL};
     const json_t *fields[FIELDS] = {0};
     struct operation *op = &txn->operations.all[position];
     struct reply refusal = take_fields(kv, fields);
@@ -138,8 +116,6 @@ static struct reply parse_kv(struct transaction *txn, size_t position, json_t *k
     if (op->value.bytes > LIMIT_PUT_BYTES)
         return reply_line(413, "Value for key \"%s\" is too large (%zu > %d bytes)", key,
                           op->value.bytes, LIMIT_PUT_BYTES);
-    if (find(with_sessions, name, strcmp) >= 0)
-        return serve_unknown(txn->request);
     int verb = find(verb_names, name, strcmp);
     if (verb < 0) {
         struct reply line = reply_line(409, "unknown KV verb \"%s\"", name);
@@ -149,6 +125,7 @@ static struct reply parse_kv(struct transaction *txn, size_t position, json_t *k
         return refusal;
     }
     op->verb = (enum verb)verb;
+    snprintf(op->session, sizeof(op->session), "%s", text_of(fields[FIELD_SESSION]));
     op->flags = (uint64_t)json_integer_value(fields[FIELD_FLAGS]);
     op->index = (uint64_t)json_integer_value(fields[FIELD_INDEX]);
     txn->writes = txn->writes || verb_writes(op->verb);
@@ -184,9 +161,7 @@ static struct reply parse_list(struct transaction *txn, const json_t *list)
     size_t count = json_array_size(list);
     if (!json_is_array(list) && !json_is_null(list))
         return malformed("expected a list of operations", "");
-    if (count > LIMIT_OPERATIONS)
-        return reply_line(413, "Transaction contains too many operations (%zu > %d)", count,
-                          LIMIT_OPERATIONS);
+    assert(count <= LIMIT_OPERATIONS);
     txn->operations.all = memory_zalloc((count + 1) * sizeof(*txn->operations.all));
     txn->operations.count = count;
     struct reply refusal = {0};
@@ -197,13 +172,10 @@ static struct reply parse_list(struct transaction *txn, const json_t *list)
 
 static struct reply parse_body(struct transaction *txn)
 {
-    struct array text = {0};
-    json_error_t error = {.text = "a number is negative"};
-    json_t *list = NULL;
-    if (wrap_numbers(&txn->request->body, &text))
-        list = json_loadb(text.bytes ? text.data : "", text.bytes, JSON_DECODE_ANY, &error);
-    array_free(&text);
-    struct reply refusal = list ? parse_list(txn, list) : malformed(error.text, "");
+    json_t *list;
+    struct reply refusal = body_parse(&txn->request->body, &list);
+    if (!refusal.status)
+        refusal = parse_list(txn, list);
     json_decref(list);
     return refusal;
 }
@@ -222,7 +194,7 @@ static void add_results(struct array *out, const struct operation *op)
 {
     size_t cursor = 0, before = out->bytes;
     for (const struct item *item;
-         op->result && (item = view_next_key(op->result, &op->scope, &cursor));)
+         op->result && (item = readout_next_key(op->result, &op->scope, &cursor));)
         add_result(out, item);
     if (op->verb == VERB_GET_OR_EMPTY && out->bytes == before)
         add_result(out, &(struct item){.key = op->scope.key});
@@ -268,6 +240,7 @@ struct reply serve_txn(const struct request *request)
 {
     struct transaction txn = {.request = request, .operations.wants_results = true};
     struct parameters parameters;
+    txn.operations.grant = &request->grant;
     output_format(&txn.errors, "[");
     struct reply reply = parameters_parse(request, &parameters);
     if (!reply.status)

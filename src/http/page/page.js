@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// page.js - polls api/status and draws it; with a token, also api/changes and api/keys.
+// page.js - polls api/status and draws it. keys.js adds what needs a token.
 //
 // Text from the server reaches the document only as text nodes. Each answer replaces the last, and
 // without one everything current is shown as unknown.
@@ -7,13 +7,9 @@
 
 const STATUS_EVERY_MS = 250;
 const STATUS_TIMEOUT_MS = 2000;
-const CHANGES_EVERY_MS = 500;
-const KEYS_TIMEOUT_MS = 10000;
 const STALE_MS = 3000; // a sample, or a point of a chart, that is older is not current
 const STRIP_MS = 10 * 60 * 1000;
 const CHART_MS = 2 * 60 * 1000;
-const CHANGES_KEPT = 200;
-const DUMP_BYTES = 4096;
 
 // ---- Helpers ----
 
@@ -41,9 +37,9 @@ function fill(parent, ...children) {
   while (parent.childNodes.length > nodes.length) parent.lastChild.remove();
 }
 
-function get(url, timeoutMs, token) {
+function send(url, timeoutMs, token, options = {}) {
   const headers = token ? { Authorization: `Bearer ${token}` } : {};
-  return fetch(url, { headers, signal: AbortSignal.timeout(timeoutMs) });
+  return fetch(url, { ...options, headers, signal: AbortSignal.timeout(timeoutMs) });
 }
 
 const number = (n) => n.toLocaleString("en", { maximumFractionDigits: n < 1 ? 2 : n < 10 ? 1 : 0 });
@@ -72,25 +68,47 @@ function drawBanner(tone, verdict, reason) {
   document.title = `${verdict} · raftfs`;
 }
 
+// A client knows of the members only through the one that it is connected to.
+function drawClientHealth({ client, health, members }) {
+  const down = members.filter(({ up }) => !up).map(({ name }) => name);
+  const others = down.length ? ` ${down.join(", ")} ${down.length === 1 ? "is" : "are"} down.` : "";
+  if (client.connected === null) drawBanner("bad", "Disconnected", health);
+  else if (health !== "ok") drawBanner("warn", "Needs attention", health);
+  else drawBanner("good", "Client healthy", `It follows its volume through ${client.connected}.${others}`);
+}
+
 function drawHealth({ state, node, error }) {
   if (!node) drawBanner("bad", "Mount unavailable", error);
+  else if (node.client) drawClientHealth(node);
   else if (state === "no_quorum") drawBanner("bad", "No quorum", node.health);
   else if (state === "no_leader") drawBanner("warn", "No leader", node.health === "ok" ? "An election is due." : node.health);
   else if (node.health !== "ok") drawBanner("warn", "Needs attention", node.health);
   else drawBanner("good", "Healthy", `${node.leader} leads, and every member is reachable.`);
 }
 
-function drawFacts(node) {
-  const facts = {
-    Leader: () => node.leader ?? "none",
-    Term: () => number(node.term),
-    "Voters up": () => `${node.voters_up} of ${node.voters}`,
-    "Commit index": () => number(node.commit_index),
-    Keys: () => number(node.keys),
-    Content: () => size(node.bytes),
-  };
+const MEMBER_FACTS = {
+  Leader: (node) => node.leader ?? "none",
+  Term: (node) => number(node.term),
+  "Voters up": (node) => `${node.voters_up} of ${node.voters}`,
+  "Clients here": (_, clients) => (clients === null ? unknown() : number(clients)),
+  "Commit index": (node) => number(node.commit_index),
+  Keys: (node) => number(node.keys),
+  Content: (node) => size(node.bytes),
+};
+
+const CLIENT_FACTS = {
+  "Connected to": ({ client }) => client.connected ?? "none",
+  "Replica's age": ({ client }) => (client.age_ms === null ? unknown() : duration(client.age_ms)),
+  Access: ({ client }) => ({ ro: "read-only", rw: "read-write" })[client.credential] ?? unknown(),
+  Consistency: ({ client }) => client.consistency,
+  "Log index": (node) => number(node.applied_index),
+  Keys: MEMBER_FACTS.Keys,
+  Content: MEMBER_FACTS.Content,
+};
+
+function drawFacts(facts, node, clients) {
   fill($("facts"), ...Object.entries(facts).map(([name, value]) =>
-    element("div", "", element("dt", "", name), element("dd", "", node ? value() : unknown()))));
+    element("div", "", element("dt", "", name), element("dd", "", node ? value(node, clients) : unknown()))));
 }
 
 function versionText(version) {
@@ -113,15 +131,18 @@ function memberRow(member, self, current) {
 
 let lastNode = null; // its members are still listed, as unknown, while there is no current one
 
-function drawNode(node) {
+function drawNode(node, clients) {
   lastNode = node ?? lastNode;
   document.body.classList.toggle("stale", !node);
-  drawFacts(node);
+  document.body.classList.toggle("client", Boolean(lastNode?.client));
+  drawFacts(lastNode?.client ? CLIENT_FACTS : MEMBER_FACTS, node, clients);
   if (!lastNode) return;
-  const { id, cluster, members } = lastNode;
-  fill($("identity"), `cluster ${cluster}, as ${id} sees it`);
-  fill($("members"), ...members.map((member) => memberRow(member, member.name === id, node !== null)));
-  fill($("members-note"), "Lag is in log entries, as the leader sees it.");
+  const { id, cluster, members, client } = lastNode;
+  const current = node !== null && client?.connected !== null;
+  fill($("identity"), `cluster ${cluster}, as ${client ? "the client " : ""}${id} sees it`);
+  fill($("members"), ...members.map((member) => memberRow(member, !client && member.name === id, current)));
+  fill($("members-note"), !client ? "Lag is in log entries, as the leader sees it."
+    : current ? `As ${client.connected} reports them.` : "Only a connected client knows their state.");
 }
 
 function periodText({ state, leader }) {
@@ -197,7 +218,7 @@ function drawFigures(point) {
 function drawStatus(status) {
   const latest = status.writes.at(-1);
   drawHealth(status);
-  drawNode(status.node);
+  drawNode(status.node, status.clients);
   drawTimeline(status.timeline);
   drawChart($("rate"), status.writes, "entries_per_s", "per second");
   drawChart($("latency"), status.writes, "mean_ms", "ms");
@@ -214,7 +235,7 @@ function drawLost(since) {
 async function followStatus() {
   for (let answered = null; ; await sleep(STATUS_EVERY_MS)) {
     try {
-      const status = await (await get("api/status", STATUS_TIMEOUT_MS)).json();
+      const status = await (await send("api/status", STATUS_TIMEOUT_MS)).json();
       if (status.node && status.age_ms > STALE_MS) throw new Error("stale");
       drawStatus(status);
       answered = Date.now();
@@ -224,165 +245,5 @@ async function followStatus() {
   }
 }
 
-// ---- Keys ----
-
-// Null without a token. Answers that arrive for an earlier session are dropped.
-let session = null;
-
-const within = (key, prefix) => prefix === "" || key === prefix || key.startsWith(`${prefix}/`);
-const join = (dir, name) => (dir ? `${dir}/${name}` : name);
-
-// The server writes bytes that are not plain text as \ooo.
-function keyUrl(key) {
-  const encode = (part) => part[0] === "\\"
-    ? `%${parseInt(part.slice(1), 8).toString(16).padStart(2, "0")}` : encodeURIComponent(part);
-  return `api/keys/${key.replace(/\\[0-7]{3}|[^\\/]+/g, encode)}`;
-}
-
-// Resolves to { data } or { error, status }.
-async function ask(url, token) {
-  try {
-    const response = await get(url, KEYS_TIMEOUT_MS, token);
-    return response.ok ? { data: await response.json() } : { error: await response.text(), status: response.status };
-  } catch {
-    return { error: "No answer from raftfs-http." };
-  }
-}
-
-function keyButton(key, text, className = "") {
-  if (!within(key, session.prefix)) return element("span", `key ${className}`, text);
-  const button = element("button", `key ${className}`, text);
-  button.dataset.key = key;
-  return button;
-}
-
-function drawCrumbs(key) {
-  const names = key ? key.split("/") : [];
-  fill($("crumbs"), keyButton("", "root"), ...names.flatMap((name, i) =>
-    [element("span", "muted", "/"), keyButton(names.slice(0, i + 1).join("/"), name)]));
-}
-
-function directoryView({ key, entries, truncated }) {
-  const rows = entries.map(({ name, type }) => element("li", "",
-    keyButton(join(key, name), type === "directory" ? `${name}/` : name, "grow"), element("span", "muted", type)));
-  const note = truncated ? `Only ${number(entries.length)} of its entries are shown.` : entries.length ? "" : "Empty.";
-  return [element("ol", "rows", ...rows), element("p", "note", note)];
-}
-
-function fileView({ size: bytes, mtime, revision, encoding, value }) {
-  const about = `${size(bytes)} · revision ${revision ?? "unknown"} · changed ${new Date(mtime * 1000).toLocaleString("sv")}`;
-  if (value === null) return [element("p", "note", `${about} · too large to show`)];
-  if (encoding === "utf-8") return [element("p", "note", about), element("pre", "", value)];
-  const hex = [...atob(value).slice(0, DUMP_BYTES)].map((c) => c.charCodeAt(0).toString(16).padStart(2, "0"));
-  const part = bytes > DUMP_BYTES ? `, the first ${size(DUMP_BYTES)}` : "";
-  return [element("p", "note", `${about} · binary${part}`), element("pre", "", hex.join(" "))];
-}
-
-function view(data) {
-  if (data.type === "directory") return directoryView(data);
-  if (data.type === "file") return fileView(data);
-  return [element("p", "note", data.type === "symlink" ? "A symbolic link; it is not followed."
-    : "A FIFO, socket or device; it is not opened.")];
-}
-
-async function showKey(key) {
-  const own = session, turn = ++own.turn;
-  if (key !== own.key) fill($("content"), element("p", "note", "Reading…"));
-  own.key = key;
-  own.outdated = false;
-  own.reading = true;
-  drawCrumbs(key);
-  const { data, error, status } = await ask(keyUrl(key), own.token);
-  if (session !== own || own.turn !== turn) return;
-  own.reading = false;
-  if (!data && !(status < 500)) own.outdated = true;
-  fill($("content"), ...(data ? view(data) : [element("p", "error", error)]));
-}
-
-// ---- Changes ----
-
-function changeRow({ index, kind, node, key, directory }) {
-  const tone = { create: "good", delete: "bad", modify: "leader" }[kind] ?? "unknown";
-  const row = element("li", "", element("span", "muted", clock(Date.now())),
-    element("span", `pill ${tone}`, kind.replace("_", " ")),
-    keyButton(key, directory ? `${key}/` : key, "grow"), element("span", "muted", node ?? ""));
-  row.title = `log index ${index}`;
-  return row;
-}
-
-function drawChanges({ changes, missed }) {
-  const list = $("changes");
-  if (missed) list.prepend(element("li", "muted", "Some changes may be missing here."));
-  list.prepend(...changes.slice(-CHANGES_KEPT).reverse().map(changeRow));
-  while (list.children.length > CHANGES_KEPT) list.lastChild.remove();
-}
-
-const affects = (changed, shown) => within(shown, changed) || changed.split("/").slice(0, -1).join("/") === shown;
-
-async function followChanges(own) {
-  for (let next = null; session === own; await sleep(CHANGES_EVERY_MS)) {
-    const { data, error, status } = await ask(next ? `api/changes?from=${next}` : "api/changes", own.token);
-    if (session !== own) return;
-    if (status === 403) return logout(error);
-    fill($("feed-note"), data ? "As this node applies them, newest first." : element("span", "error", `Not current: ${error}`));
-    // The key is read again once the first cursor is known, so that no change falls in between.
-    if (!data || !next || data.missed || data.changes.some(({ key }) => affects(key, own.key))) own.outdated = true;
-    if (data) {
-      next = data.next;
-      drawChanges(data);
-    }
-    if (own.outdated && !own.reading) showKey(own.key);
-  }
-}
-
-// ---- The token ----
-
-function showPanels() {
-  $("locked").hidden = session !== null;
-  $("browser").hidden = $("feed").hidden = session === null;
-  for (const id of ["crumbs", "content", "changes", "feed-note", "login-error"]) fill($(id));
-}
-
-function logout(reason = "") {
-  session = null;
-  sessionStorage.removeItem("token");
-  showPanels();
-  fill($("login-error"), reason);
-}
-
-async function login(token) {
-  const { data, error } = /^[!-~]+$/.test(token) ? await ask("api/token", token) : { error: "unknown token" };
-  if (!data) return logout(error);
-  session = { token, prefix: data.prefix, key: data.prefix, turn: 0, outdated: true, reading: false };
-  sessionStorage.setItem("token", token);
-  showPanels();
-  followChanges(session);
-}
-
-// A fragment is never sent to a server. It is taken out of the address bar at once.
-function tokenFromAddress() {
-  const token = /^#token=(.+)/.exec(location.hash)?.[1];
-  if (!token) return null;
-  history.replaceState(null, "", location.pathname);
-  return token.replace(/%([0-7][0-9a-f])/gi, (_, hex) => String.fromCharCode(parseInt(hex, 16)));
-}
-
-function resume() {
-  const token = tokenFromAddress() ?? sessionStorage.getItem("token");
-  if (token) login(token);
-}
-
-$("login").addEventListener("submit", (event) => {
-  event.preventDefault();
-  login($("token").value.trim());
-  $("token").value = "";
-});
-$("logout").addEventListener("click", () => logout());
-document.addEventListener("click", ({ target }) => {
-  if (target.dataset?.key !== undefined) showKey(target.dataset.key);
-});
-addEventListener("hashchange", resume);
-
 drawNode(null);
 followStatus();
-resume();

@@ -174,6 +174,14 @@ struct clients_counts clients_counts(struct clients *c)
                                    .copies = c->server.copies_made};
 }
 
+bool clients_overloader(struct clients *c, char name[STORE_CREDENTIAL_NAME_BYTES + 1])
+{
+    pthread_mutex_lock(&c->server.overloader_lock);
+    memcpy(name, c->server.overloader, STORE_CREDENTIAL_NAME_BYTES + 1);
+    pthread_mutex_unlock(&c->server.overloader_lock);
+    return name[0] != '\0';
+}
+
 /* ---- Starting and stopping ---- */
 
 /* Behind a wildcard, clients reach this host where its peers do. */
@@ -205,6 +213,7 @@ int clients_open(struct node *n)
     clients_advertised(n->options, c->address);
     node_path(n, "volume-copy", path);
     unlink(path);
+    c->server.data_dir = n->dir.path;
     c->server.copy_path = memory_strdup(path);
     c->server.ctx = c;
     c->server.ask_barrier = ask_barrier;

@@ -121,8 +121,10 @@ static void admit(struct connection *c, struct credential *credential,
     memcpy(welcome.member, s->member, sizeof(welcome.member));
     feed_put_welcome(&c->link.out, &welcome);
 
-    if (hello->position.cluster == welcome.cluster && hello->position.volume == welcome.volume)
+    if (hello->position.cluster == welcome.cluster && hello->position.volume == welcome.volume) {
         c->position = c->claimed_index = c->applied_index = hello->position.index;
+        c->claimed = (struct store_volume_state){hello->position.changed, hello->position.stamp};
+    }
     memcpy(c->build, hello->build, sizeof(c->build));
     c->credential = credential;
     list_remove(&c->of_server);
@@ -161,6 +163,23 @@ static void on_hello(struct connection *c, const struct feed_hello *hello)
         admit(c, credential, hello);
 }
 
+/* ---- The claimed position ---- */
+
+static void note_diverged(struct connection *c)
+{
+    c->position = 0;
+    c->diverged = true;
+}
+
+/* By this member's log, that was the volume's last change at the claimed index. */
+static void check_claim(struct connection *c, uint64_t changed, uint64_t stamp)
+{
+    if (c->claimed.changed &&
+        (c->claimed.changed != changed || (stamp && c->claimed.stamp != stamp)))
+        note_diverged(c);
+    c->claimed = (struct store_volume_state){0};
+}
+
 /* ---- Barriers ---- */
 
 /* One at a time: the newest request stands for those that came meanwhile. */
@@ -179,17 +198,22 @@ static void on_barrier(struct connection *c, struct feed_barrier barrier)
     barrier.urgent = barrier.urgent || (c->asked.urgent && c->asked.token > c->token);
     c->asked = barrier;
     c->applied_index = barrier.applied;
+    if (c->barrier == BARRIER_PASSED) /* PASSED waits behind items, and the lock lease cannot */
+        c->writer.passed_token = barrier.token;
     ask_if_due(c);
 }
 
 /* A replica that is ahead of all that is committed has a history which the cluster has lost. */
 void connection_pass(struct connection *c, uint64_t read_index)
 {
+    const struct volume *v = c->credential->volume;
     if (c->claimed_index > read_index && c->position == c->claimed_index)
-        c->position = 0;
+        note_diverged(c);
+    else if (v->changed <= c->position)
+        check_claim(c, v->changed, v->stamp);
     c->claimed_index = 0;
     c->barrier = BARRIER_PASSED;
-    c->pass_at = c->credential->volume->changed;
+    c->pass_at = v->changed;
     sessions_note_passed(c);
     server_schedule(c);
 }
@@ -230,10 +254,17 @@ static bool begin_item(struct connection *c)
 {
     const struct record *record = served_volumes_next_record(c->credential->volume, c->position);
     if (record)
+        check_claim(c, record->item.previous, record->previous_stamp);
+    if (c->diverged)
+        record = NULL;
+    if (record)
         c->needs_copy = 0;
     else if (!(c->copy = copies_take(c)))
         return false;
     c->item = record ? record->item : c->copy->item;
+    c->item.diverged = c->diverged;
+    c->diverged = false;
+    c->claimed = (struct store_volume_state){0};
     c->sent = 0;
     feed_put_item(&c->link.out, &c->item);
     return true;
@@ -320,10 +351,8 @@ void connection_tick(struct connection *c)
 {
     uint64_t tick = c->server->tick;
     bool busy = tick % SERVER_TICKS(FEED_BUSY_MS) == 0 && (note_upload(c) || c->needs_copy);
-    if (tick % SERVER_TICKS(1000) == 0) {
+    if (tick % SERVER_TICKS(1000) == 0)
         c->unanswered = 0;
-        sessions_forget_in_flight(c);
-    }
     if (!link_is_blocked(&c->link))
         c->moved_tick = tick;
     if (tick > c->heard_tick + SERVER_TICKS(c->credential ? SILENCE_MS : HANDSHAKE_MS)) {

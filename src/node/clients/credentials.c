@@ -94,7 +94,8 @@ static int read_volumes(struct server *s)
         struct store_volume stored;
         int status = store_get_volume(s->store, (uint32_t)link->key, &stored);
         if (status == 0)
-            served_volumes_advance(s, map_entry(link, struct volume, link), stored.changed);
+            served_volumes_advance(s, map_entry(link, struct volume, link), stored.changed,
+                                   stored.stamp);
         else if (status != -ENOENT) /* removed just now, with its credentials */
             return status;
     }

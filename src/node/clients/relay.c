@@ -2,7 +2,7 @@
 /*
  * relay.c - carries clients' commands to the leader, and their results to the server.
  *
- * Nothing is kept for a command: the client sends it again if it may have been lost. The number
+ * No copy of a command is kept: the client sends it again if it may have been lost. The number
  * under which it is forwarded names its session, so that a refusal finds the way back.
  *
  * Thread: the node's loop, except for the two callbacks of the server.

@@ -157,6 +157,7 @@ static void on_iteration_end(uv_prepare_t *prepare)
     for (struct list_link *link; (link = list_pop_front(&s->runnable));)
         connection_pump(list_entry(link, struct connection, runnable));
     start_round(s);
+    commands_pump(s);
     copies_pump(s);
 }
 
@@ -173,8 +174,8 @@ static void on_tick(uv_timer_t *timer)
         connection_tick(list_entry(link, struct connection, of_server));
     list_for_each (link, &s->clients)
         connection_tick(list_entry(link, struct connection, of_server));
-    map_for_each (link, &s->volumes)
-        copies_expire(s, map_entry(link, struct volume, link), false);
+    copies_tick(s);
+    commands_tick(s);
     sessions_renew(s);
     if (!uv_is_active((uv_handle_t *)&s->accepting))
         uv_poll_start(&s->accepting, UV_READABLE, on_acceptable);
@@ -208,7 +209,6 @@ void server_init(struct server *s, int listener)
     list_init(&s->clients);
     list_init(&s->runnable);
     list_init(&s->dirty);
-    list_init(&s->records);
     list_init(&s->wanted);
     list_init(&s->asking);
     list_init(&s->round);
@@ -216,6 +216,10 @@ void server_init(struct server *s, int listener)
     map_init(&s->keys);
     map_init(&s->volumes);
     map_init(&s->sessions);
+    admission_init(&s->admission);
+    list_init(&s->in_flight);
+    map_init(&s->in_flight_numbers);
+    pthread_mutex_init(&s->overloader_lock, NULL);
 }
 
 void *server_run(void *server)
@@ -261,6 +265,10 @@ void server_free(struct server *s)
     map_close(&s->keys);
     map_close(&s->volumes);
     map_close(&s->sessions);
+    commands_forget_in_flight(s);
+    map_close(&s->in_flight_numbers);
+    admission_close(&s->admission);
+    pthread_mutex_destroy(&s->overloader_lock);
     array_free(&s->cluster_message);
     memory_free(s->copy_path);
 }

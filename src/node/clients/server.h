@@ -6,6 +6,7 @@
  *     credentials.c   a cache of the store's credentials
  *     connection.c    one client: what it may send, and what it is sent next
  *     sessions.c      an rw client's commands, results and locks
+ *     commands.c      admission of those commands
  *     volumes.c       each volume's recent records
  *     copies.c        copies of volumes, for clients that those records cannot bring up to date
  *
@@ -22,6 +23,9 @@
 #ifndef RAFTFS_NODE_CLIENTS_SERVER_H
 #define RAFTFS_NODE_CLIENTS_SERVER_H
 
+#include <pthread.h>
+
+#include "base/admission.h"
 #include "base/inbox.h"
 #include "base/list.h"
 #include "base/map.h"
@@ -54,9 +58,8 @@ struct credential {
 };
 
 struct record {
-    struct list_link link; /* in server->records, oldest first */
-    struct volume *volume;
     struct feed_item item;
+    uint64_t previous_stamp;
     uint64_t outside; /* the volume's count, as of this change */
     struct buf *data;
 };
@@ -74,6 +77,7 @@ struct copy {
 struct volume {
     struct map_link link;
     uint64_t changed; /* the index of its last change */
+    uint64_t stamp;   /* as store_volume.stamp */
     uint64_t outside; /* log entries that are known to lie between two of its changes */
     uint64_t listed;
     struct list connections;
@@ -81,6 +85,7 @@ struct volume {
 
     struct array records; /* pointers, by index */
     size_t first_record;  /* those before it are gone */
+    size_t record_bytes;
 
     struct list copies;
     struct list_link wanted; /* in server->wanted */
@@ -88,12 +93,13 @@ struct volume {
 
 enum barrier_state { BARRIER_NONE = 0, BARRIER_ASKED, BARRIER_IN_ROUND, BARRIER_PASSED };
 
-/* The part of a connection that sessions.c has. */
+/* The part of a connection that sessions.c and commands.c have. */
 struct writer {
     struct map_link by_session; /* key 0: it has none */
     uint64_t boot;              /* in its OPEN */
-    uint32_t in_flight;         /* commands without an answer */
-    size_t in_flight_bytes;
+    struct list waiting;        /* commands, for admission */
+    uint32_t waiting_count;
+    size_t waiting_bytes;
     struct list replies;
     size_t reply_bytes;
     struct array waits;     /* for locks */
@@ -120,8 +126,10 @@ struct connection {
     struct list_link of_credential;
     struct list_link of_volume;
     char build[FEED_BUILD_BYTES];
-    uint64_t claimed_index; /* in HELLO; 0 once a barrier has confirmed it */
-    uint64_t applied_index; /* as it says */
+    uint64_t claimed_index;            /* in HELLO; 0 once a barrier has confirmed it */
+    struct store_volume_state claimed; /* likewise; all 0 once it is checked, or of no use */
+    bool diverged;                     /* until a copy is on its way */
+    uint64_t applied_index;            /* as it says */
     uint64_t cluster_version;
 
     uint64_t position;     /* the index that it has after the items that were sent whole */
@@ -142,6 +150,7 @@ struct connection {
 struct server {
     struct store *store;
     char member[RAFT_NAME_BYTES];
+    const char *data_dir;
     char *copy_path;
     void *ctx;
     void (*ask_barrier)(void *ctx); /* server_barrier_done() follows */
@@ -180,13 +189,21 @@ struct server {
     bool stale;     /* the credentials are to be reloaded */
     int load_error; /* no client is served meanwhile */
 
+    struct admission_control admission;
+    struct list in_flight; /* commands */
+    struct map in_flight_numbers;
+    uint64_t overload_reported_us;
+
     struct list dirty;
-    struct list records;
     size_t record_bytes;
 
     struct list wanted; /* volumes, for a copy */
     struct copying *copying;
-    uv_timer_t rest; /* active: the last copy was too recent */
+    uv_timer_t rest;        /* active: the last copy was too recent */
+    uint64_t copy_bytes;    /* on the disk, with an estimate of the one being made */
+    uint64_t lent_bytes;    /* as the store was told, */
+    uint64_t lent_tick;     /* and when copies last had that much */
+    uint64_t recalled_tick; /* until which their space is a snapshot's */
 
     struct list asking;
     struct list round;
@@ -198,6 +215,8 @@ struct server {
     _Atomic(uint32_t) client_count;
     _Atomic(uint64_t) refusals;
     _Atomic(uint64_t) copies_made;
+    pthread_mutex_t overloader_lock;
+    char overloader[FEED_NAME_BYTES]; /* the credential that overloads this member, or "" */
 };
 
 /* ---- server.c ---- */
@@ -256,7 +275,6 @@ bool sessions_receive(struct connection *c, uint8_t type, struct bytes_reader *b
 /* Appends the next reply; false: there is none, or its effects have to be sent first. */
 bool sessions_put_reply(struct connection *c);
 
-void sessions_forget_in_flight(struct connection *c);
 void sessions_note_result(struct server *s, const struct store_result *result);
 void sessions_note_declined(struct server *s, uint64_t session, uint32_t seq, bool full);
 void sessions_resend(struct server *s);
@@ -266,6 +284,19 @@ void sessions_note_passed(struct connection *c);
 void sessions_renew(struct server *s);
 void sessions_note_renewed(struct server *s, uint64_t tick);
 
+/* ---- commands.c ---- */
+
+/* Proposes a copy once it is admitted. False: too many wait. */
+bool commands_add(struct connection *c, const struct command *command, const void *encoded,
+                  size_t bytes);
+void commands_drop_waiting(struct connection *c);
+void commands_pump(struct server *s);
+void commands_tick(struct server *s);
+
+void commands_note_result(struct server *s, const struct store_result *result);
+void commands_note_declined(struct server *s, uint64_t session, uint32_t seq);
+void commands_forget_in_flight(struct server *s); /* their results may never come */
+
 /* ---- volumes.c ---- */
 
 struct volume *served_volumes_find(const struct server *s, uint32_t id);
@@ -274,7 +305,7 @@ void served_volumes_remove(struct server *s, struct volume *v); /* without conne
 
 /* Takes over the record's reference. */
 void served_volumes_note_change(struct server *s, const struct store_volume_change *change);
-void served_volumes_advance(struct server *s, struct volume *v, uint64_t changed);
+void served_volumes_advance(struct server *s, struct volume *v, uint64_t changed, uint64_t stamp);
 void served_volumes_drop_records(struct server *s);
 
 /* The record that applies to a replica at this index; NULL: there is none. */
@@ -294,6 +325,9 @@ void copies_release(struct server *s, struct volume *v, struct copy *copy);
 
 /* Starts the next copy, if one is wanted. */
 void copies_pump(struct server *s);
+
+/* Frees old ones, and any if the disk fills. */
+void copies_tick(struct server *s);
 
 /* Frees those that no client reads: after a while, or `now`. */
 void copies_expire(struct server *s, struct volume *v, bool now);

@@ -16,8 +16,6 @@
 #include "node/clients/server.h"
 
 enum {
-    IN_FLIGHT_COMMANDS = 2 * FEED_WINDOW, /* a resend may double them */
-    IN_FLIGHT_BYTES = 16 * 1024 * 1024,
     REPLIES_BYTES = 16 * 1024 * 1024,
     WAITS = 4096,
     /* Session numbers are never reused, and inode numbers have room for only so many. */
@@ -171,6 +169,7 @@ static void on_session(struct server *s, const struct store_result *result)
 
 void sessions_init(struct connection *c)
 {
+    list_init(&c->writer.waiting);
     list_init(&c->writer.replies);
 }
 
@@ -182,12 +181,14 @@ void sessions_close(struct connection *c)
     for (struct list_link *link; (link = list_pop_front(&w->replies));)
         memory_free(list_entry(link, struct reply, link));
     array_free(&w->waits);
+    commands_drop_waiting(c);
 }
 
 void sessions_close_all(struct server *s)
 {
     for (struct map_link *link; (link = map_any(&s->sessions));)
         connection_end(map_entry(link, struct connection, writer.by_session));
+    commands_forget_in_flight(s);
 }
 
 /* ---- Lock waiters ---- */
@@ -277,29 +278,15 @@ static void decline(struct connection *c, uint64_t seq, bool full)
     reply(c, &message);
 }
 
-static void note_landed(struct writer *w)
-{
-    w->in_flight -= w->in_flight > 0;
-    if (w->in_flight == 0)
-        w->in_flight_bytes = 0;
-}
-
 static bool on_command(struct connection *c, struct bytes_reader *body)
 {
-    struct writer *w = &c->writer;
     struct command command;
     uint32_t groups[COMMAND_MAX_GROUPS];
     if (!decode(c, body, &command, groups) || command.seq == 0)
         return false;
-    if (w->in_flight >= IN_FLIGHT_COMMANDS || w->in_flight_bytes >= IN_FLIGHT_BYTES) {
+    if (!commands_add(c, &command, body->at, bytes_left(body)))
         decline(c, command.seq, false);
-        return true;
-    }
-    w->in_flight++;
-    w->in_flight_bytes += bytes_left(body);
-    c->server->propose(c->server->ctx, command.session, command.seq,
-                       buf_copy(body->at, (uint32_t)bytes_left(body)));
-    if (command.op == COMMAND_AWAIT_LOCK || command.op == COMMAND_RESUME_WAIT)
+    else if (command.op == COMMAND_AWAIT_LOCK || command.op == COMMAND_RESUME_WAIT)
         expect_wait(c, &command);
     return true;
 }
@@ -332,23 +319,16 @@ bool sessions_receive(struct connection *c, uint8_t type, struct bytes_reader *b
     return type == FEED_FIND_LOCK && on_find_lock(c, body);
 }
 
-/* A command may get no result at all, so the count starts afresh: at worst the limit is a rate. */
-void sessions_forget_in_flight(struct connection *c)
-{
-    c->writer.in_flight = 0;
-    c->writer.in_flight_bytes = 0;
-}
-
 /* ---- What the node reports ---- */
 
 void sessions_note_result(struct server *s, const struct store_result *result)
 {
     struct connection *c = result->seq ? find_session(s, result->session) : NULL;
+    commands_note_result(s, result);
     if (result->incarnation)
         on_session(s, result);
     if (c) {
         struct array message = {0};
-        note_landed(&c->writer);
         place_wait(c, result);
         feed_put_result(&message, result);
         reply(c, &message);
@@ -363,17 +343,17 @@ void sessions_note_result(struct server *s, const struct store_result *result)
 void sessions_note_declined(struct server *s, uint64_t session, uint32_t seq, bool full)
 {
     struct connection *c = find_session(s, session);
-    if (!c)
-        return;
-    note_landed(&c->writer);
-    decline(c, seq, full);
+    commands_note_declined(s, session, seq);
+    if (c)
+        decline(c, seq, full);
 }
 
 void sessions_resend(struct server *s)
 {
+    commands_forget_in_flight(s);
     map_for_each (link, &s->sessions) {
         struct connection *c = map_entry(link, struct connection, writer.by_session);
-        sessions_forget_in_flight(c);
+        commands_drop_waiting(c);
         reply_number(c, FEED_RESEND, 0);
     }
 }
@@ -409,6 +389,8 @@ void sessions_note_renewed(struct server *s, uint64_t tick)
         if (c->writer.renewal_tick != tick || tick == 0)
             continue;
         c->writer.renewal_tick = 0;
-        reply_number(c, FEED_RENEWED, c->writer.renewal_token);
+        /* Not as a reply, which waits for items: on a slow line they may outlast the lease. */
+        feed_put_number(&c->link.out, FEED_RENEWED, c->writer.renewal_token);
+        link_flush(&c->link);
     }
 }

@@ -2,12 +2,21 @@
 /*
  * volumes.c - the recent records of the volumes that have credentials.
  *
- * All volumes share one budget, and the oldest record goes first. A volume's records may have
- * gaps, where the store made none or a snapshot was installed; `previous` tells.
+ * All volumes share one budget. Records are evicted from the volume that holds most, oldest first,
+ * so a busy volume cannot keep a quiet one's clients copying. While none holds a large part, those
+ * that no client waits for go first; otherwise stale records would crowd out a large new one.
+ *
+ * A volume's records may have gaps, where the store made none or a snapshot was installed;
+ * `previous` tells.
  */
 #include <assert.h>
 
 #include "node/clients/server.h"
+
+enum {
+    LARGE_PART_BYTES = SERVER_RECORDS_BYTES / 4,
+    EVICTED_BYTES = 256 * 1024, /* at a time, since choosing a volume looks at all of them */
+};
 
 static struct record **records_of(const struct volume *v)
 {
@@ -27,7 +36,7 @@ static size_t cost_bytes(const struct record *r)
 static void drop_oldest(struct server *s, struct volume *v)
 {
     struct record *r = records_of(v)[v->first_record++];
-    list_remove(&r->link);
+    v->record_bytes -= cost_bytes(r);
     s->record_bytes -= cost_bytes(r);
     buf_unref(r->data);
     memory_free(r);
@@ -41,38 +50,88 @@ static void drop_oldest(struct server *s, struct volume *v)
     v->first_record = 0;
 }
 
-static void keep_within(struct server *s, size_t most_bytes)
+static void drop_all(struct server *s, struct volume *v)
 {
-    while (s->record_bytes > most_bytes)
-        drop_oldest(s, list_entry(list_first(&s->records), struct record, link)->volume);
+    while (v->first_record < end_of(v))
+        drop_oldest(s, v);
 }
 
 void served_volumes_drop_records(struct server *s)
 {
-    keep_within(s, 0);
+    map_for_each (link, &s->volumes)
+        drop_all(s, map_entry(link, struct volume, link));
 }
+
+/* ---- Eviction ---- */
+
+/* No connection needs a record up to this index. */
+static uint64_t sent_to_all(const struct volume *v)
+{
+    uint64_t index = UINT64_MAX;
+    list_for_each_entry (const struct connection, c, &v->connections, of_volume) {
+        uint64_t position = c->copy ? c->item.index : c->position;
+        index = position < index ? position : index;
+    }
+    return index;
+}
+
+static bool has_record_up_to(const struct volume *v, uint64_t index)
+{
+    return v->first_record < end_of(v) && records_of(v)[v->first_record]->item.index <= index;
+}
+
+/* Frees the oldest record, and then others up to `index`. */
+static void evict_from(struct server *s, struct volume *v, uint64_t index)
+{
+    size_t before_bytes = v->record_bytes;
+    do
+        drop_oldest(s, v);
+    while (has_record_up_to(v, index) && before_bytes - v->record_bytes < EVICTED_BYTES);
+}
+
+static void evict(struct server *s)
+{
+    struct volume *largest = NULL, *largest_sent = NULL;
+    map_for_each (link, &s->volumes) {
+        struct volume *v = map_entry(link, struct volume, link);
+        if (!largest || v->record_bytes > largest->record_bytes)
+            largest = v;
+        if ((!largest_sent || v->record_bytes > largest_sent->record_bytes) &&
+            has_record_up_to(v, sent_to_all(v)))
+            largest_sent = v;
+    }
+    assert(largest);
+    if (largest_sent && largest->record_bytes <= LARGE_PART_BYTES)
+        evict_from(s, largest_sent, sent_to_all(largest_sent));
+    else
+        evict_from(s, largest, UINT64_MAX);
+}
+
+/* ---- Changes ---- */
 
 static void add_record(struct server *s, struct volume *v, const struct store_volume_change *change)
 {
     struct record *r = memory_alloc(sizeof(*r));
-    *r = (struct record){.volume = v,
-                         .item = {.partial = change->marks > 0,
+    *r = (struct record){.item = {.partial = change->marks > 0,
                                   .previous = change->previous,
                                   .index = change->index,
                                   .bytes = change->record->bytes},
+                         .previous_stamp = change->previous_stamp,
                          .outside = v->outside,
                          .data = buf_ref(change->record)};
     array_append(&v->records, &r, sizeof(void *));
-    list_push_back(&s->records, &r->link);
+    v->record_bytes += cost_bytes(r);
     s->record_bytes += cost_bytes(r);
-    keep_within(s, SERVER_RECORDS_BYTES);
+    while (s->record_bytes > SERVER_RECORDS_BYTES)
+        evict(s);
 }
 
-void served_volumes_advance(struct server *s, struct volume *v, uint64_t changed)
+void served_volumes_advance(struct server *s, struct volume *v, uint64_t changed, uint64_t stamp)
 {
     if (changed <= v->changed)
         return;
     v->changed = changed;
+    v->stamp = stamp;
     if (!list_is_linked(&v->dirty) && !list_is_empty(&v->connections))
         list_push_back(&s->dirty, &v->dirty);
 }
@@ -85,7 +144,7 @@ void served_volumes_note_change(struct server *s, const struct store_volume_chan
     if (v && change->record && change->record->bytes <= FEED_RECORD_BYTES)
         add_record(s, v, change);
     if (v)
-        served_volumes_advance(s, v, change->index);
+        served_volumes_advance(s, v, change->index, change->stamp);
     buf_unref(change->record);
 }
 
@@ -137,8 +196,7 @@ struct volume *served_volumes_add(struct server *s, uint32_t id)
 void served_volumes_remove(struct server *s, struct volume *v)
 {
     assert(list_is_empty(&v->connections));
-    while (v->first_record < end_of(v))
-        drop_oldest(s, v);
+    drop_all(s, v);
     copies_expire(s, v, true);
     if (list_is_linked(&v->dirty))
         list_remove(&v->dirty);

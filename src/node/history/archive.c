@@ -198,14 +198,14 @@ static bool read_meta(struct archive *a)
     return is_ours && a->error == 0;
 }
 
-static uint64_t file_bytes(struct archive *a)
+uint64_t archive_file_bytes(struct archive *a)
 {
     return archive_run(a, archive_query(a, "PRAGMA page_count", "")) * PAGE_BYTES;
 }
 
 uint64_t archive_used_bytes(struct archive *a)
 {
-    return file_bytes(a) -
+    return archive_file_bytes(a) -
            archive_run(a, archive_query(a, "PRAGMA freelist_count", "")) * PAGE_BYTES;
 }
 
@@ -269,7 +269,7 @@ void archive_commit(struct archive *a)
     write_meta(a);
     archive_run(a, archive_query(a, "COMMIT", ""));
     /* The second: -o history was lowered. */
-    if (a->has_residue || file_bytes(a) / 2 > a->limit_bytes)
+    if (a->has_residue || archive_file_bytes(a) / 2 > a->limit_bytes)
         compact(a);
 }
 

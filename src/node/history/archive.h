@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * archive.h - DIR/history.db: the records (store/apply/record.h) of one node, in SQLite.
+ * archive.h - DIR/history.db: the records (store/capture/record.h) of one node, in SQLite.
  *
  *     item     a *run*: consecutive records of one path, so that a busy file costs one row per
  *              flush and not one per write. Its id is the seq of its last record.
@@ -22,12 +22,12 @@
 #include <limits.h>
 #include <sqlite3.h>
 
-#include "store/apply/record.h"
+#include "store/capture/record.h"
 #include "store/sqlite/pace.h"
 
 #define ARCHIVE_FILE "history.db"
 
-enum { ARCHIVE_STATEMENTS = 56 };
+enum { ARCHIVE_STATEMENTS = 64 };
 
 /* The column `kind`. Statements have these numbers too. */
 enum item_flags {
@@ -35,19 +35,22 @@ enum item_flags {
     ITEM_TRANSIENT = 2, /* of a path that existed for less than a second */
     ITEM_SUBTREE = 4,   /* has a record with RECORD_SUBTREE */
     ITEM_RENAMED = 8,   /* transient, and it was renamed instead of deleted */
+    ITEM_DELETED = 16,  /* has the content of a deleted file (bulk.h) */
+    ITEM_DELETION = 32, /* a run that ends with a deletion, and lacks that content */
 };
 
 struct archive {
     char path[PATH_MAX];
     uint64_t incarnation;
-    uint64_t limit_bytes;
-    struct pace pace; /* of checkpoints; any thread */
+    uint64_t limit_bytes; /* may change between transactions */
+    struct pace pace;     /* of checkpoints; any thread */
 
     sqlite3 *db; /* NULL: closed */
     int error;   /* SQLite's code */
     uint64_t through;
     uint64_t next_seq;
-    bool has_residue; /* free pages may hold what is to be forgotten */
+    bool has_evicted; /* since the owner has cleared this */
+    bool has_residue; /* free pages hold what is to be forgotten, or exceed the limit */
     struct {
         const char *text;
         sqlite3_stmt *statement;
@@ -63,6 +66,7 @@ void archive_begin(struct archive *a);
 void archive_commit(struct archive *a); /* and rewrites the file if it has residue */
 
 uint64_t archive_used_bytes(struct archive *a);
+uint64_t archive_file_bytes(struct archive *a); /* with its free pages */
 
 /* ---- Statements: `text` is a literal. One runs at most once at a time ---- */
 

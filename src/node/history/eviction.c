@@ -1,8 +1,11 @@
 /* SPDX-License-Identifier: MIT */
 #include "node/history/eviction.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
+#include "base/editor_files.h"
+#include "node/history/bulk.h"
 #include "node/history/traces.h"
 
 /* A path keeps this many changes however busy it is, if they fit its share. */
@@ -45,29 +48,50 @@ static uint64_t min_of(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
-/* ---- The three steps. Each returns about how much it has freed ---- */
+/* ---- The steps. Each returns about how much it has freed ---- */
 
-/* False: the run stays as an ordinary one, or the path's earlier change would seem its last. */
+/* While its directory had another name, the file was at a path that no trace would name. */
+static bool has_moved(struct archive *a, const struct record *first, const struct record *last)
+{
+    char above[PATH_MAX];
+    snprintf(above, sizeof(above), "%s", first->path);
+    for (char *slash; (slash = strrchr(above, '/'));) {
+        *slash = '\0';
+        if (archive_run(a,
+                        archive_query(a,
+                                      "SELECT first_ns<=? FROM item WHERE path=? AND id>?"
+                                      " AND kind & 4 ORDER BY id LIMIT 1",
+                                      "nsn", (uint64_t)last->head.time_ns, above, first->head.seq)))
+            return true;
+    }
+    return false;
+}
+
+/*
+ * False: the run stays as an ordinary one. So does one after an earlier change of its path, which
+ * would seem the last. Version 0.3.0 has flagged runs for which no trace suffices.
+ */
 static bool leave_trace(struct archive *a, uint64_t id)
 {
     struct array run = {0};
     struct record first, last;
-    bool has_earlier = false;
+    bool stays = false;
     archive_get(a, id, &run);
     struct bytes_reader in = bytes_reader(run.data ? run.data : "", run.bytes);
     if (record_next(&in, &first)) {
         for (last = first; record_next(&in, &last);)
             ;
-        has_earlier =
+        stays =
+            !traces_suffice(&run) || has_moved(a, &first, &last) ||
             archive_run(a, archive_query(a, "SELECT id FROM item WHERE path=? AND id<? AND changes",
                                          "sn", first.path, id));
-        if (has_earlier)
+        if (stays)
             archive_run(a, archive_query(a, "UPDATE item SET kind=0 WHERE id=?", "n", id));
         else
             traces_add(a, &first, &last);
     }
     array_free(&run);
-    return !has_earlier;
+    return !stays;
 }
 
 /* `class` is ITEM_RENAMED or 0. Each has a share, so saves by rename do not evict deleted files. */
@@ -205,6 +229,7 @@ void eviction_run(struct archive *a)
     uint64_t step = a->limit_bytes / STEP_SHARE, most = a->limit_bytes - step, goal = most - step;
     if (!excess(a, most))
         return;
+    a->has_evicted = true;
     for (int pass = 0; pass < PASSES; pass++) {
         uint64_t wanted = excess(a, goal);
         uint64_t freed = wanted ? drop_transient(a, ITEM_RENAMED, wanted) : 0;
@@ -212,6 +237,8 @@ void eviction_run(struct archive *a)
             freed += drop_transient(a, 0, wanted - freed);
         if (freed < wanted)
             freed += trim_busy(a, wanted - freed);
+        if (freed < wanted)
+            freed += bulk_trim(a, wanted - freed);
         if (freed == 0 || !excess(a, goal + step / 4))
             break;
     }
@@ -249,21 +276,34 @@ static bool erase(const struct array *inos, struct record_version *version)
     return true;
 }
 
+/* The sorted inodes that the path, those below it and its editors' files have stood for. */
+static void find_inos(struct archive *a, const char *forgotten, struct array *inos)
+{
+    struct array records = {0};
+    struct record r;
+    sqlite3_stmt *s = archive_query(a, "SELECT id, path FROM item INDEXED BY by_path", "");
+    while (archive_step(a, s)) {
+        const char *name = (const char *)sqlite3_column_text(s, 1);
+        name = name ? name : "";
+        if (!(archive_is_within(name, forgotten) || editor_file_is_of(name, forgotten)) ||
+            !archive_get(a, archive_number(s, 0), &records))
+            continue;
+        for (struct bytes_reader in = bytes_reader(records.data, records.bytes);
+             record_next(&in, &r);) {
+            add_ino(inos, r.head.before.ino);
+            add_ino(inos, r.head.after.ino);
+        }
+    }
+    if (inos->bytes)
+        qsort(inos->data, inos->bytes / sizeof(uint64_t), sizeof(uint64_t), compare_numbers);
+    array_free(&records);
+}
+
 void eviction_forget(struct archive *a, const char *path)
 {
     struct array inos = {0}, records = {0}, erased = {0};
     struct record r;
-    sqlite3_stmt *s = archive_list(a, path, SCOPE_TREE);
-    while (archive_step(a, s) && archive_get(a, archive_number(s, 0), &records)) {
-        for (struct bytes_reader in = bytes_reader(records.data, records.bytes);
-             record_next(&in, &r);) {
-            add_ino(&inos, r.head.before.ino);
-            add_ino(&inos, r.head.after.ino);
-        }
-    }
-    sqlite3_reset(s);
-    if (inos.bytes)
-        qsort(inos.data, inos.bytes / sizeof(uint64_t), sizeof(uint64_t), compare_numbers);
+    find_inos(a, path, &inos);
 
     /* Here `bytes` is the item's kind. */
     struct items items = collect(a, archive_query(a, "SELECT id, kind, 0 FROM item", ""));

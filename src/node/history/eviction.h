@@ -7,7 +7,8 @@
  *  1. transient files, such as the temporary names of saves by rename, beyond a share for all.
  *     A trace (traces.h) stands for each;
  *  2. the older items of the paths that take the most space. A RECORD_DROPPED stands for them;
- *  3. the oldest items of all. The gap at the start of the history grows over them.
+ *  3. the content of a bulk deletion, beyond half of the archive (bulk.h);
+ *  4. the oldest items of all. The gap at the start of the history grows over them.
  *
  * Thread: the one that has the archive, within a transaction.
  */
@@ -21,7 +22,8 @@ void eviction_run(struct archive *a);
 
 /*
  * Removes the records of the path and all below it. The files that they mention also lose their
- * content and extended attributes under any other name.
+ * content and extended attributes under any other name, and so do the files that editors have put
+ * beside it (base/editor_files.h).
  */
 void eviction_forget(struct archive *a, const char *path);
 

@@ -8,7 +8,7 @@
 #define RAFTFS_NODE_HISTORY_PATH_TREE_H
 
 #include "base/map.h"
-#include "store/apply/record.h"
+#include "store/capture/record.h"
 
 enum path_knowledge {
     PATH_UNTOUCHED, /* it is as the store has it */

@@ -2,14 +2,17 @@
 #include "node/history/recorder.h"
 
 #include <stdio.h>
+#include <sys/stat.h>
 
 #include "base/clock.h"
 #include "base/report.h"
 #include "base/space.h"
 #include "base/thread.h"
+#include "node/history/eviction.h"
 #include "node/history/past.h"
 #include "node/history/runs.h"
 #include "node/history/timeline.h"
+#include "store/fleet.h"
 
 enum {
     FLUSH_US = 200 * 1000,
@@ -27,7 +30,10 @@ struct recorder {
     struct recorder_options options;
     pthread_t thread;
     _Atomic(enum state) state;
-    atomic_bool disk_is_full;
+    _Atomic uint64_t allowed_bytes; /* by the disk; the archive's limit follows it */
+    _Atomic uint64_t file_bytes;
+    _Atomic uint64_t shrunk_at_us;
+    atomic_bool is_shrunk;      /* RECORDER_SHRUNK */
     atomic_size_t queued_bytes; /* including those that are being written */
 
     pthread_mutex_t lock; /* of the queue; never held during I/O */
@@ -149,6 +155,8 @@ static void discard(struct recorder *r, enum state state)
     archive_close(&r->archive);
     archive_delete(r->archive.path);
     r->state = state;
+    r->file_bytes = 0;
+    r->is_shrunk = false;
 }
 
 /* Returns whether the archive is usable. */
@@ -165,9 +173,39 @@ static bool check_archive(struct recorder *r)
     return false;
 }
 
+/* Returns the space at once: the file is rewritten if it is larger. */
+static void set_limit(struct archive *a, uint64_t bytes)
+{
+    bool shrinks = bytes < a->limit_bytes;
+    a->limit_bytes = bytes;
+    if (!shrinks || !a->db || archive_file_bytes(a) <= bytes)
+        return;
+    archive_begin(a);
+    eviction_run(a);
+    a->has_residue = true;
+    archive_commit(a);
+}
+
+static void note_usage(struct recorder *r)
+{
+    struct archive *a = &r->archive;
+    bool is_shrunk = a->limit_bytes < r->options.limit_bytes && (r->is_shrunk || a->has_evicted);
+    if (is_shrunk && !r->is_shrunk) {
+        r->shrunk_at_us = clock_mono_us();
+        report_warn("history has shrunk: the disk of %s has little free space",
+                    r->options.data_dir);
+    }
+    r->is_shrunk = is_shrunk;
+    a->has_evicted = false;
+    r->file_bytes = archive_file_bytes(a);
+}
+
 static void follow_disk(struct recorder *r)
 {
-    bool is_full = r->disk_is_full;
+    uint64_t allowed_bytes = r->allowed_bytes;
+    bool is_full = allowed_bytes == 0;
+    if (!is_full)
+        set_limit(&r->archive, allowed_bytes);
     if (is_full && r->state != STATE_DISK_FULL) {
         report_info("history is deleted and paused: the disk of %s has little free space",
                     r->options.data_dir);
@@ -199,6 +237,8 @@ static bool flush(struct recorder *r, uint64_t index)
         runs_write(&r->archive, &records, first, last);
     r->queued_bytes -= records.bytes;
     array_free(&records);
+    if (check_archive(r))
+        note_usage(r);
     return check_archive(r);
 }
 
@@ -218,15 +258,18 @@ static void *run(void *arg)
     return NULL;
 }
 
-void recorder_check_disk(struct recorder *r)
+void recorder_check_disk(struct recorder *r, bool takes_snapshot)
 {
     if (!r)
         return;
-    bool was_full = r->disk_is_full;
-    r->disk_is_full =
-        !space_allows_recording(disk_space(r->options.data_dir), store_tree_bytes(r->options.store),
-                                was_full ? r->options.limit_bytes : 0);
-    if (r->disk_is_full == was_full && r->state != STATE_FAILED)
+    const struct space_recording recording = {.wanted_bytes = r->options.limit_bytes,
+                                              .limit_bytes = r->allowed_bytes,
+                                              .file_bytes = r->file_bytes,
+                                              .tree_bytes = store_tree_bytes(r->options.store),
+                                              .takes_snapshot = takes_snapshot};
+    r->allowed_bytes =
+        space_recording_limit(store_disk_space(r->options.store, r->options.data_dir), &recording);
+    if (r->allowed_bytes == recording.limit_bytes && r->state != STATE_FAILED)
         return;
     pthread_mutex_lock(&r->lock);
     flush_by(r, 1);
@@ -280,6 +323,23 @@ const char *recorder_state(struct recorder *r)
     return r ? texts[r->state] : "off";
 }
 
+struct recorder_usage recorder_usage(struct recorder *r)
+{
+    if (!r)
+        return (struct recorder_usage){0};
+    enum state state = r->state;
+    bool is_shrunk = r->is_shrunk;
+    uint64_t shrunk_at_us = r->shrunk_at_us;
+    return (struct recorder_usage){.fault = state == STATE_DISK_FULL ? RECORDER_DISK_FULL
+                                            : state == STATE_FAILED  ? RECORDER_FAILED
+                                            : is_shrunk              ? RECORDER_SHRUNK
+                                                                     : RECORDER_SOUND,
+                                   .shrunk_ms = (clock_mono_us() - shrunk_at_us) / 1000,
+                                   .file_bytes = r->file_bytes,
+                                   .limit_bytes = state == STATE_RECORDING ? r->allowed_bytes : 0,
+                                   .wanted_bytes = r->options.limit_bytes};
+}
+
 /* ---- Beginning and end ---- */
 
 void recorder_delete(const char *data_dir)
@@ -295,6 +355,7 @@ struct recorder *recorder_open(const struct recorder_options *options)
         recorder_delete(options->data_dir);
         return NULL;
     }
+    struct stat st;
     struct recorder *r = memory_zalloc(sizeof(*r));
     r->options = *options;
     snprintf(r->archive.path, sizeof(r->archive.path), "%s/" ARCHIVE_FILE, options->data_dir);
@@ -307,7 +368,9 @@ struct recorder *recorder_open(const struct recorder_options *options)
     pthread_mutex_init(&r->lock, NULL);
     pthread_mutex_init(&r->archive_lock, NULL);
     pthread_cond_init(&r->changed, NULL);
-    recorder_check_disk(r);
+    r->allowed_bytes = options->limit_bytes;
+    r->file_bytes = stat(r->archive.path, &st) == 0 ? (uint64_t)st.st_size : 0;
+    recorder_check_disk(r, false);
     thread_start(&r->thread, "history", run, r);
     return r;
 }

@@ -2,15 +2,16 @@
 /*
  * recorder.h - this node's history: who changed which path, and what it held before.
  *
- *     store/apply/capture.h -> queue -> runs.h -> archive.h <- eviction.h
+ *     store/capture/capture.h -> queue -> runs.h -> archive.h <- eviction.h
  *                                                     |
  *     fuse/special/history_files.h <- timeline.h, past.h
  *
  * History is not replicated state. The thread that applies only appends records to a queue.
  * A thread writes that to the archive a moment later; so does a query, before it reads.
  *
- * Nothing waits for history. A long queue takes no large values, and a full one makes a gap. When
- * the disk fills or the archive fails, the file is deleted, and recording resumes after a gap.
+ * Nothing waits for history. A long queue takes no large values, and a full one makes a gap. As
+ * the disk fills, the archive's limit shrinks (base/space.h). When it is full or the archive fails,
+ * the file is deleted, and recording resumes after a gap.
  *
  * Threads: as each function says. Each accepts NULL, which is -o history=off.
  */
@@ -18,6 +19,7 @@
 #define RAFTFS_NODE_HISTORY_RECORDER_H
 
 #include "backend.h"
+#include "node/history/usage.h"
 
 struct recorder;
 
@@ -45,12 +47,13 @@ bool recorder_lacks_name(struct recorder *recorder, uint64_t node);
 void recorder_set_name(struct recorder *recorder, uint64_t node, const char *name);
 
 /* Looks at the free space. About once a second; may wait for the disk. */
-void recorder_check_disk(struct recorder *recorder);
+void recorder_check_disk(struct recorder *recorder, bool takes_snapshot);
 
 /* backend.read_history. */
 int recorder_read(struct recorder *recorder, const struct history_query *query, struct array *text);
 
-/* The line of .status. Any thread; never waits. */
+/* The line of .status, and the facts for health and metrics. Any thread; neither waits. */
 const char *recorder_state(struct recorder *recorder);
+struct recorder_usage recorder_usage(struct recorder *recorder);
 
 #endif

@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "base/map.h"
 #include "node/history/eviction.h"
+#include "node/history/traces.h"
 
 enum { RUN_BYTES = 32 * 1024, SLICE_BYTES = 1024 * 1024, MERGE_S = 60 };
 
@@ -72,28 +73,38 @@ static struct record merge(struct record last, const struct record *next)
 
 /* ---- Runs ---- */
 
-static bool is_transient(const struct record_head *first, const struct record_head *last)
+static bool is_brief(const struct record_head *first, const struct record_head *last)
 {
     return first->kind == RECORD_CREATE && last->after.mode == 0 &&
            last->time_ns - first->time_ns < second_ns;
 }
 
+static unsigned flags_of(const struct array *records)
+{
+    if (records->bytes == 0)
+        return 0;
+    struct record first = record_at(records, 0), r = first;
+    for (struct bytes_reader in = bytes_reader(records->data, records->bytes);
+         record_next(&in, &r);)
+        if (r.head.flags & RECORD_SUBTREE)
+            return ITEM_SUBTREE;
+    if (is_brief(&first.head, &r.head) && traces_suffice(records))
+        return ITEM_TRANSIENT | (r.head.kind == RECORD_MOVED_FROM ? ITEM_RENAMED : 0);
+    bool deletes = r.head.kind == RECORD_DELETE || r.head.kind == RECORD_EXPIRE;
+    return !deletes ? 0 : r.head.before.data_bytes ? ITEM_DELETED : ITEM_DELETION;
+}
+
 static void put_run(struct writer *w, struct run *run)
 {
-    struct record r;
-    struct bytes_reader in = bytes_reader(run->records.data, run->records.bytes);
-    unsigned flags = 0;
-    while (record_next(&in, &r))
-        flags |= r.head.flags & RECORD_SUBTREE ? ITEM_SUBTREE : 0;
-    if (!flags && run->records.bytes) {
-        struct record first = record_at(&run->records, 0);
-        flags = is_transient(&first.head, &r.head) ? ITEM_TRANSIENT : 0;
-        flags |= flags && r.head.kind == RECORD_MOVED_FROM ? ITEM_RENAMED : 0;
-    }
+    unsigned flags = flags_of(&run->records);
     const struct bytes_reader *values = (const void *)run->values.data;
-    for (size_t i = 0; i < run->values.bytes / sizeof(*values); i++)
-        archive_put(w->archive, ITEM_VALUE | (flags & ~(unsigned)ITEM_SUBTREE), values[i].at,
-                    bytes_left(&values[i]));
+    for (size_t i = 0; i < run->values.bytes / sizeof(*values); i++) {
+        struct bytes_reader in = values[i];
+        struct record value;
+        bool is_deleted = record_next(&in, &value) && (value.head.flags & RECORD_DELETED);
+        unsigned class = flags & ITEM_TRANSIENT ? flags : is_deleted ? ITEM_DELETED : 0;
+        archive_put(w->archive, ITEM_VALUE | class, values[i].at, bytes_left(&values[i]));
+    }
     archive_put(w->archive, flags, run->records.data, run->records.bytes);
     run->records.bytes = run->values.bytes = 0;
 }
@@ -135,7 +146,7 @@ static void reopen(struct writer *w, struct run *run, const struct record_head *
     struct bytes_reader in = bytes_reader(run->records.data, run->records.bytes);
     for (size_t at = 0; record_next(&in, &last); at = run->records.bytes - bytes_left(&in))
         run->last = at;
-    if (may_merge(&last.head, next) || is_transient(&first.head, next))
+    if (may_merge(&last.head, next) || is_brief(&first.head, next))
         archive_remove(a, id);
     else
         run->records.bytes = 0;

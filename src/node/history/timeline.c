@@ -9,9 +9,14 @@
 #include <time.h>
 
 #include "base/escape.h"
+#include "base/stretch.h"
 #include "node/history/traces.h"
 
-enum { SAVE_LINES = 16, SAVE_S = 10 };
+enum {
+    SAVE_LINES = 80,      /* cp -a sets each extended attribute by itself */
+    SAVE_MS = 10000,      /* from the removal of the old file to the creation of the new one */
+    ATTRIBUTES_MS = 1000, /* from a save to a change of attributes that is part of it */
+};
 
 static const char *const kinds[] = {
     [RECORD_CREATE] = "create",     [RECORD_WRITE] = "write",
@@ -266,53 +271,107 @@ uint64_t timeline_index_at(struct archive *a, uint64_t time_ns)
     return enter_gap(a, index);
 }
 
-/* Whether line i + 1 is by the same program as line i, as far as one can tell. */
-static bool follows_closely(const struct lines *lines, size_t i)
+/* ---- Saves. Line i + 1 precedes line i ---- */
+
+static const struct record_head *head_at(const struct lines *lines, size_t i)
 {
-    if (i + 1 >= lines->count)
-        return false;
-    const struct line *later = line_at(lines, i), *earlier = line_at(lines, i + 1);
-    return !later->is_above && !earlier->is_above && later->head.node == earlier->head.node &&
-           later->head.uid == earlier->head.uid && !(later->head.flags & RECORD_TRANSACTION) &&
-           later->head.time_ns - earlier->head.time_ns < SAVE_S * INT64_C(1000000000);
+    return &line_at(lines, i)->head;
 }
 
-static enum record_kind kind_at(const struct lines *lines, size_t i)
+static bool is_own(const struct lines *lines, size_t i)
 {
-    return line_at(lines, i)->head.kind;
-}
-
-/* Whether line i only completes what line i + 1 has begun. */
-static bool completes(const struct lines *lines, size_t i)
-{
-    if (i + 1 >= lines->count || line_at(lines, i + 1)->is_above)
-        return false;
-    const struct record_head *later = &line_at(lines, i)->head;
-    const struct record_head *earlier = &line_at(lines, i + 1)->head;
-    if (later->kind == RECORD_ATTRIB && !follows_closely(lines, i))
-        return false; /* a stream may stay open for days */
-    return (later->flags & RECORD_CONTINUES) && later->node == earlier->node &&
-           later->before.ino == earlier->after.ino;
+    return i < lines->count && !line_at(lines, i)->is_above;
 }
 
 /*
- * Editors rename the old file away, create a new one, fill it and set its mode. git, tar and
- * install(1) delete the old one.
+ * Whether line i is by the same program as line i + 1, as far as one can tell. Evicted records may
+ * have been: the save's start is then unknown.
  */
+static bool follows_within(const struct lines *lines, size_t i, uint64_t ms)
+{
+    if (!is_own(lines, i) || !is_own(lines, i + 1))
+        return false;
+    const struct record_head *later = head_at(lines, i), *earlier = head_at(lines, i + 1);
+    bool same_author = later->node == earlier->node && later->uid == earlier->uid;
+    return (same_author || earlier->kind == RECORD_DROPPED) &&
+           !(later->flags & RECORD_TRANSACTION) &&
+           later->first_ns - earlier->time_ns < (int64_t)stretched(ms) * 1000000;
+}
+
+/*
+ * Past the changes of attributes from line i on, each of which follows within `ms`. While the
+ * rewrite is open they may take longer, but not for ever: a stream may stay open for days.
+ */
+static size_t skip_attributes(const struct lines *lines, size_t i, uint64_t ms)
+{
+    while (head_at(lines, i)->kind == RECORD_ATTRIB &&
+           follows_within(lines, i, head_at(lines, i)->flags & RECORD_CONTINUES ? SAVE_MS : ms))
+        i++;
+    return i;
+}
+
+/* Appends are none: a log that is being written would go along with a change of its mode. */
+static bool is_save(const struct record_head *h)
+{
+    return h->kind == RECORD_CREATE || h->kind == RECORD_WRITE || h->kind == RECORD_IN_PLACE ||
+           h->kind == RECORD_MOVED_TO || h->kind == RECORD_EXCHANGE || h->kind == RECORD_DROPPED;
+}
+
+/* The line that has opened the rewrite of which line i is a later part; else i. */
+static size_t find_opening(const struct lines *lines, size_t i)
+{
+    for (size_t k = i; is_own(lines, k + 1); k++) {
+        const struct record_head *later = head_at(lines, k), *earlier = head_at(lines, k + 1);
+        bool continues = (later->flags & (RECORD_CONTINUES | RECORD_FILLS)) &&
+                         !(later->flags & RECORD_TRANSACTION);
+        if (!continues && (k == i || later->kind != RECORD_ATTRIB))
+            break;
+        if (earlier->kind != RECORD_DROPPED &&
+            (later->node != earlier->node || later->before.ino != earlier->after.ino))
+            break;
+        i = earlier->kind == RECORD_ATTRIB ? i : k + 1;
+    }
+    return i;
+}
+
+/*
+ * Editors and `sed -i.bak` rename the old file away first; git, tar and install(1) delete it.
+ * Returns that line, or else `start`.
+ */
+static size_t find_removal(const struct lines *lines, size_t start)
+{
+    size_t i = start;
+    if (head_at(lines, i)->kind == RECORD_WRITE && head_at(lines, i)->before.size_bytes == 0 &&
+        follows_within(lines, i, SAVE_MS)) /* it was created empty, and opened again */
+        i = skip_attributes(lines, i + 1, SAVE_MS);
+    const struct record_head *made = head_at(lines, i);
+    if ((made->kind != RECORD_CREATE && made->kind != RECORD_MOVED_TO) || made->before.mode ||
+        !follows_within(lines, i, SAVE_MS))
+        return start;
+    const struct record_head *removal = head_at(lines, i + 1);
+    bool removes = removal->kind == RECORD_MOVED_FROM || removal->kind == RECORD_DROPPED ||
+                   (removal->kind == RECORD_DELETE && i == start);
+    return removes && removal->before.ino != made->after.ino ? i + 1 : start;
+}
+
+/* A read-only file is made writable for the save, and read-only again after it. */
+static size_t find_unlocking(const struct lines *lines, size_t start)
+{
+    if (!follows_within(lines, start, SAVE_MS))
+        return start;
+    const struct record_head *h = head_at(lines, start + 1);
+    bool unlocks = h->kind == RECORD_ATTRIB && !(h->before.mode & S_IWUSR) &&
+                   (h->after.mode & S_IWUSR) && h->before.mode == head_at(lines, 0)->after.mode;
+    return unlocks ? start + 1 : start;
+}
+
+/* The oldest line of the last change. */
 static size_t find_start(const struct lines *lines)
 {
-    size_t start = 0;
-    while (completes(lines, start))
-        start++;
-    size_t i = start;
-    while (follows_closely(lines, i) &&
-           (kind_at(lines, i) == RECORD_ATTRIB || completes(lines, i) ||
-            (kind_at(lines, i) == RECORD_WRITE && line_at(lines, i)->head.before.size_bytes == 0)))
-        i++;
-    if (kind_at(lines, i) != RECORD_CREATE || !follows_closely(lines, i))
-        return start;
-    enum record_kind removal = kind_at(lines, i + 1);
-    return removal == RECORD_MOVED_FROM || (removal == RECORD_DELETE && i == start) ? i + 1 : start;
+    size_t start = skip_attributes(lines, 0, ATTRIBUTES_MS);
+    if (!is_own(lines, start) || !is_save(head_at(lines, start)))
+        return 0;
+    return find_unlocking(lines, find_removal(lines, find_opening(lines, start)));
 }
 
 struct last_change timeline_last_change(struct archive *a, const char *path)

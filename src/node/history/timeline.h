@@ -13,13 +13,16 @@
 #include "base/history_query.h"
 #include "node/history/archive.h"
 
-/* The text of HISTORY_LOG; docs/history.md has its format. */
+/* The text of HISTORY_LOG; raftfs-files(7) has its format. */
 void timeline_print(struct archive *a, const struct history_query *query, struct array *text);
 
 /* The last index that is known not to be after that time, or a gap in which that time may lie. */
 uint64_t timeline_index_at(struct archive *a, uint64_t time_ns);
 
-/* The last change of a path, as a user sees it: an editor's save may be several records. */
+/*
+ * The last change of a path, as a user sees it. One *save* may be several records: the removal of
+ * the old file, the parts of a rewrite, and the changes of attributes that follow at once.
+ */
 struct last_change {
     uint64_t first;              /* its first index; 0: none is recorded */
     bool is_own;                 /* not a rename above the path */

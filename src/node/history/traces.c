@@ -3,6 +3,8 @@
 
 #include <stdio.h>
 
+#include "store/store.h"
+
 /* The path existed after the entry `first`, and no longer after `last`. */
 struct span {
     uint64_t first, last;
@@ -21,6 +23,21 @@ static void add_column(struct array *text, sqlite3_stmt *s, int column)
     const void *data = sqlite3_column_blob(s, column);
     array_append(text, data, (size_t)sqlite3_column_bytes(s, column));
     array_append(text, "", 1);
+}
+
+bool traces_suffice(const struct array *records)
+{
+    struct record r;
+    uint64_t ino = 0;
+    for (struct bytes_reader in = bytes_reader(records->data, records->bytes); record_next(&in, &r);
+         ino = r.head.after.ino) {
+        const struct record_head *h = &r.head;
+        bool is_link = h->kind == RECORD_CREATE && h->after.revision / STORE_ORDINALS < h->first;
+        if (h->before.ino != ino || is_link || h->kind == RECORD_MOVED_TO ||
+            h->kind == RECORD_EXCHANGE)
+            return false;
+    }
+    return true;
 }
 
 void traces_add(struct archive *a, const struct record *first, const struct record *last)

@@ -14,6 +14,12 @@
 #include "node/history/archive.h"
 #include "node/history/path_tree.h"
 
+/*
+ * Whether a trace can stand for the run: each file in it was created there. One that came by a
+ * link, a rename or an exchange, also of a directory above, is part of another path's past.
+ */
+bool traces_suffice(const struct array *records);
+
 /* `first` has created the path, and `last` has removed it. */
 void traces_add(struct archive *a, const struct record *first, const struct record *last);
 

@@ -9,6 +9,9 @@
 
 #include "base/report.h"
 #include "base/service.h"
+#include "base/text.h"
+#include "node/repair/offline.h"
+#include "store/snapshot/snapshot_dir.h"
 
 enum {
     ANSWER_MS = 10 * 1000,
@@ -148,12 +151,9 @@ static int ask(struct replacement *r, const char *addresses, const struct raft_n
 
 /* ---- Resynchronizing ---- */
 
-#define RESTORE                                                                                  \
-    "start a new cluster from a file in its snapshots directory: raftfs --restore FILE (raftfs " \
-    "--help)"
 #define ASK_AGAIN                                                           \
     ": start this node again when a majority of the others runs. " IF_ALONE \
-    ". If they are permanently lost, " RESTORE
+    ". If they are permanently lost or corrupt too"
 
 static int refuse(const struct datadir *dir, char why[NODE_WHY_BYTES], const char *reason,
                   const char *advice)
@@ -161,6 +161,31 @@ static int refuse(const struct datadir *dir, char why[NODE_WHY_BYTES], const cha
     snprintf(why, NODE_WHY_BYTES, "%s cannot be used as it is, and %s. Nothing was changed%s",
              dir->path, reason, advice);
     return -EUCLEAN;
+}
+
+/* Ends `advice` with what this directory alone can still be made into. */
+static int refuse_with_last_resorts(const struct datadir *dir, char why[NODE_WHY_BYTES],
+                                    const char *reason, const char *advice)
+{
+    char all[NODE_WHY_BYTES], snapshots[DATADIR_PATH_BYTES];
+    struct text t = {.out = all, .bytes = sizeof(all)};
+    struct raft_log_tail tail;
+    struct snapshot found[SNAPSHOT_MOST_LISTED];
+    bool has_tail = offline_find_tail(dir, &tail);
+    text_add(&t, "%s: ", advice);
+    if (has_tail)
+        text_add(&t,
+                 "the log is intact up to entry %ju of term %ju, and raftfs --recover --cut-log "
+                 "-data DIR makes a cluster of one from that; later writes are lost, even "
+                 "acknowledged ones",
+                 (uintmax_t)tail.last_index, (uintmax_t)tail.last_term);
+    snprintf(snapshots, sizeof(snapshots), "%s/snapshots", dir->path);
+    if (snapshot_list(snapshots, found, NULL) > 0)
+        text_add(&t, "%sstart a new cluster from its newest snapshot: raftfs --restore %s/%s",
+                 has_tail ? ". Or " : "", snapshots, found[0].name);
+    else if (!has_tail)
+        text_add(&t, "it has no readable snapshot, so a new cluster needs a backup from elsewhere");
+    return refuse(dir, why, reason, all);
 }
 
 static int resynchronize(struct datadir *dir, uint64_t incarnation, char why[NODE_WHY_BYTES])
@@ -188,7 +213,8 @@ int damage_start_over(struct datadir *dir, const struct node_options *o, bool wa
     snprintf(addresses, sizeof(addresses), "%s%s%s", dir->peers, both ? "," : "",
              o->join ? o->join : "");
     if (addresses[0] == '\0')
-        return refuse(dir, why, "there is no other member to resynchronize from", ": " RESTORE);
+        return refuse_with_last_resorts(dir, why, "there is no other member to resynchronize from",
+                                        "");
     if (dir->state == DATADIR_MEMBER) {
         join.replaces = dir->identity.id;
         join.cluster = dir->identity.cluster;
@@ -211,5 +237,6 @@ int damage_start_over(struct datadir *dir, const struct node_options *o, bool wa
     snprintf(reason, sizeof(reason), "the other members did not readmit this node (%s)",
              r.reply.why);
     bool undecided = r.reply.status == RAFT_JOIN_RETRY || r.reply.status == RAFT_JOIN_PENDING;
-    return refuse(dir, why, reason, undecided ? ASK_AGAIN : "");
+    return undecided ? refuse_with_last_resorts(dir, why, reason, ASK_AGAIN)
+                     : refuse(dir, why, reason, "");
 }

@@ -18,9 +18,8 @@ static bool is_open(void *ctx, uint64_t ino)
     return false;
 }
 
-int offline_stand_alone(const struct datadir *dir, bool create, char why[NODE_WHY_BYTES])
+static int open_store(const struct datadir *dir, struct store **out, char why[NODE_WHY_BYTES])
 {
-    struct reconcile standing;
     struct store *store = NULL;
     struct store_options options = {
         .dir = dir->path, .incarnation = dir->identity.id, .is_open = is_open};
@@ -35,6 +34,17 @@ int offline_stand_alone(const struct datadir *dir, bool create, char why[NODE_WH
         store_close(store);
         return -EUCLEAN;
     }
+    *out = store;
+    return 0;
+}
+
+int offline_stand_alone(const struct datadir *dir, bool create, char why[NODE_WHY_BYTES])
+{
+    struct reconcile standing;
+    struct store *store = NULL;
+    int status = open_store(dir, &store, why);
+    if (status < 0)
+        return status;
     reconcile_init(&standing, store, dir->path);
     if (create)
         status = raft_driver_make_log(standing.log_dir, dir->identity.id, why);
@@ -43,6 +53,33 @@ int offline_stand_alone(const struct datadir *dir, bool create, char why[NODE_WH
     reconcile_close(&standing);
     store_close(store);
     return status;
+}
+
+int offline_applied_index(const struct datadir *dir, uint64_t *index, char why[NODE_WHY_BYTES])
+{
+    struct store *store = NULL;
+    int status = open_store(dir, &store, why);
+    if (status < 0)
+        return status;
+    *index = store_applied_index(store);
+    store_close(store);
+    return 0;
+}
+
+bool offline_find_tail(const struct datadir *dir, struct raft_log_tail *tail)
+{
+    char log_dir[DATADIR_PATH_BYTES];
+    snprintf(log_dir, sizeof(log_dir), "%s/log", dir->path);
+    return raft_log_find_tail(
+        &(struct raft_log_options){.dir = log_dir, .incarnation = dir->identity.id}, tail);
+}
+
+int offline_cut_tail(const struct datadir *dir, const struct raft_log_tail *tail,
+                     char why[NODE_WHY_BYTES])
+{
+    char log_dir[DATADIR_PATH_BYTES];
+    snprintf(log_dir, sizeof(log_dir), "%s/log", dir->path);
+    return raft_log_cut_tail(log_dir, tail, why);
 }
 
 int offline_save(const struct datadir *dir, char why[NODE_WHY_BYTES])

@@ -5,12 +5,21 @@
 
 #include "node/identity/datadir.h"
 #include "node/node.h"
+#include "raft/log/log.h"
 
 /*
  * Makes this node the one voter of a cluster whose state is what its log and store hold. With
  * `create` the log is made, behind the store. 0 or a negative errno with a line in `why`.
  */
 int offline_stand_alone(const struct datadir *dir, bool create, char why[NODE_WHY_BYTES]);
+
+/* The last entry in store.db, if offline_stand_alone() can use that store; else it fails alike. */
+int offline_applied_index(const struct datadir *dir, uint64_t *index, char why[NODE_WHY_BYTES]);
+
+/* raft_log_find_tail() and raft_log_cut_tail() of the directory's log. */
+bool offline_find_tail(const struct datadir *dir, struct raft_log_tail *tail);
+int offline_cut_tail(const struct datadir *dir, const struct raft_log_tail *tail,
+                     char why[NODE_WHY_BYTES]);
 
 /*
  * Logs the options with which to start this node and its future members, quoted for a shell.

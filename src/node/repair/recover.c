@@ -33,22 +33,10 @@ static int check_majority_is_lost(const struct datadir *dir, const char *key_fil
     return status;
 }
 
-static int recover(struct datadir *dir, const char *key_file, bool force, char why[NODE_WHY_BYTES])
+static int leave_cluster(struct datadir *dir, char why[NODE_WHY_BYTES])
 {
-    if (dir->state != DATADIR_MEMBER) {
-        snprintf(why, NODE_WHY_BYTES,
-                 "node %s has never become a member: there is nothing to recover in %s",
-                 dir->identity.name, dir->path);
-        return -EINVAL;
-    }
     char snapshots[DATADIR_PATH_BYTES];
     snprintf(snapshots, sizeof(snapshots), "%s/snapshots", dir->path);
-    snapshot_set_own_cluster(dir->identity.cluster);
-    int status = force ? 0 : check_majority_is_lost(dir, key_file, why);
-    if (status == 0)
-        status = offline_stand_alone(dir, false, why);
-    if (status < 0)
-        return status;
     recorder_delete(dir->path); /* it may have entries that this node's log has lost */
     snapshot_erase_cluster(snapshots);
     dir->identity.cluster = datadir_draw();
@@ -56,7 +44,62 @@ static int recover(struct datadir *dir, const char *key_file, bool force, char w
     return dir->identity.cluster ? offline_save(dir, why) : -EIO;
 }
 
-int node_recover(const struct node_options *o, bool force, char why[NODE_WHY_BYTES])
+static int cut_tail(struct datadir *dir, const struct raft_log_tail *tail, bool allowed,
+                    char why[NODE_WHY_BYTES])
+{
+    uint64_t applied_index = 0;
+    int status = offline_applied_index(dir, &applied_index, why);
+    if (status < 0)
+        return status;
+    uintmax_t kept = applied_index > tail->last_index ? applied_index : tail->last_index;
+    if (!allowed) {
+        snprintf(why, NODE_WHY_BYTES,
+                 "node %s was not recovered: its log ends in %u corrupt bytes after entry %ju of "
+                 "term %ju, and store.db is at entry %ju. Cutting them loses any write after entry "
+                 "%ju, even an acknowledged one. To accept that, keep a copy of %s and add "
+                 "--cut-log",
+                 dir->identity.name, tail->bytes, (uintmax_t)tail->last_index,
+                 (uintmax_t)tail->last_term, (uintmax_t)applied_index, kept, dir->path);
+        return -EUCLEAN;
+    }
+    /* In this order: a crash must not leave a member of the old cluster that has forgotten votes.
+     */
+    status = leave_cluster(dir, why);
+    if (status == 0)
+        status = offline_cut_tail(dir, tail, why);
+    if (status == 0)
+        report_warn("cut %u corrupt bytes from the end of the log: any write after entry %ju is "
+                    "lost, even an acknowledged one",
+                    tail->bytes, kept);
+    return status;
+}
+
+static int recover(struct datadir *dir, const char *key_file, const struct recover_options *how,
+                   char why[NODE_WHY_BYTES])
+{
+    if (dir->state != DATADIR_MEMBER) {
+        snprintf(why, NODE_WHY_BYTES,
+                 "node %s has never become a member: there is nothing to recover in %s",
+                 dir->identity.name, dir->path);
+        return -EINVAL;
+    }
+    struct raft_log_tail tail;
+    snapshot_set_own_cluster(dir->identity.cluster);
+    int status = how->force ? 0 : check_majority_is_lost(dir, key_file, why);
+    if (status < 0)
+        return status;
+    bool has_tail = offline_find_tail(dir, &tail);
+    if (has_tail)
+        status = cut_tail(dir, &tail, how->cut_log, why);
+    if (status == 0)
+        status = offline_stand_alone(dir, false, why);
+    if (status == -EUCLEAN && how->cut_log && !has_tail)
+        report_error("nothing was cut: the damage is not confined to the end of the log");
+    return status < 0 ? status : leave_cluster(dir, why);
+}
+
+int node_recover(const struct node_options *o, const struct recover_options *how,
+                 char why[NODE_WHY_BYTES])
 {
     struct datadir dir;
     char recorded[PATH_MAX];
@@ -66,7 +109,7 @@ int node_recover(const struct node_options *o, bool force, char why[NODE_WHY_BYT
     const char *key_file = keyring_path(o->keyring);
     if (!key_file && keyed_lookup(dir.path, recorded))
         key_file = recorded;
-    status = recover(&dir, key_file, force, why);
+    status = recover(&dir, key_file, how, why);
     if (status == 0) {
         /* The directory records only the advertised address. */
         bool given = strcmp(o->advertise, dir.identity.address) == 0;

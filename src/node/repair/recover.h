@@ -6,16 +6,25 @@
  * gets a new id, so that none of them, should it turn up after all, can be mixed with what goes on
  * here; they join anew, with empty directories. Nothing is done to a directory in use, and doing it
  * twice is harmless.
+ *
+ * Only here may a corrupt tail of the log be cut (raft/log/log.h): it may have held votes and
+ * acknowledgements, which count for nothing in the new cluster.
  */
 #ifndef RAFTFS_NODE_REPAIR_RECOVER_H
 #define RAFTFS_NODE_REPAIR_RECOVER_H
 
 #include "node/node.h"
 
+struct recover_options {
+    bool force;   /* without asking the other members */
+    bool cut_log; /* a corrupt tail is cut; else it is refused, with what a cut may lose */
+};
+
 /*
  * options->name may be empty: whichever node owns the directory. Unless forced, -EBUSY if the other
  * members have a leader (probe.h). 0, or a negative errno with a line in `why`.
  */
-int node_recover(const struct node_options *options, bool force, char why[NODE_WHY_BYTES]);
+int node_recover(const struct node_options *options, const struct recover_options *how,
+                 char why[NODE_WHY_BYTES]);
 
 #endif

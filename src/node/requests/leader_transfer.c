@@ -32,12 +32,12 @@ static int outcome(const struct leader_transfer *h, const struct backend_order *
 /* What is to be done for the orders that wait. */
 struct needs {
     raft_id leader; /* who is to lead; 0: no transfer is wanted */
-    bool view;      /* a newer one is needed */
+    bool freshness; /* a newer one is needed */
 };
 
 /* Answers all that can be. */
 static struct needs answer(struct leader_transfer *h, const struct raft_driver_status *status,
-                           const struct view *view, uint64_t now_us)
+                           const struct freshness *freshness, uint64_t now_us)
 {
     struct needs needs = {0};
     struct queue waiting;
@@ -46,11 +46,11 @@ static struct needs answer(struct leader_transfer *h, const struct raft_driver_s
     while ((link = queue_pop(&h->orders.waiting))) {
         struct backend_order *order = order_of(link);
         raft_id to = voter_named(status, order->name);
-        bool current = view_covers(view, status, order->asked_us);
+        bool current = freshness_covers(freshness, status, order->asked_us);
         int result = outcome(h, order, current, to, status->leader, now_us);
         if (result > 0) {
             queue_push(&waiting, link);
-            needs.view = needs.view || !current;
+            needs.freshness = needs.freshness || !current;
             if (current && needs.leader == 0)
                 needs.leader = to;
             continue;
@@ -63,14 +63,14 @@ static struct needs answer(struct leader_transfer *h, const struct raft_driver_s
 }
 
 uint64_t leader_transfer_pump(struct leader_transfer *h, struct raft_driver *driver,
-                              struct view *view, uint64_t now_us)
+                              struct freshness *freshness, uint64_t now_us)
 {
     if (orders_empty(&h->orders))
         return UINT64_MAX;
     struct raft_driver_status *status = raft_driver_status(driver);
-    struct needs needs = answer(h, status, view, now_us);
+    struct needs needs = answer(h, status, freshness, now_us);
     memory_free(status);
-    uint64_t again_us = needs.view ? view_renew(view, driver, now_us) : UINT64_MAX;
+    uint64_t again_us = needs.freshness ? freshness_renew(freshness, driver, now_us) : UINT64_MAX;
     if (needs.leader == 0)
         return again_us;
     if (now_us >= h->ask_at_us) {

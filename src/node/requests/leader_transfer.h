@@ -11,8 +11,8 @@
 #ifndef RAFTFS_NODE_REQUESTS_LEADER_TRANSFER_H
 #define RAFTFS_NODE_REQUESTS_LEADER_TRANSFER_H
 
+#include "node/requests/freshness.h"
 #include "node/requests/orders.h"
-#include "node/requests/view.h"
 
 struct leader_transfer {
     struct orders orders; /* order->name is the member's */
@@ -21,6 +21,6 @@ struct leader_transfer {
 
 /* Asks, and answers; returns the time at which to call again, or UINT64_MAX. */
 uint64_t leader_transfer_pump(struct leader_transfer *leader_transfer, struct raft_driver *driver,
-                              struct view *view, uint64_t now_us);
+                              struct freshness *freshness, uint64_t now_us);
 
 #endif

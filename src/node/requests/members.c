@@ -257,13 +257,14 @@ static const char *explain(const struct members *m, const struct backend_order *
 
 /* Answers all that can be; false if none is left, else the oldest needs *change (kind 0: time). */
 static bool answer(struct members *m, const struct raft_driver_status *status,
-                   const struct view *view, uint64_t now_us, struct raft_net_change *change)
+                   const struct freshness *freshness, uint64_t now_us,
+                   struct raft_net_change *change)
 {
     struct backend_link *link;
     while ((link = queue_first(&m->orders.waiting))) {
         struct backend_order *order = order_of(link);
         work_on(m, order);
-        m->outdated = !view_covers(view, status, order->asked_us);
+        m->outdated = !freshness_covers(freshness, status, order->asked_us);
         int state = outcome(m, order, status, now_us, change);
         if (state > 0)
             break;
@@ -285,28 +286,28 @@ void members_removed(struct members *m, const char *self)
 }
 
 /* Whether an order is left; then what it needs next is in *change. */
-static bool settle(struct members *m, struct raft_driver *driver, const struct view *view,
+static bool settle(struct members *m, struct raft_driver *driver, const struct freshness *freshness,
                    uint64_t now_us, struct raft_net_change *change)
 {
     if (orders_empty(&m->orders))
         return false;
     struct raft_driver_status *status = raft_driver_status(driver);
-    bool waits = answer(m, status, view, now_us, change);
+    bool waits = answer(m, status, freshness, now_us, change);
     memory_free(status);
     return waits;
 }
 
-uint64_t members_pump(struct members *m, struct raft_driver *driver, struct view *view,
+uint64_t members_pump(struct members *m, struct raft_driver *driver, struct freshness *freshness,
                       uint64_t now_us)
 {
     struct raft_net_change change;
-    bool waits = settle(m, driver, view, now_us, &change);
+    bool waits = settle(m, driver, freshness, now_us, &change);
     if (!waits || change.kind != RAFT_CHANGE_ADD)
         stop_inviting(m, driver);
     if (!waits)
         return UINT64_MAX;
     if (m->outdated)
-        return view_renew(view, driver, now_us);
+        return freshness_renew(freshness, driver, now_us);
     if (!change.kind || (change.kind == RAFT_CHANGE_ADD && !introduce(m, driver, &change)))
         return now_us + POLL_US;
     if (now_us >= m->ask_at_us)

@@ -3,9 +3,9 @@
  * members.h - changes of the cluster's members that were written to .raft/members.
  *
  * One order at a time is worked on, the oldest. Each turn compares what it wants with the
- * configuration, as of the order or later (view.h), and asks the leader for the next change that is
- * missing, until nothing is missing and all of it is committed. Asking twice is harmless, so a lost
- * question or a new leader costs a moment only.
+ * configuration, as of the order or later (freshness.h), and asks the leader for the next change
+ * that is missing, until nothing is missing and all of it is committed. Asking twice is harmless,
+ * so a lost question or a new leader costs a moment only.
  *
  * A member is known by the incarnation of its data directory, which only its own process can tell.
  * So before one is added, whoever listens at its address is asked to introduce itself; a node that
@@ -16,8 +16,8 @@
 #ifndef RAFTFS_NODE_REQUESTS_MEMBERS_H
 #define RAFTFS_NODE_REQUESTS_MEMBERS_H
 
+#include "node/requests/freshness.h"
 #include "node/requests/orders.h"
-#include "node/requests/view.h"
 
 struct members;
 
@@ -34,8 +34,8 @@ struct orders *members_orders(struct members *members);
 void members_removed(struct members *members, const char *self);
 
 /* Asks, and answers; returns the time at which to call again, or UINT64_MAX. */
-uint64_t members_pump(struct members *members, struct raft_driver *driver, struct view *view,
-                      uint64_t now_us);
+uint64_t members_pump(struct members *members, struct raft_driver *driver,
+                      struct freshness *freshness, uint64_t now_us);
 
 /* raft_driver_callbacks.change_done. */
 void members_change_done(struct members *members, uint64_t seq, enum raft_refusal refusal,

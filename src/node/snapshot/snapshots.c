@@ -16,6 +16,7 @@
 #include "base/space.h"
 #include "base/thread.h"
 #include "node/requests/orders.h"
+#include "store/fleet.h"
 #include "store/snapshot/snapshot_dir.h"
 
 enum {
@@ -30,6 +31,7 @@ struct snapshots {
     struct history *history;
     pthread_t thread;
     atomic_bool closing;
+    atomic_bool is_taking;
 
     pthread_mutex_t lock;
     pthread_cond_t changed;
@@ -92,8 +94,8 @@ void snapshots_answer(struct snapshots *s)
 
 static bool is_short_of_space(const struct snapshots *s)
 {
-    return !space_allows_history(disk_space(s->dir), store_tree_bytes(s->options.store),
-                                 s->newest.bytes);
+    return !space_allows_history(store_disk_space(s->options.store, s->dir),
+                                 store_tree_bytes(s->options.store), s->newest.bytes);
 }
 
 static void remove_oldest(const struct snapshots *s, const struct snapshot *oldest)
@@ -170,8 +172,10 @@ static void take(struct snapshots *s)
     bool damaged = s->damaged;
     queue_append(&s->taking, &s->asked);
     pthread_mutex_unlock(&s->lock);
+    s->is_taking = true;
     int status = take_one(s, &newest, damaged, &taken);
     int count = status == 0 ? look_over(s, taken.index == newest.index, false) : 0;
+    s->is_taking = false;
     pthread_mutex_lock(&s->lock);
     s->count = status == 0 ? count : s->count;
     s->begins = s->begins && status < 0;
@@ -361,6 +365,11 @@ struct snapshot snapshots_newest(struct snapshots *s)
     struct snapshot newest = s->newest;
     pthread_mutex_unlock(&s->lock);
     return newest;
+}
+
+bool snapshots_is_taking(const struct snapshots *s)
+{
+    return s->is_taking;
 }
 
 bool snapshots_have_failed(struct snapshots *s)

@@ -74,6 +74,9 @@ struct snapshot snapshots_newest(struct snapshots *snapshots);
 /* The last one could not be taken. */
 bool snapshots_have_failed(struct snapshots *snapshots);
 
+/* Whether one is being taken, so that the disk holds one more than usual. Any thread. */
+bool snapshots_is_taking(const struct snapshots *snapshots);
+
 /* A file in the directory that cannot be read, if any. */
 struct snapshot_fault snapshots_fault(struct snapshots *snapshots);
 

@@ -296,17 +296,25 @@ static bool notifier_stuck(const struct health_facts *f, struct text *t)
 
 static bool member_down(const struct health_facts *f, struct text *t)
 {
-    uint64_t longest_ms = 0;
-    for (uint32_t i = 0; i < f->raft->member_count; i++)
-        if (is_down(&f->raft->members[i]) && f->raft->members[i].down_ms > longest_ms)
-            longest_ms = f->raft->members[i].down_ms;
-    if (!add_members(t, f->raft, is_down))
+    const struct raft_driver_member_status *longest = NULL;
+    uint32_t down = 0;
+    for (uint32_t i = 0; i < f->raft->member_count; i++) {
+        const struct raft_driver_member_status *m = &f->raft->members[i];
+        down += is_down(m);
+        if (is_down(m) && (!longest || m->down_ms > longest->down_ms))
+            longest = m;
+    }
+    if (!longest)
         return false;
+    add_members(t, f->raft, is_down);
     text_add(t, " cannot be reached for ");
-    add_time(t, longest_ms);
+    add_time(t, longest->down_ms);
     text_add(t, ": ");
     if (!add_known_cause(f, t))
-        text_add(t, "start it or, if it is permanently lost, rm .raft/members/NAME");
+        text_add(t, "start %s: raftfsctl members remove %s",
+                 down == 1 ? "it or, if it is permanently lost, run"
+                           : "them, or remove each that is permanently lost, as in",
+                 longest->member.name);
     return true;
 }
 
@@ -345,6 +353,21 @@ static bool member_disk_stalled(const struct health_facts *f, struct text *t)
         return false;
     text_add(t, ": disk stalled, check it there");
     return true;
+}
+
+static bool overloaded(const struct health_facts *f, struct text *t)
+{
+    if (f->overloading_client)
+        text_add(t,
+                 "overloaded: the client %s keeps sending costly commands. They are delayed, and "
+                 "slow other writers: stop the program there, or run raftfsctl client remove %s",
+                 f->overloading_client, f->overloading_client);
+    else if (f->overloading_user)
+        text_add(t,
+                 "overloaded: uid %u keeps sending costly transactions. They are delayed, and slow "
+                 "other writers: stop that user's program",
+                 *f->overloading_user);
+    return f->overloading_client || f->overloading_user;
 }
 
 /* An unreachable member also holds up the upgrade, but an earlier row reports it. */
@@ -409,6 +432,26 @@ static bool ignored_join(const struct health_facts *f, struct text *t)
     return f->ignored_join;
 }
 
+static bool history_lost(const struct health_facts *f, struct text *t)
+{
+    const struct recorder_usage *h = &f->history;
+    /* A small disk is no lasting fault. This is long enough for the alert RaftfsUnhealthy. */
+    if (h->fault == RECORDER_SHRUNK && h->shrunk_ms >= UINT64_C(15) * 60 * 1000)
+        return false;
+    if (h->fault == RECORDER_SHRUNK)
+        text_add(
+            t,
+            "history shrunk: the disk of %s has space for %ju of its %ju MiB, so older changes "
+            "were evicted. Free up space, or lower -o history",
+            f->data_dir, (uintmax_t)h->limit_bytes >> 20, (uintmax_t)h->wanted_bytes >> 20);
+    else if (h->fault == RECORDER_DISK_FULL)
+        text_add(t, "history paused: the disk of %s is nearly full. Free up space", f->data_dir);
+    else if (h->fault == RECORDER_FAILED)
+        text_add(t, "history paused: %s/history.db has failed. If this persists, check the disk",
+                 f->data_dir);
+    return h->fault != RECORDER_SOUND;
+}
+
 static bool feature_off(const struct health_facts *f, struct text *t)
 {
     if (f->degraded)
@@ -441,8 +484,10 @@ static bool (*const faults[])(const struct health_facts *facts, struct text *tex
     bad_snapshot,
     member_disk_full,
     member_disk_stalled,
+    overloaded,
     upgrade_not_over,
     left_open,
+    history_lost,
     feature_off,
 };
 

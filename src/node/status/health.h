@@ -14,6 +14,7 @@
 #include <stddef.h>
 
 #include "fuse/mount.h"
+#include "node/history/usage.h"
 #include "node/repair/scrub_state.h"
 #include "raft/driver/member_details.h"
 #include "store/snapshot/snapshot.h"
@@ -46,7 +47,10 @@ struct health_facts {
     bool outvoted;                        /* repair/divergence.h */
     struct snapshot_fault bad_snapshot;
     struct scrub_state scrub;
+    struct recorder_usage history;
     struct mount_stuck stuck;
+    const char *overloading_client;   /* base/admission.h; or NULL */
+    const uint32_t *overloading_user; /* likewise */
     const char *degraded;             /* the line of base/degraded.h; or NULL */
     const char *conf_file, *key_file; /* the lines of base/misconfig.h; or NULL */
 };

@@ -6,45 +6,12 @@
 #include <string.h>
 
 #include "base/build.h"
-#include "base/report.h"
-#include "base/text.h"
+#include "daemon/exposition.h"
 #include "node/status/status.h"
 
 enum { LABELS_BYTES = 128 };
 
-struct page {
-    struct text text;
-    char labels[LABELS_BYTES]; /* of each line */
-};
-
-static void begin(struct page *p, const char *name, const char *type, const char *help)
-{
-    text_add(&p->text, "# HELP raftfs_%s %s\n# TYPE raftfs_%s %s\n", name, help, name, type);
-}
-
-/* With one more label. */
-static void add_labelled(struct page *p, const char *name, const char *label, const char *is,
-                         uint64_t value)
-{
-    text_add(&p->text, "raftfs_%s{%s,%s=\"%s\"} %" PRIu64 "\n", name, p->labels, label, is, value);
-}
-
 /* ---- Single numbers ---- */
-
-struct number {
-    const char *name;
-    const char *type;
-    const char *help;
-    uint64_t value;
-};
-
-static void add_numbers(struct page *p, const struct number *numbers, size_t count)
-{
-    for (const struct number *n = numbers; n < numbers + count; n++) {
-        begin(p, n->name, n->type, n->help);
-        text_add(&p->text, "raftfs_%s{%s} %" PRIu64 "\n", n->name, p->labels, n->value);
-    }
-}
 
 static struct raft_disk_state own_disk(const struct metrics_source *s)
 {
@@ -54,11 +21,10 @@ static struct raft_disk_state own_disk(const struct metrics_source *s)
     return (struct raft_disk_state){0};
 }
 
-static void add_consensus(struct page *p, const struct metrics_source *s)
+static void add_consensus(struct metrics_page *p, const struct metrics_source *s)
 {
     const struct raft_driver_status *raft = s->raft;
-    const struct number numbers[] = {
-        {"healthy", "gauge", "Whether the health line of .status says ok.", s->healthy},
+    const struct metric_number numbers[] = {
         {"quorum", "gauge", "Whether a majority of the voters is reachable.", raft->quorum},
         {"term", "gauge", "The Raft term.", raft->term},
         {"elections_total", "counter", "Leader changes seen by this node.", raft->elections},
@@ -76,13 +42,13 @@ static void add_consensus(struct page *p, const struct metrics_source *s)
         {"bad_inputs_total", "counter", "Connections closed because of malformed input.",
          raft->bad_inputs},
     };
-    add_numbers(p, numbers, sizeof(numbers) / sizeof(numbers[0]));
+    metric_add_numbers(p, numbers, sizeof(numbers) / sizeof(numbers[0]));
 }
 
-static void add_space(struct page *p, const struct metrics_source *s)
+static void add_space(struct metrics_page *p, const struct metrics_source *s)
 {
     struct raft_disk_state disk = own_disk(s);
-    const struct number numbers[] = {
+    const struct metric_number numbers[] = {
         {"keys", "gauge", "Files and symbolic links in the tree.", s->store->keys},
         {"content_bytes", "gauge", "Total size of the files in the tree.", s->store->bytes},
         {"stored_bytes", "gauge",
@@ -98,29 +64,36 @@ static void add_space(struct page *p, const struct metrics_source *s)
         {"disk_full", "gauge", "Whether the disk of the data directory is full.", disk.full},
         {"disk_stalled", "gauge", "Whether a write to the data directory is stalled.",
          disk.stalled},
+        {"history_bytes", "gauge", "Size of history.db.", s->history.file_bytes},
+        {"history_limit_bytes", "gauge",
+         "Size limit of the history that is in effect; 0 while it is off or paused.",
+         s->history.limit_bytes},
+        {"history_shrunk", "gauge", "Whether changes were evicted early for lack of disk space.",
+         s->history.fault == RECORDER_SHRUNK},
+        {"history_paused", "gauge", "Whether the history is on, but records nothing.",
+         s->history.fault == RECORDER_DISK_FULL || s->history.fault == RECORDER_FAILED},
     };
-    add_numbers(p, numbers, sizeof(numbers) / sizeof(numbers[0]));
+    metric_add_numbers(p, numbers, sizeof(numbers) / sizeof(numbers[0]));
 }
 
-static void add_scrub(struct page *p, const struct scrub_state *scrub)
+static void add_scrub(struct metrics_page *p, const struct scrub_state *scrub)
 {
-    const struct number numbers[] = {
+    const struct metric_number numbers[] = {
         {"scrub_running", "gauge", "Whether a scrub is in progress.", scrub->running},
         {"scrub_timestamp_seconds", "gauge", "When the last scrub ended; 0 if none has.",
          (uint64_t)scrub->ended_s},
     };
-    add_numbers(p, numbers, sizeof(numbers) / sizeof(numbers[0]));
-    begin(p, "scrub_duration_seconds", "gauge", "How long the last scrub took.");
-    text_add(&p->text, "raftfs_scrub_duration_seconds{%s} %.3f\n", p->labels,
-             (double)scrub->duration_ms / 1000);
-    begin(p, "scrub_result", "gauge", "1 for the result of the last scrub.");
+    metric_add_numbers(p, numbers, sizeof(numbers) / sizeof(numbers[0]));
+    metric_add_duration(p, "scrub_duration_seconds", "How long the last scrub took.",
+                        scrub->duration_ms);
+    metric_begin(p, "scrub_result", "gauge", "1 for the result of the last scrub.");
     for (enum scrub_result r = SCRUB_RESULT_NEVER; r < SCRUB_RESULT_END; r++)
-        add_labelled(p, "scrub_result", "result", scrub_result_name(r), r == scrub->result);
+        metric_add_labelled(p, "scrub_result", "result", scrub_result_name(r), r == scrub->result);
 }
 
-static void add_clients(struct page *p, const struct clients_counts *clients)
+static void add_clients(struct metrics_page *p, const struct clients_counts *clients)
 {
-    const struct number numbers[] = {
+    const struct metric_number numbers[] = {
         {"clients", "gauge", "Clients that are connected to this member.", clients->connected},
         {"clients_limit", "gauge", "The most clients that this member serves.", clients->limit},
         {"client_refusals_total", "counter",
@@ -129,21 +102,42 @@ static void add_clients(struct page *p, const struct clients_counts *clients)
         {"client_copies_made_total", "counter", "Copies of volumes that were made for clients.",
          clients->copies},
     };
-    add_numbers(p, numbers, sizeof(numbers) / sizeof(numbers[0]));
+    metric_add_numbers(p, numbers, sizeof(numbers) / sizeof(numbers[0]));
+}
+
+/* By ID: any user may read the metrics, and raftfs-http serves them without a token. */
+static void add_volumes(struct metrics_page *p, const struct array *volumes)
+{
+    static const char *const gauges[][2] = {
+        {"volume_bytes", "Bytes that count against a volume's quota."},
+        {"volume_quota_bytes", "A volume's quota of bytes."},
+        {"volume_files", "Names that count against a volume's quota."},
+        {"volume_quota_files", "A volume's quota of names."},
+    };
+    const struct store_volume *all = (const void *)volumes->data;
+    size_t count = volumes->bytes / sizeof(*all);
+    for (size_t k = 0; count && k < sizeof(gauges) / sizeof(gauges[0]); k++) {
+        metric_begin(p, gauges[k][0], "gauge", gauges[k][1]);
+        for (const struct store_volume *v = all; v < all + count; v++) {
+            const uint64_t values[] = {v->bytes, v->quota_bytes, v->files, v->quota_files};
+            char id[16];
+            snprintf(id, sizeof(id), "%" PRIu32, v->id);
+            metric_add_labelled(p, gauges[k][0], "volume", id, values[k]);
+        }
+    }
 }
 
 /* ---- Who ---- */
 
-static void add_node(struct page *p, const struct metrics_source *s)
+static void add_node(struct metrics_page *p, const struct metrics_source *s)
 {
     static const char *const roles[] = {"leader", "follower", "candidate", "learner"};
-    begin(p, "info", "gauge", "Version of the running daemon.");
-    add_labelled(p, "info", "version", build_text, 1);
-    begin(p, "uptime_seconds", "gauge", "Time since the node started.");
-    text_add(&p->text, "raftfs_uptime_seconds{%s} %.3f\n", p->labels, (double)s->uptime_ms / 1000);
-    begin(p, "role", "gauge", "1 for the node's current role; a learner does not vote.");
+    metric_begin(p, "info", "gauge", "Version of the running daemon.");
+    metric_add_labelled(p, "info", "version", build_text, 1);
+    metric_begin(p, "role", "gauge", "1 for the node's current role; a learner does not vote.");
     for (size_t i = 0; i < sizeof(roles) / sizeof(roles[0]); i++)
-        add_labelled(p, "role", "role", roles[i], strcmp(roles[i], status_role(s->raft)) == 0);
+        metric_add_labelled(p, "role", "role", roles[i],
+                            strcmp(roles[i], status_role(s->raft)) == 0);
 }
 
 /* While a member is being replaced, two have its name: shows the one that still counts. */
@@ -158,64 +152,30 @@ static uint64_t lag(const struct raft_driver_status *raft,
     return raft->last_index > m->match ? raft->last_index - m->match : 0;
 }
 
-static void add_members(struct page *p, const struct raft_driver_status *raft)
+static void add_members(struct metrics_page *p, const struct raft_driver_status *raft)
 {
     const struct raft_driver_member_status *end = raft->members + raft->member_count, *m;
-    begin(p, "member_up", "gauge", "Whether a member is reachable from this node.");
+    metric_begin(p, "member_up", "gauge", "Whether a member is reachable from this node.");
     for (m = raft->members; m < end; m++)
         if (is_shown(m))
-            add_labelled(p, "member_up", "member", m->member.name, m->up);
-    begin(p, "member_voter", "gauge", "Whether a member votes.");
+            metric_add_labelled(p, "member_up", "member", m->member.name, m->up);
+    metric_begin(p, "member_voter", "gauge", "Whether a member votes.");
     for (m = raft->members; m < end; m++)
         if (is_shown(m))
-            add_labelled(p, "member_voter", "member", m->member.name, m->member.voter);
+            metric_add_labelled(p, "member_voter", "member", m->member.name, m->member.voter);
     if (raft->role != RAFT_LEADER)
         return; /* others do not know */
-    begin(p, "member_lag_entries", "gauge",
-          "Replication lag of a member, in entries. Only the leader reports it.");
+    metric_begin(p, "member_lag_entries", "gauge",
+                 "Replication lag of a member, in entries. Only the leader reports it.");
     for (m = raft->members; m < end; m++)
         if (is_shown(m))
-            add_labelled(p, "member_lag_entries", "member", m->member.name, lag(raft, m));
+            metric_add_labelled(p, "member_lag_entries", "member", m->member.name, lag(raft, m));
 }
 
 /* ---- What happened ---- */
 
-static void add_counters(struct page *p, const struct metrics_source *s)
-{
-    const struct op_stats *fuse = s->fuse;
-    const struct number timeouts = {
-        "rewrite_timeouts_total", "counter",
-        "Rewrites that this node ended by time, so that readers may have seen part of a value.",
-        fuse->rewrite_timeouts + s->overdue_rewrites};
-    add_numbers(p, &timeouts, 1);
-    const struct number cached = {
-        "kernel_inodes", "gauge",
-        "Inodes of this mount that the kernel has cached; each takes memory in the daemon.",
-        fuse->kernel_inodes};
-    add_numbers(p, &cached, 1);
-    const struct number inotify[] = {
-        {"inotify_watches", "gauge",
-         "Inodes of this mount that were watched with inotify at the last scan.",
-         fuse->inotify_watches},
-        {"inotify_replays_total", "counter",
-         "System calls made to raise inotify events for remote changes.", fuse->inotify_replays},
-        {"inotify_names_read_total", "counter", "Names read from the store to raise those events.",
-         fuse->inotify_names_read},
-    };
-    add_numbers(p, inotify, sizeof(inotify) / sizeof(inotify[0]));
-    struct report_counts said = report_counts();
-    begin(p, "messages_total", "counter", "Warnings and errors that the daemon has logged.");
-    add_labelled(p, "messages_total", "priority", "warning", said.warnings);
-    add_labelled(p, "messages_total", "priority", "error", said.errors);
-    begin(p, "fuse_failures_total", "counter",
-          "File operations that failed because of the cluster or a disk.");
-    for (int i = 0; i < OP_STATS_FAILURES; i++)
-        add_labelled(p, "fuse_failures_total", "error",
-                     op_stats_failure_name((enum op_stats_failure)i), fuse->failures[i]);
-}
-
 /* `labels`: of this histogram alone, with a comma in front, or empty. */
-static void add_histogram(struct page *p, const char *name, const char *labels,
+static void add_histogram(struct metrics_page *p, const char *name, const char *labels,
                           const struct histogram *h)
 {
     uint64_t count = 0;
@@ -241,15 +201,16 @@ static bool is_empty(const struct histogram *h)
 }
 
 /* Omits operations that were never used, which would be most of the text. */
-static void add_histograms(struct page *p, const struct metrics_source *s)
+static void add_histograms(struct metrics_page *p, const struct metrics_source *s)
 {
-    begin(p, "change_duration_seconds", "histogram",
-          "Latency of changes made on this node, until committed and applied.");
+    metric_begin(p, "change_duration_seconds", "histogram",
+                 "Latency of changes made on this node, until committed and applied.");
     add_histogram(p, "change_duration_seconds", "", s->changes_took);
-    begin(p, "log_sync_duration_seconds", "histogram",
-          "Latency of Raft log writes, until durable.");
+    metric_begin(p, "log_sync_duration_seconds", "histogram",
+                 "Latency of Raft log writes, until durable.");
     add_histogram(p, "log_sync_duration_seconds", "", s->log_took);
-    begin(p, "fuse_duration_seconds", "histogram", "Latency of file operations on this mount.");
+    metric_begin(p, "fuse_duration_seconds", "histogram",
+                 "Latency of file operations on this mount.");
     for (uint32_t opcode = 0; opcode < OP_STATS_OPCODES; opcode++) {
         char label[64];
         if (is_empty(&s->fuse->took[opcode]))
@@ -261,17 +222,19 @@ static void add_histograms(struct page *p, const struct metrics_source *s)
 
 size_t metrics_format(const struct metrics_source *s, char *out, size_t out_bytes)
 {
-    struct page p = {.text = {.out = out, .bytes = out_bytes}};
-    snprintf(p.labels, sizeof(p.labels), "cluster=\"%016" PRIx64 "\",node=\"%s\"",
-             s->identity->cluster, s->identity->name);
+    char labels[LABELS_BYTES];
+    struct metrics_page p = {.text = {.out = out, .bytes = out_bytes}, .labels = labels};
+    snprintf(labels, sizeof(labels), "cluster=\"%016" PRIx64 "\",node=\"%s\"", s->identity->cluster,
+             s->identity->name);
     add_node(&p, s);
+    metric_add_shared(&p, s->uptime_ms, s->healthy, s->fuse, s->overdue_rewrites);
     add_consensus(&p, s);
     add_members(&p, s->raft);
     add_space(&p, s);
     add_scrub(&p, &s->scrub);
     if (s->clients)
         add_clients(&p, s->clients);
-    add_counters(&p, s);
+    add_volumes(&p, s->volumes);
     add_histograms(&p, s);
     return p.text.used;
 }

@@ -9,10 +9,12 @@
 #ifndef RAFTFS_NODE_METRICS_H
 #define RAFTFS_NODE_METRICS_H
 
+#include "base/array.h"
 #include "base/file.h"
 #include "base/histogram.h"
 #include "fuse/request/op_stats.h"
 #include "node/clients/clients.h"
+#include "node/history/usage.h"
 #include "node/repair/scrub_state.h"
 #include "raft/driver/driver.h"
 #include "store/snapshot/snapshot.h"
@@ -34,8 +36,10 @@ struct metrics_source {
     const struct histogram *log_took;
     uint64_t overdue_rewrites; /* ended by this node as the leader */
     struct scrub_state scrub;
+    struct recorder_usage history;
     const struct op_stats *fuse;
     const struct clients_counts *clients; /* NULL: it serves none */
+    const struct array *volumes;          /* struct store_volume */
 };
 
 /* Bytes written to `out`, at most out_bytes - 1 and then a NUL. */

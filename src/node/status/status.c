@@ -7,8 +7,7 @@
 #include <time.h>
 
 #include "base/build.h"
-#include "base/misconfig.h"
-#include "base/text.h"
+#include "daemon/exposition.h"
 
 const char *status_role(const struct raft_driver_status *raft)
 {
@@ -138,22 +137,6 @@ static void add_version(struct text *t, const struct status_source *source, uint
              version ? version : "unknown");
 }
 
-static void add_restarts(struct text *t, const struct restart_history *history)
-{
-    text_add(t, "pid: %" PRIu64 "\n", history->pid);
-    text_add(t, "pid_start_ticks: %" PRIu64 "\n", history->pid_start_ticks);
-    text_add(t, "restarts: %" PRIu64 "\n", history->restarts);
-    text_add(t, "restart_failures: %" PRIu64 "\n", history->failures);
-    text_add(t, "restart_error: %s\n", history->error[0] ? history->error : "-");
-}
-
-static void add_settings(struct text *t)
-{
-    char text[MISCONFIG_BYTES];
-    text_add(t, "options: %s\n", successor_options());
-    text_add(t, "conf_error: %s\n", misconfig_get(MISCONFIG_CONF_FILE, text) ? text : "-");
-}
-
 size_t status_format(const struct status_source *source, char *out, size_t out_bytes)
 {
     const struct raft_driver_status *raft = source->raft;
@@ -182,8 +165,7 @@ size_t status_format(const struct status_source *source, char *out, size_t out_b
     text_add(&t, "lock_lease_ms: %" PRIu32 "\n", source->lock_lease_ms);
     add_scrub(&t, &source->scrub);
     text_add(&t, "stored_bytes: %" PRIu64 "\n", store_stored_bytes(source->replica));
-    add_restarts(&t, &source->restart);
-    add_settings(&t);
+    status_add_process(&t);
     text_add(&t, "history: %s\n", source->history);
     for (uint32_t i = 0; i < raft->member_count; i++)
         if (!is_successor(raft, i))

@@ -10,7 +10,6 @@
 
 #include <stddef.h>
 
-#include "daemon/successor.h"
 #include "node/repair/scrub_state.h"
 #include "raft/driver/member_details.h"
 #include "store/store.h"
@@ -28,7 +27,6 @@ struct status_source {
     const char *health;  /* health.h */
     const char *history; /* recorder_state() */
     const char *access;  /* which peers are admitted (raft/net/keyring.h) */
-    struct restart_history restart;
     struct scrub_state scrub;
     uint64_t scrub_round; /* the last that was requested on this node; 0: none */
 };

@@ -42,22 +42,6 @@ static uint64_t no_leader_ms(struct node *n, uint64_t now_us)
     return since_us && since_us < now_us ? (now_us - since_us) / 1000 : 0;
 }
 
-/* ---- Settings ---- */
-
-void node_check_settings(struct node *n)
-{
-    char why[KEYRING_WHY_BYTES], text[MISCONFIG_BYTES] = "";
-    int status = keyring_check(n->options->keyring, why);
-    if (status < 0)
-        snprintf(text, sizeof(text), "%s%s", why,
-                 status == -ESTALE ? ": send SIGHUP (systemctl reload)"
-                                   : ". The old keys stay in use, but the next start will fail");
-    if (misconfig_set(MISCONFIG_KEY_FILE, text) && status < 0)
-        report_warn("%s", text);
-    if (n->options->check_conf_file)
-        n->options->check_conf_file();
-}
-
 /* ---- The line ---- */
 
 static bool store_is_unreadable(uint64_t now_us)
@@ -79,6 +63,8 @@ void node_health(struct node *n, const struct raft_driver_status *raft, char out
     uint64_t now_us = clock_mono_us();
     struct mount *mount = n->mount;
     struct mount_stuck stuck = mount ? mount_stuck(mount, now_us) : (struct mount_stuck){0};
+    char client[STORE_CREDENTIAL_NAME_BYTES + 1];
+    uint32_t uid;
     struct replicas replicas = node_replicas(n, raft);
     struct member_details details[RAFT_MAX_MEMBERS];
     raft_driver_member_details(n->driver, raft, details);
@@ -111,6 +97,7 @@ void node_health(struct node *n, const struct raft_driver_status *raft, char out
             .has_evicted = n->evicted || store_has_evicted(n->store),
             .needs_snapshot = fetching_is_needed(n->fetching, now_us),
             .snapshot_failed = snapshots_have_failed(n->snapshots),
+            .history = recorder_usage(n->recorder),
             .bad_snapshot = snapshots_fault(n->snapshots),
             .identity_unwritable = n->persisting.warned,
             .unreadable = store_is_unreadable(now_us) || raft->log_unreadable,
@@ -121,6 +108,9 @@ void node_health(struct node *n, const struct raft_driver_status *raft, char out
             .degraded = degraded_describe(degraded) ? degraded : NULL,
             .conf_file = misconfig_get(MISCONFIG_CONF_FILE, conf_file) ? conf_file : NULL,
             .key_file = misconfig_get(MISCONFIG_KEY_FILE, key_file) ? key_file : NULL,
+            .overloading_client =
+                n->clients && clients_overloader(n->clients, client) ? client : NULL,
+            .overloading_user = mount && mount_overloading_user(mount, now_us, &uid) ? &uid : NULL,
             .stuck = stuck},
         out);
     memory_free(known);

@@ -25,7 +25,7 @@
  * last one, of which any subset of sectors may have reached the disk; a sector that did not is
  * still zero, and shows it by its tag (how many there should be has a checksum of its own). So a
  * bad batch is torn if a sector of it has tag 0 and no later batch exists. Anything else that is
- * bad was good once: that is corruption, and never cut away.
+ * bad may have been good once: that is corruption, and no start cuts it away (raft_log_cut_tail()).
  *
  * A disk's physical sector may be a block of 4 KiB, which a power cut can destroy as a whole. So no
  * block is written twice: each batch ends on a block boundary, and an empty one fills the header's

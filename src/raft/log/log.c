@@ -86,11 +86,9 @@ static uint64_t largest_job(const struct raft_log_options *options)
     return bytes < LOG_BATCH_STREAM_BYTES ? bytes : LOG_BATCH_STREAM_BYTES;
 }
 
-int raft_log_open(const struct raft_log_options *options, struct raft_log **out,
-                  struct raft_log_recovered *recovered, char why[RAFT_LOG_WHY_BYTES])
+static struct raft_log *new_log(const struct raft_log_options *options)
 {
     struct raft_log *log = memory_zalloc(sizeof(*log));
-    bool torn = false;
     log->options = *options;
     if (log->options.segment_bytes == 0)
         log->options.segment_bytes = RAFT_LOG_SEGMENT_BYTES;
@@ -108,6 +106,26 @@ int raft_log_open(const struct raft_log_options *options, struct raft_log **out,
     pthread_cond_init(&log->writer_wanted, NULL);
     pthread_cond_init(&log->read_asked, NULL);
     pthread_cond_init(&log->keeper_wanted, NULL);
+    return log;
+}
+
+bool raft_log_find_tail(const struct raft_log_options *options, struct raft_log_tail *tail)
+{
+    struct raft_log *log = new_log(options);
+    uint64_t *numbers;
+    uint32_t count;
+    bool found = segment_list(log->dir, &numbers, &count) == 0 && count > 0 &&
+                 log_replay_to_tail(log, numbers, count, tail);
+    memory_free(numbers);
+    free_log(log);
+    return found;
+}
+
+int raft_log_open(const struct raft_log_options *options, struct raft_log **out,
+                  struct raft_log_recovered *recovered, char why[RAFT_LOG_WHY_BYTES])
+{
+    struct raft_log *log = new_log(options);
+    bool torn = false;
     int status = open_segments(log, &torn, why);
     if (status < 0) {
         free_log(log);

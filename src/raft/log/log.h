@@ -76,6 +76,29 @@ int raft_log_open(const struct raft_log_options *options, struct raft_log **out,
                   struct raft_log_recovered *recovered, char why[RAFT_LOG_WHY_BYTES]);
 
 /*
+ * A corrupt tail: a bad batch in the newest segment, with no trace of a later batch. A power cut
+ * can leave one of a write that was never acknowledged, but a disk fault leaves the same of
+ * acknowledged entries and votes, and nothing tells the two apart.
+ */
+struct raft_log_tail {
+    uint64_t segment;
+    uint32_t offset;
+    uint32_t bytes;
+    uint64_t last_index; /* the last entry before it */
+    uint64_t last_term;
+};
+
+/* Whether a corrupt tail is all that keeps the log from opening. Only reads; the log is closed. */
+bool raft_log_find_tail(const struct raft_log_options *options, struct raft_log_tail *tail);
+
+/*
+ * Zeroes a tail that was just found, durably. The node must never again vote or acknowledge in the
+ * cluster that it had. 0, or a negative errno with one line in `why`.
+ */
+int raft_log_cut_tail(const char *dir, const struct raft_log_tail *tail,
+                      char why[RAFT_LOG_WHY_BYTES]);
+
+/*
  * Before raft_log_open(): a start needs some room, too. Where the disk has next to none, the files
  * go that were made ahead; they are made again once there is room.
  */

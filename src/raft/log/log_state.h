@@ -105,6 +105,10 @@ void log_pause_before_retry(void);
 int log_replay(struct raft_log *log, const uint64_t *numbers, uint32_t count, bool *torn,
                char why[RAFT_LOG_WHY_BYTES]);
 
+/* The same without writing, as raft_log_find_tail(). */
+bool log_replay_to_tail(struct raft_log *log, const uint64_t *numbers, uint32_t count,
+                        struct raft_log_tail *tail);
+
 /* Of the configurations found, drops those at `from` and behind it. */
 void log_forget_configs(struct raft_log *log, uint64_t from);
 

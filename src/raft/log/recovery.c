@@ -5,6 +5,8 @@
 
 #include "base/memory.h"
 
+static const uint8_t zeroes[FORMAT_SECTOR_BYTES];
+
 struct scan {
     const uint8_t *segment;
     uint32_t bytes;
@@ -64,7 +66,6 @@ static bool walk_batch(struct scan *s, uint32_t sectors, bool tell)
 /* Whether anything but zeroes and pieces of the batch at hand lies from `at` on. */
 static bool holds_more(const struct scan *s, uint32_t at, bool *any)
 {
-    static const uint8_t zeroes[FORMAT_SECTOR_BYTES];
     uint32_t tag = format_tag(s->result.next_batch);
     *any = false;
     for (; at < s->bytes; at += FORMAT_SECTOR_BYTES) {
@@ -110,4 +111,21 @@ struct recover_result recover_scan(const uint8_t *segment, uint32_t bytes,
     }
     memory_free(s.payload);
     return s.result;
+}
+
+uint32_t recover_tail_bytes(const uint8_t *segment, uint32_t bytes,
+                            const struct recover_result *result)
+{
+    uint32_t tail_bytes = 0;
+    for (uint32_t at = result->end_offset; at < bytes; at += FORMAT_SECTOR_BYTES) {
+        /* A batch takes at least a sector, which bounds the tags that are not just garbage. */
+        uint32_t sectors_before = (at - result->end_offset) / FORMAT_SECTOR_BYTES;
+        uint32_t tag = format_sector_tag(segment + at);
+        uint32_t ahead = (tag - format_tag(result->next_batch)) & ~format_tag(0);
+        if (ahead > 0 && ahead <= sectors_before && tag == format_tag(result->next_batch + ahead))
+            return 0;
+        if (memcmp(segment + at, zeroes, sizeof(zeroes)) != 0)
+            tail_bytes = (sectors_before + 1) * FORMAT_SECTOR_BYTES;
+    }
+    return tail_bytes;
 }

@@ -33,4 +33,11 @@ struct recover_result recover_scan(const uint8_t *segment, uint32_t bytes,
                                    const struct format_header *header, recover_record_fn *each,
                                    void *ctx);
 
+/*
+ * After RECOVER_CORRUPT: the bytes from end_offset to the end of the last sector that is not zero.
+ * 0 if one of them belongs to a later batch: then the corruption is not a tail.
+ */
+uint32_t recover_tail_bytes(const uint8_t *segment, uint32_t bytes,
+                            const struct recover_result *result);
+
 #endif

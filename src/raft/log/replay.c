@@ -32,6 +32,8 @@ struct replay {
     bool torn;            /* the newest one's last batch is unfinished */
     const char *bad;      /* a record that no writer would write */
     char *why;            /* RAFT_LOG_WHY_BYTES */
+    /* Where it has stopped, if that is a corrupt tail; else of 0 bytes. */
+    struct raft_log_tail tail;
 };
 
 /* ---- Configurations ---- */
@@ -199,6 +201,13 @@ static int replay_segment(struct replay *p)
     if (status < 0)
         return status;
     struct recover_result r = recover_scan(p->image, log->options.segment_bytes, &h, on_record, p);
+    if (r.end == RECOVER_CORRUPT && p->last && !p->bad && !p->baseless)
+        p->tail = (struct raft_log_tail){
+            .segment = p->number,
+            .offset = r.end_offset,
+            .bytes = recover_tail_bytes(p->image, log->options.segment_bytes, &r),
+            .last_index = log->index.last_index,
+            .last_term = log_index_term(&log->index, log->index.last_index)};
     if (r.end == RECOVER_CORRUPT || p->bad || (r.end == RECOVER_TORN && !p->last))
         return corrupt(p, p->number, r.end_offset, p->bad ? p->bad : "a batch is invalid");
     if (p->last && p->baseless)
@@ -257,25 +266,66 @@ static int settle(struct replay *p)
     return status;
 }
 
+static int replay_segments(struct replay *p, const uint64_t *numbers, uint32_t count)
+{
+    int status = 0;
+    p->log->oldest_file = numbers[0];
+    for (uint32_t i = 0; status == 0 && i < count; i++) {
+        p->number = numbers[i];
+        p->first = i == 0;
+        p->last = i + 1 == count;
+        if (i > 0 && p->number != numbers[i - 1] + 1)
+            status = corrupt(p, numbers[i - 1] + 1, 0, "it is missing");
+        else
+            status = replay_segment(p);
+    }
+    return status;
+}
+
 int log_replay(struct raft_log *log, const uint64_t *numbers, uint32_t count, bool *torn,
                char why[RAFT_LOG_WHY_BYTES])
 {
-    struct replay p = {.log = log, .why = why};
-    int status = 0;
-    p.image = memory_alloc(log->options.segment_bytes);
-    log->oldest_file = numbers[0];
-    for (uint32_t i = 0; status == 0 && i < count; i++) {
-        p.number = numbers[i];
-        p.first = i == 0;
-        p.last = i + 1 == count;
-        if (i > 0 && p.number != numbers[i - 1] + 1)
-            status = corrupt(&p, numbers[i - 1] + 1, 0, "it is missing");
-        else
-            status = replay_segment(&p);
-    }
+    struct replay p = {.log = log, .image = memory_alloc(log->options.segment_bytes), .why = why};
+    int status = replay_segments(&p, numbers, count);
     if (status == 0)
         status = settle(&p);
     memory_free(p.image);
     *torn = p.torn;
+    return status;
+}
+
+/* ---- A corrupt tail ---- */
+
+bool log_replay_to_tail(struct raft_log *log, const uint64_t *numbers, uint32_t count,
+                        struct raft_log_tail *tail)
+{
+    char why[RAFT_LOG_WHY_BYTES];
+    struct replay p = {.log = log, .image = memory_alloc(log->options.segment_bytes), .why = why};
+    replay_segments(&p, numbers, count);
+    memory_free(p.image);
+    *tail = p.tail;
+    return tail->bytes > 0;
+}
+
+int raft_log_cut_tail(const char *dir, const struct raft_log_tail *tail,
+                      char why[RAFT_LOG_WHY_BYTES])
+{
+    char path[SEGMENT_PATH_BYTES];
+    segment_path(dir, tail->segment, path);
+    int fd = open(path, O_WRONLY | O_CLOEXEC);
+    int status = fd < 0 ? -errno : 0;
+    if (status == 0) {
+        size_t pages = (tail->bytes + MEMORY_PAGE_BYTES - 1) / MEMORY_PAGE_BYTES;
+        uint8_t *zeroes = memset(memory_alloc_pages(pages * MEMORY_PAGE_BYTES), 0, tail->bytes);
+        segment_bypass_cache(fd); /* after a failure, the cache must not hide what the disk has */
+        status = segment_write(fd, zeroes, tail->bytes, tail->offset);
+        if (status == 0 && fdatasync(fd) < 0)
+            status = -errno;
+        memory_free(zeroes);
+        close(fd);
+    }
+    if (status < 0)
+        snprintf(why, RAFT_LOG_WHY_BYTES, "%s/%08" PRIu64 ".seg cannot be cut: %s", dir,
+                 tail->segment, strerror(-status));
     return status;
 }

@@ -210,12 +210,14 @@ static bool answer_join(struct net_conn *c, const struct raft_net_join_reply *re
     return true;
 }
 
-/* It has moved, and looks for its own cluster where another one is now. */
+/* It looks for its own cluster where another one is now, or at a node that has none for now. */
 static bool answer_stray(struct net_conn *c)
 {
     struct raft_net_join_reply reply = {.status = RAFT_JOIN_RETRY};
-    snprintf(reply.why, sizeof(reply.why), "%s at %s belongs to another cluster",
-             c->net->identity.name, c->net->identity.address);
+    snprintf(reply.why, sizeof(reply.why), "%s at %s %s", c->net->identity.name,
+             c->net->identity.address,
+             c->net->identity.cluster ? "belongs to another cluster"
+                                      : "is itself waiting to join or to be readmitted");
     return answer_join(c, &reply);
 }
 

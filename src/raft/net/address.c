@@ -10,7 +10,10 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/clock.h"
+#include "base/memory.h"
 #include "raft/net/net_state.h"
+#include "raft/net/resolver.h"
 
 /* Splits the text; false if it is not HOST:PORT. */
 static bool split(const char *text, char host[RAFT_ADDRESS_BYTES], const char **port)
@@ -43,21 +46,76 @@ bool net_numeric(const char *text, struct sockaddr_storage *out)
     return split(text, host, &port) && is_numeric(host, port, out);
 }
 
-void net_resolve(struct raft_net *net, const char *text, unsigned nth, net_resolved_fn *done,
-                 uint64_t key)
+int net_begin_lookup(const char *text, uv_async_t *wake, struct sockaddr_storage *numeric,
+                     struct lookup **lookup)
 {
     char host[RAFT_ADDRESS_BYTES];
     const char *port;
+    if (!split(text, host, &port))
+        return UV_EINVAL;
+    if (is_numeric(host, port, numeric))
+        return 0;
+    *lookup = lookup_start(host, port, wake);
+    return LOOKUP_PENDING;
+}
+
+/* ---- Dialling ---- */
+
+/* Each peer and each RPC has at most one. */
+struct net_lookup {
+    struct net_lookup *next;
+    struct lookup *lookup;
+    unsigned nth;
+    net_resolved_fn *done;
+    uint64_t key;
+};
+
+void net_resolve(struct raft_net *net, const char *text, unsigned nth, net_resolved_fn *done,
+                 uint64_t key)
+{
     struct sockaddr_storage address;
-    if (!split(text, host, &port)) {
-        done(net, key, NULL, UV_EINVAL);
+    struct lookup *lookup = NULL;
+    int status = net_begin_lookup(text, &net->resolved, &address, &lookup);
+    if (!lookup) {
+        done(net, key, status == 0 && nth == 0 ? (struct sockaddr *)&address : NULL, status);
         return;
     }
-    if (is_numeric(host, port, &address)) {
-        done(net, key, nth == 0 ? (struct sockaddr *)&address : NULL, 0);
-        return;
+    struct net_lookup *l = memory_alloc(sizeof(*l));
+    *l = (struct net_lookup){net->lookups, lookup, nth, done, key};
+    net->lookups = l;
+}
+
+/* `done` may change the list, so each search restarts. */
+static bool deliver_one(struct raft_net *net)
+{
+    for (struct net_lookup **at = &net->lookups, *l; (l = *at); at = &l->next) {
+        const struct addrinfo *found;
+        int status = lookup_result(l->lookup, 0, &found);
+        if (status == LOOKUP_PENDING)
+            continue;
+        *at = l->next;
+        for (unsigned i = 0; found && i < l->nth; i++)
+            found = found->ai_next;
+        l->done(net, l->key, found ? found->ai_addr : NULL, status);
+        lookup_free(l->lookup);
+        memory_free(l);
+        return true;
     }
-    net_resolver_start(net, host, port, nth, done, key);
+    return false;
+}
+
+void net_resolver_deliver(uv_async_t *resolved)
+{
+    while (deliver_one(resolved->data))
+        continue;
+}
+
+void net_resolver_abandon(struct raft_net *net)
+{
+    for (struct net_lookup *l; (l = net->lookups); memory_free(l)) {
+        net->lookups = l->next;
+        lookup_free(l->lookup);
+    }
 }
 
 /* ---- Listening ---- */
@@ -81,14 +139,12 @@ static int try_bind(struct sockaddr_storage address)
 
 int net_find_own(const char *text, unsigned limit_ms, struct sockaddr_storage *out)
 {
-    char host[RAFT_ADDRESS_BYTES];
-    const char *port;
-    struct addrinfo *all;
-    if (!split(text, host, &port))
-        return UV_EINVAL;
-    if (is_numeric(host, port, out))
-        return try_bind(*out);
-    int rc = net_getaddrinfo_within(host, port, limit_ms, &all);
+    struct lookup *lookup = NULL;
+    const struct addrinfo *all;
+    int rc = net_begin_lookup(text, NULL, out, &lookup);
+    if (!lookup)
+        return rc < 0 ? rc : try_bind(*out);
+    rc = lookup_result(lookup, limit_ms ? clock_mono_us() + limit_ms * 1000ull : UINT64_MAX, &all);
     for (const struct addrinfo *found = all; found; found = found->ai_next) {
         *out = (struct sockaddr_storage){0};
         memcpy(out, found->ai_addr, found->ai_addrlen);
@@ -96,6 +152,6 @@ int net_find_own(const char *text, unsigned limit_ms, struct sockaddr_storage *o
         if (rc == 0)
             break;
     }
-    uv_freeaddrinfo(all);
-    return rc;
+    lookup_free(lookup);
+    return rc == LOOKUP_PENDING ? UV_ETIMEDOUT : rc;
 }

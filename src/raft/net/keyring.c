@@ -18,6 +18,7 @@ enum { FILE_BYTES = 64 * 1024 };
 struct keyring {
     char *path;             /* NULL: no file */
     atomic_bool is_regular; /* that file, when the keys were read */
+    atomic_bool is_of_client;
     atomic_uint_fast64_t version;
     pthread_mutex_t lock;
     struct keys keys;
@@ -43,8 +44,10 @@ static ssize_t read_all(int fd, char text[FILE_BYTES])
     return (ssize_t)have;
 }
 
-static int read_file(const char *path, int fd, struct keys *keys, char why[KEYRING_WHY_BYTES])
+static int read_file(const char *path, int fd, struct keys *keys, bool *is_of_client,
+                     char why[KEYRING_WHY_BYTES])
 {
+    static const char client[] = "# raftfs client ";
     struct stat st;
     char reason[KEYS_WHY_BYTES];
     if (fstat(fd, &st) < 0)
@@ -60,6 +63,8 @@ static int read_file(const char *path, int fd, struct keys *keys, char why[KEYRI
         status = fail(-EFBIG, path, "it is too large for a key file", why);
     else if (!keys_parse(keys, text, (size_t)bytes, reason))
         status = fail(-EINVAL, path, reason, why);
+    *is_of_client = status == 0 && bytes >= (ssize_t)strlen(client) &&
+                    memcmp(text, client, strlen(client)) == 0;
     explicit_bzero(text, FILE_BYTES);
     memory_free(text);
     return status;
@@ -76,11 +81,13 @@ int keyring_reread(struct keyring *ring, char why[KEYRING_WHY_BYTES])
     if (fd < 0)
         return fail(-errno, ring->path, strerror(errno), why);
     struct stat st;
-    int status = read_file(ring->path, fd, &keys, why);
+    bool is_of_client = false;
+    int status = read_file(ring->path, fd, &keys, &is_of_client, why);
     bool is_regular = fstat(fd, &st) == 0 && S_ISREG(st.st_mode);
     close(fd);
     if (status == 0) {
         ring->is_regular = is_regular;
+        ring->is_of_client = is_of_client;
         pthread_mutex_lock(&ring->lock);
         ring->keys = keys;
         pthread_mutex_unlock(&ring->lock);
@@ -107,7 +114,7 @@ int keyring_check(struct keyring *ring, char why[KEYRING_WHY_BYTES])
     int fd = open(ring->path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
     if (fd < 0)
         return fail(-errno, ring->path, strerror(errno), why);
-    int status = read_file(ring->path, fd, &keys, why);
+    int status = read_file(ring->path, fd, &keys, &(bool){false}, why);
     close(fd);
     if (status == 0 && !are_in_use(ring, &keys)) {
         snprintf(why, KEYRING_WHY_BYTES, "the key file %s was edited, but not reloaded",
@@ -147,6 +154,11 @@ uint64_t keyring_get(struct keyring *ring, struct keys *keys)
     *keys = ring->keys;
     pthread_mutex_unlock(&ring->lock);
     return version;
+}
+
+bool keyring_is_of_client(const struct keyring *ring)
+{
+    return ring->is_of_client;
 }
 
 uint64_t keyring_version(const struct keyring *ring)

@@ -40,6 +40,9 @@ void keyring_describe(struct keyring *ring, char out[KEYRING_TEXT_BYTES]);
 /* NULL: there is no file. */
 const char *keyring_path(const struct keyring *ring);
 
+/* Whether the file begins as those of `raftfsctl client add` do. */
+bool keyring_is_of_client(const struct keyring *ring);
+
 /* The key file's path if it contains `none`, which admits peers without a key; else NULL. */
 const char *keyring_left_open(struct keyring *ring);
 

@@ -193,23 +193,18 @@ typedef void net_resolved_fn(struct raft_net *net, uint64_t key, const struct so
 void net_resolve(struct raft_net *net, const char *text, unsigned nth, net_resolved_fn *done,
                  uint64_t key);
 
+/* 0 if the host is numeric, UV_EINVAL, or LOOKUP_PENDING with a new `lookup` (resolver.h). */
+struct lookup;
+int net_begin_lookup(const char *text, uv_async_t *wake, struct sockaddr_storage *numeric,
+                     struct lookup **lookup);
+
 /* False if the host is a name. */
 bool net_numeric(const char *text, struct sockaddr_storage *out);
 
-/* The first of its addresses that is this host's; waits as net_getaddrinfo_within(). */
+/* The first of its addresses that is this host's; UV_ETIMEDOUT after limit_ms, unless that is 0. */
 int net_find_own(const char *text, unsigned limit_ms, struct sockaddr_storage *out);
 
-/* ---- resolver.c ---- */
-
-/* Waits; any thread. 0 or a libuv error; the list is for uv_freeaddrinfo(). */
-int net_getaddrinfo(const char *host, const char *port, struct addrinfo **found);
-
-/* The same, but UV_ETIMEDOUT after limit_ms, unless that is 0. */
-int net_getaddrinfo_within(const char *host, const char *port, unsigned limit_ms,
-                           struct addrinfo **found);
-
-void net_resolver_start(struct raft_net *net, const char *host, const char *port, unsigned nth,
-                        net_resolved_fn *done, uint64_t key);
+/* The callback of `resolved`; and, on closing, drops the lookups in progress. */
 void net_resolver_deliver(uv_async_t *resolved);
 void net_resolver_abandon(struct raft_net *net);
 

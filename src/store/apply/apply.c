@@ -9,6 +9,7 @@
 #include "store/apply/operations.h"
 #include "store/apply/rewrites.h"
 #include "store/apply/session.h"
+#include "store/apply/work.h"
 #include "store/locks/lock_leases.h"
 #include "store/tables/credentials.h"
 
@@ -94,7 +95,11 @@ static void apply_in_session(struct txn *t, const struct command *c, struct stor
         return;
     r->author = t->node;
     credentials_name_in(t, r->author, r->client);
+    bool measures = t->client.volume || work_is_measured(c); /* that takes two system calls */
+    struct work begun = measures ? work_begin() : (struct work){0};
     r->status = apply_admitted(t, c, r);
+    if (measures)
+        r->work = work_end(c, begun);
     session_record(t, r);
     if (r->ended_session)
         events_add_session_end(t, session_table_node(t->sessions, r->ended_session));

@@ -9,11 +9,11 @@
 #include <sys/stat.h>
 
 #include "store/apply/apply.h"
-#include "store/apply/capture.h"
 #include "store/apply/change_set.h"
 #include "store/apply/confine.h"
 #include "store/apply/permit.h"
 #include "store/apply/rewrites.h"
+#include "store/capture/capture.h"
 #include "store/tables/content.h"
 #include "store/tables/volumes.h"
 

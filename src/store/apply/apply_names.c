@@ -18,7 +18,7 @@
 #include "store/apply/permit.h"
 #include "store/apply/rewrites.h"
 #include "store/apply/tmpfile.h"
-#include "store/feed/effects.h"
+#include "store/capture/effects.h"
 #include "store/locks/tombstones.h"
 #include "store/orphans/orphans.h"
 #include "store/tables/content.h"

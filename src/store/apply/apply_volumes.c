@@ -223,11 +223,17 @@ int apply_remove_volume(struct txn *t, const struct command *c, struct store_res
 
 /* ---- Credentials ---- */
 
+static void note_grant(struct store_result *r, int kind, const struct store_credential *credential)
+{
+    r->grant = (struct store_grant){
+        .kind = kind, .volume = credential->volume, .writes = credential->writes};
+    memcpy(r->grant.name, credential->name, sizeof(r->grant.name));
+}
+
 int apply_add_credential(struct txn *t, const struct command *c, struct store_result *r)
 {
     struct store_volume volume;
     struct store_credential credential;
-    (void)r;
     if (!store_is_credential_name(c->name, c->name_bytes) || c->data_bytes != STORE_SECRET_BYTES ||
         c->mode > 1)
         return -EINVAL;
@@ -244,16 +250,17 @@ int apply_add_credential(struct txn *t, const struct command *c, struct store_re
     memcpy(credential.name, c->name, c->name_bytes);
     memcpy(credential.secret, c->data, STORE_SECRET_BYTES);
     credentials_add(t, &credential);
+    note_grant(r, STORE_GRANT_ADDED, &credential);
     return 0;
 }
 
 int apply_remove_credential(struct txn *t, const struct command *c, struct store_result *r)
 {
     struct store_credential credential;
-    (void)r;
     if (!credentials_find(t->sql, (struct name){c->name, c->name_bytes}, &credential))
         return -ENOENT;
     session_revoke(t, credential.id);
     credentials_remove(t, &credential);
+    note_grant(r, STORE_GRANT_REMOVED, &credential);
     return 0;
 }

@@ -13,12 +13,12 @@
 
 #include "store/apply/acl.h"
 #include "store/apply/apply.h"
-#include "store/apply/capture.h"
 #include "store/apply/change_set.h"
 #include "store/apply/confine.h"
 #include "store/apply/expiry.h"
 #include "store/apply/permit.h"
 #include "store/apply/setter.h"
+#include "store/capture/capture.h"
 #include "store/tables/xattrs.h"
 
 #define CAPABILITY "security.capability"

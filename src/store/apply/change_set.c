@@ -5,10 +5,10 @@
 #include <string.h>
 
 #include "base/memory.h"
-#include "store/apply/capture.h"
 #include "store/apply/events.h"
 #include "store/apply/rewrites.h"
 #include "store/cache/cache.h"
+#include "store/capture/capture.h"
 #include "store/tables/paths.h"
 
 enum { FIRST_CAPACITY = 64, LOOK_BACK = 4 };
@@ -24,6 +24,7 @@ void change_set_clear(struct change_set *set)
     drop_ends(set, 0);
     effects_clear(&set->effects);
     set->count = set->sealed = set->visible = set->ends_visible = 0;
+    set->event_bytes = 0;
 }
 
 void change_set_free(struct change_set *set)
@@ -50,8 +51,8 @@ struct change_set_mark change_set_mark(struct txn *t)
     if (!set)
         return (struct change_set_mark){0};
     set->sealed = set->count;
-    return (struct change_set_mark){set->count, set->end_count, set->next_event,
-                                    set->effects.log.bytes, capture_mark(t)};
+    return (struct change_set_mark){set->count,       set->end_count,         set->next_event,
+                                    set->event_bytes, set->effects.log.bytes, capture_mark(t)};
 }
 
 void change_set_truncate(struct txn *t, struct change_set_mark mark)
@@ -63,6 +64,7 @@ void change_set_truncate(struct txn *t, struct change_set_mark mark)
     drop_ends(set, mark.end_count);
     capture_truncate(t, mark.captured);
     set->next_event = mark.next_event;
+    set->event_bytes = mark.event_bytes;
     set->effects.log.bytes = mark.effects_bytes;
     if (mark.next_event) {
         set->last_event = NULL;
@@ -99,8 +101,8 @@ static struct store_change *add(struct txn *t, enum store_change_kind kind, uint
 
 bool change_set_is_partial(struct txn *t, const struct inode *inode)
 {
-    if (t->replays)
-        return t->replayed_partial;
+    if (t->is_replica)
+        return t->effect_is_partial;
     return inode->attr.rewriting && rewrites_has_turn(t, inode->attr.ino, t->session);
 }
 

@@ -16,7 +16,7 @@
 #ifndef RAFTFS_STORE_APPLY_CHANGE_SET_H
 #define RAFTFS_STORE_APPLY_CHANGE_SET_H
 
-#include "store/feed/effects.h"
+#include "store/capture/effects.h"
 #include "store/tables/tree.h"
 
 struct cache;
@@ -34,6 +34,7 @@ struct change_set {
 
     struct store_event **next_event;      /* the end of the entry's events; NULL: none are wanted */
     const struct store_event *last_event; /* or NULL; no rename has changed its directories */
+    size_t event_bytes;                   /* of the batch (events.h) */
 
     struct store_rewrite_end *ends; /* which own their values */
     uint32_t end_count;
@@ -55,6 +56,7 @@ struct change_set_mark {
     uint32_t count;
     uint32_t end_count;
     struct store_event **next_event;
+    size_t event_bytes;
     size_t effects_bytes;
     size_t captured;
 };

@@ -4,12 +4,13 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "store/apply/claim_table.h"
 #include "store/apply/operations.h"
 #include "store/apply/session.h"
-#include "store/apply/steps.h"
 #include "store/locks/tombstones.h"
 #include "store/tables/content.h"
 #include "store/tables/volumes.h"
+#include "store/transaction/steps.h"
 
 void confine_begin(struct txn *t, uint64_t session)
 {
@@ -94,9 +95,11 @@ static int confine_change(struct txn *t, struct command *c, const struct operati
     confine_inode(t, &c->new_parent);
     if (!op->makes_inode)
         confine_inode(t, &c->ino);
+    bool adds_row = c->claim || (c->flags & COMMAND_UNCLOSED);
+    if (adds_row)
+        claim_table_save(t->claims, t->sql); /* both checks query the claims */
     if (!is_well_formed(t, c, op))
         return -EINVAL;
-    bool adds_row = c->claim || (c->flags & COMMAND_UNCLOSED);
     uint64_t ino = op->makes_inode ? 0 : c->ino; /* CREATE may find another file under the name */
     return adds_row && is_full(t, SQL_REWRITE_NTH_OF_SESSION, c->session, ino) ? -ENFILE : 0;
 }

@@ -9,6 +9,9 @@
 #include "store/tables/credentials.h"
 #include "store/tables/paths.h"
 
+/* Four times the mount's ring, so its readers would have lost their places anyway. */
+enum { BATCH_BYTES = 16 * 1024 * 1024 };
+
 static bool is_wanted(const struct txn *t)
 {
     return t->changes && t->changes->next_event;
@@ -22,8 +25,9 @@ static void append(struct txn *t, const struct store_event *head, const struct p
     size_t client_bytes = strlen(client) + 1;
     uint32_t dirs = path ? path->dir_count : 0;
     size_t path_bytes = path ? PATH_MAX - path->start : 1;
-    struct store_event *event =
-        memory_alloc(sizeof(*event) + dirs * sizeof(event->dirs[0]) + path_bytes + client_bytes);
+    size_t bytes = sizeof(*head) + dirs * sizeof(head->dirs[0]) + path_bytes + client_bytes;
+    struct store_event *event = memory_alloc(bytes);
+    t->changes->event_bytes += bytes;
     *event = *head;
     event->index = t->index;
     event->dir_count = dirs;
@@ -38,16 +42,27 @@ static void append(struct txn *t, const struct store_event *head, const struct p
     t->changes->last_event = event;
 }
 
+static void note_loss(struct txn *t)
+{
+    const struct store_event *last = t->changes->last_event;
+    if (!last || last->kind != STORE_EVENT_LOST)
+        append(t, &(struct store_event){.kind = STORE_EVENT_LOST}, NULL);
+}
+
 static void add(struct txn *t, const struct store_change *change, enum store_event_kind kind,
                 const struct store_name *name, uint32_t mode)
 {
     struct path path;
     struct store_event head = {
         .kind = kind, .node = change->node, .is_dir = S_ISDIR(mode), .partial = change->partial};
-    if (change->ino == STORE_ROOT_INO)
+    if (t->changes->event_bytes > BATCH_BYTES)
+        note_loss(t);
+    else if (change->ino == STORE_ROOT_INO)
         append(t, &head, NULL);
     else if (name->bytes && paths_of_name(t->sql, name, t->changes->last_event, &path))
         append(t, &head, &path);
+    else if (name->bytes) /* a path that is too long has no event, but has cost as much */
+        t->changes->event_bytes += path.dir_count * sizeof(path.dirs[0]);
 }
 
 void events_add(struct txn *t, const struct store_change *change)

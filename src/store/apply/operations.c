@@ -7,14 +7,14 @@
 #include "base/level.h"
 #include "store/apply/apply.h"
 #include "store/apply/apply_volumes.h"
-#include "store/apply/capture.h"
 #include "store/apply/elapsed.h"
 #include "store/apply/expiry.h"
 #include "store/apply/rewrites.h"
 #include "store/apply/tmpfile.h"
-#include "store/apply/transaction.h"
+#include "store/capture/capture.h"
 #include "store/locks/lock_leases.h"
 #include "store/locks/locks.h"
+#include "store/transaction/transaction.h"
 
 static const struct operation operations[] = {
     /* Has no ordinary rule: it opens the session that the others need (session.h). */

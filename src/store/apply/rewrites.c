@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: MIT */
 #include "store/apply/rewrites.h"
 
+#include <assert.h>
+
 #include "base/level.h"
 #include "store/apply/apply.h"
 #include "store/apply/change_set.h"
+#include "store/apply/claim_table.h"
 #include "store/apply/session.h"
 #include "store/apply/tmpfile.h"
 #include "store/locks/lock_leases.h"
@@ -11,15 +14,6 @@
 
 /* A stream's place is this plus its session, beyond any index. sqlite/sql.c knows it too. */
 #define STREAM_PLACE (UINT64_C(1) << 62)
-
-/* A row of the table `rewrite`. */
-struct claim {
-    uint64_t ino;
-    uint64_t place;   /* the index at which it joined the queue */
-    uint64_t session; /* 0: there is no such claim */
-    uint64_t number;
-    uint64_t since; /* the index at which it became first, under this number; 0: it waits */
-};
 
 /* The parts of a file's queue that concern one session. */
 struct queue {
@@ -39,13 +33,11 @@ static uint64_t claim_hash(const struct claim *c)
 uint64_t rewrites_scrub(struct sql *sql)
 {
     uint64_t sum = 0;
-    sqlite3_stmt *s = sql_get(sql, SQL_SCRUB_REWRITES);
-    while (sql_step(sql, s))
-        sum += claim_hash(&(struct claim){.ino = sql_u64(s, 0),
-                                          .place = sql_u64(s, 1),
-                                          .session = sql_u64(s, 2),
-                                          .number = sql_u64(s, 3),
-                                          .since = sql_u64(s, 4)});
+    sqlite3_stmt *s = sql_get(sql, SQL_REWRITE_LIST);
+    while (sql_step(sql, s)) {
+        struct claim claim = claim_table_read_row(s);
+        sum += claim_hash(&claim);
+    }
     sql_done(s);
     return sum;
 }
@@ -53,30 +45,29 @@ uint64_t rewrites_scrub(struct sql *sql)
 static struct queue read_queue(struct txn *t, uint64_t ino, uint64_t session)
 {
     struct queue queue = {0};
-    sqlite3_stmt *s = sql_get(t->sql, SQL_REWRITE_LIST);
-    sql_bind_u64(t->sql, s, 1, ino);
-    while (sql_step(t->sql, s)) {
-        struct claim claim = {.ino = ino,
-                              .place = sql_u64(s, 0),
-                              .session = sql_u64(s, 1),
-                              .number = sql_u64(s, 2),
-                              .since = sql_u64(s, 3)};
-        if (claim.session == session)
-            *(claim.place < STREAM_PLACE ? &queue.own : &queue.stream) = claim;
-        else if (claim.place < STREAM_PLACE && !queue.first_other.session)
-            queue.first_other = claim;
+    for (const struct claim *claim = claim_table_first(t->claims, t->sql, ino); claim;
+         claim = claim_table_next(claim)) {
+        bool is_earlier = !queue.first_other.session || claim->place < queue.first_other.place;
+        if (claim->session == session)
+            *(claim->place < STREAM_PLACE ? &queue.own : &queue.stream) = *claim;
+        else if (claim->place < STREAM_PLACE && is_earlier)
+            queue.first_other = *claim;
     }
-    sql_done(s);
     return queue;
+}
+
+/* Streams are rare, and other rules find them by SQL, so they are saved at once. */
+static void note_change(struct txn *t, const struct claim *claim)
+{
+    assert(!t->dropped); /* within a transaction's steps, which a savepoint may undo */
+    if (claim->place >= STREAM_PLACE)
+        claim_table_save(t->claims, t->sql);
 }
 
 static void put_claim(struct txn *t, const struct claim *before, const struct claim *after)
 {
-    const uint64_t row[] = {after->ino, after->place, after->session, after->number, after->since};
-    sqlite3_stmt *s = sql_get(t->sql, SQL_REWRITE_PUT);
-    for (int i = 0; i < 5; i++)
-        sql_bind_u64(t->sql, s, i + 1, row[i]);
-    sql_run(t->sql, s);
+    claim_table_put(t->claims, t->sql, after);
+    note_change(t, after);
     if (before->session)
         t->state.fingerprint -= claim_hash(before);
     t->state.fingerprint += claim_hash(after);
@@ -84,11 +75,16 @@ static void put_claim(struct txn *t, const struct claim *before, const struct cl
 
 static void delete_claim(struct txn *t, const struct claim *claim)
 {
-    sqlite3_stmt *s = sql_get(t->sql, SQL_REWRITE_DELETE);
-    sql_bind_u64(t->sql, s, 1, claim->ino);
-    sql_bind_u64(t->sql, s, 2, claim->place);
-    sql_run(t->sql, s);
+    claim_table_remove(t->claims, t->sql, claim);
+    note_change(t, claim);
     t->state.fingerprint -= claim_hash(claim);
+}
+
+/* The next file above `ino` on which the session has a claim or a stream; 0: none. */
+static uint64_t next_of_session(struct txn *t, uint64_t session, uint64_t ino)
+{
+    claim_table_save(t->claims, t->sql);
+    return sql_number(t->sql, SQL_REWRITE_OF_SESSION, session, ino);
 }
 
 /* ---- Claiming ---- */
@@ -127,6 +123,8 @@ int rewrites_reserve(struct txn *t, const struct command *c)
 
 bool rewrites_has_turn(struct txn *t, uint64_t ino, uint64_t session)
 {
+    if (!t->claims)
+        return sql_number(t->sql, SQL_REWRITE_HAS_TURN, ino, session);
     return read_queue(t, ino, session).own.since != 0;
 }
 
@@ -168,7 +166,7 @@ void rewrites_close_streams(struct txn *t, uint64_t session)
 {
     if (t->level < LEVEL_CLOSE_EVENTS)
         return;
-    for (uint64_t ino = 0; (ino = sql_number(t->sql, SQL_REWRITE_OF_SESSION, session, ino));) {
+    for (uint64_t ino = 0; (ino = next_of_session(t, session, ino));) {
         struct queue queue = read_queue(t, ino, session);
         if (!queue.stream.session)
             continue;
@@ -286,7 +284,7 @@ void rewrites_end_session(struct txn *t, uint64_t session)
     const uint64_t any_number = t->level >= LEVEL_CLOSE_EVENTS ? ~REWRITES_EARLY : UINT64_MAX;
     if (t->level < LEVEL_REWRITES)
         return;
-    for (uint64_t ino = 0; (ino = sql_number(t->sql, SQL_REWRITE_OF_SESSION, session, ino));)
+    for (uint64_t ino = 0; (ino = next_of_session(t, session, ino));)
         rewrites_end(t, ino, session, any_number);
 }
 

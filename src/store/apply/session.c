@@ -13,10 +13,10 @@
 #include "store/apply/operations.h"
 #include "store/apply/rewrites.h"
 #include "store/apply/tmpfile.h"
-#include "store/apply/transaction.h"
 #include "store/locks/lock_leases.h"
 #include "store/locks/lock_queue.h"
 #include "store/tables/credentials.h"
+#include "store/transaction/transaction.h"
 
 static uint64_t session_hash(const struct session *session)
 {

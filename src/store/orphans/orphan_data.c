@@ -49,7 +49,8 @@ void orphan_data_init(struct orphan_data *r, int dir_fd, struct sql *sql, const 
                               .chunks = (bytes + STORE_CHUNK_BYTES - 1) / STORE_CHUNK_BYTES,
                               .head_bytes = inode->head_bytes};
     memcpy(r->head, inode->head, inode->head_bytes);
-    skip_garbage(r, sql);
+    if (r->chunks)
+        skip_garbage(r, sql);
 }
 
 /* ---- The private file ---- */

@@ -12,14 +12,16 @@
 #include "base/clock.h"
 #include "base/map.h"
 #include "base/memory.h"
+#include "base/space.h"
 #include "store/apply/acl.h"
 #include "store/apply/permit.h"
 #include "store/handover_attr.h"
 #include "store/orphans/orphan_data.h"
 #include "store/orphans/orphan_xattrs.h"
+#include "store/sqlite/waiting.h"
 #include "store/tables/content.h"
+#include "store/tables/volumes.h"
 #include "store/tables/xattrs.h"
-#include "store/waiting.h"
 
 struct orphan {
     struct map_link link; /* by inode number */
@@ -29,15 +31,24 @@ struct orphan {
     bool needs_rows;        /* a part of its content is in the database */
     struct store_attr attr; /* changed under both locks */
     struct buf *xattrs;     /* likewise */
+    uint32_t volume;        /* that it was in, or 0 */
+    uint64_t charged_bytes; /* to that volume; changed under both locks */
 
     pthread_mutex_t content_lock; /* taken before the table's */
     struct orphan_data content;
+};
+
+/* The sum of `charged_bytes` in one volume. */
+struct usage {
+    struct map_link link;
+    uint64_t bytes;
 };
 
 struct orphans {
     pthread_mutex_t lock;
     int dir_fd;
     struct map table;
+    struct map usages; /* those above 0, by volume */
 };
 
 /* ---- The directory of private files ---- */
@@ -77,10 +88,38 @@ int orphans_open(struct orphans **out, const char *dir, const struct handover *h
     pthread_mutex_init(&o->lock, NULL);
     o->dir_fd = dir_fd;
     map_init(&o->table);
+    map_init(&o->usages);
     if (handover)
         restore(o, handover);
     *out = o;
     return 0;
+}
+
+/* ---- Quotas ---- */
+
+/* Makes `bytes` the orphan's charge. False: it would grow, and exceed the quota with the others. */
+static bool charge(struct orphans *o, struct orphan *orphan, uint64_t bytes, uint64_t quota_bytes)
+{
+    if (!orphan->volume || bytes == orphan->charged_bytes)
+        return true;
+    pthread_mutex_lock(&o->lock);
+    struct usage *usage = map_entry(map_find(&o->usages, orphan->volume), struct usage, link);
+    if (!usage) {
+        usage = memory_zalloc(sizeof(*usage));
+        map_insert(&o->usages, orphan->volume, &usage->link);
+    }
+    uint64_t total_bytes = usage->bytes - orphan->charged_bytes + bytes;
+    bool fits = bytes < orphan->charged_bytes || total_bytes <= quota_bytes;
+    if (fits) {
+        usage->bytes = total_bytes;
+        orphan->charged_bytes = bytes;
+    }
+    if (usage->bytes == 0) {
+        map_remove(&o->usages, &usage->link);
+        memory_free(usage);
+    }
+    pthread_mutex_unlock(&o->lock);
+    return fits;
 }
 
 /* ---- The table ---- */
@@ -112,6 +151,7 @@ static void give_back(struct orphans *o, struct orphan *orphan)
     if (!last)
         return;
     orphan_data_free(&orphan->content);
+    charge(o, orphan, 0, UINT64_MAX);
     buf_unref(orphan->xattrs);
     pthread_mutex_destroy(&orphan->content_lock);
     memory_free(orphan);
@@ -135,6 +175,7 @@ void orphans_close(struct orphans *o)
     for (struct map_link *link; (link = map_any(&o->table));)
         orphans_release(o, link->key);
     map_close(&o->table);
+    map_close(&o->usages);
     close(o->dir_fd);
     pthread_mutex_destroy(&o->lock);
     memory_free(o);
@@ -199,6 +240,7 @@ static struct orphan *make(struct orphans *o, struct sql *sql, const struct inod
 {
     struct orphan *orphan = memory_zalloc(sizeof(*orphan));
     orphan->users = 1;
+    orphan->volume = inode->volume;
     orphan->attr = inode->attr;
     orphan->attr.nlink = 0;
     orphan->attr.rewriting = false;
@@ -296,7 +338,9 @@ void orphans_save(struct orphans *o, struct handover *h)
             .head_bytes = content->head_bytes,
             .acl_bytes = acl ? acl->bytes : 0,
             .moved_bytes = content->moved ? content->chunks / 8 + 1 : 0,
-            .xattrs_bytes = orphan->xattrs ? orphan->xattrs->bytes : 0};
+            .xattrs_bytes = orphan->xattrs ? orphan->xattrs->bytes : 0,
+            .volume = orphan->volume,
+            .charged_bytes = orphan->charged_bytes};
         handover_add(h, HANDOVER_ORPHAN, record);
         handover_add_data(h, content->head, record.head_bytes);
         handover_add_data(h, acl ? acl->data : NULL, record.acl_bytes);
@@ -320,6 +364,8 @@ static void restore(struct orphans *o, const struct handover *h)
                                       (uint32_t)record.xattrs_bytes);
         else if (record.acl_bytes)
             orphan_xattrs_put(&orphan->xattrs, xattrs_name(ACL_ACCESS), acl, record.acl_bytes);
+        orphan->volume = (uint32_t)record.volume;
+        charge(o, orphan, record.charged_bytes, UINT64_MAX);
         orphan->expired = record.expired;
         orphan->marked = record.marked;
         orphan->needs_rows = record.needs_rows;
@@ -379,6 +425,7 @@ int orphans_read(struct orphans *o, struct sql *sql, uint64_t ino, uint64_t offs
 
 /* A command being applied, and what is to become of the orphan's attributes. */
 struct change {
+    struct orphans *orphans;
     struct orphan *orphan;
     struct sql *sql;
     const struct command *c;
@@ -425,19 +472,39 @@ static int set_size(struct change *change, uint64_t size_bytes)
     return status;
 }
 
+/* Before `bytes` are written, after which the file has this size. A removed volume has no quota. */
+static int reserve(struct change *change, uint64_t bytes, uint64_t size_bytes)
+{
+    struct orphan *orphan = change->orphan;
+    struct store_volume volume;
+    if (bytes && !space_allows_orphan(disk_space_unreserved(change->orphans->dir_fd), bytes))
+        return -ENOSPC;
+    bool has_quota = orphan->volume && size_bytes > orphan->charged_bytes &&
+                     volumes_read(change->sql, orphan->volume, &volume);
+    if (change->sql->error)
+        return change->sql->error;
+    uint64_t quota_bytes = has_quota ? volume.quota_bytes : UINT64_MAX;
+    return charge(change->orphans, orphan, size_bytes, quota_bytes) ? 0 : -EDQUOT;
+}
+
 static int write_data(struct change *change)
 {
     const struct command *c = change->c;
-    int status = c->flags & COMMAND_TRUNCATE ? set_size(change, 0) : 0;
-    if (status < 0)
-        return status;
-    uint64_t size_bytes = change->attr.size_bytes;
+    bool empties = c->flags & COMMAND_TRUNCATE;
+    uint64_t size_bytes = empties ? 0 : change->attr.size_bytes;
     uint64_t at = c->flags & COMMAND_APPEND ? size_bytes : c->offset;
     if (at > STORE_MAX_FILE_BYTES || c->data_bytes > STORE_MAX_FILE_BYTES - at)
         return -EFBIG;
-    status = orphan_data_write(&change->orphan->content, change->sql, at, c->data, c->data_bytes);
+    if (at + c->data_bytes > size_bytes)
+        size_bytes = at + c->data_bytes;
+    int status = reserve(change, c->data_bytes, size_bytes);
+    if (status == 0 && empties)
+        status = set_size(change, 0);
     if (status == 0)
-        touch(change, at + c->data_bytes > size_bytes ? at + c->data_bytes : size_bytes);
+        status =
+            orphan_data_write(&change->orphan->content, change->sql, at, c->data, c->data_bytes);
+    if (status == 0)
+        touch(change, size_bytes);
     return status;
 }
 
@@ -447,13 +514,18 @@ static int allocate(struct change *change)
     uint64_t size_bytes = change->attr.size_bytes;
     uint64_t end = c->offset + c->size;
     uint64_t kept = end < size_bytes ? end : size_bytes;
+    bool clears = (c->mode & (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE)) && c->offset < kept;
+    bool is_aligned = (c->offset | kept) % STORE_CHUNK_BYTES == 0;
+    if (!(c->mode & FALLOC_FL_KEEP_SIZE) && end > size_bytes)
+        size_bytes = end;
     int status = content_check_range(c->mode, c->offset, c->size);
-    if (status == 0 && (c->mode & (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE)) &&
-        c->offset < kept)
+    /* Zeroes are written to the chunks at both ends. */
+    if (status == 0 && (size_bytes > change->attr.size_bytes || (clears && !is_aligned)))
+        status = reserve(change, clears ? (uint64_t)2 * STORE_CHUNK_BYTES : 0, size_bytes);
+    if (status == 0 && clears)
         status = orphan_data_clear(&change->orphan->content, change->sql, c->offset, kept);
-    bool grows = !(c->mode & FALLOC_FL_KEEP_SIZE) && end > size_bytes;
     if (status == 0)
-        touch(change, grows ? end : size_bytes);
+        touch(change, size_bytes);
     return status;
 }
 
@@ -528,7 +600,8 @@ int orphans_apply(struct orphans *o, struct sql *sql, const struct command *c,
     int status = begin(o, c->ino, &orphan);
     if (status < 0)
         return status;
-    struct change change = {.orphan = orphan,
+    struct change change = {.orphans = o,
+                            .orphan = orphan,
                             .sql = sql,
                             .c = c,
                             .now_ns = (int64_t)clock_real_ns(),
@@ -537,6 +610,8 @@ int orphans_apply(struct orphans *o, struct sql *sql, const struct command *c,
     status = apply_rule(&change);
     if (status == 0)
         change.attr.ctime_ns = change.now_ns;
+    if (orphan->charged_bytes > change.attr.size_bytes) /* it has shrunk, or failed to grow */
+        charge(o, orphan, change.attr.size_bytes, UINT64_MAX);
     publish(o, &change);
     *attr = change.attr;
     end(o, orphan);

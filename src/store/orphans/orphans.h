@@ -6,6 +6,10 @@
  * last local handle, or with the process: its rows are garbage from the moment on at which the file
  * left the tree, so the next start frees them.
  *
+ * Writes to orphans fill this node's disk alone, unseen by the cluster's flow control. So they fail
+ * with -ENOSPC long before the node could stall (base/space.h). And the orphans of one volume that
+ * were written to may together be as large as its quota; beyond that, -EDQUOT.
+ *
  * Threads: orphans are added by the thread that applies; everything else is any thread's. No I/O is
  * done under the lock of the table, so a thread that never waits may ask for attributes; to read,
  * change or free an orphan's content is for others, who wait only for those that are at the same

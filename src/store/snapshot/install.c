@@ -13,7 +13,7 @@
  * orphans have there: their rows go with it.
  */
 #include "store/snapshot/install.h"
-#include "store/apply/capture.h"
+#include "store/capture/capture.h"
 
 #include <errno.h>
 #include <string.h>
@@ -179,15 +179,27 @@ static void close_both(struct install *in)
     }
 }
 
+/* The call before has put this very state in, and only its sync is left to do. */
+static bool shows_already(const struct install *in)
+{
+    const struct store_state *shown = &in->store->saved;
+    return in->store->half_installed && shown->applied_index == in->state.applied_index &&
+           shown->applied_term == in->state.applied_term &&
+           shown->fingerprint == in->state.fingerprint;
+}
+
 /* Leaves the new state in sight of queries. */
 static int replace(struct install *in, const char *path)
 {
     struct store *s = in->store;
+    if (s->half_installed && access(path, F_OK) < 0 && errno == ENOENT)
+        return 0; /* sync_new_state() has deleted it */
     int status = open_both(in, path);
-    if (status == 0 &&
+    if (status == 0 && !shows_already(in) &&
         (in->state.applied_index >= s->published.applied_index || s->options.replica)) {
         status = copy(in);
         session_table_drop(&s->sessions);
+        claim_table_drop(&s->claims);
         s->xattrs = (struct xattrs_totals){0};
         if (status == 0) {
             s->half_installed = true;
@@ -231,7 +243,7 @@ int store_install(struct store *s, const char *path, uint64_t *index, uint64_t *
     pthread_mutex_lock(&s->writer_lock);
     (void)batch_save_locked(s); /* what cannot be saved is part of the new state */
     cache_end_epoch(s->cache);
-    int status = s->half_installed ? 0 : replace(&in, path);
+    int status = replace(&in, path);
     cache_forget(s->cache);
     cache_begin_epoch(s->cache, NULL, 0);
     if (status == 0)

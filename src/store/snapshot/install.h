@@ -16,7 +16,8 @@
  * On the apply thread, while nothing is applied; the file must stay meanwhile. 0; -EUCLEAN: the
  * snapshot is damaged or none (reported); or another negative errno, as -ENOSPC. After an error the
  * state is the old one, but for an error of the last sync, when it is the new one and not durable.
- * Then the next call only syncs. On a full disk that sync removes the file.
+ * Then the next call for the same snapshot only syncs. On a full disk that sync removes the file,
+ * which frees space only if the caller has closed it.
  */
 int store_install(struct store *store, const char *snapshot_path, uint64_t *index, uint64_t *term);
 

@@ -14,6 +14,7 @@
 
 #include "base/file.h"
 #include "base/report.h"
+#include "store/apply/claim_table.h"
 #include "store/apply/session.h"
 #include "store/scrub.h"
 #include "store/snapshot/install.h"
@@ -55,8 +56,9 @@ static int make(const char *made, const char *path)
 static int adopt(const char *made, uint64_t incarnation)
 {
     struct session_table sessions = {0};
+    struct claim_table claims = {0};
     struct sql sql;
-    struct txn t = {.sql = &sql, .sessions = &sessions};
+    struct txn t = {.sql = &sql, .sessions = &sessions, .claims = &claims};
     int status = sql_open(&sql, made, SQLITE_OPEN_READWRITE);
     if (status < 0)
         return status;
@@ -72,12 +74,14 @@ static int adopt(const char *made, uint64_t incarnation)
         t.names = inode_names_state(&sql);
         session_table_begin(&sessions, &sql);
         session_end_all(&t);
+        claim_table_save(&claims, &sql);
         sql_run(&sql, sql_get(&sql, SQL_CONFIG_DELETE));
         t.state.applied_index += STORE_RESTORE_INDEX_GAP;
         tree_save_state(&t);
         status = sql_end(&sql);
     }
     session_table_free(&sessions);
+    claim_table_drop(&claims);
     sql_close(&sql);
     return status;
 }

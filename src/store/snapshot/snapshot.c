@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "base/file.h"
 #include "base/space.h"
+#include "store/fleet.h"
 #include "store/snapshot/snapshot_dir.h"
 #include "store/sqlite/pace.h"
 #include "store/sqlite/vfs.h"
@@ -93,6 +94,17 @@ static int make_new(struct copying *c, const char *dir, const char *path, struct
     return status;
 }
 
+/* If clients' copies are not freed in time, the next attempt succeeds. */
+static int find_space(struct store *s, const char *dir)
+{
+    uint64_t bytes = store_tree_bytes(s);
+    if (!space_allows_snapshot(store_disk_space(s, dir), bytes))
+        return -ENOSPC;
+    if (s->lent_bytes && !space_allows_snapshot(disk_space(dir), bytes + SPACE_COMPACT_BYTES))
+        store_recall_space(s);
+    return 0;
+}
+
 int snapshot_take(struct store *s, const char *dir, const atomic_bool *cancel, struct snapshot *out)
 {
     char path[SNAPSHOT_PATH_BYTES];
@@ -104,8 +116,8 @@ int snapshot_take(struct store *s, const char *dir, const atomic_bool *cancel, s
     do {
         store_begin_copying(s);
         status = batch_save(s);
-        if (status == 0 && !space_allows_snapshot(disk_space(dir), store_tree_bytes(s)))
-            status = -ENOSPC;
+        if (status == 0)
+            status = find_space(s, dir);
         if (status == 0)
             status = make_new(&copying, dir, path, out);
         store_end_copying(s);

@@ -31,12 +31,12 @@
 #include "base/space.h"
 #include "base/thread.h"
 #include "store/sqlite/ballast.h"
+#include "store/sqlite/holes.h"
 #include "store/sqlite/pace.h"
 #include "store/sqlite/sql.h"
 #include "store/sqlite/vfs.h"
 #include "store/sqlite/wal.h"
 #include "store/store.h"
-#include "store/tables/holes.h"
 
 enum {
     ROOM_PAGES = CHECKPOINT_PAGES,       /* are made at a time */

@@ -5,7 +5,7 @@
 #include <pthread.h>
 
 #include "base/memory.h"
-#include "store/waiting.h"
+#include "store/sqlite/waiting.h"
 
 struct readers {
     pthread_mutex_t lock;

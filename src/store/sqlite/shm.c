@@ -32,7 +32,7 @@
 
 #include "base/memory.h"
 #include "base/report.h"
-#include "store/waiting.h"
+#include "store/sqlite/waiting.h"
 
 enum {
     SLOT_BITS = 8,

@@ -13,7 +13,7 @@
 #include "base/rare.h"
 #include "base/report.h"
 #include "store/sqlite/vfs.h"
-#include "store/waiting.h"
+#include "store/sqlite/waiting.h"
 
 #define INODE_COLUMNS "mode, uid, gid, nlink, size, atime, mtime, ctime, version, dotdot"
 #define INODE_SETS                                                                            \
@@ -208,8 +208,8 @@ static const char *const texts[SQL_STATEMENTS] = {
                               "AND NOT (" LEASE_HOLDS ") ORDER BY session LIMIT 1",
     [SQL_LEASE_DELETE] = "DELETE FROM lease WHERE session=?1",
 
-    [SQL_REWRITE_LIST] =
-        "SELECT place, session, number, since FROM rewrite WHERE ino=?1 ORDER BY place",
+    [SQL_REWRITE_LIST] = "SELECT ino, place, session, number, since FROM rewrite",
+    [SQL_REWRITE_HAS_TURN] = "SELECT 1 FROM rewrite WHERE ino=?1 AND session=?2 AND since<>0",
     [SQL_REWRITE_PUT] =
         "REPLACE INTO rewrite(ino, place, session, number, since) VALUES(?1,?2,?3,?4,?5)",
     [SQL_REWRITE_DELETE] = "DELETE FROM rewrite WHERE ino=?1 AND place=?2",
@@ -288,7 +288,6 @@ static const char *const texts[SQL_STATEMENTS] = {
                        "ORDER BY ino, n" SKIPPING,
     [SQL_SCRUB_LOCKS] = "SELECT " LOCK_COLUMNS " FROM lock",
     [SQL_SCRUB_LEASES] = "SELECT session, node, number FROM lease",
-    [SQL_SCRUB_REWRITES] = "SELECT ino, place, session, number, since FROM rewrite",
     [SQL_SCRUB_META] = "SELECT 0, 0, 0, (SELECT format<>3 FROM meta) "
                        "OR NOT EXISTS(SELECT 1 FROM progress WHERE slot=-1)",
     [SQL_SCRUB_CONFIG] =

@@ -27,8 +27,9 @@
 #include "store/sqlite/ballast.h"
 #include "store/sqlite/pace.h"
 #include "store/sqlite/shm.h"
+#include "store/sqlite/waiting.h"
 #include "store/sqlite/wal.h"
-#include "store/waiting.h"
+#include "store/sqlite/wal_buffer.h"
 
 struct vfs_file {
     sqlite3_file base;
@@ -46,6 +47,8 @@ struct vfs_file {
     struct shm_link shm;
     bool resets_wal; /* and holds the checkpoint lock for that */
     struct wal_watch wal;
+    struct wal_buffer buffer;
+    struct vfs_file *log;        /* of a database: its write-ahead log, while that is open */
     struct vfs_file *database;   /* of a write-ahead log; it outlives that */
     _Atomic(uint64_t) own_salts; /* of a write-ahead log that has no shared index */
     struct ballast *ballast;     /* NULL: none */
@@ -298,8 +301,11 @@ static int file_shm_map(sqlite3_file *file, int region, int bytes, int extend, v
  */
 static int file_shm_lock(sqlite3_file *file, int offset, int n, int flags)
 {
-    enum { CHECKPOINT_SLOT = 1, RESET_SLOT = 4, RESET_SLOTS = 4 }; /* sqlite.org/walformat.html */
+    /* sqlite.org/walformat.html */
+    enum { WRITE_SLOT = 0, CHECKPOINT_SLOT = 1, RESET_SLOT = 4, RESET_SLOTS = 4 };
     struct vfs_file *f = (struct vfs_file *)file;
+    if (offset == WRITE_SLOT && flags & SQLITE_SHM_UNLOCK && f->log)
+        wal_buffer_discard(&f->log->buffer);
     bool checkpoints = f->shm.exclusive & 1u << CHECKPOINT_SLOT && !f->resets_wal;
     if (offset != RESET_SLOT || n != RESET_SLOTS || checkpoints)
         return shm_lock(&f->shm, offset, n, flags);
@@ -360,14 +366,17 @@ static void note_salts(struct vfs_file *f, const void *data, int bytes, sqlite3_
 static int wal_read(sqlite3_file *file, void *out, int bytes, sqlite3_int64 offset)
 {
     struct vfs_file *f = (struct vfs_file *)file;
+    int rc = wal_buffer_flush_before(&f->buffer, f->ballast, f->system, offset + bytes);
+    if (rc != SQLITE_OK)
+        return rc;
     int64_t frame = wal_frame_of_page(bytes, offset);
     if (frame < 0 || f->blind || !wal_is_settled(&f->wal, frame)) {
-        int rc = f->system->pMethods->xRead(f->system, out, bytes, offset);
+        rc = f->system->pMethods->xRead(f->system, out, bytes, offset);
         if (rc == SQLITE_OK)
             note_salts(f, out, bytes, offset);
         return result_of_read(f, rc);
     }
-    int rc = wal_read_page(f->system, frame, atomic_load(salts_of(f)), out);
+    rc = wal_read_page(f->system, frame, atomic_load(salts_of(f)), out);
     if (rc == SQLITE_IOERR_DATA && !f->quiet && waiting_is_allowed() &&
         report_is_due(&f->damage_reported_us))
         report_error("%s: frame %lld does not match its checksum; check this node's disk", f->path,
@@ -380,7 +389,7 @@ static int wal_write(sqlite3_file *file, const void *data, int bytes, sqlite3_in
     struct vfs_file *f = (struct vfs_file *)file;
     if (!waiting_is_allowed())
         return SQLITE_IOERR_WRITE;
-    int rc = ballast_write_log(f->ballast, f->system, data, bytes, offset);
+    int rc = wal_buffer_write(&f->buffer, f->ballast, f->system, data, bytes, offset);
     if (rc == SQLITE_OK) {
         wal_watch_write(&f->wal, data, bytes, offset);
         note_salts(f, data, bytes, offset);
@@ -388,9 +397,17 @@ static int wal_write(sqlite3_file *file, const void *data, int bytes, sqlite3_in
     return rc;
 }
 
+static int wal_close(sqlite3_file *file)
+{
+    struct vfs_file *f = (struct vfs_file *)file;
+    f->database->log = NULL;
+    wal_buffer_free(&f->buffer);
+    return file_close(file);
+}
+
 static const sqlite3_io_methods wal_methods = {
     .iVersion = 1,
-    .xClose = file_close,
+    .xClose = wal_close,
     .xRead = wal_read,
     .xWrite = wal_write,
     .xTruncate = file_truncate,
@@ -416,6 +433,7 @@ static int vfs_open(sqlite3_vfs *vfs, const char *path, sqlite3_file *file, int 
     f->is_wal = flags & SQLITE_OPEN_WAL;
     if (f->is_wal) {
         f->database = (struct vfs_file *)sqlite3_database_file_object(path);
+        f->database->log = rc == SQLITE_OK ? f : NULL;
         f->quiet = f->database->quiet;
     }
     if (f->system->pMethods)

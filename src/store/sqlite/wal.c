@@ -7,6 +7,7 @@ enum {
     HEADER_BYTES = 32,
     HEADER_SALTS_AT = 16,
     HEADER_SUM_AT = 24,
+    FRAME_COMMIT_AT = 4,
     FRAME_SALTS_AT = 8,
     FRAME_SUM_AT = 16,
     SUM_BYTES = 8,
@@ -54,12 +55,17 @@ int64_t wal_frame_of_page(int bytes, int64_t offset)
                                                                            : -1;
 }
 
-static int64_t frame_of_header(int bytes, int64_t offset)
+int64_t wal_frame_of_header(int bytes, int64_t offset)
 {
     int64_t at = offset - HEADER_BYTES;
     return bytes == WAL_FRAME_HEADER_BYTES && at >= 0 && at % WAL_FRAME_BYTES == 0
                ? at / WAL_FRAME_BYTES
                : -1;
+}
+
+bool wal_header_commits(const uint8_t header[WAL_FRAME_HEADER_BYTES])
+{
+    return load_big(header + FRAME_COMMIT_AT) != 0;
 }
 
 /* ---- The transaction that is under way ---- */
@@ -78,7 +84,7 @@ static void unsettle(struct wal_watch *w, int64_t frame)
 void wal_watch_write(struct wal_watch *w, const uint8_t *data, int bytes, int64_t offset)
 {
     static const uint8_t none[16]; /* no salts and no sum yet */
-    int64_t header = frame_of_header(bytes, offset);
+    int64_t header = wal_frame_of_header(bytes, offset);
     int64_t page = wal_frame_of_page(bytes, offset);
     if (offset == 0) {
         wal_watch_init(w); /* the log starts over */

@@ -48,6 +48,10 @@ void wal_watch_write(struct wal_watch *w, const uint8_t *data, int bytes, int64_
 
 /* Which frame's page such a read or write is for, from 0; -1: it is none. */
 int64_t wal_frame_of_page(int bytes, int64_t offset);
+int64_t wal_frame_of_header(int bytes, int64_t offset); /* likewise */
+
+/* Whether it is the header of a commit frame, the last of its transaction. */
+bool wal_header_commits(const uint8_t header[WAL_FRAME_HEADER_BYTES]);
 
 /* Whether such a read or write is of the log's header, whose salts are then in *salts. */
 bool wal_header_salts(const uint8_t *data, int bytes, int64_t offset, uint64_t *salts);

@@ -7,11 +7,10 @@
 #include <sys/stat.h>
 
 #include "base/level.h"
-#include "store/apply/change_set.h"
-#include "store/orphans/orphans.h"
 #include "store/scrub.h"
 #include "store/tables/body.h"
 #include "store/tables/garbage.h"
+#include "store/tables/hooks.h"
 
 enum {
     FEW_ROWS = 16, /* are deleted at once */
@@ -36,7 +35,7 @@ static uint64_t chunks_of(uint64_t size_bytes)
 
 static void touch(struct txn *t, const struct inode *inode)
 {
-    change_set_inode(t, inode->attr.ino, NULL, true);
+    table_hooks.inode_changed(t, inode->attr.ino, NULL, true);
 }
 
 uint64_t content_hash(uint64_t ino, uint64_t n, const void *data, size_t bytes)
@@ -198,7 +197,8 @@ static uint64_t drop_rows(struct txn *t, uint64_t ino, uint64_t first, uint64_t 
         count++;
     }
     rows_end(&rows);
-    if (count > FEW_ROWS || (count > 0 && (t->defer_deletes || orphans_need_rows(t->orphans, ino))))
+    if (count > FEW_ROWS ||
+        (count > 0 && (t->defer_deletes || table_hooks.orphan_needs_rows(t->orphans, ino))))
         garbage_add(t, ino, first, last);
     else
         for (uint64_t i = 0; i < count; i++)
@@ -283,11 +283,11 @@ void content_write(struct txn *t, struct inode *inode, uint64_t offset, const vo
                    size_t bytes)
 {
     const uint8_t *from = data;
-    effects_add(t, inode,
-                (struct effect){.kind = EFFECT_WRITE,
-                                .numbers = {0, offset},
-                                .data = data,
-                                .data_bytes = (uint32_t)bytes});
+    table_hooks.add_effect(t, inode,
+                           (struct effect){.kind = EFFECT_WRITE,
+                                           .numbers = {0, offset},
+                                           .data = data,
+                                           .data_bytes = (uint32_t)bytes});
     touch(t, inode);
     while (bytes > 0) {
         size_t chunk_left = STORE_CHUNK_BYTES - (size_t)(offset % STORE_CHUNK_BYTES);
@@ -344,7 +344,8 @@ static void punch(struct txn *t, struct inode *inode, uint64_t from, uint64_t to
 
 void content_punch(struct txn *t, struct inode *inode, uint64_t from, uint64_t to)
 {
-    effects_add(t, inode, (struct effect){.kind = EFFECT_PUNCH, .numbers = {0, from, to}});
+    table_hooks.add_effect(t, inode,
+                           (struct effect){.kind = EFFECT_PUNCH, .numbers = {0, from, to}});
     punch(t, inode, from, to);
 }
 
@@ -373,7 +374,8 @@ static void resize(struct txn *t, struct inode *inode, uint64_t size_bytes)
 void content_resize(struct txn *t, struct inode *inode, uint64_t size_bytes)
 {
     if (size_bytes != inode->attr.size_bytes)
-        effects_add(t, inode, (struct effect){.kind = EFFECT_RESIZE, .numbers = {0, size_bytes}});
+        table_hooks.add_effect(t, inode,
+                               (struct effect){.kind = EFFECT_RESIZE, .numbers = {0, size_bytes}});
     resize(t, inode, size_bytes);
 }
 

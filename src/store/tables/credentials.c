@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/level.h"
-#include "store/feed/effects.h"
+#include "store/tables/hooks.h"
 #include "store/tables/volumes.h"
 
 static uint64_t row_hash(const struct store_credential *c)
@@ -83,7 +83,7 @@ void credentials_name(struct sql *sql, uint64_t node, char name[STORE_CREDENTIAL
 
 void credentials_name_in(struct txn *t, uint64_t node, char name[STORE_CREDENTIAL_NAME_BYTES + 1])
 {
-    credentials_name(t->sql, t->level >= LEVEL_VOLUMES && !t->replays ? node : 0, name);
+    credentials_name(t->sql, t->level >= LEVEL_VOLUMES && !t->is_replica ? node : 0, name);
 }
 
 static void add_hash(void *sum, const struct store_credential *credential)
@@ -102,7 +102,7 @@ static void count_row(struct txn *t, const struct store_credential *credential, 
 {
     t->state.fingerprint += (uint64_t)sign * row_hash(credential);
     volumes_count_credential(t, credential->volume, sign);
-    effects_note_credentials(t);
+    table_hooks.note_credentials(t);
 }
 
 /* The number is the entry's index, so an ID comes again only after 2^32 entries. */
@@ -127,4 +127,17 @@ void credentials_remove(struct txn *t, const struct store_credential *credential
 {
     sql_number(t->sql, SQL_CREDENTIAL_DELETE, credential->id, 0);
     count_row(t, credential, -1);
+}
+
+/* Not isalnum(): a rule must not depend on the locale. */
+bool store_is_credential_name(const char *name, size_t bytes)
+{
+    for (size_t i = 0; i < bytes; i++) {
+        char c = name[i];
+        bool alphanumeric =
+            (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9');
+        if (!alphanumeric && (i == 0 || (c != '.' && c != '_' && c != '-')))
+            return false;
+    }
+    return bytes > 0 && bytes <= STORE_CREDENTIAL_NAME_BYTES;
 }

@@ -3,6 +3,8 @@
 
 #include <errno.h>
 
+#include "store/tables/hooks.h"
+
 enum { PIECE_ROWS = 8 }; /* what a lone writer may have to wait for: half a MiB */
 
 struct range {
@@ -125,7 +127,7 @@ static bool find_free(struct sql *sql, struct orphans *orphans,
     sqlite3_stmt *s = sql_get(sql, SQL_GARBAGE_ANY);
     while (!found && sql_step(sql, s)) {
         *out = (struct range){.ino = sql_u64(s, 0), .first = sql_u64(s, 1), .last = sql_u64(s, 2)};
-        found = !is_corrupt(corrupt, out->ino) && !orphans_need_rows(orphans, out->ino);
+        found = !is_corrupt(corrupt, out->ino) && !table_hooks.orphan_needs_rows(orphans, out->ino);
     }
     sql_done(s);
     return found;

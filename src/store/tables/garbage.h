@@ -24,8 +24,9 @@
 #ifndef RAFTFS_STORE_GARBAGE_H
 #define RAFTFS_STORE_GARBAGE_H
 
-#include "store/orphans/orphans.h"
 #include "store/tables/tree.h"
+
+struct orphans;
 
 /* All rows of the inode from the first to the last of these. */
 void garbage_add(struct txn *t, uint64_t ino, uint64_t first, uint64_t last);

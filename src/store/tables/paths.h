@@ -29,9 +29,8 @@ struct paths {
     struct store_name filled; /* it has all names up to this one, in the order of `dentry` */
 };
 
-/* Outside a transaction. The index is built again on demand. */
-void paths_forget(struct store *store);
-void paths_forget_unwanted(struct store *store);
+/* Adds a piece of the names after `filled`, and advances that. True: all names are there. */
+bool paths_fill_some(struct sql *sql, struct store_name *filled);
 
 /* Call when the inode gains or loses this name. */
 void paths_note(struct txn *t, uint64_t dir, struct name name, uint64_t ino, bool added);
@@ -54,5 +53,6 @@ struct path {
  */
 bool paths_of_name(struct sql *sql, const struct store_name *name,
                    const struct store_event *previous, struct path *path);
+bool paths_of_dir(struct sql *sql, uint64_t dir, struct path *path);
 
 #endif

@@ -20,7 +20,8 @@
  *     tick      how much time had passed at which index (apply/elapsed.h)
  *     rewrite   claims on files that are being rewritten (apply/rewrites.h); the mark is bit 17
  *               of `mode`
- *     volume    totals and quotas of each volume (volumes.h)
+ *     volume    totals and quotas of each volume (volumes.h); the bits of `any_symlinks` above the
+ *               lowest are store_volume.stamp
  *     credential  the clients' keys (credentials.h)
  *     names     from an inode to its names, where files expire (inode_names.h)
  *     dentry    (parent, name) -> inode; `cookie` orders a directory for readdir and never changes

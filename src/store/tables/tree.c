@@ -9,10 +9,8 @@
 
 #include "base/array.h"
 #include "base/level.h"
-#include "store/apply/change_set.h"
-#include "store/apply/expiry.h"
-#include "store/locks/shm_names.h"
 #include "store/tables/content.h"
+#include "store/tables/hooks.h"
 #include "store/tables/inode_names.h"
 #include "store/tables/paths.h"
 #include "store/tables/schema.h"
@@ -110,7 +108,7 @@ void tree_raise_level(struct txn *t, uint32_t level)
     s = sql_get(t->sql, SQL_LEVEL_PUT_FORMAT);
     sql_bind_u64(t->sql, s, 1, SCHEMA_LEVEL_FORMAT);
     sql_run(t->sql, s);
-    shm_names_note_all(t, before);
+    table_hooks.note_all_shm_names(t, before);
 }
 
 /* ---- Inodes ---- */
@@ -297,8 +295,8 @@ void tree_add(struct txn *t, const struct inode *inode)
 {
     put_inode(t, SQL_INODE_ADD, inode);
     count_inode(t, inode, 1);
-    effects_add_row(t, EFFECT_ADD, inode);
-    change_set_new_inode(t, inode);
+    table_hooks.add_row_effect(t, EFFECT_ADD, inode);
+    table_hooks.inode_added(t, inode);
 }
 
 void tree_update(struct txn *t, const struct inode *before, const struct inode *after)
@@ -309,9 +307,9 @@ void tree_update(struct txn *t, const struct inode *before, const struct inode *
     count_inode(t, before, -1);
     count_inode(t, after, 1);
     if (after->attr.has_xattrs)
-        expiry_note_change(t, after);
-    effects_add_row(t, EFFECT_UPDATE, after);
-    change_set_inode(t, after->attr.ino, after, false);
+        table_hooks.renew_expiry(t, after);
+    table_hooks.add_row_effect(t, EFFECT_UPDATE, after);
+    table_hooks.inode_changed(t, after->attr.ino, after, false);
 }
 
 void tree_clear_mark(struct txn *t, struct inode *inode)
@@ -320,8 +318,8 @@ void tree_clear_mark(struct txn *t, struct inode *inode)
     inode->attr.rewriting = false;
     put_inode(t, SQL_INODE_UPDATE, inode);
     count_inode(t, inode, 1);
-    effects_add_row(t, EFFECT_UPDATE, inode);
-    change_set_inode(t, inode->attr.ino, inode, false);
+    table_hooks.add_row_effect(t, EFFECT_UPDATE, inode);
+    table_hooks.inode_changed(t, inode->attr.ino, inode, false);
 }
 
 void tree_set_volume(struct txn *t, struct inode *inode, uint32_t volume)
@@ -334,18 +332,18 @@ void tree_set_volume(struct txn *t, struct inode *inode, uint32_t volume)
 
 void tree_remove(struct txn *t, const struct inode *inode)
 {
-    effects_add(t, inode, (struct effect){.kind = EFFECT_DELETE});
+    table_hooks.add_effect(t, inode, (struct effect){.kind = EFFECT_DELETE});
     if (!S_ISDIR(inode->attr.mode))
         content_remove(t, inode);
     if (inode->attr.has_xattrs) {
-        expiry_forget(t, inode->attr.ino);
+        table_hooks.forget_expiry(t, inode->attr.ino);
         xattrs_remove_all(t, inode);
     }
     sqlite3_stmt *s = sql_get(t->sql, SQL_INODE_DELETE);
     sql_bind_u64(t->sql, s, 1, inode->attr.ino);
     sql_run(t->sql, s);
     count_inode(t, inode, -1);
-    change_set_inode(t, inode->attr.ino, NULL, false);
+    table_hooks.inode_changed(t, inode->attr.ino, NULL, false);
 }
 
 /* ---- Names ---- */
@@ -457,8 +455,8 @@ static uint64_t add_dentry(struct txn *t, uint64_t parent, struct name name, uin
     sql_bind_u64(t->sql, s, 4, dentry.cookie);
     sql_run(t->sql, s);
     count_dentry(t, parent, name, &dentry, 1);
-    if (!t->replays)
-        shm_names_note(t, parent, name, ino, true);
+    if (!t->is_replica)
+        table_hooks.note_shm_name(t, parent, name, ino, true);
     inode_names_note(t, parent, name, ino, true);
     paths_note(t, parent, name, ino, true);
     return dentry.cookie;
@@ -473,8 +471,8 @@ static void delete_dentry(struct txn *t, uint64_t parent, struct name name,
     sql_run(t->sql, s);
     count_dentry(t, parent, name, dentry, -1);
     note_vacated(t, parent, name, dentry->cookie);
-    if (!t->replays)
-        shm_names_note(t, parent, name, dentry->ino, false);
+    if (!t->is_replica)
+        table_hooks.note_shm_name(t, parent, name, dentry->ino, false);
     inode_names_note(t, parent, name, dentry->ino, false);
     paths_note(t, parent, name, dentry->ino, false);
 }
@@ -482,16 +480,16 @@ static void delete_dentry(struct txn *t, uint64_t parent, struct name name,
 void tree_link(struct txn *t, uint64_t parent, struct name name, const struct inode *inode)
 {
     uint64_t cookie = add_dentry(t, parent, name, inode->attr.ino, NULL);
-    effects_add_name(t, EFFECT_LINK, parent, name, inode, cookie);
-    change_set_name(t, STORE_CHANGE_LINK, parent, name, inode);
+    table_hooks.add_name_effect(t, EFFECT_LINK, parent, name, inode, cookie);
+    table_hooks.name_changed(t, STORE_CHANGE_LINK, parent, name, inode);
 }
 
 void tree_unlink(struct txn *t, uint64_t parent, struct name name, const struct dentry *dentry,
                  const struct inode *inode)
 {
     delete_dentry(t, parent, name, dentry);
-    effects_add_name(t, EFFECT_UNLINK, parent, name, inode, 0);
-    change_set_name(t, STORE_CHANGE_UNLINK, parent, name, inode);
+    table_hooks.add_name_effect(t, EFFECT_UNLINK, parent, name, inode, 0);
+    table_hooks.name_changed(t, STORE_CHANGE_UNLINK, parent, name, inode);
 }
 
 /* The order of these steps decides cookies and shm_names.h's rows, which are replicated. */
@@ -507,8 +505,8 @@ void tree_rename(struct txn *t, const struct rename_end *from, const struct rena
     }
     uint64_t cookie = add_dentry(t, to->dir.attr.ino, to->name, from->dentry.ino,
                                  to->exists ? &to->dentry : NULL);
-    effects_add_rename(t, from, to, exchange, cookie);
-    change_set_rename(t, from, to, exchange);
+    table_hooks.add_rename_effect(t, from, to, exchange, cookie);
+    table_hooks.renamed(t, from, to, exchange);
 }
 
 bool tree_is_empty(struct txn *t, uint64_t dir)

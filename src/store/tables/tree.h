@@ -39,6 +39,7 @@ struct store_state {
 
 struct array;
 struct change_set;
+struct claim_table;
 struct orphans;
 struct row_key;
 struct session_table;
@@ -62,6 +63,7 @@ struct txn {
     struct sql *sql;
     struct store_state state;
     struct session_table *sessions;
+    struct claim_table *claims; /* NULL in a query */
     struct orphans *orphans;
     const struct row_key *scrub_cursor;           /* NULL: no scrub is in progress */
     struct change_set *changes;                   /* NULL: not recorded */
@@ -84,8 +86,8 @@ struct txn {
     struct store_volume volume; /* the row that was used last (volumes.h) */
     bool volume_is_dirty;
     struct txn_client client;
-    bool replays;          /* it changes a replica (feed/replay.h), which has only the tree */
-    bool replayed_partial; /* EFFECT_PARTIAL of the current effect */
+    bool is_replica;        /* it changes a replica (replica/redo.h), which has only the tree */
+    bool effect_is_partial; /* EFFECT_PARTIAL of the current effect */
 };
 
 /*

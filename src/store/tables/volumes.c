@@ -5,7 +5,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "store/feed/effects.h"
+#include "base/level.h"
+#include "store/tables/hooks.h"
 
 /* The row with this ID is no volume's: its `root` is the last ID that was given out. */
 enum { COUNTER = 0, FIELDS = 10 };
@@ -14,9 +15,9 @@ enum { COUNTER = 0, FIELDS = 10 };
 
 static void fields_of(const struct store_volume *v, uint64_t fields[FIELDS])
 {
-    const uint64_t row[FIELDS] = {v->id,          v->root,        v->bytes,   v->files,
-                                  v->quota_bytes, v->quota_files, v->changed, v->marks,
-                                  v->credentials, v->any_symlinks};
+    const uint64_t row[FIELDS] = {
+        v->id,          v->root,    v->bytes, v->files,       v->quota_bytes,
+        v->quota_files, v->changed, v->marks, v->credentials, v->stamp << 1 | v->any_symlinks};
     memcpy(fields, row, sizeof(row));
 }
 
@@ -31,7 +32,8 @@ static struct store_volume row_of(sqlite3_stmt *s)
                                  .changed = sql_u64(s, 6),
                                  .marks = sql_u64(s, 7),
                                  .credentials = sql_u64(s, 8),
-                                 .any_symlinks = sql_u64(s, 9)};
+                                 .stamp = sql_u64(s, 9) >> 1,
+                                 .any_symlinks = sql_u64(s, 9) & 1};
 }
 
 static uint64_t row_hash(const struct store_volume *v)
@@ -160,8 +162,9 @@ void volumes_update(struct txn *t, const struct store_volume *volume)
         return;
     struct store_volume after = *volume;
     after.changed = t->index ? t->index : t->state.applied_index; /* a restore has no entry */
+    after.stamp = t->level >= LEVEL_VOLUME_STAMPS ? t->state.last_stamp : 0;
     if (t->volume.changed != after.changed)
-        effects_note_volume(t, &t->volume);
+        table_hooks.note_volume(t, &t->volume);
     replace(t, &after);
 }
 

@@ -5,8 +5,8 @@
 #include <string.h>
 #include <xxhash.h>
 
-#include "store/feed/effects.h"
 #include "store/scrub.h"
+#include "store/tables/hooks.h"
 #include "store/tables/volumes.h"
 
 struct name xattrs_name(const char *text)
@@ -184,11 +184,11 @@ void xattrs_put(struct txn *t, struct inode *inode, struct name name, const void
     volumes_count_bytes(t, inode, quota_bytes(name, (ssize_t)bytes));
     inode->attr.has_xattrs = true;
     if (!xattrs_is_hidden(name))
-        effects_add(t, inode,
-                    (struct effect){.kind = EFFECT_SET_XATTR,
-                                    .name = name,
-                                    .data = value,
-                                    .data_bytes = (uint32_t)bytes});
+        table_hooks.add_effect(t, inode,
+                               (struct effect){.kind = EFFECT_SET_XATTR,
+                                               .name = name,
+                                               .data = value,
+                                               .data_bytes = (uint32_t)bytes});
 }
 
 static bool has_any(struct txn *t, uint64_t ino)
@@ -206,7 +206,8 @@ bool xattrs_remove(struct txn *t, struct inode *inode, struct name name)
         return false;
     inode->attr.has_xattrs = has_any(t, inode->attr.ino);
     if (!xattrs_is_hidden(name))
-        effects_add(t, inode, (struct effect){.kind = EFFECT_REMOVE_XATTR, .name = name});
+        table_hooks.add_effect(t, inode,
+                               (struct effect){.kind = EFFECT_REMOVE_XATTR, .name = name});
     return true;
 }
 

@@ -24,23 +24,28 @@ _raftfsctl() {
     for ((i = 1; i < COMP_CWORD; i++)); do
         case ${COMP_WORDS[i]} in
         -m) mount=${COMP_WORDS[++i]} ;;
-        -o | -t | -n | --to | --quota | --files | --symlinks | --if-revision) ((++i)) ;;
+        -o | -t | -n | --to | --since | --exclude | --quota | --files | --symlinks | --if-revision | --ttl) ((++i)) ;;
         -*) ;;
         *) if [ -z "$command" ]; then command=${COMP_WORDS[i]}; else args+=("${COMP_WORDS[i]}"); fi ;;
         esac
     done
     COMPREPLY=()
-    local words=''
+    case $word in
+    --y*) mapfile -t COMPREPLY < <(compgen -W --yes -- "$word") && return ;;
+    --h*) mapfile -t COMPREPLY < <(compgen -W --help -- "$word") && return ;;
+    esac
+    local words='' commands='get put rm txn sync log diff undo forget status members volume client watch wait lead restart snapshot backup verify lock help'
     case $before:$command in
     -m:*) mapfile -t COMPREPLY < <(compgen -d -- "$word") && return ;;
     -o:*) words=json ;;
     --symlinks:*) words='inside any' ;;
-    -t:* | -n:* | --to:* | --quota:* | --files:* | --if-revision:*) return ;;
-    *:) words='get put txn sync log diff undo forget status members volume client watch wait lead restart snapshot backup verify lock -m -o -t --help --version' ;;
+    -t:* | -n:* | --to:* | --since:* | --exclude:* | --quota:* | --files:* | --if-revision:* | --ttl:*) return ;;
+    *:) words="$commands -m -o -t --yes --help --version" ;;
+    *:help) words=$commands ;;
     *:lead) words=$(_raftfsctl_members "$mount") ;;
     *:members)
         case ${#args[@]}:${args[0]-} in
-        0:) words='add remove promote demote -m -o' ;;
+        0:) words='list add remove promote demote -m -o' ;;
         1:remove | 1:promote | 1:demote) words=$(_raftfsctl_members "$mount") ;;
         *:add) [[ $before != *[0-9] || ${#args[@]} -lt 3 ]] || words='voter nonvoter' ;;
         esac
@@ -62,23 +67,27 @@ _raftfsctl() {
         ;;
     *:sync)
         if [[ $word == -* ]]; then
-            words='--delete --dry-run --atomic -m -o'
+            words='--delete --dry-run --atomic --exclude --no-perms -m -o'
         elif [[ ${#args[@]} -eq 0 ]]; then
             mapfile -t COMPREPLY < <(compgen -d -- "$word") && return
         else
             mapfile -t COMPREPLY < <(_raftfsctl_keys "$mount" "$word") && return
         fi
         ;;
-    *:log) mapfile -t COMPREPLY < <(compgen -f -W '-n -m -o' -- "$word") && return ;;
-    *:diff) mapfile -t COMPREPLY < <(compgen -f -W '--to -m' -- "$word") && return ;;
-    *:undo) mapfile -t COMPREPLY < <(compgen -f -W '--to --dry-run --delete --skip-missing -m -o' -- "$word") && return ;;
-    *:forget) mapfile -t COMPREPLY < <(compgen -f -- "$word") && return ;;
+    *:log) mapfile -t COMPREPLY < <(compgen -f -W '-n --since -m -o' -- "$word") && return ;;
+    *:diff) mapfile -t COMPREPLY < <(compgen -f -W '--to --last -m' -- "$word") && return ;;
+    *:undo) mapfile -t COMPREPLY < <(compgen -f -W '--to --last --dry-run --delete --skip-missing --exclude -m -o' -- "$word") && return ;;
+    *:forget) mapfile -t COMPREPLY < <(compgen -f -W '--dry-run --yes' -- "$word") && return ;;
     *:restart) words='-m -t' ;;
     *:verify) words='--deep -m -t' ;;
-    *:get | *:put)
+    *:get | *:put | *:rm)
         if [[ $command:$word == put:-* ]]; then
-            words='--if-revision --if-absent -p -m -o'
-        elif [[ $command == get || ${#args[@]} -eq 0 ]]; then
+            words='--if-revision --if-absent --ttl -p -m -o'
+        elif [[ $command:$word == get:-* ]]; then
+            words='--prefix -m -o'
+        elif [[ $command:$word == rm:-* ]]; then
+            words='--if-revision -m -o'
+        elif [[ $command != put || ${#args[@]} -eq 0 ]]; then
             mapfile -t COMPREPLY < <(_raftfsctl_keys "$mount" "$word") && return
         fi
         ;;

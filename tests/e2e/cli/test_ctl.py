@@ -4,7 +4,6 @@ import contextlib
 import json
 import os
 import pty
-import select
 import shlex
 import signal
 import subprocess
@@ -12,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor, wait
 
 import pytest
 
-from cluster import PATIENCE_S, RAFTFS, free_port
+from cluster import PATIENCE_S, RAFTFS, free_port, readable
 from commands import CTL
 
 COMPLETION = os.path.abspath(f"{__file__}/../../../../src/system/completion")
@@ -324,7 +323,7 @@ def test_changes_of_a_path(three):
     one, two = three.nodes[:2]
     os.makedirs(one.path("conf d/sites"))
     with watch(one.path("conf d")) as lines:
-        while not select.select([lines.stdout], [], [], 0.1)[0]:
+        while not readable(lines.stdout, 0.1):
             one.shell("echo v > 'conf d/probe'")
         two.shell("echo v > other; : > 'conf d/sites/a'; rm other; mv 'conf d' gone")
         seen = [""]

@@ -3,13 +3,12 @@
 import base64
 import json
 import os
-import select
 import subprocess
 from pathlib import Path
 
 import pytest
 
-from cluster import PATIENCE_S, run
+from cluster import PATIENCE_S, readable, run
 from commands import CTL, ctl_json, fails
 from machine import run_on_machine
 
@@ -46,7 +45,7 @@ def test_events_as_json(cluster):
     with subprocess.Popen([CTL, "-m", node.mount, "-o", "json", "watch", "."], stdout=subprocess.PIPE,
                           bufsize=0) as watch:
         try:
-            while not select.select([watch.stdout], [], [], 0.1)[0]:
+            while not readable(watch.stdout, 0.1):
                 node.write("probe", "v")
             os.mkdir(node.path('a "b"'))
             os.symlink("x", node.path("\udcff"))
@@ -119,8 +118,9 @@ def test_paths_that_reach_the_mount_through_links(cluster, top):
     fails([CTL, "-m", node.mount, "put", f"{top}/etc/relative/out/key", "v"], 1, "links are not followed")
     fails([CTL, "-m", node.mount, "get", f"{top}/loop/key"], 1, "no such key")
     fails([CTL, "-m", node.mount, "watch", "/no-such-directory"], 1, "is not in the raftfs")
-    for words in ["put", "-p", "./chain/key", "v"], ["sync", "source", "./chain/key"]:
-        fails(["env", "-C", top, CTL, "-m", node.mount, *words], 2, "did you mean app/key")
+    for words in ["put", "-p", "./chain/key/synced", "v"], ["sync", "source", "./chain/key"]:
+        assert "the key app/key" in run("env", "-C", top, CTL, "-m", node.mount, *words).stderr
+    assert node.read("app/key/synced") == "new\n"
     assert sorted(os.listdir(node.mount)) == ["app", "out"]
     fails([CTL, "-m", node.data, "status"], 3, "stopped or has a mount")
 

@@ -167,7 +167,7 @@ def test_the_event_files_have_no_line_for_the_close(cluster):
         os.mkdir(there.path("end"))
 
         def kinds(file):
-            lines = iter(lambda: file.readline().decode().split()[1:], ["create", there.name, "/end/"])
+            lines = iter(lambda: file.readline().decode().split()[1:], ["create", there.author, "/end/"])
             return [line[0] for line in lines if line[-1] == "/dir/log"]
 
         assert kinds(events)[-2:] in (["create", "modify"], ["modify", "modify"])
@@ -195,7 +195,8 @@ def test_a_writer_that_is_stopped_or_boots_again(cluster):
 
 
 @pytest.mark.real_deadlines
-@pytest.mark.parametrize("fate", ["dead", "removed"])
+@pytest.mark.parametrize("fate", [
+    "dead", pytest.param("removed", marks=pytest.mark.members_only("a client is no member"))])
 def test_the_lease_of_a_dead_leader_ends(cluster, fate):
     there, here, third = start(cluster, ["-o", "lock_lease=3"])
     with Watch(here, there) as watch:
@@ -212,6 +213,7 @@ def test_the_lease_of_a_dead_leader_ends(cluster, fate):
         assert sorted(e for e in watch.until_now(third) if e[0] == "close_write") == closes
 
 
+@pytest.mark.members_only("it partitions the members")
 def test_a_close_without_a_quorum(cluster):
     """Its node owes the close until it lands, also across a restart in place."""
     cluster.add_namespaces(3)
@@ -229,6 +231,7 @@ def test_a_close_without_a_quorum(cluster):
 
 
 @pytest.mark.long
+@pytest.mark.members_only("that release has no clients")
 def test_restarts_in_place_from_the_last_release(cluster):
     for _ in range(2):
         node = cluster.add()
@@ -265,6 +268,7 @@ def test_restarts_in_place_from_the_last_release(cluster):
 
 
 @pytest.mark.long
+@pytest.mark.members_only("a client gets a copy instead")
 def test_a_watcher_that_boots_again_and_installs_a_snapshot(cluster):
     cluster.add_namespaces(3)
     there, here, _ = start(cluster, OFTEN + LONG_LEASE)

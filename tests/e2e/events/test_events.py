@@ -12,7 +12,7 @@ import time
 
 import pytest
 
-from cluster import PATIENCE_S
+from cluster import PATIENCE_S, readable
 from commands import CTL
 from snapshots import OFTEN, fill, pause_for_snapshot
 
@@ -40,7 +40,7 @@ while (data := os.read(fd, 65536)):
 
     def line(self):
         while b"\n" not in self.text:
-            ready, _, _ = select.select([self.process.stdout], [], [], PATIENCE_S)
+            ready = readable(self.process.stdout)
             assert ready, f"no event after {self.seen}"
             data = os.read(self.process.stdout.fileno(), 65536)
             assert data, f"the events end after {self.seen}"

@@ -3,12 +3,11 @@
 import contextlib
 import errno
 import os
-import select
 import subprocess
 
 import pytest
 
-from cluster import PATIENCE_S, SOAK_S
+from cluster import PATIENCE_S, SOAK_S, readable
 from inotify import Watcher, children, exchange, told_afterwards, wait_applied
 from snapshots import OFTEN, fill
 
@@ -66,6 +65,7 @@ def test_a_file_that_expires(three):
         other.wait(("delete", "brief"))
 
 
+@pytest.mark.on_clients
 def test_own_changes_once(three):
     here, there = three.nodes[:2]
     here.shell("mkdir dir")
@@ -289,6 +289,7 @@ def test_more_changes_than_can_wait_are_summed_up(cluster):
 
 
 @pytest.mark.long
+@pytest.mark.members_only("a client gets a copy instead")
 def test_what_comes_with_a_snapshot(cluster):
     cluster.add_namespaces(3)
     cluster.start_all(OFTEN)
@@ -380,7 +381,7 @@ def test_a_killed_daemon_leaves_nothing(three):
             (repeater,) = children(here.process.pid)
             pidfd = os.pidfd_open(repeater)
             here.kill()
-            assert select.select([pidfd], [], [], PATIENCE_S)[0], "its repeater lives on"
+            assert readable(pidfd), "its repeater lives on"
             os.close(pidfd)
             here.restart()
             forget(watcher)

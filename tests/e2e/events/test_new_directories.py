@@ -2,7 +2,6 @@
 """A new directory gives IN_CREATE on other nodes, also if a program there has seen it first."""
 import contextlib
 import os
-import select
 import shlex
 import signal
 import subprocess
@@ -10,7 +9,7 @@ import time
 
 import pytest
 
-from cluster import PATIENCE_S
+from cluster import PATIENCE_S, readable
 from inotify import Watcher, told_afterwards, wait_applied
 
 COUNT = 50
@@ -40,7 +39,7 @@ def listing(node):
 def read_until(stream, text):
     seen = b""
     while text.encode() not in seen:
-        assert select.select([stream], [], [], PATIENCE_S)[0], (text, seen)
+        assert readable(stream), (text, seen)
         more = os.read(stream.fileno(), 65536)
         assert more, seen
         seen += more

@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Watchers on other nodes see a rewrite as one change, at its end."""
 import os
-import select
 import shlex
 import signal
 import subprocess
@@ -9,7 +8,7 @@ import time
 
 import pytest
 
-from cluster import PATIENCE_S
+from cluster import readable
 from commands import CTL
 from inotify import Watcher
 
@@ -54,7 +53,7 @@ def test_one_close_write_at_the_end(pair):
 def lines_until(stream, last):
     lines = []
     while not lines or not lines[-1].endswith(last):
-        assert select.select([stream], [], [], PATIENCE_S)[0], lines
+        assert readable(stream), lines
         lines.append(stream.readline().decode().rstrip("\n"))
     return lines
 
@@ -69,10 +68,10 @@ def test_updates_has_one_line_and_events_has_all(three, pair):
             os.fchmod(file.fileno(), 0o600)
             file.write(b"two")
         there.shell("echo more >>dir/conf; mkdir end; rmdir end")
-        every, whole = ([line.split(" ", 1)[1] for line in lines_until(stream, f"delete {there.name} /end/")
+        every, whole = ([line.split(" ", 1)[1] for line in lines_until(stream, f"delete {there.author} /end/")
                          if " /dir/conf" in line] for stream in (events, updates))
-    whole = [line for line in whole if there.name in line]  # not the fixture's own end
-    assert whole == [f"{kind} {there.name} /dir/conf" for kind in ("rewrite", "modify")]
+    whole = [line for line in whole if there.author in line]  # not the fixture's own end
+    assert whole == [f"{kind} {there.author} /dir/conf" for kind in ("rewrite", "modify")]
     assert [line.split()[0] for line in every][-4:] == ["modify", "attrib", "modify", "modify"]
     assert not any(line.startswith("rewrite") for line in every)
     assert "updates" not in os.listdir(here.path(".raft"))
@@ -92,7 +91,7 @@ def test_exec_runs_after_the_end(three, pair):
             with open(there.path("dir/conf"), "wb", buffering=0) as file:
                 for part in b"1 ", b"2 ", b"3 ", b"4 ", b"last":
                     file.write(part)
-                    lines_until(events, f"modify {there.name} /dir/conf")
+                    lines_until(events, f"modify {there.author} /dir/conf")
             assert [line for line in lines_until(runs.stdout, "last") if line] == ["1 2 3 4 last"]
         finally:
             os.killpg(runs.pid, signal.SIGKILL)

@@ -31,7 +31,7 @@ def test_status_shows_every_member_and_the_remedy(cluster):
         shutil.rmtree(node.data)
     status = first.wait("their loss", lambda s: sum("up=no" in v for v in s.values()) == 63 and
                         " more cannot be reached" in s["health"])
-    assert "rm .raft/members/NAME" in status["health"]
+    assert status["health"].split("raftfsctl members remove ")[1] in [n.name for n in cluster.nodes[1:]]
     assert all(f"member.{n.name}" in status and f"replica.{n.name}" in status for n in cluster.nodes)
 
 

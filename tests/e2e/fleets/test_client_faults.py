@@ -252,7 +252,7 @@ def test_a_cluster_that_was_restored_replaces_the_replica(fleet):
                    check=True, capture_output=True, timeout=PATIENCE_S)
     assert client.read("key") == "lost"
     member.restart()
-    client.wait_value("key", "in the backup")
+    client.wait_value("key", "in the backup", cluster_changes=True)
     client.hear("a replica of another cluster")
     assert client.status()["cluster"] == member.status()["cluster"]
 

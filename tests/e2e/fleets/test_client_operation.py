@@ -40,6 +40,7 @@ def test_raftfsctl_works_or_says_why_not(shared, top):
         assert ctl_json(client.mount, "wait")["history"] == "off"
         shown = ctl(client, "status")
         assert re.match(rf"health: ok\nclient: {mode}\) +connected: node1 \S+ +age: \d", shown)
+        assert f"version: {client.status()['version']}" in shown and "unknown" not in shown
         for command in ("volume list", "volume create new", "client list", "client add a . ro", "lead node1",
                         "snapshot", f"backup {top}/backup", "verify", "log", "diff key", "undo key",
                         "forget key", "members remove node1"):
@@ -91,7 +92,8 @@ def test_health_gives_the_age_in_an_outage(fleet):
     fleet.start(1)
     client = fleet.client(fleet.volume("app"))
     fleet.nodes[0].kill()
-    assert "Connection refused" in client.wait_health("no member is reachable")
+    # Either half may come first: a dying member resets a connection, and a round must have failed.
+    client.wait("a refusal", lambda s: re.match("no member is reachable: .*Connection refused", s["health"]))
     for seconds, age in (600, "1[01] min"), (3 * 86400, "72 hours"), (-3600, None):
         client.stop()
         backdate(client, seconds)

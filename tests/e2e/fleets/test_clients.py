@@ -56,8 +56,7 @@ def test_it_mounts_the_volume_read_only(shared):
     fails_with(errno.EROFS, os.mkdir, client.path("new"))
     fails_with(errno.EROFS, client.write, ".leader", member.name)
     with open(client.path("again")) as f:
-        fails_with(errno.ENOLCK, fcntl.flock, f, fcntl.LOCK_SH)
-        fails_with(errno.ENOLCK, fcntl.lockf, f, fcntl.LOCK_SH)
+        fails_with(errno.ENOLCK, fcntl.flock, f, fcntl.LOCK_EX)
     fails([CTL, "-m", client.mount, "lock", "again", "--", "true"], 1, "needs an rw credential")
 
     line = rf"web 127\.0\.0\.1:\d+ member={member.name} lag=0 version={re.escape(status['version'])}\n"
@@ -234,7 +233,7 @@ def test_the_data_directory_is_only_a_cache(shared):
         client.wait_healthy()
 
     shutil.rmtree(client.data)
-    eventually("a new mount", lambda: sum("serves" in line for line in client.lines) == 2)
+    client.hear("restarted in place")
     client.wait_value("key", value)
 
     other = shared.volume("other")

@@ -70,6 +70,15 @@ def test_transactions_and_refusals(shared):
     fails_with(errno.EDQUOT, one.write, "more", "x" * 600000)
 
 
+def test_the_tag_of_the_root_guards_a_change(shared):
+    (client,) = two_writers(shared, "tag", [None])
+    read = attempt(client.mount, "stat /").text.split()[-1]
+    changed = attempt(client.mount, f"if / tag {read}", "put a 1", "stat /")
+    assert changed.error is None
+    assert changed.text.split()[-1] == attempt(client.mount, "stat /").text.split()[-1]
+    assert attempt(client.mount, f"if / tag {read}", "put b 1").error == "ECANCELED"
+
+
 def test_a_reading_transaction_does_not_wait_for_a_rewrite_of_its_own_process(shared):
     """A wait would end the rewrite by time."""
     (client,) = two_writers(shared, "own", [None])
@@ -112,7 +121,7 @@ def test_a_second_machine_displaces_the_first(shared):
     assert first.read("key") == "second"
 
     set_keys(first, shared.credential("displaced-2", "displaced", "rw"))
-    eventually("a new mount", lambda: sum("serves" in line for line in first.lines) == 2)
+    first.wait("the new credential", lambda s: (s["id"], s["health"]) == ("displaced-2", "ok"))
     first.write("key", "again")
     assert second.read("key") == "again"
 

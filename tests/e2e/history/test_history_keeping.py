@@ -272,8 +272,9 @@ def test_history_goes_first_when_the_disk_fills_and_comes_back(cluster):
         assert kinds(node, "f") == ["write", "create"]
         disk = os.statvfs(node.data)
         with open(f"{node.data}/filler", "wb") as f:
-            os.posix_fallocate(f.fileno(), 0, disk.f_bavail * disk.f_frsize - 54 * MIB)
+            os.posix_fallocate(f.fileno(), 0, disk.f_bavail * disk.f_frsize - 15 * MIB)
         node.wait("pausing", lambda s: s["history"].startswith("paused"))
+        assert node.status()["health"].startswith("history paused")
         node.write("f", "3")
         assert not files_of(node) and "nearly full" in ctl(node, "undo", "f", status=1).stderr
         disks[0].make_room()

@@ -179,7 +179,7 @@ def test_diff(pair):
     assert ctl(b, "diff", "d").stdout.splitlines()[2:] == ["@@ -1,2 +1,2 @@", " same", "-old", "+new"]
     (both,) = ctl_json(b.mount, "diff", "d")
     assert (both["old"]["value"], both["new"]["value"]) == ("same\nold\n", "same\nnew\n")
-    os.chmod(a.path("d"), 0o600)
+    os.chmod(b.path("d"), 0o600)  # on the node that wrote it, this would be part of the save
     assert ctl(b, "diff", "d").stdout == "/d: mode 100644 -> 100600\n"
     a.write("d", "\0\1")
     assert ctl(b, "diff", "d").stdout == "/d: binary values differ: 9 -> 2 bytes\n"

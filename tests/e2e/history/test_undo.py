@@ -1,18 +1,16 @@
 # SPDX-License-Identifier: MIT
 """raftfsctl undo, with default options, on another node than the one that made the mistake."""
-import ctypes
 import datetime
 import fcntl
 import os
 import random
-import shutil
 import subprocess
 import time
 
 import pytest
 
 from commands import CTL
-from histories import ctl, describe, index, kinds, log, shell
+from histories import change, ctl, describe, index, kinds, log, part_of, shell
 from restarts import eventually
 from transactions import commit
 
@@ -131,7 +129,7 @@ def test_what_was_not_kept_is_said_and_nothing_changes(pair):
     a, b = pair
     shell(a, "mkdir m; echo 1 >m/small; head -c 1100000 /dev/urandom >m/large; mkfifo m/fifo")
     then = index(a)
-    shell(a, "chmod 600 m/large")
+    shell(b, "chmod 600 m/large")  # on the node that wrote it, this would be part of the save
     assert ctl(b, "undo", "m/large").stdout == "attributes /m/large\n"
     assert "--delete" in ctl(b, "undo", "m/large", "--to", 1, status=1).stderr
     shell(a, "rm -r m")
@@ -212,41 +210,6 @@ def test_a_change_made_meanwhile_is_not_overwritten(pair, phase):
 
 
 # ---- Random workloads ---------------------------------------------------------------------------
-
-def change(rng, node, top, appends):
-    """One call, which may well fail."""
-    def path():
-        return "/".join([top, *rng.choices("abc", k=rng.choice([1, 1, 2, 2, 3]))])
-
-    first, second = node.path(path()), node.path(path())
-    value = rng.randbytes(rng.choice([0, 5, 5, 1024, 1025, 70000]))
-    kind = rng.choice(["write"] * 5 + ["mkdir"] * 4 + ["rename"] * 4 + ["append"] * 2 * appends + [
-        "exchange", "unlink", "rmtree", "symlink", "link", "chmod", "chown", "xattr", "txn"])
-    if kind in ("write", "append"):
-        with open(first, "wb" if kind == "write" else "ab") as f:
-            f.write(value)
-    elif kind == "exchange":
-        ctypes.CDLL(None).renameat2(-100, first.encode(), -100, second.encode(), 2)
-    elif kind == "txn":
-        with open(node.path(".raft/txn"), "w") as f:
-            f.write(f"put {path()} {rng.random()}\nrename {path()} {path()}\ncommit\n")
-    else:
-        {"mkdir": lambda: os.mkdir(first),
-         "rename": lambda: os.rename(first, second),
-         "unlink": lambda: os.unlink(first),
-         "rmtree": lambda: shutil.rmtree(first),
-         "symlink": lambda: os.symlink(f"/nowhere/{rng.random()}", first),
-         "link": lambda: os.link(first, second, follow_symlinks=False),
-         "chmod": lambda: os.chmod(first, rng.choice([0o700, 0o755, 0o640, 0o2755])),
-         "chown": lambda: os.lchown(first, rng.randrange(3), rng.randrange(3)),
-         "xattr": lambda: os.setxattr(first, f"user.{rng.randrange(2)}", value[:9])}[kind]()
-
-
-def part_of(tree, names):
-    for name in names:
-        tree = tree[-1].get(name) if tree and isinstance(tree[-1], dict) else None
-    return tree
-
 
 @pytest.mark.long
 @pytest.mark.parametrize("seed", range(int(os.environ.get("RAFTFS_HISTORY_SEEDS", "3"))))

@@ -10,20 +10,7 @@ import pytest
 from clients import Fleet
 from cluster import run, until_done, write_until_done
 from transactions import commit
-from web import APP_TOKEN, TOKEN, Reply, Server, until
-
-
-def send(server, path, index, token=TOKEN, wait="10m"):
-    connection = server.connect()
-    connection.request("GET", f"/v1/kv/{path}{'&' if '?' in path else '?'}index={index}&wait={wait}",
-                       headers={"X-Consul-Token": token})
-    return connection
-
-
-def receive(connection):
-    with contextlib.closing(connection):
-        response = connection.getresponse()
-        return Reply(response.status, response.headers, response.read())
+from web import APP_TOKEN, TOKEN, Server, receive, send, until
 
 
 def test_no_change_is_missed_during_a_query_or_between_two(node, server):
@@ -161,7 +148,8 @@ def test_limit_departed_clients_and_revoked_tokens(node, serve):
     assert refusal.status == 429 and "12 queries are blocked" in refusal.text
     for connection in waiting:
         connection.close()
-    until("the end of their threads", server.threads, lambda names: names.total() <= 4 and not names["feed"])
+    until("the end of their threads", server.threads,
+          lambda names: names.total() <= 4 and not names["tracker"])
 
     revoked, kept = send(server, "app/key", index, APP_TOKEN), send(server, "app/key", index)
     server.wait_blocked(2)

@@ -78,8 +78,8 @@ def test_python_consul(node, server):
     assert kv.get("app/", keys=True, separator="/")[1] == ["app/", "app/a", "app/b/"]
     assert kv.get("", keys=True, separator="/")[1] == ["app-x", "app/", "apple", "b"]
     assert kv.get("app")[1] is None and kv.get("b/c")[1] is None and kv.get("c", recurse=True)[1] is None
-    with pytest.raises(consul.base.BadRequest, match="cannot also be a prefix"):
-        kv.put("app/b", "")
+    with pytest.raises(consul.base.BadRequest, match="empty component"):
+        kv.put("app//b", "")
     with pytest.raises(consul.ACLPermissionDenied):
         kv.put("app/a", "", token=APP_TOKEN)
 
@@ -91,7 +91,7 @@ def test_python_consul(node, server):
 
 
 class Model:
-    """Consul's rules, and the one that a filesystem adds."""
+    """Consul's rules."""
 
     def __init__(self):
         self.keys = {}  # value, flags, and whether the running transaction has set it
@@ -105,8 +105,6 @@ class Model:
                 "check-index": current, "check-not-exists": not exists}.get(verb, True):
             return None
         if verb in ("set", "cas"):
-            if any(k.startswith(key + "/") or key.startswith(k + "/") for k in self.keys):
-                return None
             self.keys[key] = value, flags, True
         for gone in {"delete": [key], "delete-cas": [key], "delete-tree": within}.get(verb, []):
             self.keys.pop(gone, None)
@@ -160,10 +158,10 @@ def test_transactions_report_as_consul_does(node, server):
     assert (failed.status, failed.json) == (409, {"Results": None, "Errors": [
         {"OpIndex": 1, "What": 'failed to set key "a", index is stale'},
         {"OpIndex": 2, "What": 'key "z" doesn\'t exist'}]})
-    refused(server.txn(operation("set", "new"), operation("set", "a/b")), 409, '"OpIndex":1,')
+    refused(server.txn(operation("set", "new"), operation("get", "a/b")), 409, '"OpIndex":1,')
     refused(server.txn(operation("set", "new"), operation("move", "a")), 409, "unknown KV verb")
     refused(server.txn(operation("set", "")), 409, "Must provide key")
-    refused(server.txn(operation("set", "new"), operation("lock", "a", Session="s")), 501, "sessions")
+    refused(server.txn(operation("set", "new"), operation("lock", "a", Session="s")), 409, "invalid session")
     refused(server.txn({"Node": {"Verb": "get"}}), 501, "catalog")
     refused(server.txn(*[operation("set", "new")] * 65), 413, "(65 > 64)")
     refused(server.txn(operation("set", "new", bytes(2**19 + 1))), 413, "too large")
@@ -203,14 +201,13 @@ def test_any_key_and_value_stay_text(node, server):
 
 def test_what_a_filesystem_cannot_do_is_refused(node, server):
     assert server.put("file").json and server.put("dir/sub/key").json
-    refused(server.put("file/key"), 400, "cannot also be a prefix")
-    refused(server.put("file/"), 400, "cannot also be a prefix")
-    refused(server.put("dir"), 400, 'holds "dir/sub/key"')
     for path, cause in [("a//b", "empty component"), ("/a", "empty component"), ("a/../b", ". or .."),
                         ("a/%2e", ". or .."), ("n" * 256, "255 bytes"), ("a%00", "NUL"),
                         ("a%zz", "hexadecimal"), (".raft/txn", "special"),
                         (".status", "special"), (".leader", "special"),
-                        ("dir/.%23folder", "reserved"), ("a/" * 2048, "4,087"), ("a/" * 2048 + "a", "4,095")]:
+                        ("dir/.%23folder", "reserved"), ("dir/.%23value", "reserved"),
+                        (".%23sessions/identity", "reserved"), ("dir/.%23sessions", "reserved"),
+                        ("a/" * 2048, "4,087"), ("a/" * 2048 + "a", "4,095")]:
         for reply in server.get(path), server.put(path), server.delete(path):
             refused(reply, 400, cause)
         refused(server.delete(f"{path}?recurse"), 400, cause)
@@ -238,7 +235,7 @@ def test_what_a_filesystem_cannot_do_is_refused(node, server):
     assert server.get("?recurse").values == {"dir/sub/key": b"", "file": b""}
 
     assert server.delete("dir/sub/key").json
-    refused(server.put("dir"), 400, 'holds "dir/link"')
+    refused(server.put("fifo/key"), 400, "FIFO")
     os.unlink(node.path("dir/link"))
     assert server.put("dir?cas=0", b"was emptied").json and node.read("dir") == "was emptied"
 
@@ -258,7 +255,7 @@ def test_sizes(node, server):
     for part in range(3):
         commit(node.mount, *(f"put big/n{part}-{i} v" for i in range(700)))
     assert len(server.get("big/n?recurse").json) == 2100
-    assert server.delete("big/?recurse").json and os.listdir(node.path("big")) == []
+    assert server.delete("big/?recurse").json and os.listdir(node.mount) == []
 
 
 def test_a_token_reaches_only_its_prefix(node, server):

@@ -12,6 +12,7 @@ import urllib.parse
 import pytest
 
 from cluster import run, until_done
+from fleets import ctl
 from web import APP_TOKEN, HTTP, TOKEN, until
 
 NOBODY = 65534
@@ -138,6 +139,24 @@ def test_special_files_fifos_and_devices_are_not_opened(cluster, serve):
     assert server.key("").json["entries"] == [
         {"name": "dir", "type": "directory"}, {"name": "fifo", "type": "other"},
         {"name": "null", "type": "other"}]
+
+
+def test_a_key_has_its_volume_and_what_consul_calls_it(node, server):
+    ctl(node, "volume", "create", "app", "--quota", "1M", "--files", "50")
+    session = server.new_session()
+    assert server.put(f"app/a?acquire={session}&flags={2**64 - 1}", b"x" * 5000).json
+    assert server.put("app/a/").json and server.put("outside").json
+    for path in "app", "app/a/.%23value":
+        assert server.key(path).json["volume"] == {"bytes": 8192, "quota": 2**20, "files": 3, "max_files": 50}
+    assert server.key("").json["volume"] is None and server.key("outside").json["volume"] is None
+    assert server.key("app/a/.%23value").json["consul"] == {
+        "key": "app/a", "flags": str(2**64 - 1), "has_session": True}
+    assert server.key("app/a/.%23folder").json["consul"]["key"] == "app/a/"
+    assert server.key(f".%23sessions/{session}/info").json["consul"]["key"] is None
+    for wrong in b"", b"1\0", b"-1", b"9" * 36, b"9" * 1000:
+        for name in "flags", "session":
+            os.setxattr(node.path("outside"), f"user.consul.{name}", wrong)
+        assert server.key("outside").json["consul"] == {"key": "outside", "flags": "0", "has_session": False}
 
 
 def test_any_name_and_value_survive_as_text(node, server):

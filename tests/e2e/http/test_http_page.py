@@ -1,17 +1,17 @@
 # SPDX-License-Identifier: MIT
-"""The page in Chromium, without a reload. One test, because starting the browser is expensive."""
+"""The page in Chromium, without a reload. Few tests, because starting the browser is expensive."""
+import contextlib
 import os
+import re
 import signal
 
 import pytest
 
-from browser import Browser
+from browser import MARKUP, Browser
 from cluster import write_until_done
-from web import APP_TOKEN, until
+from web import APP_TOKEN, TOKEN, Server, until
 
 pytestmark = pytest.mark.long
-
-MARKUP = "<img src=x onerror=alert(1)>"
 
 
 def browse(browser, node):
@@ -76,7 +76,7 @@ def test_the_page_through_an_election(cluster, serve, top):
         server.process.send_signal(signal.SIGSTOP)  # harder to notice than a closed port
         browser.wait("#banner", "Connection lost")
         assert browser.run("return document.querySelectorAll('#banner.good, #members .good').length") == 0
-        assert browser.text("#facts dd").split() == ["unknown"] * 6
+        assert browser.text("#facts dd").split() == ["unknown"] * 7
         assert browser.text(".figure").split() == ["unknown"] * 2
         server.process.send_signal(signal.SIGCONT)
         browser.wait("#banner", "Healthy")
@@ -100,3 +100,38 @@ def test_the_page_through_an_election(cluster, serve, top):
         assert browser.errors() == []
         loaded = browser.run("return performance.getEntriesByType('resource').map((entry) => entry.name)")
         assert loaded and all(url.startswith(origin) and APP_TOKEN not in url for url in loaded)
+
+
+def test_a_client_has_a_view_of_its_own(fleet, top):
+    with Browser(top) as browser, contextlib.ExitStack() as running:
+        member, second, third = (fleet.add() for _ in range(3))
+        for other in second, third:  # so that the client cannot move
+            other.own_options = other.own_options[:other.own_options.index("-client-addr")]
+        fleet.start_all(("-o", "timeout=30"))
+        client = fleet.client(fleet.volume("web"), [member], ("-o", "consistency=local"))
+        write_until_done(member, f"web/{MARKUP}", "value")
+        inside, outside = servers = [Server(top, client.mount), Server(top, member.mount)]
+        for server in servers:
+            server.start()
+            running.callback(server.stop)
+        browser.open(f"http://127.0.0.1:{outside.port}/")
+        browser.wait("#facts", "Clients here 1 ")
+
+        browser.open(f"http://127.0.0.1:{inside.port}/#token={TOKEN}")
+        browser.wait("#facts", f"Connected to {member.name}", "Access read-only", "Consistency local")
+        browser.wait("#content", MARKUP)
+        browser.wait("#volume", "4 KiB of", "files")
+        until("no editor on a read-only client", lambda: browser.text("#actions"), lambda text: text == "")
+        third.kill()
+        assert "every member" not in browser.wait("#banner", "Client healthy", f"{third.name} is down")
+        assert browser.text("#terms, #rate, #latency") == "" and browser.count_injected() == 0
+        browser.fit(360, 740)
+
+        outside.wait_status("its one client", lambda status: status["clients"] == 1)
+        member.kill()
+        outside.wait_status("an unknown number", lambda status: status["clients"] is None)
+        browser.wait("#banner", "Disconnected", "Serving the last known state")
+        until("a growing age", lambda: browser.text("#facts"),
+              lambda text: re.search(r"Connected to none Replica's age \d+ (s|min) ", text))
+        assert browser.run("return document.querySelectorAll('#members .good').length") == 0
+        assert browser.errors() == []

@@ -1,13 +1,14 @@
 # SPDX-License-Identifier: MIT
-"""The command line, TLS, and the limits of connections and requests. None of it needs a mount."""
+"""The command line, TLS, and the limits of connections and requests. Little of it needs a mount."""
 import contextlib
-import select
+import os
+import signal
 import socket
 import subprocess
 
 import pytest
 
-from cluster import PATIENCE_S, free_port, run
+from cluster import PATIENCE_S, free_port, readable, run
 from commands import fails
 from web import HTTP, TOKEN, until
 
@@ -47,8 +48,43 @@ def test_errors_at_startup(server, top):
     assert TOKEN not in fails([*start, "-tokens", server.tokens], 2, "line 2", "TOKEN ro|rw [PREFIX]")
 
 
+def test_a_setting_without_effect_in_the_units_file_stops_the_start(serve, top):
+    conf = f"{top}/web.conf"
+    environment = {**os.environ, "RAFTFS_UNIT_CONF": conf}
+
+    def write(line_end):
+        with open(conf, "w") as f:
+            f.write(f"MOUNTPOINT={top}\nOPTIONS=-tokens tokens{line_end}  -tls-cert a -tls-key b\n")
+
+    write("\n")
+    r = subprocess.run([HTTP, "-m", top, "-listen", "127.0.0.1:0"], env=environment, capture_output=True,
+                       text=True, timeout=PATIENCE_S)
+    assert r.returncode == 2 and "line 3: this line (-tls-cert, -tls-key) has no effect" in r.stderr, r
+    write(" \\\n")
+    assert "no effect" not in serve(top, env=environment).log()
+
+
+def test_health_says_that_tokens_were_not_reloaded(serve, node):
+    def reload(text):
+        with open(server.tokens, "w") as f:
+            f.write(text)
+        server.process.send_signal(signal.SIGHUP)
+
+    server = serve(node.mount)
+    server.wait("/health", 200)
+    reload("another-0123456789 wr\n")
+    server.hear("tokens not reloaded")
+    reply = server.ask("/health")
+    assert reply.status == 503 and "revoked tokens still work" in reply.text
+    server.wait("/health?quorum", 200)
+    reload("another-0123456789 rw\n")
+    server.wait("/health", 200)
+    assert server.get("key").status == 403
+
+
 def test_paths_methods_and_headers(server):
     for path, kind in [("/", "text/html"), ("/page.js", "text/javascript"), ("/page.css", "text/css"),
+                       ("/keys.js", "text/javascript"), ("/editor.js", "text/javascript"),
                        ("/icon.svg", "image/svg+xml")]:
         reply, head = server.ask(path), server.ask(path, method="HEAD")
         assert reply.status == 200 and reply.headers["Content-Type"].startswith(kind)
@@ -60,8 +96,8 @@ def test_paths_methods_and_headers(server):
     for method, path, status in [
             ("GET", "/v1/kv/key?raw", 503), ("PUT", "/v1/kv/key", 503), ("DELETE", "/v1/kv/?recurse", 503),
             ("GET", "/v1/kv/key?index=1", 503), ("GET", "/v1/status/leader", 503), ("GET", "/v1/txn", 405),
-            ("POST", "/v1/kv/key", 405), ("PUT", "/v1/session/create", 501), ("GET", "/v1/agent/join", 501),
-            ("PUT", "/v1/kv/key?acquire=a", 501), ("PUT", "/v1/kv/key?release=a", 501)]:
+            ("POST", "/v1/kv/key", 405), ("PUT", "/v1/catalog/register", 501), ("GET", "/v1/agent/join", 501),
+            ("PUT", "/v1/kv/key?acquire=a", 500), ("PUT", "/v1/kv/key?release=a", 500)]:
         assert server.ask(path, TOKEN, method, body=b"v" if method == "PUT" else None).status == status
 
 
@@ -80,6 +116,13 @@ def test_oversized_and_malformed_requests(server):
     chunks = f"10000\r\n{'x' * 0x10000}\r\n" * 17
     assert status_of(f"{start}Transfer-Encoding: chunked\r\n\r\n{chunks}0\r\n\r\n") == "413"
     assert server.ask("/").status == 200
+
+
+def test_a_client_that_sends_all_of_an_oversized_body_gets_the_reply(server):
+    """OpenTofu does, and splits its state at these words. The body exceeds the sockets' buffers."""
+    for size in 2**20 + 1, 2**26:
+        reply = server.ask("/v1/txn", TOKEN, "PUT", body=bytes(size))
+        assert reply.status == 413 and "too large" in reply.text
 
 
 def test_slow_clients_delay_no_other_and_are_closed(serve, top):
@@ -105,7 +148,7 @@ def test_slow_clients_delay_no_other_and_are_closed(serve, top):
             assert ask()
             with contextlib.suppress(ConnectionError):
                 trickling.sendall(b"x")
-            return select.select([trickling], [], [], 0.2)[0]
+            return readable(trickling, 0.2)
 
         until("the end of a slow request", trickle)
         assert all(map(is_closed, slow))

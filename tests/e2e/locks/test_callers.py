@@ -4,7 +4,6 @@ import errno
 import fcntl
 import os
 import re
-import select
 import signal
 import subprocess
 import sys
@@ -12,7 +11,7 @@ import threading
 
 import pytest
 
-from cluster import PATIENCE_S, until_done
+from cluster import PATIENCE_S, readable, until_done
 from locking import opened, release, wait_free
 
 FEW, MANY = 200, 2000
@@ -205,7 +204,7 @@ def test_a_change_does_not_wait_for_a_parent_that_is_stuck_in_execve(cluster, lo
             release(parent)
             node.wait("the execve", lambda _: is_blocked(parent.pid))
             os.write(go, b".")
-            assert select.select([parent.stdout], [], [], PATIENCE_S)[0], "the child waits for its parent"
+            assert readable(parent.stdout), "the child waits for its parent"
             assert parent.stdout.readline() == "1\n"
         finally:
             stalled.resume()

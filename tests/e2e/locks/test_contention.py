@@ -3,15 +3,18 @@
 import collections
 import errno
 import fcntl
+import mmap
 import os
 import signal
 import subprocess
 import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 from cluster import PATIENCE_S
 from locking import applied, enqueue, finish, holder, is_free, opened, python, release
+from restarts import restart
 
 # Takes turns at appending its pid until the log has so many lines. It keeps the lock until the others
 # sleep: one that is waiting for a processor has not asked yet, and is owed no turn.
@@ -107,6 +110,7 @@ def test_contenders_on_all_nodes_take_turns(nodes, how):
 
 
 @pytest.mark.long
+@pytest.mark.members_only("it delays the links between members")
 @pytest.mark.parametrize("how, patient_count", [("lockf", 0), ("flock", 3)])
 def test_waiters_get_the_lock_although_signals_come_faster_than_commits(cluster, links, tmp_path, how,
                                                                         patient_count):
@@ -155,7 +159,7 @@ def test_waiters_cost_at_most_four_commands_each(nodes, count):
         start = applied(first)
         for thread in threads:
             thread.start()
-        first.wait("all of them", lambda s: int(s["applied_index"]) >= start + count)
+        first.member.wait("all of them", lambda s: int(s["applied_index"]) >= start + count)
         for name in "other", "other-shm":
             with opened(first.path(name)) as other:
                 assert all(is_free(other, lock) for lock in (fcntl.flock, fcntl.lockf) * 5)
@@ -167,6 +171,7 @@ def test_waiters_cost_at_most_four_commands_each(nodes, count):
     assert applied(first) - start - 40 <= 4 * count
 
 
+@pytest.mark.on_clients
 def test_readers_do_not_overtake_a_writer_unless_they_would_deadlock(nodes):
     a, b, c = nodes
     a.write("f", "")
@@ -179,7 +184,7 @@ def test_readers_do_not_overtake_a_writer_unless_they_would_deadlock(nodes):
         writer = flock(b, "-x")
         before = applied(b)
         assert flock(c, "-s").wait(PATIENCE_S) == 0  # as if nested in the outer one
-        c.wait("its wait, its lock and its unlock", lambda s: int(s["applied_index"]) >= before + 3)
+        c.member.wait("its wait, its lock and its unlock", lambda s: int(s["applied_index"]) >= before + 3)
         assert writer.poll() is None
     assert writer.wait(PATIENCE_S) == 0
 
@@ -282,6 +287,37 @@ def test_a_counter_in_a_shared_mapping_loses_nothing(cluster, consistency):
                 finish(worker)
             cluster.wait_equal()
             assert ord(first.read("data")) == 45, (how, lock)
+
+
+@pytest.mark.parametrize("cause", ["unlock", *(pytest.param(cause, marks=pytest.mark.long)
+                                               for cause in ("open", "restart", "client"))])
+def test_a_dirty_mapping_is_not_committed_page_by_page(fleet, cause):
+    """The kernel does so when it drops the pages (src/fuse/cache/flusher.h)."""
+    pages = 4096
+    member = fleet.add()
+    fleet.start_all(["-o", "timeout=30"])
+    key = fleet.volume("v", "rw")
+    node = fleet.client(key, options=["-o", "timeout=30"]) if cause == "client" else member
+    prefix = "v/" if node is member else ""
+    content = b"".join(b"%04d" % page * 1024 for page in range(pages))
+    for name in "data", "lock":
+        node.write(prefix + name, "")
+    with opened(node.path(prefix + "data")) as fd, opened(node.path(prefix + "lock")) as lock:
+        os.ftruncate(fd, len(content))
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        with mmap.mmap(fd, 0) as mapping:
+            mapping[:] = content
+            before = applied(member)
+            if cause == "open":
+                os.close(os.open(node.path(prefix + "data"), os.O_RDONLY))
+            with ThreadPoolExecutor(1) as pool:
+                unlocked = pool.submit(fcntl.flock, lock, fcntl.LOCK_UN)
+                if cause == "restart":
+                    restart(node)
+                unlocked.result()
+            assert applied(member) - before < pages // 4  # about 50, unless the child lacks a processor
+            with open(member.path(".raft/local/v/data"), "rb") as f:  # which has pages of its own
+                assert f.read() == content
 
 
 @pytest.mark.parametrize("subdir", [True, False])

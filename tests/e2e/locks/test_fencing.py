@@ -13,6 +13,7 @@ import pytest
 from cluster import PATIENCE_S, until_done
 from commands import CTL
 from locking import holder, opened, release, wait_free
+from restarts import restart
 
 LEASE = ("-o", "lock_lease=3")
 
@@ -331,3 +332,47 @@ def test_a_node_that_stops_without_holders_leaves_no_record(cluster):
         assert os.stat(record).st_mode & 0o777 == 0o600
     node.stop()
     assert not os.path.exists(record)
+
+
+# Holds no lock any more, after a restart in place too.
+UNLOCKED = """
+import fcntl, os, sys
+fd = os.open("ranges", os.O_RDWR | os.O_CREAT)
+fcntl.lockf(fd, fcntl.LOCK_EX, 20, 0)
+fcntl.lockf(fd, fcntl.LOCK_UN, 10, 0)
+print("ready", flush=True)
+sys.stdin.readline()
+fcntl.lockf(fd, fcntl.LOCK_UN, int(sys.argv[1]), 10)
+print("unlocked", flush=True)
+sys.stdin.readline()
+os.write(fd, b"x")
+"""
+
+OPENED_BY_THREAD = """
+import os, sys, threading, time
+thread = threading.Thread(target=os.open, args=("lock", os.O_RDONLY))
+thread.start()
+thread.join()
+while len(os.listdir("/proc/self/task")) > 1:
+    time.sleep(0.01)
+print("ready", flush=True)
+sys.stdin.readline()
+os.mkdir("innocent")
+"""
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("scene", ["pause"], indirect=True)
+@pytest.mark.parametrize("last_bytes", [10, 9])
+def test_only_who_has_held_a_lock_is_fenced(scene, last_bytes):
+    lost, _, lose = scene
+    with Jobs(lost) as jobs:
+        jobs.locked("lock", "true")
+        unlocked = jobs.start(sys.executable, "-c", UNLOCKED, str(last_bytes))
+        restart(lost)
+        release(unlocked)
+        assert unlocked.stdout.readline() == "unlocked\n"
+        lose("lock", [])
+        assert finish(jobs.start(sys.executable, "-c", OPENED_BY_THREAD)) == (0, "", "")
+        status, _, error = finish(unlocked)
+        assert (status, "Input/output error" in error) == ((0, False) if last_bytes == 10 else (1, True))

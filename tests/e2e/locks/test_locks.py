@@ -326,3 +326,13 @@ def test_a_file_is_closed_without_a_quorum(cluster):
     with opened(dead[0].path("f")) as fd:
         wait_free(fd)
         wait_free(fd, fcntl.lockf)
+
+
+@pytest.mark.parametrize("lock", ["9>>lock", "9<key"])
+def test_a_shell_reads_the_new_value_once_flock_has_locked_for_it(three, lock):
+    node, other = three.nodes[:2]
+    node.write("key", "old\nold\n")
+    done = node.shell(f"""exec 3<key {lock}; read -r first <&3
+        (printf 'new\\nnew\\n' >{other.path("key")})
+        flock 9; read -r second <&3; echo $first $second""")
+    assert done.stdout == "old new\n", done

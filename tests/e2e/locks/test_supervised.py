@@ -4,14 +4,13 @@ import contextlib
 import fcntl
 import os
 import pty
-import select
 import shutil
 import signal
 import subprocess
 
 import pytest
 
-from cluster import PATIENCE_S, until_done
+from cluster import PATIENCE_S, readable, until_done
 from commands import CTL
 from locking import applied, holder, is_free, opened
 
@@ -151,7 +150,7 @@ def test_the_command_can_read_the_terminal(cluster):
     os.write(master, b"one\ntwo\n")
     shown = b""
     while b"then two" not in shown:
-        assert select.select([master], [], [], PATIENCE_S)[0], shown
+        assert readable(master), shown
         shown += os.read(master, 4096)
     assert b"got one" in shown and shell.wait(PATIENCE_S) == 0
     os.close(master)

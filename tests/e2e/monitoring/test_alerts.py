@@ -256,6 +256,23 @@ def test_a_member_nears_its_limit_of_clients(fleet):
     r.check()
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("quota, gauge", [("--quota=3", "volume_bytes"), ("--files=1", "volume_files")])
+def test_a_volume_fills_up(fleet, quota, gauge):
+    fleet.start(1)
+    (member,) = fleet.nodes
+    fleet.ctl("volume", "create", "app", quota)
+    eventually("its metrics", lambda: gauge in member.read(".raft/metrics"))
+    r = Recording(fleet)
+    r.scrape(7)
+    r.expect("VolumeFillsUp")
+    member.write("app/key", "abc")
+    eventually("its use", lambda: member.metric(gauge) > 0)
+    r.scrape(7)
+    r.expect("VolumeFillsUp", "VolumeFillsUp")
+    r.check()
+
+
 @pytest.mark.needs_no_mount
 def test_no_alert_is_left_out():
     with open(RULES) as rules, open(__file__) as tests:

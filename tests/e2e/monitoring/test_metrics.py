@@ -8,6 +8,7 @@ import stat
 import pytest
 
 from prometheus import promtool
+from restarts import eventually
 
 EXAMPLES = os.path.abspath(f"{os.path.dirname(__file__)}/../../../examples")
 SAMPLE = re.compile(r'(raftfs_\w+)\{((?:\w+="[^"]*",?)*)\} (\S+)')
@@ -187,6 +188,7 @@ def test_the_series_of_a_member_and_two_clients_fit_one_exporter(fleet):
 def test_examples_ask_for_what_is_there(fleet):
     fleet.start(1)
     client = fleet.client(fleet.volume("app"))
+    eventually("the volume's metrics", lambda: "raftfs_volume_bytes" in fleet.nodes[0].read(".raft/metrics"))
     there = {key[0] for key in read(fleet.nodes[0])}
     there |= {name for name, _, _ in SAMPLE.findall(client.read(".raft/metrics"))}
     texts = dashboard_queries()

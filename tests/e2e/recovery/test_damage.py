@@ -116,7 +116,8 @@ def test_what_is_all_that_is_left_is_left_alone(cluster):
     files = sorted(os.listdir(node.data))
     node.respawn()
     assert node.reap() == 1
-    assert any("there is no other member" in line and "--restore" in line for line in node.lines)
+    assert any("there is no other member" in line and "no readable snapshot" in line for line in node.lines)
+    assert not any("--restore" in line or "--cut-log" in line for line in node.lines)
     assert sorted(os.listdir(node.data)) == files
 
 

@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from cluster import PATIENCE_S
+from cluster import PATIENCE_S, readable
 from commands import CTL
 from inotify import Watcher
 from restarts import await_request, eventually, restart, restart_twice
@@ -100,7 +100,7 @@ def test_readers_of_events_continue(pair, held):
     read_until(blocked, f" create {other.name} /after/\n")
     text = b""
     while b" /after/\n" not in text:
-        assert select.select([polled], [], [], PATIENCE_S)[0]
+        assert readable(polled)
         text += os.read(polled, 65536)
     killed.terminate()
     assert killed.wait(PATIENCE_S) == -signal.SIGTERM

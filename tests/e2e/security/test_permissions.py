@@ -2,14 +2,13 @@
 """Two users on two nodes: no race between them grants what the permissions refuse."""
 import os
 import pathlib
-import select
 import subprocess
 import sys
 import time
 
 import pytest
 
-from cluster import PATIENCE_S, run, until_done, write_until_done
+from cluster import PATIENCE_S, readable, run, until_done, write_until_done
 from restarts import eventually
 from watchdog import connections, fusectl
 
@@ -187,7 +186,7 @@ def test_a_walk_that_a_revocation_overtakes_shows_nothing_newer(cluster):
 
     def wait_blocked_in(node):
         """Or until the user has an answer: over a second after the last chmod, no walk is repeated."""
-        eventually("a request", lambda: requests(node) or select.select([user.process.stdout], [], [], 0)[0])
+        eventually("a request", lambda: requests(node) or readable(user.process.stdout, 0))
 
     run("mount", "--bind", c.mount, b.path("dir/sub/detour"))
     try:
@@ -226,7 +225,7 @@ def test_who_may_write_takes_suid_away(three):
     for how in os.O_WRONLY, os.O_RDWR:
         for mode in 0o4777, 0o6777, 0o6767:
             a.write("program", "old")
-            os.chmod(a.path("program"), mode)
+            os.chmod(a.member_path("program"), mode)  # a client may not
             user = User(b.mount, "import os, sys; os.write(os.open('program', int(sys.argv[1])), b'N')",
                         how)
             user.end()
@@ -234,6 +233,7 @@ def test_who_may_write_takes_suid_away(three):
             assert os.stat(a.path("program")).st_mode & 0o7777 == mode & ~0o6000
 
 
+@pytest.mark.on_clients
 def test_a_directory_that_may_be_read_but_not_searched_opens_after_a_revocation(cluster):
     cluster.start(1, ["-o", "allow_other,consistency=local"])
     node = cluster.nodes[0]

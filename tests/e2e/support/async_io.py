@@ -2,7 +2,7 @@
 """async_io.py - Linux AIO and io_uring, by raw system calls.
 
 Their requests reach the daemon after the submitting call has returned, or from a thread of the
-kernel's. A queue has one request at most.
+kernel's. A queue has one request at most; a burst has many.
 """
 import abc
 import contextlib
@@ -84,6 +84,30 @@ class Aio(Queue):
         event = ctypes.create_string_buffer(32)
         _call(_IO_GETEVENTS, self.context, 1, 1, event, None)
         return struct.unpack_from("q", event, 16)[0]
+
+
+class Burst:
+    """Many AIO requests at once, which share a buffer. Closing it waits for all of them."""
+
+    def __init__(self, most: int, size: int) -> None:
+        self.context = ctypes.c_ulong()
+        self.buffer = mmap.mmap(-1, size)  # aligned, so the kernel splits no request of up to 1 MiB
+        self.address = ctypes.addressof(ctypes.c_char.from_buffer(self.buffer))
+        _call(_IO_SETUP, most, ctypes.byref(self.context))
+
+    def close(self) -> None:
+        _call(_IO_DESTROY, self.context)
+
+    def submit(self, opcode: int, fd: int, offset: int = 0) -> None:
+        iocb = ctypes.create_string_buffer(
+            struct.pack("16xHhIQQq16x", opcode, 0, fd, self.address, len(self.buffer), offset))
+        _call(_IO_SUBMIT, self.context, 1, ctypes.byref(ctypes.c_void_p(ctypes.addressof(iocb))))
+
+    def reap(self, count: int, seconds: float) -> list[int]:
+        """Counts or negative errnos; fewer if the time runs out."""
+        events = ctypes.create_string_buffer(32 * count)
+        got = _call(_IO_GETEVENTS, self.context, count, count, events, struct.pack("qq", int(seconds), 0))
+        return [struct.unpack_from("q", events, 32 * i + 16)[0] for i in range(got)]
 
 
 class Ring(Queue):

@@ -16,6 +16,7 @@ FLAGS = ["--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--d
          "--disable-background-networking", "--disable-component-update", "--disable-dev-shm-usage",
          "--no-proxy-server", "--remote-debugging-pipe",
          "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"]
+MARKUP = "<img src=x onerror=alert(1)>"
 
 
 class Browser:
@@ -100,6 +101,17 @@ class Browser:
                   params={"width": width, "height": height, "deviceScaleFactor": 1, "mobile": False})
         self.call("POST", "/goog/cdp/execute", cmd="Emulation.setEmulatedMedia",
                   params={"features": [{"name": "prefers-color-scheme", "value": scheme}]})
+
+    def fit(self, width, height):
+        """Neither the page nor an open dialog scrolls sideways."""
+        self.emulate(width, height, "light")
+        until("a page that fits", lambda: self.run("""return innerWidth === arguments[0] &&
+            [...document.querySelectorAll("html, dialog")].every((e) => e.scrollWidth <= e.clientWidth)""",
+                                                   width))
+
+    def count_injected(self):
+        """The elements that MARKUP would make, if it were taken as HTML."""
+        return self.run("return document.querySelectorAll('[onerror]').length")
 
     def screenshot(self, path):
         with open(path, "wb") as f:

@@ -1,12 +1,16 @@
 # SPDX-License-Identifier: MIT
 """clients.py - a cluster that serves clients, and real clients of it."""
+import errno
 import os
+import shutil
 import stat
 import subprocess
 
-from cluster import LEVEL_HIGHEST, PATIENCE_S, Cluster, Node, free_port, until_done
+from cluster import LEVEL_HIGHEST, PATIENCE_S, Cluster, Node, free_port, run, until_done
 from commands import CTL
 from key_files import new_key, put_keys
+
+PATIENT = ["-o", f"timeout={PATIENCE_S}"]
 
 
 class Client(Node):
@@ -25,11 +29,16 @@ class Client(Node):
     def wait_health(self, text):
         return self.wait(text, lambda s: text in s["health"])["health"]
 
-    def wait_value(self, key, value):
+    def wait_value(self, key, value, cluster_changes=False):
+        """A file that is open at the moment when the cluster changes gives ESTALE."""
         def has(_):
             try:
                 return self.read(key) == value
             except (FileNotFoundError, TimeoutError):
+                return False
+            except OSError as e:
+                if not (cluster_changes and e.errno == errno.ESTALE):
+                    raise
                 return False
         self.wait(f"{key} = {value[:40]!r}", has)
 
@@ -160,3 +169,30 @@ def fails_with(number, call, *arguments):
         assert e.errno == number, e
     else:
         raise AssertionError(f"{call.__name__}{arguments} does not fail")
+
+
+def forget_records(member):
+    """Its clients that are behind need a copy."""
+    member.stop()
+    member.restart()
+
+
+def restore(fleet, member):
+    member.stop()
+    shutil.rmtree(member.data)
+    run(member.program, "--restore", f"{fleet.top}/backup.db", "-data", member.data, "-id", member.name,
+        "-addr", member.address)
+    member.restart()
+
+
+def save_image(member):
+    member.stop()
+    run("cp", "-a", member.data, f"{member.data}.image")
+    member.restart()
+
+
+def return_to_image(member):
+    member.stop()
+    shutil.rmtree(member.data)
+    os.rename(f"{member.data}.image", member.data)
+    member.restart()

@@ -52,6 +52,13 @@ def close_of_gone(fd):
         os.close(fd)
 
 
+def readable(file, wait_s=PATIENCE_S):
+    """With poll(2): select(2) takes no descriptor above 1,023, and a long run has such."""
+    poll = select.poll()
+    poll.register(file, select.POLLIN)
+    return bool(poll.poll(wait_s * 1000))
+
+
 def free_port():
     """
     The kernel gives it to nobody else before this process ends, not even while its node is down: a
@@ -86,6 +93,7 @@ def run(*argv, check=True):
 class Node:
     def __init__(self, top, name, address, netns=None):
         self.name = name
+        self.author = name  # of its changes, in the events of other nodes
         self.address = address
         self.netns = netns
         self.data = f"{top}/{name}.data"
@@ -98,6 +106,15 @@ class Node:
         self.process = None
         self.lines = []
         self.heard = threading.Condition()
+
+    @property
+    def member(self):
+        """The node that applies this one's commands: for a client, another."""
+        return self
+
+    def member_path(self, key):
+        """The same file on that node."""
+        return self.path(key)
 
     def path(self, key):
         return f"{self.mount}/{key}"

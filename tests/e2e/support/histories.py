@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: MIT
 """histories.py - raftfsctl's commands about history, and what tests compare their results with."""
 import contextlib
+import ctypes
 import os
+import pty
 import shutil
 import sqlite3
 import stat
@@ -19,6 +21,21 @@ def ctl(node, *args, status=0, **options):
                        errors="surrogateescape", timeout=2 * PATIENCE_S, **options)
     assert status in (None, r.returncode), r
     return r
+
+
+def on_a_terminal(node, answer, *args):
+    """The exit status, and what was shown."""
+    ours, theirs = pty.openpty()
+    with open(ours, "r+b", buffering=0) as terminal:
+        terminal.write(answer.encode() + b"\n")
+        r = subprocess.run([CTL, "-m", node.mount, *map(str, args)], stdin=theirs, stderr=theirs,
+                           stdout=subprocess.DEVNULL, timeout=PATIENCE_S)
+        os.write(theirs, b"\0")
+        shown = b""
+        while not shown.endswith(b"\0"):
+            shown += terminal.read(4096)
+    os.close(theirs)
+    return r.returncode, shown.decode()
 
 
 def log(node, *args):
@@ -80,3 +97,43 @@ def wait_written(node):
                     return db.execute("SELECT through FROM meta").fetchall() == [(index(node),)]
         return False
     eventually("writing the history", is_written)
+
+
+def exchange(first, second):
+    if ctypes.CDLL(None, use_errno=True).renameat2(-100, first.encode(), -100, second.encode(), 2):
+        raise OSError(ctypes.get_errno(), "renameat2")
+
+
+def change(rng, node, top, appends):
+    """One call, which may well fail."""
+    def path():
+        return "/".join([top, *rng.choices("abc", k=rng.choice([1, 1, 2, 2, 3]))])
+
+    first, second = node.path(path()), node.path(path())
+    value = rng.randbytes(rng.choice([0, 5, 5, 1024, 1025, 70000]))
+    kind = rng.choice(["write"] * 5 + ["mkdir"] * 4 + ["rename"] * 4 + ["append"] * 2 * appends + [
+        "exchange", "unlink", "rmtree", "symlink", "link", "chmod", "chown", "xattr", "txn"])
+    if kind in ("write", "append"):
+        with open(first, "wb" if kind == "write" else "ab") as f:
+            f.write(value)
+    elif kind == "exchange":
+        exchange(first, second)
+    elif kind == "txn":
+        with open(node.path(".raft/txn"), "w") as f:
+            f.write(f"put {path()} {rng.random()}\nrename {path()} {path()}\ncommit\n")
+    else:
+        {"mkdir": lambda: os.mkdir(first),
+         "rename": lambda: os.rename(first, second),
+         "unlink": lambda: os.unlink(first),
+         "rmtree": lambda: shutil.rmtree(first),
+         "symlink": lambda: os.symlink(f"/nowhere/{rng.random()}", first),
+         "link": lambda: os.link(first, second, follow_symlinks=False),
+         "chmod": lambda: os.chmod(first, rng.choice([0o700, 0o755, 0o640, 0o2755])),
+         "chown": lambda: os.lchown(first, rng.randrange(3), rng.randrange(3)),
+         "xattr": lambda: os.setxattr(first, f"user.{rng.randrange(2)}", value[:9])}[kind]()
+
+
+def part_of(tree, names):
+    for name in names:
+        tree = tree[-1].get(name) if tree and isinstance(tree[-1], dict) else None
+    return tree

@@ -44,7 +44,9 @@ class Watcher:
 
     def take(self, wait_s=0):
         """Reads what is there, or what comes within that time."""
-        if not select.select([self.fd], [], [], wait_s)[0]:
+        poll = select.poll()  # not cluster.readable(): tests copy this file alone
+        poll.register(self.fd, select.POLLIN)
+        if not poll.poll(wait_s * 1000):
             return False
         data = os.read(self.fd, 65536)
         while data:

@@ -80,7 +80,7 @@ def wait_free(fd, lock=fcntl.flock):
 
 
 def applied(node):
-    return int(node.status()["applied_index"])
+    return int(node.member.status()["applied_index"])
 
 
 def enqueue(node, start):
@@ -88,7 +88,7 @@ def enqueue(node, start):
     os.listdir(node.mount)  # the node has applied all that came before
     before = applied(node)
     process = start()
-    node.wait("a waiter's command", lambda s: int(s["applied_index"]) > before)
+    node.member.wait("a waiter's command", lambda s: int(s["applied_index"]) > before)
     return process
 
 

@@ -65,6 +65,8 @@ def command(op, session, seq, fields, flags=0):
 
 
 class MockClient:
+    sends_heartbeats = False  # while it waits; a member disconnects one that is silent
+
     def __init__(self, address, key_file_text, receive_buffer=None):
         (digits,) = (line for line in key_file_text.splitlines() if line and not line.startswith("#"))
         self.secret = bytes.fromhex(digits)
@@ -117,10 +119,18 @@ class MockClient:
             wanted = ssl.SSL_get_error(self.tls, done)
             if wanted not in (WANT_READ, WANT_WRITE):
                 raise Closed()
-            poll = select.poll()
-            poll.register(self.socket, select.POLLIN if wanted == WANT_READ else select.POLLOUT)
-            if not poll.poll(PATIENCE_S * 1000):
-                raise Timeout("the member neither answers nor closes the connection")
+            self.await_socket(wanted)
+
+    def await_socket(self, wanted):
+        poll = select.poll()
+        poll.register(self.socket, select.POLLIN if wanted == WANT_READ else select.POLLOUT)
+        for _ in range(PATIENCE_S):
+            if poll.poll(1000):
+                return
+            if wanted == WANT_READ and self.sends_heartbeats:
+                self.token += 1
+                self.send(barrier(self.token))
+        raise Timeout("the member neither answers nor closes the connection")
 
     def send(self, data):
         self.call(ssl.SSL_write, data, len(data))

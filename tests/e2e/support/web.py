@@ -58,6 +58,20 @@ def until(what, probe, condition=bool):
     return result
 
 
+def send(server, path, index, token=TOKEN, wait="10m"):
+    """A blocking query, for receive()."""
+    connection = server.connect()
+    connection.request("GET", f"/v1/kv/{path}{'&' if '?' in path else '?'}index={index}&wait={wait}",
+                       headers={"X-Consul-Token": token})
+    return connection
+
+
+def receive(connection):
+    with contextlib.closing(connection):
+        response = connection.getresponse()
+        return Reply(response.status, response.headers, response.read())
+
+
 class Client:
     """Requests to a port on loopback."""
 
@@ -88,6 +102,19 @@ class Client:
 
     def txn(self, *operations, token=TOKEN):
         return self.ask("/v1/txn", token, "PUT", body=json.dumps(operations))
+
+    def session(self, action, token=TOKEN, body=None):
+        """`action` is the path beneath /v1/session/."""
+        method = "GET" if action.startswith(("info", "list", "node")) else "PUT"
+        return self.ask(f"/v1/session/{action}", token, method, body=body)
+
+    def new_session(self, token=TOKEN, **fields):
+        reply = self.session("create", token, json.dumps({"LockDelay": "0s", **fields}))
+        assert reply.status == 200, reply
+        return reply.json["ID"]
+
+    def holder(self, key):
+        return self.get(key).json[0].get("Session")
 
 
 class Server(Client):

@@ -155,3 +155,36 @@ def test_a_user_has_a_client_of_their_own(user, top):
         flock -w 60 ~/.local/state/raftfs/n1/lock true
     """)
     assert r.returncode == 0 and r.stdout == "value\n", r.stderr
+
+
+@pytest.mark.long
+def test_a_users_client_keeps_its_mount_for_another_credential(user, top):
+    shutil.copy(f"{os.path.dirname(RAFTFS)}/ctl/raftfsctl", top)
+    r = user("""
+        set -e
+        ../raftfs --new-key >key
+        start n1 -key key -client-addr "$other"
+        until grep -q 'feature_level: [3-9]' mnt/.status; do sleep 0.01; done
+        ../raftfsctl -m mnt volume create app
+        mkdir ro rw
+        trap 'for dir in ro rw mnt; do fusermount3 -uzq $dir || true; done' EXIT
+        await() { until grep -q "$2" $1/.status; do sleep 0.05; done; }
+        for access in rw ro; do
+            ../raftfsctl -m mnt client add $access app $access >$access.key
+            ../raftfs -id $access -key $access.key -connect "$other" $access
+        done
+        exec 3<ro 4<rw
+        mv ro.key swapped; mv rw.key ro.key; mv swapped rw.key
+        kill -HUP $(sed -n 's/^pid: //p' rw/.status ro/.status)
+        await /dev/fd/4 'restarts: 1'
+        await /dev/fd/3 'health: read-only: the credential has changed to rw'
+        for dir in ro rw; do mkdir $dir/refused 2>&1 | grep -c Read-only; done
+        exec 3<&- 4<&-
+        for access in ro rw; do
+            fusermount3 -uz $access
+            flock -w 60 ~/.local/state/raftfs/$access/lock true
+        done
+        fusermount3 -uz mnt
+        flock -w 60 ~/.local/state/raftfs/n1/lock true
+    """)
+    assert r.returncode == 0 and r.stdout == "1\n1\n", r.stderr

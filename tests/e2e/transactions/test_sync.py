@@ -69,7 +69,8 @@ def test_only_what_differs_is_changed(one, src):
     assert tree(one.path("app")) == tree(src)
     before = commit(one.mount, "tree app").text.split("\n")[1:]
     assert ctl_json(one.mount, "sync", src, one.path("app"), "--delete") == {
-        "index": None, "dry_run": False, "atomic": True, "transactions": 0, "remaining": 0, "changes": []}
+        "index": None, "undo_to": None, "dry_run": False, "atomic": True, "transactions": 0, "remaining": 0,
+        "changes": []}
     shell(src, "echo 2 > edited; chmod 4711 mode; rm -r gone 'a b'; ln -sf same link; echo > new; touch same")
     changes = ["update app/edited", "update app/link", "attributes app/mode", "create app/new"]
     assert sync(one, src, "--dry-run") == changes
@@ -159,6 +160,7 @@ def test_batches_and_large_files(one, src):
         shown = b"".join(iter(lambda: screen.read(1), b"\0"))
         os.close(terminal)
     assert b"goes in batches" in shown and b"#-" in shown and b" of 604 changes" in shown
+    assert f"] {MIB + 600} of {4 * MIB - 399} bytes".encode() in shown  # within the first large file
     assert [words[0] for words in seen if words[1:] == ["/app/large"]] == ["moved_to"]
     assert tree(one.path("app")) == tree(src) and sync(one, src) == []
     shell(src, "printf x | dd of=large bs=1 seek=2M conv=notrunc status=none")

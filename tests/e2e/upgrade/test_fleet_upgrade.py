@@ -6,14 +6,14 @@ import os
 
 import pytest
 
-from clients import fails_with, tree
-from cluster import LEVEL_FEED, LEVEL_HIGHEST, RAFTFS
+from clients import fails_with, restore, tree
+from cluster import LEVEL_FEED, LEVEL_HIGHEST, RAFTFS, write_until_done
 from corruption import scrub
 from fleets import volumes
 from histories import ctl, log, shell
 from locking import COUNT, finish, is_free, opened, python
 from released import FOURTH, LEVELS, released
-from restarts import eventually, install, restart
+from restarts import eventually, install, restart, try_restart
 from stored import fill, fill_level_1
 from transactions import attempt, commit, revision
 from writers import Writer
@@ -141,6 +141,23 @@ def test_released_clients_of_a_new_cluster_work_and_are_upgraded_in_place(fleet,
             assert os.pread(reading, 100, 0) == b"short"
             assert check_replicas(fleet) == [0, 0]
     stop_and_expire(member, rw)
+
+
+def test_a_client_that_has_followed_a_restore_is_not_downgraded_in_place(fleet, old):
+    """The release would take the kernel's node IDs for inode numbers."""
+    start_members(fleet, 1, RAFTFS)
+    (member,) = fleet.nodes
+    client = start_client(fleet, RAFTFS, "ro")
+    os.stat(client.path("copied"))
+    fleet.ctl("backup", f"{fleet.top}/backup.db")
+    restore(fleet, member)
+    write_until_done(member, "v/key", "value")
+    client.wait_value("key", "value", cluster_changes=True)
+    restart_as(client, RAFTFS)
+    install(client.program, old)
+    refused = try_restart(client.mount)
+    assert refused.returncode != 0 and "stop and start" in refused.stderr, refused
+    assert client.read("key") == "value"
 
 
 def test_new_clients_of_a_released_cluster_work_and_leave_replicas_that_the_release_resumes(fleet, old):

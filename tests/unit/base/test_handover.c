@@ -34,6 +34,7 @@ static void test_released_fields_stay_in_place(void **state)
     ASSERT_FIELD(handover_attr, ordinal, 14);
     ASSERT_FIELD(handover_orphan, moved_bytes, 23);
     ASSERT_FIELD(handover_orphan, xattrs_bytes, 24);
+    ASSERT_FIELD(handover_orphan, charged_bytes, 26);
     ASSERT_FIELD(handover_snapshot, made_ns, 5);
     ASSERT_FIELD(handover_mount, changes_lost_after, 16);
     ASSERT_FIELD(handover_request, lock_ticket, 0);

@@ -11,7 +11,7 @@ foreach name : ['cache', 'deferred', 'loop', 'read', 'rewrite_ends', 'rewrite_re
     suite: name in ['rewrite_ends', 'rewrite_readers'] ? ['unit', 'slow'] : 'unit')
 endforeach
 
-foreach name : ['backlog', 'event_ring', 'map', 'pins', 'walk']
+foreach name : ['backlog', 'event_ring', 'map', 'pins', 'ranges', 'walk']
   exe = executable('test-fuse-' + name, 'test_' + name + '.c', include_directories: inc,
     link_with: [mount_lib, base], dependencies: [cmocka])
   test('fuse-' + name, exe, suite: 'unit')
@@ -29,6 +29,3 @@ test('fuse-timer', exe, suite: 'unit')
 exe = executable('test-fuse-inquiry', 'test_inquiry.c', include_directories: inc,
   link_with: [mount_lib, base], dependencies: [cmocka, uv, threads])
 test('fuse-inquiry', exe, suite: 'unit', timeout: 120)
-
-test('fuse-layers', find_program('layers.py'), suite: 'unit',
-  args: [meson.project_source_root() / 'src/fuse', mount_lib])

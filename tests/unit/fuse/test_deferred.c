@@ -49,6 +49,16 @@ static void one_echo_is_one_command(void **state)
     }
 }
 
+static void one_echo_is_one_command_beside_another_descriptor(void **state)
+{
+    NEEDS_MOUNT(s);
+    put(s, "f", "value");
+    assert_int_equal(solo_bash(s, "exec 9> f; echo a > f; echo b >&9; echo c > f; (echo d > f)"),
+                     0);
+    assert_string_equal(solo_value(s, "f"), "d\n");
+    assert_int_equal(solo_count(s), 4);
+}
+
 static void appending_is_one_command(void **state)
 {
     NEEDS_MOUNT(s);
@@ -428,7 +438,7 @@ static void the_next_write_carries_it_again(void **state)
         assert_int_equal(solo_wait(child), 0);
         assert_string_equal(solo_value(s, names[i]), "2");
     }
-    assert_int_equal(solo_count(s), 4);
+    assert_int_equal(solo_count(s), 5); /* one has resolved the timeout */
 }
 
 static void nothing_is_committed_after_a_timeout(void **state)
@@ -514,6 +524,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         ON_A_MOUNT(one_echo_is_one_command),
+        ON_A_MOUNT(one_echo_is_one_command_beside_another_descriptor),
         ON_A_MOUNT(appending_is_one_command),
         ON_A_MOUNT(several_writes_truncate_once),
         ON_A_MOUNT(emptying_is_seen_by_the_next_command),

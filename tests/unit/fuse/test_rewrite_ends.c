@@ -2,6 +2,9 @@
 /* Rewrites that end early or by an unmount, and first writes that come late. */
 #include <errno.h>
 
+#include "base/clock.h"
+#include "fuse/file/ending.h"
+#include "fuse/file/inode.h"
 #include "rewrite_fixture.h"
 
 static void a_rewrite_becomes_a_stream(void **state)
@@ -180,6 +183,54 @@ static void unmounting_ends_rewrites(void **state)
     end(next);
 }
 
+/* How many ends linger just before the limit, and at it. */
+static struct {
+    uint32_t ends;
+    uint32_t carriers;
+    uint64_t limit_us;
+    uint32_t before;
+    uint32_t after;
+} burst;
+
+/* Within one call on the loop, so that no timer runs. */
+static void linger_in_a_burst(struct solo *s)
+{
+    struct mount *m = s->fs;
+    uint64_t first_us = clock_mono_us();
+    for (uint32_t i = 0; i < burst.ends; i++) {
+        struct inode *inode = inode_get(m, 1000 + i);
+        ending_begin(inode);
+        inode_put(inode);
+    }
+    uint64_t last_us = clock_mono_us();
+    for (uint32_t i = 0; i < burst.carriers; i++)
+        ending_note_carrier(ending_piggyback(m, &(struct command){0}), 0);
+    ending_send_overdue(m, first_us + burst.limit_us - 1);
+    burst.before = m->endings.count;
+    ending_send_overdue(m, last_us + burst.limit_us);
+    burst.after = m->endings.count;
+}
+
+static void expect_limit(struct solo *s, uint32_t ends, uint32_t carriers, uint64_t limit_us)
+{
+    burst.ends = ends;
+    burst.carriers = carriers;
+    burst.limit_us = limit_us;
+    solo_on_loop(s, linger_in_a_burst);
+    assert_int_equal(burst.before, ends - carriers);
+    assert_int_equal(burst.after, 0);
+    await(s, count_running, 0);
+}
+
+static void many_ends_wait_longer_for_a_carrier_up_to_a_cap(void **state)
+{
+    NEEDS_MOUNT(s);
+    prepare(s);
+    expect_limit(s, 64, 63, 19750);
+    expect_limit(s, 1, 0, 4000);
+    expect_limit(s, 200, 190, 20000);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -193,6 +244,7 @@ int main(void)
         ON_A_MOUNT(closing_a_copy_empties_nothing),
         WITH_REAL_DEADLINES(a_truncation_outlasts_its_deadline_without_a_leader),
         ON_A_MOUNT(unmounting_ends_rewrites),
+        ON_A_MOUNT(many_ends_wait_longer_for_a_carrier_up_to_a_cap),
     };
     return cmocka_run_group_tests_name("rewrite_ends", tests, NULL, NULL);
 }

@@ -75,6 +75,43 @@ static void a_creation_that_finds_a_rewrite_waits_in_its_write(void **state)
     end(writer);
 }
 
+/* On the loop, which so hears of the creation's result only afterwards. */
+static void apply_and_remove(struct solo *s)
+{
+    solo_forget(s);
+    solo_hold(s, false);
+    solo_await_count(s, 1);
+    if (attr_of(s).rewriting)
+        end_elsewhere(s);
+    solo_unlink_elsewhere(s, "f");
+}
+
+/* `echo v > f; rm f` on several nodes. */
+static void a_creation_finds_a_file_that_is_removed_at_once(void **state)
+{
+    NEEDS_MOUNT(s);
+    prepare(s);
+    const char *creations[] = {"write(f := open('f', O_WRONLY | O_CREAT | O_TRUNC), b'mine')",
+                               "write(f := open('f', O_WRONLY | O_CREAT | O_APPEND), b'mine')"};
+    struct solo_child *writer = start(s);
+    solo_unlink_elsewhere(s, "f");
+    for (int i = 0; i < 2; i++) {
+        solo_hold(s, true);
+        solo_say(writer, creations[i]);
+        solo_await_waiting(s, 1);
+        solo_create_elsewhere(s, "f", "");
+        if (i == 0)
+            assert_int_equal(begin_elsewhere(s, "their value"), 0);
+        solo_on_loop(s, apply_and_remove);
+        assert_string_equal(solo_hear(writer), "4");
+        assert_string_equal(ask(writer, "write(f, b'!'), fstat(f).st_nlink, close(f)"),
+                            "(1, 0, None)");
+        assert_string_equal(solo_value(s, "f"), "?");
+        await(s, count_running, 0);
+    }
+    end(writer);
+}
+
 static void rewrites_that_cannot_wait_do_not_mix(void **state)
 {
     NEEDS_MOUNT(s);
@@ -151,6 +188,7 @@ int main(void)
         ON_A_MOUNT(rewriters_of_one_node_take_turns_in_order),
         ON_A_MOUNT(rewriters_wait_for_another_node_and_are_not_overtaken),
         ON_A_MOUNT(a_creation_that_finds_a_rewrite_waits_in_its_write),
+        ON_A_MOUNT(a_creation_finds_a_file_that_is_removed_at_once),
         ON_A_MOUNT(rewrites_that_cannot_wait_do_not_mix),
         ON_A_MOUNT(a_truncation_without_a_write),
         ON_A_MOUNT(a_second_descriptor_leaves_the_claim_to_the_first),

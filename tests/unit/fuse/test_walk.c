@@ -42,12 +42,18 @@ static void threads_do_not_share_notes(void **state)
     (void)state;
     walk_note(&walk, THREAD, NODEID);
     walk_note(&walk, THREAD + 1, NODEID + 1);
-    assert_int_equal(walk_take(&walk, THREAD + WALK_THREADS), 0); /* the same place */
+    assert_int_equal(walk_take(&walk, THREAD + WALK_SETS), 0); /* the same set */
     assert_int_equal(walk_take(&walk, THREAD), NODEID);
     assert_int_equal(walk_take(&walk, THREAD + 1), NODEID + 1);
-    walk_note(&walk, THREAD, NODEID);
-    walk_note(&walk, THREAD + WALK_THREADS, NODEID + 1);
-    assert_int_equal(walk_take(&walk, THREAD), 0);
+}
+
+static void a_full_set_evicts_its_oldest(void **state)
+{
+    (void)state;
+    for (uint64_t i = 0; i <= WALK_WAYS; i++)
+        walk_note(&walk, THREAD + i * WALK_SETS, NODEID + i);
+    for (uint64_t i = 0; i <= WALK_WAYS; i++)
+        assert_int_equal(walk_take(&walk, THREAD + i * WALK_SETS), i ? NODEID + i : 0);
 }
 
 static void an_unknown_thread_has_none(void **state)
@@ -63,6 +69,7 @@ int main(void)
         cmocka_unit_test_setup(what_was_noted_is_taken_once, clear),
         cmocka_unit_test_setup(the_last_note_counts, clear),
         cmocka_unit_test_setup(threads_do_not_share_notes, clear),
+        cmocka_unit_test_setup(a_full_set_evicts_its_oldest, clear),
         cmocka_unit_test_setup(an_unknown_thread_has_none, clear),
     };
     return cmocka_run_group_tests_name("walk", tests, NULL, NULL);

@@ -193,6 +193,71 @@ static void no_single_bit_makes_a_batch_torn(void **state)
     }
 }
 
+static bool find_tail(const struct fixture *f, struct raft_log_tail *tail)
+{
+    struct raft_log_options options = {
+        .dir = f->dir, .incarnation = FIXTURE_INCARNATION, .segment_bytes = f->segment_bytes};
+    return raft_log_find_tail(&options, tail);
+}
+
+/* Garbage in any one sector is a tail exactly if no later batch follows. */
+static void only_the_last_batch_can_be_cut(void **state)
+{
+    struct fixture *f = *state;
+    char path[FIXTURE_PATH_BYTES * 2];
+    uint32_t bytes, sectors[MOST_SECTORS];
+    struct raft_log_tail tail;
+    make_log(f);
+    fixture_segment(f, 0, path);
+    uint8_t *before = fixture_load(path, &bytes);
+    struct model old = f->model;
+    add_batch(f);
+    uint8_t *after = fixture_load(path, &bytes), *bad = memory_alloc(bytes);
+    struct model whole = f->model;
+    uint32_t end = sectors[changed_sectors(before, after, bytes, sectors) - 1] + SECTOR;
+    assert_false(find_tail(f, &tail));
+    for (uint32_t at = 0; at < end + 3 * SECTOR; at += SECTOR) {
+        memcpy(bad, after, bytes);
+        memset(bad + at, 0xe5, SECTOR);
+        fixture_store(path, bad, bytes);
+        assert_int_equal(find_tail(f, &tail), at >= sectors[0]);
+        assert_int_equal(fixture_try_open(f, false), -EUCLEAN);
+        if (at < sectors[0])
+            continue;
+        f->model = at < end ? old : whole;
+        assert_int_equal(tail.offset, at < end ? sectors[0] : end);
+        assert_int_equal(tail.offset + tail.bytes, at < end ? end : at + SECTOR);
+        assert_int_equal(tail.last_index, f->model.last_index);
+        assert_int_equal(tail.last_term, f->model.entries[tail.last_index].term);
+        assert_int_equal(raft_log_cut_tail(f->dir, &tail, f->why), 0);
+        fixture_open(f, false);
+        fixture_append(f, 4, RAFT_ENTRY_COMMAND, 50);
+        fixture_reopen(f);
+        fixture_close(f);
+    }
+    memory_free(before);
+    memory_free(after);
+    memory_free(bad);
+}
+
+static void the_end_of_an_older_segment_is_no_tail(void **state)
+{
+    struct fixture *f = *state;
+    char path[FIXTURE_PATH_BYTES * 2];
+    uint64_t first, last;
+    uint32_t bytes;
+    struct raft_log_tail tail;
+    make_three_segments(f);
+    assert_int_equal(fixture_segments(f, &first, &last), 3);
+    fixture_segment(f, last - 1, path);
+    uint8_t *image = fixture_load(path, &bytes);
+    memset(image + bytes - SECTOR, 0xe5, SECTOR);
+    fixture_store(path, image, bytes);
+    memory_free(image);
+    assert_int_equal(fixture_try_open(f, false), -EUCLEAN);
+    assert_false(find_tail(f, &tail));
+}
+
 static void what_is_missing_or_foreign_is_refused(void **state)
 {
     struct fixture *f = *state;
@@ -253,9 +318,14 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
     const struct CMUnitTest tests[] = {
-        TEST(any_subset_of_the_last_batch_is_a_torn_tail), TEST(every_flipped_bit_is_refused),
-        TEST(a_batch_cut_at_any_byte_is_never_served),     TEST(no_single_bit_makes_a_batch_torn),
-        TEST(what_is_missing_or_foreign_is_refused),       TEST(too_few_descriptors_are_no_damage),
+        TEST(any_subset_of_the_last_batch_is_a_torn_tail),
+        TEST(every_flipped_bit_is_refused),
+        TEST(a_batch_cut_at_any_byte_is_never_served),
+        TEST(no_single_bit_makes_a_batch_torn),
+        TEST(what_is_missing_or_foreign_is_refused),
+        TEST(too_few_descriptors_are_no_damage),
+        TEST(only_the_last_batch_can_be_cut),
+        TEST(the_end_of_an_older_segment_is_no_tail),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

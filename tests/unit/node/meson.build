@@ -46,7 +46,7 @@ exe = executable('test-node-expiring', 'test_expiring.c',
 test('node-expiring', exe, suite: ['unit', 'slow'], timeout: 120)
 
 sources = []
-foreach unit : ['archive', 'eviction', 'past', 'path_tree', 'recorder', 'runs', 'timeline', 'traces']
+foreach unit : ['archive', 'bulk', 'eviction', 'past', 'path_tree', 'recorder', 'runs', 'timeline', 'traces']
   sources += files('../../../src/node/history' / unit + '.c')
 endforeach
 exe = executable('test-node-gentle', 'test_gentle.c', sources, link_args: '-Wl,--wrap=nanosleep',

@@ -7,11 +7,13 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>
+#include <time.h>
 
 #include <cmocka.h>
 
 #include "base/clock.h"
 #include "node/applier.h"
+#include "store/apply/work.h"
 
 /* What the store is to do, and what it has done. */
 static struct {
@@ -23,6 +25,7 @@ static struct {
     uint32_t unsaved_most; /* entries that store_apply_unsaved() takes; 0: all */
     int save_status;
     int reclaim_status;
+    uint64_t weight;  /* of each entry */
     bool held;        /* the apply thread waits in it, */
     unsigned waiting; /* and does now */
 
@@ -154,6 +157,16 @@ int store_reclaim(struct store *s)
     tell_of_change();
     pthread_mutex_unlock(&store.lock);
     return status;
+}
+
+uint64_t work_weight_of_transaction(const void *command, size_t bytes)
+{
+    (void)command;
+    (void)bytes;
+    pthread_mutex_lock(&store.lock);
+    uint64_t weight = store.weight;
+    pthread_mutex_unlock(&store.lock);
+    return weight;
 }
 
 /* ---- The node ---- */
@@ -337,6 +350,17 @@ static void a_call_finds_all_applied(void **state)
     end();
 }
 
+static void a_batch_ends_after_a_walk(void **state)
+{
+    (void)state;
+    SET(unsaved_status, -EAGAIN);
+    SET(weight, WORK_WALK);
+    add_some(1, 3);
+    WAIT_UNTIL(told.index == 3);
+    end();
+    assert_int_equal(store.applies, 3);
+}
+
 /* ---- Who applies ---- */
 
 static void the_loop_does_what_is_little(void **state)
@@ -411,6 +435,20 @@ static void what_is_unsaved_is_saved_when_nothing_follows(void **state)
         WAIT_UNTIL(store.saved_index == index);
     }
     end();
+}
+
+/* A slow machine only makes fewer. */
+static void a_steady_writer_causes_at_most_ten_saves_a_second(void **state)
+{
+    (void)state;
+    uint64_t since_us = clock_mono_us(), index = 0;
+    while (clock_mono_us() < since_us + 200 * 1000) {
+        add(++index);
+        nanosleep(&(struct timespec){.tv_nsec = 1000 * 1000}, NULL);
+    }
+    WAIT_UNTIL(store.saved_index == index);
+    end();
+    assert_in_range(store.saves, 1, (clock_mono_us() - since_us) / (100 * 1000));
 }
 
 static void a_save_that_fails_is_tried_again(void **state)
@@ -605,11 +643,13 @@ int main(void)
         T(a_full_disk_does_not_keep_it_from_closing),
         T(a_full_disk_delays_it_only),
         T(a_call_finds_all_applied),
+        T(a_batch_ends_after_a_walk),
         T(the_loop_does_what_is_little),
         T(what_it_leaves_is_for_the_thread),
         T(one_that_the_store_wants_saved_is_for_the_thread),
         T(it_comes_after_what_the_thread_has_to_do),
         T(what_is_unsaved_is_saved_when_nothing_follows),
+        T(a_steady_writer_causes_at_most_ten_saves_a_second),
         T(a_save_that_fails_is_tried_again),
         T(it_closes_with_something_unsaved),
         T(a_save_that_finds_damage_ends_it),

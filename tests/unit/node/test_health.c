@@ -56,7 +56,8 @@ static void the_most_urgent_fault_is_told(void **state)
     expect("node3 at h:3: far behind, and no snapshot can be taken");
     raft.members[2].up = false;
     raft.members[2].down_ms = 130 * 1000;
-    expect("node3 at h:3 cannot be reached for 2 min");
+    expect("node3 at h:3 cannot be reached for 2 min: start it or, if it is permanently lost, run: "
+           "raftfsctl members remove node3");
     facts.needs_snapshot = true;
     expect("far behind: this node is waiting");
     facts.stuck.notifier_ms = 31 * 1000;
@@ -104,6 +105,19 @@ static void a_member_that_is_replaced_is_told_once(void **state)
     expect("node2 at h:2 cannot be reached for 0 s");
 }
 
+static void a_shrunk_history_is_no_lasting_problem(void **state)
+{
+    (void)state;
+    char line[HEALTH_BYTES];
+    facts.history = (struct recorder_usage){.fault = RECORDER_SHRUNK, .shrunk_ms = 899999};
+    expect("history shrunk");
+    facts.history.shrunk_ms++;
+    health_describe(&facts, line);
+    assert_string_equal(line, "ok");
+    facts.history.fault = RECORDER_DISK_FULL;
+    expect("history paused");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -111,6 +125,7 @@ int main(void)
         cmocka_unit_test_setup(a_node_that_waits_to_resynchronize_names_the_remedy, setup),
         cmocka_unit_test_setup(one_that_joins_has_no_members_to_blame, setup),
         cmocka_unit_test_setup(a_member_that_is_replaced_is_told_once, setup),
+        cmocka_unit_test_setup(a_shrunk_history_is_no_lasting_problem, setup),
     };
     return cmocka_run_group_tests_name("health", tests, NULL, NULL);
 }

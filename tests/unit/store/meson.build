@@ -26,7 +26,7 @@ groups = [ # the fixtures, and the tests that use them
     'evict', 'full', 'garbage', 'garbage-whenever', 'history', 'install', 'links', 'listings',
     'lock-queue', 'locks', 'open', 'orphans', 'retention', 'rewrites', 'rot', 'saved-later', 'scrub',
     'session', 'snapshot', 'transaction', 'transfer', 'unsavable', 'unsaved-races', 'vfs', 'waiting',
-    'wal-reset', 'xattrs']],
+    'wal-buffer', 'wal-reset', 'xattrs']],
   [['expiry_fixture.c'], ['ephemeral', 'expiry', 'setter']],
   [['feed_fixture.c', 'volume_fixture.c'], ['confine', 'feed', 'lies', 'tombstones', 'volumes']],
 ]
@@ -36,6 +36,7 @@ foreach group : groups
       include_directories: inc, link_whole: [store_cold, store_harness], link_with: [store_lib, base],
       dependencies: [cmocka, isal, sqlite, xxhash, threads])
     suites = ['unit'] + (name in slow ? ['slow'] : []) + (name in threaded ? [] : ['sequential'])
+    suites += name in slow and name not in threaded ? ['slow-sequential'] : []
     test('store-' + name, exe, suite: suites, timeout: 120)
     if name in also_unsaved
       test('store-' + name + '-unsaved', exe, suite: suites, timeout: 120,

@@ -9,9 +9,9 @@
 #include "store/apply/confine.h"
 #include "store/apply/expiry.h"
 #include "store/apply/operations.h"
-#include "store/apply/steps.h"
 #include "store/locks/lock_table.h"
 #include "store/locks/tombstones.h"
+#include "store/transaction/steps.h"
 
 #define NAMED(text)     .name = (text), .name_bytes = (uint8_t)strlen(text)
 #define DATA(text)      .data = (text), .data_bytes = (uint32_t)strlen(text)
@@ -548,7 +548,8 @@ static uint64_t outside_rows(void)
         ") +"
         " (SELECT count(*) FROM lock_wait WHERE ino IN (SELECT ino FROM inode) AND " OUT ") +"
         " (SELECT total(since+1) FROM rewrite WHERE ino IN (SELECT ino FROM inode) AND " OUT ") +"
-        " (SELECT sum(quota_bytes+quota_files+any_symlinks+iif(id=%1$u, 0, changed)) FROM volume) +"
+        " (SELECT sum(quota_bytes+quota_files+"
+        "  iif(id=%1$u, any_symlinks&1, any_symlinks %% 1000003+changed)) FROM volume) +"
         " (SELECT count(*) FROM credential) + (SELECT count(*) FROM tick) +"
         " (SELECT sum(number) FROM lease WHERE session<>%2$" PRIu64 ")",
         feed.volume, client.session);

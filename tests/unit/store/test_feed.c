@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* Credentials, the copy of a volume, and the replay of its records on a replica. */
+/* Credentials, the copy of a volume, and the redo of its records on a replica. */
 #include "feed_fixture.h"
 
 #include <inttypes.h>
@@ -9,26 +9,26 @@
 
 #include "store/apply/acl.h"
 #include "store/apply/expiry.h"
-#include "store/apply/steps.h"
-#include "store/feed/volume_record.h"
 #include "store/scrub.h"
+#include "store/tables/volume_record.h"
+#include "store/transaction/steps.h"
 
 #define MARKER "SECRET"
 
 enum { MEMBER = 6 }; /* an incarnation */
 
-static int replay(struct buf *record, uint64_t self)
+static int redo(struct buf *record, uint64_t self)
 {
     struct store_result replayed;
-    int status = store_replay(feed.replica, &record, 1, self, &replayed);
+    int status = store_redo(feed.replica, &record, 1, self, &replayed);
     store_free_events(replayed.events);
     return status;
 }
 
-static void replay_all(void)
+static void redo_all(void)
 {
     for (struct buf *record; (record = feed_take_record()); buf_unref(record))
-        assert_int_equal(replay(record, 0), 0);
+        assert_int_equal(redo(record, 0), 0);
     feed_forget();
 }
 
@@ -126,7 +126,7 @@ static void nothing_from_outside_is_sent(void **state)
     array_free(&steps);
     for (struct buf *record; (record = feed_take_record()); buf_unref(record)) {
         check_unmarked(record->data, record->bytes, outside, 2);
-        assert_int_equal(replay(record, 0), 0);
+        assert_int_equal(redo(record, 0), 0);
     }
     check_replica();
 
@@ -164,13 +164,13 @@ static void records_apply_once_and_in_order(void **state)
         assert_int_equal(do_put(feed.root, "key", &"abc"[i]), 0);
         records[i] = feed_take_record();
     }
-    assert_int_equal(replay(records[1], 0), -EBADMSG);
+    assert_int_equal(redo(records[1], 0), -EBADMSG);
     assert_int_equal(
-        store_replay(feed.replica, (struct buf *[]){records[0], records[2]}, 2, 0, results),
+        store_redo(feed.replica, (struct buf *[]){records[0], records[2]}, 2, 0, results),
         -EBADMSG);
     assert_int_equal(feed.client.changes.bytes, 0);
-    assert_int_equal(replay(records[0], 0), 0);
-    assert_int_equal(store_replay(feed.replica, records, 3, 0, results), 0);
+    assert_int_equal(redo(records[0], 0), 0);
+    assert_int_equal(store_redo(feed.replica, records, 3, 0, results), 0);
     assert_int_equal(store_applied_index(feed.replica), store_applied_index(store));
     check_replica();
     for (int i = 0; i < 3; i++)
@@ -189,7 +189,7 @@ static void a_removed_file_stays_open_on_the_client(void **state)
     feed.open_on_client = result.attr.ino;
     assert_int_equal(do_write(feed.open_on_client, 0, value, sizeof(value), 0), 0);
     assert_int_equal(do_unlink(feed.root, "key", root_user), 0);
-    replay_all();
+    redo_all();
     check_replica();
     assert_int_equal(
         store_read(feed.replica, feed.open_on_client, 0, sizeof(found), found, &got, &attr), 0);
@@ -235,7 +235,7 @@ static void a_huge_change_has_no_record(void **state)
     assert_null(((struct store_volume_change *)feed.records.data)->record);
     feed_install_copy();
     assert_int_equal(do_put(feed.root, "next", "value"), 0);
-    replay_all();
+    redo_all();
     check_replica();
 }
 
@@ -342,7 +342,7 @@ static void the_replica_equals_the_volume(void **state)
             send_as(sender, random_command(sender));
         struct buf *record = feed_take_record();
         if (record)
-            assert_int_equal(replay(record, INCARNATION), 0);
+            assert_int_equal(redo(record, INCARNATION), 0);
         kinds |= record ? kinds_in(record) : 0;
         char *expected = describe(&feed.member), *found = describe(&feed.client);
         assert_string_equal(found, expected);
@@ -377,7 +377,7 @@ static void mutated_records_crash_nothing(void **state)
             mutant->data[random_below(mutant->bytes < 600 ? mutant->bytes : 600)] ^=
                 1 << random_below(8);
             mutant->bytes = random_below(2) ? mutant->bytes : random_below(mutant->bytes);
-            status = replay(mutant, 0);
+            status = redo(mutant, 0);
             refused += status != 0;
             buf_unref(mutant);
         }
@@ -385,7 +385,7 @@ static void mutated_records_crash_nothing(void **state)
             check_scrub(feed.replica);
             feed_install_copy();
         } else if (record) {
-            assert_int_equal(replay(record, 0), 0);
+            assert_int_equal(redo(record, 0), 0);
         }
         buf_unref(record);
         feed_forget();

@@ -14,7 +14,7 @@
 
 #include "store/apply/expiry.h"
 #include "store/apply/operations.h"
-#include "store/apply/steps.h"
+#include "store/transaction/steps.h"
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 #define PICK(array)  (array)[random_below(COUNT(array))]
@@ -149,7 +149,7 @@ static void feed_replica(void)
     struct store_result replayed;
     struct buf *record = feed_take_record();
     if (record)
-        assert_int_equal(store_replay(feed.replica, &record, 1, 0, &replayed), 0);
+        assert_int_equal(store_redo(feed.replica, &record, 1, 0, &replayed), 0);
     buf_unref(record);
     feed_forget();
 }

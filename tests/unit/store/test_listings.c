@@ -4,7 +4,7 @@
 
 #include "base/array.h"
 #include "base/level.h"
-#include "store/apply/steps.h"
+#include "store/transaction/steps.h"
 
 #define ROOT STORE_ROOT_INO
 

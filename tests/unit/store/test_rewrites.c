@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: MIT */
 /* Claims, marks and ends of rewrites; and RENEW. */
-#include "harness.h"
+#include "lone.h"
 
 #include <stdlib.h>
 
 #include "base/level.h"
 #include "store/apply/expiry.h"
+#include "store/store_state.h"
 
 enum { NODES = 4, STEPS = 3000 };
 
@@ -186,6 +187,71 @@ static void claims_are_served_in_order(void **state)
     }
 }
 
+/* As `echo v > f` in a loop: the end of each rewrite rides on the next. */
+static void rewrite_unsaved(uint64_t claim)
+{
+    struct command c = first_write(claim, "v");
+    c.ends_ino = file;
+    c.ends_claim = claim - 1;
+    assert_int_equal(unsaved(c), 0);
+    assert_int_equal(result.status, 0);
+}
+
+static void prepare_unsaved(void)
+{
+    lone_seq = LONE_FIRST_SEQ;
+    assert_int_equal(store_save(store), 0);
+    assert_false(is_marked()); /* which caches the inode */
+}
+
+static int count_statement(unsigned event, void *count, void *statement, void *text)
+{
+    (void)event, (void)statement, (void)text;
+    ++*(unsigned *)count;
+    return 0;
+}
+
+static void a_small_write_takes_under_five_statements(void **state)
+{
+    (void)state;
+    enum { WRITES = 32 };
+    unsigned statements = 0;
+    prepare_unsaved();
+    sqlite3_trace_v2(store->writer.db, SQLITE_TRACE_STMT, count_statement, &statements);
+    for (uint64_t claim = 1; claim <= WRITES; claim++)
+        rewrite_unsaved(claim);
+    assert_int_equal(store_save(store), 0);
+    sqlite3_trace_v2(store->writer.db, 0, NULL, NULL);
+    assert_in_range(statements, WRITES, 5 * WRITES - 1);
+    assert_int_equal(count_first(INT64_MAX), 1);
+    check_fingerprint();
+}
+
+static int refuse_commit(void *ctx)
+{
+    (void)ctx;
+    return 1;
+}
+
+static void claims_outlast_a_commit_that_fails(void **state)
+{
+    (void)state;
+    prepare_unsaved();
+    rewrite_unsaved(1);
+    assert_int_equal(store_save(store), 0);
+    rewrite_unsaved(2);
+    rewrite_unsaved(3);
+    sqlite3_commit_hook(store->writer.db, refuse_commit, NULL);
+    assert_int_equal(store_save(store), -EIO);
+    sqlite3_commit_hook(store->writer.db, NULL, NULL);
+    check_fingerprint();
+    harness_reopen();
+    struct store_claim found[2];
+    assert_int_equal(store_find_overdue(store, INT64_MAX, found, 2), 1);
+    assert_int_equal(found[0].number, 3);
+    assert_int_equal(run(0, first_write(1, "other")), REWRITES_QUEUED);
+}
+
 static void a_creation_that_has_landed_can_be_sent_again(void **state)
 {
     (void)state;
@@ -260,6 +326,8 @@ int main(void)
         T(a_claim_is_overdue_from_when_it_came_first),
         T(a_removed_file_goes_when_its_rewrite_ends),
         T(claims_are_served_in_order),
+        T(a_small_write_takes_under_five_statements),
+        T(claims_outlast_a_commit_that_fails),
         T(a_creation_that_has_landed_can_be_sent_again),
         T(renewing_restarts_the_ttl_and_an_end_does_not),
         T(a_file_that_has_expired_can_be_read_but_not_written),

@@ -162,7 +162,7 @@ static void a_client_stores_none(void **state)
     feed_install_copy();
     on_name(COMMAND_UNLINK, "later");
     struct buf *record = feed_take_record();
-    assert_int_equal(store_replay(feed.replica, &record, 1, 0, &result), 0);
+    assert_int_equal(store_redo(feed.replica, &record, 1, 0, &result), 0);
     store_free_events(result.events);
     buf_unref(record);
     check_replica();

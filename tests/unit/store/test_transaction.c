@@ -9,11 +9,13 @@
 #include <xxhash.h>
 
 #include "../../sim/sim_rng.h"
+#include "base/admission.h"
 #include "base/level.h"
 #include "store/apply/expiry.h"
-#include "store/apply/steps.h"
-#include "store/apply/transaction.h"
+#include "store/apply/work.h"
 #include "store/store_state.h"
+#include "store/transaction/steps.h"
+#include "store/transaction/transaction.h"
 
 #define ROOT STORE_ROOT_INO
 
@@ -584,6 +586,40 @@ static void the_events_of_a_deep_tree_take_linear_work(void **state)
     assert_in_range(cost_of_chain(1000), shallow, 12 * shallow);
 }
 
+static int remove_as_short(uint32_t level, bool is_light)
+{
+    add_step((struct step){.kind = STEP_RMTREE, .path = text("d"), .argument = {"", 1}});
+    assert_true(steps_set_short(&steps, true));
+    assert_int_equal(work_weight_of_steps(steps.data, steps.bytes, level) <= ADMISSION_LIGHT,
+                     is_light);
+    return commit();
+}
+
+static void make_names(unsigned count)
+{
+    char path[16];
+    add(STEP_MKDIR, "d", "");
+    for (unsigned k = 0; k < count; k++) {
+        snprintf(path, sizeof(path), "d/%u", k);
+        add(STEP_PUT, path, "");
+    }
+    assert_int_equal(commit(), 0);
+}
+
+static void a_short_walk_is_light_once_it_is_limited(void **state)
+{
+    (void)state;
+    assert_int_equal(apply_config("members", LEVEL_TREE_STEPS), 0);
+    make_names(STEPS_SHORT_NAMES + 1);
+    assert_int_equal(remove_as_short(LEVEL_TREE_STEPS, false), 0);
+
+    assert_int_equal(apply_config("members", LEVEL_SHORT_WALKS), 0);
+    make_names(STEPS_SHORT_NAMES + 1);
+    assert_int_equal(remove_as_short(LEVEL_SHORT_WALKS, true), -E2BIG);
+    assert_int_equal(alone(root_user, STEP_DELETE, "d/0", ""), 0);
+    assert_int_equal(remove_as_short(LEVEL_SHORT_WALKS, true), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -601,6 +637,7 @@ int main(void)
         T(a_rollback_keeps_earlier_entries_of_its_batch),
         T(a_rollback_larger_than_the_page_cache_survives_a_crash),
         T(the_events_of_a_deep_tree_take_linear_work),
+        T(a_short_walk_is_light_once_it_is_limited),
     };
     return cmocka_run_group_tests_name("transaction", tests, NULL, NULL);
 }

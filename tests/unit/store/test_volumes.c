@@ -6,7 +6,7 @@
 
 #include "base/array.h"
 #include "base/level.h"
-#include "store/apply/steps.h"
+#include "store/transaction/steps.h"
 
 static int do_link(uint64_t ino, uint64_t parent, const char *name)
 {

@@ -9,7 +9,7 @@
 #include "store/apply/acl.h"
 #include "store/apply/expiry.h"
 #include "store/apply/operations.h"
-#include "store/apply/steps.h"
+#include "store/transaction/steps.h"
 
 #define PICK(array) (array)[random_below(sizeof(array) / sizeof((array)[0]))]
 

@@ -1,0 +1,92 @@
+/* SPDX-License-Identifier: MIT */
+#include "base/env_file.h"
+
+#include <string.h>
+
+#define LINE_ENDS "\r\n"
+#define BLANKS    " \t"
+
+static bool is_one_of(char c, const char *set)
+{
+    return c != '\0' && strchr(set, c);
+}
+
+static char take(struct env_reader *r)
+{
+    char c = *r->at;
+    r->at += c != '\0';
+    r->newlines += c == '\n';
+    return c;
+}
+
+void env_file_squeeze(char *text)
+{
+    char *out = text;
+    for (const char *at = text; *at; at++)
+        if (!is_one_of(*at, BLANKS LINE_ENDS))
+            *out++ = *at;
+        else if (out > text && out[-1] != ' ')
+            *out++ = ' ';
+    out -= out > text && out[-1] == ' ';
+    *out = '\0';
+}
+
+/* Returns whether the last line skipped is a comment that ends with a backslash. */
+static bool skip_comments(struct env_reader *r)
+{
+    bool continued = false;
+    for (;;) {
+        r->at += strspn(r->at, BLANKS);
+        if (!is_one_of(*r->at, "#;" LINE_ENDS))
+            return continued;
+        size_t bytes = strcspn(r->at, LINE_ENDS);
+        continued = bytes && r->at[bytes - 1] == '\\';
+        r->at += bytes;
+        take(r);
+    }
+}
+
+static char *copy_quoted(struct env_reader *r, char *out)
+{
+    char quote = take(r);
+    for (char c = take(r); c && c != quote; c = take(r)) {
+        bool escapes = c == '\\' && quote == '"' && is_one_of(*r->at, "\"\\`$\n");
+        if (escapes)
+            c = take(r);
+        if (!escapes || c != '\n')
+            *out++ = c;
+    }
+    return out;
+}
+
+/* Quotes count only at the start, or after another quoted part. The result is never longer. */
+static char *take_value(struct env_reader *r)
+{
+    char *value = r->at, *out = value;
+    for (r->at += strspn(r->at, BLANKS); is_one_of(*r->at, "'\""); r->at += strspn(r->at, BLANKS))
+        out = copy_quoted(r, out);
+    for (char c = take(r); c && !is_one_of(c, LINE_ENDS); c = take(r)) {
+        if (c == '\\')
+            c = take(r);
+        if (c && !is_one_of(c, LINE_ENDS))
+            *out++ = c;
+    }
+    *out = '\0';
+    env_file_squeeze(value);
+    return value;
+}
+
+bool env_file_next(struct env_reader *r, struct env_entry *entry)
+{
+    bool continued = skip_comments(r);
+    char *name = r->at, *end = name + strcspn(name, "=" LINE_ENDS);
+    if (*name == '\0')
+        return false;
+    *entry = (struct env_entry){.line = r->newlines + 1, .name = name, .may_be_comment = continued};
+    r->at = end;
+    if (take(r) == '=')
+        entry->value = take_value(r);
+    *end = '\0';
+    env_file_squeeze(name);
+    return true;
+}

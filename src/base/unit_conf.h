@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * unit_conf.h - checks /etc/raftfs/NAME.conf, the environment file of the systemd unit.
+ *
+ * The daemon gets its options from systemd, which drops in silence what it does not understand. A
+ * node could so start without -key, or bootstrap a cluster of its own. So the daemon reads the file
+ * too, and names whatever has no effect in the log and in `health:` (base/misconfig.h): a wrapped
+ * line, a setting or option that a later one replaces, an unknown variable, an edit since the
+ * start. It never quotes a value, which may be a key.
+ *
+ * raftfs-http checks its own file likewise, but only at its start.
+ *
+ * The unit names the file in $RAFTFS_UNIT_CONF. Without that, or if only systemd can read the file,
+ * nothing is checked. The state belongs to the process. Thread: the main one.
+ */
+#ifndef RAFTFS_BASE_UNIT_CONF_H
+#define RAFTFS_BASE_UNIT_CONF_H
+
+#include <stdbool.h>
+
+#include "base/handover.h"
+
+enum unit_conf_verdict {
+    UNIT_CONF_GOOD,
+    UNIT_CONF_PARTLY_IGNORED, /* stops a first start; a member is of more use running */
+    UNIT_CONF_UNUSABLE,       /* all of OPTIONS or MOUNTPOINT is lost, as after `export` */
+};
+
+bool unit_conf_is_used(void);
+
+/* At an ordinary start, before the arguments are parsed, which changes them. */
+enum unit_conf_verdict unit_conf_open(char **argv);
+
+/* Likewise after a restart in place, which keeps the options of the first start. */
+void unit_conf_resume(char **argv, const struct handover *predecessor);
+void unit_conf_save(struct handover *successor);
+
+/* Reads the file again. */
+void unit_conf_check(void);
+
+#endif

@@ -1,0 +1,275 @@
+/* SPDX-License-Identifier: MIT */
+/* show.c - the cluster as one of its nodes sees it: a table for people, JSON for programs. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "access/json.h"
+#include "ctl/ctl.h"
+#include "ctl/status_file.h"
+
+enum { REFRESH_MS = 1000 };
+
+/* ---- JSON ---- */
+
+static bool is_among(const char *key, const char *const *list)
+{
+    while (*list && strcmp(key, *list) != 0)
+        list++;
+    return *list != NULL;
+}
+
+/* .status writes what is unknown or absent as "-", "unknown" or -1. */
+void ctl_add_json_fact(const char *key, const char *value)
+{
+    /* These are text even where they consist of digits, or are a node's name. */
+    static const char *const texts[] = {"id", "leader", "cluster", "version", "fingerprint", NULL};
+    static const char *const unknown[] = {"-", "unknown", "-1", NULL};
+    bool is_text = is_among(key, texts);
+    if (is_text ? strcmp(key, "id") != 0 && strcmp(value, "-") == 0 : is_among(value, unknown))
+        json_add_null(key);
+    else if (!is_text && *value && strspn(value, "0123456789") == strlen(value))
+        json_add_number(key, strtoull(value, NULL, 10));
+    else
+        json_add_string(key, value);
+}
+
+/* The other "key=value" words of a line, so that what later releases add is there, too. */
+static void put_other_words(const char *line)
+{
+    static const char *const known[] = {"match",       "lag",    "key_ids", "tree_index",
+                                        "fingerprint", "agrees", "scrub",   NULL};
+    char copy[1024], *save;
+    snprintf(copy, sizeof(copy), "%s", line);
+    for (char *word = strtok_r(copy, " ", &save); word; word = strtok_r(NULL, " ", &save)) {
+        char *value = word, *key = strsep(&value, "=");
+        if (value && !is_among(key, known))
+            ctl_add_json_fact(key, value);
+    }
+}
+
+static void put_count(const char *key, uint64_t value, bool known)
+{
+    if (known)
+        json_add_number(key, value);
+    else
+        json_add_null(key);
+}
+
+static void put_key_ids(struct facts_member *m)
+{
+    if (!m->key_ids[0]) {
+        json_add_null("key_ids");
+        return;
+    }
+    json_begin_array("key_ids");
+    for (char *rest = m->key_ids; rest;)
+        json_add_string(NULL, strsep(&rest, ","));
+    json_end_array();
+}
+
+static void put_member(struct facts_member *m)
+{
+    json_begin_object(NULL);
+    json_add_string("name", m->name);
+    json_add_string("address", m->address);
+    json_add_string("role", m->voter ? "voter" : "nonvoter");
+    json_add_string("version", m->version);
+    put_key_ids(m);
+    put_count("match", m->match, m->match > 0);
+    put_count("lag", (uint64_t)m->lag, m->lag >= 0 && m->up);
+    put_count("tree_index", m->tree_index, m->tree_index > 0);
+    json_add_string("fingerprint", m->fingerprint[0] ? m->fingerprint : NULL);
+    ctl_add_json_fact("agrees", m->agrees[0] && m->up ? m->agrees : "unknown");
+    ctl_add_json_fact("scrub", m->scrub[0] && m->up ? m->scrub : "unknown");
+    put_other_words(m->line);
+    put_other_words(m->replica);
+    json_end_object();
+}
+
+static void put_members(const char *key, const struct facts *f)
+{
+    struct facts_member m;
+    json_begin_array(key);
+    for (int k = 0; facts_member(f, k, &m); k++)
+        put_member(&m);
+    json_end_array();
+}
+
+static void put_all(const struct facts *f)
+{
+    json_begin_object(NULL);
+    for (int i = 0; i < f->count && strncmp(f->all[i].key, "member.", 7) != 0; i++)
+        ctl_add_json_fact(f->all[i].key, f->all[i].value);
+    put_members("members", f);
+    json_end_object();
+}
+
+/* ---- Tables ---- */
+
+static void widen(int *width, const char *text)
+{
+    if ((int)strlen(text) > *width)
+        *width = (int)strlen(text);
+}
+
+static const char *role_of(const struct facts *f, const struct facts_member *m)
+{
+    if (strcmp(facts_get(f, "leader"), m->name) == 0)
+        return "leader";
+    return m->voter ? "voter" : "nonvoter";
+}
+
+static void print_table(const struct facts *f)
+{
+    struct facts_member m;
+    int name = (int)strlen("NODE"), address = (int)strlen("ADDRESS");
+    int version = (int)strlen("VERSION");
+    for (int k = 0; facts_member(f, k, &m); k++) {
+        widen(&name, m.name);
+        widen(&address, m.address);
+        widen(&version, m.version ? m.version : "");
+    }
+    if (facts_is_client(f)) { /* which is told no more of the members */
+        printf("%-*s  %-*s  %-8s  UP\n", name, "NODE", address, "ADDRESS", "ROLE");
+        for (int k = 0; facts_member(f, k, &m); k++)
+            printf("%-*s  %-*s  %-8s  %s\n", name, m.name, address, m.address, role_of(f, &m),
+                   m.up ? "yes" : "no");
+        return;
+    }
+    printf("%-*s  %-*s  %-8s  %-4s  %-6s  %-*s  %s\n", name, "NODE", address, "ADDRESS", "ROLE",
+           "UP", "LAG", version, "VERSION", "KEY IDS");
+    for (int k = 0; facts_member(f, k, &m); k++) {
+        char lag[24] = "-";
+        if (m.lag >= 0 && m.up)
+            snprintf(lag, sizeof(lag), "%jd", (intmax_t)m.lag);
+        printf("%-*s  %-*s  %-8s  %-4s  %-6s  %-*s  %s\n", name, m.name, address, m.address,
+               role_of(f, &m), m.up ? "yes" : "no", lag, version, m.version ? m.version : "unknown",
+               m.key_ids[0] ? m.key_ids : "unknown");
+    }
+}
+
+static void print_client(const struct facts *f)
+{
+    const char *age_ms = facts_get(f, "age_ms");
+    printf("client: %s (%s, %s)   connected: %s   age: ", facts_get(f, "id"),
+           facts_get(f, "credential"), facts_get(f, "consistency"), facts_get(f, "connected"));
+    if (*age_ms == '-')
+        printf("unknown");
+    else
+        printf("%.1f s", strtod(age_ms, NULL) / 1000);
+    printf("   version: %s\n", facts_get(f, "version"));
+}
+
+static void print_all(const struct facts *f)
+{
+    printf("health: %s\n", facts_get(f, "health"));
+    if (facts_is_client(f))
+        print_client(f);
+    printf("quorum: %s   term: %s   committed: %s   keys: %s   seen by: %s\n\n",
+           facts_get(f, "quorum"), facts_get(f, "term"), facts_get(f, "commit_index"),
+           facts_get(f, "keys"), facts_get(f, "id"));
+    print_table(f);
+}
+
+/* ---- Commands ---- */
+
+static struct status_file file;
+
+static int read_status(const struct ctl *ctl)
+{
+    file.ctl = ctl;
+    return status_file_read(&file);
+}
+
+int ctl_status(const struct ctl *ctl)
+{
+    int status = read_status(ctl);
+    if (status != CTL_DONE)
+        return status;
+    (ctl->json ? put_all : print_all)(&file.facts);
+    return strcmp(facts_get(&file.facts, "health"), "ok") == 0 ? CTL_DONE : CTL_UNHEALTHY;
+}
+
+int ctl_list_members(const struct ctl *ctl)
+{
+    struct facts_member m;
+    int status = read_status(ctl);
+    if (status != CTL_DONE)
+        return status;
+    if (ctl->json) {
+        put_members(NULL, &file.facts);
+        return CTL_DONE;
+    }
+    for (int k = 0; facts_member(&file.facts, k, &m); k++)
+        printf("%s %s %s\n", m.name, m.address, m.voter ? "voter" : "nonvoter");
+    return CTL_DONE;
+}
+
+int ctl_print_json_status(const struct ctl *ctl)
+{
+    int status = ctl->json ? read_status(ctl) : CTL_DONE;
+    if (ctl->json && status == CTL_DONE)
+        put_all(&file.facts);
+    return status;
+}
+
+/* Prints the status again whenever it changes; on a mount, advancing indexes do not count. */
+int ctl_watch_status(const struct ctl *ctl)
+{
+    bool terminal = isatty(STDOUT_FILENO) && !ctl->json;
+    int status;
+    while ((status = read_status(ctl)) == CTL_DONE) {
+        if (terminal)
+            printf("\033[H\033[J");
+        (ctl->json ? put_all : print_all)(&file.facts);
+        if (!terminal && !ctl->json)
+            putchar('\n');
+        if (fflush(stdout) != 0)
+            return CTL_FAILED;
+        status_file_await(&file, terminal ? REFRESH_MS : -1);
+    }
+    return status;
+}
+
+static double now_s(void)
+{
+    struct timespec t;
+    clock_gettime(CLOCK_MONOTONIC, &t);
+    return (double)t.tv_sec + (double)t.tv_nsec / 1e9;
+}
+
+/* Such a client needs no quorum, so a boot during an outage does not wait for one. */
+static bool serves_its_replica(const struct facts *f)
+{
+    return facts_is_client(f) && strcmp(facts_get(f, "consistency"), "local") == 0 &&
+           strcmp(facts_get(f, "applied_index"), "0") != 0;
+}
+
+/* A joining node sees the quorum as soon as the leader replicates to it, before it is added. */
+static bool is_ready(const struct facts *f)
+{
+    static const char joining[] = "not a member yet";
+    return facts_has_quorum(f) && strncmp(facts_get(f, "health"), joining, strlen(joining)) != 0;
+}
+
+int ctl_wait(const struct ctl *ctl)
+{
+    double end_s = now_s() + ctl->timeout_s;
+    int status;
+    while ((status = read_status(ctl)) == CTL_DONE && !is_ready(&file.facts) &&
+           !serves_its_replica(&file.facts)) {
+        double left_s = end_s - now_s();
+        if (ctl->timeout_s >= 0 && left_s <= 0)
+            return ctl_fail(CTL_NO_QUORUM, "%s", facts_get(&file.facts, "health"));
+        ctl_progress("%s", facts_get(&file.facts, "health"));
+        status_file_await(&file, ctl->timeout_s >= 0 && left_s < 1 ? (int)(left_s * 1000) + 1
+                                                                   : REFRESH_MS);
+    }
+    ctl_progress("%s", "");
+    if (status == CTL_DONE && ctl->json)
+        put_all(&file.facts);
+    return status;
+}

@@ -1,0 +1,143 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * deploy.h - makes a tree in the mount equal to a list of wanted entries, for `sync` and `undo`.
+ *
+ *     deploy_plan()    finds the changes, checks permissions and quotas; changes nothing
+ *     deploy_apply()   makes them in one transaction if they fit, else in batches that add first,
+ *                      then replace, and delete last
+ *
+ * Each change has the condition that its path is still as the plan has seen it. No symbolic link is
+ * followed. A file appears whole and with its final mode: one that is too large for a transaction
+ * is written without a name first. After a failure, a new plan finds what is left to do.
+ *
+ * Consul's sessions are live state. Their directories are left alone, and so is a key below the
+ * root that one holds or held: replacing it would let a second holder in.
+ *
+ * It prints nothing. One thread.
+ */
+#ifndef RAFTFS_CTL_DEPLOY_H
+#define RAFTFS_CTL_DEPLOY_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+enum deploy_kind {
+    DEPLOY_PRESENT, /* as the entry says */
+    DEPLOY_ABSENT,  /* removed, with all below it */
+};
+
+struct deploy_xattr {
+    const char *name;
+    const char *value;
+    size_t bytes;
+};
+
+struct deploy_entry {
+    const char *path; /* below deploy.root, as "a/b"; "" is the root itself */
+    enum deploy_kind kind;
+    uint32_t mode; /* with S_IFREG, S_IFDIR or S_IFLNK */
+
+    /* A file's content or a link's target: `data`, or if that is NULL the local file `source`. */
+    const char *data;
+    const char *source;
+    uint64_t source_device; /* `source` must lead to this inode when it is read; 0: to any */
+    uint64_t source_inode;
+    uint64_t bytes;
+
+    bool sets_owner; /* else it stays, or is the caller */
+    uint32_t uid;
+    uint32_t gid;
+
+    bool sets_xattrs; /* exactly these; else they stay. Only user.* and ACLs count */
+    const struct deploy_xattr *xattrs;
+    size_t xattr_count;
+};
+
+enum deploy_action {
+    DEPLOY_CREATE,
+    DEPLOY_UPDATE,     /* its content, target or type */
+    DEPLOY_ATTRIBUTES, /* only its mode, owner or extended attributes */
+    DEPLOY_DELETE,
+};
+
+struct deploy_change {
+    enum deploy_action action;
+    const char *key; /* from the root of the mount */
+    uint32_t mode;   /* the new one; of a deletion, the old one */
+};
+
+enum { DEPLOY_WHY_BYTES = 8192, DEPLOY_NOTES = 4 };
+
+struct deploy_plan;
+
+/* The caller fills in the first part and zeroes the rest. It all is borrowed until deploy_free().
+ */
+struct deploy {
+    int mount_fd;
+    const char *root; /* a key; "" is the mount's root. Missing parents are created */
+
+    /* In any order. There is one for "", and one for the directory of each other. */
+    const struct deploy_entry *entries;
+    size_t entry_count;
+    bool replaces_directories;   /* one that is in an entry's way goes, with all in it */
+    bool delete_extra;           /* removes names that have no entry */
+    bool keeps_root_type;        /* -ENOTDIR, if the root exists as something else */
+    bool keeps_modes;            /* as rsync --no-perms; for entries without sets_xattrs */
+    const char *const *excludes; /* exclude.h: these are never removed. May be NULL */
+
+    /* Called after each transaction: changes from `first` up to `end` are made. May be NULL. */
+    void (*applied)(const struct deploy *deploy, size_t first, size_t end);
+    void (*progressed)(const struct deploy *deploy); /* within a large file. May be NULL */
+    void *ctx;
+
+    /* From deploy_plan(), in the order in which they are made. */
+    struct deploy_change *changes;
+    size_t change_count;
+    bool atomic;                         /* they fit one transaction */
+    uint64_t bytes;                      /* of the content that they write */
+    const char *notes[DEPLOY_NOTES + 1]; /* what the user should be told, up to a NULL */
+
+    uint64_t bytes_done;
+    uint64_t first_index;       /* of the first transaction; 0: there was none, or it is unknown */
+    size_t transactions;        /* that were applied */
+    uint64_t index;             /* of the last transaction; 0: there was none */
+    char why[DEPLOY_WHY_BYTES]; /* of a failure: one line, with paths escaped */
+    bool read_only;             /* the mount is, so -EROFS says nothing of the quorum */
+    struct deploy_plan *plan;
+};
+
+/*
+ * 0 or a negative errno. -ENOTEMPTY: a directory is in the way, and delete_extra is not set.
+ * -EDQUOT, -EACCES, -EPERM: applying it would fail so.
+ */
+int deploy_plan(struct deploy *deploy);
+
+/* Likewise. -ECANCELED: a path has changed since the plan. Earlier batches stay applied. */
+int deploy_apply(struct deploy *deploy);
+
+void deploy_free(struct deploy *deploy);
+
+/*
+ * Whether it is the file that the entry describes. A directory on the way to `source` may have been
+ * replaced by a symbolic link, and what that leads to must not be published with the entry's mode.
+ */
+struct stat;
+bool deploy_is_source(const struct deploy_entry *entry, const struct stat *st);
+
+/* Whether the path is, or is in, a directory of Consul's sessions. */
+bool deploy_is_of_sessions(const char *path);
+
+/* Whether a file with these attributes is held by one. */
+bool deploy_is_held(const struct deploy_xattr *xattrs, size_t count);
+
+/* Whether it is deployed. Others are neither set nor removed. */
+bool deploy_takes_xattr(const char *name);
+
+/* The key without empty and "." components, as changes have it; for memory_free(). */
+char *deploy_normalize(const char *key);
+
+/* "create", "update", "attributes" or "delete". */
+const char *deploy_action_name(enum deploy_action action);
+
+#endif

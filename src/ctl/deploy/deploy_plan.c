@@ -1,0 +1,675 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Compares the wanted entries with the mount, a directory at a time, so that the cost does not
+ * depend on what else the tree holds. The listings need not be of one moment: each task has a
+ * condition.
+ *
+ * A file is written in place, which keeps its locks and watches. It is replaced where that would
+ * change its other hard links or a running program or library, or is not permitted.
+ */
+#include "ctl/deploy/deploy_plan.h"
+
+#include <assert.h>
+#include <elf.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "ctl/ctl.h"
+#include "ctl/deploy/exclude.h"
+
+enum {
+    PIECE_BYTES = 1024 * 1024,
+    COMPARED_BYTES = 4 * 1024 * 1024, /* in one transaction; escaped, up to four times that */
+};
+
+/* A name that is wanted, or found, or both. */
+struct pair {
+    const char *name;
+    const struct deploy_entry *wanted;
+    const struct found *found;
+    struct place *place; /* its directory */
+    bool same_content;
+};
+
+struct planner {
+    struct deploy *d;
+    const struct deploy_entry **sorted; /* by directory, then by name */
+    char *ours;                         /* both PIECE_BYTES */
+    char *theirs;
+    size_t spared; /* names that stay, and so keep their directories */
+    bool met_lock;
+};
+
+static const char *join(struct deploy *d, const char *dir, const char *name)
+{
+    size_t bytes = strlen(dir) + strlen(name) + 2;
+    char *path = deploy_keep(d, memory_alloc(bytes));
+    snprintf(path, bytes, "%s%s%s", dir, *dir && *name ? "/" : "", name);
+    return path;
+}
+
+static const char *name_of(const char *path)
+{
+    const char *slash = strrchr(path, '/');
+    return slash ? slash + 1 : path;
+}
+
+/* ---- What is wanted ---- */
+
+/* Compares the directory of `path` with the first bytes of `dir`. */
+static int compare_dir(const char *path, const char *dir, size_t dir_bytes)
+{
+    size_t bytes = (size_t)(name_of(path) - path);
+    bytes -= bytes > 0;
+    int order = memcmp(path, dir, bytes < dir_bytes ? bytes : dir_bytes);
+    return order ? order : (bytes > dir_bytes) - (bytes < dir_bytes);
+}
+
+static int compare_entries(const void *left, const void *right)
+{
+    const char *a = (*(const struct deploy_entry *const *)left)->path;
+    const char *b = (*(const struct deploy_entry *const *)right)->path;
+    size_t dir_bytes = (size_t)(name_of(b) - b);
+    int order = compare_dir(a, b, dir_bytes - (dir_bytes > 0));
+    return order ? order : strcmp(name_of(a), name_of(b));
+}
+
+/* The position of the first entry in that directory. The root's own entry is at 0. */
+static size_t first_wanted(const struct planner *p, const char *dir)
+{
+    size_t low = 1, high = p->d->entry_count;
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        if (compare_dir(p->sorted[middle]->path, dir, strlen(dir)) < 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+static const struct deploy_entry *wanted_at(const struct planner *p, const char *dir, size_t at)
+{
+    bool has = dir && at < p->d->entry_count && !compare_dir(p->sorted[at]->path, dir, strlen(dir));
+    return has ? p->sorted[at] : NULL;
+}
+
+/* ---- What is there ---- */
+
+/* Runs `stat` or `list`. The first of the entries is the path itself; there are none if absent. */
+static int look(struct deploy *d, const char *keyword, const char *key, struct found **found,
+                size_t *count)
+{
+    struct txn_reply *reply = &d->plan->reply;
+    struct txn_script script = {0};
+    struct array entries = {0}, xattrs = {0};
+    struct found *last = NULL;
+    struct txn_result r;
+    txn_line(&script, keyword, key);
+    txn_words(&script, "xattrs");
+    int error = deploy_run(d, &script);
+    txn_script_free(&script);
+    if (error)
+        return error;
+    reply->text.data = deploy_keep(d, memory_realloc(reply->text.data, reply->text.bytes + 1));
+    while (txn_next(reply, &r)) {
+        if (r.kind == TXN_ENTRY) {
+            last = array_extend(&entries, sizeof(*last));
+            *last = (struct found){.entry = r};
+        } else if (last && r.kind == TXN_XATTR) {
+            const struct deploy_xattr xattr = {r.name, r.data, r.bytes};
+            array_append(&xattrs, &xattr, sizeof(xattr));
+            last->xattr_count++;
+        } else if (last) {
+            last->target = r.kind == TXN_TARGET ? r.data : last->target;
+            last->denied = r.kind == TXN_DENIED;
+        }
+    }
+    reply->text = (struct array){0};
+    *found = deploy_keep(d, entries.data);
+    *count = entries.bytes / sizeof(**found);
+    const struct deploy_xattr *next = deploy_keep(d, xattrs.data);
+    for (size_t i = 0; next && i < *count; next += (*found)[i++].xattr_count)
+        (*found)[i].xattrs = next;
+    return 0;
+}
+
+/* ---- Comparing content ---- */
+
+/* A file that may not be read counts as different. */
+static bool may_be_same(const struct pair *pair)
+{
+    return pair->wanted && pair->found && pair->wanted->kind == DEPLOY_PRESENT &&
+           S_ISREG(pair->wanted->mode) && pair->found->entry.revision &&
+           pair->found->entry.size == pair->wanted->bytes;
+}
+
+static int compare_large(struct planner *p, struct pair *pair)
+{
+    struct content content = {.entry = pair->wanted, .fd = -1};
+    const char *key = pair->found->entry.path, *name;
+    int dir = deploy_open_parent(p->d, key, &name);
+    if (dir < 0)
+        return dir;
+    int fd = openat(dir, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
+    int error = fd < 0 ? deploy_fail(p->d, -errno, key, strerror(errno)) : 0;
+    pair->same_content = true;
+    while (error == 0 && pair->same_content && content.done < pair->wanted->bytes) {
+        uint64_t left = pair->wanted->bytes - content.done;
+        ssize_t got = read(fd, p->theirs, left < PIECE_BYTES ? left : PIECE_BYTES);
+        error = got < 0 ? deploy_fail(p->d, -errno, key, strerror(errno))
+                        : deploy_read(p->d, &content, p->ours, (size_t)got);
+        pair->same_content = got > 0 && memcmp(p->ours, p->theirs, (size_t)got) == 0;
+    }
+    deploy_close(&content);
+    if (fd >= 0)
+        close(fd);
+    close(dir);
+    return error;
+}
+
+static bool is_compared_in_bulk(const struct pair *pair)
+{
+    return may_be_same(pair) && pair->wanted->bytes <= PIECE_BYTES;
+}
+
+/* The script asks for the values of such pairs, from the first on. Each gives an entry or none. */
+static int compare_values(struct planner *p, const struct txn_script *script, struct pair *next,
+                          const struct pair *end)
+{
+    struct pair *pair = NULL;
+    struct txn_result r;
+    int error = script->lines ? deploy_run(p->d, script) : 0;
+    while (error == 0 && script->lines && txn_next(&p->d->plan->reply, &r)) {
+        if (r.kind == TXN_ENTRY || r.kind == TXN_ABSENT) {
+            while (next < end && !is_compared_in_bulk(next))
+                next++;
+            pair = next < end ? next++ : NULL;
+        } else if (pair && r.kind == TXN_VALUE && r.revision == pair->found->entry.revision &&
+                   r.bytes == pair->wanted->bytes) {
+            struct content content = {.entry = pair->wanted, .fd = -1};
+            error = deploy_read(p->d, &content, p->ours, r.bytes);
+            deploy_close(&content);
+            pair->same_content = memcmp(p->ours, r.data, r.bytes) == 0;
+        }
+    }
+    return error;
+}
+
+static int compare_contents(struct planner *p, struct pair *pairs, size_t count)
+{
+    struct txn_script script = {0};
+    size_t first = 0, asked = 0;
+    int error = 0;
+    for (size_t i = 0; error == 0 && i < count; i++) {
+        if (is_compared_in_bulk(&pairs[i])) {
+            txn_line(&script, "stat", pairs[i].found->entry.path);
+            txn_words(&script, "values");
+            asked += pairs[i].wanted->bytes;
+        } else if (may_be_same(&pairs[i])) {
+            error = compare_large(p, &pairs[i]);
+        }
+        bool full = asked > COMPARED_BYTES || script.lines + 1 == TXN_LINES ||
+                    script.bytes > TXN_TEXT_BYTES / 2;
+        if (error || !(full || i + 1 == count))
+            continue;
+        error = compare_values(p, &script, pairs + first, pairs + i + 1);
+        txn_rewind(&script, &(struct txn_script){0});
+        first = i + 1;
+        asked = 0;
+    }
+    txn_script_free(&script);
+    return error;
+}
+
+/* ---- Tasks ---- */
+
+static void add_task(struct deploy *d, struct task task)
+{
+    task.tag = task.found ? task.found->entry.tag : 0;
+    array_append(&d->plan->tasks, &task, sizeof(task));
+}
+
+static struct task task_for(const struct pair *pair, const char *key, enum task_kind kind)
+{
+    return (struct task){.kind = kind,
+                         .key = key,
+                         .wanted = pair->wanted,
+                         .found = pair->found,
+                         .place = pair->place,
+                         .guards = true};
+}
+
+/* `found` is NULL for a directory that is yet to be created in `parent`. */
+static struct place *add_place(struct deploy *d, const char *key, struct place *parent,
+                               const struct found *found, const struct deploy_entry *wanted)
+{
+    struct place *place = deploy_keep(d, memory_alloc(sizeof(*place)));
+    bool sets = wanted && wanted->sets_xattrs;
+    assert(found || parent);
+    *place = (struct place){.key = key, .parent = parent, .found = found};
+    place->mode = found ? found->entry.mode : S_IFDIR;
+    place->gid = wanted && wanted->sets_owner ? wanted->gid
+                 : found                      ? found->entry.gid
+                 : parent->mode & S_ISGID     ? parent->gid
+                                              : getegid();
+    if (!sets && !found) {
+        place->default_acl = parent->default_acl;
+        memcpy(place->expiry, parent->expiry, sizeof(place->expiry));
+        return place;
+    }
+    const struct deploy_xattr *xattrs = sets ? wanted->xattrs : found->xattrs;
+    size_t count = sets ? wanted->xattr_count : found->xattr_count;
+    place->default_acl = deploy_find_xattr(xattrs, count, DEPLOY_DEFAULT_ACL);
+    place->expiry[0] = deploy_find_xattr(xattrs, count, "user.raftfs.ttl");
+    place->expiry[1] = deploy_find_xattr(xattrs, count, "user.raftfs.lease");
+    return place;
+}
+
+static bool has_same_attributes(const struct task *task)
+{
+    const struct deploy_entry *wanted = task->wanted;
+    const struct found *found = task->found;
+    const struct txn_result *is = &found->entry;
+    size_t count = 0;
+    if (wanted->sets_owner && (wanted->uid != is->uid || wanted->gid != is->gid))
+        return false;
+    if (S_ISLNK(is->mode))
+        return true;
+    for (size_t i = 0; wanted->sets_xattrs && i < wanted->xattr_count; i++) {
+        if (!deploy_takes_xattr(wanted->xattrs[i].name))
+            continue;
+        if (!deploy_has_xattr(found->xattrs, found->xattr_count, &wanted->xattrs[i]))
+            return false;
+        count++;
+    }
+    for (size_t i = 0; i < found->xattr_count; i++)
+        count += !deploy_takes_xattr(found->xattrs[i].name);
+    if (task->acl && !deploy_has_xattr(found->xattrs, found->xattr_count, task->acl))
+        return false;
+    return task->mode == is->mode && (!wanted->sets_xattrs || count == found->xattr_count);
+}
+
+static bool owns(const struct deploy *d, const struct found *found)
+{
+    return d->plan->uid == 0 || d->plan->uid == found->entry.uid;
+}
+
+/* A library need not be executable, and programs that have it mapped crash if it changes. */
+static int is_elf(struct deploy *d, const struct found *found, const char *key)
+{
+    char magic[SELFMAG] = {0};
+    const char *name;
+    if (found->entry.size < sizeof(Elf32_Ehdr) || !found->entry.revision)
+        return 0;
+    int dir = deploy_open_parent(d, key, &name);
+    if (dir < 0)
+        return dir;
+    int fd = openat(dir, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
+    int error = fd < 0 || read(fd, magic, SELFMAG) < 0 ? errno : 0;
+    if (fd >= 0)
+        close(fd);
+    close(dir);
+    if (error && error != ENOENT && error != ELOOP) /* those fail the task's condition */
+        return deploy_fail(d, -error, key, strerror(error));
+    return memcmp(magic, ELFMAG, SELFMAG) == 0;
+}
+
+/* 1, 0 or a negative errno. */
+static int may_write_in_place(struct deploy *d, const struct task *task, bool same_content)
+{
+    const struct found *found = task->found;
+    const struct txn_result *is = &found->entry;
+    if (!S_ISREG(task->mode) || !S_ISREG(is->mode) || is->links > 1 ||
+        (!same_content && (is->mode & 0111)))
+        return 0;
+    const struct place *dir = task->place; /* `put` follows fs.protected_regular */
+    if (!same_content && (dir->mode & S_ISVTX) && (dir->mode & (S_IWGRP | S_IWOTH)) &&
+        is->uid != d->plan->uid && is->uid != dir->found->entry.uid)
+        return 0;
+    if (!owns(d, found) && !(has_same_attributes(task) &&
+                             faccessat(d->mount_fd, task->key, W_OK, AT_SYMLINK_NOFOLLOW) == 0))
+        return 0;
+    int elf = same_content ? 0 : is_elf(d, found, task->key);
+    return elf < 0 ? elf : !elf;
+}
+
+/* For a file or a link, where there is no directory. */
+static int plan_leaf(struct deploy *d, const struct pair *pair, const char *key)
+{
+    const struct deploy_entry *wanted = pair->wanted;
+    const struct found *found = pair->found;
+    bool same = pair->same_content;
+    if (found && S_ISLNK(wanted->mode))
+        same = found->target && strlen(found->target) == wanted->bytes &&
+               memcmp(found->target, wanted->data, wanted->bytes) == 0;
+    struct task task = task_for(pair, key,
+                                !found ? TASK_CREATE
+                                : same ? TASK_ATTRIBUTES
+                                       : TASK_WRITE);
+    deploy_choose_mode(d, &task, d->keeps_modes);
+    if (found && same && has_same_attributes(&task))
+        return 0;
+    int in_place = found ? may_write_in_place(d, &task, same) : 0;
+    if (in_place < 0)
+        return in_place;
+    if (found && !in_place) {
+        task.kind = TASK_REPLACE;
+        deploy_choose_mode(d, &task, d->keeps_modes);
+    }
+    enum deploy_action action = !found ? DEPLOY_CREATE : same ? DEPLOY_ATTRIBUTES : DEPLOY_UPDATE;
+    task.change = (struct deploy_change){action, key, task.mode};
+    add_task(d, task);
+    return 0;
+}
+
+static int plan_pair(struct planner *p, const struct pair *pair, const char *key, bool deletes);
+
+/* `dir` is the directory's path among the entries, or NULL. */
+static struct pair *make_pairs(const struct planner *p, const char *dir, const struct found *found,
+                               size_t found_count, size_t *count)
+{
+    struct array pairs = {0};
+    size_t at = dir ? first_wanted(p, dir) : 0, k = 0;
+    for (const struct deploy_entry *w; (w = wanted_at(p, dir, at)) || k < found_count;) {
+        const char *name = k < found_count ? name_of(found[k].entry.path) : NULL;
+        int order = !name ? -1 : !w ? 1 : strcmp(name_of(w->path), name);
+        const struct pair pair = {.name = order <= 0 ? name_of(w->path) : name,
+                                  .wanted = order <= 0 ? w : NULL,
+                                  .found = order >= 0 ? &found[k] : NULL};
+        array_append(&pairs, &pair, sizeof(pair));
+        at += order <= 0;
+        k += order >= 0;
+    }
+    *count = pairs.bytes / sizeof(struct pair);
+    return (void *)pairs.data;
+}
+
+static bool is_special(const char *key)
+{
+    return !strcmp(key, ".raft") || !strcmp(key, ".status") || !strcmp(key, ".leader");
+}
+
+static bool is_staged(const struct pair *pair)
+{
+    return pair->found && S_ISREG(pair->found->entry.mode) &&
+           !strncmp(pair->name, DEPLOY_STAGING_PREFIX, strlen(DEPLOY_STAGING_PREFIX));
+}
+
+/* Deletions come first, so that in one transaction they free up space under a quota. */
+static int plan_names(struct planner *p, struct place *place, const char *dir, bool deletes)
+{
+    const char *key = place->key;
+    struct found *found = NULL;
+    size_t found_count = 0, count;
+    int error = place->found ? look(p->d, "list", key, &found, &found_count) : 0;
+    if (error || (found_count && found->denied))
+        return error ? error : deploy_fail(p->d, -EACCES, key, strerror(EACCES));
+    struct pair *pairs =
+        make_pairs(p, dir, found_count ? found + 1 : NULL, found_count - !!found_count, &count);
+    for (size_t i = 0; i < count; i++)
+        pairs[i].place = place;
+    error = compare_contents(p, pairs, count);
+    for (size_t i = 0; error == 0 && i < count; i++)
+        if (!pairs[i].wanted && (deletes || is_staged(&pairs[i])))
+            error = plan_pair(p, &pairs[i], join(p->d, key, pairs[i].name), deletes);
+    for (size_t i = 0; error == 0 && i < count; i++)
+        if (pairs[i].wanted)
+            error = plan_pair(p, &pairs[i], join(p->d, key, pairs[i].name), deletes);
+    memory_free(pairs);
+    return error;
+}
+
+/* Whether its owner has to change its mode before it can change its names. */
+static bool is_closed(const struct deploy *d, uint32_t mode)
+{
+    return d->plan->uid != 0 && (mode & S_IRWXU) != S_IRWXU;
+}
+
+static int plan_removal(struct planner *p, const struct pair *pair, const char *key)
+{
+    struct deploy *d = p->d;
+    uint32_t mode = pair->found->entry.mode;
+    struct task task = task_for(pair, key, TASK_OPEN_UP);
+    bool opens = S_ISDIR(mode) && is_closed(d, mode) && owns(d, pair->found);
+    size_t spared = p->spared;
+    task.wanted = NULL;
+    task.mode = mode | S_IRWXU;
+    if (S_ISDIR(mode)) {
+        task.self = add_place(d, key, pair->place, pair->found, NULL);
+        task.self->is_writable = opens;
+    }
+    if (opens)
+        add_task(d, task);
+    int error = task.self ? plan_names(p, task.self, NULL, true) : 0;
+    /* Earlier batches change a directory's tag. It is not removed unless it is empty. */
+    task.guards = !S_ISDIR(mode);
+    task.mode = mode;
+    task.kind = p->spared == spared ? TASK_DELETE : TASK_SEAL;
+    if (task.kind == TASK_DELETE) {
+        task.role = is_staged(pair) ? ROLE_PREPARE : ROLE_DELETE;
+        task.change = (struct deploy_change){DEPLOY_DELETE, key, mode};
+    }
+    if (task.kind == TASK_DELETE || opens)
+        add_task(d, task);
+    return error;
+}
+
+/*
+ * Others rely on the mode of a volume's or the mount's root, and of a directory that they share
+ * with the caller. The source's top often has an accidental one, such as 700 from `mktemp -d`.
+ */
+static int keep_shared_root(struct deploy *d, struct task *task)
+{
+    if (task->key != d->plan->root || !d->keeps_root_type || has_same_attributes(task))
+        return 0;
+    int error = deploy_find_volume(d, task->self);
+    const struct volume *volume = task->self->volume;
+    bool is_top = !*task->key || (volume && strcmp(volume->key, task->key) == 0);
+    if (error || (!is_top && deploy_may_chmod(d, task->found)))
+        return error;
+    deploy_choose_mode(d, task, true);
+    deploy_note(d, is_top ? "DEST keeps its mode: it is the root of a volume or of the mount"
+                          : "DEST keeps its mode: it is another user's");
+    return 0;
+}
+
+static int plan_directory(struct planner *p, const struct pair *pair, const char *key, bool deletes)
+{
+    struct deploy *d = p->d;
+    const struct found *found = pair->found;
+    bool exists = found && S_ISDIR(found->entry.mode);
+    struct task task = task_for(pair, key,
+                                exists  ? TASK_ATTRIBUTES
+                                : found ? TASK_REPLACE
+                                        : TASK_CREATE);
+    struct place *place = add_place(d, key, pair->place, exists ? found : NULL, pair->wanted);
+    task.self = exists ? place : NULL;
+    deploy_choose_mode(d, &task, d->keeps_modes);
+    int error = exists ? keep_shared_root(d, &task) : 0;
+    if (error)
+        return error;
+    uint32_t mode = place->mode = task.mode;
+    bool closed = is_closed(d, mode);
+    if (!exists || !has_same_attributes(&task))
+        task.change = (struct deploy_change){exists  ? DEPLOY_ATTRIBUTES
+                                             : found ? DEPLOY_UPDATE
+                                                     : DEPLOY_CREATE,
+                                             key, mode};
+    else if (closed && owns(d, found))
+        task.kind = TASK_OPEN_UP;
+    else
+        return plan_names(p, place, pair->wanted->path, deletes);
+    task.mode |= closed ? S_IRWXU : 0;
+    place->is_writable = true; /* or the check of this task fails */
+    add_task(d, task);
+    size_t before = d->plan->tasks.bytes;
+    error = plan_names(p, place, pair->wanted->path, deletes);
+    if (task.kind == TASK_OPEN_UP && d->plan->tasks.bytes == before)
+        d->plan->tasks.bytes -= sizeof(task);
+    else if (closed)
+        add_task(d, (struct task){.kind = TASK_SEAL, .key = key, .mode = mode, .place = place});
+    return error;
+}
+
+/* A file or a link where there is a directory. */
+static int plan_over_directory(struct planner *p, const struct pair *pair, const char *key,
+                               bool deletes)
+{
+    struct deploy *d = p->d;
+    size_t first = d->plan->tasks.bytes / sizeof(struct task), spared = p->spared, names = 0;
+    int error = plan_removal(p, pair, key);
+    if (error)
+        return error;
+    struct task *tasks = (void *)d->plan->tasks.data;
+    size_t end = d->plan->tasks.bytes / sizeof(*tasks);
+    for (size_t i = first; i < end; i++) {
+        names += tasks[i].kind == TASK_DELETE;
+        tasks[i].role = ROLE_CLEAR;
+    }
+    if (p->spared != spared)
+        return deploy_fail(d, -ENOTEMPTY, key,
+                           "a directory with excluded names, sessions or locks is in the way");
+    if (!deletes && names > 1)
+        return deploy_fail(d, -ENOTEMPTY, key,
+                           "a directory that is not empty is in the way; --delete removes it");
+    struct task *task = &tasks[end - 1];
+    task->kind = TASK_REPLACE;
+    task->wanted = pair->wanted;
+    deploy_choose_mode(d, task, d->keeps_modes);
+    task->change = (struct deploy_change){DEPLOY_UPDATE, key, task->mode};
+    return 0;
+}
+
+static bool is_excluded(const struct deploy *d, const struct pair *pair, const char *key)
+{
+    const char *path = key + strlen(d->plan->root);
+    return pair->found && *path && !is_staged(pair) &&
+           exclude_matches(d->excludes, path + (*path == '/'), S_ISDIR(pair->found->entry.mode));
+}
+
+static bool is_lock(const struct deploy *d, const struct pair *pair, const char *key)
+{
+    const struct deploy_entry *wanted = pair->wanted;
+    return key != d->plan->root &&
+           ((pair->found && deploy_is_held(pair->found->xattrs, pair->found->xattr_count)) ||
+            (wanted && deploy_is_held(wanted->xattrs, wanted->xattr_count)));
+}
+
+/* The length of a key limits the recursion. */
+static int plan_pair(struct planner *p, const struct pair *pair, const char *key, bool deletes)
+{
+    const struct deploy_entry *wanted = pair->wanted;
+    bool excluded = is_excluded(p->d, pair, key);
+    if (excluded && wanted && wanted->kind == DEPLOY_PRESENT) /* as another type */
+        return deploy_fail(p->d, -EEXIST, key, "it is in the way, but excluded from deletion");
+    if (excluded || deploy_is_of_sessions(key)) {
+        p->spared++;
+        return 0;
+    }
+    if (is_lock(p->d, pair, key)) {
+        p->met_lock = true;
+        p->spared++;
+        return 0;
+    }
+    if (strlen(key) >= PATH_MAX)
+        return deploy_fail(p->d, -ENAMETOOLONG, key, "a path is limited to 4095 bytes");
+    if (!wanted || wanted->kind == DEPLOY_ABSENT)
+        return pair->found ? plan_removal(p, pair, key) : 0;
+    if (is_special(key))
+        return deploy_fail(p->d, -EPERM, key, "that is the name of a special file");
+    if (S_ISDIR(wanted->mode))
+        return plan_directory(p, pair, key, deletes);
+    if (!S_ISREG(wanted->mode) && !S_ISLNK(wanted->mode))
+        return deploy_fail(p->d, -EINVAL, key, "it is no file, directory or symbolic link");
+    if (pair->found && S_ISDIR(pair->found->entry.mode))
+        return plan_over_directory(p, pair, key, deletes || p->d->replaces_directories);
+    return plan_leaf(p->d, pair, key);
+}
+
+/* The nearest directory above the root that exists; of the mount's root, that itself. */
+static int find_top(struct deploy *d, struct place **top)
+{
+    char *key = deploy_keep(d, memory_strdup(d->plan->root));
+    struct found *found;
+    for (size_t count = 0;; d->plan->missing_parents++) {
+        char *slash = strrchr(key, '/');
+        *(slash ? slash : key) = '\0';
+        int error = look(d, "stat", key, &found, &count);
+        if (error == 0 && count)
+            *top = add_place(d, key, NULL, found, NULL);
+        if (error || count || !*key)
+            return error || count ? error : deploy_fail(d, -ENOENT, key, strerror(ENOENT));
+    }
+}
+
+static void list_changes(struct deploy *d)
+{
+    struct task *tasks = (void *)d->plan->tasks.data;
+    for (size_t i = 0; i < d->plan->tasks.bytes / sizeof(*tasks); i++) {
+        if (tasks[i].change.key)
+            array_append(&d->plan->changes, &tasks[i].change, sizeof(tasks[i].change));
+        tasks[i].changes_end = d->change_count = d->plan->changes.bytes / sizeof(*d->changes);
+    }
+    d->changes = (void *)d->plan->changes.data;
+}
+
+static int plan_root(struct planner *p)
+{
+    struct deploy *d = p->d;
+    const char *key = d->plan->root = deploy_keep(d, deploy_normalize(d->root));
+    struct found *found;
+    size_t count;
+    if (d->entry_count == 0 || p->sorted[0]->path[0])
+        return deploy_fail(d, -EINVAL, key, "nothing is known of it");
+    if (deploy_is_of_sessions(key))
+        return deploy_fail(d, -EPERM, key, "that is reserved for the sessions of raftfs-http");
+    int error = look(d, "stat", key, &found, &count);
+    if (error)
+        return error;
+    struct pair pair = {.name = "", .wanted = p->sorted[0], .found = count ? found : NULL};
+    if (d->keeps_root_type && count && (found->entry.mode & S_IFMT) != (pair.wanted->mode & S_IFMT))
+        return deploy_fail(d, -ENOTDIR, key,
+                           S_ISLNK(found->entry.mode) ? "symbolic links are not followed"
+                                                      : strerror(ENOTDIR));
+    error = find_top(d, &pair.place);
+    if (error == 0)
+        error = compare_contents(p, &pair, 1);
+    return error ? error : plan_pair(p, &pair, key, d->delete_extra);
+}
+
+int deploy_plan(struct deploy *d)
+{
+    struct planner p = {.d = d,
+                        .sorted = memory_alloc((d->entry_count + 1) * sizeof(void *)),
+                        .ours = memory_alloc(PIECE_BYTES),
+                        .theirs = memory_alloc(PIECE_BYTES)};
+    d->plan = memory_zalloc(sizeof(*d->plan));
+    d->plan->uid = geteuid();
+    d->plan->umask = umask(0);
+    umask(d->plan->umask);
+    for (size_t i = 0; i < d->entry_count; i++)
+        p.sorted[i] = &d->entries[i];
+    qsort(p.sorted, d->entry_count, sizeof(void *), compare_entries);
+    int error = plan_root(&p);
+    if (p.met_lock)
+        deploy_note(d, "files that are or were locked by a Consul session are left as they are; "
+                       "they have the attribute user.consul.session");
+    memory_free(p.sorted);
+    memory_free(p.ours);
+    memory_free(p.theirs);
+    struct task *tasks = (void *)d->plan->tasks.data;
+    for (size_t i = 0; error == 0 && i < d->plan->tasks.bytes / sizeof(*tasks); i++)
+        deploy_measure(d, &tasks[i]);
+    if (error == 0)
+        error = deploy_check_rights(d);
+    if (error == 0)
+        error = deploy_order(d);
+    if (error == 0)
+        list_changes(d);
+    return error;
+}

@@ -1,0 +1,181 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * deploy_plan.h - what the parts of deploy.h share.
+ *
+ *     deploy_plan.c     compares the wanted entries with the mount, and lists *tasks*
+ *     deploy_modes.c    the mode and ACL that each leaves
+ *     deploy_rights.c   whether the caller may do them
+ *     deploy_order.c    their order, within the quotas that deploy_volumes.c finds
+ *     deploy_apply.c    turns them into transactions
+ */
+#ifndef RAFTFS_CTL_DEPLOY_PLAN_H
+#define RAFTFS_CTL_DEPLOY_PLAN_H
+
+#include <sys/stat.h>
+
+#include "access/txn_client.h"
+#include "ctl/deploy/deploy.h"
+
+/* A large file has a name that starts so, for a moment. A later plan removes what is left. */
+#define DEPLOY_STAGING_PREFIX ".raftfs-staging."
+
+#define DEPLOY_ACL         "system.posix_acl_access"
+#define DEPLOY_DEFAULT_ACL "system.posix_acl_default"
+
+/* A name in the mount, as the plan has seen it. Its strings are those of a listing. */
+struct found {
+    struct txn_result entry;
+    const char *target;
+    const struct deploy_xattr *xattrs;
+    size_t xattr_count;
+    bool denied;
+};
+
+struct volume {
+    const char *key;
+    int64_t free_bytes; /* negative beyond the quota */
+    int64_t free_files;
+    int64_t margin_bytes; /* free_bytes may be off by this much, either way */
+    bool may_be_exceeded; /* it shows as full, so less than nothing may be free */
+    int64_t added_bytes;  /* by the tasks so far, while an order is tried */
+    int64_t added_files;
+    struct volume *next;
+};
+
+/* A directory, as it is while its names are changed. */
+struct place {
+    const char *key;
+    struct place *parent;      /* NULL for the topmost that the plan knows */
+    const struct found *found; /* NULL: a task creates it */
+    uint32_t mode;
+    uint32_t gid;
+    const struct deploy_xattr *default_acl; /* or NULL */
+    const struct deploy_xattr *expiry[2];   /* the TTL and lease that it hands down, or NULL */
+    bool is_writable;                       /* false: unknown */
+    bool knows_volume;
+    struct volume *volume; /* NULL: in none */
+};
+
+/* What a task needs. Bytes and files are as quotas count them. */
+struct cost {
+    int64_t bytes;       /* net, if the old inode goes */
+    int64_t freed_bytes; /* of the old inode */
+    int64_t peak_bytes;  /* the most that the new one has on its way */
+    int64_t files;       /* names that it leaves */
+    bool is_staged;
+    bool chmods;
+    bool chowns;
+};
+
+enum role {
+    ROLE_PREPARE, /* a directory's attributes, before a change of its names changes its tag */
+    ROLE_ADD,
+    ROLE_ADD_LINK,
+    ROLE_SHRINK, /* a replacement that needs no more space */
+    ROLE_REPLACE,
+    ROLE_SHRINK_LINK, /* the same two for a link, and for what replaces a directory */
+    ROLE_LINK,
+    ROLE_CLEAR, /* empties such a directory */
+    ROLE_DELETE,
+    ROLE_SEAL,
+    ROLES,
+};
+
+/* A directory's tasks come before and after those of its names. */
+enum task_kind {
+    TASK_CREATE,
+    TASK_REPLACE,    /* by a new inode */
+    TASK_WRITE,      /* in place */
+    TASK_ATTRIBUTES, /* a directory stays open to its owner */
+    TASK_DELETE,
+    TASK_OPEN_UP, /* lets a directory's owner change its names */
+    TASK_SEAL,    /* gives a directory its final mode */
+};
+
+struct task {
+    enum task_kind kind;
+    const char *key;
+    const struct deploy_entry *wanted; /* or NULL */
+    const struct found *found;         /* or NULL */
+    uint32_t mode;                     /* to give it */
+    bool guards;                       /* it has the condition that the path is as it was found */
+    const struct deploy_xattr *acl;    /* to give it, besides the entry's attributes; or NULL */
+    struct place *place;               /* its directory; for the root, the nearest that exists */
+    struct place *self;                /* if it is a directory that exists */
+    struct deploy_change change;       /* without a key: none is shown */
+    struct cost cost;
+    enum role role;
+    size_t position;        /* in the walk */
+    bool keeps_inode;       /* the old file has other names still */
+    bool deletes_first;     /* staged, and there is no space for both files */
+    size_t changes_end;     /* deploy.changes up to here are made with it */
+    uint64_t tag;           /* for that condition */
+    struct task *next_link; /* the next task that removes a hard link of the same file */
+};
+
+struct deploy_plan {
+    struct array tasks;
+    struct array changes;
+    struct array owned; /* pointers that deploy_free() frees */
+    struct txn_reply reply;
+    const char *root; /* normalized; the key of its tasks */
+    uint32_t uid;     /* the caller's */
+    uint32_t umask;
+    size_t missing_parents; /* of the root */
+    struct volume *volumes;
+};
+
+/* Has deploy_free() free the block, and returns it. */
+void *deploy_keep(struct deploy *d, void *block);
+
+void deploy_note(struct deploy *d, const char *note);
+
+/* Sets deploy.why to "KEY: why", and returns `error`. `key` may be NULL. */
+int deploy_fail(struct deploy *d, int error, const char *key, const char *why);
+
+/* Runs a transaction into plan.reply, and explains its failure. */
+int deploy_run(struct deploy *d, const struct txn_script *script);
+
+/* Opens the directory that contains `key` with O_PATH, following no link; or a negative errno. */
+int deploy_open_parent(struct deploy *d, const char *key, const char **name);
+
+/* Reads an entry's content in pieces. `fd` starts as -1, and is the caller's to close. */
+struct content {
+    const struct deploy_entry *entry;
+    uint64_t done;
+    int fd;
+};
+
+/* Reads exactly so many bytes. It fails if the source was replaced, or has another size. */
+int deploy_read(struct deploy *d, struct content *content, char *out, size_t bytes);
+void deploy_close(struct content *content);
+
+/* NULL: there is none of that name. */
+const struct deploy_xattr *deploy_find_xattr(const struct deploy_xattr *xattrs, size_t count,
+                                             const char *name);
+
+/* Whether one has its name and value. */
+bool deploy_has_xattr(const struct deploy_xattr *xattrs, size_t count,
+                      const struct deploy_xattr *xattr);
+
+/* Whether all tasks fit one transaction. Reads no content. */
+bool deploy_fits(struct deploy *d);
+
+/* Fills in task.cost. Reads no content. */
+void deploy_measure(struct deploy *d, struct task *task);
+
+/* Sets task.mode and task.acl from its kind, entry and place, and what was found. */
+void deploy_choose_mode(struct deploy *d, struct task *task, bool keeps_mode);
+
+/* Whether it says more than a mode can. `acl` may be NULL. */
+bool deploy_acl_has_mask(const struct deploy_xattr *acl);
+
+bool deploy_may_chmod(const struct deploy *d, const struct found *found);
+bool deploy_is_member(uint32_t gid); /* the caller, of that group */
+
+/* These return 0 or a negative errno. The last two need measured tasks. */
+int deploy_find_volume(struct deploy *d, struct place *place); /* fills in place.volume */
+int deploy_check_rights(struct deploy *d);
+int deploy_order(struct deploy *d); /* also sets deploy.atomic */
+
+#endif

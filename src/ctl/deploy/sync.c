@@ -1,0 +1,300 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * sync.c - `raftfsctl sync SRC DEST`: scans SRC (source_tree.h), has deploy.h make DEST equal to
+ * it, and prints each change once it is made.
+ */
+#include <errno.h>
+#include <inttypes.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "access/json.h"
+#include "base/escape.h"
+#include "ctl/deploy/deploy.h"
+#include "ctl/deploy/results.h"
+#include "ctl/deploy/source_tree.h"
+#include "ctl/keys/keys.h"
+#include "ctl/paths.h"
+#include "ctl/question.h"
+#include "ctl/status_file.h"
+
+enum { BAR_COLUMNS = 20 };
+
+struct sync {
+    const struct ctl *ctl;
+    struct deploy deploy;
+    size_t done; /* changes */
+};
+
+/* ---- Output ---- */
+
+static void print_changes(const struct deploy *d, size_t first, size_t end)
+{
+    for (size_t i = first; i < end; i++) {
+        const struct deploy_change *change = &d->changes[i];
+        printf("%s ", deploy_action_name(change->action));
+        for (const char *at = change->key; *at; at++) {
+            char escaped[ESCAPE_BYTES];
+            fwrite(escaped, 1, (size_t)(escape_encode(escaped, at, 1) - escaped), stdout);
+        }
+        puts(S_ISDIR(change->mode) ? "/" : "");
+    }
+    fflush(stdout);
+}
+
+static void show_progress(const struct deploy *d)
+{
+    enum { CHANGE_BYTES = 4096 }; /* what a change weighs in the bar, besides its content */
+    const struct sync *sync = d->ctx;
+    uint64_t done = d->bytes_done + sync->done * CHANGE_BYTES;
+    uint64_t all = d->bytes + d->change_count * CHANGE_BYTES;
+    char bar[BAR_COLUMNS + 1] = {0};
+    for (size_t i = 0; i < BAR_COLUMNS; i++)
+        bar[i] = i * all < done * BAR_COLUMNS ? '#' : '-';
+    ctl_progress("[%s] %" PRIu64 " of %" PRIu64 " bytes, %zu of %zu changes", bar, d->bytes_done,
+                 d->bytes, sync->done, d->change_count);
+}
+
+/* As one word of a shell's command line. */
+static void print_quoted(const char *text)
+{
+    static const char plain[] =
+        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_+=:,./@%";
+    const char *quote = text[strspn(text, plain)] ? "'" : "";
+    fputs(quote, stderr);
+    for (const unsigned char *at = (const unsigned char *)text; *at; at++) {
+        if (*at == '\'')
+            fputs("'\\''", stderr);
+        else if (*at < ' ' || *at == 0x7f)
+            fprintf(stderr, "'$'\\%03o''", *at);
+        else
+            fputc(*at, stderr);
+    }
+    fputs(quote, stderr);
+}
+
+/* A client has no history, and does not know where its volume is in a member's tree. */
+static void print_undo(const struct sync *sync)
+{
+    const struct deploy *d = &sync->deploy;
+    bool on_client = status_file_of_client(sync->ctl) != NULL;
+    char *key = deploy_normalize(d->root);
+    fprintf(stderr, "raftfsctl: sync: to take it back%s: raftfsctl undo ",
+            on_client ? ", on a member and with the volume's directory for VOLUME" : "");
+    print_quoted(on_client ? "VOLUME" : sync->ctl->mount);
+    fputs(*key ? "/" : "", stderr);
+    print_quoted(key);
+    fprintf(stderr, " --to %" PRIu64 " --delete", d->first_index - 1);
+    for (const char *const *pattern = d->excludes; pattern && *pattern; pattern++) {
+        fputs(" --exclude=", stderr);
+        print_quoted(*pattern);
+    }
+    fputc('\n', stderr);
+    memory_free(key);
+}
+
+static void on_applied(const struct deploy *d, size_t first, size_t end)
+{
+    struct sync *sync = d->ctx;
+    sync->done = end;
+    ctl_progress("%s", "");
+    if (!sync->ctl->json)
+        print_changes(d, first, end);
+    if (end < d->change_count)
+        show_progress(d);
+}
+
+static void print_json(const struct sync *sync)
+{
+    const struct deploy *d = &sync->deploy;
+    json_begin_object(NULL);
+    if (d->index)
+        json_add_number("index", d->index);
+    else
+        json_add_null("index");
+    if (d->first_index)
+        json_add_number("undo_to", d->first_index - 1);
+    else
+        json_add_null("undo_to");
+    json_add_bool("dry_run", sync->ctl->dry_run);
+    json_add_bool("atomic", d->atomic);
+    json_add_number("transactions", d->transactions);
+    json_add_number("remaining", d->change_count - sync->done);
+    results_add_changes(d, sync->done);
+    json_end_object();
+}
+
+/* ---- Arguments ---- */
+
+static bool is_working_directory(const char *path)
+{
+    struct stat here, there;
+    return stat(".", &here) == 0 && stat(path, &there) == 0 && here.st_dev == there.st_dev &&
+           here.st_ino == there.st_ino;
+}
+
+/* Beside the mount point /srv/app, `app` is the whole tree. To 0.3.0 it was the key app. */
+static int confirm_shell_meaning(const struct ctl *ctl, const struct key_path *path)
+{
+    char other[2 * CTL_PATH_BYTES];
+    const char *dest = ctl->args[1];
+    snprintf(other, sizeof(other), "%s/%s", ctl->mount, dest);
+    if (!ctl->delete_extra || key_path_starts_with_dot(dest) || access(other, F_OK) != 0)
+        return CTL_DONE;
+    return question_confirm(ctl, "sync: --delete applies to %s, although %s exists too",
+                            path->shell_path, other);
+}
+
+/* With --delete, a local path that is taken for a key would empty the wrong directory. */
+static int find_destination(const struct ctl *ctl, char **key)
+{
+    const char *dest = ctl->args[1];
+    if (!*dest)
+        return ctl_fail(CTL_USAGE, "sync: DEST is empty; the root of the mount is /");
+    struct key_path path;
+    int status = paths_resolve(ctl, dest, PATH_CHANGE, &path);
+    if (status != CTL_DONE)
+        return status;
+    *key = path.key;
+    if (path.reading == KEY_AS_SHELL)
+        return confirm_shell_meaning(ctl, &path);
+    bool local = path.reading == KEY_ROOTED
+                     ? dest[1] && access(dest, F_OK) == 0
+                     : path.reading == KEY_PLAIN && key_path_starts_with_dot(dest) &&
+                           !is_working_directory(ctl->mount);
+    return local ? ctl_fail(CTL_USAGE,
+                            "sync: %s is not in the mount %s; give DEST as a path in it, or as a "
+                            "key without the leading / or ./",
+                            dest, ctl->mount)
+                 : CTL_DONE;
+}
+
+static bool is_below(const char *path, const char *dir)
+{
+    return strcmp(path, dir) != 0 && (!*dir || ctl_is_beneath(path, dir));
+}
+
+/* The source is read while the destination changes. */
+static int check_overlap(const struct ctl *ctl, const char *dest)
+{
+    char *path = realpath(ctl->args[0], NULL);
+    char *source = path ? key_path_at(ctl->mount, path) : NULL;
+    char *key = deploy_normalize(dest);
+    bool overlap = source && (is_below(source, key) || is_below(key, source));
+    free(path);
+    memory_free(source);
+    memory_free(key);
+    return overlap ? ctl_fail(CTL_USAGE, "sync: one of SRC and DEST is inside the other")
+                   : CTL_DONE;
+}
+
+/* ---- The command ---- */
+
+static int report_failure(const struct sync *sync, int error)
+{
+    const struct deploy *d = &sync->deploy;
+    int status = keys_exit_status(error, d->read_only);
+    if (d->transactions)
+        return ctl_fail(status, "sync: %s; %zu of %zu changes were made, run it again for the rest",
+                        d->why, sync->done, d->change_count);
+    bool is_said = status == CTL_NO_QUORUM || strstr(d->why, "nothing was changed");
+    return ctl_fail(status, "sync: %s%s", d->why, is_said ? "" : "; nothing was changed");
+}
+
+/* A source without files is more often a failed build or a missing mount than what was meant. */
+static int confirm_emptying(const struct sync *sync)
+{
+    const struct deploy *d = &sync->deploy;
+    size_t deletions = 0;
+    for (size_t i = 0; i < d->entry_count; i++)
+        if (!S_ISDIR(d->entries[i].mode))
+            return CTL_DONE;
+    for (size_t i = 0; i < d->change_count; i++)
+        deletions += d->changes[i].action == DEPLOY_DELETE;
+    if (!d->delete_extra || deletions == 0)
+        return CTL_DONE;
+    return question_confirm(sync->ctl, "sync: %s has no files, so --delete empties %s (%zu path%s)",
+                            sync->ctl->args[0], sync->ctl->args[1], deletions,
+                            deletions == 1 ? "" : "s");
+}
+
+static int run(struct sync *sync)
+{
+    const struct ctl *ctl = sync->ctl;
+    struct deploy *d = &sync->deploy;
+    int error = deploy_plan(d);
+    if (error)
+        return report_failure(sync, error);
+    if (!d->atomic && ctl->atomic)
+        return ctl_fail(CTL_FAILED,
+                        "sync: the difference does not fit one transaction (1000 lines, 1 MiB); "
+                        "nothing was changed. Without --atomic it goes in batches");
+    for (const char *const *note = d->notes; *note; note++)
+        ctl_fail(CTL_DONE, "sync: %s", *note);
+    int status = confirm_emptying(sync);
+    if (status != CTL_DONE)
+        return status;
+    if (!d->atomic)
+        ctl_fail(CTL_DONE, "sync: the difference does not fit one transaction, so it %s in batches",
+                 ctl->dry_run ? "would go" : "goes");
+    if (ctl->dry_run) {
+        on_applied(d, 0, d->change_count);
+    } else {
+        if (!d->atomic)
+            show_progress(d);
+        error = deploy_apply(d);
+        ctl_progress("%s", "");
+    }
+    if (ctl->json)
+        print_json(sync);
+    status = error ? report_failure(sync, error) : CTL_DONE;
+    if (!d->atomic && d->first_index)
+        print_undo(sync);
+    return keys_flush_output(status);
+}
+
+static int scan_and_run(const struct ctl *ctl, const char *key, int mount_fd)
+{
+    struct source_tree tree;
+    struct stat mount;
+    if (fstat(mount_fd, &mount) < 0)
+        return ctl_fail(keys_exit_status(-errno, false), "%s: %s", ctl->mount, strerror(errno));
+    int status = source_tree_scan(&tree, ctl->args[0], mount.st_dev, ctl->excludes);
+    struct sync sync = {.ctl = ctl,
+                        .deploy = {.mount_fd = mount_fd,
+                                   .root = key,
+                                   .entries = tree.entries,
+                                   .entry_count = tree.count,
+                                   .delete_extra = ctl->delete_extra,
+                                   .keeps_root_type = true,
+                                   .keeps_modes = ctl->no_perms,
+                                   .excludes = ctl->excludes,
+                                   .applied = on_applied,
+                                   .progressed = show_progress,
+                                   .ctx = &sync}};
+    if (status == CTL_DONE)
+        status = run(&sync);
+    deploy_free(&sync.deploy);
+    source_tree_free(&tree);
+    return status;
+}
+
+int ctl_sync(const struct ctl *ctl)
+{
+    char *key = NULL;
+    int mount_fd = -1;
+    signal(SIGPIPE, SIG_IGN); /* `| head` must not leave half a deployment */
+    int status = find_destination(ctl, &key);
+    if (status == CTL_DONE)
+        status = check_overlap(ctl, key);
+    if (status == CTL_DONE)
+        status = keys_open_mount(ctl, &mount_fd);
+    if (status == CTL_DONE)
+        status = scan_and_run(ctl, key, mount_fd);
+    if (mount_fd >= 0)
+        close(mount_fd);
+    return status;
+}

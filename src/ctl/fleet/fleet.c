@@ -1,0 +1,86 @@
+/* SPDX-License-Identifier: MIT */
+#include "ctl/fleet/fleet.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "access/json.h"
+#include "base/escape.h"
+
+int fleet_open(const struct ctl *ctl, const char *name, int flags, const char *what, int *fd)
+{
+    *fd = ctl_open(ctl, name, flags);
+    if (*fd >= 0)
+        return CTL_DONE;
+    if (errno == ENOENT)
+        return ctl_fail(CTL_FAILED,
+                        "%s: run this on a member that has a mount, with raftfs 0.3.0 or later",
+                        what);
+    if (errno == ETIMEDOUT)
+        return ctl_fail(CTL_NO_QUORUM, "%s: no quorum answered: see raftfsctl status", what);
+    return ctl_refused(name, what, errno);
+}
+
+int fleet_request(int fd, const char *line, const char *what, char reason[FLEET_TEXT_BYTES])
+{
+    static const char prefix[] = "error: ";
+    char reply[FLEET_TEXT_BYTES];
+    reason[0] = '\0';
+    if (write(fd, line, strlen(line)) >= 0)
+        return CTL_DONE;
+    int error = errno;
+    if (error == EROFS) /* of an open file: it is not the mount that is read-only */
+        return ctl_fail(CTL_NO_QUORUM, "%s: no quorum, and nothing was changed", what);
+    ssize_t bytes = pread(fd, reply, sizeof(reply), 0) - (ssize_t)strlen(prefix);
+    if (error == ETIMEDOUT || bytes < 2)
+        return ctl_refused("", what, error);
+    snprintf(reason, FLEET_TEXT_BYTES, "%.*s", (int)bytes - 1, reply + strlen(prefix));
+    return CTL_FAILED;
+}
+
+int fleet_list(const struct ctl *ctl, const char *name, const char *heading,
+               void (*print)(const struct ctl *ctl, char *line))
+{
+    int fd, status = fleet_open(ctl, name, O_RDONLY, "list", &fd);
+    if (status != CTL_DONE)
+        return status;
+    FILE *file = fdopen(fd, "r");
+    if (!file)
+        return ctl_fail(CTL_FAILED, "%s: %s", name, strerror(errno));
+    char *line = NULL;
+    size_t capacity = 0;
+    if (ctl->json)
+        json_begin_array(NULL);
+    else
+        puts(heading);
+    while (getline(&line, &capacity, file) > 0) {
+        line[strcspn(line, "\n")] = '\0';
+        print(ctl, line);
+    }
+    if (ferror(file))
+        status = ctl_fail(CTL_FAILED, "%s: %s", name, strerror(errno));
+    else if (ctl->json)
+        json_end_array();
+    free(line);
+    fclose(file);
+    return status;
+}
+
+uint64_t fleet_number(const char *line, const char *key)
+{
+    char word[32];
+    snprintf(word, sizeof(word), " %s=", key);
+    const char *found = strstr(line, word);
+    return found ? strtoull(found + strlen(word), NULL, 10) : 0;
+}
+
+void fleet_add_path(const char *name, char *word)
+{
+    size_t bytes = strlen(word);
+    escape_decode(word, &bytes);
+    json_add_bytes(name, word, bytes);
+}

@@ -1,0 +1,103 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * history.h - reads .raft/history (see raftfs-files(7)), for log, diff, undo and forget.
+ *
+ * Functions that return an int return an exit status, and have reported a failure.
+ */
+#ifndef RAFTFS_CTL_HISTORY_H
+#define RAFTFS_CTL_HISTORY_H
+
+#include <stdint.h>
+
+#include "base/array.h"
+#include "ctl/ctl.h"
+#include "ctl/deploy/deploy.h"
+
+enum { HISTORY_KEPT_BYTES = 1024 * 1024 }; /* of the largest value that it keeps */
+
+/* The history of one path. */
+struct history_path {
+    const struct ctl *ctl;
+    const char *command;
+    char path[CTL_PATH_BYTES]; /* from the root: "/a/b", or "" */
+    int fd;                    /* .raft/history */
+};
+
+/* `argument` is the user's; NULL is the root. */
+int history_open(struct history_path *h, const struct ctl *ctl, const char *command,
+                 const char *argument);
+void history_close(struct history_path *h);
+
+/* Opens @NAME of the path; -1 with errno. */
+int history_open_file(const struct history_path *h, const char *name, int flags);
+
+/* A path for messages, escaped so that it is safe for a terminal. Valid until the next call. */
+const char *history_shown(const char *path);
+
+/* Says that no change of the path is recorded, and the likely cause. */
+int history_report_unrecorded(const struct history_path *h, int status);
+
+/* ---- The log ---- */
+
+/* The fields of a line, as it has them: "-" where one is not known, and paths escaped. */
+struct history_line {
+    uint64_t index;
+    uint64_t count;
+    char *time;
+    char *node;
+    char *user;
+    char *kind;
+    char *size;
+    char *path;
+    char *other; /* or NULL */
+};
+
+/* Calls `each` for the lines, newest first, until it returns false. It expects `lines` of them. */
+int history_read_log(const struct history_path *h, uint64_t lines,
+                     bool (*each)(void *ctx, struct history_line *line), void *ctx);
+
+/* Whether its log can be read, and has no change. It prints nothing. */
+bool history_is_unrecorded(const struct history_path *h);
+
+/* Unescapes a field in place, and returns its length. A path loses its trailing slash. */
+size_t history_decode(char *field);
+char *history_decode_path(char *field);
+
+/* ---- An earlier state ---- */
+
+enum past_kind { PAST_ABSENT, PAST_PRESENT, PAST_MISSING };
+
+struct past_entry {
+    enum past_kind kind;
+    const char *path;    /* as history_path.path */
+    const char *missing; /* why it is */
+    const char *content; /* the line's field */
+    struct deploy_entry version;
+};
+
+struct past {
+    uint64_t index;
+    uint64_t through;   /* it reflects the changes up to here */
+    uint64_t gap_first; /* 0: there is no gap. Otherwise other paths may have differed too */
+    uint64_t gap_last;
+    struct past_entry *entries; /* parents first. The first is that of the path itself */
+    size_t count;
+    struct array owned; /* blocks */
+};
+
+/* As of --to, or else before its own last change. Without content. */
+int past_read(const struct history_path *h, struct past *past);
+int past_read_previous(const struct history_path *h, struct past *past);
+int past_read_at(const struct history_path *h, uint64_t index, struct past *past);
+
+/* Fills in version.data or version.source, or makes the entry PAST_MISSING. */
+int past_read_content(const struct history_path *h, struct past *past, struct past_entry *entry);
+
+/* Says that the history has a gap. `advice` follows, and may be "". */
+int past_report_gap(const struct history_path *h, const struct past *past, int status,
+                    const char *advice);
+
+void *past_own(struct past *past, void *block);
+void past_free(struct past *past);
+
+#endif

@@ -1,0 +1,267 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * latest.c - finds the latest change below a path in its log.
+ *
+ * A step is one index. The latest change is the newest step that changed more than swap files. If
+ * that is of one file, it is the file's whole save, which may span several steps.
+ *
+ * A rename is taken back with its source, or its content would vanish from the tree. The exception
+ * is a temporary file, which a program creates and renames at once. That is a guess, so it errs
+ * towards restoring one file too many, and undo names what it leaves out.
+ */
+#include "ctl/history/latest.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/clock.h"
+#include "base/editor_files.h"
+#include "base/stretch.h"
+#include "ctl/deploy/deploy_plan.h"
+#include "ctl/history/moment.h"
+#include "ctl/question.h"
+
+enum { FIRST_LINES = 16, AUTHOR_BYTES = 96 };
+enum {
+    SAVE_MS = 10000,   /* between the steps of one save */
+    AT_ONCE_MS = 1000, /* too soon for a person's next command */
+};
+
+struct step {
+    uint64_t index;
+    uint64_t time_ns;
+    size_t lines;
+    size_t swap_lines; /* of editors' swap files */
+    bool is_file;      /* of its newest line, as are the rest */
+    bool deletes;
+    char author[AUTHOR_BYTES];
+    struct history_path file;
+    struct history_path source; /* of a rename to `file`; else its path is "" */
+};
+
+static void start_step(struct step *step, const struct history_path *h, struct history_line *line)
+{
+    struct moment moment;
+    *step = (struct step){.index = line->index, .file = *h, .source = *h};
+    step->time_ns = moment_parse(line->time, clock_real_ns(), &moment) ? 0 : moment.number;
+    step->is_file = line->path[strlen(line->path) - 1] != '/' && strcmp(line->kind, "forget") != 0;
+    step->deletes = strcmp(line->kind, "delete") == 0;
+    snprintf(step->author, sizeof(step->author), "%s %s", line->node, line->user);
+    bool is_renamed = line->other && strcmp(line->kind, "moved_to") == 0;
+    snprintf(step->source.path, sizeof(step->source.path), "%s",
+             is_renamed ? history_decode_path(line->other) : "");
+}
+
+static bool follows(const struct step *later, const struct step *earlier, uint64_t ms)
+{
+    return strcmp(later->author, earlier->author) == 0 &&
+           later->time_ns < earlier->time_ns + stretched(ms) * 1000000;
+}
+
+static bool is_of_one_file(const struct step *step)
+{
+    return step->is_file && (step->lines == 1 || (step->lines == 2 && step->source.path[0]));
+}
+
+static const char *name_of(const struct history_path *h)
+{
+    return strrchr(h->path, '/') + 1;
+}
+
+/* ---- The newest steps ---- */
+
+/* The two newest that changed more than swap files. */
+struct newest {
+    const struct history_path *of;
+    struct step steps[2];
+    size_t at;
+};
+
+/* A gap after it is found when the state before it is read. */
+static bool find_newest(void *ctx, struct history_line *line)
+{
+    struct newest *newest = ctx;
+    struct step *step = &newest->steps[newest->at];
+    if (strcmp(line->kind, "gap") == 0 || deploy_is_of_sessions(line->path))
+        return true;
+    if (line->index != step->index) {
+        if (step->lines > step->swap_lines) {
+            if (newest->at == 1 || !step->deletes)
+                return false;
+            step = &newest->steps[++newest->at];
+        }
+        start_step(step, newest->of, line);
+    }
+    const char *changed = history_decode_path(line->path);
+    if (step->lines++ == 0)
+        snprintf(step->file.path, sizeof(step->file.path), "%s", changed);
+    step->swap_lines += editor_file_is_swap(changed) && strcmp(changed, newest->of->path) != 0;
+    return true;
+}
+
+/* ---- Renames ---- */
+
+struct rename_search {
+    const struct history_path *of;
+    uint64_t after; /* an index */
+    struct step rename;
+    uint64_t source_index; /* of the source's last change before it */
+    uint64_t temporary_ms;
+    bool source_is_new;
+    bool source_is_reused; /* its name, after the rename */
+};
+
+static bool find_rename(void *ctx, struct history_line *line)
+{
+    struct rename_search *search = ctx;
+    if (line->index <= search->after)
+        return false;
+    start_step(&search->rename, search->of, line);
+    return !search->rename.source.path[0];
+}
+
+static bool examine_source(void *ctx, struct history_line *line)
+{
+    struct rename_search *search = ctx;
+    struct step step;
+    search->source_is_reused |= line->index > search->rename.index;
+    if (line->index >= search->rename.index)
+        return true;
+    if (!search->source_index)
+        search->source_index = line->index;
+    start_step(&step, &search->rename.source, line);
+    if (!follows(&search->rename, &step, search->temporary_ms) ||
+        strncmp(line->kind, "moved", 5) == 0)
+        return false;
+    search->source_is_new = strcmp(line->kind, "create") == 0;
+    return !search->source_is_new;
+}
+
+static void note_source(struct latest *latest, const struct history_path *h,
+                        const struct history_path *source, bool is_temporary)
+{
+    if (!source->path[0] ||
+        strncmp(name_of(source), DEPLOY_STAGING_PREFIX, strlen(DEPLOY_STAGING_PREFIX)) == 0)
+        return;
+    if (is_temporary)
+        latest->source_is = SOURCE_TEMPORARY;
+    else if (h->path[0] && !ctl_is_beneath(source->path, h->path))
+        latest->source_is = SOURCE_OUTSIDE;
+    snprintf(latest->source, sizeof(latest->source), "%s", source->path);
+}
+
+/* One file's save may span several indexes, and other files' changes between them stay. */
+static int read_before_save(const struct history_path *h, const struct step *last,
+                            struct latest *latest, struct past *past)
+{
+    const struct history_path *file = &last->file;
+    struct past own;
+    int status = past_read_previous(file, &own);
+    struct rename_search search = {.of = file, .after = own.index};
+    const struct history_path *source = &search.rename.source;
+    bool replaces = status == CTL_DONE && own.entries->kind != PAST_ABSENT;
+    past_free(&own);
+    if (status == CTL_DONE)
+        status = history_read_log(file, FIRST_LINES, find_rename, &search);
+    if (status == CTL_DONE && source->path[0]) {
+        /* People do not hide their drafts, but rsync and its like do. */
+        search.temporary_ms =
+            name_of(source)[0] == '.' && name_of(file)[0] != '.' ? SAVE_MS : AT_ONCE_MS;
+        status = history_read_log(source, FIRST_LINES, examine_source, &search);
+    }
+    if (status != CTL_DONE)
+        return status;
+    bool is_temporary =
+        search.source_is_new && (replaces || strstr(name_of(source), name_of(file)));
+    bool keeps_source = source->path[0] && !is_temporary;
+    uint64_t index = search.after;
+    if (keeps_source && search.source_is_reused && last->index > search.rename.index) {
+        index = last->index - 1; /* the rename stays, or another file would be overwritten */
+        keeps_source = false;
+    } else {
+        if (keeps_source && search.source_index > index)
+            index = search.rename.index - 1; /* the source has changed since the save began */
+        note_source(latest, h, source, is_temporary);
+    }
+    status = past_read_at(h, index, past);
+    size_t kept = 0;
+    for (size_t i = 0; status == CTL_DONE && i < past->count; i++)
+        if (i == 0 || ctl_is_beneath(file->path, past->entries[i].path) ||
+            (keeps_source && ctl_is_beneath(source->path, past->entries[i].path)))
+            past->entries[kept++] = past->entries[i];
+    past->count = kept;
+    return status;
+}
+
+/* ---- A series of deletions, as by rm -r ---- */
+
+struct series {
+    struct step oldest;
+    struct latest *latest;
+};
+
+static bool count_deletion(void *ctx, struct history_line *line)
+{
+    struct series *series = ctx;
+    struct step step;
+    if (line->index >= series->oldest.index)
+        return true;
+    start_step(&step, &series->oldest.file, line);
+    if (!step.deletes || !follows(&series->oldest, &step, AT_ONCE_MS))
+        return false;
+    series->oldest = step;
+    series->latest->deletions++;
+    series->latest->before_deletions = step.index - 1;
+    return true;
+}
+
+/* ---- The interface ---- */
+
+int latest_read(const struct history_path *h, struct latest *latest, struct past *past)
+{
+    struct newest newest = {.of = h};
+    const struct step *step = &newest.steps[0], *earlier = &newest.steps[1];
+    *latest = (struct latest){0};
+    *past = (struct past){0};
+    int status = history_read_log(h, FIRST_LINES, find_newest, &newest);
+    if (status != CTL_DONE)
+        return status;
+    if (step->lines == step->swap_lines)
+        return history_report_unrecorded(h, CTL_FAILED);
+    /* An editor ends a save by deleting its backup. */
+    if (is_of_one_file(step) && is_of_one_file(earlier) && !earlier->deletes &&
+        follows(step, earlier, SAVE_MS) && editor_file_is_of(step->file.path, earlier->file.path))
+        step = earlier;
+    if (is_of_one_file(step)) {
+        status = read_before_save(h, step, latest, past);
+    } else {
+        note_source(latest, h, &step->source, false);
+        status = past_read_at(h, step->index - 1, past);
+    }
+    past->through = step->index; /* a later change was not meant */
+    if (status != CTL_DONE || !step->deletes)
+        return status;
+    latest->deletions = 1;
+    return history_read_log(h, FIRST_LINES, count_deletion, &(struct series){*step, latest});
+}
+
+int latest_confirm(const struct history_path *h, const struct latest *latest)
+{
+    if (latest->deletions > 1)
+        ctl_fail(CTL_DONE,
+                 "undo: --last takes back only the last of %" PRIu64 " deletions in a row; for "
+                 "all of them, give --to %" PRIu64,
+                 latest->deletions, latest->before_deletions);
+    const char *source = history_shown(latest->source);
+    if (latest->source_is == SOURCE_TEMPORARY)
+        ctl_fail(CTL_DONE,
+                 "undo: %s counts as the temporary file of a save, and is not restored; "
+                 "undo that path to get it back",
+                 source);
+    if (latest->source_is != SOURCE_OUTSIDE)
+        return CTL_DONE;
+    return question_confirm(h->ctl,
+                            "undo removes what was moved here from %s, and does not put it back "
+                            "there; --last on a directory above both does",
+                            source);
+}

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: MIT */
+/* latest.h - --last: the state of a path before the latest change below it. */
+#ifndef RAFTFS_CTL_LATEST_H
+#define RAFTFS_CTL_LATEST_H
+
+#include "ctl/history/history.h"
+
+enum latest_source { SOURCE_RESTORED, SOURCE_TEMPORARY, SOURCE_OUTSIDE };
+
+/* What that state does not take back. All zero: nothing. */
+struct latest {
+    enum latest_source source_is; /* of a rename in the change */
+    char source[CTL_PATH_BYTES];
+    uint64_t deletions; /* indexes in the series of deletions that the change ends */
+    uint64_t before_deletions;
+};
+
+/* Both return an exit status, and have reported a failure. */
+int latest_read(const struct history_path *h, struct latest *latest, struct past *past);
+
+/* For undo: says what it does not take back, and asks if that removes a file's only name. */
+int latest_confirm(const struct history_path *h, const struct latest *latest);
+
+#endif

@@ -1,0 +1,410 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * undo.c - makes a path as it was: the history says how that was, and deploy.h makes it so.
+ *
+ * The history lists only the paths that have changed; all others stay. A change made after it was
+ * read is never overwritten: until the plan is made the log shows it, and from then on the
+ * conditions of the plan's transactions do.
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "access/json.h"
+#include "access/txn_client.h"
+#include "ctl/deploy/deploy_plan.h"
+#include "ctl/deploy/exclude.h"
+#include "ctl/deploy/results.h"
+#include "ctl/history/history.h"
+#include "ctl/history/latest.h"
+#include "ctl/history/losses.h"
+#include "ctl/keys/keys.h"
+
+enum { NAMED_MISSING = 20, RECENT_LINES = 16 };
+
+struct undo {
+    const struct ctl *ctl;
+    struct history_path history;
+    struct past past;
+    struct latest latest; /* with --last */
+    struct past above;    /* of `root`, if that is not the path */
+    const char *root;     /* the path, or the highest directory above it that is gone */
+    struct deploy deploy;
+    struct array entries;
+    const char *dir; /* the last directory among them; so are all above it */
+    size_t missing;
+    bool others_may_know; /* something that is missing here */
+    size_t left;          /* paths that were created later, and stay */
+    size_t done;          /* changes */
+    const char *overtaken;
+    int stat_status; /* a failure, once a path could not be examined */
+};
+
+static int fail(const struct undo *u, int status, const char *why)
+{
+    return ctl_fail(status, "undo %s: %s", history_shown(u->history.path), why);
+}
+
+/* Its mode is 0 if it does not exist, and after a failure. */
+static struct stat stat_of(struct undo *u, const char *path)
+{
+    struct stat st;
+    if (fstatat(u->deploy.mount_fd, path[0] ? path + 1 : ".", &st, AT_SYMLINK_NOFOLLOW) == 0)
+        return st;
+    int error = errno;
+    if (error != ENOENT && error != ENOTDIR && error != ELOOP && u->stat_status == CTL_DONE)
+        u->stat_status =
+            ctl_fail(keys_exit_status(-error, false), "undo %s: %s; nothing was changed",
+                     history_shown(path), strerror(error));
+    return (struct stat){0};
+}
+
+/* ---- What is wanted ---- */
+
+static void add_entry(struct undo *u, const char *path, struct deploy_entry entry)
+{
+    const char *below = path + strlen(u->root);
+    entry.path = below + (*below == '/');
+    array_append(&u->entries, &entry, sizeof(entry));
+    if (entry.kind == DEPLOY_PRESENT && S_ISDIR(entry.mode))
+        u->dir = path;
+}
+
+static const char *copy_prefix(struct undo *u, const char *path, size_t bytes)
+{
+    return memcpy(past_own(&u->past, memory_zalloc(bytes + 1)), path, bytes);
+}
+
+/* Directories that have not changed are wanted as they are. False: one of them is none. */
+static bool add_parents(struct undo *u, const char *path)
+{
+    for (const char *slash = path + strlen(u->root); (slash = strchr(slash, '/')); slash++) {
+        size_t bytes = (size_t)(slash - path);
+        if (u->dir && strncmp(u->dir, path, bytes) == 0 && strchr("/", u->dir[bytes]))
+            continue;
+        const char *dir = copy_prefix(u, path, bytes);
+        uint32_t mode = stat_of(u, dir).st_mode;
+        if (!S_ISDIR(mode))
+            return false;
+        add_entry(u, dir, (struct deploy_entry){.mode = mode});
+    }
+    return true;
+}
+
+static void want_directory_above(struct undo *u, const char *dir)
+{
+    for (size_t i = 0; i < u->above.count; i++) {
+        const struct past_entry *entry = &u->above.entries[i];
+        if (entry->kind == PAST_PRESENT && S_ISDIR(entry->version.mode) &&
+            strcmp(entry->path, dir) == 0) {
+            add_entry(u, dir, entry->version);
+            return;
+        }
+    }
+    ctl_fail(CTL_DONE, "undo %s: its mode and owner of that time are not known; it gets mode 700",
+             history_shown(dir));
+    add_entry(u, dir, (struct deploy_entry){.mode = S_IFDIR | 0700});
+}
+
+/* Those that are gone come back as they were: their permissions may be all that guards the path. */
+static int want_directories_above(struct undo *u)
+{
+    const char *path = u->history.path;
+    for (const char *slash = path; *slash && (slash = strchr(slash + 1, '/'));) {
+        const char *dir = copy_prefix(u, path, (size_t)(slash - path));
+        if (u->root == path) {
+            uint32_t mode = stat_of(u, dir).st_mode;
+            if (S_ISDIR(mode))
+                continue;
+            if (mode)
+                break; /* the plan says what is in the way */
+            struct history_path h = u->history;
+            h.path[slash - path] = '\0';
+            int status = past_read_at(&h, u->past.index, &u->above);
+            if (status != CTL_DONE)
+                return status;
+            u->root = dir;
+        }
+        want_directory_above(u, dir);
+    }
+    return CTL_DONE;
+}
+
+static void note_missing(struct undo *u, const struct past_entry *entry, const char *why)
+{
+    if (u->missing++ < NAMED_MISSING)
+        ctl_fail(CTL_DONE, "undo %s: %s", history_shown(entry->path), why);
+}
+
+static void warn_of_xattrs(const struct past_entry *entry)
+{
+    const struct deploy_xattr *xattrs = entry->version.xattrs;
+    for (size_t i = 0; i < entry->version.xattr_count; i++)
+        if (!deploy_takes_xattr(xattrs[i].name) && !deploy_is_held(&xattrs[i], 1)) {
+            ctl_fail(CTL_DONE, "undo %s: attributes outside user.* and ACLs are not restored",
+                     history_shown(entry->path));
+            return;
+        }
+}
+
+static bool has_xattr(const struct deploy_entry *version, const char *name)
+{
+    return deploy_find_xattr(version->xattrs, version->xattr_count, name);
+}
+
+/*
+ * An ephemeral file says that its node lives, and would come back under this node's lease. A
+ * staging file was a step of a sync.
+ */
+static bool is_skipped(const struct undo *u, const struct past_entry *entry)
+{
+    bool is_named = entry == u->past.entries;
+    const char *below = is_named ? "" : entry->path + strlen(u->history.path) + 1;
+    if (deploy_is_of_sessions(entry->path) ||
+        exclude_covers(u->ctl->excludes, below, S_ISDIR(entry->version.mode)))
+        return true;
+    if (!S_ISDIR(entry->version.mode) && has_xattr(&entry->version, "user.raftfs.lease")) {
+        ctl_fail(CTL_DONE, "undo %s: %s", history_shown(entry->path),
+                 is_named
+                     ? "it is ephemeral; if undo recreates it, it lasts as long as this node does"
+                     : "skipped: it is ephemeral, so its own node has to create it");
+        return !is_named;
+    }
+    return !is_named && S_ISREG(entry->version.mode) &&
+           strncmp(strrchr(entry->path, '/') + 1, DEPLOY_STAGING_PREFIX,
+                   strlen(DEPLOY_STAGING_PREFIX)) == 0;
+}
+
+/* Without --delete or --last, only the path itself is removed, and only if that can be undone. */
+static bool may_remove(const struct undo *u, const struct past_entry *entry, const struct stat *now)
+{
+    return u->ctl->delete_extra || u->ctl->last ||
+           (entry == u->past.entries && !S_ISDIR(now->st_mode) &&
+            now->st_size <= HISTORY_KEPT_BYTES);
+}
+
+static int want(struct undo *u, struct past_entry *entry)
+{
+    uint32_t mode = entry->version.mode;
+    if (is_skipped(u, entry))
+        return CTL_DONE;
+    int status = past_read_content(&u->history, &u->past, entry);
+    if (status != CTL_DONE)
+        return status;
+    if (entry->kind == PAST_MISSING) {
+        note_missing(u, entry, entry->missing);
+        u->others_may_know |= entry->version.bytes <= HISTORY_KEPT_BYTES;
+    } else if (entry->kind == PAST_ABSENT) {
+        struct stat now = stat_of(u, entry->path);
+        if (!may_remove(u, entry, &now))
+            u->left += now.st_mode != 0;
+        else if (add_parents(u, entry->path))
+            add_entry(u, entry->path, (struct deploy_entry){.kind = DEPLOY_ABSENT});
+    } else if (!S_ISREG(mode) && !S_ISDIR(mode) && !S_ISLNK(mode)) {
+        if (stat_of(u, entry->path).st_mode != mode)
+            note_missing(u, entry, "a FIFO, socket or device cannot be restored");
+    } else if (!add_parents(u, entry->path)) {
+        note_missing(u, entry, "its directory cannot be restored");
+    } else {
+        if (entry == u->past.entries)
+            status = want_directories_above(u);
+        warn_of_xattrs(entry);
+        add_entry(u, entry->path, entry->version);
+    }
+    return status;
+}
+
+static int want_all(struct undo *u)
+{
+    const struct past *past = &u->past;
+    bool is_dir =
+        S_ISDIR(past->entries->version.mode) || S_ISDIR(stat_of(u, u->history.path).st_mode);
+    if (deploy_is_of_sessions(u->history.path))
+        return fail(u, CTL_FAILED, "Consul's sessions are never restored");
+    if (is_dir && !u->ctl->to && !u->ctl->last)
+        return fail(
+            u, CTL_USAGE,
+            "a directory needs --to WHEN: a duration such as 10m, a time, or an index "
+            "from raftfsctl log that precedes the mistake. Or --last, for the latest change in it");
+    if (past->gap_first && !(is_dir && u->ctl->skip_missing))
+        return past_report_gap(&u->history, past, CTL_FAILED,
+                               is_dir
+                                   ? "; nothing was changed. Try another member, or "
+                                     "--skip-missing to restore what is known"
+                                   : "; nothing was changed. Try another member, or another --to");
+    if (past->gap_first)
+        past_report_gap(&u->history, past, CTL_DONE, "; restoring only what is known");
+    for (size_t i = 0; i < past->count && u->stat_status == CTL_DONE; i++) {
+        int status = want(u, &past->entries[i]);
+        if (status != CTL_DONE)
+            return status;
+    }
+    if (u->stat_status != CTL_DONE)
+        return u->stat_status;
+    if (u->missing > NAMED_MISSING)
+        ctl_fail(CTL_DONE, "undo: and %zu more", u->missing - NAMED_MISSING);
+    if (u->missing && !u->ctl->skip_missing)
+        return ctl_fail(CTL_FAILED, "undo: nothing was changed%s%s",
+                        u->others_may_know ? ". Try another member" : "",
+                        is_dir ? "; --skip-missing restores the rest" : "");
+    return CTL_DONE;
+}
+
+/* ---- Changes by others ---- */
+
+static bool examine_line(void *ctx, struct history_line *line)
+{
+    struct undo *u = ctx;
+    if (line->index <= u->past.through)
+        return false;
+    const char *path = history_decode_path(line->path);
+    for (size_t i = 0; i < u->deploy.change_count && !u->overtaken; i++)
+        if (!path[0] || ctl_is_beneath(u->deploy.changes[i].key, path + 1))
+            u->overtaken = u->deploy.changes[i].key;
+    return !u->overtaken;
+}
+
+static bool is_created(const struct deploy *d, const char *key)
+{
+    for (size_t i = 0; i < d->change_count; i++)
+        if (d->changes[i].action == DEPLOY_CREATE && strcmp(d->changes[i].key, key) == 0)
+            return true;
+    return false;
+}
+
+static int check_log(struct undo *u)
+{
+    if (u->root != u->history.path && !is_created(&u->deploy, u->root + 1))
+        u->overtaken = u->root + 1; /* the path's log does not show that */
+    int status = history_read_log(&u->history, RECENT_LINES, examine_line, u);
+    if (status == CTL_DONE && u->overtaken)
+        return ctl_fail(CTL_CONDITION, "undo: /%s was changed meanwhile; nothing was changed",
+                        u->overtaken[0] ? history_shown(u->overtaken) : "");
+    return status;
+}
+
+/* ---- Output ---- */
+
+static void print_changes(const struct deploy *d, size_t first, size_t end)
+{
+    struct undo *u = d->ctx;
+    u->done = u->ctl->dry_run ? 0 : end;
+    for (size_t i = first; i < end && !u->ctl->json; i++) {
+        const struct deploy_change *change = &d->changes[i];
+        printf("%s /%s%s\n", deploy_action_name(change->action),
+               change->key[0] ? history_shown(change->key) : "",
+               change->key[0] && S_ISDIR(change->mode) ? "/" : "");
+    }
+}
+
+static void print_json(const struct undo *u)
+{
+    const struct deploy *d = &u->deploy;
+    json_begin_object(NULL);
+    json_add_number("to", u->past.index);
+    if (d->index)
+        json_add_number("index", d->index);
+    else
+        json_add_null("index");
+    json_add_bool("dry_run", u->ctl->dry_run);
+    json_add_bool("atomic", d->atomic);
+    json_add_number("missing", u->missing);
+    json_add_number("left", u->left);
+    results_add_changes(d, u->ctl->dry_run ? d->change_count : u->done);
+    json_end_object();
+}
+
+static int report_error(const struct undo *u, int error)
+{
+    const struct deploy *d = &u->deploy;
+    int status = keys_exit_status(error, d->read_only);
+    bool may_have_changed = d->transactions || status == CTL_NO_QUORUM;
+    bool is_said = may_have_changed || strstr(d->why, "nothing was changed");
+    ctl_fail(status, "undo: %s%s", d->why, is_said ? "" : "; nothing was changed");
+    if (u->done)
+        ctl_fail(status, "undo: %zu of %zu changes were made; --to %" PRIu64 " makes the rest",
+                 u->done, u->deploy.change_count, u->past.index);
+    return status;
+}
+
+static int report_outcome(const struct undo *u)
+{
+    bool is_absent = u->past.entries[0].kind == PAST_ABSENT;
+    if (u->left && is_absent)
+        return fail(u, CTL_FAILED, "it did not exist then; --delete removes it");
+    if (u->left)
+        ctl_fail(CTL_DONE, "undo: left %zu newer path%s in place; --delete removes them", u->left,
+                 u->left == 1 ? "" : "s");
+    else if (u->deploy.change_count == 0 && !u->missing && is_absent)
+        ctl_fail(CTL_DONE,
+                 "undo %s: nothing was restored: it did not exist at index %" PRIu64 " either. "
+                 "If it was created later, give --to an index from raftfsctl log",
+                 history_shown(u->history.path), u->past.index);
+    else if (u->deploy.change_count == 0 && !u->missing)
+        ctl_fail(CTL_DONE, "undo %s: nothing to do: it is as it was at index %" PRIu64,
+                 history_shown(u->history.path), u->past.index);
+    return CTL_DONE;
+}
+
+/* ---- The command ---- */
+
+static int restore(struct undo *u)
+{
+    struct deploy *d = &u->deploy;
+    d->root = u->root;
+    d->entries = (const void *)u->entries.data;
+    d->entry_count = u->entries.bytes / sizeof(*d->entries);
+    d->replaces_directories = u->ctl->delete_extra || u->ctl->last;
+    d->keeps_modes = true; /* of directories that have not changed, with their ACLs */
+    d->excludes = u->ctl->excludes;
+    d->applied = print_changes;
+    d->ctx = u;
+    int error = d->entry_count ? deploy_plan(d) : 0;
+    int status = error ? report_error(u, error) : check_log(u);
+    if (status == CTL_DONE && d->change_count)
+        status = latest_confirm(&u->history, &u->latest);
+    if (status == CTL_DONE)
+        status = losses_confirm(&u->history, d, u->past.index);
+    if (status != CTL_DONE)
+        return status;
+    for (const char *const *note = d->notes; *note; note++)
+        ctl_fail(CTL_DONE, "undo: %s", *note);
+    if (d->change_count > 1 && !d->atomic)
+        ctl_fail(CTL_DONE, "undo: %zu changes do not fit one transaction; they are made in batches",
+                 d->change_count);
+    if (u->ctl->dry_run)
+        print_changes(d, 0, d->change_count);
+    else if (d->change_count)
+        error = deploy_apply(d);
+    if (u->ctl->json)
+        print_json(u);
+    return error ? report_error(u, error) : report_outcome(u);
+}
+
+int ctl_undo(const struct ctl *ctl)
+{
+    static struct undo undo;
+    struct undo *u = &undo;
+    *u = (struct undo){.ctl = ctl, .root = u->history.path, .deploy.mount_fd = -1};
+    int status = history_open(&u->history, ctl, "undo", ctl->args[0]);
+    if (status == CTL_DONE)
+        status = keys_open_mount(ctl, &u->deploy.mount_fd);
+    if (status == CTL_DONE)
+        status = ctl->last ? latest_read(&u->history, &u->latest, &u->past)
+                           : past_read(&u->history, &u->past);
+    if (status == CTL_DONE)
+        status = want_all(u);
+    if (status == CTL_DONE)
+        status = restore(u);
+    if (u->deploy.mount_fd >= 0)
+        close(u->deploy.mount_fd);
+    deploy_free(&u->deploy);
+    array_free(&u->entries);
+    past_free(&u->past);
+    past_free(&u->above);
+    history_close(&u->history);
+    return keys_flush_output(status);
+}

@@ -1,0 +1,105 @@
+/* SPDX-License-Identifier: MIT */
+#include "ctl/keys/results.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "access/json.h"
+#include "ctl/ctl.h"
+
+bool results_print_values(struct txn_reply *reply, bool as_lines)
+{
+    struct txn_result r;
+    bool all = true;
+    while (txn_next(reply, &r)) {
+        all = all && r.data;
+        if (r.data)
+            fwrite(r.data, 1, r.bytes, stdout);
+        else
+            ctl_fail(CTL_FAILED, "get %s: no such key", r.path);
+        bool ends_line = r.data && r.bytes && r.data[r.bytes - 1] == '\n';
+        if (as_lines && !ends_line)
+            putchar('\n');
+    }
+    return all;
+}
+
+/* ---- JSON ---- */
+
+static void add_revision(uint64_t revision)
+{
+    if (revision)
+        json_add_number("revision", revision);
+    else
+        json_add_null("revision");
+}
+
+static bool next_is(const struct txn_result *next, enum txn_result_kind kind, const char *path)
+{
+    return next->path && next->kind == kind && strcmp(next->path, path) == 0;
+}
+
+/* next->path is NULL at the end. */
+static void advance(struct txn_reply *reply, struct txn_result *next)
+{
+    if (!txn_next(reply, next))
+        next->path = NULL;
+}
+
+/* Takes the lines that belong to it. A tag is a string: JSON's readers round such numbers. */
+static void add_entry(struct txn_reply *reply, const struct txn_result *entry,
+                      struct txn_result *next)
+{
+    char text[32];
+    json_add_string("type", txn_type_name(entry->mode));
+    snprintf(text, sizeof(text), "%04o", entry->mode & 07777);
+    json_add_string("mode", text);
+    json_add_number("uid", entry->uid);
+    json_add_number("gid", entry->gid);
+    json_add_number("links", entry->links);
+    json_add_number("size", entry->size);
+    snprintf(text, sizeof(text), "%" PRIu64, entry->tag);
+    json_add_string("tag", text);
+    if (next_is(next, TXN_VALUE, entry->path) || next_is(next, TXN_TARGET, entry->path)) {
+        json_add_bytes(next->kind == TXN_VALUE ? "value" : "target", next->data, next->bytes);
+        advance(reply, next);
+    }
+    if (next_is(next, TXN_XATTR, entry->path)) {
+        json_begin_array("xattrs");
+        for (; next_is(next, TXN_XATTR, entry->path); advance(reply, next)) {
+            json_begin_object(NULL);
+            json_add_bytes("name", next->name, strlen(next->name));
+            json_add_bytes("value", next->data, next->bytes);
+            json_end_object();
+        }
+        json_end_array();
+    }
+    if (next_is(next, TXN_DENIED, entry->path)) {
+        json_add_bool("denied", true);
+        advance(reply, next);
+    }
+}
+
+void results_print_json(struct txn_reply *reply, uint64_t revision)
+{
+    struct txn_result next;
+    json_begin_object(NULL);
+    json_add_number("index", reply->index);
+    if (revision)
+        add_revision(revision);
+    json_begin_array("keys");
+    for (advance(reply, &next); next.path;) {
+        const struct txn_result r = next;
+        advance(reply, &next);
+        json_begin_object(NULL);
+        json_add_bytes("key", r.path, strlen(r.path));
+        add_revision(r.revision);
+        if (r.kind == TXN_ENTRY)
+            add_entry(reply, &r, &next);
+        else
+            json_add_bytes("value", r.data, r.bytes);
+        json_end_object();
+    }
+    json_end_array();
+    json_end_object();
+}

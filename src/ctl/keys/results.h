@@ -1,0 +1,14 @@
+/* SPDX-License-Identifier: MIT */
+/* results.h - what .raft/txn answers after a success, printed for people or as JSON. */
+#ifndef RAFTFS_CTL_KEYS_RESULTS_H
+#define RAFTFS_CTL_KEYS_RESULTS_H
+
+#include "access/txn_client.h"
+
+/* With `as_lines`, each value ends with a newline. False: it has reported absent keys. */
+bool results_print_values(struct txn_reply *reply, bool as_lines);
+
+/* `revision` is that of a put, or 0. */
+void results_print_json(struct txn_reply *reply, uint64_t revision);
+
+#endif

@@ -1,0 +1,274 @@
+/* SPDX-License-Identifier: MIT */
+#include "ctl/keys/supervisor.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <pthread.h>
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdint.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/resource.h>
+#include <sys/wait.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "ctl/ctl.h"
+#include "ctl/keys/job_tree.h"
+
+enum {
+    CHECK_MS = 100,
+    GRACE_MS = 250,
+    POLL_MS = 50,
+    CANNOT_RUN = 126, /* as shells say it */
+    NO_SUCH_COMMAND = 127,
+};
+
+/* The checking thread outlives supervisor_run(). */
+static struct {
+    int fd;
+    _Atomic(int64_t) confirmed_ms; /* when the last check that passed began */
+    atomic_int error;              /* why the lock is lost, or 0 */
+} lock;
+
+struct job {
+    pid_t pid; /* also its process group */
+    long lease_ms;
+    sigset_t signals; /* that the supervisor waits for */
+    int terminal;     /* or -1 */
+    bool ended;
+    int status; /* waitpid(2)'s */
+};
+
+/* The leader's clock goes on while this machine is suspended. */
+static int64_t now_ms(void)
+{
+    struct timespec now;
+    clock_gettime(CLOCK_BOOTTIME, &now);
+    return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
+}
+
+/* ---- Checking the lock ---- */
+
+/* Without a quorum nothing is known yet: the main thread's deadline decides. */
+static void check(void)
+{
+    struct flock query = {.l_type = F_RDLCK, .l_whence = SEEK_SET};
+    int64_t began_ms = now_ms();
+    if (fcntl(lock.fd, F_GETLK, &query) == 0)
+        lock.confirmed_ms = began_ms;
+    else if (errno != ETIMEDOUT && errno != EINTR)
+        lock.error = errno;
+}
+
+static void *keep_checking(void *unused)
+{
+    (void)unused;
+    while (!lock.error) {
+        poll(&(struct pollfd){.fd = lock.fd}, 1, CHECK_MS); /* returns when the daemon dies */
+        check();
+    }
+    kill(getpid(), SIGCHLD); /* wakes the main thread */
+    return NULL;
+}
+
+/* The lock may be old already: a grant takes a while to arrive, and so does SIGCONT. */
+static bool confirm(long lease_ms)
+{
+    int64_t began_ms = now_ms();
+    do {
+        check();
+        if (!lock.error && now_ms() < lock.confirmed_ms + lease_ms / 2)
+            return true;
+    } while (!lock.error && now_ms() < began_ms + lease_ms && poll(NULL, 0, CHECK_MS) <= 0);
+    return false;
+}
+
+/* ---- The command ---- */
+
+static void run_command(char **command, const sigset_t *mask, pid_t supervisor)
+{
+    setpgid(0, 0);
+    prctl(PR_SET_PDEATHSIG, SIGKILL);
+    if (getppid() != supervisor)
+        _exit(CTL_FAILED);
+    sigprocmask(SIG_SETMASK, mask, NULL);
+    execvp(*command, command);
+    _exit(ctl_fail(errno == ENOENT ? NO_SUCH_COMMAND : CANNOT_RUN, "%s: %s", *command,
+                   strerror(errno)));
+}
+
+static bool start(struct job *job, char **command)
+{
+    static const int awaited[] = {SIGCHLD, SIGHUP,  SIGINT,  SIGQUIT, SIGTERM,  SIGUSR1,
+                                  SIGUSR2, SIGALRM, SIGTSTP, SIGTTOU, SIGWINCH, SIGCONT};
+    sigset_t before;
+    pid_t supervisor = getpid();
+    sigemptyset(&job->signals);
+    for (size_t i = 0; i < sizeof(awaited) / sizeof(awaited[0]); i++)
+        sigaddset(&job->signals, awaited[i]);
+    signal(SIGCHLD, SIG_DFL);
+    prctl(PR_SET_CHILD_SUBREAPER, 1); /* so that orphans can still be found */
+    sigprocmask(SIG_BLOCK, &job->signals, &before);
+    job->pid = fork();
+    if (job->pid == 0)
+        run_command(command, &before, supervisor);
+    if (job->pid > 0)
+        setpgid(job->pid, job->pid);
+    return job->pid > 0;
+}
+
+static bool pass_terminal(const struct job *job, pid_t from, pid_t to)
+{
+    return job->terminal >= 0 && tcgetpgrp(job->terminal) == from &&
+           tcsetpgrp(job->terminal, to) == 0;
+}
+
+/* The terminal is handed over only on demand, because a pipeline may need it: `... | less`. */
+static void on_stopped(struct job *job, int signal)
+{
+    bool wants_terminal = signal == SIGTTIN || signal == SIGTTOU;
+    if (signal == SIGSTOP)
+        return; /* its sender will continue it */
+    if (!wants_terminal || !pass_terminal(job, getpgrp(), job->pid)) {
+        pass_terminal(job, job->pid, getpgrp());
+        raise(SIGSTOP);
+        if (!confirm(job->lease_ms))
+            return;
+    }
+    kill(-job->pid, SIGCONT);
+}
+
+/* Returns at the latest after `ms`. */
+static void await_signal(struct job *job, int64_t ms)
+{
+    int status;
+    struct timespec timeout = {.tv_sec = ms / 1000, .tv_nsec = ms % 1000 * 1000000};
+    int signal = sigtimedwait(&job->signals, NULL, &timeout);
+    if (signal > 0 && signal != SIGCHLD)
+        kill(-job->pid, signal);
+    for (pid_t pid; (pid = waitpid(-1, &status, WNOHANG | WUNTRACED)) > 0;) {
+        if (pid == job->pid && WIFSTOPPED(status)) {
+            on_stopped(job, WSTOPSIG(status));
+        } else if (pid == job->pid) {
+            job->ended = true;
+            job->status = status;
+        }
+    }
+}
+
+/* SIGKILL is sent twice, for what was forked during the first search. */
+static void terminate(const struct job *job)
+{
+    int64_t kill_ms = lock.error ? now_ms() + GRACE_MS : lock.confirmed_ms + job->lease_ms * 3 / 4;
+    if (now_ms() < kill_ms) {
+        job_tree_signal(job->pid, SIGTERM);
+        kill(-job->pid, SIGCONT);
+    }
+    while (now_ms() < kill_ms && job_tree_signal(job->pid, 0) > 0)
+        poll(NULL, 0, POLL_MS);
+    kill(-job->pid, SIGKILL);
+    if (job_tree_signal(job->pid, SIGKILL) > 0)
+        job_tree_signal(job->pid, SIGKILL);
+}
+
+static bool is_certain(const struct job *job)
+{
+    return !lock.error && now_ms() < lock.confirmed_ms + job->lease_ms * 2 / 3;
+}
+
+static void start_checking(void)
+{
+    pthread_t thread;
+    int error = pthread_create(&thread, NULL, keep_checking, NULL);
+    if (error)
+        lock.error = error;
+    else
+        pthread_detach(thread);
+}
+
+/* Until the group is empty, or the lock is in doubt: then false. */
+static bool await_group(struct job *job)
+{
+    for (unsigned i = 0; is_certain(job); i++) {
+        if (kill(-job->pid, 0) < 0 || (i % 20 == 0 && job_tree_signal(job->pid, 0) == 0))
+            return true;
+        await_signal(job, CHECK_MS / 2);
+    }
+    return false;
+}
+
+/*
+ * What the command has left running in its group keeps the lock; the caller need not wait, unless
+ * no other process can supervise it. False: the lock has been lost meanwhile.
+ */
+static bool supervise_rest(struct job *job)
+{
+    pid_t copy = kill(-job->pid, 0) < 0 ? 1 : fork();
+    if (copy > 0)
+        return true;
+    if (copy < 0) {
+        ctl_fail(CTL_DONE,
+                 "warning: cannot fork: %s; waiting for the processes that the command has left "
+                 "running",
+                 strerror(errno));
+        return await_group(job);
+    }
+    setsid();
+    for (int fd = 0; fd < lock.fd; fd++)
+        close(fd);
+    closefrom(lock.fd + 1);
+    start_checking();
+    if (!await_group(job))
+        terminate(job);
+    _exit(0);
+}
+
+static int report_loss(const char *path, const char *consequence)
+{
+    const char *cause = lock.error == 0     ? "no quorum has confirmed it in time"
+                        : lock.error == EIO ? "its lease has ended, or the daemon is stopping"
+                        : lock.error == ENOTCONN || lock.error == ECONNABORTED
+                            ? "the daemon has exited"
+                            : strerror(lock.error);
+    return ctl_fail(CTL_LOCK_LOST, "lost the lock %s: %s; the command was %s", path, cause,
+                    consequence);
+}
+
+static int end_like(int status)
+{
+    if (WIFEXITED(status))
+        return WEXITSTATUS(status);
+    sigset_t all;
+    sigfillset(&all);
+    setrlimit(RLIMIT_CORE, &(struct rlimit){0});
+    signal(WTERMSIG(status), SIG_DFL);
+    raise(WTERMSIG(status));
+    pthread_sigmask(SIG_UNBLOCK, &all, NULL);
+    return 128 + WTERMSIG(status);
+}
+
+int supervisor_run(int fd, const char *path, long lease_ms, char **command)
+{
+    struct job job = {.lease_ms = lease_ms};
+    lock.fd = fd;
+    lock.confirmed_ms = -lease_ms;
+    if (!confirm(lease_ms))
+        return report_loss(path, "not run");
+    if (!start(&job, command))
+        return ctl_fail(CANNOT_RUN, "%s: %s", *command, strerror(errno));
+    job.terminal = open("/dev/tty", O_RDWR | O_CLOEXEC);
+    start_checking();
+    while (!job.ended && is_certain(&job))
+        await_signal(&job, CHECK_MS / 2);
+    pass_terminal(&job, job.pid, getpgrp());
+    /* A lock that is still held has never been lost. */
+    bool held =
+        job.ended && (is_certain(&job) || (job_tree_signal(job.pid, 0) == 0 && confirm(lease_ms)));
+    if (held && supervise_rest(&job))
+        return end_like(job.status);
+    terminate(&job);
+    return report_loss(path, "terminated");
+}

@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * paths.h - a command's path argument as a key (access/key_path.h), with what the user is told or
+ * asked about it. Functions that return an int return an exit status, and have reported a failure.
+ */
+#ifndef RAFTFS_CTL_PATHS_H
+#define RAFTFS_CTL_PATHS_H
+
+#include "access/key_path.h"
+#include "ctl/ctl.h"
+
+/* What the command does with the path. If it is ambiguous, a change needs confirmation. */
+enum path_use { PATH_READ, PATH_CHANGE };
+
+/* By the origin of ctl->command. out->key lives until the exit. */
+int paths_resolve(const struct ctl *ctl, const char *argument, enum path_use use,
+                  struct key_path *out);
+
+/* Replaces the argument by its key. */
+int paths_to_key(const struct ctl *ctl, char **argument, enum path_use use);
+
+/* For a command that opens the file: the key beneath the mount point. An absolute path stays. */
+int paths_to_file(const struct ctl *ctl, const char *argument, enum path_use use,
+                  char out[2 * CTL_PATH_BYTES]);
+
+/* A path for messages, escaped so that it is safe for a terminal. Valid until the next call. */
+const char *paths_shown(const char *path);
+
+#endif

@@ -1,0 +1,73 @@
+/* SPDX-License-Identifier: MIT */
+#include "ctl/question.h"
+
+#include <ctype.h>
+#include <fcntl.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <strings.h>
+#include <unistd.h>
+
+enum { ANSWER_BYTES = 8 };
+
+/*
+ * Where the answer comes from, or -1 without a terminal to ask on. Standard input may be taken,
+ * as by the value in `echo 1 | raftfsctl put key`.
+ */
+static int open_terminal(void)
+{
+    if (!isatty(STDERR_FILENO))
+        return -1;
+    if (isatty(STDIN_FILENO))
+        return fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 0);
+    return tcgetpgrp(STDERR_FILENO) == getpgrp() ? open("/dev/tty", O_RDONLY | O_CLOEXEC) : -1;
+}
+
+/* Reads one line and no more, since what follows may be a value or a command's input. */
+static bool reads_yes(int terminal)
+{
+    char answer[ANSWER_BYTES] = "", c = '\0';
+    size_t used = 0;
+    while (read(terminal, &c, 1) == 1 && c != '\n' && c != '\r')
+        if (!isspace((unsigned char)c) && used < sizeof(answer) - 1)
+            answer[used++] = c;
+    if (c != '\n')
+        fputc('\n', stderr);
+    return strcasecmp(answer, "y") == 0 || strcasecmp(answer, "yes") == 0;
+}
+
+__attribute__((format(printf, 1, 0))) static void warn(const char *format, va_list args)
+{
+    ctl_progress("%s", "");
+    fputs("raftfsctl: warning: ", stderr);
+    vfprintf(stderr, format, args);
+    fputc('\n', stderr);
+}
+
+void question_warn(const struct ctl *ctl, const char *format, ...)
+{
+    va_list args;
+    if (ctl->yes)
+        return;
+    va_start(args, format);
+    warn(format, args);
+    va_end(args);
+}
+
+int question_confirm(const struct ctl *ctl, const char *format, ...)
+{
+    va_list args;
+    if (ctl->yes)
+        return CTL_DONE;
+    va_start(args, format);
+    warn(format, args);
+    va_end(args);
+    int terminal = ctl->dry_run ? -1 : open_terminal();
+    if (terminal < 0)
+        return CTL_DONE;
+    fputs("Continue? [y/N] ", stderr);
+    bool confirmed = reads_yes(terminal);
+    close(terminal);
+    return confirmed ? CTL_DONE
+                     : ctl_fail(CTL_FAILED, "nothing was changed; --yes skips this question");
+}

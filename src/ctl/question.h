@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * question.h - confirmation before a change that may not be what was meant.
+ *
+ * A person at a terminal is asked. A script cannot answer and must keep working, so it gets a
+ * warning and the command goes on. --yes skips both.
+ */
+#ifndef RAFTFS_CTL_QUESTION_H
+#define RAFTFS_CTL_QUESTION_H
+
+#include "ctl/ctl.h"
+
+/*
+ * The text states what is about to happen, as in "forget / erases all history". With --dry-run it
+ * only warns. Returns CTL_DONE to go on; otherwise it has said that nothing was changed, so call it
+ * before the first change.
+ */
+int question_confirm(const struct ctl *ctl, const char *format, ...)
+    __attribute__((format(printf, 2, 3), warn_unused_result));
+
+/* The same warning, for a command that only reads. It never asks. */
+void question_warn(const struct ctl *ctl, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+
+#endif

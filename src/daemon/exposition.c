@@ -1,0 +1,79 @@
+/* SPDX-License-Identifier: MIT */
+#include "daemon/exposition.h"
+
+#include <inttypes.h>
+
+#include "base/misconfig.h"
+#include "base/report.h"
+#include "daemon/successor.h"
+#include "fuse/request/op_stats.h"
+
+void metric_begin(struct metrics_page *p, const char *name, const char *type, const char *help)
+{
+    text_add(&p->text, "# HELP raftfs_%s %s\n# TYPE raftfs_%s %s\n", name, help, name, type);
+}
+
+void metric_add_labelled(struct metrics_page *p, const char *name, const char *label,
+                         const char *is, uint64_t value)
+{
+    text_add(&p->text, "raftfs_%s{%s,%s=\"%s\"} %" PRIu64 "\n", name, p->labels, label, is, value);
+}
+
+void metric_add_duration(struct metrics_page *p, const char *name, const char *help, uint64_t ms)
+{
+    metric_begin(p, name, "gauge", help);
+    text_add(&p->text, "raftfs_%s{%s} %.3f\n", name, p->labels, (double)ms / 1000);
+}
+
+void metric_add_numbers(struct metrics_page *p, const struct metric_number *numbers, size_t count)
+{
+    for (const struct metric_number *n = numbers; n < numbers + count; n++) {
+        metric_begin(p, n->name, n->type, n->help);
+        text_add(&p->text, "raftfs_%s{%s} %" PRIu64 "\n", n->name, p->labels, n->value);
+    }
+}
+
+void metric_add_shared(struct metrics_page *p, uint64_t uptime_ms, bool healthy,
+                       const struct op_stats *fuse, uint64_t overdue_rewrites)
+{
+    const struct report_counts logged = report_counts();
+    const struct metric_number numbers[] = {
+        {"healthy", "gauge", "Whether the health line of .status says ok.", healthy},
+        {"rewrite_timeouts_total", "counter",
+         "Rewrites that this node ended by time, so that readers may have seen part of a value.",
+         fuse->rewrite_timeouts + overdue_rewrites},
+        {"kernel_inodes", "gauge",
+         "Inodes of this mount that the kernel has cached; each takes memory in the daemon.",
+         fuse->kernel_inodes},
+        {"inotify_watches", "gauge",
+         "Inodes of this mount that were watched with inotify at the last scan.",
+         fuse->inotify_watches},
+        {"inotify_replays_total", "counter",
+         "System calls made to raise inotify events for remote changes.", fuse->inotify_replays},
+        {"inotify_names_read_total", "counter", "Names read from the store to raise those events.",
+         fuse->inotify_names_read},
+    };
+    metric_add_duration(p, "uptime_seconds", "Time since the node started.", uptime_ms);
+    metric_add_numbers(p, numbers, sizeof(numbers) / sizeof(numbers[0]));
+    metric_begin(p, "messages_total", "counter", "Warnings and errors that the daemon has logged.");
+    metric_add_labelled(p, "messages_total", "priority", "warning", logged.warnings);
+    metric_add_labelled(p, "messages_total", "priority", "error", logged.errors);
+    metric_begin(p, "fuse_failures_total", "counter",
+                 "File operations that failed because of the cluster or a disk.");
+    for (int i = 0; i < OP_STATS_FAILURES; i++)
+        metric_add_labelled(p, "fuse_failures_total", "error",
+                            op_stats_failure_name((enum op_stats_failure)i), fuse->failures[i]);
+}
+
+void status_add_process(struct text *t)
+{
+    const struct restart_history history = successor_history();
+    char error[MISCONFIG_BYTES];
+    text_add(t, "pid: %" PRIu64 "\n", history.pid);
+    text_add(t, "pid_start_ticks: %" PRIu64 "\n", history.pid_start_ticks);
+    text_add(t, "restarts: %" PRIu64 "\n", history.restarts);
+    text_add(t, "restart_failures: %" PRIu64 "\n", history.failures);
+    text_add(t, "restart_error: %s\n", history.error[0] ? history.error : "-");
+    text_add(t, "options: %s\n", successor_options());
+    text_add(t, "conf_error: %s\n", misconfig_get(MISCONFIG_CONF_FILE, error) ? error : "-");
+}

@@ -1,0 +1,165 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/cache/flusher.h"
+
+#include <inttypes.h>
+#include <signal.h>
+#include <spawn.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "fuse/request/request.h"
+
+enum {
+    RUN_PAGES = 32,   /* fewer are laundered before a child could help */
+    HOLD_POLLS = 100, /* two seconds */
+    DEVICE_BYTES = 24,
+};
+
+/* ---- The child ---- */
+
+static void format_device(char text[DEVICE_BYTES], dev_t device)
+{
+    snprintf(text, DEVICE_BYTES, "%" PRIu64, (uint64_t)device);
+}
+
+/* Another filesystem may have been mounted on top. */
+int flusher_main(const char *mountpoint, const char *device)
+{
+    struct stat root;
+    char found[DEVICE_BYTES] = "";
+    int fd = open(mountpoint, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0)
+        return 1;
+    if (fstat(fd, &root) == 0)
+        format_device(found, root.st_dev);
+    bool synced = strcmp(found, device) == 0 && syncfs(fd) == 0;
+    close(fd);
+    return synced ? 0 : 1;
+}
+
+/* It must not have /dev/fuse open, or the mount of a killed daemon would wait for it. */
+static bool spawn_child(struct mount *m)
+{
+    char name[] = FLUSHER_NAME, device[DEVICE_BYTES];
+    char *argv[] = {name, m->mountpoint, device, NULL}, *environment[] = {NULL};
+    posix_spawn_file_actions_t actions;
+    format_device(device, m->device);
+    posix_spawn_file_actions_init(&actions);
+    posix_spawn_file_actions_addopen(&actions, STDIN_FILENO, "/dev/null", O_RDWR, 0);
+    posix_spawn_file_actions_adddup2(&actions, STDIN_FILENO, STDOUT_FILENO);
+    posix_spawn_file_actions_adddup2(&actions, STDIN_FILENO, STDERR_FILENO);
+    posix_spawn_file_actions_addclosefrom_np(&actions, STDERR_FILENO + 1);
+    int error = posix_spawn(&m->flusher.child, "/proc/self/exe", &actions, NULL, argv, environment);
+    posix_spawn_file_actions_destroy(&actions);
+    return error == 0;
+}
+
+/* ---- States ---- */
+
+static void release_held(struct flusher *f)
+{
+    if (f->state != FLUSHER_STARTING)
+        return;
+    struct request *r = f->held;
+    f->held = NULL;
+    f->state = FLUSHER_SYNCING;
+    r->then(r);
+}
+
+static void become_idle(struct mount *m)
+{
+    release_held(&m->flusher);
+    timer_stop(&m->flusher.poll);
+    m->flusher.state = FLUSHER_IDLE;
+    mount_ran(m);
+}
+
+static void on_poll(struct timer *timer)
+{
+    struct mount *m = map_entry(timer, struct mount, flusher.poll);
+    struct flusher *f = &m->flusher;
+    if (waitpid(f->child, NULL, WNOHANG) != 0) {
+        become_idle(m);
+        return;
+    }
+    timer_start(&m->timers, timer, TIMER_20_MS);
+    if (++f->polls == HOLD_POLLS)
+        release_held(f);
+}
+
+static void hold(struct request *r, request_fn *then)
+{
+    struct mount *m = r->mount;
+    struct flusher *f = &m->flusher;
+    request_keep_data(r);
+    r->then = then;
+    f->held = r;
+    f->state = FLUSHER_STARTING;
+    f->polls = 0;
+    f->poll.expired = on_poll;
+    timer_start(&m->timers, &f->poll, TIMER_20_MS);
+    m->running++;
+}
+
+void flusher_note_opendir(struct mount *m, pid_t thread)
+{
+    if (thread == m->flusher.child)
+        release_held(&m->flusher);
+}
+
+/* The child is not waited for: it may sleep until the connection is closed. */
+void flusher_leave(struct mount *m)
+{
+    if (m->flusher.state == FLUSHER_IDLE)
+        return;
+    kill(m->flusher.child, SIGKILL);
+    become_idle(m);
+}
+
+/* ---- Writeback ---- */
+
+static void note_answered(struct request *r)
+{
+    r->mount->flusher.writebacks--;
+}
+
+static void extend_run(struct flusher *f, const struct request *r)
+{
+    bool continues = f->writebacks == 0 && r->bytes <= (size_t)getpagesize() &&
+                     r->nodeid == f->run_nodeid && r->offset > f->run_offset;
+    f->run_pages = continues ? f->run_pages + 1 : 1;
+    f->run_nodeid = r->nodeid;
+    f->run_offset = r->offset;
+}
+
+void flusher_admit(struct request *r, request_fn *then)
+{
+    struct flusher *f = &r->mount->flusher;
+    extend_run(f, r);
+    f->writebacks++;
+    r->cleanup = note_answered;
+    /* Ever more rarely, since an earlier child has not helped. */
+    bool is_due = f->run_pages >= RUN_PAGES && (f->run_pages & (f->run_pages - 1)) == 0;
+    if (is_due && f->state == FLUSHER_IDLE && spawn_child(r->mount))
+        hold(r, then);
+    else
+        then(r);
+}
+
+void flusher_note_fsync(struct mount *m)
+{
+    m->flusher.run_pages = 0;
+}
+
+bool flusher_has_writeback(const struct mount *m, uint64_t read_by_us)
+{
+    if (m->flusher.writebacks == 0)
+        return false;
+    list_for_each_entry (const struct request, r, &m->watchdog.live, in_watchdog)
+        if (r->cleanup == note_answered && r->since_us <= read_by_us)
+            return true;
+    return false;
+}

@@ -1,0 +1,257 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * epoch_change.c - mount_renumber(): replaces the tree between two epochs (epoch.h).
+ *
+ * The mount keys its state by inode number, so that is *drained* first: waiting requests end, open
+ * files are closed as if by RELEASE, and orphans are freed. The caller, which waits meanwhile, then
+ * replaces the tree. From the drain until the next epoch, the mount counts as running.
+ *
+ * A directory that the kernel knows is carried into the next epoch if it has the same number, name,
+ * mode, owner and ACL in both trees, and the same holds for all directories above it. A process
+ * in the old one could then have reached the new one by the same path. So working directories and
+ * bind mounts go on.
+ */
+#include <assert.h>
+#include <errno.h>
+#include <linux/fuse.h>
+#include <unistd.h>
+#include <xxhash.h>
+
+#include "base/memory.h"
+#include "fuse/epoch.h"
+#include "fuse/file/deferred.h"
+#include "fuse/file/kept.h"
+#include "fuse/lock/lock_request.h"
+#include "fuse/mount_state.h"
+#include "fuse/nodeid.h"
+#include "fuse/request/request.h"
+#include "store/apply/acl.h"
+
+enum { POLL_US = 2000 };
+
+/* ---- Draining: the loop ---- */
+
+/* A failed LOOKUP would make the kernel drop the name, so it is served afresh, as GETATTR is. */
+static void on_barrier_cancelled(struct backend_barrier *barrier, int status)
+{
+    (void)status;
+    struct request *r = map_entry(barrier, struct request, barrier);
+    r->wait = REQUEST_RUNS;
+    if (r->opcode != FUSE_LOOKUP && r->opcode != FUSE_GETATTR) {
+        request_reply(r, -ESTALE);
+        return;
+    }
+    struct fuse_in_header *in = memcpy(memory_alloc(r->raw->len), r->raw, r->raw->len);
+    in->nodeid = epoch_kernel_id(r->mount, in->nodeid);
+    epoch_hold(&r->mount->epoch, in);
+    memory_free(in);
+    request_drop(r);
+}
+
+static bool waits(const struct request *r)
+{
+    return r->wait == REQUEST_LOOKS || r->wait == REQUEST_PARKED || r->wait == REQUEST_WAITS;
+}
+
+static void end_wait(struct request *r)
+{
+    const struct backend *backend = r->mount->backend;
+    if (r->wait == REQUEST_LOOKS) {
+        r->barrier.done = on_barrier_cancelled;
+        backend->cancel_barrier(backend->ctx, &r->barrier);
+        return;
+    }
+    if (r->wait == REQUEST_WAITS)
+        held_locks_suspend_wait(lock_request_of(r));
+    request_reply(r, -ESTALE);
+}
+
+static struct request *find_request(struct mount *m, bool waiting)
+{
+    list_for_each_entry (struct request, r, &m->watchdog.live, in_watchdog)
+        if (epoch_concerns(r->raw) && (!waiting || waits(r)))
+            return r;
+    return NULL;
+}
+
+static struct handle *find_closable(struct mount *m)
+{
+    list_for_each_entry (struct handle, h, &m->handles, of_mount)
+        if (!nodeid_is_own(h->inode->link.key) && !h->released &&
+            !deferred_is_committing(h->deferred_state))
+            return h;
+    return NULL;
+}
+
+/* The holder of a lost lock stays fenced until it closes the descriptor (lock/fence.h). */
+static void revoke_handle(struct handle *handle)
+{
+    const struct handle was = *handle;
+    held_locks_release(handle);
+    deferred_abandon(handle);
+    if (!was.lost)
+        return;
+    struct handle *revoked = handle_reopen_revoked(&was);
+    fence_lose(revoked);
+    fence_record(revoked);
+}
+
+static bool uses_inodes(const struct mount *m)
+{
+    map_for_each (link, &m->inodes)
+        if (!nodeid_is_own(link->key))
+            return true;
+    return false;
+}
+
+/* False: something is still running. */
+static bool drain(struct mount *m)
+{
+    for (struct request *r; (r = find_request(m, true));)
+        end_wait(r);
+    if (find_request(m, false))
+        return false;
+    for (struct handle *h; (h = find_closable(m));)
+        revoke_handle(h);
+    ending_drop_failed(m);
+    if (uses_inodes(m))
+        return false;
+    kept_release_all(m);
+    return m->kept_releases == 0;
+}
+
+/* A suspension has requests of this epoch, so it goes first. */
+static void on_poll(struct timer *timer)
+{
+    struct mount *m = map_entry(timer, struct mount, epoch.poll);
+    struct epoch *e = &m->epoch;
+    if (e->state == EPOCH_ASKED && m->channel.open && !m->suspension.holds_back) {
+        e->state = EPOCH_DRAINING;
+        m->running++;
+    }
+    if (e->state == EPOCH_DRAINING && drain(m))
+        e->state = EPOCH_DRAINED;
+    else if (e->state == EPOCH_DRAINING || m->channel.open)
+        timer_start(&m->timers, timer, TIMER_10_MS);
+}
+
+static void on_asked(struct inbox_item *item)
+{
+    struct mount *m = map_entry(item, struct mount, epoch.item);
+    m->epoch.poll.expired = on_poll;
+    if (m->channel.open)
+        on_poll(&m->epoch.poll);
+}
+
+/* ---- Choosing the carried directories: the caller's thread ---- */
+
+struct directory {
+    struct map_link link; /* by inode number */
+    uint64_t parent;
+    uint64_t identity; /* in the old tree */
+    char name[];
+};
+
+static void add_directory(void *directories, uint64_t nodeid, struct kernel_name name)
+{
+    size_t bytes = strlen(name.text) + 1;
+    struct directory *d = memory_alloc(sizeof(*d) + bytes);
+    d->parent = name.dir;
+    memcpy(d->name, name.text, bytes);
+    map_insert(directories, nodeid, &d->link);
+}
+
+static void remove_directory(struct map *directories, struct map_link *link)
+{
+    map_remove(directories, link);
+    memory_free(map_entry(link, struct directory, link));
+}
+
+/* A hash of its permissions. 0: its name leads elsewhere, or the store cannot tell. */
+static uint64_t identity_of(struct store *store, const struct directory *d)
+{
+    struct store_attr attr;
+    struct buf *acl = NULL;
+    int status = store_lookup(store, d->parent, d->name, strlen(d->name), &attr);
+    if (status < 0 || attr.ino != d->link.key)
+        return 0;
+    status = attr.has_xattrs ? store_getxattr(store, attr.ino, ACL_ACCESS, &acl) : 0;
+    const uint64_t fields[] = {attr.mode, attr.uid, attr.gid,
+                               acl ? XXH3_64bits(acl->data, acl->bytes) : 0};
+    buf_unref(acl);
+    return status == 0 || status == -ENODATA ? XXH3_64bits(fields, sizeof(fields)) : 0;
+}
+
+static struct map *list_directories(struct mount *m)
+{
+    struct map *directories = memory_alloc(sizeof(*directories));
+    map_init(directories);
+    add_directory(directories, STORE_ROOT_INO, (struct kernel_name){STORE_ROOT_INO, "."});
+    notify_list_directories(m, add_directory, directories);
+    map_for_each (link, directories) {
+        struct directory *d = map_entry(link, struct directory, link);
+        d->identity = identity_of(m->store, d);
+    }
+    return directories;
+}
+
+static bool reaches_root(const struct map *directories, struct map_link *link)
+{
+    while (link && link->key != STORE_ROOT_INO)
+        link = map_find(directories, map_entry(link, struct directory, link)->parent);
+    return link != NULL;
+}
+
+static void keep_unchanged(struct store *store, struct map *directories)
+{
+    map_for_each (link, directories) {
+        const struct directory *d = map_entry(link, struct directory, link);
+        if (d->identity == 0 || d->identity != identity_of(store, d))
+            remove_directory(directories, link);
+    }
+    map_for_each (link, directories)
+        if (!reaches_root(directories, link))
+            remove_directory(directories, link);
+}
+
+/* ---- The whole ---- */
+
+static void on_replaced(struct inbox_item *item)
+{
+    struct mount *m = map_entry(item, struct mount, epoch.item);
+    struct map *carried = m->epoch.directories;
+    for (struct map_link *alias; (alias = map_any(&m->aliases));)
+        inode_remove_alias(m, alias->key);
+    notify_forget_all_but(m, carried);
+    epoch_advance(m, carried);
+    map_for_each (link, carried)
+        remove_directory(carried, link);
+    map_close(carried);
+    memory_free(carried);
+    mount_ran(m);
+}
+
+static bool await_state(const struct epoch *e, enum epoch_state state, const atomic_bool *cancel)
+{
+    while (e->state != state && !*cancel)
+        usleep(POLL_US);
+    return e->state == state;
+}
+
+int mount_renumber(struct mount *m, const atomic_bool *cancel, int (*replace)(void *ctx), void *ctx)
+{
+    struct epoch *e = &m->epoch;
+    if (!await_state(e, EPOCH_SERVING, cancel))
+        return -ECANCELED;
+    e->state = EPOCH_ASKED;
+    e->item.deliver = on_asked;
+    inbox_put(m->inbox, &e->item);
+    if (!await_state(e, EPOCH_DRAINED, cancel))
+        return -ECANCELED;
+    e->directories = list_directories(m);
+    int status = replace(ctx);
+    keep_unchanged(m->store, e->directories);
+    e->item.deliver = on_replaced;
+    inbox_put(m->inbox, &e->item);
+    return status;
+}

@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * test_control.h - lets a test pass a deadline or time a command out, without waiting for either.
+ *
+ * It exists only where deadlines are stretched (base/stretch.h), which needs a test build. Root
+ * reads the attribute `trusted.raftfs.WORD` of a special file:
+ *
+ *     idle       rewrites end by time, and deferred creations reach their deadline
+ *     deadline   so do deferred truncations
+ *     land       the next change is applied, but times out
+ *     lose       the next change times out, and is never applied
+ *     disarm     the next change is left alone
+ *     current    waits until this replica and the kernel's caches have all that is committed
+ *     state      does nothing
+ *
+ * The value is "RUNNING PARKED": how many other requests and commands are in progress, and how many
+ * of them are parked (request.h).
+ *
+ * Thread: the loop's.
+ */
+#ifndef RAFTFS_FUSE_OPS_TEST_CONTROL_H
+#define RAFTFS_FUSE_OPS_TEST_CONTROL_H
+
+#include <fuse_lowlevel.h>
+#include <stdbool.h>
+
+/* GETXATTR of a special file. False: it is not for this module, and is still unanswered. */
+bool test_control(fuse_req_t req, fuse_ino_t nodeid, const char *name, size_t bytes);
+
+#endif

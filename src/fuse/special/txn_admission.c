@@ -1,0 +1,79 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/special/txn_admission.h"
+
+#include "base/clock.h"
+#include "fuse/request/request.h"
+
+/* A sender is a lane, above a uid. */
+enum lane { LANE_LIGHT = 1, LANE_HEAVY, LANE_QUERIES };
+
+enum { ASSUMED_US = 3 }; /* of work, for each unit of weight */
+
+/* A restart waits for running requests, so none starts meanwhile. */
+static void on_poll(struct timer *timer)
+{
+    struct mount *m = map_entry(timer, struct mount, admission.poll);
+    struct txn_admission *all = &m->admission;
+    struct ticket *ticket;
+    while (
+        !m->suspension.holds_back &&
+        (ticket = admission_next(&all->accounts, m->leaving ? UINT64_MAX / 2 : clock_mono_us()))) {
+        struct request *r = map_entry(ticket, struct txn_ticket, ticket)->request;
+        all->admitted++;
+        waiter_resume(&r->waiter, m->leaving ? -EROFS : 0);
+    }
+    if (admission_has_waiters(&all->accounts) && !timer_runs(timer))
+        timer_start(&m->timers, timer, TIMER_10_MS);
+}
+
+void txn_admission_init(struct txn_admission *all)
+{
+    admission_init(&all->accounts);
+    all->poll.expired = on_poll;
+}
+
+void txn_admission_close(struct txn_admission *all)
+{
+    admission_close(&all->accounts);
+}
+
+void txn_admission_ask(struct txn_ticket *t, struct request *r, uint32_t uid, uint64_t weight,
+                       bool is_query, request_fn *then)
+{
+    struct mount *m = r->mount;
+    enum lane lane = is_query ? LANE_QUERIES : weight > ADMISSION_LIGHT ? LANE_HEAVY : LANE_LIGHT;
+    uint64_t sender = (uint64_t)lane << 32 | uid;
+    t->ticket.is_retry = t->sender == sender;
+    t->ticket.weight = weight;
+    t->request = r;
+    t->sender = sender;
+    r->wait_status = 0;
+    if (admission_ask(&m->admission.accounts, &t->ticket, t->sender, clock_mono_us())) {
+        then(r);
+        return;
+    }
+    request_park_in_line(r, NULL, &m->admission.admitted, then);
+    timer_start(&m->timers, &m->admission.poll, TIMER_NOW);
+}
+
+/* The command of a caller that was killed is still in the log, but its work is never reported. */
+void txn_admission_end(struct txn_ticket *t, int status, const struct store_result *result)
+{
+    if (t->ticket.state == TICKET_NONE)
+        return;
+    struct mount *m = t->request->mount;
+    struct admission_control *accounts = &m->admission.accounts;
+    const struct work assumed = {.elapsed_us = t->ticket.weight * ASSUMED_US};
+    if (result ? result->work.cpu_us > 0 : status == -EINTR)
+        admission_charge(accounts, t->sender, result ? result->work : assumed, clock_mono_us());
+    admission_end(accounts, &t->ticket);
+    if (admission_has_waiters(accounts))
+        timer_start(&m->timers, &m->admission.poll, TIMER_NOW);
+}
+
+bool mount_overloading_user(struct mount *m, uint64_t now_us, uint32_t *uid)
+{
+    uint64_t sender = admission_overloader(&m->admission.accounts, now_us);
+    *uid = (uint32_t)sender;
+    return sender != 0;
+}

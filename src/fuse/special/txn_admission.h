@@ -1,0 +1,47 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * txn_admission.h - keeps one user's transactions from holding up everybody else's requests.
+ *
+ * Each user has three accounts (base/admission.h): for light commands, for heavy ones, and for
+ * heavy queries, which occupy libuv's pool. So a server's cheap transactions never wait behind the
+ * costly ones that it runs for other callers.
+ *
+ * A request that waits here is parked: it has changed nothing, and a restart hands it over.
+ *
+ * Thread: the loop's.
+ */
+#ifndef RAFTFS_FUSE_TXN_ADMISSION_H
+#define RAFTFS_FUSE_TXN_ADMISSION_H
+
+#include "base/admission.h"
+#include "fuse/request/timer.h"
+
+struct mount;
+struct request;
+struct store_result;
+
+/* A mount's. */
+struct txn_admission {
+    struct admission_control accounts;
+    struct timer poll;
+    uint32_t admitted; /* counts; the waiters' progress */
+};
+
+/* A request's; all zero at first. */
+struct txn_ticket {
+    struct ticket ticket;
+    struct request *request;
+    uint64_t sender;
+};
+
+void txn_admission_init(struct txn_admission *all);
+void txn_admission_close(struct txn_admission *all);
+
+/* `then` runs once it is admitted, perhaps at once; or with r->wait_status < 0 at unmount. */
+void txn_admission_ask(struct txn_ticket *t, struct request *r, uint32_t uid, uint64_t weight,
+                       bool is_query, void (*then)(struct request *r));
+
+/* With the outcome of its command, if it has sent one. Accepts a ticket in any state. */
+void txn_admission_end(struct txn_ticket *t, int status, const struct store_result *result);
+
+#endif

@@ -1,0 +1,307 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * session_end.c - ends sessions, and frees or deletes their keys.
+ *
+ * A *step* is one transaction, conditional on the tag of the session's directory and on the
+ * revision of each key. So a renewal, a new lock or another server's step cancels it. If one step
+ * takes all keys, the end is atomic. Otherwise the first renames `info`, and any server can
+ * continue. A key that this server cannot free is skipped: it stays held, with its record, until
+ * one that can meets it.
+ */
+#include <errno.h>
+#include <inttypes.h>
+#include <pthread.h>
+#include <sys/stat.h>
+
+#include "base/clock.h"
+#include "http/consul/draft.h"
+#include "http/consul/session.h"
+#include "http/monitor.h"
+
+enum {
+    STEP_KEYS = LIMIT_OPERATIONS,
+    STEP_VALUE_BYTES = 768 * 1024,
+    SHORTEST_DELAY_MS = 100, /* Patroni's 1 ms means none, and a TTL would make it a second */
+    SWEEP_US = 1000 * 1000,
+};
+
+/* ---- One session ---- */
+
+struct ending {
+    const char *id;
+    bool destroy;
+    size_t most_keys; /* of a step */
+    size_t skipped;   /* the first records: their keys cannot be freed */
+
+    enum session_state state; /* as of the last step */
+    int error;                /* of its transactions */
+    size_t records;           /* that it has left */
+};
+
+struct lock {
+    const struct item *record;
+    struct scope scope;
+    const struct section *key; /* NULL: the record names none */
+};
+
+static bool is_record(const struct item *item)
+{
+    return strncmp(item->path + scope_parent_bytes(item->path) + 1, SESSION_RECORD,
+                   strlen(SESSION_RECORD)) == 0;
+}
+
+static const struct item *held_file(const struct session *session, const struct lock *lock)
+{
+    const struct item *file =
+        lock->key ? readout_next_key(lock->key, &lock->scope, &(size_t){0}) : NULL;
+    return file && file->session && strcmp(file->session, session->id) == 0 ? file : NULL;
+}
+
+/* What frees space comes first, so that a full volume does not keep a lock. */
+static void add_release(struct draft *draft, const struct session *session, const struct lock *lock)
+{
+    char path[PATH_BYTES];
+    struct txn_script *script = &draft->readout->script;
+    txn_line(script, "rmtree", lock->record->path);
+    if (!held_file(session, lock))
+        return;
+    draft_learn(draft, lock->key);
+    const struct item *file = draft_key(draft, &lock->scope);
+    draft_require_revision(draft, file);
+    if (session->deletes) {
+        draft_delete(draft, file);
+    } else {
+        session_add_unlock(script, session->id, lock->scope.key, file->path);
+        if (file->value && file->bytes <= STEP_VALUE_BYTES)
+            draft_put(draft, &lock->scope, file->value, file->bytes);
+        else
+            draft_set_number(draft, file->path, XATTR_FREED, file->revision);
+    }
+    if (session->delay_ms >= SHORTEST_DELAY_MS)
+        session_add_timer(script, session_delay_path(lock->scope.key, path), session->delay_ms);
+}
+
+static struct reply read_keys(struct ending *ending, const struct session *session,
+                              struct lock *locks, size_t count, struct readout **keys)
+{
+    enum readout_detail detail = session->deletes ? READOUT_METADATA : READOUT_VALUES;
+    *keys = readout_new(false);
+    for (struct lock *lock = locks; lock < locks + count; lock++) {
+        enum session_record record = session_recorded_key(lock->record, &lock->scope);
+        if (record == RECORD_OUTSIDE)
+            return reply_line(403, "Permission denied: the session holds a key outside this "
+                                   "server's mount; use a server that has it");
+        if (record == RECORD_KEY)
+            lock->key = &(*keys)->sections[readout_add(*keys, &lock->scope, detail)];
+    }
+    struct reply refusal = (*keys)->section_count ? readout_run(keys) : (struct reply){0};
+    ending->error = *keys ? (*keys)->error : 0;
+    if (count == 1 && ending->error == -ELOOP) { /* a symbolic link has replaced its directory */
+        reply_free(&refusal);
+        locks->key = NULL;
+    }
+    for (struct lock *lock = locks; lock < locks + count && !refusal.status; lock++)
+        if (lock->key && (S_ISREG(lock->key->items->mode) || S_ISDIR(lock->key->items->mode)))
+            refusal = readout_check(lock->key, &lock->scope, READOUT_METADATA);
+    return refusal;
+}
+
+static struct reply commit_step(struct ending *ending, const struct session *session, uint64_t tag,
+                                const struct lock *locks, size_t count, bool is_last)
+{
+    char path[PATH_BYTES];
+    struct draft draft;
+    draft_init(&draft, session->prefix);
+    struct txn_script *script = &draft.readout->script;
+    draft.readout->changes = true;
+    txn_line(script, "if", session_path(session->id, NULL, path));
+    txn_words(script, "tag %" PRIu64, tag);
+    if (is_last) {
+        txn_line(script, "rmtree", path);
+    } else if (session_is_valid(session)) {
+        txn_line(script, "rename", session_path(session->id, "info", path));
+        txn_name(script, session_path(session->id, "ended", path));
+    }
+    for (size_t i = 0; i < count; i++)
+        add_release(&draft, session, &locks[i]);
+    if (session_is_valid(session)) {
+        txn_line(script, "put", session_identity_path(path));
+        txn_value(script, session->id + SESSION_ID_BYTES - SESSION_IDENTITY_BYTES,
+                  SESSION_IDENTITY_BYTES);
+    }
+    struct reply refusal = draft_commit(&draft);
+    ending->error = draft.readout ? draft.readout->error : 0;
+    if (!refusal.status)
+        ending->state = is_last ? SESSION_ABSENT : SESSION_ENDING;
+    draft_free(&draft);
+    return refusal;
+}
+
+static struct reply run_step(struct ending *ending, const struct session *session,
+                             const struct section *files)
+{
+    /* A key that cannot be freed must not keep its session valid. */
+    size_t most = ending->most_keys == 1 && session_is_valid(session) ? 0 : ending->most_keys;
+    struct lock *locks = memory_zalloc((most + 1) * sizeof(*locks));
+    struct readout *keys;
+    size_t count = 0;
+    ending->records = 0;
+    for (size_t i = 1; i < files->count; i++)
+        if (is_record(&files->items[i]) && ending->records++ >= ending->skipped && count < most)
+            locks[count++].record = &files->items[i];
+    bool is_last = count == ending->records;
+    struct reply refusal = read_keys(ending, session, locks, count, &keys);
+    if (!refusal.status)
+        refusal = commit_step(ending, session, files->items->tag, locks, count, is_last);
+    if (!refusal.status)
+        ending->records -= count;
+    readout_free(keys);
+    memory_free(locks);
+    return refusal;
+}
+
+/* Consul restarts its timers at an election: clients could not renew without a leader. */
+static bool must_end(const struct ending *ending, const struct session *session)
+{
+    if (session->state == SESSION_DUE && monitor_since_outage_ms(session->term) >= session->ttl_ms)
+        return true;
+    return session->state == SESSION_ENDING || (ending->destroy && session_is_valid(session));
+}
+
+/* Sets *more unless all is done. */
+static struct reply take_step(struct ending *ending, bool *more)
+{
+    struct session session = {0};
+    struct readout *tree;
+    struct reply refusal = session_read_tree(ending->id, READOUT_VALUES, false, &tree);
+    ending->error = 0;
+    if (!refusal.status) {
+        session_next(tree->sections, &(size_t){0}, &session);
+        ending->state = session.state;
+    }
+    *more = must_end(ending, &session);
+    if (*more)
+        refusal = run_step(ending, &session, tree->sections);
+    *more = *more && ending->state != SESSION_ABSENT;
+    session_free(&session);
+    readout_free(tree);
+    return refusal;
+}
+
+static struct reply end(struct ending *ending)
+{
+    uint64_t until_us = clock_mono_us() + (uint64_t)LIMIT_KEYS_MS * 1000;
+    struct reply outcome = {0};
+    ending->most_keys = STEP_KEYS;
+    for (bool more = true; more;) {
+        struct reply refusal = take_step(ending, &more);
+        bool blames_key = more && (refusal.status == 403 || refusal.status == 413);
+        if (blames_key && ending->most_keys > 1) {
+            ending->most_keys /= 8;
+        } else if (refusal.status && ending->error != -ECANCELED) {
+            more = blames_key && ending->state == SESSION_ENDING;
+            ending->skipped++;
+            reply_free(&outcome);
+            outcome = reply_clone(&refusal);
+        }
+        reply_free(&refusal);
+        if (outcome.status && ending->skipped >= ending->records)
+            more = false;
+        if (more && clock_mono_us() > until_us) {
+            reply_free(&outcome);
+            return reply_line(503, "the session's keys are not all free yet: try again");
+        }
+    }
+    return outcome;
+}
+
+struct reply session_destroy(const char *id)
+{
+    struct reply refusal = end(&(struct ending){.id = id, .destroy = true});
+    if (refusal.status >= 500)
+        session_sweep_soon();
+    return refusal;
+}
+
+/* Sets *pending if a later attempt may end it. */
+static struct reply end_if_due(struct session *session, bool *pending)
+{
+    struct ending ending = {.id = session->id, .state = session->state};
+    struct reply refusal = *session->id ? end(&ending) : (struct reply){0};
+    session->state = ending.state;
+    if (refusal.status == 403)
+        reply_free(&refusal);
+    else if (refusal.status || ending.state == SESSION_DUE)
+        *pending = true;
+    return refusal;
+}
+
+struct reply session_end_if_due(struct session *session)
+{
+    bool pending = false;
+    struct reply refusal = end_if_due(session, &pending);
+    if (pending)
+        session_sweep_soon();
+    return refusal;
+}
+
+/* ---- Sweeps ---- */
+
+static struct reply sweep(bool *pending)
+{
+    struct readout *tree;
+    struct session session;
+    struct reply refusal = session_read_tree(NULL, READOUT_NAMES, false, &tree);
+    *pending = refusal.status >= 500;
+    for (size_t cursor = 0; !refusal.status && session_next(tree->sections, &cursor, &session);) {
+        if (session.state != SESSION_LIVE)
+            refusal = end_if_due(&session, pending);
+        if (refusal.status != 503) /* one session's failure is not the others' */
+            reply_free(&refusal);
+        session_free(&session);
+    }
+    readout_free(tree);
+    return refusal;
+}
+
+struct reply session_sweep(void)
+{
+    return sweep(&(bool){false});
+}
+
+static pthread_mutex_t sweeper_lock = PTHREAD_MUTEX_INITIALIZER;
+static enum { SWEEPER_NONE, SWEEPER_RUNNING, SWEEPER_WANTED } sweeper;
+
+static bool take_request(bool pending)
+{
+    pthread_mutex_lock(&sweeper_lock);
+    bool wanted = pending || sweeper == SWEEPER_WANTED;
+    sweeper = wanted ? SWEEPER_RUNNING : SWEEPER_NONE;
+    pthread_mutex_unlock(&sweeper_lock);
+    return wanted;
+}
+
+/* At most one sweep a second, however many are requested. */
+static void *run_sweeper(void *unused)
+{
+    pthread_setname_np(pthread_self(), "sweeper");
+    for (bool pending = false; take_request(pending);) {
+        struct reply failure = sweep(&pending);
+        reply_free(&failure);
+        clock_sleep_us(SWEEP_US);
+    }
+    return unused;
+}
+
+void session_sweep_soon(void)
+{
+    pthread_t thread;
+    pthread_mutex_lock(&sweeper_lock);
+    if (sweeper != SWEEPER_NONE) {
+        sweeper = SWEEPER_WANTED;
+    } else if (pthread_create(&thread, NULL, run_sweeper, NULL) == 0) {
+        pthread_detach(thread);
+        sweeper = SWEEPER_WANTED;
+    }
+    pthread_mutex_unlock(&sweeper_lock);
+}

@@ -1,0 +1,234 @@
+// SPDX-License-Identifier: MIT
+// keys.js - what needs a token: the browser of api/keys, and the feed of api/changes. It uses
+// page.js's helpers, and offers the actions that editor.js carries out.
+"use strict";
+
+const CHANGES_EVERY_MS = 500;
+const REREAD_EVERY_MS = 3000; // a volume's use and a lock can change without an event for the key
+const KEYS_TIMEOUT_MS = 10000;
+const CHANGES_KEPT = 200;
+const DUMP_BYTES = 4096;
+const EDITED_BYTES = 512 * 1024; // the most that v1/kv takes
+
+// ---- Keys ----
+
+// Null without a token. Answers that arrive for an earlier session are dropped.
+let session = null;
+
+const within = (key, prefix) => prefix === "" || key === prefix || key.startsWith(`${prefix}/`);
+const join = (dir, name) => (dir ? `${dir}/${name}` : name);
+
+// The server writes bytes that are not plain text as \ooo.
+function encodeKey(key) {
+  const encode = (part) => part[0] === "\\"
+    ? `%${parseInt(part.slice(1), 8).toString(16).padStart(2, "0")}` : encodeURIComponent(part);
+  return key.replace(/\\[0-7]{3}|[^\\/]+/g, encode);
+}
+
+// Resolves to { data } or { error, status }.
+async function ask(url, token, options) {
+  try {
+    const response = await send(url, KEYS_TIMEOUT_MS, token, options);
+    return response.ok ? { data: await response.json() } : { error: await response.text(), status: response.status };
+  } catch {
+    return { error: "No answer from raftfs-http." };
+  }
+}
+
+function keyButton(key, text, className = "") {
+  if (!within(key, session.prefix)) return element("span", `key ${className}`, text);
+  const button = element("button", `key ${className}`, text);
+  button.dataset.key = key;
+  return button;
+}
+
+function drawCrumbs(key) {
+  const names = key ? key.split("/") : [];
+  fill($("crumbs"), keyButton("", "root"), ...names.flatMap((name, i) =>
+    [element("span", "muted", "/"), keyButton(names.slice(0, i + 1).join("/"), name)]));
+}
+
+function directoryView({ key, entries, truncated }) {
+  const rows = entries.map(({ name, type }) => element("li", "",
+    keyButton(join(key, name), type === "directory" ? `${name}/` : name, "grow"), element("span", "muted", type)));
+  const note = truncated ? `Only ${number(entries.length)} of its entries are shown.` : entries.length ? "" : "Empty.";
+  return [element("ol", "rows", ...rows), element("p", "note", note)];
+}
+
+function fileView({ size: bytes, mtime, revision, encoding, value }) {
+  const about = `${size(bytes)} · revision ${revision ?? "unknown"} · changed ${new Date(mtime * 1000).toLocaleString("sv")}`;
+  if (value === null) return [element("p", "note", `${about} · too large to show`)];
+  if (encoding === "utf-8") return [element("p", "note", about), element("pre", "", value)];
+  const hex = [...atob(value).slice(0, DUMP_BYTES)].map((c) => c.charCodeAt(0).toString(16).padStart(2, "0"));
+  const part = bytes > DUMP_BYTES ? `, the first ${size(DUMP_BYTES)}` : "";
+  return [element("p", "note", `${about} · binary${part}`), element("pre", "", hex.join(" "))];
+}
+
+function view(data) {
+  if (data.type === "directory") return directoryView(data);
+  if (data.type === "file") return fileView(data);
+  return [element("p", "note", data.type === "symlink" ? "A symbolic link; it is not followed."
+    : "A FIFO, socket or device; it is not opened.")];
+}
+
+// A text area turns each line ending into LF, so only a value with one kind can be restored.
+const lineEnding = (text) => (!text.includes("\r") ? "\n" : /\r(?!\n)|(?<!\r)\n/.test(text) ? null : "\r\n");
+
+// "" if the file can be edited.
+function whyNotEditable({ size: bytes, encoding, value }) {
+  if (bytes > EDITED_BYTES) return `Values over ${size(EDITED_BYTES)} are not editable here.`;
+  if (encoding !== "utf-8") return "Binary values are not editable here.";
+  return lineEnding(value) ? "" : "Values with mixed line endings are not editable here.";
+}
+
+function actionButton(action, text) {
+  const button = element("button", "plain", text);
+  button.dataset.action = action;
+  return button;
+}
+
+function actions(data) {
+  if (!session.writes || lastNode?.client?.credential === "ro") return [];
+  if (data.type === "directory") return [actionButton("create", "New key")];
+  if (!data.consul?.key || data.revision === null) return [];
+  const why = whyNotEditable(data);
+  return [why ? element("span", "note", why) : actionButton("edit", "Edit"), actionButton("delete", "Delete")];
+}
+
+function usage(used, quota, text) {
+  const meter = element("meter", "");
+  Object.assign(meter, { max: quota, high: quota * 0.9, optimum: 0, value: used });
+  meter.setAttribute("aria-hidden", "true");
+  return element("span", "", meter, text);
+}
+
+function volumeView({ bytes, quota, files, max_files: most }) {
+  return [usage(bytes, quota, `Volume: ${size(bytes)} of ${size(quota)}`),
+    usage(files, most, `${number(files)} of ${number(most)} files`)];
+}
+
+// The attribute alone may be a copy, or of a session that is due: v1/kv decides.
+async function readHolder({ consul }, token) {
+  if (!consul?.key || !consul.has_session) return "";
+  const entry = await ask(`v1/kv/${encodeKey(consul.key)}`, token);
+  if (!entry.data) return entry.status === 404 ? "" : `Its lock's holder is unknown: ${entry.error}`;
+  const id = entry.data[0].Session;
+  if (!id) return "";
+  const info = (await ask(`v1/session/info/${id}`, token)).data?.[0]; // another token's may be hidden
+  const about = [info?.Name && `“${info.Name}”`, info?.Node && `on ${info.Node}`, info?.TTL && `(TTL ${info.TTL})`];
+  return ["Locked by the session", id, ...about.filter(Boolean)].join(" "); // no name can reorder the ID
+}
+
+function drawKey(content, data, holder = "") {
+  session.shown = data;
+  fill($("content"), ...content);
+  fill($("volume"), ...(data?.volume ? volumeView(data.volume) : []));
+  fill($("holder"), ...(holder ? [holder] : []));
+  fill($("actions"), ...(data ? actions(data) : []));
+}
+
+async function showKey(key) {
+  const own = session, turn = ++own.turn;
+  if (key !== own.key) drawKey([element("p", "note", "Reading…")]);
+  own.key = key;
+  own.outdated = false;
+  own.reading = true;
+  drawCrumbs(key);
+  const { data, error, status } = await ask(`api/keys/${encodeKey(key)}`, own.token);
+  const holder = data ? await readHolder(data, own.token) : "";
+  if (session !== own || own.turn !== turn) return;
+  own.reading = false;
+  own.rereadAt = data?.volume || holder ? Date.now() + REREAD_EVERY_MS : Infinity;
+  if (!data && !(status < 500)) own.outdated = true;
+  // A token's own prefix may not exist yet, and there is no directory above it to start from.
+  const absent = status === 404 && key === own.prefix ? { key, type: "directory" } : undefined;
+  drawKey(data ? view(data) : [element("p", "error", error)], data ?? absent, holder);
+}
+
+// ---- Changes ----
+
+function changeRow({ index, kind, node, key, directory }) {
+  const tone = { create: "good", delete: "bad", modify: "leader" }[kind] ?? "unknown";
+  const row = element("li", "", element("span", "muted", clock(Date.now())),
+    element("span", `pill ${tone}`, kind.replace("_", " ")),
+    keyButton(key, directory ? `${key}/` : key, "grow"), element("span", "muted", node ?? ""));
+  row.title = `log index ${index}`;
+  return row;
+}
+
+function drawChanges({ changes, missed }) {
+  const list = $("changes");
+  if (missed) list.prepend(element("li", "muted", "Some changes may be missing here."));
+  list.prepend(...changes.slice(-CHANGES_KEPT).reverse().map(changeRow));
+  while (list.children.length > CHANGES_KEPT) list.lastChild.remove();
+}
+
+const affects = (changed, shown) => within(shown, changed) || changed.split("/").slice(0, -1).join("/") === shown;
+
+async function followChanges(own) {
+  for (let next = null; session === own; await sleep(CHANGES_EVERY_MS)) {
+    const { data, error, status } = await ask(next ? `api/changes?from=${next}` : "api/changes", own.token);
+    if (session !== own) return;
+    if (status === 403) return logout(error);
+    fill($("feed-note"), data ? "As this node applies them, newest first." : element("span", "error", `Not current: ${error}`));
+    // The key is read again once the first cursor is known, so that no change falls in between.
+    if (!data || !next || data.missed || data.changes.some(({ key }) => affects(key, own.key))) own.outdated = true;
+    if (data) {
+      next = data.next;
+      drawChanges(data);
+    }
+    if ((own.outdated || Date.now() > own.rereadAt) && !own.reading) showKey(own.key);
+  }
+}
+
+// ---- The token ----
+
+function showPanels() {
+  $("editor").close();
+  $("locked").hidden = session !== null;
+  $("browser").hidden = $("feed").hidden = session === null;
+  for (const id of ["crumbs", "volume", "content", "holder", "actions", "changes", "feed-note", "login-error"]) fill($(id));
+}
+
+function logout(reason = "") {
+  session = null;
+  sessionStorage.removeItem("token");
+  showPanels();
+  fill($("login-error"), reason);
+}
+
+async function login(token) {
+  const { data, error } = /^[!-~]+$/.test(token) ? await ask("api/token", token) : { error: "unknown token" };
+  if (!data) return logout(error);
+  session = { token, writes: data.access === "rw", prefix: data.prefix, key: data.prefix, turn: 0,
+    outdated: true, reading: false, rereadAt: Infinity };
+  sessionStorage.setItem("token", token);
+  showPanels();
+  followChanges(session);
+}
+
+// A fragment is never sent to a server. It is taken out of the address bar at once.
+function tokenFromAddress() {
+  const token = /^#token=(.+)/.exec(location.hash)?.[1];
+  if (!token) return null;
+  history.replaceState(null, "", location.pathname);
+  return token.replace(/%([0-7][0-9a-f])/gi, (_, hex) => String.fromCharCode(parseInt(hex, 16)));
+}
+
+function resume() {
+  const token = tokenFromAddress() ?? sessionStorage.getItem("token");
+  if (token) login(token);
+}
+
+$("login").addEventListener("submit", (event) => {
+  event.preventDefault();
+  login($("token").value.trim());
+  $("token").value = "";
+});
+$("logout").addEventListener("click", () => logout());
+document.addEventListener("click", ({ target }) => {
+  if (target.dataset?.key !== undefined) showKey(target.dataset.key);
+});
+addEventListener("hashchange", resume);
+
+resume();

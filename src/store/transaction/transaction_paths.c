@@ -1,0 +1,216 @@
+/* SPDX-License-Identifier: MIT */
+/* Resolves a transaction's paths with its caller's credentials, and walks subtrees. */
+#include <errno.h>
+#include <sys/stat.h>
+
+#include "store/apply/operations.h"
+#include "store/apply/permit.h"
+#include "store/apply/rewrites.h"
+#include "store/sqlite/waiting.h"
+#include "store/transaction/transaction_run.h"
+
+enum { LITTLE_NAMES = 32 };
+
+/* ---- Limits ---- */
+
+int run_needs_time(struct run *run)
+{
+    return waiting_is_allowed() ? 0 : (run->t->sql->error = -EAGAIN);
+}
+
+int run_visit(struct run *run)
+{
+    if (++run->visited > run->most_visited)
+        return -E2BIG;
+    return run->visited > LITTLE_NAMES ? run_needs_time(run) : 0;
+}
+
+/* ---- Resolving ---- */
+
+int run_permit(struct run *run, const struct inode *inode, unsigned want)
+{
+    return permit_by_acl(run->t->sql, &run->c->caller, &inode->attr, want);
+}
+
+static int find_child(struct txn *t, uint64_t dir, struct slice name, struct inode *inode)
+{
+    struct dentry dentry;
+    if (!tree_find(t, dir, (struct name){name.data, (uint8_t)name.bytes}, &dentry))
+        return -ENOENT;
+    return tree_get(t, dentry.ino, inode) ? 0 : -EUCLEAN;
+}
+
+static int search(struct run *run, const struct inode *dir)
+{
+    if (!S_ISDIR(dir->attr.mode))
+        return S_ISLNK(dir->attr.mode) ? -ELOOP : -ENOTDIR;
+    return run_permit(run, dir, PERMIT_EXECUTE);
+}
+
+/* Sets run->dir to a directory that the caller may search. */
+static int resolve_dir(struct run *run, struct slice path)
+{
+    struct inode dir;
+    struct slice rest = path, name;
+    if (run->dir.ino && path.bytes == run->dir_path.bytes &&
+        memcmp(path.data, run->dir_path.data, path.bytes) == 0)
+        return 0;
+    int error = tree_get(run->t, run->root, &dir) ? search(run, &dir) : -EUCLEAN;
+    while (error == 0 && steps_next_name(&rest, &name)) {
+        error = find_child(run->t, dir.attr.ino, name, &dir);
+        if (error == 0)
+            error = search(run, &dir);
+    }
+    run->dir_path = path;
+    run->dir = error ? (struct store_attr){0} : dir.attr;
+    return error;
+}
+
+static bool caller_holds_rewrite(const struct run *run, uint64_t ino)
+{
+    struct bytes_reader steps = bytes_reader(run->c->data, run->c->data_bytes);
+    struct step step;
+    while (steps_next(&steps, &step))
+        if (step.kind == STEP_HOLDS && step.number == ino)
+            return rewrites_has_turn(run->t, ino, run->c->session);
+    return false;
+}
+
+int run_resolve(struct run *run, struct slice path, struct target *target)
+{
+    const struct store_attr *attr = &target->inode.attr;
+    target->name = steps_last_name(path);
+    target->dir = 0;
+    target->exists = target->wants_dir = target->name.bytes == 0;
+    if (target->exists)
+        return tree_get(run->t, run->root, &target->inode) ? 0 : -EUCLEAN;
+    target->wants_dir = target->name.data + target->name.bytes < path.data + path.bytes;
+    int error =
+        resolve_dir(run, (struct slice){path.data, (size_t)(target->name.data - path.data)});
+    if (error)
+        return error;
+    target->dir = run->dir.ino;
+    error = find_child(run->t, target->dir, target->name, &target->inode);
+    if (error)
+        return error == -ENOENT ? 0 : error;
+    if (target->wants_dir && !S_ISDIR(attr->mode))
+        return S_ISLNK(attr->mode) ? -ELOOP : -ENOTDIR;
+    target->exists = true;
+    return 0;
+}
+
+int run_look_up(struct run *run, struct slice path, struct target *target)
+{
+    int error = run_resolve(run, path, target);
+    return error == -ENOENT || error == -ENOTDIR ? 0 : error;
+}
+
+int run_await(struct run *run, const struct target *target)
+{
+    const struct store_attr *attr = &target->inode.attr;
+    if (!target->exists)
+        return 0;
+    if (attr->rewriting && !caller_holds_rewrite(run, attr->ino)) {
+        run->result->attr = *attr;
+        return TRANSACTION_BLOCKED;
+    }
+    return attr->size_bytes > LITTLE_FILE_BYTES ? run_needs_time(run) : 0;
+}
+
+int run_require_file(const struct inode *inode)
+{
+    if (S_ISDIR(inode->attr.mode))
+        return -EISDIR;
+    if (S_ISLNK(inode->attr.mode))
+        return -ELOOP;
+    return S_ISREG(inode->attr.mode) ? 0 : -ENXIO;
+}
+
+/* ---- Walking ---- */
+
+/* A directory that the walk is in. Trees may be deeper than the stack allows recursion. */
+struct level {
+    uint64_t ino;
+    uint64_t parent;
+    size_t path_bytes;
+};
+
+static void push_name(struct array *path, struct slice name)
+{
+    array_append(path, "/", path->bytes ? 1 : 0);
+    array_append(path, name.data, name.bytes);
+}
+
+static struct slice last_name(const struct array *path)
+{
+    const char *slash = memrchr(path->data, '/', path->bytes);
+    const char *start = slash ? slash + 1 : path->data;
+    return (struct slice){start, (size_t)(path->data + path->bytes - start)};
+}
+
+/*
+ * run->path is the directory's, or that of its last visited name. Makes it that of the next name
+ * with the prefix, and returns its inode; or the directory's again, and returns 0.
+ */
+static uint64_t next_name(struct run *run, const struct level *dir, struct slice prefix)
+{
+    struct sql *sql = run->t->sql;
+    char from[COMMAND_NAME_BYTES + 1] = {0}; /* a name and a NUL sort directly after that name */
+    bool is_first = run->path.bytes == dir->path_bytes;
+    struct slice after = is_first ? prefix : last_name(&run->path);
+    memcpy(from, after.data, after.bytes);
+    run->path.bytes = dir->path_bytes;
+
+    uint64_t ino = 0;
+    sqlite3_stmt *s = sql_get(sql, SQL_DENTRY_NEXT);
+    sql_bind_u64(sql, s, 1, dir->ino);
+    sql_bind_blob(sql, s, 2, from, after.bytes + !is_first);
+    struct name name = sql_step(sql, s) ? tree_name_column(s, 0) : (struct name){0};
+    if (name.bytes && name.bytes >= prefix.bytes &&
+        memcmp(name.text, prefix.data, prefix.bytes) == 0) {
+        ino = sql_u64(s, 1);
+        push_name(&run->path, (struct slice){name.text, name.bytes});
+    }
+    sql_done(s);
+    return ino;
+}
+
+static int descend(struct run *run, struct array *levels, const struct target *target, int verdict)
+{
+    const struct level level = {target->inode.attr.ino, target->dir, run->path.bytes};
+    if (verdict != RUN_DESCEND)
+        return verdict;
+    array_append(levels, &level, sizeof(level));
+    return 0;
+}
+
+int run_walk(struct run *run, const struct step *step, const struct target *top, run_walk_fn *enter,
+             run_walk_fn *leave)
+{
+    struct array levels = {0};
+    struct slice rest = step->path, name;
+    run->path.bytes = 0;
+    array_extend(&run->path, 0); /* so that the root's is not NULL */
+    while (steps_next_name(&rest, &name))
+        push_name(&run->path, name);
+    int error = descend(run, &levels, top, enter(run, step, top, true));
+    while (error == 0 && levels.bytes) {
+        struct level dir;
+        bool in_top = levels.bytes == sizeof(dir);
+        memcpy(&dir, levels.data + levels.bytes - sizeof(dir), sizeof(dir));
+        uint64_t ino = next_name(run, &dir, in_top ? step_prefix(step) : (struct slice){"", 0});
+        struct target target = {
+            .dir = ino ? dir.ino : dir.parent, .name = last_name(&run->path), .exists = true};
+        error = tree_get(run->t, ino ? ino : dir.ino, &target.inode) ? 0 : -EUCLEAN;
+        if (error == 0 && ino)
+            error = run_visit(run);
+        if (error == 0 && ino) {
+            error = descend(run, &levels, &target, enter(run, step, &target, false));
+        } else if (error == 0) {
+            levels.bytes -= sizeof(dir);
+            error = leave ? leave(run, step, &target, in_top) : 0;
+        }
+    }
+    array_free(&levels);
+    return error;
+}

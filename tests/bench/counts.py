@@ -1,0 +1,124 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: MIT
+"""What writes cost in commands, requests, SQL statements, system calls and bytes: a column for each PROGRAM.
+
+Each PROGRAM is a raftfs daemon without sanitizers, and gets a cluster of three nodes. The work is done on the
+leader. Batching depends on timing, so run it on a quiet machine;
+tests/e2e/tools/test_counts.py asserts the bounds that hold under any load. Needs root and strace.
+"""
+import argparse
+import contextlib
+import os
+import pathlib
+import signal
+import statistics
+import subprocess
+import sys
+import tempfile
+from collections.abc import Callable, Iterator
+
+from three_nodes import BENCH, ThreeNodes
+
+import costs
+from cluster import Node
+
+SMALL_WRITES = 4096  # fill one segment of the log, so that its zeroing counts once
+LARGE_WRITES = 16
+FILES = 200
+DISK_THREADS = "log-writer", "log-keeper", "apply", "checkpoint", "history"
+
+Rows = Iterator[tuple[str, float]]
+
+
+def bench(node: Node, *argv: object) -> None:
+    subprocess.run([BENCH, "-w", "0", *map(str, argv), "put", node.mount], check=True,
+                   stdout=subprocess.DEVNULL)
+
+
+def copy(nodes: ThreeNodes, leader: Node) -> Rows:
+    source = pathlib.Path(nodes.cluster.top, "source")
+    source.write_bytes(os.urandom(25 * costs.MIB))
+    before = costs.commands(leader)
+    subprocess.run(["cp", source, leader.path("copy")], check=True)
+    yield "commands for cp of 25 MiB", costs.commands(leader) - before
+
+
+def small(nodes: ThreeNodes, leader: Node) -> Rows:
+    def totals() -> list[float]:
+        statements = pathlib.Path(nodes.cluster.top, "statements").read_bytes()
+        return [int.from_bytes(statements, sys.byteorder),
+                costs.commands(leader) * len(nodes.nodes),
+                sum(costs.io(node, "wchar", *DISK_THREADS) for node in nodes.nodes) / 1000,
+                sum(costs.io(node, "wchar", "apply") for node in nodes.nodes) / 1000]
+
+    def put() -> None:
+        costs.put(leader.path("key"), b"value")
+
+    before = totals()
+    bench(leader, "-n", SMALL_WRITES)
+    each = [(b - a) / SMALL_WRITES / len(nodes.nodes) for a, b in zip(before, totals())]
+    yield from zip(("SQL statements per small write and node", "commands per small write",
+                    "kB to disk per small write and node", "kB to the store's WAL for the same"), each)
+    put()
+    yield "FUSE requests per small write", costs.requests_of(leader, put).total()
+    yield "system calls for the same, without waits", statistics.median(costs.system_calls(leader, put, 50))
+
+
+def many(nodes: ThreeNodes, leader: Node) -> Rows:
+    before = costs.commands(leader)
+    bench(leader, "-c", 64, "-n", 6400)
+    yield "commands per write, 64 writers", (costs.commands(leader) - before) / 6400
+
+
+def listing(nodes: ThreeNodes, leader: Node) -> Rows:
+    leader.shell(f"mkdir flat && cd flat && touch $(seq {FILES})").check_returncode()
+    asked = costs.requests_of(leader, lambda: leader.shell("ls -l flat").check_returncode())
+    yield "FUSE requests per file for ls -l", asked.total() / FILES
+
+
+def large(nodes: ThreeNodes, leader: Node) -> Rows:
+    def totals() -> list[float]:
+        nodes.cluster.wait_equal()
+        for node in nodes.nodes:
+            costs.flush_history(node, "large")
+        return [sum(costs.io(node, "syscw") for node in nodes.nodes),
+                sum(costs.io(node, "wchar") for node in nodes.nodes) / 1e6]
+
+    costs.put(leader.path("large"), os.urandom(costs.MIB))
+    before = totals()
+    for _ in range(LARGE_WRITES):
+        costs.put(leader.path("large"), os.urandom(costs.MIB))
+    each = [(b - a) / LARGE_WRITES / len(nodes.nodes) for a, b in zip(before, totals())]
+    yield from zip(("write calls per value of 1 MiB and node", "MB written for the same, with sockets"), each)
+
+
+# Large writes come last: their checkpoints would count for the work that follows.
+WORK: dict[str, Callable[[ThreeNodes, Node], Rows]] = {
+    work.__name__: work for work in (small, many, listing, large, copy)}
+
+
+def measure(program: str, names: list[str]) -> dict[str, float]:
+    with tempfile.TemporaryDirectory(prefix="raftfs-counts-") as top:
+        pathlib.Path(top, "statements").write_bytes(bytes(8))
+        counting = {"LD_PRELOAD": str(pathlib.Path(BENCH).resolve().with_name("sql_count.so")),
+                    "SQL_COUNT_FILE": f"{top}/statements"}
+        with contextlib.closing(ThreeNodes(program, pathlib.Path(top), environment=counting)) as nodes:
+            leader = nodes.cluster.leader()
+            leader.wait_feature("rewrites")
+            return dict(row for name, work in WORK.items() if name in names for row in work(nodes, leader))
+
+
+def main() -> None:
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # to unmount
+    parser = argparse.ArgumentParser(description=__doc__,
+                                     formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("programs", nargs="+", metavar="PROGRAM")
+    parser.add_argument("--only", nargs="+", choices=WORK, default=list(WORK))
+    args = parser.parse_args()
+    columns = [measure(program, args.only) for program in args.programs]
+    for row in columns[0]:
+        print(f"{row:42}" + "".join(f"{column[row]:10.2f}" for column in columns))
+
+
+if __name__ == "__main__":
+    main()

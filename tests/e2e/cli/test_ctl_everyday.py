@@ -1,0 +1,105 @@
+# SPDX-License-Identifier: MIT
+"""What people type first: help, members list, rm, get --prefix and put --ttl."""
+import json
+import os
+import subprocess
+from typing import Any
+
+import pytest
+
+from cluster import PATIENCE_S, Cluster, Node
+from commands import CTL
+
+
+def ctl(*args: str, status: int = 0, **options: Any) -> "subprocess.CompletedProcess[str]":
+    if "input" not in options:
+        options["stdin"] = subprocess.DEVNULL
+    r = subprocess.run([CTL, *args], capture_output=True, text=True, timeout=PATIENCE_S, **options)
+    assert r.returncode == status, r
+    return r
+
+
+@pytest.fixture
+def node(cluster: Cluster) -> Node:
+    os.chmod(cluster.top, 0o755)
+    cluster.start(1, ["-o", "allow_other"])
+    cluster.nodes[0].wait_level()
+    return cluster.nodes[0]
+
+
+def test_each_command_has_its_own_help() -> None:
+    usage = ctl("--help").stdout
+    assert ctl("help").stdout == ctl("--help", "--no-such-option").stdout == usage
+    commands = {line.split()[0] for line in usage.splitlines() if line[:2] == "  " and line[2:3].isalpha()}
+    topics = json.loads(ctl("help", "-o", "json").stdout)
+    assert {topic["command"] for topic in topics} == commands
+    for topic in topics:
+        name = topic["command"]
+        text = ctl(name, "--help").stdout
+        assert text == ctl("help", name).stdout
+        assert topic["usage"] in text and topic["example"] in text
+        assert {line.split()[0] for line in topic["usage"].splitlines() if line[2] != " "} == {name}
+        assert topic["example"].split()[:2] == ["raftfsctl", name]
+    assert json.loads(ctl("get", "--help", "-o", "json").stdout) == topics[0]
+    assert "unknown command gte" in ctl("help", "gte", status=2).stderr
+
+
+def test_rm_and_members_list(node: Node) -> None:
+    m = "-m", node.mount
+    assert ctl(*m, "members", "list").stdout == ctl(*m, "members").stdout != ""
+    assert json.loads(ctl(*m, "members", "list", "-o", "json").stdout)[0]["name"] == node.name
+    ctl(*m, "members", "list", "all", status=2)
+    node.shell("mkdir full empty; echo 1 >full/a; echo 2 >'b c'; ln -s full link")
+    assert "absent" in ctl(*m, "rm", "b c", "absent", status=1).stderr
+    for refused in "full", "/", "", ".status", "link/a":
+        ctl(*m, "rm", refused, status=1)
+    ctl(*m, "rm", "b c", "--if-revision", "1", status=6)
+    ctl(*m, "rm", "b c", "link", "--if-revision", "1", status=2)
+    ctl(*m, "rm", "b c", "--if-revision", os.getxattr(node.path("b c"), "user.raftfs.revision").decode())
+    result = json.loads(ctl(*m, "rm", "link", node.path("empty"), "-o", "json").stdout)
+    assert result["deleted"] == 2 and result["index"] > 0
+    assert os.listdir(node.mount) == ["full"] and node.read("full/a") == "1\n"
+
+
+@pytest.mark.long
+def test_get_by_prefix(node: Node) -> None:
+    get = "-m", node.mount, "get", "--prefix"
+    node.shell("mkdir -p app/sub/empty; echo 1 >app/a; printf 2 >'app/sub/b c'; : >apple; echo 3 >other;"
+               "ln -s app link; ln -s a app/link; mkfifo app/fifo")
+    tree = "app/a\n1\napp/sub/b\\040c\n2\n"
+    for prefix, text in [("app/", tree), (node.path("app") + "/", tree), ("/app", tree + "apple\n\n"),
+                         ("", tree + "apple\n\nother\n3\n"), ("app/a", "app/a\n1\n"),
+                         ("none", ""), ("none/", ""), ("other/", ""), ("app/sub/empty/", "")]:
+        assert ctl(*get, prefix).stdout == text, prefix
+    assert "not followed" in ctl(*get, "link/", status=1).stderr
+    ctl(*get, "a", "b", status=2)
+
+    node.write("app/big", "x\n" * 2**20)
+    by_name = json.loads(ctl(*get[:-1], "app/a", "app/big", "app/sub/b c", "-o", "json").stdout)
+    assert json.loads(ctl(*get, "app/", "-o", "json").stdout)["keys"] == by_name["keys"]
+
+    node.shell("chmod 600 app/big; chmod 700 app/sub")
+    r = ctl(*get, "app/", status=1, user=1000, group=1000, extra_groups=[])
+    assert r.stdout == "app/a\n1\n"
+    assert "app/big: Permission denied" in r.stderr and "app/sub: Permission denied" in r.stderr
+    r = ctl(*get, "app/sub/", status=1, user=1000, group=1000, extra_groups=[])
+    assert "Permission denied" in r.stderr
+
+
+@pytest.mark.long
+def test_put_with_a_ttl(node: Node) -> None:
+    put = "-m", node.mount, "put"
+    for i, (ttl, *args) in enumerate([["1h", "v", "--ttl", "1h"], ["60 min", "--ttl", "60 min", "v"],
+                                      ["3600", "--ttl=3600", "v"], ["2h", "--ttl", "2h"],
+                                      ["3h", "--ttl=3h", "--yes"]]):
+        result = json.loads(ctl(*put, "-p", f"d/{i}", *args, "-o", "json", input="v").stdout)
+        assert node.read(f"d/{i}") == "v"
+        assert result["revision"] == int(os.getxattr(node.path(f"d/{i}"), "user.raftfs.revision"))
+        assert os.getxattr(node.path(f"d/{i}"), "user.raftfs.ttl") == ttl.encode()
+    for ttl in "0", "soon", "", "40000d":
+        assert "give a duration" in ctl(*put, "bad", "v", "--ttl", ttl, status=2).stderr
+    for value in "--ttl", "--ttl=5", "--yes", "--prefix":  # as before they were options
+        assert ("taken for the value" in ctl(*put, "k", value).stderr) == (value != "--prefix")
+        assert node.read("k") == value
+    ctl(*put, "brief", "v", "--ttl", "1s")
+    node.wait("the key to expire", lambda _: sorted(os.listdir(node.mount)) == ["d", "k"])

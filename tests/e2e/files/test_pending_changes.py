@@ -1,0 +1,102 @@
+# SPDX-License-Identifier: MIT
+"""What open(2) has done precedes later changes of its node. The calls that tests/sequences lacks."""
+import errno
+import fcntl
+import os
+import shutil
+import subprocess
+
+import pytest
+
+from cluster import STRETCH
+from transactions import commit
+
+pytestmark = pytest.mark.long
+
+REWRITE = os.O_WRONLY | os.O_CREAT | os.O_TRUNC
+
+
+@pytest.fixture
+def node(cluster):
+    cluster.start(1, ["-o", "consistency=local"])
+    cluster.nodes[0].wait_level()
+    return cluster.nodes[0]
+
+
+@pytest.fixture
+def pair(cluster):
+    """No deadline passes by itself."""
+    for _ in range(2):
+        cluster.add().environment[STRETCH] = "1000"
+    cluster.start_all()
+    cluster.nodes[0].wait_level()
+    cluster.nodes[0].write("lock", "")
+    cluster.nodes[0].write("old", "value")
+    return cluster.nodes
+
+
+@pytest.mark.parametrize("lines", [["put f new"], ["rename f g", "put g new", "rename g f"]],
+                         ids=["put", "rename"])
+def test_a_transaction_follows_a_truncation(node, lines):
+    node.write("f", "value")
+    fd = os.open(node.path("f"), REWRITE)
+    commit(node.mount, *lines)
+    os.close(fd)
+    assert node.read("f") == "new"
+
+
+def test_a_transaction_that_closes_a_directory_follows_a_creation(node):
+    os.chmod(node.mount, 0o777)
+    os.chmod(os.path.dirname(node.mount), 0o755)
+    script = r"mkdir d; exec 3> d/f; printf 'chmod d 555\ncommit' > .raft/txn && echo value >&3"
+    subprocess.run(["bash", "-c", script], cwd=node.mount, user=65534, group=65534, check=True)
+    assert node.read("d/f") == "value\n"
+
+
+RELEASES = {
+    "close": lambda lock: lock.close(),
+    "range": lambda lock: fcntl.lockf(lock, fcntl.LOCK_UN, 1),
+    "downgrade": lambda lock: fcntl.lockf(lock, fcntl.LOCK_SH),
+}
+
+
+@pytest.mark.parametrize("release", RELEASES)
+def test_the_next_holder_of_a_lock_finds_them_done(pair, release):
+    first, second = pair
+    with open(first.path("lock"), "r+") as lock, open(second.path("lock")) as next_lock:
+        fcntl.lockf(lock, fcntl.LOCK_EX)
+        fds = [os.open(first.path(name), REWRITE) for name in ("old", "new")]
+        RELEASES[release](lock)
+        fcntl.lockf(next_lock, fcntl.LOCK_SH, 1)
+        assert second.shell("test ! -s old && test -e new && echo a >> old && echo b >> new").returncode == 0
+    for fd in fds:
+        os.close(fd)
+    assert (second.read("old"), second.read("new")) == ("a\n", "b\n")
+
+
+def test_a_lock_is_free_on_its_node_after_the_close(pair):
+    node = pair[0]
+    with open(node.path("lock")) as lock, open(node.path("lock")) as next_lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        with open(node.path("old"), "w"):
+            lock.close()
+            fcntl.flock(next_lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            assert pair[1].shell("test ! -s old").returncode == 0
+
+
+def test_a_running_rewrite_follows_a_truncation(node):
+    with open(node.path("f"), "wb", buffering=0) as first:
+        first.write(b"aa")
+        with open(node.path("f"), "wb"):
+            first.write(b"bb")
+    assert node.read("f") == "\0\0bb"
+
+
+def test_a_running_program_is_not_emptied(node):
+    program = shutil.copy("/bin/cat", node.path("cat"))
+    with subprocess.Popen([program], stdin=subprocess.PIPE), pytest.raises(OSError) as e:
+        os.open(program, os.O_RDONLY | os.O_TRUNC)
+    assert e.value.errno == errno.ETXTBSY
+    assert os.path.getsize(program) == os.path.getsize("/bin/cat")
+    os.close(os.open(program, os.O_RDONLY | os.O_TRUNC))
+    assert node.read("cat") == ""

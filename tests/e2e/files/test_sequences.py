@@ -1,0 +1,50 @@
+# SPDX-License-Identifier: MIT
+"""Short sequences after an open(2) that defers: tests/sequences/run.py describes them."""
+import pathlib
+import subprocess
+import sys
+
+import pytest
+
+RUN = pathlib.Path(__file__).resolve().parents[2] / "sequences/run.py"
+
+ONCE_WRONG = [
+    # A later value on the same node was emptied.
+    "local,plain,old,wct B.echo -.deadline",
+    "local,plain,old,wcta B.echo A.close",
+    # A command that timed out was taken for one that never happened.
+    "linearizable,plain,new,wct -.deadline!land C.chmod",
+    "linearizable,plain,new,wct -.deadline!land C.append B.append",
+    "linearizable,plain,new,wct -.deadline!land C.rename A.write",
+    "local,plain,old,wcta -.deadline!land C.append",
+    # A later change did not follow a commit that had failed.
+    "linearizable,plain,old,wct -.deadline!lose B.append",
+    "linearizable,plain,new,wcta A.write!lose B.append A.write",
+    # An unlock committed nothing.
+    "linearizable,plain,old,wct A.unlock C.append",
+    "linearizable,plain,new,wct B.unlock C.append",
+    # The last close was not recognized beside another descriptor.
+    "linearizable,plain,old,wct A.dup -.deadline C.echo A.empty!lose",
+    "linearizable,plain,old,wcta A.dup -.deadline C.echo A.open:wcta A.close!lose",
+    # An open that had succeeded left no file, or showed the wrong one.
+    "linearizable,plain,new,wct A.chmod_dir A.write",
+    "linearizable,plain,new,wc A.overflow",
+    "linearizable,acl,new,wct A.fstat",
+    # A range was lost.
+    "linearizable,plain,old,wct B.range A.write",
+]
+
+
+def run(*arguments):
+    done = subprocess.run([sys.executable, RUN, "--in-turns", *arguments], stdout=subprocess.PIPE, text=True)
+    assert done.returncode == 0, done.stdout
+    return done.stdout
+
+
+def test_those_that_were_once_wrong():
+    assert f"{len(ONCE_WRONG)} sequences" in run(*ONCE_WRONG)
+
+
+@pytest.mark.long
+def test_a_sample():
+    assert "200 sequences" in run("--seed", "1", "--count", "200")

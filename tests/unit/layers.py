@@ -1,0 +1,92 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: MIT
+"""layers.py SOURCES TARGET - fails if a folder of SOURCES includes or calls one above it.
+
+Some headers include nearly all others, so the includes alone prove little: the symbols of TARGET's
+objects show the calls. Calls go up only through a table of hooks. ctl/ also has no cycle within a layer,
+and no other program compiles its files.
+"""
+import graphlib
+import json
+import pathlib
+import re
+import subprocess
+import sys
+from collections.abc import Iterator
+
+# From the top. A name is a folder, or a loose file without its suffix; "." is all other loose files.
+# Those of fuse/ serve all layers, and are not ranked.
+LAYERS = {
+    "ctl": ["raftfsctl help", "history", "deploy", "keys", "cluster", "fleet", "."],
+    "fuse": ["ops", "special inotify", "lock", "file cache", "request", "caller"],
+    "store": [". snapshot replica", "apply transaction capture locks orphans", "cache", "tables", "sqlite"],
+}
+HOOKS = {"table_hooks"}
+
+Use = tuple[pathlib.Path, pathlib.Path, str]  # the user, the used file, and what of it
+
+
+def depth(part: str, path: pathlib.Path) -> int | None:
+    depths = {name: i for i, layer in enumerate(LAYERS[part]) for name in layer.split()}
+    if len(path.parts) > 1:
+        return depths[path.parts[0]]
+    return depths.get(path.stem if path.stem in depths else ".")
+
+
+def includes(sources: pathlib.Path) -> Iterator[Use]:
+    """Loose headers are left out: they have the types of the whole part."""
+    for path in sources.rglob("*.[ch]"):
+        for header in re.findall(rf'^#include "{sources.name}/(.+/.+)"', path.read_text(), re.M):
+            yield path.relative_to(sources), pathlib.Path(header), "the header"
+
+
+def calls(sources: pathlib.Path, target: str) -> Iterator[Use]:
+    symbols = []
+    for path in (source.relative_to(sources) for source in sources.rglob("*.c")):
+        listing = subprocess.run(["nm", "--extern-only", f"{target}.p/{'_'.join(path.parts)}.o"],
+                                 check=True, stdout=subprocess.PIPE, text=True).stdout
+        symbols += [(path, kind, name) for kind, name in re.findall(r" (\w) (\S+)$", listing, re.M)]
+    defined = {name: path for path, kind, name in symbols if kind in "TDRB"}
+    for path, kind, name in symbols:
+        if kind == "U" and name in defined and name not in HOOKS:
+            yield path, defined[name], name
+
+
+def check_no_cycle(uses: list[Use]) -> None:
+    graph: graphlib.TopologicalSorter[pathlib.Path] = graphlib.TopologicalSorter()
+    for user, used, _ in uses:
+        graph.add(user, used)
+    graph.prepare()  # its CycleError names the files
+
+
+def other_builds(sources: pathlib.Path, target: str) -> list[str]:
+    """The objects that are made of these sources for another program. Tests may link them."""
+    build = pathlib.Path(target).resolve().parents[2]
+    outputs = [command["output"] for command in json.loads((build / "compile_commands.json").read_text())
+               if sources.resolve() in (build / command["file"]).resolve().parents]
+    assert outputs, "no object was found"
+    return [path for path in outputs if not path.startswith(("src/ctl/raftfsctl.p/", "tests/"))]
+
+
+def main() -> int:
+    sources = pathlib.Path(sys.argv[1])
+    faults = []
+    if sources.name == "ctl":
+        check_no_cycle([*includes(sources), *calls(sources, sys.argv[2])])
+        faults += [f"{path}: move its source to access/" for path in other_builds(sources, sys.argv[2])]
+    for uses in includes(sources), calls(sources, sys.argv[2]):
+        down = 0
+        for user, used, what in uses:
+            user_depth, used_depth = depth(sources.name, user), depth(sources.name, used)
+            if user_depth is None or used_depth is None:
+                continue
+            down += user_depth < used_depth
+            if used_depth < user_depth:
+                faults.append(f"{user} uses {what} of {used}, which is above it: move it, or add a hook")
+        assert down, "no use was found"
+    print(*sorted(faults), sep="\n")
+    return 1 if faults else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
