@@ -254,7 +254,7 @@ static enum ending await_members(const struct client *c)
     while (!c->may_mount)
         if (signals_await_stop(START_POLL_MS))
             return ENDING_STOP;
-    return c->access_differs ? ENDING_START_OVER : ENDING_NONE;
+    return c->starts_over ? ENDING_START_OVER : ENDING_NONE;
 }
 
 /* The mount is restored before the loop runs, and with it before anything is applied. */
@@ -262,6 +262,7 @@ static void resume_mount(struct client *c, const struct mount_options *options, 
 {
     c->mount = mount_restore(options, h);
     handover_free(h);
+    c->may_mount = true;
     if (!client_has_replica(c))
         mount_tree_replaced(c->mount);
     thread_start(&c->loop_thread, "loop", run_loop, c);

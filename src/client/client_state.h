@@ -141,6 +141,7 @@ struct client {
     atomic_bool corruption_seen; /* by a query */
     atomic_bool discards_store;  /* it is to restart with an empty one */
     atomic_bool access_differs;  /* of the credential, from `writes`; no change is sent meanwhile */
+    atomic_bool starts_over;     /* with the other access, before it mounts; it takes no message */
     bool switches_access;        /* by the restart that is under way; the main thread's */
 };
 

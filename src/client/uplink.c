@@ -159,8 +159,10 @@ static bool take_welcome(struct client *c, struct bytes_reader *body)
     c->notes.welcome = welcome;
     c->uplink.revoked = false;
     c->access_differs = welcome.writes != c->writes;
-    if (c->access_differs)
+    if (c->access_differs && !c->may_mount) {
+        c->starts_over = true;
         c->may_mount = true;
+    }
     c->uplink.state = UPLINK_WELCOMED;
     c->uplink.connections++;
     session_connected(c);
@@ -214,6 +216,8 @@ static bool take_cluster(struct client *c, struct bytes_reader *body)
 static bool take(struct client *c, uint8_t type, struct bytes_reader *body)
 {
     struct uplink *u = &c->uplink;
+    if (c->starts_over)
+        return true;
     if (type == FEED_REFUSED)
         return take_refusal(c, body);
     if (u->state == UPLINK_CONNECTING)
