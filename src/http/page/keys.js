@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// keys.js - what needs a token: the browser of api/keys, and the feed of api/changes. It uses
+// keys.js - what needs a token: the browser of api/keys, and the list of api/changes. It uses
 // page.js's helpers, and offers the actions that editor.js carries out.
 "use strict";
 
@@ -170,7 +170,7 @@ async function followChanges(own) {
     const { data, error, status } = await ask(next ? `api/changes?from=${next}` : "api/changes", own.token);
     if (session !== own) return;
     if (status === 403) return logout(error);
-    fill($("feed-note"), data ? "As this node applies them, newest first." : element("span", "error", `Not current: ${error}`));
+    fill($("changes-note"), data ? "As this node applies them, newest first." : element("span", "error", `Not current: ${error}`));
     // The key is read again once the first cursor is known, so that no change falls in between.
     if (!data || !next || data.missed || data.changes.some(({ key }) => affects(key, own.key))) own.outdated = true;
     if (data) {
@@ -186,8 +186,8 @@ async function followChanges(own) {
 function showPanels() {
   $("editor").close();
   $("locked").hidden = session !== null;
-  $("browser").hidden = $("feed").hidden = session === null;
-  for (const id of ["crumbs", "volume", "content", "holder", "actions", "changes", "feed-note", "login-error"]) fill($(id));
+  $("browser").hidden = $("recent").hidden = session === null;
+  for (const id of ["crumbs", "volume", "content", "holder", "actions", "changes", "changes-note", "login-error"]) fill($(id));
 }
 
 function logout(reason = "") {

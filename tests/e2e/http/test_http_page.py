@@ -83,7 +83,7 @@ def test_the_page_through_an_election(cluster, serve, top):
 
         watched.kill()
         browser.wait("#banner", "Mount unavailable", "has exited")
-        browser.wait("#feed-note", "Not current")
+        browser.wait("#changes-note", "Not current")
         watched.restart()
         browser.wait("#banner", "Healthy")
 
