@@ -335,13 +335,53 @@ static void finish_alone(struct deferred *d, int status, const struct store_resu
     waiters_resume(&held, 0);
 }
 
+/* Of the file that a creation without O_TRUNC has found: its command has checked nothing. */
+struct access_check {
+    uv_work_t work;
+    struct deferred *deferred;
+    struct store *store;
+    struct store_result result;
+};
+
+static void check_access(uv_work_t *work)
+{
+    struct access_check *check = work->data;
+    check->result.status =
+        store_access(check->store, &check->deferred->caller, &check->result.attr, PERMIT_WRITE);
+}
+
+static void on_access_checked(uv_work_t *work, int status)
+{
+    (void)status;
+    struct access_check *check = work->data;
+    deferred_follow(check->deferred->handle, check->result.status, &check->result);
+    finish_alone(check->deferred, check->result.status, &check->result);
+    memory_free(check);
+}
+
+/* The loop may be unable to read an ACL. */
+static void begin_access_check(struct deferred *d, const struct store_result *result)
+{
+    struct mount *m = d->handle->mount;
+    struct access_check *check = memory_alloc(sizeof(*check));
+    *check = (struct access_check){.work.data = check,
+                                   .deferred = d,
+                                   .store = m->store,
+                                   .result = {.attr = result->attr, .replayed = result->replayed}};
+    check_access(&check->work);
+    if (check->result.status == -EAGAIN)
+        uv_queue_work(m->loop, &check->work, check_access, on_access_checked);
+    else
+        on_access_checked(&check->work, 0);
+}
+
 static void on_alone(void *ctx, int status, const struct store_result *result)
 {
     struct deferred *d = ctx;
-    /* Without O_TRUNC nothing was checked yet. If the loop cannot tell, the next write is. */
-    if (is_found(d, status, result) && !(d->handle->flags & O_TRUNC) &&
-        store_access(d->handle->mount->store, &d->caller, &result->attr, PERMIT_WRITE) != 0)
-        status = -EACCES;
+    if (is_found(d, status, result) && !(d->handle->flags & O_TRUNC)) {
+        begin_access_check(d, result);
+        return;
+    }
     deferred_follow(d->handle, status, result);
     finish_alone(d, status, result);
 }

@@ -84,6 +84,17 @@ def test_a_lock_is_free_on_its_node_after_the_close(pair):
             assert pair[1].shell("test ! -s old").returncode == 0
 
 
+def test_a_creation_finds_the_file_of_another_node_with_an_acl(pair):
+    first, second = pair
+    os.mkdir(first.path("d"))
+    subprocess.run(["setfacl", "-d", "-m", "u:7:rw", first.path("d")], check=True)
+    for name in (f"d/{i}" for i in range(5)):
+        fd = os.open(first.path(name), os.O_WRONLY | os.O_CREAT)
+        second.write(name, "value")
+        os.close(fd)
+        assert first.read(name) == "value"
+
+
 def test_a_running_rewrite_follows_a_truncation(node):
     with open(node.path("f"), "wb", buffering=0) as first:
         first.write(b"aa")
