@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/file/propose.h"
 
+#include <errno.h>
+
+#include "base/memory.h"
 #include "fuse/caller/caller.h"
 #include "fuse/file/handle.h"
 #include "fuse/file/rewrite.h"
@@ -38,25 +41,75 @@ void propose(struct request *r, const struct command *command, enum submit_targe
     propose_with(r, command, &options, changed);
 }
 
+/* ---- With the caller's credentials ---- */
+
 /*
  * Where the caller's groups are unknown, or too many, it gets those that matter: of all that the
- * kernel has checked, and has just looked at.
+ * kernel has checked. This has the command while they are read, which the loop may be unable to do.
  */
-static void add_checked_groups(struct request *r, const struct command *command,
-                               struct command_caller *caller, bool known)
+struct group_search {
+    uv_work_t work;
+    struct request *request;
+    enum submit_target target;
+    request_changed_fn *changed;
+    bool known;
+    struct command_caller caller;
+    struct buf *encoded;
+    struct command command; /* points into `encoded`, if there is that */
+
+    bool incomplete;
+    uint32_t gids[3];
+    uint32_t gid_count;
+};
+
+static void find_groups(uv_work_t *work)
 {
-    const uint64_t checked[] = {command->parent, command->new_parent, command->ino};
+    struct group_search *s = work->data;
+    const uint64_t checked[] = {s->command.parent, s->command.new_parent, s->command.ino};
     struct store_attr attr;
+    s->incomplete = false;
+    s->gid_count = 0;
     for (size_t i = 0; i < sizeof(checked) / sizeof(checked[0]); i++) {
-        if (!checked[i] || store_getattr(r->mount->store, checked[i], &attr) != 0)
-            continue;
-        if (known)
-            caller_prefer(caller, r->fuse, attr.gid);
-        else
-            caller_join(caller, attr.gid);
+        int status =
+            checked[i] ? store_getattr(s->request->mount->store, checked[i], &attr) : -ENOENT;
+        s->incomplete = s->incomplete || status == -EAGAIN;
+        if (status == 0)
+            s->gids[s->gid_count++] = attr.gid;
     }
-    if (command->set & COMMAND_SET_GID)
-        caller_prefer(caller, r->fuse, command->gid);
+}
+
+static void on_groups_found(uv_work_t *work, int status)
+{
+    (void)status;
+    struct group_search *s = work->data;
+    for (uint32_t i = 0; i < s->gid_count; i++) {
+        if (s->known)
+            caller_prefer(&s->caller, s->request->fuse, s->gids[i]);
+        else
+            caller_join(&s->caller, s->gids[i]);
+    }
+    if (s->command.set & COMMAND_SET_GID)
+        caller_prefer(&s->caller, s->request->fuse, s->command.gid);
+    s->command.caller = s->caller;
+    propose(s->request, &s->command, s->target, s->changed);
+    caller_close(&s->caller);
+    buf_unref(s->encoded);
+    memory_free(s);
+}
+
+/* The command's pointers do not outlast the call. An invalid one is left to be refused. */
+static bool keep_command(struct group_search *s)
+{
+    struct command kept;
+    uint32_t groups[COMMAND_MAX_GROUPS];
+    s->encoded = command_encode(&s->command);
+    if (!s->encoded || !command_decode(&kept, groups, s->encoded->data, s->encoded->bytes))
+        return false;
+    s->command.name = kept.name;
+    s->command.new_name = kept.new_name;
+    s->command.attribute = kept.attribute;
+    s->command.data = kept.data;
+    return true;
 }
 
 void propose_as_caller(struct request *r, struct command *command, enum submit_target target,
@@ -65,11 +118,25 @@ void propose_as_caller(struct request *r, struct command *command, enum submit_t
     struct command_caller caller;
     bool records_caller = command->op == COMMAND_SETXATTR; /* a TTL does (store/apply/setter.h) */
     bool known = (records_caller ? caller_init_exact : caller_init)(&caller, r->fuse);
-    if (!known || caller_is_truncated(&caller))
-        add_checked_groups(r, command, &caller, known);
-    command->caller = caller;
-    propose(r, command, target, changed);
-    caller_close(&caller);
+    if (known && !caller_is_truncated(&caller)) {
+        command->caller = caller;
+        propose(r, command, target, changed);
+        caller_close(&caller);
+        return;
+    }
+    struct group_search *s = memory_alloc(sizeof(*s));
+    *s = (struct group_search){.work.data = s,
+                               .request = r,
+                               .target = target,
+                               .changed = changed,
+                               .known = known,
+                               .caller = caller,
+                               .command = *command};
+    find_groups(&s->work);
+    if (s->incomplete && keep_command(s))
+        uv_queue_work(r->mount->loop, &s->work, find_groups, on_groups_found);
+    else
+        on_groups_found(&s->work, 0);
 }
 
 void propose_later(struct request *r, request_fn *again)

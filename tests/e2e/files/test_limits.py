@@ -8,7 +8,7 @@ import subprocess
 
 import pytest
 
-from cluster import PATIENCE_S
+from cluster import PATIENCE_S, RARE
 from orders import fails_with, order
 from snapshots import files, newest
 
@@ -64,6 +64,22 @@ def test_a_group_beyond_the_first_1024_counts(cluster):
                     "echo v > a/f; mkdir a/d; mv a/f b/f; chgrp 3098 b/f; ls b; ! mkdir foreign/d"],
                    cwd=node.mount, check=True, timeout=PATIENCE_S)
     assert node.read("b/f") == "v\n" and os.stat(node.path("b/f")).st_gid == 3098
+
+
+@pytest.mark.long
+def test_such_a_group_counts_when_its_directory_is_not_in_memory(cluster):
+    cluster.add().environment[RARE] = "18"  # mostly misses the cache, and then lacks a page
+    cluster.start_all(["-o", "allow_other"])
+    node = cluster.nodes[0]
+    node.wait_level()
+    os.mkdir(node.path("d"))
+    os.chown(node.path("d"), 0, 3100)
+    os.chmod(node.path("d"), 0o770)
+    groups = ",".join(map(str, range(2000, 3101)))
+    subprocess.run(["setpriv", "--reuid=1001", "--regid=1001", f"--groups={groups}", "bash", "-ec",
+                    "mkdir d/{1..9}; ln -s target d/a; mv d/a d/b; rmdir d/{1..9}"],
+                   cwd=node.mount, check=True, timeout=PATIENCE_S)
+    assert os.listdir(node.path("d")) == ["b"] and os.readlink(node.path("d/b")) == "target"
 
 
 def test_the_newest_of_too_many_snapshots_is_found(cluster):
