@@ -59,7 +59,7 @@ enum {
     LEVEL_HISTORY = 3,              /* FORGET_HISTORY (store/capture/capture.h) */
     LEVEL_CONFIG_CHECKSUM = 3,
 
-    LEVEL_VOLUME_STAMPS = 4, /* store_volume.stamp (store/fleet.h) */
+    LEVEL_VOLUME_STAMPS = 4, /* store_volume.stamp (store/fleet.h), and downtimes.h */
     LEVEL_ROOT_TAGS = 4,     /* of a client's root (store/transaction/transaction_read.c) */
     LEVEL_SHORT_WALKS = 4,   /* STEP_SHORT (store/transaction/steps.h) */
 

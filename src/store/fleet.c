@@ -9,6 +9,7 @@
 #include "store/apply/confine.h"
 #include "store/store_state.h"
 #include "store/tables/credentials.h"
+#include "store/tables/downtimes.h"
 #include "store/tables/volumes.h"
 
 bool store_is_replica(const struct store *s)
@@ -29,6 +30,15 @@ int store_replica_state(struct store *s, struct store_volume_state *out)
     bool found = state.applied_index > 0 && volumes_read_next(sql, &volume);
     *out = (struct store_volume_state){volume.changed, state.last_stamp};
     return query_end(s, sql, found ? 0 : -ENOENT);
+}
+
+int store_has_lost(struct store *s, uint64_t stamp)
+{
+    int error;
+    if (store_level(s) < LEVEL_VOLUME_STAMPS)
+        return 0;
+    struct sql *sql = query_begin_saved(s, &error);
+    return sql ? query_end(s, sql, downtimes_contain(sql, stamp)) : error;
 }
 
 int store_get_volume(struct store *s, uint32_t id, struct store_volume *volume)

@@ -147,6 +147,9 @@ struct store_volume_state {
     uint64_t stamp;
 };
 
+/* 1 if the cluster has lost the change with this stamp (tables/downtimes.h), else 0 or an error. */
+int store_has_lost(struct store *store, uint64_t stamp);
+
 /* That of a replica. -ENOENT: it is empty. */
 int store_replica_state(struct store *store, struct store_volume_state *state);
 

@@ -17,6 +17,7 @@
 #include "store/store_state.h"
 #include "store/tables/content.h"
 #include "store/tables/credentials.h"
+#include "store/tables/downtimes.h"
 #include "store/tables/volumes.h"
 #include "store/tables/xattrs.h"
 
@@ -49,6 +50,7 @@ static const struct small_table {
     {"lock_wait", lock_queue_scrub}, {"lease", lock_leases_scrub},
     {"rewrite", rewrites_scrub},     {"tick", elapsed_scrub},
     {"volume", volumes_scrub},       {"credential", credentials_scrub},
+    {"downtime", downtimes_scrub},
 };
 
 /*

@@ -121,9 +121,11 @@ static void admit(struct connection *c, struct credential *credential,
     memcpy(welcome.member, s->member, sizeof(welcome.member));
     feed_put_welcome(&c->link.out, &welcome);
 
+    if (hello->position.cluster == welcome.cluster)
+        c->claimed.stamp = hello->position.stamp;
     if (hello->position.cluster == welcome.cluster && hello->position.volume == welcome.volume) {
         c->position = c->claimed_index = c->applied_index = hello->position.index;
-        c->claimed = (struct store_volume_state){hello->position.changed, hello->position.stamp};
+        c->claimed.changed = hello->position.changed;
     }
     memcpy(c->build, hello->build, sizeof(c->build));
     c->credential = credential;
@@ -178,6 +180,12 @@ static void check_claim(struct connection *c, uint64_t changed, uint64_t stamp)
         (c->claimed.changed != changed || (stamp && c->claimed.stamp != stamp)))
         note_diverged(c);
     c->claimed = (struct store_volume_state){0};
+}
+
+/* Where no record reaches back to the claimed index. In doubt, the client's open files end. */
+static bool claim_is_lost(const struct connection *c)
+{
+    return c->claimed.stamp && store_has_lost(c->server->store, c->claimed.stamp) != 0;
 }
 
 /* ---- Barriers ---- */
@@ -262,7 +270,7 @@ static bool begin_item(struct connection *c)
     else if (!(c->copy = copies_take(c)))
         return false;
     c->item = record ? record->item : c->copy->item;
-    c->item.diverged = c->diverged;
+    c->item.diverged = c->diverged || claim_is_lost(c);
     c->diverged = false;
     c->claimed = (struct store_volume_state){0};
     c->sent = 0;

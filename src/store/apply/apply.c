@@ -12,6 +12,7 @@
 #include "store/apply/work.h"
 #include "store/locks/lock_leases.h"
 #include "store/tables/credentials.h"
+#include "store/tables/downtimes.h"
 
 /*
  * A stamp is the leader's clock in microseconds, with the entry's index in the digits below. So two
@@ -107,9 +108,11 @@ static void apply_in_session(struct txn *t, const struct command *c, struct stor
 
 void apply_command(struct txn *t, const struct command *c, struct store_result *r)
 {
+    const uint64_t previous_stamp = t->state.last_stamp;
     stamp(t, c);
     t->session = c->session;
     if (c->op == COMMAND_SESSION) {
+        downtimes_note(t, previous_stamp);
         r->status = session_open(t, c, r);
         r->author = c->incarnation;
         credentials_name_in(t, r->author, r->client);

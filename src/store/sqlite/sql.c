@@ -240,6 +240,10 @@ static const char *const texts[SQL_STATEMENTS] = {
     [SQL_TICK_PUT] = "INSERT INTO tick(log_index, elapsed) VALUES(?1,?2)",
     [SQL_TICK_DELETE] = "DELETE FROM tick WHERE log_index=?1",
 
+    [SQL_DOWNTIME_LIST] = "SELECT * FROM downtime WHERE slot BETWEEN ?1 AND ?2",
+    [SQL_DOWNTIME_PUT] = "REPLACE INTO downtime VALUES(?1,?2,?3,?4)",
+    [SQL_DOWNTIME_AROUND] = "SELECT 1 FROM downtime WHERE since<?1 AND ?1<until",
+
     [SQL_VOLUME_FROM] = "SELECT * FROM volume WHERE id>=?1 ORDER BY id",
     [SQL_VOLUME_COUNT] = "SELECT count(*) FROM volume WHERE id>0",
     [SQL_VOLUME_PUT] = "REPLACE INTO volume VALUES(?1,?2,?3,?4,?5,?6,?7,?8,?9,?10)",

@@ -56,7 +56,11 @@
     "CREATE TABLE IF NOT EXISTS credential(id INTEGER PRIMARY KEY, volume INTEGER NOT NULL," \
     " writes INTEGER NOT NULL, secret BLOB NOT NULL, name BLOB NOT NULL);"
 
-#define LEVEL_TABLES LEVEL_1_TABLES LEVEL_2_TABLES LEVEL_3_TABLES
+#define LEVEL_4_TABLES                                                                     \
+    "CREATE TABLE IF NOT EXISTS downtime(slot INTEGER PRIMARY KEY, term INTEGER NOT NULL," \
+    " since INTEGER NOT NULL, until INTEGER NOT NULL);"
+
+#define LEVEL_TABLES LEVEL_1_TABLES LEVEL_2_TABLES LEVEL_3_TABLES LEVEL_4_TABLES
 
 /*
  * A row of `progress` with slot 0 is the state; slot -1 has the feature level in a and the
@@ -151,6 +155,7 @@ static const char copying[] =
     "INSERT INTO tick SELECT * FROM store.tick;"
     "INSERT INTO volume SELECT * FROM store.volume;"
     "INSERT INTO credential SELECT * FROM store.credential;"
+    "INSERT INTO downtime SELECT * FROM store.downtime;"
     "INSERT INTO names SELECT 0, 0, x'' FROM store.names WHERE ino=0;"
     /* Through the index, like every other reader: a lost write can leave a row that it lacks. */
     "INSERT INTO body SELECT ino, n, hash, data FROM store.content"

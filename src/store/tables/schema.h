@@ -23,6 +23,7 @@
  *     volume    totals and quotas of each volume (volumes.h); the bits of `any_symlinks` above the
  *               lowest are store_volume.stamp
  *     credential  the clients' keys (credentials.h)
+ *     downtime  times in which the log has no command (downtimes.h)
  *     names     from an inode to its names, where files expire (inode_names.h)
  *     dentry    (parent, name) -> inode; `cookie` orders a directory for readdir and never changes
  *     snapshot  only in a snapshot: its id

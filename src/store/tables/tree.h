@@ -133,6 +133,7 @@ enum tree_row {
     TREE_ROW_TICK,
     TREE_ROW_VOLUME,
     TREE_ROW_CREDENTIAL,
+    TREE_ROW_DOWNTIME,
 };
 uint64_t tree_row_hash(enum tree_row kind, const uint64_t *fields, size_t count, const void *tail,
                        size_t tail_bytes);

@@ -69,6 +69,13 @@ def make_files(member, names, value, mode):
     return [os.lstat(path).st_ino for path in (file, directory, link)]
 
 
+def pass_the_client(member):
+    """Then neither indexes nor records show that the member has gone back."""
+    for k in range(30):
+        member.write("v/kept", str(k))
+    forget_records(member)
+
+
 def ask(holder):
     holder.stdin.write("\n")
     holder.stdin.flush()
@@ -76,7 +83,8 @@ def ask(holder):
 
 
 @pytest.mark.parametrize("access, user, how", [("rw", NOBODY, "restore"), ("ro", NOBODY, "image"),
-                                               ("rw", 0, "image"), ("ro", 0, "restore")])
+                                               ("rw", 0, "image"), ("ro", 0, "restore"),
+                                               ("ro", NOBODY, "image, no records")])
 def test_nothing_that_was_open_reaches_another_file(fleet, access, user, how):
     fleet.start(1)
     (member,) = fleet.nodes
@@ -99,6 +107,8 @@ def test_nothing_that_was_open_reaches_another_file(fleet, access, user, how):
         restore(fleet, member) if how == "restore" else return_to_image(member)
         assert make_files(member, ["secret", "private", "hint"], "secret", 0o700) == numbers
         member.write("v/done", "new")
+        if how == "image, no records":
+            pass_the_client(member)
         client.resume()
         client.wait_value("done", "new", cluster_changes=True)
         for restarts in False, True:

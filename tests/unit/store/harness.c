@@ -297,6 +297,7 @@ static const struct table tables[] = {
     {"SELECT ino,ttl,changed,session,lease FROM expiry", TREE_ROW_EXPIRY, 5, -1},
     {"SELECT ino,place,session,number,since FROM rewrite", TREE_ROW_REWRITE, 5, -1},
     {"SELECT log_index,elapsed FROM tick", TREE_ROW_TICK, 2, -1},
+    {"SELECT * FROM downtime", TREE_ROW_DOWNTIME, 4, -1},
     {"SELECT * FROM volume", TREE_ROW_VOLUME, 10, -1},
     {"SELECT id,volume,writes,secret||name FROM credential", TREE_ROW_CREDENTIAL, 3, 3},
     {"SELECT id,incarnation,boot,lowest FROM session", TREE_ROW_SESSION, 4, -1},

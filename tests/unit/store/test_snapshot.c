@@ -125,6 +125,8 @@ static void what_was_removed_is_not_in_it(void **state)
     static char chunk[STORE_CHUNK_BYTES];
     struct snapshot s;
     memset(chunk, 'x', sizeof(chunk));
+    assert_int_equal(snapshot_take(store, dir, &never, &s), 0);
+    const uint64_t empty_bytes = s.bytes;
     for (int freed = 0; freed < 2; freed++) {
         assert_int_equal(do_create(ROOT, "big", root_user, 0644), 0);
         uint64_t ino = result.attr.ino;
@@ -136,7 +138,7 @@ static void what_was_removed_is_not_in_it(void **state)
         while (freed && store_has_garbage(store))
             assert_int_equal(store_reclaim(store), 0);
         assert_int_equal(snapshot_take(store, dir, &never, &s), 0);
-        assert_true(s.bytes < 2 * sizeof(chunk));
+        assert_int_equal(s.bytes, empty_bytes);
         check_restored(&s, fingerprint());
     }
 }

@@ -1,0 +1,62 @@
+/* SPDX-License-Identifier: MIT */
+#include "store/tables/downtimes.h"
+
+#include "base/level.h"
+
+enum { SLOT, TERM, SINCE, UNTIL, FIELDS };
+
+static uint64_t row_hash(const uint64_t row[FIELDS])
+{
+    return tree_row_hash(TREE_ROW_DOWNTIME, row, FIELDS, NULL, 0);
+}
+
+static sqlite3_stmt *list_slots(struct sql *sql, uint64_t first, uint64_t last)
+{
+    sqlite3_stmt *s = sql_get(sql, SQL_DOWNTIME_LIST);
+    sql_bind_u64(sql, s, 1, first);
+    sql_bind_u64(sql, s, 2, last);
+    return s;
+}
+
+static bool read_next(struct sql *sql, sqlite3_stmt *s, uint64_t row[FIELDS])
+{
+    bool found = sql_step(sql, s);
+    for (int i = 0; found && i < FIELDS; i++)
+        row[i] = sql_u64(s, i);
+    return found;
+}
+
+/* A term begins with an entry that is no command, so `applied_term` is this command's. */
+void downtimes_note(struct txn *t, uint64_t previous_stamp)
+{
+    const uint64_t term = t->state.applied_term;
+    const uint64_t row[FIELDS] = {term % DOWNTIMES_KEPT, term, previous_stamp, t->state.last_stamp};
+    uint64_t old[FIELDS];
+    if (t->level < LEVEL_VOLUME_STAMPS)
+        return;
+    sqlite3_stmt *s = list_slots(t->sql, row[SLOT], row[SLOT]);
+    bool replaces = read_next(t->sql, s, old);
+    sql_done(s);
+    if (replaces && old[TERM] == term)
+        return;
+    s = sql_get(t->sql, SQL_DOWNTIME_PUT);
+    for (int i = 0; i < FIELDS; i++)
+        sql_bind_u64(t->sql, s, i + 1, row[i]);
+    sql_run(t->sql, s);
+    t->state.fingerprint += row_hash(row) - (replaces ? row_hash(old) : 0);
+}
+
+bool downtimes_contain(struct sql *sql, uint64_t stamp)
+{
+    return sql_number(sql, SQL_DOWNTIME_AROUND, stamp, 0) != 0;
+}
+
+uint64_t downtimes_scrub(struct sql *sql)
+{
+    uint64_t row[FIELDS], sum = 0;
+    sqlite3_stmt *s = list_slots(sql, 0, DOWNTIMES_KEPT - 1);
+    while (read_next(sql, s, row))
+        sum += row_hash(row);
+    sql_done(s);
+    return sum;
+}
