@@ -300,8 +300,11 @@ static int run_mount(struct client *c, struct run *run)
         thread_start(&c->loop_thread, "loop", run_loop, c);
         status = (int)await_members(c);
         format_fuse_options(c, fuse_options);
-        if (status == ENDING_NONE)
+        if (status == ENDING_NONE) {
+            replica_begin_mounting(c->replica);
             status = mount_slot_open(&c->mount, &options, c->why);
+            replica_end_mounting(c->replica);
+        }
     }
     if (status == 0) {
         status = (int)serve(c, run, inode);

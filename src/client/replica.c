@@ -8,6 +8,7 @@
 
 #include "base/clock.h"
 #include "base/map.h"
+#include "base/report.h"
 #include "base/thread.h"
 #include "client/cache_dir.h"
 #include "fuse/mount.h"
@@ -30,6 +31,7 @@ struct replica {
     struct list jobs;
     atomic_bool failed;
     atomic_bool closing;
+    pthread_mutex_t mounting;
 
     /* The thread's. */
     int incoming_fd;
@@ -97,15 +99,23 @@ static int install_incoming(void *ctx)
     return store_install(r->options.store, r->incoming, &index, &term);
 }
 
+static int install_renumbered(struct replica *r)
+{
+    pthread_mutex_lock(&r->mounting);
+    struct mount *mount = *r->options.mount;
+    int status =
+        mount ? mount_renumber(mount, &r->closing, install_incoming, r) : install_incoming(r);
+    pthread_mutex_unlock(&r->mounting);
+    return status;
+}
+
 /* The file is closed first, so that the store can free its space. */
 static int install(struct replica *r, struct job *job)
 {
-    struct mount *mount = *r->options.mount;
     const struct store_volume_state before = r->state;
     close(r->incoming_fd);
     r->incoming_fd = -1;
-    int status = job->renumbers && mount ? mount_renumber(mount, &r->closing, install_incoming, r)
-                                         : install_incoming(r);
+    int status = job->renumbers ? install_renumbered(r) : install_incoming(r);
     discard_incoming(r);
     read_state(r);
     job->installed =
@@ -231,6 +241,21 @@ static void *run(void *arg)
     return NULL;
 }
 
+/* ---- The main thread ---- */
+
+void replica_begin_mounting(struct replica *r)
+{
+    if (pthread_mutex_trylock(&r->mounting) == 0)
+        return;
+    report_info("mounts once the new copy is installed");
+    pthread_mutex_lock(&r->mounting);
+}
+
+void replica_end_mounting(struct replica *r)
+{
+    pthread_mutex_unlock(&r->mounting);
+}
+
 /* ---- The loop ---- */
 
 void replica_add(struct replica *r, struct job *job)
@@ -269,6 +294,7 @@ struct replica *replica_open(const struct replica_options *options)
     read_state(r);
     list_init(&r->jobs);
     pthread_mutex_init(&r->lock, NULL);
+    pthread_mutex_init(&r->mounting, NULL);
     pthread_cond_init(&r->added, NULL);
     thread_start(&r->thread, "apply", run, r);
     return r;
@@ -285,6 +311,7 @@ void replica_close(struct replica *r)
     assert(list_is_empty(&r->jobs));
     discard_incoming(r);
     pthread_cond_destroy(&r->added);
+    pthread_mutex_destroy(&r->mounting);
     pthread_mutex_destroy(&r->lock);
     memory_free(r);
 }

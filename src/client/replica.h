@@ -58,6 +58,13 @@ void replica_close(struct replica *replica);
 
 void replica_add(struct replica *replica, struct job *job);
 
+/*
+ * The main thread, around setting `mount`. A mount that appeared while a copy renumbers would miss
+ * that, so each waits for the other.
+ */
+void replica_begin_mounting(struct replica *replica);
+void replica_end_mounting(struct replica *replica);
+
 /* The memory of the jobs that are not done; 0: there are none. */
 size_t replica_pending_bytes(const struct replica *replica);
 

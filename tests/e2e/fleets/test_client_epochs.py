@@ -12,6 +12,7 @@ import pytest
 
 from clients import PATIENT, fails_with, forget_records, restore, return_to_image, save_image
 from cluster import PATIENCE_S, until_done, write_until_done
+from faults import FaultyDisk
 from locking import is_free, opened
 from restarts import eventually, try_restart
 
@@ -204,6 +205,30 @@ def test_a_lock_that_an_earlier_image_brings_back_is_released(fleet):
         eventually("the lock's release", lambda: is_free(lock))
     write_until_done(client, "key", "newer")
     assert member.read("v/key") == "newer"
+
+
+@pytest.mark.long
+def test_no_mount_appears_while_the_numbers_change(fleet):
+    """It would be given the old tree's numbers, and stay in its epoch."""
+    fleet.start(1)
+    (member,) = fleet.nodes
+    client = fleet.new_client(fleet.volume("v"))
+    disk = FaultyDisk(client, "incoming.db")
+    fleet.ctl("backup", f"{fleet.top}/backup.db")
+    member.write("v/public", "public")
+    client.start()
+    client.wait_value("public", "public")
+    client.stop()
+    restore(fleet, member)
+    write_until_done(member, "v/secret", "secret")
+    with disk.stall("stall-read"):
+        client.spawn(options=PATIENT)
+        disk.wait_stalled()
+        if not os.path.ismount(client.mount):  # unless the member was so slow that it gave up earlier
+            member.stop()
+            assert client.hear_either("mounts once the new copy is installed", "serves")
+    client.hear("serves")
+    client.wait_value("secret", "secret", cluster_changes=True)
 
 
 @pytest.mark.rare_paths
