@@ -67,6 +67,7 @@ struct deferred {
     uint64_t lease;      /* of this node's locks, when the file was opened */
     struct command_caller caller;
     uint64_t version; /* a truncation's: what its open found */
+    bool is_paged;    /* the kernel has read pages since; the open had dropped all others */
 
     bool is_creation;
     struct map_link creation; /* in mount->creations, by parent */
@@ -701,6 +702,20 @@ bool deferred_hold_write(struct request *r, struct command *command, request_fn 
     return false;
 }
 
+void deferred_note_paged(const struct inode *inode)
+{
+    for (struct deferred *d = inode->pending; d; d = d->next)
+        d->is_paged = true;
+}
+
+bool deferred_hold_writeback(struct request *r, request_fn *again)
+{
+    for (struct deferred *d = r->handle->inode->pending; d; d = d->next)
+        if (d->is_paged && hold_change(d, r, again))
+            return true;
+    return false;
+}
+
 struct inode *deferred_begin_emptying(struct handle *handle)
 {
     handle->inode->emptying++;
@@ -838,6 +853,7 @@ static void restore(struct handle *handle, const struct handover_deferred *recor
     struct deferred *d = handle->deferred;
     d->lease = record->lease;
     d->version = record->version;
+    d->is_paged = true; /* perhaps */
     if (record->failed) {
         step(d, DEFERRED_ON_COMMIT);
         step(d, record->never_applied ? DEFERRED_ON_FAILURE : DEFERRED_ON_TIMEOUT);

@@ -85,6 +85,13 @@ bool deferred_hides_content(const struct inode *inode);
  */
 bool deferred_hold_write(struct request *r, struct command *command, request_fn *again);
 
+/*
+ * A WRITE of dirty pages is a later change only if the kernel has read pages since the open. Others
+ * were on their way by then, and must not outlive the truncation.
+ */
+void deferred_note_paged(const struct inode *inode);
+bool deferred_hold_writeback(struct request *r, request_fn *again);
+
 /* Around a write with COMMAND_TRUNCATE, which may overtake others. The second takes the first's. */
 struct inode *deferred_begin_emptying(struct handle *handle);
 void deferred_end_emptying(struct inode *inode, const struct handle *handle, int status,

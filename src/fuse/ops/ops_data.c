@@ -170,8 +170,10 @@ static void read_start(struct request *r)
     if (!nodeid_is_local(r->nodeid) &&
         deferred_hold(r, direct ? DEFERRED_CONTENT : DEFERRED_ATTRIBUTES, r->ino, read_start))
         return;
-    if (!direct)
+    if (!direct) {
         inode_note_paged(handle->inode); /* first, so that a change invalidates the pages */
+        deferred_note_paged(handle->inode);
+    }
     if (!direct || r->offset > 0) {
         request_ask(r, read_query, reply_read);
         return;
@@ -275,6 +277,8 @@ static void write_start(struct request *r)
                               .data_bytes = (uint32_t)r->bytes};
     op->carries = false;
     if (r->fi.writepage) {
+        if (deferred_hold_writeback(r, write_start))
+            return;
         command.caller.uid = COMMAND_NO_USER;
         rewrite_note_plain_change(r->mount, command.ino, r->handle);
     } else if (!op->looked && rewrite_needs_barrier(r->handle)) {

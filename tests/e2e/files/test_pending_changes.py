@@ -2,6 +2,7 @@
 """What open(2) has done precedes later changes of its node. The calls that tests/sequences lacks."""
 import errno
 import fcntl
+import mmap
 import os
 import shutil
 import subprocess
@@ -9,6 +10,7 @@ import subprocess
 import pytest
 
 from cluster import STRETCH
+from locking import finish, opened, python
 from transactions import commit
 
 pytestmark = pytest.mark.long
@@ -101,6 +103,18 @@ def test_a_running_rewrite_follows_a_truncation(node):
         with open(node.path("f"), "wb"):
             first.write(b"bb")
     assert node.read("f") == "\0\0bb"
+
+
+def test_a_store_to_a_mapping_follows_a_truncation(pair):
+    """Another process still finds the old value, and can map it."""
+    script = "import sys; f = open(sys.argv[1], 'w'); print(flush=True); sys.stdin.readline(); f.close()"
+    job = python(script, pair[0].path("old"), stdin=subprocess.PIPE)
+    job.stdout.readline()
+    with opened(pair[0].path("old")) as fd, mmap.mmap(fd, 0) as mapping:
+        mapping[:] = b"later"
+        mapping.flush()
+    finish(job)
+    assert pair[1].read("old") == "later"
 
 
 def test_a_running_program_is_not_emptied(node):
