@@ -263,9 +263,9 @@ static void leave(struct mount *m)
     sem_post(&m->ended);
 }
 
-static void stop_serving(struct timer *notice)
+static void stop_serving(struct inbox_item *item)
 {
-    struct mount *m = map_entry(notice, struct mount, notice);
+    struct mount *m = map_entry(item, struct mount, end);
     channel_close(m);
     held_locks_leave(m);
     event_file_leave(m);
@@ -275,29 +275,40 @@ static void stop_serving(struct timer *notice)
     leave(m);
 }
 
+static void end_notice(struct timer *notice)
+{
+    sem_post(&map_entry(notice, struct mount, notice)->ended);
+}
+
 /* A holder that checks its lock, as raftfsctl does, gets a second to stop before another has it. */
-static void end_serving(struct inbox_item *item)
+static void give_notice(struct inbox_item *item)
 {
     struct mount *m = map_entry(item, struct mount, end);
     m->locks.stopping = true;
-    m->notice.expired = stop_serving;
+    m->notice.expired = end_notice;
     if (m->locks.holders && m->locks.checked_us &&
         clock_mono_us() < m->locks.checked_us + CHECKED_US)
         timer_start(&m->timers, &m->notice, TIMER_1_S);
     else
-        stop_serving(&m->notice);
+        end_notice(&m->notice);
+}
+
+static void await_step(struct mount *m, void (*step)(struct inbox_item *item))
+{
+    m->end.deliver = step;
+    inbox_put(m->inbox, &m->end);
+    while (sem_wait(&m->ended) != 0)
+        continue; /* a signal */
 }
 
 /* Each request that runs ends within the backend's timeout. */
 void mount_close(struct mount *m)
 {
     detach(m);
+    await_step(m, give_notice); /* an unlock needs the notifier (lock/mappings.h) */
     notify_stop(m);
     relay_stop(m);
-    m->end.deliver = end_serving;
-    inbox_put(m->inbox, &m->end);
-    while (sem_wait(&m->ended) != 0)
-        continue; /* a signal */
+    await_step(m, stop_serving);
     connection_close(m);
     guard_stop(m->guard);
 }

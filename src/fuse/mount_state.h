@@ -101,6 +101,7 @@ struct mount {
     struct fence fence;
     struct list newly_paged;     /* inodes, since a lock was last released (lock/mappings.h) */
     struct writeback *writeback; /* the latest that such a release has begun; NULL: all are done */
+    bool has_left_pages;         /* unwritten, because the notifier had stopped */
     uint32_t paged_inodes;       /* of which the kernel may have pages, but for shared memory */
     struct request_activity activity[MOUNT_ACTIVITY_SLOTS]; /* by thread id */
 

@@ -124,6 +124,7 @@ void flusher_leave(struct mount *m)
 static void note_answered(struct request *r)
 {
     r->mount->flusher.writebacks--;
+    r->mount->flusher.answered++;
 }
 
 static void extend_run(struct flusher *f, const struct request *r)

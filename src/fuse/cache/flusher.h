@@ -41,6 +41,7 @@ struct flusher {
     uint32_t polls;
     struct request *held; /* while STARTING */
     uint32_t writebacks;  /* WRITEs of dirty pages that are not answered */
+    uint64_t answered;    /* and those that are */
     uint32_t run_pages;
     uint64_t run_nodeid;
     uint64_t run_offset; /* of its last page */

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/lock/mappings.h"
 
+#include <errno.h>
+
 #include "base/array.h"
 #include "base/clock.h"
 #include "base/memory.h"
@@ -8,52 +10,88 @@
 
 /* ---- Releasing ---- */
 
-/* What one release has begun. The notifier works in order, so the latest ends last. */
+/* Of the kernel's for background requests, on a small machine with an unprivileged daemon. */
+enum { FEWEST_SLOTS = 64 };
+
+/* What one release has begun. The notifier works in order, so it covers the earlier ones. */
 struct writeback {
     struct mount *mount;
-    uint32_t files;        /* that are not done */
-    struct array requests; /* pointers to those that wait for it */
+    struct writeback *earlier; /* that has not ended */
+    uint32_t files;            /* that are not done */
+    struct array requests;     /* pointers to those that wait for it */
     struct timer timer;
-    uint64_t read_us; /* when all of its WRITEs had been read; 0: not yet */
+    uint64_t until_us; /* when its last round begins */
+
+    /* The round. */
+    uint64_t answered; /* the flusher's count, when it began */
+    uint64_t read_us;  /* when all WRITEs that had been sent by then were read; 0: not yet */
+    bool was_full;     /* so many that others may have had no slot */
 };
+
+static void go_on(struct request *r)
+{
+    if (r->mount->has_left_pages)
+        request_reply(r, -ENOTCONN);
+    else
+        r->then(r);
+}
 
 static void finish(struct writeback *w)
 {
-    if (w->mount->writeback == w)
-        w->mount->writeback = NULL;
+    struct writeback **at = &w->mount->writeback;
+    while (*at && *at != w)
+        at = &(*at)->earlier;
+    if (*at)
+        *at = w->earlier;
     struct request **waiting = (struct request **)(void *)w->requests.data;
     for (size_t i = 0; i < w->requests.bytes / sizeof(struct request *); i++)
-        waiting[i]->then(waiting[i]);
+        go_on(waiting[i]);
     array_free(&w->requests);
     memory_free(w);
+}
+
+static void begin_round(struct writeback *w)
+{
+    w->answered = w->mount->flusher.answered;
+    w->read_us = 0;
+    timer_start(&w->mount->timers, &w->timer, TIMER_NOW);
 }
 
 static void await_writes(struct timer *timer)
 {
     struct writeback *w = map_entry(timer, struct writeback, timer);
-    if (!w->read_us)
+    const struct flusher *f = &w->mount->flusher;
+    if (!w->read_us) {
         w->read_us = clock_mono_us();
+        w->was_full = f->answered - w->answered + f->writebacks >= FEWEST_SLOTS;
+    }
     if (flusher_has_writeback(w->mount, w->read_us))
         timer_start(&w->mount->timers, timer, TIMER_10_MS);
+    else if (w->was_full && w->read_us < w->until_us)
+        begin_round(w);
     else
         finish(w);
 }
 
 /*
  * Older kernels, 6.1 among them, drop a page as soon as its WRITE is queued, unless they launder it
- * (cache/flusher.h). So those WRITEs are read and answered first.
+ * (cache/flusher.h). So those WRITEs are read and answered first. That takes several *rounds* if
+ * the kernel has more of them than slots. Rounds end in time, since others may keep it so for ever.
  */
 static void on_written_back(void *ctx)
 {
     struct writeback *w = ctx;
+    struct mount *m = w->mount;
     if (--w->files > 0)
         return;
-    if (w->mount->writeback != w && w->requests.bytes == 0) {
+    if (m->writeback != w && w->requests.bytes == 0) {
         finish(w); /* it had no file */
         return;
     }
+    m->has_left_pages = m->notifier.closing;
     w->timer = (struct timer){.expired = await_writes, .behind_requests = true};
-    timer_start(&w->mount->timers, &w->timer, TIMER_NOW);
+    w->until_us = clock_mono_us() + 1000 * request_deadline_ms(m);
+    begin_round(w);
 }
 
 /* The kernel writes dirty pages back before it invalidates them. An alias has pages of its own. */
@@ -73,7 +111,8 @@ static void write_back(struct writeback *w, const struct inode *inode)
 static void write_back_newly_paged(struct mount *m)
 {
     struct writeback *w = memory_alloc(sizeof(*w));
-    *w = (struct writeback){.mount = m, .files = 1}; /* so that it outlives this function */
+    *w = (struct writeback){.mount = m, .earlier = m->writeback};
+    w->files = 1; /* so that it outlives this function */
     for (struct list_link *link; (link = list_pop_front(&m->newly_paged));) {
         const struct inode *inode = list_entry(link, struct inode, of_paged);
         if (!inode->shared_memory)
@@ -86,15 +125,17 @@ static void write_back_newly_paged(struct mount *m)
 void mappings_write_back(struct request *r, request_fn *then)
 {
     struct mount *m = r->mount;
-    bool guards_files = !nodeid_is_own(r->nodeid);
-    if (guards_files && !list_is_empty(&m->newly_paged))
-        write_back_newly_paged(m);
-    if (!guards_files || !m->writeback) {
+    if (nodeid_is_own(r->nodeid)) { /* its lock guards no file */
         then(r);
         return;
     }
+    if (!list_is_empty(&m->newly_paged))
+        write_back_newly_paged(m);
     r->then = then;
-    array_append(&m->writeback->requests, (const void *)&r, sizeof(struct request *));
+    if (m->writeback)
+        array_append(&m->writeback->requests, (const void *)&r, sizeof(struct request *));
+    else
+        go_on(r);
 }
 
 /* ---- Acquiring ---- */

@@ -22,7 +22,8 @@
 
 /*
  * The caller may be about to release a lock of r->handle: `then` runs once its pages are written
- * back. A failure is for msync(2) or close(2) to report.
+ * back. A failure is for msync(2) or close(2) to report. In the last moments of a stop none can be
+ * written back, and the request fails with ENOTCONN.
  */
 void mappings_write_back(struct request *r, request_fn *then);
 

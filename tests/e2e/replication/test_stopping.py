@@ -1,11 +1,13 @@
 # SPDX-License-Identifier: MIT
 """SIGTERM ends a node, whatever its programs and its disk do."""
+import subprocess
 import sys
 
 import pytest
 
 from cluster import PATIENCE_S, write_until_done
 from faults import FaultyDisk
+from locking import finish, python
 from processes import processes
 from restarts import eventually, proc_text
 
@@ -25,6 +27,43 @@ with open(".raft/txn", "wb", buffering=0) as f:
     print(flush=True)
     f.write(b"put key value\\ncommit\\n")
 """
+
+# Checks its lock until that fails, as raftfsctl does.
+MAPPED = """
+import fcntl, mmap, os, struct, sys, time
+lock = os.open(sys.argv[1], os.O_RDWR)
+fcntl.lockf(lock, fcntl.LOCK_EX)
+def holds():
+    try:
+        return fcntl.fcntl(lock, fcntl.F_GETLK, struct.pack("hhqqi4x", fcntl.F_WRLCK, 0, 0, 0, 0))
+    except OSError:
+        return False
+pages = mmap.mmap(os.open(sys.argv[2], os.O_RDWR), 0)
+pages[:] = b"new"
+print(bool(holds()), flush=True)
+while holds():
+    time.sleep(0.01)
+try:
+    fcntl.lockf(lock, fcntl.LOCK_UN)
+    print("unlocked")
+except OSError:
+    print("too late")
+sys.stdin.read()  # its exit would write the pages back
+"""
+
+
+@pytest.mark.long
+def test_an_unlock_that_succeeds_has_written_its_mapping(three):
+    node, other, _ = three.nodes
+    node.wait_level()
+    node.write("lock", "")
+    node.write("key", "old")
+    holder = python(MAPPED, node.path("lock"), node.path("key"), stdin=subprocess.PIPE)
+    assert holder.stdout.readline() == "True\n"
+    node.stop()
+    outcome = finish(holder)
+    write_until_done(other, "later", "")
+    assert outcome == "too late\n" or (outcome, other.read("key")) == ("unlocked\n", "new")
 
 
 @pytest.mark.parametrize("rewriter", ["here", "elsewhere"])

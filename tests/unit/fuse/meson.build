@@ -22,6 +22,12 @@ exe = executable('test-fuse-said', 'test_said.c', include_directories: inc,
   dependencies: [cmocka, fuse, uv, isal, sqlite, xxhash, threads])
 test('fuse-said', exe, suite: 'unit')
 
+exe = executable('test-fuse-mappings', 'test_mappings.c', include_directories: inc,
+  link_with: [mount_lib, store_lib, base],
+  link_args: ['-Wl,--wrap=notify_drop_pages', '-Wl,--wrap=request_reply'],
+  dependencies: [cmocka, fuse, uv, isal, sqlite, xxhash, threads])
+test('fuse-mappings', exe, suite: 'unit')
+
 exe = executable('test-fuse-timer', 'test_timer.c', include_directories: inc,
   link_with: [mount_lib, base], dependencies: [cmocka, uv, threads])
 test('fuse-timer', exe, suite: 'unit')

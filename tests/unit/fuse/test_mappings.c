@@ -1,0 +1,175 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * What an unlock waits for. The test stands in for a kernel such as 6.1: an invalidation does not
+ * wait for WRITEs that are queued, and those beyond the kernel's slots are sent only after replies.
+ */
+#include <errno.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "base/clock.h"
+#include "base/memory.h"
+#include "fuse/file/handle.h"
+#include "fuse/lock/mappings.h"
+
+enum { SLOTS = 80, HOUR_MS = 3600 * 1000 };
+
+static uv_loop_t loop;
+static struct backend backend = {.timeout_ms = HOUR_MS};
+static struct mount *m;
+static struct inode inode;
+static struct handle handle;
+static unsigned unsent; /* WRITEs in the kernel */
+static unsigned unanswered;
+static unsigned reads;
+
+void __wrap_notify_drop_pages(struct mount *mount, uint64_t nodeid, void (*done)(void *ctx),
+                              void *ctx);
+void __wrap_request_reply(struct request *r, int status);
+
+void __wrap_notify_drop_pages(struct mount *mount, uint64_t nodeid, void (*done)(void *ctx),
+                              void *ctx)
+{
+    (void)mount, (void)nodeid;
+    done(ctx);
+}
+
+void __wrap_request_reply(struct request *r, int status)
+{
+    r->status = status;
+}
+
+static void begin_write(struct request *r)
+{
+    list_push_back(&m->watchdog.live, &r->in_watchdog);
+    unanswered++;
+}
+
+static void read_requests(void *ctx)
+{
+    (void)ctx;
+    for (; unsent > 0 && unanswered < SLOTS; unsent--) {
+        struct request *r = memory_alloc(sizeof(*r));
+        *r = (struct request){.mount = m, .since_us = clock_mono_us()};
+        flusher_admit(r, begin_write);
+    }
+    reads++;
+    timers_all_read(&m->timers);
+}
+
+static void answer_writes(void)
+{
+    for (struct list_link *link; (link = list_pop_front(&m->watchdog.live)); unanswered--) {
+        struct request *r = list_entry(link, struct request, in_watchdog);
+        r->cleanup(r);
+        memory_free(r);
+    }
+}
+
+static void turn(void)
+{
+    for (unsigned before = reads; reads == before;)
+        uv_run(&loop, UV_RUN_ONCE);
+}
+
+/* A request's status is 1 until it goes on, or is refused. */
+static void go_on(struct request *r)
+{
+    assert_int_equal(unsent + unanswered, 0);
+    r->status = 0;
+}
+
+static void unlock(struct request *r, unsigned dirty)
+{
+    *r = (struct request){.mount = m, .nodeid = handle.nodeid, .status = 1};
+    unsent += dirty;
+    if (dirty)
+        list_push_back(&m->newly_paged, &inode.of_paged);
+    mappings_write_back(r, go_on);
+}
+
+static int settle(const struct request *r)
+{
+    while (r->status == 1) {
+        turn();
+        answer_writes();
+    }
+    return r->status;
+}
+
+static int open_mount(void **state)
+{
+    (void)state;
+    m = memory_zalloc(sizeof(*m));
+    m->backend = &backend;
+    list_init(&m->newly_paged);
+    list_init(&m->watchdog.live);
+    handle = (struct handle){.flags = O_RDWR, .nodeid = UINT32_MAX + UINT64_C(2)};
+    list_init(&inode.handles);
+    list_push_back(&inode.handles, &handle.of_inode);
+    unsent = unanswered = 0;
+    uv_loop_init(&loop);
+    timers_init(&m->timers, &loop, read_requests, NULL);
+    return 0;
+}
+
+static int close_mount(void **state)
+{
+    (void)state;
+    timers_close(&m->timers);
+    uv_run(&loop, UV_RUN_DEFAULT);
+    memory_free(m);
+    return uv_loop_close(&loop);
+}
+
+static void it_waits_for_writes_that_had_no_slot(void **state)
+{
+    (void)state;
+    struct request r;
+    unlock(&r, 3 * SLOTS + 1);
+    assert_int_equal(settle(&r), 0);
+    assert_null(m->writeback);
+}
+
+/* A restart in place reads requests only as long as the mount has a writeback. */
+static void an_earlier_one_is_known_until_it_ends(void **state)
+{
+    (void)state;
+    struct request first, second;
+    unlock(&first, SLOTS);
+    turn();
+    answer_writes();
+    list_push_back(&m->newly_paged, &inode.of_paged);
+    unlock(&second, 0);
+    assert_int_equal(settle(&second), 0);
+    assert_int_equal(m->writeback != NULL, first.status == 1);
+    assert_int_equal(settle(&first), 0);
+    assert_null(m->writeback);
+}
+
+static void none_succeeds_once_pages_were_left_behind(void **state)
+{
+    (void)state;
+    struct request r;
+    m->notifier.closing = true;
+    unlock(&r, 0);
+    assert_int_equal(r.status, 0);
+    unlock(&r, 1);
+    assert_int_equal(settle(&r), -ENOTCONN);
+    unlock(&r, 0);
+    assert_int_equal(r.status, -ENOTCONN);
+}
+
+#define TEST(test) cmocka_unit_test_setup_teardown(test, open_mount, close_mount)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {TEST(it_waits_for_writes_that_had_no_slot),
+                                       TEST(an_earlier_one_is_known_until_it_ends),
+                                       TEST(none_succeeds_once_pages_were_left_behind)};
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
