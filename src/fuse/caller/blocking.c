@@ -22,14 +22,19 @@ static bool wants_any(const void *ctx, struct file_id file)
     return true;
 }
 
-/* Another thread may have closed it since the call began. */
+/*
+ * Another thread may have closed it since the call began. A regular file elsewhere may be ours in
+ * disguise, as on overlayfs.
+ */
 static enum blocking check_descriptor(const struct blocking_inquiry *q, int number)
 {
     struct descriptors found =
         descriptors_find_at(q->thread, number, (struct file_filter){.wants = wants_any});
     enum blocking answer = BLOCKING_UNKNOWN;
-    if (found.count > 0)
-        answer = file_id_may_be_on(found.items[0].file, q->device) ? BLOCKING_YES : BLOCKING_NO;
+    if (found.count > 0 && file_id_may_be_on(found.items[0].file, q->device))
+        answer = BLOCKING_YES;
+    else if (found.count > 0 && !found.items[0].file.is_regular)
+        answer = BLOCKING_NO;
     descriptors_free(&found);
     return answer;
 }

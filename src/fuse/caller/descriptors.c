@@ -36,7 +36,8 @@ static int follow_link(pid_t thread, int number, struct file_id *file)
     snprintf(path, sizeof(path), "/proc/%d/fd/%d", (int)thread, number);
     if (statx(AT_FDCWD, path, AT_STATX_DONT_SYNC | AT_NO_AUTOMOUNT, 0, &st) < 0)
         return -errno;
-    *file = (struct file_id){makedev(st.stx_dev_major, st.stx_dev_minor), st.stx_ino};
+    *file = (struct file_id){makedev(st.stx_dev_major, st.stx_dev_minor), st.stx_ino,
+                             S_ISREG(st.stx_mode)};
     return 0;
 }
 

@@ -24,6 +24,7 @@ enum descriptors_range {
 struct file_id {
     dev_t device; /* 0: unknown */
     uint64_t ino;
+    bool is_regular; /* false: or unknown */
 };
 
 /* Mounts of other nodes on this machine have the same inode numbers. */

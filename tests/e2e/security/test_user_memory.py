@@ -339,3 +339,27 @@ def test_a_loop_device_is_not_refused(stalled):
             submit_as(0, blocks, Aio.WRITE, disk, range(0, 16 * 8192, 8192))
             assert blocks.reap(1, 1) == []
         assert blocks.reap(16, PATIENCE_S) == [4096] * 16
+
+
+@pytest.mark.long
+def test_a_blocking_read_through_overlayfs_is_not_refused(stalled, tmp_path):
+    """Its descriptor is on another device."""
+    node = stalled.node
+    os.mkdir(node.path("lower"))
+    node.write("lower/key", "value")
+    for name in "empty", "merged":
+        (tmp_path / name).mkdir()
+    layers = f"lowerdir={node.path('lower')}:{tmp_path}/empty"
+    mounted = run("mount", "-t", "overlay", "-o", layers, "overlay", f"{tmp_path}/merged", check=False)
+    if mounted.returncode != 0:
+        pytest.skip(f"no overlayfs here: {mounted.stderr.strip()}")
+    with contextlib.ExitStack() as stack:
+        stack.callback(run, "umount", "--lazy", f"{tmp_path}/merged")
+        key = stack.enter_context(opened(f"{tmp_path}/merged/key", os.O_RDONLY))
+        fd = sparse_file(node, "file", MIB)
+        stack.callback(os.close, fd)
+        burst = stack.enter_context(contextlib.closing(Burst(513, 4096)))
+        with stalled():
+            submit_as(0, burst, Aio.WRITE, fd, [0] * 513)
+            assert burst.reap(1, PATIENCE_S) == [EAGAIN]
+            assert os.read(key, 100) == b"value"
