@@ -7,13 +7,29 @@
 #include "base/thread.h"
 
 /* With the default timeout that is less than the 90 s after which systemd kills. */
-enum { BASE_S = 60, TIMEOUTS = 4 };
+enum { BASE_S = 60, TIMEOUTS = 4, MESSAGE_S = 5 };
+
+static void sleep_for(unsigned seconds)
+{
+    while (seconds > 0)
+        seconds = sleep(seconds);
+}
+
+/* The log may be what hangs. */
+static void *exit_silently(void *arg)
+{
+    (void)arg;
+    sleep_for(MESSAGE_S);
+    _exit(1);
+}
 
 static void *expire(void *arg)
 {
     const unsigned *limit_s = arg;
-    for (unsigned left_s = *limit_s; left_s > 0;)
-        left_s = sleep(left_s);
+    pthread_t thread;
+    sleep_for(*limit_s);
+    thread_start(&thread, "exit", exit_silently, NULL);
+    pthread_detach(thread);
     report_fatal("the stop has not finished after %u s, so the daemon exits without it. No "
                  "acknowledged change is lost. Check the disk of the data directory",
                  *limit_s);

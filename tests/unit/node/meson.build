@@ -32,6 +32,11 @@ foreach name : ['entry_cache', 'outbox']
   test('raft-' + name, exe, suite: 'unit')
 endforeach
 
+exe = executable('test-node-stop-deadline', 'test_stop_deadline.c',
+  meson.project_source_root() / 'src/daemon/stop_deadline.c', link_args: '-Wl,--wrap=sleep',
+  include_directories: inc, link_with: base, dependencies: [cmocka, threads])
+test('node-stop-deadline', exe, suite: 'unit', timeout: 120)
+
 exe = executable('test-node-serving', 'test_serving.c',
   meson.project_source_root() / 'src/node/snapshot/serving.c',
   include_directories: inc, link_with: [store_harness, store_lib, base],
