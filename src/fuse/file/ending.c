@@ -108,16 +108,17 @@ static uint64_t linger_us(const struct endings *endings)
 
 void ending_send_overdue(struct mount *m, uint64_t now_us)
 {
+    bool quiet = m->endings.requests == m->channel.requests && !m->changing;
     struct ending *e;
-    while ((e = first_of(&m->endings.lingering)) && now_us >= e->since_us + linger_us(&m->endings))
+    while ((e = first_of(&m->endings.lingering)) &&
+           (quiet || now_us >= e->since_us + linger_us(&m->endings)))
         step(e, ENDING_ON_TIMER);
 }
 
 static void on_timer(struct timer *timer)
 {
     struct mount *m = map_entry(timer, struct mount, endings.timer);
-    bool quiet = m->endings.requests == m->channel.requests;
-    ending_send_overdue(m, quiet ? UINT64_MAX : clock_mono_us());
+    ending_send_overdue(m, clock_mono_us());
     if (m->endings.count)
         start_timer(m);
 }

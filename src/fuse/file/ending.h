@@ -4,9 +4,10 @@
  *
  * A command of its own would double the cost of `echo v > key`. So an end *lingers*, and is
  * piggybacked on the next change of this node, whatever that is. Requests that arrive may lead to
- * one, so it is sent alone once the mount has been quiet for a moment, or after 4 ms. Many writers
- * take longer to reach their next changes, so that limit grows with the number of lingering ends.
- * Readers on other nodes wait meanwhile, so it stops at 20 ms.
+ * one, and so may the answer to a change that is in flight. So it is sent alone once the mount has
+ * had neither for a moment, or after 4 ms. Many writers take longer to reach their next changes, so
+ * that limit grows with the number of lingering ends. Readers on other nodes wait meanwhile, so it
+ * stops at 20 ms.
  *
  * An end is also sent alone if its carrier fails, as a write does on full disks.
  *
@@ -50,7 +51,7 @@ void ending_begin(struct inode *inode);
  */
 struct ending *ending_piggyback(struct mount *m, struct command *command);
 
-/* Sends the ends alone that have lingered for too long at that time, as the timer does. */
+/* As the timer does: sends the ends alone that are too old at that time, or all if it is quiet. */
 void ending_send_overdue(struct mount *m, uint64_t now_us);
 
 /* What became of its carrier: 0 if it was applied, whatever the result. NULL is allowed. */

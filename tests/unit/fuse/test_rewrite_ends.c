@@ -187,6 +187,7 @@ static void unmounting_ends_rewrites(void **state)
 static struct {
     uint32_t ends;
     uint32_t carriers;
+    uint32_t in_flight; /* changes */
     uint64_t limit_us;
     uint32_t before;
     uint32_t after;
@@ -205,16 +206,19 @@ static void linger_in_a_burst(struct solo *s)
     uint64_t last_us = clock_mono_us();
     for (uint32_t i = 0; i < burst.carriers; i++)
         ending_note_carrier(ending_piggyback(m, &(struct command){0}), 0);
+    m->changing += burst.in_flight;
     ending_send_overdue(m, first_us + burst.limit_us - 1);
     burst.before = m->endings.count;
     ending_send_overdue(m, last_us + burst.limit_us);
     burst.after = m->endings.count;
+    m->changing -= burst.in_flight;
 }
 
 static void expect_limit(struct solo *s, uint32_t ends, uint32_t carriers, uint64_t limit_us)
 {
     burst.ends = ends;
     burst.carriers = carriers;
+    burst.in_flight = 1;
     burst.limit_us = limit_us;
     solo_on_loop(s, linger_in_a_burst);
     assert_int_equal(burst.before, ends - carriers);
@@ -231,6 +235,18 @@ static void many_ends_wait_longer_for_a_carrier_up_to_a_cap(void **state)
     expect_limit(s, 200, 190, 20000);
 }
 
+static void no_end_waits_on_a_quiet_mount(void **state)
+{
+    NEEDS_MOUNT(s);
+    prepare(s);
+    burst.ends = 64;
+    burst.carriers = burst.in_flight = 0;
+    burst.limit_us = 1;
+    solo_on_loop(s, linger_in_a_burst);
+    assert_int_equal(burst.before, 0);
+    await(s, count_running, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -245,6 +261,7 @@ int main(void)
         WITH_REAL_DEADLINES(a_truncation_outlasts_its_deadline_without_a_leader),
         ON_A_MOUNT(unmounting_ends_rewrites),
         ON_A_MOUNT(many_ends_wait_longer_for_a_carrier_up_to_a_cap),
+        ON_A_MOUNT(no_end_waits_on_a_quiet_mount),
     };
     return cmocka_run_group_tests_name("rewrite_ends", tests, NULL, NULL);
 }
