@@ -71,25 +71,44 @@ static int read_attribute(const struct tree_file *file, const char *name,
     return errno == ENODATA || errno == EOPNOTSUPP || errno == ERANGE ? 0 : -errno;
 }
 
-/* What the page needs to change the file through /v1/kv, and to ask there for its holder. */
-static int describe_consul_key(const struct tree_file *file, const char *path, json_t *result)
+/* 0 or -errno. An attribute that is absent or invalid leaves the number as it is. */
+static int read_number(const struct tree_file *file, const char *name, uint64_t *number)
 {
-    char text[ATTRIBUTE_BYTES], key[KEY_BYTES];
-    uint64_t flags = 0;
-    int bytes = read_attribute(file, XATTR_FLAGS, text);
+    char text[ATTRIBUTE_BYTES];
+    int bytes = read_attribute(file, name, text);
     if (bytes < 0)
         return bytes;
-    parameters_parse_number(text, (size_t)bytes, &flags);
-    bytes = read_attribute(file, XATTR_SESSION, text);
+    parameters_parse_number(text, (size_t)bytes, number);
+    return 0;
+}
+
+/* A string, since JavaScript would round a number of 64 bits. */
+static json_t *number_text(uint64_t number)
+{
+    return json_sprintf("%" PRIu64, number);
+}
+
+/* What the page needs to change the file through /v1/kv, and to ask there for its holder. */
+static int describe_consul_key(const struct tree_file *file, const char *path, uint64_t revision,
+                               json_t *result)
+{
+    char text[ATTRIBUTE_BYTES], key[KEY_BYTES];
+    struct item item = {.revision = revision};
+    int status = read_number(file, XATTR_FREED, &item.freed);
+    if (status == 0)
+        status = read_number(file, XATTR_FLAGS, &item.flags);
+    if (status < 0)
+        return status;
+    int bytes = read_attribute(file, XATTR_SESSION, text);
     if (bytes < 0)
         return bytes;
     bool has_session = session_id_is_valid(text, (size_t)bytes);
     *(char *)mempcpy(key, path, scope_key_bytes(path)) = '\0';
     json_t *name = *key && !scope_is_hidden(path) ? reply_string(key) : json_null();
-    /* The flags are a string, since JavaScript would round a number of 64 bits. */
     json_object_set_new(result, "consul",
-                        json_pack("{s:o, s:o, s:b}", "key", name, "flags",
-                                  json_sprintf("%" PRIu64, flags), "has_session", has_session));
+                        json_pack("{s:o, s:o, s:o, s:b}", "key", name, "index",
+                                  number_text(readout_modify_index(&item)), "flags",
+                                  number_text(item.flags), "has_session", has_session));
     return 0;
 }
 
@@ -112,10 +131,10 @@ static int describe_volume(const struct tree_file *file, json_t *result)
 static int describe_file(const struct tree_file *file, const char *path, json_t *result)
 {
     /* First, so that it is never newer than the flags and the value. */
-    char revision[ATTRIBUTE_BYTES];
-    int status = read_attribute(file, "user.raftfs.revision", revision);
-    if (status >= 0)
-        status = describe_consul_key(file, path, result);
+    uint64_t revision = 0;
+    int status = read_number(file, "user.raftfs.revision", &revision);
+    if (status == 0)
+        status = describe_consul_key(file, path, revision, result);
     if (status < 0)
         return status;
     int fd = open(file->link, O_RDONLY | O_CLOEXEC);
@@ -125,7 +144,7 @@ static int describe_file(const struct tree_file *file, const char *path, json_t 
     status = mount_read(fd, &value, LIMIT_VALUE_BYTES + 1);
     close(fd);
     if (status == 0) {
-        json_object_set_new(result, "revision", *revision ? reply_string(revision) : json_null());
+        json_object_set_new(result, "revision", revision ? number_text(revision) : json_null());
         json_object_set_new(result, "mtime", json_integer(file->stat.st_mtime));
         add_value(result, &value, file->stat.st_size);
     }

@@ -62,8 +62,15 @@ async function finish(path) {
   if (session === own && own.key === shown) showKey(answer.data?.key ?? path);
 }
 
+// A key moves between its own file and its value file as keys beneath it come and go.
+async function readAgain({ key }, path) {
+  if (!key || key.endsWith("/")) return readPath(path);
+  const answer = await readPath(key);
+  return answer.data?.type === "directory" ? readPath(`${key}/.#value`) : answer;
+}
+
 async function showConflict(own, path, value) {
-  const { data, error, status } = await readPath(path);
+  const { data, error, status } = await readAgain(own, path);
   if (!isOpen(own)) return;
   if (!data && status !== 404) return drawEditor(`It was changed meanwhile, and cannot be read: ${error}`, "Try again");
   if (data && data.type !== "file") return drawEditor(`It is no file any more (${data.type}). Nothing was changed.`, "Try again");
@@ -71,6 +78,7 @@ async function showConflict(own, path, value) {
   if (own.action === "delete" ? !data : data?.encoding === "utf-8" && data.value === value)
     return finish(path);
   if (own.action === "create") own.basePath = path;
+  else own.path = data?.key ?? path;
   own.base = data ?? null;
   if (!data) return drawEditor("It was deleted meanwhile. Nothing was saved.", "Create it again");
   const theirs = [element("p", "note", element("strong", "", "Current value")), ...fileView(data)];
@@ -93,7 +101,7 @@ async function submitEdit(own) {
     return;
   }
   // A PUT without flags would clear them.
-  const query = `cas=${own.base?.revision ?? 0}${deletes ? "" : `&flags=${own.base?.consul.flags ?? 0}`}`;
+  const query = `cas=${own.base?.consul.index ?? 0}${deletes ? "" : `&flags=${own.base?.consul.flags ?? 0}`}`;
   const { data, error, status } = await ask(`v1/kv/${encodeKey(own.key ?? path)}?${query}`, session?.token,
     deletes ? { method: "DELETE" } : { method: "PUT", body: value });
   if (!isOpen(own)) return;

@@ -149,14 +149,16 @@ def test_a_key_has_its_volume_and_what_consul_calls_it(node, server):
     for path in "app", "app/a/.%23value":
         assert server.key(path).json["volume"] == {"bytes": 8192, "quota": 2**20, "files": 3, "max_files": 50}
     assert server.key("").json["volume"] is None and server.key("outside").json["volume"] is None
+    index = {key: str(server.get(key).json[0]["ModifyIndex"]) for key in ("app/a", "outside")}
     assert server.key("app/a/.%23value").json["consul"] == {
-        "key": "app/a", "flags": str(2**64 - 1), "has_session": True}
+        "key": "app/a", "index": index["app/a"], "flags": str(2**64 - 1), "has_session": True}
     assert server.key("app/a/.%23folder").json["consul"]["key"] == "app/a/"
     assert server.key(f".%23sessions/{session}/info").json["consul"]["key"] is None
     for wrong in b"", b"1\0", b"-1", b"9" * 36, b"9" * 1000:
-        for name in "flags", "session":
+        for name in "flags", "freed", "session":
             os.setxattr(node.path("outside"), f"user.consul.{name}", wrong)
-        assert server.key("outside").json["consul"] == {"key": "outside", "flags": "0", "has_session": False}
+        assert server.key("outside").json["consul"] == {
+            "key": "outside", "index": index["outside"], "flags": "0", "has_session": False}
 
 
 def test_any_name_and_value_survive_as_text(node, server):

@@ -148,6 +148,40 @@ def lock(page: Page) -> None:
     until("a free key", lambda: page.browser.text("#holder, #content pre"), lambda text: text == "edited")
 
 
+def large_freed_key(page: Page) -> None:
+    """The session's end moves its ModifyIndex, but not its revision."""
+    session = page.server.new_session(APP_WRITER)
+    page.put("freed", b"", f"?acquire={session}")
+    page.node.write("app/freed", "x" * (1024 * 1024 + 1))
+    assert page.server.session(f"destroy/{session}").json is True
+    page.show("freed")
+    page.begin("Delete")
+    page.confirm("Delete", "app")
+    assert not os.path.exists(page.node.path("app/freed"))
+
+
+def key_that_moves(page: Page) -> None:
+    """Between its own file and its value file, as keys beneath it come and go."""
+    page.put("moves", b"old")
+    page.show("moves")
+    page.begin("Edit", value="mine")
+    page.put("moves/beneath", b"")
+    page.put("moves", b"theirs")
+    page.refused("Save", "changed meanwhile. Nothing was saved")
+    assert page.browser.text("#theirs pre") == "theirs"
+    page.confirm("Overwrite", "app moves .#value")
+    assert page.value("moves") == b"mine"
+
+    page.browser.wait("#content pre", "mine")
+    page.begin("Delete")
+    assert page.server.delete("app/moves/beneath").json is True
+    page.put("moves", b"newer")
+    page.refused("Delete", "Nothing was deleted")
+    assert page.browser.text("#theirs pre") == page.node.read("app/moves") == "newer"
+    page.confirm("Delete this value", "app")
+    assert page.value("moves") is None
+
+
 def full_volume(page: Page) -> None:
     page.show()
     ctl(page.node, "volume", "set", "app", "--quota", "8K")
@@ -171,6 +205,7 @@ def test_keys_are_created_edited_and_deleted(node: Node, server: Any, top: str) 
         assert browser.text("#actions") == ""
         browser.click("#logout")
         browser.type("#token", f"{APP_WRITER}\n")
-        for step in create, edit_with_conflicts, delete_with_a_conflict, not_editable, lock, full_volume:
+        for step in (create, edit_with_conflicts, delete_with_a_conflict, not_editable, lock, large_freed_key,
+                     key_that_moves, full_volume):
             step(page)
         assert browser.errors() == []
