@@ -55,13 +55,15 @@ int offline_stand_alone(const struct datadir *dir, bool create, char why[NODE_WH
     return status;
 }
 
-int offline_applied_index(const struct datadir *dir, uint64_t *index, char why[NODE_WHY_BYTES])
+int offline_last_applied(const struct datadir *dir, uint64_t *index, uint64_t *term,
+                         char why[NODE_WHY_BYTES])
 {
     struct store *store = NULL;
     int status = open_store(dir, &store, why);
     if (status < 0)
         return status;
     *index = store_applied_index(store);
+    *term = store_applied_term(store);
     store_close(store);
     return 0;
 }

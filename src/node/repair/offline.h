@@ -14,7 +14,8 @@
 int offline_stand_alone(const struct datadir *dir, bool create, char why[NODE_WHY_BYTES]);
 
 /* The last entry in store.db, if offline_stand_alone() can use that store; else it fails alike. */
-int offline_applied_index(const struct datadir *dir, uint64_t *index, char why[NODE_WHY_BYTES]);
+int offline_last_applied(const struct datadir *dir, uint64_t *index, uint64_t *term,
+                         char why[NODE_WHY_BYTES]);
 
 /* raft_log_find_tail() and raft_log_cut_tail() of the directory's log. */
 bool offline_find_tail(const struct datadir *dir, struct raft_log_tail *tail);

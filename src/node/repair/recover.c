@@ -47,19 +47,22 @@ static int leave_cluster(struct datadir *dir, char why[NODE_WHY_BYTES])
 static int cut_tail(struct datadir *dir, const struct raft_log_tail *tail, bool allowed,
                     char why[NODE_WHY_BYTES])
 {
-    uint64_t applied_index = 0;
-    int status = offline_applied_index(dir, &applied_index, why);
+    uint64_t applied_index = 0, applied_term = 0;
+    int status = offline_last_applied(dir, &applied_index, &applied_term, why);
     if (status < 0)
         return status;
-    uintmax_t kept = applied_index > tail->last_index ? applied_index : tail->last_index;
+    /* Terms count too: the tail may have replaced entries of a deposed leader, which come back. */
+    bool store_wins = applied_index > tail->last_index || applied_term > tail->last_term;
+    uintmax_t kept = store_wins ? applied_index : tail->last_index;
+    uintmax_t kept_term = store_wins ? applied_term : tail->last_term;
     if (!allowed) {
         snprintf(why, NODE_WHY_BYTES,
                  "node %s was not recovered: its log ends in %u corrupt bytes after entry %ju of "
                  "term %ju, and store.db is at entry %ju. Cutting them loses any write after entry "
-                 "%ju, even an acknowledged one. To accept that, keep a copy of %s and add "
-                 "--cut-log",
+                 "%ju or after term %ju, even an acknowledged one. To accept that, keep a copy of "
+                 "%s and add --cut-log",
                  dir->identity.name, tail->bytes, (uintmax_t)tail->last_index,
-                 (uintmax_t)tail->last_term, (uintmax_t)applied_index, kept, dir->path);
+                 (uintmax_t)tail->last_term, (uintmax_t)applied_index, kept, kept_term, dir->path);
         return -EUCLEAN;
     }
     /* In this order: a crash must not leave a member of the old cluster that has forgotten votes.
@@ -68,9 +71,9 @@ static int cut_tail(struct datadir *dir, const struct raft_log_tail *tail, bool 
     if (status == 0)
         status = offline_cut_tail(dir, tail, why);
     if (status == 0)
-        report_warn("cut %u corrupt bytes from the end of the log: any write after entry %ju is "
-                    "lost, even an acknowledged one",
-                    tail->bytes, kept);
+        report_warn("cut %u corrupt bytes from the end of the log: any write after entry %ju or "
+                    "after term %ju is lost, even an acknowledged one",
+                    tail->bytes, kept, kept_term);
     return status;
 }
 

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: MIT
 """Garbage at the end of the log: only --recover --cut-log cuts it, and says what may be lost."""
+import contextlib
 import glob
+import os
 import pathlib
 import random
 import re
@@ -9,8 +11,10 @@ import subprocess
 
 import pytest
 
-from cluster import RAFTFS, Cluster, Node
+from cluster import RAFTFS, Cluster, Node, close_of_gone, until_done, write_until_done
 from corruption import damage_log, scrub
+from faults import FaultyDisk
+from snapshots import match
 
 BLOCK = 4096
 
@@ -55,7 +59,7 @@ def refusal(node: Node) -> str:
 def cut(node: Node) -> int:
     """Cuts the log and starts the node; the last entry that was said to be kept."""
     r = recover(node, "--cut-log")
-    said = re.search(r"any write after entry (\d+) is lost, even an acknowledged one", r.stderr)
+    said = re.search(r"after entry (\d+) or after term \d+ is lost, even an acknowledged one", r.stderr)
     assert r.returncode == 0 and said, r
     node.spawn()
     node.hear("serves")
@@ -115,6 +119,59 @@ def test_an_acknowledged_write_survives_only_in_the_store(cluster: Cluster, appl
     assert (cut(node) >= acknowledged) == applied
     assert node.read("k") == ("new" if applied else "old")
     scrub(node)
+
+
+def die_with_uncommitted_entries(cluster: Cluster, count: int) -> int:
+    """The first node leads while the others' disks stall, and all are killed. Returns its term."""
+    leader, *others = (cluster.add() for _ in range(3))
+    disks = [FaultyDisk(node, "log/") for node in others]
+    cluster.start_all()
+    leader.wait_level()
+    leader.shell(f"touch $(seq {count})").check_returncode()
+    cluster.wait_equal()
+    leader.write(".leader", leader.name)
+    with contextlib.ExitStack() as stack:
+        fds = [os.open(leader.path(str(i + 1)), os.O_WRONLY) for i in range(count)]
+        for fd in fds:
+            stack.callback(close_of_gone, fd)
+        for disk in disks:
+            stack.enter_context(disk.stall())
+        last = int(leader.status()["last_index"])
+        for fd in fds:
+            stack.callback(subprocess.Popen(["echo"], stdout=fd, stderr=subprocess.DEVNULL).wait)
+            for disk in disks:
+                disk.wait_stalled()  # later entries stay in memory
+        status = leader.wait("the appends", lambda s: match(s, leader) >= last + count)
+        for node in cluster.nodes:
+            node.kill()
+    return int(status["term"])
+
+
+@pytest.mark.long
+def test_a_tail_that_replaced_a_deposed_leaders_entries(cluster: Cluster) -> None:
+    """A cut brings those back. Their indexes exceed later ones, so an index does not say what is lost."""
+    old_term = die_with_uncommitted_entries(cluster, 12)
+    node, *others = cluster.nodes
+    start = log_end(node)
+    old_store = {path: path.read_bytes() for path in pathlib.Path(node.data).glob("store.db*")}
+    for other in others:
+        other.restart()
+    write_until_done(others[0], "k", "v")
+    node.restart()
+    assert until_done(lambda: node.read("k")) == "v"
+    node.stop()
+    for other in others:
+        other.kill()
+    destroy(node, start, log_end(node))
+
+    r = recover(node)
+    said = re.search(r"store.db is at entry (\d+)\. .* after entry \1 or after term (\d+),", r.stderr)
+    assert said and int(said[2]) > old_term, r
+    for path, content in old_store.items():
+        path.write_bytes(content)
+    assert f"or after term {old_term}," in recover(node).stderr
+    cut(node)
+    assert not os.path.exists(node.path("k"))
 
 
 @pytest.mark.long
