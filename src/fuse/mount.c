@@ -85,6 +85,7 @@ static bool is_replayer(struct mount *m, pid_t thread)
 }
 
 static const struct hooks hooks = {.count_opens = count_opens,
+                                   .replace_queried = kept_replace_queried,
                                    .lock_lease = lock_lease,
                                    .end_lock_lease = held_locks_end,
                                    .check_fence = fence_check,

@@ -35,6 +35,7 @@ static struct kept *new_kept(struct mount *m, uint64_t ino)
  */
 bool kept_may_mislead(struct request *r)
 {
+    kept_replace_missing(r->mount, r->ino);
     uint32_t mode = store_orphan_mode(r->mount->store, r->ino);
     bool may_be_open =
         S_ISREG(mode) ? inode_find(r->mount, r->ino) != NULL : mode && !S_ISLNK(mode);
@@ -131,16 +132,24 @@ void kept_note_found(struct inode *inode, const struct store_attr *attr)
 {
     inode->found = *attr;
     if (store_getattr(inode->mount->store, attr->ino, &(struct store_attr){0}) == -ESTALE)
-        kept_note_missing(inode);
+        kept_replace_missing(inode->mount, attr->ino);
 }
 
-void kept_note_missing(struct inode *inode)
+bool kept_replace_missing(struct mount *m, uint64_t ino)
 {
-    struct mount *m = inode->mount;
-    if (!inode->found.ino || store_is_orphan(m->store, inode->found.ino))
-        return;
+    const struct inode *inode = inode_find(m, ino);
+    if (!inode || !inode->found.ino || store_is_orphan(m->store, ino))
+        return false;
     store_orphan_add_empty(m->store, &inode->found);
-    on_kept(&new_kept(m, inode->found.ino)->item);
+    on_kept(&new_kept(m, ino)->item);
+    return true;
+}
+
+/* The nodeid may have become an alias since the query, which then says nothing of that file. */
+bool kept_replace_queried(struct request *r)
+{
+    return !nodeid_is_in_snapshot(r->nodeid) && inode_resolve(r->mount, r->nodeid) == r->ino &&
+           kept_replace_missing(r->mount, r->ino);
 }
 
 bool mount_has_descriptor(struct mount *m, uint64_t ino)

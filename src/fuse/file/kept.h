@@ -34,12 +34,14 @@ bool kept_may_mislead(struct request *r);
 
 /*
  * A creation has found this file, and reads none of its old content. The handle came too late to be
- * counted, so the store may have removed the file without keeping it.
+ * counted, so the store may have removed the file without keeping it. The loop cannot always tell,
+ * so whichever query or change misses the file later calls kept_replace_missing().
  */
 void kept_note_found(struct inode *inode, const struct store_attr *attr);
 
-/* The tree lacks the inode. If it was found like that, an empty orphan takes its place. */
-void kept_note_missing(struct inode *inode);
+/* The tree lacks the inode. True: it was found like that, and an empty orphan takes its place. */
+bool kept_replace_missing(struct mount *m, uint64_t ino);
+bool kept_replace_queried(struct request *r); /* the same, after its query gave ESTALE */
 
 /* The kernel has been given a name of the inode. */
 void kept_named(struct mount *m, uint64_t ino);

@@ -69,7 +69,7 @@ static void on_orphan_changed(uv_work_t *work, int status)
 static void send_to_orphan(struct submission *s)
 {
     if (s->options.origin.handle)
-        kept_note_missing(s->options.origin.handle->inode);
+        kept_replace_missing(s->mount, handle_ino(s->options.origin.handle));
     if (s->claims)
         rewrite_mark_orphan(s->options.origin.handle);
     s->orphan.work.data = s;

@@ -39,7 +39,10 @@ static void take_answer(struct request *r)
         request_barrier(r, (struct backend_barrier){.need_repaired = true}, ask_again);
         return;
     }
-    r->query.then(r);
+    if (r->status == -ESTALE && r->mount->hooks->replace_queried(r))
+        ask_again(r);
+    else
+        r->query.then(r);
 }
 
 static void ask_snapshot(struct request *r)

@@ -13,7 +13,10 @@
 
 #include <cmocka.h>
 
+#include "base/level.h"
 #include "solo.h"
+#include "store/sqlite/readers.h"
+#include "store/store_state.h"
 
 static void expect(struct solo *s, unsigned n, enum command_op op, unsigned flags)
 {
@@ -399,6 +402,61 @@ static void another_node_made_the_name_first(void **state)
     assert_string_equal(solo_value(s, "f"), "?");
 }
 
+/* On the loop, so the creation's result arrives after the removal, when no query can be run. */
+static void apply_and_remove(struct solo *s)
+{
+    solo_hold(s, false);
+    solo_await_count(s, 1);
+    solo_unlink_elsewhere(s, "f");
+    readers_hold(s->store->readers);
+}
+
+static void allow_queries(struct solo *s)
+{
+    readers_let_go(s->store->readers);
+}
+
+static void the_file_that_was_found_is_removed_at_once(void **state)
+{
+    static const char *const calls[] = {
+        "os.fstat(f)",
+        "open(f'/proc/self/fd/{f}').close()",
+        "os.write(f, b'x')",
+        "os.fchmod(f, 0o600)",
+        "os.ftruncate(f, 1)",
+        "os.utime(f)",
+        "os.fsync(f)",
+        "os.posix_fallocate(f, 0, 9)",
+        "os.listxattr(f)",
+        "os.setxattr(f, 'user.a', b'x')",
+        "os.lseek(f, 0, os.SEEK_END)",
+        "fcntl.flock(f, fcntl.LOCK_EX)",
+    };
+    NEEDS_MOUNT(s);
+    solo_raise_level(s, LEVEL_HIGHEST);
+    struct solo_child *child =
+        solo_start(s, "python3",
+                   "import fcntl, os, sys\n"
+                   "while sys.stdin.readline() == 'open\\n':\n"
+                   "    f = os.open('f', os.O_WRONLY | os.O_CREAT | os.O_APPEND)\n"
+                   "    os.write(f, b'mine')\n"
+                   "    eval(sys.stdin.readline())\n"
+                   "    print(os.fstat(f).st_nlink, 'links', flush=True)\n");
+    for (size_t i = 0; i < sizeof(calls) / sizeof(calls[0]); i++) {
+        solo_hold(s, true);
+        solo_forget(s);
+        solo_say(child, "open");
+        solo_await_waiting(s, 1);
+        solo_create_elsewhere(s, "f", "theirs");
+        solo_on_loop(s, apply_and_remove);
+        solo_on_loop(s, allow_queries);
+        solo_say(child, calls[i]);
+        assert_string_equal(solo_hear(child), "0 links");
+    }
+    solo_say(child, "");
+    assert_int_equal(solo_wait(child), 0);
+}
+
 /* ---- Failures ---- */
 
 static void a_shell_reports_the_error_and_nothing_happened(void **state)
@@ -544,6 +602,7 @@ int main(void)
         ON_A_MOUNT(two_truncations_of_one_inode),
         ON_A_MOUNT(readers_never_see_the_empty_file),
         ON_A_MOUNT(another_node_made_the_name_first),
+        ON_A_MOUNT(the_file_that_was_found_is_removed_at_once),
         ON_A_MOUNT(a_shell_reports_the_error_and_nothing_happened),
         ON_A_MOUNT(the_next_write_carries_it_again),
         ON_A_MOUNT(nothing_is_committed_after_a_timeout),
