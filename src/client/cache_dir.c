@@ -151,8 +151,12 @@ uint64_t cache_dir_missing_bytes(const char *dir, uint64_t copy_bytes)
     return disk.total_bytes && needed > disk.free_bytes ? needed - disk.free_bytes : 0;
 }
 
-/* ---- DIR/client: a head, WELCOME and CLUSTER as they were sent, and a checksum ---- */
+/* ---- DIR/client ---- */
 
+/*
+ * A head, WELCOME and CLUSTER as they were sent, and a checksum. Then connect_crc, which 0.3.0
+ * neither writes nor reads.
+ */
 struct buf *cache_dir_encode(const struct cache_notes *notes)
 {
     struct array all = {0};
@@ -164,7 +168,9 @@ struct buf *cache_dir_encode(const struct cache_notes *notes)
     feed_put_welcome(&all, &notes->welcome);
     feed_put_cluster(&all, &notes->view);
     uint32_t checksum = htole32(crc32c(0, all.data, all.bytes));
+    uint32_t connect_crc = htole32(notes->connect_crc);
     array_append(&all, &checksum, sizeof(checksum));
+    array_append(&all, &connect_crc, sizeof(connect_crc));
     struct buf *encoded = buf_copy(all.data, (uint32_t)all.bytes);
     array_free(&all);
     return encoded;
@@ -182,8 +188,10 @@ static bool decode(struct cache_notes *notes, const uint8_t *data, size_t bytes)
         feed_next(&r, FEED_BODY_BYTES, &type, &view) != FEED_WHOLE)
         return false;
     uint32_t checksum = crc32c(0, data, bytes - bytes_left(&r));
-    return bytes_get_u32(&r) == checksum && !r.bad && feed_get_welcome(&welcome, &notes->welcome) &&
-           feed_get_cluster(&view, &notes->view);
+    if (bytes_get_u32(&r) != checksum || r.bad)
+        return false;
+    notes->connect_crc = bytes_left(&r) ? bytes_get_u32(&r) : 0;
+    return feed_get_welcome(&welcome, &notes->welcome) && feed_get_cluster(&view, &notes->view);
 }
 
 void cache_dir_load(const char *dir, struct cache_notes *notes)

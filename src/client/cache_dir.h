@@ -26,6 +26,7 @@ struct cache_notes {
     uint64_t current_ns;         /* real time at which it was last known to be current; 0: never */
     struct feed_welcome welcome; /* the last one; cluster 0: none yet */
     struct feed_cluster view;
+    uint32_t connect_crc; /* of the -connect under which the view was learnt; 0: unknown */
 };
 
 void cache_dir_path(const char *dir, const char *name, char path[PATH_MAX]);

@@ -6,6 +6,9 @@
  * members have told. An attempt fails if the member refuses, or sends nothing useful for a while;
  * one without a quorum passes no barrier, so it counts as silent. After a round that fails, the
  * client backs off, raises its timeout, and offers its next key.
+ *
+ * What was told under another -connect is not tried: the new one may name a restored cluster, and
+ * the original would accept the same key.
  */
 #include <assert.h>
 #include <stdarg.h>
@@ -13,6 +16,7 @@
 #include <stdlib.h>
 
 #include "base/build.h"
+#include "base/crc32c.h"
 #include "base/level.h"
 #include "base/report.h"
 #include "client/client_state.h"
@@ -33,6 +37,11 @@ struct client_link {
 static struct client *client_of(struct link *link)
 {
     return ((struct client_link *)link)->client;
+}
+
+static uint32_t connect_crc(const struct client *c)
+{
+    return crc32c(0, c->options->connect, strlen(c->options->connect));
 }
 
 /* ---- Failures ---- */
@@ -203,6 +212,7 @@ static bool take_cluster(struct client *c, struct bytes_reader *body)
     if (valid) {
         bool changed = merge_addresses(view, &c->notes.view);
         c->notes.view = *view;
+        c->notes.connect_crc = connect_crc(c);
         session_note_leader(c);
         if (changed)
             inflow_save_notes(c);
@@ -355,8 +365,9 @@ static void begin_round(struct client *c)
         add_address(u, at, bytes);
         at += bytes;
     }
+    bool same_connect = c->notes.connect_crc == 0 || c->notes.connect_crc == connect_crc(c);
     for (const struct feed_member *m = view->members; m < view->members + view->count; m++)
-        if (m->client_address[0])
+        if (same_connect && m->client_address[0])
             add_address(u, m->client_address, strlen(m->client_address));
     u->in_round = true;
     u->of_round.kind = PROBLEM_NONE;

@@ -29,6 +29,23 @@ def test_a_client_follows_a_recovery(fleet):
     assert survivor.read("v/key") == "new"
 
 
+def test_a_new_connect_moves_a_client_to_a_cluster_that_was_restored_beside_the_old(fleet):
+    fleet.start(1)
+    client = fleet.client(fleet.volume("v"))
+    fleet.ctl("backup", f"{fleet.top}/backup.db")
+    new = fleet.add()
+    run(RAFTFS, "--restore", f"{fleet.top}/backup.db", "-data", new.data, "-id", new.name,
+        "-addr", new.address)
+    client.address = new.client_address
+    for _ in range(2):  # also once it has saved its notes
+        client.stop()
+        client.start()  # mounts after it has tried each address
+        assert client.status()["health"].startswith("no member is reachable")
+    new.start()
+    write_until_done(new, "v/key", "restored")
+    client.wait_value("key", "restored", cluster_changes=True)
+
+
 def test_a_client_outlives_every_member_that_it_was_given(fleet):
     fleet.start(1)
     (first,) = fleet.nodes
