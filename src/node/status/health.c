@@ -421,13 +421,15 @@ static bool former_member(const struct health_facts *f, struct text *t)
     return f->former_member_at;
 }
 
+/* A node that has joined once keeps its -join, also when it is recovered or the others leave. */
 static bool ignored_join(const struct health_facts *f, struct text *t)
 {
     if (f->ignored_join)
         text_add(t,
                  "-join %s is ignored: %s already holds a cluster with this node as its only "
-                 "member. To join, restart with an empty -data directory; to stay alone, without "
-                 "-join",
+                 "member, and may be the only copy of its data. To keep that cluster, as after "
+                 "--recover, let other nodes join this one, or restart without -join. To abandon "
+                 "it and join, move the directory aside and restart",
                  f->ignored_join, f->data_dir);
     return f->ignored_join;
 }

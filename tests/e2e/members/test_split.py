@@ -88,15 +88,32 @@ def test_a_dropped_key_is_reported_until_it_is_confirmed(cluster, top):
 
 # ---- -join --------------------------------------------------------------------------------------
 
+@pytest.mark.long
+def test_a_recovered_node_with_join_is_not_told_to_empty_its_directory(cluster):
+    cluster.start(2)
+    lost, survivor = cluster.nodes
+    survivor.write("k", "v")
+    survivor.stop()
+    lost.kill()
+    assert recover(survivor).returncode == 0
+    survivor.restart()
+    health = wait_health(survivor, f"-join {lost.address} is ignored")
+    assert "the only copy" in health and "let other nodes join" in health and "empty" not in health
+    cluster.add().start(join=survivor.address)
+    survivor.wait_quorum(2)
+    wait_healthy(survivor)
+    assert survivor.read("k") == "v"
+
+
 def test_join_after_a_start_without_it(cluster):
     first, second = cluster.add(), cluster.add()
     first.start()
     second.start()
     second.stop()
     second.start(join=first.address)
-    assert "empty -data directory" in wait_health(second, f"-join {first.address} is ignored")
+    assert "move the directory aside" in wait_health(second, f"-join {first.address} is ignored")
     second.stop()
-    shutil.rmtree(second.data)
+    os.rename(second.data, f"{second.data}.aside")
     for _ in range(2):
         second.start(join=first.address)
         second.wait_quorum(2)
