@@ -69,7 +69,7 @@ enum {
 /*
  * The level does not wait for clients, so the feed stays at this one, whatever the cluster's is.
  * Every copy of a volume has it. So it is store_level() on a client of any release, for the mount
- * and for the replay of records, and a replica is valid for all releases and at all members.
+ * and for redoing records, and a replica is valid for all releases and at all members.
  *
  * A later level must therefore look like this one to a client:
  *

@@ -246,7 +246,7 @@ size_t client_metrics_text(struct client *c, const struct op_stats *fuse, char *
          c->uplink.connections},
         {"client_copies_total", "counter", "Copies of the volume that were installed.",
          c->inflow.copies},
-        {"client_records_total", "counter", "Changes of the volume that were replayed.",
+        {"client_records_total", "counter", "Changes of the volume that the feed has brought.",
          c->inflow.records},
     };
     client_health(c, health);
