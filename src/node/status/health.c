@@ -124,6 +124,23 @@ static bool cannot_join(const struct health_facts *f, struct text *t)
     return true;
 }
 
+/* Only one of two voters is sure to have every acknowledged write. */
+static void add_lost_data_remedy(const struct health_facts *f, struct text *t)
+{
+    uint32_t voters = 0;
+    for (uint32_t i = 0; i < f->raft->member_count; i++)
+        voters += f->raft->members[i].member.voter || f->raft->members[i].member.voter_out;
+    text_add(t, " has lost data and can resynchronize only when a majority runs without it: ");
+    if (f->raft->voter && voters == 2)
+        text_add(t,
+                 "stop this node, run raftfs --recover -data %s, restart it, then start the other "
+                 "with an empty -data directory and -join %s",
+                 f->data_dir, f->self->address);
+    else
+        text_add(t, "start the stopped members. If they make no majority, read its log before you "
+                    "recover a node: it may have writes that this node lacks");
+}
+
 static bool no_quorum(const struct health_facts *f, struct text *t)
 {
     if (f->raft->quorum)
@@ -136,12 +153,7 @@ static bool no_quorum(const struct health_facts *f, struct text *t)
     add_time(t, f->no_leader_ms);
     text_add(t, ": nothing can be written. ");
     if (add_members(t, f->raft, has_lost_data))
-        text_add(t,
-                 " has lost data and can resynchronize only when a majority runs without it: start "
-                 "the stopped members. If the cluster has only these two, stop this node, run "
-                 "raftfs --recover -data %s, restart it, then start the other with an empty -data "
-                 "directory and -join %s",
-                 f->data_dir, f->self->address);
+        add_lost_data_remedy(f, t);
     else if (add_known_cause(f, t))
         return true;
     else if (add_members(t, f->raft, is_down))

@@ -83,11 +83,27 @@ static void a_node_that_waits_to_resynchronize_names_the_remedy(void **state)
 {
     (void)state;
     raft.quorum = false;
+    raft.voter = raft.members[0].member.voter = raft.members[1].member.voter = true;
     raft.members[1].lost_data = true;
     expect("election is in progress");
     raft.members[1].up = false;
     expect("node2 at h:2 has lost data");
     expect("raftfs --recover -data /d");
+}
+
+/* Of three, the intact node may lack writes that the other two have acknowledged. */
+static void a_minority_is_not_told_to_recover(void **state)
+{
+    (void)state;
+    raft.quorum = false;
+    raft.voter = raft.members[0].member.voter = true;
+    for (uint32_t i = 1; i < 3; i++) {
+        raft.members[i].member.voter = raft.members[i].lost_data = true;
+        raft.members[i].up = false;
+    }
+    expect("may have writes that this node lacks");
+    raft.voter = raft.members[0].member.voter = false;
+    expect("may have writes that this node lacks");
 }
 
 static void one_that_joins_has_no_members_to_blame(void **state)
@@ -123,6 +139,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup(the_most_urgent_fault_is_told, setup),
         cmocka_unit_test_setup(a_node_that_waits_to_resynchronize_names_the_remedy, setup),
+        cmocka_unit_test_setup(a_minority_is_not_told_to_recover, setup),
         cmocka_unit_test_setup(one_that_joins_has_no_members_to_blame, setup),
         cmocka_unit_test_setup(a_member_that_is_replaced_is_told_once, setup),
         cmocka_unit_test_setup(a_shrunk_history_is_no_lasting_problem, setup),
