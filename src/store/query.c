@@ -15,6 +15,7 @@
 #include <sys/stat.h>
 
 #include "base/level.h"
+#include "store/apply/acl.h"
 #include "store/apply/elapsed.h"
 #include "store/apply/expiry.h"
 #include "store/apply/permit.h"
@@ -506,12 +507,13 @@ int store_list_streams(struct store *s, uint64_t ino, store_stream_fn *each, voi
 int store_access(struct store *s, const struct command_caller *caller,
                  const struct store_attr *attr, unsigned want)
 {
-    int status = 0;
-    struct sql *sql = attr->has_xattrs ? begin_xattrs(s, attr->ino, &status) : NULL;
-    if (status)
-        return status;
-    return sql ? query_end(s, sql, permit_by_acl(sql, caller, attr, want))
-               : permit_access(caller, attr, want);
+    struct buf *acl = NULL; /* an orphan's is not in the database */
+    int status =
+        permit_needs_acl(caller, attr, want) ? store_getxattr(s, attr->ino, ACL_ACCESS, &acl) : 0;
+    if (status == 0 || status == -ENODATA)
+        status = permit_by_value(caller, attr, want, acl ? acl->data : NULL, acl ? acl->bytes : 0);
+    buf_unref(acl);
+    return status;
 }
 
 static int read_target(struct sql *sql, const struct inode *inode, struct buf **target)

@@ -197,7 +197,8 @@ bool kernel_cache_is_outdated(struct kernel_cache *cache, const struct store_cha
     if (!known || !known->mode || change->kind == STORE_CHANGE_REWRITE_END)
         return false;
     struct kernel_access now = access_of(&change->attr);
-    bool list = change->attr.has_xattrs && !change->data; /* it may be what has changed */
+    /* Whether the ACL may have changed. A directory's new times, say, revoke nothing. */
+    bool list = change->attr.has_xattrs && change->kind == STORE_CHANGE_ATTRIB;
     if (change->attr.ino == 0 || (!list && memcmp(&now, known, sizeof(now)) == 0))
         return false;
     known->mode = 0;

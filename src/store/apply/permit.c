@@ -108,20 +108,30 @@ int permit_access(const struct command_caller *caller, const struct store_attr *
 }
 
 /* As Linux, which asks no list that the group's permissions mask whole. */
+bool permit_needs_acl(const struct command_caller *caller, const struct store_attr *attr,
+                      unsigned want)
+{
+    return attr->has_xattrs && !command_caller_is_root(caller) && caller->uid != attr->uid &&
+           (attr->mode & 070) && !overrides(caller, attr, want);
+}
+
+int permit_by_value(const struct command_caller *caller, const struct store_attr *attr,
+                    unsigned want, const void *value, size_t bytes)
+{
+    struct acl acl;
+    if (bytes == 0 || !acl_decode(&acl, value, bytes))
+        return permit_access(caller, attr, want);
+    return acl_access(&acl, caller, attr->gid, want);
+}
+
 int permit_by_acl(struct sql *sql, const struct command_caller *caller,
                   const struct store_attr *attr, unsigned want)
 {
-    struct acl acl;
     uint8_t value[ACL_BYTES];
     ssize_t bytes = 0;
-    if (overrides(caller, attr, want))
-        return 0;
-    if (attr->has_xattrs && !command_caller_is_root(caller) && caller->uid != attr->uid &&
-        (attr->mode & 070))
+    if (permit_needs_acl(caller, attr, want))
         bytes = xattrs_get(sql, attr->ino, xattrs_name(ACL_ACCESS), value, sizeof(value));
-    if (bytes <= 0 || !acl_decode(&acl, value, (size_t)bytes))
-        return permit_access(caller, attr, want);
-    return acl_access(&acl, caller, attr->gid, want);
+    return permit_by_value(caller, attr, want, value, bytes > 0 ? (size_t)bytes : 0);
 }
 
 int permit_delete(struct sql *sql, const struct command_caller *caller,

@@ -59,6 +59,12 @@ int permit_access(const struct command_caller *caller, const struct store_attr *
 int permit_by_acl(struct sql *sql, const struct command_caller *caller,
                   const struct store_attr *attr, unsigned want);
 
+/* Its two halves, for a list that is read elsewhere. Without one, `bytes` is 0. */
+bool permit_needs_acl(const struct command_caller *caller, const struct store_attr *attr,
+                      unsigned want);
+int permit_by_value(const struct command_caller *caller, const struct store_attr *attr,
+                    unsigned want, const void *value, size_t bytes);
+
 /* Whether the caller may take `victim` out of `dir`: 0, -EACCES, or -EPERM (sticky directory). */
 int permit_delete(struct sql *sql, const struct command_caller *caller,
                   const struct store_attr *dir, const struct store_attr *victim);
