@@ -211,6 +211,7 @@ struct handover_inode {
     uint64_t claimed, marked, orphan_marked, plain_changes, rewritten_version, whole_version;
     uint64_t remote_version;
     int64_t write_error;
+    uint64_t truncated_version;
 };
 
 /* Data: the pinned value, with the first view that has it. */

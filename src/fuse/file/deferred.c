@@ -434,6 +434,14 @@ static void on_turn(struct waiter *waiter, int status)
         send_alone(d);
 }
 
+/* What has timed out and landed is not another's value, which the first write would replace. */
+static void note_own_truncation(const struct deferred *d)
+{
+    const uint64_t version = d->handle->inode->truncated_version;
+    if (version > d->version)
+        rewrite_note_base(d->handle, version);
+}
+
 static void on_resolved(void *ctx, int status, const struct store_result *result)
 {
     struct deferred *d = ctx;
@@ -441,6 +449,7 @@ static void on_resolved(void *ctx, int status, const struct store_result *result
     if (!result || (status < 0 && status != -ESTALE)) {
         finish_commit(d, DEFERRED_ON_TIMEOUT, status);
     } else if (d->is_creation ? exists : is_overtaken(d)) {
+        note_own_truncation(d);
         finish_commit(d, DEFERRED_ON_SUCCESS, 0);
     } else if (d->duty == DUTY_REPORTED) {
         finish_commit(d, DEFERRED_ON_FAILURE, 0); /* the handle's next write may carry it */

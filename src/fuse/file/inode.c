@@ -88,6 +88,8 @@ void inode_note_changes(struct mount *m, const struct store_change *items, uint3
             inode->remote_version = item->attr.version;
         if (inode && item->emptied)
             inode->emptied_version = item->emptied;
+        if (inode && item->emptied && item->local && item->attr.size_bytes == 0)
+            inode->truncated_version = item->emptied;
     }
     pthread_mutex_unlock(&m->open_lock);
 }
@@ -150,7 +152,8 @@ void inode_save_all(struct mount *m, struct handover *h)
                                               .rewritten_version = inode->rewritten_version,
                                               .whole_version = inode->whole_version,
                                               .remote_version = inode->remote_version,
-                                              .write_error = inode->write_error};
+                                              .write_error = inode->write_error,
+                                              .truncated_version = inode->truncated_version};
         assert(inode->opens > 0); /* other references are of running requests and commands */
         handover_add(h, HANDOVER_INODE, record);
     }
@@ -188,6 +191,7 @@ void inode_restore_all(struct mount *m, const struct handover *h)
         inode->whole_version = record.whole_version;
         inode->remote_version = record.remote_version;
         inode->write_error = (int)record.write_error;
+        inode->truncated_version = record.truncated_version;
     }
     handover_for_each (cursor, h, HANDOVER_ALIAS, alias)
         inode_add_alias(m, alias.nodeid, alias.ino);

@@ -38,9 +38,10 @@ struct inode {
     /* The last version since it was opened at which the content was changed, and emptied. */
     _Atomic(uint64_t) changed_version;
     _Atomic(uint64_t) emptied_version;
-    _Atomic(uint64_t) remote_version; /* changed other than through this kernel */
-    int write_error;                  /* of its last WRITE, or 0 (failed_write.h) */
-    uint64_t write_end;               /* of its last WRITE */
+    _Atomic(uint64_t) truncated_version; /* emptied through this kernel, without new content */
+    _Atomic(uint64_t) remote_version;    /* changed other than through this kernel */
+    int write_error;                     /* of its last WRITE, or 0 (failed_write.h) */
+    uint64_t write_end;                  /* of its last WRITE */
 
     /* deferred.h */
     struct deferred *pending;

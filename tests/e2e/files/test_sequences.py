@@ -17,6 +17,10 @@ ONCE_WRONG = [
     "linearizable,plain,new,wct -.deadline!land C.append B.append",
     "linearizable,plain,new,wct -.deadline!land C.rename A.write",
     "local,plain,old,wcta -.deadline!land C.append",
+    # It was taken for another's value, which a first write replaces.
+    "linearizable,plain,old,wct -.deadline!land C.stat C.append A.write",
+    "local,plain,old,wct -.deadline!land C.stat C.append A.write",
+    "linearizable,plain,new,wct -.deadline!land C.append A.write",
     # A later change did not follow a commit that had failed.
     "linearizable,plain,old,wct -.deadline!lose B.append",
     "linearizable,plain,new,wcta A.write!lose B.append A.write",
