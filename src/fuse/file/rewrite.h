@@ -99,8 +99,8 @@ void rewrite_move(struct handle *handle, uint64_t ino);
 /* `command` empties or creates the handle's file. Adds a claim if the handle is a rewrite. */
 void rewrite_empty(struct handle *handle, struct command *command);
 
-/* Whether rewrite_write() must see all that other nodes have written. */
-bool rewrite_needs_barrier(const struct handle *handle);
+/* Whether a write at this offset must first see all that other nodes have written. */
+bool rewrite_needs_barrier(const struct handle *handle, uint64_t offset);
 
 /* Whether rewrite_write() would make this write empty the file. */
 bool rewrite_write_empties(const struct handle *handle, const struct command *command);

@@ -281,7 +281,7 @@ static void write_start(struct request *r)
             return;
         command.caller.uid = COMMAND_NO_USER;
         rewrite_note_plain_change(r->mount, command.ino, r->handle);
-    } else if (!op->looked && rewrite_needs_barrier(r->handle)) {
+    } else if (!op->looked && rewrite_needs_barrier(r->handle, r->offset)) {
         op->looked = true;
         r->unreached = write_start; /* which can say that nothing happened */
         request_look(r, write_start);

@@ -6,10 +6,11 @@ import mmap
 import os
 import shutil
 import subprocess
+import threading
 
 import pytest
 
-from cluster import STRETCH
+from cluster import PATIENCE_S, STRETCH
 from locking import finish, opened, python
 from transactions import commit
 
@@ -95,6 +96,23 @@ def test_a_creation_finds_the_file_of_another_node_with_an_acl(pair):
         second.write(name, "value")
         os.close(fd)
         assert first.read(name) == "value"
+
+
+def test_a_range_follows_the_truncation_of_another_node(cluster):
+    """Its node has not applied that yet when the write comes."""
+    for _ in range(3):
+        cluster.add().environment[STRETCH] = "1000"
+    cluster.start_all(["-o", f"lease=off,timeout={PATIENCE_S}"])
+    first = cluster.leader()
+    first.wait_level()
+    second = cluster.others(first)[0]
+    first.write("f", "the old value")
+    with open(second.path("f"), "wb", buffering=0) as late:
+        second.pause()
+        first.write("f", "aaa")
+        threading.Timer(0.1, second.resume).start()
+        os.pwrite(late.fileno(), b"bbb", 3)
+    assert first.read("f") == "aaabbb"
 
 
 def test_a_running_rewrite_follows_a_truncation(node):
