@@ -16,10 +16,13 @@ ALLOWANCES = {
                        "its node.",
     "late creation": "posix.md: a new file reaches other nodes with its first write, its last close or its "
                      "deadline. But it precedes any later use of its name, or unlock, on its node.",
-    "interference": "posix.md: another node has made the name, or changed the directory, before a creation "
-                    "has reached it. The rest of the case is not checked, except that the nodes agree.",
+    "interference": "DESIGN.md 1.3, posix.md: another node has made the name, or write-protected the "
+                    "directory, before a creation has reached it. The open(2) then acts on that file, or "
+                    "the write or close fails with EACCES.",
     "replacing": "posix.md: a rewrite's first write at offset 0 replaces a value written since its open.",
-    "restoring": "posix.md: of rewrites that cannot wait for each other, each write restores its own value.",
+    "restoring": "posix.md: of running rewrites on one node that cannot wait for each other, each write "
+                 "restores its own value.",
+    "private copy": "posix.md: each node that uses a removed file has its own copy.",
     "timeout": "consistency.md: after ETIMEDOUT the outcome is unknown. A first write that has failed so may "
                "change nothing, and neither may its open(2) then.",
 }
@@ -43,12 +46,14 @@ class Descriptor(NamedTuple):
     process: str
     file: int
     appends: bool
+    truncates: bool
     is_rewrite: bool
     position: int = 0
     pending: str = ""  # "truncation" or "creation"
     failure: str = ""  # of committing that: "silent" or "reported"
     value: bytes | None = None  # all that it has written
     overtaken: bool = False  # another has emptied the file since it did
+    displaced: bool = False  # a rewrite on its node has
     shared: bool = False  # its node has written a part since then
 
 
@@ -57,9 +62,9 @@ class World(NamedTuple):
     f: int | None
     g: int | None = None
     writable: bool = True  # the directory
+    has_acl: bool = False
     descriptors: tuple[Descriptor, ...] = ()  # oldest first
-    found: frozenset[tuple[str, int]] = frozenset()  # by process: the file of an open(2) that is under way
-    unchecked: bool = False
+    found: frozenset[tuple[str, int]] = frozenset()  # by process: the file of a call that is under way
 
     def with_file(self, number: int, file: File) -> "World":
         return self._replace(files=(*self.files[:number], file, *self.files[number + 1:]))
@@ -70,8 +75,22 @@ class World(NamedTuple):
     def with_data(self, number: int, data: bytes) -> "World":
         return self.with_file(number, self.files[number]._replace(data=data))
 
+    def permits(self, process: str, number: int) -> bool:
+        """Reading and writing go together in all modes here."""
+        file = self.files[number]
+        shift = 6 if UIDS[process] == file.uid else 3 if self.has_acl else 0
+        return bool(file.mode >> shift & 6)
+
+    def refuses(self, d: Descriptor) -> bool:
+        """Only after interference."""
+        return d.pending == "creation" and not (
+            self.writable if self.f is None else self.permits(d.process, self.f))
+
+    def pending(self) -> list[Descriptor]:
+        return [d for d in self.descriptors if d.pending and not self.refuses(d)]
+
     def pending_beside(self, process: str) -> list[Descriptor]:
-        return [d for d in self.descriptors if d.pending and are_neighbours(d.process, process)]
+        return [d for d in self.pending() if are_neighbours(d.process, process)]
 
     def pending_in(self, process: str, number: int) -> list[Descriptor]:
         return [d for d in self.descriptors if d.pending and (d.process, d.file) == (process, number)]
@@ -82,7 +101,7 @@ class World(NamedTuple):
 
 
 Outcomes = Iterator[tuple[World, object]]
-UNDER_WAY = object()  # the result of the first half of an open(2)
+UNDER_WAY = object()  # the result of the path walk of an open(2) or stat(2)
 
 
 def are_neighbours(a: str, b: str) -> bool:
@@ -96,9 +115,11 @@ def overlay(old: bytes, offset: int, data: bytes) -> bytes:
 def empty(w: World, k: int) -> World:
     """By descriptor k."""
     own = w.descriptors[k]
-    others = tuple(d._replace(overtaken=d.overtaken or d.file == own.file) for d in w.descriptors)
+    others = tuple(d if d.file != own.file else d._replace(
+        overtaken=True, displaced=d.displaced or (own.is_rewrite and are_neighbours(d.process, own.process)))
+        for d in w.descriptors)
     return w._replace(descriptors=others).with_data(own.file, b"").with_descriptor(
-        k, own._replace(overtaken=False, shared=False, pending="", failure=""))
+        k, own._replace(overtaken=False, displaced=False, shared=False, pending="", failure=""))
 
 
 def share(w: World, own: Descriptor) -> World:
@@ -109,7 +130,32 @@ def share(w: World, own: Descriptor) -> World:
 
 def commit(w: World, k: int) -> World:
     d = w.descriptors[k]
+    if w.refuses(d):
+        return w.with_descriptor(k, d._replace(failure=d.failure or "silent"))
+    if d.pending == "creation" and w.f is not None:
+        return w.with_descriptor(k, d._replace(file=w.f, pending="truncation" * d.truncates,
+                                               failure=d.failure * d.truncates))
     return empty(w._replace(f=d.file) if d.pending == "creation" else w, k)
+
+
+def separate(w: World, number: int) -> World:
+    """The other node gets a copy of a removed file."""
+    def copy_of(process: str, file: int) -> int:
+        return len(w.files) if file == number and not is_at_home(process) else file
+    return w._replace(files=(*w.files, w.files[number]),
+                      descriptors=tuple(d._replace(file=copy_of(d.process, d.file)) for d in w.descriptors),
+                      found=frozenset((process, copy_of(process, file)) for process, file in w.found))
+
+
+def removed_and_shared(w: World) -> list[int]:
+    users = {(is_at_home(process), file) for process, file in (*w.found, *(d[:2] for d in w.descriptors))}
+    return [n for n, file in enumerate(w.files) if file.nlink == 0 and {(True, n), (False, n)} <= users]
+
+
+def end_rewrites(w: World) -> World:
+    """By time. One that has not written starts afresh with its first write."""
+    return w._replace(descriptors=tuple(
+        d._replace(is_rewrite=d.is_rewrite and d.value is None) for d in w.descriptors))
 
 
 def fail_pending(w: World, process: str) -> World:
@@ -123,15 +169,12 @@ class Model:
 
     def __init__(self, case: Case, allowed: frozenset[str]) -> None:
         self.allowed = allowed
-        self.has_acl = case.has("acl")
-        self.new_mode = 0o660 if self.has_acl else 0o666
+        # Behind another rewrite a command is put off, or lands only to be queued, before it times out.
+        self.is_contended = sum("t" in c.flags or "x" in c.flags or c.kind == "ftruncate"
+                                for c in case.calls()) > 1
+        self.new_mode = 0o660 if case.has("acl") else 0o666
         old = (File(UIDS["A"], self.new_mode, OLD_VALUE),)
-        self.start = World(old, 0) if case.has("old") else World((), None)
-
-    def permits(self, process: str, file: File) -> bool:
-        """Reading and writing go together in all modes here."""
-        shift = 6 if UIDS[process] == file.uid else 3 if self.has_acl else 0
-        return bool(file.mode >> shift & 6)
+        self.start = (World(old, 0) if case.has("old") else World((), None))._replace(has_acl=case.has("acl"))
 
     def looks(self, w: World, process: str, number: int) -> Outcomes:
         file = w.files[number]
@@ -141,10 +184,9 @@ class Model:
         if all(d.failure for d in own):
             yield w, (len(file.data), file.mode, file.uid, file.nlink)
 
-    def interfere(self, w: World, process: str) -> Outcomes:
-        if "interference" in self.allowed and any(
-                d.pending == "creation" and not are_neighbours(d.process, process) for d in w.descriptors):
-            yield w._replace(unchecked=True), None
+    def may_change_directory(self, w: World, process: str) -> bool:
+        first = w.pending_beside(process) if "interference" in self.allowed else w.pending()
+        return not any(d.pending == "creation" for d in first)
 
     # ---- By name ----
 
@@ -152,7 +194,8 @@ class Model:
         flags = call.flags
         is_rewrite = "a" not in flags and ("t" in flags or "x" in flags)
         k = len(w.descriptors)
-        w = w.with_descriptor(k, Descriptor(call.process, number, "a" in flags, is_rewrite, pending=change))
+        w = w.with_descriptor(
+            k, Descriptor(call.process, number, "a" in flags, "t" in flags, is_rewrite, pending=change))
         if not change:
             yield w, None
         elif "w" in flags and "x" not in flags and f"late {change}" in self.allowed:
@@ -163,16 +206,16 @@ class Model:
     def create(self, w: World, call: Call) -> Outcomes:
         if not w.writable:
             yield w, "EACCES"
-        elif not any(d.pending == "creation" for d in w.descriptors):
+        elif self.may_change_directory(w, call.process):
             new = File(UIDS[call.process], self.new_mode)
             yield from self.add_descriptor(w.with_file(len(w.files), new), call, len(w.files), "creation")
-        elif not any(d.pending == "creation" for d in w.pending_beside(call.process)):
-            yield from self.interfere(w, call.process)
 
-    def finish_open(self, w: World, call: Call, number: int) -> Outcomes:
+    def use_found(self, w: World, call: Call, number: int) -> Outcomes:
         w = w._replace(found=w.found - {(call.process, number)})
         if call.kind == "open":
             yield from self.add_descriptor(w, call, number, "truncation" if "t" in call.flags else "")
+        elif call.kind == "stat":
+            yield from self.looks(w, call.process, number)
         elif all(d.failure for d in w.pending_in(call.process, number)):
             yield w, w.files[number].data
 
@@ -183,11 +226,10 @@ class Model:
             yield from self.create(w, call) if "c" in call.flags else [(w, "ENOENT")]
             return
         file = w.files[w.f]
-        if call.kind in ("open", "read"):
-            yield (w._replace(found=w.found | {(call.process, w.f)}), UNDER_WAY) if self.permits(
-                call.process, file) else (w, "EACCES")
-        elif call.kind == "stat":
-            yield from self.looks(w, call.process, w.f)
+        if call.kind in ("open", "read") and not w.permits(call.process, w.f):
+            yield w, "EACCES"
+        elif call.kind in ("open", "read", "stat"):
+            yield w._replace(found=w.found | {(call.process, w.f)}), UNDER_WAY
         elif call.kind == "chmod":
             yield (w.with_file(w.f, file._replace(mode=0o600)), None) if file.uid == UIDS[call.process] else (
                 w, "EPERM")
@@ -212,7 +254,7 @@ class Model:
         after = d._replace(value=value, position=position)
         yield w.with_descriptor(k, after).with_data(d.file, overlay(old, offset, call.data))
         replaces = "replacing" in self.allowed and is_first and offset == 0 and not d.shared
-        restores = "restoring" in self.allowed and not is_first
+        restores = "restoring" in self.allowed and not is_first and d.displaced
         if d.is_rewrite and d.overtaken and (replaces or restores):
             yield empty(w.with_descriptor(k, after), k).with_data(d.file, value)
 
@@ -230,7 +272,7 @@ class Model:
 
     def time_out(self, w: World, k: int, call: Call) -> Outcomes:
         d = w.descriptors[k]
-        if call.fault == "land" and w.pending_beside(call.process) == [d]:
+        if call.fault == "land" and not self.is_contended and w.pending_beside(call.process) == [d]:
             return
         failed = d._replace(failure="reported" if d.pending else "",
                             overtaken=d.overtaken or call.fault == "land")
@@ -246,7 +288,13 @@ class Model:
         if call.kind == "fstat":
             yield from self.looks(w, call.process, d.file)
         elif call.kind in ("dup", "overflow"):
-            yield w, "EFBIG" if call.kind == "overflow" and not d.appends else None
+            writes = call.kind == "overflow" and not d.appends
+            yield w, "EFBIG" if writes else None
+            if writes and w.refuses(d):
+                yield w.with_descriptor(k, d._replace(failure="reported")), "EACCES"
+        elif w.refuses(d) and (call.kind != "close" or d.failure != "reported"):
+            left = [] if call.kind == "close" else [d._replace(failure="reported")]
+            yield w.with_descriptor(k, *left), "EACCES"
         elif call.kind != "close":
             yield from ((after, None) for after in self.change_content(w, k, call))
         elif not d.pending or d.failure == "reported":
@@ -256,25 +304,25 @@ class Model:
 
     def pass_time(self, w: World, call: Call) -> Outcomes:
         if call.fault and "timeout" in self.allowed:
-            if call.fault == "lose" or len(w.pending_beside("A")) != 1 or w.pending_beside("A")[0].failure:
+            pending = w.pending_beside("A")
+            if call.fault == "lose" or self.is_contended or len(pending) != 1 or pending[0].failure:
                 yield fail_pending(w, "A"), None
-        elif all(d.failure for d in w.descriptors
-                 if d.pending == "creation" or (d.pending and call.kind != "idle")):
+        elif all(d.failure == "reported" if call.kind == "deadline" else d.failure or d.pending != "creation"
+                 for d in w.pending()):
             yield w, None
 
     def outcomes(self, w: World, call: Call) -> Outcomes:
         own = [k for k, d in enumerate(w.descriptors) if d.process == call.process]
         found = dict(w.found).get(call.process)
         if call.process == CLOCK:
-            yield from self.pass_time(w, call)
+            yield from self.pass_time(end_rewrites(w), call)
         elif found is not None:
-            yield from self.finish_open(w, call, found)
+            yield from self.use_found(w, call, found)
         elif call.kind == "unlock":
             yield from [] if w.pending_beside(call.process) else [(w, None)]
         elif call.kind == "chmod_dir":
-            yield from self.interfere(w, call.process)
-            yield from [] if any(d.pending == "creation" for d in w.descriptors) else [
-                (w._replace(writable=False), None)]
+            if self.may_change_directory(w, call.process):
+                yield w._replace(writable=False), None
         elif call.kind in ("open", "stat", "read", "chmod", "unlink", "rename"):
             yield from self.use_name(w, call)
         else:
@@ -287,9 +335,11 @@ def explains(case: Case, history: list[Event], tree: dict[str, object], allowed:
     seen = set(todo)
     while todo:
         w, left = todo.pop()
-        if w.unchecked or (not left and w.tree() == tree):
+        if not left and w.tree() == tree:
             return True
         following = [(commit(w, k), left) for k, d in enumerate(w.descriptors) if d.pending]
+        if "private copy" in allowed:
+            following += [(separate(w, number), left) for number in removed_and_shared(w)]
         horizon = min((history[i].end for i in left), default=0)
         for i in (i for i in left if history[i].start < horizon):
             for after, result in model.outcomes(w, history[i].call):
