@@ -64,13 +64,20 @@ struct uplink {
     uint64_t connections;
 };
 
+/* It has arrived, and waits for its rewrites to end. */
+struct staged_copy {
+    bool exists;
+    uint64_t number; /* counts them */
+    uint64_t index;
+    uint64_t since_us; /* CLOCK_BOOTTIME, as tokens are */
+    uint64_t passed;   /* the last token that has passed meanwhile; or 0 */
+};
+
 struct inflow {
     struct feed_item item; /* that is arriving, unless `received` is its size */
     uint64_t received;
     struct buf *record;
-    struct list held; /* jobs */
-    size_t held_bytes;
-    uint32_t held_ms;
+    struct staged_copy staged;
     uint64_t cluster;      /* whose inode numbers the mount has; 0: unknown */
     bool corrupt;          /* the replica, until a copy replaces it */
     bool diverged;         /* likewise: it has changes that the cluster has lost */
@@ -187,7 +194,7 @@ void inflow_tick(struct client *c);
  * out of place. */
 bool inflow_receive(struct client *c, uint8_t type, struct bytes_reader *body);
 
-/* The connection has ended: drops what is incomplete or held back. */
+/* The connection has ended: drops what is incomplete or staged. */
 void inflow_reset(struct client *c);
 
 /* The replica's position, for HELLO. False: jobs are pending, so it is not known yet. */

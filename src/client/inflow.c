@@ -2,9 +2,9 @@
 /*
  * inflow.c - turns the member's items into jobs for the apply thread, and acts on their results.
  *
- * With consistency=local, an item that leaves a file half rewritten is *held back* until the item
- * that completes it, or an outage could freeze half a value. A writer that takes long cannot stop
- * the replica, though: after HOLD_MS, all that is held is applied.
+ * With consistency=local the store keeps the previous values of files that are being rewritten. A
+ * copy that was made during a rewrite has none, so it is *staged*: the records go to the copy until
+ * those rewrites have ended, and only then is it installed. An outage discards it.
  */
 #include <assert.h>
 #include <stdio.h>
@@ -13,11 +13,11 @@
 #include "base/report.h"
 #include "base/stretch.h"
 #include "client/client_state.h"
+#include "feed/sessions.h"
 #include "fuse/special/event_line.h"
 
 enum {
-    HOLD_MS = 2000,
-    HELD_BYTES = 16 * 1024 * 1024,
+    STAGED_US = 10 * 1000 * 1000,    /* with a quorum; far longer than a rewrite lasts */
     PENDING_BYTES = 2 * 1024 * 1024, /* beyond that the connection is not read */
     SAVE_MS = 60 * 1000,             /* the age that is shown after a crash is that much too high */
 };
@@ -40,17 +40,7 @@ void inflow_save_notes(struct client *c)
     replica_add(c->replica, job_new(JOB_NOTES, 0, cache_dir_encode(&c->notes)));
 }
 
-/* ---- Holding back ---- */
-
-static bool is_holding(const struct inflow *in)
-{
-    return !list_is_empty(&in->held);
-}
-
-static struct job *pop_held(struct inflow *in)
-{
-    return list_entry(list_pop_front(&in->held), struct job, link);
-}
+/* ---- Copies ---- */
 
 /* Until another volume's copy is installed, a crash could leave either. */
 static void disown_if_replaced(struct client *c)
@@ -65,36 +55,68 @@ static void disown_if_replaced(struct client *c)
     inflow_save_notes(c);
 }
 
-static void release(struct client *c)
+/*
+ * A cluster that is new or has gone back gives out the same inode numbers again. Members of 0.3.0
+ * do not say that a replica has diverged, nor can others if it is corrupt.
+ */
+static bool copy_renumbers(const struct client *c, uint64_t index)
+{
+    const struct inflow *in = &c->inflow;
+    return in->diverged || in->cluster != c->notes.welcome.cluster ||
+           index < store_applied_index(c->store);
+}
+
+/* Changes that wait to be sent could reach other files than they were meant for. */
+static void install(struct client *c, uint64_t index)
+{
+    struct job *job = job_new(JOB_INSTALL, 0, NULL);
+    job->renumbers = copy_renumbers(c, index);
+    c->inflow.renumberings += job->renumbers;
+    if (job->renumbers)
+        session_abandon_changes(c);
+    disown_if_replaced(c);
+    replica_add(c->replica, job);
+}
+
+static void take_copy(struct client *c)
 {
     struct inflow *in = &c->inflow;
-    for (struct job *job; (job = pop_held(in));) {
-        if (job->kind == JOB_INSTALL)
-            disown_if_replaced(c);
-        replica_add(c->replica, job);
+    if (!in->item.partial || !c->local_reads) {
+        install(c, in->item.index);
+        return;
     }
-    in->held_bytes = in->held_ms = 0;
+    report_info("the copy of the volume has files with half a value, and waits for their rewrites");
+    in->staged = (struct staged_copy){.exists = true,
+                                      .number = in->staged.number + 1,
+                                      .index = in->item.index,
+                                      .since_us = clock_boot_us()};
 }
 
-static void hold(struct inflow *in, struct job *job)
+static void install_staged(struct client *c)
 {
-    list_push_back(&in->held, &job->link);
-    in->held_bytes += sizeof(*job) + (job->data ? job->data->bytes : 0);
+    struct staged_copy *staged = &c->inflow.staged;
+    uint8_t token[sizeof(staged->passed)];
+    struct bytes_writer w = bytes_writer(token, sizeof(token));
+    bytes_put_u64(&w, staged->passed);
+    staged->exists = false;
+    install(c, staged->index);
+    if (staged->passed)
+        replica_add(c->replica, job_new(JOB_MESSAGE, FEED_PASSED, buf_copy(token, sizeof(token))));
 }
 
-static bool is_awaited(struct client *c)
+static bool pass_once_installed(struct client *c, struct bytes_reader *body)
 {
-    return c->barriers.urgent > c->barriers.passed || changes_pending(c->session.changes);
+    struct staged_copy *staged = &c->inflow.staged;
+    uint64_t token;
+    if (!feed_get_number(body, &token) || token > c->barriers.sent)
+        return false;
+    staged->passed = token;
+    if (token > staged->since_us + stretched(STAGED_US))
+        install_staged(c);
+    return true;
 }
 
-static void add_item(struct client *c, struct job *job)
-{
-    struct inflow *in = &c->inflow;
-    hold(in, job);
-    if (job->renumbers || !in->item.partial || !c->local_reads || in->held_bytes > HELD_BYTES ||
-        is_awaited(c))
-        release(c);
-}
+/* ---- Receiving ---- */
 
 /* Until its session is open, a credential's changes are those of an earlier run. */
 static uint64_t own_credential(const struct client *c)
@@ -102,28 +124,14 @@ static uint64_t own_credential(const struct client *c)
     return session_number(c) && !c->session.displaced ? c->notes.welcome.credential : 0;
 }
 
-/* ---- Receiving ---- */
-
-/*
- * A cluster that is new or has gone back gives out the same inode numbers again. Members of 0.3.0
- * do not say that a replica has diverged, nor can others if it is corrupt.
- */
-static bool copy_renumbers(const struct client *c)
+static void take_record(struct client *c)
 {
-    const struct inflow *in = &c->inflow;
-    return in->diverged || in->cluster != c->notes.welcome.cluster ||
-           in->item.index < store_applied_index(c->store);
-}
-
-/* Changes that wait to be sent could reach other files than they were meant for. */
-static struct job *new_install_job(struct client *c)
-{
-    struct job *job = job_new(JOB_INSTALL, 0, NULL);
-    job->renumbers = copy_renumbers(c);
-    c->inflow.renumberings += job->renumbers;
-    if (job->renumbers)
-        session_abandon_changes(c);
-    return job;
+    struct inflow *in = &c->inflow;
+    struct job *job =
+        job_new(in->staged.exists ? JOB_STAGE : JOB_RECORD, own_credential(c), in->record);
+    job->copy = in->staged.number;
+    in->record = NULL;
+    replica_add(c->replica, job);
 }
 
 static bool take_item(struct client *c, struct bytes_reader *body)
@@ -137,7 +145,7 @@ static bool take_item(struct client *c, struct bytes_reader *body)
     if (item.diverged || (c->notes.cluster && c->notes.cluster != c->notes.welcome.cluster))
         in->diverged = true;
     if (item.is_copy) {
-        release(c); /* its pieces would overwrite a copy that is held */
+        in->staged.exists = false;
         replica_add(c->replica, job_new(JOB_BEGIN, item.bytes, NULL));
     } else {
         in->record = buf_new((uint32_t)item.bytes);
@@ -160,9 +168,10 @@ static bool take_data(struct client *c, struct bytes_reader *body)
     in->received += bytes;
     if (in->received < in->item.bytes)
         return true;
-    add_item(c, in->item.is_copy ? new_install_job(c)
-                                 : job_new(JOB_RECORD, own_credential(c), in->record));
-    in->record = NULL;
+    if (in->item.is_copy)
+        take_copy(c);
+    else
+        take_record(c);
     return true;
 }
 
@@ -177,6 +186,26 @@ static bool deliver(struct client *c, uint8_t type, struct bytes_reader *body)
     return true;
 }
 
+/*
+ * What must show as on a member before a message takes effect, as for store_reveal(). A command may
+ * have found a file, or failed on a stand-in for it. A lock's holder sees all that was written.
+ */
+static uint64_t revealed_by(struct client *c, uint8_t type, struct bytes_reader body)
+{
+    struct store_result result;
+    if (!c->local_reads) /* an earlier run may have withheld something */
+        return type == FEED_PASSED ? STORE_ANY_INO : 0;
+    if (type != FEED_RESULT)
+        return 0;
+    const struct buf *command =
+        feed_get_result(&body, &result) ? changes_command(c->session.changes, result.seq) : NULL;
+    buf_unref(result.output);
+    if (!command || result.status == TRANSACTION_BLOCKED) /* that one only waits for the file */
+        return 0;
+    bool locks = result.status == 0 && command_takes_lock(command);
+    return locks || result.status == -ESTALE ? STORE_ANY_INO : result.attr.ino;
+}
+
 bool inflow_receive(struct client *c, uint8_t type, struct bytes_reader *body)
 {
     struct inflow *in = &c->inflow;
@@ -186,23 +215,26 @@ bool inflow_receive(struct client *c, uint8_t type, struct bytes_reader *body)
         return take_item(c, body);
     if (type == FEED_DATA)
         return take_data(c, body);
-    if (!is_holding(in) && replica_pending_bytes(c->replica) == 0)
+    if (in->staged.exists && type == FEED_PASSED)
+        return pass_once_installed(c, body);
+    if (in->staged.exists && type == FEED_RESULT) /* its caller must see the change */
+        install_staged(c);
+    uint64_t reveals = revealed_by(c, type, *body);
+    if (replica_pending_bytes(c->replica) == 0 && !(reveals && store_may_withhold(c->store)))
         return deliver(c, type, body);
-    bool holds = is_holding(in) && !is_awaited(c) && type == FEED_PASSED;
-    hold(in, job_new(JOB_MESSAGE, type, buf_copy(body->at, (uint32_t)bytes_left(body))));
-    if (!holds)
-        release(c);
+    struct job *job = job_new(JOB_MESSAGE, type, buf_copy(body->at, (uint32_t)bytes_left(body)));
+    job->reveals = reveals;
+    replica_add(c->replica, job);
     return true;
 }
 
 void inflow_reset(struct client *c)
 {
     struct inflow *in = &c->inflow;
-    for (struct job *job; (job = pop_held(in));)
-        job_free(job);
+    in->staged.exists = false;
     buf_unref(in->record);
     in->record = NULL;
-    in->item.bytes = in->received = in->held_bytes = in->held_ms = 0;
+    in->item.bytes = in->received = 0;
 }
 
 bool inflow_is_full(const struct client *c)
@@ -259,9 +291,8 @@ static void on_installed(struct client *c)
     client_barriers_repaired(c);
 }
 
-static void on_redone(struct client *c, const struct store_event *events)
+static void tell_events(struct client *c, const struct store_event *events)
 {
-    c->inflow.records++;
     for (const struct store_event *e = events; e && c->mount && store_events_from(c->store);
          e = e->next) {
         const struct feed_member *member = feed_find_member(&c->notes.view, e->node);
@@ -272,11 +303,19 @@ static void on_redone(struct client *c, const struct store_event *events)
     }
 }
 
+static void on_staged(struct client *c, const struct job *job)
+{
+    const struct staged_copy *staged = &c->inflow.staged;
+    if (job->marks == 0 && staged->exists && staged->number == job->copy && !c->closing)
+        install_staged(c);
+}
+
 static void on_failed(struct client *c, const struct job *job)
 {
     if (job->status == -ECANCELED || c->closing)
         return;
-    if (job->kind != JOB_INSTALL && (job->status == -EUCLEAN || job->status == -EBADMSG))
+    bool of_copy = job->kind == JOB_STAGE || job->kind == JOB_INSTALL;
+    if (!of_copy && (job->status == -EUCLEAN || job->status == -EBADMSG))
         note_corruption(c);
     else if (job->kind == JOB_BEGIN && job->number > 0)
         uplink_fail(c, PROBLEM_LOCAL,
@@ -313,10 +352,13 @@ static void on_done(void *ctx, struct job *job)
         session_accept_changes(c);
     if (job->installed)
         on_installed(c);
+    tell_events(c, job->result.events);
     if (job->status < 0)
         on_failed(c, job);
     else if (job->kind == JOB_RECORD)
-        on_redone(c, job->result.events);
+        c->inflow.records++;
+    else if (job->kind == JOB_STAGE)
+        on_staged(c, job);
     else if (job->kind == JOB_MESSAGE && !c->closing)
         on_message(c, job);
 }
@@ -327,9 +369,6 @@ void inflow_tick(struct client *c)
 {
     struct inflow *in = &c->inflow;
     inflow_check_corruption(c);
-    in->held_ms += is_holding(in) ? CLIENT_TICK_MS : 0;
-    if (in->held_ms >= stretched(HOLD_MS) && c->uplink.silent_ms < HOLD_MS - FEED_HEARTBEAT_MS / 2)
-        release(c);
     in->saved_ms_ago += CLIENT_TICK_MS;
     if (in->saved_ms_ago >= SAVE_MS && c->uplink.state == UPLINK_CONFIRMED)
         inflow_save_notes(c);
@@ -337,7 +376,8 @@ void inflow_tick(struct client *c)
 
 void inflow_open(struct client *c, uint64_t cluster)
 {
-    list_init(&c->inflow.held);
+    if (c->local_reads)
+        store_keep_previous(c->store);
     c->inflow.cluster = cluster ? cluster : c->notes.cluster;
     c->replica = replica_open(&(struct replica_options){.store = c->store,
                                                         .dir = c->options->data_dir,

@@ -46,7 +46,7 @@ struct job *job_new(enum job_kind kind, uint64_t number, struct buf *data)
     return job;
 }
 
-void job_free(struct job *job)
+static void job_free(struct job *job)
 {
     store_free_events(job->result.events);
     buf_unref(job->data);
@@ -156,6 +156,26 @@ static int redo(struct replica *r, struct job *const *jobs, uint32_t count)
     return status;
 }
 
+static int stage(struct replica *r, struct job *const *jobs, uint32_t count)
+{
+    struct buf *records[BATCH_JOBS];
+    uint64_t marks = 0;
+    for (uint32_t i = 0; i < count; i++)
+        records[i] = jobs[i]->data;
+    int status = store_redo_on_copy(r->incoming, records, count, jobs[0]->number, &marks);
+    for (uint32_t i = 0; i < count; i++)
+        jobs[i]->marks = marks;
+    return status;
+}
+
+static int reveal(struct replica *r, struct job *job)
+{
+    struct store *store = r->options.store;
+    return job->reveals && store_may_withhold(store)
+               ? store_reveal(store, job->reveals, &job->result)
+               : 0;
+}
+
 static int run_jobs(struct replica *r, struct job *const *jobs, uint32_t count)
 {
     switch (jobs[0]->kind) {
@@ -163,6 +183,8 @@ static int run_jobs(struct replica *r, struct job *const *jobs, uint32_t count)
         return begin_copy(r, jobs[0]);
     case JOB_PIECE:
         return write_piece(r, jobs[0]);
+    case JOB_STAGE:
+        return stage(r, jobs, count);
     case JOB_INSTALL:
         return install(r, jobs[0]);
     case JOB_RECORD:
@@ -170,7 +192,7 @@ static int run_jobs(struct replica *r, struct job *const *jobs, uint32_t count)
     case JOB_NOTES:
         return save_notes(r, jobs[0]);
     case JOB_MESSAGE:
-        break;
+        return reveal(r, jobs[0]);
     }
     return 0;
 }
@@ -192,6 +214,12 @@ static struct job *first_job(struct replica *r)
     return list_entry(list_first(&r->jobs), struct job, link);
 }
 
+static bool joins(const struct job *first, const struct job *next)
+{
+    return (first->kind == JOB_RECORD || first->kind == JOB_STAGE) && next &&
+           next->kind == first->kind && next->number == first->number;
+}
+
 /* Under the lock, which it gives up meanwhile. */
 static void run_batch(struct replica *r)
 {
@@ -199,8 +227,7 @@ static void run_batch(struct replica *r)
     uint32_t count = 0;
     do
         jobs[count++] = list_entry(list_pop_front(&r->jobs), struct job, link);
-    while (count < BATCH_JOBS && jobs[0]->kind == JOB_RECORD && first_job(r) &&
-           first_job(r)->kind == JOB_RECORD && first_job(r)->number == jobs[0]->number);
+    while (count < BATCH_JOBS && joins(jobs[0], first_job(r)));
     pthread_mutex_unlock(&r->lock);
     int status = r->failed || r->closing ? -ECANCELED : run_jobs(r, jobs, count);
     if (status < 0 && !atomic_exchange(&r->failed, true))

@@ -19,10 +19,11 @@ struct mount;
 enum job_kind {
     JOB_BEGIN = 1, /* a copy of `number` bytes comes; -ENOSPC: `number` more must be free */
     JOB_PIECE,     /* writes `data` at offset `number` of the incoming copy */
+    JOB_STAGE,     /* as JOB_RECORD, on that copy; `marks` files are left with half a value */
     JOB_INSTALL,   /* that copy replaces the replica */
     JOB_RECORD,    /* redoes `data`; changes by the credential `number` are this mount's own */
     JOB_NOTES,     /* makes the replica durable, then saves `data` as DIR/client */
-    JOB_MESSAGE,   /* nothing: `data`, a message of type `number`, waits for the jobs before it */
+    JOB_MESSAGE,   /* `data`, a message of type `number`, waits for `reveals` and earlier jobs */
 };
 
 struct job {
@@ -32,10 +33,13 @@ struct job {
     enum job_kind kind;
     uint64_t number;
     struct buf *data;
+    uint64_t reveals; /* for store_reveal(); 0: nothing */
+    uint64_t copy;    /* of JOB_STAGE: the loop's number for it */
+    uint64_t marks;
     bool renumbers;             /* the copy may have the same inode numbers for other files */
     int status;                 /* 0, -ECANCELED or another negative errno */
     bool installed;             /* the copy shows, even if `status` says that it is not durable */
-    struct store_result result; /* of a record; `done` takes its events */
+    struct store_result result; /* of a record or `reveals`; `done` takes its events */
 };
 
 struct replica_options {
@@ -49,7 +53,6 @@ struct replica_options {
 
 /* Takes over the reference to `data`. */
 struct job *job_new(enum job_kind kind, uint64_t number, struct buf *data);
-void job_free(struct job *job);
 
 struct replica *replica_open(const struct replica_options *options);
 

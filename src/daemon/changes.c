@@ -342,6 +342,17 @@ void changes_forwarded(struct changes *c, uint64_t seq, uint32_t count,
 
 /* ---- Answering ---- */
 
+static struct backend_change *find_by_seq(struct changes *c, uint64_t seq)
+{
+    return seq >= c->lowest && seq < c->next ? *slot(c, seq) : NULL;
+}
+
+const struct buf *changes_command(struct changes *c, uint64_t seq)
+{
+    const struct backend_change *change = find_by_seq(c, seq);
+    return change ? change->command : NULL;
+}
+
 bool changes_applied(struct changes *c, const struct store_result *result)
 {
     if (result->incarnation == c->incarnation && result->boot == c->boot && c->session == 0 &&
@@ -351,9 +362,7 @@ bool changes_applied(struct changes *c, const struct store_result *result)
     }
     if (result->seq == 0 || result->session != c->session)
         return false;
-    struct backend_change *change = NULL;
-    if (result->seq >= c->lowest && result->seq < c->next)
-        change = *slot(c, result->seq);
+    struct backend_change *change = find_by_seq(c, result->seq);
     if (change) {
         forget(c, result->seq);
         uint64_t now_us = clock_mono_us();

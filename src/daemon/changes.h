@@ -80,6 +80,9 @@ void changes_expire(struct changes *changes, uint64_t now_us);
 /* A command was applied. True if the session was opened by it. */
 bool changes_applied(struct changes *changes, const struct store_result *result);
 
+/* The command that awaits the result with this number; or NULL. */
+const struct buf *changes_command(struct changes *changes, uint64_t seq);
+
 bool changes_pending(struct changes *changes);
 
 /* How long those took that were applied, from when they were asked for. */

@@ -48,6 +48,7 @@
 #include "store/tables/body.h"
 #include "store/tables/garbage.h"
 #include "store/tables/inode_names.h"
+#include "store/tables/withheld.h"
 #include "store/transaction/transaction.h"
 
 enum {
@@ -306,27 +307,58 @@ int store_apply(struct store *s, const struct store_entry *entries, uint32_t cou
     return 0;
 }
 
-int store_redo(struct store *s, struct buf *const *records, uint32_t count, uint64_t self,
-               struct store_result *results)
+/* ---- A batch on a replica ---- */
+
+static void begin_redoing(struct store *s)
 {
-    uint32_t done = 0;
     pthread_mutex_lock(&s->writer_lock);
     change_set_clear(&s->changes);
     open_transaction(s);
     s->txn.changes = &s->changes;
-    for (; done < count && s->writer.error == 0; done++) {
-        results[done] = (struct store_result){0};
-        change_set_begin_entry(&s->changes, s->events_from ? &results[done].events : NULL);
-        redo_record(&s->txn, records[done], self);
-    }
+    s->txn.withholds = !s->shows_everything && withheld_any(&s->writer);
+}
+
+static void begin_result(struct store *s, struct store_result *result)
+{
+    *result = (struct store_result){0};
+    change_set_begin_entry(&s->changes, s->events_from ? &result->events : NULL);
+}
+
+/* With nothing done, nothing is written: that works on a full disk too. */
+static int end_redoing(struct store *s, struct store_result *results, uint32_t done)
+{
     s->txn.changes = NULL;
-    int error = end_batch(s, results, done);
+    int error = done ? end_batch(s, results, done) : end_transaction(s);
+    if (error == 0)
+        s->shows_everything = !s->txn.withholds;
     pthread_mutex_unlock(&s->writer_lock);
-    if (error)
+    if (error || done == 0)
         return error;
     tell(s);
     (void)store_save(s); /* as in store_apply() */
     return 0;
+}
+
+int store_redo(struct store *s, struct buf *const *records, uint32_t count, uint64_t self,
+               struct store_result *results)
+{
+    uint32_t done = 0;
+    begin_redoing(s);
+    for (; done < count && s->writer.error == 0; done++) {
+        begin_result(s, &results[done]);
+        redo_record(&s->txn, records[done], self, s->keeps_previous);
+    }
+    return end_redoing(s, results, done);
+}
+
+int store_reveal(struct store *s, uint64_t ino, struct store_result *result)
+{
+    begin_redoing(s);
+    begin_result(s, result);
+    bool reveals = s->txn.withholds && (ino == STORE_ANY_INO || withheld_bytes(&s->writer, ino));
+    if (reveals)
+        redo_withheld(&s->txn, ino);
+    return end_redoing(s, result, reveals);
 }
 
 /* ---- Entries that are saved later ---- */

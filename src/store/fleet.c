@@ -17,6 +17,16 @@ bool store_is_replica(const struct store *s)
     return s->options.replica;
 }
 
+void store_keep_previous(struct store *s)
+{
+    s->keeps_previous = true;
+}
+
+bool store_may_withhold(const struct store *s)
+{
+    return !s->shows_everything;
+}
+
 /* A replica has one volume, and its last stamp is that volume's. */
 int store_replica_state(struct store *s, struct store_volume_state *out)
 {

@@ -161,4 +161,22 @@ int store_replica_state(struct store *store, struct store_volume_state *state);
 int store_redo(struct store *store, struct buf *const *records, uint32_t count, uint64_t self,
                struct store_result *results);
 
+/*
+ * From now on, a file that another node starts to rewrite keeps its previous value until the end:
+ * its changes are *withheld* (replica/withhold.h). Before the thread that applies starts.
+ */
+void store_keep_previous(struct store *store);
+
+bool store_may_withhold(const struct store *store); /* cheap */
+
+/* Shows a withheld file as members do, or all with STORE_ANY_INO. Otherwise as store_redo(). */
+int store_reveal(struct store *store, uint64_t ino, struct store_result *result);
+
+/*
+ * As store_redo() after store_keep_previous(), on a copy that is not installed yet. A copy has no
+ * previous values of its marked files: *marks is how many are left. An error spoils the file.
+ */
+int store_redo_on_copy(const char *path, struct buf *const *records, uint32_t count, uint64_t self,
+                       uint64_t *marks);
+
 #endif

@@ -10,7 +10,8 @@ sources = files(
   'locks/conflicts.c', 'locks/local_locks.c', 'locks/lock_leases.c', 'locks/lock_queue.c',
   'locks/lock_table.c', 'locks/locks.c', 'locks/shm_names.c', 'locks/tombstones.c',
   'orphans/orphan_data.c', 'orphans/orphan_xattrs.c', 'orphans/orphans.c',
-  'replica/redo.c', 'replica/volume_copy.c',
+  'replica/redo.c', 'replica/redo_effect.c', 'replica/staged_copy.c', 'replica/volume_copy.c',
+  'replica/withhold.c',
   'snapshot/evict.c', 'snapshot/history.c', 'snapshot/install.c', 'snapshot/retention.c',
   'snapshot/seed.c', 'snapshot/snapshot.c', 'snapshot/snapshot_dir.c', 'snapshot/snapshot_sink.c',
   'snapshot/snapshot_source.c',
@@ -18,7 +19,7 @@ sources = files(
   'sqlite/shm.c', 'sqlite/sql.c', 'sqlite/vfs.c', 'sqlite/waiting.c', 'sqlite/wal.c', 'sqlite/wal_buffer.c',
   'tables/body.c', 'tables/content.c', 'tables/credentials.c', 'tables/downtimes.c',
   'tables/garbage.c', 'tables/inode_names.c', 'tables/paths.c', 'tables/schema.c', 'tables/tree.c',
-  'tables/volume_record.c', 'tables/volumes.c', 'tables/xattrs.c',
+  'tables/volume_record.c', 'tables/volumes.c', 'tables/withheld.c', 'tables/xattrs.c',
   'transaction/steps.c', 'transaction/transaction.c', 'transaction/transaction_change.c',
   'transaction/transaction_paths.c', 'transaction/transaction_read.c',
 )

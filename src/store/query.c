@@ -27,6 +27,7 @@
 #include "store/store_state.h"
 #include "store/tables/content.h"
 #include "store/tables/inode_names.h"
+#include "store/tables/withheld.h"
 #include "store/tables/xattrs.h"
 #include "store/transaction/transaction.h"
 
@@ -415,14 +416,17 @@ int store_listxattr(struct store *s, uint64_t ino, bool trusted, struct buf **na
     return status;
 }
 
-int store_read_transaction(struct store *s, const struct command *c, struct store_result *result)
+int store_read_transaction(struct store *s, const struct command *c, uint64_t must_show,
+                           struct store_result *result)
 {
     int error;
+    bool may_withhold = must_show && s->options.replica && !s->shows_everything;
     *result = (struct store_result){0};
     struct txn t = {.sql = query_begin_saved(s, &error)};
     if (!t.sql)
         return error;
     tree_load_state(t.sql, &t.state);
+    t.must_show = may_withhold && withheld_any(t.sql) ? must_show : 0;
     error = query_end(s, t.sql, transaction_read(&t, c, result));
     if (error) {
         buf_unref(result->output);

@@ -51,6 +51,9 @@ enum {
 /* That of a transaction which names a file that is being rewritten: result->attr is the file's. */
 #define TRANSACTION_BLOCKED (-EALREADY)
 
+/* See store_read_transaction(). */
+#define TRANSACTION_WITHHELD (-EINPROGRESS)
+
 struct store;
 
 struct store_attr {
@@ -470,8 +473,11 @@ int store_writer(struct store *store, uint64_t ino, struct store_attr *attr, uin
 /*
  * Runs a transaction that changes nothing (transaction/transaction.h) on one state of this replica.
  * The result is that of its command, with the index of that state.
+ *
+ * It must see all entries up to the index `must_show`. TRANSACTION_WITHHELD: it concerns a file
+ * whose changes a replica has withheld since then or longer (store_keep_previous).
  */
-int store_read_transaction(struct store *store, const struct command *command,
+int store_read_transaction(struct store *store, const struct command *command, uint64_t must_show,
                            struct store_result *result);
 
 /* A lock that stands in the way. */

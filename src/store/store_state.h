@@ -67,6 +67,9 @@ struct store {
     atomic_bool events_wanted;     /* by store_start_events() */
     atomic_bool paths_wanted;      /* by store_index_paths() */
 
+    bool keeps_previous;          /* fleet.h has both */
+    atomic_bool shows_everything; /* false: that is not known */
+
     atomic_bool suspect;
     struct scrub *scrub;                /* scrub.c's; NULL: none is in progress */
     const struct row_key *scrub_cursor; /* under writer_lock; NULL also after an installation */

@@ -35,6 +35,7 @@ struct txn_request {
     bool names_directory; /* it is counted in mount->directory_txns */
     struct array steps;   /* of a query: the text's, and the caller's rewrites */
     uint64_t session;     /* likewise */
+    uint64_t must_show;   /* likewise: the index at its first barrier; 0: it may be stale */
 };
 
 static struct txn_request *op_of(struct request *r)
@@ -173,7 +174,7 @@ static int read_query(const struct request *r, struct query_result *result)
     struct store_result outcome;
     if (store_is_suspect(r->store))
         return -EUCLEAN;
-    int status = store_read_transaction(r->store, &command, &outcome);
+    int status = store_read_transaction(r->store, &command, op->must_show, &outcome);
     if (status == -EAGAIN && !r->query.may_wait && op->ticket.ticket.state == TICKET_NONE &&
         weight_of(r) > ADMISSION_LIGHT)
         return NEEDS_ADMISSION;
@@ -184,6 +185,15 @@ static int read_query(const struct request *r, struct query_result *result)
 }
 
 static void read_replica(struct request *r);
+static void read_when_current(struct request *r);
+
+static void look_again(struct request *r, request_fn *how)
+{
+    txn_turns_free(&op_of(r)->turns);
+    r->handle = handle_find(r->mount, r->fi.fh);
+    request_park(r, NULL, how);
+    waiter_poll(&r->waiter, &r->mount->timers, TIMER_10_MS);
+}
 
 static void read_admitted(struct request *r)
 {
@@ -200,6 +210,8 @@ static void on_read(struct request *r)
         succeed(r, &(struct store_result){.offset = r->result.number, .output = r->result.value});
     else if (r->status == TRANSACTION_BLOCKED)
         take_turn(r, r->result.attr.ino);
+    else if (r->status == TRANSACTION_WITHHELD)
+        look_again(r, read_when_current); /* whose barrier ends the wait in an outage */
     else
         fail(r, r->status, r->result.number);
 }
@@ -215,21 +227,19 @@ static void read_replica(struct request *r)
     request_ask(r, read_query, on_read);
 }
 
+static void read_confirmed(struct request *r)
+{
+    if (op_of(r)->must_show == 0)
+        op_of(r)->must_show = store_applied_index(r->mount->store);
+    read_replica(r);
+}
+
 static void read_when_current(struct request *r)
 {
     if (text_of(r)->kinds & TXN_TEXT_STALE)
         read_replica(r);
     else
-        request_confirm(r, read_replica);
-}
-
-/* A node that may not change the tree has no turn, and can only look again. */
-static void poll_replica(struct request *r)
-{
-    txn_turns_free(&op_of(r)->turns);
-    r->handle = handle_find(r->mount, r->fi.fh);
-    request_park(r, NULL, read_replica);
-    waiter_poll(&r->waiter, &r->mount->timers, TIMER_10_MS);
+        request_confirm(r, read_confirmed);
 }
 
 /* ---- Commands ---- */
@@ -251,7 +261,7 @@ static void on_result(struct request *r, int status, const struct store_result *
     else if (status == 0)
         succeed(r, result);
     else if (reads_only(r) && (status == -EROFS || status == -EACCES || status == -EPERM))
-        poll_replica(r);
+        look_again(r, read_replica); /* a node that may not change the tree has no turn */
     else if (status == REWRITES_QUEUED)
         txn_turns_await(turns, r, attempt);
     else if (status == TRANSACTION_BLOCKED && result->attr.ino)

@@ -315,3 +315,9 @@ bool command_frees_space(const struct buf *command)
         command->bytes > AT_OP ? operation_find(command->data[AT_OP]) : NULL;
     return op && op->frees_space;
 }
+
+bool command_takes_lock(const struct buf *command)
+{
+    uint8_t op = command->bytes > AT_OP ? command->data[AT_OP] : 0;
+    return op == COMMAND_LOCK || op == COMMAND_AWAIT_LOCK || op == COMMAND_RESUME_WAIT;
+}

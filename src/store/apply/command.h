@@ -238,6 +238,7 @@ int command_refusal(enum command_op op, uint32_t level);
 
 /* It removes something, or opens the session that a removal needs. */
 bool command_frees_space(const struct buf *command);
+bool command_takes_lock(const struct buf *command);
 
 /*
  * Stamps the leader's clock; false if this program cannot decode the command, which is then not to

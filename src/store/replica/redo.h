@@ -2,8 +2,9 @@
 /*
  * redo.h - applies a volume's record (effects.h) to a replica of that volume.
  *
- * The replica counts its own totals, and must arrive at those of the record. A record that is
- * malformed, or does not fit the replica, fails the transaction with -EBADMSG.
+ * The replica counts its own totals, and must arrive at those of the record unless it withholds
+ * something (withhold.h). A record that is malformed, or does not fit the replica, fails the
+ * transaction with -EBADMSG.
  *
  * Thread: the one that applies.
  */
@@ -12,7 +13,10 @@
 
 #include "store/tables/tree.h"
 
-/* `self` as for store_redo(). The transaction has a change set. */
-void redo_record(struct txn *t, const struct buf *record, uint64_t self);
+/* `self` as for store_redo(); `keeps_previous` as for store_keep_previous(). */
+void redo_record(struct txn *t, const struct buf *record, uint64_t self, bool keeps_previous);
+
+/* For store_reveal(). */
+void redo_withheld(struct txn *t, uint64_t ino);
 
 #endif

@@ -204,6 +204,7 @@ static int replace(struct install *in, const char *path)
         if (status == 0) {
             s->half_installed = true;
             s->garbage = true; /* maybe */
+            s->shows_everything = false;
             s->defer_deletes = false;
             s->corrupt_garbage.count = 0;
             s->names = NAMES_NONE;

@@ -88,6 +88,8 @@ struct txn {
     struct txn_client client;
     bool is_replica;        /* it changes a replica (replica/redo.h), which has only the tree */
     bool effect_is_partial; /* EFFECT_PARTIAL of the current effect */
+    bool withholds;         /* the replica has rows in the tables of withheld.h */
+    uint64_t must_show;     /* of a query, if so: as for store_read_transaction() */
 };
 
 /*

@@ -40,7 +40,7 @@ enum { TRANSACTION_FIRST_SESSION = 1 << 20, TRANSACTION_SESSIONS = 1 << 16 };
 /* The rule: see apply.h. c->mode is the caller's umask; c->ino the file that c->claim is for. */
 int transaction_apply(struct txn *t, const struct command *c, struct store_result *r);
 
-/* The same for steps that change nothing. Of `t` only sql and state count; see store.h. */
+/* The same for steps that change nothing. Of `t` only sql, state and must_show count. */
 int transaction_read(struct txn *t, const struct command *c, struct store_result *r);
 
 /* Whether it is short and removes nothing, so that it may be saved later (batch.c). */

@@ -7,6 +7,7 @@
 #include "store/apply/permit.h"
 #include "store/apply/rewrites.h"
 #include "store/sqlite/waiting.h"
+#include "store/tables/withheld.h"
 #include "store/transaction/transaction_run.h"
 
 enum { LITTLE_NAMES = 32 };
@@ -25,6 +26,34 @@ int run_visit(struct run *run)
     return run->visited > LITTLE_NAMES ? run_needs_time(run) : 0;
 }
 
+/* ---- What a replica withholds ---- */
+
+/*
+ * A close returns before the end of its rewrite is committed, so the previous value may be stale.
+ * Not so if the rewrite began during the query: hence a loop of writers cannot starve it.
+ */
+static bool is_overdue(const struct txn *t, uint64_t since)
+{
+    return since && since <= t->must_show;
+}
+
+static bool awaits_file(struct txn *t, uint64_t ino)
+{
+    return t->must_show && is_overdue(t, withheld_since(t->sql, ino));
+}
+
+static bool awaits_name(struct txn *t, uint64_t dir, struct name name)
+{
+    struct dentry dentry;
+    return t->must_show && withheld_find_name(t->sql, dir, name, &dentry) &&
+           awaits_file(t, dentry.ino);
+}
+
+static bool awaits_listing(struct txn *t, uint64_t dir)
+{
+    return t->must_show && is_overdue(t, withheld_names_since(t->sql, dir));
+}
+
 /* ---- Resolving ---- */
 
 int run_permit(struct run *run, const struct inode *inode, unsigned want)
@@ -32,12 +61,20 @@ int run_permit(struct run *run, const struct inode *inode, unsigned want)
     return permit_by_acl(run->t->sql, &run->c->caller, &inode->attr, want);
 }
 
-static int find_child(struct txn *t, uint64_t dir, struct slice name, struct inode *inode)
+static int get_inode(struct txn *t, uint64_t ino, struct inode *inode)
+{
+    if (!tree_get(t, ino, inode))
+        return -EUCLEAN;
+    return awaits_file(t, ino) ? TRANSACTION_WITHHELD : 0;
+}
+
+static int find_child(struct txn *t, uint64_t dir, struct slice text, struct inode *inode)
 {
     struct dentry dentry;
-    if (!tree_find(t, dir, (struct name){name.data, (uint8_t)name.bytes}, &dentry))
-        return -ENOENT;
-    return tree_get(t, dentry.ino, inode) ? 0 : -EUCLEAN;
+    const struct name name = {text.data, (uint8_t)text.bytes};
+    if (awaits_name(t, dir, name))
+        return TRANSACTION_WITHHELD;
+    return tree_find(t, dir, name, &dentry) ? get_inode(t, dentry.ino, inode) : -ENOENT;
 }
 
 static int search(struct run *run, const struct inode *dir)
@@ -180,6 +217,8 @@ static int descend(struct run *run, struct array *levels, const struct target *t
     const struct level level = {target->inode.attr.ino, target->dir, run->path.bytes};
     if (verdict != RUN_DESCEND)
         return verdict;
+    if (awaits_listing(run->t, level.ino))
+        return TRANSACTION_WITHHELD;
     array_append(levels, &level, sizeof(level));
     return 0;
 }
@@ -201,7 +240,7 @@ int run_walk(struct run *run, const struct step *step, const struct target *top,
         uint64_t ino = next_name(run, &dir, in_top ? step_prefix(step) : (struct slice){"", 0});
         struct target target = {
             .dir = ino ? dir.ino : dir.parent, .name = last_name(&run->path), .exists = true};
-        error = tree_get(run->t, ino ? ino : dir.ino, &target.inode) ? 0 : -EUCLEAN;
+        error = get_inode(run->t, ino ? ino : dir.ino, &target.inode);
         if (error == 0 && ino)
             error = run_visit(run);
         if (error == 0 && ino) {

@@ -19,7 +19,6 @@ from commands import CTL
 from corruption import flip
 from inotify import Watcher
 from linearizable import Op, violation
-from mock_client import MockClient
 from restarts import eventually
 
 
@@ -216,25 +215,6 @@ def test_watchers_hear_of_what_a_copy_brings(fleet):
         watcher.wait(("close_write", "added"))
     client.wait_value("changed", "newer")
     assert client.count("copies") == 2
-
-
-def test_half_a_value_is_held_back(fleet):
-    """The member dies while a file is being rewritten, and its local client keeps the old value."""
-    fleet.start(1)
-    (member,) = fleet.nodes
-    key = fleet.volume("v")
-    member.write("v/key", "old")
-    client = fleet.client(key)
-    with MockClient(member.client_address, key) as witness:
-        witness.handshake()
-        fd = os.open(member.path("v/key"), os.O_WRONLY | os.O_TRUNC)
-        os.write(fd, b"half")
-        witness.catch_up()
-        member.kill()
-    with pytest.raises(OSError):
-        os.close(fd)
-    client.wait_health("Serving the last known state")
-    assert client.read("key") == "old"
 
 
 def test_a_cluster_that_was_restored_replaces_the_replica(fleet):

@@ -28,7 +28,7 @@ groups = [ # the fixtures, and the tests that use them
     'session', 'snapshot', 'transaction', 'transfer', 'unsavable', 'unsaved-races', 'vfs', 'waiting',
     'wal-buffer', 'wal-reset', 'xattrs']],
   [['expiry_fixture.c'], ['ephemeral', 'expiry', 'setter']],
-  [['feed_fixture.c', 'volume_fixture.c'], ['confine', 'feed', 'lies', 'tombstones', 'volumes']],
+  [['feed_fixture.c', 'volume_fixture.c'], ['confine', 'feed', 'lies', 'tombstones', 'volumes', 'withhold']],
 ]
 foreach group : groups
   foreach name : group[1]

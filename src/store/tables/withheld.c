@@ -1,0 +1,124 @@
+/* SPDX-License-Identifier: MIT */
+#include "store/tables/withheld.h"
+
+void withheld_create(struct sql *sql)
+{
+    sql_number(sql, SQL_WITHHELD_CREATE, 0, 0);
+    sql_number(sql, SQL_WITHHELD_CREATE_NAMES, 0, 0);
+}
+
+uint64_t withheld_any(struct sql *sql)
+{
+    return sql_number(sql, SQL_WITHHELD_EXISTS, 0, 0) ? sql_number(sql, SQL_WITHHELD_ANY, 0, 0) : 0;
+}
+
+uint64_t withheld_count_files(struct sql *sql)
+{
+    return sql_number(sql, SQL_WITHHELD_COUNT, 0, 0);
+}
+
+/* The effect is the statement's last parameter. */
+static void run_with_effect(struct sql *sql, sqlite3_stmt *s, const struct effect *effect)
+{
+    struct array encoded = {0};
+    volume_record_put_effect(&encoded, effect);
+    sql_bind_blob(sql, s, sqlite3_bind_parameter_count(s), encoded.data, encoded.bytes);
+    sql_run(sql, s);
+    array_free(&encoded);
+}
+
+static void list_effects(struct sql *sql, enum sql_statement which, uint64_t ino,
+                         struct array *effects)
+{
+    sqlite3_stmt *s = sql_get(sql, which);
+    sql_bind_u64(sql, s, 1, ino);
+    while (sql_step(sql, s)) {
+        const void *encoded = sqlite3_column_blob(s, 0);
+        array_append(effects, encoded, (size_t)sqlite3_column_bytes(s, 0));
+    }
+    sql_done(s);
+}
+
+/* ---- Effects ---- */
+
+uint64_t withheld_bytes(struct sql *sql, uint64_t ino)
+{
+    return sql_number(sql, SQL_WITHHELD_BYTES, ino, 0);
+}
+
+uint64_t withheld_since(struct sql *sql, uint64_t ino)
+{
+    return sql_number(sql, SQL_WITHHELD_SINCE, ino, 0);
+}
+
+void withheld_add(struct sql *sql, uint64_t index, const struct effect *effect)
+{
+    uint64_t ino = effect->numbers[0], at = withheld_bytes(sql, ino);
+    sqlite3_stmt *s = sql_get(sql, SQL_WITHHELD_ADD);
+    sql_bind_u64(sql, s, 1, ino);
+    sql_bind_u64(sql, s, 2, at);
+    sql_bind_u64(sql, s, 3, index);
+    run_with_effect(sql, s, effect);
+}
+
+void withheld_take(struct sql *sql, uint64_t ino, struct array *effects)
+{
+    list_effects(sql, SQL_WITHHELD_LIST, ino, effects);
+    sql_number(sql, SQL_WITHHELD_DELETE, ino, 0);
+}
+
+/* ---- Names ---- */
+
+static sqlite3_stmt *get_name(struct sql *sql, enum sql_statement which, uint64_t parent,
+                              struct name name)
+{
+    sqlite3_stmt *s = sql_get(sql, which);
+    sql_bind_u64(sql, s, 1, parent);
+    sql_bind_blob(sql, s, 2, name.text, name.bytes);
+    return s;
+}
+
+bool withheld_find_name(struct sql *sql, uint64_t parent, struct name name, struct dentry *dentry)
+{
+    sqlite3_stmt *s = get_name(sql, SQL_WITHHELD_NAME_GET, parent, name);
+    bool found = sql_step(sql, s);
+    if (found && dentry)
+        *dentry = (struct dentry){.ino = sql_u64(s, 0), .cookie = sql_u64(s, 1)};
+    sql_done(s);
+    return found;
+}
+
+void withheld_put_name(struct sql *sql, uint64_t ino, const struct effect *effect)
+{
+    sqlite3_stmt *s =
+        get_name(sql, SQL_WITHHELD_NAME_PUT, effect->numbers[1], withheld_name_of(effect));
+    sql_bind_u64(sql, s, 3, ino);
+    sql_bind_u64(sql, s, 4, effect->numbers[2]);
+    run_with_effect(sql, s, effect);
+}
+
+void withheld_remove_name(struct sql *sql, uint64_t parent, struct name name)
+{
+    sql_run(sql, get_name(sql, SQL_WITHHELD_NAME_DELETE, parent, name));
+}
+
+void withheld_take_names(struct sql *sql, uint64_t ino, struct array *effects)
+{
+    list_effects(sql, SQL_WITHHELD_NAMES_LIST, ino, effects);
+    sql_number(sql, SQL_WITHHELD_NAMES_DELETE, ino, 0);
+}
+
+uint64_t withheld_count_names(struct sql *sql, uint64_t dir)
+{
+    return sql_number(sql, SQL_WITHHELD_NAMES_IN, dir, 0);
+}
+
+uint64_t withheld_names_since(struct sql *sql, uint64_t dir)
+{
+    return sql_number(sql, SQL_WITHHELD_NAMES_SINCE, dir, 0);
+}
+
+uint64_t withheld_count_stand_ins(struct sql *sql, uint64_t ino)
+{
+    return sql_number(sql, SQL_WITHHELD_STAND_INS, ino, 0);
+}
