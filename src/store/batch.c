@@ -54,8 +54,9 @@
 enum {
     UNSAVED_PAGES = UNSAVED_ENTRIES * 16, /* of the write-ahead log: they take no more */
     LOCK_NS = 1000 * 1000,
-    NAME_BYTES = 128,   /* in the table of names and in the write-ahead log */
-    FREED_PIECES = 128, /* of garbage, 64 MiB: the disk gets them back though there is more */
+    LITTLE_LOOKUPS = 2048, /* for events; after so many, the apply thread takes over */
+    NAME_BYTES = 128,      /* in the table of names and in the write-ahead log */
+    FREED_PIECES = 128,    /* of garbage, 64 MiB: the disk gets them back though there is more */
 };
 
 static void apply_config(struct txn *t, const struct store_entry *entry)
@@ -419,6 +420,7 @@ static bool may_be_saved_later(struct store *s, const struct store_entry *entry)
 {
     struct command command;
     return entry->kind != STORE_ENTRY_CONFIG && unsaved_has_room(&s->unsaved, entry) &&
+           s->changes.event_lookups < LITTLE_LOOKUPS &&
            checkpoint_has_room(s->checkpoint, s->wal_pages + UNSAVED_PAGES) &&
            (!decode(s, entry, &command) || is_little(s, &command));
 }

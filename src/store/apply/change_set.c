@@ -25,6 +25,7 @@ void change_set_clear(struct change_set *set)
     effects_clear(&set->effects);
     set->count = set->sealed = set->visible = set->ends_visible = 0;
     set->event_bytes = 0;
+    set->event_lookups = 0;
 }
 
 void change_set_free(struct change_set *set)

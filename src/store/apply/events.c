@@ -9,8 +9,11 @@
 #include "store/tables/credentials.h"
 #include "store/tables/paths.h"
 
-/* Four times the mount's ring, so its readers would have lost their places anyway. */
-enum { BATCH_BYTES = 16 * 1024 * 1024 };
+/* Beyond either, the rest of a batch has no events, and its readers are told so. */
+enum {
+    BATCH_BYTES = 16 * 1024 * 1024, /* four times the mount's ring, so they would be lost anyway */
+    BATCH_LOOKUPS = 128 * 1024,     /* one write to a file with deep links may take 32,000 */
+};
 
 static bool is_wanted(const struct txn *t)
 {
@@ -55,14 +58,15 @@ static void add(struct txn *t, const struct store_change *change, enum store_eve
     struct path path;
     struct store_event head = {
         .kind = kind, .node = change->node, .is_dir = S_ISDIR(mode), .partial = change->partial};
-    if (t->changes->event_bytes > BATCH_BYTES)
+    if (t->changes->event_bytes > BATCH_BYTES || t->changes->event_lookups > BATCH_LOOKUPS) {
         note_loss(t);
-    else if (change->ino == STORE_ROOT_INO)
+    } else if (change->ino == STORE_ROOT_INO) {
         append(t, &head, NULL);
-    else if (name->bytes && paths_of_name(t->sql, name, t->changes->last_event, &path))
-        append(t, &head, &path);
-    else if (name->bytes) /* a path that is too long has no event, but has cost as much */
-        t->changes->event_bytes += path.dir_count * sizeof(path.dirs[0]);
+    } else if (name->bytes) {
+        if (paths_of_name(t->sql, name, t->changes->last_event, &path))
+            append(t, &head, &path);
+        t->changes->event_lookups += path.lookups;
+    }
 }
 
 void events_add(struct txn *t, const struct store_change *change)

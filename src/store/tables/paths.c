@@ -66,6 +66,7 @@ static bool add_front(struct path *path, const struct store_name *name)
 
 static void clear_path(struct path *path)
 {
+    path->lookups = 0;
     path->dir_count = 0;
     path->start = PATH_MAX - 1;
     path->text[path->start] = '\0';
@@ -96,6 +97,7 @@ static bool add_dirs(struct sql *sql, uint64_t dir, const struct store_event *pr
         for (uint32_t level = 0; previous && level < 2 && level < previous->dir_count; level++)
             if (previous->dirs[level] == dir)
                 return add_known(path, previous, level);
+        path->lookups++;
         if (!paths_next_name(sql, dir, &above) || !add_front(path, &above))
             return false;
         dir = above.dir;

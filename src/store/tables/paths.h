@@ -40,6 +40,7 @@ bool paths_next_name(struct sql *sql, uint64_t ino, struct store_name *name);
 
 /* A path, and the directories above what it leads to. */
 struct path {
+    uint32_t lookups; /* that it took, also if it was not found */
     uint32_t dir_count;
     uint64_t dirs[PATH_MAX / 2]; /* from the one that has the name up to the root */
     uint32_t start;              /* of the path in `text`, which ends with a NUL */

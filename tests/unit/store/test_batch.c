@@ -208,6 +208,41 @@ static void little_ones_go_together(void **state)
         buf_unref(data[i]);
 }
 
+/* Small writes whose paths take long to find: neither the loop nor a batch finds them all. */
+static void deep_events_are_bounded(void **state)
+{
+    (void)state;
+    enum { DEPTH = 1000, COUNT = 150, LITTLE = 3 };
+    uint64_t dir = ROOT, from = 0;
+    for (int i = 0; i < DEPTH; i++) {
+        assert_int_equal(do_mkdir(dir, "d", root_user, 0755), 0);
+        dir = ino_of(dir, "d");
+    }
+    assert_int_equal(do_put(dir, "key", "value"), 0);
+    uint64_t key = ino_of(dir, "key");
+    while (!from)
+        assert_int_equal(store_start_events(store, &from), 0);
+    struct buf *data[COUNT];
+    struct store_entry entries[COUNT];
+    static struct store_result results[COUNT];
+    for (uint32_t i = 0; i < COUNT; i++) {
+        data[i] =
+            encode((struct command){.op = COMMAND_WRITE, .ino = key, .data = "v", .data_bytes = 1});
+        entries[i] = next_entry(STORE_ENTRY_COMMAND, data[i]->data, data[i]->bytes);
+        entries[i].index += i;
+    }
+    assert_int_equal(store_apply_unsaved(store, entries, COUNT, results), LITTLE);
+    assert_int_equal(store_apply(store, entries + LITTLE, COUNT - LITTLE - 1, results + LITTLE), 0);
+    assert_int_equal(store_apply(store, entries + COUNT - 1, 1, results + COUNT - 1), 0);
+    assert_int_equal(results[100].events->kind, STORE_EVENT_MODIFY);
+    assert_int_equal(results[COUNT - 2].events->kind, STORE_EVENT_LOST);
+    assert_int_equal(results[COUNT - 1].events->kind, STORE_EVENT_MODIFY);
+    for (uint32_t i = 0; i < COUNT; i++) {
+        store_free_events(results[i].events);
+        buf_unref(data[i]);
+    }
+}
+
 static void a_large_removal_and_a_configuration_may_not(void **state)
 {
     (void)state;
@@ -552,6 +587,7 @@ int main(void)
         T(a_new_directory_is_empty_and_there),
         T(the_directorys_attributes_are_of_the_last_entry),
         T(little_ones_go_together),
+        T(deep_events_are_bounded),
         T(a_large_removal_and_a_configuration_may_not),
         T(small_removals_and_renames_may),
         T(an_orphan_has_what_was_not_saved),
