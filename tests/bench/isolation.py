@@ -11,7 +11,6 @@ root, with RAFTFS set to the daemon.
 import concurrent.futures
 import json
 import os
-import re
 import subprocess
 import sys
 import tempfile
@@ -22,6 +21,7 @@ sys.path.insert(0, f"{os.path.dirname(os.path.abspath(__file__))}/../e2e/support
 
 from clients import Fleet  # noqa: E402
 from cluster import Node  # noqa: E402
+from costs import peak_bytes  # noqa: E402
 from worst_client import LOADS, Command, Load, WorstClient  # noqa: E402
 
 
@@ -35,12 +35,6 @@ def write_for(node: Node, seconds: float) -> dict[str, float]:
             errors += 1
         longest = max(longest, time.monotonic() - start)
     return {"per_s": round(done / (start - began), 1), "longest_s": round(longest, 3), "errors": errors}
-
-
-def peak_mb(node: Node) -> int:
-    with open(f"/proc/{node.process.pid}/status") as f:
-        (kib,) = re.findall(r"VmHWM:\s+(\d+)", f.read())
-    return int(kib) * 1024 // 10**6
 
 
 def flood(address: str, key: str, client: WorstClient, commands: list[Command],
@@ -67,7 +61,7 @@ def measure(fleet: Fleet, load: Load, seconds: float) -> dict[str, object]:
         stop.set()
         flooding.result()
     return {"load": load.__name__, "alone": alone, "beside": beside, "health": health.partition(":")[0],
-            "peak_mb": max(map(peak_mb, fleet.nodes))}
+            "peak_mb": max(map(peak_bytes, fleet.nodes)) // 10**6}
 
 
 def main() -> None:

@@ -7,7 +7,9 @@ import threading
 
 import pytest
 
-from cluster import PATIENCE_S
+from cluster import PATIENCE_S, PLAIN
+from costs import peak_bytes
+from mock_client import RESULT, Closed
 from restarts import try_restart
 from transactions import attempt, commit
 from worst_client import DEEP, WorstClient, deep_trees, failing_rmtree, large_results
@@ -157,3 +159,26 @@ def test_a_reader_is_told_of_events_that_are_too_many(fleet):
         while not lines or not lines[-1].endswith(" /after\n"):
             lines.append(events.readline())
     assert [line for line in lines if line.startswith("compacted")]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("trees", "gets"), [(3, 0), (1, 500)])
+def test_a_burst_of_transactions_takes_bounded_memory(fleet, trees, gets):
+    """Those behind a costly one would be applied in one batch."""
+    member = fleet.add()
+    member.program = PLAIN  # a sanitizer keeps freed memory
+    fleet.start_all(PATIENT)
+    key = fleet.volume("worst", "rw")
+    with open(member.path(".raft/events"), "rb") as events, WorstClient(member.client_address, key) as c:
+        os.set_blocking(events.fileno(), False)
+        events.read()  # starts the recording
+        burst = (deep_trees(c) * 2)[:trees] + large_results(c) * gets
+        with contextlib.suppress(Closed):  # a member disconnects a client whose results pile up
+            for one in burst:
+                c.post(one)
+            results = 0
+            while results < len(burst):
+                results += c.receive()[0] == RESULT
+        member.write("after", "")
+    assert os.path.isdir(member.path("worst/deep/4"))
+    assert peak_bytes(member) < 300 * 10**6

@@ -4,7 +4,6 @@ import contextlib
 import errno
 import fcntl
 import os
-import re
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
@@ -12,6 +11,7 @@ import pytest
 
 from async_io import Aio, Burst
 from cluster import PATIENCE_S, RAFTFS, run
+from costs import peak_bytes
 from locking import opened
 from released import FOURTH, released
 from restarts import eventually, install, proc_text, restart
@@ -55,10 +55,6 @@ def as_user(uid):
         yield
     finally:
         os.seteuid(0)
-
-
-def peak_bytes(node):
-    return 1024 * int(re.search(r"VmHWM:\s*(\d+)", proc_text(f"/proc/{node.process.pid}/status"))[1])
 
 
 def write_as(uid, fd, text):

@@ -18,6 +18,12 @@ def commands(node: Node) -> int:
     return int(node.metric("change_duration_seconds_count"))
 
 
+def peak_bytes(node: Node) -> int:
+    """Of its resident memory."""
+    (kib,) = re.findall(r"VmHWM:\s+(\d+)", pathlib.Path(f"/proc/{node.process.pid}/status").read_text())
+    return 1024 * int(kib)
+
+
 def requests(node: Node) -> collections.Counter[str]:
     """FUSE requests by operation, without RELEASE, FORGET and those for special files."""
     found = re.findall(r'fuse_duration_seconds_count\{.*operation="(\w+)"\} (\d+)',
