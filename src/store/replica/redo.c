@@ -76,7 +76,7 @@ void redo_withheld(struct txn *t, uint64_t ino)
     t->stamp = (int64_t)t->state.last_stamp;
     if (ino != STORE_ANY_INO)
         fits = fits && withhold_reveal(&p, ino);
-    while (ino == STORE_ANY_INO && fits && t->withholds)
+    while (ino == STORE_ANY_INO && fits && t->withholds && t->sql->error == 0)
         fits = withhold_reveal(&p, withheld_any(t->sql));
     if (!fits)
         refuse(t);

@@ -2,12 +2,15 @@
 /* A replica that keeps the previous values of files that are being rewritten. */
 #include "feed_fixture.h"
 
+#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "store/scrub.h"
 #include "store/snapshot/install.h"
+#include "store/sqlite/vfs.h"
 #include "store/transaction/steps.h"
 
 enum { MEMBER = 6, OTHER = 8, STEPS = 360, ROUND_STEPS = 60 };
@@ -144,6 +147,42 @@ static void what_is_withheld_of_a_file_is_bounded(void **state)
     redo_all(0);
     assert_string_equal(shown("f"), "endless");
     check_replica();
+}
+
+/* Flips a bit wherever the closed replica's database has the text. */
+static void damage(const char *text)
+{
+    char path[128], page[VFS_PAGE_BYTES], *found;
+    unsigned count = 0;
+    snprintf(path, sizeof(path), "%s/store.db", feed.dir);
+    int fd = open(path, O_RDWR);
+    for (off_t at = 0; pread(fd, page, sizeof(page), at) == sizeof(page); at += sizeof(page))
+        if ((found = memmem(page, sizeof(page), text, strlen(text)))) {
+            *found ^= 1;
+            count += pwrite(fd, page, sizeof(page), at) == sizeof(page);
+        }
+    close(fd);
+    assert_int_not_equal(count, 0);
+}
+
+static void damaged_effects_fail_the_revealing(void **state)
+{
+    (void)state;
+    char why[STORE_WHY_BYTES];
+    struct store_result revealed;
+    struct sender writer = open_sender(MEMBER, 1);
+    assert_int_equal(do_put(feed.root, "f", "old"), 0);
+    feed_install_copy();
+    assert_int_equal(rewrite(&writer, "f", "half of it"), 0);
+    redo_all(0);
+    store_close(feed.replica);
+    damage("half of it");
+    const struct store_options options = {
+        .dir = feed.dir, .incarnation = INCARNATION, .replica = true};
+    assert_int_equal(store_open(&options, &feed.replica, why), 0);
+    assert_int_equal(store_reveal(feed.replica, STORE_ANY_INO, &revealed), -EUCLEAN);
+    assert_true(store_may_withhold(feed.replica));
+    assert_string_equal(shown("f"), "old");
 }
 
 static int read_step(struct step step, uint64_t must_show)
@@ -377,6 +416,7 @@ int main(int argc, char **argv)
         TEST(an_end_that_rides_on_the_next_claim_shows_its_value),
         TEST(a_transaction_moves_a_new_file_on),
         TEST(what_is_withheld_of_a_file_is_bounded),
+        TEST(damaged_effects_fail_the_revealing),
         TEST(a_query_waits_only_for_rewrites_that_began_before_it),
         TEST(only_marked_files_differ_from_the_volume),
         TEST(a_staged_copy_outlasts_its_own_marks),
