@@ -357,6 +357,8 @@ static bool follow_row(struct redo *p, const struct effect *e)
     shown.attr.nlink = nlink;
     shown.attr.mode &= attr.mode;
     shown.attr.ctime_ns = attr.ctime_ns;
+    if (narrows)
+        apply_follow_mode(p->t, &shown);
     struct effect report = caused_by(e, EFFECT_CLASSIFY, attr.ino);
     report.numbers[1] = STORE_CHANGE_ATTRIB;
     return update_row(p, e, &shown) && (!narrows || redo_effect(p, &report));

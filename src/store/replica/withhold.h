@@ -8,8 +8,8 @@
  * caches and events know nothing of all this. Of queries, only a linearizable transaction does
  * (store_read_transaction). The file is never seen marked.
  *
- * Its names and link count follow the volume meanwhile. So does the loss of a permission bit. Other
- * attributes wait, since a new owner or mode may be meant for the new value only.
+ * Its names and link count follow the volume meanwhile. So does the loss of a permission bit, in
+ * its ACL too. Other attributes wait: a new owner, mode or ACL may be meant for the new value only.
  *
  * A file that is new, or was empty as after mktemp(1), has no value to show, so the names that it
  * gains are withheld too. Such a name keeps what it stood for, as a *stand-in*: a key that is

@@ -173,6 +173,27 @@ def test_names_and_modes_change_during_a_rewrite(scene: Scene) -> None:
     check_equal(scene, client)
 
 
+def test_a_lost_permission_is_lost_in_the_acl_too(scene: Scene) -> None:
+    """Linux checks the ACL, if there is one, instead of the mode."""
+    def is_readable() -> bool:
+        catch_up(client)
+        return subprocess.run(["cat", "a"], cwd=client.mount, user=1000, group=1000, extra_groups=[],
+                              capture_output=True).returncode == 0
+
+    os.chmod(scene.path("a"), 0o644)
+    run("setfacl", "-m", "u:7:r", scene.path("a"))
+    client = scene.client()
+    scene.begin("a")
+    assert is_readable()
+    os.chmod(scene.path("a"), 0o640)
+    assert not is_readable() and client.read("a") == "old a"
+    os.chmod(scene.path("a"), 0o644)
+    assert not is_readable()
+    scene.finish("a")
+    assert is_readable()
+    check_equal(scene, client)
+
+
 @pytest.mark.parametrize("how", ["rename", "mktemp", "exchange"])
 def test_a_name_keeps_its_value_until_its_replacement_is_whole(scene: Scene, how: str) -> None:
     if how == "mktemp":
