@@ -170,6 +170,7 @@ static bool reveal_name(struct redo *p, uint64_t ino, const struct effect *e)
     struct name name = withheld_name_of(e);
     const struct dentry dentry = {ino, e->numbers[2]};
     uint64_t parent = e->numbers[1];
+    withheld_remove_name(p->t->sql, parent, name);
     bool moves = e->kind == EFFECT_RENAME && is_free(p->t, e->numbers[0], e->name);
     bool fits = moves
                     ? add_link(p, e, e->numbers[0], e->name, dentry) && rename_over_stand_in(p, e)
@@ -198,7 +199,7 @@ static bool reveal_names(struct redo *p, uint64_t ino)
     struct effect e;
     struct array names = {0};
     bool fits = true;
-    withheld_take_names(p->t->sql, ino, &names);
+    withheld_list_names(p->t->sql, ino, &names);
     for (struct bytes_reader r = bytes_reader(names.data, names.bytes); fits && bytes_left(&r);) {
         fits = get_withheld(&r, &e) && reveal_name(p, ino, &e);
         seal_changes(p->t);

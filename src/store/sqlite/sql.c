@@ -256,13 +256,6 @@ static const char *const texts[SQL_STATEMENTS] = {
     [SQL_CREDENTIAL_PUT] = "INSERT INTO credential VALUES(?1,?2,?3,?4,?5)",
     [SQL_CREDENTIAL_DELETE] = "DELETE FROM credential WHERE id=?1",
 
-    [SQL_WITHHELD_CREATE] =
-        "CREATE TABLE IF NOT EXISTS withheld(ino INTEGER NOT NULL, at INTEGER NOT NULL, "
-        "entry INTEGER NOT NULL, effect BLOB NOT NULL, PRIMARY KEY(ino, at))",
-    [SQL_WITHHELD_CREATE_NAMES] =
-        "CREATE TABLE IF NOT EXISTS withheld_name(parent INTEGER NOT NULL, name BLOB NOT NULL, "
-        "ino INTEGER NOT NULL, cookie INTEGER NOT NULL, effect BLOB NOT NULL, "
-        "PRIMARY KEY(parent, name)) WITHOUT ROWID",
     [SQL_WITHHELD_EXISTS] = "SELECT 1 FROM sqlite_schema WHERE name='withheld'",
     [SQL_WITHHELD_ANY] = "SELECT ino FROM withheld LIMIT 1",
     [SQL_WITHHELD_BYTES] =
@@ -275,13 +268,15 @@ static const char *const texts[SQL_STATEMENTS] = {
     [SQL_WITHHELD_LIST] = "SELECT effect FROM withheld WHERE ino=?1 ORDER BY at",
     [SQL_WITHHELD_DELETE] = "DELETE FROM withheld WHERE ino=?1",
     [SQL_WITHHELD_NAME_GET] = "SELECT ino, cookie FROM withheld_name WHERE parent=?1 AND name=?2",
-    [SQL_WITHHELD_NAME_PUT] = "INSERT OR REPLACE INTO withheld_name VALUES(?1,?2,?3,?4,?5)",
+    [SQL_WITHHELD_NAME_PUT] = "INSERT OR REPLACE INTO withheld_name VALUES(?1,?2,?3,?4,"
+                              "(SELECT ino FROM dentry WHERE parent=?1 AND name=?2),?5)",
     [SQL_WITHHELD_NAME_DELETE] = "DELETE FROM withheld_name WHERE parent=?1 AND name=?2",
     [SQL_WITHHELD_NAMES_LIST] = "SELECT effect FROM withheld_name WHERE ino=?1 ORDER BY cookie",
-    [SQL_WITHHELD_NAMES_DELETE] = "DELETE FROM withheld_name WHERE ino=?1",
-    [SQL_WITHHELD_NAMES_IN] = "SELECT count(*) FROM withheld_name WHERE parent=?1",
+    [SQL_WITHHELD_DIR_GET] = "SELECT names FROM withheld_dir WHERE ino=?1",
+    [SQL_WITHHELD_DIR_PUT] = "REPLACE INTO withheld_dir VALUES(?1,?2)",
+    [SQL_WITHHELD_DIR_DELETE] = "DELETE FROM withheld_dir WHERE ino=?1",
     [SQL_WITHHELD_STAND_INS] = "SELECT count(*) FROM withheld_name w CROSS JOIN dentry d "
-                               "ON d.parent = w.parent AND d.name = w.name WHERE d.ino=?1",
+                               "USING(parent, name) WHERE stand_in=?1 AND d.ino=?1",
     [SQL_BODY_GET] = "SELECT hash, data FROM content WHERE ino=?1 AND n=?2 AND live",
     [SQL_BODY_LIST] = "SELECT n, data FROM content WHERE ino=?1 AND n BETWEEN ?2 AND ?3 AND live",
     [SQL_BODY_PUT] = "REPLACE INTO body(ino, n, hash, data) VALUES(?1,?2,?3,?4)",

@@ -1,10 +1,21 @@
 /* SPDX-License-Identifier: MIT */
 #include "store/tables/withheld.h"
 
+/* `stand_in` is what the name showed when it was withheld; that dentry may have gone since. */
+static const char tables[] =
+    "CREATE TABLE withheld(ino INTEGER NOT NULL, at INTEGER NOT NULL, entry INTEGER NOT NULL,"
+    " effect BLOB NOT NULL, PRIMARY KEY(ino, at));"
+    "CREATE TABLE withheld_name(parent INTEGER NOT NULL, name BLOB NOT NULL, ino INTEGER NOT NULL,"
+    " cookie INTEGER NOT NULL, stand_in INTEGER, effect BLOB NOT NULL, PRIMARY KEY(parent, name))"
+    " WITHOUT ROWID;"
+    "CREATE INDEX withheld_name_ino ON withheld_name(ino, cookie);"
+    "CREATE INDEX withheld_name_stand_in ON withheld_name(stand_in) WHERE stand_in IS NOT NULL;"
+    "CREATE TABLE withheld_dir(ino INTEGER PRIMARY KEY, names INTEGER NOT NULL);";
+
 void withheld_create(struct sql *sql)
 {
-    sql_number(sql, SQL_WITHHELD_CREATE, 0, 0);
-    sql_number(sql, SQL_WITHHELD_CREATE_NAMES, 0, 0);
+    if (!sql_number(sql, SQL_WITHHELD_EXISTS, 0, 0) && sql->error == 0)
+        sql->error = sql_exec(sql, tables);
 }
 
 uint64_t withheld_any(struct sql *sql)
@@ -88,10 +99,18 @@ bool withheld_find_name(struct sql *sql, uint64_t parent, struct name name, stru
     return found;
 }
 
+static void count_name(struct sql *sql, uint64_t dir, int sign)
+{
+    uint64_t names = withheld_count_names(sql, dir) + (uint64_t)sign;
+    sql_number(sql, names ? SQL_WITHHELD_DIR_PUT : SQL_WITHHELD_DIR_DELETE, dir, names);
+}
+
 void withheld_put_name(struct sql *sql, uint64_t ino, const struct effect *effect)
 {
-    sqlite3_stmt *s =
-        get_name(sql, SQL_WITHHELD_NAME_PUT, effect->numbers[1], withheld_name_of(effect));
+    uint64_t parent = effect->numbers[1];
+    if (!withheld_find_name(sql, parent, withheld_name_of(effect), NULL))
+        count_name(sql, parent, 1);
+    sqlite3_stmt *s = get_name(sql, SQL_WITHHELD_NAME_PUT, parent, withheld_name_of(effect));
     sql_bind_u64(sql, s, 3, ino);
     sql_bind_u64(sql, s, 4, effect->numbers[2]);
     run_with_effect(sql, s, effect);
@@ -99,18 +118,20 @@ void withheld_put_name(struct sql *sql, uint64_t ino, const struct effect *effec
 
 void withheld_remove_name(struct sql *sql, uint64_t parent, struct name name)
 {
+    if (!withheld_find_name(sql, parent, name, NULL))
+        return;
+    count_name(sql, parent, -1);
     sql_run(sql, get_name(sql, SQL_WITHHELD_NAME_DELETE, parent, name));
 }
 
-void withheld_take_names(struct sql *sql, uint64_t ino, struct array *effects)
+void withheld_list_names(struct sql *sql, uint64_t ino, struct array *effects)
 {
     list_effects(sql, SQL_WITHHELD_NAMES_LIST, ino, effects);
-    sql_number(sql, SQL_WITHHELD_NAMES_DELETE, ino, 0);
 }
 
 uint64_t withheld_count_names(struct sql *sql, uint64_t dir)
 {
-    return sql_number(sql, SQL_WITHHELD_NAMES_IN, dir, 0);
+    return sql_number(sql, SQL_WITHHELD_DIR_GET, dir, 0);
 }
 
 uint64_t withheld_names_since(struct sql *sql, uint64_t dir)

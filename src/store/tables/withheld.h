@@ -4,6 +4,7 @@
  *
  *     withheld        each such file's effects, in order; `at` is the size of those before
  *     withheld_name   the names that such files have gained, each with the effect that gave it
+ *     withheld_dir    how many of those each directory has
  *
  * They are made with their first row, so only replicas have them, and a new copy drops them. They
  * are no part of the fingerprint. Only withheld_any() and withheld_create() work without them.
@@ -40,7 +41,7 @@ void withheld_take(struct sql *sql, uint64_t ino, struct array *effects);
 bool withheld_find_name(struct sql *sql, uint64_t parent, struct name name, struct dentry *dentry);
 void withheld_put_name(struct sql *sql, uint64_t ino, const struct effect *effect);
 void withheld_remove_name(struct sql *sql, uint64_t parent, struct name name);
-void withheld_take_names(struct sql *sql, uint64_t ino, struct array *effects);
+void withheld_list_names(struct sql *sql, uint64_t ino, struct array *effects);
 
 uint64_t withheld_count_names(struct sql *sql, uint64_t dir);
 

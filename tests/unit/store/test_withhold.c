@@ -11,6 +11,7 @@
 #include "store/scrub.h"
 #include "store/snapshot/install.h"
 #include "store/sqlite/vfs.h"
+#include "store/store_state.h"
 #include "store/transaction/steps.h"
 
 enum { MEMBER = 6, OTHER = 8, STEPS = 360, ROUND_STEPS = 60 };
@@ -147,6 +148,40 @@ static void what_is_withheld_of_a_file_is_bounded(void **state)
     redo_all(0);
     assert_string_equal(shown("f"), "endless");
     check_replica();
+}
+
+static int count_step(void *steps)
+{
+    ++*(uint64_t *)steps;
+    return 0;
+}
+
+/* SQLite's steps on the replica for so many new files, which are all open at the same time. */
+static uint64_t cost_of_new_files(struct sender *writer, unsigned count)
+{
+    uint64_t steps = 0, first = 0;
+    for (unsigned i = 0; i < count; i++) {
+        char name[32];
+        snprintf(name, sizeof(name), "%u of %u", i, count);
+        assert_int_equal(rewrite(writer, name, "value"), 0);
+        first = first ? first : result.attr.ino;
+    }
+    for (unsigned i = 0; i < count; i++)
+        end(writer, first + i);
+    sqlite3_progress_handler(feed.replica->writer.db, 1, count_step, &steps);
+    redo_all(0);
+    sqlite3_progress_handler(feed.replica->writer.db, 0, NULL, NULL);
+    check_replica();
+    return steps;
+}
+
+static void a_file_costs_the_same_however_many_are_withheld(void **state)
+{
+    (void)state;
+    struct sender writer = open_sender(MEMBER, 1);
+    feed_install_copy();
+    uint64_t few = cost_of_new_files(&writer, 20);
+    assert_in_range(cost_of_new_files(&writer, 200), few, 11 * few);
 }
 
 /* Flips a bit wherever the closed replica's database has the text. */
@@ -416,6 +451,7 @@ int main(int argc, char **argv)
         TEST(an_end_that_rides_on_the_next_claim_shows_its_value),
         TEST(a_transaction_moves_a_new_file_on),
         TEST(what_is_withheld_of_a_file_is_bounded),
+        TEST(a_file_costs_the_same_however_many_are_withheld),
         TEST(damaged_effects_fail_the_revealing),
         TEST(a_query_waits_only_for_rewrites_that_began_before_it),
         TEST(only_marked_files_differ_from_the_volume),
