@@ -130,6 +130,13 @@ int cache_dir_open_store(struct store_options options, bool discard, struct stor
     return store_open(&options, out, why);
 }
 
+enum { FRAME_SHARE = 32 }; /* the headers in the write-ahead log add at most this part */
+
+static uint64_t excess(uint64_t bytes, uint64_t limit_bytes)
+{
+    return bytes > limit_bytes ? bytes - limit_bytes : 0;
+}
+
 static uint64_t allocated_bytes(const char *dir, const char *name)
 {
     char path[PATH_MAX];
@@ -139,16 +146,39 @@ static uint64_t allocated_bytes(const char *dir, const char *name)
 }
 
 /*
- * The copy is stored as a file, and again in the write-ahead log, which may use the space that the
- * store has reserved. The database can then grow into the file's space (store_install()).
+ * The copy is stored as a file, and again in the write-ahead log. The log may use all the space
+ * that the store has reserved, and the file what the ballast can spare. The database can then grow
+ * into the file's space (store_install()).
  */
-uint64_t cache_dir_missing_bytes(const char *dir, uint64_t copy_bytes)
+struct copy_space {
+    uint64_t file_bytes;
+    uint64_t both_bytes;
+};
+
+static struct copy_space copy_space(const char *dir)
 {
     struct disk_space disk = disk_space(dir);
-    uint64_t reserved = allocated_bytes(dir, "store.db-wal") + allocated_bytes(dir, "ballast");
-    uint64_t in_log = copy_bytes + copy_bytes / 32; /* with the frames' headers */
-    uint64_t needed = copy_bytes + (in_log > reserved ? in_log - reserved : 0);
-    return disk.total_bytes && needed > disk.free_bytes ? needed - disk.free_bytes : 0;
+    if (disk.total_bytes == 0)
+        return (struct copy_space){UINT64_MAX, UINT64_MAX};
+    uint64_t ballast = allocated_bytes(dir, "ballast");
+    return (struct copy_space){.file_bytes = disk.free_bytes + excess(ballast, STORE_SPARE_BYTES),
+                               .both_bytes = disk.free_bytes + ballast +
+                                             allocated_bytes(dir, "store.db-wal")};
+}
+
+uint64_t cache_dir_missing_bytes(const char *dir, uint64_t copy_bytes)
+{
+    struct copy_space space = copy_space(dir);
+    uint64_t for_file = excess(copy_bytes, space.file_bytes);
+    uint64_t for_both = excess(2 * copy_bytes + copy_bytes / FRAME_SHARE, space.both_bytes);
+    return for_file > for_both ? for_file : for_both;
+}
+
+uint64_t cache_dir_room_bytes(const char *dir)
+{
+    struct copy_space space = copy_space(dir);
+    uint64_t by_both = space.both_bytes / (2 * FRAME_SHARE + 1) * FRAME_SHARE;
+    return space.file_bytes < by_both ? space.file_bytes : by_both;
 }
 
 /* ---- DIR/client ---- */

@@ -44,6 +44,9 @@ int cache_dir_open_store(struct store_options options, bool discard, struct stor
 /* How much more must be free before a copy of this size can be received and installed. */
 uint64_t cache_dir_missing_bytes(const char *dir, uint64_t copy_bytes);
 
+/* The largest copy for which nothing is missing. */
+uint64_t cache_dir_room_bytes(const char *dir);
+
 /* All 0 if the file is missing or corrupt. */
 void cache_dir_load(const char *dir, struct cache_notes *notes);
 

@@ -82,6 +82,7 @@ struct inflow {
     bool corrupt;          /* the replica, until a copy replaces it */
     bool diverged;         /* likewise: it has changes that the cluster has lost */
     uint32_t renumberings; /* pending jobs that renumber: changes are refused meanwhile */
+    uint64_t room_bytes;   /* for HELLO, until a member has welcomed it */
     uint32_t saved_ms_ago;
     uint64_t copies;
     uint64_t records;

@@ -314,6 +314,8 @@ static void on_failed(struct client *c, const struct job *job)
 {
     if (job->status == -ECANCELED || c->closing)
         return;
+    if (job->room_bytes)
+        c->inflow.room_bytes = job->room_bytes;
     bool of_copy = job->kind == JOB_STAGE || job->kind == JOB_INSTALL;
     if (!of_copy && (job->status == -EUCLEAN || job->status == -EBADMSG))
         note_corruption(c);
@@ -322,6 +324,11 @@ static void on_failed(struct client *c, const struct job *job)
                     "cannot update the replica in %s: a copy of the volume needs %ju MiB more free "
                     "space. Free up space on that disk, or choose another with -data",
                     c->options->data_dir, (uintmax_t)(job->number >> 20) + 1);
+    else if (job->status == -ENOSPC)
+        uplink_fail(c, PROBLEM_LOCAL,
+                    "cannot update the replica in %s: its disk is too full. Free up space there, "
+                    "or delete large files of the volume",
+                    c->options->data_dir);
     else
         uplink_fail(c, PROBLEM_LOCAL, "cannot update the replica in %s: %s. Check that disk",
                     c->options->data_dir, strerror(-job->status));

@@ -17,6 +17,7 @@
 
 enum {
     BATCH_JOBS = 256,
+    KEPT_BYTES = 4 * 1024 * 1024, /* for a copy; a ballast can spare that and a batch */
     RECLAIM_RETRY_US = 1000 * 1000,
 };
 
@@ -68,22 +69,40 @@ static void discard_incoming(struct replica *r)
     unlink(r->incoming);
 }
 
+/* How much is missing for a copy of this size. */
+static uint64_t check_space(struct replica *r, struct job *job, uint64_t bytes)
+{
+    (void)store_sync(r->options.store); /* or the write-ahead log has space that is not free */
+    uint64_t missing_bytes = cache_dir_missing_bytes(r->options.dir, bytes);
+    if (missing_bytes > 0)
+        job->room_bytes = cache_dir_room_bytes(r->options.dir);
+    return missing_bytes;
+}
+
 static int begin_copy(struct replica *r, struct job *job)
 {
     discard_incoming(r);
-    (void)store_sync(r->options.store); /* or the write-ahead log has space that is not free */
-    job->number = cache_dir_missing_bytes(r->options.dir, job->number);
+    job->number = check_space(r, job, job->number);
     if (job->number > 0)
         return -ENOSPC;
     r->incoming_fd = open(r->incoming, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     return r->incoming_fd < 0 ? -errno : 0;
 }
 
-static int write_piece(struct replica *r, const struct job *job)
+static int try_piece(struct replica *r, const struct job *job)
 {
     assert(r->incoming_fd >= 0);
     ssize_t written = pwrite(r->incoming_fd, job->data->data, job->data->bytes, (off_t)job->number);
     return written < 0 ? -errno : (size_t)written < job->data->bytes ? -ENOSPC : 0;
+}
+
+static int write_piece(struct replica *r, const struct job *job)
+{
+    int status;
+    do
+        status = try_piece(r, job);
+    while (status == -ENOSPC && store_spare_room(r->options.store));
+    return status;
 }
 
 static void read_state(struct replica *r)
@@ -140,8 +159,21 @@ static void note_redone(struct replica *r, const struct buf *data, uint64_t inde
         r->state = (struct store_volume_state){record.volume.changed, (uint64_t)record.stamp};
 }
 
+/* A small replica keeps room only for a copy of its own size. */
+static bool leaves_room(struct replica *r, struct job *const *jobs, uint32_t count)
+{
+    uint64_t stored_bytes = store_stored_bytes(r->options.store);
+    uint64_t bytes = stored_bytes < KEPT_BYTES ? stored_bytes : KEPT_BYTES;
+    for (uint32_t i = 0; i < count; i++)
+        bytes += 2 * (uint64_t)jobs[i]->data->bytes; /* the log may grow, and the database */
+    return store_free_bytes(r->options.store) >= (int64_t)bytes ||
+           check_space(r, jobs[0], bytes) == 0;
+}
+
 static int redo(struct replica *r, struct job *const *jobs, uint32_t count)
 {
+    if (!leaves_room(r, jobs, count))
+        return -ENOSPC;
     struct buf *records[BATCH_JOBS];
     struct store_result *results = memory_zalloc(count * sizeof(*results));
     for (uint32_t i = 0; i < count; i++)

@@ -3,6 +3,9 @@
  * replica.h - a client's apply thread: does jobs on the data directory, in order, and frees garbage
  * in between. Records that wait together are redone in one transaction.
  *
+ * Records never fill the disk: they fail with -ENOSPC while a small copy still fits. Once the files
+ * that were too large are deleted, that copy is the only way past their records.
+ *
  * A job builds on those before it. So after a failure all are cancelled, until replica_resume().
  *
  * Thread: the loop's, also for `done`.
@@ -36,9 +39,10 @@ struct job {
     uint64_t reveals; /* for store_reveal(); 0: nothing */
     uint64_t copy;    /* of JOB_STAGE: the loop's number for it */
     uint64_t marks;
-    bool renumbers;             /* the copy may have the same inode numbers for other files */
-    int status;                 /* 0, -ECANCELED or another negative errno */
-    bool installed;             /* the copy shows, even if `status` says that it is not durable */
+    uint64_t room_bytes; /* if it was refused for lack of space: the largest copy that fits */
+    bool renumbers;      /* the copy may have the same inode numbers for other files */
+    int status;          /* 0, -ECANCELED or another negative errno */
+    bool installed;      /* the copy shows, even if `status` says that it is not durable */
     struct store_result result; /* of a record or `reveals`; `done` takes its events */
 };
 

@@ -166,6 +166,7 @@ static bool take_welcome(struct client *c, struct bytes_reader *body)
         welcome.cluster != c->notes.welcome.cluster || welcome.writes != c->notes.welcome.writes)
         session_forget(c);
     c->notes.welcome = welcome;
+    c->inflow.room_bytes = 0;
     c->uplink.revoked = false;
     c->access_differs = welcome.writes != c->writes;
     if (c->access_differs && !c->may_mount) {
@@ -305,7 +306,8 @@ static void dial(struct client *c, const struct sockaddr_storage *address,
     struct feed_hello hello = {.oldest_version = FEED_OLDEST_VERSION,
                                .version = FEED_VERSION,
                                .level = LEVEL_HIGHEST,
-                               .position = *position};
+                               .position = *position,
+                               .room_bytes = c->inflow.room_bytes};
     struct keys keys;
     assert(u->state == UPLINK_RESOLVING && !u->link);
     int fd = socket_dial(address);

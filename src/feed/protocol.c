@@ -90,6 +90,7 @@ void feed_put_hello(struct array *out, const struct feed_hello *hello)
     bytes_put_u64(&w, hello->position.index);
     bytes_put_u64(&w, hello->position.changed);
     bytes_put_u64(&w, hello->position.stamp);
+    bytes_put_u64(&w, hello->room_bytes);
     feed_put_fields(out, FEED_HELLO, &w, NULL);
 }
 
@@ -105,6 +106,7 @@ bool feed_get_hello(struct bytes_reader *r, struct feed_hello *hello)
     hello->position.index = bytes_get_u64(r);
     hello->position.changed = bytes_left(r) ? bytes_get_u64(r) : 0;
     hello->position.stamp = bytes_left(r) ? bytes_get_u64(r) : 0;
+    hello->room_bytes = bytes_left(r) ? bytes_get_u64(r) : 0;
     return !r->bad && magic == FEED_MAGIC && hello->oldest_version <= hello->version;
 }
 

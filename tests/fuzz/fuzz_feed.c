@@ -56,7 +56,7 @@ static void recode(uint8_t type, struct bytes_reader body, struct array *out)
 /* The fields that 0.3.0 does not send, and that are always encoded. */
 static size_t optional_bytes(uint8_t type)
 {
-    return type == FEED_HELLO ? 2 * sizeof(uint64_t) : type == FEED_ITEM ? 1 : 0;
+    return type == FEED_HELLO ? 3 * sizeof(uint64_t) : type == FEED_ITEM ? 1 : 0;
 }
 
 void fuzz_one(const uint8_t *input, size_t bytes)

@@ -129,6 +129,7 @@ static void admit(struct connection *c, struct credential *credential,
     }
     memcpy(c->build, hello->build, sizeof(c->build));
     c->credential = credential;
+    copies_fit(c, hello->room_bytes);
     list_remove(&c->of_server);
     list_push_back(&s->clients, &c->of_server);
     list_push_back(&credential->connections, &c->of_credential);
@@ -263,7 +264,7 @@ static bool begin_item(struct connection *c)
     const struct record *record = served_volumes_next_record(c->credential->volume, c->position);
     if (record)
         check_claim(c, record->item.previous, record->previous_stamp);
-    if (c->diverged)
+    if (c->diverged || c->room_bytes)
         record = NULL;
     if (record)
         c->needs_copy = 0;
@@ -272,6 +273,7 @@ static bool begin_item(struct connection *c)
     c->item = record ? record->item : c->copy->item;
     c->item.diverged = c->diverged || claim_is_lost(c);
     c->diverged = false;
+    c->room_bytes = 0;
     c->claimed = (struct store_volume_state){0};
     c->sent = 0;
     feed_put_item(&c->link.out, &c->item);

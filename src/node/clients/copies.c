@@ -32,7 +32,6 @@ struct copying {
     uv_work_t work;
     struct server *server;
     uint32_t volume;
-    uint64_t expected_bytes;
     atomic_bool cancel;
     uint64_t started_us;
     int status;
@@ -160,8 +159,28 @@ static uint64_t free_up_space(struct server *s, uint64_t bytes)
 static bool is_useful(const struct copy *copy, const struct connection *c)
 {
     uint64_t index = copy->item.index;
+    bool fits = c->room_bytes == 0 || copy->expected_bytes <= c->room_bytes;
     return index > c->position &&
-           (index >= c->needs_copy || served_volumes_next_record(c->credential->volume, index));
+           (index >= c->needs_copy ||
+            (fits && served_volumes_next_record(c->credential->volume, index)));
+}
+
+/* Any client can ask, so that causes at most one copy of a volume in KEPT_MS. */
+void copies_fit(struct connection *c, uint64_t room_bytes)
+{
+    struct server *s = c->server;
+    struct volume *v = c->credential->volume;
+    const struct copy *newest = copy_of(list_last(&v->copies));
+    struct store_volume stored;
+    if (room_bytes == 0 || store_get_volume(s->store, (uint32_t)v->link.key, &stored) < 0 ||
+        store_copy_bytes(s->store, &stored) > room_bytes)
+        return;
+    if (!newest || newest->item.index <= c->position || newest->expected_bytes > room_bytes) {
+        if (s->tick < v->fitted_tick)
+            return;
+        v->fitted_tick = s->tick + SERVER_TICKS(KEPT_MS);
+    }
+    c->room_bytes = room_bytes;
 }
 
 struct copy *copies_take(struct connection *c)
@@ -277,7 +296,7 @@ static void on_made(uv_work_t *work, int status)
     struct copying *job = work->data;
     struct server *s = job->server;
     struct volume *v = served_volumes_find(s, job->volume);
-    s->copy_bytes -= job->expected_bytes;
+    s->copy_bytes -= job->made.expected_bytes;
     if (job->status == 0 && (!v || job->cancel))
         close(job->made.fd);
     else if (job->status == 0)
@@ -323,7 +342,7 @@ void copies_pump(struct server *s)
     if (!find_space(s, v, &bytes))
         return;
     struct copying *job = memory_zalloc(sizeof(*job));
-    job->expected_bytes = bytes;
+    job->made.expected_bytes = bytes;
     s->copy_bytes += bytes;
     lend(s);
     job->work.data = job;

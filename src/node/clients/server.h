@@ -68,6 +68,7 @@ struct record {
 struct copy {
     struct list_link link; /* in volume->copies, oldest first */
     struct feed_item item;
+    uint64_t expected_bytes;
     int fd;
     uint32_t readers;
     uint64_t used_tick;
@@ -89,6 +90,7 @@ struct volume {
 
     struct list copies;
     struct list_link wanted; /* in server->wanted */
+    uint64_t fitted_tick;    /* before which no further copy is made for a client's room */
 };
 
 enum barrier_state { BARRIER_NONE = 0, BARRIER_ASKED, BARRIER_IN_ROUND, BARRIER_PASSED };
@@ -134,6 +136,7 @@ struct connection {
 
     uint64_t position;     /* the index that it has after the items that were sent whole */
     uint64_t needs_copy;   /* it waits for a copy with at least this index; 0: it does not */
+    uint64_t room_bytes;   /* not 0: its next item is a copy that fits, though there are records */
     struct feed_item item; /* on its way, unless `sent` is its size */
     uint64_t sent;
     struct copy *copy; /* if that is one */
@@ -318,6 +321,9 @@ const struct record *served_volumes_next_record(const struct volume *v, uint64_t
 uint64_t served_volumes_lag(const struct volume *v, uint64_t position);
 
 /* ---- copies.c ---- */
+
+/* Grants the request of HELLO if the volume fits by now. */
+void copies_fit(struct connection *c, uint64_t room_bytes);
 
 /* A copy for this connection, until copies_release(); NULL: it is scheduled once there is one. */
 struct copy *copies_take(struct connection *c);

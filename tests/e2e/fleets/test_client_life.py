@@ -11,7 +11,7 @@ import subprocess
 
 import pytest
 
-from clients import PATIENT, Client, fails_with, forget_records, restore, return_to_image, save_image
+from clients import PATIENT, Client, fails_with, forget_records, restore, return_to_image, save_image, tree
 from cluster import RAFTFS, free_port, run, write_until_done
 from commands import fails
 from disks import MIB, small_disks
@@ -53,6 +53,53 @@ def test_a_disk_that_is_too_small_for_a_copy(fleet):
         run("mount", "-o", "remount,size=64m", disk.path)
         client.wait_healthy()
         assert client.read("key") == "newest"
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("disk_mib, needs", [(24, "records"), (32, "records"), (24, "a copy")])
+def test_a_client_catches_up_once_a_file_that_was_too_large_is_deleted(fleet, disk_mib, needs):
+    """The larger disk has a ballast. The member keeps all the records, or the large copy."""
+    fleet.start(1)
+    (member,) = fleet.nodes
+    client = fleet.new_client(fleet.volume("v"))
+    member.write("v/key", "old")
+    put_random(member, "v/kept", 3 * MIB)
+    with small_disks(fleet, [client], disk_mib):
+        client.start()
+        if needs == "a copy":
+            client.stop()
+        put_random(member, "v/large", 28 * MIB)
+        member.write("v/key", "new")
+        if needs == "a copy":
+            forget_records(member)
+            client.restart()
+        client.wait_health("cannot update the replica")
+        connections = client.metric("client_connections_total")
+        client.wait("more attempts", lambda _: client.metric("client_connections_total") >= connections + 2)
+        assert "Serving the last known state" in client.status()["health"] and client.read("key") == "old"
+        assert member.metric("client_copies_made_total") == 1
+
+        os.unlink(member.path("v/large"))
+        client.wait_healthy()
+        assert tree(client.mount) == tree(member.path("v"))
+        member.write("v/key", "newer")
+        client.wait_value("key", "newer")
+        assert member.metric("client_copies_made_total") == 2
+
+
+@pytest.mark.long
+def test_a_disk_that_another_program_has_filled_still_takes_small_changes(fleet):
+    fleet.start(1)
+    (member,) = fleet.nodes
+    client = fleet.new_client(fleet.volume("v"))
+    put_random(member, "v/kept", 5 * MIB)
+    with small_disks(fleet, [client], 48) as (disk,):
+        client.start()
+        disk.fill_whole()
+        for k in range(20):
+            member.write(f"v/{k}", "value")
+            client.wait_value(str(k), "value")
+        assert client.count("copies") == 1
 
 
 @pytest.mark.long
