@@ -96,8 +96,7 @@ struct feed_hello {
     uint32_t level; /* the client's LEVEL_HIGHEST; it needs only LEVEL_FEED (base/level.h) */
     char build[FEED_BUILD_BYTES];
     struct feed_position position;
-    uint64_t
-        room_bytes; /* not 0: it had no room for the last item, and asks for a copy that fits */
+    uint64_t room_bytes; /* not 0: the last item did not fit; it asks for a copy that does */
 };
 
 struct feed_welcome {
