@@ -82,7 +82,7 @@ def crc32c(data):
 def backdate(client, seconds):
     """As if it had been current that long ago (src/client/cache_dir.c)."""
     with open(f"{client.data}/client", "r+b") as f:
-        notes = bytearray(f.read()[:-4])
+        notes = bytearray(f.read()[:-8])  # without its checksum, and that of -connect after it
         struct.pack_into("<Q", notes, 20, time.time_ns() - seconds * 10**9)
         f.seek(0)
         f.write(notes + struct.pack("<I", crc32c(notes)))
