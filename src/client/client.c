@@ -310,7 +310,7 @@ static int run_mount(struct client *c, struct run *run)
         status = (int)serve(c, run, inode);
         if (status == ENDING_STOP) {
             directory_lock_announce_exit(c->options->data_dir);
-            stop_deadline_start(c->backend.timeout_ms);
+            stop_deadline_start();
             report_info("stopping");
         }
         if (status != ENDING_RESTART)
@@ -400,6 +400,7 @@ int client_run(const struct node_options *options, struct node_handovers *handov
                       .ctx = ctx,
                       .why = why};
     signals_block();
+    stop_deadline_init(options->timeout_ms);
     int status = signals_check_keys(options, why);
     while (status == 0 && (status = run_once(&run)) == ENDING_START_OVER)
         status = 0;

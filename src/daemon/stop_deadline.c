@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 #include "daemon/stop_deadline.h"
 
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdbool.h>
 #include <unistd.h>
 
 #include "base/report.h"
@@ -8,6 +11,9 @@
 
 /* With the default timeout that is less than the 90 s after which systemd kills. */
 enum { BASE_S = 60, TIMEOUTS = 4, MESSAGE_S = 5 };
+
+static atomic_uint limit_s;
+static atomic_bool is_stopping;
 
 static void sleep_for(unsigned seconds)
 {
@@ -23,23 +29,37 @@ static void *exit_silently(void *arg)
     _exit(1);
 }
 
-static void *expire(void *arg)
+static bool is_signalled(void)
 {
-    const unsigned *limit_s = arg;
+    sigset_t pending;
+    sigpending(&pending);
+    return sigismember(&pending, SIGTERM) || sigismember(&pending, SIGINT);
+}
+
+static void *watch(void *arg)
+{
+    (void)arg;
     pthread_t thread;
-    sleep_for(*limit_s);
+    for (unsigned waited_s = 0; waited_s <= limit_s;) {
+        sleep_for(1);
+        waited_s = is_signalled() || is_stopping ? waited_s + 1 : 0;
+    }
     thread_start(&thread, "exit", exit_silently, NULL);
     pthread_detach(thread);
     report_fatal("the stop has not finished after %u s, so the daemon exits without it. No "
                  "acknowledged change is lost. Check the disk of the data directory",
-                 *limit_s);
+                 limit_s);
 }
 
-void stop_deadline_start(uint64_t timeout_ms)
+void stop_deadline_init(uint64_t timeout_ms)
 {
-    static unsigned limit_s;
     pthread_t thread;
     limit_s = BASE_S + (unsigned)(TIMEOUTS * timeout_ms / 1000);
-    thread_start(&thread, "stop", expire, &limit_s);
+    thread_start(&thread, "stop", watch, NULL);
     pthread_detach(thread);
+}
+
+void stop_deadline_start(void)
+{
+    is_stopping = true;
 }

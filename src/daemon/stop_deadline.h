@@ -4,13 +4,19 @@
  *
  * Each step of a stop waits for the cluster, the kernel or the disk, and the last two have no
  * timeout. At the deadline the process exits with status 1. That is as safe as a crash.
+ *
+ * The main thread may itself wait for the disk, and never take the signal. So the time also runs
+ * while SIGTERM or SIGINT is pending.
  */
 #ifndef RAFTFS_DAEMON_STOP_DEADLINE_H
 #define RAFTFS_DAEMON_STOP_DEADLINE_H
 
 #include <stdint.h>
 
-/* The process is to exit. `timeout_ms` is that of its requests. Once, from any thread. */
-void stop_deadline_start(uint64_t timeout_ms);
+/* Once, after signals_block(). `timeout_ms` is that of requests. */
+void stop_deadline_init(uint64_t timeout_ms);
+
+/* The process is to exit. Any thread. */
+void stop_deadline_start(void);
 
 #endif

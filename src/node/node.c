@@ -407,7 +407,7 @@ static void serve(struct node *n, void (*on_serving)(void *ctx), void *ctx)
         return;
     if (n->fault != FAULT_CORRUPT && n->fault != FAULT_ROLLED_BACK) { /* these start over */
         directory_lock_announce_exit(n->dir.path);
-        stop_deadline_start(n->backend.timeout_ms);
+        stop_deadline_start();
     }
     report_info("stopping");
 }
@@ -589,6 +589,7 @@ int node_run(const struct node_options *options, struct node_handovers *handover
              void (*on_serving)(void *ctx), void *ctx, char why[NODE_WHY_BYTES])
 {
     signals_block();
+    stop_deadline_init(options->timeout_ms);
     struct datadir dir;
     bool served = false, over;
     enum node_fault fault;

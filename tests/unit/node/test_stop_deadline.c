@@ -2,6 +2,7 @@
 /* The deadline of a stop, in a child in which no time has to pass. */
 #include <fcntl.h>
 #include <setjmp.h>
+#include <signal.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -30,9 +31,9 @@ static void fill(int fd)
     fcntl(fd, F_SETFL, 0);
 }
 
-static void it_exits_although_nothing_reads_its_log(void **state)
+/* Nothing reads its log. */
+static void expect_exit(void (*stop)(void))
 {
-    (void)state;
     int ends[2], status;
     assert_int_equal(pipe(ends), 0);
     fill(ends[1]);
@@ -40,7 +41,8 @@ static void it_exits_although_nothing_reads_its_log(void **state)
     if (child == 0) {
         dup2(ends[1], STDERR_FILENO);
         alarm(PATIENCE_S);
-        stop_deadline_start(1000);
+        stop();
+        stop_deadline_init(1000);
         for (;;)
             pause();
     }
@@ -51,8 +53,32 @@ static void it_exits_although_nothing_reads_its_log(void **state)
     close(ends[1]);
 }
 
+static void it_exits_although_nothing_reads_its_log(void **state)
+{
+    (void)state;
+    expect_exit(stop_deadline_start);
+}
+
+static void leave_a_signal_pending(void)
+{
+    sigset_t signals;
+    sigemptyset(&signals);
+    sigaddset(&signals, SIGTERM);
+    sigprocmask(SIG_BLOCK, &signals, NULL);
+    kill(getpid(), SIGTERM);
+}
+
+static void it_exits_although_the_main_thread_never_takes_the_signal(void **state)
+{
+    (void)state;
+    expect_exit(leave_a_signal_pending);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(it_exits_although_nothing_reads_its_log)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(it_exits_although_nothing_reads_its_log),
+        cmocka_unit_test(it_exits_although_the_main_thread_never_takes_the_signal),
+    };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
