@@ -45,7 +45,8 @@ def test_the_mounts_keep_the_contract(phase, first):
     ("faults", 10, 5, ""),
     ("faults", 16, 1, ""),  # transactions
     ("faults", 1242, 1, "--real-deadlines"),  # a writer's node is paused for longer than they are
-    ("faults", 1358, 1, "--local"),  # rewrites are read without a leader
+    ("faults", 1358, 1, "--local"),
+    ("faults", 521, 2, "--local"),  # rewrites are read without a leader
     ("fencing", 3, 1, ""),
     ("watchers", 3, 1, ""),
     ("watchers", 101, 2, "--local"),
