@@ -69,10 +69,16 @@ static void discard_incoming(struct replica *r)
     unlink(r->incoming);
 }
 
-/* How much is missing for a copy of this size. */
+/*
+ * How much is missing for a copy of this size. The write-ahead log is truncated only if necessary,
+ * since another program may take its space.
+ */
 static uint64_t check_space(struct replica *r, struct job *job, uint64_t bytes)
 {
     (void)store_sync(r->options.store); /* or the write-ahead log has space that is not free */
+    if (cache_dir_missing_bytes(r->options.dir, bytes) == 0)
+        return 0;
+    store_truncate_wal(r->options.store);
     uint64_t missing_bytes = cache_dir_missing_bytes(r->options.dir, bytes);
     if (missing_bytes > 0)
         job->room_bytes = cache_dir_room_bytes(r->options.dir);

@@ -380,6 +380,14 @@ int store_sync(struct store *s)
     return error;
 }
 
+void store_truncate_wal(struct store *s)
+{
+    pthread_mutex_lock(&s->writer_lock);
+    if (batch_save_locked(s) == 0 && checkpoint_truncate(s->checkpoint) == 0)
+        s->wal_pages = 0;
+    pthread_mutex_unlock(&s->writer_lock);
+}
+
 void store_totals(struct store *s, struct store_totals *totals)
 {
     pthread_mutex_lock(&s->published_lock);

@@ -418,6 +418,9 @@ uint64_t store_durable_index(const struct store *store);
  */
 int store_sync(struct store *store);
 
+/* Tries that, and then frees the write-ahead log's disk space, which else waits for a commit. */
+void store_truncate_wal(struct store *store);
+
 /* The pages in use in this node's store.db, as of the last commit. Any thread, cheap. */
 uint64_t store_stored_bytes(const struct store *store);
 

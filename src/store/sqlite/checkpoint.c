@@ -402,7 +402,7 @@ void checkpoint_freed(struct checkpoint *c)
     pthread_mutex_unlock(&c->lock);
 }
 
-int checkpoint_all(struct checkpoint *c)
+static int run_now(struct checkpoint *c, int mode)
 {
     pthread_mutex_lock(&c->lock);
     c->pace.gentle = false;
@@ -413,12 +413,26 @@ int checkpoint_all(struct checkpoint *c)
     c->running = true; /* the connection is ours */
     pthread_mutex_unlock(&c->lock);
     vfs_set_pace(c->sql.db, &steady);
-    int status = run_waiting(c, SQLITE_CHECKPOINT_FULL, SQL_BUSY_MS);
+    int status = run_waiting(c, mode, SQL_BUSY_MS);
     vfs_set_pace(c->sql.db, NULL);
     pthread_mutex_lock(&c->lock);
     c->running = false;
     pthread_cond_broadcast(&c->changed);
     pthread_mutex_unlock(&c->lock);
+    return status;
+}
+
+int checkpoint_all(struct checkpoint *c)
+{
+    return run_now(c, SQLITE_CHECKPOINT_FULL);
+}
+
+int checkpoint_truncate(struct checkpoint *c)
+{
+    int status = run_now(c, SQLITE_CHECKPOINT_TRUNCATE);
+    c->room_pages = 0;
+    if (status == 0)
+        checkpoint_grown(c, 0);
     return status;
 }
 

@@ -63,6 +63,9 @@ void checkpoint_hold(struct checkpoint *c, bool held);
  */
 int checkpoint_all(struct checkpoint *c);
 
+/* Likewise, and frees the write-ahead log's disk space. Under the apply thread's lock. */
+int checkpoint_truncate(struct checkpoint *c);
+
 /*
  * Pages have been freed, and no more are for now: soon the disk gets back what is not needed
  * (holes.h), however little the write-ahead log holds. Any thread.

@@ -45,6 +45,9 @@ def test_a_disk_that_is_too_small_for_a_copy(fleet):
             if value == "fits twice":
                 client.wait_value("key", value)
                 client.wait_healthy()
+                member.write("v/later", "needs the space of the write-ahead log")
+                client.wait_value("later", "needs the space of the write-ahead log")
+                assert client.count("copies") == 1
         assert "Serving the last known state" in client.wait_health("MiB more free space")
         assert client.read("key") == "fits twice" and not os.path.exists(f"{disk.path}/incoming.db")
 
