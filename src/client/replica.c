@@ -17,6 +17,7 @@
 
 enum {
     BATCH_JOBS = 256,
+    BATCH_BYTES = 512 * 1024,     /* of growth, unless one record has more */
     KEPT_BYTES = 4 * 1024 * 1024, /* for a copy; a ballast can spare that and a batch */
     RECLAIM_RETRY_US = 1000 * 1000,
 };
@@ -44,6 +45,8 @@ struct job *job_new(enum job_kind kind, uint64_t number, struct buf *data)
 {
     struct job *job = memory_alloc(sizeof(*job));
     *job = (struct job){.kind = kind, .number = number, .data = data};
+    if (kind == JOB_RECORD)
+        job->growth_bytes = volume_record_growth(bytes_reader(data->data, data->bytes));
     return job;
 }
 
@@ -73,22 +76,19 @@ static void discard_incoming(struct replica *r)
  * How much is missing for a copy of this size. The write-ahead log is truncated only if necessary,
  * since another program may take its space.
  */
-static uint64_t check_space(struct replica *r, struct job *job, uint64_t bytes)
+static uint64_t missing_bytes(struct replica *r, uint64_t bytes)
 {
     (void)store_sync(r->options.store); /* or the write-ahead log has space that is not free */
     if (cache_dir_missing_bytes(r->options.dir, bytes) == 0)
         return 0;
     store_truncate_wal(r->options.store);
-    uint64_t missing_bytes = cache_dir_missing_bytes(r->options.dir, bytes);
-    if (missing_bytes > 0)
-        job->room_bytes = cache_dir_room_bytes(r->options.dir);
-    return missing_bytes;
+    return cache_dir_missing_bytes(r->options.dir, bytes);
 }
 
 static int begin_copy(struct replica *r, struct job *job)
 {
     discard_incoming(r);
-    job->number = check_space(r, job, job->number);
+    job->number = missing_bytes(r, job->number);
     if (job->number > 0)
         return -ENOSPC;
     r->incoming_fd = open(r->incoming, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
@@ -171,9 +171,8 @@ static bool leaves_room(struct replica *r, struct job *const *jobs, uint32_t cou
     uint64_t stored_bytes = store_stored_bytes(r->options.store);
     uint64_t bytes = stored_bytes < KEPT_BYTES ? stored_bytes : KEPT_BYTES;
     for (uint32_t i = 0; i < count; i++)
-        bytes += 2 * (uint64_t)jobs[i]->data->bytes; /* the log may grow, and the database */
-    return store_free_bytes(r->options.store) >= (int64_t)bytes ||
-           check_space(r, jobs[0], bytes) == 0;
+        bytes += 2 * jobs[i]->growth_bytes; /* the log may grow, and the database */
+    return store_free_bytes(r->options.store) >= (int64_t)bytes || missing_bytes(r, bytes) == 0;
 }
 
 static int redo(struct replica *r, struct job *const *jobs, uint32_t count)
@@ -252,10 +251,21 @@ static struct job *first_job(struct replica *r)
     return list_entry(list_first(&r->jobs), struct job, link);
 }
 
-static bool joins(const struct job *first, const struct job *next)
+static bool joins(const struct job *first, uint64_t growth_bytes, const struct job *next)
 {
     return (first->kind == JOB_RECORD || first->kind == JOB_STAGE) && next &&
-           next->kind == first->kind && next->number == first->number;
+           next->kind == first->kind && next->number == first->number &&
+           growth_bytes + next->growth_bytes <= BATCH_BYTES;
+}
+
+/* A transaction that was rolled back has left its frames in the write-ahead log. */
+static void clean_up_after(struct replica *r, struct job *job, int status)
+{
+    discard_incoming(r);
+    if (status != -ENOSPC || (job->kind != JOB_BEGIN && job->kind != JOB_RECORD))
+        return;
+    store_truncate_wal(r->options.store);
+    job->room_bytes = cache_dir_room_bytes(r->options.dir);
 }
 
 /* Under the lock, which it gives up meanwhile. */
@@ -263,13 +273,15 @@ static void run_batch(struct replica *r)
 {
     struct job *jobs[BATCH_JOBS];
     uint32_t count = 0;
-    do
-        jobs[count++] = list_entry(list_pop_front(&r->jobs), struct job, link);
-    while (count < BATCH_JOBS && joins(jobs[0], first_job(r)));
+    uint64_t growth_bytes = 0;
+    do {
+        jobs[count] = list_entry(list_pop_front(&r->jobs), struct job, link);
+        growth_bytes += jobs[count++]->growth_bytes;
+    } while (count < BATCH_JOBS && joins(jobs[0], growth_bytes, first_job(r)));
     pthread_mutex_unlock(&r->lock);
     int status = r->failed || r->closing ? -ECANCELED : run_jobs(r, jobs, count);
     if (status < 0 && !atomic_exchange(&r->failed, true))
-        discard_incoming(r);
+        clean_up_after(r, jobs[0], status);
     for (uint32_t i = 0; i < count; i++) {
         jobs[i]->status = status;
         jobs[i]->item.deliver = on_done;

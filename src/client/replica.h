@@ -39,10 +39,11 @@ struct job {
     uint64_t reveals; /* for store_reveal(); 0: nothing */
     uint64_t copy;    /* of JOB_STAGE: the loop's number for it */
     uint64_t marks;
-    uint64_t room_bytes; /* if it was refused for lack of space: the largest copy that fits */
-    bool renumbers;      /* the copy may have the same inode numbers for other files */
-    int status;          /* 0, -ECANCELED or another negative errno */
-    bool installed;      /* the copy shows, even if `status` says that it is not durable */
+    uint64_t growth_bytes; /* of JOB_RECORD: volume_record_growth() */
+    uint64_t room_bytes;   /* if it was refused for lack of space: the largest copy that fits */
+    bool renumbers;        /* the copy may have the same inode numbers for other files */
+    int status;            /* 0, -ECANCELED or another negative errno */
+    bool installed;        /* the copy shows, even if `status` says that it is not durable */
     struct store_result result; /* of a record or `reveals`; `done` takes its events */
 };
 

@@ -57,6 +57,7 @@ enum {
     LITTLE_LOOKUPS = 2048, /* for events; after so many, the apply thread takes over */
     NAME_BYTES = 128,      /* in the table of names and in the write-ahead log */
     FREED_PIECES = 128,    /* of garbage, 64 MiB: the disk gets them back though there is more */
+    UNCHECKED_BYTES = 2 * STORE_VALUE_BYTES, /* of a replica's growth */
 };
 
 static void apply_config(struct txn *t, const struct store_entry *entry)
@@ -325,10 +326,23 @@ static void begin_result(struct store *s, struct store_result *result)
     change_set_begin_entry(&s->changes, s->events_from ? &result->events : NULL);
 }
 
+/*
+ * A commit that fits only the write-ahead log could never be checkpointed. The caller has checked
+ * the space for its records, but a file that is revealed may take far more.
+ */
+static void limit_growth(struct store *s)
+{
+    int64_t bytes = (int64_t)store_used_bytes(s) - (int64_t)s->stored_bytes;
+    if (s->writer.error == 0 && bytes > UNCHECKED_BYTES && bytes > store_free_bytes(s))
+        s->writer.error = -ENOSPC;
+}
+
 /* With nothing done, nothing is written: that works on a full disk too. */
 static int end_redoing(struct store *s, struct store_result *results, uint32_t done)
 {
     s->txn.changes = NULL;
+    if (done && !s->shows_everything)
+        limit_growth(s);
     int error = done ? end_batch(s, results, done) : end_transaction(s);
     if (error == 0)
         s->shows_everything = !s->txn.withholds;

@@ -337,12 +337,18 @@ bool store_spare_room(struct store *s)
     return ballast_spare(s->ballast);
 }
 
-void store_measure(struct store *s)
+uint64_t store_used_bytes(struct store *s)
 {
     uint64_t pages = sql_number(&s->writer, SQL_PAGE_COUNT, 0, 0);
     uint64_t free_pages = sql_number(&s->writer, SQL_FREELIST_COUNT, 0, 0);
+    return (pages - free_pages) * VFS_PAGE_BYTES;
+}
+
+void store_measure(struct store *s)
+{
+    uint64_t bytes = store_used_bytes(s);
     if (s->writer.error == 0)
-        s->stored_bytes = (pages - free_pages) * VFS_PAGE_BYTES;
+        s->stored_bytes = bytes;
 }
 
 uint64_t store_stored_bytes(const struct store *s)

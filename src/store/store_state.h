@@ -95,6 +95,7 @@ void store_publish(struct store *store, const struct store_state *state);
 /* Counts the pages in use for store_stored_bytes(). Under writer_lock, in the writer's transaction.
  */
 void store_measure(struct store *store);
+uint64_t store_used_bytes(struct store *store); /* the same, without keeping the result */
 
 /* This state comes behind an entry whose fingerprint is to be remembered. */
 void store_set_mark(struct store *store, const struct store_state *state);

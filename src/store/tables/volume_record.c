@@ -90,6 +90,19 @@ bool volume_record_get_effect(struct bytes_reader *r, struct effect *e)
     return !r->bad && e->numbers[0] > 0 && e->numbers[0] <= INT64_MAX;
 }
 
+uint64_t volume_record_growth(struct bytes_reader record)
+{
+    struct volume_record head;
+    struct effect e;
+    uint64_t bytes = bytes_left(&record);
+    if (!volume_record_get(&record, &head))
+        return bytes;
+    while (volume_record_get_effect(&record, &e))
+        if (e.kind == EFFECT_WRITE)
+            bytes += e.numbers[1] % STORE_CHUNK_BYTES;
+    return bytes;
+}
+
 uint64_t volume_record_ino(const struct store_volume *volume, uint64_t ino)
 {
     return ino == volume->root ? STORE_ROOT_INO : ino;

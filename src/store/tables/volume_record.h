@@ -72,6 +72,9 @@ void volume_record_put_effect(struct array *out, const struct effect *effect);
 bool volume_record_get(struct bytes_reader *r, struct volume_record *record);
 bool volume_record_get_effect(struct bytes_reader *r, struct effect *effect);
 
+/* About the most that a record adds to a replica: a write also stores its chunk's start. */
+uint64_t volume_record_growth(struct bytes_reader record);
+
 /* An inode number, and an inode, as the volume's clients know it. */
 uint64_t volume_record_ino(const struct store_volume *volume, uint64_t ino);
 void volume_record_inode(const struct store_volume *volume, struct inode *inode);

@@ -14,7 +14,7 @@ import pytest
 from clients import PATIENT, Client, fails_with, forget_records, restore, return_to_image, save_image, tree
 from cluster import RAFTFS, free_port, run, write_until_done
 from commands import fails
-from disks import MIB, small_disks
+from disks import MIB, scatter, small_disks
 from key_files import set_keys
 from links import PROXY
 from locking import is_free, opened
@@ -59,7 +59,8 @@ def test_a_disk_that_is_too_small_for_a_copy(fleet):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("disk_mib, needs", [(24, "records"), (32, "records"), (24, "a copy")])
+@pytest.mark.parametrize("disk_mib, needs",
+                         [(24, "records"), (32, "records"), (24, "a copy"), (24, "tiny records")])
 def test_a_client_catches_up_once_a_file_that_was_too_large_is_deleted(fleet, disk_mib, needs):
     """The larger disk has a ballast. The member keeps all the records, or the large copy."""
     fleet.start(1)
@@ -69,12 +70,16 @@ def test_a_client_catches_up_once_a_file_that_was_too_large_is_deleted(fleet, di
     put_random(member, "v/kept", 3 * MIB)
     with small_disks(fleet, [client], disk_mib):
         client.start()
-        if needs == "a copy":
+        if needs != "records":
             client.stop()
-        put_random(member, "v/large", 28 * MIB)
+        if needs == "tiny records":
+            scatter(member.path("v/large"), 28 * MIB)
+        else:
+            put_random(member, "v/large", 28 * MIB)
         member.write("v/key", "new")
         if needs == "a copy":
             forget_records(member)
+        if needs != "records":
             client.restart()
         client.wait_health("cannot update the replica")
         connections = client.metric("client_connections_total")
@@ -102,6 +107,13 @@ def test_a_disk_that_another_program_has_filled_still_takes_small_changes(fleet)
         for k in range(20):
             member.write(f"v/{k}", "value")
             client.wait_value(str(k), "value")
+
+        client.pause()  # these wait together, and each counts as most of a chunk
+        with open(member.path("v/log"), "ab", buffering=0) as log:
+            for size in 60_000, *[1] * 200:
+                log.write(b"x" * size)
+        client.resume()
+        client.wait_value("log", "x" * 60_200)
         assert client.count("copies") == 1
 
 

@@ -15,7 +15,7 @@ import pytest
 from clients import Client, Fleet, fails_with, forget_records, tree
 from cluster import RAFTFS, STRETCH, Node, run
 from commands import CTL
-from disks import small_disks
+from disks import MIB, scatter, small_disks
 from inotify import Watcher, exchange
 from released import FOURTH, released
 from restarts import install, restart
@@ -298,6 +298,23 @@ def test_a_disk_that_fills_during_a_rewrite(scene: Scene) -> None:
         client.wait_health("cannot update the replica")
         assert client.read("a") in ("old a", f"half{rest} and the rest")
         run("mount", "-o", "remount,size=64m", disk.path)
+        client.wait_healthy()
+        check_equal(scene, client)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("mib", [12, 20])
+def test_withheld_changes_that_do_not_fit_the_disk(scene: Scene, mib: int) -> None:
+    """They take their space all at once. The smaller size would fit the write-ahead log alone."""
+    client = scene.new_client()
+    with small_disks(scene.fleet, [client], 16):
+        client.start()
+        scene.begin("a")
+        scatter(scene.path("a"), mib * MIB)
+        os.close(scene.fds.pop("a"))
+        client.wait_health("cannot update the replica")
+        assert client.read("a") == "old a"
+        os.unlink(scene.path("a"))
         client.wait_healthy()
         check_equal(scene, client)
 

@@ -9,6 +9,7 @@ import pytest
 from cluster import run
 
 MIB = 1024 * 1024
+CHUNK_BYTES = 64 * 1024
 DISK_MIB = 112
 LEFT_MIB = 12  # less than the log's next segment takes, more than the store needs
 IMAGE_MIB = 300  # the least that mkfs.xfs accepts
@@ -27,6 +28,16 @@ def mount_image(path, kind, mib, image=None):
     os.unlink(image)
     if mount.returncode != 0:
         pytest.skip(f"no {kind} on a loop device here: {mount.stderr.strip()}")
+
+
+def scatter(path, size):
+    """Writes the last byte of each chunk of the file. Its records are tiny, yet it is stored in full."""
+    fd = os.open(path, os.O_WRONLY | os.O_CREAT, 0o644)
+    try:
+        for end in range(CHUNK_BYTES, size + 1, CHUNK_BYTES):
+            os.pwrite(fd, b"x", end - 1)
+    finally:
+        os.close(fd)
 
 
 class SmallDisk:
