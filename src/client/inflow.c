@@ -324,10 +324,14 @@ static void on_failed(struct client *c, const struct job *job)
                     "cannot update the replica in %s: a copy of the volume needs %ju MiB more free "
                     "space. Free up space on that disk, or choose another with -data",
                     c->options->data_dir, (uintmax_t)(job->number >> 20) + 1);
-    else if (job->status == -ENOSPC)
+    else if (job->room_bytes >> 20)
         uplink_fail(c, PROBLEM_LOCAL,
                     "cannot update the replica in %s: its disk is too full. Free up space there, "
-                    "or delete large files of the volume",
+                    "or shrink the volume below about %ju MiB; sparse files count in full",
+                    c->options->data_dir, (uintmax_t)(job->room_bytes >> 20));
+    else if (job->status == -ENOSPC)
+        uplink_fail(c, PROBLEM_LOCAL,
+                    "cannot update the replica in %s: its disk is too full. Free up space there",
                     c->options->data_dir);
     else
         uplink_fail(c, PROBLEM_LOCAL, "cannot update the replica in %s: %s. Check that disk",

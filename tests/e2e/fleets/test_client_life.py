@@ -118,6 +118,27 @@ def test_a_disk_that_another_program_has_filled_still_takes_small_changes(fleet)
 
 
 @pytest.mark.long
+def test_health_says_that_holes_count_against_a_catch_up_copy(fleet):
+    """The member's estimate is at most its whole store, so that has other data."""
+    fleet.start(1)
+    (member,) = fleet.nodes
+    client = fleet.new_client(fleet.volume("v"))
+    put_random(member, "elsewhere", 8 * MIB)
+    member.write("v/sparse", "")
+    os.truncate(member.path("v/sparse"), 100 * MIB)
+    with small_disks(fleet, [client], 16):
+        client.start()
+        put_random(member, "v/large", 12 * MIB)
+        client.wait_health("cannot update the replica")
+        os.unlink(member.path("v/large"))
+        member.write("v/key", "new")
+        assert "sparse files count in full" in client.wait_health("shrink the volume below")
+        os.unlink(member.path("v/sparse"))
+        client.wait_value("key", "new")
+        client.wait_healthy()
+
+
+@pytest.mark.long
 @pytest.mark.parametrize("records", ["to_send", "none"])
 def test_a_member_that_went_back_and_passed_the_client(fleet, records):
     fleet.start(1)
