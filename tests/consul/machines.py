@@ -111,23 +111,28 @@ def writing(is_holder: Callable[[int], bool], write: Callable[[int, int], bool])
     acknowledged: list[int] = []
     stop = threading.Event()
 
+    def watch() -> None:
+        """In its own thread, since a write to a holder that is cut off waits until that steps down."""
+        while not stop.wait(0.3):
+            # The first is asked again, since it may have handed over between the two questions.
+            assert not all(map(is_holder, (0, 1, 0))), "two holders"
+
     def work() -> None:
         number = 0
         while not stop.wait(0.3):
             holders = [machine for machine in (0, 1) if is_holder(machine)]
-            # The first is asked again, since it may have handed over between the two questions.
-            assert holders != [0, 1] or not is_holder(0), "two holders"
             number += 1
             if holders and write(holders[-1], number):
                 acknowledged.append(number)
 
-    with concurrent.futures.ThreadPoolExecutor(1) as pool:
-        worker = pool.submit(work)
+    with concurrent.futures.ThreadPoolExecutor(2) as pool:
+        workers = pool.submit(watch), pool.submit(work)
         try:
             yield acknowledged
         finally:
             stop.set()
-            worker.result()
+            for worker in workers:
+                worker.result()
 
 
 def fail_over(machines: Machines, is_holder: Callable[[int], bool], write: Callable[[int, int], bool],

@@ -30,7 +30,8 @@ def start(machines: Machines, machine: int) -> int:
     (home / "patroni.yml").write_text(json.dumps({
         "scope": "db", "name": f"pg{machine}", "watchdog": {"mode": "off"},
         "consul": {"host": machines.address(machine), "token": TOKEN},
-        "restapi": {"listen": api, "connect_address": api},
+        # A standby that reaches the primary's API does not promote, which would hide a broken lock.
+        "restapi": {"listen": api, "connect_address": f"127.0.0.1:{free_port()}"},
         "bootstrap": {
             "dcs": {"ttl": 30, "loop_wait": 2, "retry_timeout": 10, "synchronous_mode": True,
                     "postgresql": {"use_pg_rewind": True}},
