@@ -20,6 +20,7 @@ sources = files(
   'tables/body.c', 'tables/content.c', 'tables/credentials.c', 'tables/downtimes.c',
   'tables/garbage.c', 'tables/inode_names.c', 'tables/paths.c', 'tables/schema.c', 'tables/tree.c',
   'tables/volume_record.c', 'tables/volumes.c', 'tables/withheld.c', 'tables/xattrs.c',
+  'transaction/searched.c',
   'transaction/steps.c', 'transaction/transaction.c', 'transaction/transaction_change.c',
   'transaction/transaction_paths.c', 'transaction/transaction_read.c',
 )

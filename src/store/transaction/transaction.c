@@ -105,13 +105,15 @@ static int run_atomically(struct run *run)
 
 static struct run begin_run(struct txn *t, const struct command *c, struct store_result *r)
 {
-    return (struct run){.t = t,
-                        .c = c,
-                        .result = r,
-                        .root = t->client.volume ? t->client.root : STORE_ROOT_INO,
-                        .most_output = TXN_RESULT_BYTES,
-                        .most_visited = TXN_NAMES,
-                        .executing = {"", 0}};
+    struct run run = {.t = t,
+                      .c = c,
+                      .result = r,
+                      .root = t->client.volume ? t->client.root : STORE_ROOT_INO,
+                      .most_output = TXN_RESULT_BYTES,
+                      .most_visited = TXN_NAMES,
+                      .executing = {"", 0}};
+    searched_init(&run.searched);
+    return run;
 }
 
 static void end_run(struct run *run)
@@ -121,14 +123,15 @@ static void end_run(struct run *run)
     array_free(&run->path);
     array_free(&run->dropped);
     array_free(&run->vacated);
+    searched_close(&run->searched);
 }
 
 int transaction_apply(struct txn *t, const struct command *c, struct store_result *r)
 {
-    struct run run = begin_run(t, c, r);
     if (!steps_are_valid(c->data, c->data_bytes) ||
         (t->level < LEVEL_TREE_STEPS && (steps_kinds(c->data, c->data_bytes) & STEPS_OF_TREES)))
         return -EINVAL;
+    struct run run = begin_run(t, c, r);
     int error = rewrites_reserve(t, c);
     if (error == 0)
         error = check_conditions(&run);
@@ -145,10 +148,10 @@ int transaction_apply(struct txn *t, const struct command *c, struct store_resul
 
 int transaction_read(struct txn *t, const struct command *c, struct store_result *r)
 {
-    struct run run = begin_run(t, c, r);
     unsigned kinds = steps_kinds(c->data, c->data_bytes);
     if (!steps_are_valid(c->data, c->data_bytes) || (kinds & STEPS_CHANGING))
         return -EINVAL;
+    struct run run = begin_run(t, c, r);
     run.most_output = kinds & 1u << STEP_LIST ? TXN_LISTING_BYTES : TXN_RESULT_BYTES;
     run.most_visited = SIZE_MAX; /* each has a line of output */
     int error = c->data_bytes > LITTLE_READ_BYTES ? run_needs_time(&run) : 0;

@@ -83,6 +83,7 @@ static int remove_path(struct run *run, const struct target *target)
 {
     bool is_dir = target->exists && S_ISDIR(target->inode.attr.mode);
     struct command c = command_for(run, is_dir ? COMMAND_RMDIR : COMMAND_UNLINK, target);
+    run_invalidate(run, target);
     return apply_rule(run, &c);
 }
 
@@ -100,7 +101,8 @@ static int rename_path(struct run *run, const struct step *step, const struct ta
     c.new_parent = to.dir;
     c.new_name = to.name.data;
     c.new_name_bytes = (uint8_t)to.name.bytes;
-    run->dir.ino = 0; /* its path may change */
+    run_invalidate(run, from);
+    run_invalidate(run, &to);
     return apply_rule(run, &c);
 }
 
@@ -166,34 +168,46 @@ static int set_attribute(struct run *run, const struct step *step, const struct 
     }
     if (run->t->client.volume && run->t->client.visited > CONFINE_VISITS)
         return -E2BIG;
-    run->dir.ino = 0;
+    run_invalidate(run, target);
     int error = apply_rule(run, &c);
     return error == -ENODATA ? 0 : error;
 }
 
 /* ---- Subtrees ---- */
 
+/* Moves `target` from a directory to target->name in it, which is made if it is missing. */
+static int find_or_make_dir(struct run *run, struct target *target)
+{
+    const struct name name = {target->name.data, (uint8_t)target->name.bytes};
+    struct dentry dentry;
+    target->dir = target->inode.attr.ino;
+    if (!tree_find(run->t, target->dir, name, &dentry)) {
+        int error = run_visit(run);
+        if (error == 0)
+            error = make_dir(run, target);
+        if (error || !tree_find(run->t, target->dir, name, &dentry))
+            return error ? error : -EUCLEAN;
+    }
+    if (!tree_get(run->t, dentry.ino, &target->inode))
+        return -EUCLEAN;
+    return S_ISLNK(target->inode.attr.mode) ? -ELOOP : 0;
+}
+
+static bool has_names(struct slice path)
+{
+    struct slice name;
+    return steps_next_name(&path, &name);
+}
+
 /* Resolves each name in the one before: a path may have thousands. */
 static int make_dirs(struct run *run, struct slice path)
 {
     struct target target;
     int error = run_resolve(run, (struct slice){path.data, 0}, &target);
-    while (error == 0 && steps_next_name(&path, &target.name)) {
-        const struct name name = {target.name.data, (uint8_t)target.name.bytes};
-        struct dentry dentry;
-        target.dir = target.inode.attr.ino;
-        error = S_ISDIR(target.inode.attr.mode) ? run_permit(run, &target.inode, PERMIT_EXECUTE)
-                                                : -ENOTDIR;
-        if (error == 0 && !tree_find(run->t, target.dir, name, &dentry)) {
-            error = run_visit(run);
-            if (error == 0)
-                error = make_dir(run, &target);
-        }
-        if (error == 0 && !(tree_find(run->t, target.dir, name, &dentry) &&
-                            tree_get(run->t, dentry.ino, &target.inode)))
-            error = -EUCLEAN;
-        if (error == 0 && S_ISLNK(target.inode.attr.mode))
-            error = -ELOOP;
+    while (error == 0 && has_names(path)) {
+        error = run_enter(run, &target, &path);
+        if (error == 0 && steps_next_name(&path, &target.name))
+            error = find_or_make_dir(run, &target);
     }
     return error == 0 && !S_ISDIR(target.inode.attr.mode) ? -EEXIST : error;
 }
@@ -230,7 +244,6 @@ static int remove_tree(struct run *run, const struct step *step)
 {
     struct target target;
     int error = run_look_up(run, step->path, &target);
-    run->dir.ino = 0;
     return error || !target.exists
                ? error
                : run_walk(run, step, &target, remove_or_descend, remove_visited);

@@ -84,22 +84,49 @@ static int search(struct run *run, const struct inode *dir)
     return run_permit(run, dir, PERMIT_EXECUTE);
 }
 
+int run_enter(struct run *run, struct target *dir, struct slice *rest)
+{
+    struct slice ahead = *rest, name;
+    uint64_t ino = dir->inode.attr.ino, child;
+    int error = search(run, &dir->inode);
+    if (error)
+        return error;
+    if (dir->dir) /* the root has no entry */
+        searched_add(&run->searched, dir->dir, dir->name, ino);
+    while (steps_next_name(&ahead, &name) && (child = searched_find(&run->searched, ino, name))) {
+        ino = child;
+        *rest = ahead;
+    }
+    return ino == dir->inode.attr.ino || tree_get(run->t, ino, &dir->inode) ? 0 : -EUCLEAN;
+}
+
+void run_invalidate(struct run *run, const struct target *target)
+{
+    if (!target->exists || !S_ISDIR(target->inode.attr.mode))
+        return;
+    run->dir.ino = 0;
+    if (target->dir)
+        searched_remove(&run->searched, target->dir, target->name);
+}
+
 /* Sets run->dir to a directory that the caller may search. */
 static int resolve_dir(struct run *run, struct slice path)
 {
-    struct inode dir;
-    struct slice rest = path, name;
+    struct target dir;
+    struct slice rest = path;
     if (run->dir.ino && path.bytes == run->dir_path.bytes &&
         memcmp(path.data, run->dir_path.data, path.bytes) == 0)
         return 0;
-    int error = tree_get(run->t, run->root, &dir) ? search(run, &dir) : -EUCLEAN;
-    while (error == 0 && steps_next_name(&rest, &name)) {
-        error = find_child(run->t, dir.attr.ino, name, &dir);
+    dir.dir = 0;
+    int error = tree_get(run->t, run->root, &dir.inode) ? run_enter(run, &dir, &rest) : -EUCLEAN;
+    while (error == 0 && steps_next_name(&rest, &dir.name)) {
+        dir.dir = dir.inode.attr.ino;
+        error = find_child(run->t, dir.dir, dir.name, &dir.inode);
         if (error == 0)
-            error = search(run, &dir);
+            error = run_enter(run, &dir, &rest);
     }
     run->dir_path = path;
-    run->dir = error ? (struct store_attr){0} : dir.attr;
+    run->dir = error ? (struct store_attr){0} : dir.inode.attr;
     return error;
 }
 

@@ -4,6 +4,7 @@
  *
  *     transaction.c          the order of steps, and all or nothing
  *     transaction_paths.c    resolves paths, and walks subtrees
+ *     searched.c             caches the directories that paths lead through
  *     transaction_read.c     conditions, and steps with results
  *     transaction_change.c   steps that change the tree
  *
@@ -15,6 +16,7 @@
 #include "store/apply/change_set.h"
 #include "store/apply/command.h"
 #include "store/tables/tree.h"
+#include "store/transaction/searched.h"
 #include "store/transaction/steps.h"
 
 /* One transaction being run. */
@@ -35,7 +37,8 @@ struct run {
 
     /* The directory that was resolved last: the keys of a transaction usually share it. */
     struct slice dir_path;
-    struct store_attr dir; /* ino 0: none. Reset by steps that may change its path or permissions */
+    struct store_attr dir; /* ino 0: none */
+    struct searched searched;
 
     bool has_savepoint;
     struct txn saved;
@@ -60,6 +63,15 @@ int run_resolve(struct run *run, struct slice path, struct target *target);
 
 /* The same, but a path below a missing directory or a file is absent, too. */
 int run_look_up(struct run *run, struct slice path, struct target *target);
+
+/*
+ * Checks that `dir`, which has no entry in run->searched, is a directory that the caller may
+ * search. Then moves dir->inode down, and `rest` on, past the leading names that have entries.
+ */
+int run_enter(struct run *run, struct target *dir, struct slice *rest);
+
+/* For a step that removes, renames or replaces the name, or may change its permissions. */
+void run_invalidate(struct run *run, const struct target *target);
 
 /* For a step that needs a whole value, or changes the file: TRANSACTION_BLOCKED in a rewrite. */
 int run_await(struct run *run, const struct target *target);

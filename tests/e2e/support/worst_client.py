@@ -90,6 +90,25 @@ def deep_lookups(c: WorstClient) -> list[Command]:
     return [transaction((IF_EXISTS, b"%d" % (k % 2) + DEEP, b"") for k in range(255))]
 
 
+def many_lookups(c: WorstClient) -> list[Command]:
+    """Through nearly as many directories as a volume has by default."""
+    make_chains(c, 48)
+    return [transaction((MKDIRS, b"%d" % (k % 48) + DEEP, b"") for k in range(255))]
+
+
+def deep_puts(c: WorstClient) -> list[Command]:
+    make_chains(c, 2)
+    return [transaction((PUT, b"%d" % (k % 2) + DEEP + b"/key", b"") for k in range(255))]
+
+
+def deep_moves(c: WorstClient) -> list[Command]:
+    """Each rename reads every directory above the new name."""
+    make_chains(c, 1)
+    c.run(transaction([(MKDIR, b"moved", b"")]))
+    bottom = b"0" + DEEP + b"/moved"
+    return [transaction([(RENAME, b"moved", bottom), (RENAME, bottom, b"moved")] * 127)]
+
+
 def large_results(c: WorstClient) -> list[Command]:
     c.run(transaction([(PUT, b"large", b"x" * 900000)]))
     return [transaction([(GET, b"large", b"")])]
@@ -127,5 +146,5 @@ def deep_renames(c: WorstClient) -> list[Command]:
     return [(RENAME_OP, top + bottom), (RENAME_OP, bottom + top)]
 
 
-LOADS: list[Load] = [failing_rmtree, deep_trees, deep_lookups, large_results, large_values, deep_links,
-                     deep_renames]
+LOADS: list[Load] = [failing_rmtree, deep_trees, deep_lookups, many_lookups, deep_puts, deep_moves,
+                     large_results, large_values, deep_links, deep_renames]

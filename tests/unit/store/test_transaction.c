@@ -586,6 +586,97 @@ static void the_events_of_a_deep_tree_take_linear_work(void **state)
     assert_in_range(cost_of_chain(1000), shallow, 12 * shallow);
 }
 
+/* Its steps alternate between two chains of directories. */
+static uint64_t cost_of_deep_steps(enum step_kind kind, unsigned count)
+{
+    enum { DEPTH = 500 };
+    char path[2 * DEPTH + 1] = "";
+    for (size_t k = 0; k < DEPTH; k++)
+        memcpy(path + 2 * k, "/a", 3);
+    for (unsigned k = 0; k < count; k++) {
+        path[1] = k % 2 ? 'b' : 'c';
+        add_step((struct step){.kind = kind, .path = text(path), .number = 0755});
+    }
+    struct command c = transaction(root_user);
+    uint64_t before = harness_steps();
+    assert_int_equal(run(&c), 0);
+    return harness_steps() - before;
+}
+
+static void a_directory_is_looked_up_once(void **state)
+{
+    (void)state;
+    static const enum step_kind kinds[] = {STEP_IF_EXISTS, STEP_MKDIRS, STEP_CHMOD};
+    assert_int_equal(apply_config("members", LEVEL_TREE_STEPS), 0);
+    harness_count_steps();
+    cost_of_deep_steps(STEP_MKDIRS, 2);
+    for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
+        uint64_t once = cost_of_deep_steps(kinds[i], 2);
+        assert_in_range(cost_of_deep_steps(kinds[i], 100), once, 2 * once);
+    }
+}
+
+static struct step draw_step_in(struct sim_rng *rng, const char *tree, char paths[2][16])
+{
+    static const enum step_kind kinds[] = {STEP_MKDIRS, STEP_MKDIRS, STEP_MKDIR,  STEP_PUT,
+                                           STEP_DELETE, STEP_RENAME, STEP_RENAME, STEP_CHMOD,
+                                           STEP_RMTREE, STEP_GET};
+    struct step step = {.kind = kinds[sim_below(rng, 10)]};
+    for (int i = 0; i < 2; i++) {
+        int bytes = snprintf(paths[i], 16, "%s", tree);
+        for (uint64_t depth = sim_between(rng, 1, 3); depth > 0; depth--)
+            bytes += snprintf(paths[i] + bytes, 3, "/%c", sim_chance(rng, 500) ? 'a' : 'b');
+    }
+    step.path = text(paths[0]);
+    if (step.kind == STEP_RENAME)
+        step.argument = text(paths[1]);
+    else if (step.kind == STEP_RMTREE)
+        step.argument = (struct slice){"", 1};
+    else if (step.kind == STEP_CHMOD)
+        step.number = sim_chance(rng, 500) ? 0600 : 0700;
+    return step;
+}
+
+/*
+ * A step alone starts with an empty cache of directories. It must give the same result after all
+ * the steps that led to its tree, in one transaction that is then rolled back.
+ */
+static void a_step_gives_the_same_alone_and_after_others(void **state)
+{
+    (void)state;
+    struct sim_rng rng = {46};
+    unsigned denied = 0;
+    assert_int_equal(apply_config("members", LEVEL_TREE_STEPS), 0);
+    apply((struct command){
+        .op = COMMAND_SETATTR, .ino = ROOT, .set = COMMAND_SET_MODE, .mode = 0777});
+    assert_int_equal(alone(alice, STEP_MKDIR, "all", ""), 0);
+    for (int round = 0; round < 40; round++) {
+        enum { STEPS = 40 };
+        struct sim_rng applied[STEPS];
+        size_t count = 0;
+        char tree[8], paths[2][16];
+        snprintf(tree, sizeof(tree), "t%d", round);
+        assert_int_equal(alone(alice, STEP_MKDIR, tree, ""), 0);
+        for (int k = 0; k < STEPS; k++) {
+            applied[count] = rng;
+            add_step(draw_step_in(&rng, tree, paths));
+            struct command c = transaction(alice);
+            int status = run(&c);
+            for (size_t i = 0; i <= count; i++) {
+                struct sim_rng again = applied[i];
+                add_step(draw_step_in(&again, "all", paths));
+            }
+            add(STEP_DELETE, "none", "");
+            c = transaction(alice);
+            assert_int_equal(run(&c), status ? status : -ENOENT);
+            assert_int_equal(result.offset, count + (status ? 1 : 2));
+            count += status == 0;
+            denied += status == -EACCES;
+        }
+    }
+    assert_true(denied > 20);
+}
+
 static int remove_as_short(uint32_t level, bool is_light)
 {
     add_step((struct step){.kind = STEP_RMTREE, .path = text("d"), .argument = {"", 1}});
@@ -637,6 +728,8 @@ int main(void)
         T(a_rollback_keeps_earlier_entries_of_its_batch),
         T(a_rollback_larger_than_the_page_cache_survives_a_crash),
         T(the_events_of_a_deep_tree_take_linear_work),
+        T(a_directory_is_looked_up_once),
+        T(a_step_gives_the_same_alone_and_after_others),
         T(a_short_walk_is_light_once_it_is_limited),
     };
     return cmocka_run_group_tests_name("transaction", tests, NULL, NULL);
