@@ -4,6 +4,7 @@
 #include <errno.h>
 
 #include "base/bytes.h"
+#include "base/clock.h"
 #include "store/apply/permit.h"
 
 enum { VERSION = 2, NO_ID = UINT32_MAX };
@@ -76,24 +77,60 @@ static struct acl_entry *find_group_class(const struct acl *acl)
 
 /* ---- Access ---- */
 
+/*
+ * A Bloom filter of a caller's groups. Comparing 500 entries with 1,000 groups takes 0.2 ms, and
+ * one command may check 100,000 directories. The sender cannot predict the hash function.
+ */
+enum { FILTER_HASH_BITS = 16 };
+
+struct group_filter {
+    uint64_t multiplier;
+    uint8_t bits[(1 << FILTER_HASH_BITS) / 8];
+};
+
+static unsigned hash_group(const struct group_filter *filter, uint32_t gid)
+{
+    return (unsigned)(gid * filter->multiplier >> (64 - FILTER_HASH_BITS));
+}
+
+static void fill_filter(struct group_filter *filter, const struct command_caller *caller)
+{
+    *filter = (struct group_filter){.multiplier = clock_mono_us() * 0x9e3779b97f4a7c15u | 1};
+    for (uint16_t i = 0; i < caller->group_count; i++) {
+        unsigned hash = hash_group(filter, caller->groups[i]);
+        filter->bits[hash / 8] |= 1u << hash % 8;
+    }
+}
+
+static bool is_member(const struct group_filter *filter, const struct command_caller *caller,
+                      uint32_t gid)
+{
+    unsigned hash = hash_group(filter, gid);
+    return gid == caller->gid ||
+           ((filter->bits[hash / 8] >> hash % 8 & 1) && permit_in_group(caller, gid));
+}
+
 int acl_access(const struct acl *acl, const struct command_caller *caller, uint32_t gid,
                unsigned want)
 {
     const struct acl_entry *mask = find(acl, MASK);
     unsigned most = mask ? mask->permissions : 7;
     bool in_group = false;
+    struct group_filter filter;
+    fill_filter(&filter, caller);
     for (uint32_t i = 0; i < acl->count; i++) {
         const struct acl_entry *e = &acl->entries[i];
         if (e->tag == USER && e->id == caller->uid)
             return want & ~(e->permissions & most) ? -EACCES : 0;
-        if ((e->tag == GROUP_OBJ && permit_in_group(caller, gid)) ||
-            (e->tag == GROUP && permit_in_group(caller, e->id))) {
+        bool grants = (want & ~(unsigned)e->permissions) == 0;
+        if ((e->tag == GROUP_OBJ || e->tag == GROUP) && (grants || !in_group) &&
+            is_member(&filter, caller, e->tag == GROUP ? e->id : gid)) {
             in_group = true;
-            if ((want & ~(unsigned)e->permissions) == 0)
+            if (grants)
                 return want & ~most ? -EACCES : 0;
         }
         if (e->tag == OTHER && !in_group)
-            return want & ~(unsigned)e->permissions ? -EACCES : 0;
+            return grants ? 0 : -EACCES;
     }
     return -EACCES;
 }
