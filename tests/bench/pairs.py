@@ -26,6 +26,7 @@ FIGURES: dict[str, tuple[str, int, bool, list[str]]] = {
     "write through a follower": ("put", 400, False, []),
     "read on a follower": ("get", 1000, False, []),
     "64 writers": ("put", 12000, True, ["-c", "64"]),
+    "value of 1 MiB": ("put", 20, True, ["-b", "1048576", "-w", "2"]),
 }
 
 
