@@ -62,6 +62,7 @@ enum {
     LEVEL_VOLUME_STAMPS = 4, /* store_volume.stamp (store/fleet.h), and downtimes.h */
     LEVEL_ROOT_TAGS = 4,     /* of a client's root (store/transaction/transaction_read.c) */
     LEVEL_SHORT_WALKS = 4,   /* STEP_SHORT (store/transaction/steps.h) */
+    LEVEL_BOUNDED_WORK = 4,  /* CONFINE_XATTR_BYTES (confine.h) and SETTER_CHECKS (setter.h) */
 
     LEVEL_HIGHEST = 4, /* that this program understands */
 };

@@ -59,10 +59,13 @@ static const char *explain_too_much(const struct request *r)
 {
     unsigned kinds = text_of(r)->kinds;
     if (!(kinds & STEPS_OF_TREES))
-        return "the results exceed 1 MiB";
+        return r->mount->backend->is_client && !reads_only(r)
+                   ? "the results exceed 1 MiB, or the files' attributes 4 MiB"
+                   : "the results exceed 1 MiB";
     return reads_only(r) && (kinds & 1u << STEP_LIST)
                ? "the results exceed 32 MiB"
-               : "it exceeds a limit: 10000 names, 1 MiB of results, or 64 KiB in an attribute";
+               : "it exceeds a limit: 10000 names, 1 MiB of results, 64 KiB in an attribute, or "
+                 "on a client 4 MiB of attributes; do it in parts";
 }
 
 const char *txn_commit_explain(const struct request *r, int error)

@@ -33,6 +33,13 @@ enum { CONFINE_ROWS = 4096 };
 /* Beyond this txn_client.visited, a transaction changes no more attributes (-E2BIG). */
 enum { CONFINE_VISITS = 50000 };
 
+/*
+ * The extended attributes of all inodes that one transaction reaches, or its `mkdirs` make, each
+ * with CONFINE_XATTR_ROW_BYTES more (-E2BIG). They are read, totalled, inherited or deleted: under
+ * a long default ACL, 20 kB of `mkdirs` would write 80 MB while every other volume waits.
+ */
+enum { CONFINE_XATTR_BYTES = 4 << 20, CONFINE_XATTR_ROW_BYTES = 32 };
+
 /* Around each command but SESSION. In between, t->client is set if it is a client's. */
 void confine_begin(struct txn *t, uint64_t session);
 void confine_end(struct txn *t, struct store_result *result);

@@ -34,17 +34,23 @@ static size_t get_record(struct txn *t, const struct inode *inode, struct name a
     return bytes > 0 && bytes <= RECORD_BYTES ? (size_t)bytes : 0;
 }
 
+static size_t most_checks(const struct txn *t, const struct inode *inode)
+{
+    return inode->volume && t->level >= LEVEL_BOUNDED_WORK ? SETTER_CHECKS : SIZE_MAX;
+}
+
 /*
  * From `ino` up to, but without, `boundary`: the first directory that `who` cannot search, or 0.
  * The walk ends at one that is in `seen`, so that many names in a deep tree share the work.
+ * Any directory after the first `most` counts as closed.
  */
 static uint64_t find_closed(struct txn *t, const struct command_caller *who, uint64_t ino,
-                            uint64_t boundary, struct map *seen)
+                            uint64_t boundary, size_t most, struct map *seen)
 {
     struct inode dir;
     for (; ino != boundary && !map_find(seen, ino) && tree_get(t, ino, &dir); ino = dir.dotdot) {
         map_insert(seen, ino, memory_alloc(sizeof(struct map_link)));
-        if (permit_by_acl(t->sql, who, &dir.attr, PERMIT_EXECUTE) != 0)
+        if (seen->count > most || permit_by_acl(t->sql, who, &dir.attr, PERMIT_EXECUTE) != 0)
             return ino;
         if (ino == STORE_ROOT_INO)
             break;
@@ -56,15 +62,16 @@ static uint64_t find_closed(struct txn *t, const struct command_caller *who, uin
 static uint64_t find_closed_above(struct txn *t, const struct command_caller *who,
                                   const struct inode *inode, uint64_t boundary)
 {
+    size_t most = most_checks(t, inode);
     uint64_t closed = 0;
     struct map seen;
     map_init(&seen);
     if (S_ISDIR(inode->attr.mode)) {
-        closed = find_closed(t, who, inode->dotdot, boundary, &seen);
+        closed = find_closed(t, who, inode->dotdot, boundary, most, &seen);
     } else if (inode->attr.nlink > 0) {
         sqlite3_stmt *s = inode_names_list(t, inode->attr.ino);
         while (closed == 0 && sql_step(t->sql, s))
-            closed = find_closed(t, who, sql_u64(s, 0), boundary, &seen);
+            closed = find_closed(t, who, sql_u64(s, 0), boundary, most, &seen);
         sql_done(s);
         t->client.visited += inode->attr.nlink;
     }
@@ -118,6 +125,7 @@ bool setter_may_delete(struct txn *t, const struct inode *inode, struct name att
     if (c.caller.uid == inode->attr.uid)
         return true;
     /* An O_TMPFILE has no directory that could give another user the right. */
-    return inode->attr.nlink > 0 && apply_may_remove(t, &c.caller, inode) == 0 &&
+    return inode->attr.nlink > 0 && inode->attr.nlink <= most_checks(t, inode) &&
+           apply_may_remove(t, &c.caller, inode) == 0 &&
            find_closed_above(t, &c.caller, inode, c.ino) == 0;
 }

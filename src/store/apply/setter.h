@@ -21,6 +21,13 @@
 
 #include "store/tables/tree.h"
 
+/*
+ * In a volume, only this many names of a file are checked, and this many directories above them;
+ * further ones count as closed to the setter. No path is that deep, but a client can nest 100,000
+ * directories by renames, and one command may expire many files.
+ */
+enum { SETTER_CHECKS = 2048 };
+
 /* In all of these, `attribute` is EXPIRY_TTL or EXPIRY_LEASE, and the caller updates the inode. */
 void setter_record(struct txn *t, struct inode *inode, struct name attribute,
                    const struct command_caller *setter);

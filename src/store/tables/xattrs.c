@@ -91,8 +91,10 @@ static void add_up(void *total, struct name name, size_t value_bytes)
 
 static struct xattrs_total *cached(struct txn *t, uint64_t ino)
 {
-    struct xattrs_total *total = t->xattrs ? &t->xattrs->by_ino[ino % XATTRS_TOTALS] : NULL;
-    return total && total->ino == ino ? total : NULL;
+    for (size_t i = 0; t->xattrs && i < XATTRS_TOTALS; i++)
+        if (t->xattrs->recent[i].ino == ino)
+            return &t->xattrs->recent[i];
+    return NULL;
 }
 
 struct xattrs_total xattrs_total(struct txn *t, const struct inode *inode)
@@ -107,8 +109,14 @@ struct xattrs_total xattrs_total(struct txn *t, const struct inode *inode)
 
 void xattrs_keep_total(struct txn *t, const struct xattrs_total *total)
 {
-    if (t->xattrs)
-        t->xattrs->by_ino[total->ino % XATTRS_TOTALS] = *total;
+    if (!t->xattrs)
+        return;
+    struct xattrs_total *slot = cached(t, total->ino);
+    if (!slot)
+        slot = cached(t, 0);
+    if (!slot)
+        slot = &t->xattrs->recent[t->xattrs->victim++ % XATTRS_TOTALS];
+    *slot = *total;
 }
 
 static void drop_total(struct txn *t, uint64_t ino)

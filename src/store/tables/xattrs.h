@@ -37,11 +37,12 @@ struct xattrs_total {
 /*
  * The totals of recently used inodes, so that setting an attribute need not read all the others.
  * Any change drops the inode's. They are all zeroed when a transaction fails, a savepoint is rolled
- * back, or the rows are replaced.
+ * back, or the rows are replaced. It is fully associative, since clients choose inode numbers.
  */
-enum { XATTRS_TOTALS = 61 };
+enum { XATTRS_TOTALS = 256 };
 struct xattrs_totals {
-    struct xattrs_total by_ino[XATTRS_TOTALS];
+    struct xattrs_total recent[XATTRS_TOTALS]; /* ino 0: free */
+    unsigned victim;
 };
 
 struct xattrs_total xattrs_total(struct txn *t, const struct inode *inode);

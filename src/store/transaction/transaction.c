@@ -4,6 +4,7 @@
 #include <errno.h>
 
 #include "base/level.h"
+#include "base/memory.h"
 #include "store/apply/apply.h"
 #include "store/apply/rewrites.h"
 #include "store/tables/xattrs.h"
@@ -112,6 +113,7 @@ static struct run begin_run(struct txn *t, const struct command *c, struct store
                       .most_output = TXN_RESULT_BYTES,
                       .most_visited = TXN_NAMES,
                       .executing = {"", 0}};
+    map_init(&run.reached);
     searched_init(&run.searched);
     return run;
 }
@@ -123,6 +125,9 @@ static void end_run(struct run *run)
     array_free(&run->path);
     array_free(&run->dropped);
     array_free(&run->vacated);
+    for (struct map_link *link; (link = map_any(&run->reached)); memory_free(link))
+        map_remove(&run->reached, link);
+    map_close(&run->reached);
     searched_close(&run->searched);
 }
 

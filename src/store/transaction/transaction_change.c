@@ -190,7 +190,7 @@ static int find_or_make_dir(struct run *run, struct target *target)
     }
     if (!tree_get(run->t, dentry.ino, &target->inode))
         return -EUCLEAN;
-    return S_ISLNK(target->inode.attr.mode) ? -ELOOP : 0;
+    return S_ISLNK(target->inode.attr.mode) ? -ELOOP : run_reach(run, &target->inode);
 }
 
 static bool has_names(struct slice path)

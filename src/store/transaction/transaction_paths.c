@@ -3,11 +3,15 @@
 #include <errno.h>
 #include <sys/stat.h>
 
+#include "base/level.h"
+#include "base/memory.h"
+#include "store/apply/confine.h"
 #include "store/apply/operations.h"
 #include "store/apply/permit.h"
 #include "store/apply/rewrites.h"
 #include "store/sqlite/waiting.h"
 #include "store/tables/withheld.h"
+#include "store/tables/xattrs.h"
 #include "store/transaction/transaction_run.h"
 
 enum { LITTLE_NAMES = 32 };
@@ -24,6 +28,22 @@ int run_visit(struct run *run)
     if (++run->visited > run->most_visited)
         return -E2BIG;
     return run->visited > LITTLE_NAMES ? run_needs_time(run) : 0;
+}
+
+static void count_xattr(void *run, struct name name, size_t value_bytes)
+{
+    ((struct run *)run)->xattr_bytes += name.bytes + value_bytes + CONFINE_XATTR_ROW_BYTES;
+}
+
+int run_reach(struct run *run, const struct inode *inode)
+{
+    const struct txn *t = run->t;
+    if (!inode->attr.has_xattrs || !t->client.volume || t->level < LEVEL_BOUNDED_WORK ||
+        map_find(&run->reached, inode->attr.ino))
+        return 0;
+    map_insert(&run->reached, inode->attr.ino, memory_alloc(sizeof(struct map_link)));
+    xattrs_list(t->sql, inode->attr.ino, count_xattr, run);
+    return run->xattr_bytes > CONFINE_XATTR_BYTES ? -E2BIG : 0;
 }
 
 /* ---- What a replica withholds ---- */
@@ -61,20 +81,20 @@ int run_permit(struct run *run, const struct inode *inode, unsigned want)
     return permit_by_acl(run->t->sql, &run->c->caller, &inode->attr, want);
 }
 
-static int get_inode(struct txn *t, uint64_t ino, struct inode *inode)
+static int get_inode(struct run *run, uint64_t ino, struct inode *inode)
 {
-    if (!tree_get(t, ino, inode))
+    if (!tree_get(run->t, ino, inode))
         return -EUCLEAN;
-    return awaits_file(t, ino) ? TRANSACTION_WITHHELD : 0;
+    return awaits_file(run->t, ino) ? TRANSACTION_WITHHELD : run_reach(run, inode);
 }
 
-static int find_child(struct txn *t, uint64_t dir, struct slice text, struct inode *inode)
+static int find_child(struct run *run, uint64_t dir, struct slice text, struct inode *inode)
 {
     struct dentry dentry;
     const struct name name = {text.data, (uint8_t)text.bytes};
-    if (awaits_name(t, dir, name))
+    if (awaits_name(run->t, dir, name))
         return TRANSACTION_WITHHELD;
-    return tree_find(t, dir, name, &dentry) ? get_inode(t, dentry.ino, inode) : -ENOENT;
+    return tree_find(run->t, dir, name, &dentry) ? get_inode(run, dentry.ino, inode) : -ENOENT;
 }
 
 static int search(struct run *run, const struct inode *dir)
@@ -121,7 +141,7 @@ static int resolve_dir(struct run *run, struct slice path)
     int error = tree_get(run->t, run->root, &dir.inode) ? run_enter(run, &dir, &rest) : -EUCLEAN;
     while (error == 0 && steps_next_name(&rest, &dir.name)) {
         dir.dir = dir.inode.attr.ino;
-        error = find_child(run->t, dir.dir, dir.name, &dir.inode);
+        error = find_child(run, dir.dir, dir.name, &dir.inode);
         if (error == 0)
             error = run_enter(run, &dir, &rest);
     }
@@ -154,7 +174,7 @@ int run_resolve(struct run *run, struct slice path, struct target *target)
     if (error)
         return error;
     target->dir = run->dir.ino;
-    error = find_child(run->t, target->dir, target->name, &target->inode);
+    error = find_child(run, target->dir, target->name, &target->inode);
     if (error)
         return error == -ENOENT ? 0 : error;
     if (target->wants_dir && !S_ISDIR(attr->mode))
@@ -267,7 +287,7 @@ int run_walk(struct run *run, const struct step *step, const struct target *top,
         uint64_t ino = next_name(run, &dir, in_top ? step_prefix(step) : (struct slice){"", 0});
         struct target target = {
             .dir = ino ? dir.ino : dir.parent, .name = last_name(&run->path), .exists = true};
-        error = get_inode(run->t, ino ? ino : dir.ino, &target.inode);
+        error = get_inode(run, ino ? ino : dir.ino, &target.inode);
         if (error == 0 && ino)
             error = run_visit(run);
         if (error == 0 && ino) {

@@ -29,6 +29,8 @@ struct run {
     size_t most_output;
     size_t visited; /* names, beyond those that steps name */
     size_t most_visited;
+    struct map reached; /* a client's: the inodes that are counted in xattr_bytes */
+    size_t xattr_bytes;
     struct array value;     /* scratch */
     struct array path;      /* of the name that run_walk() visits; "" is the root */
     struct array dropped;   /* inode numbers (txn.dropped) */
@@ -80,6 +82,9 @@ int run_require_file(const struct inode *inode);
 
 /* Counts a name against the limit. */
 int run_visit(struct run *run);
+
+/* Counts the inode's extended attributes against a client's limit, once. */
+int run_reach(struct run *run, const struct inode *inode);
 
 /* -EAGAIN if this thread runs an event loop: one that may wait repeats the transaction. */
 int run_needs_time(struct run *run);

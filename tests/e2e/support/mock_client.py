@@ -59,9 +59,10 @@ def barrier(token, applied=0, urgent=True):
     return message(BARRIER, struct.pack("<QQ?", token, applied, urgent))
 
 
-def command(op, session, seq, fields, flags=0):
-    """As src/store/apply/command.h has it, by root. `fields` begin with the parts that `flags` announce."""
-    return struct.pack("<BBHQQQQIIH", 1, op, flags, 0, session, seq, 1, 0, 0, 0) + fields
+def command(op, session, seq, fields, flags=0, uid=0, groups=()):
+    """As src/store/apply/command.h has it. `fields` begin with the parts that `flags` announce."""
+    return struct.pack(f"<BBHQQQQIIH{len(groups)}I", 1, op, flags, 0, session, seq, 1, uid, uid, len(groups),
+                       *groups) + fields
 
 
 class MockClient:

@@ -10,8 +10,8 @@ from collections.abc import Callable, Iterable, Iterator
 
 from mock_client import COMMAND, DECLINED, REFUSED, RESULT, Closed, MockClient, command, message
 
-CREATE_OP, MKDIR_OP, WRITE_OP, RENAME_OP, LINK_OP, TRANSACTION_OP = 2, 3, 5, 9, 10, 25
-IF_EXISTS, GET, PUT, DELETE, MKDIR, RENAME, RMTREE, MKDIRS = 1, 5, 6, 7, 8, 9, 14, 15
+CREATE_OP, MKDIR_OP, WRITE_OP, RENAME_OP, LINK_OP, SETXATTR_OP, TRANSACTION_OP = 2, 3, 5, 9, 10, 15, 25
+IF_EXISTS, GET, PUT, DELETE, MKDIR, RENAME, RMTREE, MKDIRS, SETXATTR = 1, 5, 6, 7, 8, 9, 14, 15, 19
 WINDOW = 256
 DEEP = b"/d" * 1990
 
@@ -35,20 +35,21 @@ class WorstClient(MockClient):
         self.handshake()
         self.session, self.seq = self.open_session(boot)[0], 0
         self.sends_heartbeats = True
+        self.uid, self.groups = 0, range(0)  # of its commands
 
     def post(self, one: Command) -> None:
         self.seq += 1
-        self.send(message(COMMAND, command(one[0], self.session, self.seq, one[1])))
+        self.send(message(COMMAND, command(one[0], self.session, self.seq, one[1], 0, self.uid, self.groups)))
 
     def run(self, one: Command) -> None:
         self.post(one)
         result = self.expect(RESULT)
         assert struct.unpack_from("<8xH", result)[0] == 0, result[:100]
 
-    def make(self, op: int, name: bytes, rest: bytes = b"") -> int:
-        """In the root; returns its inode number."""
+    def make(self, op: int, name: bytes, rest: bytes = b"", parent: int = 1) -> int:
+        """Returns its inode number."""
         ino: int = self.session << 32 | self.seq + 1
-        self.run((op, name_fields(1, name) + struct.pack("<QI", ino, 0o755) + rest))
+        self.run((op, name_fields(parent, name) + struct.pack("<QI", ino, 0o777) + rest))
         return ino
 
     def flood(self, commands: Iterable[Command], window: int = WINDOW) -> Iterator[int]:
@@ -136,15 +137,65 @@ def deep_links(c: WorstClient) -> list[Command]:
         transaction((PUT, b"linked", b"%d" % k) for k in range(999))]
 
 
-def deep_renames(c: WorstClient) -> list[Command]:
-    """The rule reads every directory above the new name."""
+def make_deepest(c: WorstClient) -> int:
+    """One chain of nearly all the directories that a volume has by default; returns its end."""
     ends = make_chains(c, 48)
     for k, end in enumerate(ends[:-1]):
         c.run((RENAME_OP, name_fields(1, b"%d" % (k + 1)) + name_fields(end, b"d")))
+    return ends[-1]
+
+
+def deep_renames(c: WorstClient) -> list[Command]:
+    """The rule reads every directory above the new name."""
+    top, bottom = name_fields(1, b"moved"), name_fields(make_deepest(c), b"moved")
     c.run(transaction([(MKDIR, b"moved", b"")]))
-    top, bottom = name_fields(1, b"moved"), name_fields(ends[-1], b"moved")
     return [(RENAME_OP, top + bottom), (RENAME_OP, bottom + top)]
 
 
+def set_longest_acls(c: WorstClient) -> None:
+    unset = 2**32 - 1
+    entries = [(1, unset), (4, unset), *((8, 1000 + k) for k in range(507)), (16, unset), (32, unset)]
+    acl = struct.pack("<I", 2) + b"".join(struct.pack("<HHI", tag, 7, who) for tag, who in entries)
+    c.run(transaction([(SETXATTR, b"", b"system.posix_acl_%s\0" % kind + acl)
+                       for kind in (b"access", b"default")]))
+
+
+def become_stranger(c: WorstClient) -> None:
+    """With the most groups, of which no ACL names one."""
+    c.uid, c.groups = 5000, range(5001, 5001 + 1024)
+
+
+def acl_trees(c: WorstClient) -> list[Command]:
+    """Each directory inherits 8 kB: as many as one transaction may make, and too many."""
+    set_longest_acls(c)
+    become_stranger(c)
+    return [transaction([(MKDIRS, b"deep" + DEEP[:1000], b"")]), transaction([(RMTREE, b"deep", b"\0")]),
+            transaction((MKDIRS, b"%d" % k + DEEP, b"") for k in range(5))]
+
+
+def deep_expiry(c: WorstClient) -> list[Command]:
+    """Setting a TTL checks the directories above the file, and so does its expiry."""
+    bottom = make_deepest(c)
+    become_stranger(c)
+    name, value = b"user.raftfs.ttl", b"1s"
+    ttl = SETXATTR_OP, (struct.pack("<QII", bottom, 0, len(name)) + name + struct.pack("<I", len(value))
+                        + value)
+    c.run(ttl)
+    c.uid = 0
+    for k in range(256):
+        c.make(CREATE_OP, b"%d" % k, struct.pack("<QI", 0, 0), bottom)
+    become_stranger(c)
+    return [ttl]
+
+
+def many_attributes(c: WorstClient) -> list[Command]:
+    """Each change needs the total of its file's attributes, and the files overflow that cache."""
+    names = [b"%d" % k for k in range(257)]
+    for name in names:
+        c.run(transaction([(PUT, name, b""), *((SETXATTR, name, b"user.%x\0" % k) for k in range(390))]))
+    return [transaction((SETXATTR, names[k % 257], b"user.0\0%d" % k) for k in range(999))]
+
+
 LOADS: list[Load] = [failing_rmtree, deep_trees, deep_lookups, many_lookups, deep_puts, deep_moves,
-                     large_results, large_values, deep_links, deep_renames]
+                     large_results, large_values, deep_links, deep_renames, acl_trees, deep_expiry,
+                     many_attributes]

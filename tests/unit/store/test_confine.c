@@ -9,8 +9,10 @@
 #include "store/apply/confine.h"
 #include "store/apply/expiry.h"
 #include "store/apply/operations.h"
+#include "store/apply/setter.h"
 #include "store/locks/lock_table.h"
 #include "store/locks/tombstones.h"
+#include "store/tables/xattrs.h"
 #include "store/transaction/steps.h"
 
 #define NAMED(text)     .name = (text), .name_bytes = (uint8_t)strlen(text)
@@ -431,6 +433,68 @@ static void many_names_in_a_deep_tree_cost_little(void **state)
     array_free(&steps);
 }
 
+static void expiry_gives_up_beyond_any_path(void **state)
+{
+    (void)state;
+    uint64_t dir = feed.root, parent = 0, files[2];
+    for (int depth = 3; depth <= SETTER_CHECKS + 1; depth++) { /* below the root and the volume's */
+        parent = dir;
+        assert_int_equal(CLIENT(.op = COMMAND_MKDIR, .parent = dir, NAMED("d"), .mode = 0777), 0);
+        dir = result.attr.ino;
+    }
+    for (int i = 0; i < 2; i++) {
+        files[i] = new_file(feed.root, "f", 0666);
+        assert_int_equal(CLIENT(.op = COMMAND_SETXATTR, .ino = files[i], ATTRIBUTE(EXPIRY_LEASE),
+                                .caller = alice),
+                         0);
+        assert_int_equal(do_rename(feed.root, "f", i ? dir : parent, "f", 0, root_user), 0);
+    }
+    assert_int_equal(MEMBER(.op = COMMAND_END_LEASE, .owner = client.session, .ended = 1), 0);
+    assert_int_equal(ino_of(parent, "f"), 0);
+    assert_int_equal(ino_of(dir, "f"), files[1]);
+    assert_false(attr_of(files[1]).has_xattrs);
+}
+
+static int run_steps(struct sender *sender, struct array *steps)
+{
+    int status = send_as(sender, (struct command){.op = COMMAND_TRANSACTION,
+                                                  .data = steps->data,
+                                                  .data_bytes = (uint32_t)steps->bytes});
+    array_free(steps);
+    return status;
+}
+
+static void a_transaction_reaches_limited_attributes(void **state)
+{
+    (void)state;
+    enum { FILES = CONFINE_XATTR_BYTES / XATTRS_VALUE_BYTES };
+    static const char value[XATTRS_VALUE_BYTES];
+    struct array steps = {0};
+    uint64_t dir = new_dir(feed.root, "d");
+    for (int i = 0; i < FILES; i++) {
+        char name[16];
+        snprintf(name, sizeof(name), "%d", i);
+        uint64_t file = new_file(dir, name, 0644);
+        assert_int_equal(CLIENT(.op = COMMAND_SETXATTR, .ino = file, ATTRIBUTE("user.a"),
+                                .data = value, .data_bytes = sizeof(value)),
+                         0);
+    }
+    for (unsigned line = 1; line <= 2 * FILES; line++) /* a file counts once */
+        steps_add(&steps, &(struct step){STEP_PUT, (uint16_t)line, .path = {"d/0", 3}});
+    assert_int_equal(run_steps(&client, &steps), 0);
+
+    const struct step remove = {STEP_RMTREE, 1, .path = {"d", 1}, .argument = {"", 1}};
+    steps_add(&steps, &remove);
+    assert_int_equal(run_steps(&client, &steps), -E2BIG);
+    steps_add(&steps, &(struct step){STEP_RMTREE, 1, .path = {"v/d", 3}, .argument = {"", 1}});
+    steps_add(&steps, &(struct step){STEP_DELETE, 2, .path = {"none", 4}});
+    assert_int_equal(run_steps(&member, &steps), -ENOENT);
+    assert_int_equal(run_step(STEP_DELETE, "d/0", ""), 0);
+    steps_add(&steps, &remove);
+    assert_int_equal(run_steps(&client, &steps), 0);
+    check_volumes();
+}
+
 /* Other nodes would open it to replay the close. */
 static void only_a_regular_file_gets_a_stream(void **state)
 {
@@ -659,6 +723,8 @@ int main(void)
         TEST(many_names_in_a_deep_tree_cost_little),
         TEST(only_a_regular_file_gets_a_stream),
         TEST(a_number_that_others_still_claim_is_not_new),
+        TEST(expiry_gives_up_beyond_any_path),
+        TEST(a_transaction_reaches_limited_attributes),
         TEST(a_full_disk_takes_no_growing_transaction),
         TEST(its_files_have_valid_owners),
         TEST(any_change_of_owner_or_acl_clears_set_id),
