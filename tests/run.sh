@@ -73,6 +73,16 @@ at_idle_priority() {
     "$@"
 }
 
+# end_idling PID: its descendants get normal priority. Beside another busy program they would
+# otherwise wait for hours. Parents come first, since children inherit it.
+end_idling() {
+    local child
+    for child in $(pgrep -P "$1"); do
+        chrt --all-tasks --other --pid 0 "$child" 2>/dev/null || true # it has ended, or this is not root
+        end_idling "$child"
+    done
+}
+
 # configure SANITIZER: each has a build directory of its own, and all have the tests' hooks.
 # Reports need only line numbers, and with less optimization a sanitizer's build takes two thirds of
 # the time. A directory that a developer has set up keeps its other options.
@@ -253,6 +263,7 @@ rm -rf "$results"
 mkdir -p "$results"
 touch "$results/phases"
 "run_$run"
+end_idling $$
 wait
 find "$results" -name 'background.*' -exec cat {} +
 exec /usr/bin/python3 tests/count.py "$results"
