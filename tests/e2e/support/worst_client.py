@@ -189,11 +189,14 @@ def deep_expiry(c: WorstClient) -> list[Command]:
 
 
 def many_attributes(c: WorstClient) -> list[Command]:
-    """Each change needs the total of its file's attributes, and the files overflow that cache."""
-    names = [b"%d" % k for k in range(257)]
-    for name in names:
-        c.run(transaction([(PUT, name, b""), *((SETXATTR, name, b"user.%x\0" % k) for k in range(390))]))
-    return [transaction((SETXATTR, names[k % 257], b"user.0\0%d" % k) for k in range(999))]
+    """Each change needs the total of its file's attributes, and history keeps all those of `large`."""
+    names = [b"%d" % k for k in range(62)]
+    c.run(transaction((PUT, name, b"") for name in [*names, b"large"]))
+    for name, first in itertools.product((names[0], names[-1]), range(0, 6300, 900)):
+        c.run(transaction((SETXATTR, name, b"user.%x\0" % k) for k in range(first, first + 900)))
+    c.run(transaction((SETXATTR, b"large", b"user.%x\0" % k + b"x" * 2000) for k in range(63)))
+    return [transaction((SETXATTR, names[-(k % 2)], b"user.0\0%d" % k) for k in range(999)),
+            transaction((SETXATTR, b"large", b"user.0\0%d" % k) for k in range(999))]
 
 
 LOADS: list[Load] = [failing_rmtree, deep_trees, deep_lookups, many_lookups, deep_puts, deep_moves,
