@@ -3,6 +3,7 @@
 import errno
 import mmap
 import os
+import re
 import shutil
 import subprocess
 
@@ -12,6 +13,7 @@ from cluster import PATIENCE_S, run
 
 TEXTS = [".status", ".leader", ".raft/metrics", ".raft/members/node1", ".raft/scrub", ".raft/snapshot"]
 STREAMS = [".raft/events", ".raft/updates", ".raft/events@0"]
+SPLICES_BY_PAGES = [int(number) for number in re.findall(r"\d+", os.uname().release)[:2]] >= [6, 5]
 
 
 @pytest.fixture
@@ -35,11 +37,31 @@ def check_refusals(node):
     os.close(writing)
 
 
+def check_direct_copies(node):
+    """Earlier kernels send an ordinary READ, so the whole text arrives."""
+    reading, writing = os.pipe()
+    for name in TEXTS:
+        for copy in (lambda fd: os.sendfile(writing, fd, None, 1 << 15),
+                     lambda fd: os.splice(fd, writing, 1 << 15)):
+            with open(node.path(name), "rb") as f:
+                text = ""
+                while count := copy(f.fileno()):
+                    text += os.read(reading, count).decode()
+            read = node.read(name)
+            assert text[:8] == read[:8] and text.endswith("\n"), name
+            assert text.splitlines()[-1][:4] == read.splitlines()[-1][:4], name
+    os.close(reading)
+    os.close(writing)
+
+
+check_splices = check_refusals if SPLICES_BY_PAGES else check_direct_copies
+
+
 def test_the_page_cache_is_refused_so_that_programs_read(node, tmp_path):
-    check_refusals(node)
+    check_splices(node)
     for name in ".leader", ".raft/members/node1", ".raft/scrub", ".raft/snapshot":
         os.close(os.open(node.path(name), os.O_WRONLY | os.O_TRUNC))  # the kernel takes it for empty
-    check_refusals(node)
+    check_splices(node)
     shutil.copyfile(node.path(".raft/metrics"), tmp_path / "copy")
     node.shell("cat .raft/metrics > cat; cp .raft/metrics cp")
     for copy in (tmp_path / "copy").read_text(), node.read("cat"), node.read("cp"):
@@ -51,7 +73,7 @@ def test_a_mapping_shows_the_first_page(node):
         with open(node.path(name), "rb") as f, mmap.mmap(f.fileno(), 0, mmap.MAP_PRIVATE) as pages:
             text = pages[:].rstrip(b"\0").decode()
         assert text[:8] == ("" if name in STREAMS else node.read(name)[:8])
-    check_refusals(node)
+    check_splices(node)
 
 
 def test_cat_copies_events_into_a_file_of_the_mount(node):
