@@ -178,7 +178,6 @@ static int set(struct txn *t, const struct command *c, struct inode *inode)
     xattrs_put(t, inode, name, c->data, c->data_bytes);
     if (expires)
         setter_record(t, inode, name, &c->caller);
-    xattrs_keep_total(t, &total);
     return 0;
 }
 
@@ -190,12 +189,9 @@ static int remove_one(struct txn *t, const struct command *c, struct inode *inod
     ssize_t bytes = xattrs_get(t->sql, inode->attr.ino, name, NULL, 0);
     if (bytes < 0)
         return is_acl(name) ? 0 : -ENODATA;
-    struct xattrs_total total = xattrs_total(t, inode);
-    xattrs_total_add(&total, name, (size_t)bytes, -1);
     xattrs_remove(t, inode, name);
     if (is_in(name, EXPIRY_SPACE))
         setter_forget(t, inode, name);
-    xattrs_keep_total(t, &total);
     return 0;
 }
 

@@ -18,6 +18,8 @@
 
 enum { NAME_BYTES = 64, RECORD_BYTES = 256 + 4 * COMMAND_MAX_GROUPS };
 
+static const uint64_t TOO_FAR = UINT64_MAX; /* no inode has this number */
+
 static struct name record_name(struct name attribute, char text[NAME_BYTES])
 {
     snprintf(text, NAME_BYTES, XATTRS_HIDDEN "setter.%.*s", attribute.bytes, attribute.text);
@@ -42,7 +44,7 @@ static size_t most_checks(const struct txn *t, const struct inode *inode)
 /*
  * From `ino` up to, but without, `boundary`: the first directory that `who` cannot search, or 0.
  * The walk ends at one that is in `seen`, so that many names in a deep tree share the work.
- * Any directory after the first `most` counts as closed.
+ * TOO_FAR: there are more than `most` in all.
  */
 static uint64_t find_closed(struct txn *t, const struct command_caller *who, uint64_t ino,
                             uint64_t boundary, size_t most, struct map *seen)
@@ -50,7 +52,9 @@ static uint64_t find_closed(struct txn *t, const struct command_caller *who, uin
     struct inode dir;
     for (; ino != boundary && !map_find(seen, ino) && tree_get(t, ino, &dir); ino = dir.dotdot) {
         map_insert(seen, ino, memory_alloc(sizeof(struct map_link)));
-        if (seen->count > most || permit_by_acl(t->sql, who, &dir.attr, PERMIT_EXECUTE) != 0)
+        if (seen->count > most)
+            return TOO_FAR;
+        if (permit_by_acl(t->sql, who, &dir.attr, PERMIT_EXECUTE) != 0)
             return ino;
         if (ino == STORE_ROOT_INO)
             break;
@@ -96,8 +100,9 @@ void setter_record(struct txn *t, struct inode *inode, struct name attribute,
         setter_forget(t, inode, attribute);
         return;
     }
+    uint64_t closed = find_closed_above(t, setter, inode, 0);
     struct buf *record = command_encode(&(struct command){
-        .op = COMMAND_RENEW, .caller = *setter, .ino = find_closed_above(t, setter, inode, 0)});
+        .op = COMMAND_RENEW, .caller = *setter, .ino = closed == TOO_FAR ? 0 : closed});
     xattrs_put(t, inode, record_name(attribute, text), record->data, record->bytes);
     buf_unref(record);
 }

@@ -104,19 +104,16 @@ struct xattrs_total xattrs_total(struct txn *t, const struct inode *inode)
         return *known;
     if (inode->attr.has_xattrs)
         xattrs_list(t->sql, total.ino, add_up, &total);
+    if (t->xattrs)
+        t->xattrs->recent[t->xattrs->victim++ % XATTRS_TOTALS] = total;
     return total;
 }
 
-void xattrs_keep_total(struct txn *t, const struct xattrs_total *total)
+static void adjust_total(struct txn *t, uint64_t ino, struct name name, size_t bytes, int sign)
 {
-    if (!t->xattrs)
-        return;
-    struct xattrs_total *slot = cached(t, total->ino);
-    if (!slot)
-        slot = cached(t, 0);
-    if (!slot)
-        slot = &t->xattrs->recent[t->xattrs->victim++ % XATTRS_TOTALS];
-    *slot = *total;
+    struct xattrs_total *total = cached(t, ino);
+    if (total)
+        xattrs_total_add(total, name, bytes, sign);
 }
 
 static void drop_total(struct txn *t, uint64_t ino)
@@ -169,10 +166,10 @@ static ssize_t find(struct txn *t, uint64_t ino, struct name name, uint64_t *val
 static bool take_out(struct txn *t, const struct inode *inode, struct name name)
 {
     uint64_t hash = 0, ino = inode->attr.ino;
-    drop_total(t, ino);
     ssize_t bytes = find(t, ino, name, &hash);
     if (bytes < 0)
         return false;
+    adjust_total(t, ino, name, (size_t)bytes, -1);
     volumes_count_bytes(t, inode, -quota_bytes(name, bytes));
     count_row(t, ino, name, -row_hash(ino, name, hash));
     sql_run(t->sql, get(t->sql, SQL_XATTR_DELETE, ino, name));
@@ -190,6 +187,7 @@ void xattrs_put(struct txn *t, struct inode *inode, struct name name, const void
     sql_run(t->sql, s);
     count_row(t, inode->attr.ino, name, row_hash(inode->attr.ino, name, hash));
     volumes_count_bytes(t, inode, quota_bytes(name, (ssize_t)bytes));
+    adjust_total(t, inode->attr.ino, name, bytes, 1);
     inode->attr.has_xattrs = true;
     if (!xattrs_is_hidden(name))
         table_hooks.add_effect(t, inode,

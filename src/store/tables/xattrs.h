@@ -36,7 +36,7 @@ struct xattrs_total {
 
 /*
  * The totals of recently used inodes, so that setting an attribute need not read all the others.
- * Any change drops the inode's. They are all zeroed when a transaction fails, a savepoint is rolled
+ * Changes keep them current. They are all zeroed when a transaction fails, a savepoint is rolled
  * back, or the rows are replaced. It is fully associative, since clients choose inode numbers.
  */
 enum { XATTRS_TOTALS = 256 };
@@ -46,7 +46,6 @@ struct xattrs_totals {
 };
 
 struct xattrs_total xattrs_total(struct txn *t, const struct inode *inode);
-void xattrs_keep_total(struct txn *t, const struct xattrs_total *total);
 void xattrs_total_add(struct xattrs_total *total, struct name name, size_t value_bytes, int sign);
 
 /* What an inode's attributes count against its volume's quota: names and values, but no hidden. */

@@ -181,7 +181,8 @@ static int find_or_make_dir(struct run *run, struct target *target)
     const struct name name = {target->name.data, (uint8_t)target->name.bytes};
     struct dentry dentry;
     target->dir = target->inode.attr.ino;
-    if (!tree_find(run->t, target->dir, name, &dentry)) {
+    bool is_new = !tree_find(run->t, target->dir, name, &dentry);
+    if (is_new) {
         int error = run_visit(run);
         if (error == 0)
             error = make_dir(run, target);
@@ -190,7 +191,7 @@ static int find_or_make_dir(struct run *run, struct target *target)
     }
     if (!tree_get(run->t, dentry.ino, &target->inode))
         return -EUCLEAN;
-    return S_ISLNK(target->inode.attr.mode) ? -ELOOP : run_reach(run, &target->inode);
+    return S_ISLNK(target->inode.attr.mode) ? -ELOOP : run_reach(run, &target->inode, is_new);
 }
 
 static bool has_names(struct slice path)

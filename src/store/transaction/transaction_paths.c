@@ -35,14 +35,20 @@ static void count_xattr(void *run, struct name name, size_t value_bytes)
     ((struct run *)run)->xattr_bytes += name.bytes + value_bytes + CONFINE_XATTR_ROW_BYTES;
 }
 
-int run_reach(struct run *run, const struct inode *inode)
+/* A setter's record grows with its groups, which the user cannot help, and is hardly ever read. */
+static void count_old_xattr(void *run, struct name name, size_t value_bytes)
+{
+    count_xattr(run, name, xattrs_is_hidden(name) ? 0 : value_bytes);
+}
+
+int run_reach(struct run *run, const struct inode *inode, bool is_new)
 {
     const struct txn *t = run->t;
     if (!inode->attr.has_xattrs || !t->client.volume || t->level < LEVEL_BOUNDED_WORK ||
         map_find(&run->reached, inode->attr.ino))
         return 0;
     map_insert(&run->reached, inode->attr.ino, memory_alloc(sizeof(struct map_link)));
-    xattrs_list(t->sql, inode->attr.ino, count_xattr, run);
+    xattrs_list(t->sql, inode->attr.ino, is_new ? count_xattr : count_old_xattr, run);
     return run->xattr_bytes > CONFINE_XATTR_BYTES ? -E2BIG : 0;
 }
 
@@ -85,7 +91,7 @@ static int get_inode(struct run *run, uint64_t ino, struct inode *inode)
 {
     if (!tree_get(run->t, ino, inode))
         return -EUCLEAN;
-    return awaits_file(run->t, ino) ? TRANSACTION_WITHHELD : run_reach(run, inode);
+    return awaits_file(run->t, ino) ? TRANSACTION_WITHHELD : run_reach(run, inode, false);
 }
 
 static int find_child(struct run *run, uint64_t dir, struct slice text, struct inode *inode)

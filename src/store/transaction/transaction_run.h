@@ -84,7 +84,7 @@ int run_require_file(const struct inode *inode);
 int run_visit(struct run *run);
 
 /* Counts the inode's extended attributes against a client's limit, once. */
-int run_reach(struct run *run, const struct inode *inode);
+int run_reach(struct run *run, const struct inode *inode, bool is_new);
 
 /* -EAGAIN if this thread runs an event loop: one that may wait repeats the transaction. */
 int run_needs_time(struct run *run);

@@ -443,11 +443,10 @@ static void expiry_gives_up_beyond_any_path(void **state)
         dir = result.attr.ino;
     }
     for (int i = 0; i < 2; i++) {
-        files[i] = new_file(feed.root, "f", 0666);
+        files[i] = new_file(i ? dir : parent, "f", 0666);
         assert_int_equal(CLIENT(.op = COMMAND_SETXATTR, .ino = files[i], ATTRIBUTE(EXPIRY_LEASE),
                                 .caller = alice),
                          0);
-        assert_int_equal(do_rename(feed.root, "f", i ? dir : parent, "f", 0, root_user), 0);
     }
     assert_int_equal(MEMBER(.op = COMMAND_END_LEASE, .owner = client.session, .ended = 1), 0);
     assert_int_equal(ino_of(parent, "f"), 0);
