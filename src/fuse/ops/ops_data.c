@@ -367,7 +367,8 @@ static void copy_what_was_read(struct request *r)
 /*
  * cp and cat copy so within a filesystem: a READ and a WRITE of up to 1 MiB. So a value is copied
  * whole, and a large file with a sixteenth of the commands that the kernel's own copy takes.
- * EOPNOTSUPP makes the kernel copy through its page cache.
+ * EOPNOTSUPP makes the kernel copy through its page cache. Before Linux 6.5 that would succeed for
+ * a special file, and end at its nominal size; on EINVAL programs use read(2).
  */
 void op_copy_file_range(fuse_req_t req, fuse_ino_t from, off_t from_offset,
                         struct fuse_file_info *from_fi, fuse_ino_t to, off_t to_offset,
@@ -376,7 +377,7 @@ void op_copy_file_range(fuse_req_t req, fuse_ino_t from, off_t from_offset,
     struct handle *source = handle_of(req, from_fi);
     bool ordinary = !nodeid_is_own(from) && !nodeid_is_own(to) && !flags;
     if (!ordinary || handle_writes(source)) {
-        fuse_reply_err(req, EOPNOTSUPP);
+        fuse_reply_err(req, source->special ? EINVAL : EOPNOTSUPP);
         return;
     }
     struct request *r = new_request(req, from, from_fi, from_offset,
