@@ -83,7 +83,10 @@ int run_require_file(const struct inode *inode);
 /* Counts a name against the limit. */
 int run_visit(struct run *run);
 
-/* Counts the inode's extended attributes against a client's limit, once. */
+/*
+ * Counts the inode's extended attributes against a client's limit, once. `is_new`: this transaction
+ * made it, and so has written its hidden ones too.
+ */
 int run_reach(struct run *run, const struct inode *inode, bool is_new);
 
 /* -EAGAIN if this thread runs an event loop: one that may wait repeats the transaction. */
