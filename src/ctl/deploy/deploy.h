@@ -116,6 +116,12 @@ int deploy_plan(struct deploy *deploy);
 /* Likewise. -ECANCELED: a path has changed since the plan. Earlier batches stay applied. */
 int deploy_apply(struct deploy *deploy);
 
+/*
+ * On a client, a plan that seemed atomic may fail with -E2BIG and change nothing. This makes it one
+ * of batches, with their order and their notes, for another deploy_apply().
+ */
+int deploy_split(struct deploy *deploy);
+
 void deploy_free(struct deploy *deploy);
 
 /*

@@ -5,6 +5,9 @@
  *
  * A file that fits no transaction is *staged*: written without a name, given its attributes, linked
  * under a reserved name, and renamed by a transaction of its own with the task's condition.
+ *
+ * A client's transaction is also limited in the attributes that it reaches (store/apply/confine.h),
+ * some of which no listing shows. So a batch that is refused as too large is halved.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -16,14 +19,15 @@
 
 #include "ctl/deploy/deploy_plan.h"
 
-enum { PIECE_BYTES = 1024 * 1024, NAME_BYTES = 64 };
+enum { PIECE_BYTES = 1024 * 1024, NAME_BYTES = 64, HALVED = 1 };
 
 struct batch {
     struct deploy *d;
     struct txn_script script;
-    char *piece;              /* PIECE_BYTES; NULL: sizes are only counted */
-    const char *fresh;        /* a directory that this batch creates, or NULL */
-    const struct task *first; /* of this batch */
+    char *piece;        /* PIECE_BYTES; NULL: sizes are only counted */
+    const char *fresh;  /* a directory that this batch creates, or NULL */
+    struct task *first; /* of this batch */
+    size_t most_tasks;
     size_t changes_done;
     uint64_t bytes_done; /* of earlier batches */
     struct cost cost;    /* `chmods` and `chowns`, for deploy_measure() */
@@ -452,16 +456,33 @@ static int stage(struct batch *b, struct task *task)
 
 /* ---- All tasks ---- */
 
-/* A reader that has just followed a link gets the time of one commit to open the old target. */
+/* HALVED: nothing was applied, and the batch is to be built again from its first task. */
+static int end_batch(struct batch *b, const struct task *last)
+{
+    size_t count = (size_t)(last - b->first) + 1;
+    int error = flush(b, last);
+    if (error == -E2BIG && count > 1 && !b->d->atomic) {
+        b->most_tasks = count / 2;
+        return HALVED;
+    }
+    if (b->most_tasks < TXN_LINES) /* a few large files must not slow all that follow */
+        b->most_tasks *= 2;
+    return error;
+}
+
 static bool starts_batch(const struct batch *b, const struct task *task)
 {
-    return !b->d->atomic && b->script.lines && task->role == ROLE_DELETE &&
-           (task[-1].role == ROLE_LINK || task[-1].role == ROLE_SHRINK_LINK);
+    if (b->d->atomic || b->script.lines == 0)
+        return false;
+    /* A reader that has just followed a link gets the time of one commit to open the old target. */
+    bool follows_link = task->role == ROLE_DELETE &&
+                        (task[-1].role == ROLE_LINK || task[-1].role == ROLE_SHRINK_LINK);
+    return follows_link || (size_t)(task - b->first) >= b->most_tasks;
 }
 
 static int apply_task(struct batch *b, struct task *task)
 {
-    int error = starts_batch(b, task) ? flush(b, task - 1) : 0;
+    int error = starts_batch(b, task) ? end_batch(b, task - 1) : 0;
     if (error)
         return error;
     const struct txn_script mark = b->script;
@@ -471,20 +492,30 @@ static int apply_task(struct batch *b, struct task *task)
     if (mark.lines == 0)
         return stage(b, task);
     txn_rewind(&b->script, &mark);
-    error = flush(b, task - 1);
+    error = end_batch(b, task - 1);
     return error ? error : apply_task(b, task);
+}
+
+static int apply_rest(struct batch *b, const struct task *end)
+{
+    int error = 0;
+    for (struct task *task = b->first; error == 0 && task < end; task++)
+        error = apply_task(b, task);
+    return error ? error : end_batch(b, end - 1);
 }
 
 int deploy_apply(struct deploy *d)
 {
     struct task *tasks = (void *)d->plan->tasks.data;
     size_t count = d->plan->tasks.bytes / sizeof(*tasks);
-    struct batch b = {.d = d, .first = tasks, .piece = memory_alloc(PIECE_BYTES)};
-    int error = 0;
-    for (size_t i = 0; error == 0 && i < count; i++)
-        error = apply_task(&b, &tasks[i]);
-    if (error == 0 && count)
-        error = flush(&b, &tasks[count - 1]);
+    if (count == 0)
+        return 0;
+    struct batch b = {
+        .d = d, .first = tasks, .most_tasks = TXN_LINES, .piece = memory_alloc(PIECE_BYTES)};
+    int error;
+    do
+        error = apply_rest(&b, tasks + count);
+    while (error == HALVED);
     txn_script_free(&b.script);
     memory_free(b.piece);
     return error;

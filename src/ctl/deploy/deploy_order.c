@@ -198,7 +198,7 @@ static int refuse(struct deploy *d, const struct excess *excess)
 }
 
 /* The first order that is certain to fit; if there is none, the one that is most likely to. */
-static int choose_order(struct deploy *d)
+int deploy_choose_order(struct deploy *d)
 {
     enum order best = ORDERS;
     int64_t least = INT64_MAX;
@@ -240,7 +240,7 @@ int deploy_order(struct deploy *d)
     assign_roles(tasks, count);
     chain_hard_links(tasks, count);
     d->atomic = deploy_fits(d);
-    error = choose_order(d);
+    error = deploy_choose_order(d);
     d->atomic = d->atomic && deploy_fits(d); /* another order may need more conditions */
     return error;
 }

@@ -610,6 +610,7 @@ static int find_top(struct deploy *d, struct place **top)
 static void list_changes(struct deploy *d)
 {
     struct task *tasks = (void *)d->plan->tasks.data;
+    d->plan->changes.bytes = 0;
     for (size_t i = 0; i < d->plan->tasks.bytes / sizeof(*tasks); i++) {
         if (tasks[i].change.key)
             array_append(&d->plan->changes, &tasks[i].change, sizeof(tasks[i].change));
@@ -669,6 +670,16 @@ int deploy_plan(struct deploy *d)
         error = deploy_check_rights(d);
     if (error == 0)
         error = deploy_order(d);
+    if (error == 0)
+        list_changes(d);
+    return error;
+}
+
+int deploy_split(struct deploy *d)
+{
+    d->atomic = false;
+    memset(d->notes, 0, sizeof(d->notes));
+    int error = deploy_choose_order(d);
     if (error == 0)
         list_changes(d);
     return error;

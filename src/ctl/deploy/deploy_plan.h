@@ -173,9 +173,10 @@ bool deploy_acl_has_mask(const struct deploy_xattr *acl);
 bool deploy_may_chmod(const struct deploy *d, const struct found *found);
 bool deploy_is_member(uint32_t gid); /* the caller, of that group */
 
-/* These return 0 or a negative errno. The last two need measured tasks. */
+/* These return 0 or a negative errno. The last three need measured tasks. */
 int deploy_find_volume(struct deploy *d, struct place *place); /* fills in place.volume */
 int deploy_check_rights(struct deploy *d);
-int deploy_order(struct deploy *d); /* also sets deploy.atomic */
+int deploy_order(struct deploy *d);        /* also sets deploy.atomic */
+int deploy_choose_order(struct deploy *d); /* anew, after deploy.atomic was cleared */
 
 #endif

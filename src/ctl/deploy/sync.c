@@ -221,6 +221,34 @@ static int confirm_emptying(const struct sync *sync)
                             deletions == 1 ? "" : "s");
 }
 
+static void print_notes(const struct deploy *d)
+{
+    for (const char *const *note = d->notes; *note; note++)
+        ctl_fail(CTL_DONE, "sync: %s", *note);
+}
+
+static int apply(struct sync *sync)
+{
+    const struct ctl *ctl = sync->ctl;
+    struct deploy *d = &sync->deploy;
+    if (!d->atomic)
+        ctl_fail(CTL_DONE, "sync: the difference does not fit one transaction, so it %s in batches",
+                 ctl->dry_run ? "would go" : "goes");
+    if (ctl->dry_run) {
+        on_applied(d, 0, d->change_count);
+        return 0;
+    }
+    if (!d->atomic)
+        show_progress(d);
+    int error = deploy_apply(d);
+    ctl_progress("%s", "");
+    if (error != -E2BIG || !d->atomic || ctl->atomic || d->change_count == 1)
+        return error;
+    error = deploy_split(d);
+    print_notes(d);
+    return error ? error : apply(sync);
+}
+
 static int run(struct sync *sync)
 {
     const struct ctl *ctl = sync->ctl;
@@ -232,22 +260,11 @@ static int run(struct sync *sync)
         return ctl_fail(CTL_FAILED,
                         "sync: the difference does not fit one transaction (1000 lines, 1 MiB); "
                         "nothing was changed. Without --atomic it goes in batches");
-    for (const char *const *note = d->notes; *note; note++)
-        ctl_fail(CTL_DONE, "sync: %s", *note);
+    print_notes(d);
     int status = confirm_emptying(sync);
     if (status != CTL_DONE)
         return status;
-    if (!d->atomic)
-        ctl_fail(CTL_DONE, "sync: the difference does not fit one transaction, so it %s in batches",
-                 ctl->dry_run ? "would go" : "goes");
-    if (ctl->dry_run) {
-        on_applied(d, 0, d->change_count);
-    } else {
-        if (!d->atomic)
-            show_progress(d);
-        error = deploy_apply(d);
-        ctl_progress("%s", "");
-    }
+    error = apply(sync);
     if (ctl->json)
         print_json(sync);
     status = error ? report_failure(sync, error) : CTL_DONE;

@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from clients import Fleet
 from cluster import PATIENCE_S, Node
 from commands import CTL
 from fleets import ctl, volumes
@@ -293,3 +294,25 @@ def test_a_user_is_warned_of_a_volume_beyond_its_quota(one: Node, src: str, quot
     shell(src, "truncate -s 2M new")
     sync(one, src, "--delete", "--dry-run", dest="v/app", status=1)
     assert "perhaps beyond" in sync(one, src, "--delete", "--dry-run", dest="v/app", user=USER).stderr
+
+
+@pytest.mark.parametrize("staged", [0, 1], ids=["seems atomic", "in batches"])
+def test_on_a_client_batches_keep_within_the_limit_of_attributes(fleet: Fleet, src: str, staged: int) -> None:
+    fleet.start(1)
+    client = fleet.client(fleet.volume("v", "rw"))
+    member = fleet.nodes[0]
+    member.shell("mkdir v/app")
+    for i in range(9):
+        os.mknod(path := member.path(f"v/app/a{i}"))
+        for j in range(8):
+            os.setxattr(path, f"user.{j}", b"x" * (1 << 16))
+        os.link(path, member.path(f"v/app/b{i}"))
+    shell(src, f"truncate -s {staged * 2}M new")
+    before = listing(client.path("app"))
+    assert "nothing was changed" in sync(client, src, "--delete", "--atomic", status=1).stderr
+    assert listing(client.path("app")) == before
+    r = sync(client, src, "--delete")
+    assert r.stderr.count("goes in batches") == 1 and "to take it back" in r.stderr
+    deletions = [f"delete app/{letter}{i}" for letter in "ab" for i in range(9)]
+    assert r.stdout.splitlines() == ["create app/new", *deletions]
+    assert listing(member.path("v/app")) == listing(src)
