@@ -2,7 +2,6 @@
 """No program reads wrong bytes or loses a file, whatever its size, type and open mode."""
 import contextlib
 import os
-import re
 import sqlite3
 import stat
 import subprocess
@@ -12,9 +11,9 @@ import pytest
 
 from cluster import run
 from processes import iterations, processes
+from surroundings import KERNEL
 
 MIB = 1024 * 1024
-KERNEL = [int(number) for number in re.findall(r"\d+", os.uname().release)[:2]]
 GRACE_S = 2  # an unlinked inode that nothing holds is dropped within this time
 
 
@@ -68,7 +67,7 @@ def test_appends_from_three_nodes_are_not_torn(three, mode, initial_bytes):
 
 
 @pytest.mark.long
-@pytest.mark.skipif(KERNEL < [6, 6], reason="before Linux 6.6 these reads go through the page cache")
+@pytest.mark.skipif(KERNEL < (6, 6), reason="before Linux 6.6 these reads go through the page cache")
 @pytest.mark.parametrize("mode, initial_bytes", [("rb", 2 * MIB), ("r+b", 0)])
 def test_a_follower_of_a_log_reads_no_nul_bytes(three, mode, initial_bytes):
     a, b, _ = three.nodes

@@ -2,7 +2,6 @@
 """The kernel's cache of inodes stays bounded, and pruning it disturbs nothing that is in use."""
 import contextlib
 import os
-import re
 import time
 
 import pytest
@@ -10,13 +9,13 @@ import pytest
 from cluster import PATIENCE_S, run
 from file_handles import by_handle, handle_of
 from inotify import Watcher
+from surroundings import KERNEL
 from transactions import commit
 
 pytestmark = pytest.mark.long
 
 KEPT = 16 * 1024 + 128  # PRUNE_KEPT, and those for which no batch is due yet
 DIRS, FILES = 24, 998
-KERNEL = tuple(map(int, re.findall(r"\d+", os.uname().release)[:2]))
 
 
 def walk_many(node):

@@ -10,10 +10,11 @@ import subprocess
 import pytest
 
 from cluster import PATIENCE_S, run
+from surroundings import KERNEL
 
 TEXTS = [".status", ".leader", ".raft/metrics", ".raft/members/node1", ".raft/scrub", ".raft/snapshot"]
 STREAMS = [".raft/events", ".raft/updates", ".raft/events@0"]
-SPLICES_BY_PAGES = [int(number) for number in re.findall(r"\d+", os.uname().release)[:2]] >= [6, 5]
+SPLICES_BY_PAGES = KERNEL >= (6, 5)
 
 
 @pytest.fixture
@@ -37,19 +38,25 @@ def check_refusals(node):
     os.close(writing)
 
 
+def labels(text):
+    """Each line without its value, which may change between two reads."""
+    return [re.split(r": | (?=\S*$)", line)[0] for line in text.split("\n")]
+
+
 def check_direct_copies(node):
-    """Earlier kernels send an ordinary READ, so the whole text arrives."""
+    """Earlier kernels send an ordinary READ, so the whole text arrives, and so does each event."""
     reading, writing = os.pipe()
-    for name in TEXTS:
-        for copy in (lambda fd: os.sendfile(writing, fd, None, 1 << 15),
-                     lambda fd: os.splice(fd, writing, 1 << 15)):
+    for copy in (lambda fd: os.sendfile(writing, fd, None, 1 << 15),
+                 lambda fd: os.splice(fd, writing, 1 << 15)):
+        for name in TEXTS:
             with open(node.path(name), "rb") as f:
                 text = ""
                 while count := copy(f.fileno()):
                     text += os.read(reading, count).decode()
-            read = node.read(name)
-            assert text[:8] == read[:8] and text.endswith("\n"), name
-            assert text.splitlines()[-1][:4] == read.splitlines()[-1][:4], name
+            assert labels(text) == labels(node.read(name)), name
+        with open(node.path(".raft/events"), "rb") as spliced, open(node.path(".raft/events"), "rb") as read:
+            os.mkdir(node.path(f"after {node.status()['applied_index']}"))
+            assert os.read(reading, copy(spliced.fileno())) == os.read(read.fileno(), 1 << 15)
     os.close(reading)
     os.close(writing)
 

@@ -10,7 +10,6 @@ import errno
 import mmap
 import os
 import pickle
-import re
 import shutil
 import signal
 import struct
@@ -22,13 +21,14 @@ from async_io import Aio
 from cluster import PATIENCE_S, RAFTFS
 from released import LEVELS, THIRD, released
 from restarts import children, eventually, install, proc_text, restart, restart_twice
+from surroundings import KERNEL
 from transactions import attempt, commit, read_text, write_text
 
 USER, OTHER, GROUP = 65534, 1234, 4242
 CHOWN, DAC_OVERRIDE, DAC_READ_SEARCH, FOWNER, FSETID, SETGID, SETUID = 1, 2, 4, 8, 16, 64, 128
 CONTAINER = CHOWN | DAC_OVERRIDE | FOWNER | FSETID | SETGID | SETUID
 # To be asynchronous on a file that the daemon opens for direct I/O. It may have ended a little earlier.
-AIO_NEEDS_O_DIRECT = [int(number) for number in re.findall(r"\d+", os.uname().release)[:2]] < [7, 3]
+AIO_NEEDS_O_DIRECT = KERNEL < (7, 3)
 LIBC = ctypes.CDLL(None, use_errno=True)
 PR_SET_KEEPCAPS, CAPABILITY_VERSION_3, CLONE_NEWUSER = 8, 0x20080522, 0x10000000
 

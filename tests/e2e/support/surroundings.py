@@ -25,6 +25,7 @@ KEPT = re.compile(r"RAFTFS(?!_QUICKSTART|_UNIT).*|BENCH|PYTEST_.*|[A-Z]+SAN_.*|T
 SYSTEM_PATH = "/usr/sbin:/usr/bin:/sbin:/bin:/usr/local/sbin:/usr/local/bin"
 PROGRAMS = "ctl/raftfsctl", "http/raftfs-http"  # beside the daemon
 TMPDIR_BYTES = 32  # the path of a socket has 108
+KERNEL = tuple(map(int, re.findall(r"\d+", os.uname().release)[:2]))
 
 
 def is_plain(path):
