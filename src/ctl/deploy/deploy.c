@@ -44,7 +44,7 @@ void *deploy_keep(struct deploy *d, void *block)
 void deploy_note(struct deploy *d, const char *note)
 {
     size_t count = 0;
-    while (d->notes[count])
+    while (d->notes[count] && strcmp(d->notes[count], note) != 0)
         count++;
     assert(count < DEPLOY_NOTES);
     d->notes[count] = note;

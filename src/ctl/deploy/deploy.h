@@ -118,7 +118,7 @@ int deploy_apply(struct deploy *deploy);
 
 /*
  * On a client, a plan that seemed atomic may fail with -E2BIG and change nothing. This makes it one
- * of batches, with their order and their notes, for another deploy_apply().
+ * of batches, with their order and any further notes, for another deploy_apply().
  */
 int deploy_split(struct deploy *deploy);
 

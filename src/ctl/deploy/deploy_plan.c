@@ -678,7 +678,6 @@ int deploy_plan(struct deploy *d)
 int deploy_split(struct deploy *d)
 {
     d->atomic = false;
-    memset(d->notes, 0, sizeof(d->notes));
     int error = deploy_choose_order(d);
     if (error == 0)
         list_changes(d);

@@ -128,7 +128,7 @@ struct deploy_plan {
 /* Has deploy_free() free the block, and returns it. */
 void *deploy_keep(struct deploy *d, void *block);
 
-void deploy_note(struct deploy *d, const char *note);
+void deploy_note(struct deploy *d, const char *note); /* appends it, unless it is there */
 
 /* Sets deploy.why to "KEY: why", and returns `error`. `key` may be NULL. */
 int deploy_fail(struct deploy *d, int error, const char *key, const char *why);

@@ -21,12 +21,15 @@
 #include "ctl/question.h"
 #include "ctl/status_file.h"
 
+#define NOT_ATOMIC "nothing was changed. Without --atomic it goes in batches"
+
 enum { BAR_COLUMNS = 20 };
 
 struct sync {
     const struct ctl *ctl;
     struct deploy deploy;
     size_t done; /* changes */
+    size_t notes_printed;
 };
 
 /* ---- Output ---- */
@@ -197,9 +200,11 @@ static int report_failure(const struct sync *sync, int error)
 {
     const struct deploy *d = &sync->deploy;
     int status = keys_exit_status(error, d->read_only);
-    if (d->transactions)
-        return ctl_fail(status, "sync: %s; %zu of %zu changes were made, run it again for the rest",
-                        d->why, sync->done, d->change_count);
+    if (d->transactions) /* a single change that is too large would fail again */
+        return ctl_fail(status, "sync: %s; %zu of %zu changes were made%s", d->why, sync->done,
+                        d->change_count, error == -E2BIG ? "" : ", run it again for the rest");
+    if (error == -E2BIG && sync->ctl->atomic && d->change_count > 1)
+        return ctl_fail(status, "sync: %s; " NOT_ATOMIC, d->why);
     bool is_said = status == CTL_NO_QUORUM || strstr(d->why, "nothing was changed");
     return ctl_fail(status, "sync: %s%s", d->why, is_said ? "" : "; nothing was changed");
 }
@@ -221,10 +226,11 @@ static int confirm_emptying(const struct sync *sync)
                             deletions == 1 ? "" : "s");
 }
 
-static void print_notes(const struct deploy *d)
+static void print_notes(struct sync *sync)
 {
-    for (const char *const *note = d->notes; *note; note++)
-        ctl_fail(CTL_DONE, "sync: %s", *note);
+    const char *const *notes = sync->deploy.notes;
+    while (notes[sync->notes_printed])
+        ctl_fail(CTL_DONE, "sync: %s", notes[sync->notes_printed++]);
 }
 
 static int apply(struct sync *sync)
@@ -245,7 +251,7 @@ static int apply(struct sync *sync)
     if (error != -E2BIG || !d->atomic || ctl->atomic || d->change_count == 1)
         return error;
     error = deploy_split(d);
-    print_notes(d);
+    print_notes(sync);
     return error ? error : apply(sync);
 }
 
@@ -257,10 +263,9 @@ static int run(struct sync *sync)
     if (error)
         return report_failure(sync, error);
     if (!d->atomic && ctl->atomic)
-        return ctl_fail(CTL_FAILED,
-                        "sync: the difference does not fit one transaction (1000 lines, 1 MiB); "
-                        "nothing was changed. Without --atomic it goes in batches");
-    print_notes(d);
+        return ctl_fail(CTL_FAILED, "sync: the difference does not fit one transaction "
+                                    "(1000 lines, 1 MiB); " NOT_ATOMIC);
+    print_notes(sync);
     int status = confirm_emptying(sync);
     if (status != CTL_DONE)
         return status;

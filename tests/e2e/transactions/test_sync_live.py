@@ -296,6 +296,11 @@ def test_a_user_is_warned_of_a_volume_beyond_its_quota(one: Node, src: str, quot
     assert "perhaps beyond" in sync(one, src, "--delete", "--dry-run", dest="v/app", user=USER).stderr
 
 
+def fill_attributes(path: str, count: int) -> None:
+    for i in range(count):
+        os.setxattr(path, f"user.{i}", b"x" * (1 << 16))
+
+
 @pytest.mark.parametrize("staged", [0, 1], ids=["seems atomic", "in batches"])
 def test_on_a_client_batches_keep_within_the_limit_of_attributes(fleet: Fleet, src: str, staged: int) -> None:
     fleet.start(1)
@@ -304,15 +309,30 @@ def test_on_a_client_batches_keep_within_the_limit_of_attributes(fleet: Fleet, s
     member.shell("mkdir v/app")
     for i in range(9):
         os.mknod(path := member.path(f"v/app/a{i}"))
-        for j in range(8):
-            os.setxattr(path, f"user.{j}", b"x" * (1 << 16))
+        fill_attributes(path, 8)
         os.link(path, member.path(f"v/app/b{i}"))
     shell(src, f"truncate -s {staged * 2}M new")
     before = listing(client.path("app"))
-    assert "nothing was changed" in sync(client, src, "--delete", "--atomic", status=1).stderr
+    r = sync(client, src, "--delete", "--atomic", status=1)
+    assert "nothing was changed. Without --atomic it goes in batches" in r.stderr
     assert listing(client.path("app")) == before
     r = sync(client, src, "--delete")
     assert r.stderr.count("goes in batches") == 1 and "to take it back" in r.stderr
     deletions = [f"delete app/{letter}{i}" for letter in "ab" for i in range(9)]
     assert r.stdout.splitlines() == ["create app/new", *deletions]
     assert listing(member.path("v/app")) == listing(src)
+
+
+def test_a_split_plan_warns_once_and_promises_no_progress_in_vain(fleet: Fleet, src: str) -> None:
+    fleet.start(1)
+    key = fleet.volume("v", "rw")
+    member = fleet.nodes[0]
+    member.shell("mkdir -p v/app/d/d/d/d/d")
+    for depth in range(1, 6):
+        fill_attributes(member.path("v/app" + "/d" * depth), 13)
+    ctl(member, "volume", "set", "v", "--quota", str(volumes(member)["v"]["bytes"] + 100))
+    shell(src, "mkdir -p d/d/d/d/d; echo > a; echo > d/d/d/d/d/f")
+    r = sync(fleet.client(key), src, "--no-perms", status=1)
+    assert r.stdout == "create app/a\n"
+    assert r.stderr.count("only root on a member can tell") == 1
+    assert "4 MiB" in r.stderr and "1 of 2 changes were made\n" in r.stderr
