@@ -226,8 +226,9 @@ struct reply readout_check(const struct section *section, const struct scope *sc
 struct reply readout_refuse_large_change(void)
 {
     return reply_line(413, "too large for one transaction, which takes 1 MiB of values, returns "
-                           "1 MiB, and deletes or lists 10,000 names; nothing was changed. Do it "
-                           "in parts, or use rm -r in a mount");
+                           "1 MiB, deletes or lists 10,000 names, and on a client reaches 4 MiB of "
+                           "attributes; nothing was changed. Do it in parts, or use rm -r in a "
+                           "mount");
 }
 
 static struct reply explain(const struct readout *readout)
