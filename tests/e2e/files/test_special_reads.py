@@ -10,11 +10,10 @@ import subprocess
 import pytest
 
 from cluster import PATIENCE_S, run
-from surroundings import KERNEL
+from splicing import splices_by_pages
 
 TEXTS = [".status", ".leader", ".raft/metrics", ".raft/members/node1", ".raft/scrub", ".raft/snapshot"]
 STREAMS = [".raft/events", ".raft/updates", ".raft/events@0"]
-SPLICES_BY_PAGES = KERNEL >= (6, 5)
 
 
 @pytest.fixture
@@ -44,7 +43,7 @@ def labels(text):
 
 
 def check_direct_copies(node):
-    """Earlier kernels send an ordinary READ, so the whole text arrives, and so does each event."""
+    """The kernel sends ordinary READs, so the whole text arrives, and so does each event."""
     reading, writing = os.pipe()
     for copy in (lambda fd: os.sendfile(writing, fd, None, 1 << 15),
                  lambda fd: os.splice(fd, writing, 1 << 15)):
@@ -61,7 +60,9 @@ def check_direct_copies(node):
     os.close(writing)
 
 
-check_splices = check_refusals if SPLICES_BY_PAGES else check_direct_copies
+def check_splices(node):
+    check = check_refusals if splices_by_pages(node) else check_direct_copies
+    check(node)
 
 
 def test_the_page_cache_is_refused_so_that_programs_read(node, tmp_path):
