@@ -4,7 +4,6 @@ import concurrent.futures
 import ctypes
 import mmap
 import os
-import re
 import threading
 import time
 
@@ -12,8 +11,8 @@ import pytest
 
 from changes import commands_on
 from cluster import PATIENCE_S
+from splicing import splices_by_pages
 
-KERNEL = [int(number) for number in re.findall(r"\d+", os.uname().release)[:2]]
 WRITE_BYTES = 1044480  # one write(2) of it is one command, wherever the buffer lies
 
 
@@ -95,7 +94,7 @@ def test_the_page_cache_reads_beside_a_version_that_is_kept(two):
             look(fd)
             got = way(fd, n)
             assert len(got) == n and set(got) <= set(b"AB"), way
-            if way is by_mmap or KERNEL >= [6, 5]:
+            if way is by_mmap or splices_by_pages(reader):
                 assert head + read_on(fd) == b"A" * n
             else:  # these kernels splice by direct reads, and one at offset 0 starts a new version
                 assert got == b"B" * n

@@ -12,6 +12,7 @@ import pytest
 
 from cluster import PATIENCE_S
 from commands import CTL, fails
+from splicing import splices_by_pages
 from transactions import commit, revision
 
 
@@ -80,6 +81,10 @@ def test_sendfile_of_results_fails_so_that_programs_read(one, tmp_path):
     """BusyBox's cat tries it first, and would take 0 for the end."""
     with open(one.path(".raft/txn"), "r+b", buffering=0) as txn, open(tmp_path / "out", "wb") as out:
         txn.write(b"get k\ncommit\n")
+        if not splices_by_pages(one):
+            assert os.sendfile(out.fileno(), txn.fileno(), None, 4096)
+            assert (tmp_path / "out").read_bytes().endswith(b"absent k\n")
+            return
         with pytest.raises(OSError) as e:
             os.sendfile(out.fileno(), txn.fileno(), None, 4096)
         assert e.value.errno == errno.EINVAL
