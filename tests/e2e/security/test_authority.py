@@ -337,6 +337,7 @@ def get_secret_late(node, queue, at_start, at_submission, afterwards):
 
 @pytest.mark.parametrize("queue", [Ring, Aio])
 def test_capabilities_that_are_raised_after_the_submission_give_nothing(node, queue):
+    """A request shows that only of CAP_FSETID; src/fuse/caller/credentials.h has the limit."""
     assert get_secret_late(node, queue, 0, 0, CONTAINER) == "EACCES"
     assert get_secret_late(node, queue, CONTAINER, 0, CONTAINER) == "EACCES"
     assert get_secret_late(node, queue, CONTAINER, CONTAINER, CONTAINER) == "secret\\012"
