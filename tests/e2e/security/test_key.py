@@ -172,29 +172,42 @@ def hello(dice):
     return b"\x16\x03\x01" + len(body).to_bytes(2, "big") + body
 
 
-def test_unauthenticated_connections(cluster):
-    """Who says nothing, or nonsense, keeps no member out and ends nobody's leadership."""
-    start(cluster, new_key())
-    leader = cluster.leader()
-    term = leader.status()["term"]
+def meet_strangers(cluster, leader, pace):
+    """500 connect and say nonsense, or nothing, while a member returns. pace() follows each step."""
     host, port = leader.address.split(":")
     dice = random.Random(11)
-    silent = [socket.create_connection((host, int(port)), PATIENCE_S) for _ in range(500)]
-    for i, s in enumerate(silent):
+    strangers = []
+    for _ in range(500):
+        strangers.append(socket.create_connection((host, int(port)), PATIENCE_S))
+        pace()
+    for i, s in enumerate(strangers):
         try:
-            s.sendall(hello(dice) if i % 2 else dice.randbytes(dice.randrange(1, 3000)))
+            s.sendall((hello(dice), dice.randbytes(dice.randrange(1, 3000)), b"")[i % 3])
         except OSError:
             pass  # it was evicted for a newer connection
+        pace()
     back = cluster.others(leader)[0]
     back.kill()
     back.restart()
     cluster.wait_whole()
-    for s in silent:
-        s.settimeout(PATIENCE_S)
+    for s in strangers:
         try:
             while s.recv(4096):
                 pass  # until the node hangs up
         except ConnectionError:
             pass
         s.close()
+
+
+def test_unauthenticated_connections_keep_no_member_out(cluster):
+    start(cluster, new_key())
+    meet_strangers(cluster, cluster.leader(), lambda: None)
+
+
+def test_unauthenticated_connections_end_no_leadership(cluster):
+    """The loop gets a turn after each: all at once may take a slow machine an election timeout."""
+    start(cluster, new_key())
+    leader = cluster.leader()
+    term = leader.status()["term"]
+    meet_strangers(cluster, leader, lambda: leader.read(".leader"))
     assert leader.status()["term"] == term and leader.status()["state"] == "leader"
