@@ -23,7 +23,7 @@ export LC_ALL=C.UTF-8 # apt-cache translates its output
 declare -A metapackages=([6.1]=linux-image-amd64 [6.12]=linux-image-6.12-amd64)
 modules=(virtio_pci virtio_blk 9pnet_virtio 9p crc32c_generic ext4 loop overlay fuse veth bridge)
 file_tests=(tests/e2e/files/test_{rewrites,hangs,open_files,shells,posix,special_reads}.py
-    tests/e2e/consistency/test_{coherence,reading}.py tests/e2e/locks/test_{locks,callers}.py
+    tests/e2e/consistency/test_{barriers,coherence,reading}.py tests/e2e/locks/test_{locks,callers}.py
     tests/e2e/security
     tests/e2e/storage/test_stalls.py::test_the_event_loop_runs_while_a_real_disk_is_stopped
     tests/e2e/locks/test_fencing.py::test_a_job_that_outlives_its_daemon_changes_nothing)

@@ -291,12 +291,23 @@ static void getattr_start(struct request *r)
         request_look(r, getattr_behind_barrier);
 }
 
+/*
+ * Before Linux 6.6 some descriptors use the page cache (ops_open.c), and each read(2) of one asks
+ * for the attributes first. Such a read works without a quorum, so this must too.
+ */
+static bool may_precede_read(const struct request *r)
+{
+    return r->handle && !r->mount->maps_direct && handle_reads(r->handle) &&
+           !(r->handle->flags & O_APPEND);
+}
+
 void op_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
     struct stat stat;
     if (!nodeid_is_special(nodeid)) {
         struct request *r = &request_new_with(struct getattr_request, req, nodeid)->request;
         r->handle = fi ? handle_of(req, fi) : NULL; /* lseek(2) gives one, fstat(2) does not */
+        r->unreached = may_precede_read(r) ? getattr_ask : NULL;
         getattr_start(r);
         return;
     }

@@ -16,7 +16,7 @@ import time
 
 import pytest
 
-from cluster import PATIENCE_S
+from cluster import PATIENCE_S, until_done
 
 LIBC = ctypes.CDLL(None, use_errno=True)
 FLOCK = "hhqqi4x"
@@ -123,3 +123,23 @@ def test_without_a_quorum_only_the_mount_point_itself_answers(cluster):
         assert failure.value.errno == errno.ETIMEDOUT
         with pytest.raises(AssertionError, match=os.strerror(errno.ETIMEDOUT)):
             getdents(fd)
+
+
+def test_without_a_quorum_every_open_file_can_be_read(cluster):
+    """Before Linux 6.6 the last two are read through the page cache, which asks for attributes."""
+    cluster.start(2, options=["-o", "timeout=2"])
+    node, other = cluster.nodes
+    cases = ("small", os.O_RDONLY), ("small", os.O_RDWR), ("large", os.O_RDONLY)
+    until_done(lambda: node.write("small", "value"))
+    until_done(lambda: node.write("large", "value"))
+    until_done(lambda: os.truncate(node.path("large"), 2 << 20))
+    with contextlib.ExitStack() as files:
+        fds = [until_done(lambda case=case: os.open(node.path(case[0]), case[1])) for case in cases]
+        for fd in fds:
+            files.callback(os.close, fd)
+        other.kill()
+        node.wait("no quorum", lambda s: s["leader"] == "-")
+        for fd in fds:
+            assert os.pread(fd, 5, 0) == b"value"
+            with pytest.raises(TimeoutError):
+                os.fstat(fd)
