@@ -15,6 +15,7 @@ from calls import MAPPED_BYTES, Failed, Op, Stat
 from contents import Descriptor, File, overwritten, require, resized
 from data import fill
 from listing import Listing
+from syscalls import KERNEL
 
 BY_SLOT = {"close", "pread", "pwrite", "ftruncate", "fsync", "fstat", "lock", "rewinddir", "reopen",
            "peek", "seek", "readdir"}
@@ -211,6 +212,9 @@ class Oracle:
         self.step += 1
         if op.way not in ("", "txn"):
             self.threaded.add(op.process)
+        if op.name == "uring_pread" and KERNEL < (6, 5) and isinstance(got, bytes) and len(got) < op.args[2]:
+            # Such a kernel continues a short read, and so has met the end of the file.
+            self.slots[op.process, op.args[0]].pin = None
         op = op.plain()
         if op.name == "become":
             self.users[op.process] = op.args[0]
