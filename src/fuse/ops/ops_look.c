@@ -14,6 +14,7 @@
 #include <fcntl.h>
 #include <string.h>
 
+#include "fuse/caller/system_call.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/entry.h"
 #include "fuse/file/handle.h"
@@ -291,14 +292,22 @@ static void getattr_start(struct request *r)
         request_look(r, getattr_behind_barrier);
 }
 
+static void on_unreached_call(void *ctx, struct system_call call)
+{
+    if (call.transfer == TRANSFER_DESCRIPTOR && !call.writes)
+        getattr_ask(ctx);
+    else
+        request_reply(ctx, -ETIMEDOUT);
+}
+
 /*
  * Before Linux 6.6 some descriptors use the page cache (ops_open.c), and each read(2) of one asks
- * for the attributes first. Such a read works without a quorum, so this must too.
+ * for the attributes first. It works without a quorum, so it gets this replica's. SEEK_END sends
+ * the same request and must fail: a write at a stale end would destroy other nodes' appends.
  */
-static bool may_precede_read(const struct request *r)
+static void getattr_unreached(struct request *r)
 {
-    return r->handle && !r->mount->maps_direct && handle_reads(r->handle) &&
-           !(r->handle->flags & O_APPEND);
+    system_call_ask(r->mount->inbox, fuse_req_ctx(r->fuse)->uid, r->caller, on_unreached_call, r);
 }
 
 void op_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
@@ -307,7 +316,7 @@ void op_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
     if (!nodeid_is_special(nodeid)) {
         struct request *r = &request_new_with(struct getattr_request, req, nodeid)->request;
         r->handle = fi ? handle_of(req, fi) : NULL; /* lseek(2) gives one, fstat(2) does not */
-        r->unreached = may_precede_read(r) ? getattr_ask : NULL;
+        r->unreached = r->handle ? getattr_unreached : NULL;
         getattr_start(r);
         return;
     }

@@ -143,3 +143,5 @@ def test_without_a_quorum_every_open_file_can_be_read(cluster):
             assert os.pread(fd, 5, 0) == b"value"
             with pytest.raises(TimeoutError):
                 os.fstat(fd)
+            with pytest.raises(TimeoutError):
+                os.lseek(fd, 0, os.SEEK_END)
