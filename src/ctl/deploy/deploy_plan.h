@@ -177,6 +177,6 @@ bool deploy_is_member(uint32_t gid); /* the caller, of that group */
 int deploy_find_volume(struct deploy *d, struct place *place); /* fills in place.volume */
 int deploy_check_rights(struct deploy *d);
 int deploy_order(struct deploy *d);        /* also sets deploy.atomic */
-int deploy_choose_order(struct deploy *d); /* anew, after deploy.atomic was cleared */
+int deploy_choose_order(struct deploy *d); /* reorders the tasks for deploy.atomic */
 
 #endif
