@@ -16,6 +16,17 @@
 void thread_start(pthread_t *thread, const char *name, void *(*run)(void *arg), void *arg);
 
 /*
+ * Starts a thread that nobody joins. `name` is a literal. Returns 0 or an errno. Any thread.
+ *
+ * Never use pthread_detach() on another thread: glibc's reads the thread's descriptor after marking
+ * it as detached, and crashes if the thread has ended and its stack was unmapped in between.
+ */
+int thread_try_detached(const char *name, void *(*run)(void *arg), void *arg);
+
+/* The same, for a thread that the node cannot do without. */
+void thread_start_detached(const char *name, void *(*run)(void *arg), void *arg);
+
+/*
  * Waits for a signal, at most until clock_mono_us() says `until_us` (UINT64_MAX: for ever), so
  * setting the system's time changes nothing. False: that time has come.
  */

@@ -39,13 +39,11 @@ static bool is_signalled(void)
 static void *watch(void *arg)
 {
     (void)arg;
-    pthread_t thread;
     for (unsigned waited_s = 0; waited_s <= limit_s;) {
         sleep_for(1);
         waited_s = is_signalled() || is_stopping ? waited_s + 1 : 0;
     }
-    thread_start(&thread, "exit", exit_silently, NULL);
-    pthread_detach(thread);
+    thread_start_detached("exit", exit_silently, NULL);
     report_fatal("the stop has not finished after %u s, so the daemon exits without it. No "
                  "acknowledged change is lost. Check the disk of the data directory",
                  limit_s);
@@ -53,10 +51,8 @@ static void *watch(void *arg)
 
 void stop_deadline_init(uint64_t timeout_ms)
 {
-    pthread_t thread;
     limit_s = BASE_S + (unsigned)(TIMEOUTS * timeout_ms / 1000);
-    thread_start(&thread, "stop", watch, NULL);
-    pthread_detach(thread);
+    thread_start_detached("stop", watch, NULL);
 }
 
 void stop_deadline_start(void)

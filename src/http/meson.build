@@ -17,7 +17,7 @@ consul += files('consul/draft.c', 'consul/holders.c', 'consul/prune.c', 'consul/
 
 raftfs_http = executable('raftfs-http', 'browse.c', 'changes.c', 'key.c',
   'listener.c', 'main.c', 'monitor.c', 'mount.c', 'probes.c', 'rates.c', 'reply.c', 'routes.c',
-  'server.c', 'tokens.c', 'tree.c', consul, '../base/service.c', '../base/thread.c', page_c, build_c,
+  'server.c', 'tokens.c', 'tree.c', consul, '../base/service.c', page_c, build_c,
   '../base/env_file.c', '../base/handover.c', '../base/misconfig.c', '../base/unit_conf.c',
   'txn_pool.c',
   link_with: access, include_directories: inc, dependencies: [jansson, microhttpd, threads, xxhash],

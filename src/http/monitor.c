@@ -215,11 +215,9 @@ static void *run(void *argument)
 
 void monitor_start(void (*on_outage)(void))
 {
-    pthread_t thread;
     report_outage = on_outage;
     sample_once();
-    thread_start(&thread, "monitor", run, NULL);
-    pthread_detach(thread);
+    thread_start_detached("monitor", run, NULL);
 }
 
 bool monitor_has_leader(uint64_t *lost_ms)

@@ -168,7 +168,6 @@ static void finish(struct call *call)
 static void *run_calls(void *first)
 {
     struct worker self = {.has_call = PTHREAD_COND_INITIALIZER, .call = first};
-    pthread_setname_np(pthread_self(), "call");
     while (self.call) {
         self.call->reply = run_on_root(self.call);
         uint64_t until_us = clock_mono_us() + IDLE_US;
@@ -258,11 +257,7 @@ static int start(struct call *call)
         pthread_cond_signal(&worker->has_call);
     }
     pthread_mutex_unlock(&lock);
-    if (worker)
-        return 0;
-    pthread_t thread;
-    int error = pthread_create(&thread, NULL, run_calls, call);
-    return error ? error : pthread_detach(thread);
+    return worker ? 0 : thread_try_detached("call", run_calls, call);
 }
 
 /* False: the call is abandoned, and belongs to its thread. */

@@ -65,6 +65,7 @@ static void *echo(void *arg)
 {
     int fd = (int)(intptr_t)arg;
     char data[PING_BYTES];
+    pthread_detach(pthread_self());
     while (recv_all(fd, data, sizeof(data)) == 0 && send_all(fd, data, sizeof(data)) == 0)
         continue;
     close(fd);
@@ -82,7 +83,6 @@ static _Noreturn void echo_server(int listener)
         pthread_t thread;
         if (pthread_create(&thread, NULL, echo, (void *)(intptr_t)fd) != 0)
             _exit(1);
-        pthread_detach(thread);
     }
 }
 

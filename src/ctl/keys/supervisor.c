@@ -15,6 +15,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/thread.h"
 #include "ctl/ctl.h"
 #include "ctl/keys/job_tree.h"
 
@@ -181,12 +182,9 @@ static bool is_certain(const struct job *job)
 
 static void start_checking(void)
 {
-    pthread_t thread;
-    int error = pthread_create(&thread, NULL, keep_checking, NULL);
+    int error = thread_try_detached("checker", keep_checking, NULL);
     if (error)
         lock.error = error;
-    else
-        pthread_detach(thread);
 }
 
 /* Until the group is empty, or the lock is in doubt: then false. */

@@ -107,7 +107,6 @@ static void *serve(void *arg)
 {
     (void)arg;
     const pid_t thread = gettid();
-    pthread_setname_np(pthread_self(), "inquiry");
     pthread_mutex_lock(&pool.lock);
     while (pool.wakeups > 0) {
         pool.wakeups--;
@@ -126,14 +125,12 @@ static void *serve(void *arg)
 /* False: no thread is on its way to the queue. A lack of threads must not end the daemon. */
 static bool find_thread(const struct inquiry *inquiry)
 {
-    pthread_t thread;
     if (!may_start(inquiry))
         return false;
     if (pool.idle <= pool.wakeups) {
         if ((pool.threads >= MAX_THREADS && inquiry->user != 0) ||
-            pthread_create(&thread, NULL, serve, NULL) != 0)
+            thread_try_detached("inquiry", serve, NULL) != 0)
             return pool.idle > 0;
-        pthread_detach(thread);
         pool.threads++;
         pool.idle++;
     }

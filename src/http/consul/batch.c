@@ -87,12 +87,9 @@ static void launch(struct batch *batch)
         open_batch = NULL;
     running++;
     pthread_mutex_unlock(&lock);
-    pthread_t thread;
     batch->holders++;
-    if (batch->readout->section_count > 1 &&
-        pthread_create(&thread, NULL, run_and_release, batch) == 0) {
-        pthread_detach(thread);
-    } else {
+    if (batch->readout->section_count <= 1 ||
+        thread_try_detached("batch", run_and_release, batch) != 0) {
         run(batch);
         batch->holders--;
     }

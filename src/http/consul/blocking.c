@@ -9,6 +9,7 @@
 
 #include "base/clock.h"
 #include "base/list.h"
+#include "base/thread.h"
 #include "http/mount.h"
 #include "http/server.h"
 
@@ -113,7 +114,6 @@ static int follow_events(void)
 
 static void *run_tracker(void *unused)
 {
-    pthread_setname_np(pthread_self(), "tracker");
     for (bool needed = true; needed;) {
         if (follow_events() < 0) {
             end_rounds(is_any); /* their reads will say what is wrong */
@@ -138,14 +138,12 @@ static int start_tracker(void)
     tracker_stop = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     if (tracker_stop < 0)
         return errno;
-    pthread_t thread;
-    int error = pthread_create(&thread, NULL, run_tracker, NULL);
+    int error = thread_try_detached("tracker", run_tracker, NULL);
     if (error) {
         close(tracker_stop);
         tracker_stop = -1;
-        return error;
     }
-    return pthread_detach(thread);
+    return error;
 }
 
 /* ---- Members ---- */

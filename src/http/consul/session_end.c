@@ -14,6 +14,7 @@
 #include <sys/stat.h>
 
 #include "base/clock.h"
+#include "base/thread.h"
 #include "http/consul/draft.h"
 #include "http/consul/session.h"
 #include "http/monitor.h"
@@ -284,7 +285,6 @@ static bool take_request(bool pending)
 /* At most one sweep a second, however many are requested. */
 static void *run_sweeper(void *unused)
 {
-    pthread_setname_np(pthread_self(), "sweeper");
     for (bool pending = false; take_request(pending);) {
         struct reply failure = sweep(&pending);
         reply_free(&failure);
@@ -295,13 +295,8 @@ static void *run_sweeper(void *unused)
 
 void session_sweep_soon(void)
 {
-    pthread_t thread;
     pthread_mutex_lock(&sweeper_lock);
-    if (sweeper != SWEEPER_NONE) {
+    if (sweeper != SWEEPER_NONE || thread_try_detached("sweeper", run_sweeper, NULL) == 0)
         sweeper = SWEEPER_WANTED;
-    } else if (pthread_create(&thread, NULL, run_sweeper, NULL) == 0) {
-        pthread_detach(thread);
-        sweeper = SWEEPER_WANTED;
-    }
     pthread_mutex_unlock(&sweeper_lock);
 }

@@ -56,24 +56,20 @@ static void finish(struct lookup *l, int status)
 
 static void *run(void *arg)
 {
-    pthread_setname_np(pthread_self(), "resolver");
     finish(arg, get_addresses(arg));
     return NULL;
 }
 
 struct lookup *lookup_start(const char *host, const char *port, uv_async_t *wake)
 {
-    pthread_t thread;
     struct lookup *l = memory_alloc(sizeof(*l));
     *l = (struct lookup){.wake = wake, .status = LOOKUP_PENDING};
     snprintf(l->host, sizeof(l->host), "%s", host);
     snprintf(l->port, sizeof(l->port), "%s", port);
     pthread_cond_init(&l->ended, NULL);
-    int error = pthread_create(&thread, NULL, run, l);
+    int error = thread_try_detached("resolver", run, l);
     if (error)
         finish(l, uv_translate_sys_error(error));
-    else
-        pthread_detach(thread);
     return l;
 }
 
