@@ -332,6 +332,11 @@ uint64_t store_durable_index(const struct store *s)
     return checkpoint_durable_index(s->checkpoint);
 }
 
+uint64_t store_spare_bytes(const struct store *s)
+{
+    return (uint64_t)ballast_spare_bytes(s->ballast);
+}
+
 bool store_spare_room(struct store *s)
 {
     return ballast_spare(s->ballast);

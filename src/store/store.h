@@ -438,6 +438,9 @@ int64_t store_free_bytes(const struct store *store);
 enum { STORE_SPARE_BYTES = 4 * 1024 * 1024 };
 bool store_spare_room(struct store *store);
 
+/* How much that can free now. It may be nothing: a store that fills the disk uses its ballast. */
+uint64_t store_spare_bytes(const struct store *store);
+
 /* ---- Queries (any thread) ---- */
 
 /* -ENOENT, -ENOTDIR, -ESTALE (the parent is gone). "." and ".." are resolved too. */

@@ -40,6 +40,18 @@ static void close_sink(struct intake *in)
     in->sink = NULL;
 }
 
+static bool may_use_ballast(const struct snapshot *what, uint64_t received_bytes)
+{
+    return what->bytes - received_bytes <= STORE_SPARE_BYTES;
+}
+
+static bool ballast_suffices(struct intake *in, const struct snapshot *what, uint64_t free_bytes)
+{
+    enum { UNUSABLE_BYTES = 1024 * 1024 }; /* a full XFS still reports some as free */
+    return may_use_ballast(what, 0) &&
+           what->bytes + UNUSABLE_BYTES <= free_bytes + store_spare_bytes(in->store);
+}
+
 /*
  * Content of the store goes first, since it comes back; then older snapshots, the oldest first.
  * Nothing goes if all of it is not enough, or if the ballast is. A failure shows as lack of room.
@@ -50,7 +62,7 @@ static void make_room(struct intake *in, const struct snapshot *what, uint64_t r
     char path[SNAPSHOT_PATH_BYTES];
     struct disk_space disk = disk_space(in->dir);
     uint64_t free_bytes = disk.free_bytes + received_bytes;
-    if (disk.total_bytes == 0 || what->bytes <= STORE_SPARE_BYTES)
+    if (disk.total_bytes == 0 || ballast_suffices(in, what, free_bytes))
         return;
     int status = store_evict(in->store, what->bytes, free_bytes);
     int count = status == -EFBIG ? snapshot_list(in->dir, all, NULL) : 0, kept = count;
@@ -68,7 +80,10 @@ static void make_room(struct intake *in, const struct snapshot *what, uint64_t r
 static int open_sink(struct intake *in, const struct snapshot *what, uint64_t *offset)
 {
     close_sink(in);
-    int status = snapshot_sink_open(&in->sink, in->dir, what);
+    int status;
+    do
+        status = snapshot_sink_open(&in->sink, in->dir, what);
+    while (status == -ENOSPC && may_use_ballast(what, 0) && store_spare_room(in->store));
     if (status < 0)
         in->sink = NULL;
     else
@@ -107,7 +122,7 @@ static int write_piece(struct intake *in, const struct intake_job *job, uint64_t
 {
     if (!in->sink)
         return -EBADF;
-    bool ends = job->what.bytes - job->offset <= STORE_SPARE_BYTES;
+    bool ends = may_use_ballast(&job->what, job->offset);
     int status;
     do
         status = snapshot_sink_write(in->sink, job->offset, job->data->data, job->data->bytes);

@@ -29,6 +29,9 @@ static void on_message(void *ctx, const struct raft_msg *msg, struct buf **paylo
             d, &(struct raft_event){.kind = RAFT_MESSAGE, .message = msg},
             (struct payload_source){.payloads = payloads, .metas = msg->append.entries});
     }
+    /* Before the next append: one turn of the loop may bring more than the store's reserve. */
+    if (runs(d) && msg->kind == RAFT_MSG_APPEND)
+        raft_driver_tell_disk(d);
     for (uint32_t i = 0; msg->kind == RAFT_MSG_APPEND && i < msg->append.count; i++)
         buf_unref(payloads[i]);
 }

@@ -108,6 +108,18 @@ static int evict_piece(struct store *s, const struct choice *c, struct position 
     return error ? error : store_save(s);
 }
 
+/*
+ * Only a complete checkpoint frees space, so it goes before the snapshot. It may take all of the
+ * ballast, since this store applies no more deletes. One that fails is repeated in the background.
+ */
+static void checkpoint_before_receiving(struct store *s)
+{
+    pthread_mutex_lock(&s->writer_lock);
+    while (checkpoint_all(s->checkpoint) == -ENOSPC && ballast_release(s->ballast))
+        continue;
+    pthread_mutex_unlock(&s->writer_lock);
+}
+
 /* Below feature level 1, free pages are not returned to the filesystem. */
 int store_evict(struct store *s, uint64_t snapshot_bytes, uint64_t free_bytes)
 {
@@ -127,6 +139,8 @@ int store_evict(struct store *s, uint64_t snapshot_bytes, uint64_t free_bytes)
     while (error == 0 && at.file < c->count && at.evicted_bytes < wanted_bytes)
         error = evict_piece(s, c, &at);
     memory_free(c);
+    if (error == 0)
+        checkpoint_before_receiving(s);
     return error;
 }
 

@@ -117,9 +117,20 @@ static bool give(struct ballast *b, int64_t leave_bytes)
     return given;
 }
 
+int64_t ballast_spare_bytes(const struct ballast *b)
+{
+    int64_t bytes = b->bytes - LOG_BYTES;
+    return bytes > 0 ? bytes : 0;
+}
+
 bool ballast_spare(struct ballast *b)
 {
     return give(b, LOG_BYTES);
+}
+
+bool ballast_release(struct ballast *b)
+{
+    return give(b, 0);
 }
 
 /* SQLite takes an exceeded quota for a failure of the disk. */
@@ -147,6 +158,6 @@ int ballast_write_log(struct ballast *b, sqlite3_file *file, const void *data, i
     int rc;
     do
         rc = write_once(file, data, bytes, offset);
-    while (rc == SQLITE_FULL && b && give(b, 0));
+    while (rc == SQLITE_FULL && b && ballast_release(b));
     return rc;
 }

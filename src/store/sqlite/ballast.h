@@ -33,8 +33,14 @@ bool ballast_is_due(const struct ballast *ballast, struct disk_space disk);
 /* Resizes the ballast for the amount of WAL that awaits a checkpoint. */
 void ballast_cover(struct ballast *ballast, int64_t waiting_bytes);
 
+/* How much ballast_spare() can free in all. Any thread; never waits. */
+int64_t ballast_spare_bytes(const struct ballast *ballast);
+
 /* Frees one piece. False: only the write-ahead log's share is left. */
 bool ballast_spare(struct ballast *ballast);
+
+/* Frees one piece, of that share too. False: nothing is left. */
+bool ballast_release(struct ballast *ballast);
 
 /*
  * Writes to the database or its write-ahead log, shrinking the ballast if necessary. A database

@@ -284,6 +284,32 @@ def test_the_tree_outgrows_one_disk(cluster, kind, mib, kept_mib):
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("kind, exhausted", [("tmpfs", "ballast"), ("xfs", "ballast"), ("xfs", "log")])
+def test_a_small_snapshot_reaches_a_disk_that_is_full_to_the_last_byte(cluster, kind, exhausted):
+    """The follower's log stays within two segments, so that compacting it frees nothing."""
+    leader, _, small = [cluster.add() for _ in range(3)]
+    kept = os.urandom(7 * MIB // 4).hex()
+    with small_disks(cluster, [small], IMAGE_MIB, kind) as (disk,):
+        cluster.start_all(["-o", f"timeout={PATIENCE_S},history=off"])
+        leader.write(".leader", leader.name)
+        leader.write("kept", kept)
+        write_mib(leader, "big", 14)
+        cluster.wait_equal()
+        small.pause()
+        disk.fill_whole()
+        with open(leader.path("big"), "ab" if exhausted == "ballast" else "r+b", 0) as f:
+            for _ in range(20):
+                os.pwrite(f.fileno(), os.urandom(MIB), 0)
+        small.resume()
+        small.hear("no space in")
+        os.unlink(leader.path("big"))
+        assert os.listdir(small.mount) == ["kept"] and small.read("kept") == kept
+        disk.make_room()  # "big" was too small to make space for the log's next segment
+        write_soon(small, "again", "x" * MIB)
+        cluster.wait_equal()
+
+
+@pytest.mark.long
 def test_older_snapshots_make_way(cluster):
     """The follower's disk has space for the new one only without them."""
     leader, _, small = [cluster.add() for _ in range(3)]
