@@ -88,21 +88,30 @@ struct position {
     uint64_t evicted_bytes;
 };
 
+/* One transaction. A row with a bad page cannot be freed: it stays, with this piece's others. */
+static int evict_rows(struct sql *sql, const struct choice *c, struct position *at)
+{
+    uint64_t piece_bytes = 0;
+    int rows = 0;
+    sql_begin(sql, true);
+    put_format(sql);
+    do {
+        uint64_t bytes = evict_row(sql, c->inos[at->file], &at->n);
+        piece_bytes += bytes;
+        if (bytes == 0)
+            *at = (struct position){.file = at->file + 1, .evicted_bytes = at->evicted_bytes};
+    } while (++rows < PIECE_ROWS && at->file < c->count && sql->error == 0);
+    int error = sql_end(sql);
+    at->evicted_bytes += error ? 0 : piece_bytes;
+    return error == -EUCLEAN ? 0 : error;
+}
+
 static int evict_piece(struct store *s, const struct choice *c, struct position *at)
 {
     pthread_mutex_lock(&s->writer_lock);
     int error = batch_save_locked(s);
-    if (error == 0) {
-        sql_begin(&s->writer, true);
-        put_format(&s->writer);
-        for (int i = 0; i < PIECE_ROWS && at->file < c->count; i++) {
-            uint64_t bytes = evict_row(&s->writer, c->inos[at->file], &at->n);
-            at->evicted_bytes += bytes;
-            if (bytes == 0)
-                *at = (struct position){.file = at->file + 1, .evicted_bytes = at->evicted_bytes};
-        }
-        error = sql_end(&s->writer);
-    }
+    if (error == 0)
+        error = evict_rows(&s->writer, c, at);
     pthread_mutex_unlock(&s->writer_lock);
     checkpoint_freed(s->checkpoint);
     return error ? error : store_save(s);
@@ -110,7 +119,7 @@ static int evict_piece(struct store *s, const struct choice *c, struct position 
 
 /*
  * Only a complete checkpoint frees space, so it goes before the snapshot. It may take all of the
- * ballast, since this store applies no more deletes. One that fails is repeated in the background.
+ * ballast, since this store applies no more deletes. After a failure, the next call tries again.
  */
 static void checkpoint_before_receiving(struct store *s)
 {
@@ -121,11 +130,8 @@ static void checkpoint_before_receiving(struct store *s)
 }
 
 /* Below feature level 1, free pages are not returned to the filesystem. */
-int store_evict(struct store *s, uint64_t snapshot_bytes, uint64_t free_bytes)
+static int evict(struct store *s, uint64_t missing_bytes)
 {
-    uint64_t missing_bytes = space_missing_to_install(free_bytes, snapshot_bytes);
-    if (missing_bytes == 0)
-        return 0;
     uint64_t wanted_bytes = missing_bytes + TAKEN_BYTES;
     if (s->level < LEVEL_STORE_FORMAT_4 || store_tree_bytes(s) < missing_bytes)
         return -EFBIG;
@@ -139,7 +145,16 @@ int store_evict(struct store *s, uint64_t snapshot_bytes, uint64_t free_bytes)
     while (error == 0 && at.file < c->count && at.evicted_bytes < wanted_bytes)
         error = evict_piece(s, c, &at);
     memory_free(c);
-    if (error == 0)
+    return error;
+}
+
+int store_evict(struct store *s, uint64_t snapshot_bytes, uint64_t free_bytes)
+{
+    uint64_t missing_bytes = space_missing_to_install(free_bytes, snapshot_bytes);
+    if (missing_bytes == 0)
+        return 0;
+    int error = evict(s, missing_bytes);
+    if (s->evicted)
         checkpoint_before_receiving(s);
     return error;
 }

@@ -2,6 +2,10 @@
 /* Content is evicted for a snapshot only if that helps, and is never read as other data. */
 #include "replica.h"
 
+#include <fcntl.h>
+#include <stdio.h>
+#include <unistd.h>
+
 #include "store/snapshot/evict.h"
 #include "store/snapshot/install.h"
 
@@ -71,12 +75,30 @@ static void evicted_content_is_not_read_copied_or_counted_again(void **state)
     assert_int_equal(store_evict(store, MIB, 0), -EFBIG);
 }
 
+/* The page is one of "big", which is nearly all of the store. */
+static void a_bad_page_does_not_end_the_eviction(void **state)
+{
+    (void)state;
+    char path[REPLICA_PATH_BYTES];
+    store_close(store);
+    snprintf(path, sizeof(path), "%s/store.db", top);
+    int fd = open(path, O_WRONLY);
+    assert_int_equal(pwrite(fd, "bad", 3, 2 * MIB + 100), 3);
+    close(fd);
+    replica_open(top);
+    uint64_t stored_bytes = store_stored_bytes(store);
+    assert_int_equal(store_evict(store, MIB, 0), 0);
+    harness_reopen();
+    assert_in_range(stored_bytes - store_stored_bytes(store), 10 * MIB, (BIG_MIB - 1) * MIB);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, replica_teardown)
         T(nothing_goes_without_need_or_in_vain),
         T(the_space_goes_to_the_snapshot),
+        T(a_bad_page_does_not_end_the_eviction),
         T(evicted_content_is_not_read_copied_or_counted_again),
     };
     return cmocka_run_group_tests_name("evict", tests, NULL, NULL);
