@@ -114,6 +114,20 @@ static int report_corruption(struct checkpoint *c, int pages, int copied)
 }
 
 /*
+ * Entries that were accepted just before another program filled the disk need more than the ballast
+ * has for the database. No delete would free anything then, so a checkpoint that can complete with
+ * the log's share takes that too, and the log reuses its own space afterwards. A client keeps the
+ * share for a new copy: it applies until the disk is full, and would spend it every time.
+ */
+static bool may_take_all_ballast(const struct checkpoint *c)
+{
+    int64_t bytes = waiting_bytes(c);
+    return !c->options->replica && bytes > 0 &&
+           bytes <=
+               (int64_t)disk_space_unreserved(c->log_fd).free_bytes + ballast_bytes(c->ballast);
+}
+
+/*
  * One checkpoint. 0 if all of the write-ahead log is in the database now, -EBUSY if somebody still
  * reads what stood there before, or another negative errno, reported.
  */
@@ -124,7 +138,11 @@ static int run(struct checkpoint *c, int mode)
     int copied = 0;
     if (c->corrupt)
         return -EUCLEAN;
-    int rc = sqlite3_wal_checkpoint_v2(c->sql.db, "main", mode, &pages, &copied);
+    bool takes_all = may_take_all_ballast(c);
+    int rc;
+    do
+        rc = sqlite3_wal_checkpoint_v2(c->sql.db, "main", mode, &pages, &copied);
+    while (rc == SQLITE_FULL && takes_all && ballast_release(c->ballast));
     if (rc != SQLITE_OK && (rc & 0xff) != SQLITE_BUSY) {
         report_failure(c);
         return sql_errno(rc);

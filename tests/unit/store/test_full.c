@@ -343,6 +343,39 @@ static void a_quota_releases_the_ballast(void **state)
     check_fingerprint();
 }
 
+/* ---- Checkpoints ---- */
+
+static void append_pieces(uint64_t ino, uint64_t first, uint64_t end)
+{
+    static char piece[512 * 1024];
+    for (uint64_t n = first; n < end; n++) {
+        struct command write = {.op = COMMAND_WRITE,
+                                .ino = ino,
+                                .offset = n * sizeof(piece),
+                                .data = piece,
+                                .data_bytes = sizeof(piece),
+                                .session = 1,
+                                .seq = n + 2,
+                                .lowest_awaited = n + 2};
+        assert_int_equal(apply_as_is(&write), 0);
+    }
+}
+
+/* Another program takes all space, and entries that were accepted before that are applied. */
+static void a_checkpoint_ends_though_the_disk_fills_at_once(void **state)
+{
+    (void)state;
+    enum { BEFORE = 14, AFTER = 4 }; /* no checkpoint is due before */
+    need_mount();
+    assert_int_equal(put(1, "value"), 0);
+    uint64_t ino = result.attr.ino;
+    append_pieces(ino, 0, BEFORE);
+    leave_room(0);
+    append_pieces(ino, BEFORE, BEFORE + AFTER);
+    assert_int_equal(store_sync(store), 0);
+    check_fingerprint();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -350,6 +383,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(what_is_unsaved_has_its_room, setup_bigger, teardown),
         cmocka_unit_test_setup_teardown(without_room_for_it_each_is_saved, setup, teardown),
         cmocka_unit_test_setup_teardown(garbage_waits_for_room, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_checkpoint_ends_though_the_disk_fills_at_once,
+                                        setup_bigger, teardown),
         cmocka_unit_test_setup_teardown(a_quota_releases_the_ballast, setup_quota, teardown_quota),
     };
     return cmocka_run_group_tests_name("full", tests, NULL, NULL);
