@@ -27,7 +27,7 @@ struct detached {
     void *arg;
 };
 
-/* It names itself, since its creator cannot know whether it still exists. */
+/* The thread sets its own name: the creator cannot know whether it is still running. */
 static void *run_detached(void *arg)
 {
     const struct detached start = *(struct detached *)arg;

@@ -16,7 +16,7 @@
 void thread_start(pthread_t *thread, const char *name, void *(*run)(void *arg), void *arg);
 
 /*
- * Starts a thread that nobody joins. `name` is a literal. Returns 0 or an errno. Any thread.
+ * Starts a detached thread. `name` must outlive it. Returns 0 or an errno. Any thread.
  *
  * Never use pthread_detach() on another thread: glibc's reads the thread's descriptor after marking
  * it as detached, and crashes if the thread has ended and its stack was unmapped in between.
