@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Costly commands are admitted a few at a time, so others' requests do not queue behind them."""
+import collections
 import concurrent.futures
 import contextlib
 import os
@@ -9,10 +10,10 @@ import pytest
 
 from cluster import PATIENCE_S, PLAIN
 from costs import peak_bytes
-from mock_client import RESULT, Closed
+from mock_client import DECLINED, RESULT, Closed
 from restarts import try_restart
 from transactions import attempt, commit
-from worst_client import DEEP, WorstClient, deep_trees, failing_rmtree, large_results
+from worst_client import DEEP, WINDOW, WorstClient, deep_trees, failing_rmtree, large_results
 
 PATIENT = ["-o", f"timeout={PATIENCE_S}"]
 FILES = 5400  # a walk of these is costly on any machine
@@ -176,9 +177,10 @@ def test_a_burst_of_transactions_takes_bounded_memory(fleet, trees, gets):
         with contextlib.suppress(Closed):  # a member disconnects a client whose results pile up
             for one in burst:
                 c.post(one)
-            results = 0
-            while results < len(burst):
-                results += c.receive()[0] == RESULT
+            answers = collections.Counter()
+            while answers[RESULT] + answers[DECLINED] < len(burst):
+                answers[c.receive()[0]] += 1
+            assert answers[RESULT] >= min(len(burst), WINDOW)  # only what exceeds the window is declined
         member.write("after", "")
     assert os.path.isdir(member.path("worst/deep/4"))
     assert peak_bytes(member) < 300 * 10**6
