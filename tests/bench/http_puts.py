@@ -16,7 +16,8 @@ import tempfile
 import time
 
 from http_keys import KEYS, cpu_ms, load, request
-from real_consul import consul_cluster, isolate, raftfs_cluster, require
+from network import isolate
+from real_consul import consul_cluster, raftfs_cluster, require
 from web import Client, Server
 
 OPCODES = {1: "LOOKUP", 2: "FORGET", 3: "GETATTR", 14: "OPEN", 15: "READ", 16: "WRITE", 18: "RELEASE",

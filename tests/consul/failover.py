@@ -22,7 +22,8 @@ import with_patroni  # noqa: E402
 import with_tofu  # noqa: E402
 import with_vault  # noqa: E402
 from machines import Machines  # noqa: E402
-from real_consul import NOBODY, isolate, require  # noqa: E402
+from network import isolate  # noqa: E402
+from real_consul import NOBODY, require  # noqa: E402
 
 PROGRAMS = {"consul": with_lock.run, "vault": with_vault.run, "tofu": with_tofu.run,
             "patroni": with_patroni.run}

@@ -41,6 +41,7 @@ from typing import Any, NamedTuple, TextIO
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "e2e/support"))
 
 import client_scenarios  # noqa: E402
+import network  # noqa: E402
 import scenarios  # noqa: E402
 from cluster import PATIENCE_S  # noqa: E402
 from commands import CTL  # noqa: E402
@@ -51,7 +52,6 @@ from watchdog import abort_mounts, watchdog  # noqa: E402
 GROUPS = {"members": scenarios.SCENARIOS, "clients": client_scenarios.SCENARIOS}
 SCENARIOS = scenarios.SCENARIOS | client_scenarios.SCENARIOS
 TEMPLATES: dict[str, Callable[[Any], None]] = {**scenarios.TEMPLATES, **client_scenarios.TEMPLATES}
-CLONE_NEWNET = 0x40000000
 MNT_DETACH = 2
 PASSED = "survived", "exited", "not reached"
 libc = ctypes.CDLL(None, use_errno=True)
@@ -74,9 +74,7 @@ def isolate() -> None:
     """Copies of one cluster run at the same addresses, and must not meet."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.signal(signal.SIGTERM, signal.SIG_DFL)  # an idle worker may never run a Python handler
-    if libc.unshare(CLONE_NEWNET) != 0:
-        raise OSError(ctypes.get_errno(), "unshare")
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    network.isolate()
 
 
 @contextlib.contextmanager

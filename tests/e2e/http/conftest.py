@@ -1,7 +1,18 @@
 # SPDX-License-Identifier: MIT
 import pytest
 
+from network import isolated
 from web import Server
+
+
+@pytest.fixture
+def own_network():
+    """
+    For a test with a browser, before its other fixtures. Whenever an interface changes, as those of other
+    tests do, Chromium fails the requests that are connecting (ERR_NETWORK_CHANGED), even on loopback.
+    """
+    with isolated():
+        yield
 
 
 @pytest.fixture

@@ -11,7 +11,7 @@ from browser import MARKUP, Browser
 from cluster import write_until_done
 from web import APP_TOKEN, TOKEN, Server, until
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, pytest.mark.usefixtures("own_network")]
 
 
 def browse(browser, node):

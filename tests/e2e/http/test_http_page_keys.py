@@ -11,7 +11,7 @@ from cluster import Node
 from fleets import ctl
 from web import APP_TOKEN, APP_WRITER, until
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, pytest.mark.usefixtures("own_network")]
 
 NAME = f"{MARKUP} \\101%41?cas=0#\u00fc"
 SHOWN = NAME.replace("\\", "\\134")

@@ -46,8 +46,10 @@ class Browser:
         self.session = f"/session/{created['sessionId']}"
         return self
 
-    def __exit__(self, *_):
+    def __exit__(self, failure=None, *_):
         try:
+            if self.session and failure:  # the page does not say why a request failed
+                print(*(entry["message"] for entry in self.log()), sep="\n")
             if self.session:
                 self.call("DELETE", "")
         finally:
@@ -117,7 +119,10 @@ class Browser:
         with open(path, "wb") as f:
             f.write(base64.b64decode(self.call("GET", "/screenshot")))
 
+    def log(self):
+        """The console's entries since the last call."""
+        return self.call("POST", "/se/log", type="browser")
+
     def errors(self):
         """Exceptions and policy violations so far; not failed requests."""
-        return [entry for entry in self.call("POST", "/se/log", type="browser")
-                if entry["level"] == "SEVERE" and entry["source"] != "network"]
+        return [entry for entry in self.log() if entry["level"] == "SEVERE" and entry["source"] != "network"]

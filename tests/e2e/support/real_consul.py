@@ -4,7 +4,6 @@
 Everything listens on loopback, and neither checks for updates nor sends telemetry.
 """
 import contextlib
-import ctypes
 import json
 import os
 import shutil
@@ -16,7 +15,6 @@ from cluster import PATIENCE_S, RAFTFS, Cluster, free_port
 from web import HTTP, Client, Server, until
 
 NOBODY = 65534
-CLONE_NEWNET = 0x40000000
 CONDA = "micromamba create -y -p /tmp/{0} -c conda-forge {0}; PATH=$PATH:/tmp/{0}/bin"
 
 
@@ -29,14 +27,6 @@ def require(*programs):
             sys.exit(f"{program} is not in PATH. To get it:\n  {sources.get(program, CONDA.format(program))}")
     if os.geteuid() != 0 or not os.access(HTTP, os.X_OK):
         sys.exit(f"run this as root, with RAFTFS set to a daemon built with raftfs-http (now {RAFTFS})")
-
-
-def isolate():
-    """Moves this thread, and what it starts, into a network namespace that has only loopback."""
-    libc = ctypes.CDLL(None, use_errno=True)
-    if libc.unshare(CLONE_NEWNET) != 0:
-        sys.exit(f"cannot make a network namespace: {os.strerror(ctypes.get_errno())}")
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
 
 
 def environment(**more):
