@@ -121,6 +121,7 @@ def test_fingerprints_of_all(three):
     assert r.returncode == 1 and f"{last.name} " in r.stdout and "down" in r.stdout, r
 
 
+@pytest.mark.long
 def test_verify_waits_for_the_first_connections(three):
     one, *others = three.nodes
     one.kill()

@@ -154,6 +154,7 @@ def stored_bytes(node):
     return disk_bytes(node) + disk_bytes(node, "store.db-wal")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("options", ["consistency=linearizable", "consistency=local"])
 def test_deleting_frees_space_though_every_kernel_has_seen_the_file(cluster, options):
     """Up to 16 MiB of free pages stay allocated, so each file is larger than that."""

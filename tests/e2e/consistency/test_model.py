@@ -66,6 +66,7 @@ def test_clients_keep_it_with_more_seeds(phase, first, count):
     check_seeds(phase, first, count, program=ON_CLIENTS)
 
 
+@pytest.mark.long
 def test_a_client_locks_a_deleted_file(tmp_path):
     (tmp_path / "program").write_text("""
         p0@node2 put('a', 30, 1)

@@ -194,6 +194,7 @@ def test_a_writer_that_is_stopped_or_boots_again(cluster):
         watch.expect_close(there, "killed")
 
 
+@pytest.mark.long
 @pytest.mark.real_deadlines
 @pytest.mark.parametrize("fate", [
     "dead", pytest.param("removed", marks=pytest.mark.members_only("a client is no member"))])
@@ -213,6 +214,7 @@ def test_the_lease_of_a_dead_leader_ends(cluster, fate):
         assert sorted(e for e in watch.until_now(third) if e[0] == "close_write") == closes
 
 
+@pytest.mark.long
 @pytest.mark.members_only("it partitions the members")
 def test_a_close_without_a_quorum(cluster):
     """Its node owes the close until it lands, also across a restart in place."""

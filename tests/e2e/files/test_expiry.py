@@ -45,6 +45,7 @@ def test_a_file_goes_some_time_after_its_last_change(three):
     three.wait_equal()
 
 
+@pytest.mark.long
 def test_elections_make_nothing_go_early(three):
     a = three.nodes[0]
     make_directory(a, "d", TTL, b" 3 S\n")
@@ -120,6 +121,7 @@ def test_a_group_member_deletes_nothing_private_by_expiry(cluster, attribute, va
     cluster.wait_equal()
 
 
+@pytest.mark.long
 def test_services_are_found_while_their_nodes_are_up(cluster):
     cluster.start(3, ("-o", "lock_lease=3"))
     everybody = [node.name for node in cluster.nodes]

@@ -135,6 +135,7 @@ def test_a_log_is_emptied_beside_an_appender(three):
         group.stop()
 
 
+@pytest.mark.long
 @pytest.mark.real_deadlines
 def test_a_slow_writer_that_opened_within_the_ttl_keeps_the_key(three):
     a, b, _ = three.nodes

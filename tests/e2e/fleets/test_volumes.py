@@ -134,6 +134,7 @@ def test_only_volume_remove_ends_a_volume(cluster, top):
     assert os.listdir(node.mount).count("plain") == 0 and list(volumes(node)) == ["apps/web"]
 
 
+@pytest.mark.long
 def test_racing_writers_snapshots_and_backups(cluster, top):
     nodes = started(cluster, 3)
     ctl(nodes[0], "volume", "create", "v", "--quota", "1000")

@@ -125,6 +125,7 @@ def test_a_client_that_sends_all_of_an_oversized_body_gets_the_reply(server):
         assert reply.status == 413 and "too large" in reply.text
 
 
+@pytest.mark.long
 def test_slow_clients_delay_no_other_and_are_closed(serve, top):
     server = serve(f"{top}/absent", connections=256)
     assert "only 256 connections fit" in server.log()

@@ -171,6 +171,7 @@ def test_waiters_cost_at_most_four_commands_each(nodes, count):
     assert applied(first) - start - 40 <= 4 * count
 
 
+@pytest.mark.long
 @pytest.mark.on_clients
 def test_readers_do_not_overtake_a_writer_unless_they_would_deadlock(nodes):
     a, b, c = nodes

@@ -195,6 +195,7 @@ def test_the_next_job_works_before_the_old_one_has_ended(scene):
             assert other.read("data") == f"{shell}\nchild\n"
 
 
+@pytest.mark.long
 def test_mapped_pages_of_a_lost_lock_are_never_written(scene):
     lost, other, lose = scene
     cases = [(f"{where}-{end}", where, end) for where in ("own", "other") for end in ("exit", "msync")]
@@ -217,6 +218,7 @@ def test_mapped_pages_of_a_lost_lock_are_never_written(scene):
     assert other.read("innocent") == "sound\n"
 
 
+@pytest.mark.long
 def test_a_child_without_the_descriptor_is_free_once_it_has_the_lock(scene):
     lost, other, lose = scene
     with Jobs(lost) as jobs:
@@ -244,6 +246,7 @@ def check_mapped(node, started):
     assert node.read("holder") == node.read("orphan") == "unmapped\n"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("scene", ["pause"], indirect=True)
 def test_a_lock_that_only_a_mapping_keeps_open(scene):
     lost, other, lose = scene

@@ -167,6 +167,7 @@ def test_a_node_that_stops_gives_its_locks_up(three):
         assert is_free(fd)
 
 
+@pytest.mark.long
 def test_a_partitioned_holder_overwrites_nothing(cluster):
     """Neither what was on its way when the lock was lost, nor anything later, until it is closed."""
     cluster.add_namespaces(3)

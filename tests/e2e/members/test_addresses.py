@@ -71,6 +71,7 @@ def test_a_member_that_moved_is_found_by_those_who_name_it(three):
     assert first.read("k") == "v"
 
 
+@pytest.mark.long
 def test_a_member_that_moved_is_found_by_one_that_another_has_readmitted(three):
     first, second, third = three.nodes
     for node in first, second:

@@ -146,6 +146,7 @@ def test_it_is_told_while_it_starts(three):
         lost.hear("now refuses changes")
 
 
+@pytest.mark.long
 def test_the_others_moved_meanwhile(three):
     """They look for it, and it must neither take them in nor turn them away."""
     lost, first, second = three.nodes

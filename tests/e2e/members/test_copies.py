@@ -134,6 +134,7 @@ def test_both_start_with_the_cluster(three):
     three.nodes[0].write("k", "v")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("who", ["follower", "leader"])
 def test_a_moment_of_silence_costs_nobody_its_place(cluster, who):
     """

@@ -119,6 +119,7 @@ def test_a_name_whose_ipv6_address_is_not_this_hosts(cluster, names):
     assert f"0100007F:{port:04X} 00000000:0000 0A" in proc_text("/proc/net/tcp")
 
 
+@pytest.mark.long
 def test_a_slow_lookup_of_the_nodes_own_name_delays_no_start(cluster, names):
     node = add(cluster, names)
     node.start()

@@ -72,6 +72,7 @@ def test_role_changes_name_their_cause(cluster):
     old.hear("leader -> follower")
 
 
+@pytest.mark.long
 def test_a_leader_without_a_majority_and_slow_requests(cluster):
     cluster.start(2, DEBUG)  # a request that comes after the timeout fails at once, and is not slow
     leader = cluster.leader()

@@ -137,6 +137,7 @@ def test_one_of_two(cluster):
     assert all(has_keys(n, 51) for n in cluster.nodes)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("starts", [1, 3])
 def test_the_only_voter_hears_of_it_late(cluster, starts):
     """It leads at once, and has taken writes by the time that its nonvoter connects."""

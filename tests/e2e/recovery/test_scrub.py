@@ -92,6 +92,7 @@ def test_verify_deep_finds_a_lost_write_on_another_node(three):
     assert [node.status()["scrub_result"] for node in three.nodes] == ["ok"] * 3
 
 
+@pytest.mark.long
 @pytest.mark.real_deadlines
 def test_a_member_that_restarts_still_counts_as_scrubbed(three):
     """Or a verify --deep that has not seen its result yet would wait for ever."""
@@ -309,6 +310,7 @@ def flip_in_value(node, key):
     return offset
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("size, finder", [(2, "scrub"), (3, "scrub"), (2, "reader")])
 def test_a_bad_page_on_every_node_leaves_the_rest_served(cluster, size, finder):
     started = time.monotonic()
@@ -373,6 +375,7 @@ def test_a_lone_node_drops_content_with_a_bad_page(cluster, command, padding):
     node.write(".raft/snapshot", "now")
 
 
+@pytest.mark.long
 def test_a_lone_node_that_cannot_apply_lets_its_files_be_copied(cluster):
     node = lone_node_with_a_bad_page(cluster)
     node.shell("printf x | dd of=bad bs=1 seek=20000 conv=notrunc")

@@ -20,6 +20,7 @@ def check_restarts(restarts, *arguments):
     assert run.returncode == 0 and f" {restarts} restarts" in output, output
 
 
+@pytest.mark.long
 def test_local_readers_get_whole_values_while_their_node_has_a_leader():
     check_restarts(20, "--phase", "restarts", "--seed", "1", "--count", "2", "--local",
                    "--workload", "values")

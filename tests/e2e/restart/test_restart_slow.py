@@ -23,6 +23,7 @@ def slow(cluster, top):
     return node, other, slow_restart(node, real)
 
 
+@pytest.mark.long
 def test_a_lock_that_expired_meanwhile_is_fenced(slow, held):
     node, other, between = slow
     job = held.start("flock", "lock", "sh", "-c", "echo ready; read line; echo stale >data", cwd=node.mount)

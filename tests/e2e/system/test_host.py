@@ -93,6 +93,7 @@ def test_mount_right_after_umount():
     """)
 
 
+@pytest.mark.long
 def test_a_start_waits_for_a_slow_shutdown(cluster):
     old = cluster.add()
     disk = FaultyDisk(old, "store.db")
