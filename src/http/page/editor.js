@@ -93,8 +93,8 @@ async function submitEdit(own) {
   const deletes = own.action === "delete";
   const { path, error: refusal } = own.action === "create" ? await findNewPath(own.path, $("name").value) : own;
   if (!isOpen(own)) return;
+  if (own.action === "create" && (refusal || own.basePath !== path)) own.base = null; // it is no longer shown
   if (refusal) return drawEditor(refusal, "Save");
-  if (own.action === "create" && own.basePath !== path) own.base = null;
   const value = $("value").value.replaceAll("\n", own.ending);
   if (new Blob([value]).size > EDITED_BYTES) {
     fill($("editor-error"), `A value may have at most ${size(EDITED_BYTES)} here. Nothing was saved.`);

@@ -60,9 +60,11 @@ def create(page: Page) -> None:
     page.refused("Save", "without an empty part")
     page.enter(name=".#value")
     page.refused("Save", "is reserved")
-    page.enter(name="port/beneath")
-    page.refused("Save", "app/port exists already (file)")
     page.enter(name="port", value="mine")
+    page.refused("Save", "It exists already. Nothing was saved")
+    page.enter(name="port/beneath")
+    page.refused("Overwrite", "app/port exists already (file)")
+    page.enter(name="port")  # its value is no longer shown, so "Save" must not overwrite it
     page.refused("Save", "It exists already. Nothing was saved")
     assert page.browser.text("#theirs pre") == "5432"
     page.enter(name="", value="")  # the other name's base must not be used
