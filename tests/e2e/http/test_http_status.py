@@ -15,12 +15,23 @@ def members(status):
     return {member["name"]: member for member in status["node"]["members"]}
 
 
+def status_under(leader, server, node):
+    """Transfers the leadership if another has it: a slow machine causes elections."""
+    def probe():
+        status = server.wait_status("a leader", lambda s: s["state"] == "leader")
+        if status["node"]["leader"] == leader.name:
+            return status
+        write_until_done(node, ".leader", leader.name)
+        return None
+    return until(f"the lead of {leader.name}", probe)
+
+
 def test_an_election_and_a_lost_quorum(three, serve):
     leader = three.leader()
     watched, third = three.others(leader)
     server = serve(watched.mount)
     assert server.wait("/health", 200).text == "ok\n"
-    before = server.wait_status("a leader", lambda s: s["state"] == "leader")
+    before = status_under(leader, server, watched)
 
     leader.kill()
     after = server.wait_status("another leader", lambda s: s["state"] == "leader"
@@ -53,13 +64,8 @@ def test_leader_and_follower_show_each_members_lag_and_version(three, serve):
     node = three.nodes[0]
     server = serve(node.mount)
     for leader in three.nodes[:2]:
-        def lags_when_led():
-            status = server.wait_status("a leader", lambda s: s["state"] == "leader")
-            if status["node"]["leader"] != leader.name:
-                write_until_done(node, ".leader", leader.name)
-                return None
-            return [member["lag"] for member in status["node"]["members"]]
-        until("no lag", lags_when_led, lambda lags: lags == [0, 0, 0])
+        until("no lag", lambda: status_under(leader, server, node)["node"]["members"],
+              lambda shown: [member["lag"] for member in shown] == [0, 0, 0])
     versions = [member.status()["version"] for member in three.nodes]
     server.wait_status("all versions", lambda s: s["node"] and [
         member["version"] for member in s["node"]["members"]] == versions)
