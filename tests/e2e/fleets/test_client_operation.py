@@ -122,6 +122,7 @@ def test_the_conf_file_is_checked(shared):
 
     client.stop()  # once it has run, a slip in that file must not keep it from serving after a reboot
     client.restart()
+    client.wait("a connection", lambda s: s["connected"] != "-")  # or it is not told of the revocation
     shared.ctl("client", "remove", "conf")
     assert "line 2: this line" in client.wait_health("was revoked")
 
