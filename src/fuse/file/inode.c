@@ -19,6 +19,7 @@ static struct inode *add(struct mount *m, uint64_t ino)
     struct inode *inode = memory_zalloc(sizeof(*inode));
     inode->mount = m;
     list_init(&inode->handles);
+    list_init(&inode->orphan_changes);
     list_init(&inode->behind_emptying);
     list_init(&inode->rewriters);
     list_init(&inode->openers);

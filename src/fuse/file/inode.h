@@ -29,6 +29,8 @@ struct inode {
     bool orphan;              /* it has left the tree, and its private copy answers */
     struct lock_owner *locks; /* who may hold some (held_locks.h) */
 
+    struct list orphan_changes; /* submit.c: of its handles; the first one runs */
+
     atomic_bool paged;         /* the kernel may have pages of it */
     bool counted;              /* in mount->paged_inodes */
     struct list_link of_paged; /* in mount->newly_paged */

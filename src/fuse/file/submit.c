@@ -16,6 +16,7 @@ struct submission {
     struct submit_options options;
     struct buf *command; /* NULL: it was refused */
     bool claims;
+    bool empties;
     enum submit_fault fault;
     struct ending *ending; /* that is piggybacked on it, or NULL */
     submit_fn *done;
@@ -23,6 +24,7 @@ struct submission {
     union {
         struct backend_change change;
         struct {
+            struct list_link link; /* in inode->orphan_changes, if it is a handle's */
             uv_work_t work;
             int status;
             struct store_attr attr;
@@ -56,28 +58,66 @@ static void change_orphan(uv_work_t *work)
     s->orphan.status = apply_to_orphan(s->mount->store, s->command, &s->orphan.attr);
 }
 
-static void on_orphan_changed(uv_work_t *work, int status)
+static void on_orphan_changed(uv_work_t *work, int status);
+
+static struct submission *first_orphan_change(struct inode *inode)
 {
-    (void)status;
-    struct submission *s = work->data;
-    if (s->orphan.status == 0 && s->options.origin.handle)
-        s->options.origin.handle->inode->orphan = true;
+    return list_entry(list_first(&inode->orphan_changes), struct submission, orphan.link);
+}
+
+/* Returns the one that has waited for it, or NULL. */
+static struct submission *finish_on_orphan(struct submission *s)
+{
+    struct submission *next = NULL;
+    struct handle *handle = s->options.origin.handle;
+    if (handle) {
+        list_remove(&s->orphan.link);
+        next = first_orphan_change(handle->inode);
+    }
+    if (handle && s->orphan.status == 0) {
+        handle->inode->orphan = true;
+        if (s->empties) /* as inode_note_changes() does for the tree */
+            handle->inode->emptied_version = s->orphan.attr.version;
+    }
     finish(s, s->orphan.status, &(struct store_result){.attr = s->orphan.attr});
+    return next;
 }
 
 /* Only -EAGAIN is tried again: an append that has failed otherwise may be half done. */
+static void run_on_orphan(struct submission *s)
+{
+    for (; s; s = finish_on_orphan(s)) {
+        s->orphan.work.data = s;
+        change_orphan(&s->orphan.work);
+        if (s->orphan.status == -EAGAIN) {
+            uv_queue_work(s->mount->loop, &s->orphan.work, change_orphan, on_orphan_changed);
+            return;
+        }
+    }
+}
+
+static void on_orphan_changed(uv_work_t *work, int status)
+{
+    (void)status;
+    run_on_orphan(finish_on_orphan(work->data));
+}
+
+/*
+ * One at a time, so that results come in the order of their effects, as from the log. Otherwise a
+ * rewrite's write could return before it is known that another value was written beneath it.
+ */
 static void send_to_orphan(struct submission *s)
 {
-    if (s->options.origin.handle)
-        kept_replace_missing(s->mount, handle_ino(s->options.origin.handle));
+    struct handle *handle = s->options.origin.handle;
+    if (handle) {
+        kept_replace_missing(s->mount, handle_ino(handle));
+        s->orphan.link = (struct list_link){0};
+        list_push_back(&handle->inode->orphan_changes, &s->orphan.link);
+    }
     if (s->claims)
-        rewrite_mark_orphan(s->options.origin.handle);
-    s->orphan.work.data = s;
-    change_orphan(&s->orphan.work);
-    if (s->orphan.status == -EAGAIN)
-        uv_queue_work(s->mount->loop, &s->orphan.work, change_orphan, on_orphan_changed);
-    else
-        on_orphan_changed(&s->orphan.work, 0);
+        rewrite_mark_orphan(handle);
+    if (!handle || first_orphan_change(handle->inode) == s)
+        run_on_orphan(s);
 }
 
 /* ---- To the log ---- */
@@ -154,6 +194,13 @@ void submit(struct mount *m, const struct command *command, submit_fn *done, voi
     start(s, command);
 }
 
+static bool empties(const struct command *command)
+{
+    if (command->op == COMMAND_SETATTR)
+        return (command->set & COMMAND_SET_SIZE) && command->size == 0;
+    return command->flags & COMMAND_TRUNCATE;
+}
+
 void submit_change(struct mount *m, const struct command *command,
                    const struct submit_options *options, submit_fn *done, void *ctx)
 {
@@ -162,6 +209,7 @@ void submit_change(struct mount *m, const struct command *command,
     assert(!command->claim || options->origin.handle);
     *s = (struct submission){
         .mount = m, .options = *options, .claims = command->claim, .done = done, .ctx = ctx};
+    s->empties = empties(command);
     s->fault = m->next_fault;
     m->next_fault = SUBMIT_FAULT_NONE;
     change.lease = options->lease;

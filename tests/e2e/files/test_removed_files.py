@@ -7,9 +7,11 @@ import stat
 import struct
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from async_io import Aio
 from cluster import PATIENCE_S
 from locking import opened
 from restarts import eventually, restart
@@ -137,6 +139,48 @@ def test_cp_onto_a_file_that_another_node_replaces(cluster):
         os.rename(there.path("new"), there.path("key"))
     assert (cp.communicate(timeout=PATIENCE_S)[1], cp.returncode) == ("", 0)
     assert here.read("key") == "the replacement" and os.listxattr(here.path("key")) == []
+
+
+@pytest.mark.each_parameter
+@pytest.mark.parametrize("removed", [False, True])
+def test_rewrites_that_share_a_turn_leave_one_value(cluster, removed):
+    """Both truncate before either writes. Whoever has the removed file open must get a whole value too."""
+    cluster.start(1)
+    (node,) = cluster.nodes
+    node.wait_level()
+    node.write("key", "old")
+    with (opened(node.path("key"), os.O_RDONLY) as reader, opened(node.path("key"), os.O_WRONLY) as first,
+          opened(node.path("key"), os.O_WRONLY) as second, ThreadPoolExecutor(1) as other_writer):
+        if removed:
+            os.unlink(node.path("key"))
+        os.ftruncate(first, 0)
+        other_writer.submit(os.ftruncate, second, 0).result()
+        other_writer.submit(os.write, second, b"a longer value").result()
+        os.write(first, b"short")
+        assert os.read(reader, 100) == b"short"
+
+
+@pytest.mark.long
+def test_asynchronous_rewrites_of_a_removed_file_leave_one_value(cluster):
+    """Their writes are in flight together, and the thread pool could finish them in any order."""
+    cluster.start(1)
+    (node,) = cluster.nodes
+    node.wait_level()
+    node.write("key", "old")
+    values = [b"a" * 600, b"b" * 900, b"c" * 1200]
+
+    def rewrite(queue, value):
+        with opened(f"/proc/self/fd/{kept}", os.O_WRONLY) as fd:
+            os.ftruncate(fd, 0)
+            for offset in range(0, len(value), 300):
+                assert queue.write(fd, value[offset:offset + 300], offset) == 300
+
+    with (opened(node.path("key"), os.O_RDONLY) as kept, Aio() as a, Aio() as b, Aio() as c,
+          ThreadPoolExecutor(len(values)) as writers):
+        os.unlink(node.path("key"))
+        for _ in range(300):
+            list(writers.map(rewrite, (a, b, c), values))
+            assert os.pread(kept, 2000, 0) in values
 
 
 def test_attributes_are_limited_and_outlive_a_restart(cluster):
