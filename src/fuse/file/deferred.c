@@ -671,6 +671,14 @@ bool deferred_hides_content(const struct inode *inode)
     return d != NULL;
 }
 
+bool deferred_commits_other(const struct handle *handle)
+{
+    const struct deferred *d = handle->inode->pending;
+    while (d && (d->handle == handle || !deferred_is_committing(state_of(d))))
+        d = d->next;
+    return d != NULL;
+}
+
 /* ---- A write ---- */
 
 static void carry(struct deferred *d, struct command *command)

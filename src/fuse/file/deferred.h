@@ -76,6 +76,9 @@ const struct store_attr *deferred_attributes(struct mount *m, uint64_t ino, bool
 /* Whether a truncation is pending, so that the file is empty for its holders. */
 bool deferred_hides_content(const struct inode *inode);
 
+/* Whether another handle's change of the same file is being committed. */
+bool deferred_commits_other(const struct handle *handle);
+
 /* ---- A write ---- */
 
 /*

@@ -294,7 +294,9 @@ static void write_start(struct request *r)
     }
     op->claims = command.claim;
     op->emptied = command.flags & COMMAND_TRUNCATE ? deferred_begin_emptying(r->handle) : NULL;
-    propose(r, &command, r->handle->inode->orphan ? SUBMIT_ORPHAN : SUBMIT_TREE_OR_ORPHAN, written);
+    /* An earlier truncation that is still in the log would reach the orphan after this write. */
+    bool skips_log = r->handle->inode->orphan && !deferred_commits_other(r->handle);
+    propose(r, &command, skips_log ? SUBMIT_ORPHAN : SUBMIT_TREE_OR_ORPHAN, written);
 }
 
 void op_write(fuse_req_t req, fuse_ino_t nodeid, const char *data, size_t bytes, off_t offset,

@@ -183,6 +183,25 @@ def test_asynchronous_rewrites_of_a_removed_file_leave_one_value(cluster):
             assert os.pread(kept, 2000, 0) in values
 
 
+@pytest.mark.long
+def test_an_earlier_truncation_of_a_removed_file_wipes_no_value(cluster):
+    """The close sends it through the log, which the write does not need."""
+    cluster.start(1, ["-o", "timeout=30"])
+    (node,) = cluster.nodes
+    node.wait_level()
+    node.write("key", "old")
+    with opened(node.path("key"), os.O_RDONLY) as kept, ThreadPoolExecutor(1) as closer:
+        os.unlink(node.path("key"))
+        for _ in range(200):
+            earlier = os.open(f"/proc/self/fd/{kept}", os.O_WRONLY | os.O_TRUNC)
+            with opened(f"/proc/self/fd/{kept}", os.O_WRONLY | os.O_TRUNC) as later:
+                closed = closer.submit(os.close, earlier)
+                node.status()  # about as long as the close takes to reach the log
+                os.write(later, b"value")
+            closed.result()
+            assert os.pread(kept, 100, 0) == b"value"
+
+
 def test_attributes_are_limited_and_outlive_a_restart(cluster):
     cluster.start(1)
     node = cluster.nodes[0]
