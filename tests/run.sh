@@ -156,7 +156,7 @@ get_program() {
 e2e() {
     # fusermount3 needs it to unmount for a user, and a system that has never booted lacks it.
     [ -e /etc/mtab ] || [ "$(id -u)" != 0 ] || ln -sf ../proc/self/mounts /etc/mtab
-    # The tests of host names mount theirs over it, and a minimal root lacks it too.
+    # A test of host names mounts its own over it, and a minimal root lacks it too.
     [ -e /etc/hosts ] || [ "$(id -u)" != 0 ] || (umask 022 && echo '127.0.0.1 localhost' >/etc/hosts)
     get_program prometheus usr/bin/promtool
     get_program nginx usr/sbin/nginx

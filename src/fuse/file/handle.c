@@ -122,6 +122,7 @@ void handle_note_transaction(struct mount *m, uint64_t index, pid_t thread)
     list_for_each (link, &m->pins.views) {
         struct view *view = list_entry(link, struct view, link);
         const struct inode *inode = map_entry(view, struct handle, view)->inode;
+        /* An orphan counts its own versions, so one may equal the index by chance. */
         if (!inode->orphan && inode->emptied_version == index && view->version < index &&
             sees_change(&view->reader, &(struct process){.thread = thread}, true))
             pins_drop(&m->pins, view);
