@@ -128,6 +128,8 @@ if [ $# -gt 1 ]; then
     shift
     job=${*@Q}
 else
+    # A guest would build the earlier releases slowly, and again at each boot.
+    /usr/bin/python3 tests/e2e/support/released.py >/dev/null
     job="status=0
         /usr/bin/python3 tests/model/run.py --seconds ${MODEL_S:-300} --keep-going || status=1
         /usr/bin/python3 -m pytest -q --tb=short ${file_tests[*]} || status=1
@@ -140,10 +142,6 @@ for package in qemu-system-x86 busybox-static cpio kmod xz-utils e2fsprogs; do
 done
 RAFTFS=$(realpath -m "${RAFTFS:-build/none/src/raftfs}")
 [ -x "$RAFTFS" ] || die "$RAFTFS is not executable; build it, or set RAFTFS to the daemon"
-
-# A guest would build them slowly, and anew each time.
-/usr/bin/python3 tests/e2e/support/released.py >/dev/null ||
-    echo "kernels.sh: tests that need an earlier release will fail" >&2
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
