@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: MIT
 """released.py - the daemons of earlier releases, built from this repository's history.
 
-An upgrade is tested from the very program that its users run. Each is built once, in
+An upgrade is tested from the very source that its users run. Each is built once, in
 build/released/COMMIT, by the first test that needs it. Run as a program, this builds them all.
 """
 import fcntl
@@ -50,8 +50,8 @@ def build(commit):
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not (top / "build/build.ninja").exists():
             extract(commit, top / "source")
-            # Optimized as for users. Debug information would only cost time.
-            run("meson", "setup", "-Dwerror=false", "-Doptimization=2", "-Ddebug=false",
+            # Optimizing would take longer than it saves the tests, and changes no format.
+            run("meson", "setup", "-Dwerror=false", "-Doptimization=0", "-Ddebug=false",
                 str(top / "build"), str(top / "source"))
         run("ninja", "-C", str(top / "build"), "src/raftfs")
     return str(top / "build/src/raftfs")
