@@ -256,6 +256,7 @@ struct handover_listing {
 
 struct handover_lock_owner {
     uint64_t handle, owner, whole, replicated, local, unsure;
+    uint64_t since_handle, since_us, locker, session, releaser; /* since_us: CLOCK_BOOTTIME */
 };
 
 /* LOCK: a row of the node's own table. Any other command has not landed yet, and is sent again. */

@@ -15,7 +15,7 @@ sources = files(
   'inotify/evict.c',
   'inotify/relay.c', 'inotify/replay.c', 'inotify/replayer.c', 'inotify/watches.c',
   'lock/fence.c', 'lock/findings.c',
-  'lock/held_locks.c', 'lock/interrupted_waits.c',
+  'lock/held_locks.c', 'lock/holders.c', 'lock/interrupted_waits.c',
   'lock/lock_waiters.c', 'lock/lost_descriptors.c',
   'lock/lock_record.c', 'lock/mappings.c', 'lock/ranges.c', 'lock/survivors.c',
   'ops/changed.c', 'ops/ops_change.c', 'ops/ops_data.c', 'ops/ops_dir.c', 'ops/ops_lock.c',

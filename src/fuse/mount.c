@@ -6,7 +6,7 @@
  * always gets an answer and nothing is lost:
  *
  *     1. the mount is detached: no path leads to it any more
- *     2. no request is read any more; what is pending is committed; running ones are answered
+ *     2. no request is read any more; pending creations are committed; running ones are answered
  *     3. the session's descriptor is closed: files still open give ENOTCONN from now on
  */
 #include "fuse/mount.h"
@@ -243,13 +243,13 @@ static void detach(struct mount *m)
 }
 
 /*
- * Commits what is pending, also by a request that ran until now, then ends all rewrites and all
+ * Commits pending creations, also of a request that ran until now, then ends all rewrites and all
  * locks; with nothing left it is the end.
  */
 static void leave(struct mount *m)
 {
     m->running++;
-    deferred_commit_all(m);
+    deferred_commit_creations(m);
     if (m->running == 1) {
         stream_close_all(m);
         rewrite_end_all(m);

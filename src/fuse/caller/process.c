@@ -14,14 +14,7 @@
 #include "base/clock.h"
 #include "fuse/caller/proc.h"
 
-enum {
-    HINTS = 1024,
-    KEPT_FILES = 64,
-    MAX_GENERATIONS = 256,
-    STAT_BYTES = 1024,
-    STAT_START_FIELD = 22,
-    STATM_BYTES = 160
-};
+enum { HINTS = 1024, KEPT_FILES = 64, STAT_BYTES = 1024, STAT_START_FIELD = 22, STATM_BYTES = 160 };
 
 /* ---- Identity ---- */
 
@@ -154,9 +147,16 @@ pid_t process_parent(pid_t thread)
     return (pid_t)read_status(thread, "PPid:", 10, 0);
 }
 
+bool process_read_parent(pid_t thread, pid_t *parent)
+{
+    const uint64_t value = read_status(thread, "PPid:", 10, UINT64_MAX);
+    *parent = (pid_t)value;
+    return value != UINT64_MAX;
+}
+
 bool process_descends_from(pid_t process, pid_t ancestor)
 {
-    for (int i = 0; i < MAX_GENERATIONS && (process = process_parent(process)); i++)
+    for (int i = 0; i < PROCESS_MAX_GENERATIONS && (process = process_parent(process)); i++)
         if (process == ancestor)
             return true;
     return false;

@@ -78,6 +78,11 @@ bool process_is_younger(pid_t process, uint64_t than_us);
 /* 0 if it has none, or has exited. */
 pid_t process_parent(pid_t thread);
 
+/* False if it has exited, or is hidden. *parent is 0 if that is outside this PID namespace. */
+bool process_read_parent(pid_t thread, pid_t *parent);
+
+enum { PROCESS_MAX_GENERATIONS = 256 }; /* that a search of ancestors follows */
+
 /* No process descends from itself. */
 bool process_descends_from(pid_t process, pid_t ancestor);
 

@@ -6,16 +6,18 @@
  *
  * The rule: on this node it has happened when its open(2) returned. So a later change that it could
  * destroy, or that could prevent it, first commits it, also after an earlier commit has failed; and
- * so does any unlock. Only a write that empties the file itself goes ahead. If that succeeds, the
- * truncation is *overtaken*, and dropped. If the cluster fails, so does the later change. If the
- * commit is *refused* (fenced, no space, no permission), the later change goes on.
+ * so does the release of a lock that its opener may have held (lock/holders.h). Only a write that
+ * empties the file itself goes ahead. If that succeeds, the truncation is *overtaken*, and dropped.
+ * If the cluster fails, so does the later change. If the commit is *refused* (fenced, no space, no
+ * permission), the later change goes on.
  *
  * It is also committed alone by fsync, a lock call, the last close, a holder's read, and a
  * deadline: 20 ms for a creation, for which lookups of its name wait, and 1 s for a truncation,
  * which stays hidden from other processes. Deadlines expire only once the requests that came before
  * have been read (timer.h), or a node that was stopped would show an empty file while the write
  * waits. For the same reason a truncation's deadline is put off while the node has no leader, or
- * another rewrite's write holds the inode's lock.
+ * another rewrite's write holds the inode's lock. Once the node stops, the write cannot come any
+ * more, so the file keeps its value.
  *
  * For other nodes a truncation takes effect at some moment between its open and its close. If one
  * of them has emptied the file since the open, that moment was just before, and it is overtaken
@@ -68,6 +70,7 @@ struct deferred {
     struct command_caller caller;
     uint64_t version; /* a truncation's: what its open found */
     bool is_paged;    /* the kernel has read pages since; the open had dropped all others */
+    bool precedes_unlocks;
 
     bool is_creation;
     struct map_link creation; /* in mount->creations, by parent */
@@ -168,15 +171,27 @@ void deferred_creation(struct handle *handle, uint64_t parent, const char *name,
 
 /* ---- Commits ---- */
 
-/* Its open(2) may have failed: see deferred_release(). */
-static bool may_be_refused(const struct deferred *d)
+/* The node stops, and neither its write nor its close has been read. */
+static bool is_cut_off(const struct deferred *d)
 {
-    return d->is_creation && d->duty == DUTY_LEAVING && !d->handle->flushed;
+    const struct mount *m = d->handle->mount;
+    if (!m->leaving || d->duty == DUTY_LEAVING)
+        return false;
+    list_for_each_entry (const struct request, r, &m->watchdog.live, in_watchdog)
+        if (r->handle == d->handle)
+            return false;
+    return true;
+}
+
+/* It empties no file that it finds. Its open(2) may have failed: see deferred_release(). */
+static bool only_creates(const struct deferred *d)
+{
+    return d->is_creation && (is_cut_off(d) || (d->duty == DUTY_LEAVING && !d->handle->flushed));
 }
 
 static struct command creation_command(const struct deferred *d)
 {
-    bool truncates = (d->handle->flags & O_TRUNC) && !may_be_refused(d);
+    bool truncates = (d->handle->flags & O_TRUNC) && !only_creates(d);
     return (struct command){.op = COMMAND_CREATE,
                             .flags = truncates ? COMMAND_TRUNCATE : 0,
                             .caller = d->caller,
@@ -408,7 +423,7 @@ static void send_unless_fenced(void *ctx, int status)
                                            .lease = d->lease,
                                            .origin.handle = d->handle,
                                            .passed_fence = true};
-    if (!may_be_refused(d))
+    if (!only_creates(d))
         rewrite_empty(d->handle, &command);
     d->claims = command.claim;
     submit_change(m, &command, &options, on_alone, d);
@@ -476,7 +491,8 @@ static void commit_alone(struct deferred *d)
 
 /*
  * Whether the handle's write may have been called, and cannot reach us: the kernel sends one WRITE
- * of an inode at a time, and asks questions first that wait for a leader.
+ * of an inode at a time, and asks questions first that wait for a leader. A mount that is leaving
+ * reads no requests.
  */
 static bool is_write_delayed(const struct deferred *d)
 {
@@ -485,7 +501,8 @@ static bool is_write_delayed(const struct deferred *d)
     list_for_each_entry (struct handle, h, &inode->handles, of_inode)
         if (h->rewriter.writing || deferred_is_committing(h->deferred_state))
             return true;
-    return !list_is_empty(&inode->claims) || !backend->has_leader(backend->ctx);
+    return d->handle->mount->leaving || !list_is_empty(&inode->claims) ||
+           !backend->has_leader(backend->ctx);
 }
 
 /* After a failure: a mount that is coming to rest would never get there without a quorum. */
@@ -622,6 +639,18 @@ bool deferred_hold_paths(struct request *r, enum deferred_need need, deferred_ma
     return false;
 }
 
+struct handle *deferred_next(const struct mount *m, const struct handle *after)
+{
+    const struct list_link *link =
+        after ? list_next(&m->pending, &after->deferred->of_mount) : list_first(&m->pending);
+    return link ? list_entry(link, struct deferred, of_mount)->handle : NULL;
+}
+
+void deferred_precede_unlocks(struct handle *handle)
+{
+    handle->deferred->precedes_unlocks = true;
+}
+
 struct deferred_horizon deferred_horizon(const struct mount *m)
 {
     return (struct deferred_horizon){.handle_id = m->handle_counter, .asked_us = clock_mono_us()};
@@ -630,7 +659,8 @@ struct deferred_horizon deferred_horizon(const struct mount *m)
 static struct deferred *first_within(const struct mount *m, struct deferred_horizon horizon)
 {
     list_for_each_entry (struct deferred, d, &m->pending, of_mount)
-        if (d->handle->id.key <= horizon.handle_id && precedes(d, horizon.asked_us))
+        if ((d->precedes_unlocks || d->duty == DUTY_LEAVING) &&
+            d->handle->id.key <= horizon.handle_id && precedes(d, horizon.asked_us))
             return d;
     return NULL;
 }
@@ -800,19 +830,18 @@ void deferred_abandon(struct handle *handle)
     close_handle(handle);
 }
 
-/* Some change that waits for its write, or NULL. */
-static struct deferred *any_waiting(struct mount *m)
+static struct deferred *any_waiting_creation(struct mount *m)
 {
     list_for_each_entry (struct deferred, d, &m->pending, of_mount)
-        if (deferred_is_waiting(state_of(d)))
+        if (d->is_creation && deferred_is_waiting(state_of(d)))
             return d;
     return NULL;
 }
 
-void deferred_commit_all(struct mount *m)
+void deferred_commit_creations(struct mount *m)
 {
     struct deferred *d;
-    while ((d = any_waiting(m)))
+    while ((d = any_waiting_creation(m)))
         commit_alone(d);
 }
 

@@ -56,7 +56,17 @@ typedef bool deferred_may_name_fn(struct request *r, const char *name, const str
 bool deferred_hold_paths(struct request *r, enum deferred_need need, deferred_may_name_fn *may_name,
                          request_fn *again);
 
-/* All that is pending at one moment. A lock is released or weakened only after that. */
+/* The handles with a deferred change, oldest first. NULL comes before the first and after the last.
+ */
+struct handle *deferred_next(const struct mount *m, const struct handle *after);
+
+/* A lock's holder is answerable for the handle's change (lock/holders.h). */
+void deferred_precede_unlocks(struct handle *handle);
+
+/*
+ * Such changes, and those of closed files, that are pending at one moment. A lock is released or
+ * weakened only after them.
+ */
 struct deferred_horizon {
     uint64_t handle_id;
     uint64_t asked_us;
@@ -126,8 +136,11 @@ void deferred_release(struct handle *handle);
 /* The open has failed, or was never answered: the same, but nothing is committed. */
 void deferred_abandon(struct handle *handle);
 
-/* The mount goes: commits whatever is pending; it counts as running until then. */
-void deferred_commit_all(struct mount *m);
+/*
+ * The mount goes: commits the creations, and counts as running until then. A truncation stays
+ * pending for a write that has been read already, and is otherwise dropped with its handle.
+ */
+void deferred_commit_creations(struct mount *m);
 
 /* Changes stay pending, with a new deadline. None is being committed. Restored after the handles.
  */

@@ -35,7 +35,7 @@ static bool is_in_opening_process(const struct handle *h, pid_t thread)
                       (h->opening_process && process_id(thread) == h->opening_process));
 }
 
-static struct shared_handle describe(const struct handle *h)
+struct shared_handle holder_describe(const struct handle *h)
 {
     return (struct shared_handle){.device = h->mount->device,
                                   .nodeid = h->nodeid,
@@ -89,7 +89,7 @@ static struct search *new_search(struct request *r, const struct handle *h, requ
                         .request = r,
                         .then = then,
                         .caller = r->caller,
-                        .handle = describe(h),
+                        .handle = holder_describe(h),
                         .handle_id = h->id.key,
                         .opened_us = h->opened_us,
                         .writer = h->rewriter.thread,
@@ -212,7 +212,7 @@ static void guess_remaining(struct inquiry *inquiry)
  */
 static bool is_standard_output(const struct request *r)
 {
-    const struct shared_handle shared = describe(r->handle);
+    const struct shared_handle shared = holder_describe(r->handle);
     struct file_id file;
     list_for_each_entry (const struct handle, h, &r->handle->inode->handles, of_inode)
         if (is_open_beside(h, r->handle) && handle_writes(h))

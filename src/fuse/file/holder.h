@@ -17,6 +17,7 @@
 #define RAFTFS_FUSE_HOLDER_H
 
 #include "fuse/file/inode.h"
+#include "fuse/file/sharing.h"
 #include "fuse/request/request.h"
 
 static inline bool holder_is_caller(const struct request *r)
@@ -28,6 +29,9 @@ static inline bool holder_is_caller(const struct request *r)
  * Makes r->holder known. True: that takes a while, and the request goes on at `again`.
  */
 bool holder_ask(struct request *r, const struct inode *inode, request_fn *again);
+
+/* For a search of descriptors, without lookalikes. */
+struct shared_handle holder_describe(const struct handle *h);
 
 /* Every FLUSH. `caller` is a thread id. */
 void holder_note_close(struct handle *handle, pid_t caller);

@@ -11,6 +11,13 @@ static bool is_file(const void *handle, struct file_id file)
     return sharing_is_file(handle, file);
 }
 
+bool sharing_may_be(const struct shared_handle *handle, const struct descriptor *d)
+{
+    return sharing_is_file(handle, d->file) &&
+           ((d->flags ^ handle->flags) & (O_ACCMODE | O_APPEND)) == 0 &&
+           (!handle->at_start || d->position == 0);
+}
+
 static struct descriptors find_candidates(const struct shared_handle *handle, pid_t thread,
                                           enum descriptors_range range)
 {
@@ -18,12 +25,9 @@ static struct descriptors find_candidates(const struct shared_handle *handle, pi
         descriptors_find(thread, range, (struct file_filter){is_file, handle});
     const int all = list.count;
     list.count = 0;
-    for (int i = 0; i < all; i++) {
-        const struct descriptor d = list.items[i];
-        if (((d.flags ^ handle->flags) & (O_ACCMODE | O_APPEND)) == 0 &&
-            (!handle->at_start || d.position == 0))
-            list.items[list.count++] = d;
-    }
+    for (int i = 0; i < all; i++)
+        if (sharing_may_be(handle, &list.items[i]))
+            list.items[list.count++] = list.items[i];
     return list;
 }
 

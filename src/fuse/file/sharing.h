@@ -39,6 +39,9 @@ static inline bool sharing_is_file(const struct shared_handle *handle, struct fi
            file_id_may_be_on(file, handle->device);
 }
 
+/* By its file, mode and position. */
+bool sharing_may_be(const struct shared_handle *handle, const struct descriptor *d);
+
 /* Whether the thread's process has one in that range; *extent says how much was searched. */
 bool sharing_find(const struct shared_handle *handle, pid_t thread, enum descriptors_range range,
                   enum descriptors_extent *extent);

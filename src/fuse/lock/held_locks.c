@@ -26,7 +26,8 @@ struct delivery {
     uint32_t lost_leases; /* of the mount when it was begun */
     struct request *request;
 
-    /* An UNLOCK follows the deferred changes that were pending when it was asked for. */
+    /* An UNLOCK follows the deferred changes of its holders (holders.h). */
+    bool is_marking;
     struct deferred_horizon horizon;
     struct waiter behind_deferred;
 };
@@ -53,11 +54,15 @@ static struct lock_owner **find_of(const struct lock_request *l)
     return find(l->request.handle->inode, l->lock.owner, l->lock.mode & COMMAND_LOCK_WHOLE);
 }
 
+static bool holds(const struct lock_owner *o)
+{
+    return o->replicated || o->local;
+}
+
 static void check_owner(const struct mount *m, const struct lock_owner *o)
 {
-    bool holds = o->replicated || o->local;
-    assert(o->asking || holds || o->unsure); /* or it would have been removed */
-    assert(!holds || o->handle);
+    assert(o->asking || holds(o) || o->unsure); /* or it would have been removed */
+    assert(!holds(o) || o->handle);
     assert(!o->replicating || o->local);
     assert(!o->replicated || m->locks.holders > 0);
     assert(!o->local || m->locks.local);
@@ -248,7 +253,8 @@ static void on_deferred_settled(struct waiter *waiter, int status)
         send_again(d);
 }
 
-static void deliver(struct mount *m, const struct command *command, struct request *r)
+static struct delivery *new_delivery(struct mount *m, const struct command *command,
+                                     struct request *r)
 {
     struct delivery *d = memory_zalloc(sizeof(*d));
     d->mount = m;
@@ -259,17 +265,35 @@ static void deliver(struct mount *m, const struct command *command, struct reque
     d->horizon = deferred_horizon(m);
     d->behind_deferred.resume = on_deferred_settled;
     list_push_back(&m->locks.sent, &d->link);
+    return d;
+}
+
+static void deliver(struct mount *m, const struct command *command)
+{
+    send_again(new_delivery(m, command, NULL));
+}
+
+static void on_marked(void *ctx)
+{
+    struct delivery *d = ctx;
+    d->is_marking = false;
     send_again(d);
 }
 
-/* `r` waits for it, or is NULL. */
-static void unlock(struct mount *m, const struct command *command, struct request *r)
+/* `o` is the owner as it was until now, or NULL for a waiter. `r` waits for it, or is NULL. */
+static void unlock(struct mount *m, const struct command *command, const struct lock_owner *o,
+                   struct request *r)
 {
     bool fewer = false;
     uint64_t ino = command->ino; /* the command may be the request's, and go with its reply */
     int status = m->locks.local ? apply_here(m, command, &fewer) : 0;
     if (!is_decided_here(m, command->ino)) {
-        deliver(m, command, r);
+        struct delivery *d = new_delivery(m, command, r);
+        d->is_marking = o && holds(o);
+        if (d->is_marking)
+            holders_mark_changes(&o->holders, o->handle, o->whole, on_marked, d);
+        else
+            send_again(d);
         return;
     }
     if (r)
@@ -281,10 +305,11 @@ static void unlock(struct mount *m, const struct command *command, struct reques
 /* All that the owner holds of the inode, or may hold. */
 static void give_up(struct mount *m, struct inode *inode, struct lock_owner **at, struct request *r)
 {
+    const struct lock_owner was = **at;
     struct command all = unlock_all(inode, *at);
     check_owner(m, *at);
     clear_owner(m, at);
-    unlock(m, &all, r);
+    unlock(m, &all, &was, r);
 }
 
 /* ---- Locking ---- */
@@ -296,10 +321,10 @@ static void give_up(struct mount *m, struct inode *inode, struct lock_owner **at
 static bool could_end(const struct delivery *d, const struct command *lock)
 {
     const struct command *c = &d->command;
-    return c->op == COMMAND_END_LEASE ||
-           (c->op != COMMAND_CANCEL_WAIT && c->ino == lock->ino &&
-            (c->owner == lock->owner || list_is_linked(&d->behind_deferred.link)) &&
-            !(c->mode & COMMAND_LOCK_WAITS));
+    return c->op == COMMAND_END_LEASE || (c->op != COMMAND_CANCEL_WAIT && c->ino == lock->ino &&
+                                          (c->owner == lock->owner || d->is_marking ||
+                                           list_is_linked(&d->behind_deferred.link)) &&
+                                          !(c->mode & COMMAND_LOCK_WAITS));
 }
 
 enum held_locks_unlock held_locks_last_unlock(const struct lock_request *l)
@@ -330,7 +355,7 @@ void held_locks_retry_unlock(const struct lock_request *l)
 bool held_locks_has_any(const struct lock_request *l)
 {
     const struct lock_owner *o = *find_of(l);
-    return o && (o->replicated || o->local);
+    return o && holds(o);
 }
 
 bool held_locks_through(const struct handle *handle)
@@ -344,7 +369,7 @@ bool held_locks_through(const struct handle *handle)
 bool held_locks_any_through(const struct handle *handle)
 {
     const struct lock_owner *o = handle->inode->locks;
-    while (o && !(o->handle == handle && (o->replicated || o->local)))
+    while (o && !(o->handle == handle && holds(o)))
         o = o->next;
     return o != NULL;
 }
@@ -367,6 +392,8 @@ void held_locks_grant(struct lock_request *l, uint64_t lease)
     struct lock_owner *o = *find_of(l);
     assert(l->expected && o->asking > 0);
     o->asking--;
+    if (!holds(o))
+        o->holders = holders_begin(l->request.mount, l->request.caller);
     ranges_add(&o->bytes, (struct range){l->lock.offset, l->lock.size});
     if (lease)
         set_replicated(l->request.mount, o, lease);
@@ -381,9 +408,9 @@ static void cancel_wait(struct lock_request *l)
     struct command cancel = l->lock;
     cancel.op = l->lock.ticket ? COMMAND_CANCEL_WAIT : COMMAND_UNLOCK;
     if (l->lock.ticket)
-        deliver(l->request.mount, &cancel, NULL);
+        deliver(l->request.mount, &cancel);
     else if (!(l->lock.mode & COMMAND_LOCK_WHOLE))
-        unlock(l->request.mount, &cancel, NULL);
+        unlock(l->request.mount, &cancel, NULL, NULL);
 }
 
 void held_locks_fail(struct lock_request *l, bool unsure)
@@ -398,7 +425,7 @@ void held_locks_fail(struct lock_request *l, bool unsure)
     o->unsure = o->unsure || unsure;
     if (unsure && !o->handle)
         o->handle = l->request.handle;
-    if (o->asking || o->replicated || o->local)
+    if (o->asking || holds(o))
         return; /* what it holds besides stays */
     if (o->unsure)
         give_up(l->request.mount, l->request.handle->inode, at, NULL);
@@ -411,7 +438,7 @@ static void replicate(struct mount *m, const struct inode *inode, struct lock_ow
     struct command lock = unlock_all(inode, o);
     o->replicating = true;
     for (bool more = true; more && local_locks_last(m->locks.local, &lock);) {
-        deliver(m, &lock, NULL);
+        deliver(m, &lock);
         more = lock.offset > 0;
         lock.size = lock.offset - 1;
     }
@@ -431,6 +458,13 @@ void held_locks_replicate(struct mount *m)
 
 /* ---- Unlocking ---- */
 
+void held_locks_mark_changes(struct lock_request *l, void (*done)(void *ctx))
+{
+    struct lock_owner *o = *find_of(l);
+    holders_note_releaser(&o->holders, l->request.caller);
+    holders_mark_changes(&o->holders, o->handle, o->whole, done, l);
+}
+
 void held_locks_unlock(struct lock_request *l)
 {
     struct lock_owner **at = find_of(l);
@@ -439,17 +473,21 @@ void held_locks_unlock(struct lock_request *l)
         request_reply(&l->request, 0);
         return;
     }
+    holders_note_releaser(&(*at)->holders, l->request.caller);
     /* An owner that holds nothing has nothing to lose, and must not be fenced. */
     ranges_remove(&(*at)->bytes, (struct range){l->lock.offset, l->lock.size});
     if (all || (ranges_are_empty(&(*at)->bytes) && !(*at)->asking))
         give_up(l->request.mount, l->request.handle->inode, at, &l->request);
     else
-        unlock(l->request.mount, &l->lock, &l->request);
+        unlock(l->request.mount, &l->lock, *at, &l->request);
 }
 
 bool held_locks_flush(struct request *r)
 {
     struct lock_owner **at = find(r->handle->inode, r->fi.lock_owner, false);
+    for (struct lock_owner *o = r->handle->inode->locks; o; o = o->next)
+        if (o == *at || o->handle == r->handle)
+            holders_note_releaser(&o->holders, r->caller);
     if (!*at)
         return false;
     give_up(r->mount, r->handle->inode, at, r);
@@ -515,7 +553,7 @@ static void end_lease(struct mount *m)
     struct command end = {
         .op = COMMAND_END_LEASE, .owner = backend->session(backend->ctx), .ended = m->locks.lease};
     if (held_locks_lease(&m->locks))
-        deliver(m, &end, NULL);
+        deliver(m, &end);
 }
 
 void mount_doubt_lease(struct mount *m)
@@ -610,7 +648,12 @@ static void save_owner(struct mount *m, const struct lock_owner *o, struct hando
                                                .whole = o->whole,
                                                .replicated = o->replicated,
                                                .local = o->local,
-                                               .unsure = o->unsure};
+                                               .unsure = o->unsure,
+                                               .since_handle = o->holders.since_handle,
+                                               .since_us = o->holders.since_us,
+                                               .locker = (uint32_t)o->holders.locker,
+                                               .session = (uint32_t)o->holders.session,
+                                               .releaser = (uint32_t)o->holders.releaser};
     struct command lock = unlock_all(o->handle->inode, o);
     handover_add(h, HANDOVER_LOCK_OWNER, record);
     handover_add_data(h, o->bytes.items.data, o->bytes.items.bytes);
@@ -639,10 +682,16 @@ static void restore_owner(struct mount *m, const struct handover_lock_owner *rec
                           const struct handover_cursor *ranges)
 {
     struct handle *handle = handle_find(m, record->handle);
+    const struct holders holders = {.since_handle = record->since_handle,
+                                    .since_us = record->since_us,
+                                    .locker = (pid_t)record->locker,
+                                    .session = (pid_t)record->session,
+                                    .releaser = (pid_t)record->releaser};
     struct lock_owner *o = memory_alloc(sizeof(*o));
     *o = (struct lock_owner){.next = handle->inode->locks,
                              .handle = handle,
                              .owner = record->owner,
+                             .holders = holders,
                              .unsure = record->unsure,
                              .whole = record->whole,
                              .replicated = record->replicated,
@@ -655,6 +704,13 @@ static void restore_owner(struct mount *m, const struct handover_lock_owner *rec
     if (o->local)
         open_table(m); /* it may have unlocked all its ranges, so that no LOCK follows */
     check_owner(m, o);
+}
+
+/* The holders of a lock whose UNLOCK has not landed are not handed over. */
+static void mark_all_changes(struct mount *m)
+{
+    for (struct handle *h = NULL; (h = deferred_next(m, h));)
+        deferred_precede_unlocks(h);
 }
 
 void held_locks_restore(struct mount *m, const struct handover *h)
@@ -674,10 +730,12 @@ void held_locks_restore(struct mount *m, const struct handover *h)
                                         .pid = (uint32_t)record.pid,
                                         .ticket = record.ticket,
                                         .ended = record.ended};
+        if (command.op == COMMAND_UNLOCK)
+            mark_all_changes(m);
         if (command.op == COMMAND_LOCK)
             apply_here(m, &command, &fewer);
         else
-            deliver(m, &command, NULL);
+            deliver(m, &command);
     }
     held_locks_replicate(m);
 }

@@ -32,6 +32,7 @@
 
 #include "base/list.h"
 #include "base/map.h"
+#include "fuse/lock/holders.h"
 #include "fuse/lock/ranges.h"
 #include "fuse/request/timer.h"
 #include "store/apply/command.h"
@@ -49,7 +50,8 @@ struct lock_owner {
     struct lock_owner *next;
     struct handle *handle; /* through which it locked last; NULL once that is closed */
     uint64_t owner;
-    struct ranges bytes; /* it holds no others */
+    struct holders holders; /* while it holds something */
+    struct ranges bytes;    /* it holds no others */
     uint32_t asking;  /* its requests for a lock that have no answer yet: threads share an owner */
     bool unsure;      /* one of them has failed, but may have been granted */
     bool whole;       /* flock(2)'s */
@@ -125,6 +127,9 @@ void held_locks_fail(struct lock_request *l, bool unsure);
 void held_locks_replicate(struct mount *m);
 
 /* ---- Unlocking ---- */
+
+/* l->lock may weaken what its owner holds: holders_mark_changes(), with l as the context. */
+void held_locks_mark_changes(struct lock_request *l, void (*done)(void *ctx));
 
 /* Gives up what l->lock says, and answers it. */
 void held_locks_unlock(struct lock_request *l);

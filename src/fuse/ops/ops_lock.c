@@ -219,15 +219,24 @@ static void lock_or_unlock(struct request *r)
         ask(r);
 }
 
-/* A holder's LOCK may weaken what it has. An UNLOCK waits likewise, but cannot fail (held_locks.c).
- */
 static void after_pending(struct request *r)
 {
-    const struct lock_request *l = lock_request_of(r);
-    bool weakens = l->lock.op == COMMAND_LOCK && !(l->lock.mode & COMMAND_LOCK_EXCLUSIVE) &&
-                   !nodeid_is_own(r->nodeid);
-    if (!weakens || !deferred_hold_all(r, l->horizon, after_pending))
+    if (!deferred_hold_all(r, lock_request_of(r)->horizon, after_pending))
         mappings_write_back(r, lock_or_unlock);
+}
+
+static void on_marked(void *ctx)
+{
+    struct lock_request *l = ctx;
+    after_pending(&l->request);
+}
+
+/* A holder's LOCK may weaken what it has. An UNLOCK waits likewise, but cannot fail (held_locks.c).
+ */
+static bool may_weaken(const struct lock_request *l)
+{
+    return l->lock.op == COMMAND_LOCK && !(l->lock.mode & COMMAND_LOCK_EXCLUSIVE) &&
+           !nodeid_is_own(l->request.nodeid);
 }
 
 static void begin(struct request *r);
@@ -256,10 +265,12 @@ static void begin(struct request *r)
     rewrite_end(handle);
     l->lock.ino = handle->inode->link.key;
     l->horizon = deferred_horizon(r->mount);
-    if (held_locks_has_any(l))
-        after_pending(r);
-    else
+    if (!held_locks_has_any(l))
         lock_or_unlock(r);
+    else if (may_weaken(l))
+        held_locks_mark_changes(l, on_marked);
+    else
+        mappings_write_back(r, lock_or_unlock);
 }
 
 /* ---- GETLK ---- */

@@ -534,7 +534,7 @@ static void an_open_that_fails_empties_nothing(void **state)
     }
     assert_int_equal(status, 0);
     assert_string_equal(s->out, "refused\n");
-    solo_unmount(s); /* commits what is pending */
+    solo_unmount(s); /* waits for what is being committed */
     assert_string_equal(solo_value(s, "f"), "value");
     assert_int_equal(solo_count(s), 0);
 }
@@ -565,14 +565,15 @@ static void only_a_fatal_signal_ends_a_write(void **state)
     assert_string_equal(solo_value(s, "f"), "new");
 }
 
-static void unmounting_commits_what_is_pending(void **state)
+static void unmounting_drops_a_truncation_and_commits_a_creation(void **state)
 {
     NEEDS_MOUNT(s);
     put(s, "f", "value");
-    struct solo_child *child = solo_start(s, "bash", "exec 3> f; echo open; read; echo x >&3");
+    struct solo_child *child = solo_start(s, "bash", "exec 3> f 4> g; echo open; read; echo x >&3");
     assert_string_equal(solo_hear(child), "open");
     solo_unmount(s);
-    assert_string_equal(solo_value(s, "f"), "");
+    assert_string_equal(solo_value(s, "f"), "value");
+    assert_string_equal(solo_value(s, "g"), "");
     solo_say(child, "");
     assert_non_null(strstr(solo_hear(child), "not connected"));
     assert_int_equal(solo_wait(child), 1);
@@ -608,7 +609,7 @@ int main(void)
         ON_A_MOUNT(nothing_is_committed_after_a_timeout),
         ON_A_MOUNT(an_open_that_fails_empties_nothing),
         ON_A_MOUNT(only_a_fatal_signal_ends_a_write),
-        ON_A_MOUNT(unmounting_commits_what_is_pending),
+        ON_A_MOUNT(unmounting_drops_a_truncation_and_commits_a_creation),
     };
     return cmocka_run_group_tests_name("deferred", tests, NULL, NULL);
 }

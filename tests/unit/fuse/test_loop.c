@@ -389,13 +389,13 @@ static void unmounting_waits_for_answers(void **state)
     assert_string_equal(solo_value(s, "f1"), "new\n");
 }
 
-/* Both requests have been read, and the writer is told of success. */
-static void unmounting_commits_what_is_opened_meanwhile(void **state)
+/* Both requests have been read, but the write cannot follow. */
+static void unmounting_empties_nothing_that_is_opened_meanwhile(void **state)
 {
     NEEDS_MOUNT(s);
     pthread_t unmounter;
     make_files(s);
-    struct solo_child *writer = solo_start(s, "bash", "echo in; read; : > f0; echo $?");
+    struct solo_child *writer = solo_start(s, "bash", "echo in; read; echo new 2> /dev/null > f0; echo $?");
     struct solo_child *reader = solo_start(s, "bash", "echo in; read; stat -c %s f0");
     assert_string_equal(solo_hear(writer), "in");
     assert_string_equal(solo_hear(reader), "in");
@@ -412,10 +412,10 @@ static void unmounting_commits_what_is_opened_meanwhile(void **state)
         solo_on_loop(s, check_whether_it_leaves);
     solo_hold_barriers(s, false);
     pthread_join(unmounter, NULL);
-    assert_string_equal(solo_hear(writer), "0");
+    assert_string_equal(solo_hear(writer), "1");
     solo_wait(writer);
     solo_wait(reader);
-    assert_string_equal(solo_value(s, "f0"), "");
+    assert_string_equal(solo_value(s, "f0"), "value\n");
 }
 
 /* Before the loop has read that the connection is gone. */
@@ -473,7 +473,7 @@ int main(void)
         ON_A_MOUNT(a_lone_writer_gets_each_answer),
         ON_A_MOUNT(unmounting_loses_no_answer),
         ON_A_MOUNT(unmounting_waits_for_answers),
-        ON_A_MOUNT(unmounting_commits_what_is_opened_meanwhile),
+        ON_A_MOUNT(unmounting_empties_nothing_that_is_opened_meanwhile),
         ON_A_MOUNT(an_invalidation_after_the_unmount_prints_nothing),
         ON_A_MOUNT(a_session_that_is_cut_off_is_noticed),
     };
