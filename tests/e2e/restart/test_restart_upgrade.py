@@ -11,13 +11,12 @@ import pytest
 from cluster import PATIENCE_S, RAFTFS
 from listings import Stream
 from locking import enqueue, is_free, release
-from released import FOURTH, LEVELS, THIRD, released
+from released import LEVELS, THIRD, VERSIONS, released
 from restarts import await_request, install, restart
 from transactions import read_text, write_text
 
 pytestmark = pytest.mark.long
 
-VERSIONS = {THIRD: "0.2.0", FOURTH: "0.3.0"}
 MIB = 1024 * 1024
 ACL = struct.pack("<I" + "HHi" * 5, 2, 1, 6, -1, 2, 4, 1000, 4, 0, -1, 16, 4, -1, 32, 0, -1)  # u:1000:r
 
@@ -202,7 +201,7 @@ def hold_locks(held, node, other):
 
 @pytest.mark.parametrize("commit", VERSIONS)
 def test_a_rolling_upgrade_under_open_files_and_locks(cluster, held, commit):
-    """The first node restarts beside the old release; the last one raises the level."""
+    """The first node restarts beside the old release; the last one raises the level, if that is lower."""
     nodes = start_released(cluster, commit, 2)
     for node, other in nodes, reversed(nodes):
         assert node.status()["feature_level"] == str(LEVELS[commit])
@@ -231,7 +230,7 @@ def test_the_way_back_is_open_until_the_level_rises(cluster, held, commit):
     cluster.wait_equal()
 
 
-@pytest.mark.parametrize("commit, ends", [(THIRD, "kill"), (THIRD, "upgrade-kill"), (FOURTH, "kill")])
+@pytest.mark.parametrize("commit, ends", [(THIRD, "upgrade-kill"), *((commit, "kill") for commit in VERSIONS)])
 def test_a_lock_record_of_the_release_still_fences(cluster, held, commit, ends):
     node, = start_released(cluster, commit, 1)
     append = ("import sys\ntry: open(sys.argv[1], 'ab', 0).write(sys.argv[2].encode()); print(0)\n"

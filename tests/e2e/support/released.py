@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: MIT
-"""released.py - the daemons of earlier releases, built from this repository's history.
+"""released.py - the programs of earlier releases, built from this repository's history.
 
 An upgrade is tested from the very source that its users run. Each is built once, in
 build/released/COMMIT, by the first test that needs it. Run as a program, this builds them all.
@@ -15,9 +15,19 @@ FIRST = "7478b5e"  # store format 3, log format 2, protocol 5
 SECOND = "0730486"  # store format 4, protocol 6
 THIRD = "fa7cf65"  # version 0.2.0, the first that restarts in place
 FOURTH = "c04b373e"  # version 0.3.0, the first with volumes, clients and history
-LEVELS = {FIRST: 0, SECOND: 1, THIRD: 2, FOURTH: 3}  # the highest feature level of each, oldest first
+FIFTH = "9350faf2"  # version 0.4.0, the first that keeps Consul's prefixes, sessions and locks as files
+# The highest feature level of each, oldest first. The newest may have this version's level.
+LEVELS = {FIRST: 0, SECOND: 1, THIRD: 2, FOURTH: 3, FIFTH: 4}
+VERSIONS = {THIRD: "0.2.0", FOURTH: "0.3.0", FIFTH: "0.4.0"}  # of those that restart in place
+HTTP_PROGRAM = "http/raftfs-http"
 SHORT = "RAFTFS_SHORT_TEST"  # set during a test that is part of the short run
 REPOSITORY = pathlib.Path(__file__).resolve().parents[3]
+
+
+def since(commit):
+    """That release and the later ones."""
+    releases = list(LEVELS)
+    return releases[releases.index(commit):]
 
 
 def run(*argv, **options):
@@ -36,14 +46,14 @@ def extract(commit, source):
     run("tar", "-x", "-C", str(source), input=run("git", "archive", commit))
 
 
-def released(commit):
-    """The path of its daemon."""
+def released(commit, program="raftfs"):
+    """The path of its daemon, or of another of its programs."""
     assert not os.environ.get(SHORT), "the short run has no git history: mark this test `long`"
-    return build(commit)
+    return build(commit, program)
 
 
 @functools.cache
-def build(commit):
+def build(commit, program):
     top = REPOSITORY / "build/released" / commit
     os.makedirs(top, exist_ok=True)
     with open(top / "lock", "w") as lock:
@@ -53,10 +63,12 @@ def build(commit):
             # Optimizing would take longer than it saves the tests, and changes no format.
             run("meson", "setup", "-Dwerror=false", "-Doptimization=0", "-Ddebug=false",
                 str(top / "build"), str(top / "source"))
-        run("ninja", "-C", str(top / "build"), "src/raftfs")
-    return str(top / "build/src/raftfs")
+        run("ninja", "-C", str(top / "build"), f"src/{program}")
+    return str(top / "build/src" / program)
 
 
 if __name__ == "__main__":
     for release in LEVELS:
         print(released(release))
+    for release in since(FIFTH):
+        print(released(release, HTTP_PROGRAM))

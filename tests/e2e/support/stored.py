@@ -4,8 +4,9 @@
 
 tests/e2e/support/stored/COMMIT.tar.xz holds one that its founder's process left by kill -9: `data`, and in
 `expected.json` what its mount showed last and when the snapshot was taken. From 0.3.0 on it also holds
-`ro` and `rw`, the data directories of two killed clients of the volume VOLUME. A release's archive
-is made once, by its own daemon, and never again:
+`ro` and `rw`, the data directories of two killed clients of the volume VOLUME. From 0.4.0 on the
+tree has Consul's keys, sessions and locks, and `expected.json` what raftfs-http answered about them.
+A release's archive is made once, by its own daemon and raftfs-http, and never again:
 
     tests/e2e/support/stored.py COMMIT        # as root, after a build; one of the commits in released.py
 """
@@ -30,8 +31,10 @@ from cluster import Cluster
 from fleets import volumes
 from histories import shell, wait_written
 from locking import enqueue
-from released import FOURTH, LEVELS, SECOND, THIRD, released
+from released import FIFTH, FOURTH, HTTP_PROGRAM, LEVELS, SECOND, THIRD, released, since
+from restarts import eventually
 from transactions import commit as commit_transaction
+from web import APP_WRITER, Server, operation
 
 STORED = pathlib.Path(__file__).resolve().parent / "stored"
 CHUNK = 64 * 1024
@@ -64,6 +67,13 @@ def describe(root):
             path = os.path.join(folder, name)
             found[os.path.relpath(path, root)] = look(path)
     return found
+
+
+def describe_consul(server):
+    """What Consul's API shows of the keys and sessions of fill_consul(), but for the session that expires."""
+    sessions = {session["Name"]: session for session in server.session("list").json}
+    sessions.pop("expired", None)
+    return {"keys": server.get("app/?recurse").json, "sessions": sessions}
 
 
 def unpack(commit, top):
@@ -177,6 +187,40 @@ def go_on_level_3(fleet, keys, program):
     return clients
 
 
+def fill_consul(server):
+    """Each form that raftfs-http gives a key, a session and a lock. Returns the answers about them."""
+    for key, value in [("app/plain?flags=7", b"first"), ("app/plain?flags=7", b"second"), ("app/empty", b""),
+                       ("app/state?flags=9", b"a key and a prefix"), ("app/state/", b"a folder"),
+                       ("app/state/beneath", b"\0\xff"), ("app/implicit/a/key", b"in directories of PUT")]:
+        assert server.put(key, value).json is True
+    lasting = server.new_session(Name="lasting")
+    renewed = server.new_session(Name="renewed", TTL="24h", LockDelay="60s")
+    deleting = server.new_session(APP_WRITER, Name="deleting", Behavior="delete")
+    for key in [f"app/locks/freed?acquire={lasting}", f"app/locks/freed?release={lasting}",
+                f"app/locks/held?acquire={lasting}", f"app/locks/prefix?acquire={lasting}&flags=3",
+                "app/locks/prefix/beneath", f"app/locks/delayed?acquire={renewed}",
+                f"app/locks/ephemeral?acquire={deleting}"]:
+        assert server.put(key, b"value").json is True
+    return describe_consul(server)
+
+
+def go_on_consul(server):
+    """The same in the log after the snapshot."""
+    sessions = describe_consul(server)["sessions"]
+    assert server.session(f"renew/{sessions['renewed']['ID']}").status == 200
+    assert server.txn(operation("set", "app/late", b"above"), operation("set", "app/late/key", b"beneath"),
+                      operation("lock", "app/locks/late", Session=sessions["lasting"]["ID"])).status == 200
+    answers = describe_consul(server)
+    answers["expired"] = server.new_session(Name="expired", TTL="1s")
+    assert server.put(f"abandoned?acquire={answers['expired']}", b"value").json is True
+    return answers
+
+
+def through_http(top, node, commit, work):
+    with Server(top, node.mount, program=released(commit, HTTP_PROGRAM)) as server:
+        return work(server)
+
+
 def begin_rewrite(path):
     """The file stays marked for 250 ms."""
     f = open(path, "wb", buffering=0)
@@ -219,6 +263,8 @@ def make(top, commit):
     if level >= LEVELS[THIRD]:
         fill_level_2(node.mount)
     expected = {"keys": fill_level_3(cluster)} if has_clients else {}
+    if commit in since(FIFTH):
+        expected["snapshot consul"] = through_http(top, node, commit, fill_consul)
     expected["snapshot"] = describe(node.mount)
     assert node.shell("echo > .raft/snapshot").returncode == 0
     if has_clients:
@@ -227,6 +273,10 @@ def make(top, commit):
     node.kill()
     node.restart()
     clients = go_on_level_3(cluster, expected["keys"], node.program) if has_clients else []
+    if commit in since(FIFTH):
+        expected["consul"] = through_http(top, node, commit, go_on_consul)
+        session = node.path(f".#sessions/{expected['consul'].pop('expired')}")
+        eventually("a session that is due", lambda: "alive" not in os.listdir(session))
     if has_clients:
         expected["volumes"] = volumes(node)
         expected["replica"] = describe(clients[0].mount)

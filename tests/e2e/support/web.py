@@ -132,6 +132,13 @@ class Server(Client):
         self.popen = popen
         self.process = None
 
+    def __enter__(self):
+        self.start()
+        return self
+
+    def __exit__(self, *_):
+        self.stop()
+
     def start(self):
         with open(self.log_path, "w") as log:
             self.process = subprocess.Popen(self.argv, stderr=log, **self.popen)

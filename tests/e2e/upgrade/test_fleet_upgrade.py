@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Clients and members are upgraded independently: either may run 0.3.0 while the other runs this release."""
+"""Clients and members are upgraded independently: either may run a release from 0.3.0 on."""
 import errno
 import fcntl
 import os
@@ -12,7 +12,7 @@ from corruption import scrub
 from fleets import volumes
 from histories import ctl, log, shell
 from locking import COUNT, finish, is_free, opened, python
-from released import FOURTH, LEVELS, released
+from released import FOURTH, LEVELS, VERSIONS, released, since
 from restarts import eventually, install, restart, try_restart
 from stored import fill, fill_level_1
 from transactions import attempt, commit, revision
@@ -25,9 +25,14 @@ TIMEOUT = ["-o", "timeout=30"]
 CALM = [*TIMEOUT, "-o", "lock_lease=60"]
 
 
+@pytest.fixture(params=since(FOURTH))
+def release(request):
+    return request.param
+
+
 @pytest.fixture
-def old():
-    return released(FOURTH)
+def old(release):
+    return released(release)
 
 
 def link_program(fleet, daemon, program):
@@ -35,17 +40,19 @@ def link_program(fleet, daemon, program):
     install(daemon.program, program)
 
 
-def restart_as(daemon, program):
-    install(daemon.program, program)
+def restart_as(daemon, release=None):
+    """As this version, unless a release is given."""
+    install(daemon.program, released(release) if release else RAFTFS)
     restart(daemon)
-    assert daemon.status()["version"].startswith("0.3.0 ") == (program != RAFTFS)
+    releases = {version: commit for commit, version in VERSIONS.items()}
+    assert releases.get(daemon.status()["version"].split()[0]) == release
 
 
-def start_members(fleet, count, program):
+def start_members(fleet, count, release=None):
     """With the volume v, which has every kind of file."""
     for _ in range(count):
-        link_program(fleet, fleet.add(), program)
-    fleet.start_all(CALM, LEVEL_HIGHEST if program == RAFTFS else LEVELS[FOURTH])
+        link_program(fleet, fleet.add(), released(release) if release else RAFTFS)
+    fleet.start_all(CALM, LEVELS[release] if release else LEVEL_HIGHEST)
     fleet.ctl("volume", "create", "v", "--quota", "8M", "--files", "500")
     fill_all(fleet.nodes[0].path("v/copied"))
 
@@ -125,8 +132,8 @@ def stop_and_expire(member, rw):
     eventually("the lease's end", lambda: "ephemeral" not in os.listdir(member.path("v")))
 
 
-def test_released_clients_of_a_new_cluster_work_and_are_upgraded_in_place(fleet, old):
-    start_members(fleet, 1, RAFTFS)
+def test_released_clients_of_a_new_cluster_work_and_are_upgraded_in_place(fleet, release, old):
+    start_members(fleet, 1)
     (member,) = fleet.nodes
     ro, rw = clients = [start_client(fleet, old, access) for access in ("ro", "rw")]
     fails_with(errno.EROFS, ro.write, "key", "")
@@ -134,18 +141,18 @@ def test_released_clients_of_a_new_cluster_work_and_are_upgraded_in_place(fleet,
         hold(rw, fd)
         work(fleet, rw, "released")
         assert check_replicas(fleet) == [1, 1]
-        for program in RAFTFS, old:  # no level keeps a client from going back
+        for target in None, release:  # no level keeps a client from going back
             for client in clients:
-                restart_as(client, program)
+                restart_as(client, target)
             check_held(member, fd)
             assert os.pread(reading, 100, 0) == b"short"
             assert check_replicas(fleet) == [0, 0]
     stop_and_expire(member, rw)
 
 
-def test_a_client_that_has_followed_a_restore_is_not_downgraded_in_place(fleet, old):
-    """The release would take the kernel's node IDs for inode numbers."""
-    start_members(fleet, 1, RAFTFS)
+def test_a_client_that_has_followed_a_restore_is_downgraded_in_place_except_to_0_3_0(fleet, release, old):
+    """That release would take the kernel's node IDs for inode numbers. Later ones know handover format 2."""
+    start_members(fleet, 1)
     (member,) = fleet.nodes
     client = start_client(fleet, RAFTFS, "ro")
     os.stat(client.path("copied"))
@@ -153,15 +160,22 @@ def test_a_client_that_has_followed_a_restore_is_not_downgraded_in_place(fleet, 
     restore(fleet, member)
     write_until_done(member, "v/key", "value")
     client.wait_value("key", "value", cluster_changes=True)
-    restart_as(client, RAFTFS)
-    install(client.program, old)
-    refused = try_restart(client.mount)
-    assert refused.returncode != 0 and "stop and start" in refused.stderr, refused
+    restart_as(client)
+    if release == FOURTH:
+        install(client.program, old)
+        refused = try_restart(client.mount)
+        assert refused.returncode != 0 and "stop and start" in refused.stderr, refused
+    else:
+        with opened(client.path("key"), os.O_RDONLY) as fd:
+            for target in release, None:
+                restart_as(client, target)
+                assert os.pread(fd, 100, 0) == b"value"
     assert client.read("key") == "value"
 
 
-def test_new_clients_of_a_released_cluster_work_and_leave_replicas_that_the_release_resumes(fleet, old):
-    start_members(fleet, 1, old)
+def test_new_clients_of_a_released_cluster_work_and_leave_replicas_that_the_release_resumes(
+        fleet, release, old):
+    start_members(fleet, 1, release)
     (member,) = fleet.nodes
     _, rw = clients = [start_client(fleet, RAFTFS, access) for access in ("ro", "rw")]
     with opened(rw.path("locked")) as fd:
@@ -188,9 +202,9 @@ class Appender(Writer):
         self.done += 1
 
 
-def test_a_rolling_upgrade_keeps_clients_volumes_and_history(fleet, old):
-    """The level rises under connected clients of both releases, and while another one is stopped."""
-    start_members(fleet, 3, old)
+def test_a_rolling_upgrade_keeps_clients_volumes_and_history(fleet, release, old):
+    """A lower level rises under connected clients of both versions, and while another one is stopped."""
+    start_members(fleet, 3, release)
     first = fleet.nodes[0]
     _, rw, new, absent = (start_client(fleet, *kind)
                           for kind in [(old, "ro"), (old, "rw"), (RAFTFS, "rw"), (old, "ro")])
@@ -204,9 +218,9 @@ def test_a_rolling_upgrade_keeps_clients_volumes_and_history(fleet, old):
             appender.start()
         try:
             for node in fleet.nodes:
-                assert node.status()["feature_level"] == str(LEVELS[FOURTH])
+                assert node.status()["feature_level"] == str(LEVELS[release])
                 history = log(node, "/v/edited")
-                restart_as(node, RAFTFS)
+                restart_as(node)
                 fleet.wait_whole()
                 assert log(node, "/v/edited") == history
                 for appender in appenders:

@@ -15,11 +15,10 @@ from corruption import scrub
 from fleets import volumes
 from histories import ctl, kinds, log
 from locking import opened, wait_free
-from released import FOURTH, LEVELS
+from released import FIFTH, FOURTH, LEVELS, since
 from restarts import eventually
-from stored import ACCESSES, VOLUME, describe, look, unpack
-
-SINCE_FOURTH = [commit for commit, level in LEVELS.items() if level >= LEVELS[FOURTH]]
+from stored import ACCESSES, VOLUME, describe, describe_consul, look, unpack
+from web import APP_WRITER, Server, until
 
 
 def without_numbers(tree):
@@ -80,10 +79,13 @@ def test_a_snapshot_is_restored(cluster, commit):
     node.start()
     assert describe(node.mount) == expected["snapshot"]
     assert volumes(node) == expected.get("snapshot volumes", {})
+    if commit in since(FIFTH):
+        with Server(cluster.top, node.mount) as server:
+            assert describe_consul(server) == expected["snapshot consul"]
     scrub(node)
 
 
-@pytest.mark.parametrize("commit", SINCE_FOURTH)
+@pytest.mark.parametrize("commit", since(FOURTH))
 def test_history_goes_on(cluster, commit):
     node = cluster.add("node1")
     node.data, expected = unpack(commit, cluster.top)
@@ -103,7 +105,7 @@ def test_history_goes_on(cluster, commit):
     assert node.read("deleted") == "gone\n" and os.stat(node.path("deleted")).st_mode & 0o777 == 0o600
 
 
-@pytest.mark.parametrize("commit", SINCE_FOURTH)
+@pytest.mark.parametrize("commit", since(FOURTH))
 def test_replicas_are_served_offline_and_resume_without_a_copy(fleet, commit):
     fleet.add_namespaces(1)  # the clients also dial the loopback address that they remember
     (node,) = fleet.nodes
@@ -134,3 +136,49 @@ def test_replicas_are_served_offline_and_resume_without_a_copy(fleet, commit):
     revoked = fleet.new_client(expected["keys"]["revoked"])
     revoked.start(options=["-o", "timeout=1"])
     revoked.wait_health("refused the key")
+
+
+def use_stored_prefixes(node, server):
+    state = server.get("app/state")
+    assert state.values == {"app/state": b"a key and a prefix"} and state.json[0]["Flags"] == 9
+    assert server.get("app/state?keys").json == ["app/state", "app/state/", "app/state/beneath"]
+    assert server.put(f"app/state?cas={state.consul_index}", b"changed").json is True
+    assert server.get("app/state").json[0]["CreateIndex"] == state.json[0]["CreateIndex"]
+    assert server.delete("app/state/?recurse").json and node.read("app/state") == "changed"
+    assert server.delete("app/implicit/a/key").json and "implicit" not in os.listdir(node.path("app"))
+
+
+def use_stored_sessions(server, sessions):
+    lasting, renewed, deleting = (sessions[name]["ID"] for name in ("lasting", "renewed", "deleting"))
+    holders = {"held": lasting, "prefix": lasting, "late": lasting, "delayed": renewed, "ephemeral": deleting}
+    new = server.new_session()
+
+    def acquire(key):
+        return server.put(f"app/locks/{key}?acquire={new}").json
+
+    for key, holder in holders.items():
+        assert acquire(key) is False and server.holder(f"app/locks/{key}") == holder
+    assert server.session(f"renew/{renewed}").json == [sessions["renewed"]]
+    assert [s["ID"] for s in server.session("list", APP_WRITER).json] == [deleting]
+    assert server.put(f"app/locks/held?release={lasting}").json is True and acquire("held") is True
+    for session in lasting, renewed, deleting:
+        assert server.session(f"destroy/{session}").json is True
+    assert server.holder("app/locks/held") == new and server.holder("app/locks/delayed") is None
+    assert server.get("app/locks/ephemeral").status == 404
+    for key in "freed", "prefix", "late":
+        assert acquire(key) is True and server.get(f"app/locks/{key}").json[0]["LockIndex"] == 2
+    until("the end of the session that was due", lambda: server.holder("abandoned") is None)
+    assert [session["ID"] for session in server.session("list").json] == [new]
+
+
+@pytest.mark.parametrize("commit", since(FIFTH))
+def test_consul_keys_sessions_and_locks_go_on(cluster, commit):
+    node = cluster.add("node1")
+    node.data, expected = unpack(commit, cluster.top)
+    node.start(options=["-o", f"timeout={PATIENCE_S}"])
+    node.wait_level()
+    assert os.getxattr(node.path("abandoned"), "user.consul.session")
+    with Server(cluster.top, node.mount) as server:
+        assert describe_consul(server) == expected["consul"]
+        use_stored_prefixes(node, server)
+        use_stored_sessions(server, expected["consul"]["sessions"])

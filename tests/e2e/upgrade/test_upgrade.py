@@ -10,7 +10,7 @@ from functools import partial
 
 import pytest
 
-from cluster import PATIENCE_S, RAFTFS, until_done
+from cluster import LEVEL_HIGHEST, PATIENCE_S, RAFTFS, until_done
 from commands import CTL, fails
 from corruption import scrub
 from locking import COUNT, finish, holder, is_free, opened, python, wait_free
@@ -107,7 +107,7 @@ def use_what_is_new(cluster):
                     lock(wanted, fcntl.LOCK_EX)
 
 
-def test_every_mount_is_written_and_read_meanwhile(cluster, old):
+def test_every_mount_is_written_and_read_meanwhile(cluster, release, old):
     start_old(cluster, old, 3)
     with Writers(cluster, kind=partial(ReadingWriter, cluster.nodes)) as writers:
         for node in cluster.nodes:
@@ -119,8 +119,26 @@ def test_every_mount_is_written_and_read_meanwhile(cluster, old):
         for node in cluster.nodes:
             node.wait_level()
         writers.wait_progress()
+    if LEVELS[release] < LEVEL_HIGHEST:
+        check_no_way_back(cluster, old)
+    else:
+        check_way_back(cluster, old)
 
-    # There is no way back now, and nothing is lost by trying.
+
+def check_way_back(cluster, old):
+    """A release of this level reads all that this version has stored and sends."""
+    run_instead(cluster.nodes[0], old)
+    late = cluster.add()
+    late.program = old
+    late.start(join=cluster.nodes[1].address)
+    cluster.wait_whole()
+    until_done(lambda: late.write("new", "from the release"))
+    cluster.wait_equal()
+    scrub(cluster.nodes[1])
+
+
+def check_no_way_back(cluster, old):
+    """Nothing is lost by trying."""
     node = cluster.nodes[0]
     node.stop()
     node.program = old
