@@ -91,12 +91,25 @@ bool deferred_commits_other(const struct handle *handle);
 
 /* ---- A write ---- */
 
+/* The handle is about to write `command`, a complete COMMAND_WRITE. */
+bool deferred_hold_write(struct request *r, const struct command *command, request_fn *again);
+
+/* What a write's command does besides writing. */
+struct deferred_write {
+    bool carries; /* its handle's deferred change */
+    bool claims;
+    struct inode *emptied; /* by it; or NULL */
+};
+
 /*
- * The handle is about to write. Unless held, *command (a complete COMMAND_WRITE) becomes one that
- * also does what is pending, if the handle has a deferred change. The command's pointers then stay
- * valid until deferred_written().
+ * Once it is not held: adds the handle's deferred change and its rewrite's part (rewrite_write())
+ * to *command, whose pointers stay valid until deferred_end_write().
  */
-bool deferred_hold_write(struct request *r, struct command *command, request_fn *again);
+void deferred_begin_write(struct request *r, struct command *command, struct deferred_write *write);
+
+/* Takes its result, and resumes the requests that it has held. True: it must be sent again. */
+bool deferred_end_write(struct handle *handle, const struct deferred_write *write, int status,
+                        const struct store_result *result);
 
 /*
  * A WRITE of dirty pages is a later change only if the kernel has read pages since the open. Others
@@ -104,18 +117,6 @@ bool deferred_hold_write(struct request *r, struct command *command, request_fn 
  */
 void deferred_note_paged(const struct inode *inode);
 bool deferred_hold_writeback(struct request *r, request_fn *again);
-
-/* Around a write with COMMAND_TRUNCATE, which may overtake others. The second takes the first's. */
-struct inode *deferred_begin_emptying(struct handle *handle);
-void deferred_end_emptying(struct inode *inode, const struct handle *handle, int status,
-                           const struct store_result *result);
-
-/*
- * The result of a carrying write comes in two steps, around rewrite_written(). The first moves the
- * handle if another node had created the file; the second resumes the requests that were held.
- */
-void deferred_follow(struct handle *handle, int status, const struct store_result *result);
-void deferred_written(struct handle *handle, int status);
 
 /* ---- fsync, close ---- */
 

@@ -7,7 +7,6 @@
 #include "base/array.h"
 #include "base/memory.h"
 #include "fuse/caller/inquiry.h"
-#include "fuse/file/deferred.h"
 #include "fuse/file/handle.h"
 #include "fuse/file/sharing.h"
 
@@ -232,7 +231,7 @@ static enum request_holder decide_after_close(const struct request *r)
  * To search all descriptors would make close(2) cost what is open. That is needless for a creation,
  * which has no value to lose, and for a rewrite, whose mark hides a truncation that came too early.
  */
-void holder_ask_after_close(struct request *r, request_fn *then)
+void holder_ask_after_close(struct request *r, bool creates, request_fn *then)
 {
     const struct handle *handle = r->handle;
     r->holder = decide_after_close(r);
@@ -240,7 +239,6 @@ void holder_ask_after_close(struct request *r, request_fn *then)
         then(r);
         return;
     }
-    bool creates = deferred_attributes(r->mount, handle_ino(handle), NULL);
     bool is_marked = rewrite_is_active(handle->rewriter.state) && rewrite_is_enabled(r->mount);
     struct search *s = new_search(r, handle, then, search_remaining);
     s->handle.doubts = true;

@@ -39,7 +39,8 @@ void holder_note_close(struct handle *handle, pid_t caller);
 /*
  * FLUSH of a handle that was never written: `then` runs with r->holder saying whether the caller,
  * or the process that opened the file, still has a descriptor of it. It may stay unknown.
+ * `creates`: its deferred change is a creation.
  */
-void holder_ask_after_close(struct request *r, request_fn *then);
+void holder_ask_after_close(struct request *r, bool creates, request_fn *then);
 
 #endif

@@ -41,9 +41,7 @@ struct data_request {
 
     uint16_t flags; /* of the write's command */
     bool looked;    /* it has passed a barrier */
-    bool carries;   /* it also does what its handle had pending */
-    bool claims;
-    struct inode *emptied; /* by it; or NULL */
+    struct deferred_write sent;
 };
 
 static struct data_request *data_of(struct request *r)
@@ -243,13 +241,7 @@ static void written(struct request *r, int status, const struct store_result *re
     struct handle *handle = r->handle;
     bool rewrite = rewrite_is_active(handle->rewriter.state) ||
                    (handle->flags & (O_TRUNC | O_APPEND)) == O_TRUNC;
-    if (op->carries)
-        deferred_follow(handle, status, result);
-    bool again = !r->fi.writepage && rewrite_written(handle, op->claims, status, result);
-    if (op->emptied)
-        deferred_end_emptying(op->emptied, handle, status, result);
-    if (op->carries)
-        deferred_written(handle, status);
+    bool again = !r->fi.writepage && deferred_end_write(handle, &op->sent, status, result);
     if (status == 0 && !r->fi.writepage)
         handle_note_change(r->mount, handle_ino(handle), process_of(r), rewrite);
     if (status < 0 && r->fi.writepage)
@@ -275,7 +267,6 @@ static void write_start(struct request *r)
                               .offset = r->offset,
                               .data = r->data,
                               .data_bytes = (uint32_t)r->bytes};
-    op->carries = false;
     if (r->fi.writepage) {
         if (deferred_hold_writeback(r, write_start))
             return;
@@ -289,11 +280,8 @@ static void write_start(struct request *r)
     } else if (deferred_hold_write(r, &command, write_start)) {
         return;
     } else {
-        op->carries = r->handle->deferred;
-        rewrite_write(r, &command);
+        deferred_begin_write(r, &command, &op->sent);
     }
-    op->claims = command.claim;
-    op->emptied = command.flags & COMMAND_TRUNCATE ? deferred_begin_emptying(r->handle) : NULL;
     /* An earlier truncation that is still in the log would reach the orphan after this write. */
     bool skips_log = r->handle->inode->orphan && !deferred_commits_other(r->handle);
     propose(r, &command, skips_log ? SUBMIT_ORPHAN : SUBMIT_TREE_OR_ORPHAN, written);

@@ -606,7 +606,8 @@ void op_flush(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
     r->handle = handle;
     r->fi = *fi;
     if (deferred_concerns_close(handle))
-        holder_ask_after_close(r, commit_if_closed);
+        holder_ask_after_close(r, deferred_attributes(r->mount, handle_ino(handle), NULL),
+                               commit_if_closed);
     else
         end_locks(r);
 }

@@ -1,0 +1,103 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * deferred_change.h - one deferred change, for the files that implement deferred.h.
+ *
+ * Its handle owns it. Thread: the loop's.
+ */
+#ifndef RAFTFS_FUSE_FILE_DEFERRED_CHANGE_H
+#define RAFTFS_FUSE_FILE_DEFERRED_CHANGE_H
+
+#include <errno.h>
+#include <limits.h>
+
+#include "fuse/file/deferred.h"
+
+/* What its handle is owed. */
+enum duty {
+    DUTY_OWED,     /* the program believes that it has happened: a failed commit is repeated */
+    DUTY_REPORTED, /* a call on the handle has failed with it, so close drops it */
+    DUTY_LEAVING,  /* RELEASE has come: every request waits, and the handle is closed afterwards */
+};
+
+struct deferred {
+    struct handle *handle;
+    enum duty duty;
+    struct deferred *next; /* on the same inode */
+    struct timer deadline;
+    struct list_link of_mount;
+    struct list held;    /* waiters that hear only of the cluster's failure */
+    struct list needing; /* requests that fail with its commit */
+    uint64_t refused_us; /* when it was last */
+    uint64_t lease;      /* of this node's locks, when the file was opened */
+    struct command_caller caller;
+    uint64_t version; /* a truncation's: what its open found */
+    bool is_paged;    /* the kernel has read pages since; the open had dropped all others */
+    bool precedes_unlocks;
+
+    bool is_creation;
+    struct map_link creation; /* in mount->creations, by parent */
+    struct store_attr attr;
+    uint32_t mode;
+    char name[NAME_MAX + 1];
+
+    /* When it is committed alone. */
+    bool claims;
+    uint64_t if_version;
+    struct waiter turn;
+    uint64_t queued_ms; /* for the cluster's turn, since the inode's progress was */
+    uint32_t progress;
+};
+
+static inline enum deferred_state state_of(const struct deferred *d)
+{
+    return d->handle->deferred_state;
+}
+
+static inline void step(struct deferred *d, enum deferred_event event)
+{
+    deferred_step(&d->handle->deferred_state, event);
+}
+
+static inline enum deferred_event event_of(int status)
+{
+    if (status == 0)
+        return DEFERRED_ON_SUCCESS;
+    return status == -ETIMEDOUT || status == -EINTR ? DEFERRED_ON_TIMEOUT : DEFERRED_ON_FAILURE;
+}
+
+/* ---- deferred.c ---- */
+
+/* A truncation's. Takes the caller's groups over. */
+struct deferred *deferred_add(struct handle *handle, const struct command_caller *caller,
+                              enum timer_delay deadline);
+
+/* Frees it, unless it is being committed. Requests that it holds go on. */
+void deferred_drop(struct deferred *d);
+
+bool deferred_is_overtaken(const struct deferred *d);
+void deferred_overtake_others(const struct handle *handle, uint64_t version);
+
+/* Points into `d`. */
+struct command deferred_creation_command(const struct deferred *d);
+
+/* Around a commit, alone or carried. `error` is for the waiters; with 0 they look again. */
+void deferred_begin_commit(struct deferred *d);
+void deferred_finish_commit(struct deferred *d, enum deferred_event event, int error);
+
+/* If it ends at once, the requests that it holds have gone on afterwards. */
+void deferred_commit_alone(struct deferred *d);
+
+/* Moves the handle if the result shows that another node had created the file. */
+void deferred_follow(struct handle *handle, int status, const struct store_result *result);
+
+/* ---- deferred_wait.c ---- */
+
+/* `queue` is d->held or d->needing. After the second, the request fails if its wait does. */
+void deferred_park(struct deferred *d, struct request *r, struct list *queue, request_fn *again);
+void deferred_park_and_commit(struct deferred *d, struct request *r, struct list *queue,
+                              request_fn *again);
+
+/* For a change of the content or the attributes, which needs a file that is still to be created. */
+bool deferred_hold_change(struct deferred *d, struct request *r, request_fn *again);
+
+#endif

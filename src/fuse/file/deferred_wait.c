@@ -1,0 +1,174 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * deferred_wait.c - holds a request until the deferred changes that precede it are committed.
+ *
+ * A request that looks waits only for a closed file's change, or for a creation. One that changes
+ * something also starts the commit.
+ */
+#include <string.h>
+
+#include "base/clock.h"
+#include "fuse/file/deferred_change.h"
+#include "fuse/file/holder.h"
+
+void deferred_park(struct deferred *d, struct request *r, struct list *queue, request_fn *again)
+{
+    if (d->is_creation)
+        request_park(r, queue, again);
+    else /* a truncation may be queued behind other nodes' rewrites */
+        request_park_in_line(r, queue, &d->handle->inode->progress, again);
+}
+
+void deferred_park_and_commit(struct deferred *d, struct request *r, struct list *queue,
+                              request_fn *again)
+{
+    deferred_park(d, r, queue, again);
+    r->fails_with_wait = true;
+    deferred_commit_alone(d);
+}
+
+/* A refusal counts for the changes that had been asked for by then. Later ones try again. */
+static bool precedes(const struct deferred *d, uint64_t asked_us)
+{
+    return d->refused_us == 0 || d->refused_us < asked_us;
+}
+
+static bool must_wait(const struct deferred *d, const struct request *r, enum deferred_need need)
+{
+    if (need == DEFERRED_CHANGE)
+        return precedes(d, r->since_us);
+    return d->duty == DUTY_LEAVING ||
+           (need == DEFERRED_LOOK && d->is_creation && !deferred_has_failed(state_of(d)));
+}
+
+bool deferred_hold_change(struct deferred *d, struct request *r, request_fn *again)
+{
+    if (!d->is_creation && !precedes(d, r->since_us))
+        return false;
+    deferred_park_and_commit(d, r, d->is_creation ? &d->needing : &d->held, again);
+    return true;
+}
+
+/* A creation is left to its first write, if that can still come: its deadline is short. */
+static void hold_for_name(struct deferred *d, struct request *r, enum deferred_need need,
+                          request_fn *again)
+{
+    if (need == DEFERRED_CHANGE && !(d->is_creation && deferred_is_waiting(state_of(d))))
+        deferred_park_and_commit(d, r, &d->held, again);
+    else
+        deferred_park(d, r, &d->held, again);
+}
+
+/* The opener's other threads race with it like other processes: they must see no empty value. */
+static bool hold_holders_read(struct request *r, const struct inode *inode, request_fn *again)
+{
+    struct deferred *d = inode->pending;
+    while (d && deferred_has_failed(state_of(d)))
+        d = d->next;
+    if (!d)
+        return false;
+    if (holder_ask(r, inode, again))
+        return true;
+    if (r->holder != HOLDER_YES)
+        return false;
+    deferred_park(d, r, &d->held, again);
+    deferred_commit_alone(d);
+    return true;
+}
+
+bool deferred_hold(struct request *r, enum deferred_need need, uint64_t ino, request_fn *again)
+{
+    const struct inode *inode = r->replays ? NULL : inode_find(r->mount, ino);
+    if (!inode) /* as for every directory */
+        return need == DEFERRED_CHANGE && deferred_hold_name(r, need, ino, "", again);
+    if (need == DEFERRED_CONTENT && hold_holders_read(r, inode, again))
+        return true;
+    for (struct deferred *d = inode->pending; d; d = d->next) {
+        if (need == DEFERRED_CHANGE && deferred_hold_change(d, r, again))
+            return true;
+        if (must_wait(d, r, need)) {
+            deferred_park(d, r, &d->held, again);
+            return true;
+        }
+    }
+    return false;
+}
+
+bool deferred_hold_name(struct request *r, enum deferred_need need, uint64_t parent,
+                        const char *name, request_fn *again)
+{
+    struct map_link *link = r->replays ? NULL : map_find(&r->mount->creations, parent);
+    for (; link; link = map_next(link)) {
+        struct deferred *d = map_entry(link, struct deferred, creation);
+        if ((*name == '\0' || strcmp(d->name, name) == 0) && must_wait(d, r, need)) {
+            hold_for_name(d, r, need, again);
+            return true;
+        }
+    }
+    return false;
+}
+
+bool deferred_hold_paths(struct request *r, enum deferred_need need, deferred_may_name_fn *may_name,
+                         request_fn *again)
+{
+    list_for_each_entry (struct deferred, d, &r->mount->pending, of_mount) {
+        if (must_wait(d, r, need) &&
+            (d->duty == DUTY_LEAVING || may_name(r, d->is_creation ? d->name : NULL, d->handle))) {
+            hold_for_name(d, r, need, again);
+            return true;
+        }
+    }
+    return false;
+}
+
+struct handle *deferred_next(const struct mount *m, const struct handle *after)
+{
+    const struct list_link *link =
+        after ? list_next(&m->pending, &after->deferred->of_mount) : list_first(&m->pending);
+    return link ? list_entry(link, struct deferred, of_mount)->handle : NULL;
+}
+
+void deferred_precede_unlocks(struct handle *handle)
+{
+    handle->deferred->precedes_unlocks = true;
+}
+
+struct deferred_horizon deferred_horizon(const struct mount *m)
+{
+    return (struct deferred_horizon){.handle_id = m->handle_counter, .asked_us = clock_mono_us()};
+}
+
+static struct deferred *first_within(const struct mount *m, struct deferred_horizon horizon)
+{
+    list_for_each_entry (struct deferred, d, &m->pending, of_mount)
+        if ((d->precedes_unlocks || d->duty == DUTY_LEAVING) &&
+            d->handle->id.key <= horizon.handle_id && precedes(d, horizon.asked_us))
+            return d;
+    return NULL;
+}
+
+bool deferred_hold_all(struct request *r, struct deferred_horizon horizon, request_fn *again)
+{
+    struct deferred *d = first_within(r->mount, horizon);
+    if (d)
+        deferred_park_and_commit(d, r, &d->held, again);
+    return d != NULL;
+}
+
+bool deferred_await_all(struct mount *m, struct deferred_horizon horizon, struct waiter *waiter)
+{
+    struct deferred *d = first_within(m, horizon);
+    if (!d)
+        return false;
+    waiters_add(&d->held, waiter);
+    deferred_commit_alone(d);
+    return true;
+}
+
+bool deferred_hold_commit(struct request *r, request_fn *again)
+{
+    struct deferred *d = r->handle->deferred;
+    if (d)
+        deferred_park_and_commit(d, r, &d->needing, again);
+    return d != NULL;
+}

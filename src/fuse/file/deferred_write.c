@@ -1,0 +1,110 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * deferred_write.c - a WRITE of a file with deferred changes.
+ *
+ * It *carries* its own handle's change in its command. Those of other handles are committed first,
+ * unless it empties the file itself, and so overtakes them.
+ */
+#include <errno.h>
+
+#include "fuse/file/deferred_change.h"
+
+static void carry(struct deferred *d, struct command *command)
+{
+    deferred_begin_commit(d);
+    if (!d->is_creation) {
+        command->flags |= COMMAND_TRUNCATE;
+        return;
+    }
+    struct command write = *command;
+    *command = deferred_creation_command(d);
+    command->flags |= write.flags | COMMAND_WITH_DATA;
+    command->offset = write.offset;
+    command->data = write.data;
+    command->data_bytes = write.data_bytes;
+}
+
+bool deferred_hold_write(struct request *r, const struct command *command, request_fn *again)
+{
+    struct handle *handle = r->handle;
+    struct deferred *own = handle->deferred;
+    if (own && deferred_is_in_doubt(state_of(own))) {
+        deferred_park_and_commit(own, r, &own->held, again);
+        return true;
+    }
+    if (own && deferred_is_committing(state_of(own))) {
+        deferred_park(own, r, &own->held, again); /* if that fails, the write carries it */
+        return true;
+    }
+    if (own && deferred_is_overtaken(own))
+        deferred_drop(own);
+    bool empties = handle->deferred || rewrite_write_empties(handle, command);
+    for (struct deferred *d = handle->inode->pending; d; d = d->next)
+        if (d->handle != handle && (d->is_creation || !empties) &&
+            deferred_hold_change(d, r, again))
+            return true;
+    return false;
+}
+
+void deferred_note_paged(const struct inode *inode)
+{
+    for (struct deferred *d = inode->pending; d; d = d->next)
+        d->is_paged = true;
+}
+
+bool deferred_hold_writeback(struct request *r, request_fn *again)
+{
+    for (struct deferred *d = r->handle->inode->pending; d; d = d->next)
+        if (d->is_paged && deferred_hold_change(d, r, again))
+            return true;
+    return false;
+}
+
+void deferred_begin_write(struct request *r, struct command *command, struct deferred_write *write)
+{
+    struct handle *handle = r->handle;
+    *write = (struct deferred_write){.carries = handle->deferred != NULL};
+    if (write->carries)
+        carry(handle->deferred, command);
+    rewrite_write(r, command);
+    write->claims = command->claim != 0;
+    if (command->flags & COMMAND_TRUNCATE) {
+        write->emptied = inode_get(handle->mount, handle->inode->link.key);
+        write->emptied->emptying++;
+    }
+}
+
+static void end_emptying(struct inode *inode, const struct handle *handle, int status,
+                         const struct store_result *result)
+{
+    if (status == 0)
+        deferred_overtake_others(handle, result->attr.version);
+    if (--inode->emptying == 0)
+        waiters_resume(&inode->behind_emptying, 0);
+    inode_put(inode);
+}
+
+/* A write whose claim was queued carries it again later. EFBIG says nothing about the open. */
+static void end_carrying(struct deferred *d, int status)
+{
+    if (status != -EFBIG && d->duty == DUTY_OWED)
+        d->duty = DUTY_REPORTED;
+    deferred_finish_commit(d, d->duty == DUTY_OWED ? DEFERRED_ON_WAIT : event_of(status), 0);
+}
+
+/*
+ * The handle first moves to the file that its creation has found, for the result is that file's.
+ * The last two steps resume requests, which must find the rewrite up to date.
+ */
+bool deferred_end_write(struct handle *handle, const struct deferred_write *write, int status,
+                        const struct store_result *result)
+{
+    if (write->carries)
+        deferred_follow(handle, status, result);
+    const bool again = rewrite_written(handle, write->claims, status, result);
+    if (write->emptied)
+        end_emptying(write->emptied, handle, status, result);
+    if (write->carries)
+        end_carrying(handle->deferred, status);
+    return again;
+}
