@@ -64,6 +64,13 @@ static bool iteration_is_full(const struct mount *m, int count)
            count >= ITERATION_REQUESTS + REQUESTS_PER_CHANGE * (int)m->changing;
 }
 
+/* Once, and not if the daemon has detached the mount itself. */
+static void report_unmount(struct mount *m)
+{
+    if (!atomic_exchange(&m->gone, true) && m->on_unmounted)
+        m->on_unmounted(m->ctx);
+}
+
 void channel_read(void *ctx)
 {
     struct mount *m = ctx;
@@ -77,7 +84,7 @@ void channel_read(void *ctx)
     }
     if (served < 0) {
         uv_poll_stop(&m->channel.poll);
-        mount_session_gone(m);
+        report_unmount(m);
     }
     note_read(m, count, served <= 0 || !m->channel.open);
 }

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "base/report.h"
+#include "fuse/epoch_change.h"
 #include "fuse/mount_state.h"
 #include "fuse/ops/ops.h"
 #include "fuse/special/txn_file.h"
@@ -129,7 +130,7 @@ static ssize_t pass_read(int fd, void *out, size_t bytes, void *userdata)
             in->opcode = FUSE_CREATE;
         if (in->opcode == FUSE_INIT)
             note_init(m, in);
-        if (epoch_admit(m, in) && !suspension_hold_back(m, in))
+        if (epoch_change_admit(m, in) && !suspension_hold_back(m, in))
             return got;
     }
 }

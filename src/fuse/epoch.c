@@ -2,17 +2,12 @@
 #include "fuse/epoch.h"
 
 #include <assert.h>
-#include <errno.h>
 #include <linux/fuse.h>
-#include <unistd.h>
 
 #include "base/memory.h"
 #include "base/report.h"
-#include "fuse/file/handle.h"
-#include "fuse/inotify/answers.h"
 #include "fuse/mount_state.h"
 #include "fuse/nodeid.h"
-#include "fuse/special/special.h"
 
 struct carried {
     struct map_link by_nodeid;
@@ -54,7 +49,7 @@ void epoch_free(struct epoch *e)
 /* The same in every epoch, as a nodeid and as a kernel ID. */
 static bool is_fixed(uint64_t id)
 {
-    return nodeid_is_own(id) || nodeid_ino(id) <= ANSWERS_SCRATCH_INO;
+    return nodeid_is_own(id) || nodeid_ino(id) <= NODEID_SCRATCH;
 }
 
 /* ---- From the kernel ---- */
@@ -97,58 +92,9 @@ static bool translate_body(const struct epoch *e, struct fuse_in_header *in)
     }
 }
 
-bool epoch_concerns(const struct fuse_in_header *in)
+bool epoch_translate(const struct epoch *e, struct fuse_in_header *in)
 {
-    if (nodeid_is_own(in->nodeid))
-        return special_is_txn(in->nodeid);
-    switch (in->opcode) {
-    case FUSE_FORGET:
-    case FUSE_BATCH_FORGET:
-        return false;
-    case FUSE_GETATTR:
-    case FUSE_GETXATTR:
-    case FUSE_STATFS:
-        return in->nodeid != STORE_ROOT_INO;
-    case FUSE_LOOKUP:
-        return !nodeid_is_reserved(in->nodeid, (const char *)(in + 1));
-    default:
-        return true; /* INTERRUPT too, which must not overtake its request */
-    }
-}
-
-void epoch_hold(struct epoch *e, const struct fuse_in_header *in)
-{
-    const struct handover_request record = {0};
-    handover_add(&e->held, HANDOVER_REQUEST, record);
-    handover_add_data(&e->held, in, in->len);
-}
-
-void epoch_answer(struct mount *m, const struct fuse_in_header *in, int status)
-{
-    const struct fuse_out_header out = {.len = sizeof(out), .error = status, .unique = in->unique};
-    if (write(fuse_session_fd(m->session), &out, sizeof(out)) < 0 && errno != ENOENT)
-        report_debug("the kernel has refused a FUSE message: %s", strerror(errno));
-}
-
-/* The handlers of these need no nodeid, and free what is left of a stale file. */
-static bool cleans_up(const struct mount *m, const struct fuse_in_header *in)
-{
-    if (in->opcode == FUSE_RELEASE)
-        return handle_find(m, ((const struct fuse_release_in *)(in + 1))->fh) != NULL;
-    return in->opcode == FUSE_FORGET || in->opcode == FUSE_RELEASEDIR;
-}
-
-bool epoch_admit(struct mount *m, struct fuse_in_header *in)
-{
-    struct epoch *e = &m->epoch;
-    if (e->state >= EPOCH_DRAINING && epoch_concerns(in)) {
-        epoch_hold(e, in);
-        return false;
-    }
-    if ((translate(e, &in->nodeid) && translate_body(e, in)) || cleans_up(m, in))
-        return true;
-    epoch_answer(m, in, in->opcode == FUSE_FLUSH || in->opcode == FUSE_RELEASE ? 0 : -ESTALE);
-    return false;
+    return translate(e, &in->nodeid) && translate_body(e, in);
 }
 
 /* ---- To the kernel ---- */
@@ -185,9 +131,8 @@ bool epoch_reply_entry(fuse_req_t req, struct fuse_entry_param entry,
 
 /* ---- Changing ---- */
 
-void epoch_advance(struct mount *m, const struct map *carried)
+void epoch_advance(struct epoch *e, const struct map *carried)
 {
-    struct epoch *e = &m->epoch;
     assert(e->state == EPOCH_DRAINED);
     pthread_mutex_lock(&e->lock);
     map_for_each (link, &e->carried)
@@ -198,15 +143,6 @@ void epoch_advance(struct mount *m, const struct map *carried)
             carry(e, link->key, kernel_id(e, link->key));
     e->base = e->highest;
     pthread_mutex_unlock(&e->lock);
-
-    struct handover held = e->held;
-    struct handover_request record;
-    e->held = (struct handover){0};
-    e->state = EPOCH_SERVING;
-    handover_for_each (cursor, &held, HANDOVER_REQUEST, record)
-        if (m->channel.open && epoch_admit(m, (void *)cursor.data))
-            channel_serve(m, cursor.data, cursor.data_bytes);
-    handover_free(&held);
 }
 
 /* ---- A restart in place ---- */

@@ -12,8 +12,6 @@
  * The root and the special files keep their IDs. So do *carried* directories, which
  * epoch_change.c chooses.
  *
- * While the epoch changes, requests for the tree are *held*, and admitted afterwards.
- *
  * Thread: the loop's, except epoch_kernel_id().
  */
 #ifndef RAFTFS_FUSE_EPOCH_H
@@ -58,16 +56,8 @@ void epoch_free(struct epoch *e);
 
 /* ---- From the kernel ---- */
 
-/* Replaces the request's kernel IDs with nodeids. False: it was answered or held instead. */
-bool epoch_admit(struct mount *m, struct fuse_in_header *in);
-
-/* Whether a request must not run while the epoch changes. Those that lead to .status may. */
-bool epoch_concerns(const struct fuse_in_header *in);
-
-void epoch_hold(struct epoch *e, const struct fuse_in_header *in);
-
-/* Answers a request that libfuse does not. `status` is 0 or a negative errno. */
-void epoch_answer(struct mount *m, const struct fuse_in_header *in, int status);
+/* Replaces the request's kernel IDs with nodeids. False: one of them is stale. */
+bool epoch_translate(const struct epoch *e, struct fuse_in_header *in);
 
 /* ---- To the kernel: every entry and notification passes one of these ---- */
 
@@ -79,8 +69,8 @@ bool epoch_reply_entry(fuse_req_t req, struct fuse_entry_param entry,
 
 /* ---- Changing ---- */
 
-/* Begins the next epoch, and serves the held requests. The keys of `carried` keep their IDs. */
-void epoch_advance(struct mount *m, const struct map *carried);
+/* Begins the next epoch. The keys of `carried` keep their IDs. */
+void epoch_advance(struct epoch *e, const struct map *carried);
 
 /* The base and the highest ID are in struct handover_mount. */
 void epoch_save(const struct epoch *e, struct handover *h);

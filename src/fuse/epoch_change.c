@@ -1,16 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-/*
- * epoch_change.c - mount_renumber(): replaces the tree between two epochs (epoch.h).
- *
- * The mount keys its state by inode number, so that is *drained* first: waiting requests end, open
- * files are closed as if by RELEASE, and orphans are freed. The caller, which waits meanwhile, then
- * replaces the tree. From the drain until the next epoch, the mount counts as running.
- *
- * A directory that the kernel knows is carried into the next epoch if it has the same number, name,
- * mode, owner and ACL in both trees, and the same holds for all directories above it. A process
- * in the old one could then have reached the new one by the same path. So working directories and
- * bind mounts go on.
- */
+#include "fuse/epoch_change.h"
+
 #include <assert.h>
 #include <errno.h>
 #include <linux/fuse.h>
@@ -18,6 +8,7 @@
 #include <xxhash.h>
 
 #include "base/memory.h"
+#include "base/report.h"
 #include "fuse/epoch.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/kept.h"
@@ -25,9 +16,81 @@
 #include "fuse/mount_state.h"
 #include "fuse/nodeid.h"
 #include "fuse/request/request.h"
+#include "fuse/special/special.h"
 #include "store/apply/acl.h"
 
 enum { POLL_US = 2000 };
+
+/* ---- Admitting requests: the loop ---- */
+
+/* Whether a request must not run while the epoch changes. Those that lead to .status may. */
+static bool concerns_tree(const struct fuse_in_header *in)
+{
+    if (nodeid_is_own(in->nodeid))
+        return special_is_txn(in->nodeid);
+    switch (in->opcode) {
+    case FUSE_FORGET:
+    case FUSE_BATCH_FORGET:
+        return false;
+    case FUSE_GETATTR:
+    case FUSE_GETXATTR:
+    case FUSE_STATFS:
+        return in->nodeid != STORE_ROOT_INO;
+    case FUSE_LOOKUP:
+        return !nodeid_is_reserved(in->nodeid, (const char *)(in + 1));
+    default:
+        return true; /* INTERRUPT too, which must not overtake its request */
+    }
+}
+
+static void hold(struct epoch *e, const struct fuse_in_header *in)
+{
+    const struct handover_request record = {0};
+    handover_add(&e->held, HANDOVER_REQUEST, record);
+    handover_add_data(&e->held, in, in->len);
+}
+
+/* Without libfuse, which never sees the request. */
+static void answer(struct mount *m, const struct fuse_in_header *in, int status)
+{
+    const struct fuse_out_header out = {.len = sizeof(out), .error = status, .unique = in->unique};
+    if (write(fuse_session_fd(m->session), &out, sizeof(out)) < 0 && errno != ENOENT)
+        report_debug("the kernel has refused a FUSE message: %s", strerror(errno));
+}
+
+/* The handlers of these need no nodeid, and free what is left of a stale file. */
+static bool cleans_up(const struct mount *m, const struct fuse_in_header *in)
+{
+    if (in->opcode == FUSE_RELEASE)
+        return handle_find(m, ((const struct fuse_release_in *)(in + 1))->fh) != NULL;
+    return in->opcode == FUSE_FORGET || in->opcode == FUSE_RELEASEDIR;
+}
+
+bool epoch_change_admit(struct mount *m, struct fuse_in_header *in)
+{
+    struct epoch *e = &m->epoch;
+    if (e->state >= EPOCH_DRAINING && concerns_tree(in)) {
+        hold(e, in);
+        return false;
+    }
+    if (epoch_translate(e, in) || cleans_up(m, in))
+        return true;
+    answer(m, in, in->opcode == FUSE_FLUSH || in->opcode == FUSE_RELEASE ? 0 : -ESTALE);
+    return false;
+}
+
+static void serve_held(struct mount *m)
+{
+    struct epoch *e = &m->epoch;
+    struct handover held = e->held;
+    struct handover_request record;
+    e->held = (struct handover){0};
+    e->state = EPOCH_SERVING;
+    handover_for_each (cursor, &held, HANDOVER_REQUEST, record)
+        if (m->channel.open && epoch_change_admit(m, (void *)cursor.data))
+            channel_serve(m, cursor.data, cursor.data_bytes);
+    handover_free(&held);
+}
 
 /* ---- Draining: the loop ---- */
 
@@ -43,7 +106,7 @@ static void on_barrier_cancelled(struct backend_barrier *barrier, int status)
     }
     struct fuse_in_header *in = memcpy(memory_alloc(r->raw->len), r->raw, r->raw->len);
     in->nodeid = epoch_kernel_id(r->mount, in->nodeid);
-    epoch_hold(&r->mount->epoch, in);
+    hold(&r->mount->epoch, in);
     memory_free(in);
     request_drop(r);
 }
@@ -69,7 +132,7 @@ static void end_wait(struct request *r)
 static struct request *find_request(struct mount *m, bool waiting)
 {
     list_for_each_entry (struct request, r, &m->watchdog.live, in_watchdog)
-        if (epoch_concerns(r->raw) && (!waiting || waits(r)))
+        if (concerns_tree(r->raw) && (!waiting || waits(r)))
             return r;
     return NULL;
 }
@@ -223,7 +286,8 @@ static void on_replaced(struct inbox_item *item)
     for (struct map_link *alias; (alias = map_any(&m->aliases));)
         inode_remove_alias(m, alias->key);
     notify_forget_all_but(m, carried);
-    epoch_advance(m, carried);
+    epoch_advance(&m->epoch, carried);
+    serve_held(m);
     map_for_each (link, carried)
         remove_directory(carried, link);
     map_close(carried);

@@ -36,13 +36,6 @@
 
 enum { INIT_WAIT_S = 10, CHECKED_US = 10 * 1000 * 1000 };
 
-/* Told once, and not if it is our doing. */
-void mount_session_gone(struct mount *m)
-{
-    if (!atomic_exchange(&m->gone, true) && m->on_unmounted)
-        m->on_unmounted(m->ctx);
-}
-
 void mount_changes_pending(struct mount *m, const struct store_change *items, uint32_t count)
 {
     inode_note_changes(m, items, count);

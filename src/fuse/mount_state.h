@@ -148,11 +148,6 @@ struct mount {
     void *ctx;
 };
 
-/* ---- mount.c ---- */
-
-/* The kernel has ended the session. */
-void mount_session_gone(struct mount *m);
-
 /* One of those that were running does not any more. */
 static inline void mount_ran(struct mount *m)
 {

@@ -27,6 +27,10 @@
 /* .raft/snapshots itself; special.c has the lower numbers. */
 #define NODEID_SNAPSHOTS (NODEID_SPECIAL | 64)
 
+/* The scratch directory's (inotify/replay.h). Inodes of the tree have a session in their upper
+ * half. */
+enum { NODEID_SCRATCH = STORE_ROOT_INO + 1 };
+
 /* No file has it: see handle_reopen_revoked(). */
 #define NODEID_REVOKED (NODEID_SNAPSHOT - 1)
 

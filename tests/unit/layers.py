@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: MIT
-"""layers.py SOURCES TARGET - fails if a folder of SOURCES includes or calls one above it.
+"""layers.py SOURCES TARGET - fails if a file of SOURCES includes or calls one above it.
 
 Some headers include nearly all others, so the includes alone prove little: the symbols of TARGET's
 objects show the calls. Calls go up only through a table of hooks. ctl/ also has no cycle within a layer,
@@ -14,30 +14,38 @@ import subprocess
 import sys
 from collections.abc import Iterator
 
-# From the top. A name is a folder, or a loose file without its suffix; "." is all other loose files.
-# Those of fuse/ serve all layers, and are not ranked.
+# From the top. A name is a folder, or a file without its suffix; "." is all other loose files.
 LAYERS = {
     "ctl": ["raftfsctl help", "history", "deploy", "keys", "cluster", "fleet", "."],
-    "fuse": ["ops", "special inotify", "lock", "file cache", "request", "caller"],
+    "fuse": ["mount", "connection mount_handover", "epoch_change suspension", "channel", "ops",
+             "special inotify", "lock", "file cache", "request", "epoch guard",
+             "caller request/timer mountpoint nodeid"],
     "store": [". snapshot replica", "apply transaction capture locks orphans", "cache", "tables", "sqlite"],
 }
 HOOKS = {"table_hooks"}
 
+# Every layer of fuse/ uses the mount's interface, and its state, which embeds that of every layer.
+MOUNT_TYPES = {pathlib.Path("mount.h"), pathlib.Path("mount_state.h")}
+
 Use = tuple[pathlib.Path, pathlib.Path, str]  # the user, the used file, and what of it
 
 
-def depth(part: str, path: pathlib.Path) -> int | None:
+def depth(part: str, path: pathlib.Path) -> int:
     depths = {name: i for i, layer in enumerate(LAYERS[part]) for name in layer.split()}
-    if len(path.parts) > 1:
-        return depths[path.parts[0]]
-    return depths.get(path.stem if path.stem in depths else ".")
+    for name in str(path.with_suffix("")), path.parts[0] if len(path.parts) > 1 else ".":
+        if name in depths:
+            return depths[name]
+    sys.exit(f"{part}/{path} has no rank: add it to LAYERS")
 
 
 def includes(sources: pathlib.Path) -> Iterator[Use]:
-    """Loose headers are left out: they have the types of the whole part."""
+    """Outside of fuse/, all loose headers have the types of the whole part, and are left out."""
+    name = ".+" if sources.name == "fuse" else ".+/.+"
     for path in sources.rglob("*.[ch]"):
-        for header in re.findall(rf'^#include "{sources.name}/(.+/.+)"', path.read_text(), re.M):
-            yield path.relative_to(sources), pathlib.Path(header), "the header"
+        for header in re.findall(rf'^#include "{sources.name}/({name})"', path.read_text(), re.M):
+            user, used = path.relative_to(sources), pathlib.Path(header)
+            if not {user, used} & MOUNT_TYPES:
+                yield user, used, "the header"
 
 
 def calls(sources: pathlib.Path, target: str) -> Iterator[Use]:
@@ -78,8 +86,6 @@ def main() -> int:
         down = 0
         for user, used, what in uses:
             user_depth, used_depth = depth(sources.name, user), depth(sources.name, used)
-            if user_depth is None or used_depth is None:
-                continue
             down += user_depth < used_depth
             if used_depth < user_depth:
                 faults.append(f"{user} uses {what} of {used}, which is above it: move it, or add a hook")

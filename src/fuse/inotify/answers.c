@@ -45,8 +45,8 @@ bool answers_scratch(fuse_req_t req, uint64_t parent, const char *name)
     if (!nodeid_is_special(parent) || !relay_is_replayer(&m->relay, fuse_req_ctx(req)->pid) ||
         strcmp(name, REPLAYER_SCRATCH_NAME) != 0)
         return false;
-    const struct fuse_entry_param entry = {.ino = ANSWERS_SCRATCH_INO,
-                                           .attr = {.st_ino = ANSWERS_SCRATCH_INO,
+    const struct fuse_entry_param entry = {.ino = NODEID_SCRATCH,
+                                           .attr = {.st_ino = NODEID_SCRATCH,
                                                     .st_mode = S_IFDIR | 0700,
                                                     .st_nlink = 2,
                                                     .st_uid = m->owner_uid,

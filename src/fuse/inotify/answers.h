@@ -11,9 +11,6 @@
 
 #include "fuse/request/request.h"
 
-/* The scratch directory's (replay.h). Inodes of the tree have a session in their upper half. */
-enum { ANSWERS_SCRATCH_INO = STORE_ROOT_INO + 1 };
-
 /* Any LOOKUP. True: it was the replayer's, of the scratch directory, and is answered. */
 bool answers_scratch(fuse_req_t req, uint64_t parent, const char *name);
 

@@ -18,6 +18,7 @@
 #include "fuse/inotify/evict.h"
 #include "fuse/inotify/replayer.h"
 #include "fuse/mount_state.h"
+#include "fuse/nodeid.h"
 
 /* ---- The replayer ---- */
 
@@ -165,13 +166,13 @@ void replay_prepare_read_only(const char *mountpoint)
 
 /* ---- One call ---- */
 
-static const struct store_name scratch = {ANSWERS_SCRATCH_INO, 1, "a"};
-static const struct store_name other_scratch = {ANSWERS_SCRATCH_INO, 1, "b"};
+static const struct store_name scratch = {NODEID_SCRATCH, 1, "a"};
+static const struct store_name other_scratch = {NODEID_SCRATCH, 1, "b"};
 
 /* As "./a/b". */
 static int find_path(struct mount *m, uint64_t dir, char path[REPLAYER_PATH_BYTES])
 {
-    if (dir == ANSWERS_SCRATCH_INO) {
+    if (dir == NODEID_SCRATCH) {
         snprintf(path, REPLAYER_PATH_BYTES, REPLAYER_SCRATCH_PATH);
         return 0;
     }

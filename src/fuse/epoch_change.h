@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * epoch_change.h - mount_renumber(): replaces the tree between two epochs (epoch.h).
+ *
+ * The mount keys its state by inode number, so that is *drained* first: waiting requests end, open
+ * files are closed as if by RELEASE, and orphans are freed. The caller, which waits meanwhile, then
+ * replaces the tree. From the drain until the next epoch, the mount counts as running, and requests
+ * for the tree are *held*. They are admitted afterwards.
+ *
+ * A directory that the kernel knows is carried into the next epoch if it has the same number, name,
+ * mode, owner and ACL in both trees, and the same holds for all directories above it. A process
+ * in the old one could then have reached the new one by the same path. So working directories and
+ * bind mounts go on.
+ *
+ * Thread: the loop's, except mount_renumber().
+ */
+#ifndef RAFTFS_FUSE_EPOCH_CHANGE_H
+#define RAFTFS_FUSE_EPOCH_CHANGE_H
+
+#include <stdbool.h>
+
+struct fuse_in_header;
+struct mount;
+
+/* Replaces the request's kernel IDs with nodeids. False: it was answered or held instead. */
+bool epoch_change_admit(struct mount *m, struct fuse_in_header *in);
+
+#endif
