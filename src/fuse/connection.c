@@ -56,7 +56,6 @@ static void op_init(void *userdata, struct fuse_conn_info *conn)
     sem_post(&m->begun);
 }
 
-/* Of FSYNCDIR nothing is left to do: whatever was acknowledged is durable. */
 static const struct fuse_lowlevel_ops operations = {
     .init = op_init,
     .lookup = op_lookup,
@@ -69,6 +68,7 @@ static const struct fuse_lowlevel_ops operations = {
     .readdir = op_readdir,
     .readdirplus = op_readdirplus,
     .releasedir = op_releasedir,
+    .fsyncdir = op_fsyncdir,
     .open = op_open,
     .create = op_create,
     .flush = op_flush,

@@ -63,15 +63,17 @@ struct handle *deferred_next(const struct mount *m, const struct handle *after);
 /* A lock's holder is answerable for the handle's change (lock/holders.h). */
 void deferred_precede_unlocks(struct handle *handle);
 
-/*
- * Such changes, and those of closed files, that are pending at one moment. A lock is released or
- * weakened only after them.
- */
+/* What is pending at one moment. */
 struct deferred_horizon {
     uint64_t handle_id;
     uint64_t asked_us;
 };
 struct deferred_horizon deferred_horizon(const struct mount *m);
+
+/* For the creations in the request's directory. */
+bool deferred_hold_creations(struct request *r, struct deferred_horizon horizon, request_fn *again);
+
+/* For the changes that precede unlocks, and those of closed files. */
 bool deferred_hold_all(struct request *r, struct deferred_horizon horizon, request_fn *again);
 
 /* True: `waiter` is resumed, perhaps at once, with the cluster's error or with 0 to ask again. */
@@ -122,6 +124,9 @@ bool deferred_hold_writeback(struct request *r, request_fn *again);
 
 /* Commits the handle's change, also one that failed before. The request fails if that does. */
 bool deferred_hold_commit(struct request *r, request_fn *again);
+
+/* Likewise for fsync(2), which also commits what its caller has pending through other handles. */
+bool deferred_hold_fsync(struct request *r, request_fn *again);
 
 /* Whether the last close(2) has anything to commit. A failure that was reported is final. */
 bool deferred_concerns_close(const struct handle *handle);

@@ -138,11 +138,28 @@ struct deferred_horizon deferred_horizon(const struct mount *m)
     return (struct deferred_horizon){.handle_id = m->handle_counter, .asked_us = clock_mono_us()};
 }
 
+static bool is_within(const struct deferred *d, struct deferred_horizon horizon)
+{
+    return d->handle->id.key <= horizon.handle_id && precedes(d, horizon.asked_us);
+}
+
+bool deferred_hold_creations(struct request *r, struct deferred_horizon horizon, request_fn *again)
+{
+    struct map_link *link = map_find(&r->mount->creations, r->nodeid);
+    for (; link; link = map_next(link)) {
+        struct deferred *d = map_entry(link, struct deferred, creation);
+        if (is_within(d, horizon)) {
+            hold_for_name(d, r, DEFERRED_CHANGE, again);
+            return true;
+        }
+    }
+    return false;
+}
+
 static struct deferred *first_within(const struct mount *m, struct deferred_horizon horizon)
 {
     list_for_each_entry (struct deferred, d, &m->pending, of_mount)
-        if ((d->precedes_unlocks || d->duty == DUTY_LEAVING) &&
-            d->handle->id.key <= horizon.handle_id && precedes(d, horizon.asked_us))
+        if ((d->precedes_unlocks || d->duty == DUTY_LEAVING) && is_within(d, horizon))
             return d;
     return NULL;
 }
@@ -171,4 +188,18 @@ bool deferred_hold_commit(struct request *r, request_fn *again)
     if (d)
         deferred_park_and_commit(d, r, &d->needing, again);
     return d != NULL;
+}
+
+/* Any other process has not seen the truncation, so its fsync(2) leaves that to the first write. */
+bool deferred_hold_fsync(struct request *r, request_fn *again)
+{
+    const struct inode *inode = r->handle->inode;
+    if (deferred_hold_commit(r, again))
+        return true;
+    if (!inode->pending)
+        return false;
+    if (holder_ask(r, inode, again))
+        return true;
+    return deferred_hold(r, holder_is_caller(r) ? DEFERRED_CHANGE : DEFERRED_ATTRIBUTES,
+                         inode->link.key, again);
 }

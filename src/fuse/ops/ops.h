@@ -22,6 +22,7 @@ void op_statfs(fuse_req_t req, fuse_ino_t nodeid);
 /* ops_dir.c: listing */
 void op_opendir(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi);
 void op_releasedir(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi);
+void op_fsyncdir(fuse_req_t req, fuse_ino_t nodeid, int datasync, struct fuse_file_info *fi);
 void op_readdir(fuse_req_t req, fuse_ino_t nodeid, size_t bytes, off_t offset,
                 struct fuse_file_info *fi);
 void op_readdirplus(fuse_req_t req, fuse_ino_t nodeid, size_t bytes, off_t offset,

@@ -267,3 +267,27 @@ void op_readdirplus(fuse_req_t req, fuse_ino_t nodeid, size_t bytes, off_t offse
 {
     read_directory(req, nodeid, bytes, offset, fi, true);
 }
+
+/* ---- FSYNCDIR ---- */
+
+struct fsyncdir_request {
+    struct request request;
+    struct deferred_horizon horizon; /* or a busy directory would hold it for ever */
+};
+
+/* Whatever was acknowledged is durable; only pending creations remain. */
+static void fsyncdir_start(struct request *r)
+{
+    if (!deferred_hold_creations(r, request_state(r, struct fsyncdir_request)->horizon,
+                                 fsyncdir_start))
+        request_reply(r, 0);
+}
+
+void op_fsyncdir(fuse_req_t req, fuse_ino_t nodeid, int datasync, struct fuse_file_info *fi)
+{
+    (void)datasync;
+    (void)fi;
+    struct fsyncdir_request *op = request_new_with(struct fsyncdir_request, req, nodeid);
+    op->horizon = deferred_horizon(op->request.mount);
+    fsyncdir_start(&op->request);
+}

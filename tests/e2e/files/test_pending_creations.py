@@ -6,6 +6,7 @@ import os
 import pytest
 
 from async_io import Ring, has_io_uring
+from locking import opened
 from restarts import eventually
 from transactions import commit
 
@@ -72,3 +73,13 @@ def test_a_direct_descriptor_creates_its_file(three, flags):
             ring.open_and_close_direct(writer.path(name), os.O_WRONLY | os.O_CREAT | flags)
             assert writer.read(name) == ""
             eventually("the creation", lambda: os.path.exists(reader.path(name)))
+
+
+@pytest.mark.long
+def test_fsync_of_its_directory_makes_it_durable(node):
+    with pytest.raises(OSError), open(node.path("f"), "wb"):  # its close fails
+        with opened(node.mount, os.O_RDONLY) as directory:
+            os.fsync(directory)
+        node.kill()
+    node.restart()
+    assert node.read("f") == ""
