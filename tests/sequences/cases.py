@@ -4,6 +4,9 @@
 Three processes take the steps on the name `f` in a directory of A's. A makes the first open, B is
 another user on the same node, and C is A's user on the other node. A *step* is one or a few calls. A
 call that needs a descriptor takes its process's newest, and does nothing if there is none.
+
+`unlock` takes a lock on another file and releases it. `release` releases one that its process has held
+since before the first open. `stop` stops A's node and starts it again, and is always the last step.
 """
 import itertools
 import os
@@ -12,17 +15,18 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 UIDS = {"A": 1000, "B": 65534, "C": 1000}
-CLOCK = "-"  # makes the calls `idle` and `deadline` (src/fuse/ops/test_control.h)
+CLOCK = "-"  # makes the calls `stop`, `idle` and `deadline` (src/fuse/ops/test_control.h)
 OLD_VALUE = b"the old value, longer than any"
 RANGE_OFFSET = 12
-FLAGS = {"w": os.O_WRONLY, "r": os.O_RDWR, "c": os.O_CREAT, "t": os.O_TRUNC, "a": os.O_APPEND, "x": os.O_EXCL}
+FLAGS = {"w": os.O_WRONLY, "r": os.O_RDWR, "c": os.O_CREAT, "t": os.O_TRUNC, "a": os.O_APPEND, "x": os.O_EXCL,
+         "s": os.O_SYNC}
 
 
 class Call(NamedTuple):
     process: str
     kind: str
     flags: str = ""  # of `open`: letters of FLAGS
-    fault: str = ""  # "land" or "lose": the next command of its node times out
+    fault: str = ""  # "land" or "lose": the next command of its node times out; "refuse": ENOSPC
     data: bytes = b""
 
 
@@ -37,11 +41,13 @@ COMPOUNDS = {"echo": "open:wct write close", "append": "open:wca write close", "
 STEPS = [f"{process}.{step}" for process, steps in {
     "A": "open:wt open:wcta open:w open:rt write pwrite overflow shorten ftruncate dup close fstat stat read "
          "chmod chmod_dir unlink rename unlock echo append empty write!land write!lose close!land "
-         "close!lose empty!lose",
+         "close!lose empty!lose write!refuse echo!refuse release open:wts fsync fdatasync sync_file sync_dir "
+         "syncfs",
     "B": "open:wct open:wca write pwrite close stat read unlink rename unlock echo append empty range "
-         "append!lose",
-    "C": "open:wct write close stat read chmod chmod_dir unlink rename unlock echo append empty",
-    CLOCK: "idle deadline deadline!land deadline!lose"}.items() for step in steps.split()]
+         "append!lose append!refuse release fsync sync_file sync_dir",
+    "C": "open:wct write close stat read chmod chmod_dir unlink rename unlock echo append empty sync_file "
+         "sync_dir",
+    CLOCK: "idle deadline deadline!land deadline!lose stop"}.items() for step in steps.split()]
 
 FIRST_OPENS = {"old": ["wt", "wct", "wcta", "rct"], "new": ["wc", "wct", "wca", "wcta", "wcx", "wctx"]}
 SETTINGS = [f"{mode},{acl},{state},{flags}" for mode in ("linearizable", "local") for acl in ("plain", "acl")
@@ -69,7 +75,8 @@ class Case(NamedTuple):
 
     def calls(self) -> list[Call]:
         """The others look at the end, too. Later values are shorter, so that a mixture shows."""
-        calls = [Call("A", "open", self.setting.split(",")[-1])]
+        calls = [Call(process, "lock") for process in UIDS if f"{process}.release" in self.steps]
+        calls.append(Call("A", "open", self.setting.split(",")[-1]))
         for number, step in enumerate((*self.steps, "C.stat", "B.read")):
             process, _, rest = step.partition(".")
             name, _, fault = rest.partition("!")
@@ -90,15 +97,15 @@ def parse(text: str) -> Case:
 
 
 def is_useful(steps: tuple[str, ...]) -> bool:
-    """Whether each step that needs a descriptor may have one."""
+    """Whether each step that needs a descriptor may have one, and none follows a stop."""
     opened = {"A"}
     for step in steps:
         process, _, name = step.partition(".")
         if name.startswith("open"):
             opened.add(process)
-        if name in ("write", "pwrite", "close") and process not in opened:
+        if name in ("write", "pwrite", "close", "fsync") and process not in opened:
             return False
-    return True
+    return f"{CLOCK}.stop" not in steps[:-1]
 
 
 def short_cases() -> list[Case]:

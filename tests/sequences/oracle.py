@@ -4,7 +4,9 @@
 The model is a directory with the names `f` and `g`. Without allowances it is deterministic, and run.py
 checks it against a local file system for each case. Each allowance adds outcomes. A history passes
 if some order of its calls, within their intervals, and some choice of outcomes gives all its results.
+Where the product promises more than a local file system, strangers_find_old_value() checks that too.
 """
+import itertools
 from collections.abc import Iterator
 from typing import NamedTuple
 
@@ -12,10 +14,11 @@ from cases import CLOCK, OLD_VALUE, RANGE_OFFSET, UIDS, Call, Case, is_at_home
 
 ALLOWANCES = {
     "late truncation": "posix.md: a truncation by open(2) takes effect at some moment before the last "
-                       "close(2) returns. But it precedes its deadline, and any later write or unlock on "
-                       "its node.",
+                       "close(2) returns. But it precedes its deadline, any later write on its node, and "
+                       "its own process's unlock or fsync(2). A stop of its node drops it.",
     "late creation": "posix.md: a new file reaches other nodes with its first write, its last close or its "
-                     "deadline. But it precedes any later use of its name, or unlock, on its node.",
+                     "deadline. But it precedes any later use of its name or fsync(2) of its directory on "
+                     "its node, a stop of that, and its own process's unlock.",
     "interference": "DESIGN.md 1.3, posix.md: another node has made the name, or write-protected the "
                     "directory, before a creation has reached it. The open(2) then acts on that file, or "
                     "the write or close fails with EACCES.",
@@ -25,6 +28,8 @@ ALLOWANCES = {
     "private copy": "posix.md: each node that uses a removed file has its own copy.",
     "timeout": "consistency.md: after ETIMEDOUT the outcome is unknown. A first write that has failed so may "
                "change nothing, and neither may its open(2) then.",
+    "refusal": "posix.md: if the first write fails for lack of space, close(2) drops the truncation or "
+               "creation.",
 }
 
 
@@ -94,6 +99,12 @@ class World(NamedTuple):
 
     def pending_in(self, process: str, number: int) -> list[Descriptor]:
         return [d for d in self.descriptors if d.pending and (d.process, d.file) == (process, number)]
+
+    def pending_of(self, process: str) -> list[Descriptor]:
+        return [d for d in self.pending() if d.process == process]
+
+    def is_synced(self, process: str, number: int) -> bool:
+        return all(d.file != number for d in self.pending_of(process))
 
     def tree(self) -> dict[str, object]:
         return {name: (self.files[n].data, self.files[n].mode, self.files[n].uid)
@@ -216,6 +227,8 @@ class Model:
             yield from self.add_descriptor(w, call, number, "truncation" if "t" in call.flags else "")
         elif call.kind == "stat":
             yield from self.looks(w, call.process, number)
+        elif call.kind == "sync_file":
+            yield from [(w, None)] if w.is_synced(call.process, number) else []
         elif all(d.failure for d in w.pending_in(call.process, number)):
             yield w, w.files[number].data
 
@@ -226,9 +239,9 @@ class Model:
             yield from self.create(w, call) if "c" in call.flags else [(w, "ENOENT")]
             return
         file = w.files[w.f]
-        if call.kind in ("open", "read") and not w.permits(call.process, w.f):
+        if call.kind in ("open", "read", "sync_file") and not w.permits(call.process, w.f):
             yield w, "EACCES"
-        elif call.kind in ("open", "read", "stat"):
+        elif call.kind in ("open", "read", "stat", "sync_file"):
             yield w._replace(found=w.found | {(call.process, w.f)}), UNDER_WAY
         elif call.kind == "chmod":
             yield (w.with_file(w.f, file._replace(mode=0o600)), None) if file.uid == UIDS[call.process] else (
@@ -283,7 +296,10 @@ class Model:
 
     def use_descriptor(self, w: World, k: int, call: Call) -> Outcomes:
         d = w.descriptors[k]
-        if call.fault and "timeout" in self.allowed:
+        if call.fault == "refuse":
+            if "refusal" in self.allowed:
+                yield w.with_descriptor(k, d._replace(failure="reported" if d.pending else "")), "ENOSPC"
+        elif call.fault and "timeout" in self.allowed:
             yield from self.time_out(w, k, call)
         if call.kind == "fstat":
             yield from self.looks(w, call.process, d.file)
@@ -295,6 +311,9 @@ class Model:
         elif w.refuses(d) and (call.kind != "close" or d.failure != "reported"):
             left = [] if call.kind == "close" else [d._replace(failure="reported")]
             yield w.with_descriptor(k, *left), "EACCES"
+        elif call.kind in ("fsync", "fdatasync"):
+            if w.is_synced(call.process, d.file):
+                yield w.with_descriptor(k, d._replace(is_rewrite=False)), None
         elif call.kind != "close":
             yield from ((after, None) for after in self.change_content(w, k, call))
         elif not d.pending or d.failure == "reported":
@@ -311,19 +330,30 @@ class Model:
                  for d in w.pending()):
             yield w, None
 
+    def stop(self, w: World) -> Outcomes:
+        if all(d.pending != "creation" or d.failure for d in w.pending_beside("A")):
+            yield w._replace(descriptors=tuple(d for d in w.descriptors if not is_at_home(d.process))), None
+
     def outcomes(self, w: World, call: Call) -> Outcomes:
         own = [k for k, d in enumerate(w.descriptors) if d.process == call.process]
         found = dict(w.found).get(call.process)
-        if call.process == CLOCK:
+        if call.kind == "stop":
+            yield from self.stop(w)
+        elif call.process == CLOCK:
             yield from self.pass_time(end_rewrites(w), call)
         elif found is not None:
             yield from self.use_found(w, call, found)
-        elif call.kind == "unlock":
-            yield from [] if w.pending_beside(call.process) else [(w, None)]
+        elif call.kind in ("lock", "syncfs"):
+            yield w, None
+        elif call.kind in ("unlock", "release"):
+            yield from [] if w.pending_of(call.process) else [(w, None)]
+        elif call.kind == "sync_dir":
+            if not any(d.pending == "creation" for d in w.pending_beside(call.process)):
+                yield w, None
         elif call.kind == "chmod_dir":
             if self.may_change_directory(w, call.process):
                 yield w._replace(writable=False), None
-        elif call.kind in ("open", "stat", "read", "chmod", "unlink", "rename"):
+        elif call.kind in ("open", "stat", "read", "sync_file", "chmod", "unlink", "rename"):
             yield from self.use_name(w, call)
         else:
             yield from self.use_descriptor(w, own[-1], call) if own else [(w, None)]
@@ -350,6 +380,24 @@ def explains(case: Case, history: list[Event], tree: dict[str, object], allowed:
         todo += [state for state in following if state not in seen]
         seen.update(following)
     return False
+
+
+def leaves_truncation(call: Call) -> bool:
+    """Whether the call is no reason to commit A's."""
+    return call.kind in ("lock", "sync_dir", "syncfs", "idle", "stop") or (
+        call.process != "A" and call.kind in ("unlock", "release", "sync_file", "stat", "read"))
+
+
+def strangers_find_old_value(case: Case, history: list[Event]) -> bool:
+    """consistency.md, "No empty value": after a first open that defers, until a call commits that."""
+    first, *events = sorted((e for e in history if e.call.kind != "lock"), key=lambda e: e.start)
+    if not case.has("old") or "w" not in first.call.flags:
+        return True
+    quiet = list(itertools.takewhile(lambda e: leaves_truncation(e.call), events))
+    end = min((e.start for e in events[len(quiet):]), default=float("inf"))
+    return all(e.result == OLD_VALUE if e.call.kind == "read" else
+               isinstance(e.result, tuple) and e.result[0] == len(OLD_VALUE)
+               for e in quiet if e.call.kind in ("stat", "read") and e.end < end)
 
 
 def needed_allowances(case: Case, history: list[Event], tree: dict[str, object]) -> frozenset[str] | None:

@@ -1,10 +1,13 @@
 # SPDX-License-Identifier: MIT
 """players.py - the processes that make the calls of cases.py."""
+import contextlib
+import ctypes
 import errno
 import fcntl
 import multiprocessing
 import os
 import struct
+from collections.abc import Callable
 from multiprocessing.connection import Connection
 
 from cases import FLAGS, OLD_VALUE, RANGE_OFFSET, UIDS, Call
@@ -24,16 +27,39 @@ def read(path: str) -> bytes:
         return f.read(4096)
 
 
+def sync(path: str, how: Callable[[int], object]) -> None:
+    fd = os.open(path, os.O_RDONLY)
+    try:
+        how(fd)
+    finally:
+        os.close(fd)
+
+
+def syncfs(fd: int) -> None:
+    assert ctypes.CDLL(None).syncfs(fd) == 0
+
+
 class Player:
     """Runs in its own process. The directory's parent has the file `lock`."""
 
     def __init__(self) -> None:
         self.directory = ""
         self.fds: list[int] = []
+        self.held: list[int] = []  # the descriptor of `lock`, while it has that
 
     def enter(self, directory: str) -> None:
         assert not self.fds
         self.directory = directory
+        for fd in self.held:
+            fcntl.flock(fd, fcntl.LOCK_UN)  # close(2) would not wait for that
+        self.abandon()
+
+    def abandon(self) -> None:
+        """Closes all descriptors, whose node may have stopped."""
+        for fd in self.fds + self.held:
+            with contextlib.suppress(OSError):
+                os.close(fd)
+        self.fds, self.held = [], []
 
     def prepare(self, has_acl: bool, has_file: bool) -> None:
         os.mkdir(self.directory)
@@ -64,6 +90,18 @@ class Player:
                 with open(f"{os.path.dirname(self.directory)}/lock", "rb", buffering=0) as lock:
                     fcntl.flock(lock, fcntl.LOCK_SH)
                     fcntl.flock(lock, fcntl.LOCK_UN)
+            case "lock":
+                self.held.append(os.open(f"{os.path.dirname(self.directory)}/lock", os.O_RDONLY))
+                fcntl.flock(self.held[0], fcntl.LOCK_SH)
+            case "release":
+                fcntl.flock(self.held[0], fcntl.LOCK_UN)
+                fcntl.flock(self.held[0], fcntl.LOCK_SH)
+            case "sync_file":
+                sync(path, os.fsync)
+            case "sync_dir":
+                sync(self.directory, os.fsync)
+            case "syncfs":
+                sync(self.directory, syncfs)
             case _ if self.fds:
                 return self.use(self.fds[-1], call)
         return None
@@ -80,6 +118,10 @@ class Player:
                 os.ftruncate(fd, 2)
             case "ftruncate":
                 os.ftruncate(fd, 0)
+            case "fsync":
+                os.fsync(fd)
+            case "fdatasync":
+                os.fdatasync(fd)
             case "dup":
                 self.fds[-1] = os.dup(fd)
                 os.close(fd)

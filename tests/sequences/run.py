@@ -57,6 +57,7 @@ def make_root(path: str) -> str:
 
 class Mount:
     def __init__(self, node: cluster.Node, is_local: bool) -> None:
+        self.node = node
         self.root = node.path("cases")
         self.status = node.path(".status")
         self.is_local = is_local
@@ -126,6 +127,18 @@ class Stage:
         self.home.control("disarm")
         self.history.append(Event(call, start, next(self.clock), None))
 
+    def stop(self, call: Call) -> None:
+        for process in list(self.outstanding):
+            self.await_return(process)
+        start = next(self.clock)
+        self.home.node.stop()
+        for process in filter(is_at_home, UIDS):
+            self.ask(process, "abandon")
+        self.home.node.restart()
+        for mount in self.mounts:
+            mount.node.wait_quorum(len(self.mounts))
+        self.history.append(Event(call, start, next(self.clock), None))
+
     def make(self, call: Call) -> None:
         """Returns when the call has, or is blocked."""
         mount = self.mount_of(call.process)
@@ -154,18 +167,21 @@ class Stage:
         self.history = []
         self.prepare(case, f"{self.home.root}/{name}", f"{self.away.root}/{name}")
         for call in with_closes(case.calls()):
-            self.pass_time(call) if call.process == CLOCK else self.make(call)
+            if call.kind == "stop":
+                self.stop(call)
+            else:
+                self.pass_time(call) if call.process == CLOCK else self.make(call)
         until("the mounts do not come to rest", self.is_at_rest)
         for mount in self.mounts:
             mount.catch_up()
         return self.history, [tree_of(f"{mount.root}/{name}") for mount in self.mounts]
 
     def check_model(self, case: Case, name: str) -> None:
-        """The local file system has no timeouts, and may have no largest file."""
+        """The local file system has no timeouts, may have no largest file, and is too large to sync."""
         directory = f"{self.disk}/{name}"
         self.prepare(case, directory, directory)
         calls = [call._replace(fault="") for call in with_closes(case.calls())
-                 if call.process != CLOCK and call.kind != "overflow"]
+                 if call.process != CLOCK and call.kind not in ("overflow", "syncfs")]
         history = [Event(call, 2 * i, 2 * i + 1, self.ask(call.process, "call", call))
                    for i, call in enumerate(calls)]
         tree = tree_of(directory)
@@ -236,7 +252,8 @@ def run(stage: Stage, chosen: Iterable[Case], seconds: float) -> int:
         except BaseException:
             print(f"FAILED {case}\n{show(stage.history, [])}\nafter {number} sequences", flush=True)
             raise
-        needed = oracle.needed_allowances(case, history, trees[0]) if trees[0] == trees[1] else None
+        is_sound = trees[0] == trees[1] and oracle.strangers_find_old_value(case, history)
+        needed = oracle.needed_allowances(case, history, trees[0]) if is_sound else None
         counts.update(["sequences", *(["failed"] if needed is None else needed or ["without allowance"])])
         if needed is None:
             print(f"FAILED {case}\n{show(history, trees)}", flush=True)

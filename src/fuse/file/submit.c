@@ -157,6 +157,8 @@ static void send_unless_fenced(void *ctx, int status)
     struct submission *s = ctx;
     struct mount *m = s->mount;
     struct request *r = s->options.request;
+    if (s->fault == SUBMIT_FAULT_NO_SPACE)
+        status = -ENOSPC;
     if (status < 0 || s->fault == SUBMIT_FAULT_LOST) {
         refuse(s, status < 0 ? status : -ETIMEDOUT);
         return;
@@ -210,8 +212,10 @@ void submit_change(struct mount *m, const struct command *command,
     *s = (struct submission){
         .mount = m, .options = *options, .claims = command->claim, .done = done, .ctx = ctx};
     s->empties = empties(command);
-    s->fault = m->next_fault;
-    m->next_fault = SUBMIT_FAULT_NONE;
+    if (m->next_fault != SUBMIT_FAULT_NO_SPACE || command->data_bytes > 0) {
+        s->fault = m->next_fault;
+        m->next_fault = SUBMIT_FAULT_NONE;
+    }
     change.lease = options->lease;
     stream_flag_change(options->origin.handle, &change);
     if (options->target != SUBMIT_ORPHAN)

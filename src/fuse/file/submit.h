@@ -37,7 +37,12 @@ enum submit_target {
 };
 
 /* What a test does to a change (ops/test_control.h): it times out, applied or not. */
-enum submit_fault { SUBMIT_FAULT_NONE, SUBMIT_FAULT_LANDS, SUBMIT_FAULT_LOST };
+enum submit_fault {
+    SUBMIT_FAULT_NONE,
+    SUBMIT_FAULT_LANDS,
+    SUBMIT_FAULT_LOST,
+    SUBMIT_FAULT_NO_SPACE
+};
 
 struct submit_options {
     enum submit_target target;

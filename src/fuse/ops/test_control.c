@@ -44,6 +44,8 @@ static int obey(struct mount *m, const char *word)
         m->next_fault = SUBMIT_FAULT_LANDS;
     else if (strcmp(word, "lose") == 0)
         m->next_fault = SUBMIT_FAULT_LOST;
+    else if (strcmp(word, "refuse") == 0)
+        m->next_fault = SUBMIT_FAULT_NO_SPACE;
     else if (strcmp(word, "disarm") == 0)
         m->next_fault = SUBMIT_FAULT_NONE;
     else if (strcmp(word, "state") != 0)

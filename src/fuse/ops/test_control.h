@@ -9,6 +9,7 @@
  *     deadline   so do deferred truncations
  *     land       the next change is applied, but times out
  *     lose       the next change times out, and is never applied
+ *     refuse     the next change with data fails with ENOSPC
  *     disarm     the next change is left alone
  *     current    waits until this replica and the kernel's caches have all that is committed
  *     state      does nothing

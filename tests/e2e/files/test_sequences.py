@@ -26,7 +26,14 @@ ONCE_WRONG = [
     "linearizable,plain,new,wcta A.write!lose B.append A.write",
     # An unlock committed nothing.
     "linearizable,plain,old,wct A.unlock C.append",
-    "linearizable,plain,new,wct B.unlock C.append",
+    "linearizable,plain,new,wct A.release C.append",
+    # A stranger's unlock emptied the file.
+    "linearizable,plain,old,wct B.unlock",
+    "linearizable,plain,old,wct B.release",
+    # An fsync(2) left the change pending.
+    "linearizable,plain,old,wcta A.sync_file",
+    "linearizable,plain,old,wct A.open:w A.fsync",
+    "linearizable,plain,new,wct A.sync_dir",
     # The last close was not recognized beside another descriptor.
     "linearizable,plain,old,wct A.dup -.deadline C.echo A.empty!lose",
     "linearizable,plain,old,wcta A.dup -.deadline C.echo A.open:wcta A.close!lose",
