@@ -1,7 +1,7 @@
 sources = files(
   'channel.c', 'connection.c', 'epoch.c', 'epoch_change.c', 'guard.c', 'mount.c', 'mount_handover.c',
   'suspension.c', 'mountpoint.c',
-  'cache/flusher.c',
+  'cache/coherence.c', 'cache/flusher.c',
   'cache/kernel_cache.c', 'cache/notify.c', 'cache/prune.c', 'cache/revocation.c',
   'caller/credentials.c', 'caller/process.c',
   'caller/descriptors.c', 'caller/inquiry.c', 'caller/maps.c', 'caller/proc.c',

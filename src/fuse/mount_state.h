@@ -74,6 +74,7 @@ struct mount {
     char *spare_out; /* of the last large read (request_alloc_content()); NULL: none */
     struct notifier notifier;
     struct flusher flusher;
+    struct list extent_ios; /* cache/coherence.h */
     struct relay relay;
     struct op_stats op_stats;
     struct watchdog watchdog;

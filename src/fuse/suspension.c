@@ -2,6 +2,7 @@
 #include "fuse/suspension.h"
 
 #include "base/clock.h"
+#include "fuse/cache/coherence.h"
 #include "fuse/file/inode.h"
 #include "fuse/lock/held_locks.h"
 #include "fuse/lock/lock_request.h"
@@ -29,16 +30,23 @@ static bool is_held_back(const struct suspension *s, uint64_t unique)
 /* Those that may wait for an invalidation. None holds a kernel lock that an invalidation needs. */
 static bool must_hold_back(struct mount *m, const struct fuse_in_header *in)
 {
-    const struct inode *inode;
+    const struct inode *inode = inode_find(m, inode_resolve(m, in->nodeid));
+    const bool paged = inode && inode->paged;
     switch (in->opcode) {
     case FUSE_SETLK:
     case FUSE_SETLKW:
         return true;
     case FUSE_FLUSH:
     case FUSE_RELEASE:
-        inode = inode_find(m, inode_resolve(m, in->nodeid));
         return inode && inode->locks;
+    case FUSE_READ: /* only a direct READ or WRITE has a lock owner */
+        return ((const struct fuse_read_in *)(in + 1))->lock_owner &&
+               coherence_hides_stores(inode, in->nodeid);
     case FUSE_WRITE:
+        return special_is_txn(in->nodeid) ||
+               (((const struct fuse_write_in *)(in + 1))->lock_owner && paged);
+    case FUSE_FALLOCATE:
+        return paged;
     case FUSE_IOCTL:
         return special_is_txn(in->nodeid);
     case FUSE_INTERRUPT:
@@ -141,7 +149,7 @@ static bool needs_requests(struct mount *m, const struct census *census, uint64_
 {
     uint64_t notifying_us = m->watchdog.notify_since_us;
     return census->orders || m->writeback || m->flusher.state != FLUSHER_IDLE ||
-           (notifying_us && now_us > notifying_us + BLOCKED_US);
+           coherence_is_invalidating(m) || (notifying_us && now_us > notifying_us + BLOCKED_US);
 }
 
 static void finish(struct mount *m)

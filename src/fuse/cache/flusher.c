@@ -10,12 +10,15 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "fuse/request/request.h"
 
 enum {
     RUN_PAGES = 32,   /* fewer are laundered before a child could help */
     HOLD_POLLS = 100, /* two seconds */
     DEVICE_BYTES = 24,
+    /* Of the kernel's for background requests, on a small machine with an unprivileged daemon. */
+    FEWEST_SLOTS = 64,
 };
 
 /* ---- The child ---- */
@@ -155,7 +158,10 @@ void flusher_note_fsync(struct mount *m)
     m->flusher.run_pages = 0;
 }
 
-bool flusher_has_writeback(const struct mount *m, uint64_t read_by_us)
+/* ---- Waiting for writeback ---- */
+
+/* Whether a WRITE of dirty pages that was read by then is not answered yet. */
+static bool has_writeback(const struct mount *m, uint64_t read_by_us)
 {
     if (m->flusher.writebacks == 0)
         return false;
@@ -163,4 +169,37 @@ bool flusher_has_writeback(const struct mount *m, uint64_t read_by_us)
         if (r->cleanup == note_answered && r->since_us <= read_by_us)
             return true;
     return false;
+}
+
+static void begin_round(struct flusher_wait *w)
+{
+    w->answered = w->mount->flusher.answered;
+    w->read_us = 0;
+    timer_start(&w->mount->timers, &w->timer, TIMER_NOW);
+}
+
+static void await_writes(struct timer *timer)
+{
+    struct flusher_wait *w = map_entry(timer, struct flusher_wait, timer);
+    const struct flusher *f = &w->mount->flusher;
+    if (!w->read_us) {
+        w->read_us = clock_mono_us();
+        w->was_full = f->answered - w->answered + f->writebacks >= FEWEST_SLOTS;
+    }
+    if (has_writeback(w->mount, w->read_us))
+        timer_start(&w->mount->timers, timer, TIMER_10_MS);
+    else if (w->was_full && w->read_us < w->until_us)
+        begin_round(w);
+    else
+        w->done(w);
+}
+
+void flusher_await(struct mount *m, struct flusher_wait *wait,
+                   void (*done)(struct flusher_wait *wait))
+{
+    *wait = (struct flusher_wait){.mount = m,
+                                  .done = done,
+                                  .timer = {.expired = await_writes, .behind_requests = true},
+                                  .until_us = clock_mono_us() + 1000 * request_deadline_ms(m)};
+    begin_round(wait);
 }

@@ -47,6 +47,19 @@ struct flusher {
     uint64_t run_offset; /* of its last page */
 };
 
+/* The state of one flusher_await(). */
+struct flusher_wait {
+    struct mount *mount;
+    void (*done)(struct flusher_wait *wait);
+    struct timer timer;
+    uint64_t until_us; /* when its last round begins */
+
+    /* The round. */
+    uint64_t answered; /* the flusher's count, when it began */
+    uint64_t read_us;  /* when all WRITEs that had been sent by then were read; 0: not yet */
+    bool was_full;     /* so many that others may have had no slot */
+};
+
 /* A WRITE of dirty pages has arrived. `then` runs, now or later. Takes r->cleanup. */
 void flusher_admit(struct request *r, void (*then)(struct request *r));
 
@@ -54,8 +67,15 @@ void flusher_admit(struct request *r, void (*then)(struct request *r));
 void flusher_note_fsync(struct mount *m);
 void flusher_note_opendir(struct mount *m, pid_t thread);
 
-/* Whether a WRITE of dirty pages that was read by then (clock_mono_us()) is not answered yet. */
-bool flusher_has_writeback(const struct mount *m, uint64_t read_by_us);
+/*
+ * Older kernels, 6.1 among them, drop a page as soon as its WRITE is queued, unless they launder
+ * it. So the end of an invalidation does not mean that its pages are written back. `done` runs,
+ * never within this call, once the WRITEs that are queued now have been read and answered. That
+ * takes several *rounds* if the kernel has more of them than slots. Rounds end in time, since other
+ * writers may keep it so for ever.
+ */
+void flusher_await(struct mount *m, struct flusher_wait *wait,
+                   void (*done)(struct flusher_wait *wait));
 
 /* No request is read any more. */
 void flusher_leave(struct mount *m);

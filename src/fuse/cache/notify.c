@@ -9,6 +9,9 @@
  * and holds no lock meanwhile. Only unmounting waits for that thread. The queue is bounded: one
  * that runs over becomes "everything".
  *
+ * A write cannot wait for that thread: it holds its file's lock, for which unlink(2) waits with the
+ * directory's. So a second thread invalidates the pages of writes (coherence.h), and nothing else.
+ *
  * No other thread sends one that can wait. On the loop or on libuv's pool it would occupy what the
  * READ needs for its answer. guard.h says what happens if the daemon is killed meanwhile.
  *
@@ -65,6 +68,8 @@ struct notify_job {
     void (*done)(void *ctx);
     void *ctx;
     uint64_t nodeid; /* the directory's, with a name */
+    off_t offset;    /* of a range */
+    off_t bytes;     /* 0: all that follows */
     char name[];
 };
 
@@ -424,6 +429,28 @@ void notify_drop_pages_later(struct mount *m, uint64_t nodeid)
     pthread_mutex_unlock(&n->lock);
 }
 
+void notify_drop_range(struct mount *m, uint64_t nodeid, uint64_t start, uint64_t end,
+                       void (*done)(void *ctx), void *ctx)
+{
+    struct notifier *n = &m->notifier;
+    struct notify_job *job = memory_alloc(sizeof(*job));
+    *job = (struct notify_job){.item.deliver = on_pages_dropped,
+                               .done = done,
+                               .ctx = ctx,
+                               .nodeid = nodeid,
+                               .offset = (off_t)start,
+                               .bytes = end > INT64_MAX ? 0 : (off_t)(end - start)};
+    pthread_mutex_lock(&n->lock);
+    bool waits = !n->closing && !n->suspended;
+    if (waits) {
+        list_push_back(&n->ranges, &job->link);
+        pthread_cond_signal(&n->range_added);
+    }
+    pthread_mutex_unlock(&n->lock);
+    if (!waits)
+        on_pages_dropped(&job->item);
+}
+
 /* ---- The notifier (without a lock) ---- */
 
 /* What the kernel does not know (any more) is none to take back: -ENOENT. */
@@ -556,6 +583,27 @@ static void *notifier_thread(void *arg)
     return NULL;
 }
 
+static void *range_thread(void *arg)
+{
+    struct mount *m = arg;
+    struct notifier *n = &m->notifier;
+    pthread_mutex_lock(&n->lock);
+    while (!list_is_empty(&n->ranges) || !(n->closing || n->suspended)) {
+        struct notify_job *job = list_entry(list_pop_front(&n->ranges), struct notify_job, link);
+        if (!job) {
+            pthread_cond_wait(&n->range_added, &n->lock);
+            continue;
+        }
+        pthread_mutex_unlock(&n->lock);
+        (void)fuse_lowlevel_notify_inval_inode(m->session, epoch_kernel_id(m, job->nodeid),
+                                               job->offset, job->bytes);
+        inbox_put(m->inbox, &job->item);
+        pthread_mutex_lock(&n->lock);
+    }
+    pthread_mutex_unlock(&n->lock);
+    return NULL;
+}
+
 /* ---- Beginning and end ---- */
 
 void notify_init(struct mount *m, bool caches_names)
@@ -565,6 +613,8 @@ void notify_init(struct mount *m, bool caches_names)
     n->prunes = !caches_names;
     pthread_mutex_init(&n->lock, NULL);
     pthread_cond_init(&n->added, NULL);
+    pthread_cond_init(&n->range_added, NULL);
+    list_init(&n->ranges);
     list_init(&n->awaited);
     list_init(&n->dropped);
     kernel_cache_init(&n->cache);
@@ -573,7 +623,16 @@ void notify_init(struct mount *m, bool caches_names)
 void notify_start(struct mount *m)
 {
     thread_start(&m->notifier.thread, "notifier", notifier_thread, m);
+    thread_start(&m->notifier.range_thread, "ranges", range_thread, m);
     m->notifier.started = true;
+}
+
+/* Once `closing` or `suspended` is set. */
+static void join_threads(struct notifier *n)
+{
+    pthread_cond_signal(&n->range_added);
+    pthread_join(n->range_thread, NULL);
+    pthread_join(n->thread, NULL);
 }
 
 void notify_stop(struct mount *m)
@@ -584,7 +643,7 @@ void notify_stop(struct mount *m)
     pthread_cond_signal(&n->added);
     pthread_mutex_unlock(&n->lock);
     if (n->started)
-        pthread_join(n->thread, NULL);
+        join_threads(n);
 }
 
 void notify_free(struct mount *m)
@@ -593,6 +652,7 @@ void notify_free(struct mount *m)
     kernel_cache_close(&n->cache);
     memory_free(n->queue);
     pthread_cond_destroy(&n->added);
+    pthread_cond_destroy(&n->range_added);
     pthread_mutex_destroy(&n->lock);
 }
 
@@ -619,7 +679,7 @@ static void save_invalidation(uint64_t nodeid, bool pages, const char *name, str
 void notify_save(struct mount *m, struct handover *h)
 {
     struct notifier *n = &m->notifier;
-    pthread_join(n->thread, NULL);
+    join_threads(n);
     for (uint32_t i = 0; i < n->count; i++)
         save_invalidation(n->queue[i].nodeid, n->queue[i].pages, n->queue[i].name, h);
     list_for_each (link, &n->dropped) {

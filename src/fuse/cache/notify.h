@@ -30,14 +30,17 @@ struct notifier {
     bool caches_names; /* consistency=local */
     bool started;
     pthread_t thread;
+    pthread_t range_thread;
     pthread_mutex_t lock; /* of what follows; held for microseconds, under no other */
     pthread_cond_t added;
+    pthread_cond_t range_added;
     struct invalidation *queue;
     uint32_t count;
     uint32_t capacity;
     bool everything;                /* the tree was replaced, or the queue ran over */
     bool busy;                      /* with what was queued */
     struct list awaited;            /* pages, for which a request waits */
+    struct list ranges;             /* notify_drop_range() */
     struct list dropped;            /* names of removed files */
     uint64_t doomed[NOTIFY_DOOMED]; /* inodes that leave the tree without being kept, by number */
     bool prunes;                    /* prune.h */
@@ -106,6 +109,13 @@ void notify_drop_names(struct mount *m, uint64_t ino);
  */
 void notify_drop_pages(struct mount *m, uint64_t nodeid, void (*done)(void *ctx), void *ctx);
 void notify_drop_pages_later(struct mount *m, uint64_t nodeid); /* asynchronous */
+
+/*
+ * Invalidates the pages from `start` up to `end`, ahead of all that is queued; then `done` runs on
+ * the loop. A request that holds its file's lock may wait for it, unless it holds a page's too.
+ */
+void notify_drop_range(struct mount *m, uint64_t nodeid, uint64_t start, uint64_t end,
+                       void (*done)(void *ctx), void *ctx);
 
 /* `then` runs on the loop once all invalidations that are queued now are done. */
 void notify_drain(struct request *r, void (*then)(struct request *r));

@@ -4,14 +4,10 @@
 #include <errno.h>
 
 #include "base/array.h"
-#include "base/clock.h"
 #include "base/memory.h"
 #include "fuse/file/handle.h"
 
 /* ---- Releasing ---- */
-
-/* Of the kernel's for background requests, on a small machine with an unprivileged daemon. */
-enum { FEWEST_SLOTS = 64 };
 
 /* What one release has begun. The notifier works in order, so it covers the earlier ones. */
 struct writeback {
@@ -19,13 +15,7 @@ struct writeback {
     struct writeback *earlier; /* that has not ended */
     uint32_t files;            /* that are not done */
     struct array requests;     /* pointers to those that wait for it */
-    struct timer timer;
-    uint64_t until_us; /* when its last round begins */
-
-    /* The round. */
-    uint64_t answered; /* the flusher's count, when it began */
-    uint64_t read_us;  /* when all WRITEs that had been sent by then were read; 0: not yet */
-    bool was_full;     /* so many that others may have had no slot */
+    struct flusher_wait writes;
 };
 
 static void go_on(struct request *r)
@@ -50,34 +40,11 @@ static void finish(struct writeback *w)
     memory_free(w);
 }
 
-static void begin_round(struct writeback *w)
+static void on_writes_answered(struct flusher_wait *wait)
 {
-    w->answered = w->mount->flusher.answered;
-    w->read_us = 0;
-    timer_start(&w->mount->timers, &w->timer, TIMER_NOW);
+    finish(map_entry(wait, struct writeback, writes));
 }
 
-static void await_writes(struct timer *timer)
-{
-    struct writeback *w = map_entry(timer, struct writeback, timer);
-    const struct flusher *f = &w->mount->flusher;
-    if (!w->read_us) {
-        w->read_us = clock_mono_us();
-        w->was_full = f->answered - w->answered + f->writebacks >= FEWEST_SLOTS;
-    }
-    if (flusher_has_writeback(w->mount, w->read_us))
-        timer_start(&w->mount->timers, timer, TIMER_10_MS);
-    else if (w->was_full && w->read_us < w->until_us)
-        begin_round(w);
-    else
-        finish(w);
-}
-
-/*
- * Older kernels, 6.1 among them, drop a page as soon as its WRITE is queued, unless they launder it
- * (cache/flusher.h). So those WRITEs are read and answered first. That takes several *rounds* if
- * the kernel has more of them than slots. Rounds end in time, since others may keep it so for ever.
- */
 static void on_written_back(void *ctx)
 {
     struct writeback *w = ctx;
@@ -89,9 +56,7 @@ static void on_written_back(void *ctx)
         return;
     }
     m->has_left_pages = m->notifier.closing;
-    w->timer = (struct timer){.expired = await_writes, .behind_requests = true};
-    w->until_us = clock_mono_us() + 1000 * request_deadline_ms(m);
-    begin_round(w);
+    flusher_await(m, &w->writes, on_writes_answered);
 }
 
 /* The kernel writes dirty pages back before it invalidates them. An alias has pages of its own. */

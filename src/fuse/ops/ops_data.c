@@ -5,7 +5,7 @@
  * READ needs no barrier: what may be seen was settled by OPEN. One WRITE is one command, with
  * whatever its handle has pending; it returns when that is applied here, because write(2) is the
  * call whose error a shell reports. A file that has left the tree is written to its private copy.
- * file/handle.h says which of them wait for a rewrite.
+ * file/handle.h says which of them wait for a rewrite, and cache/coherence.h which for a mapping.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "base/memory.h"
+#include "fuse/cache/coherence.h"
 #include "fuse/caller/caller.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/failed_write.h"
@@ -38,6 +39,9 @@ struct data_request {
     uint64_t view_version; /* the only one that may be returned; 0: any (file/pins.h) */
     struct handle *target; /* of a copy */
     uint64_t target_offset;
+
+    struct extent_io *io;
+    uint64_t unwritten; /* of a writeback: where the rest begins, after its command */
 
     uint16_t flags; /* of the write's command */
     bool looked;    /* it has passed a barrier */
@@ -77,10 +81,9 @@ static struct process process_of(const struct request *r)
     return (struct process){.thread = r->caller, .files = r->fi.lock_owner};
 }
 
-/* For mmap(2) or sendfile(2). */
-static bool is_for_page_cache(const struct request *r)
+static struct extent extent_of(const struct request *r)
 {
-    return r->opcode == FUSE_READ && r->fi.lock_owner == 0;
+    return (struct extent){r->offset, r->offset + r->bytes};
 }
 
 static void copy_what_was_read(struct request *r);
@@ -163,12 +166,15 @@ static void read_first(struct request *r)
 static void read_start(struct request *r)
 {
     struct handle *handle = r->handle;
-    bool direct = !is_for_page_cache(r);
+    bool direct = !coherence_is_page_io(r);
     r->ino = handle_ino(handle);
     if (!nodeid_is_local(r->nodeid) &&
         deferred_hold(r, direct ? DEFERRED_CONTENT : DEFERRED_ATTRIBUTES, r->ino, read_start))
         return;
     if (!direct) {
+        if (coherence_hold(r, extent_of(r), read_start))
+            return;
+        coherence_note_read(r);
         inode_note_paged(handle->inode); /* first, so that a change invalidates the pages */
         deferred_note_paged(handle->inode);
     }
@@ -184,7 +190,7 @@ static void read_start(struct request *r)
 static void read_content(struct request *r)
 {
     struct view *view = &r->handle->view;
-    bool direct = !is_for_page_cache(r);
+    bool direct = !coherence_is_page_io(r);
     request_alloc_content(r);
     if (direct && pins_read(&r->mount->pins, view, r->offset, r->bytes, r->out, &r->result.bytes)) {
         finish_read(r);
@@ -192,6 +198,11 @@ static void read_content(struct request *r)
     }
     data_of(r)->view_version = direct ? view->version : 0;
     read_start(r);
+}
+
+static void read_directly(struct request *r)
+{
+    coherence_write_back(r, extent_of(r), read_content);
 }
 
 static void read_special(fuse_req_t req, size_t bytes, off_t offset, struct handle *handle)
@@ -224,7 +235,7 @@ void op_read(fuse_req_t req, fuse_ino_t nodeid, size_t bytes, off_t offset,
     struct request *r = new_request(req, nodeid, fi, offset, bytes);
     r->fi = *fi;
     if (direct)
-        share_admit(r, ALLOWANCE_TRANSFERS, read_content);
+        share_admit(r, ALLOWANCE_TRANSFERS, read_directly);
     else if (handle->special)
         special_pages_read(r);
     else
@@ -253,7 +264,46 @@ static void written(struct request *r, int status, const struct store_result *re
     else if (status < 0)
         request_reply(r, status);
     else
-        request_reply_written(r);
+        coherence_await(op->io, r, request_reply_written);
+}
+
+/* Where an append will land is not known before, and a truncation changes every byte. */
+static struct extent extent_at_most(const struct request *r, uint16_t flags)
+{
+    return flags & (COMMAND_APPEND | COMMAND_TRUNCATE) ? (struct extent){0, UINT64_MAX}
+                                                       : extent_of(r);
+}
+
+static struct extent extent_written(struct request *r, const struct store_result *result)
+{
+    const struct data_request *op = data_of(r);
+    if (op->flags & COMMAND_APPEND && !op->sent.emptied)
+        return (struct extent){result->attr.size_bytes - r->bytes, result->attr.size_bytes};
+    return extent_at_most(r, op->sent.emptied ? COMMAND_TRUNCATE : 0);
+}
+
+static void write_applied(struct request *r, int status, const struct store_result *result)
+{
+    struct data_request *op = data_of(r);
+    op->io = coherence_end(op->io, status == 0 ? extent_written(r, result) : (struct extent){0});
+    if (status == 0 && r->fi.writepage && op->unwritten < extent_of(r).end)
+        write_start(r);
+    else
+        written(r, status, result);
+}
+
+/* Narrows the command to the next part of the writeback. False: none is left. */
+static bool take_next_part(struct request *r, struct command *command)
+{
+    struct data_request *op = data_of(r);
+    struct extent part = coherence_next_part(r, (struct extent){op->unwritten, extent_of(r).end});
+    if (part.end < extent_of(r).end)
+        request_keep_data(r);
+    command->offset = part.start;
+    command->data = (const char *)r->data + (part.start - r->offset);
+    command->data_bytes = (uint32_t)(part.end - part.start);
+    op->unwritten = part.end;
+    return part.start < part.end;
 }
 
 static void write_start(struct request *r)
@@ -267,9 +317,15 @@ static void write_start(struct request *r)
                               .offset = r->offset,
                               .data = r->data,
                               .data_bytes = (uint32_t)r->bytes};
+    if (coherence_hold(r, extent_at_most(r, op->flags), write_start))
+        return;
     if (r->fi.writepage) {
         if (deferred_hold_writeback(r, write_start))
             return;
+        if (!take_next_part(r, &command)) {
+            request_reply_written(r);
+            return;
+        }
         command.caller.uid = COMMAND_NO_USER;
         rewrite_note_plain_change(r->mount, command.ino, r->handle);
     } else if (!op->looked && rewrite_needs_barrier(r->handle, r->offset)) {
@@ -284,7 +340,8 @@ static void write_start(struct request *r)
     }
     /* An earlier truncation that is still in the log would reach the orphan after this write. */
     bool skips_log = r->handle->inode->orphan && !deferred_commits_other(r->handle);
-    propose(r, &command, skips_log ? SUBMIT_ORPHAN : SUBMIT_TREE_OR_ORPHAN, written);
+    op->io = coherence_begin(r, extent_at_most(r, command.flags));
+    propose(r, &command, skips_log ? SUBMIT_ORPHAN : SUBMIT_TREE_OR_ORPHAN, write_applied);
 }
 
 void op_write(fuse_req_t req, fuse_ino_t nodeid, const char *data, size_t bytes, off_t offset,
@@ -302,6 +359,7 @@ void op_write(fuse_req_t req, fuse_ino_t nodeid, const char *data, size_t bytes,
     struct request *r = new_request(req, nodeid, fi, offset, bytes);
     r->fi = *fi; /* its flags are the descriptor's of now: fcntl(2) may have set O_APPEND */
     data_of(r)->flags = caller_write_suid_flag(req) | (fi->flags & O_APPEND ? COMMAND_APPEND : 0);
+    data_of(r)->unwritten = r->offset;
     r->data = data;
     if (!fi->writepage && fi->lock_owner == 0 && handle->inode->paged)
         inode_note_paged(handle->inode); /* it came through the page cache, and has filled pages */
@@ -382,6 +440,7 @@ void op_copy_file_range(fuse_req_t req, fuse_ino_t from, off_t from_offset,
 struct range_request {
     struct request request;
     int mode; /* fallocate(2)'s, or lseek(2)'s `whence` */
+    struct extent_io *io;
 };
 
 static struct request *new_range_request(fuse_req_t req, uint64_t nodeid, struct handle *handle,
@@ -394,12 +453,26 @@ static struct request *new_range_request(fuse_req_t req, uint64_t nodeid, struct
     return &op->request;
 }
 
+static struct extent extent_zeroed(const struct request *r)
+{
+    int mode = request_state(r, struct range_request)->mode;
+    return mode & (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE) ? extent_of(r) : (struct extent){0};
+}
+
+static void reply_allocated(struct request *r)
+{
+    request_reply(r, r->status);
+}
+
 static void allocated(struct request *r, int status, const struct store_result *result)
 {
     (void)result;
+    struct extent_io *io = coherence_end(request_state(r, struct range_request)->io,
+                                         status == 0 ? extent_zeroed(r) : (struct extent){0});
     if (status == 0)
         handle_note_change(r->mount, handle_ino(r->handle), process_of(r), false);
-    request_reply(r, status);
+    r->status = status;
+    coherence_await(io, r, reply_allocated);
 }
 
 static void fallocate_start(struct request *r)
@@ -410,10 +483,12 @@ static void fallocate_start(struct request *r)
                               .mode = (uint32_t)request_state(r, struct range_request)->mode,
                               .offset = r->offset,
                               .size = r->bytes};
-    if (deferred_hold(r, DEFERRED_CHANGE, command.ino, fallocate_start))
+    if (deferred_hold(r, DEFERRED_CHANGE, command.ino, fallocate_start) ||
+        coherence_hold(r, extent_zeroed(r), fallocate_start))
         return;
     if (!r->replays)
         rewrite_note_plain_change(r->mount, command.ino, r->handle);
+    request_state(r, struct range_request)->io = coherence_begin(r, extent_zeroed(r));
     propose_as_caller(r, &command, SUBMIT_TREE_OR_ORPHAN, allocated);
 }
 

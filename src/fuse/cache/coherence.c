@@ -1,0 +1,198 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/cache/coherence.h"
+
+#include <unistd.h>
+
+#include "base/array.h"
+#include "base/memory.h"
+#include "fuse/file/handle.h"
+
+struct extent_io {
+    struct list_link link; /* in mount->extent_ios */
+    struct mount *mount;
+    uint64_t ino;
+    uint64_t nodeid; /* whose pages are invalidated */
+    struct extent extent;
+    bool is_writeback;
+    bool leaves_stale_pages;
+    bool applied;        /* otherwise it is in the log */
+    struct list waiters; /* for the end of that state */
+    struct array reread; /* extents, since it was applied */
+    struct flusher_wait writebacks;
+};
+
+static bool overlap(struct extent a, struct extent b)
+{
+    return a.start < b.end && b.start < a.end;
+}
+
+static uint64_t min(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static bool concerns(const struct extent_io *io, const struct request *r, struct extent extent)
+{
+    return io->ino == handle_ino(r->handle) && overlap(io->extent, extent);
+}
+
+/* ---- Ordering ---- */
+
+bool coherence_hold(struct request *r, struct extent extent, request_fn *again)
+{
+    const bool is_page_io = coherence_is_page_io(r);
+    if (!is_page_io && r->mount->flusher.writebacks == 0)
+        return false;
+    list_for_each_entry (struct extent_io, io, &r->mount->extent_ios, link) {
+        if (!io->applied && io->is_writeback != is_page_io && concerns(io, r, extent)) {
+            request_park(r, &io->waiters, again);
+            return true;
+        }
+    }
+    return false;
+}
+
+struct extent_io *coherence_begin(struct request *r, struct extent extent)
+{
+    const bool is_cached = r->opcode == FUSE_WRITE && r->fi.lock_owner == 0;
+    struct extent_io *io = memory_alloc(sizeof(*io));
+    *io = (struct extent_io){.mount = r->mount,
+                             .ino = handle_ino(r->handle),
+                             .nodeid = r->nodeid,
+                             .extent = extent,
+                             .is_writeback = r->fi.writepage,
+                             .leaves_stale_pages =
+                                 r->handle->inode->paged && !is_cached && !r->replays};
+    list_init(&io->waiters);
+    list_push_back(&r->mount->extent_ios, &io->link);
+    r->mount->running++;
+    return io;
+}
+
+/* ---- Stale pages ---- */
+
+/* The kernel reads a page only if it has no copy of it, not even one that is being written back. */
+void coherence_note_read(const struct request *r)
+{
+    const struct extent read = {r->offset, r->offset + r->bytes};
+    list_for_each_entry (struct extent_io, io, &r->mount->extent_ios, link)
+        if (io->applied && io->nodeid == r->nodeid && concerns(io, r, read))
+            array_append(&io->reread, &read, sizeof(read));
+}
+
+static bool is_reread(const struct extent_io *io, struct extent extent)
+{
+    const struct extent *reads = (const struct extent *)(const void *)io->reread.data;
+    for (size_t i = 0; i < io->reread.bytes / sizeof(*reads); i++)
+        if (overlap(reads[i], extent))
+            return true;
+    return false;
+}
+
+/* Whether the byte is stale. The answer holds up to *until, which is within the same page. */
+static bool is_stale(const struct request *r, uint64_t offset, uint64_t *until)
+{
+    const uint64_t page_bytes = (uint64_t)getpagesize();
+    struct extent rest = {offset, offset - offset % page_bytes + page_bytes};
+    bool stale = false;
+    list_for_each_entry (const struct extent_io, io, &r->mount->extent_ios, link) {
+        if (!io->applied || !concerns(io, r, rest) || is_reread(io, rest))
+            continue;
+        const bool covers = io->extent.start <= offset;
+        rest.end = min(rest.end, covers ? io->extent.end : io->extent.start);
+        stale = stale || covers;
+    }
+    *until = rest.end;
+    return stale;
+}
+
+struct extent coherence_next_part(const struct request *r, struct extent extent)
+{
+    uint64_t start = extent.start, next;
+    while (start < extent.end && is_stale(r, start, &next))
+        start = next;
+    uint64_t end = start;
+    while (end < extent.end && !is_stale(r, end, &next))
+        end = next;
+    return (struct extent){min(start, extent.end), min(end, extent.end)};
+}
+
+/* ---- Invalidating ---- */
+
+static void finish(struct extent_io *io)
+{
+    struct mount *m = io->mount;
+    list_remove(&io->link);
+    waiters_resume(&io->waiters, 0);
+    array_free(&io->reread);
+    memory_free(io);
+    mount_ran(m);
+}
+
+static void on_written_back(struct flusher_wait *wait)
+{
+    finish(map_entry(wait, struct extent_io, writebacks));
+}
+
+static void on_invalidated(void *ctx)
+{
+    struct extent_io *io = ctx;
+    flusher_await(io->mount, &io->writebacks, on_written_back);
+}
+
+static void invalidate(struct extent_io *io, struct extent extent)
+{
+    io->applied = true;
+    waiters_resume(&io->waiters, 0);
+    notify_drop_range(io->mount, io->nodeid, extent.start, extent.end, on_invalidated, io);
+}
+
+struct extent_io *coherence_end(struct extent_io *io, struct extent changed)
+{
+    if (!io->leaves_stale_pages || changed.start == changed.end) {
+        finish(io);
+        return NULL;
+    }
+    io->extent = changed;
+    invalidate(io, changed);
+    return io;
+}
+
+/* Though parked, the request is never handed over: `io` counts as running. */
+void coherence_await(struct extent_io *io, struct request *r, request_fn *then)
+{
+    if (!io) {
+        then(r);
+        return;
+    }
+    r->data = NULL; /* or it would be copied */
+    request_park(r, &io->waiters, then);
+}
+
+bool coherence_hides_stores(const struct inode *inode, uint64_t nodeid)
+{
+    if (!inode || !inode->paged || inode->mount->maps_direct)
+        return false;
+    list_for_each_entry (const struct handle, h, &inode->handles, of_inode)
+        if ((h->flags & (O_ACCMODE | O_APPEND)) == O_RDWR && h->nodeid == nodeid)
+            return true;
+    return false;
+}
+
+void coherence_write_back(struct request *r, struct extent extent, request_fn *then)
+{
+    struct extent_io *io = NULL;
+    if (coherence_hides_stores(r->handle->inode, r->nodeid)) {
+        io = coherence_begin(r, (struct extent){0}); /* it changes nothing */
+        invalidate(io, extent);
+    }
+    coherence_await(io, r, then);
+}
+
+bool coherence_is_invalidating(const struct mount *m)
+{
+    list_for_each_entry (const struct extent_io, io, &m->extent_ios, link)
+        if (io->applied)
+            return true;
+    return false;
+}

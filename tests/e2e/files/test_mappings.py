@@ -1,0 +1,228 @@
+# SPDX-License-Identifier: MIT
+"""On one node, mappings agree with read(2) and write(2) as on a local disk (src/fuse/cache/coherence.h)."""
+import mmap
+import os
+import time
+
+import pytest
+
+from locking import opened
+from processes import iterations, processes
+from restarts import restart
+
+
+@pytest.fixture
+def node(cluster):
+    cluster.start(1)
+    return cluster.nodes[0]
+
+
+def stored(node, name):
+    """The replica's content, past the file's cached pages."""
+    with open(node.path(f".raft/local/{name}"), "rb") as f:
+        return f.read()
+
+
+@pytest.mark.old_kernel
+def test_a_mapping_agrees_with_direct_descriptors(node):
+    """LMDB commits through a second, write-only descriptor."""
+    path = node.path("f")
+    node.write("f", "\0" * 200)
+    with opened(path) as fd, opened(path, os.O_WRONLY) as writer, opened(path, os.O_RDONLY) as reader:
+        with mmap.mmap(fd, 0) as mapping:
+            for i in range(1, 21):
+                assert mapping[0] == i - 1
+                os.pwrite(writer, bytes([i]), 0)
+                assert mapping[0] == i
+            for i in range(21, 26):
+                mapping[0] = mapping[100] = 255 - i
+                os.pwrite(writer, bytes([i]), 0)
+                mapping.flush()
+                assert stored(node, "f")[:101:100] == bytes([i, 255 - i])
+                mapping[100] = i
+                assert os.pread(reader, 200, 0)[100] == i
+
+
+def keep_storing(offset):
+    fd = os.open("f", os.O_RDWR)
+    with mmap.mmap(fd, 0) as mapping:
+        for i in iterations(1):
+            mapping[offset] = i % 256
+            assert mapping[offset] == i % 256
+            time.sleep(0.0001)
+    return i % 256
+
+
+@pytest.mark.old_kernel
+def test_a_store_does_not_undo_a_concurrent_write(cluster, node):
+    node.write("f", "\0" * 200)
+    with processes(cluster) as group, opened(node.path("f"), os.O_WRONLY) as fd:
+        group.python(node, keep_storing, 199)
+        group.wait_done()
+        for offset in range(40):
+            os.pwrite(fd, b"w", offset)
+        [last] = group.stop()
+    assert stored(node, "f") == (b"w" * 40).ljust(199, b"\0") + bytes([last])
+
+
+def answer_writes(rounds):
+    with mmap.mmap(os.open("f", os.O_RDWR), 0) as mapping:
+        for offset in range(rounds):
+            while mapping[offset] != ord("?"):
+                time.sleep(0.0001)
+            mapping[offset] = ord("!")
+
+
+@pytest.mark.old_kernel
+def test_a_store_that_has_seen_a_write_replaces_it(cluster, node):
+    """It may come before that write has returned."""
+    node.write("f", "\0" * 40)
+    with processes(cluster) as group, opened(node.path("f"), os.O_WRONLY) as fd:
+        group.python(node, answer_writes, 40)
+        for offset in range(40):
+            os.pwrite(fd, b"?", offset)
+        group.stop()
+    assert stored(node, "f") == b"!" * 40
+
+
+def take_random_steps(seed, me, steps, cell_bytes, cells):
+    """Every second cell is this process's, and the first process's is also all that follows them.
+
+    Returns its model of the file, which is valid in those bytes.
+    """
+    import ctypes
+    import random
+    rng = random.Random(f"{seed}/{me}")
+    libc = ctypes.CDLL(None, use_errno=True)
+    fixed = cell_bytes * cells
+    model = bytearray(fixed)
+    writers = [os.O_RDWR, os.O_WRONLY, os.O_WRONLY | os.O_DSYNC, os.O_RDWR | os.O_DIRECT]
+    appenders = [os.O_WRONLY | os.O_APPEND, os.O_RDWR | os.O_APPEND]
+    readers = [os.O_RDONLY, os.O_RDWR, os.O_RDWR | os.O_APPEND]
+    fds = {flags: os.open("f", flags) for flags in writers + appenders + [os.O_RDONLY]}
+
+    def map_file():
+        return mmap.mmap(fds[os.O_RDWR], len(model))
+
+    def own_range():
+        cell = rng.randrange(me, cells, 2) * cell_bytes
+        in_tail = len(model) > fixed and rng.random() < 0.3
+        low, high = (fixed, len(model)) if in_tail else (cell, cell + cell_bytes)
+        start = rng.randrange(low, high)
+        return start, rng.randint(start + 1, high)
+
+    def check(content, how):
+        own = [(at, at + cell_bytes) for at in range(me * cell_bytes, fixed, 2 * cell_bytes)]
+        for start, end in own + [(fixed, None)] * (me == 0):
+            assert content[start:end] == model[start:end], f"{how} differs after {start}: {history[-12:]}"
+
+    mapping, history = map_file(), []
+    kinds = ["write", "store", "load"] * 3 + ["read", "read", "punch", "msync", "reopen", "remap"]
+    for _ in range(steps):
+        kind = rng.choice(kinds + ["append", "append", "truncate"] * (me == 0))
+        start, end = own_range()
+        data = rng.randbytes(end - start)
+        flags = rng.choice({"read": readers, "append": appenders, "reopen": list(fds)}.get(kind, writers))
+        history.append((kind, start, end, oct(flags)))
+        if kind == "write":
+            assert os.pwrite(fds[flags], data, start) == len(data)
+            model[start:end] = data
+        elif kind == "store":
+            mapping[start:end] = model[start:end] = data
+        elif kind == "punch":
+            mode = 3  # FALLOC_FL_KEEP_SIZE | FALLOC_FL_PUNCH_HOLE
+            assert libc.fallocate(fds[flags], mode, ctypes.c_long(start), ctypes.c_long(len(data))) == 0
+            model[start:end] = bytes(len(data))
+        elif kind == "append":
+            assert os.write(fds[flags], data) == len(data)
+            model += data
+        elif kind == "truncate":
+            size = fixed + rng.randrange(2 * cell_bytes)
+            os.ftruncate(fds[flags], size)
+            model = model[:size].ljust(size, b"\0")
+        elif kind == "load":
+            check(mapping[:], "the mapping")
+        elif kind == "read":
+            check(os.pread(fds[flags], 1 << 16, 0), "a read")
+        elif kind == "msync":
+            mapping.flush()
+        elif kind == "reopen":
+            os.close(fds[flags])
+            fds[flags] = os.open("f", flags)
+        if kind == "remap" or len(mapping) != len(model):
+            mapping, old = map_file(), mapping
+            old.close()
+    mapping.flush()
+    return model.hex()
+
+
+@pytest.mark.parametrize("seed", [pytest.param(1, marks=pytest.mark.old_kernel), 2, 3])
+def test_two_processes_keep_their_own_bytes_of_shared_pages(cluster, node, seed):
+    steps, cell_bytes, cells = 250, 700, 14
+    fixed = cell_bytes * cells
+    node.write("f", "\0" * fixed)
+    with processes(cluster) as group:
+        for me in 0, 1:
+            group.python(node, take_random_steps, seed, me, steps, cell_bytes, cells)
+        models = [bytes.fromhex(model) for model in group.stop()]
+    expected = b"".join(models[i % 2][i * cell_bytes:(i + 1) * cell_bytes] for i in range(cells))
+    assert stored(node, "f") == expected + models[0][fixed:]
+
+
+def keep_writing(name):
+    fd = os.open(name, os.O_WRONLY)
+    for i in iterations(5):
+        os.pwrite(fd, b"%08d" % i, 0)
+    return i
+
+
+@pytest.mark.long
+def test_writes_to_a_mapped_file_do_not_prevent_a_restart(cluster, node):
+    node.write("f", "\0" * 9)
+    with processes(cluster) as group:
+        group.python(node, keep_storing, 8)
+        group.python(node, keep_writing, "f")
+        group.wait_done()
+        restart(node)
+        store, write = group.stop()
+    assert stored(node, "f") == b"%08d" % write + bytes([store])
+
+
+COMMITS = 40
+
+
+def commit_to_lmdb(prefix, commits):
+    import site
+    site.main()
+    import lmdb
+    with lmdb.open("db", map_size=1 << 22) as env:
+        for i in range(commits):
+            with env.begin(write=True) as txn:
+                txn.put(f"{prefix}{i}".encode(), b"v")
+        with env.begin() as txn:
+            return sorted(key.decode() for key, _ in txn.cursor())
+
+
+def commit_to_sqlite(prefix, commits):
+    import sqlite3
+    db = sqlite3.connect("db", timeout=3600, isolation_level=None)
+    db.executescript("PRAGMA journal_mode=WAL; PRAGMA mmap_size=4000000; PRAGMA wal_autocheckpoint=4;"
+                     "CREATE TABLE IF NOT EXISTS t(key)")
+    for i in range(commits):
+        db.execute("INSERT INTO t VALUES (?)", [f"{prefix}{i}"])
+    assert db.execute("PRAGMA integrity_check").fetchall() == [("ok",)]
+    return sorted(key for key, in db.execute("SELECT key FROM t"))
+
+
+@pytest.mark.long
+@pytest.mark.old_kernel
+@pytest.mark.parametrize("commit", [commit_to_lmdb, commit_to_sqlite])
+def test_a_mapped_database_keeps_every_commit(cluster, node, commit):
+    with processes(cluster) as group:
+        group.python(node, commit, "", 0)
+        group.stop()
+        for prefix in "ab":
+            group.python(node, commit, prefix, COMMITS)
+        group.stop()
+        group.python(node, commit, "", 0)
+        assert group.stop() == [sorted(f"{prefix}{i}" for prefix in "ab" for i in range(COMMITS))]
