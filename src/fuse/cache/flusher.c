@@ -133,7 +133,7 @@ static void note_answered(struct request *r)
 static void extend_run(struct flusher *f, const struct request *r)
 {
     bool continues = f->writebacks == 0 && r->bytes <= (size_t)getpagesize() &&
-                     r->nodeid == f->run_nodeid && r->offset > f->run_offset;
+                     (r->nodeid != f->run_nodeid || r->offset > f->run_offset);
     f->run_pages = continues ? f->run_pages + 1 : 1;
     f->run_nodeid = r->nodeid;
     f->run_offset = r->offset;

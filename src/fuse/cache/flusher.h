@@ -7,9 +7,9 @@
  * for each 4 KiB, while unlocks and other invalidations wait. No notification asks for ordinary
  * writeback, which sends concurrent requests of 1 MiB. syncfs(2) does.
  *
- * So a *run* of single pages, one at a time and ascending in one file, starts a child process that
- * calls syncfs(2) on the mount. The run's latest WRITE is held until the child opens the root. The
- * child only saves time: no WRITE is answered before it is committed, and without the child the
+ * So a *run* of single pages, one at a time and ascending within each file, starts a child process
+ * that calls syncfs(2) on the mount. The run's latest WRITE is held until the child opens the root.
+ * The child only saves time: no WRITE is answered before it is committed, and without the child the
  * kernel launders the rest. It is no thread, because it may sleep uninterruptibly until we reply.
  *
  *     IDLE -> STARTING -> SYNCING -> IDLE

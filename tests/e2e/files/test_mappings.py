@@ -1,12 +1,14 @@
 # SPDX-License-Identifier: MIT
 """On one node, mappings agree with read(2) and write(2) as on a local disk (src/fuse/cache/coherence.h)."""
+import contextlib
+import fcntl
 import mmap
 import os
 import time
 
 import pytest
 
-from locking import opened
+from locking import applied, opened
 from processes import iterations, processes
 from restarts import restart
 
@@ -186,6 +188,22 @@ def test_writes_to_a_mapped_file_do_not_prevent_a_restart(cluster, node):
         restart(node)
         store, write = group.stop()
     assert stored(node, "f") == b"%08d" % write + bytes([store])
+
+
+def test_an_unlock_does_not_commit_many_small_mappings_page_by_page(node):
+    files, pages = 20, 28
+    content = b"x" * pages * mmap.PAGESIZE
+    with contextlib.ExitStack() as stack:
+        lock, *fds = (stack.enter_context(opened(node.path(str(i)))) for i in range(-1, files))
+        for fd in fds:
+            os.ftruncate(fd, len(content))
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        for fd in fds:
+            stack.enter_context(mmap.mmap(fd, 0)).write(content)
+        before = applied(node)
+        fcntl.flock(lock, fcntl.LOCK_UN)
+        assert applied(node) - before < files * pages * 3 // 4  # about 55, unless the child lacks a processor
+        assert all(stored(node, i) == content for i in range(files))
 
 
 COMMITS = 40
