@@ -13,6 +13,7 @@ from clients import Fleet
 from cluster import PATIENCE_S, RAFTFS, RARE, SOAK_S, STRETCH, STRETCH_FACTOR, Cluster, Timeout, rare_seed
 from links import Links
 from released import SHORT
+from schedule import make_scheduler, start_longest_first
 
 MOST_S = 10 * PATIENCE_S + SOAK_S  # for one test: five times what the longest takes
 GIVEN_RARE_SEED = os.environ.get(RARE)  # for all tests; if it is empty, none has a seed
@@ -34,6 +35,8 @@ def mark_further_parameters(items):
     seen = set()
     for item in items:
         test = item.nodeid.partition("[")[0]
+        if item.get_closest_marker("release"):
+            item.add_marker(pytest.mark.long)
         if item.get_closest_marker("long") or item.get_closest_marker("each_parameter"):
             continue
         if test in seen:
@@ -55,12 +58,18 @@ def pytest_generate_tests(metafunc):
 @pytest.hookimpl(tryfirst=True)  # before -m selects
 def pytest_collection_modifyitems(config, items):
     mark_further_parameters(items)
+    start_longest_first(items)
     reason = missing()
     for item in items:
         if reason and "needs_no_mount" not in item.keywords:
             item.add_marker(pytest.mark.skip(reason=reason))
         if config.option.on_clients and (mark := item.get_closest_marker("members_only")):
             item.add_marker(pytest.mark.skip(reason=mark.args[0]))
+
+
+@pytest.hookimpl(optionalhook=True)
+def pytest_xdist_make_scheduler(config, log):
+    return make_scheduler(config, log)
 
 
 def pytest_configure(config):

@@ -1,0 +1,44 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: MIT
+"""schedule.py [REPORT...] - the order in which tests run, and how workers share them.
+
+A run ends with its last test, so the longest start first, and a worker takes one test at a time.
+longest.txt names them, longest first. It affects only the order: a line whose test is gone is
+ignored. Run as a program, this rewrites the file from JUnit reports (build/results/e2e*.xml).
+"""
+import pathlib
+import sys
+from xml.etree import ElementTree
+
+LONGEST = pathlib.Path(__file__).with_name("longest.txt")
+LISTED_S = 15  # shorter tests leave no processor idle for long
+QUEUED = 2  # a worker starts a test only once it knows the next one
+
+
+def start_longest_first(items):
+    ranks = {name: rank for rank, name in enumerate(LONGEST.read_text().splitlines())}
+    items.sort(key=lambda item: ranks.get(f"{item.path.stem}::{item.name}", len(ranks)))
+
+
+def make_scheduler(config, log):
+    """pytest-xdist's own gives the first worker a long row of consecutive tests: all the longest."""
+    from xdist.scheduler import LoadScheduling
+
+    class OneAtATime(LoadScheduling):
+        def _send_tests(self, node, num):
+            super()._send_tests(node, min(num, QUEUED - len(self.node2pending[node])))
+
+    return OneAtATime(config, log)
+
+
+def main(reports: list[str]) -> None:
+    if not reports:
+        sys.exit("usage: schedule.py build/results/e2e.xml build/results/e2e-long.xml")
+    seconds = {f"{case.get('classname').rpartition('.')[2]}::{case.get('name')}": float(case.get("time"))
+               for report in reports for case in ElementTree.parse(report).iter("testcase")}
+    names = sorted(seconds, key=seconds.get, reverse=True)
+    LONGEST.write_text("".join(f"{name}\n" for name in names if seconds[name] >= LISTED_S))
+
+
+if __name__ == "__main__":
+    main(sys.argv[1:])
