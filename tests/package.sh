@@ -1,27 +1,39 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: MIT
-# package.sh [SUITE] - builds the Debian packages in a bare Debian root, and uses them in another.
+# package.sh [--readme] [SUITE] - builds the Debian packages in a bare Debian root, and uses them.
 #
-# SUITE is bookworm (Debian 12, the default) or trixie (13). The second root has only their
-# dependencies, systemd, python3, curl and acl. systemd-nspawn boots it, and tests/package/cases.sh runs
-# in it. The roots are in memory, in a mount namespace, and gone with it; the package and the logs
-# stay in build/package. Needs root, /dev/fuse, the packages mmdebstrap and systemd-container, and the
-# Debian mirror that apt uses here.
+# SUITE is bookworm (Debian 12, the default) or trixie (13). The commands are those of README's
+# section "Install", as they stand there. Then one of two things follows:
+#
+# - By default, the packages are installed in a second root, which has only their dependencies,
+#   systemd, python3, curl and acl. systemd-nspawn boots it, and tests/package/cases.sh runs in it.
+# - With --readme, README's section "Try it" runs in the first root, and compiles for itself.
+#
+# The roots are in memory, in a mount namespace, and gone with it. The packages and the logs stay in
+# build/package/SUITE, and the packages' programs in its src/, laid out as in a build so that tests
+# can run them. Needs root, /dev/fuse, the packages mmdebstrap and (for systemd) systemd-container,
+# and the Debian mirror that apt uses here.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
+arguments=("$@")
+readme=false
+[ "${1:-}" != --readme ] || { readme=true && shift; }
 suite=${1:-bookworm}
 out=$PWD/build/package/$suite
 
 die() { echo "package.sh: $*" >&2; exit 1; }
 say() { printf '\n== %s\n' "$*"; }
 
-if [ "${2:-}" != in-namespace ]; then
+if [ -z "${RAFTFS_IN_NAMESPACE:-}" ]; then
     [ "$(id -u)" = 0 ] || die "must be root, to make another Debian's root directory"
-    hash mmdebstrap systemd-nspawn pgrep || die "first run: apt-get install mmdebstrap systemd-container procps"
-    exec unshare --mount --propagation private "$0" "$suite" in-namespace
+    hash mmdebstrap || die "first run: apt-get install mmdebstrap"
+    $readme || hash systemd-nspawn pgrep || die "first run: apt-get install systemd-container procps"
+    RAFTFS_IN_NAMESPACE=1 exec unshare --mount --propagation private tests/package.sh "${arguments[@]}"
 fi
 
+umask 022
+unset TMPDIR # apt works in the roots as another user
 top=$(mktemp -d)
 trap 'umount -l "$top"; rmdir "$top"' EXIT
 mount -t tmpfs -o size=6G,mode=755 tmpfs "$top"
@@ -36,30 +48,49 @@ root() {
     mount --bind /dev "$top/$1/dev"
     mount -t proc proc "$top/$1/proc"
 }
-# run NAME SCRIPT: in that root, with only what a login has in its environment.
+# run NAME SCRIPT [WRAPPER...]: in that root, with only what a login has in its environment.
 run() {
-    env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LC_ALL=C.UTF-8 DEBIAN_FRONTEND=noninteractive \
+    "${@:3}" env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LC_ALL=C.UTF-8 DEBIAN_FRONTEND=noninteractive \
         chroot "$top/$1" /bin/bash -euo pipefail -c "$2"
+}
+# commands TITLE: those of that section of README.
+commands() {
+    sed -n "/^## $1\$/,/^## /s/^    //p" README.md | grep . || die "README has no commands under \"$1\""
 }
 
 say "A bare $suite"
 # shellcheck disable=SC2016 # apt fills it in
-mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' | grep -m 1 '/debian/$') ||
+mirror=$(apt-get indextargets --no-release-info --format '$(REPO_URI)' 'Created-By: Packages' | grep -m 1 '/debian/$') ||
     die "apt knows no Debian mirror here"
-mmdebstrap --variant=apt "$suite" "$top/base" "$mirror" >"$out/root.log" 2>&1 ||
+mmdebstrap --variant=apt --aptopt='Acquire::Retries "5"' "$suite" "$top/base" "$mirror" >"$out/root.log" 2>&1 ||
     die "no $suite root can be made from $mirror: $(tail -n 5 "$out/root.log")"
 
 say "Building"
 root build
 mkdir "$top/build/raftfs"
 git ls-files -z --cached --others --exclude-standard | tar -c --null -T - | tar -x -C "$top/build/raftfs"
-run build 'apt-get update -q
-    apt-get install -y -q --no-install-recommends build-essential lintian
-    apt-get build-dep -y -q --no-install-recommends /raftfs' >"$out/build-dep.log" 2>&1 ||
-    die "$(tail -n 5 "$out/build-dep.log")"
-run build 'cd /raftfs && dpkg-buildpackage -b -us -uc' >"$out/build.log" 2>&1 ||
-    die "the package cannot be built: $(tail -n 20 "$out/build.log")"
+script=$(commands Install)
+run build "cd /raftfs; $script
+    raftfs --version; raftfsctl --version" >"$out/build.log" 2>&1 ||
+    die "README's commands do not install the package: $(tail -n 20 "$out/build.log")"
 cp "$top"/build/*.deb "$top"/build/*.changes "$out"
+for package in "$out"/raftfs{,-http}_*.deb; do dpkg-deb --extract "$package" "$top/files"; done
+install -D "$top/files/usr/bin/raftfs" "$out/src/raftfs"
+install -D "$top/files/usr/bin/raftfsctl" "$out/src/ctl/raftfsctl"
+install -D "$top/files/usr/bin/raftfs-http" "$out/src/http/raftfs-http"
+
+if $readme; then
+    say "Trying it"
+    script=$(commands "Try it")
+    # Its daemons end with their PID namespace, also if it fails.
+    run build "cd /raftfs; $script" unshare --pid --fork --kill-child --mount-proc="$top/build/proc" \
+        >"$out/quickstart.log" 2>&1 || die "README's quickstart fails: $(tail -n 20 "$out/quickstart.log")"
+    say "README's commands work on $suite"
+    exit
+fi
+
+run build 'apt-get install -y -q --no-install-recommends lintian' >"$out/lintian.log" 2>&1 ||
+    die "$(tail -n 5 "$out/lintian.log")"
 run build 'cd / && lintian --allow-root --fail-on error --info /*.changes'
 
 say "Installing"

@@ -79,7 +79,7 @@ SCRIPTS = {
             umask 077
             cp -r /run/examples .
             mkdir -p build/use/src/{ctl,http}
-            # Its packages are installed, and it is built.
+            # Its packages are installed, and it is built: tests/package.sh does both for real.
             touch build/use/build.ninja
             cp /run/bin/raftfs build/use/src
             cp /run/bin/raftfsctl build/use/src/ctl
@@ -432,15 +432,14 @@ def test_every_command(page, title):
 
 @pytest.mark.needs_no_mount
 def test_what_is_run_elsewhere_is_there():
-    with open(f"{SOURCE}/tests/package.sh") as f:
-        package = f.read()
+    installing = "".join(sections("README.md")["Install"]).splitlines()  # tests/package.sh runs these
     for page, titles in ELSEWHERE.items():
         for line in "".join("".join(sections(page)[title]) for title in titles).splitlines():
             program = line.split()[0]
             if program.startswith(("tests/", "examples/")):
                 assert os.access(f"{SOURCE}/{program}", os.X_OK), line
             elif not program.startswith("build/"):
-                assert " ".join(line.split()[:2]) in package, line
+                assert line in installing, line
 
 
 @pytest.mark.needs_no_mount
