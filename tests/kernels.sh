@@ -1,20 +1,18 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: MIT
-# kernels.sh [oldest] [6.1] [6.12] [RELEASE] [-- COMMAND...] - runs the file tests on Debian 12's
-# kernels, under QEMU.
+# kernels.sh KERNEL... -- COMMAND... - runs a command on Debian 12's kernels, under QEMU.
 #
-# FUSE's caching and the locks of /proc differ between kernel versions, even between point releases,
-# and CI has only one. `6.1` and `6.12` are the newest of their series; `oldest` is the oldest 6.1
-# that the archive still offers; a RELEASE is named as by uname -r, such as 6.1.0-50-amd64. Kernels
-# are unpacked into build/kernels, and not installed.
+# FUSE's caching and the locks of /proc differ between kernel versions, even between point releases.
+# A KERNEL is `6.1` or `6.12`, the newest of that series; `oldest`, the oldest 6.1 that the archive
+# still offers; or a release as uname -r names it, such as 6.1.0-50-amd64. Kernels are unpacked into
+# build/kernels, and not installed.
 #
 # The guest sees this machine's root directory read-only, under a writable overlay, so it runs the
-# programs and the build that are here. It has no network.
+# programs and the build that are here. It has no network. What it writes to /results stays, in
+# build/kernels/results.
 #
-# COMMAND runs in the top directory of the source; the default is the model test and the tests of
-# files and of security. Environment:
+# COMMAND runs in the top directory of the source. Environment:
 #   RAFTFS       the daemon (default: build/none/src/raftfs)
-#   MODEL_S      how long the model test runs (default: 300)
 #   QEMU_ACCEL   kvm is much faster, where it works (default: tcg)
 set -euo pipefail
 cd -P "$(dirname "$0")/.."
@@ -22,11 +20,8 @@ export LC_ALL=C.UTF-8 # apt-cache translates its output
 
 declare -A metapackages=([6.1]=linux-image-amd64 [6.12]=linux-image-6.12-amd64)
 modules=(virtio_pci virtio_blk 9pnet_virtio 9p crc32c_generic ext4 loop overlay fuse veth bridge)
-file_tests=(tests/e2e/files/test_{rewrites,hangs,open_files,shells,posix,special_reads}.py
-    tests/e2e/consistency/test_{barriers,coherence,reading}.py tests/e2e/locks/test_{locks,callers}.py
-    tests/e2e/security
-    tests/e2e/storage/test_stalls.py::test_the_event_loop_runs_while_a_real_disk_is_stopped
-    tests/e2e/locks/test_fencing.py::test_a_job_that_outlives_its_daemon_changes_nothing)
+results=build/kernels/results
+usage="usage: kernels.sh oldest|6.1|6.12|RELEASE... -- COMMAND..."
 patience_s=300
 
 die() { echo "kernels.sh: $*" >&2; exit 2; }
@@ -50,7 +45,7 @@ unpack() {
     root=$PWD/build/kernels/$release
     [ ! -f "$root/lib/modules/$release/modules.dep" ] || return 0
     mkdir -p "$root"
-    (cd "$root" && apt-get download -qq -o APT::Sandbox::User=root "$package")
+    (cd "$root" && apt-get download -qq -o Acquire::Retries=5 -o APT::Sandbox::User=root "$package")
     dpkg-deb -x "$root/$package"_*.deb "$root"
     rm "$root/$package"_*.deb
     depmod -b "$root" "$release"
@@ -83,6 +78,7 @@ mount -t overlay -o lowerdir=/host,upperdir=/disk/upper,workdir=/disk/work root 
 clone=/new$(cat /clone)
 mount --bind "$clone" /kept # /run or /dev may hide it
 mkdir -p /new/scratch && mount --bind /disk/tmp /new/scratch
+mkdir -p /new/results && mount -t 9p -o trans=virtio,version=9p2000.L results /new/results
 mount -t proc proc /new/proc
 mount -t sysfs sys /new/sys
 mount -t devtmpfs dev /new/dev
@@ -112,29 +108,20 @@ boot() {
         -append "console=ttyS0 quiet panic=-1 mitigations=off" \
         -drive "file=$work/disk,format=raw,if=virtio,cache=unsafe" \
         -virtfs local,path=/,mount_tag=host,security_model=none,readonly=on,multidevs=remap \
+        -virtfs local,path=$results,mount_tag=results,security_model=none \
         </dev/null | tee "$1"
     grep -q '^guest exit status: 0' "$1"
 }
 
 versions=()
 while [ $# -gt 0 ] && [ "$1" != -- ]; do
-    [[ $1 = oldest || $1 = *-amd64 || -n ${metapackages[$1]:-} ]] ||
-        die "usage: kernels.sh [oldest] [6.1] [6.12] [RELEASE] [-- COMMAND...]"
+    [[ $1 = oldest || $1 = *-amd64 || -n ${metapackages[$1]:-} ]] || die "$usage"
     versions+=("$1")
     shift
 done
-[ ${#versions[@]} -gt 0 ] || versions=(oldest 6.1 6.12)
-if [ $# -gt 1 ]; then
-    shift
-    job=${*@Q}
-else
-    # A guest would build the earlier releases slowly, and again at each boot.
-    /usr/bin/python3 tests/e2e/support/released.py >/dev/null
-    job="status=0
-        /usr/bin/python3 tests/model/run.py --seconds ${MODEL_S:-300} --keep-going || status=1
-        /usr/bin/python3 -m pytest -q --tb=short ${file_tests[*]} || status=1
-        exit \$status"
-fi
+[[ ${#versions[@]} -gt 0 && $# -gt 1 ]] || die "$usage"
+shift
+job=${*@Q}
 
 for package in qemu-system-x86 busybox-static cpio kmod xz-utils e2fsprogs; do
     dpkg-query -W -f='${db:Status-Status}' "$package" 2>/dev/null | grep -qx installed ||
@@ -143,6 +130,7 @@ done
 RAFTFS=$(realpath -m "${RAFTFS:-build/none/src/raftfs}")
 [ -x "$RAFTFS" ] || die "$RAFTFS is not executable; build it, or set RAFTFS to the daemon"
 
+mkdir -p $results
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 failed=()

@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: MIT
-"""lint.py BUILD [FILE...] - runs clang-format on all C, and the linters on new files.
+"""lint.py [--analyzer] BUILD [FILE...] - runs clang-format on all C, and the linters on new files.
 
 The linters are clang-tidy, shellcheck, flake8 and, for Python tools, mypy. A tool is any Python
-file but a test (test_*.py, conftest.py) and the support code of tests/e2e.
+file but a test (test_*.py, conftest.py) and the support code of tests/e2e. clang-tidy runs its static
+analyzer, which takes four times as long as everything else, only with --analyzer.
 
 The first release is older than the linters, and its files are left as they are. tests/lint.old
 lists their paths, because a checkout may lack the history. When such a file moves, change its line
@@ -78,14 +79,15 @@ def each_file_once(build: Path) -> Path:
     return once
 
 
-def clang_tidy(build: Path, new: list[Path], chosen: list[Path]) -> list[Command]:
+def clang_tidy(build: Path, new: list[Path], chosen: list[Path], analyzer: bool) -> list[Command]:
     """One command a file, the largest first, so that all processors finish together."""
     database = each_file_once(build)
     reported = "|".join(re.escape(str(p)) for p in new if p.suffix == ".h")
     headers = [p for p in chosen if p.suffix == ".h"]
     files = [p for p in new if p.suffix == ".c" and (p in chosen or includes_any(p, headers))]
     files.sort(key=lambda p: (TOP / p).stat().st_size, reverse=True)
-    return [["clang-tidy", "--quiet", "-p", database, f"--header-filter=/({reported})$", path]
+    checks = [] if analyzer else ["--checks=-clang-analyzer-*"]
+    return [["clang-tidy", "--quiet", *checks, "-p", database, f"--header-filter=/({reported})$", path]
             for path in files]
 
 
@@ -100,7 +102,7 @@ def mypy(build: Path, tools: list[Path]) -> list[Command]:
             for folder in sorted({p.parent for p in tools})]
 
 
-def commands_for(build: Path, found: dict[Path, str], chosen: list[Path]) -> list[Command]:
+def commands_for(build: Path, found: dict[Path, str], chosen: list[Path], analyzer: bool) -> list[Command]:
     old = old_paths()
 
     def new(kind: str) -> list[Path]:
@@ -113,7 +115,7 @@ def commands_for(build: Path, found: dict[Path, str], chosen: list[Path]) -> lis
     ]
     return [*([*program, *files] for program, files in over_all if files),
             *mypy(build, [p for p in new("python") if is_tool(p)]),
-            *clang_tidy(build, [p for p in found if p not in old], new("c"))]
+            *clang_tidy(build, [p for p in found if p not in old], new("c"), analyzer)]
 
 
 def passes(argv: Command) -> bool:
@@ -132,6 +134,7 @@ def main() -> int:
     parser.add_argument("build", type=Path, help="a meson build directory, such as build/none")
     parser.add_argument("files", type=Path, nargs="*", default=[TOP],
                         help="files or directories to check (default: all)")
+    parser.add_argument("--analyzer", action="store_true", help="also run clang's static analyzer")
     args = parser.parse_args()
     if not (args.build / "compile_commands.json").exists():
         parser.error(f"{args.build} is not a build directory: run meson setup build/none, "
@@ -141,7 +144,7 @@ def main() -> int:
     found = sources()
     wanted = [path.resolve() for path in args.files]
     chosen = [p for p in found if any((TOP / p).is_relative_to(w) for w in wanted)]
-    commands = commands_for(args.build.resolve(), found, chosen)
+    commands = commands_for(args.build.resolve(), found, chosen, args.analyzer)
     with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
         failed = list(pool.map(passes, commands)).count(False)
     print(f"lint.py: {len(chosen)} source files, {len(set(chosen) - old_paths())} of them new: "

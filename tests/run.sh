@@ -1,9 +1,11 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: MIT
-# run.sh [short|long|all|quick|lint|unit|sim|e2e] - installs what is missing, builds, tests and counts.
+# run.sh [short|long|all|quick|lint|unit|sim|e2e|shipped|kernel|release [PART...]] - installs what is
+# missing, builds, tests and counts.
 #
-# `short`, the default, tests each feature once, in one build. `long` is the rest, and `all` both.
-# The other runs are parts of these (CONTRIBUTING.md).
+# `short`, the default, tests each feature once, in one build. `long` adds every other kind of test,
+# and `all`, which CI runs, is both. `release` has what takes too long for CI. The other runs are
+# parts of the first two (CONTRIBUTING.md).
 #
 # A run is a list of phases, at the end of this file. A phase that fails does not stop the others,
 # and no test runs twice in one build: a failure is final. Each phase leaves its exit status, its
@@ -17,7 +19,7 @@ packages=(gcc libc6-dev meson ninja-build pkg-config python3 python3-pytest pyth
     libmicrohttpd-dev libjansson-dev iproute2 procps acl attr curl python3-consul openssl sqlite3 git
     rsync busybox-static python3-lmdb lsyncd inotify-tools strace vim nano e2fsprogs)
 long_packages=(chromium chromium-driver mmdebstrap clang-format clang-tidy flake8 mypy shellcheck
-    bindfs etcd-server etcd-client xfsprogs btrfs-progs
+    bindfs etcd-server etcd-client xfsprogs btrfs-progs qemu-system-x86 cpio kmod xz-utils
     libaio-dev) # for the releases before 0.3.0
 quick_e2e=(tests/e2e/replication/test_cluster.py tests/e2e/files/test_{posix,shells}.py)
 results=$PWD/build/results
@@ -103,7 +105,7 @@ build() {
 }
 
 lint() {
-    configure none && tests/lint.py build/none
+    configure none && tests/lint.py build/none "$@"
 }
 
 # meson_test SANITIZER OPTION...: runs the selected tests of a build that has been made.
@@ -122,16 +124,48 @@ compute() (
     meson_test "$@" --timeout-multiplier 0 --num-processes "$(nproc)"
 )
 
+# as_root COMMAND...: other users skip the phase.
+as_root() {
+    [ "$(id -u)" = 0 ] || { echo "skipped: needs root" && return 77; }
+    "$@"
+}
+
 # debian13: the store's unit tests with a newer SQLite. A root that cannot be made is a failure.
 debian13() {
     local log=build/debian13/meson-logs/testlog.json status=0
-    if [ "$(id -u)" != 0 ]; then
-        echo "skipped: only root can make a Debian 13 root directory"
-        return 77
-    fi
     rm -f $log
     tests/debian13.sh || status=1
     cp $log "$report.json" && return $status
+}
+
+# conda NAME PACKAGE...: installs them from conda-forge into build/conda/NAME.
+conda() {
+    hash micromamba || { echo "run.sh: install micromamba; it fetches ${*:2}" && return 1; }
+    rm -rf "build/conda/$1"
+    micromamba create -q -y -p "$PWD/build/conda/$1" --override-channels -c conda-forge "${@:2}"
+}
+
+# newest_sqlite: the plans of the store's statements, which change between SQLite's releases.
+newest_sqlite() {
+    local lib=$PWD/build/conda/sqlite/lib
+    conda sqlite libsqlite && ls "$lib"/libsqlite3.so.0 &&
+        meson_test none --wrapper "env 'LD_LIBRARY_PATH=$lib'" store-plans store-scrub
+}
+
+# with_consul_programs COMMAND...
+with_consul_programs() {
+    PATH=$PATH:$PWD/build/conda/consul/bin "$@"
+}
+
+# on_kernel KERNEL MARKERS FILE...: those end-to-end tests, under QEMU.
+on_kernel() {
+    local log=build/kernels/results/${report##*/}.xml status=0
+    rm -f "$log"
+    "${apt_get[@]}" update || true # the archive drops old kernels
+    timeout --foreground 3600 tests/kernels.sh "$1" -- env PYTEST_DISABLE_PLUGIN_AUTOLOAD=1 /usr/bin/python3 \
+        -m pytest -q --tb=short -p xdist.plugin --numprocesses 2 --durations 20 \
+        --junitxml="/results/${log##*/}" -m "$2" "${@:3}" || status=1
+    cp "$log" "$report.xml" && return $status
 }
 
 # get_program PACKAGE PATH: one program of a package that would start a server if it were installed.
@@ -180,15 +214,13 @@ short_sim() {
 }
 
 long_unit() {
-    in_background phase unit-debian13 debian13 # begins with a long download
     phase build-tsan build thread
-    phase unit-slow meson_test none --suite slow --no-suite sequential
-    phase unit-asan meson_test address,undefined --suite unit --no-suite sequential
-    phase unit-tsan meson_test thread --suite unit --no-suite sequential
+    phase unit-slow meson_test none --suite slow --no-suite slow-asan --no-suite slow-tsan
+    phase unit-asan meson_test address,undefined --suite unit --no-suite sequential --no-suite slow-tsan
+    phase unit-tsan meson_test thread --suite unit --no-suite sequential --no-suite slow-asan
 }
 
 long_sequential() {
-    phase store-slow compute none --suite slow-sequential
     phase store-asan compute address,undefined --suite sequential
 }
 
@@ -200,6 +232,18 @@ long_sim() {
 build_both() {
     phase build build none
     phase build-asan build address,undefined
+}
+
+build_daemons() {
+    phase build-lto build none src/raftfs-lto
+    phase build-releases /usr/bin/python3 tests/e2e/support/released.py
+}
+
+# sanitized_e2e PHASE MARKERS
+sanitized_e2e() {
+    build_both
+    build_daemons
+    phase "$1" e2e build/address,undefined/src/raftfs $plain-lto tests/e2e -m "$2"
 }
 
 run_lint() {
@@ -225,10 +269,21 @@ run_sim() {
 }
 
 run_e2e() {
-    build_both
-    phase build-lto build none src/raftfs-lto
-    phase build-releases /usr/bin/python3 tests/e2e/support/released.py
-    phase e2e-long e2e build/address,undefined/src/raftfs $plain-lto tests/e2e
+    sanitized_e2e e2e-long 'long and not release'
+}
+
+# What users get has no hooks, and is built with Debian's flags.
+run_shipped() {
+    local daemon=build/package/bookworm/src/raftfs
+    phase packages as_root tests/package.sh --readme
+    phase e2e-shipped e2e $daemon $daemon tests/e2e/docs/test_{docs,manual}.py
+}
+
+run_kernel() {
+    local files # collecting all tests would take minutes there
+    mapfile -t files < <(grep -rl --include 'test_*.py' old_kernel tests/e2e)
+    phase build build none
+    phase e2e-linux-6.1 as_root on_kernel 6.1 old_kernel "${files[@]}"
 }
 
 run_short() {
@@ -245,6 +300,8 @@ run_long() {
     when_idle long_sequential
     long_unit
     run_e2e
+    run_shipped
+    run_kernel
 }
 
 run_all() {
@@ -254,17 +311,135 @@ run_all() {
     run_long
 }
 
-run=${1:-short}
-if [ $# -gt 1 ] || [ "$(type -t "run_$run")" != function ]; then
-    echo "usage: tests/run.sh [short|long|all|quick|lint|unit|sim|e2e]" >&2
+# ---- The parts of the run before a release. None takes over an hour on 2 cores. ----
+
+release_parts=(analyzer unit sim e2e model sequences sweep soak sqlite packages consul
+    kernel-{oldest,6.1,6.12}-{files,security})
+
+# seeded COMMAND...: with this run's seed.
+seeded() {
+    echo "$* --seed $seed"
+    "$@" --seed "$seed"
+}
+
+# sanitized COMMAND...: its nodes run the two daemons of the long run.
+sanitized() {
+    RAFTFS=$PWD/build/address,undefined/src/raftfs RAFTFS_PLAIN=$PWD/$plain-lto "$@"
+}
+
+release_analyzer() {
+    phase analyzer lint --analyzer
+}
+
+release_unit() {
+    build_both
+    phase build-tsan build thread
+    phase store-slow meson_test none --suite slow-asan --suite slow-tsan
+    phase store-races-asan meson_test address,undefined --suite slow-tsan
+    phase store-slow-tsan meson_test thread --suite slow-asan --no-suite sequential
+}
+
+release_sim() {
+    phase build build none
+    phase sim-release compute none --suite sim-release
+    phase sim-fresh build/none/tests/sim/raft-sim --seeds "$seed-$((seed + 9999))"
+    phase sim-fresh-leases build/none/tests/sim/raft-sim --leases "$seed-$((seed + 1999))"
+}
+
+release_e2e() {
+    sanitized_e2e e2e-release 'release or not long'
+}
+
+release_model() {
+    build_both
+    build_daemons
+    phase model sanitized seeded tests/model/run.py --seconds 1200
+    phase model-local sanitized seeded tests/model/run.py --seconds 600 --local
+    phase model-clients sanitized seeded tests/model/on_clients.py --seconds 600
+}
+
+release_sequences() {
+    phase build build none
+    phase sequences seeded tests/sequences/run.py --seconds 2700
+}
+
+release_sweep() {
+    phase build build none
+    phase sweep-members seeded tests/faults/sweep.py --only members --sample 400
+    phase sweep-clients seeded tests/faults/sweep.py --only clients --sample 150
+}
+
+release_soak() {
+    phase build build none
+    phase soak seeded tests/faults/soak.py --seconds 3000
+}
+
+release_sqlite() {
+    phase build build none
+    phase sqlite-debian13 debian13
+    phase sqlite-newest newest_sqlite
+}
+
+release_packages() {
+    install_packages systemd-container
+    phase package-bookworm tests/package.sh bookworm
+    phase package-trixie tests/package.sh trixie
+}
+
+release_consul() {
+    install_packages patroni postgresql
+    phase build build none
+    phase consul-programs conda consul consul traefik vault opentofu
+    phase consul with_consul_programs seeded tests/consul/run.py
+    phase consul-failover with_consul_programs tests/consul/failover.py
+}
+
+# release_kernel KERNEL files|security
+release_kernel() {
+    local tests=(tests/e2e/security)
+    [ "$2" = security ] || tests=(tests/e2e/files/test_{rewrites,hangs,open_files,shells,posix,special_reads}.py
+        tests/e2e/consistency/test_{barriers,coherence,reading}.py tests/e2e/locks/test_{locks,callers}.py
+        tests/e2e/storage/test_stalls.py::test_the_event_loop_runs_while_a_real_disk_is_stopped
+        tests/e2e/locks/test_fencing.py::test_a_job_that_outlives_its_daemon_changes_nothing)
+    phase build build none
+    build_daemons # a guest would build the earlier releases slowly, and again at each boot
+    phase "linux-$1-$2" on_kernel "$1" '' "${tests[@]}"
+    [ "$2" = security ] ||
+        phase "linux-$1-model" seeded tests/kernels.sh "$1" -- /usr/bin/python3 tests/model/run.py --seconds 300
+}
+
+run_release() {
+    local part seed=${RAFTFS_SEED:-$((SRANDOM % 1000000000))}
+    echo "The fresh seeds begin at RAFTFS_SEED=$seed."
+    [ $# -gt 0 ] || set -- "${release_parts[@]}"
+    for part; do
+        # shellcheck disable=SC2086 # the words after the first are its arguments
+        release_${part//-/ }
+    done
+}
+
+usage() {
+    echo "usage: tests/run.sh [short|long|all|quick|lint|unit|sim|e2e|shipped|kernel|release [PART...]]"
+    echo "The parts of release: ${release_parts[*]}"
     exit 2
+} >&2
+
+run=${1:-short}
+parts=("${@:2}")
+[ "$(type -t "run_$run")" = function ] || usage
+for part in "${parts[@]}"; do
+    [[ $run = release && " ${release_parts[*]} " = *" $part "* ]] || usage
+done
+if [[ $run = release && $(id -u) != 0 ]]; then
+    echo "run.sh: run this as root: it mounts, and makes root directories" >&2
+    exit 1
 fi
 [[ $run = short || $run = quick ]] || packages+=("${long_packages[@]}")
 install_packages "${packages[@]}"
 rm -rf "$results"
 mkdir -p "$results"
 touch "$results/phases"
-"run_$run"
+"run_$run" "${parts[@]}"
 end_idling $$
 wait
 find "$results" -name 'background.*' -exec cat {} +

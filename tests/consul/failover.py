@@ -5,8 +5,9 @@
 Each keeps its lock through an election. Then its server and node are killed, and then the next
 holder's node is partitioned. There must never be two holders, and no acknowledged write may be lost.
 
-Not in CI. It needs root, RAFTFS (a build's daemon), `consul`, `vault` and `tofu` in PATH, and
-Debian's patroni and postgresql. It runs in a network namespace without a route to anything else.
+`tests/run.sh release consul` runs it. It needs root, RAFTFS (a build's daemon), `consul`, `vault` and
+`tofu` in PATH, and Debian's patroni and postgresql. It runs in a network namespace without a route
+to anything else.
 """
 import argparse
 import contextlib

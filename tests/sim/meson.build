@@ -24,19 +24,22 @@ raft_sim = executable('raft-sim', link_args: sim_link_args,
 
 sanitize = get_option('b_sanitize')
 sanitized = sanitize != 'none'
-searches = { # name: the option; the last seed of the short run, of the long one, and with a sanitizer
-  'seeds': ['--seeds', 500, 10000, 1000],
-  'slow': ['--slow', 2, 50, 5],
-  'leases': ['--leases', 100, 2000, 200],
-  'links': ['--links', 2, 50, 5],
-  'replay': ['--same', 10, 200, 50],
+searches = { # name: the option; the last seed of the short run, of the long one, and of the release's
+  'seeds': ['--seeds', 500, sanitized ? 1000 : 2000, 10000],
+  'slow': ['--slow', 2, sanitized ? 5 : 10, 50],
+  'leases': ['--leases', 100, sanitized ? 200 : 400, 2000],
+  'links': ['--links', 2, sanitized ? 5 : 10, 50],
+  'replay': ['--same', 10, 50, 200],
 }
 foreach name, search : searches
   test('sim-' + name, raft_sim, args: [search[0], '1-@0@'.format(search[1])],
     suite: 'sim', timeout: 600)
   test('sim-' + name + '-long', raft_sim,
-    args: [search[0], '@0@-@1@'.format(search[1] + 1, search[sanitized ? 3 : 2])],
+    args: [search[0], '@0@-@1@'.format(search[1] + 1, search[2])],
     suite: 'sim-long', timeout: 600)
+  test('sim-' + name + '-release', raft_sim,
+    args: [search[0], '@0@-@1@'.format(search[2] + 1, search[3])],
+    suite: 'sim-release', timeout: 600)
 endforeach
 
 # Whether the search finds what is wrong does not depend on how it is built: once is enough.

@@ -125,6 +125,7 @@ def test_without_a_quorum_only_the_mount_point_itself_answers(cluster):
             getdents(fd)
 
 
+@pytest.mark.old_kernel
 def test_without_a_quorum_every_open_file_can_be_read(cluster):
     """Before Linux 6.6 the last two are read through the page cache, which asks for attributes."""
     cluster.start(2, options=["-o", "timeout=2"])

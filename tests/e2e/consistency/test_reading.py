@@ -77,6 +77,7 @@ def begin(node, key, size=4096):
     return fd, os.read(fd, size)
 
 
+@pytest.mark.old_kernel
 def test_the_page_cache_reads_beside_a_version_that_is_kept(two):
     """
     The kernel's own reads go through a descriptor that has begun to read: they get what is there

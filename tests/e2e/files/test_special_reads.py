@@ -65,6 +65,7 @@ def check_splices(node):
     check(node)
 
 
+@pytest.mark.old_kernel
 def test_the_page_cache_is_refused_so_that_programs_read(node, tmp_path):
     check_splices(node)
     for name in ".leader", ".raft/members/node1", ".raft/scrub", ".raft/snapshot":

@@ -187,6 +187,7 @@ def is_blocked(pid):
         return "State:\tD" in f.read()
 
 
+@pytest.mark.old_kernel
 def test_a_change_does_not_wait_for_a_parent_that_is_stuck_in_execve(cluster, lose, worker):
     """Linux 6.1 and 6.12 write its pages back under the lock that /proc needs: tests/kernels.sh."""
     node, pause = lose
@@ -333,6 +334,7 @@ def test_an_unlock_writes_back_whatever_was_dirtied_since_the_last(cluster, work
     check_costs(*(cost(node, lambda: change(one)) for one in pair))
 
 
+@pytest.mark.old_kernel
 def test_an_unlock_leaves_the_pages_of_idle_files(node, worker):
     """Before Linux 6.6, every file that is open with O_RDWR has pages."""
     one = worker(node)

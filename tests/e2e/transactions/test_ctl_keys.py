@@ -77,6 +77,7 @@ def test_bad_input(one):
     assert not os.path.exists(one.path("k"))
 
 
+@pytest.mark.old_kernel
 def test_sendfile_of_results_fails_so_that_programs_read(one, tmp_path):
     """BusyBox's cat tries it first, and would take 0 for the end."""
     with open(one.path(".raft/txn"), "r+b", buffering=0) as txn, open(tmp_path / "out", "wb") as out:

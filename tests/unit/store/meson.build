@@ -17,6 +17,8 @@ threaded = ['batch', 'cache-races', 'content', 'full', 'history', 'install', 'op
 slow = ['cache', 'cache-races', 'confine', 'content', 'events', 'evict', 'expiry', 'feed', 'full',
   'garbage', 'garbage-whenever', 'install', 'lock-queue', 'locks', 'open',
   'rot', 'saved-later', 'scrub', 'snapshot', 'unsaved-races']
+# CI runs a slow test in one build only: these under ThreadSanitizer, the others under ASan.
+races = ['cache-races', 'unsaved-races']
 # These run a second time, with commands applied ahead of the database.
 also_unsaved = ['apply', 'cache-races', 'content', 'ephemeral', 'events', 'evict', 'expiry', 'full',
   'links', 'lock-queue', 'locks', 'retention', 'rewrites', 'session', 'setter', 'transaction', 'xattrs']
@@ -36,7 +38,7 @@ foreach group : groups
       include_directories: inc, link_whole: [store_cold, store_harness], link_with: [store_lib, base],
       dependencies: [cmocka, isal, sqlite, xxhash, threads])
     suites = ['unit'] + (name in slow ? ['slow'] : []) + (name in threaded ? [] : ['sequential'])
-    suites += name in slow and name not in threaded ? ['slow-sequential'] : []
+    suites += name in slow ? [name in races ? 'slow-tsan' : 'slow-asan'] : []
     test('store-' + name, exe, suite: suites, timeout: 120)
     if name in also_unsaved
       test('store-' + name + '-unsaved', exe, suite: suites, timeout: 120,
@@ -49,4 +51,4 @@ exe = executable('test-store-crash', 'test_crash.c', 'disk.c',
   include_directories: inc, link_whole: store_harness, link_with: [store_lib, base],
   dependencies: [cmocka, isal, sqlite, xxhash, threads, cc.find_library('dl', required: false)])
 # The longest of all begins first.
-test('store-crash', exe, suite: ['unit', 'slow'], timeout: 240, priority: 1)
+test('store-crash', exe, suite: ['unit', 'slow', 'slow-asan'], timeout: 240, priority: 1)
