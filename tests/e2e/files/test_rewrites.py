@@ -139,23 +139,30 @@ def test_a_log_is_emptied_beside_an_appender(three):
 @pytest.mark.real_deadlines
 def test_a_slow_writer_that_opened_within_the_ttl_keeps_the_key(three):
     a, b, _ = three.nodes
-    ttl_s = 3
 
-    def overwrite_late(number):
-        """Expiry is checked once a second, so the keys are spread over a second."""
-        key = f"key{number}"
-        time.sleep(number / 8)
+    def overwrite_late(key, ttl_s):
+        """False if this machine was so slow that the key expired rightly, before the open or after it."""
         a.write(key, "old")
+        number, since = os.stat(a.path(key)).st_ino, time.monotonic()
         os.setxattr(a.path(key), "user.raftfs.ttl", b"%ds" % ttl_s)
         time.sleep(ttl_s - 0.1)
-        start = time.monotonic()
-        done = a.shell(f"{{ sleep 1.2; echo new; }} > {key}")
+        opening = time.monotonic()
         try:
-            value = b.read(key)
+            with open(a.path(key), "wb", buffering=0) as f:
+                was_kept = os.fstat(f.fileno()).st_ino == number
+                assert was_kept or time.monotonic() >= since + ttl_s
+                time.sleep(1.2)
+                f.write(b"new")
+            assert b.read(key) == "new"
+            return was_kept
         except OSError as e:
-            value = errno.errorcode[e.errno]
-        if time.monotonic() - start < ttl_s:  # otherwise it may have expired again
-            assert (done.stderr, value) == ("", "new\n")
+            assert e.errno in (errno.ENOENT, errno.ESTALE) and time.monotonic() >= opening + ttl_s, e
+            return False
+
+    def keep(number):
+        """Expiry is checked once a second, so the keys are spread over a second."""
+        time.sleep(number / 8)
+        assert any(overwrite_late(f"key{number}.{ttl_s}", ttl_s) for ttl_s in (3, 6, 12, 24))
 
     with ThreadPoolExecutor(8) as pool:
-        list(pool.map(overwrite_late, range(8)))
+        list(pool.map(keep, range(8)))

@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: MIT
 """What outlasts eviction and a small disk, and that undo is right or refuses afterwards."""
-import contextlib
 import os
 import random
 import re
@@ -129,13 +128,12 @@ REASONS = "history starts after|not in this node's history|was not kept|its dire
 def test_undo_is_right_or_refused_while_two_nodes_write_and_evict(cluster, seed):
     """Only eviction and appends are reasons to refuse, and then nothing changes."""
     nodes = start(cluster, 2, "1M")
-    rng, trees, restored = random.Random(seed), {}, 0
+    rng, trees, changed, restored = random.Random(seed), {}, 0, 0
     os.mkdir(nodes[0].path("top"))
     for _ in range(20):
         for _ in range(12):
             node = rng.choice(nodes)
-            with contextlib.suppress(OSError):
-                change(rng, node, "top", appends=True)
+            changed += change(rng, node, "top", appends=True)
             now = describe(node.path("top"))  # after which this node has applied all changes
             trees[index(node)] = now
         churn(node, rng.randrange(2))
@@ -151,4 +149,4 @@ def test_undo_is_right_or_refused_while_two_nodes_write_and_evict(cluster, seed)
             assert result == now and "nothing was changed" in r.stderr, r
             for line in r.stderr.splitlines():
                 assert re.search(f"{REASONS}|undo: (nothing was changed|and \\d+ more)", line), r
-    assert restored >= 3
+    assert changed >= 20 and restored >= 3

@@ -218,13 +218,10 @@ def test_undo_gives_the_tree_of_any_index(pair, seed):
     a, _ = pair
     rng, top, appends = random.Random(seed), f"random{seed}", seed % 3 == 2
     os.mkdir(a.path(top))
-    trees, restored = {}, 0
+    trees, changed, restored = {}, 0, 0
     for _ in range(12):
         for _ in range(12):
-            try:
-                change(rng, a, top, appends)
-            except OSError:
-                pass
+            changed += change(rng, a, top, appends)
             trees[index(a)] = describe(a.path(top))
         now, then = describe(a.path(top)), rng.choice(list(trees))
         names = rng.choices("abc", k=rng.choice([0, 0, 1]))
@@ -236,4 +233,4 @@ def test_undo_gives_the_tree_of_any_index(pair, seed):
             restored += 1
         else:
             assert result == now and "nothing was changed" in r.stderr, r
-    assert restored >= 3
+    assert changed >= 12 and restored >= 3

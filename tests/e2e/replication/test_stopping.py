@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: MIT
 """SIGTERM ends a node, whatever its programs and its disk do."""
+import errno
 import subprocess
 import sys
+import time
 
 import pytest
 
@@ -45,25 +47,33 @@ while holds():
     time.sleep(0.01)
 try:
     fcntl.lockf(lock, fcntl.LOCK_UN)
-    print("unlocked")
-except OSError:
-    print("too late")
+    print(0, time.monotonic())
+except OSError as e:
+    print(e.errno, time.monotonic())
 sys.stdin.read()  # its exit would write the pages back
 """
 
 
 @pytest.mark.long
 def test_an_unlock_that_succeeds_has_written_its_mapping(three):
+    """A stop gives the holder one second. If a slow machine takes longer, the holder gets another stop."""
     node, other, _ = three.nodes
     node.wait_level()
-    node.write("lock", "")
-    node.write("key", "old")
-    holder = python(MAPPED, node.path("lock"), node.path("key"), stdin=subprocess.PIPE)
-    assert holder.stdout.readline() == "True\n"
-    node.stop()
-    outcome = finish(holder)
+    for _ in range(10):
+        write_until_done(node, "lock", "")
+        write_until_done(node, "key", "old")
+        holder = python(MAPPED, node.path("lock"), node.path("key"), stdin=subprocess.PIPE)
+        assert holder.stdout.readline() == "True\n"
+        stopping = time.monotonic()
+        node.stop()
+        error, unlocked = map(float, finish(holder).split())
+        if not error:
+            break
+        assert error in (errno.ENOTCONN, errno.ECONNABORTED) and unlocked > stopping + 0.9
+        node.restart()
+        three.wait_whole()
     write_until_done(other, "later", "")
-    assert outcome == "too late\n" or (outcome, other.read("key")) == ("unlocked\n", "new")
+    assert (error, other.read("key")) == (0, "new")
 
 
 @pytest.mark.parametrize("rewriter", ["here", "elsewhere"])

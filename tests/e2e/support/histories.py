@@ -2,6 +2,7 @@
 """histories.py - raftfsctl's commands about history, and what tests compare their results with."""
 import contextlib
 import ctypes
+import errno
 import os
 import pty
 import shutil
@@ -104,25 +105,34 @@ def exchange(first, second):
         raise OSError(ctypes.get_errno(), "renameat2")
 
 
+# How a call of change() may fail, besides by a path that leads nowhere.
+REFUSALS = {"write": {errno.EISDIR}, "append": {errno.EISDIR}, "mkdir": {errno.EEXIST},
+            "rename": {errno.EISDIR, errno.ENOTEMPTY, errno.EINVAL}, "exchange": {errno.EINVAL},
+            "unlink": {errno.EISDIR}, "symlink": {errno.EEXIST}, "link": {errno.EEXIST, errno.EPERM},
+            "rmtree": {None},  # shutil's own, of a symbolic link
+            "txn": {errno.EISDIR, errno.ENOTEMPTY, errno.EINVAL, errno.ELOOP}}
+
+
 def change(rng, node, top, appends):
-    """One call, which may well fail."""
+    """One random call. Returns whether it succeeded: the names that it draws may not suit it."""
     def path():
         return "/".join([top, *rng.choices("abc", k=rng.choice([1, 1, 2, 2, 3]))])
+
+    def write(name, mode, data):
+        with open(name, mode) as f:
+            f.write(data)
 
     first, second = node.path(path()), node.path(path())
     value = rng.randbytes(rng.choice([0, 5, 5, 1024, 1025, 70000]))
     kind = rng.choice(["write"] * 5 + ["mkdir"] * 4 + ["rename"] * 4 + ["append"] * 2 * appends + [
         "exchange", "unlink", "rmtree", "symlink", "link", "chmod", "chown", "xattr", "txn"])
-    if kind in ("write", "append"):
-        with open(first, "wb" if kind == "write" else "ab") as f:
-            f.write(value)
-    elif kind == "exchange":
-        exchange(first, second)
-    elif kind == "txn":
-        with open(node.path(".raft/txn"), "w") as f:
-            f.write(f"put {path()} {rng.random()}\nrename {path()} {path()}\ncommit\n")
-    else:
-        {"mkdir": lambda: os.mkdir(first),
+    try:
+        {"write": lambda: write(first, "wb", value),
+         "append": lambda: write(first, "ab", value),
+         "txn": lambda: write(node.path(".raft/txn"), "w",
+                              f"put {path()} {rng.random()}\nrename {path()} {path()}\ncommit\n"),
+         "exchange": lambda: exchange(first, second),
+         "mkdir": lambda: os.mkdir(first),
          "rename": lambda: os.rename(first, second),
          "unlink": lambda: os.unlink(first),
          "rmtree": lambda: shutil.rmtree(first),
@@ -131,6 +141,11 @@ def change(rng, node, top, appends):
          "chmod": lambda: os.chmod(first, rng.choice([0o700, 0o755, 0o640, 0o2755])),
          "chown": lambda: os.lchown(first, rng.randrange(3), rng.randrange(3)),
          "xattr": lambda: os.setxattr(first, f"user.{rng.randrange(2)}", value[:9])}[kind]()
+    except OSError as e:
+        if e.errno not in {errno.ENOENT, errno.ENOTDIR, *REFUSALS.get(kind, ())}:
+            raise
+        return False
+    return True
 
 
 def part_of(tree, names):
