@@ -148,6 +148,7 @@ class Soak:
         until_done(lambda: balances(node.mount))
         counter = int(until_done(lambda: node.read("counter")))
         assert self.counts["increments"] <= counter <= self.counts["increments begun"], (counter, self.counts)
+        assert counter > 0 or not self.counts["lost locks"], "every lock was lost"
         places = until_done(lambda: os.listdir(node.path("places")))
         assert len(places) == 1 and until_done(lambda: node.read(f"places/{places[0]}/content")) == "kept"
         eventually("expiry", lambda: not until_done(lambda: os.listdir(node.path("expiring"))))

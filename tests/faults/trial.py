@@ -268,9 +268,12 @@ class Trial:
             if not self.serves(self.victim):  # it is still starting
                 return self.point.effect in LASTING
             if self.point.effect in LASTING and not self.is_healthy(self.victim):
-                with contextlib.suppress(OSError):
+                try:
                     self.check_files(self.victim)
                     self.check_metadata()
+                except OSError as e:
+                    if e.errno not in REFUSALS:
+                        raise
                 return True
             self.check_files(self.victim)
             self.check_metadata()

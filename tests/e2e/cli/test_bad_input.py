@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Each mistake gets one line that says what to do, and exit status 1, or 2 for wrong usage."""
+import errno
 import os
 import random
 import shutil
@@ -157,8 +158,8 @@ def test_random_bytes_on_the_port(three):
                 s.settimeout(PATIENCE_S)
                 while s.recv(4096):
                     pass
-            except OSError:
-                pass  # closed on us: just what we want
+            except OSError as e:  # closed on us: just what we want
+                assert e.errno in (errno.ECONNRESET, errno.EPIPE, errno.ENOTCONN), e
     three.nodes[1].write("k", "v")
     assert three.nodes[0].read("k") == "v"
 

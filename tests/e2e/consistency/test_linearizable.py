@@ -17,7 +17,6 @@ CLIENTS_A_NODE = 2
 FAULTS = 12
 DONE_A_FAULT = 100  # operations that must succeed before the next one
 FAULT_S = 0.7  # how long one lasts: longer than an election
-STALL_S = 0.5  # well short of the second for which a truncation waits for its write
 TIMEOUT = ["-o", "timeout=2"]
 NOTHING_HAPPENED = {errno.EROFS, errno.EINTR}
 MOUNT_GONE = {errno.ENOTCONN, errno.ECONNABORTED}
@@ -89,7 +88,6 @@ class Client(threading.Thread):
         self.failed = None
         self.root = None
         self.held = {}  # by key: a descriptor to open anew
-        self.writes = []  # key, call and end of each, whatever its outcome
 
     def run(self):
         try:
@@ -113,13 +111,12 @@ class Client(threading.Thread):
                 self.node.write(key, op.value, self.root)
             op.ret = time.monotonic()
         except OSError as e:
+            if e.errno not in {errno.ETIMEDOUT, *NOTHING_HAPPENED, *MOUNT_GONE}:
+                raise
             if e.errno in MOUNT_GONE:
                 self.close_all()
             if op.kind == "read" or e.errno in NOTHING_HAPPENED:
                 return
-        finally:
-            if op.kind == "write":
-                self.writes.append((key, op.call, time.monotonic()))
         self.history.append((key, op))
 
     def read(self, key):
@@ -146,28 +143,6 @@ class Client(threading.Thread):
             except OSError:
                 time.sleep(0.01)  # its node is down: no event says when it is up
         return self.root is not None
-
-
-class Stalls(threading.Thread):
-    """Notes when this process does not run, as when its machine is paused."""
-
-    def __init__(self, stop):
-        super().__init__(daemon=True)
-        self.stop, self.found = stop, []
-
-    def run(self):
-        last, stopped = time.monotonic(), False
-        while not stopped:
-            stopped = self.stop.wait(0.05)
-            now = time.monotonic()
-            if now - last > STALL_S:
-                self.found.append((last, now))
-            last = now
-
-    def emptied_keys(self, clients):
-        """Those whose writer may have stood still between its open(2) and its write(2)."""
-        return {key for client in clients for key, call, end in client.writes
-                if any(call < until and since < end for since, until in self.found)}
 
 
 def kill(cluster, node, dice):
@@ -285,9 +260,8 @@ def check_mounts(cluster, mounts, dice, faults, reads=0.5):
     new_keys(0)
     clients = [Client(node, 10 * i + c, history, stop, epoch, reads)
                for i, node in enumerate(mounts) for c in range(CLIENTS_A_NODE)]
-    stalls = Stalls(stop)
-    for thread in stalls, *clients:
-        thread.start()
+    for client in clients:
+        client.start()
     for number, fault in enumerate(faults, 1):
         victim = dice.choice(cluster.nodes + [cluster.leader()] * 2)
         fault(cluster, victim, dice)
@@ -301,11 +275,9 @@ def check_mounts(cluster, mounts, dice, faults, reads=0.5):
         client.join()
         assert client.failed is None, client.failed
 
-    stalls.join()
-    by_key, emptied = {}, stalls.emptied_keys(clients)
+    by_key = {}
     for key, op in history:
-        if op.value or key not in emptied:
-            by_key.setdefault(key, []).append(op)
+        by_key.setdefault(key, []).append(op)
     for key, ops in by_key.items():
         bad = violation(ops, "0")
         for op in ops if bad else []:

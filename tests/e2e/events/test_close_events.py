@@ -8,7 +8,7 @@ import time
 
 import pytest
 
-from cluster import PATIENCE_S, RAFTFS, close_of_gone, until_done
+from cluster import PATIENCE_S, RAFTFS, close_of_gone, no_quorum, until_done
 from inotify import Watcher, wait_applied
 from orders import member
 from released import LEVELS, THIRD, released
@@ -224,7 +224,7 @@ def test_a_close_without_a_quorum(cluster):
         fd = until_done(lambda: stream(there, "log"))
         watch.until_now(there)
         cluster.cut(there)
-        with pytest.raises(OSError):
+        with no_quorum():
             os.mkdir(there.path("refused"))
         os.close(fd)
         restart(there)

@@ -202,6 +202,7 @@ def times_while_two_write(writers, reader):
                 assert values.setdefault(before.st_mtime_ns, value) == value
         for d in done:
             d.result()
+    assert values
 
 
 def test_large_and_sparse_files(three):

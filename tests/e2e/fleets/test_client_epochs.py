@@ -218,17 +218,22 @@ def test_no_mount_appears_while_the_numbers_change(fleet):
     member.write("v/public", "public")
     client.start()
     client.wait_value("public", "public")
-    client.stop()
-    restore(fleet, member)
-    write_until_done(member, "v/secret", "secret")
-    with disk.stall("stall-read"):
-        client.spawn(options=PATIENT)
-        disk.wait_stalled()
-        if not os.path.ismount(client.mount):  # unless the member was so slow that it gave up earlier
-            member.stop()
-            assert client.hear_either("mounts once the new copy is installed", "serves")
-    client.hear("serves")
-    client.wait_value("secret", "secret", cluster_changes=True)
+
+    def waits_for_the_copy():
+        """False if the member was so slow that the client had mounted before the copy came."""
+        client.stop()
+        restore(fleet, member)
+        write_until_done(member, "v/secret", "secret")
+        with disk.stall("stall-read"):
+            client.spawn(options=PATIENT)
+            disk.wait_stalled()
+            if in_time := not os.path.ismount(client.mount):
+                member.stop()
+                assert client.hear_either("mounts once the new copy is installed", "serves")
+        client.hear("serves")
+        client.wait_value("secret", "secret", cluster_changes=True)
+        return in_time
+    eventually("a copy that comes before the mount", waits_for_the_copy)
 
 
 @pytest.mark.rare_paths

@@ -17,7 +17,7 @@ import consul
 import pytest
 
 from cluster import run, until_done
-from transactions import attempt, commit, revision
+from transactions import attempt, check_outage, commit, revision
 from web import APP_TOKEN, APP_WRITER, HTTP, TOKEN, operation, until
 
 NOBODY = 65534
@@ -342,9 +342,10 @@ def test_concurrent_writes_of_one_key_all_succeed(server):
         entry = server.get("a/key")
         assert reply.json is True
         assert entry.status == 404 or entry.values["a/key"] == str(entry.json[0]["Flags"]).encode()
+        return entry.status
 
     with concurrent.futures.ThreadPoolExecutor(8) as pool:
-        list(pool.map(work, range(120)))
+        assert 200 in list(pool.map(work, range(120)))
         assert sum(pool.map(lambda _: server.put("once?cas=0").json, range(16))) == 1
 
 
@@ -414,13 +415,19 @@ def test_a_counter_loses_nothing_while_leaders_are_killed(three, serve):
         return increment
 
     def through_the_mount(name):
-        with contextlib.suppress(OSError):
-            old = attempt(three.nodes[2].mount, "get counter")
-            if old.error:
-                return False
+        try:
+            old = commit(three.nodes[2].mount, "get counter")
+        except OSError as e:
+            check_outage(e)
+            return False
+        try:
             error = attempt(three.nodes[2].mount, f"if counter revision {old.revisions()[0]}",
                             f"put counter {old.values()['counter'].decode()}{name}").error
-            return {None: True, "ECANCELED": False, "EROFS": False}.get(error)
+        except OSError as e:
+            check_outage(e)
+            return None
+        return {None: True, "ECANCELED": False, "EROFS": False,
+                "ETIMEDOUT": None, "ENOTCONN": None, "ECONNABORTED": None}[error]
 
     def work(who, increment):
         while not stop.is_set():

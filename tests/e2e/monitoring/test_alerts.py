@@ -15,7 +15,7 @@ import time
 
 import pytest
 
-from cluster import RAFTFS, run, write_until_done
+from cluster import RAFTFS, no_quorum, run, write_until_done
 from commands import SOURCE, ctl_json
 from disks import MIB, small_disks
 from faults import FaultyDisk
@@ -98,7 +98,7 @@ def test_nodes_die_one_by_one(three):
              "Unhealthy node1", "Unhealthy node2")
     two.kill()
     one.wait("no quorum", lambda s: s["quorum"].startswith("no"))
-    with pytest.raises(OSError):
+    with no_quorum():
         one.write("key", "value")
     r.scrape(3)
     r.expect("NoQuorum|NodeGone|Failures", "NoQuorum", "NodeGone node2", "NodeGone node3", "Failures node1")

@@ -7,7 +7,7 @@ import signal
 
 import pytest
 
-from cluster import until_done
+from cluster import no_quorum, until_done
 
 LINE = re.compile(r"(\S+Z) raftfs node1: (info|warning|error): \S.*")
 DEBUG = ["-o", "log=debug"]
@@ -78,7 +78,7 @@ def test_a_leader_without_a_majority_and_slow_requests(cluster):
     leader = cluster.leader()
     follower, = cluster.others(leader)
     follower.pause()
-    with pytest.raises(OSError):
+    with no_quorum():
         os.mkdir(leader.path("d"))
     leader.hear("debug: slow request: ")
     leader.hear("leader unknown: no response from a majority")

@@ -7,6 +7,7 @@ import stat
 
 import pytest
 
+from cluster import no_quorum
 from prometheus import promtool
 from restarts import eventually
 
@@ -84,7 +85,7 @@ def test_failures_are_counted(three):
     one.kill()
     two.kill()
     last.hear("no quorum for")
-    with pytest.raises(OSError):
+    with no_quorum():
         last.write("key", "value")
     samples = read(last)
     failures = [value for key, value in samples.items() if key[0] == "raftfs_fuse_failures_total"]

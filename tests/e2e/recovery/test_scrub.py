@@ -262,8 +262,9 @@ def test_the_verdict_of_a_majority_survives_kill(cluster):
     for node in one, two:
         node.stop()
     odd.restart()
-    with pytest.raises(OSError):
+    with pytest.raises(OSError) as refusal:
         odd.read("k")
+    assert refusal.value.errno in (errno.EUCLEAN, errno.ETIMEDOUT)
     for node in one, two:
         node.restart()
     odd.hear("store.db is repaired")

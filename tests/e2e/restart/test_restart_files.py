@@ -214,8 +214,7 @@ def test_a_reader_keeps_its_version(pair, held):
     assert (head + read_all(fd)).decode() == old
 
 
-# Rewrites a file line by line until told to stop. Prints the number of lines, and whether it was
-# too slow for the promise of a whole value.
+# Rewrites a file line by line until told to stop. Prints the number of lines.
 REWRITE = """
 import os, select, sys
 lines = 1

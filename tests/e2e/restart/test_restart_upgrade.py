@@ -12,7 +12,7 @@ from cluster import PATIENCE_S, RAFTFS
 from listings import Stream
 from locking import enqueue, is_free, release
 from released import LEVELS, THIRD, VERSIONS, released
-from restarts import await_request, install, restart
+from restarts import await_request, eventually, install, restart
 from transactions import read_text, write_text
 
 pytestmark = pytest.mark.long
@@ -31,7 +31,7 @@ sys.stdin.readline()
 """
 
 # Rewrites a file line by line until it is sent a line. Prints the number of lines, and whether it
-# was too slow for the promise of a whole value.
+# was too slow for the promise of a whole value: a released daemon does not stretch its deadlines.
 REWRITER = """
 import os, select, sys, time
 times = [time.monotonic()]
@@ -95,10 +95,11 @@ def hold_rewrite(held, node, other):
         release(writer)
         lines, slow = writer.stdout.readline().split()
         value = "line\n" * int(lines) + "end\n"
-        for reader in readers:
-            got = reader.communicate(timeout=PATIENCE_S)[0]
-            assert reader.returncode == 0 and (got == value or (slow == "True" and value.startswith(got)))
-        assert other.read(name) == value
+        found = {reader.communicate(timeout=PATIENCE_S)[0] for reader in readers}
+        assert [reader.returncode for reader in readers] == [0] * 3 and other.read(name) == value
+        for part in found - {value}:
+            assert slow == "True" and part.endswith("line\n") and value.startswith(part)
+        return found == {value}
     return check
 
 
@@ -217,6 +218,22 @@ def test_a_rolling_upgrade_under_open_files_and_locks(cluster, held, commit):
 
 
 @pytest.mark.parametrize("commit", VERSIONS)
+def test_a_rewrite_outlives_the_upgrade(cluster, held, commit):
+    """On a slow machine the release may end it by time, which shows nothing. It then gets the node back."""
+    node, other = start_released(cluster, commit, 2)
+
+    def readers_waited():
+        check = hold_rewrite(held, node, other)
+        upgrade(node, commit)
+        if check():
+            return True
+        install(node.program, released(commit))
+        restart(node)
+        return False
+    eventually("an upgrade that keeps the value whole", readers_waited)
+
+
+@pytest.mark.parametrize("commit", VERSIONS)
 def test_the_way_back_is_open_until_the_level_rises(cluster, held, commit):
     node, other = start_released(cluster, commit, 2)
     upgrade(node, commit)
@@ -230,7 +247,7 @@ def test_the_way_back_is_open_until_the_level_rises(cluster, held, commit):
     cluster.wait_equal()
 
 
-@pytest.mark.parametrize("commit, ends", [(THIRD, "upgrade-kill"), *((commit, "kill") for commit in VERSIONS)])
+@pytest.mark.parametrize("commit, ends", [(THIRD, "upgrade-kill"), *((c, "kill") for c in VERSIONS)])
 def test_a_lock_record_of_the_release_still_fences(cluster, held, commit, ends):
     node, = start_released(cluster, commit, 1)
     append = ("import sys\ntry: open(sys.argv[1], 'ab', 0).write(sys.argv[2].encode()); print(0)\n"

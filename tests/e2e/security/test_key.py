@@ -183,7 +183,7 @@ def meet_strangers(cluster, leader, pace):
     for i, s in enumerate(strangers):
         try:
             s.sendall((hello(dice), dice.randbytes(dice.randrange(1, 3000)), b"")[i % 3])
-        except OSError:
+        except ConnectionError:
             pass  # it was evicted for a newer connection
         pace()
     back = cluster.others(leader)[0]

@@ -165,6 +165,7 @@ def test_a_file_opened_just_before_it_was_closed_shows_nothing_newer(cluster):
         if time.monotonic() < begun + 1:  # later it is a descriptor like any other
             assert answer == "ESTALE"
             break
+        assert answer in ("ESTALE", "secret")
     user.end()
 
 

@@ -321,6 +321,18 @@ def until_done(operation):
                 raise
 
 
+@contextlib.contextmanager
+def no_quorum():
+    """The block must fail as a change does without a quorum."""
+    try:
+        yield
+    except OSError as e:
+        if e.errno not in (errno.EROFS, errno.ETIMEDOUT):
+            raise
+    else:
+        raise AssertionError("a change succeeds without a quorum")
+
+
 def write_until_done(node, key, value):
     return until_done(lambda: node.write(key, value))
 

@@ -57,5 +57,13 @@ def commit(mount: str, *lines: str) -> Outcome:
     return outcome
 
 
+def check_outage(e: OSError) -> None:
+    """Raises an error of attempt() or commit() again, unless a kill or a lost quorum explains it."""
+    bare_mount_point = e.errno == errno.ENOENT and e.filename  # of the open, while the node starts
+    if not bare_mount_point and e.errno not in (errno.EROFS, errno.ETIMEDOUT, errno.ENOTCONN,
+                                                errno.ECONNABORTED, errno.ESTALE):
+        raise e
+
+
 def revision(path: str) -> int:
     return int(os.getxattr(path, "user.raftfs.revision"))

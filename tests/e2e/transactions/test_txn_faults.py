@@ -15,7 +15,7 @@ from faults import FaultyDisk
 from locking import opened, wait_free
 from released import SECOND, released
 from snapshots import OFTEN, fill
-from transactions import attempt, commit, read_text, revision, write_text
+from transactions import attempt, check_outage, commit, read_text, revision, write_text
 
 ACCOUNTS = [f"account{i}" for i in range(5)]
 OPENING = 1000
@@ -42,7 +42,8 @@ class Teller(threading.Thread):
         while not self.stop.is_set():
             try:
                 seen = commit(self.node.mount, *(f"get {account}" for account in ACCOUNTS))
-            except OSError:
+            except OSError as e:
+                check_outage(e)
                 time.sleep(0.01)  # its node is down: no event says when it is up
                 continue
             balances = {account: int(value) for account, value in seen.values().items()}
@@ -60,7 +61,8 @@ class Teller(threading.Thread):
                             f"put {payer} {balances[payer] - amount}",
                             f"mkdir receipts/{receipt}",
                             f"put {payee} {balances[payee] + amount}").error
-        except OSError:
+        except OSError as e:
+            check_outage(e)
             error = "ENOTCONN"  # on opening, reading or closing
         self.outcomes[receipt] = error
         self.acknowledged += error is None
