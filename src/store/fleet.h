@@ -17,32 +17,6 @@
 #include "base/file.h"
 #include "store/store.h"
 
-enum {
-    STORE_MAX_VOLUMES = 10000,
-    STORE_VOLUME_FIRST_FILES = 10000, /* that a directory may have when it becomes a volume */
-    STORE_DEFAULT_QUOTA_BYTES = 1 << 30,
-    STORE_DEFAULT_QUOTA_FILES = 100000,
-    STORE_MAX_CREDENTIALS = 10000,
-    STORE_SECRET_BYTES = 32,
-    STORE_CREDENTIAL_RESULTS = 256, /* as STORE_MAX_RESULTS, for a client's session */
-};
-
-#define STORE_MAX_QUOTA ((uint64_t)1 << 60)
-
-struct store_volume {
-    uint32_t id;    /* never reused */
-    uint64_t root;  /* its directory */
-    uint64_t bytes; /* sizes of files and symlinks, names and values of extended attributes */
-    uint64_t files; /* names below the root, and files without a name */
-    uint64_t quota_bytes;
-    uint64_t quota_files;
-    uint64_t changed;     /* the index of its last change */
-    uint64_t stamp;       /* of that entry; 0 below LEVEL_VOLUME_STAMPS, so also in a replica */
-    uint64_t marks;       /* files that are being rewritten */
-    uint64_t credentials; /* that name it; 0 in a replica */
-    bool any_symlinks;    /* clients may make links that lead out of it; false in a replica */
-};
-
 int store_get_volume(struct store *store, uint32_t id, struct store_volume *volume); /* -ENOENT */
 
 /* The volume that the inode is in, or whose root it is. -ENOENT: there is none. */
@@ -54,38 +28,6 @@ int store_list_volumes(struct store *store, store_volume_fn *each, void *ctx);
 
 /* ---- Credentials ---- */
 
-struct store_credential {
-    uint64_t id; /* stands where a member has its incarnation: in sessions, events and locks */
-    uint32_t volume;
-    bool writes;
-    char name[STORE_CREDENTIAL_NAME_BYTES + 1];
-    uint8_t secret[STORE_SECRET_BYTES];
-};
-
-/*
- * An ID is a 32-bit number within this pattern, placed so that store_writer() keeps all of it. A
- * member's random incarnation has the pattern once in 2^32.
- */
-enum { STORE_CREDENTIAL_SHIFT = 25 };
-#define STORE_CREDENTIAL_TAG UINT64_C(0x5400000000c11e47)
-
-static inline bool store_is_credential(uint64_t node)
-{
-    return (node & ~((uint64_t)UINT32_MAX << STORE_CREDENTIAL_SHIFT)) == STORE_CREDENTIAL_TAG;
-}
-
-/* The ID, if store_writer() tells of a credential. A member's may look like one: try those first.
- */
-static inline uint64_t store_credential_of_writer(uint64_t writer)
-{
-    return writer << STORE_CREDENTIAL_SHIFT |
-           (STORE_CREDENTIAL_TAG & ((1 << STORE_CREDENTIAL_SHIFT) - 1));
-}
-
-/* Letters, digits and "._-", starting with a letter or digit. */
-bool store_is_credential_name(const char *name, size_t bytes);
-
-typedef void store_credential_fn(void *ctx, const struct store_credential *credential);
 int store_list_credentials(struct store *store, store_credential_fn *each, void *ctx); /* by name */
 
 /* "" if there is none with this ID, or none any more. */
@@ -124,17 +66,6 @@ void store_lend_space(struct store *store, uint64_t bytes);
 struct disk_space store_disk_space(const struct store *store, const char *path);
 void store_recall_space(struct store *store);
 bool store_space_was_recalled(struct store *store);
-
-/* An entry has changed a volume that has credentials. It is the same on all members. */
-struct store_volume_change {
-    uint32_t volume;
-    uint64_t previous; /* a replica needs this one next if previous <= its index < index */
-    uint64_t index;
-    uint64_t previous_stamp; /* as store_volume.stamp, before and afterwards */
-    uint64_t stamp;
-    uint64_t marks;     /* as store_volume.marks, afterwards */
-    struct buf *record; /* borrowed. NULL: it would be too large, so replicas need a copy */
-};
 
 bool store_is_replica(const struct store *store); /* store_options.replica; cheap */
 

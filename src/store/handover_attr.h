@@ -4,7 +4,7 @@
 #define RAFTFS_STORE_HANDOVER_ATTR_H
 
 #include "base/handover.h"
-#include "store/store.h"
+#include "store/types.h"
 
 static inline struct handover_attr handover_attr_save(const struct store_attr *a)
 {

@@ -619,6 +619,11 @@ int store_parent(struct store *s, uint64_t dir, uint64_t *parent)
     return query_end(s, sql, status);
 }
 
+void store_never_wait(bool on)
+{
+    waiting_forbid(on);
+}
+
 int store_config(struct store *s, struct buf **config, uint64_t *index)
 {
     int error;

@@ -35,7 +35,6 @@ struct txn;
 
 enum {
     SCRUB_MORE = 1,
-    SCRUB_MISMATCH = -EBADMSG,
     SCRUB_STEP_ROWS = 4096, /* a few milliseconds */
 };
 

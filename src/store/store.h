@@ -26,181 +26,10 @@
 #include <stdint.h>
 
 #include "base/buf.h"
-#include "base/work.h"
 #include "store/apply/command.h"
-
-enum {
-    STORE_ROOT_INO = 1,
-    STORE_WHY_BYTES = 512,
-    STORE_CHUNK_BYTES = 64 * 1024,   /* a file's content is kept in rows of this size */
-    STORE_VALUE_BYTES = 1024 * 1024, /* the largest value that is read and rewritten whole */
-    STORE_MAX_RESULTS = 16384,       /* remembered a session, for retried commands */
-    STORE_MARK_ENTRIES = 64,
-    STORE_MAX_LINKS = 65000,   /* names of one inode */
-    STORE_REPORTED_LINKS = 16, /* of them, under which a change is reported */
-};
-
-#define STORE_MAX_FILE_BYTES ((uint64_t)1 << 40)
-
-/* The result of a command whose claim has to wait for its turn (apply/rewrites.h). */
-#define REWRITES_QUEUED (-EINPROGRESS)
-
-/* The result of AWAIT_LOCK that has to wait for its turn (locks/lock_queue.h). */
-#define LOCKS_QUEUED (-EINPROGRESS)
-
-/* That of a transaction which names a file that is being rewritten: result->attr is the file's. */
-#define TRANSACTION_BLOCKED (-EALREADY)
-
-/* See store_read_transaction(). */
-#define TRANSACTION_WITHHELD (-EINPROGRESS)
+#include "store/types.h"
 
 struct store;
-
-struct store_attr {
-    uint64_t ino;
-    uint32_t mode; /* type and permissions, as st_mode */
-    uint32_t uid;
-    uint32_t gid;
-    uint32_t nlink;
-    uint64_t size_bytes;
-    int64_t atime_ns;
-    int64_t mtime_ns;
-    int64_t ctime_ns;
-    uint64_t version; /* of the data: the index of the entry that changed it last */
-    uint64_t blocks;  /* of 512 bytes, as st_blocks: what is stored, without holes */
-    uint32_t rdev;    /* of a device, as st_rdev */
-    uint8_t has_xattrs;
-    uint8_t rewriting; /* the mark: the content is part of a value (apply/rewrites.h) */
-    uint16_t ordinal;  /* of that change within a transaction; 0 for any other command */
-};
-
-/* The last ordinal is left to the local changes of orphans. */
-enum { STORE_ORDINALS = 1000 };
-
-/* user.raftfs.revision: no two creations or changes of content have the same. */
-static inline uint64_t store_revision(const struct store_attr *attr)
-{
-    return attr->version * STORE_ORDINALS + attr->ordinal;
-}
-
-/* A name in a directory. */
-struct store_name {
-    uint64_t dir;
-    uint8_t bytes;                     /* 0: there is none */
-    char text[COMMAND_NAME_BYTES + 1]; /* ends with a NUL */
-};
-
-enum store_change_kind {
-    /* The inode's row has changed. `name` is one of its names, if paths are indexed. */
-    STORE_CHANGE_INODE,       /* as a side effect: a directory's times, nlink, creation, removal */
-    STORE_CHANGE_WRITE,       /* its content */
-    STORE_CHANGE_ATTRIB,      /* its attributes or extended attributes */
-    STORE_CHANGE_REWRITE_END, /* the mark is cleared, or a stream closed (apply/rewrites.h) */
-
-    /* A directory has changed. */
-    STORE_CHANGE_LINK,     /* the inode, new or not, has gained `name` */
-    STORE_CHANGE_UNLINK,   /* it has lost `name` */
-    STORE_CHANGE_MOVE,     /* from `from` to `name`, where it replaces `other`, if not 0 */
-    STORE_CHANGE_EXCHANGE, /* likewise, and `other` is now at `from` */
-};
-
-/*
- * One change of the tree: the record from which caches are invalidated, and from which event lines
- * and inotify events are made (apply/change_set.h). An entry may yield any number of them.
- */
-struct store_change {
-    enum store_change_kind kind;
-    uint64_t index; /* of the entry */
-    uint64_t node;  /* the incarnation that made it; 0: the file has expired */
-    uint64_t ino;
-    struct store_attr attr; /* afterwards; ino 0: gone. With a name: at that moment */
-    bool local;             /* made by a system call on this node, so the kernel has seen it */
-    bool partial;           /* part of a rewrite by `node`: STORE_CHANGE_REWRITE_END will follow */
-    bool unclosed;          /* `node` keeps the file open: likewise, for inotify only */
-    struct store_name name;
-
-    /* Of an inode's row. */
-    bool data;        /* the content has changed too */
-    bool created;     /* the inode is new */
-    bool repeated;    /* the previous record again, for another hard link */
-    uint64_t emptied; /* the version at which it was truncated to 0; or 0 */
-    uint64_t content; /* the store's own (cache.h) */
-
-    /* Of a rename. */
-    struct store_name from;
-    uint64_t other;
-    uint32_t other_mode;
-};
-
-static inline bool store_change_is_of_inode(const struct store_change *change)
-{
-    return change->kind < STORE_CHANGE_LINK;
-}
-
-static inline bool store_change_is_rename(const struct store_change *change)
-{
-    return change->kind == STORE_CHANGE_MOVE || change->kind == STORE_CHANGE_EXCHANGE;
-}
-
-/* While this file is in its directory, the store does not open. */
-#define STORE_CORRUPT_MARKER "store.db-corrupt"
-
-/* The first claim on a file has ended, or the file was removed while marked (apply/rewrites.h). */
-struct store_rewrite_end {
-    struct store_attr attr; /* as of the end; if `removed`, only `ino` counts */
-    bool removed;
-    struct buf *value;     /* as of the end, if it had readers and is small enough; else NULL */
-    uint64_t next_session; /* whose turn it is now; 0: no other claim waits */
-};
-
-struct handover;
-struct store_volume_change;
-
-struct store_options {
-    const char *dir;      /* DIR/store.db, and DIR/orphans for files unlinked while open */
-    uint64_t incarnation; /* the data directory's; must match the database's */
-    bool create;          /* make an empty one; otherwise it must be there */
-    const struct handover *handover; /* has the orphans; read by store_open() alone. Or NULL */
-    void *ctx;
-    /*
-     * Whether this node has the inode open: then its content stays when it leaves the tree. Once
-     * the answer was yes, store_orphan_release() must follow, when it is closed.
-     */
-    bool (*is_open)(void *ctx, uint64_t ino);
-    /*
-     * Whether a descriptor has it open, and not just the kernel's cache: only then is it worth the
-     * disk space that a large file takes while a snapshot is installed. NULL: as is_open.
-     */
-    bool (*has_descriptor)(void *ctx, uint64_t ino);
-    /* A query, a snapshot or store_reclaim() has met damage, on its thread; NULL: not called. */
-    void (*on_damage)(void *ctx);
-
-    /* No checkpoint is safe, so neither is installing a snapshot: close the store. Any thread. */
-    void (*on_wal_corruption)(void *ctx);
-    /*
-     * A batch's changes: before any query sees them, when nothing of the store may be asked or
-     * waited for; and once all queries do. The applying thread. NULL: not called.
-     */
-    void (*changes_pending)(void *ctx, const struct store_change *changes, uint32_t count);
-    void (*changes_visible)(void *ctx, const struct store_change *changes, uint32_t count);
-    /* Queries see a snapshot's tree, which is not synced yet. Likewise. */
-    void (*tree_replaced)(void *ctx);
-    /* Whether readers may be waiting for the inode's rewrite; asked as it ends. NULL: none are. */
-    bool (*has_readers)(void *ctx, uint64_t ino);
-    /* Once queries see that end. The applying thread; the value is borrowed. NULL: not called. */
-    void (*rewrite_ended)(void *ctx, const struct store_rewrite_end *end);
-
-    /* fleet.h. As changes_visible, in log order, before store_apply() returns. NULL: not called. */
-    void (*credentials_changed)(void *ctx);
-    void (*volume_changed)(void *ctx, const struct store_volume_change *change);
-    bool replica; /* of a volume: store_install() also takes an earlier index */
-    /*
-     * The records (capture/record.h) of the entries from `first` to `last`, which are being made
-     * visible; and how many bytes of them may be large values. As changes_pending. Both or neither.
-     */
-    void (*captured)(void *ctx, uint64_t first, uint64_t last, const void *records, size_t bytes);
-    size_t (*capture_capacity)(void *ctx);
-};
 
 /*
  * 0, or a negative errno with one line in `why`: -ENOENT, -ESTALE (another incarnation), -EPROTO
@@ -232,89 +61,6 @@ void store_close(struct store *store);
 void store_never_wait(bool on);
 
 /* ---- Applying ---- */
-
-enum store_entry_kind { STORE_ENTRY_EMPTY = 1, STORE_ENTRY_COMMAND, STORE_ENTRY_CONFIG };
-
-struct store_entry {
-    uint64_t index;
-    uint64_t term;
-    enum store_entry_kind kind;
-    const void *data; /* a command, or a configuration kept as it is */
-    uint32_t bytes;
-    uint32_t level; /* of a configuration: the feature level (base/level.h) from here on */
-    /* Whether that configuration has the member; NULL: it has any. */
-    bool (*has_member)(const struct store_entry *entry, uint64_t incarnation);
-};
-
-#define STORE_ANY_INO UINT64_MAX
-
-enum store_event_kind {
-    STORE_EVENT_CREATE = 1,
-    STORE_EVENT_MODIFY, /* its content */
-    STORE_EVENT_ATTRIB,
-    STORE_EVENT_DELETE,
-    STORE_EVENT_MOVED_FROM, /* MOVED_TO follows */
-    STORE_EVENT_MOVED_TO,
-    STORE_EVENT_REWRITE_END,
-    STORE_EVENT_SESSION_END, /* the node's, and its locks have ended with it */
-    STORE_EVENT_LOST,        /* stands for the command's further events, which are too many */
-};
-
-enum { STORE_CREDENTIAL_NAME_BYTES = 63 };
-
-/* Something that a command has done (apply/events.h). */
-struct store_event {
-    struct store_event *next; /* of the same command */
-    uint64_t index;
-    enum store_event_kind kind;
-    uint64_t node;      /* an incarnation: who has changed it; 0: not known, or it has expired */
-    const char *client; /* its name, if it is a credential; else, and on a replica, "" */
-    bool is_dir;
-    bool partial;     /* as store_change.partial */
-    const char *path; /* from the root, with a leading slash; "": the root's, or there is none */
-    uint32_t dir_count;
-    uint64_t dirs[]; /* above it, up to the root */
-};
-
-/* The lock waiters that have got their turn are among those with these places. */
-struct store_turns {
-    uint64_t ino; /* 0: none has; or STORE_ANY_INO */
-    uint64_t first;
-    uint64_t last;
-};
-
-/* A credential that a command has added or removed, for the log. */
-struct store_grant {
-    enum { STORE_GRANT_NONE = 0, STORE_GRANT_ADDED, STORE_GRANT_REMOVED } kind;
-    uint32_t volume;
-    bool writes;
-    char name[STORE_CREDENTIAL_NAME_BYTES + 1];
-};
-
-/* What a command came to; meaningful on the node whose session it is. */
-struct store_result {
-    uint64_t session; /* COMMAND_SESSION: the number that was granted */
-    uint64_t seq;
-    uint64_t incarnation; /* of COMMAND_SESSION: whose it is */
-    uint64_t boot;
-    int status; /* 0 or a negative errno */
-    /* Of what was made, changed or found; ino 0 if nothing. After a replay: as it is now. */
-    struct store_attr attr;
-    uint64_t offset;    /* WRITE and CREATE with data: where it went; a lock: its lease, or place */
-    bool replayed;      /* it was applied before */
-    struct buf *output; /* a transaction's (transaction/transaction.h), for buf_unref(); or NULL */
-    struct work work;   /* that it has cost this node (apply/work.h) */
-
-    /* For every node. */
-    uint64_t author; /* the incarnation that sent it; 0: it had no effect */
-    char client[STORE_CREDENTIAL_NAME_BYTES + 1]; /* its name, as store_event.client */
-    uint64_t unlocked; /* the inode that has fewer locks now, or STORE_ANY_INO */
-    struct store_turns turns;
-    uint64_t ended_session; /* whose lease has ended; 0: none has */
-    uint64_t ended_lease;
-    struct store_grant grant;
-    struct store_event *events; /* for store_free_events(); see store_start_events() */
-};
 
 /*
  * Applies entries whose indexes follow the applied one without a gap, in one transaction.
@@ -355,7 +101,6 @@ int store_start_events(struct store *store, uint64_t *from);
 /* They end when changes are saved, unless they are asked for by then. Any thread. */
 void store_end_events(struct store *store);
 uint64_t store_events_from(const struct store *store); /* 0: of none. Any thread, cheap */
-void store_free_events(struct store_event *events);
 
 /*
  * The same index of names (tables/paths.h), for a second user. store_index_paths() builds a piece:
@@ -486,15 +231,6 @@ int store_writer(struct store *store, uint64_t ino, struct store_attr *attr, uin
 int store_read_transaction(struct store *store, const struct command *command, uint64_t must_show,
                            struct store_result *result);
 
-/* A lock that stands in the way. */
-struct store_lock {
-    uint64_t session;
-    uint64_t first;
-    uint64_t last;
-    bool exclusive;
-    uint32_t pid;
-};
-
 /*
  * 0 or -ENOENT: the first lock that keeps LOCK from being applied for this session now.
  * -EOWNERDEAD: the command names a lease that has ended.
@@ -515,23 +251,10 @@ int store_lock_holders(struct store *store, struct store_holder *holders, uint32
  * for as long as their ttl, and those of nodes that are gone. `reached` tells an index that had
  * been applied so many seconds ago; 0: none is known.
  */
-struct store_ages {
-    uint64_t (*reached)(void *ctx, uint64_t seconds);
-    void *ctx;
-};
-struct store_expired {
-    uint64_t ino;
-    uint64_t changed; /* the index of its last change */
-};
 int store_find_expired(struct store *store, const struct store_ages *ages,
                        struct store_expired *found, uint32_t room, uint32_t *count);
 
 /* The replicated elapsed time (apply/elapsed.h), by what was saved last. */
-enum { STORE_TICKS = 1536 }; /* thinning leaves fewer, even of 2^63 microseconds */
-struct store_tick {
-    uint64_t index;
-    uint64_t elapsed_us;
-};
 struct store_elapsed {
     uint64_t shortest_ttl_s; /* 0: no file has a TTL, and no ticks are read */
     uint32_t count;
@@ -543,16 +266,10 @@ int store_read_elapsed(struct store *store, struct store_elapsed *elapsed);
  * Finds claims that have been first in their queue (apply/rewrites.h) since `index` or before.
  * Their number, at most `room`, or a negative errno.
  */
-struct store_claim {
-    uint64_t ino;
-    uint64_t session;
-    uint64_t number;
-};
 int store_find_overdue(struct store *store, uint64_t index, struct store_claim *found,
                        uint32_t room);
 
 /* Calls `each` for every stream (apply/rewrites.h) of `ino`, or of any file if that is 0. */
-typedef void store_stream_fn(void *ctx, uint64_t ino);
 int store_list_streams(struct store *store, uint64_t ino, store_stream_fn *each, void *ctx);
 
 /*

@@ -11,6 +11,7 @@
 #include "store/apply/session_table.h"
 #include "store/cache/cache.h"
 #include "store/cache/unsaved.h"
+#include "store/fleet.h"
 #include "store/orphans/orphans.h"
 #include "store/sqlite/ballast.h"
 #include "store/sqlite/checkpoint.h"

@@ -21,11 +21,12 @@
 #include <stdint.h>
 
 #include "base/buf.h"
+#include "store/types.h"
 
 enum {
     COMMAND_VERSION = 1,
     COMMAND_HEADER_BYTES = 36,
-    COMMAND_NAME_BYTES = 255,
+    COMMAND_NAME_BYTES = STORE_NAME_BYTES,
     COMMAND_ATTRIBUTE_BYTES = 255,
     COMMAND_TARGET_BYTES = 4095,       /* of a symlink */
     COMMAND_DATA_BYTES = 1048576,      /* of one write */

@@ -16,6 +16,7 @@
 #ifndef RAFTFS_STORE_APPLY_ELAPSED_H
 #define RAFTFS_STORE_APPLY_ELAPSED_H
 
+#include "store/apply/command.h"
 #include "store/tables/tree.h"
 
 /* The rule (apply.h) of TICK: `if_version` is the predecessor or 0, `size` the microseconds. */

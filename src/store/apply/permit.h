@@ -20,7 +20,7 @@
 
 #include "store/apply/command.h"
 #include "store/sqlite/sql.h"
-#include "store/store.h"
+#include "store/types.h"
 
 enum permit_want { PERMIT_EXECUTE = 1, PERMIT_WRITE = 2, PERMIT_READ = 4 };
 

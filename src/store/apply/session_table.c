@@ -18,7 +18,7 @@
 #include <string.h>
 
 #include "base/memory.h"
-#include "store/store.h"
+#include "store/types.h"
 
 enum { FIRST_RESULTS = 64, FIRST_SESSIONS = 8, FIRST_FRESH = 64, FIRST_WORDS = 4, WORD_BITS = 64 };
 

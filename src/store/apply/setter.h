@@ -19,6 +19,7 @@
 #ifndef RAFTFS_STORE_APPLY_SETTER_H
 #define RAFTFS_STORE_APPLY_SETTER_H
 
+#include "store/apply/command.h"
 #include "store/tables/tree.h"
 
 /*

@@ -15,7 +15,7 @@
 
 #include <stdatomic.h>
 
-#include "store/store.h"
+#include "store/types.h"
 
 enum {
     UNSAVED_ENTRIES = 64,

@@ -13,7 +13,7 @@
 #include <stdbool.h>
 
 #include "store/apply/command.h"
-#include "store/store.h"
+#include "store/types.h"
 
 struct local_locks;
 

@@ -19,8 +19,8 @@
 #define RAFTFS_STORE_ORPHANS_H
 
 #include "store/apply/command.h"
-#include "store/store.h"
 #include "store/tables/tree.h"
+#include "store/types.h"
 
 struct orphans;
 

@@ -4,6 +4,7 @@
  *
  * The file has no journal and is not synced: after an error or a crash it is discarded.
  */
+#include "store/fleet.h"
 #include "store/replica/redo.h"
 #include "store/tables/volumes.h"
 #include "store/tables/withheld.h"

@@ -36,7 +36,7 @@
 #include "store/sqlite/sql.h"
 #include "store/sqlite/vfs.h"
 #include "store/sqlite/wal.h"
-#include "store/store.h"
+#include "store/types.h"
 
 enum {
     ROOM_PAGES = CHECKPOINT_PAGES,       /* are made at a time */

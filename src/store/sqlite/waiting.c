@@ -8,11 +8,10 @@
 #include <unistd.h>
 
 #include "base/rare.h"
-#include "store/store.h"
 
 static _Thread_local bool never_waits;
 
-void store_never_wait(bool on)
+void waiting_forbid(bool on)
 {
     never_waits = on;
 }

@@ -20,6 +20,9 @@
 #include <sqlite3.h>
 #include <stdbool.h>
 
+/* For store_never_wait(). */
+void waiting_forbid(bool on);
+
 /* Whether the calling thread may. */
 bool waiting_is_allowed(void);
 

@@ -7,7 +7,6 @@
 #include <sys/stat.h>
 
 #include "base/level.h"
-#include "store/scrub.h"
 #include "store/tables/body.h"
 #include "store/tables/garbage.h"
 #include "store/tables/hooks.h"

@@ -48,7 +48,7 @@
 #include <stdint.h>
 
 #include "store/sqlite/sql.h"
-#include "store/store.h"
+#include "store/types.h"
 
 enum { SCHEMA_FORMAT = 3, SCHEMA_OLDEST_FORMAT = 2, SCHEMA_LEVEL_FORMAT = 4 };
 

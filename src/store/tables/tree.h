@@ -19,9 +19,8 @@
 #ifndef RAFTFS_STORE_TREE_H
 #define RAFTFS_STORE_TREE_H
 
-#include "store/fleet.h"
 #include "store/sqlite/sql.h"
-#include "store/store.h"
+#include "store/types.h"
 
 /* The state's row: in memory, and on disk with every transaction. */
 struct store_state {

@@ -5,7 +5,6 @@
 #include <string.h>
 #include <xxhash.h>
 
-#include "store/scrub.h"
 #include "store/tables/hooks.h"
 #include "store/tables/volumes.h"
 

@@ -4,6 +4,9 @@ store_harness = static_library('harness', 'harness.c', 'replica.c',
 store_cold = static_library('cold', 'cold.c', 'lone.c',
   include_directories: inc, dependencies: [cmocka, sqlite])
 
+test('store-cycles', find_program('../cycles.py'), suite: 'unit',
+  args: [meson.project_source_root() / 'src/store', '30'])
+
 foreach name : ['capabilities', 'command', 'shm', 'shm-others', 'unsaved']
   exe = executable('test-store-' + name, 'test_' + name.underscorify() + '.c',
     include_directories: inc, link_with: [store_lib, base],

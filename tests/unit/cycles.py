@@ -1,0 +1,45 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: MIT
+"""cycles.py SOURCES LIMIT - fails if more than LIMIT modules of SOURCES include each other in one cycle.
+
+A module is NAME.c with NAME.h. A cycle is a strongly connected component: none of its modules can be read, or
+changed, without the others.
+"""
+import pathlib
+import re
+import sys
+
+Graph = dict[str, set[str]]
+
+
+def read_includes(sources: pathlib.Path) -> Graph:
+    graph: Graph = {}
+    for path in sources.rglob("*.[ch]"):
+        module = str(path.relative_to(sources).with_suffix(""))
+        used = re.findall(rf'^#include "{sources.name}/(.+)\.h"', path.read_text(), re.M)
+        graph.setdefault(module, set()).update(set(used) - {module})
+    assert any(graph.values()), "no include was found"
+    return graph
+
+
+def reachable(graph: Graph, start: str) -> set[str]:
+    seen, pending = {start}, [start]
+    while pending:
+        found = graph[pending.pop()] - seen
+        seen |= found
+        pending += found
+    return seen
+
+
+def main() -> int:
+    graph, limit = read_includes(pathlib.Path(sys.argv[1])), int(sys.argv[2])
+    reach = {module: reachable(graph, module) for module in graph}
+    largest = max(({other for other in reach[module] if module in reach[other]} for module in sorted(graph)), key=len)
+    print(f"the largest cycle has {len(largest)} modules, and may have {limit}:")
+    for module in sorted(largest):
+        print(f"  {module} includes", *sorted(graph[module] & largest))
+    return 1 if len(largest) > limit else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
