@@ -42,10 +42,10 @@
 #include "store/apply/session.h"
 #include "store/capture/capture.h"
 #include "store/replica/redo.h"
-#include "store/scrub.h"
 #include "store/sqlite/waiting.h"
 #include "store/store_state.h"
 #include "store/tables/body.h"
+#include "store/tables/config.h"
 #include "store/tables/garbage.h"
 #include "store/tables/inode_names.h"
 #include "store/tables/withheld.h"
@@ -62,12 +62,9 @@ enum {
 
 static void apply_config(struct txn *t, const struct store_entry *entry)
 {
-    sqlite3_stmt *s = sql_get(t->sql, SQL_CONFIG_PUT);
-    sql_bind_u64(t->sql, s, 1, entry->index);
-    sql_bind_blob(t->sql, s, 2, entry->data, entry->bytes);
-    sql_run(t->sql, s);
+    config_table_put(t->sql, entry);
     tree_raise_level(t, entry->level);
-    scrub_note_config(t, entry);
+    config_table_put_checksum(t, entry);
     if (entry->level > LEVEL_HIGHEST)
         t->sql->error = -EPROTO;
     if (t->level >= LEVEL_REMOVAL_ENDS_SESSION && entry->has_member)

@@ -9,7 +9,10 @@
 #include "store/apply/confine.h"
 #include "store/store_state.h"
 #include "store/tables/credentials.h"
+#include "store/tables/dentry.h"
 #include "store/tables/downtimes.h"
+#include "store/tables/inode.h"
+#include "store/tables/progress.h"
 #include "store/tables/volumes.h"
 
 bool store_is_replica(const struct store *s)
@@ -36,7 +39,7 @@ int store_replica_state(struct store *s, struct store_volume_state *out)
     struct sql *sql = query_begin_saved(s, &error);
     if (!sql)
         return error;
-    tree_load_state(sql, &state);
+    progress_load_state(sql, &state);
     bool found = state.applied_index > 0 && volumes_read_next(sql, &volume);
     *out = (struct store_volume_state){volume.changed, state.last_stamp};
     return query_end(s, sql, found ? 0 : -ENOENT);
@@ -69,8 +72,8 @@ int store_volume_of(struct store *s, uint64_t ino, struct store_volume *volume)
     struct sql *sql = query_begin_saved(s, &error);
     if (!sql)
         return error;
-    bool found =
-        tree_read(sql, ino, &inode) && inode.volume && volumes_read(sql, inode.volume, volume);
+    bool found = inode_table_get(sql, ino, &inode) && inode.volume &&
+                 volumes_read(sql, inode.volume, volume);
     return query_end(s, sql, found ? 0 : -ENOENT);
 }
 
@@ -134,7 +137,7 @@ static struct step *find_step(const struct map *steps, uint64_t ino)
 static void add_steps(struct sql *sql, struct map *steps, uint64_t ino)
 {
     struct inode dir;
-    while (ino != STORE_ROOT_INO && !find_step(steps, ino) && tree_read(sql, ino, &dir)) {
+    while (ino != STORE_ROOT_INO && !find_step(steps, ino) && inode_table_get(sql, ino, &dir)) {
         struct step *step = memory_zalloc(sizeof(*step));
         step->name.dir = dir.dotdot;
         map_insert(steps, ino, &step->link);
@@ -144,8 +147,7 @@ static void add_steps(struct sql *sql, struct map *steps, uint64_t ino)
 
 static void name_steps(struct sql *sql, const struct map *steps, uint64_t parent)
 {
-    sqlite3_stmt *s = sql_get(sql, SQL_DENTRY_NAMES);
-    sql_bind_u64(sql, s, 1, parent);
+    sqlite3_stmt *s = dentry_table_list_names(sql, parent);
     while (sql_step(sql, s)) {
         struct step *step = find_step(steps, sql_u64(s, 1));
         if (!step)

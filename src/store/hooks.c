@@ -19,7 +19,6 @@ const struct table_hooks table_hooks = {
     .note_volume = effects_note_volume,
     .note_credentials = effects_note_credentials,
     .renew_expiry = expiry_note_change,
-    .forget_expiry = expiry_forget,
     .note_shm_name = shm_names_note,
     .note_all_shm_names = shm_names_note_all,
     .orphan_needs_rows = orphans_need_rows,

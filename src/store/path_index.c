@@ -42,10 +42,7 @@ int store_dir_path(struct store *s, uint64_t dir, char out[PATH_MAX])
 /* Makes the table, empty. Outside a transaction. */
 static int begin(struct store *s)
 {
-    int error = sql_exec(&s->writer, "CREATE TEMP TABLE IF NOT EXISTS path(ino INTEGER NOT NULL,"
-                                     " parent INTEGER NOT NULL, name BLOB NOT NULL,"
-                                     " PRIMARY KEY(ino, parent, name)) WITHOUT ROWID;"
-                                     "DELETE FROM temp.path");
+    int error = paths_create(&s->writer);
     if (error == 0)
         s->paths = (struct paths){.state = PATHS_SOME};
     return error;

@@ -25,8 +25,16 @@
 #include "store/orphans/orphan_xattrs.h"
 #include "store/sqlite/waiting.h"
 #include "store/store_state.h"
+#include "store/tables/config.h"
 #include "store/tables/content.h"
+#include "store/tables/dentry.h"
+#include "store/tables/expiry.h"
+#include "store/tables/inode.h"
 #include "store/tables/inode_names.h"
+#include "store/tables/lease.h"
+#include "store/tables/progress.h"
+#include "store/tables/rewrite.h"
+#include "store/tables/tick.h"
 #include "store/tables/withheld.h"
 #include "store/tables/xattrs.h"
 #include "store/transaction/transaction.h"
@@ -97,7 +105,7 @@ int query_end(struct store *s, struct sql *sql, int status)
 
 static int get_dir(struct sql *sql, uint64_t ino, struct inode *dir)
 {
-    if (!tree_read(sql, ino, dir))
+    if (!inode_table_get(sql, ino, dir))
         return -ESTALE;
     return S_ISDIR(dir->attr.mode) ? 0 : -ENOTDIR;
 }
@@ -107,27 +115,11 @@ static bool is_dots(const char *name, size_t bytes)
     return (bytes == 1 && name[0] == '.') || (bytes == 2 && name[0] == '.' && name[1] == '.');
 }
 
-/* One join. Finding nothing says nothing yet about the parent. */
-static bool find_child(struct sql *sql, uint64_t parent, const char *name, size_t bytes,
-                       struct inode *inode)
-{
-    sqlite3_stmt *q = sql_get(sql, SQL_LOOKUP);
-    sql_bind_u64(sql, q, 1, parent);
-    sql_bind_blob(sql, q, 2, name, bytes);
-    bool found = sql_step(sql, q);
-    if (found) {
-        tree_read_inode(q, 1, sql_u64(q, 0), inode);
-        tree_read_head(q, sqlite3_column_count(q) - 1, inode);
-    }
-    sql_done(q);
-    return found;
-}
-
 static int lookup_dots(struct sql *sql, uint64_t dir_ino, size_t bytes, struct store_attr *attr)
 {
     struct inode dir;
     int status = get_dir(sql, dir_ino, &dir);
-    if (status == 0 && bytes == 2 && !tree_read(sql, dir.dotdot, &dir))
+    if (status == 0 && bytes == 2 && !inode_table_get(sql, dir.dotdot, &dir))
         return -ESTALE;
     if (status == 0)
         *attr = dir.attr;
@@ -145,7 +137,7 @@ static int absence(struct store *s, const struct look *look, struct sql *sql, ui
     struct inode dir;
     bool found = cache_find(s->cache, look->epoch, parent, &dir.attr);
     *parent_shown = found;
-    if (!found && !tree_read(sql, parent, &dir))
+    if (!found && !inode_table_get(sql, parent, &dir))
         return -ESTALE;
     return S_ISDIR(dir.attr.mode) ? -ENOENT : -ENOTDIR;
 }
@@ -159,7 +151,7 @@ static bool ask_name(struct store *s, const struct look *look, uint64_t parent, 
         return true;
     struct inode inode;
     bool parent_shown = true;
-    bool found = find_child(sql, parent, name, name_bytes, &inode);
+    bool found = dentry_table_lookup(sql, parent, name, name_bytes, &inode);
     *status = query_end(s, sql, found ? 0 : absence(s, look, sql, parent, &parent_shown));
     if (!found)
         return parent_shown || look->had_it_saved || shows(s, look, unsaved_inode(parent));
@@ -207,7 +199,7 @@ int store_getattr(struct store *s, uint64_t ino, struct store_attr *attr)
     struct sql *sql = error ? NULL : begin(s, &error);
     if (!sql)
         return error;
-    bool found = tree_read(sql, ino, &inode);
+    bool found = inode_table_get(sql, ino, &inode);
     if (found)
         *attr = inode.attr;
     error = query_end(s, sql, 0);
@@ -248,7 +240,7 @@ int store_read(struct store *s, uint64_t ino, uint64_t offset, size_t bytes, voi
     struct sql *sql = error ? NULL : begin(s, &error);
     if (!sql)
         return error;
-    bool found = tree_read(sql, ino, &inode);
+    bool found = inode_table_get(sql, ino, &inode);
     if (!found)
         return query_end(s, sql, orphans_read(s->orphans, sql, ino, offset, bytes, out, got, attr));
     *attr = inode.attr;
@@ -262,7 +254,7 @@ static int seek(struct store *s, struct sql *sql, uint64_t ino, uint64_t offset,
                 uint64_t *found)
 {
     struct inode inode;
-    bool orphan = !tree_read(sql, ino, &inode);
+    bool orphan = !inode_table_get(sql, ino, &inode);
     if (orphan && !orphans_getattr(s->orphans, ino, &inode.attr))
         return -ESTALE;
     uint64_t end = inode.attr.size_bytes;
@@ -293,7 +285,7 @@ int store_writer(struct store *s, uint64_t ino, struct store_attr *attr, uint64_
     struct sql *sql = error ? NULL : begin(s, &error);
     if (!sql)
         return error;
-    bool found = tree_read(sql, ino, &inode);
+    bool found = inode_table_get(sql, ino, &inode);
     error = query_end(s, sql, found ? 0 : -ESTALE);
     if (error)
         return error;
@@ -425,7 +417,7 @@ int store_read_transaction(struct store *s, const struct command *c, uint64_t mu
     struct txn t = {.sql = query_begin_saved(s, &error)};
     if (!t.sql)
         return error;
-    tree_load_state(t.sql, &t.state);
+    progress_load_state(t.sql, &t.state);
     t.must_show = may_withhold && withheld_any(t.sql) ? must_show : 0;
     error = query_end(s, t.sql, transaction_read(&t, c, result));
     if (error) {
@@ -454,7 +446,7 @@ int store_lock_holders(struct store *s, struct store_holder *holders, uint32_t r
     struct sql *sql = begin(s, &error);
     if (!sql)
         return error;
-    sqlite3_stmt *q = sql_get(sql, SQL_LOCK_HOLDERS);
+    sqlite3_stmt *q = lease_table_list_holders(sql);
     while (*count < room && sql_step(sql, q))
         holders[(*count)++] = (struct store_holder){
             .node = sql_u64(q, 0), .session = sql_u64(q, 1), .lease = sql_u64(q, 2)};
@@ -473,7 +465,7 @@ int store_find_expired(struct store *s, const struct store_ages *ages, struct st
     /* Each would have all nodes read all names: until those are known, or one by one without. */
     if (s->names != NAMES_ALL)
         room = store_has_garbage(s) ? 0 : 1;
-    *count = expiry_find(sql, ages, found, room);
+    *count = expiry_table_find_due(sql, ages, found, room);
     return query_end(s, sql, 0);
 }
 
@@ -483,8 +475,8 @@ int store_read_elapsed(struct store *s, struct store_elapsed *elapsed)
     struct sql *sql = begin(s, &error);
     if (!sql)
         return error;
-    elapsed->shortest_ttl_s = expiry_next_ttl(sql, 0);
-    elapsed->count = elapsed->shortest_ttl_s ? elapsed_read(sql, elapsed->ticks) : 0;
+    elapsed->shortest_ttl_s = expiry_table_next_ttl(sql, 0);
+    elapsed->count = elapsed->shortest_ttl_s ? tick_table_read(sql, elapsed->ticks) : 0;
     return query_end(s, sql, 0);
 }
 
@@ -493,7 +485,8 @@ int store_find_overdue(struct store *s, uint64_t index, struct store_claim *foun
     int error;
     struct sql *sql =
         atomic_load(&s->saved_index) >= index ? begin(s, &error) : query_begin_saved(s, &error);
-    return sql ? query_end(s, sql, (int)rewrites_find_overdue(sql, index, found, room)) : error;
+    return sql ? query_end(s, sql, (int)rewrite_table_find_overdue(sql, index, found, room))
+               : error;
 }
 
 int store_list_streams(struct store *s, uint64_t ino, store_stream_fn *each, void *ctx)
@@ -504,7 +497,7 @@ int store_list_streams(struct store *s, uint64_t ino, store_stream_fn *each, voi
     struct sql *sql = query_begin_saved(s, &error);
     if (!sql)
         return error;
-    rewrites_list_streams(sql, ino, each, ctx);
+    rewrite_table_list_streams(sql, ino, each, ctx);
     return query_end(s, sql, 0);
 }
 
@@ -551,9 +544,10 @@ int store_readlink(struct store *s, uint64_t ino, struct buf **target)
     struct sql *sql = query_begin_saved(s, &error);
     if (!sql)
         return error;
-    int status = query_end(s, sql,
-                           tree_read(sql, ino, &inode) ? read_target(sql, &inode, target)
-                                                       : read_orphan_target(s, sql, ino, target));
+    int status =
+        query_end(s, sql,
+                  inode_table_get(sql, ino, &inode) ? read_target(sql, &inode, target)
+                                                    : read_orphan_target(s, sql, ino, target));
     if (status) {
         buf_unref(*target);
         *target = NULL;
@@ -564,20 +558,18 @@ int store_readlink(struct store *s, uint64_t ino, struct buf **target)
 static uint64_t next_cookie(struct sql *sql)
 {
     struct store_state state = {0};
-    tree_load_state(sql, &state);
+    progress_load_state(sql, &state);
     return state.next_cookie;
 }
 
 static void list(struct sql *sql, uint64_t dir, uint64_t cookie, uint64_t end_cookie,
                  store_dirent_fn *each, void *ctx)
 {
-    sqlite3_stmt *q = sql_get(sql, SQL_DENTRY_LIST);
-    sql_bind_u64(sql, q, 1, dir);
-    sql_bind_u64(sql, q, 2, cookie);
+    sqlite3_stmt *q = dentry_table_list(sql, dir, cookie);
     bool more = true;
     while (more && sql_step(sql, q) && sql_u64(q, 1) < end_cookie) {
         struct inode inode;
-        tree_read_inode(q, 3, sql_u64(q, 2), &inode);
+        inode_table_read_columns(q, 3, sql_u64(q, 2), &inode);
         more = each(ctx, sqlite3_column_blob(q, 0), (size_t)sqlite3_column_bytes(q, 0),
                     sql_u64(q, 1), &inode.attr);
     }
@@ -632,12 +624,7 @@ int store_config(struct store *s, struct buf **config, uint64_t *index)
     struct sql *sql = query_begin_saved(s, &error);
     if (!sql)
         return error;
-    sqlite3_stmt *q = sql_get(sql, SQL_CONFIG_GET);
-    if (sql_step(sql, q)) {
-        *index = sql_u64(q, 0);
-        *config = buf_copy(sqlite3_column_blob(q, 1), (uint32_t)sqlite3_column_bytes(q, 1));
-    }
-    sql_done(q);
+    *config = config_table_get(sql, index);
     error = query_end(s, sql, 0);
     if (error) {
         buf_unref(*config);
@@ -654,7 +641,7 @@ int store_boot_ids(struct store *s, void (*each)(void *ctx, const struct store_b
     struct sql *sql = query_begin_saved(s, &error);
     if (!sql)
         return error;
-    sqlite3_stmt *q = sql_get(sql, SQL_SESSION_LIST);
+    sqlite3_stmt *q = progress_list_sessions(sql);
     while (sql_step(sql, q))
         if (!store_is_credential(sql_u64(q, 1)))
             each(ctx, &(struct store_boot_id){.incarnation = sql_u64(q, 1), .boot = sql_u64(q, 2)});

@@ -1,25 +1,14 @@
 /* SPDX-License-Identifier: MIT */
 #include "store/scrub.h"
 
+#include <assert.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <xxhash.h>
 
-#include "base/level.h"
 #include "base/memory.h"
-#include "store/apply/elapsed.h"
-#include "store/apply/expiry.h"
-#include "store/apply/rewrites.h"
-#include "store/apply/session.h"
-#include "store/locks/lock_leases.h"
-#include "store/locks/lock_queue.h"
-#include "store/locks/lock_table.h"
 #include "store/store_state.h"
-#include "store/tables/content.h"
-#include "store/tables/credentials.h"
-#include "store/tables/downtimes.h"
-#include "store/tables/volumes.h"
-#include "store/tables/xattrs.h"
+#include "store/tables/progress.h"
+#include "store/tables/table.h"
 
 enum {
     LARGE_ROW = 32,     /* a row of up to 64 KiB counts as this many small ones */
@@ -27,61 +16,14 @@ enum {
     ROWS_PER_INODE = 3, /* its own, and its name in both orders */
 };
 
-/* The statement lists rows from the key (?1, ?2) on, skipping ?3; its first columns are the key. */
-static const struct large_table {
-    const char *name;
-    enum sql_statement rows;
-    tree_scrub_fn *hash;
-    uint32_t row_cost;
-} large_tables[ORDER_END] = {
-    [ORDER_INODE] = {"inode", SQL_SCRUB_INODES, tree_scrub_inode, 1},
-    [ORDER_DENTRY_NAME] = {"dentry", SQL_SCRUB_DENTRY_NAMES, tree_scrub_dentry_by_name, 1},
-    [ORDER_DENTRY_COOKIE] = {"dentry", SQL_SCRUB_DENTRY_COOKIES, tree_scrub_dentry_by_cookie, 1},
-    [ORDER_XATTR] = {"xattr", SQL_SCRUB_XATTRS, xattrs_scrub_row, LARGE_ROW},
-    [ORDER_EXPIRY] = {"expiry", SQL_SCRUB_EXPIRY, expiry_scrub_row, 1},
-    [ORDER_BODY] = {"body", SQL_SCRUB_BODY, content_scrub_row, LARGE_ROW},
-};
+enum { KEY_COLUMNS = 3 };
 
-static const struct small_table {
-    const char *name;
-    uint64_t (*hash_all)(struct sql *sql);
-} small_tables[] = {
-    {"progress", session_scrub},     {"lock", lock_table_scrub},
-    {"lock_wait", lock_queue_scrub}, {"lease", lock_leases_scrub},
-    {"rewrite", rewrites_scrub},     {"tick", elapsed_scrub},
-    {"volume", volumes_scrub},       {"credential", credentials_scrub},
-    {"downtime", downtimes_scrub},
-};
-
-/*
- * The checks of what no hash covers. The statement lists rows after the key (?1, ?2, ?3), which is
- * their first columns; the next column says whether the row is sound. A small table is one row.
- */
-static const struct unhashed_table {
-    const char *name;
-    enum sql_statement rows;
-} unhashed_tables[] = {
-    {"meta", SQL_SCRUB_META},
-    {"lock_owner", SQL_SCRUB_LOCK_KEYS},
-    {"lock_owner", SQL_SCRUB_LOCK_OWNERS},
-    {"lock_wait_ticket", SQL_SCRUB_LOCK_TICKETS},
-    {"lock_wait_class", SQL_SCRUB_LOCK_CLASSES},
-    {"lock_wait_owner", SQL_SCRUB_LOCK_WAIT_OWNERS},
-    {"xattr", SQL_SCRUB_XATTR_KEYS},
-    {"sqlite_autoindex_body_1", SQL_SCRUB_BODY_KEYS},
-    {"sqlite_autoindex_body_2", SQL_SCRUB_BODY_HASHES},
-    {"garbage", SQL_SCRUB_GARBAGE},
-    {"names", SQL_SCRUB_NAMES},
-    {"names", SQL_SCRUB_NAMED},
-    {"expiry", SQL_SCRUB_EXPIRY_INDEXED},
-    {"expiry_age", SQL_SCRUB_EXPIRY_AGES},
-    {"expiry_holder", SQL_SCRUB_EXPIRY_HOLDERS},
-};
-
-enum { UNHASHED_TABLES = sizeof(unhashed_tables) / sizeof(unhashed_tables[0]), KEY_COLUMNS = 3 };
+SQL_STATEMENT(SQL_HAS_TABLE, "SELECT 1 FROM sqlite_schema WHERE name=CAST(?1 AS TEXT)",
+              .scans = "sqlite_schema");
 
 struct unhashed_position {
-    unsigned table;
+    unsigned table; /* in table_list */
+    unsigned check;
     bool begun;
     uint64_t key[KEY_COLUMNS]; /* of the last row read, once begun */
 };
@@ -102,6 +44,18 @@ struct scrub {
 
 /* ---- Positions ---- */
 
+/* The B-tree whose rows have this order; *name is that of its table. */
+static const struct table_scan *scan_of(enum row_order order, const char **name)
+{
+    for (const struct table *const *t = table_list;; t++) {
+        assert(*t);
+        *name = (*t)->name;
+        for (int i = 0; i < TABLE_MOST_SCANS; i++)
+            if ((*t)->scans[i].rows && (*t)->scans[i].order == order)
+                return &(*t)->scans[i];
+    }
+}
+
 static void set_position(struct position *p, const struct row_key *key)
 {
     p->key = *key;
@@ -121,9 +75,10 @@ static struct row_key key_of(enum row_order order, sqlite3_stmt *row)
     return key;
 }
 
-static sqlite3_stmt *list_rows(struct sql *sql, const struct row_key *from, uint32_t skipped)
+static sqlite3_stmt *list_rows(struct sql *sql, const struct table_scan *scan,
+                               const struct row_key *from, uint32_t skipped)
 {
-    sqlite3_stmt *s = sql_get(sql, large_tables[from->order].rows);
+    sqlite3_stmt *s = sql_get(sql, scan->rows);
     sql_bind_u64(sql, s, 1, from->id);
     if (from->name.bytes)
         sql_bind_blob(sql, s, 2, from->name.text, from->name.bytes);
@@ -149,11 +104,13 @@ static bool has_table(struct sql *sql, const char *name)
 static void find_range_end(struct scrub *scrub, uint32_t rows, struct position *end)
 {
     const struct row_key *from = &scrub->cursor.key;
-    const struct large_table *table = &large_tables[from->order];
+    const char *name;
+    const struct table_scan *scan = scan_of(from->order, &name);
     struct row_key key = {.order = from->order + 1};
     sqlite3_stmt *s = NULL;
-    if (has_table(&scrub->sql, table->name)) {
-        s = list_rows(&scrub->sql, from, (rows + table->row_cost - 1) / table->row_cost);
+    if (has_table(&scrub->sql, name)) {
+        uint32_t cost = scan->has_large_rows ? LARGE_ROW : 1;
+        s = list_rows(&scrub->sql, scan, from, (rows + cost - 1) / cost);
         if (sql_step(&scrub->sql, s))
             key = key_of(from->order, s);
     }
@@ -165,59 +122,38 @@ static void find_range_end(struct scrub *scrub, uint32_t rows, struct position *
 
 static void hash_range(struct scrub *scrub, const struct row_key *from, const struct row_key *end)
 {
-    const struct large_table *table = &large_tables[from->order];
-    if (!has_table(&scrub->sql, table->name))
+    const char *name;
+    const struct table_scan *scan = scan_of(from->order, &name);
+    if (!has_table(&scrub->sql, name))
         return;
-    sqlite3_stmt *s = list_rows(&scrub->sql, from, 0);
+    sqlite3_stmt *s = list_rows(&scrub->sql, scan, from, 0);
     while (sql_step(&scrub->sql, s)) {
         struct row_key key = key_of(from->order, s);
         if (!row_key_is_before(&key, end))
             break;
-        struct scrubbed_row row = table->hash(&scrub->sql, s);
+        struct scrubbed_row row = scan->hash(&scrub->sql, s);
         scrub->sum += row.hash;
         scrub->done_bytes += ROW_BYTES + row.content_bytes;
     }
     sql_done(s);
 }
 
-void scrub_note_config(struct txn *t, const struct store_entry *entry)
-{
-    if (t->level < LEVEL_CONFIG_CHECKSUM)
-        return;
-    sqlite3_stmt *s = sql_get(t->sql, SQL_CONFIG_PUT_CHECKSUM);
-    sql_bind_u64(t->sql, s, 1, XXH3_64bits_withSeed(entry->data, entry->bytes, entry->index));
-    sql_run(t->sql, s);
-}
-
-/* A restored store has no configuration yet. */
-static bool config_matches(struct sql *sql)
-{
-    bool sound = true;
-    sqlite3_stmt *s = sql_get(sql, SQL_SCRUB_CONFIG);
-    if (sql_step(sql, s) && sqlite3_column_type(s, 2) != SQLITE_NULL) {
-        const void *data = sqlite3_column_blob(s, 1);
-        size_t bytes = (size_t)sqlite3_column_bytes(s, 1);
-        sound = XXH3_64bits_withSeed(data, bytes, sql_u64(s, 0)) == sql_u64(s, 2);
-    }
-    sql_done(s);
-    return sound;
-}
-
 static bool matches(struct scrub *scrub, const struct store_state *state)
 {
     uint64_t sum = scrub->sum + state->scrubbed;
-    for (size_t i = 0; i < sizeof(small_tables) / sizeof(small_tables[0]); i++)
-        if (has_table(&scrub->sql, small_tables[i].name))
-            sum += small_tables[i].hash_all(&scrub->sql);
-    return config_matches(&scrub->sql) && sum == state->fingerprint;
+    for (const struct table *const *t = table_list; *t; t++)
+        if ((*t)->hash_all && has_table(&scrub->sql, (*t)->name))
+            sum += (*t)->hash_all(&scrub->sql);
+    return sum == state->fingerprint;
 }
 
 /* ---- Comparing, within a read transaction ---- */
 
 /* Reads about `rows` rows, and stops only between two keys. False: the table has no more. */
-static bool read_range(struct sql *sql, struct unhashed_position *at, uint32_t rows)
+static bool read_range(struct sql *sql, const struct table_check *check,
+                       struct unhashed_position *at, uint32_t rows)
 {
-    sqlite3_stmt *s = sql_get(sql, unhashed_tables[at->table].rows);
+    sqlite3_stmt *s = sql_get(sql, check->rows);
     for (int i = 0; i < sqlite3_bind_parameter_count(s); i++)
         sql_bind_u64(sql, s, i + 1, at->begun ? at->key[i] : (uint64_t)INT64_MIN);
     bool more = false;
@@ -237,10 +173,15 @@ static bool read_range(struct sql *sql, struct unhashed_position *at, uint32_t r
 static void read_unhashed(struct scrub *scrub, uint32_t rows)
 {
     struct unhashed_position *at = &scrub->unhashed;
-    for (; at->table < UNHASHED_TABLES; *at = (struct unhashed_position){.table = at->table + 1})
-        if (has_table(&scrub->sql, unhashed_tables[at->table].name) &&
-            read_range(&scrub->sql, at, rows))
+    while (table_list[at->table]) {
+        const struct table_check *check = &table_list[at->table]->checks[at->check];
+        if (check->rows && has_table(&scrub->sql, check->needs) &&
+            read_range(&scrub->sql, check, at, rows))
             return;
+        *at = at->check + 1 < TABLE_MOST_CHECKS
+                  ? (struct unhashed_position){.table = at->table, .check = at->check + 1}
+                  : (struct unhashed_position){.table = at->table + 1};
+    }
 }
 
 /* ---- Steps ---- */
@@ -262,7 +203,7 @@ static int begin_step(struct scrub *scrub, struct store *store, const struct row
     }
     if (status == 0) {
         sql_begin(&scrub->sql, false);
-        tree_load_state(&scrub->sql, state);
+        progress_load_state(&scrub->sql, state);
         set_position(&scrub->cursor, end);
     }
     if (store) {
@@ -292,7 +233,7 @@ static int step(struct scrub *scrub, struct store *store, uint32_t rows)
     int verdict = SCRUB_MORE;
     if (!last)
         hash_range(scrub, &from.key, &end.key);
-    else if (scrub->unhashed.table < UNHASHED_TABLES)
+    else if (table_list[scrub->unhashed.table])
         read_unhashed(scrub, rows);
     else
         verdict = matches(scrub, &state) ? 0 : SCRUB_MISMATCH;

@@ -15,8 +15,8 @@
  *     hashes of the ranges, as they were read + changes since = hashes of those rows now
  *
  * Tables and indexes that are not part of the fingerprint are then compared, row by row, with the
- * tables that they are derived from; each step sees both in one state. The configuration is derived
- * from none, so it has a checksum in another table: a lost write of either page shows.
+ * tables that they are derived from; each step sees both in one state. Each table says how
+ * (tables/table.h).
  *
  * The last step adds the tables that stay small (sessions, locks, leases, rewrites) and compares.
  * Time is linear, memory is constant, and the caller may pause between steps for as long as it
@@ -30,8 +30,6 @@
 #include <stdatomic.h>
 
 #include "store/store.h"
-
-struct txn;
 
 enum {
     SCRUB_MORE = 1,
@@ -48,9 +46,6 @@ int store_scrub_step(struct store *store, uint32_t rows, unsigned *percent);
 
 /* Ends the scrub that is in progress, if any. */
 void store_scrub_cancel(struct store *store);
-
-/* Records the checksum of the configuration that this entry has stored. The writer's thread. */
-void scrub_note_config(struct txn *t, const struct store_entry *entry);
 
 /* Scrubs a snapshot file at full speed. As above; -ECANCELED once *cancel is set. Any thread. */
 int scrub_snapshot(const char *path, const atomic_bool *cancel);

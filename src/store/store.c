@@ -15,6 +15,7 @@
 #include "store/sqlite/vfs.h"
 #include "store/store_state.h"
 #include "store/tables/inode_names.h"
+#include "store/tables/progress.h"
 #include "store/tables/schema.h"
 
 /* ---- Open and close ---- */
@@ -33,7 +34,7 @@ static int make_root(struct store *s)
 {
     struct txn t = {.sql = &s->writer};
     sql_begin(&s->writer, true);
-    tree_load_state(&s->writer, &t.state);
+    progress_load_state(&s->writer, &t.state);
     struct inode root = {.attr = {.ino = STORE_ROOT_INO, .mode = S_IFDIR | 0755, .nlink = 2},
                          .dotdot = STORE_ROOT_INO};
     tree_add(&t, &root);
@@ -134,7 +135,7 @@ static int check_recovered(struct store *s, const struct store_state *state,
     if (error == 0) {
         vfs_set_quiet(sql.db); /* an unfinished checkpoint may have left a torn page */
         sql_begin(&sql, false);
-        tree_load_state(&sql, &alone);
+        progress_load_state(&sql, &alone);
         error = sql_end(&sql);
         sql_close(&sql);
     }
@@ -152,13 +153,13 @@ static int open_rest(struct store *s, char why[STORE_WHY_BYTES])
     s->ballast = ballast_open(s->options.dir);
     vfs_set_ballast(s->writer.db, s->ballast);
     sql_begin(&s->writer, false);
-    tree_load_state(&s->writer, &state);
-    s->level = tree_load_level(&s->writer);
+    progress_load_state(&s->writer, &state);
+    s->level = progress_load_level(&s->writer);
     s->names = inode_names_state(&s->writer);
     store_measure(s);
     int error = sql_end(&s->writer);
     if (error == 0)
-        error = schema_read_meta(&s->writer, &meta);
+        error = meta_read(&s->writer, &meta);
     s->evicted = meta.format == SCHEMA_EVICTED_FORMAT;
     if (s->level > LEVEL_HIGHEST) {
         snprintf(why, STORE_WHY_BYTES,
@@ -344,8 +345,8 @@ bool store_spare_room(struct store *s)
 
 uint64_t store_used_bytes(struct store *s)
 {
-    uint64_t pages = sql_number(&s->writer, SQL_PAGE_COUNT, 0, 0);
-    uint64_t free_pages = sql_number(&s->writer, SQL_FREELIST_COUNT, 0, 0);
+    uint64_t pages = sql_page_count(&s->writer);
+    uint64_t free_pages = sql_free_page_count(&s->writer);
     return (pages - free_pages) * VFS_PAGE_BYTES;
 }
 

@@ -10,6 +10,8 @@
 #include "store/apply/session.h"
 #include "store/locks/tombstones.h"
 #include "store/tables/credentials.h"
+#include "store/tables/dentry.h"
+#include "store/tables/inode.h"
 #include "store/tables/volumes.h"
 #include "store/tables/xattrs.h"
 
@@ -63,11 +65,9 @@ static int add_entries(struct txn *t, struct survey *survey, uint64_t dir, bool 
 {
     int error = 0;
     struct inode inode;
-    sqlite3_stmt *s = sql_get(t->sql, SQL_DENTRY_LIST);
-    sql_bind_u64(t->sql, s, 1, dir);
-    sql_bind_u64(t->sql, s, 2, 0);
+    sqlite3_stmt *s = dentry_table_list(t->sql, dir, 0);
     while (error == 0 && sql_step(t->sql, s)) {
-        tree_read_inode(s, 3, sql_u64(s, 2), &inode);
+        inode_table_read_columns(s, 3, sql_u64(s, 2), &inode);
         bool is_dir = S_ISDIR(inode.attr.mode);
         const struct entry entry = {inode.attr.ino, is_dir ? 1 : inode.attr.nlink, is_dir};
         array_append(&survey->entries, &entry, sizeof(entry));
@@ -244,7 +244,7 @@ int apply_add_credential(struct txn *t, const struct command *c, struct store_re
         return -EEXIST;
     if (credentials_have_secret(t->sql, c->data))
         return -EKEYREJECTED;
-    if (sql_number(t->sql, SQL_CREDENTIAL_COUNT, 0, 0) >= STORE_MAX_CREDENTIALS)
+    if (credentials_count(t->sql) >= STORE_MAX_CREDENTIALS)
         return -ENOSPC;
     credential = (struct store_credential){.volume = volume.id, .writes = c->mode};
     memcpy(credential.name, c->name, c->name_bytes);

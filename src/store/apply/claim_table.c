@@ -17,15 +17,6 @@ struct row {
     struct list_link unsaved; /* in that list, unless it is saved */
 };
 
-struct claim claim_table_read_row(sqlite3_stmt *s)
-{
-    return (struct claim){.ino = sql_u64(s, 0),
-                          .place = sql_u64(s, 1),
-                          .session = sql_u64(s, 2),
-                          .number = sql_u64(s, 3),
-                          .since = sql_u64(s, 4)};
-}
-
 static struct row *add(struct claim_table *t, struct claim claim)
 {
     struct row *row = memory_alloc(sizeof(*row));
@@ -40,9 +31,9 @@ static void fill(struct claim_table *t, struct sql *sql)
     t->filled = true;
     map_init(&t->rows);
     list_init(&t->unsaved);
-    sqlite3_stmt *s = sql_get(sql, SQL_REWRITE_LIST);
+    sqlite3_stmt *s = rewrite_table_list(sql);
     while (sql_step(sql, s))
-        add(t, claim_table_read_row(s));
+        add(t, rewrite_table_read_row(s));
     sql_done(s);
 }
 
@@ -125,17 +116,6 @@ void claim_table_remove(struct claim_table *t, struct sql *sql, const struct cla
     }
 }
 
-static void write_row(struct sql *sql, const struct row *row)
-{
-    const struct claim *c = &row->claim;
-    const uint64_t columns[] = {c->ino, c->place, c->session, c->number, c->since};
-    bool removed = row->state == ROW_REMOVED;
-    sqlite3_stmt *s = sql_get(sql, removed ? SQL_REWRITE_DELETE : SQL_REWRITE_PUT);
-    for (int i = 0; i < (removed ? 2 : 5); i++)
-        sql_bind_u64(sql, s, i + 1, columns[i]);
-    sql_run(sql, s);
-}
-
 /* Oldest first, so the removal of a key comes before a new row with that key. */
 void claim_table_save(struct claim_table *t, struct sql *sql)
 {
@@ -143,10 +123,12 @@ void claim_table_save(struct claim_table *t, struct sql *sql)
         return;
     for (struct list_link *link; (link = list_pop_front(&t->unsaved));) {
         struct row *row = list_entry(link, struct row, unsaved);
-        write_row(sql, row);
-        if (row->state == ROW_REMOVED)
+        if (row->state == ROW_REMOVED) {
+            rewrite_table_delete(sql, &row->claim);
             memory_free(row);
-        else
+        } else {
+            rewrite_table_put(sql, &row->claim);
             row->state = ROW_SAVED;
+        }
     }
 }

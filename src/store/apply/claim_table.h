@@ -17,16 +17,7 @@
 
 #include "base/list.h"
 #include "base/map.h"
-#include "store/sqlite/sql.h"
-
-/* A row. Its key is `ino` and `place`. */
-struct claim {
-    uint64_t ino;
-    uint64_t place;   /* the index at which it joined the queue */
-    uint64_t session; /* 0: there is no such claim */
-    uint64_t number;
-    uint64_t since; /* the index at which it became first, under this number; 0: it waits */
-};
+#include "store/tables/rewrite.h"
 
 /* All zero is one that has not been read. */
 struct claim_table {
@@ -47,8 +38,5 @@ const struct claim *claim_table_next(const struct claim *claim);
 /* Adds the row or replaces it, and removes it. */
 void claim_table_put(struct claim_table *table, struct sql *sql, const struct claim *claim);
 void claim_table_remove(struct claim_table *table, struct sql *sql, const struct claim *claim);
-
-/* The current row of SQL_REWRITE_LIST. */
-struct claim claim_table_read_row(sqlite3_stmt *s);
 
 #endif

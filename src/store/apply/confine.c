@@ -9,6 +9,11 @@
 #include "store/apply/session.h"
 #include "store/locks/tombstones.h"
 #include "store/tables/content.h"
+#include "store/tables/inode.h"
+#include "store/tables/lease.h"
+#include "store/tables/lock.h"
+#include "store/tables/lock_wait.h"
+#include "store/tables/rewrite.h"
 #include "store/tables/volumes.h"
 #include "store/transaction/steps.h"
 
@@ -41,29 +46,17 @@ int confine_lock(struct sql *sql, const struct store_volume *volume, struct comm
     struct inode inode;
     if (lock->ino == STORE_ROOT_INO)
         lock->ino = volume->root;
-    bool inside = tree_read(sql, lock->ino, &inode)
+    bool inside = inode_table_get(sql, lock->ino, &inode)
                       ? inode.volume == volume->id
                       : (lock->session && lock->ino >> 32 == lock->session) ||
                             tombstones_find(sql, volume->id, lock->ino) ||
-                            sql_number(sql, SQL_LOCK_OF_VOLUME, lock->ino, volume->id);
+                            lease_table_volume_locks(sql, volume->id, lock->ino);
     return inside ? 0 : -ESTALE;
-}
-
-/* Whether the session has as many rows as it may, by a statement that skips all but the last. */
-static bool is_full(struct txn *t, enum sql_statement which, uint64_t session, uint64_t ino)
-{
-    sqlite3_stmt *s = sql_get(t->sql, which);
-    sql_bind_u64(t->sql, s, 1, session);
-    sql_bind_u64(t->sql, s, 2, ino);
-    sql_bind_u64(t->sql, s, 3, CONFINE_ROWS - 1);
-    bool full = sql_step(t->sql, s);
-    sql_done(s);
-    return full;
 }
 
 bool confine_has_most_locks(struct txn *t, const struct command *c)
 {
-    return t->client.volume && is_full(t, SQL_LOCK_NTH_OF_SESSION, c->session, 0);
+    return t->client.volume && lock_table_session_has(t->sql, c->session, CONFINE_ROWS);
 }
 
 /* Linux lets not even root delete a file whose user or group is -1. */
@@ -84,7 +77,7 @@ static bool is_well_formed(struct txn *t, const struct command *c, const struct 
     if (c->op == COMMAND_TRANSACTION_NO_GROWTH)
         return !(steps_kinds(c->data, c->data_bytes) & STEPS_GROWING);
     if (c->op == COMMAND_CREATE && c->claim && !tree_get(t, c->ino, &inode) &&
-        sql_number(t->sql, SQL_REWRITE_OF_OTHERS, c->ino, c->session))
+        rewrite_table_others_have(t->sql, c->ino, c->session))
         return false; /* a deleted file's number: the first claim of a new one is never queued */
     return !gives_invalid_owner(c, op);
 }
@@ -101,7 +94,8 @@ static int confine_change(struct txn *t, struct command *c, const struct operati
     if (!is_well_formed(t, c, op))
         return -EINVAL;
     uint64_t ino = op->makes_inode ? 0 : c->ino; /* CREATE may find another file under the name */
-    return adds_row && is_full(t, SQL_REWRITE_NTH_OF_SESSION, c->session, ino) ? -ENFILE : 0;
+    bool full = adds_row && rewrite_table_session_has(t->sql, c->session, ino, CONFINE_ROWS);
+    return full ? -ENFILE : 0;
 }
 
 static int confine_locking(struct txn *t, struct command *c)
@@ -111,7 +105,7 @@ static int confine_locking(struct txn *t, struct command *c)
     if (error)
         return error;
     bool full =
-        confine_has_most_locks(t, c) || is_full(t, SQL_LOCK_WAIT_NTH_OF_SESSION, c->session, 0);
+        confine_has_most_locks(t, c) || lock_wait_session_has(t->sql, c->session, CONFINE_ROWS);
     return full ? -ENOLCK : 0;
 }
 

@@ -11,7 +11,7 @@
  * must not count the same time. Dropping a row only makes entries seem younger, so old rows are
  * thinned out; a century leaves a few hundred.
  *
- * From feature level 2. Threads: the rule on the applying one, elapsed_read() in any transaction.
+ * From feature level 2. Thread: the one that applies.
  */
 #ifndef RAFTFS_STORE_APPLY_ELAPSED_H
 #define RAFTFS_STORE_APPLY_ELAPSED_H
@@ -21,11 +21,5 @@
 
 /* The rule (apply.h) of TICK: `if_version` is the predecessor or 0, `size` the microseconds. */
 int elapsed_tick(struct txn *t, const struct command *c, struct store_result *r);
-
-/* The newest ticks that fit, newest first. Returns their number. */
-uint32_t elapsed_read(struct sql *sql, struct store_tick ticks[STORE_TICKS]);
-
-/* The table's part of the fingerprint, computed from its rows. */
-uint64_t elapsed_scrub(struct sql *sql);
 
 #endif

@@ -13,7 +13,7 @@
 #include "store/apply/session_table.h"
 #include "store/apply/setter.h"
 #include "store/locks/lock_leases.h"
-#include "store/tables/inode_names.h"
+#include "store/tables/expiry.h"
 #include "store/tables/xattrs.h"
 
 enum {
@@ -23,103 +23,32 @@ enum {
 
 static const char *const handed_down[] = {EXPIRY_TTL, EXPIRY_LEASE};
 
-/* ---- Rows ---- */
-
-struct row {
-    uint64_t ino;
-    uint64_t ttl_s;   /* 0: none */
-    uint64_t changed; /* the index of the last change */
-    uint64_t session; /* that holds the file; 0: none */
-    uint64_t lease;   /* under which it does */
-};
-
-static uint64_t row_hash(const struct row *row)
-{
-    const uint64_t fields[] = {row->ino, row->ttl_s, row->changed, row->session, row->lease};
-    return tree_row_hash(TREE_ROW_EXPIRY, fields, 5, NULL, 0);
-}
-
-static void count_row(struct txn *t, const struct row *row, int sign)
-{
-    tree_count_row(t, (struct row_key){.order = ORDER_EXPIRY, .id = row->ino},
-                   (uint64_t)sign * row_hash(row));
-}
-
-struct scrubbed_row expiry_scrub_row(struct sql *sql, sqlite3_stmt *s)
-{
-    (void)sql;
-    struct row row = {.ino = sql_u64(s, 0),
-                      .ttl_s = sql_u64(s, 2),
-                      .changed = sql_u64(s, 3),
-                      .session = sql_u64(s, 4),
-                      .lease = sql_u64(s, 5)};
-    return (struct scrubbed_row){.hash = row_hash(&row)};
-}
-
-/* False: the inode has no row, and *row is empty. */
-static bool get(struct txn *t, uint64_t ino, struct row *row)
-{
-    sqlite3_stmt *s = sql_get(t->sql, SQL_EXPIRY_GET);
-    sql_bind_u64(t->sql, s, 1, ino);
-    bool found = sql_step(t->sql, s);
-    *row = (struct row){.ino = ino};
-    if (found) {
-        row->ttl_s = sql_u64(s, 0);
-        row->changed = sql_u64(s, 1);
-        row->session = sql_u64(s, 2);
-        row->lease = sql_u64(s, 3);
-    }
-    sql_done(s);
-    return found;
-}
-
-static void put(struct txn *t, const struct row *row)
-{
-    sqlite3_stmt *s = sql_get(t->sql, SQL_EXPIRY_PUT);
-    sql_bind_u64(t->sql, s, 1, row->ino);
-    sql_bind_u64(t->sql, s, 2, row->ttl_s);
-    sql_bind_u64(t->sql, s, 3, row->changed);
-    sql_bind_u64(t->sql, s, 4, row->session);
-    sql_bind_u64(t->sql, s, 5, row->lease);
-    sql_run(t->sql, s);
-    count_row(t, row, 1);
-    inode_names_want(t); /* expiry needs its names */
-}
-
-void expiry_forget(struct txn *t, uint64_t ino)
-{
-    struct row row;
-    if (!get(t, ino, &row))
-        return;
-    sqlite3_stmt *s = sql_get(t->sql, SQL_EXPIRY_DELETE);
-    sql_bind_u64(t->sql, s, 1, ino);
-    sql_run(t->sql, s);
-    count_row(t, &row, -1);
-}
+/* ---- Renewing ---- */
 
 /* The caller's node holds the file. */
-static void hold(struct txn *t, struct row *row)
+static void hold(struct txn *t, struct expiry_row *row)
 {
     row->session = t->session;
     row->lease = lock_leases_begin(t, t->session);
 }
 
 /* A client that has restarted finds its files still held by its previous session (session.h). */
-static bool is_left_over(struct txn *t, const struct row *row)
+static bool is_left_over(struct txn *t, const struct expiry_row *row)
 {
     return t->client.volume && !session_table_find(t->sessions, row->session);
 }
 
 void expiry_note_change(struct txn *t, const struct inode *inode)
 {
-    struct row row;
-    if (!S_ISREG(inode->attr.mode) || !get(t, inode->attr.ino, &row) || row.changed == t->index)
+    struct expiry_row row;
+    if (!S_ISREG(inode->attr.mode) || !expiry_table_get(t, inode->attr.ino, &row) ||
+        row.changed == t->index)
         return;
-    expiry_forget(t, row.ino);
+    expiry_table_remove(t, row.ino);
     row.changed = t->index;
     if (row.session && (!lock_leases_run(t, row.session, row.lease) || is_left_over(t, &row)))
         hold(t, &row);
-    put(t, &row);
+    expiry_table_add(t, &row);
 }
 
 int expiry_renew(struct txn *t, const struct command *c, struct store_result *r)
@@ -236,11 +165,11 @@ static uint64_t ttl_of(struct txn *t, const struct inode *inode)
 
 void expiry_follow(struct txn *t, const struct inode *inode, bool takes)
 {
-    struct row row;
+    struct expiry_row row;
     if (!S_ISREG(inode->attr.mode))
         return;
-    get(t, inode->attr.ino, &row);
-    expiry_forget(t, inode->attr.ino);
+    expiry_table_get(t, inode->attr.ino, &row);
+    expiry_table_remove(t, inode->attr.ino);
     row.ttl_s = ttl_of(t, inode);
     row.changed = t->index;
     if (!has(t, inode, EXPIRY_LEASE))
@@ -248,7 +177,7 @@ void expiry_follow(struct txn *t, const struct inode *inode, bool takes)
     else if (takes || !lock_leases_run(t, row.session, row.lease))
         hold(t, &row);
     if (row.ttl_s || row.session)
-        put(t, &row);
+        expiry_table_add(t, &row);
 }
 
 static bool hands_down(const struct inode *dir, uint32_t mode)
@@ -312,16 +241,16 @@ static void expire(struct txn *t, uint64_t ino, const char *cause)
         withdraw(t, &inode, xattrs_name(cause));
         return;
     }
-    expiry_forget(t, ino);
+    expiry_table_remove(t, ino);
     if (found)
         apply_remove_inode(t, &inode);
 }
 
 int expiry_expire(struct txn *t, const struct command *c, struct store_result *r)
 {
-    struct row row;
+    struct expiry_row row;
     (void)r;
-    if (!get(t, c->ino, &row) || row.changed != c->if_version)
+    if (!expiry_table_get(t, c->ino, &row) || row.changed != c->if_version)
         return 0;
     bool lease_ended = row.session && !lock_leases_run(t, row.session, row.lease);
     expire(t, c->ino, lease_ended ? EXPIRY_LEASE : EXPIRY_TTL);
@@ -332,64 +261,7 @@ bool expiry_end_lease(struct txn *t, uint64_t session, uint64_t lease)
 {
     uint64_t ino;
     int count = 0;
-    for (; count < EXPIRY_AT_ONCE && (ino = sql_number(t->sql, SQL_EXPIRY_HELD, session, lease));
-         count++)
+    for (; count < EXPIRY_AT_ONCE && (ino = expiry_table_any_held(t->sql, session, lease)); count++)
         expire(t, ino, EXPIRY_LEASE);
     return count > 0;
-}
-
-/* ---- Finding files that are due ---- */
-
-/* Results of the statements that return an inode and its last change. */
-struct findings {
-    struct sql *sql;
-    struct store_expired *items;
-    uint32_t capacity;
-    uint32_t count;
-};
-
-static void find(struct findings *f, enum sql_statement which, uint64_t first, uint64_t second)
-{
-    sqlite3_stmt *s = sql_get(f->sql, which);
-    sql_bind_u64(f->sql, s, 1, first);
-    sql_bind_u64(f->sql, s, 2, second);
-    while (f->count < f->capacity && sql_step(f->sql, s))
-        f->items[f->count++] =
-            (struct store_expired){.ino = sql_u64(s, 0), .changed = sql_u64(s, 1)};
-    sql_done(s);
-}
-
-/* Advances to the next lease under which files are held. False: there is none. */
-static bool next_lease(struct sql *sql, uint64_t *session, uint64_t *lease, bool *runs)
-{
-    sqlite3_stmt *s = sql_get(sql, SQL_EXPIRY_NEXT_LEASE);
-    sql_bind_u64(sql, s, 1, *session);
-    sql_bind_u64(sql, s, 2, *lease + 1);
-    bool found = sql_step(sql, s);
-    if (found) {
-        *session = sql_u64(s, 0);
-        *lease = sql_u64(s, 1);
-        *runs = sql_u64(s, 2);
-    }
-    sql_done(s);
-    return found;
-}
-
-uint64_t expiry_next_ttl(struct sql *sql, uint64_t ttl_s)
-{
-    return sql_number(sql, SQL_EXPIRY_NEXT_TTL, ttl_s, 0);
-}
-
-uint32_t expiry_find(struct sql *sql, const struct store_ages *ages, struct store_expired *found,
-                     uint32_t capacity)
-{
-    struct findings f = {.sql = sql, .items = found, .capacity = capacity};
-    uint64_t session = 0, lease = 0, ttl_s = 0;
-    bool runs;
-    while (f.count < capacity && next_lease(sql, &session, &lease, &runs))
-        if (!runs)
-            find(&f, SQL_EXPIRY_HELD, session, lease);
-    while (f.count < capacity && (ttl_s = expiry_next_ttl(sql, ttl_s)))
-        find(&f, SQL_EXPIRY_OLD, ttl_s, ages->reached(ages->ctx, ttl_s));
-    return f.count;
 }

@@ -53,9 +53,8 @@ void expiry_follow(struct txn *t, const struct inode *inode, bool takes);
 void expiry_inherit(struct txn *t, const struct inode *dir, struct inode *inode);
 uint64_t expiry_inherited_bytes(struct txn *t, const struct inode *dir, uint32_t mode);
 
-/* Call when an inode with extended attributes is changed or deleted. */
+/* Call when an inode with extended attributes is changed. */
 void expiry_note_change(struct txn *t, const struct inode *inode);
-void expiry_forget(struct txn *t, uint64_t ino);
 
 /*
  * Deletes the files that the session holds under this lease, or makes them due. False: it held
@@ -63,14 +62,5 @@ void expiry_forget(struct txn *t, uint64_t ino);
  */
 enum { EXPIRY_AT_ONCE = 64 };
 bool expiry_end_lease(struct txn *t, uint64_t session, uint64_t lease);
-
-tree_scrub_fn expiry_scrub_row;
-
-/* The shortest TTL in use that is longer than this one; 0: there is none. */
-uint64_t expiry_next_ttl(struct sql *sql, uint64_t ttl_s);
-
-/* For store_find_expired(). */
-uint32_t expiry_find(struct sql *sql, const struct store_ages *ages, struct store_expired *found,
-                     uint32_t capacity);
 
 #endif

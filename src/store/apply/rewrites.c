@@ -11,9 +11,7 @@
 #include "store/apply/tmpfile.h"
 #include "store/locks/lock_leases.h"
 #include "store/tables/content.h"
-
-/* A stream's place is this plus its session, beyond any index. sqlite/sql.c knows it too. */
-#define STREAM_PLACE (UINT64_C(1) << 62)
+#include "store/tables/rewrite.h"
 
 /* The parts of a file's queue that concern one session. */
 struct queue {
@@ -24,24 +22,6 @@ struct queue {
 
 /* ---- Rows ---- */
 
-static uint64_t claim_hash(const struct claim *c)
-{
-    const uint64_t fields[] = {c->ino, c->place, c->session, c->number, c->since};
-    return tree_row_hash(TREE_ROW_REWRITE, fields, 5, NULL, 0);
-}
-
-uint64_t rewrites_scrub(struct sql *sql)
-{
-    uint64_t sum = 0;
-    sqlite3_stmt *s = sql_get(sql, SQL_REWRITE_LIST);
-    while (sql_step(sql, s)) {
-        struct claim claim = claim_table_read_row(s);
-        sum += claim_hash(&claim);
-    }
-    sql_done(s);
-    return sum;
-}
-
 static struct queue read_queue(struct txn *t, uint64_t ino, uint64_t session)
 {
     struct queue queue = {0};
@@ -49,8 +29,8 @@ static struct queue read_queue(struct txn *t, uint64_t ino, uint64_t session)
          claim = claim_table_next(claim)) {
         bool is_earlier = !queue.first_other.session || claim->place < queue.first_other.place;
         if (claim->session == session)
-            *(claim->place < STREAM_PLACE ? &queue.own : &queue.stream) = *claim;
-        else if (claim->place < STREAM_PLACE && is_earlier)
+            *(claim->place < REWRITE_STREAM_PLACE ? &queue.own : &queue.stream) = *claim;
+        else if (claim->place < REWRITE_STREAM_PLACE && is_earlier)
             queue.first_other = *claim;
     }
     return queue;
@@ -60,7 +40,7 @@ static struct queue read_queue(struct txn *t, uint64_t ino, uint64_t session)
 static void note_change(struct txn *t, const struct claim *claim)
 {
     assert(!t->dropped); /* within a transaction's steps, which a savepoint may undo */
-    if (claim->place >= STREAM_PLACE)
+    if (claim->place >= REWRITE_STREAM_PLACE)
         claim_table_save(t->claims, t->sql);
 }
 
@@ -69,22 +49,22 @@ static void put_claim(struct txn *t, const struct claim *before, const struct cl
     claim_table_put(t->claims, t->sql, after);
     note_change(t, after);
     if (before->session)
-        t->state.fingerprint -= claim_hash(before);
-    t->state.fingerprint += claim_hash(after);
+        t->state.fingerprint -= rewrite_table_hash(before);
+    t->state.fingerprint += rewrite_table_hash(after);
 }
 
 static void delete_claim(struct txn *t, const struct claim *claim)
 {
     claim_table_remove(t->claims, t->sql, claim);
     note_change(t, claim);
-    t->state.fingerprint -= claim_hash(claim);
+    t->state.fingerprint -= rewrite_table_hash(claim);
 }
 
 /* The next file above `ino` on which the session has a claim or a stream; 0: none. */
 static uint64_t next_of_session(struct txn *t, uint64_t session, uint64_t ino)
 {
     claim_table_save(t->claims, t->sql);
-    return sql_number(t->sql, SQL_REWRITE_OF_SESSION, session, ino);
+    return rewrite_table_next_of_session(t->sql, session, ino);
 }
 
 /* ---- Claiming ---- */
@@ -124,7 +104,7 @@ int rewrites_reserve(struct txn *t, const struct command *c)
 bool rewrites_has_turn(struct txn *t, uint64_t ino, uint64_t session)
 {
     if (!t->claims)
-        return sql_number(t->sql, SQL_REWRITE_HAS_TURN, ino, session);
+        return rewrite_table_has_turn(t->sql, ino, session);
     return read_queue(t, ino, session).own.since != 0;
 }
 
@@ -133,7 +113,8 @@ bool rewrites_has_turn(struct txn *t, uint64_t ino, uint64_t session)
 /* The lease is what ends the stream if its node dies (node/requests/leases.h). */
 static void open_stream(struct txn *t, uint64_t ino, uint64_t session)
 {
-    const struct claim stream = {.ino = ino, .place = STREAM_PLACE + session, .session = session};
+    const struct claim stream = {
+        .ino = ino, .place = REWRITE_STREAM_PLACE + session, .session = session};
     put_claim(t, &(struct claim){0}, &stream);
     lock_leases_begin(t, session);
 }
@@ -173,16 +154,6 @@ void rewrites_close_streams(struct txn *t, uint64_t session)
         delete_claim(t, &queue.stream);
         report_close(t, ino, session);
     }
-}
-
-void rewrites_list_streams(struct sql *sql, uint64_t ino, store_stream_fn *each, void *ctx)
-{
-    sqlite3_stmt *s = sql_get(sql, SQL_REWRITE_STREAMS);
-    sql_bind_u64(sql, s, 1, ino);
-    sql_bind_u64(sql, s, 2, ino ? ino : INT64_MAX);
-    while (sql_step(sql, s))
-        each(ctx, sql_u64(s, 0));
-    sql_done(s);
 }
 
 /* ---- Ending ---- */
@@ -291,19 +262,4 @@ void rewrites_end_session(struct txn *t, uint64_t session)
 void rewrites_note_removal(struct txn *t, const struct inode *inode)
 {
     rewrites_report_end(t, inode, (struct store_rewrite_end){.removed = true});
-}
-
-uint32_t rewrites_find_overdue(struct sql *sql, uint64_t index, struct store_claim *found,
-                               uint32_t capacity)
-{
-    uint32_t count = 0;
-    sqlite3_stmt *s = sql_get(sql, SQL_REWRITE_OVERDUE);
-    sql_bind_u64(sql, s, 1, index);
-    while (count < capacity && sql_step(sql, s)) {
-        bool client = store_is_credential(sql_number(sql, SQL_SESSION_NODE, sql_u64(s, 1), 0));
-        found[count++] = (struct store_claim){
-            .ino = sql_u64(s, 0), .session = sql_u64(s, 1), .number = sql_u64(s, client ? 3 : 2)};
-    }
-    sql_done(s);
-    return count;
 }

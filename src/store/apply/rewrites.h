@@ -74,14 +74,4 @@ void rewrites_note_removal(struct txn *t, const struct inode *inode);
 /* Tells those who wait. `inode`, unless it is gone, gives the end its attributes and value. */
 void rewrites_report_end(struct txn *t, const struct inode *inode, struct store_rewrite_end end);
 
-/* For store_find_overdue(). */
-uint32_t rewrites_find_overdue(struct sql *sql, uint64_t index, struct store_claim *found,
-                               uint32_t capacity);
-
-/* For store_list_streams(). */
-void rewrites_list_streams(struct sql *sql, uint64_t ino, store_stream_fn *each, void *ctx);
-
-/* The sum of the hashes of all claims (scrub.h). */
-uint64_t rewrites_scrub(struct sql *sql);
-
 #endif

@@ -16,39 +16,8 @@
 #include "store/locks/lock_leases.h"
 #include "store/locks/lock_queue.h"
 #include "store/tables/credentials.h"
+#include "store/tables/progress.h"
 #include "store/transaction/transaction.h"
-
-static uint64_t session_hash(const struct session *session)
-{
-    const uint64_t fields[] = {session->id, session->incarnation, session->boot, session->lowest};
-    return tree_row_hash(TREE_ROW_SESSION, fields, 4, NULL, 0);
-}
-
-static uint64_t result_hash(const struct session *session, const struct session_result *r)
-{
-    const uint64_t fields[] = {session->id, r->seq, (uint64_t)(int64_t)r->status, r->ino,
-                               r->offset};
-    return tree_row_hash(TREE_ROW_RESULT, fields, 5, NULL, 0);
-}
-
-/* Not through a session_table, which asserts that the rows are sound. */
-uint64_t session_scrub(struct sql *sql)
-{
-    uint64_t sum = 0;
-    sqlite3_stmt *s = sql_get(sql, SQL_SESSION_LIST);
-    while (sql_step(sql, s)) {
-        struct session session = session_table_read_session(s);
-        sum += session_hash(&session);
-    }
-    sql_done(s);
-    s = sql_get(sql, SQL_RESULT_LIST);
-    while (sql_step(sql, s)) {
-        struct session_result result = session_table_read_result(s);
-        sum += result_hash(&(struct session){.id = sql_u64(s, 0)}, &result);
-    }
-    sql_done(s);
-    return sum;
-}
 
 /* From the mark on no two numbers share a place, so one round sees them all. */
 static void forget_results(struct txn *t, struct session *session, uint64_t below)
@@ -58,7 +27,7 @@ static void forget_results(struct txn *t, struct session *session, uint64_t belo
         struct session_result *r = session_result(session, session->lowest + i);
         if (!r)
             continue;
-        t->state.fingerprint -= result_hash(session, r);
+        t->state.fingerprint -= progress_result_hash(session, r);
         session_result_forget(t->sessions, r);
     }
 }
@@ -70,7 +39,7 @@ static void end_session(struct txn *t, struct session *session, bool keeps_held_
     if (!keeps_held_lease || !lock_leases_is_holder(t, session->id))
         lock_leases_end_session(t, session->id);
     forget_results(t, session, UINT64_MAX);
-    t->state.fingerprint -= session_hash(session);
+    t->state.fingerprint -= progress_session_hash(session);
     session_table_remove(t->sessions, t->sql, session);
 }
 
@@ -168,7 +137,7 @@ int session_open(struct txn *t, const struct command *c, struct store_result *re
     struct session fresh = {
         .id = t->state.next_session++, .incarnation = c->incarnation, .boot = c->boot, .lowest = 1};
     session_table_add(t->sessions, t->sql, &fresh);
-    t->state.fingerprint += session_hash(&fresh);
+    t->state.fingerprint += progress_session_hash(&fresh);
     if (fresh.id == 1)
         give_root(t, &c->caller);
     result->session = fresh.id;
@@ -199,9 +168,9 @@ static void move_mark(struct txn *t, struct session *session, uint64_t lowest)
     if (lowest <= session->lowest)
         return;
     forget_results(t, session, lowest);
-    t->state.fingerprint -= session_hash(session);
+    t->state.fingerprint -= progress_session_hash(session);
     session->lowest = lowest;
-    t->state.fingerprint += session_hash(session);
+    t->state.fingerprint += progress_session_hash(session);
 }
 
 bool session_admit(struct txn *t, const struct command *c, struct store_result *result)
@@ -239,5 +208,5 @@ void session_record(struct txn *t, const struct store_result *r)
     struct session_result result = {
         .seq = r->seq, .ino = r->attr.ino, .offset = r->offset, .status = (int32_t)r->status};
     session_result_add(t->sessions, session, &result);
-    t->state.fingerprint += result_hash(session, &result);
+    t->state.fingerprint += progress_result_hash(session, &result);
 }

@@ -42,7 +42,4 @@ bool session_admit(struct txn *t, const struct command *command, struct store_re
 /* Keeps the result of a command that was admitted. */
 void session_record(struct txn *t, const struct store_result *result);
 
-/* The sum of the hashes of all sessions and results (scrub.h). */
-uint64_t session_scrub(struct sql *sql);
-
 #endif

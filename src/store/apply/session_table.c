@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Rows. Session and result have a slot each of the table `progress` (schema.h); a new one takes the
- * lowest free slot. A result that is forgotten leaves its row to whoever gets the slot next, so
+ * Rows. Session and result have a slot each of the table `progress` (progress.h); a new one takes
+ * the lowest free slot. A result that is forgotten leaves its row to whoever gets the slot next, so
  * that the usual command, which adds one result and forgets one, writes one row in place, on the
  * page where the row of the state stands too. Whether a row counts is seen from it and its session:
  * the session is there, and its mark is not above the row's number.
@@ -92,21 +92,12 @@ static struct session *append(struct session_table *t, const struct session *ses
     return s;
 }
 
-static void put_row(struct sql *sql, uint32_t slot, const uint64_t row[6])
-{
-    sqlite3_stmt *s = sql_get(sql, SQL_PROGRESS_PUT);
-    sql_bind_u64(sql, s, 1, slot);
-    for (int i = 0; i < 6; i++)
-        sql_bind_u64(sql, s, i + 2, row[i]);
-    sql_run(sql, s);
-}
-
 void session_table_add(struct session_table *t, struct sql *sql, const struct session *session)
 {
     assert(t->count == 0 || t->items[t->count - 1].id < session->id);
     struct session *s = append(t, session);
     s->slot = take_slot(t);
-    put_row(sql, s->slot, (const uint64_t[6]){s->id, 0, s->lowest, s->incarnation, s->boot, 0});
+    progress_put_session(sql, s);
 }
 
 void session_table_remove(struct session_table *t, struct sql *sql, struct session *session)
@@ -114,9 +105,7 @@ void session_table_remove(struct session_table *t, struct sql *sql, struct sessi
     for (uint32_t i = 0; i < session->capacity; i++)
         if (session->results[i].seq)
             session_result_forget(t, &session->results[i]);
-    sqlite3_stmt *s = sql_get(sql, SQL_PROGRESS_DELETE);
-    sql_bind_u64(sql, s, 1, session->slot);
-    sql_run(sql, s);
+    progress_delete(sql, session->slot);
     give_slot(t, session->slot);
     memory_free(session->results);
     uint32_t at = (uint32_t)(session - t->items);
@@ -180,29 +169,11 @@ void session_result_forget(struct session_table *t, struct session_result *resul
 
 /* ---- Rows ---- */
 
-struct session session_table_read_session(sqlite3_stmt *s)
-{
-    return (struct session){.id = sql_u64(s, 0),
-                            .incarnation = sql_u64(s, 1),
-                            .boot = sql_u64(s, 2),
-                            .lowest = sql_u64(s, 3),
-                            .slot = (uint32_t)sql_u64(s, 4)};
-}
-
-struct session_result session_table_read_result(sqlite3_stmt *s)
-{
-    return (struct session_result){.seq = sql_u64(s, 1),
-                                   .status = (int32_t)(int64_t)sql_u64(s, 2),
-                                   .ino = sql_u64(s, 3),
-                                   .offset = sql_u64(s, 4),
-                                   .slot = (uint32_t)sql_u64(s, 5)};
-}
-
 static void fill_sessions(struct session_table *t, struct sql *sql)
 {
-    sqlite3_stmt *s = sql_get(sql, SQL_SESSION_LIST);
+    sqlite3_stmt *s = progress_list_sessions(sql);
     while (sql_step(sql, s)) {
-        struct session session = session_table_read_session(s);
+        struct session session = progress_read_session(s);
         append(t, &session);
         use_slot(t, session.slot);
     }
@@ -211,9 +182,9 @@ static void fill_sessions(struct session_table *t, struct sql *sql)
 
 static void fill_results(struct session_table *t, struct sql *sql)
 {
-    sqlite3_stmt *s = sql_get(sql, SQL_RESULT_LIST);
+    sqlite3_stmt *s = progress_list_results(sql);
     while (sql_step(sql, s)) {
-        struct session_result result = session_table_read_result(s);
+        struct session_result result = progress_read_result(s);
         place(session_table_find(t, sql_u64(s, 0)), &result);
         use_slot(t, result.slot);
     }
@@ -238,9 +209,7 @@ void session_table_save(struct session_table *t, struct sql *sql)
         if (!r)
             continue;
         r->slot = take_slot(t);
-        put_row(sql, r->slot,
-                (const uint64_t[6]){s->id, r->seq, s->lowest, (uint64_t)(int64_t)r->status, r->ino,
-                                    r->offset});
+        progress_put_result(sql, s, r);
     }
     t->fresh_count = 0;
 }

@@ -15,25 +15,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "store/sqlite/sql.h"
-
-struct session_result {
-    uint64_t seq; /* 0: none */
-    uint64_t ino;
-    uint64_t offset;
-    int32_t status;
-    uint32_t slot; /* its row; 0: not saved yet */
-};
-
-struct session {
-    uint64_t id;
-    uint64_t incarnation;
-    uint64_t boot;
-    uint64_t lowest; /* the mark: results below it are forgotten */
-    uint32_t slot;   /* its row */
-    uint32_t capacity;
-    struct session_result *results; /* by seq modulo capacity, a power of two */
-};
+#include "store/tables/progress.h"
 
 struct session_fresh {
     uint64_t session;
@@ -82,9 +64,5 @@ struct session_result *session_result(const struct session *session, uint64_t se
 void session_result_add(struct session_table *table, struct session *session,
                         const struct session_result *result);
 void session_result_forget(struct session_table *table, struct session_result *result);
-
-/* The current row of SQL_SESSION_LIST, without results, and of SQL_RESULT_LIST. */
-struct session session_table_read_session(sqlite3_stmt *row);
-struct session_result session_table_read_result(sqlite3_stmt *row);
 
 #endif

@@ -8,8 +8,9 @@
 #include "base/bytes.h"
 #include "store/apply/apply.h"
 #include "store/apply/permit.h"
+#include "store/tables/dentry.h"
 
-enum { NOWHERE = 0, NUMBER_BYTES = 8 };
+enum { NUMBER_BYTES = 8 };
 
 static struct name name_of(uint64_t ino, char text[NUMBER_BYTES])
 {
@@ -33,7 +34,7 @@ int tmpfile_create(struct txn *t, const struct command *c, struct store_result *
     struct inode inode = apply_new_inode(t, c, &dir, mode);
     inode.attr.nlink = 0;
     tree_add(t, &inode);
-    tree_link(t, NOWHERE, name_of(c->ino, text), &inode);
+    tree_link(t, DENTRY_NOWHERE, name_of(c->ino, text), &inode);
     r->attr = inode.attr;
     return 0;
 }
@@ -43,15 +44,15 @@ void tmpfile_end(struct txn *t, const struct inode *inode)
     uint64_t ino = inode->attr.ino;
     struct dentry dentry;
     char text[NUMBER_BYTES];
-    if (tree_find(t, NOWHERE, name_of(ino, text), &dentry))
-        tree_unlink(t, NOWHERE, name_of(ino, text), &dentry, inode);
+    if (tree_find(t, DENTRY_NOWHERE, name_of(ino, text), &dentry))
+        tree_unlink(t, DENTRY_NOWHERE, name_of(ino, text), &dentry, inode);
 }
 
 bool tmpfile_exists(struct txn *t, uint64_t ino)
 {
     struct dentry dentry;
     char text[NUMBER_BYTES];
-    return tree_find(t, NOWHERE, name_of(ino, text), &dentry);
+    return tree_find(t, DENTRY_NOWHERE, name_of(ino, text), &dentry);
 }
 
 static void discard(struct txn *t, struct inode *inode)
@@ -78,12 +79,7 @@ static uint64_t find_from(struct txn *t, uint64_t ino)
 {
     char text[NUMBER_BYTES];
     struct name name = name_of(ino, text);
-    sqlite3_stmt *s = sql_get(t->sql, SQL_DENTRY_FROM);
-    sql_bind_u64(t->sql, s, 1, NOWHERE);
-    sql_bind_blob(t->sql, s, 2, name.text, name.bytes);
-    uint64_t found = sql_step(t->sql, s) ? sql_u64(s, 0) : 0;
-    sql_done(s);
-    return found;
+    return dentry_table_first_from(t->sql, DENTRY_NOWHERE, name);
 }
 
 void tmpfile_end_all(struct txn *t, uint64_t session)

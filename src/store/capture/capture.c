@@ -9,6 +9,7 @@
 #include "store/capture/record.h"
 #include "store/tables/content.h"
 #include "store/tables/inode_names.h"
+#include "store/tables/rewrite.h"
 #include "store/tables/xattrs.h"
 
 enum {
@@ -173,8 +174,7 @@ static uint32_t find_names(struct capture *cap, struct txn *t, uint64_t ino,
     }
     uint32_t count = 0;
     bool scans = t->names != NAMES_ALL && t->state.inodes <= SCANNED_INODES;
-    sqlite3_stmt *s = sql_get(t->sql, scans ? SQL_DENTRY_OF : SQL_NAME_LIST);
-    sql_bind_u64(t->sql, s, 1, ino);
+    sqlite3_stmt *s = inode_names_query(t->sql, ino, !scans);
     for (; count < capacity && sql_step(t->sql, s); count++) {
         struct name name = tree_name_column(s, 1);
         names[count].dir = sql_u64(s, 0);
@@ -222,8 +222,7 @@ static const char *find_path(struct capture *cap, struct txn *t, uint64_t dir, s
 static bool read_xattrs(struct txn *t, uint64_t ino, struct array *xattrs)
 {
     bool fits = true;
-    sqlite3_stmt *s = sql_get(t->sql, SQL_XATTR_LIST);
-    sql_bind_u64(t->sql, s, 1, ino);
+    sqlite3_stmt *s = xattrs_list_sizes(t->sql, ino);
     for (int count = 0; fits && sql_step(t->sql, s); count++) {
         struct name name = tree_name_column(s, 0);
         size_t bytes = sql_u64(s, 1);
@@ -345,7 +344,7 @@ static bool has_stream(struct txn *t, uint64_t ino)
 {
     bool found = false;
     if (t->level >= LEVEL_CLOSE_EVENTS)
-        rewrites_list_streams(t->sql, ino, on_stream, &found);
+        rewrite_table_list_streams(t->sql, ino, on_stream, &found);
     return found;
 }
 

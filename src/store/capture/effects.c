@@ -3,6 +3,7 @@
 
 #include "store/apply/change_set.h"
 #include "store/apply/session.h"
+#include "store/tables/inode.h"
 #include "store/tables/volumes.h"
 
 /* Beyond this an entry has no records, and its volumes are copied instead. */
@@ -165,7 +166,7 @@ void effects_add_row(struct txn *t, enum effect_kind kind, const struct inode *i
     struct effect effect = {.kind = kind};
     struct inode seen = *inode;
     volume_record_inode(&volume, &seen);
-    tree_inode_fields(&seen, effect.numbers);
+    inode_table_to_fields(&seen, effect.numbers);
     append(t, &volume, effect);
 }
 

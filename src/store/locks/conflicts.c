@@ -21,12 +21,11 @@ bool conflicts_between(const struct lock_row *other, const struct lock_row *want
 bool conflicts_find_holder(struct sql *sql, const struct lock_row *wanted, struct lock_row *held)
 {
     bool found = false, shared_memory = shm_names_guards(sql, wanted);
-    sqlite3_stmt *s = lock_table_list(sql, wanted->ino, (enum lock_kind)wanted->kind, wanted->first,
-                                      wanted->last);
+    sqlite3_stmt *s = lock_table_list(sql, wanted->ino, wanted->kind, wanted->first, wanted->last);
     while (!found && lock_table_next(sql, s, held))
         found = conflicts_between(held, wanted, shared_memory);
     sql_done(s);
-    return found || (wanted->kind == LOCK_RANGE && shm_names_find_user(sql, wanted, held));
+    return found || (wanted->kind == LOCK_RANGE && lock_table_find_shm_user(sql, wanted, held));
 }
 
 /* ---- Deadlocks ---- */

@@ -10,7 +10,7 @@
 #ifndef RAFTFS_STORE_LOCKS_CONFLICTS_H
 #define RAFTFS_STORE_LOCKS_CONFLICTS_H
 
-#include "store/locks/lock_table.h"
+#include "store/tables/lock.h"
 
 bool conflicts_same_owner(const struct lock_row *a, const struct lock_row *b);
 

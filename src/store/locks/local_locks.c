@@ -3,8 +3,8 @@
 
 #include "base/memory.h"
 #include "base/report.h"
-#include "store/locks/lock_table.h"
 #include "store/locks/locks.h"
+#include "store/tables/lock.h"
 #include "store/tables/schema.h"
 
 enum { SESSION = 1 };

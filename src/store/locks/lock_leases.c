@@ -5,70 +5,23 @@
 #include "store/apply/rewrites.h"
 #include "store/apply/session_table.h"
 #include "store/locks/lock_queue.h"
-#include "store/locks/lock_table.h"
-
-struct lease {
-    uint64_t session;
-    uint64_t node;
-    uint64_t number; /* 0: the session has never held anything */
-};
-
-static uint64_t lease_hash(const struct lease *l)
-{
-    const uint64_t fields[] = {l->session, l->node, l->number};
-    return tree_row_hash(TREE_ROW_LEASE, fields, 3, NULL, 0);
-}
-
-uint64_t lock_leases_scrub(struct sql *sql)
-{
-    uint64_t sum = 0;
-    sqlite3_stmt *s = sql_get(sql, SQL_SCRUB_LEASES);
-    while (sql_step(sql, s))
-        sum += lease_hash(&(struct lease){
-            .session = sql_u64(s, 0), .node = sql_u64(s, 1), .number = sql_u64(s, 2)});
-    sql_done(s);
-    return sum;
-}
-
-static struct lease get_lease(struct txn *t, uint64_t session)
-{
-    struct lease l = {.session = session};
-    sqlite3_stmt *s = sql_get(t->sql, SQL_LEASE_GET);
-    sql_bind_u64(t->sql, s, 1, session);
-    if (sql_step(t->sql, s)) {
-        l.node = sql_u64(s, 0);
-        l.number = sql_u64(s, 1);
-    }
-    sql_done(s);
-    return l;
-}
-
-static void put_lease(struct txn *t, const struct lease *before, const struct lease *after)
-{
-    sqlite3_stmt *s = sql_get(t->sql, SQL_LEASE_PUT);
-    sql_bind_u64(t->sql, s, 1, after->session);
-    sql_bind_u64(t->sql, s, 2, after->node);
-    sql_bind_u64(t->sql, s, 3, after->number);
-    sql_run(t->sql, s);
-    if (before->number)
-        t->state.fingerprint -= lease_hash(before);
-    t->state.fingerprint += lease_hash(after);
-}
+#include "store/tables/lease.h"
+#include "store/tables/lock.h"
 
 uint64_t lock_leases_begin(struct txn *t, uint64_t session)
 {
-    struct lease before = get_lease(t, session);
+    struct lease_row before = lease_table_get(t, session);
     if (before.number)
         return before.number;
     const struct session *of = session_table_find(t->sessions, session);
-    struct lease first = {.session = session, .node = of->incarnation, .number = 1};
-    put_lease(t, &before, &first);
+    struct lease_row first = {.session = session, .node = of->incarnation, .number = 1};
+    lease_table_put(t, &before, &first);
     return first.number;
 }
 
 bool lock_leases_run(struct txn *t, uint64_t session, uint64_t lease)
 {
-    return lease && get_lease(t, session).number == lease;
+    return lease && lease_table_get(t, session).number == lease;
 }
 
 bool lock_leases_allow(struct txn *t, const struct command *c)
@@ -91,7 +44,7 @@ static bool remove_all(struct txn *t, uint64_t session)
 bool lock_leases_is_holder(struct txn *t, uint64_t session)
 {
     bool found = false;
-    sqlite3_stmt *s = sql_get(t->sql, SQL_LOCK_HOLDERS);
+    sqlite3_stmt *s = lease_table_list_holders(t->sql);
     while (!found && sql_step(t->sql, s))
         found = sql_u64(s, 1) == session;
     sql_done(s);
@@ -100,27 +53,23 @@ bool lock_leases_is_holder(struct txn *t, uint64_t session)
 
 void lock_leases_end_session(struct txn *t, uint64_t session)
 {
-    struct lease l = get_lease(t, session);
+    struct lease_row l = lease_table_get(t, session);
     if (l.number == 0)
         return;
     remove_all(t, session);
     expiry_end_lease(t, session, l.number);
-    sqlite3_stmt *s = sql_get(t->sql, SQL_LEASE_DELETE);
-    sql_bind_u64(t->sql, s, 1, session);
-    sql_run(t->sql, s);
-    t->state.fingerprint -= lease_hash(&l);
+    lease_table_remove(t, &l);
 }
 
 void lock_leases_drop_unused(struct txn *t, uint64_t credential)
 {
-    for (uint64_t session = 0;
-         (session = sql_number(t->sql, SQL_LEASE_NEXT_UNUSED, credential, session));)
+    for (uint64_t session = 0; (session = lease_table_next_unused(t->sql, credential, session));)
         lock_leases_end_session(t, session);
 }
 
 int lock_leases_end(struct txn *t, const struct command *c, struct store_result *r)
 {
-    struct lease before = get_lease(t, c->owner), after = before;
+    struct lease_row before = lease_table_get(t, c->owner), after = before;
     if (before.number == 0 || before.number != c->ended)
         return 0;
     rewrites_close_streams(t, c->owner); /* that fences nothing, so the lease may go on */
@@ -128,7 +77,7 @@ int lock_leases_end(struct txn *t, const struct command *c, struct store_result 
     if (!held_locks && !held_files)
         return 0;
     after.number++;
-    put_lease(t, &before, &after);
+    lease_table_put(t, &before, &after);
     if (!session_table_find(t->sessions, c->owner)) /* its node was removed */
         lock_leases_end_session(t, c->owner);
     r->unlocked = STORE_ANY_INO;

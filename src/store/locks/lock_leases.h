@@ -38,7 +38,4 @@ void lock_leases_end_session(struct txn *t, uint64_t session);
  */
 void lock_leases_drop_unused(struct txn *t, uint64_t credential);
 
-/* The sum of the hashes of all leases (scrub.h). */
-uint64_t lock_leases_scrub(struct sql *sql);
-
 #endif

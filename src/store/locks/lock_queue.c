@@ -10,88 +10,15 @@
 /* Added to the entry's index, except for waiters that jump the queue. */
 #define ORDINARY_PLACE ((uint64_t)1 << 62)
 
-/* ---- Rows ---- */
-
-enum { COLUMNS = 11 };
-
-static void get_columns(const struct lock_waiter *w, uint64_t columns[COLUMNS])
-{
-    const struct lock_row *l = &w->wanted;
-    const uint64_t all[COLUMNS] = {l->ino,       l->kind, l->session, l->owner, l->first, l->last,
-                                   l->exclusive, l->pid,  w->waiting, w->place, w->ticket};
-    for (int i = 0; i < COLUMNS; i++)
-        columns[i] = all[i];
-}
-
-static uint64_t row_hash(const struct lock_waiter *w)
-{
-    uint64_t columns[COLUMNS];
-    get_columns(w, columns);
-    return tree_row_hash(TREE_ROW_LOCK_WAIT, columns, COLUMNS, NULL, 0);
-}
-
-static bool next_row(struct sql *sql, sqlite3_stmt *s, struct lock_waiter *w)
-{
-    if (!lock_table_next(sql, s, &w->wanted))
-        return false;
-    w->waiting = sql_u64(s, 8);
-    w->place = sql_u64(s, 9);
-    w->ticket = sql_u64(s, 10);
-    return true;
-}
-
-uint64_t lock_queue_scrub(struct sql *sql)
-{
-    uint64_t sum = 0;
-    struct lock_waiter w;
-    sqlite3_stmt *s = sql_get(sql, SQL_LOCK_WAIT_ALL);
-    while (next_row(sql, s, &w))
-        sum += row_hash(&w);
-    sql_done(s);
-    return sum;
-}
-
-/* Those that have their turn, then the others by place. */
-static sqlite3_stmt *list_queue(struct sql *sql, uint64_t ino, uint64_t kind)
-{
-    sqlite3_stmt *s = sql_get(sql, SQL_LOCK_WAIT_LIST);
-    sql_bind_u64(sql, s, 1, ino);
-    sql_bind_u64(sql, s, 2, kind);
-    return s;
-}
-
-void lock_queue_add(struct txn *t, const struct lock_waiter *w)
-{
-    uint64_t columns[COLUMNS];
-    get_columns(w, columns);
-    sqlite3_stmt *s = sql_get(t->sql, SQL_LOCK_WAIT_PUT);
-    for (int i = 0; i < COLUMNS; i++)
-        sql_bind_u64(t->sql, s, i + 1, columns[i]);
-    sql_run(t->sql, s);
-    t->state.fingerprint += row_hash(w);
-}
-
-static void remove_row(struct txn *t, const struct lock_waiter *w)
-{
-    sqlite3_stmt *s = sql_get(t->sql, SQL_LOCK_WAIT_DELETE);
-    sql_bind_u64(t->sql, s, 1, w->wanted.session);
-    sql_bind_u64(t->sql, s, 2, w->ticket);
-    sql_run(t->sql, s);
-    t->state.fingerprint -= row_hash(w);
-}
+/* ---- Leaving a queue ---- */
 
 /* Removes one of the session's waiters whose ticket is in the range. */
 static bool take_any(struct txn *t, uint64_t session, uint64_t least, uint64_t most,
                      struct lock_waiter *w)
 {
-    sqlite3_stmt *s = sql_get(t->sql, SQL_LOCK_WAIT_GET);
-    sql_bind_u64(t->sql, s, 1, session);
-    sql_bind_u64(t->sql, s, 2, least);
-    sql_bind_u64(t->sql, s, 3, most);
-    bool found = next_row(t->sql, s, w);
-    sql_done(s);
+    bool found = lock_wait_find(t->sql, session, least, most, w);
     if (found)
-        remove_row(t, w);
+        lock_wait_remove(t, w);
     return found;
 }
 
@@ -150,21 +77,11 @@ static bool read_front(struct sql *sql, uint64_t ino, uint64_t kind, struct wait
 {
     enum { FEW = 8 };
     struct lock_waiter w;
-    sqlite3_stmt *s = list_queue(sql, ino, kind);
-    while (front->count < FEW && next_row(sql, s, &w))
+    sqlite3_stmt *s = lock_wait_list(sql, ino, kind);
+    while (front->count < FEW && lock_wait_next(sql, s, &w))
         waiters_add(front, w);
     sql_done(s);
     return front->count < FEW;
-}
-
-static sqlite3_stmt *list_class(struct sql *sql, enum sql_statement statement,
-                                const struct lock_row *l)
-{
-    sqlite3_stmt *s = sql_get(sql, statement);
-    const uint64_t key[] = {l->ino, l->kind, l->first, l->last, l->exclusive};
-    for (int i = 0; i < 5; i++)
-        sql_bind_u64(sql, s, i + 1, key[i]);
-    return s;
 }
 
 static bool is_same_class(const struct lock_row *a, const struct lock_row *b)
@@ -182,8 +99,8 @@ static bool add_classes(struct sql *sql, const struct lock_row *from, bool share
 {
     struct lock_row previous = {.first = 1}; /* of no class */
     bool represented = false;
-    sqlite3_stmt *s = list_class(sql, SQL_LOCK_WAIT_FROM_CLASS, from);
-    while (!represented && next_row(sql, s, last)) {
+    sqlite3_stmt *s = lock_wait_list_from_class(sql, from);
+    while (!represented && lock_wait_next(sql, s, last)) {
         waiters_add(all, *last);
         represented = is_same_class(&previous, &last->wanted) &&
                       !conflicts_same_owner(&previous, &last->wanted) &&
@@ -302,11 +219,8 @@ static void add_of_owner(struct sql *sql, const struct lock_waiter *w, const str
                          struct waiters *candidates)
 {
     struct lock_waiter own;
-    sqlite3_stmt *s = list_class(sql, SQL_LOCK_WAIT_OF_OWNER, &w->wanted);
-    sql_bind_u64(sql, s, 6, w->place);
-    sql_bind_u64(sql, s, 7, owner->session);
-    sql_bind_u64(sql, s, 8, owner->owner);
-    while (next_row(sql, s, &own))
+    sqlite3_stmt *s = lock_wait_list_of_owner(sql, &w->wanted, w->place, owner);
+    while (lock_wait_next(sql, s, &own))
         waiters_add(candidates, own);
     sql_done(s);
 }
@@ -321,9 +235,8 @@ static void add_rest_of_class(struct sql *sql, const struct lock_waiter *last,
     struct lock_waiter w;
     struct lock_row by;
     bool blocked = false;
-    sqlite3_stmt *s = list_class(sql, SQL_LOCK_WAIT_IN_CLASS, &last->wanted);
-    sql_bind_u64(sql, s, 6, last->waiting ? last->place : 0);
-    while (!blocked && next_row(sql, s, &w)) {
+    sqlite3_stmt *s = lock_wait_list_in_class(sql, &last->wanted, last->waiting ? last->place : 0);
+    while (!blocked && lock_wait_next(sql, s, &w)) {
         waiters_add(candidates, w);
         blocked = (find_ahead(sql, ahead, &w.wanted, w.place, &by) ||
                    conflicts_find_holder(sql, &w.wanted, &by)) &&
@@ -358,13 +271,7 @@ static bool is_vacant(struct txn *t, const struct lock_row *wanted, uint64_t pla
     uint64_t index = place & ~ORDINARY_PLACE;
     if (index == 0 || index >= t->index)
         return false;
-    sqlite3_stmt *s = sql_get(t->sql, SQL_LOCK_WAIT_AT);
-    sql_bind_u64(t->sql, s, 1, wanted->ino);
-    sql_bind_u64(t->sql, s, 2, wanted->kind);
-    sql_bind_u64(t->sql, s, 3, place);
-    bool used = sql_step(t->sql, s);
-    sql_done(s);
-    return !used;
+    return !lock_wait_has_place(t->sql, wanted, place);
 }
 
 /* If turns stayed, one that was passed on at each CANCEL_WAIT would never come back. */
@@ -375,15 +282,15 @@ bool lock_queue_return(struct txn *t, const struct lock_row *wanted, uint64_t pl
     if (!is_vacant(t, wanted, place))
         return false;
     bool shared_memory = shm_names_guards(t->sql, wanted);
-    sqlite3_stmt *s = list_queue(t->sql, wanted->ino, wanted->kind);
-    while (next_row(t->sql, s, &w) && !w.waiting)
+    sqlite3_stmt *s = lock_wait_list(t->sql, wanted->ino, wanted->kind);
+    while (lock_wait_next(t->sql, s, &w) && !w.waiting)
         if (w.place > place && conflicts_between(&w.wanted, wanted, shared_memory))
             waiters_add(&later, w);
     sql_done(s);
     for (size_t i = 0; i < later.count; i++) {
-        remove_row(t, &later.items[i]);
+        lock_wait_remove(t, &later.items[i]);
         later.items[i].waiting = 1;
-        lock_queue_add(t, &later.items[i]);
+        lock_wait_add(t, &later.items[i]);
     }
     memory_free(later.items);
     return true;
@@ -407,28 +314,19 @@ static void advance(struct txn *t, uint64_t ino, uint64_t kind, struct store_tur
     find_turns(t->sql, ino, kind, &chosen);
     for (size_t i = 0; i < chosen.count; i++) {
         struct lock_waiter *w = &chosen.items[i];
-        remove_row(t, w);
+        lock_wait_remove(t, w);
         w->waiting = 0;
-        lock_queue_add(t, w);
+        lock_wait_add(t, w);
         report_turn(turns, w);
     }
     memory_free(chosen.items);
 }
 
-/* The next inode after `ino` that has waiters; 0: there is none. */
-static uint64_t next_inode(struct sql *sql, uint64_t ino)
-{
-    sqlite3_stmt *s = sql_get(sql, SQL_LOCK_WAIT_NEXT_INO);
-    sql_bind_u64(sql, s, 1, ino);
-    uint64_t next = sql_step(sql, s) ? sql_u64(s, 0) : 0;
-    sql_done(s);
-    return next;
-}
-
 void lock_queue_advance(struct txn *t, uint64_t ino, struct store_result *r)
 {
     bool all = ino == STORE_ANY_INO;
-    for (ino = all ? next_inode(t->sql, 0) : ino; ino; ino = all ? next_inode(t->sql, ino) : 0) {
+    for (ino = all ? lock_wait_next_inode(t->sql, 0) : ino; ino;
+         ino = all ? lock_wait_next_inode(t->sql, ino) : 0) {
         advance(t, ino, LOCK_RANGE, &r->turns);
         advance(t, ino, LOCK_WHOLE, &r->turns);
     }

@@ -16,14 +16,7 @@
 #ifndef RAFTFS_STORE_LOCKS_LOCK_QUEUE_H
 #define RAFTFS_STORE_LOCKS_LOCK_QUEUE_H
 
-#include "store/locks/lock_table.h"
-
-struct lock_waiter {
-    struct lock_row wanted;
-    uint64_t waiting; /* 0: it has its turn */
-    uint64_t place;
-    uint64_t ticket;
-};
+#include "store/tables/lock_wait.h"
 
 /* The front of the queue, after only those that have their turn. */
 enum { LOCK_QUEUE_FRONT = 0 };
@@ -41,8 +34,6 @@ bool lock_queue_return(struct txn *t, const struct lock_row *wanted, uint64_t pl
 bool lock_queue_find_ahead(struct sql *sql, const struct lock_row *wanted, uint64_t place,
                            struct lock_row *found);
 
-void lock_queue_add(struct txn *t, const struct lock_waiter *waiter);
-
 /* Removes the session's waiter with this ticket, and returns it. False: there is none. */
 bool lock_queue_take(struct txn *t, uint64_t session, uint64_t ticket, struct lock_waiter *waiter);
 
@@ -51,8 +42,5 @@ bool lock_queue_end_session(struct txn *t, uint64_t session);
 
 /* Gives turns to the waiters for an inode, or for STORE_ANY_INO all; reports them in r->turns. */
 void lock_queue_advance(struct txn *t, uint64_t ino, struct store_result *r);
-
-/* The sum of the hashes of all waiters (scrub.h). */
-uint64_t lock_queue_scrub(struct sql *sql);
 
 #endif

@@ -7,8 +7,8 @@
 #include "store/locks/conflicts.h"
 #include "store/locks/lock_leases.h"
 #include "store/locks/lock_queue.h"
-#include "store/locks/lock_table.h"
 #include "store/locks/shm_names.h"
+#include "store/tables/lock.h"
 
 /* ---- Ranges ---- */
 
@@ -211,7 +211,7 @@ int locks_await(struct txn *t, const struct command *c, struct store_result *r)
     bool was_queued = lock_queue_take(t, c->session, c->ticket, &w);
     if (was_queued && t->client.volume &&
         (w.wanted.ino != wanted.ino || w.wanted.kind != wanted.kind)) {
-        lock_queue_add(t, &w); /* its place may be taken in the other queue */
+        lock_wait_add(t, &w); /* its place may be taken in the other queue */
         return -EINVAL;
     }
     bool had_turn = was_queued && !w.waiting;
@@ -231,7 +231,7 @@ int locks_await(struct txn *t, const struct command *c, struct store_result *r)
     if (status == LOCKS_QUEUED) {
         lock_leases_begin(t, c->session);
         w = (struct lock_waiter){wanted, .waiting = 1, .place = place, .ticket = c->ticket};
-        lock_queue_add(t, &w);
+        lock_wait_add(t, &w);
         r->offset = place;
     }
     /* A waiter that has become a holder excludes the same others as before. */

@@ -2,7 +2,7 @@
 /*
  * locks.h - locks that exclude across nodes.
  *
- * Locks are rows of the replicated state (lock_table.h), so they are decided where they are
+ * Locks are rows of the replicated state (tables/lock.h), so they are decided where they are
  * applied, are in every snapshot, and outlive any leader. The owner is a session (a boot of a node)
  * and the owner that its kernel names. Those of flock(2) are about a whole file and know nothing of
  * fcntl(2)'s.
@@ -21,7 +21,7 @@
  * A wait for a range gives -EDEADLK if the owner would wait for itself (conflicts.h). flock(2)
  * promises no such answer.
  *
- * A file and an owner have a limited number of locks (lock_table.h): -ENOLCK, also to an UNLOCK
+ * A file and an owner have a limited number of locks (tables/lock.h): -ENOLCK, also to an UNLOCK
  * that would leave two ranges of one.
  */
 #ifndef RAFTFS_STORE_APPLY_LOCKS_H

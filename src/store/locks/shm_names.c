@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/level.h"
+#include "store/tables/dentry.h"
 
 static const char ending[] = "-shm";
 enum { ENDING_BYTES = sizeof(ending) - 1 };
@@ -93,7 +94,7 @@ void shm_names_note_all(struct txn *t, uint32_t before)
 {
     if (before >= LEVEL_LOCK_QUEUES)
         return;
-    sqlite3_stmt *s = sql_get(t->sql, SQL_DENTRY_SHM);
+    sqlite3_stmt *s = dentry_table_list_shm(t->sql);
     while (sql_step(t->sql, s)) {
         struct name name = {.text = sqlite3_column_blob(s, 1),
                             .bytes = (uint8_t)sqlite3_column_bytes(s, 1)};
@@ -104,7 +105,7 @@ void shm_names_note_all(struct txn *t, uint32_t before)
     sql_done(s);
 }
 
-static bool has_name(struct sql *sql, uint64_t ino, enum lock_kind kind)
+static bool has_name(struct sql *sql, uint64_t ino, uint64_t kind)
 {
     struct lock_row row;
     sqlite3_stmt *s = lock_table_list(sql, ino, kind, 0, INT64_MAX);
@@ -139,14 +140,4 @@ bool shm_names_refuses(struct sql *sql, const struct lock_row *wanted)
         found = held.session != wanted->session;
     sql_done(s);
     return found;
-}
-
-bool shm_names_find_user(struct sql *sql, const struct lock_row *wanted, struct lock_row *held)
-{
-    sqlite3_stmt *s = sql_get(sql, SQL_LOCK_SHM_USER);
-    sql_bind_u64(sql, s, 1, wanted->ino);
-    sql_bind_u64(sql, s, 2, wanted->session);
-    bool any = lock_table_next(sql, s, held);
-    sql_done(s);
-    return any;
 }

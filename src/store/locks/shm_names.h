@@ -22,7 +22,7 @@
 #ifndef RAFTFS_STORE_APPLY_SHM_NAMES_H
 #define RAFTFS_STORE_APPLY_SHM_NAMES_H
 
-#include "store/locks/lock_table.h"
+#include "store/tables/lock.h"
 
 /* Call when the inode gains or loses this name. */
 void shm_names_note(struct txn *t, uint64_t parent, struct name name, uint64_t ino, bool added);
@@ -38,8 +38,5 @@ bool shm_names_guards(struct sql *sql, const struct lock_row *wanted);
 
 /* Whether `wanted` is LMDB's, and another session uses the database. */
 bool shm_names_refuses(struct sql *sql, const struct lock_row *wanted);
-
-/* Finds a lock on a -shm file that blocks `wanted` on its database. */
-bool shm_names_find_user(struct sql *sql, const struct lock_row *wanted, struct lock_row *held);
 
 #endif

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "store/locks/tombstones.h"
 
-#include "store/locks/lock_table.h"
+#include "store/tables/lock.h"
 #include "store/tables/volumes.h"
 
 /* Sessions are numbered below 2^32. */
@@ -27,7 +27,7 @@ void tombstones_add(struct txn *t, const struct inode *inode)
         return;
     struct lock_row row = {
         .ino = inode->attr.ino, .kind = LOCK_TOMBSTONE, .session = session_of(volume->id)};
-    row.owner = sql_number(t->sql, SQL_TOMBSTONE_LAST, row.session, 0) + 1;
+    row.owner = lock_table_last_owner(t->sql, row.session) + 1;
     lock_table_add(t, &row);
     if (row.owner > TOMBSTONES)
         remove_number(t, row.session, row.owner - TOMBSTONES);
@@ -35,7 +35,7 @@ void tombstones_add(struct txn *t, const struct inode *inode)
 
 bool tombstones_find(struct sql *sql, uint32_t volume, uint64_t ino)
 {
-    return sql_number(sql, SQL_TOMBSTONE_FIND, ino, session_of(volume));
+    return lock_table_has_tombstone(sql, ino, session_of(volume));
 }
 
 void tombstones_clear(struct txn *t, uint32_t volume)

@@ -10,6 +10,7 @@
 
 #include "base/memory.h"
 #include "store/tables/body.h"
+#include "store/tables/garbage.h"
 
 /* ---- Which chunks are in the database ---- */
 
@@ -31,8 +32,7 @@ static void set_moved(struct orphan_data *r, uint64_t n)
  */
 static void skip_garbage(struct orphan_data *r, struct sql *sql)
 {
-    sqlite3_stmt *s = sql_get(sql, SQL_GARBAGE_LIST);
-    sql_bind_u64(sql, s, 1, r->ino);
+    sqlite3_stmt *s = garbage_list(sql, r->ino);
     while (sql_step(sql, s))
         for (uint64_t n = sql_u64(s, 0); n <= sql_u64(s, 1) && n < r->chunks; n++)
             if (n > 0 || !r->head_bytes)
@@ -152,9 +152,7 @@ static size_t read_old(const struct orphan_data *r, struct sql *sql, const struc
         copy_piece(r, p, r->head, r->head_bytes, out);
         return r->head_bytes;
     }
-    sqlite3_stmt *s = sql_get(sql, SQL_BODY_LEFT);
-    sql_bind_u64(sql, s, 1, r->ino);
-    sql_bind_u64(sql, s, 2, p->n);
+    sqlite3_stmt *s = body_get_any(sql, r->ino, p->n);
     if (sql_step(sql, s)) {
         const void *data = body_data(sql, s, 0, &bytes);
         copy_piece(r, p, data, bytes, out);
@@ -214,9 +212,7 @@ static uint64_t next_stored(const struct orphan_data *r, struct sql *sql, uint64
 {
     if (n == 0 && r->head_bytes)
         return 0;
-    sqlite3_stmt *s = sql_get(sql, SQL_BODY_HASHES);
-    sql_bind_u64(sql, s, 1, r->ino);
-    sql_bind_u64(sql, s, 2, n);
+    sqlite3_stmt *s = body_list_hashes(sql, r->ino, n);
     uint64_t found = sql_step(sql, s) && sql_u64(s, 0) == r->ino ? sql_u64(s, 1) : r->chunks;
     sql_done(s);
     return found < r->chunks ? found : r->chunks;

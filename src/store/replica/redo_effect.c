@@ -8,6 +8,7 @@
 #include "store/apply/rewrites.h"
 #include "store/orphans/orphans.h"
 #include "store/tables/content.h"
+#include "store/tables/inode.h"
 #include "store/tables/xattrs.h"
 
 /* No change is of this node: 0 is that of expiry. */
@@ -44,7 +45,7 @@ static bool put_row(struct redo *p, const struct effect *e)
 {
     struct inode before = {0}, after;
     bool exists = tree_get(p->t, e->numbers[0], &before);
-    tree_inode_of_fields(e->numbers, &after);
+    inode_table_from_fields(e->numbers, &after);
     const struct inode *content = p->written.attr.ino == after.attr.ino ? &p->written : &before;
     if (exists != (e->kind == EFFECT_UPDATE) || after.volume != p->volume ||
         after.attr.size_bytes != content->attr.size_bytes)

@@ -6,6 +6,7 @@
  */
 #include "store/fleet.h"
 #include "store/replica/redo.h"
+#include "store/tables/progress.h"
 #include "store/tables/volumes.h"
 #include "store/tables/withheld.h"
 
@@ -15,8 +16,8 @@ static int redo_all(struct sql *sql, struct buf *const *records, uint32_t count,
     struct txn t = {.sql = sql};
     struct store_volume volume = {0};
     sql_begin(sql, true);
-    tree_load_state(sql, &t.state);
-    t.level = tree_load_level(sql);
+    progress_load_state(sql, &t.state);
+    t.level = progress_load_level(sql);
     t.withholds = withheld_any(sql);
     for (uint32_t i = 0; i < count && sql->error == 0; i++)
         redo_record(&t, records[i], self, true);

@@ -16,6 +16,9 @@
 #include "store/store_state.h"
 #include "store/tables/body.h"
 #include "store/tables/content.h"
+#include "store/tables/dentry.h"
+#include "store/tables/inode.h"
+#include "store/tables/progress.h"
 #include "store/tables/schema.h"
 #include "store/tables/volume_record.h"
 #include "store/tables/volumes.h"
@@ -42,10 +45,7 @@ static bool step(struct copy *c, sqlite3_stmt *s)
 
 static void copy_body(struct copy *c, uint64_t ino)
 {
-    sqlite3_stmt *s = sql_get(&c->from, SQL_BODY_LIST);
-    sql_bind_u64(&c->from, s, 1, ino);
-    sql_bind_u64(&c->from, s, 2, 0);
-    sql_bind_u64(&c->from, s, 3, INT64_MAX);
+    sqlite3_stmt *s = body_list(&c->from, ino, 0, INT64_MAX);
     while (step(c, s)) {
         size_t bytes;
         const void *data = body_data(&c->from, s, 1, &bytes);
@@ -59,8 +59,7 @@ static void copy_body(struct copy *c, uint64_t ino)
 
 static void copy_xattrs(struct copy *c, uint64_t ino, struct inode *seen)
 {
-    sqlite3_stmt *s = sql_get(&c->from, SQL_XATTR_VALUES);
-    sql_bind_u64(&c->from, s, 1, ino);
+    sqlite3_stmt *s = xattrs_list_values(&c->from, ino);
     while (step(c, s)) {
         struct name name = tree_name_column(s, 0);
         const void *value = sqlite3_column_blob(s, 1);
@@ -75,7 +74,7 @@ static bool copy_inode(struct copy *c, uint64_t ino, struct inode *seen)
 {
     if (tree_get(&c->t, ino, seen))
         return true;
-    if (!tree_read(&c->from, ino, seen) || seen->volume != c->volume.id) {
+    if (!inode_table_get(&c->from, ino, seen) || seen->volume != c->volume.id) {
         c->from.error = c->from.error ? c->from.error : -EUCLEAN;
         return false;
     }
@@ -93,8 +92,7 @@ static bool copy_inode(struct copy *c, uint64_t ino, struct inode *seen)
 static void copy_names(struct copy *c, uint64_t dir)
 {
     struct inode inode;
-    sqlite3_stmt *s = sql_get(&c->from, SQL_DENTRY_NAMES);
-    sql_bind_u64(&c->from, s, 1, dir);
+    sqlite3_stmt *s = dentry_table_list_names(&c->from, dir);
     while (step(c, s) && copy_inode(c, sql_u64(s, 1), &inode)) {
         c->t.state.next_cookie = sql_u64(s, 2);
         tree_link(&c->t, volume_record_ino(&c->volume, dir), tree_name_column(s, 0), &inode);
@@ -112,9 +110,9 @@ static void copy_files(struct copy *c)
         memcpy(&dir, c->dirs.data + c->dirs.bytes, sizeof(dir));
         copy_names(c, dir);
     }
-    sqlite3_stmt *s = sql_get(&c->from, SQL_INODE_NAMELESS);
+    sqlite3_stmt *s = inode_table_list_nameless(&c->from);
     while (step(c, s))
-        if (tree_read(&c->from, sql_u64(s, 0), &inode) && inode.volume == c->volume.id)
+        if (inode_table_get(&c->from, sql_u64(s, 0), &inode) && inode.volume == c->volume.id)
             copy_inode(c, inode.attr.ino, &inode);
     sql_done(s);
 }
@@ -123,11 +121,11 @@ static void copy_files(struct copy *c)
 static int fill(struct copy *c, uint32_t id)
 {
     struct store_state state = {0};
-    tree_load_state(&c->from, &state);
+    progress_load_state(&c->from, &state);
     if (!volumes_read(&c->from, id, &c->volume))
         return -ENOENT;
     c->t = (struct txn){.sql = &c->to, .index = c->volume.changed, .is_replica = true};
-    tree_load_state(&c->to, &c->t.state);
+    progress_load_state(&c->to, &c->t.state);
     tree_raise_level(&c->t, LEVEL_FEED);
     volumes_add(&c->t, &(struct store_volume){.id = id,
                                               .root = STORE_ROOT_INO,

@@ -5,6 +5,7 @@
 
 #include "store/apply/apply.h"
 #include "store/apply/change_set.h"
+#include "store/tables/inode.h"
 #include "store/tables/volumes.h"
 #include "store/tables/withheld.h"
 
@@ -32,7 +33,7 @@ static bool is_row(const struct effect *e)
 static struct store_attr attr_of(const struct effect *row)
 {
     struct inode inode;
-    tree_inode_of_fields(row->numbers, &inode);
+    inode_table_from_fields(row->numbers, &inode);
     return inode.attr;
 }
 
@@ -86,7 +87,7 @@ static bool add_link(struct redo *p, const struct effect *cause, uint64_t parent
 static bool update_row(struct redo *p, const struct effect *cause, const struct inode *inode)
 {
     struct effect update = caused_by(cause, EFFECT_UPDATE, 0);
-    tree_inode_fields(inode, update.numbers);
+    inode_table_to_fields(inode, update.numbers);
     return redo_effect(p, &update);
 }
 
@@ -143,13 +144,13 @@ static bool redo_shown(struct redo *p, const struct effect *e)
         return redo_deletion(p, e);
     if (p->t->withholds && e->kind == EFFECT_UPDATE) {
         struct store_attr *attr = &inode.attr;
-        tree_inode_of_fields(e->numbers, &inode);
+        inode_table_from_fields(e->numbers, &inode);
         if (S_ISDIR(attr->mode))
             attr->mtime_ns = (int64_t)((uint64_t)attr->mtime_ns -
                                        EARLY_NS * withheld_count_names(p->t->sql, attr->ino));
         else
             attr->nlink += (uint32_t)withheld_count_stand_ins(p->t->sql, attr->ino);
-        tree_inode_fields(&inode, adjusted.numbers);
+        inode_table_to_fields(&inode, adjusted.numbers);
     }
     return redo_effect(p, &adjusted);
 }

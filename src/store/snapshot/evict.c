@@ -7,6 +7,8 @@
 #include "base/memory.h"
 #include "base/space.h"
 #include "store/store_state.h"
+#include "store/tables/body.h"
+#include "store/tables/inode.h"
 #include "store/tables/schema.h"
 
 enum {
@@ -21,21 +23,6 @@ struct choice {
     uint64_t inos[MOST_FILES];
 };
 
-/* Advances *n to a row of the file that has data. Returns its bytes; 0: there is none. */
-static uint64_t find_row(struct sql *sql, uint64_t ino, uint64_t *n)
-{
-    uint64_t bytes = 0;
-    sqlite3_stmt *s = sql_get(sql, SQL_BODY_NEXT);
-    sql_bind_u64(sql, s, 1, ino);
-    sql_bind_u64(sql, s, 2, *n);
-    if (sql_step(sql, s)) {
-        *n = sql_u64(s, 0);
-        bytes = sql_u64(s, 1);
-    }
-    sql_done(s);
-    return bytes;
-}
-
 /* The largest files that are not open, until they hold `wanted_bytes`. */
 static int choose(struct store *s, uint64_t wanted_bytes, struct choice *c)
 {
@@ -45,15 +32,14 @@ static int choose(struct store *s, uint64_t wanted_bytes, struct choice *c)
         return error;
     error = sql_exec(&sql, "PRAGMA temp_store=MEMORY");
     sql_begin(&sql, false);
-    sqlite3_stmt *files = sql_get(&sql, SQL_INODE_LARGEST);
-    sql_bind_u64(&sql, files, 1, MOST_FILES);
+    sqlite3_stmt *files = inode_table_list_largest(&sql, MOST_FILES);
     while (c->bytes < wanted_bytes && sql_step(&sql, files)) {
         uint64_t ino = sql_u64(files, 0);
         if (store_has_descriptor(s, ino))
             continue;
         c->inos[c->count++] = ino;
-        for (uint64_t n = 0, bytes; c->bytes < wanted_bytes && (bytes = find_row(&sql, ino, &n));
-             n++)
+        for (uint64_t n = 0, bytes;
+             c->bytes < wanted_bytes && (bytes = body_next_evictable(&sql, ino, &n)); n++)
             c->bytes += bytes;
     }
     sql_done(files);
@@ -62,24 +48,14 @@ static int choose(struct store *s, uint64_t wanted_bytes, struct choice *c)
     return error ? error : end;
 }
 
-/* Evicts the row that find_row() finds; returns its bytes. */
+/* Evicts the row that body_next_evictable() finds; returns its bytes. */
 static uint64_t evict_row(struct sql *sql, uint64_t ino, uint64_t *n)
 {
-    uint64_t bytes = find_row(sql, ino, n);
+    uint64_t bytes = body_next_evictable(sql, ino, n);
     if (bytes == 0)
         return 0;
-    sqlite3_stmt *s = sql_get(sql, SQL_BODY_EVICT);
-    sql_bind_u64(sql, s, 1, ino);
-    sql_bind_u64(sql, s, 2, (*n)++);
-    sql_run(sql, s);
+    body_evict(sql, ino, (*n)++);
     return bytes;
-}
-
-static void put_format(struct sql *sql)
-{
-    sqlite3_stmt *s = sql_get(sql, SQL_LEVEL_PUT_FORMAT);
-    sql_bind_u64(sql, s, 1, SCHEMA_EVICTED_FORMAT);
-    sql_run(sql, s);
 }
 
 struct position {
@@ -94,7 +70,7 @@ static int evict_rows(struct sql *sql, const struct choice *c, struct position *
     uint64_t piece_bytes = 0;
     int rows = 0;
     sql_begin(sql, true);
-    put_format(sql);
+    meta_put_format(sql, SCHEMA_EVICTED_FORMAT);
     do {
         uint64_t bytes = evict_row(sql, c->inos[at->file], &at->n);
         piece_bytes += bytes;

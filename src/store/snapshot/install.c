@@ -25,7 +25,9 @@
 #include "store/sqlite/pace.h"
 #include "store/sqlite/vfs.h"
 #include "store/store_state.h"
+#include "store/tables/inode.h"
 #include "store/tables/inode_names.h"
+#include "store/tables/progress.h"
 #include "store/tables/schema.h"
 
 enum { PIECE_PAGES = PACE_PIECE_BYTES / VFS_PAGE_BYTES };
@@ -50,7 +52,7 @@ static void keep(struct install *in, uint64_t ino)
     struct store_attr attr;
     struct inode inode;
     if (!s->options.is_open(s->options.ctx, ino) || orphans_getattr(s->orphans, ino, &attr) ||
-        !tree_read(&in->old, ino, &inode))
+        !inode_table_get(&in->old, ino, &inode))
         return;
     if (inode.attr.size_bytes > STORE_VALUE_BYTES && !store_has_descriptor(s, ino))
         return;
@@ -70,8 +72,8 @@ static void let_go(struct install *in, uint64_t ino)
  */
 static int each_gone(struct install *in, gone_fn *gone)
 {
-    sqlite3_stmt *old = sql_get(&in->old, SQL_INODE_LIST);
-    sqlite3_stmt *new = sql_get(&in->from, SQL_INODE_LIST);
+    sqlite3_stmt *old = inode_table_list(&in->old);
+    sqlite3_stmt *new = inode_table_list(&in->from);
     bool more = sql_step(&in->from, new);
     while (sql_step(&in->old, old)) {
         uint64_t ino = sql_u64(old, 0);
@@ -158,12 +160,12 @@ static int open_both(struct install *in, const char *path)
     struct store_state state;
     struct schema_meta meta;
     sql_begin(&in->from, false);
-    status = schema_read_meta(&in->from, &meta);
+    status = meta_read(&in->from, &meta);
     in->format = meta.format;
-    tree_load_state(&in->from, &in->state);
-    in->level = tree_load_level(&in->from);
+    progress_load_state(&in->from, &in->state);
+    in->level = progress_load_level(&in->from);
     sql_begin(&in->old, false);
-    tree_load_state(&in->old, &state); /* the state is fixed by reading */
+    progress_load_state(&in->old, &state); /* the state is fixed by reading */
     return status ? status : in->from.error;
 }
 

@@ -20,7 +20,9 @@
 #include "store/snapshot/install.h"
 #include "store/snapshot/snapshot_dir.h"
 #include "store/sqlite/vfs.h"
+#include "store/tables/config.h"
 #include "store/tables/inode_names.h"
+#include "store/tables/progress.h"
 #include "store/tables/schema.h"
 
 static int copy(struct sql *to, const char *path)
@@ -68,14 +70,14 @@ static int adopt(const char *made, uint64_t incarnation)
         status = schema_claim(&sql, incarnation);
     if (status == 0) {
         sql_begin(&sql, true);
-        tree_load_state(&sql, &t.state);
+        progress_load_state(&sql, &t.state);
         t.stamp = (int64_t)t.state.last_stamp;
-        t.level = tree_load_level(&sql);
+        t.level = progress_load_level(&sql);
         t.names = inode_names_state(&sql);
         session_table_begin(&sessions, &sql);
         session_end_all(&t);
         claim_table_save(&claims, &sql);
-        sql_run(&sql, sql_get(&sql, SQL_CONFIG_DELETE));
+        config_table_delete(&sql);
         t.state.applied_index += STORE_RESTORE_INDEX_GAP;
         tree_save_state(&t);
         status = sql_end(&sql);

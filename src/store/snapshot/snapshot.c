@@ -15,6 +15,7 @@
 #include "store/sqlite/pace.h"
 #include "store/sqlite/vfs.h"
 #include "store/store_state.h"
+#include "store/tables/progress.h"
 #include "store/tables/schema.h"
 
 enum {
@@ -65,7 +66,7 @@ static int copy(struct copying *c, struct sql *to, struct snapshot *out)
     if (status < 0)
         return end ? end : status;
     sql_begin(to, false);
-    tree_load_state(to, &state);
+    progress_load_state(to, &state);
     out->term = state.applied_term;
     out->index = state.applied_index;
     return sql_end(to);

@@ -15,6 +15,7 @@
 #include "base/file.h"
 #include "base/level.h"
 #include "base/report.h"
+#include "store/tables/progress.h"
 #include "store/tables/schema.h"
 
 enum {
@@ -44,12 +45,12 @@ static int read_rows(struct sql *sql, struct snapshot *out)
 {
     struct store_state state = {0};
     struct schema_meta meta;
-    int status = schema_read_meta(sql, &meta);
+    int status = meta_read(sql, &meta);
     if (status < 0)
         return status;
-    if (!schema_is_known(meta.format) || tree_load_level(sql) > LEVEL_HIGHEST)
+    if (!schema_is_known(meta.format) || progress_load_level(sql) > LEVEL_HIGHEST)
         return -EPROTO;
-    tree_load_state(sql, &state);
+    progress_load_state(sql, &state);
     out->id = meta.snapshot_id;
     out->cluster = meta.snapshot_cluster;
     out->term = state.applied_term;
@@ -179,7 +180,7 @@ static int erase_cluster(const char *path, int64_t made_ns)
     int status = sql_open(&sql, path, SQLITE_OPEN_READWRITE);
     if (status < 0)
         return status;
-    status = sql_exec(&sql, "UPDATE snapshot SET cluster=0");
+    status = meta_erase_cluster(&sql);
     sql_close(&sql);
     struct timespec time = {.tv_sec = made_ns / NS_A_SECOND, .tv_nsec = made_ns % NS_A_SECOND};
     const struct timespec times[] = {time, time};

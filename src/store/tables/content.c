@@ -37,12 +37,6 @@ static void touch(struct txn *t, const struct inode *inode)
     table_hooks.inode_changed(t, inode->attr.ino, NULL, true);
 }
 
-uint64_t content_hash(uint64_t ino, uint64_t n, const void *data, size_t bytes)
-{
-    const uint64_t fields[] = {ino, n};
-    return tree_row_hash(TREE_ROW_CHUNK, fields, 2, data, bytes);
-}
-
 /* ---- Holes ---- */
 
 void content_count_blocks(struct inode *inode)
@@ -82,9 +76,7 @@ static bool has_body(const struct inode *inode, uint64_t from)
 
 static void get_from_body(struct txn *t, struct chunk *chunk, uint64_t ino)
 {
-    sqlite3_stmt *s = sql_get(t->sql, SQL_BODY_GET);
-    sql_bind_u64(t->sql, s, 1, ino);
-    sql_bind_u64(t->sql, s, 2, chunk->n);
+    sqlite3_stmt *s = body_get(t->sql, ino, chunk->n);
     if (sql_step(t->sql, s)) {
         size_t bytes;
         const void *data = body_data(t->sql, s, 1, &bytes);
@@ -111,38 +103,6 @@ static void get_chunk(struct txn *t, struct chunk *chunk, const struct inode *in
     }
 }
 
-static void count_row(struct txn *t, uint64_t ino, uint64_t n, uint64_t change)
-{
-    tree_count_row(t, (struct row_key){.order = ORDER_BODY, .id = ino, .number = n}, change);
-}
-
-/* Apply trusts the stored hash, in the row and in the index, so both are checked. */
-struct scrubbed_row content_scrub_row(struct sql *sql, sqlite3_stmt *row)
-{
-    uint64_t ino = sql_u64(row, 0), n = sql_u64(row, 1);
-    struct scrubbed_row out = {0};
-    sqlite3_stmt *s = sql_get(sql, SQL_BODY_GET);
-    sql_bind_u64(sql, s, 1, ino);
-    sql_bind_u64(sql, s, 2, n);
-    if (sql_step(sql, s)) { /* or it is garbage */
-        const void *data = body_data(sql, s, 1, &out.content_bytes);
-        uint64_t hash = content_hash(ino, n, data, out.content_bytes);
-        if (hash != sql_u64(row, 2) || hash != sql_u64(s, 0))
-            sql->error = sql->error ? sql->error : SCRUB_MISMATCH;
-        out.hash = hash;
-    }
-    sql_done(s);
-    return out;
-}
-
-static void delete_row(struct txn *t, uint64_t ino, uint64_t n)
-{
-    sqlite3_stmt *s = sql_get(t->sql, SQL_BODY_DELETE);
-    sql_bind_u64(t->sql, s, 1, ino);
-    sql_bind_u64(t->sql, s, 2, n);
-    sql_run(t->sql, s);
-}
-
 /* An inode's rows, without garbage, in chunk order. */
 struct rows {
     struct sql *sql;
@@ -155,9 +115,7 @@ static void rows_begin(struct rows *rows, struct sql *sql, uint64_t ino, uint64_
 {
     *rows = (struct rows){.sql = sql, .ino = ino};
     garbage_walk_begin(&rows->garbage, sql, ino);
-    rows->s = sql_get(sql, SQL_BODY_HASHES);
-    sql_bind_u64(sql, rows->s, 1, ino);
-    sql_bind_u64(sql, rows->s, 2, first);
+    rows->s = body_list_hashes(sql, ino, first);
 }
 
 /* False: there is none up to the last chunk. */
@@ -192,7 +150,7 @@ static uint64_t drop_rows(struct txn *t, uint64_t ino, uint64_t first, uint64_t 
     while (rows_next(&rows, last, &n, &hash)) {
         if (count < FEW_ROWS)
             few[count] = n;
-        count_row(t, ino, n, -hash);
+        body_count(t, ino, n, -hash);
         count++;
     }
     rows_end(&rows);
@@ -201,7 +159,7 @@ static uint64_t drop_rows(struct txn *t, uint64_t ino, uint64_t first, uint64_t 
         garbage_add(t, ino, first, last);
     else
         for (uint64_t i = 0; i < count; i++)
-            delete_row(t, ino, few[i]);
+            body_delete(t->sql, ino, few[i]);
     return count;
 }
 
@@ -209,16 +167,11 @@ static uint64_t drop_rows(struct txn *t, uint64_t ino, uint64_t first, uint64_t 
 
 static void put_in_body(struct txn *t, const struct chunk *chunk, uint64_t ino)
 {
-    uint64_t hash = content_hash(ino, chunk->n, chunk->data, chunk->bytes);
+    uint64_t hash = body_hash(ino, chunk->n, chunk->data, chunk->bytes);
     if (!chunk->in_body)
         garbage_take_out(t->sql, ino, chunk->n);
-    sqlite3_stmt *s = sql_get(t->sql, chunk->in_body ? SQL_BODY_UPDATE : SQL_BODY_PUT);
-    sql_bind_u64(t->sql, s, 1, ino);
-    sql_bind_u64(t->sql, s, 2, chunk->n);
-    sql_bind_u64(t->sql, s, 3, hash);
-    sql_bind_blob(t->sql, s, 4, chunk->data, chunk->bytes);
-    sql_run(t->sql, s);
-    count_row(t, ino, chunk->n, hash - chunk->hash);
+    body_put(t->sql, ino, chunk->n, hash, chunk->data, chunk->bytes, chunk->in_body);
+    body_count(t, ino, chunk->n, hash - chunk->hash);
 }
 
 void content_add_row(struct txn *t, uint64_t ino, uint64_t n, const void *data, size_t bytes)
@@ -241,8 +194,8 @@ static void put_chunk(struct txn *t, const struct chunk *chunk, struct inode *in
     }
     memcpy(inode->head, chunk->data, chunk->bytes);
     if (chunk->in_body) {
-        count_row(t, inode->attr.ino, 0, -chunk->hash);
-        delete_row(t, inode->attr.ino, 0);
+        body_count(t, inode->attr.ino, 0, -chunk->hash);
+        body_delete(t->sql, inode->attr.ino, 0);
     }
 }
 
@@ -445,10 +398,8 @@ void content_read(struct sql *sql, const struct inode *inode, uint64_t offset, s
     take_from(w, 0, inode->head, inode->head_bytes);
     if (inode->attr.size_bytes <= TREE_HEAD_BYTES)
         return; /* there is no more */
-    sqlite3_stmt *q = sql_get(sql, SQL_BODY_LIST);
-    sql_bind_u64(sql, q, 1, inode->attr.ino);
-    sql_bind_u64(sql, q, 2, w->offset / STORE_CHUNK_BYTES);
-    sql_bind_u64(sql, q, 3, (w->offset + w->bytes - 1) / STORE_CHUNK_BYTES);
+    sqlite3_stmt *q = body_list(sql, inode->attr.ino, w->offset / STORE_CHUNK_BYTES,
+                                (w->offset + w->bytes - 1) / STORE_CHUNK_BYTES);
     while (sql_step(sql, q)) {
         size_t row_bytes;
         const void *data = body_data(sql, q, 1, &row_bytes);

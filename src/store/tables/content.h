@@ -41,10 +41,6 @@ uint64_t content_seek(struct sql *sql, const struct inode *inode, uint64_t offse
 /* Sets attr.blocks by size and holes. */
 void content_count_blocks(struct inode *inode);
 
-/* A chunk's contribution to the fingerprint. */
-uint64_t content_hash(uint64_t ino, uint64_t n, const void *data, size_t bytes);
-tree_scrub_fn content_scrub_row;
-
 /* Copies a range that is not empty and lies within the file. For queries, too. */
 void content_read(struct sql *sql, const struct inode *inode, uint64_t offset, size_t bytes,
                   void *out);

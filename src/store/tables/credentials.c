@@ -5,7 +5,24 @@
 
 #include "base/level.h"
 #include "store/tables/hooks.h"
+#include "store/tables/table.h"
 #include "store/tables/volumes.h"
+
+static const char schema[] =
+    "CREATE TABLE IF NOT EXISTS credential(id INTEGER "
+    "PRIMARY KEY, volume INTEGER NOT NULL, writes INTEGER NOT NULL, secret BLOB NOT NULL, "
+    "name BLOB NOT NULL);";
+
+SQL_STATEMENT(SQL_CREDENTIAL_GET, "SELECT * FROM credential WHERE id=?1");
+SQL_STATEMENT(SQL_CREDENTIAL_BY_NAME, "SELECT * FROM credential WHERE name=?1",
+              .scans = "credential");
+SQL_STATEMENT(SQL_CREDENTIAL_BY_SECRET, "SELECT * FROM credential WHERE secret=?1",
+              .scans = "credential");
+SQL_STATEMENT(SQL_CREDENTIAL_LIST, "SELECT * FROM credential ORDER BY name", .scans = "credential",
+              .sorts = true);
+SQL_STATEMENT(SQL_CREDENTIAL_COUNT, "SELECT count(*) FROM credential", .scans = "credential");
+SQL_STATEMENT(SQL_CREDENTIAL_PUT, "INSERT INTO credential VALUES(?1,?2,?3,?4,?5)");
+SQL_STATEMENT(SQL_CREDENTIAL_DELETE, "DELETE FROM credential WHERE id=?1");
 
 static uint64_t row_hash(const struct store_credential *c)
 {
@@ -73,6 +90,11 @@ void credentials_list(struct sql *sql, store_credential_fn *each, void *ctx)
     sql_done(s);
 }
 
+uint64_t credentials_count(struct sql *sql)
+{
+    return sql_number(sql, SQL_CREDENTIAL_COUNT, 0, 0);
+}
+
 void credentials_name(struct sql *sql, uint64_t node, char name[STORE_CREDENTIAL_NAME_BYTES + 1])
 {
     struct store_credential credential;
@@ -91,7 +113,7 @@ static void add_hash(void *sum, const struct store_credential *credential)
     *(uint64_t *)sum += row_hash(credential);
 }
 
-uint64_t credentials_scrub(struct sql *sql)
+static uint64_t hash_all(struct sql *sql)
 {
     uint64_t sum = 0;
     credentials_list(sql, add_hash, &sum);
@@ -141,3 +163,10 @@ bool store_is_credential_name(const char *name, size_t bytes)
     }
     return bytes > 0 && bytes <= STORE_CREDENTIAL_NAME_BYTES;
 }
+
+const struct table credential_table = {
+    .name = "credential",
+    .schema = schema,
+    .copy = TABLE_COPY_ALL("credential"),
+    .hash_all = hash_all,
+};

@@ -2,6 +2,16 @@
 #include "store/tables/downtimes.h"
 
 #include "base/level.h"
+#include "store/tables/table.h"
+
+static const char schema[] =
+    "CREATE TABLE IF NOT EXISTS downtime(slot INTEGER "
+    "PRIMARY KEY, term INTEGER NOT NULL, since INTEGER NOT NULL, until INTEGER NOT NULL);";
+
+SQL_STATEMENT(SQL_DOWNTIME_LIST, "SELECT * FROM downtime WHERE slot BETWEEN ?1 AND ?2");
+SQL_STATEMENT(SQL_DOWNTIME_PUT, "REPLACE INTO downtime VALUES(?1,?2,?3,?4)");
+SQL_STATEMENT(SQL_DOWNTIME_AROUND, "SELECT 1 FROM downtime WHERE since<?1 AND ?1<until",
+              .scans = "downtime");
 
 enum { SLOT, TERM, SINCE, UNTIL, FIELDS };
 
@@ -51,7 +61,7 @@ bool downtimes_contain(struct sql *sql, uint64_t stamp)
     return sql_number(sql, SQL_DOWNTIME_AROUND, stamp, 0) != 0;
 }
 
-uint64_t downtimes_scrub(struct sql *sql)
+static uint64_t hash_all(struct sql *sql)
 {
     uint64_t row[FIELDS], sum = 0;
     sqlite3_stmt *s = list_slots(sql, 0, DOWNTIMES_KEPT - 1);
@@ -60,3 +70,10 @@ uint64_t downtimes_scrub(struct sql *sql)
     sql_done(s);
     return sum;
 }
+
+const struct table downtime_table = {
+    .name = "downtime",
+    .schema = schema,
+    .copy = TABLE_COPY_ALL("downtime"),
+    .hash_all = hash_all,
+};

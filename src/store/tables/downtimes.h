@@ -23,7 +23,4 @@ void downtimes_note(struct txn *t, uint64_t previous_stamp);
 
 bool downtimes_contain(struct sql *sql, uint64_t stamp);
 
-/* The table's part of the fingerprint, computed from its rows. */
-uint64_t downtimes_scrub(struct sql *sql);
-
 #endif

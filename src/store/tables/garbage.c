@@ -3,7 +3,27 @@
 
 #include <errno.h>
 
+#include "store/tables/body.h"
 #include "store/tables/hooks.h"
+#include "store/tables/table.h"
+
+static const char schema[] =
+    "CREATE TABLE garbage(ino INTEGER NOT NULL, first INTEGER NOT NULL, last INTEGER NOT NULL, "
+    "PRIMARY KEY(ino, first)) WITHOUT ROWID;" BODY_VIEWS;
+
+SQL_STATEMENT(SQL_GARBAGE_ANY, "SELECT ino, first, last FROM garbage ORDER BY ino, first",
+              .scans = "garbage");
+SQL_STATEMENT(SQL_GARBAGE_AT, "SELECT ino, first, last FROM garbage WHERE ino=?1 AND first<=?2 "
+                              "ORDER BY first DESC LIMIT 1");
+SQL_STATEMENT(SQL_GARBAGE_LIST, "SELECT first, last FROM garbage WHERE ino=?1 ORDER BY first");
+SQL_STATEMENT(SQL_GARBAGE_PUT, "INSERT INTO garbage(ino, first, last) VALUES(?1,?2,?3)");
+SQL_STATEMENT(SQL_GARBAGE_DELETE, "DELETE FROM garbage WHERE ino=?1 AND first=?2");
+SQL_STATEMENT(SQL_GARBAGE_DELETE_WITHIN,
+              "DELETE FROM garbage WHERE ino=?1 AND first BETWEEN ?2 AND ?3");
+/* Only reads it: a wrong row shows in the fingerprint. */
+SQL_STATEMENT(SQL_SCRUB_GARBAGE,
+              "SELECT ino, first, 0, 1 FROM garbage WHERE (ino, first) > (?1, ?2) "
+              "ORDER BY ino, first");
 
 enum { PIECE_ROWS = 8 }; /* what a lone writer may have to wait for: half a MiB */
 
@@ -81,6 +101,11 @@ void garbage_take_out(struct sql *sql, uint64_t ino, uint64_t n)
 
 /* ---- Walking ---- */
 
+sqlite3_stmt *garbage_list(struct sql *sql, uint64_t ino)
+{
+    return SQL_BOUND(sql, SQL_GARBAGE_LIST, ino);
+}
+
 static void next(struct garbage_walk *w)
 {
     w->any = sql_step(w->sql, w->ranges);
@@ -92,8 +117,7 @@ static void next(struct garbage_walk *w)
 
 void garbage_walk_begin(struct garbage_walk *w, struct sql *sql, uint64_t ino)
 {
-    *w = (struct garbage_walk){.sql = sql, .ranges = sql_get(sql, SQL_GARBAGE_LIST)};
-    sql_bind_u64(sql, w->ranges, 1, ino);
+    *w = (struct garbage_walk){.sql = sql, .ranges = garbage_list(sql, ino)};
     next(w);
 }
 
@@ -137,11 +161,9 @@ static bool find_free(struct sql *sql, struct orphans *orphans,
 static unsigned count_rows(struct sql *sql, const struct range *range, unsigned most,
                            uint64_t *last)
 {
-    sqlite3_stmt *s = sql_get(sql, SQL_GARBAGE_ROWS);
+    sqlite3_stmt *s = body_list_keys(sql, range->ino, range->first);
     unsigned rows = 0;
     *last = range->last;
-    sql_bind_u64(sql, s, 1, range->ino);
-    sql_bind_u64(sql, s, 2, range->first);
     while (rows < most && sql_step(sql, s) && sql_u64(s, 0) == range->ino &&
            sql_u64(s, 1) <= range->last) {
         *last = sql_u64(s, 1);
@@ -158,11 +180,7 @@ static unsigned free_rows(struct sql *sql, const struct range *range, unsigned m
 {
     uint64_t last;
     unsigned rows = count_rows(sql, range, most, &last);
-    sqlite3_stmt *s = sql_get(sql, SQL_GARBAGE_FREE);
-    sql_bind_u64(sql, s, 1, range->ino);
-    sql_bind_u64(sql, s, 2, range->first);
-    sql_bind_u64(sql, s, 3, last);
-    sql_run(sql, s);
+    body_delete_range(sql, range->ino, range->first, last);
     drop(sql, range->ino, range->first);
     if (last < range->last)
         put(sql, range->ino, last + 1, range->last);
@@ -184,3 +202,17 @@ enum garbage_left garbage_free_some(struct sql *sql, struct orphans *orphans,
         return GARBAGE_MORE;
     return find_free(sql, NULL, corrupt, &range) ? GARBAGE_NEEDED : GARBAGE_NONE;
 }
+
+int garbage_upgrade(struct sql *sql)
+{
+    int status = sql_exec(sql, "DROP VIEW chunk");
+    return status ? status : sql_exec(sql, schema);
+}
+
+/* A snapshot has no garbage. */
+const struct table garbage_table = {
+    .name = "garbage",
+    .creation = TABLE_WITH_STORE,
+    .schema = schema,
+    .checks = {{"garbage", SQL_SCRUB_GARBAGE}},
+};

@@ -31,6 +31,9 @@ struct orphans;
 /* All rows of the inode from the first to the last of these. */
 void garbage_add(struct txn *t, uint64_t ino, uint64_t first, uint64_t last);
 
+/* A statement that gives the inode's ranges in order, each as its first and last row. */
+sqlite3_stmt *garbage_list(struct sql *sql, uint64_t ino);
+
 /*
  * Tells which rows of an inode are garbage, in the order of their numbers: as one look at each
  * range instead of one for each row.
@@ -68,5 +71,8 @@ struct garbage_corrupt {
  */
 enum garbage_left garbage_free_some(struct sql *sql, struct orphans *orphans,
                                     struct garbage_corrupt *corrupt);
+
+/* Adds the table to a store of format 2, and replaces its view. 0 or a negative errno. */
+int garbage_upgrade(struct sql *sql);
 
 #endif

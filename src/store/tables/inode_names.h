@@ -37,4 +37,8 @@ void inode_names_note(struct txn *t, uint64_t parent, struct name name, uint64_t
 /* A statement that gives the inode's names in order, each as its directory and the name. */
 sqlite3_stmt *inode_names_list(struct txn *t, uint64_t ino);
 
+/* The same without requesting the index. `indexed`: it is complete; otherwise `dentry` is scanned.
+ */
+sqlite3_stmt *inode_names_query(struct sql *sql, uint64_t ino, bool indexed);
+
 #endif

@@ -3,11 +3,30 @@
 
 #include <string.h>
 
+#include "store/tables/dentry.h"
+#include "store/tables/table.h"
+
+static const char schema[] =
+    "CREATE TEMP TABLE IF NOT EXISTS path(ino INTEGER NOT NULL, parent INTEGER NOT NULL,"
+    " name BLOB NOT NULL, PRIMARY KEY(ino, parent, name)) WITHOUT ROWID";
+
+SQL_STATEMENT(SQL_PATH_NEXT,
+              "SELECT parent, name FROM temp.path WHERE ino=?1 AND (parent, name) > (?2, ?3) "
+              "ORDER BY parent, name LIMIT 1");
+SQL_STATEMENT(SQL_PATH_PUT, "INSERT OR IGNORE INTO temp.path(ino, parent, name) VALUES(?1,?2,?3)");
+SQL_STATEMENT(SQL_PATH_DELETE, "DELETE FROM temp.path WHERE ino=?1 AND parent=?2 AND name=?3");
+
 enum { PIECE_NAMES = 1000 };
 
 /* ---- The table ---- */
 
-static void put(struct sql *sql, enum sql_statement how, uint64_t dir, struct name name,
+int paths_create(struct sql *sql)
+{
+    int error = sql_exec(sql, schema);
+    return error ? error : sql_exec(sql, "DELETE FROM temp.path");
+}
+
+static void put(struct sql *sql, const struct sql_statement *how, uint64_t dir, struct name name,
                 uint64_t ino)
 {
     sqlite3_stmt *s = sql_get(sql, how);
@@ -41,7 +60,7 @@ bool paths_next_name(struct sql *sql, uint64_t ino, struct store_name *entry)
 {
     sqlite3_stmt *s = sql_get(sql, SQL_PATH_NEXT);
     sql_bind_u64(sql, s, 1, ino);
-    sql_bind_u64(sql, s, 2, entry->dir ? entry->dir : STORE_ROOT_INO); /* 0: see tmpfile.h */
+    sql_bind_u64(sql, s, 2, entry->dir ? entry->dir : STORE_ROOT_INO); /* skips DENTRY_NOWHERE */
     sql_bind_blob(sql, s, 3, entry->text, entry->bytes);
     bool found = sql_step(sql, s);
     if (found)
@@ -124,10 +143,7 @@ bool paths_fill_some(struct sql *sql, struct store_name *filled)
 {
     int count = 0;
     struct store_name from = *filled;
-    sqlite3_stmt *s = sql_get(sql, SQL_PATH_FILL);
-    sql_bind_u64(sql, s, 1, from.dir);
-    sql_bind_blob(sql, s, 2, from.text, from.bytes);
-    sql_bind_u64(sql, s, 3, PIECE_NAMES);
+    sqlite3_stmt *s = dentry_table_list_after(sql, &from, PIECE_NAMES);
     for (; sql_step(sql, s); count++) {
         read_entry(s, filled);
         put(sql, SQL_PATH_PUT, filled->dir, name_of(filled), sql_u64(s, 2));
@@ -135,3 +151,9 @@ bool paths_fill_some(struct sql *sql, struct store_name *filled)
     sql_done(s);
     return count < PIECE_NAMES;
 }
+
+const struct table path_table = {
+    .name = "path",
+    .creation = TABLE_ON_DEMAND,
+    .schema = schema,
+};

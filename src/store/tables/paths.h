@@ -29,6 +29,9 @@ struct paths {
     struct store_name filled; /* it has all names up to this one, in the order of `dentry` */
 };
 
+/* Makes the table, or empties it. Outside a transaction; 0 or a negative errno. */
+int paths_create(struct sql *sql);
+
 /* Adds a piece of the names after `filled`, and advances that. True: all names are there. */
 bool paths_fill_some(struct sql *sql, struct store_name *filled);
 

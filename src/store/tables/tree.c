@@ -10,14 +10,18 @@
 #include "base/array.h"
 #include "base/level.h"
 #include "store/tables/content.h"
+#include "store/tables/dentry.h"
+#include "store/tables/expiry.h"
 #include "store/tables/hooks.h"
+#include "store/tables/inode.h"
 #include "store/tables/inode_names.h"
+#include "store/tables/meta.h"
 #include "store/tables/paths.h"
-#include "store/tables/schema.h"
+#include "store/tables/progress.h"
 #include "store/tables/volumes.h"
 #include "store/tables/xattrs.h"
 
-enum { ROW_FIELDS = 12, HEAD_PARAMETER = 12, HEAD_COLUMN = 10 };
+enum { ROW_FIELDS = 12 };
 
 uint64_t tree_row_hash(enum tree_row kind, const uint64_t *fields, size_t count, const void *tail,
                        size_t tail_bytes)
@@ -59,41 +63,10 @@ struct name tree_name_column(sqlite3_stmt *row, int column)
 
 /* ---- State ---- */
 
-void tree_load_state(struct sql *sql, struct store_state *state)
-{
-    sqlite3_stmt *s = sql_get(sql, SQL_STATE_GET);
-    if (sql_step(sql, s))
-        *state = (struct store_state){.applied_index = sql_u64(s, 0),
-                                      .applied_term = sql_u64(s, 1),
-                                      .last_stamp = sql_u64(s, 2),
-                                      .next_cookie = sql_u64(s, 3),
-                                      .next_session = sql_u64(s, 4),
-                                      .keys = sql_u64(s, 5),
-                                      .bytes = sql_u64(s, 6),
-                                      .inodes = sql_u64(s, 7),
-                                      .fingerprint = sql_u64(s, 8)};
-    sql_done(s);
-}
-
 void tree_save_state(struct txn *t)
 {
-    const struct store_state *state = &t->state;
-    const uint64_t row[] = {state->applied_index, state->applied_term, state->last_stamp,
-                            state->next_cookie,   state->next_session, state->keys,
-                            state->bytes,         state->inodes,       state->fingerprint};
     volumes_save(t);
-    sqlite3_stmt *s = sql_get(t->sql, SQL_STATE_PUT);
-    for (int i = 0; i < (int)(sizeof(row) / sizeof(row[0])); i++)
-        sql_bind_u64(t->sql, s, i + 1, row[i]);
-    sql_run(t->sql, s);
-}
-
-uint32_t tree_load_level(struct sql *sql)
-{
-    sqlite3_stmt *s = sql_get(sql, SQL_LEVEL_GET);
-    uint32_t level = sql_step(sql, s) ? (uint32_t)sql_u64(s, 0) : 0;
-    sql_done(s);
-    return level;
+    progress_put_state(t->sql, &t->state);
 }
 
 void tree_raise_level(struct txn *t, uint32_t level)
@@ -102,30 +75,16 @@ void tree_raise_level(struct txn *t, uint32_t level)
     if (level <= before)
         return;
     t->level = level;
-    sqlite3_stmt *s = sql_get(t->sql, SQL_LEVEL_PUT);
-    sql_bind_u64(t->sql, s, 1, level);
-    sql_run(t->sql, s);
-    s = sql_get(t->sql, SQL_LEVEL_PUT_FORMAT);
-    sql_bind_u64(t->sql, s, 1, SCHEMA_LEVEL_FORMAT);
-    sql_run(t->sql, s);
+    progress_put_level(t->sql, level);
+    meta_put_format(t->sql, SCHEMA_LEVEL_FORMAT);
     table_hooks.note_all_shm_names(t, before);
 }
 
 /* ---- Inodes ---- */
 
-/*
- * What is particular to a type of inode shares a column, and what few have stands above the mode,
- * so that a plain file has the row that the first release gave it.
- */
-enum { MODE_BITS = 16, XATTRS_BIT = 16, MARK_BIT = 17, ORDINAL_SHIFT = 18, ORDINAL_BITS = 10 };
-enum { VOLUME_SHIFT = ORDINAL_SHIFT + ORDINAL_BITS };
-
-/* A file has both in its column: it has no more than 2^24 chunks. */
-enum { HOLE_BITS = 25 };
-
 uint64_t tree_writer(uint64_t incarnation)
 {
-    return incarnation >> HOLE_BITS;
+    return incarnation >> INODE_HOLE_BITS;
 }
 
 void tree_note_writer(const struct txn *t, struct inode *inode)
@@ -134,143 +93,16 @@ void tree_note_writer(const struct txn *t, struct inode *inode)
         inode->writer = tree_writer(t->node);
 }
 
-static uint64_t mode_column(const struct inode *inode)
-{
-    return inode->attr.mode | (uint64_t)inode->attr.has_xattrs << XATTRS_BIT |
-           (uint64_t)inode->attr.rewriting << MARK_BIT |
-           (uint64_t)inode->attr.ordinal << ORDINAL_SHIFT | (uint64_t)inode->volume << VOLUME_SHIFT;
-}
-
-static uint64_t dotdot_column(const struct inode *inode)
-{
-    switch (inode->attr.mode & S_IFMT) {
-    case S_IFDIR:
-        return inode->dotdot;
-    case S_IFREG:
-        return inode->holes | inode->writer << HOLE_BITS;
-    default:
-        return inode->attr.rdev;
-    }
-}
-
-static void read_dotdot_column(uint64_t column, struct inode *inode)
-{
-    inode->dotdot = 0;
-    inode->holes = 0;
-    inode->writer = 0;
-    switch (inode->attr.mode & S_IFMT) {
-    case S_IFDIR:
-        inode->dotdot = column;
-        break;
-    case S_IFREG:
-        inode->holes = column & ((1 << HOLE_BITS) - 1);
-        inode->writer = column >> HOLE_BITS;
-        break;
-    default:
-        inode->attr.rdev = (uint32_t)column;
-    }
-}
-
-void tree_inode_of_fields(const uint64_t fields[TREE_INODE_FIELDS], struct inode *inode)
-{
-    uint64_t mode = fields[1];
-    inode->attr = (struct store_attr){.ino = fields[0],
-                                      .mode = mode & ((1 << MODE_BITS) - 1),
-                                      .has_xattrs = mode >> XATTRS_BIT & 1,
-                                      .rewriting = mode >> MARK_BIT & 1,
-                                      .ordinal = mode >> ORDINAL_SHIFT & ((1 << ORDINAL_BITS) - 1),
-                                      .uid = (uint32_t)fields[2],
-                                      .gid = (uint32_t)fields[3],
-                                      .nlink = (uint32_t)fields[4],
-                                      .size_bytes = fields[5],
-                                      .atime_ns = (int64_t)fields[6],
-                                      .mtime_ns = (int64_t)fields[7],
-                                      .ctime_ns = (int64_t)fields[8],
-                                      .version = fields[9]};
-    inode->volume = (uint32_t)(mode >> VOLUME_SHIFT);
-    read_dotdot_column(fields[10], inode);
-    content_count_blocks(inode);
-    inode->head_bytes = 0;
-}
-
-void tree_read_inode(sqlite3_stmt *s, int column, uint64_t ino, struct inode *inode)
-{
-    uint64_t fields[TREE_INODE_FIELDS] = {ino};
-    for (int i = 1; i < TREE_INODE_FIELDS; i++)
-        fields[i] = sql_u64(s, column + i - 1);
-    tree_inode_of_fields(fields, inode);
-}
-
-void tree_read_head(sqlite3_stmt *s, int column, struct inode *inode)
-{
-    size_t bytes = (size_t)sqlite3_column_bytes(s, column);
-    inode->head_bytes = (uint16_t)(bytes < TREE_HEAD_BYTES ? bytes : TREE_HEAD_BYTES);
-    if (bytes)
-        memcpy(inode->head, sqlite3_column_blob(s, column), inode->head_bytes);
-}
-
-bool tree_read(struct sql *sql, uint64_t ino, struct inode *inode)
-{
-    sqlite3_stmt *s = sql_get(sql, SQL_INODE_GET);
-    sql_bind_u64(sql, s, 1, ino);
-    bool found = sql_step(sql, s);
-    if (found) {
-        tree_read_inode(s, 0, ino, inode);
-        tree_read_head(s, HEAD_COLUMN, inode);
-    }
-    sql_done(s);
-    return found;
-}
-
 bool tree_get(struct txn *t, uint64_t ino, struct inode *inode)
 {
-    return tree_read(t->sql, ino, inode);
-}
-
-void tree_inode_fields(const struct inode *inode, uint64_t fields[TREE_INODE_FIELDS])
-{
-    const struct store_attr *a = &inode->attr;
-    const uint64_t row[TREE_INODE_FIELDS] = {a->ino,
-                                             mode_column(inode),
-                                             a->uid,
-                                             a->gid,
-                                             a->nlink,
-                                             a->size_bytes,
-                                             (uint64_t)a->atime_ns,
-                                             (uint64_t)a->mtime_ns,
-                                             (uint64_t)a->ctime_ns,
-                                             a->version,
-                                             dotdot_column(inode)};
-    memcpy(fields, row, sizeof(row));
-}
-
-/* With its inline data. */
-static uint64_t inode_hash(const struct inode *inode)
-{
-    uint64_t fields[TREE_INODE_FIELDS];
-    tree_inode_fields(inode, fields);
-    uint64_t hash = tree_row_hash(TREE_ROW_INODE, fields, TREE_INODE_FIELDS, NULL, 0);
-    if (inode->head_bytes)
-        hash += content_hash(inode->attr.ino, 0, inode->head, inode->head_bytes);
-    return hash;
-}
-
-struct scrubbed_row tree_scrub_inode(struct sql *sql, sqlite3_stmt *row)
-{
-    enum { KEY_COLUMNS = 2 };
-    (void)sql;
-    struct inode inode;
-    tree_read_inode(row, KEY_COLUMNS, sql_u64(row, 0), &inode);
-    tree_read_head(row, KEY_COLUMNS + HEAD_COLUMN, &inode);
-    return (struct scrubbed_row){inode_hash(&inode), inode.head_bytes};
+    return inode_table_get(t->sql, ino, inode);
 }
 
 /* Counts the inode in the totals and the fingerprint; `sign` is 1 or -1. */
 static void count_inode(struct txn *t, const struct inode *inode, int sign)
 {
     uint64_t by = (uint64_t)sign;
-    tree_count_row(t, (struct row_key){.order = ORDER_INODE, .id = inode->attr.ino},
-                   by * inode_hash(inode));
+    inode_table_count(t, inode, sign);
     t->state.inodes += by;
     volumes_count_inode(t, inode, sign);
     if (!S_ISDIR(inode->attr.mode)) {
@@ -279,21 +111,9 @@ static void count_inode(struct txn *t, const struct inode *inode, int sign)
     }
 }
 
-static void put_inode(struct txn *t, enum sql_statement how, const struct inode *inode)
-{
-    uint64_t fields[TREE_INODE_FIELDS];
-    tree_inode_fields(inode, fields);
-    sqlite3_stmt *s = sql_get(t->sql, how);
-    for (int i = 0; i < TREE_INODE_FIELDS; i++)
-        sql_bind_u64(t->sql, s, i + 1, fields[i]);
-    if (how != SQL_INODE_UPDATE)
-        sql_bind_blob(t->sql, s, HEAD_PARAMETER, inode->head, inode->head_bytes);
-    sql_run(t->sql, s);
-}
-
 void tree_add(struct txn *t, const struct inode *inode)
 {
-    put_inode(t, SQL_INODE_ADD, inode);
+    inode_table_add(t->sql, inode);
     count_inode(t, inode, 1);
     table_hooks.add_row_effect(t, EFFECT_ADD, inode);
     table_hooks.inode_added(t, inode);
@@ -303,7 +123,7 @@ void tree_update(struct txn *t, const struct inode *before, const struct inode *
 {
     bool same = before->head_bytes == after->head_bytes &&
                 memcmp(before->head, after->head, after->head_bytes) == 0;
-    put_inode(t, same ? SQL_INODE_UPDATE : SQL_INODE_UPDATE_HEAD, after);
+    inode_table_update(t->sql, after, !same);
     count_inode(t, before, -1);
     count_inode(t, after, 1);
     if (after->attr.has_xattrs)
@@ -316,7 +136,7 @@ void tree_clear_mark(struct txn *t, struct inode *inode)
 {
     count_inode(t, inode, -1);
     inode->attr.rewriting = false;
-    put_inode(t, SQL_INODE_UPDATE, inode);
+    inode_table_update(t->sql, inode, false);
     count_inode(t, inode, 1);
     table_hooks.add_row_effect(t, EFFECT_UPDATE, inode);
     table_hooks.inode_changed(t, inode->attr.ino, inode, false);
@@ -326,7 +146,7 @@ void tree_set_volume(struct txn *t, struct inode *inode, uint32_t volume)
 {
     count_inode(t, inode, -1);
     inode->volume = volume;
-    put_inode(t, SQL_INODE_UPDATE, inode);
+    inode_table_update(t->sql, inode, false);
     count_inode(t, inode, 1);
 }
 
@@ -336,70 +156,19 @@ void tree_remove(struct txn *t, const struct inode *inode)
     if (!S_ISDIR(inode->attr.mode))
         content_remove(t, inode);
     if (inode->attr.has_xattrs) {
-        table_hooks.forget_expiry(t, inode->attr.ino);
+        expiry_table_remove(t, inode->attr.ino);
         xattrs_remove_all(t, inode);
     }
-    sqlite3_stmt *s = sql_get(t->sql, SQL_INODE_DELETE);
-    sql_bind_u64(t->sql, s, 1, inode->attr.ino);
-    sql_run(t->sql, s);
+    inode_table_delete(t->sql, inode->attr.ino);
     count_inode(t, inode, -1);
     table_hooks.inode_changed(t, inode->attr.ino, NULL, false);
 }
 
 /* ---- Names ---- */
 
-static uint64_t dentry_hash(uint64_t parent, struct name name, const struct dentry *dentry)
-{
-    const uint64_t fields[] = {parent, dentry->ino, dentry->cookie};
-    return tree_row_hash(TREE_ROW_DENTRY, fields, 3, name.text, name.bytes);
-}
-
-/*
- * Lookups read the table and listings its index, so a scrub checks both. A dentry's hash h counts
- * as 2h in one and as -h in the other: the sum is h only if both have the same row.
- */
-static const uint64_t by_name_weight = 2, by_cookie_weight = (uint64_t)-1;
-
-static void count_dentry(struct txn *t, uint64_t parent, struct name name,
-                         const struct dentry *dentry, int sign)
-{
-    uint64_t change = (uint64_t)sign * dentry_hash(parent, name, dentry);
-    struct row_key by_name = {.order = ORDER_DENTRY_NAME, .id = parent, .name = name};
-    struct row_key by_cookie = {
-        .order = ORDER_DENTRY_COOKIE, .id = parent, .number = dentry->cookie};
-    tree_count_row(t, by_name, by_name_weight * change);
-    tree_count_row(t, by_cookie, by_cookie_weight * change);
-}
-
-static struct scrubbed_row scrub_dentry(sqlite3_stmt *row, uint64_t weight)
-{
-    struct dentry dentry = {.ino = sql_u64(row, 3), .cookie = sql_u64(row, 4)};
-    uint64_t hash = dentry_hash(sql_u64(row, 0), tree_name_column(row, 2), &dentry);
-    return (struct scrubbed_row){.hash = weight * hash};
-}
-
-struct scrubbed_row tree_scrub_dentry_by_name(struct sql *sql, sqlite3_stmt *row)
-{
-    (void)sql;
-    return scrub_dentry(row, by_name_weight);
-}
-
-struct scrubbed_row tree_scrub_dentry_by_cookie(struct sql *sql, sqlite3_stmt *row)
-{
-    (void)sql;
-    return scrub_dentry(row, by_cookie_weight);
-}
-
 bool tree_find(struct txn *t, uint64_t parent, struct name name, struct dentry *dentry)
 {
-    sqlite3_stmt *s = sql_get(t->sql, SQL_DENTRY_GET);
-    sql_bind_u64(t->sql, s, 1, parent);
-    sql_bind_blob(t->sql, s, 2, name.text, name.bytes);
-    bool found = sql_step(t->sql, s);
-    if (found)
-        *dentry = (struct dentry){.ino = sql_u64(s, 0), .cookie = sql_u64(s, 1)};
-    sql_done(s);
-    return found;
+    return dentry_table_find(t->sql, parent, name, dentry);
 }
 
 /* An item of txn.vacated; the name's text follows it. */
@@ -448,13 +217,7 @@ static uint64_t add_dentry(struct txn *t, uint64_t parent, struct name name, uin
                            const struct dentry *replaced)
 {
     struct dentry dentry = {.ino = ino, .cookie = take_cookie(t, parent, name, replaced)};
-    sqlite3_stmt *s = sql_get(t->sql, SQL_DENTRY_PUT);
-    sql_bind_u64(t->sql, s, 1, parent);
-    sql_bind_blob(t->sql, s, 2, name.text, name.bytes);
-    sql_bind_u64(t->sql, s, 3, ino);
-    sql_bind_u64(t->sql, s, 4, dentry.cookie);
-    sql_run(t->sql, s);
-    count_dentry(t, parent, name, &dentry, 1);
+    dentry_table_add(t, parent, name, &dentry);
     if (!t->is_replica)
         table_hooks.note_shm_name(t, parent, name, ino, true);
     inode_names_note(t, parent, name, ino, true);
@@ -465,11 +228,7 @@ static uint64_t add_dentry(struct txn *t, uint64_t parent, struct name name, uin
 static void delete_dentry(struct txn *t, uint64_t parent, struct name name,
                           const struct dentry *dentry)
 {
-    sqlite3_stmt *s = sql_get(t->sql, SQL_DENTRY_DELETE);
-    sql_bind_u64(t->sql, s, 1, parent);
-    sql_bind_blob(t->sql, s, 2, name.text, name.bytes);
-    sql_run(t->sql, s);
-    count_dentry(t, parent, name, dentry, -1);
+    dentry_table_remove(t, parent, name, dentry);
     note_vacated(t, parent, name, dentry->cookie);
     if (!t->is_replica)
         table_hooks.note_shm_name(t, parent, name, dentry->ino, false);
@@ -511,9 +270,5 @@ void tree_rename(struct txn *t, const struct rename_end *from, const struct rena
 
 bool tree_is_empty(struct txn *t, uint64_t dir)
 {
-    sqlite3_stmt *s = sql_get(t->sql, SQL_DENTRY_ANY);
-    sql_bind_u64(t->sql, s, 1, dir);
-    bool any = sql_step(t->sql, s);
-    sql_done(s);
-    return !any;
+    return dentry_table_is_empty(t->sql, dir);
 }

@@ -2,15 +2,15 @@
 /*
  * tree.h - the rows of the tree, inside one transaction of the writer's.
  *
- * Every change of a row goes through here (or session.h), because every change also moves the
- * totals and the fingerprint. The rules of who may change what are apply.c's.
+ * Every change of an inode or a name goes through here, because it also moves the totals and
+ * other tables. The rules of who may change what are apply.c's.
  *
  * The fingerprint is the sum, modulo 2^64, of a hash of each row: adding a row adds its hash,
  * deleting it subtracts the same. So it does not depend on the order of changes, costs nothing to
  * keep, and two replicas that agree on it hold the same rows.
  *
- * A scrub (scrub.h) recomputes it, with the same hash functions. A new table needs a row in one of
- * the lists of scrub.c; one that grows with the tree also uses tree_count_row().
+ * A scrub (scrub.h) recomputes it, with the same hash functions. A table that grows with the tree
+ * counts its rows with tree_count_row() (table.h).
  *
  * A name's *cookie* is its place in listings, and a new name gets a higher one than any before.
  * From LEVEL_STABLE_COOKIES on, a name that exists before and after a command keeps its cookie,
@@ -20,6 +20,7 @@
 #define RAFTFS_STORE_TREE_H
 
 #include "store/sqlite/sql.h"
+#include "store/tables/list.h"
 #include "store/types.h"
 
 /* The state's row: in memory, and on disk with every transaction. */
@@ -118,37 +119,8 @@ struct name {
     uint8_t bytes;
 };
 
-/* The row's hash counts for the fingerprint with this kind, so that rows of two tables differ. */
-enum tree_row {
-    TREE_ROW_INODE = 1,
-    TREE_ROW_DENTRY,
-    TREE_ROW_CHUNK,
-    TREE_ROW_SESSION,
-    TREE_ROW_RESULT,
-    TREE_ROW_XATTR,
-    TREE_ROW_LOCK,
-    TREE_ROW_LEASE,
-    TREE_ROW_EXPIRY,
-    TREE_ROW_REWRITE,
-    TREE_ROW_LOCK_WAIT,
-    TREE_ROW_TICK,
-    TREE_ROW_VOLUME,
-    TREE_ROW_CREDENTIAL,
-    TREE_ROW_DOWNTIME,
-};
 uint64_t tree_row_hash(enum tree_row kind, const uint64_t *fields, size_t count, const void *tail,
                        size_t tail_bytes);
-
-/* The order in which a scrub visits the rows of the large tables. Dentries have two B-trees. */
-enum row_order {
-    ORDER_INODE,
-    ORDER_DENTRY_NAME,
-    ORDER_DENTRY_COOKIE,
-    ORDER_XATTR,
-    ORDER_EXPIRY,
-    ORDER_BODY,
-    ORDER_END,
-};
 
 struct row_key {
     enum row_order order;
@@ -160,14 +132,6 @@ bool row_key_is_before(const struct row_key *a, const struct row_key *b);
 
 /* Adds to the fingerprint for a row of a large table: its hash, or minus that if it is deleted. */
 void tree_count_row(struct txn *t, struct row_key key, uint64_t change);
-
-/* Rehashes the current row of one of the SQL_SCRUB_ statements. */
-struct scrubbed_row {
-    uint64_t hash;
-    size_t content_bytes;
-};
-typedef struct scrubbed_row tree_scrub_fn(struct sql *sql, sqlite3_stmt *row);
-tree_scrub_fn tree_scrub_inode, tree_scrub_dentry_by_name, tree_scrub_dentry_by_cookie;
 
 /* Valid until the statement moves on. */
 struct name tree_name_column(sqlite3_stmt *row, int column);
@@ -181,12 +145,9 @@ uint64_t tree_writer(uint64_t incarnation);
 /* The entry being applied changes the content of a file, or makes it. */
 void tree_note_writer(const struct txn *t, struct inode *inode);
 
-/* Reads the state's row. */
-void tree_load_state(struct sql *sql, struct store_state *state);
 void tree_save_state(struct txn *t);
 
 /* The feature level has a row of its own, which is there once it is above 0. */
-uint32_t tree_load_level(struct sql *sql);
 void tree_raise_level(struct txn *t, uint32_t level);
 
 bool tree_get(struct txn *t, uint64_t ino, struct inode *inode);
@@ -218,17 +179,5 @@ struct rename_end {
 /* Changes the names, and no inode. */
 void tree_rename(struct txn *t, const struct rename_end *from, const struct rename_end *to,
                  bool exchange);
-
-/* The inode's row, for queries too. */
-bool tree_read(struct sql *sql, uint64_t ino, struct inode *inode);
-
-/* The numbers in an inode's row, starting with its own; the head is left out. */
-enum { TREE_INODE_FIELDS = 11 };
-void tree_inode_fields(const struct inode *inode, uint64_t fields[TREE_INODE_FIELDS]);
-void tree_inode_of_fields(const uint64_t fields[TREE_INODE_FIELDS], struct inode *inode);
-
-/* A row of inode columns, from `column` on, as attributes; the head is left out. */
-void tree_read_inode(sqlite3_stmt *s, int column, uint64_t ino, struct inode *inode);
-void tree_read_head(sqlite3_stmt *s, int column, struct inode *inode);
 
 #endif

@@ -19,6 +19,7 @@
 
 #include "base/array.h"
 #include "base/bytes.h"
+#include "store/tables/inode.h"
 #include "store/tables/tree.h"
 
 /* With their numbers, of which the first is always an inode. */

@@ -7,9 +7,24 @@
 
 #include "base/level.h"
 #include "store/tables/hooks.h"
+#include "store/tables/table.h"
 
 /* The row with this ID is no volume's: its `root` is the last ID that was given out. */
-enum { COUNTER = 0, FIELDS = 10 };
+#define COUNTER 0
+
+/* The bits of `any_symlinks` above the lowest are store_volume.stamp. */
+static const char schema[] =
+    "CREATE TABLE IF NOT EXISTS volume(id INTEGER "
+    "PRIMARY KEY, root INTEGER NOT NULL, bytes INTEGER NOT NULL, files INTEGER NOT NULL, "
+    "quota_bytes INTEGER NOT NULL, quota_files INTEGER NOT NULL, changed INTEGER NOT NULL, "
+    "marks INTEGER NOT NULL, credentials INTEGER NOT NULL, any_symlinks INTEGER NOT NULL);";
+
+SQL_STATEMENT(SQL_VOLUME_FROM, "SELECT * FROM volume WHERE id>=?1 ORDER BY id");
+SQL_STATEMENT(SQL_VOLUME_COUNT, "SELECT count(*) FROM volume WHERE id>" SQL_NUMBER(COUNTER));
+SQL_STATEMENT(SQL_VOLUME_PUT, "REPLACE INTO volume VALUES(?1,?2,?3,?4,?5,?6,?7,?8,?9,?10)");
+SQL_STATEMENT(SQL_VOLUME_DELETE, "DELETE FROM volume WHERE id=?1");
+
+enum { FIELDS = 10 };
 
 /* ---- Rows ---- */
 
@@ -50,7 +65,7 @@ static sqlite3_stmt *list_from(struct sql *sql, uint64_t id)
     return s;
 }
 
-uint64_t volumes_scrub(struct sql *sql)
+static uint64_t hash_all(struct sql *sql)
 {
     uint64_t sum = 0;
     sqlite3_stmt *s = list_from(sql, COUNTER);
@@ -233,3 +248,10 @@ int volumes_admit(struct txn *t, const struct inode *inode, int64_t bytes, uint6
                          (files > 0 && v->files + files > v->quota_files));
     return exceeds ? -EDQUOT : 0;
 }
+
+const struct table volume_table = {
+    .name = "volume",
+    .schema = schema,
+    .copy = TABLE_COPY_ALL("volume"),
+    .hash_all = hash_all,
+};

@@ -49,7 +49,4 @@ void volumes_count_credential(struct txn *t, uint32_t id, int sign);
 /* 0 or -EDQUOT: whether the inode's volume may grow by this much. It may always shrink. */
 int volumes_admit(struct txn *t, const struct inode *inode, int64_t bytes, uint64_t files);
 
-/* The sum of the hashes of all rows (scrub.h). */
-uint64_t volumes_scrub(struct sql *sql);
-
 #endif

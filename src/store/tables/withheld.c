@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: MIT */
 #include "store/tables/withheld.h"
 
+#include "store/tables/table.h"
+
 /* `stand_in` is what the name showed when it was withheld; that dentry may have gone since. */
-static const char tables[] =
+static const char schema[] =
     "CREATE TABLE withheld(ino INTEGER NOT NULL, at INTEGER NOT NULL, entry INTEGER NOT NULL,"
     " effect BLOB NOT NULL, PRIMARY KEY(ino, at));"
     "CREATE TABLE withheld_name(parent INTEGER NOT NULL, name BLOB NOT NULL, ino INTEGER NOT NULL,"
@@ -12,10 +14,38 @@ static const char tables[] =
     "CREATE INDEX withheld_name_stand_in ON withheld_name(stand_in) WHERE stand_in IS NOT NULL;"
     "CREATE TABLE withheld_dir(ino INTEGER PRIMARY KEY, names INTEGER NOT NULL);";
 
+SQL_STATEMENT(SQL_WITHHELD_EXISTS, "SELECT 1 FROM sqlite_schema WHERE name='withheld'",
+              .scans = "sqlite_schema");
+SQL_STATEMENT(SQL_WITHHELD_ANY, "SELECT ino FROM withheld LIMIT 1", .scans = "withheld");
+SQL_STATEMENT(SQL_WITHHELD_BYTES,
+              "SELECT at + length(effect) FROM withheld WHERE ino=?1 ORDER BY at DESC LIMIT 1");
+SQL_STATEMENT(SQL_WITHHELD_ADD, "INSERT INTO withheld VALUES(?1,?2,?3,?4)");
+SQL_STATEMENT(SQL_WITHHELD_COUNT, "SELECT count(*) FROM withheld WHERE at=0", .scans = "withheld");
+SQL_STATEMENT(SQL_WITHHELD_SINCE, "SELECT entry FROM withheld WHERE ino=?1 AND at=0");
+SQL_STATEMENT(SQL_WITHHELD_NAMES_SINCE,
+              "SELECT min(entry) FROM withheld_name CROSS JOIN withheld USING(ino) "
+              "WHERE parent=?1 AND at=0");
+SQL_STATEMENT(SQL_WITHHELD_LIST, "SELECT effect FROM withheld WHERE ino=?1 ORDER BY at");
+SQL_STATEMENT(SQL_WITHHELD_DELETE, "DELETE FROM withheld WHERE ino=?1");
+SQL_STATEMENT(SQL_WITHHELD_NAME_GET,
+              "SELECT ino, cookie FROM withheld_name WHERE parent=?1 AND name=?2");
+SQL_STATEMENT(SQL_WITHHELD_NAME_PUT,
+              "INSERT OR REPLACE INTO withheld_name VALUES(?1,?2,?3,?4,(SELECT ino FROM dentry "
+              "WHERE parent=?1 AND name=?2),?5)");
+SQL_STATEMENT(SQL_WITHHELD_NAME_DELETE, "DELETE FROM withheld_name WHERE parent=?1 AND name=?2");
+SQL_STATEMENT(SQL_WITHHELD_NAMES_LIST,
+              "SELECT effect FROM withheld_name WHERE ino=?1 ORDER BY cookie");
+SQL_STATEMENT(SQL_WITHHELD_DIR_GET, "SELECT names FROM withheld_dir WHERE ino=?1");
+SQL_STATEMENT(SQL_WITHHELD_DIR_PUT, "REPLACE INTO withheld_dir VALUES(?1,?2)");
+SQL_STATEMENT(SQL_WITHHELD_DIR_DELETE, "DELETE FROM withheld_dir WHERE ino=?1");
+SQL_STATEMENT(SQL_WITHHELD_STAND_INS,
+              "SELECT count(*) FROM withheld_name w CROSS JOIN dentry d USING(parent, name) "
+              "WHERE stand_in=?1 AND d.ino=?1");
+
 void withheld_create(struct sql *sql)
 {
     if (!sql_number(sql, SQL_WITHHELD_EXISTS, 0, 0) && sql->error == 0)
-        sql->error = sql_exec(sql, tables);
+        sql->error = sql_exec(sql, schema);
 }
 
 uint64_t withheld_any(struct sql *sql)
@@ -38,7 +68,7 @@ static void run_with_effect(struct sql *sql, sqlite3_stmt *s, const struct effec
     array_free(&encoded);
 }
 
-static void list_effects(struct sql *sql, enum sql_statement which, uint64_t ino,
+static void list_effects(struct sql *sql, const struct sql_statement *which, uint64_t ino,
                          struct array *effects)
 {
     sqlite3_stmt *s = sql_get(sql, which);
@@ -80,7 +110,7 @@ void withheld_take(struct sql *sql, uint64_t ino, struct array *effects)
 
 /* ---- Names ---- */
 
-static sqlite3_stmt *get_name(struct sql *sql, enum sql_statement which, uint64_t parent,
+static sqlite3_stmt *get_name(struct sql *sql, const struct sql_statement *which, uint64_t parent,
                               struct name name)
 {
     sqlite3_stmt *s = sql_get(sql, which);
@@ -143,3 +173,9 @@ uint64_t withheld_count_stand_ins(struct sql *sql, uint64_t ino)
 {
     return sql_number(sql, SQL_WITHHELD_STAND_INS, ino, 0);
 }
+
+const struct table withheld_table = {
+    .name = "withheld",
+    .creation = TABLE_ON_DEMAND,
+    .schema = schema,
+};

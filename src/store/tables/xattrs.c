@@ -6,7 +6,26 @@
 #include <xxhash.h>
 
 #include "store/tables/hooks.h"
+#include "store/tables/table.h"
 #include "store/tables/volumes.h"
+
+static const char schema[] =
+    "CREATE TABLE IF NOT EXISTS xattr(ino INTEGER NOT NULL, name BLOB NOT NULL, "
+    "hash INTEGER NOT NULL, value BLOB NOT NULL, PRIMARY KEY(ino, name));";
+
+SQL_STATEMENT(SQL_XATTR_GET, "SELECT hash, value FROM xattr WHERE ino=?1 AND name=?2");
+SQL_STATEMENT(SQL_XATTR_LIST, "SELECT name, length(value) FROM xattr WHERE ino=?1 ORDER BY name");
+SQL_STATEMENT(SQL_XATTR_HASHES, "SELECT name, hash FROM xattr WHERE ino=?1");
+SQL_STATEMENT(SQL_XATTR_VALUES, "SELECT name, value FROM xattr WHERE ino=?1");
+SQL_STATEMENT(SQL_XATTR_PUT, "INSERT INTO xattr(ino, name, hash, value) VALUES(?1,?2,?3,?4)");
+SQL_STATEMENT(SQL_XATTR_DELETE, "DELETE FROM xattr WHERE ino=?1 AND name=?2");
+SQL_STATEMENT(SQL_XATTR_DELETE_ALL, "DELETE FROM xattr WHERE ino=?1");
+SQL_STATEMENT(SQL_SCRUB_XATTRS,
+              "SELECT ino, name, hash, value FROM xattr WHERE (ino, name) >= (?1, ?2) "
+              "ORDER BY ino, name" TABLE_SKIPPING);
+SQL_STATEMENT(SQL_SCRUB_XATTR_KEYS,
+              "SELECT rowid, 0, 0, rowid=(SELECT rowid FROM xattr "
+              "WHERE ino=x.ino AND name=x.name) FROM xattr x WHERE rowid>?1 ORDER BY rowid");
 
 struct name xattrs_name(const char *text)
 {
@@ -30,7 +49,7 @@ static void count_row(struct txn *t, uint64_t ino, struct name name, uint64_t ch
     tree_count_row(t, (struct row_key){.order = ORDER_XATTR, .id = ino, .name = name}, change);
 }
 
-struct scrubbed_row xattrs_scrub_row(struct sql *sql, sqlite3_stmt *row)
+static struct scrubbed_row scrub_row(struct sql *sql, sqlite3_stmt *row)
 {
     const void *value = sqlite3_column_blob(row, 3);
     uint64_t hash = XXH3_64bits(value, (size_t)sqlite3_column_bytes(row, 3));
@@ -39,7 +58,8 @@ struct scrubbed_row xattrs_scrub_row(struct sql *sql, sqlite3_stmt *row)
     return (struct scrubbed_row){.hash = row_hash(sql_u64(row, 0), tree_name_column(row, 1), hash)};
 }
 
-static sqlite3_stmt *get(struct sql *sql, enum sql_statement which, uint64_t ino, struct name name)
+static sqlite3_stmt *get(struct sql *sql, const struct sql_statement *which, uint64_t ino,
+                         struct name name)
 {
     sqlite3_stmt *s = sql_get(sql, which);
     sql_bind_u64(sql, s, 1, ino);
@@ -60,11 +80,20 @@ ssize_t xattrs_get(struct sql *sql, uint64_t ino, struct name name, void *value,
     return bytes;
 }
 
+sqlite3_stmt *xattrs_list_sizes(struct sql *sql, uint64_t ino)
+{
+    return SQL_BOUND(sql, SQL_XATTR_LIST, ino);
+}
+
+sqlite3_stmt *xattrs_list_values(struct sql *sql, uint64_t ino)
+{
+    return SQL_BOUND(sql, SQL_XATTR_VALUES, ino);
+}
+
 void xattrs_list(struct sql *sql, uint64_t ino,
                  void (*each)(void *ctx, struct name name, size_t value_bytes), void *ctx)
 {
-    sqlite3_stmt *s = sql_get(sql, SQL_XATTR_LIST);
-    sql_bind_u64(sql, s, 1, ino);
+    sqlite3_stmt *s = xattrs_list_sizes(sql, ino);
     while (sql_step(sql, s)) {
         struct name name = {.text = sqlite3_column_blob(s, 0),
                             .bytes = (uint8_t)sqlite3_column_bytes(s, 0)};
@@ -198,8 +227,7 @@ void xattrs_put(struct txn *t, struct inode *inode, struct name name, const void
 
 static bool has_any(struct txn *t, uint64_t ino)
 {
-    sqlite3_stmt *s = sql_get(t->sql, SQL_XATTR_LIST);
-    sql_bind_u64(t->sql, s, 1, ino);
+    sqlite3_stmt *s = xattrs_list_sizes(t->sql, ino);
     bool any = sql_step(t->sql, s);
     sql_done(s);
     return any;
@@ -234,3 +262,14 @@ void xattrs_remove_all(struct txn *t, const struct inode *inode)
     sql_bind_u64(t->sql, s, 1, ino);
     sql_run(t->sql, s);
 }
+
+const struct table xattr_table = {
+    .name = "xattr",
+    .schema = schema,
+    .copy = TABLE_COPY_ALL("xattr"),
+    .scans = {{.order = ORDER_XATTR,
+               .rows = SQL_SCRUB_XATTRS,
+               .hash = scrub_row,
+               .has_large_rows = true}},
+    .checks = {{"xattr", SQL_SCRUB_XATTR_KEYS}},
+};

@@ -61,11 +61,13 @@ ssize_t xattrs_get(struct sql *sql, uint64_t ino, struct name name, void *value,
 void xattrs_list(struct sql *sql, uint64_t ino,
                  void (*each)(void *ctx, struct name name, size_t value_bytes), void *ctx);
 
+/* Statements that give each name with its value's size, in order; and each with its value. */
+sqlite3_stmt *xattrs_list_sizes(struct sql *sql, uint64_t ino);
+sqlite3_stmt *xattrs_list_values(struct sql *sql, uint64_t ino);
+
 void xattrs_put(struct txn *t, struct inode *inode, struct name name, const void *value,
                 size_t bytes);
 bool xattrs_remove(struct txn *t, struct inode *inode, struct name name); /* false: is not there */
 void xattrs_remove_all(struct txn *t, const struct inode *inode);
-
-tree_scrub_fn xattrs_scrub_row;
 
 #endif

@@ -10,6 +10,7 @@
 #include "store/apply/permit.h"
 #include "store/apply/rewrites.h"
 #include "store/sqlite/waiting.h"
+#include "store/tables/dentry.h"
 #include "store/tables/withheld.h"
 #include "store/tables/xattrs.h"
 #include "store/transaction/transaction_run.h"
@@ -252,9 +253,7 @@ static uint64_t next_name(struct run *run, const struct level *dir, struct slice
     run->path.bytes = dir->path_bytes;
 
     uint64_t ino = 0;
-    sqlite3_stmt *s = sql_get(sql, SQL_DENTRY_NEXT);
-    sql_bind_u64(sql, s, 1, dir->ino);
-    sql_bind_blob(sql, s, 2, from, after.bytes + !is_first);
+    sqlite3_stmt *s = dentry_table_list_next(sql, dir->ino, from, after.bytes + !is_first);
     struct name name = sql_step(sql, s) ? tree_name_column(s, 0) : (struct name){0};
     if (name.bytes && name.bytes >= prefix.bytes &&
         memcmp(name.text, prefix.data, prefix.bytes) == 0) {

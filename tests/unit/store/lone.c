@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "store/store_state.h"
+#include "store/tables/progress.h"
 
 #define ROOT STORE_ROOT_INO
 
@@ -109,7 +110,7 @@ uint64_t index_on_disk(void)
     snprintf(path, sizeof(path), "%s/store.db", top);
     assert_int_equal(sql_open(&sql, path, SQLITE_OPEN_READONLY), 0);
     sql_begin(&sql, false);
-    tree_load_state(&sql, &state);
+    progress_load_state(&sql, &state);
     assert_int_equal(sql_end(&sql), 0);
     sql_close(&sql);
     return state.applied_index;

@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "store/store_state.h"
+#include "store/tables/body.h"
 
 #define ROOT STORE_ROOT_INO
 
@@ -52,11 +53,9 @@ static int pages_read(void)
     char path[128];
     snprintf(path, sizeof(path), "%s/store.db", top);
     assert_int_equal(sql_open(&sql, path, SQLITE_OPEN_READONLY), 0);
-    sqlite3_stmt *s = sql_get(&sql, SQL_BODY_GET); /* which reads the schema */
+    sqlite3_stmt *s = body_get(&sql, ino, CHUNKS / 3); /* which reads the schema */
     sqlite3_db_release_memory(sql.db);
     sqlite3_db_status(sql.db, SQLITE_DBSTATUS_CACHE_MISS, &pages, &most, 1);
-    sql_bind_u64(&sql, s, 1, ino);
-    sql_bind_u64(&sql, s, 2, CHUNKS / 3);
     assert_true(sql_step(&sql, s));
     assert_int_equal(sqlite3_column_bytes(s, 1), STORE_CHUNK_BYTES);
     sqlite3_column_blob(s, 1);

@@ -10,6 +10,7 @@
 
 #include "store/snapshot/install.h"
 #include "store/store_state.h"
+#include "store/tables/inode.h"
 
 #define ROOT STORE_ROOT_INO
 
@@ -43,7 +44,7 @@ static struct inode true_inode(uint64_t ino)
 {
     struct inode inode = {0};
     sql_begin(&truth, false);
-    if (!tree_read(&truth, ino, &inode))
+    if (!inode_table_get(&truth, ino, &inode))
         inode.attr.ino = 0;
     assert_int_equal(sql_end(&truth), 0);
     return inode;

@@ -10,8 +10,8 @@
 #include "store/apply/expiry.h"
 #include "store/apply/operations.h"
 #include "store/apply/setter.h"
-#include "store/locks/lock_table.h"
 #include "store/locks/tombstones.h"
+#include "store/tables/lock.h"
 #include "store/tables/xattrs.h"
 #include "store/transaction/steps.h"
 

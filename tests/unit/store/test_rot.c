@@ -10,6 +10,7 @@
 
 #include "store/sqlite/sql.h"
 #include "store/sqlite/vfs.h"
+#include "store/tables/progress.h"
 #include "store/tables/tree.h"
 
 #define ROOT STORE_ROOT_INO
@@ -156,7 +157,7 @@ static int read_state(void)
     struct store_state found = {0};
     assert_int_equal(sql_open(&sql, db_path, SQLITE_OPEN_READONLY), 0);
     sql_begin(&sql, false);
-    tree_load_state(&sql, &found);
+    progress_load_state(&sql, &found);
     int error = sql_end(&sql);
     sql_close(&sql);
     if (error == 0)

@@ -169,7 +169,7 @@ static void a_bad_page_of_any_table_or_index_is_found(void **state)
     change_file(path, "DROP TABLE snapshot; INSERT OR IGNORE INTO names SELECT ino, parent, name "
                       "FROM dentry; INSERT INTO garbage SELECT ino, 9, 9 FROM inode; VACUUM");
     assert_int_equal(sql_open(&sql, path, SQLITE_OPEN_READONLY), 0);
-    uint64_t pages = sql_number(&sql, SQL_PAGE_COUNT, 0, 0);
+    uint64_t pages = sql_page_count(&sql);
     sql_close(&sql);
     assert_int_equal(scrub_snapshot(path, &never), 0);
     for (uint64_t page = 1; page <= pages; page++) {

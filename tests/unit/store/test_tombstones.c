@@ -5,10 +5,10 @@
 
 #include <stdio.h>
 
-#include "store/locks/lock_table.h"
 #include "store/locks/tombstones.h"
 #include "store/scrub.h"
 #include "store/snapshot/install.h"
+#include "store/tables/lock.h"
 
 enum { FILES = 100, LATER = 8, PATH_BYTES = 256 };
 

@@ -14,6 +14,7 @@
 #include "store/apply/expiry.h"
 #include "store/apply/work.h"
 #include "store/store_state.h"
+#include "store/tables/progress.h"
 #include "store/transaction/steps.h"
 #include "store/transaction/transaction.h"
 
@@ -538,7 +539,7 @@ static void a_rollback_larger_than_the_page_cache_survives_a_crash(void **state)
              top, copy);
     assert_int_equal(system(command), 0);
     assert_int_equal(sql_open(&sql, copy, SQLITE_OPEN_READWRITE), 0);
-    tree_load_state(&sql, &recovered);
+    progress_load_state(&sql, &recovered);
     assert_int_equal(sql.error, 0);
     sql_close(&sql);
     assert_int_equal(recovered.applied_index, store_applied_index(store));

@@ -1,36 +1,41 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * lock_table.h - the rows of the table `lock`: who holds or awaits which bytes of which file.
+ * lock.h - the table `lock`: who holds or awaits which bytes of which file.
  *
  *     kind               what the row says
  *     LOCK_RANGE         fcntl(2) has locked the bytes from `first` to `last`
  *     LOCK_WHOLE         flock(2) has locked the file
  *     LOCK_WAIT          the owner waits for a range
- *     LOCK_SHM_NAME      the inode has a name that ends in -shm (shm_names.h)
+ *     LOCK_SHM_NAME      the inode has a name that ends in -shm (locks/shm_names.h)
  *     LOCK_SHM_DATABASE  the inode is the database to which such a file, `owner`, belongs
  *     LOCK_LMDB_NAME     the inode has the name of an LMDB lock file
- *     LOCK_TOMBSTONE     the inode was deleted from a volume (tombstones.h)
+ *     LOCK_TOMBSTONE     the inode was deleted from a volume (locks/tombstones.h)
  *
  * The ranges of one owner, inode and kind never overlap.
+ *
+ * Threads: the one with the writer's transaction; any, where only `sql` is read.
  */
-#ifndef RAFTFS_STORE_APPLY_LOCK_TABLE_H
-#define RAFTFS_STORE_APPLY_LOCK_TABLE_H
+#ifndef RAFTFS_STORE_TABLES_LOCK_H
+#define RAFTFS_STORE_TABLES_LOCK_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
 #include "store/tables/tree.h"
 
-/* Stored. What is held comes first (SQL_LOCK_HOLDERS). */
-enum lock_kind {
-    LOCK_RANGE,
-    LOCK_WHOLE,
-    LOCK_WAIT,
-    LOCK_SHM_NAME,
-    LOCK_SHM_DATABASE,
-    LOCK_LMDB_NAME,
-    LOCK_TOMBSTONE
-};
+/* Stored. They are macros so that statements can name them. */
+#define LOCK_RANGE        0
+#define LOCK_WHOLE        1
+#define LOCK_WAIT         2
+#define LOCK_SHM_NAME     3
+#define LOCK_SHM_DATABASE 4
+#define LOCK_LMDB_NAME    5
+#define LOCK_TOMBSTONE    6
+
+/* The kinds that are locks come first. */
+#define LOCK_IS_HELD "kind<" SQL_NUMBER(LOCK_WAIT)
+
+#define LOCK_COLUMNS "ino, kind, session, owner, first, last, exclusive, pid"
 
 /* A row, column by column. */
 struct lock_row {
@@ -48,10 +53,10 @@ void lock_table_add(struct txn *t, const struct lock_row *l);
 void lock_table_remove(struct txn *t, const struct lock_row *l);
 
 /* Statements that give rows to lock_table_next(); then comes sql_done(). */
-sqlite3_stmt *lock_table_list(struct sql *sql, uint64_t ino, enum lock_kind kind, uint64_t first,
+sqlite3_stmt *lock_table_list(struct sql *sql, uint64_t ino, uint64_t kind, uint64_t first,
                               uint64_t last); /* those that share a byte with the range */
 sqlite3_stmt *lock_table_list_owner(struct sql *sql, uint64_t session, uint64_t owner,
-                                    enum lock_kind kind);
+                                    uint64_t kind);
 bool lock_table_next(struct sql *sql, sqlite3_stmt *s, struct lock_row *l);
 
 /* The last row of this owner, inode and kind that shares a byte with [first, last]. */
@@ -65,7 +70,16 @@ bool lock_table_find_session(struct sql *sql, uint64_t session, struct lock_row 
 enum { LOCK_TABLE_PER_FILE = 1024, LOCK_TABLE_PER_OWNER = 4096 };
 bool lock_table_is_full(struct sql *sql, const struct lock_row *like);
 
-/* The sum of the hashes of all rows (scrub.h). */
-uint64_t lock_table_scrub(struct sql *sql);
+/* Whether the session has at least `count` rows. */
+bool lock_table_session_has(struct sql *sql, uint64_t session, uint64_t count);
+
+/* The session's highest `owner`; 0: it has no row. */
+uint64_t lock_table_last_owner(struct sql *sql, uint64_t session);
+
+bool lock_table_has_tombstone(struct sql *sql, uint64_t ino, uint64_t session);
+
+/* Finds another session's lock on a -shm file of the database `wanted->ino`. */
+bool lock_table_find_shm_user(struct sql *sql, const struct lock_row *wanted,
+                              struct lock_row *held);
 
 #endif

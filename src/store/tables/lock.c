@@ -1,0 +1,196 @@
+/* SPDX-License-Identifier: MIT */
+#include "store/tables/lock.h"
+
+#include "store/tables/table.h"
+
+static const char schema[] =
+    "CREATE TABLE IF NOT EXISTS lock(ino INTEGER NOT NULL, kind INTEGER NOT NULL, "
+    "session INTEGER NOT NULL, owner INTEGER NOT NULL, first INTEGER NOT NULL, "
+    "last INTEGER NOT NULL, exclusive INTEGER NOT NULL, pid INTEGER NOT NULL, "
+    "PRIMARY KEY(ino, kind, session, owner, first)) WITHOUT ROWID;"
+    "CREATE INDEX IF NOT EXISTS lock_owner ON lock(session, owner);";
+
+#define IS_RANGE        "kind=" SQL_NUMBER(LOCK_RANGE)
+#define IS_SHM_DATABASE "kind=" SQL_NUMBER(LOCK_SHM_DATABASE)
+#define IS_TOMBSTONE    "kind=" SQL_NUMBER(LOCK_TOMBSTONE)
+
+/* In ranges, since tombstones make the table large. Its primary key is the table itself. */
+#define LOCK_KEYS_IN(index, key, other)                                               \
+    "SELECT " key ", EXISTS(SELECT 1 FROM lock INDEXED BY " other " WHERE ino=l.ino " \
+    "AND kind=l.kind AND session=l.session AND owner=l.owner AND first=l.first) "     \
+    "FROM lock l INDEXED BY " index " WHERE (" key ") > (?1, ?2, ?3) ORDER BY " key
+
+SQL_STATEMENT(SQL_LOCK_GET, "SELECT " LOCK_COLUMNS " FROM lock "
+                            "WHERE ino=?1 AND kind=?2 AND session=?3 AND owner=?4 AND first<=?5 "
+                            "ORDER BY first DESC LIMIT 1");
+SQL_STATEMENT(SQL_LOCK_LIST, "SELECT " LOCK_COLUMNS " FROM lock "
+                             "WHERE ino=?1 AND kind=?2 AND first<=?4 AND last>=?3");
+SQL_STATEMENT(SQL_LOCK_LIST_OWNER,
+              "SELECT " LOCK_COLUMNS " FROM lock WHERE session=?1 AND owner=?2 AND kind=?3");
+SQL_STATEMENT(SQL_LOCK_OF_SESSION, "SELECT " LOCK_COLUMNS " FROM lock WHERE session=?1 LIMIT 1");
+SQL_STATEMENT(SQL_LOCK_NTH_OF_FILE,
+              "SELECT 1 FROM lock WHERE ino=?1 AND kind=?2 LIMIT 1 OFFSET ?3");
+SQL_STATEMENT(SQL_LOCK_NTH_OF_OWNER, "SELECT 1 FROM lock INDEXED BY lock_owner "
+                                     "WHERE session=?1 AND owner=?2 LIMIT 1 OFFSET ?3");
+SQL_STATEMENT(SQL_LOCK_NTH_OF_SESSION, "SELECT 1 FROM lock WHERE session=?1" TABLE_SKIPPING);
+SQL_STATEMENT(SQL_LOCK_LAST_OWNER,
+              "SELECT owner FROM lock WHERE session=?1 ORDER BY owner DESC LIMIT 1");
+SQL_STATEMENT(SQL_TOMBSTONE_FIND,
+              "SELECT 1 FROM lock WHERE ino=?1 AND " IS_TOMBSTONE " AND session=?2");
+SQL_STATEMENT(SQL_LOCK_SHM_USER,
+              "SELECT u.ino, u.kind, u.session, u.owner, u.first, u.last, u.exclusive, u.pid "
+              "FROM lock d CROSS JOIN lock u ON u.ino=d.owner AND u." IS_RANGE
+              " AND u.session<>?2 WHERE d.ino=?1 AND d." IS_SHM_DATABASE " LIMIT 1");
+SQL_STATEMENT(SQL_LOCK_PUT, "INSERT INTO lock(" LOCK_COLUMNS ") VALUES(?1,?2,?3,?4,?5,?6,?7,?8)");
+SQL_STATEMENT(SQL_LOCK_DELETE,
+              "DELETE FROM lock WHERE ino=?1 AND kind=?2 AND session=?3 AND owner=?4 AND first=?5");
+SQL_STATEMENT(SQL_SCRUB_LOCKS, "SELECT " LOCK_COLUMNS " FROM lock", .scans = "lock");
+SQL_STATEMENT(SQL_SCRUB_LOCK_KEYS,
+              LOCK_KEYS_IN("sqlite_autoindex_lock_1", "ino, kind, session", "lock_owner"));
+SQL_STATEMENT(SQL_SCRUB_LOCK_OWNERS,
+              LOCK_KEYS_IN("lock_owner", "session, owner, ino", "sqlite_autoindex_lock_1"));
+
+static uint64_t row_hash(const struct lock_row *l)
+{
+    const uint64_t fields[] = {l->ino,   l->kind, l->session,   l->owner,
+                               l->first, l->last, l->exclusive, l->pid};
+    return tree_row_hash(TREE_ROW_LOCK, fields, 8, NULL, 0);
+}
+
+static uint64_t hash_all(struct sql *sql)
+{
+    uint64_t sum = 0;
+    struct lock_row row;
+    sqlite3_stmt *s = sql_get(sql, SQL_SCRUB_LOCKS);
+    while (lock_table_next(sql, s, &row))
+        sum += row_hash(&row);
+    sql_done(s);
+    return sum;
+}
+
+static void bind_key(struct sql *sql, sqlite3_stmt *s, const struct lock_row *l)
+{
+    sql_bind_u64(sql, s, 1, l->ino);
+    sql_bind_u64(sql, s, 2, l->kind);
+    sql_bind_u64(sql, s, 3, l->session);
+    sql_bind_u64(sql, s, 4, l->owner);
+    sql_bind_u64(sql, s, 5, l->first);
+}
+
+void lock_table_add(struct txn *t, const struct lock_row *l)
+{
+    sqlite3_stmt *s = sql_get(t->sql, SQL_LOCK_PUT);
+    bind_key(t->sql, s, l);
+    sql_bind_u64(t->sql, s, 6, l->last);
+    sql_bind_u64(t->sql, s, 7, l->exclusive);
+    sql_bind_u64(t->sql, s, 8, l->pid);
+    sql_run(t->sql, s);
+    t->state.fingerprint += row_hash(l);
+}
+
+void lock_table_remove(struct txn *t, const struct lock_row *l)
+{
+    sqlite3_stmt *s = sql_get(t->sql, SQL_LOCK_DELETE);
+    bind_key(t->sql, s, l);
+    sql_run(t->sql, s);
+    t->state.fingerprint -= row_hash(l);
+}
+
+sqlite3_stmt *lock_table_list(struct sql *sql, uint64_t ino, uint64_t kind, uint64_t first,
+                              uint64_t last)
+{
+    sqlite3_stmt *s = sql_get(sql, SQL_LOCK_LIST);
+    sql_bind_u64(sql, s, 1, ino);
+    sql_bind_u64(sql, s, 2, kind);
+    sql_bind_u64(sql, s, 3, first);
+    sql_bind_u64(sql, s, 4, last);
+    return s;
+}
+
+sqlite3_stmt *lock_table_list_owner(struct sql *sql, uint64_t session, uint64_t owner,
+                                    uint64_t kind)
+{
+    sqlite3_stmt *s = sql_get(sql, SQL_LOCK_LIST_OWNER);
+    sql_bind_u64(sql, s, 1, session);
+    sql_bind_u64(sql, s, 2, owner);
+    sql_bind_u64(sql, s, 3, kind);
+    return s;
+}
+
+bool lock_table_next(struct sql *sql, sqlite3_stmt *s, struct lock_row *l)
+{
+    if (!sql_step(sql, s))
+        return false;
+    *l = (struct lock_row){.ino = sql_u64(s, 0),
+                           .kind = sql_u64(s, 1),
+                           .session = sql_u64(s, 2),
+                           .owner = sql_u64(s, 3),
+                           .first = sql_u64(s, 4),
+                           .last = sql_u64(s, 5),
+                           .exclusive = sql_u64(s, 6),
+                           .pid = sql_u64(s, 7)};
+    return true;
+}
+
+static bool get_one(struct sql *sql, sqlite3_stmt *s, struct lock_row *found)
+{
+    bool any = lock_table_next(sql, s, found);
+    sql_done(s);
+    return any;
+}
+
+bool lock_table_find(struct sql *sql, const struct lock_row *like, uint64_t first, uint64_t last,
+                     struct lock_row *found)
+{
+    sqlite3_stmt *s = sql_get(sql, SQL_LOCK_GET);
+    bind_key(sql, s, like);
+    sql_bind_u64(sql, s, 5, last);
+    return get_one(sql, s, found) && found->last >= first;
+}
+
+bool lock_table_find_session(struct sql *sql, uint64_t session, struct lock_row *found)
+{
+    sqlite3_stmt *s = sql_get(sql, SQL_LOCK_OF_SESSION);
+    sql_bind_u64(sql, s, 1, session);
+    return get_one(sql, s, found);
+}
+
+static bool has_rows(struct sql *sql, const struct sql_statement *of, uint64_t a, uint64_t b,
+                     uint64_t count)
+{
+    return sql_finds(sql, SQL_BOUND(sql, of, a, b, count - 1));
+}
+
+bool lock_table_is_full(struct sql *sql, const struct lock_row *like)
+{
+    return has_rows(sql, SQL_LOCK_NTH_OF_FILE, like->ino, like->kind, LOCK_TABLE_PER_FILE) ||
+           has_rows(sql, SQL_LOCK_NTH_OF_OWNER, like->session, like->owner, LOCK_TABLE_PER_OWNER);
+}
+
+bool lock_table_session_has(struct sql *sql, uint64_t session, uint64_t count)
+{
+    return has_rows(sql, SQL_LOCK_NTH_OF_SESSION, session, 0, count);
+}
+
+uint64_t lock_table_last_owner(struct sql *sql, uint64_t session)
+{
+    return sql_number(sql, SQL_LOCK_LAST_OWNER, session, 0);
+}
+
+bool lock_table_has_tombstone(struct sql *sql, uint64_t ino, uint64_t session)
+{
+    return sql_number(sql, SQL_TOMBSTONE_FIND, ino, session);
+}
+
+bool lock_table_find_shm_user(struct sql *sql, const struct lock_row *wanted, struct lock_row *held)
+{
+    return get_one(sql, SQL_BOUND(sql, SQL_LOCK_SHM_USER, wanted->ino, wanted->session), held);
+}
+
+const struct table lock_table = {
+    .name = "lock",
+    .schema = schema,
+    .copy = TABLE_COPY_ALL("lock"),
+    .hash_all = hash_all,
+    .checks = {{"lock_owner", SQL_SCRUB_LOCK_KEYS}, {"lock_owner", SQL_SCRUB_LOCK_OWNERS}},
+};
