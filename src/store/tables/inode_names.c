@@ -14,9 +14,8 @@ static const char schema[] =
 
 #define PIECE_NAMES "1000"
 
-#define NAMES_LEFT                                                                \
-    "(parent, name) > (SELECT parent, name FROM names WHERE ino=" MARKER_INO ") " \
-    "ORDER BY parent, name "
+#define MARKER     "SELECT parent, name FROM names WHERE ino=" MARKER_INO
+#define NAMES_LEFT "(parent, name) > (" MARKER ") ORDER BY parent, name "
 
 SQL_STATEMENT(SQL_NAMES_REACHED, "SELECT parent FROM names WHERE ino=" MARKER_INO);
 SQL_STATEMENT(SQL_NAMES_BEGIN,
@@ -35,12 +34,13 @@ SQL_STATEMENT(SQL_SCRUB_NAMES,
               "SELECT ino, parent, 0, ino=" MARKER_INO " OR ino=(SELECT ino FROM dentry "
               "WHERE parent=n.parent AND name=n.name) FROM names n "
               "WHERE (ino, parent) > (?1, ?2) ORDER BY ino, parent");
+/* SQLite 3.53 would make a join of an EXISTS in the WHERE clause, and sort all rows per step. */
 SQL_STATEMENT(SQL_SCRUB_NAMED,
-              "SELECT parent, cookie, 0, (parent, name) > (SELECT parent, name FROM names "
-              "WHERE ino=" MARKER_INO ") OR EXISTS(SELECT 1 FROM names "
-              "WHERE ino=d.ino AND parent=d.parent AND name=d.name) "
-              "FROM dentry d INDEXED BY dentry_order WHERE EXISTS(SELECT 1 FROM names "
-              "WHERE ino=" MARKER_INO ") AND (parent, cookie) > (?1, ?2) ORDER BY parent, cookie");
+              "SELECT parent, cookie, 0, (parent, name) > (" MARKER ") "
+              "OR EXISTS(SELECT 1 FROM names WHERE ino=d.ino AND parent=d.parent AND name=d.name) "
+              "FROM dentry d INDEXED BY dentry_order "
+              "WHERE (SELECT 1 FROM names WHERE ino=" MARKER_INO ") "
+              "AND (parent, cookie) > (?1, ?2) ORDER BY parent, cookie");
 
 enum inode_names inode_names_state(struct sql *sql)
 {

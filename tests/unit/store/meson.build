@@ -7,7 +7,7 @@ store_cold = static_library('cold', 'cold.c', 'lone.c',
 test('store-cycles', find_program('../cycles.py'), suite: 'unit',
   args: [meson.project_source_root() / 'src/store', '30'])
 
-foreach name : ['capabilities', 'command', 'shm', 'shm-others', 'unsaved']
+foreach name : ['capabilities', 'command', 'plans', 'shm', 'shm-others', 'unsaved']
   exe = executable('test-store-' + name, 'test_' + name.underscorify() + '.c',
     include_directories: inc, link_with: [store_lib, base],
     dependencies: [cmocka, isal, sqlite, xxhash, threads])
