@@ -670,7 +670,8 @@ bool store_is_removed_directory(struct store *s, uint64_t ino)
 int store_orphan_apply(struct store *s, const struct command *c, struct store_attr *attr)
 {
     int error;
-    if (c->op != COMMAND_WRITE && c->op != COMMAND_FALLOCATE) /* only these read its rows */
+    enum command_content content = command_content(c);
+    if (content == COMMAND_KEEPS_CONTENT || content == COMMAND_RESIZES) /* these read no rows */
         return orphans_apply(s->orphans, NULL, c, attr);
     struct sql *sql = query_begin_saved(s, &error);
     return sql ? query_end(s, sql, orphans_apply(s->orphans, sql, c, attr)) : error;

@@ -12,8 +12,7 @@ static bool is_enabled(const struct mount *m)
 
 static bool changes_content(const struct command *command)
 {
-    return command->op == COMMAND_WRITE || command->op == COMMAND_FALLOCATE ||
-           (command->op == COMMAND_SETATTR && (command->set & COMMAND_SET_SIZE));
+    return command_content(command) != COMMAND_KEEPS_CONTENT && command->op != COMMAND_CREATE;
 }
 
 void stream_flag_change(const struct handle *handle, struct command *command)

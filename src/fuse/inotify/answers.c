@@ -239,9 +239,19 @@ static bool is_expected(const struct replay *replay, enum command_op op)
     case COMMAND_SETATTR:
     case COMMAND_FALLOCATE:
         return true;
-    default:
-        return false;
+    case COMMAND_WRITE:
+    case COMMAND_LINK:
+    case COMMAND_TMPFILE:
+    case COMMAND_DISCARD:
+    case COMMAND_SETXATTR:
+    case COMMAND_REMOVEXATTR:
+    case COMMAND_EXPIRE:
+    case COMMAND_TRANSACTION:
+    case COMMAND_TRANSACTION_NO_GROWTH:
+    case COMMANDS_OF_NO_FILE:
+        break;
     }
+    return false;
 }
 
 void answers_change(struct request *r, const struct command *command)

@@ -73,6 +73,25 @@ enum command_op {
     COMMAND_FORGET_HISTORY, /* capture.h */
 };
 
+/*
+ * Code that must decide something for each operation switches over all of them, without a default,
+ * so the compiler names it when one is added. These two case labels shorten such a switch: the
+ * operations that make or remove names and files but write into no file, and those that name no
+ * change of a file. A new operation joins one only if that is right for each such switch.
+ */
+/* clang-format off */
+#define COMMANDS_OF_NAMES                                                             \
+    COMMAND_MKDIR: case COMMAND_SYMLINK: case COMMAND_UNLINK: case COMMAND_RMDIR:     \
+    case COMMAND_RENAME: case COMMAND_LINK: case COMMAND_MKNOD: case COMMAND_TMPFILE: \
+    case COMMAND_DISCARD: case COMMAND_EXPIRE
+#define COMMANDS_OF_NO_FILE                                                                  \
+    COMMAND_SESSION: case COMMAND_LOCK: case COMMAND_UNLOCK: case COMMAND_AWAIT_LOCK:        \
+    case COMMAND_RESUME_WAIT: case COMMAND_CANCEL_WAIT: case COMMAND_END_LEASE:              \
+    case COMMAND_RENEW: case COMMAND_END_REWRITE: case COMMAND_TICK:                         \
+    case COMMAND_CREATE_VOLUME: case COMMAND_SET_VOLUME: case COMMAND_REMOVE_VOLUME:         \
+    case COMMAND_ADD_CREDENTIAL: case COMMAND_REMOVE_CREDENTIAL: case COMMAND_FORGET_HISTORY
+/* clang-format on */
+
 enum command_flags {
     COMMAND_EXCLUSIVE = 1 << 0,   /* CREATE: the name must be new (O_EXCL) */
     COMMAND_TRUNCATE = 1 << 1,    /* CREATE of a file that exists, WRITE: empty it first */
@@ -217,6 +236,35 @@ struct command {
     const void *data;
     uint32_t data_bytes;
 };
+
+/* What a command does to the content of a file. A transaction's steps are commands of their own. */
+enum command_content {
+    COMMAND_KEEPS_CONTENT,
+    COMMAND_WRITES,    /* its data, if any, by its flags */
+    COMMAND_ALLOCATES, /* or punches a hole */
+    COMMAND_RESIZES,
+};
+
+static inline enum command_content command_content(const struct command *c)
+{
+    switch (c->op) {
+    case COMMAND_CREATE:
+    case COMMAND_WRITE:
+        return COMMAND_WRITES;
+    case COMMAND_FALLOCATE:
+        return COMMAND_ALLOCATES;
+    case COMMAND_SETATTR:
+        return c->set & COMMAND_SET_SIZE ? COMMAND_RESIZES : COMMAND_KEEPS_CONTENT;
+    case COMMAND_SETXATTR:
+    case COMMAND_REMOVEXATTR:
+    case COMMAND_TRANSACTION:
+    case COMMAND_TRANSACTION_NO_GROWTH:
+    case COMMANDS_OF_NAMES:
+    case COMMANDS_OF_NO_FILE:
+        break;
+    }
+    return COMMAND_KEEPS_CONTENT;
+}
 
 /* The command as a new buffer; NULL if a field is over its limit. */
 struct buf *command_encode(const struct command *command);

@@ -74,11 +74,24 @@ static bool is_well_formed(struct txn *t, const struct command *c, const struct 
     struct inode inode;
     if (c->claim & REWRITES_EARLY) /* no end could name that number */
         return false;
-    if (c->op == COMMAND_TRANSACTION_NO_GROWTH)
+    switch (c->op) {
+    case COMMAND_TRANSACTION_NO_GROWTH:
         return !(steps_kinds(c->data, c->data_bytes) & STEPS_GROWING);
-    if (c->op == COMMAND_CREATE && c->claim && !tree_get(t, c->ino, &inode) &&
-        rewrite_table_others_have(t->sql, c->ino, c->session))
-        return false; /* a deleted file's number: the first claim of a new one is never queued */
+    case COMMAND_CREATE:
+        if (c->claim && !tree_get(t, c->ino, &inode) &&
+            rewrite_table_others_have(t->sql, c->ino, c->session))
+            return false; /* a deleted file's number: a new file's first claim is never queued */
+        break;
+    case COMMAND_WRITE:
+    case COMMAND_SETATTR:
+    case COMMAND_FALLOCATE:
+    case COMMAND_SETXATTR:
+    case COMMAND_REMOVEXATTR:
+    case COMMAND_TRANSACTION:
+    case COMMANDS_OF_NAMES:
+    case COMMANDS_OF_NO_FILE:
+        break;
+    }
     return !gives_invalid_owner(c, op);
 }
 
@@ -113,8 +126,22 @@ static int confine_locking(struct txn *t, struct command *c)
 static bool may_be_unclosed(struct txn *t, const struct command *c)
 {
     struct inode inode;
-    return c->op == COMMAND_WRITE || c->op == COMMAND_FALLOCATE ||
-           (c->op == COMMAND_SETATTR && tree_get(t, c->ino, &inode) && S_ISREG(inode.attr.mode));
+    switch (c->op) {
+    case COMMAND_WRITE:
+    case COMMAND_FALLOCATE:
+        return true;
+    case COMMAND_SETATTR:
+        return tree_get(t, c->ino, &inode) && S_ISREG(inode.attr.mode);
+    case COMMAND_CREATE:
+    case COMMAND_SETXATTR:
+    case COMMAND_REMOVEXATTR:
+    case COMMAND_TRANSACTION:
+    case COMMAND_TRANSACTION_NO_GROWTH:
+    case COMMANDS_OF_NAMES:
+    case COMMANDS_OF_NO_FILE:
+        break;
+    }
+    return false;
 }
 
 int confine_command(struct txn *t, struct command *c)

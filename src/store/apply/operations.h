@@ -3,9 +3,10 @@
  * operations.h - the table of replicated operations.
  *
  * An operation is defined by its row (operations.c), its rule (apply.h) and the request that sends
- * it (fuse/), and nowhere else. The row determines how its commands are encoded, which thread may
- * apply them, from which feature level, and which common steps run for them. The names that an
- * operation touches are its fields NAME and NEW_NAME.
+ * it (fuse/); the compiler names each other place that must decide about it (command.h). The row
+ * determines how its commands are encoded, which thread may apply them, from which feature level,
+ * and which common steps run for them. The names that an operation touches are its fields NAME and
+ * NEW_NAME.
  *
  * Pure; any thread.
  */

@@ -318,14 +318,14 @@ static struct record record_at(const char *path, enum record_kind kind, unsigned
 
 static void classify(struct capture *cap, const struct command *c, const struct store_attr *attr)
 {
-    bool resizes = c->op == COMMAND_SETATTR && (c->set & COMMAND_SET_SIZE);
-    bool writes = c->op == COMMAND_WRITE || c->op == COMMAND_CREATE;
+    enum command_content content = command_content(c);
+    bool resizes = content == COMMAND_RESIZES, writes = content == COMMAND_WRITES;
     bool empties = resizes ? c->size == 0 : writes && (c->flags & COMMAND_TRUNCATE);
     bool appends = writes && (c->flags & COMMAND_APPEND);
     bool continues =
         !empties && !appends && (attr->rewriting || c->claim || (c->flags & COMMAND_UNCLOSED));
     cap->flags = continues ? RECORD_CONTINUES | (attr->rewriting ? RECORD_MARKED : 0) : 0;
-    if (!resizes && !writes && c->op != COMMAND_FALLOCATE)
+    if (content == COMMAND_KEEPS_CONTENT)
         cap->kind = RECORD_ATTRIB;
     else if (empties || continues)
         cap->kind = RECORD_WRITE;

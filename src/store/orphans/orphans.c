@@ -575,9 +575,14 @@ static int apply_rule(struct change *change)
     case COMMAND_SETXATTR:
     case COMMAND_REMOVEXATTR:
         return orphan_xattrs_apply(&change->xattrs, c, &change->attr);
-    default:
-        return -ESTALE;
+    case COMMAND_CREATE:
+    case COMMAND_TRANSACTION:
+    case COMMAND_TRANSACTION_NO_GROWTH:
+    case COMMANDS_OF_NAMES:
+    case COMMANDS_OF_NO_FILE:
+        break;
     }
+    return -ESTALE;
 }
 
 /* Also what a command has done before it failed: a WRITE may have emptied the file. */
