@@ -41,7 +41,9 @@ foreach group : groups
       include_directories: inc, link_whole: [store_cold, store_harness], link_with: [store_lib, base],
       dependencies: [cmocka, isal, sqlite, xxhash, threads])
     suites = ['unit'] + (name in slow ? ['slow'] : []) + (name in threaded ? [] : ['sequential'])
-    suites += name in slow ? [name in races ? 'slow-tsan' : 'slow-asan'] : []
+    if name in slow
+      suites += name in races ? 'slow-tsan' : 'slow-asan'
+    endif
     test('store-' + name, exe, suite: suites, timeout: 120)
     if name in also_unsaved
       test('store-' + name + '-unsaved', exe, suite: suites, timeout: 120,
