@@ -128,12 +128,10 @@ def run_with_bystanders(rig: Rig, seed: int, runs: Sequence[Callable[[], None]])
           subprocess.Popen(["tail", "-F", "-n", "+1", "-s", "0.1", nodes[1].path("log")],
                            stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as tail):
         try:
-            rig.has_bystanders = True
             waiters = start_bystanders(group, nodes, bound)
             run_workloads(rig, runs)
             check_bystanders(group, nodes, waiters, tail)
         finally:
-            rig.has_bystanders = False
             tail.kill()
     subprocess.run(["rm", "-r", "db", "log", "lock", "shared"], cwd=nodes[0].mount, check=True)
     for node, had in zip(nodes, before):

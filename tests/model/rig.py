@@ -18,8 +18,6 @@ NODES = 3
 
 
 class Rig:
-    has_bystanders = False  # restart_phase.py
-
     def __init__(self, options: str, patience: float, rare_seed: int | None, level: int,
                  stretched: bool) -> None:
         """Each node forces other rare paths (src/base/rare.h), unless `rare_seed` is None."""

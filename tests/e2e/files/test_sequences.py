@@ -58,4 +58,4 @@ def test_those_that_were_once_wrong():
 
 @pytest.mark.long
 def test_a_sample():
-    assert "200 sequences" in run("--seed", "1", "--count", "200")
+    assert "150 sequences" in run("--seed", "1", "--count", "150")

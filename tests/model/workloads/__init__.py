@@ -23,7 +23,6 @@ class Setting(NamedTuple):
     local: bool  # consistency=local
     faults: bool
     stretched: bool  # the deadlines are (src/base/stretch.h)
-    unlocks: bool  # by bystanders: each commits its node's pending truncations, ahead of their writes
 
 
 @dataclass

@@ -29,7 +29,6 @@ class Values(Workload):
         self.readers = rng.randint(3, 4)
         self.way = draw_way(rng)
         self.local = setting.local
-        self.unlocks = setting.unlocks
 
     def prepare(self, directory: str) -> None:
         with opened(f"{directory}/key", "WRONLY|CREAT") as fd:
@@ -54,7 +53,7 @@ class Values(Workload):
                     os.rename(path, "key")
 
     def _rewrite(self, event: Event, path: str, style: str, data: bytes, cuts: list[int]) -> None:
-        if style == "RDWR|CREAT|TRUNC" or self.unlocks:  # else the first write carries the truncation
+        if style == "RDWR|CREAT|TRUNC":  # else the first write carries the truncation
             event.sizes = (0,)
         with opened(path, {"ftruncate": "WRONLY", "rename": "WRONLY|CREAT|EXCL"}.get(style, style)) as fd:
             if style == "ftruncate":
