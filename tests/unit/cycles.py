@@ -2,8 +2,8 @@
 # SPDX-License-Identifier: MIT
 """cycles.py SOURCES LIMIT - fails if more than LIMIT modules of SOURCES include each other in one cycle.
 
-A module is NAME.c with NAME.h. A cycle is a strongly connected component: none of its modules can be read, or
-changed, without the others.
+A module is NAME.c with NAME.h. A cycle is a strongly connected component: none of its modules can
+be understood without the others.
 """
 import pathlib
 import re
@@ -34,7 +34,8 @@ def reachable(graph: Graph, start: str) -> set[str]:
 def main() -> int:
     graph, limit = read_includes(pathlib.Path(sys.argv[1])), int(sys.argv[2])
     reach = {module: reachable(graph, module) for module in graph}
-    largest = max(({other for other in reach[module] if module in reach[other]} for module in sorted(graph)), key=len)
+    cycles = [{other for other in reach[module] if module in reach[other]} for module in sorted(graph)]
+    largest = max(cycles, key=len)
     print(f"the largest cycle has {len(largest)} modules, and may have {limit}:")
     for module in sorted(largest):
         print(f"  {module} includes", *sorted(graph[module] & largest))

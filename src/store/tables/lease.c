@@ -5,8 +5,8 @@
 #include "store/tables/rewrite.h"
 #include "store/tables/table.h"
 
-static const char schema[] = "CREATE TABLE IF NOT EXISTS lease(session INTEGER "
-                             "PRIMARY KEY, node INTEGER NOT NULL, number INTEGER NOT NULL);";
+static const char schema[] = "CREATE TABLE IF NOT EXISTS lease(session INTEGER PRIMARY KEY, "
+                             "node INTEGER NOT NULL, number INTEGER NOT NULL);";
 
 #define LEASE_HOLDS                                                                       \
     "EXISTS(SELECT 1 FROM lock WHERE session=l.session AND " LOCK_IS_HELD ") OR "         \
