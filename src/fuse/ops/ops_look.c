@@ -196,18 +196,22 @@ static int getattr_query(const struct request *r, struct query_result *result)
     return store_getattr(r->store, r->ino, &result->attr);
 }
 
-/* A deferred truncation shows only to its holders: lseek(SEEK_END) would leave a hole otherwise. */
 /*
- * cp sizes its writes by the st_blksize of its empty target, and each write is a command. Readers
- * would pay for a large buffer (request.c), and a log's lines would be held back in it.
+ * The st_blksize for a program that has just opened the file for writing, or 0. It holds back that
+ * much of a log, and loses it when it is killed. Only the new file of cp, which is created with
+ * O_EXCL, gets a large one: each write is a command.
  */
-static bool awaits_content(const struct inode *inode, const struct store_attr *attr)
+static blksize_t writer_block_bytes(const struct inode *inode, const struct store_attr *attr)
 {
     const struct handle *newest =
         inode ? list_entry(list_first(&inode->handles), struct handle, of_inode) : NULL;
-    return newest && attr->size_bytes == 0 && (newest->flags & (O_ACCMODE | O_APPEND)) == O_WRONLY;
+    if (!newest || !handle_writes(newest))
+        return 0;
+    bool is_copy = (newest->flags & (O_ACCMODE | O_APPEND | O_EXCL)) == (O_WRONLY | O_EXCL);
+    return is_copy && attr->size_bytes == 0 ? COMMAND_DATA_BYTES : STORE_CHUNK_BYTES;
 }
 
+/* A deferred truncation shows only to its holders: lseek(SEEK_END) would leave a hole otherwise. */
 static void reply_attributes(struct request *r)
 {
     const struct inode *inode = nodeid_is_local(r->nodeid) ? NULL : inode_find(r->mount, r->ino);
@@ -216,7 +220,7 @@ static void reply_attributes(struct request *r)
         return;
     if (hidden && holder_is_caller(r))
         r->result.attr.size_bytes = 0;
-    r->awaits_content = awaits_content(inode, &r->result.attr);
+    r->block_bytes = writer_block_bytes(inode, &r->result.attr);
     request_reply_attr(r, request_state(r, struct getattr_request)->timeout_s);
 }
 
@@ -239,7 +243,6 @@ static void reply_uncreated(struct request *r)
 {
     r->status = 0;
     r->result.attr = *deferred_attributes(r->mount, r->ino, NULL);
-    r->awaits_content = awaits_content(inode_find(r->mount, r->ino), &r->result.attr);
     request_reply_attr(r, 0);
 }
 

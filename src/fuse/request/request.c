@@ -369,8 +369,8 @@ void request_reply_attr(struct request *r, double timeout_s)
 {
     struct fuse_entry_param entry;
     attr_to_entry(&r->result.attr, nodeid_tree(r->nodeid), &entry);
-    if (r->awaits_content)
-        entry.attr.st_blksize = COMMAND_DATA_BYTES;
+    if (r->block_bytes)
+        entry.attr.st_blksize = r->block_bytes;
     if (!begin_answer(r))
         return;
     fuse_reply_attr(r->fuse, &entry.attr, timeout_s);

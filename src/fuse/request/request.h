@@ -98,7 +98,7 @@ struct request {
     uint64_t ino; /* the store's number, or the one given to what is made */
     struct handle *handle;
     struct fuse_file_info fi;
-    bool awaits_content; /* GETATTR: the file is empty, and about to be written */
+    blksize_t block_bytes; /* GETATTR's st_blksize; 0: it follows the size */
     uint64_t offset;
     size_t bytes;
     const void *data; /* libfuse's, until request_keep_data() */

@@ -35,9 +35,8 @@ def test_cp_takes_a_command_for_each_mib(node: Node, top: str) -> None:
     assert pathlib.Path(node.path("copy")).read_bytes() == source.read_bytes()
 
 
-@pytest.mark.long
-def test_only_a_writer_of_an_empty_file_is_told_to_use_a_large_buffer(node: Node) -> None:
-    """Python allocates st_blksize for each open file, and a read touches all of it."""
+def test_only_the_writer_of_an_exclusive_file_is_told_to_use_a_large_buffer(node: Node) -> None:
+    """Python allocates st_blksize for each open file, and loses that much output when it is killed."""
     def block_bytes(key: str, flags: int) -> int:
         fd = os.open(node.path(key), flags)
         try:
@@ -48,7 +47,11 @@ def test_only_a_writer_of_an_empty_file_is_told_to_use_a_large_buffer(node: Node
     for key in "old", "kept":
         node.write(key, "value")
     assert block_bytes("new", os.O_WRONLY | os.O_CREAT | os.O_EXCL) == MIB
-    assert block_bytes("old", os.O_WRONLY | os.O_TRUNC) == MIB
+    assert block_bytes("old", os.O_WRONLY | os.O_TRUNC) == 65536
+    assert block_bytes("log", os.O_WRONLY | os.O_CREAT | os.O_TRUNC) == 65536
+    os.truncate(node.path("log"), 2 * MIB)
+    assert block_bytes("log", os.O_WRONLY | os.O_APPEND) == 65536
+    assert block_bytes("log", os.O_RDONLY) == MIB
     assert block_bytes("kept", os.O_WRONLY) == 65536
     for number, flags in enumerate((os.O_RDONLY, os.O_RDWR, os.O_WRONLY | os.O_APPEND)):
         assert block_bytes(f"empty{number}", flags | os.O_CREAT) == 65536
