@@ -22,14 +22,15 @@ enum {
     /*
      * RELEASE is a background request, and must not wait in the kernel behind readahead or other
      * RELEASEs. Its thread's next OPEN would overtake it, find the rewrite still in progress, and
-     * search all descriptors of the process (file/holder.h).
+     * search all descriptors of the process (file/holder.h). Users' requests take up to 5,888
+     * slots (request/allowance.c).
      */
-    MAX_BACKGROUND = 4096,
+    MAX_BACKGROUND = 8192,
     /*
      * From here on the kernel neither reads ahead nor starts writeback by itself. So it is above
      * the number of requests that may wait for ever (request/allowance.c).
      */
-    CONGESTION_THRESHOLD = 3072,
+    CONGESTION_THRESHOLD = 6144,
     LINE_BYTES = 256,
     DIRECT_IO_ALLOW_MMAP = 1 << 4, /* in flags2; since Linux 6.6 */
 };

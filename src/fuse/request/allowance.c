@@ -8,8 +8,9 @@
 enum { KIB = 1024, USER_BYTES = 64 * KIB * KIB, SHARED_BYTES = 256 * KIB * KIB };
 
 /*
- * Waits and unknown calls may last for ever. Root's and the shared ones together must leave part of
- * the kernel's background queue free (connection.c), so no user is spared.
+ * Slots, waits and unknown calls, root's and the shared ones together, must leave part of the
+ * kernel's background queue free (connection.c). The last two may last for ever, so there no user
+ * is spared.
  */
 static const struct limits {
     size_t small;  /* an allowance of up to this much is always covered */
@@ -24,6 +25,7 @@ static const struct limits {
     [ALLOWANCE_TRANSFERS] = {.little = (size_t)256 * KIB,
                              .user = USER_BYTES,
                              .shared = SHARED_BYTES},
+    [ALLOWANCE_SLOTS] = {.little = 2, .user = 1024, .shared = 2048},
     [ALLOWANCE_WAITS] = {.user = 256, .shared = 512},
     [ALLOWANCE_UNKNOWN_CALLS] = {.user = 1024, .shared = 1024},
 };

@@ -5,7 +5,7 @@
  * An open special file is charged to the uid that opened it, a request (share.h) to the uid that
  * sent it. Users other than root also share a limit, because one user may have thousands of
  * subordinate ids. A small text is never refused, so a user at the limit can still run ordinary
- * transactions; and the shared limits of bytes spare a user who holds little.
+ * transactions; and the shared limits of texts and transfers spare a user who holds little.
  *
  * Thread: the loop's.
  */
@@ -24,6 +24,7 @@ enum { ALLOWANCE_SMALL_BYTES = 4096 };
 enum allowance_kind {
     ALLOWANCE_TEXTS,         /* bytes of transactions, their results and metrics, until close(2) */
     ALLOWANCE_TRANSFERS,     /* bytes of READs and WRITEs in progress */
+    ALLOWANCE_SLOTS,         /* the number of those */
     ALLOWANCE_WAITS,         /* READs that may wait for an event */
     ALLOWANCE_UNKNOWN_CALLS, /* requests beyond those two that may or may not be asynchronous */
     ALLOWANCE_KINDS

@@ -87,7 +87,8 @@ struct request {
     uint64_t rewalked_at; /* the index since which its user has walked to it again, if known */
     uint64_t lease;       /* of this node's locks, when it arrived (held_locks.h) */
 
-    struct allowance allowance; /* share.h */
+    struct allowance slot; /* share.h */
+    struct allowance memory;
 
     /* As the kernel sent it, but a WRITE without its data: for a restart (suspension.h). */
     const struct fuse_in_header *raw;

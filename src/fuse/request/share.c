@@ -7,9 +7,6 @@
 #include "fuse/caller/blocking.h"
 #include "fuse/nodeid.h"
 
-/* So that a limit of bytes is also one of slots. */
-enum { LEAST_CHARGE_BYTES = 128 * 1024 };
-
 /*
  * A thread whose latest request was not covered. It lasts while /proc is read, and then as long as
  * that request waits for an event: the thread's read(2) may turn out to be a later one.
@@ -39,16 +36,28 @@ static void forget_request(struct sender *s)
     memory_free(s);
 }
 
+static bool take(struct request *r, struct allowance *a, enum allowance_kind kind, size_t amount)
+{
+    allowance_open(a, &r->mount->allowances, r->raw->uid, kind);
+    bool covered = allowance_covers(a, amount);
+    if (covered)
+        allowance_charge(a, amount);
+    return covered;
+}
+
+static void refund(struct request *r)
+{
+    allowance_close(&r->slot);
+    allowance_close(&r->memory);
+}
+
 static bool charge(struct request *r, enum allowance_kind kind)
 {
-    size_t bytes = r->bytes > LEAST_CHARGE_BYTES ? r->bytes : LEAST_CHARGE_BYTES;
-    size_t amount = kind == ALLOWANCE_TRANSFERS ? bytes : 1;
-    allowance_open(&r->allowance, &r->mount->allowances, r->raw->uid, kind);
-    bool covered = allowance_covers(&r->allowance, amount);
-    if (covered)
-        allowance_charge(&r->allowance, amount);
-    else
-        allowance_close(&r->allowance);
+    bool covered = kind == ALLOWANCE_TRANSFERS ? take(r, &r->slot, ALLOWANCE_SLOTS, 1) &&
+                                                     take(r, &r->memory, kind, r->bytes)
+                                               : take(r, &r->slot, kind, 1);
+    if (!covered)
+        refund(r);
     return covered;
 }
 
@@ -161,5 +170,5 @@ void share_leave(struct request *r)
     struct sender *s = find(r->mount, r->caller);
     if (s && s->request == r)
         forget_request(s);
-    allowance_close(&r->allowance);
+    refund(r);
 }

@@ -7,8 +7,8 @@
  * no file is released and no page is read ahead or written back:
  *
  *     background request   holds, besides its slot        is bounded by
- *     AIO, io_uring WRITE  its data, up to twice          ALLOWANCE_TRANSFERS
- *     AIO, io_uring READ   its buffer                     ALLOWANCE_TRANSFERS
+ *     AIO, io_uring WRITE  its data, up to twice          ALLOWANCE_TRANSFERS and _SLOTS
+ *     AIO, io_uring READ   its buffer                     ALLOWANCE_TRANSFERS and _SLOTS
  *     the same of events   nothing, but for ever          ALLOWANCE_WAITS
  *     read-ahead           its buffer, once it is read    the disk's speed alone
  *     writeback            its data                       the kernel's limit of dirty pages

@@ -140,7 +140,7 @@ def test_the_copies_of_rewrites(node):
 # ---- Asynchronous requests. Older kernels send them only with O_DIRECT. ----
 
 EAGAIN = -errno.EAGAIN
-WAITS = 256  # one user's
+WAITS, SLOTS = 256, 1024  # one user's
 
 
 @contextlib.contextmanager
@@ -287,7 +287,7 @@ def sparse_file(node, name, size):
 
 
 @pytest.mark.parametrize("size, count, taken",
-                         [pytest.param(MIB, 300, 64, marks=pytest.mark.long), (4096, 1000, 512)])
+                         [pytest.param(MIB, 300, 64, marks=pytest.mark.long), (4096, 1200, SLOTS)])
 def test_asynchronous_writes(stalled, size, count, taken):
     node = stalled.node
     with contextlib.ExitStack() as stack:
@@ -316,6 +316,25 @@ def test_asynchronous_writes(stalled, size, count, taken):
 
 
 @pytest.mark.long
+def test_all_users_together_leave_slots_for_release(stalled):
+    node, users = stalled.node, (100000, 100001, 100002, 0)
+    with contextlib.ExitStack() as stack:
+        fd = sparse_file(node, "file", MIB)
+        stack.callback(os.close, fd)
+        writes = stack.enter_context(contextlib.closing(Burst(4 * SLOTS, 512)))
+        with stalled():
+            for uid in users:
+                submit_as(uid, writes, Aio.WRITE, fd, [0] * SLOTS)
+            refused = SLOTS - 2  # the third user is spared a little
+            assert writes.reap(refused, PATIENCE_S) == [EAGAIN] * refused
+            with opened(node.path(".status"), os.O_RDONLY) as holder:
+                fcntl.flock(holder, fcntl.LOCK_EX)
+            with opened(node.path(".status"), os.O_RDONLY) as successor:
+                fcntl.flock(successor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        assert writes.reap(3 * SLOTS + 2, 4 * PATIENCE_S) == [512] * (3 * SLOTS + 2)
+
+
+@pytest.mark.long
 def test_a_loop_device_is_not_refused(stalled):
     """Its worker writes asynchronously, and would make EAGAIN an I/O error."""
     node = stalled.node
@@ -328,9 +347,9 @@ def test_a_loop_device_is_not_refused(stalled):
             pytest.skip(f"no loop device here: {device.stderr.strip()}")
         stack.callback(run, "losetup", "--detach", device.stdout.strip())
         disk = stack.enter_context(opened(device.stdout.strip(), os.O_RDWR | os.O_DIRECT))
-        burst, blocks = (stack.enter_context(contextlib.closing(Burst(n, 4096))) for n in (513, 16))
+        burst, blocks = (stack.enter_context(contextlib.closing(Burst(n, 4096))) for n in (SLOTS + 1, 16))
         with stalled():
-            submit_as(0, burst, Aio.WRITE, fd, [0] * 513)
+            submit_as(0, burst, Aio.WRITE, fd, [0] * (SLOTS + 1))
             assert burst.reap(1, PATIENCE_S) == [EAGAIN]
             submit_as(0, blocks, Aio.WRITE, disk, range(0, 16 * 8192, 8192))
             assert blocks.reap(1, 1) == []
@@ -354,8 +373,8 @@ def test_a_blocking_read_through_overlayfs_is_not_refused(stalled, tmp_path):
         key = stack.enter_context(opened(f"{tmp_path}/merged/key", os.O_RDONLY))
         fd = sparse_file(node, "file", MIB)
         stack.callback(os.close, fd)
-        burst = stack.enter_context(contextlib.closing(Burst(513, 4096)))
+        burst = stack.enter_context(contextlib.closing(Burst(SLOTS + 1, 4096)))
         with stalled():
-            submit_as(0, burst, Aio.WRITE, fd, [0] * 513)
+            submit_as(0, burst, Aio.WRITE, fd, [0] * (SLOTS + 1))
             assert burst.reap(1, PATIENCE_S) == [EAGAIN]
             assert os.read(key, 100) == b"value"
