@@ -226,7 +226,7 @@ struct handover_rewrite {
     uint64_t guessed, owes_close;
 };
 
-/* The end of a rewrite that has failed, and is sent again. */
+/* The end of a rewrite, or with claim 0 of an O_TMPFILE, that has failed and is sent again. */
 struct handover_ending {
     uint64_t ino, claim;
 };

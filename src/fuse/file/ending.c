@@ -18,7 +18,7 @@ struct ending {
     enum ending_state state;
     struct list_link link; /* in mount->endings, while it lingers or has failed */
     struct inode *inode;
-    uint64_t claim; /* with the flags of stream.h */
+    uint64_t claim; /* with the flags of stream.h; 0: it discards an O_TMPFILE */
     uint64_t since_us;
 };
 
@@ -36,7 +36,8 @@ static void send_alone(struct ending *e)
                                 .ino = e->inode->link.key,
                                 .owner = m->backend->session(m->backend->ctx),
                                 .ended = e->claim};
-    submit(m, &end, on_sent, e);
+    const struct command discard = {.op = COMMAND_DISCARD, .ino = end.ino};
+    submit(m, e->claim ? &end : &discard, on_sent, e);
 }
 
 static void enter_state(struct ending *e)
@@ -162,6 +163,13 @@ void ending_begin(struct inode *inode)
     if (!timer_runs(&m->endings.timer))
         start_timer(m);
     step(e, ENDING_ON_BEGIN);
+}
+
+void ending_discard(struct inode *inode)
+{
+    struct ending *e = memory_alloc(sizeof(*e));
+    *e = (struct ending){.inode = inode_get(inode->mount, inode->link.key)};
+    step(e, ENDING_ON_DISCARD);
 }
 
 struct ending *ending_piggyback(struct mount *m, struct command *command)

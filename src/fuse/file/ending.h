@@ -14,6 +14,8 @@
  * If that fails too, it is retried each second, unless the leader has ended the claim first. An end
  * keeps its inode, which tells this node's readers that the marked value is whole (readers.h).
  *
+ * The *discard* of a closed O_TMPFILE (store/apply/tmpfile.h) is an end too, but does not linger.
+ *
  * Thread: the loop's.
  */
 #ifndef RAFTFS_FUSE_ENDING_H
@@ -44,6 +46,9 @@ void endings_init(struct endings *endings);
 
 /* Ends the claims that this node has made on the inode until now. */
 void ending_begin(struct inode *inode);
+
+/* Deletes the O_TMPFILE, unless it has got a name. */
+void ending_discard(struct inode *inode);
 
 /*
  * Puts a lingering end into a command that is about to be encoded; NULL if there is none. One of

@@ -5,22 +5,7 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
-#include "fuse/file/submit.h"
-
-/* What is left over goes with this node's session. */
-static void on_discarded(void *ctx, int status, const struct store_result *result)
-{
-    (void)ctx;
-    (void)status;
-    (void)result;
-}
-
-/* A file without a name goes, unless it has got one. */
-static void discard(struct mount *m, uint64_t ino)
-{
-    if (m->channel.open) /* else so does this node's session */
-        submit(m, &(struct command){.op = COMMAND_DISCARD, .ino = ino}, on_discarded, NULL);
-}
+#include "fuse/file/ending.h"
 
 static void attach(struct handle *handle, uint64_t ino)
 {
@@ -35,7 +20,8 @@ static void detach(struct handle *handle)
     list_remove(&handle->of_inode);
     if (--inode->opens == 0 && inode->is_tmpfile) {
         inode->is_tmpfile = false;
-        discard(inode->mount, inode->link.key);
+        if (inode->mount->channel.open) /* else the file goes with this node's session */
+            ending_discard(inode);
     }
     inode_put(inode);
 }

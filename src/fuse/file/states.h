@@ -75,6 +75,7 @@ enum ending_state {
 
 enum ending_event {
     ENDING_ON_BEGIN,
+    ENDING_ON_DISCARD,
     ENDING_ON_PIGGYBACK,
     ENDING_ON_TIMER,
     ENDING_ON_SUCCESS,

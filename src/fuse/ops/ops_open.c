@@ -462,7 +462,7 @@ static bool is_tmpfile_name(const char *name)
 
 static void tmpfile_created(struct request *r, int status, const struct store_result *result)
 {
-    r->handle->inode->is_tmpfile = status == 0;
+    r->handle->inode->is_tmpfile = status == 0 || status == -ETIMEDOUT || status == -EINTR;
     r->name[0] = '\0';
     created(r, status, result);
 }

@@ -2,14 +2,16 @@
 """Volumes and their quotas, on members."""
 import errno
 import os
+import signal
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from cluster import RAFTFS, Cluster, until_done
+from cluster import RAFTFS, Cluster, until_done, write_until_done
 from fleets import ctl, refused, volumes
 from released import LEVELS, THIRD, released
+from restarts import eventually
 from transactions import attempt
 from web import Server, operation
 
@@ -202,3 +204,25 @@ def test_volumes_wait_for_the_last_upgrade(cluster):
     ctl(last, "volume", "create", "old")
     assert volumes(first)["old"]["bytes"] == 10 and volumes(first)["old"]["files"] == 4
     ctl(first, "verify", "--deep")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_temporary_file_that_is_closed_in_an_outage_leaves_the_quota(cluster, restarts):
+    cluster.start(2, ["-o", "timeout=2"])
+    node, other = cluster.nodes
+    node.wait_level()
+    until_done(lambda: os.mkdir(node.path("web")))
+    ctl(node, "volume", "create", "web")
+    fd = until_done(lambda: os.open(node.path("web"), os.O_TMPFILE | os.O_WRONLY))
+    until_done(lambda: os.pwrite(fd, b"staged", 0))
+    assert volumes(node)["web"]["bytes"] == 6
+    other.kill()
+    eventually("the outage", lambda: error_of(os.utime, fd) == "EROFS")
+    os.close(fd)
+    if restarts:
+        node.process.send_signal(signal.SIGUSR2)
+        node.hear("restarted in place")
+    other.restart()
+    write_until_done(node, "later", "")
+    eventually("the discard", lambda: volumes(node)["web"]["bytes"] == 0)
