@@ -448,10 +448,20 @@ static void drop_capability(struct change *change)
     orphan_xattrs_put(&change->xattrs, xattrs_name("security.capability"), NULL, 0);
 }
 
-static void touch(struct change *change, uint64_t size_bytes)
+/* Of the pages that the range touches. */
+static uint64_t count_blocks(uint64_t from, uint64_t to)
+{
+    enum { PAGE_BYTES = 4096, BLOCKS_A_PAGE = 8 };
+    return ((to + PAGE_BYTES - 1) / PAGE_BYTES - from / PAGE_BYTES) * BLOCKS_A_PAGE;
+}
+
+/* Holes are not tracked, so `blocks` is an upper bound. With too few, tar -S would skip data. */
+static void touch(struct change *change, uint64_t size_bytes, uint64_t written_blocks)
 {
     struct store_attr *attr = &change->attr;
+    uint64_t blocks = attr->blocks + written_blocks, most_blocks = count_blocks(0, size_bytes);
     attr->size_bytes = size_bytes;
+    attr->blocks = blocks < most_blocks ? blocks : most_blocks;
     attr->mtime_ns = attr->ctime_ns = change->now_ns;
     attr->version++;
     attr->ordinal = STORE_ORDINALS - 1; /* the version alone may be another file's */
@@ -468,7 +478,7 @@ static int set_size(struct change *change, uint64_t size_bytes)
         return -EFBIG;
     int status = orphan_data_truncate(&change->orphan->content, size_bytes);
     if (status == 0)
-        touch(change, size_bytes);
+        touch(change, size_bytes, 0);
     return status;
 }
 
@@ -504,7 +514,7 @@ static int write_data(struct change *change)
         status =
             orphan_data_write(&change->orphan->content, change->sql, at, c->data, c->data_bytes);
     if (status == 0)
-        touch(change, size_bytes);
+        touch(change, size_bytes, count_blocks(at, at + c->data_bytes));
     return status;
 }
 
@@ -525,7 +535,7 @@ static int allocate(struct change *change)
     if (status == 0 && clears)
         status = orphan_data_clear(&change->orphan->content, change->sql, c->offset, kept);
     if (status == 0)
-        touch(change, size_bytes);
+        touch(change, size_bytes, 0);
     return status;
 }
 

@@ -222,3 +222,16 @@ def test_attributes_are_limited_and_outlive_a_restart(cluster):
         assert [outcome(os.getxattr, large, name) for name in ("user.fits", ACCESS, "user.large")] == [
             b"2", USER_READS, "ESTALE"]
         assert outcome(os.listxattr, large) == "ESTALE"
+
+
+def test_blocks_follow_what_is_written(cluster):
+    """tar -S takes a file without blocks for one hole."""
+    cluster.start(1)
+    path = cluster.nodes[0].path("key")
+    with opened(path) as fd:
+        os.unlink(path)
+        for change, blocks in [(lambda: os.write(fd, b"x" * 5000), 16), (lambda: os.pwrite(fd, b"y", 0), 16),
+                               (lambda: os.ftruncate(fd, 1 << 30), 16), (lambda: os.pwrite(fd, b"z", 1 << 20), 24),
+                               (lambda: os.ftruncate(fd, 1), 8), (lambda: os.ftruncate(fd, 0), 0)]:
+            change()
+            assert os.fstat(fd).st_blocks == blocks
