@@ -24,6 +24,7 @@ struct delivery {
     struct timer again;
     bool failed;          /* its last try did not get through */
     uint32_t lost_leases; /* of the mount when it was begun */
+    uint64_t since_us;    /* of the request that began it */
     struct request *request;
 
     /* An UNLOCK follows the deferred changes of its holders (holders.h). */
@@ -36,6 +37,7 @@ void held_locks_init(struct held_locks *locks)
 {
     list_init(&locks->waiting);
     list_init(&locks->sent);
+    list_init(&locks->tests);
     map_init(&locks->interrupted);
 }
 
@@ -216,6 +218,7 @@ static void on_delivered(void *ctx, int status, const struct store_result *resul
         timer_start(&m->timers, &d->again, TIMER_1_S);
     if (r)
         request_reply(r, result ? status : 0);
+    waiters_resume(&m->locks.tests, 0);
     lock_waiters_resume(m, ino);
 }
 
@@ -228,6 +231,7 @@ static void on_again(struct timer *timer)
         return;
     }
     free_delivery(d);
+    waiters_resume(&m->locks.tests, 0);
     lock_waiters_resume(m, STORE_ANY_INO);
 }
 
@@ -261,6 +265,7 @@ static struct delivery *new_delivery(struct mount *m, const struct command *comm
     d->command = *command;
     d->again.expired = on_again;
     d->lost_leases = m->locks.lost_leases;
+    d->since_us = m->op_stats.woken_us;
     d->request = r;
     d->horizon = deferred_horizon(m);
     d->behind_deferred.resume = on_deferred_settled;
@@ -350,6 +355,19 @@ void held_locks_retry_unlock(const struct lock_request *l)
             timer_start(&l->request.mount->timers, &d->again, TIMER_NOW);
         }
     }
+}
+
+bool held_locks_hold_test(struct request *r, void (*again)(struct request *r))
+{
+    list_for_each_entry (const struct delivery, d, &r->mount->locks.sent, link) {
+        const struct command *c = &d->command;
+        if (c->op == COMMAND_UNLOCK && c->ino == r->handle->inode->link.key && !d->request &&
+            !d->failed && d->since_us <= r->since_us) {
+            request_park(r, &r->mount->locks.tests, again);
+            return true;
+        }
+    }
+    return false;
 }
 
 bool held_locks_has_any(const struct lock_request *l)

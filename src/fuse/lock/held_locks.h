@@ -70,6 +70,7 @@ struct held_locks {
     struct timer stall_timer;  /* as is this */
     struct map interrupted;    /* interrupted_waits.c's */
     struct list sent;          /* what has not landed yet */
+    struct list tests;         /* GETLKs that wait for some of that */
     struct local_locks *local; /* NULL: it was never needed */
     uint64_t checked_us;       /* when a holder last checked its lock */
     bool stopping;             /* such checks fail */
@@ -116,6 +117,12 @@ bool held_locks_decide(struct lock_request *l, int *status);
 
 /* GETLK: likewise. 0: `found` is in the way; -ENOENT: nothing is. */
 bool held_locks_find(const struct lock_request *l, int *status, struct store_lock *found);
+
+/*
+ * GETLK. True: it waits for an earlier UNLOCK of the file that close(2) has not waited for, and
+ * goes on at `again`.
+ */
+bool held_locks_hold_test(struct request *r, void (*again)(struct request *r));
 
 /* It is held: under that lease, or with 0 in this node's table. */
 void held_locks_grant(struct lock_request *l, uint64_t lease);

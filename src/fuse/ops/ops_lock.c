@@ -317,6 +317,8 @@ static void find_lock(struct request *r)
     struct store_lock found_here;
     struct lock_request *l = lock_request_of(r);
     const struct backend *backend = r->mount->backend;
+    if (held_locks_hold_test(r, find_lock))
+        return;
     l->lock.ino = r->handle->inode->link.key;
     l->lock.session = backend->session(backend->ctx);
     if (held_locks_find(l, &status, &found_here))

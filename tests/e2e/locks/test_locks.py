@@ -337,3 +337,22 @@ def test_a_shell_reads_the_new_value_once_flock_has_locked_for_it(three, lock):
         (printf 'new\\nnew\\n' >{other.path("key")})
         flock 9; read -r second <&3; echo $first $second""")
     assert done.stdout == "old new\n", done
+
+
+def test_a_lock_of_an_open_file_is_not_shown_after_its_close(three):
+    """close(2) does not wait for RELEASE, which unlocks. Another lock stays visible."""
+    def flock(kind, start, length):
+        return struct.pack("hhqqi4x", kind, os.SEEK_SET, start, length, 0)
+
+    def shown(length):
+        return struct.unpack_from("hhq", fcntl.fcntl(tester, fcntl.F_OFD_GETLK, flock(fcntl.F_WRLCK, 0, length)))
+
+    node = three.others(three.leader())[0]
+    node.wait_level()
+    with opened(node.path("key")) as tester, opened(node.path("key")) as keeper:
+        until_done(lambda: fcntl.fcntl(keeper, fcntl.F_OFD_SETLKW, flock(fcntl.F_RDLCK, 10, 1)))
+        for _ in range(10):
+            with opened(node.path("key")) as fd:
+                fcntl.fcntl(fd, fcntl.F_OFD_SETLKW, flock(fcntl.F_WRLCK, 0, 10))
+                assert shown(10) == (fcntl.F_WRLCK, os.SEEK_SET, 0)
+            assert shown(0) == (fcntl.F_RDLCK, os.SEEK_SET, 10)
