@@ -110,9 +110,13 @@ void rewrite_begin(struct handle *handle)
 bool rewrite_hold_open(struct request *r, request_fn *again)
 {
     struct inode *inode = r->handle->inode;
+    if (r->mount->leaving) {
+        request_reply(r, -ENOTCONN);
+        return true;
+    }
     if (rewrite_is_active(r->handle->rewriter.state))
         return false;
-    if (!list_is_empty(&inode->rewriters) && !r->mount->leaving) {
+    if (!list_is_empty(&inode->rewriters)) {
         if (holder_ask(r, inode, again))
             return true;
         if (r->holder == HOLDER_NO) {

@@ -82,7 +82,11 @@ bool rewrite_by_flags(int flags, bool created);
 /* Whether the cluster's feature level has marks, so that readers wait. */
 bool rewrite_is_enabled(const struct mount *m);
 
-/* OPEN of a rewrite. True: it waits for this node's turn, and goes on at `again`. */
+/*
+ * OPEN of a rewrite. True: it waits for this node's turn, and goes on at `again`; or it has failed
+ * because the mount goes. No write could follow then, and transactions that all got the turn at
+ * once would keep each other's claim, and the mark that blocks them, for ever.
+ */
 bool rewrite_hold_open(struct request *r, request_fn *again);
 
 /* The handle is a rewrite from now on, and takes or shares this node's turn. */

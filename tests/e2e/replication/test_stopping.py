@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """SIGTERM ends a node, whatever its programs and its disk do."""
 import errno
+import os
 import subprocess
 import sys
 import time
@@ -92,6 +93,36 @@ def test_while_transactions_wait_for_a_rewrite(three, rewriter):
         node.stop()
     write_until_done(other, "key", "after")
     assert other.read("key") == "after"
+
+
+def await_request_of(process):
+    wchan = f"/proc/{process.pid}/wchan"
+    eventually("its request", lambda: process.poll() is not None or proc_text(wchan) == "request_wait_answer")
+
+
+def test_while_transactions_are_about_to_meet_a_rewrite(cluster):
+    """Their commands are applied only once the mount has stopped reading requests."""
+    node = cluster.add()
+    disk = FaultyDisk(node, "")
+    node.start(options=["-o", f"timeout={PATIENCE_S}"])
+    node.wait_level()
+    node.write("key", "old")
+    os.mkdir(node.path("settled"))  # takes the end of that rewrite along
+    with processes(cluster) as group, open(node.path(".raft/events"), "rb", buffering=0) as events:
+        follower = subprocess.Popen(["head", "-c1"], stdin=events, stdout=subprocess.DEVNULL)
+        group.running.append(follower)
+        await_request_of(follower)
+        events.close()
+        with disk.stall():
+            group.start(node, sys.executable, "-S", "-c", "open('key', 'w+')")
+            disk.wait_stalled()
+            for _ in range(4):
+                process = group.start(node, sys.executable, "-S", "-c", PUT)
+                assert process.stdout.readline() == "\n"
+                await_request_of(process)
+            node.process.terminate()
+            eventually("the end of the events", lambda: follower.poll() is not None)
+        assert node.reap() == 0
 
 
 @pytest.mark.long
