@@ -98,6 +98,48 @@ static void give_up_turn(struct handle *handle)
     pass_turn(handle->inode);
 }
 
+static bool is_at_rest(const struct rewriter *w)
+{
+    return !w->claiming && !w->writing;
+}
+
+static void drop_copy(struct handle *handle)
+{
+    struct rewriter *w = &handle->rewriter;
+    handle->mount->rewrite_copy_bytes -= w->copy_capacity;
+    memory_free(w->copy);
+    w->copy = NULL;
+    w->copy_bytes = w->copy_capacity = 0;
+}
+
+void rewrite_yield_previous(struct inode *inode, pid_t thread)
+{
+    list_for_each_entry (struct handle, h, &inode->rewriters, rewriter.of_inode) {
+        struct rewriter *w = &h->rewriter;
+        if (thread && w->thread == thread && w->written && w->state == REWRITE_CLAIMED &&
+            is_at_rest(w)) {
+            drop_copy(h);
+            w->copy_lost = true;
+            give_up_turn(h);
+            return;
+        }
+    }
+}
+
+/* A writer that always has its next descriptor open would keep the turn for ever. */
+static void yield_next_value(const struct handle *ended)
+{
+    const struct inode *inode = ended->inode;
+    struct handle *next =
+        list_entry(list_first(&inode->rewriters), struct handle, rewriter.of_inode);
+    if (!next || list_is_empty(&inode->openers))
+        return;
+    const struct rewriter *w = &next->rewriter;
+    if (next->opened && w->thread && w->thread == ended->rewriter.thread && !w->written &&
+        w->state == REWRITE_TURN && is_at_rest(w))
+        give_up_turn(next);
+}
+
 void rewrite_begin(struct handle *handle)
 {
     rewrite_step(&handle->rewriter.state, REWRITE_ON_BEGIN);
@@ -116,6 +158,7 @@ bool rewrite_hold_open(struct request *r, request_fn *again)
     }
     if (rewrite_is_active(r->handle->rewriter.state))
         return false;
+    rewrite_yield_previous(inode, r->handle->opener);
     if (!list_is_empty(&inode->rewriters)) {
         if (holder_ask(r, inode, again))
             return true;
@@ -148,21 +191,15 @@ void rewrite_move(struct handle *handle, uint64_t ino)
 
 /* ---- Ending ---- */
 
-static void drop_copy(struct handle *handle)
-{
-    struct rewriter *w = &handle->rewriter;
-    handle->mount->rewrite_copy_bytes -= w->copy_capacity;
-    memory_free(w->copy);
-    w->copy = NULL;
-    w->copy_bytes = w->copy_capacity = 0;
-}
-
 void rewrite_end(struct handle *handle)
 {
+    bool had_value = rewrite_has_turn(handle->rewriter.state) && handle->rewriter.written;
     rewrite_step(&handle->rewriter.state, REWRITE_ON_END);
     drop_copy(handle);
     if (!handle->rewriter.claiming) /* else its result does that */
         give_up_turn(handle);
+    if (had_value)
+        yield_next_value(handle);
     states_check(handle);
 }
 
@@ -491,7 +528,7 @@ void rewrite_write(struct request *r, struct command *command)
         command->data = w->copy;
         command->data_bytes = (uint32_t)w->copy_bytes;
     }
-    if (!w->written || rewrite_is_displaced(w->state))
+    if (!w->written || w->state != REWRITE_CLAIMED)
         claim(handle, command, command->flags & COMMAND_TRUNCATE);
 }
 

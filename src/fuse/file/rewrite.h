@@ -18,6 +18,11 @@
  * its turn, and takes it again with its first write. One whose truncation was committed on a guess
  * has GUESSED_IDLE_MS for that write, as long as its truncation would have stayed deferred.
  *
+ * A thread may open the file for its next value before it closes the last one. Those rewrites would
+ * overlap for ever, and with them the mark and the turn. So if the earlier one has written, it
+ * loses both at that open, and claims again if it writes more. Otherwise they share the turn, and
+ * its close passes that to an OPEN that waits.
+ *
  * Two rules keep values from mixing where turns cannot:
  *
  * - *Replacing.* If a rewrite has emptied the file, lost its turn, and another has put a value
@@ -88,6 +93,9 @@ bool rewrite_is_enabled(const struct mount *m);
  * once would keep each other's claim, and the mark that blocks them, for ever.
  */
 bool rewrite_hold_open(struct request *r, request_fn *again);
+
+/* The thread starts a new value, so the rewrite that has its current one gives up the turn. */
+void rewrite_yield_previous(struct inode *inode, pid_t thread);
 
 /* The handle is a rewrite from now on, and takes or shares this node's turn. */
 void rewrite_begin(struct handle *handle);

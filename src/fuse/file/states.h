@@ -42,7 +42,7 @@ enum deferred_event {
 
 enum rewrite_state {
     REWRITE_NONE,      /* the handle is an ordinary stream */
-    REWRITE_DORMANT,   /* without a turn: it has lost that unwritten, or the level has none */
+    REWRITE_DORMANT,   /* without a turn: until its next write, or the level has none */
     REWRITE_TURN,      /* it has this node's turn, as in all states below */
     REWRITE_CLAIMED,   /* the store's claim, granted or queued, is for its value */
     REWRITE_DISPLACED, /* another rewrite that shares the turn has replaced its value */

@@ -445,6 +445,7 @@ static void setattr_send(struct request *r)
     if (sets_size && starts_rewrite(op)) {
         if (!rewrite_is_active(r->handle->rewriter.state))
             r->cleanup = end_unless_emptied;
+        rewrite_yield_previous(r->handle->inode, r->caller);
         rewrite_begin(r->handle);
         rewrite_empty(r->handle, &command);
         op->claims = command.claim;

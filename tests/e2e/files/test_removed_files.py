@@ -230,8 +230,8 @@ def test_blocks_follow_what_is_written(cluster):
     path = cluster.nodes[0].path("key")
     with opened(path) as fd:
         os.unlink(path)
-        for change, blocks in [(lambda: os.write(fd, b"x" * 5000), 16), (lambda: os.pwrite(fd, b"y", 0), 16),
-                               (lambda: os.ftruncate(fd, 1 << 30), 16), (lambda: os.pwrite(fd, b"z", 1 << 20), 24),
-                               (lambda: os.ftruncate(fd, 1), 8), (lambda: os.ftruncate(fd, 0), 0)]:
-            change()
+        for change, args, blocks in [(os.write, [b"x" * 5000], 16), (os.pwrite, [b"y", 0], 16),
+                                     (os.ftruncate, [1 << 30], 16), (os.pwrite, [b"z", 1 << 20], 24),
+                                     (os.ftruncate, [1], 8), (os.ftruncate, [0], 0)]:
+            change(fd, *args)
             assert os.fstat(fd).st_blocks == blocks

@@ -5,6 +5,7 @@ RAFTFS_REWRITES is the number of rewrites by each kind of writer (default 32; tr
 """
 import errno
 import os
+import re
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -166,3 +167,38 @@ def test_a_slow_writer_that_opened_within_the_ttl_keeps_the_key(three):
 
     with ThreadPoolExecutor(8) as pool:
         list(pool.map(keep, range(8)))
+
+
+def reopen_before_closing(how):
+    """A status file, whose last descriptor is always open."""
+    last = None
+    for i in iterations(1):
+        f = open("key", "r+" if how == "ftruncate" else "w" if "O_WRONLY" in how else "w+")
+        if how == "ftruncate":
+            f.truncate(0)
+        if last and "late" not in how:
+            last.close()
+        for part in f"<{i}", f" {i}>":
+            f.write(part)
+            if "buffered" not in how:
+                f.flush()
+        if last:
+            last.close()
+        last = f
+    last.close()
+
+
+@pytest.mark.parametrize("how", ["O_RDWR", "O_WRONLY, closed late", "ftruncate", "buffered",
+                                 "O_WRONLY, buffered"])
+def test_a_file_that_is_reopened_before_its_close_starves_no_reader_or_writer(cluster, how):
+    cluster.start(2, ["-o", f"timeout={PATIENCE_S}"])
+    cluster.nodes[0].wait_level()
+    cluster.nodes[0].write("key", "<0 0>")
+    with processes(cluster) as group:
+        group.python(cluster.nodes[0], reopen_before_closing, how)
+        group.wait_done()
+        for node in cluster.nodes * 3:
+            assert re.fullmatch(r"<(\d+) \1>", node.read("key"))
+            node.write("key", "<0 0>")
+        group.stop()
+    assert cluster.rewrite_timeouts() == 0

@@ -345,7 +345,8 @@ def test_a_lock_of_an_open_file_is_not_shown_after_its_close(three):
         return struct.pack("hhqqi4x", kind, os.SEEK_SET, start, length, 0)
 
     def shown(length):
-        return struct.unpack_from("hhq", fcntl.fcntl(tester, fcntl.F_OFD_GETLK, flock(fcntl.F_WRLCK, 0, length)))
+        found = fcntl.fcntl(tester, fcntl.F_OFD_GETLK, flock(fcntl.F_WRLCK, 0, length))
+        return struct.unpack_from("hhq", found)
 
     node = three.others(three.leader())[0]
     node.wait_level()
