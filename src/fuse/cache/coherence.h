@@ -19,7 +19,8 @@
  * until the change is applied, and a waiting fault holds a page lock that the invalidation needs.
  *
  * A write through the page cache (before Linux 6.6) gets the first rule only. It has updated its
- * pages, and may hold the lock of the last one until it is answered.
+ * pages, and may hold the lock of the last one until it is answered. That leaves a race which no
+ * request reveals: a page can be dropped and read again between that update and the WRITE.
  *
  * Nor does Linux 6.1 write dirty pages back before a direct read, so an invalidation does that.
  *

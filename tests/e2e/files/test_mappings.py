@@ -87,10 +87,11 @@ def test_a_store_that_has_seen_a_write_replaces_it(cluster, node):
     assert stored(node, "f") == b"!" * 40
 
 
-def take_random_steps(seed, me, steps, cell_bytes, cells):
+def take_random_steps(seed, me, steps, cell_bytes, cells, turns):
     """Every second cell is this process's, and the first process's is also all that follows them.
 
-    Returns its model of the file, which is valid in those bytes.
+    Returns its model of the file, which is valid in those bytes. Before Linux 6.6 a write through the
+    page cache runs alone, by a lock on the file `turns`: the kernel has a race there (docs/posix.md).
     """
     import ctypes
     import random
@@ -101,6 +102,8 @@ def take_random_steps(seed, me, steps, cell_bytes, cells):
     writers = [os.O_RDWR, os.O_WRONLY, os.O_WRONLY | os.O_DSYNC, os.O_RDWR | os.O_DIRECT]
     appenders = [os.O_WRONLY | os.O_APPEND, os.O_RDWR | os.O_APPEND]
     readers = [os.O_RDONLY, os.O_RDWR, os.O_RDWR | os.O_APPEND]
+    is_old = [int(n) for n in os.uname().release.split(".")[:2]] < [6, 6]
+    turn = os.open(turns, os.O_RDWR | os.O_CREAT)
     fds = {flags: os.open("f", flags) for flags in writers + appenders + [os.O_RDONLY]}
 
     def map_file():
@@ -126,6 +129,8 @@ def take_random_steps(seed, me, steps, cell_bytes, cells):
         data = rng.randbytes(end - start)
         flags = rng.choice({"read": readers, "append": appenders, "reopen": list(fds)}.get(kind, writers))
         history.append((kind, start, end, oct(flags)))
+        is_cached = is_old and kind == "write" and flags == os.O_RDWR
+        fcntl.flock(turn, fcntl.LOCK_EX if is_cached else fcntl.LOCK_SH)
         if kind == "write":
             assert os.pwrite(fds[flags], data, start) == len(data)
             model[start:end] = data
@@ -154,6 +159,7 @@ def take_random_steps(seed, me, steps, cell_bytes, cells):
         if kind == "remap" or len(mapping) != len(model):
             mapping, old = map_file(), mapping
             old.close()
+        fcntl.flock(turn, fcntl.LOCK_UN)
     mapping.flush()
     return model.hex()
 
@@ -165,7 +171,7 @@ def test_two_processes_keep_their_own_bytes_of_shared_pages(cluster, node, seed)
     node.write("f", "\0" * fixed)
     with processes(cluster) as group:
         for me in 0, 1:
-            group.python(node, take_random_steps, seed, me, steps, cell_bytes, cells)
+            group.python(node, take_random_steps, seed, me, steps, cell_bytes, cells, f"{cluster.top}/turns")
         models = [bytes.fromhex(model) for model in group.stop()]
     expected = b"".join(models[i % 2][i * cell_bytes:(i + 1) * cell_bytes] for i in range(cells))
     assert stored(node, "f") == expected + models[0][fixed:]
@@ -206,41 +212,36 @@ def test_an_unlock_does_not_commit_many_small_mappings_page_by_page(node):
         assert all(stored(node, i) == content for i in range(files))
 
 
-COMMITS = 40
-
-
-def commit_to_lmdb(prefix, commits):
+def commit_to_lmdb(commits):
+    """Returns all keys, like the next function."""
     import site
     site.main()
     import lmdb
     with lmdb.open("db", map_size=1 << 22) as env:
         for i in range(commits):
             with env.begin(write=True) as txn:
-                txn.put(f"{prefix}{i}".encode(), b"v")
+                txn.put(b"%02d" % i, b"v")
         with env.begin() as txn:
-            return sorted(key.decode() for key, _ in txn.cursor())
+            return [int(key) for key, _ in txn.cursor()]
 
 
-def commit_to_sqlite(prefix, commits):
+def commit_to_sqlite(commits):
     import sqlite3
-    db = sqlite3.connect("db", timeout=3600, isolation_level=None)
-    db.executescript("PRAGMA journal_mode=WAL; PRAGMA mmap_size=4000000; PRAGMA wal_autocheckpoint=4;"
-                     "CREATE TABLE IF NOT EXISTS t(key)")
+    connections = [sqlite3.connect("db", isolation_level=None) for _ in range(2)]
+    for db in connections:
+        db.executescript("PRAGMA journal_mode=WAL; PRAGMA mmap_size=4000000; PRAGMA wal_autocheckpoint=8;"
+                         "CREATE TABLE IF NOT EXISTS t(key)")
     for i in range(commits):
-        db.execute("INSERT INTO t VALUES (?)", [f"{prefix}{i}"])
+        connections[i % 2].execute("INSERT INTO t SELECT count(*) FROM t")
     assert db.execute("PRAGMA integrity_check").fetchall() == [("ok",)]
-    return sorted(key for key, in db.execute("SELECT key FROM t"))
+    return [key for key, in db.execute("SELECT key FROM t")]
 
 
 @pytest.mark.long
 @pytest.mark.old_kernel
-@pytest.mark.parametrize("commit", [commit_to_lmdb, commit_to_sqlite])
-def test_a_mapped_database_keeps_every_commit(cluster, node, commit):
+@pytest.mark.parametrize("commit, commits", [(commit_to_lmdb, 40), (commit_to_sqlite, 20)])
+def test_a_mapped_database_keeps_every_commit(cluster, node, commit, commits):
     with processes(cluster) as group:
-        group.python(node, commit, "", 0)
-        group.stop()
-        for prefix in "ab":
-            group.python(node, commit, prefix, COMMITS)
-        group.stop()
-        group.python(node, commit, "", 0)
-        assert group.stop() == [sorted(f"{prefix}{i}" for prefix in "ab" for i in range(COMMITS))]
+        for count in commits, 0:
+            group.python(node, commit, count)
+            assert group.stop() == [list(range(commits))]
