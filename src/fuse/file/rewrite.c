@@ -112,12 +112,19 @@ static void drop_copy(struct handle *handle)
     w->copy_bytes = w->copy_capacity = 0;
 }
 
+/* It has written the value, or a child of its own has and is gone. */
+static bool is_author(const struct handle *handle, pid_t thread)
+{
+    const pid_t writer = handle->rewriter.thread;
+    return thread &&
+           (thread == writer || (thread == handle->opener && writer && process_has_exited(writer)));
+}
+
 void rewrite_yield_previous(struct inode *inode, pid_t thread)
 {
     list_for_each_entry (struct handle, h, &inode->rewriters, rewriter.of_inode) {
         struct rewriter *w = &h->rewriter;
-        if (thread && w->thread == thread && w->written && w->state == REWRITE_CLAIMED &&
-            is_at_rest(w)) {
+        if (w->written && w->state == REWRITE_CLAIMED && is_at_rest(w) && is_author(h, thread)) {
             drop_copy(h);
             w->copy_lost = true;
             give_up_turn(h);

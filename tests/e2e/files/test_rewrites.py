@@ -178,10 +178,16 @@ def reopen_before_closing(how):
             f.truncate(0)
         if last and "late" not in how:
             last.close()
-        for part in f"<{i}", f" {i}>":
-            f.write(part)
-            if "buffered" not in how:
-                f.flush()
+        child = os.fork() if how == "by a child" else None
+        if child:
+            os.waitpid(child, 0)
+        else:
+            for part in f"<{i}", f" {i}>":
+                f.write(part)
+                if "buffered" not in how:
+                    f.flush()
+        if child == 0:
+            os._exit(0)
         if last:
             last.close()
         last = f
@@ -189,7 +195,7 @@ def reopen_before_closing(how):
 
 
 @pytest.mark.parametrize("how", ["O_RDWR", "O_WRONLY, closed late", "ftruncate", "buffered",
-                                 "O_WRONLY, buffered"])
+                                 "O_WRONLY, buffered", "by a child"])
 def test_a_file_that_is_reopened_before_its_close_starves_no_reader_or_writer(cluster, how):
     cluster.start(2, ["-o", f"timeout={PATIENCE_S}"])
     cluster.nodes[0].wait_level()
