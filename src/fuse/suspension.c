@@ -27,11 +27,16 @@ static bool is_held_back(const struct suspension *s, uint64_t unique)
     return false;
 }
 
+static bool is_paged(struct mount *m, uint64_t nodeid)
+{
+    const struct inode *inode = inode_find(m, inode_resolve(m, nodeid));
+    return inode && inode->paged;
+}
+
 /* Those that may wait for an invalidation. None holds a kernel lock that an invalidation needs. */
 static bool must_hold_back(struct mount *m, const struct fuse_in_header *in)
 {
     const struct inode *inode = inode_find(m, inode_resolve(m, in->nodeid));
-    const bool paged = inode && inode->paged;
     switch (in->opcode) {
     case FUSE_SETLK:
     case FUSE_SETLKW:
@@ -44,9 +49,11 @@ static bool must_hold_back(struct mount *m, const struct fuse_in_header *in)
                coherence_hides_stores(inode, in->nodeid);
     case FUSE_WRITE:
         return special_is_txn(in->nodeid) ||
-               (((const struct fuse_write_in *)(in + 1))->lock_owner && paged);
+               (((const struct fuse_write_in *)(in + 1))->lock_owner && is_paged(m, in->nodeid));
     case FUSE_FALLOCATE:
-        return paged;
+        return is_paged(m, in->nodeid);
+    case FUSE_COPY_FILE_RANGE:
+        return is_paged(m, ((const struct fuse_copy_file_range_in *)(in + 1))->nodeid_out);
     case FUSE_IOCTL:
         return special_is_txn(in->nodeid);
     case FUSE_INTERRUPT:

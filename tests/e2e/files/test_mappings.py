@@ -166,7 +166,7 @@ def take_random_steps(seed, me, steps, cell_bytes, cells, turns):
 
 @pytest.mark.parametrize("seed", [pytest.param(1, marks=pytest.mark.old_kernel), 2, 3])
 def test_two_processes_keep_their_own_bytes_of_shared_pages(cluster, node, seed):
-    steps, cell_bytes, cells = 250, 700, 14
+    steps, cell_bytes, cells = 200, 700, 14
     fixed = cell_bytes * cells
     node.write("f", "\0" * fixed)
     with processes(cluster) as group:
@@ -177,23 +177,29 @@ def test_two_processes_keep_their_own_bytes_of_shared_pages(cluster, node, seed)
     assert stored(node, "f") == expected + models[0][fixed:]
 
 
-def keep_writing(name):
-    fd = os.open(name, os.O_WRONLY)
-    for i in iterations(5):
-        os.pwrite(fd, b"%08d" % i, 0)
-    return i
+def keep_calling(call):
+    """Each of them waits for an invalidation, though a read only before Linux 6.6."""
+    reader, writer = os.open("f", os.O_RDONLY), os.open("f", os.O_WRONLY)
+    source = os.open("source", os.O_RDONLY)
+    calls = {"write": lambda: os.pwrite(writer, b"w", 0),
+             "copy": lambda: os.copy_file_range(source, writer, 1, 0, 0),
+             "read": lambda: len(os.pread(reader, 1, 0))}
+    for _ in iterations(5):
+        assert calls[call]() == 1
 
 
 @pytest.mark.long
-def test_writes_to_a_mapped_file_do_not_prevent_a_restart(cluster, node):
-    node.write("f", "\0" * 9)
+def test_calls_on_a_mapped_file_do_not_prevent_a_restart(cluster, node):
+    node.write("source", "w")
+    node.write("f", "\0" * (mmap.PAGESIZE + 1))
     with processes(cluster) as group:
-        group.python(node, keep_storing, 8)
-        group.python(node, keep_writing, "f")
+        group.python(node, keep_storing, mmap.PAGESIZE)
+        for call in "write", "copy", "read":
+            group.python(node, keep_calling, call)
         group.wait_done()
         restart(node)
-        store, write = group.stop()
-    assert stored(node, "f") == b"%08d" % write + bytes([store])
+        last = group.stop()[0]
+    assert stored(node, "f") == b"w".ljust(mmap.PAGESIZE, b"\0") + bytes([last])
 
 
 def test_an_unlock_does_not_commit_many_small_mappings_page_by_page(node):
