@@ -35,7 +35,7 @@ static int read_row(struct sql *sql, const char *text, uint64_t *numbers, int co
 
 int meta_read(struct sql *sql, struct schema_meta *meta)
 {
-    uint64_t numbers[2];
+    uint64_t numbers[2] = {0};
     *meta = (struct schema_meta){0};
     int rc = read_row(sql, "SELECT format, incarnation FROM meta", numbers, 2);
     if (rc)
