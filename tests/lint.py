@@ -86,7 +86,8 @@ def clang_tidy(build: Path, new: list[Path], chosen: list[Path], analyzer: bool)
     headers = [p for p in chosen if p.suffix == ".h"]
     files = [p for p in new if p.suffix == ".c" and (p in chosen or includes_any(p, headers))]
     files.sort(key=lambda p: (TOP / p).stat().st_size, reverse=True)
-    checks = [] if analyzer else ["--checks=-clang-analyzer-*"]
+    # Without the analyzer, the build's -Werror makes errors of the warnings that .clang-tidy turns off.
+    checks = [] if analyzer else ["--checks=-clang-analyzer-*", "--extra-arg=-Wno-error"]
     return [["clang-tidy", "--quiet", *checks, "-p", database, f"--header-filter=/({reported})$", path]
             for path in files]
 
