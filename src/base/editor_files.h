@@ -40,13 +40,18 @@ static inline bool editor_file_is_of(const char *other, const char *path)
     return false;
 }
 
-/* Whether an editor keeps this file only while another is open. */
+/*
+ * Whether an editor keeps this file only while another is open. Emacs's lock is .#NAME, but two
+ * such names hold Consul's keys (http/consul/scope.h).
+ */
 static inline bool editor_file_is_swap(const char *path)
 {
     static const char *const patterns[] = {".*.sw[a-px]", ".*.swpx", ".*.un~",
                                            ".*.kate-swp", ".#*",     "#*#"};
     const char *name = strrchr(path, '/');
-    for (size_t i = 0; name && i < sizeof(patterns) / sizeof(patterns[0]); i++)
+    if (!name || strcmp(name, "/.#value") == 0 || strcmp(name, "/.#folder") == 0)
+        return false;
+    for (size_t i = 0; i < sizeof(patterns) / sizeof(patterns[0]); i++)
         if (fnmatch(patterns[i], name + 1, 0) == 0)
             return true;
     return false;
