@@ -12,6 +12,7 @@
 
 /* A record that is to be undone. */
 struct step {
+    uint64_t index; /* at which it is undone */
     uint64_t seq;
     enum record_kind kind;
     uint16_t flags;
@@ -152,6 +153,11 @@ static struct step *add_step(struct past *p, const struct record *r, uint64_t ru
                         .node = path_tree_node(&p->tree, r->path),
                         .before = state_of(p, &r->head.before, &r->before, run)};
     step.before.until = r->head.first;
+    /* Versions up to 0.4.0 have merged changes across renames, which must be undone first. */
+    step.index =
+        r->head.kind < RECORD_FORGET && r->head.first > p->index ? r->head.first : r->head.index;
+    if (r->head.kind == RECORD_APPEND && r->head.before.size_bytes <= STORE_VALUE_BYTES)
+        step.before.run = run;
     if (r->head.kind >= RECORD_FORGET || (r->head.first <= p->index && (step.flags & RECORD_TORN)))
         step.before.knowledge = PATH_UNKNOWN;
     return memcpy(array_extend(&p->steps, sizeof(step)), &step, sizeof(step));
@@ -269,8 +275,10 @@ static void add_steps(struct past *p)
 
 static int compare_steps(const void *a, const void *b)
 {
-    uint64_t x = ((const struct step *)a)->seq, y = ((const struct step *)b)->seq;
-    return (x < y) - (x > y);
+    const struct step *x = a, *y = b;
+    if (x->index != y->index)
+        return x->index < y->index ? 1 : -1;
+    return (x->seq < y->seq) - (x->seq > y->seq);
 }
 
 static void undo_steps(struct past *p)
@@ -440,6 +448,108 @@ static bool read_from_item(struct archive *a, uint64_t id, uint64_t ino, uint64_
     return found;
 }
 
+/* Only appends lie between two revisions of a file. */
+struct growth {
+    uint64_t from;
+    uint64_t to;
+    uint64_t from_bytes;
+};
+
+static int compare_growths(const void *a, const void *b)
+{
+    uint64_t x = ((const struct growth *)a)->from, y = ((const struct growth *)b)->from;
+    return (x > y) - (x < y);
+}
+
+/* The longest one from `revision` that the records at and below `path` prove. It may be empty. */
+static struct growth find_growth(struct archive *a, const char *path, uint64_t ino,
+                                 uint64_t revision)
+{
+    struct growth all = {.from = revision, .to = revision};
+    struct array records = {0}, found = {0};
+    struct record r;
+    sqlite3_stmt *s = archive_list(a, path, SCOPE_TREE);
+    while (archive_step(a, s) && archive_number(s, 1) >= revision / STORE_ORDINALS &&
+           archive_get(a, archive_number(s, 0), &records))
+        for (struct bytes_reader in = bytes_reader(records.data, records.bytes);
+             record_next(&in, &r);) {
+            const struct record_version *v = &r.head.before;
+            const struct growth one = {v->revision, r.head.after.revision, v->size_bytes};
+            if (r.head.kind == RECORD_APPEND && v->ino == ino && v->revision >= revision)
+                array_append(&found, &one, sizeof(one));
+        }
+    sqlite3_reset(s);
+    struct growth *each = (void *)found.data;
+    size_t count = found.bytes / sizeof(*each);
+    if (count)
+        qsort(each, count, sizeof(*each), compare_growths);
+    for (size_t i = 0; i < count && each[i].from <= all.to; i++) {
+        all.from_bytes = each[0].from_bytes;
+        all.to = each[i].to > all.to ? each[i].to : all.to;
+    }
+    array_free(&records);
+    array_free(&found);
+    return all;
+}
+
+/* Reads as much of a file's start as a version may have. Returns its revision, or 0. */
+static uint64_t read_start(struct store *store, uint64_t ino, struct array *out)
+{
+    struct store_attr attr;
+    size_t got = 0;
+    if (store_getattr(store, ino, &attr) != 0 || !S_ISREG(attr.mode))
+        return 0;
+    size_t bytes = attr.size_bytes < STORE_VALUE_BYTES ? attr.size_bytes : STORE_VALUE_BYTES;
+    int status = store_read(store, ino, 0, bytes, array_extend(out, bytes), &got, &attr);
+    out->bytes = status == 0 ? got : 0;
+    return status == 0 ? store_revision(&attr) : 0;
+}
+
+/* `out` has the start of the revision `stored`. True: it now has the revision `growth.from`. */
+static bool cut_later_revision(struct archive *a, uint64_t ino, struct growth growth,
+                               uint64_t stored, struct array *out)
+{
+    if (growth.to == growth.from)
+        return false;
+    if (stored < growth.from || stored > growth.to) {
+        struct array value = {0};
+        uint64_t kept = archive_run(
+            a,
+            archive_query(
+                a,
+                "SELECT revision FROM item WHERE kind & 1 AND ino=? AND revision>? AND revision<=?",
+                "nnn", ino, growth.from, growth.to));
+        if (!kept || !read_from_item(a, archive_find_value(a, ino, kept), ino, kept, &value))
+            return false;
+        array_free(out);
+        *out = value;
+    }
+    if (out->bytes < growth.from_bytes)
+        return false;
+    out->bytes = growth.from_bytes;
+    return true;
+}
+
+/* The appends are usually all at the path of `run`. Only a rename makes it search the rest. */
+static bool read_before_appends(const struct past_source *source, uint64_t run, uint64_t ino,
+                                uint64_t revision, struct array *out)
+{
+    struct archive *a = source->archive;
+    struct array records = {0};
+    struct record r;
+    uint64_t stored = read_start(source->store, ino, out);
+    source->catch_up(source->ctx);
+    bool found = false;
+    if (a->db && archive_get(a, run, &records)) {
+        struct bytes_reader in = bytes_reader(records.data, records.bytes);
+        found = record_next(&in, &r) &&
+                cut_later_revision(a, ino, find_growth(a, r.path, ino, revision), stored, out);
+    }
+    array_free(&records);
+    return found ||
+           (a->db && cut_later_revision(a, ino, find_growth(a, "", ino, revision), stored, out));
+}
+
 /* Content moves from the store to the archive, so it is looked for in that order. */
 static int read_content(const struct past_source *source, uint64_t run, uint64_t ino,
                         uint64_t revision, struct array *out)
@@ -451,7 +561,7 @@ static int read_content(const struct past_source *source, uint64_t run, uint64_t
     source->catch_up(source->ctx);
     bool found =
         a->db && read_from_item(a, archive_find_value(a, ino, revision), ino, revision, out);
-    return found ? 0 : -ENODATA;
+    return found || (run && read_before_appends(source, run, ino, revision, out)) ? 0 : -ENODATA;
 }
 
 static int read_version(struct past *p, struct array *out)

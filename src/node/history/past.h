@@ -10,6 +10,9 @@
  * A version is given only if it is certain. After a gap, that is one whose next change precedes the
  * gap; and for the queried path itself, one that a record has left with no gap in between.
  *
+ * Content is not copied before each append. It is the start of a later revision, if the records
+ * prove that only appends lie between the two.
+ *
  * Thread: the one that has the archive.
  */
 #ifndef RAFTFS_NODE_HISTORY_PAST_H

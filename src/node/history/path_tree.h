@@ -19,7 +19,7 @@ enum path_knowledge {
 struct path_state {
     enum path_knowledge knowledge;
     uint64_t until; /* the index of the change that has replaced it; UINT64_MAX: none has */
-    uint64_t run;   /* that has the content; 0: none has */
+    uint64_t run;   /* that has the content, or an append to it; 0: none has */
     struct record_version version;
     size_t xattrs;  /* an offset in path_tree.xattrs */
     bool forgotten; /* so are the names below it */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "node/history/runs.h"
 
+#include <stdio.h>
 #include <xxhash.h>
 
 #include "base/clock.h"
@@ -19,12 +20,14 @@ struct run {
     struct array records;
     size_t last; /* the offset of the last one */
     struct array values;
+    uint64_t moved_seq; /* of its last record with RECORD_SUBTREE */
 };
 
 struct writer {
     struct archive *archive;
     struct map runs;
     struct array scratch;
+    uint64_t moved_seq; /* no record with RECORD_SUBTREE is later */
 };
 
 static struct record record_at(const struct array *records, size_t offset)
@@ -121,16 +124,42 @@ static void put_all(struct writer *w)
     }
 }
 
-static struct run *run_of(struct writer *w, const char *path)
+static struct run *find_run(struct writer *w, const char *path)
 {
     uint64_t hash = XXH3_64bits(path, strlen(path));
     for (struct map_link *link = map_find(&w->runs, hash); link; link = map_next(link))
         if (strcmp(map_entry(link, struct run, link)->path, path) == 0)
             return map_entry(link, struct run, link);
-    struct run *run = memory_zalloc(sizeof(*run));
+    return NULL;
+}
+
+static struct run *run_of(struct writer *w, const char *path)
+{
+    struct run *run = find_run(w, path);
+    if (run)
+        return run;
+    run = memory_zalloc(sizeof(*run));
     run->path = path;
-    map_insert(&w->runs, hash, &run->link);
+    map_insert(&w->runs, XXH3_64bits(path, strlen(path)), &run->link);
     return run;
+}
+
+/* Whether a directory above the record's path has been renamed after it. */
+static bool has_moved_since(struct writer *w, const struct record *r)
+{
+    struct archive *a = w->archive;
+    char above[PATH_MAX];
+    if (w->moved_seq < r->head.seq)
+        return false;
+    snprintf(above, sizeof(above), "%s", r->path);
+    for (char *slash; (slash = strrchr(above, '/'));) {
+        *slash = '\0';
+        const struct run *run = find_run(w, above);
+        if ((run && run->moved_seq > r->head.seq) ||
+            archive_run(a, archive_list(a, above, SCOPE_PATH_SUBTREES)) > r->head.seq)
+            return true;
+    }
+    return false;
 }
 
 /* Takes the path's last run out of the archive, if `next` merges into it or makes it transient. */
@@ -146,7 +175,7 @@ static void reopen(struct writer *w, struct run *run, const struct record_head *
     struct bytes_reader in = bytes_reader(run->records.data, run->records.bytes);
     for (size_t at = 0; record_next(&in, &last); at = run->records.bytes - bytes_left(&in))
         run->last = at;
-    if (may_merge(&last.head, next) || is_brief(&first.head, next))
+    if ((may_merge(&last.head, next) && !has_moved_since(w, &last)) || is_brief(&first.head, next))
         archive_remove(a, id);
     else
         run->records.bytes = 0;
@@ -158,7 +187,9 @@ static void add_change(struct writer *w, const struct record *r)
     if (run->records.bytes == 0)
         reopen(w, run, &r->head);
     struct record last = run->records.bytes ? record_at(&run->records, run->last) : *r;
-    if (run->records.bytes && may_merge(&last.head, &r->head)) {
+    if (r->head.flags & RECORD_SUBTREE)
+        w->moved_seq = run->moved_seq = r->head.seq;
+    if (run->records.bytes && may_merge(&last.head, &r->head) && !has_moved_since(w, &last)) {
         struct record merged = merge(last, r);
         w->scratch.bytes = 0;
         record_append(&w->scratch, &merged);
@@ -221,6 +252,7 @@ void runs_write(struct archive *a, const struct array *records, uint64_t first, 
     size_t slice_bytes = a->limit_bytes / 16 < SLICE_BYTES ? a->limit_bytes / 16 : SLICE_BYTES;
     map_init(&w.runs);
     archive_begin(a);
+    w.moved_seq = archive_run(a, archive_list(a, "", SCOPE_ALL_SUBTREES));
     if (first > covered + 1)
         archive_add_gap(a, (struct gap){covered + 1, first - 1}, clock_real_ns());
     for (; a->error == 0 && record_next(&in, &r); at = in.at) {
