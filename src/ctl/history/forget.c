@@ -3,7 +3,8 @@
  * forget.c - removes a path from every member's history, and says where its content remains.
  *
  * The daemon also erases what editors' files beside it held (base/editor_files.h). Other names that
- * contain the path's own, such as NAME.bak, are a person's: they are only named.
+ * contain the path's own, such as NAME.bak, are a person's: they are only named. So is a place in
+ * the tree that renames have taken the path to.
  */
 #include <dirent.h>
 #include <errno.h>
@@ -20,7 +21,7 @@
 #include "ctl/keys/keys.h"
 #include "ctl/question.h"
 
-enum { EDITOR_FILES_LEVEL = 4, PAGE_LINES = 10000 };
+enum { EDITOR_FILES_LEVEL = 4, PAGE_LINES = 10000, MOST_PLACES = 1000 };
 
 enum finding_kind {
     FOUND_PATH,
@@ -138,6 +139,72 @@ static void search_history(struct forget *f)
         ctl_fail(CTL_DONE, "forget: copies under other names cannot be listed");
     for (enum finding_kind kind = FOUND_PATH; kind <= FOUND_SIMILAR; kind++)
         sort_unique(f, kind);
+}
+
+struct departures {
+    const char *of;
+    uint64_t after;       /* an index */
+    struct array *places; /* of struct place_since */
+};
+
+struct place_since {
+    char *path;
+    uint64_t index;
+};
+
+/* Lines come newest first, so a place that was reached several times keeps the first of them. */
+static bool note_departure(void *ctx, struct history_line *line)
+{
+    const struct departures *d = ctx;
+    char path[CTL_PATH_BYTES];
+    if (line->index <= d->after)
+        return false;
+    if (!line->other || strcmp(line->kind, "moved_to") == 0)
+        return true;
+    const char *from = history_decode_path(line->path), *to = history_decode_path(line->other);
+    bool is_carried = ctl_is_beneath(d->of, from);
+    if (!is_carried && ctl_is_beneath(to, d->of))
+        return true;
+    if (snprintf(path, sizeof(path), "%s%s", to, is_carried ? d->of + strlen(from) : "") >=
+        CTL_PATH_BYTES)
+        return true;
+    struct place_since *places = (void *)d->places->data;
+    for (size_t i = 0; i < d->places->bytes / sizeof(*places); i++)
+        if (strcmp(places[i].path, path) == 0) {
+            places[i].index = line->index < places[i].index ? line->index : places[i].index;
+            return true;
+        }
+    const struct place_since place = {memory_strdup(path), line->index};
+    array_append(d->places, &place, sizeof(place));
+    return true;
+}
+
+/* Finds the places that renames have taken the path to, and that still exist. */
+static void search_departures(struct forget *f)
+{
+    struct history_path h = f->history;
+    struct array places = {0};
+    struct place_since place = {memory_strdup(h.path), 0};
+    char full[2 * CTL_PATH_BYTES];
+    struct stat st;
+    int status = CTL_DONE;
+    array_append(&places, &place, sizeof(place));
+    for (size_t at = 0; at < places.bytes; at += sizeof(place)) {
+        memcpy(&place, places.data + at, sizeof(place));
+        snprintf(h.path, sizeof(h.path), "%s", place.path);
+        snprintf(full, sizeof(full), "%s%s", h.ctl->mount, place.path);
+        if (!ctl_is_beneath(place.path, f->history.path) && lstat(full, &st) == 0)
+            add(f, FOUND_IN_TREE, place.path);
+        if (status == CTL_DONE && at / sizeof(place) == MOST_PLACES)
+            status =
+                ctl_fail(CTL_FAILED, "forget: it was renamed too often to list all its places");
+        if (status == CTL_DONE)
+            status = history_read_log(&h, PAGE_LINES, note_departure,
+                                      &(struct departures){h.path, place.index, &places});
+    }
+    for (size_t i = 0; i < places.bytes / sizeof(place); i++)
+        memory_free(((struct place_since *)places.data)[i].path);
+    array_free(&places);
 }
 
 /* ---- In the tree and its snapshots. `top` is the root of one, from that of the mount ---- */
@@ -300,6 +367,8 @@ static int forget(struct forget *f)
     if (status != CTL_DONE)
         return status;
     search_history(f);
+    if (h->path[0])
+        search_departures(f);
     status = h->ctl->dry_run ? CTL_DONE : request(h);
     if (status != CTL_DONE)
         return status;

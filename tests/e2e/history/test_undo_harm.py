@@ -184,6 +184,27 @@ def test_forget_names_the_backup_that_vim_makes_beside_an_older_one(pair):
     assert "remains in history: /second/tokez~" in ctl(b, "forget", "second/token").stdout
 
 
+@pytest.mark.each_parameter
+@pytest.mark.parametrize("name, forgotten", [("file", "live/password"), ("dir", "live")])
+def test_forget_follows_the_renames_of_directories(pair, name, forgotten):
+    a, b = pair
+    shell(a, f"""mkdir -p deploy{name}/live; cd deploy{name}
+        for n in 1 2 3; do
+            mkdir new; echo other$n >new/other; {{ echo hunter$n; seq $((n % 2 * 999)); }} >new/password
+            echo hunter$n >new/.password.swp; rm new/.password.swp
+            mv live old; mv new live; mv old older; rm -r older
+        done
+        mkdir old; echo unrelated >old/password; rm -r old; mv live aside; mv aside kept""")
+    assert log(b, f"deploy{name}") and b"hunter1" in stored_bytes(b)
+    said = ctl(b, "forget", f"deploy{name}/{forgotten}").stdout
+    assert f"still exists: /deploy{name}/{forgotten.replace('live', 'kept')};" in said
+    for node in pair:
+        assert log(node, f"deploy{name}") and b"hunter" not in stored_bytes(node)
+    assert b.read(f".raft/history/deploy{name}/old/password/@previous") == "unrelated\n"
+    if name == "file":
+        assert b.read(".raft/history/deployfile/older/other/@previous") == "other2\n"
+
+
 def test_forgetting_everything_asks(pair):
     a, b = pair
     a.write("remembered", "1")
