@@ -234,7 +234,7 @@ static int compare(const struct history_path *h, struct past *past, struct past_
         status = print_difference(past, entry->path, &entry->version, &now.version);
     array_free(&now.xattrs);
     txn_reply_free(&now.reply);
-    if (status == CTL_DONE && h->ctl->last && S_ISDIR(now.version.mode) &&
+    if (status == CTL_DONE && (h->ctl->last || h->ctl->to) && S_ISDIR(now.version.mode) &&
         !S_ISDIR(entry->version.mode))
         status = compare_created(h, past, entry->path, mount_fd);
     return status;

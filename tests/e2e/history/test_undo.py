@@ -140,6 +140,61 @@ def test_what_was_not_kept_is_said_and_nothing_changes(pair):
     assert os.listdir(a.path("m")) == ["small"]
 
 
+@pytest.mark.each_parameter
+@pytest.mark.parametrize("flushes", [False, True])
+def test_appends_are_not_merged_across_the_rename_of_their_directory(pair, flushes):
+    a, b = pair
+    d = f"around{flushes}"
+    shell(a, f"mkdir {d}; echo 0 >{d}/f")
+    states = []
+    for script in f"echo 1 >>{d}/f", f"mv {d} {d}2; chmod 600 {d}2/f; mv {d}2 {d}", f"echo 2 >>{d}/f":
+        states.append((index(a), describe(a.path(d))))
+        shell(a, script)
+        assert not flushes or log(b, d)  # a query makes the node write its records
+    assert kinds(b, f"{d}/f").count("append") == 2
+    for then, state in states:
+        ctl(b, "undo", f"{d}/f", "--to", then)
+        assert describe(a.path(d)) == state
+
+
+@pytest.mark.each_parameter
+@pytest.mark.parametrize("name, later", [
+    ("kept", ":"), ("rewritten", "echo new >f"), ("deleted", "rm f"),
+    ("rotated", "mv f f.1; echo more >>f.1"), ("grown", "head -c 1100000 /dev/zero >>f"),
+])
+def test_the_appends_of_each_node_are_undone(pair, name, later):
+    a, b = pair
+    shell(a, f"mkdir {name}; seq 1000 >{name}/f")
+    states = []
+    for n in range(4):
+        states.append((index(pair[n % 2 - 1] if n else a), describe(a.path(f"{name}/f"))))
+        shell(pair[n % 2], f"echo {n} >>{name}/f")
+    assert b.read(f".raft/history/{name}/f/@previous").encode() == states[-1][1][-1]
+    shell(a, f"cd {name}; {later}")
+    for then, state in states:
+        assert b.read(f".raft/history/{name}/f/@{then}").encode() == state[-1]
+    ctl(b, "undo", f"{name}/f", "--to", states[2][0])
+    assert describe(a.path(f"{name}/f")) == states[2][1]
+
+
+def test_a_value_before_an_append_is_not_guessed_after_a_write_in_place(pair):
+    a, b = pair
+    shell(a, "seq 1000 >patched; echo a >>patched")
+    then = index(a)
+    shell(b, "echo b >>patched")
+    shell(a, "printf X | dd of=patched conv=notrunc status=none")
+    assert "not kept" in ctl(b, "undo", "patched", "--to", then, status=1).stderr
+
+
+def test_diff_shows_the_files_of_a_new_directory(pair):
+    a, b = pair
+    shell(a, "mkdir shown; echo 1 >shown/conf")
+    then = index(a)
+    shell(a, "mkdir -p shown/conf.d/more; echo two >shown/conf.d/more/override")
+    assert "+++ /shown/conf.d/more/override\t(now)\n@@ -0,0 +1 @@\n+two\n" in ctl(
+        b, "diff", "shown", "--to", then).stdout
+
+
 def test_when_may_be_a_time_or_a_duration(pair):
     a, b = pair
     a.write("when", "first")
