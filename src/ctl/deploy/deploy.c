@@ -6,6 +6,7 @@
 #include <limits.h>
 #include <stdio.h>
 #include <unistd.h>
+#include <xxhash.h>
 
 #include "base/escape.h"
 #include "ctl/deploy/deploy_plan.h"
@@ -13,7 +14,9 @@
 #define SESSIONS     ".#sessions"
 #define XATTR_HOLDER "user.consul.session"
 
-enum { SHOWN_KEY_BYTES = 1024 };
+#define HAS_CHANGED "it has changed meanwhile; run this again"
+
+enum { SHOWN_KEY_BYTES = 1024, REREAD_BYTES = 64 * 1024 };
 
 const char *deploy_action_name(enum deploy_action action)
 {
@@ -33,6 +36,13 @@ char *deploy_normalize(const char *key)
             end = mempcpy(stpcpy(end, end == path ? "" : "/"), key, bytes);
     }
     return path;
+}
+
+bool deploy_is_staging(const char *path)
+{
+    const char *slash = strrchr(path, '/');
+    return strncmp(slash ? slash + 1 : path, DEPLOY_STAGING_PREFIX,
+                   strlen(DEPLOY_STAGING_PREFIX)) == 0;
 }
 
 void *deploy_keep(struct deploy *d, void *block)
@@ -94,15 +104,50 @@ bool deploy_is_source(const struct deploy_entry *entry, const struct stat *st)
            st->st_mode == entry->mode;
 }
 
-static int check_source(struct deploy *d, const struct content *content)
+static int check_source(struct deploy *d, struct content *content, bool is_first)
 {
     const struct deploy_entry *entry = content->entry;
     struct stat st;
     if (content->fd < 0 || fstat(content->fd, &st) < 0)
         return deploy_fail(d, -EIO, entry->source, strerror(errno));
-    if (!deploy_is_source(entry, &st) || (uint64_t)st.st_size != entry->bytes)
-        return deploy_fail(d, -EIO, entry->source, "it has changed meanwhile; run this again");
+    if (is_first)
+        content->changed = st.st_ctim;
+    if (!deploy_is_source(entry, &st) || (uint64_t)st.st_size != entry->bytes ||
+        st.st_ctim.tv_sec != content->changed.tv_sec ||
+        st.st_ctim.tv_nsec != content->changed.tv_nsec)
+        return deploy_fail(d, -EIO, entry->source, HAS_CHANGED);
     return 0;
+}
+
+static int read_source(struct deploy *d, const struct content *content, uint64_t offset, char *out,
+                       size_t bytes)
+{
+    for (size_t done = 0; done < bytes;) {
+        ssize_t got = pread(content->fd, out + done, bytes - done, (off_t)(offset + done));
+        if (got <= 0)
+            return deploy_fail(d, -EIO, content->entry->source,
+                               got ? strerror(errno) : HAS_CHANGED);
+        done += (size_t)got;
+    }
+    return 0;
+}
+
+/* The ctime misses a write in the same clock tick, one that had begun, and those to a mapping. */
+static int reread_source(struct deploy *d, const struct content *content)
+{
+    char piece[REREAD_BYTES];
+    uint64_t first = XXH3_64bits_digest(content->hash);
+    XXH3_64bits_reset(content->hash);
+    for (uint64_t at = 0; at < content->done; at += sizeof(piece)) {
+        size_t bytes = content->done - at < sizeof(piece) ? content->done - at : sizeof(piece);
+        int error = read_source(d, content, at, piece, bytes);
+        if (error)
+            return error;
+        XXH3_64bits_update(content->hash, piece, bytes);
+    }
+    return XXH3_64bits_digest(content->hash) == first
+               ? 0
+               : deploy_fail(d, -EIO, content->entry->source, HAS_CHANGED);
 }
 
 int deploy_read(struct deploy *d, struct content *content, char *out, size_t bytes)
@@ -115,23 +160,31 @@ int deploy_read(struct deploy *d, struct content *content, char *out, size_t byt
             memcpy(out, entry->data + offset, bytes);
         return 0;
     }
-    if (content->fd < 0)
+    int error = 0;
+    if (!content->hash) {
+        content->hash = XXH3_createState();
+        if (!content->hash)
+            return deploy_fail(d, -ENOMEM, entry->source, strerror(ENOMEM));
+        XXH3_64bits_reset(content->hash);
         content->fd = open(entry->source, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
-    for (size_t done = 0; content->fd >= 0 && done < bytes;) {
-        ssize_t got = read(content->fd, out + done, bytes - done);
-        if (got <= 0)
-            return deploy_fail(d, -EIO, entry->source,
-                               got ? strerror(errno) : "it has changed meanwhile; run this again");
-        done += (size_t)got;
+        error = check_source(d, content, true);
     }
-    return check_source(d, content);
+    if (error == 0)
+        error = read_source(d, content, offset, out, bytes);
+    if (error)
+        return error;
+    XXH3_64bits_update(content->hash, out, bytes);
+    error = content->done == entry->bytes ? reread_source(d, content) : 0;
+    return error ? error : check_source(d, content, false);
 }
 
 void deploy_close(struct content *content)
 {
     if (content->fd >= 0)
         close(content->fd);
+    XXH3_freeState(content->hash);
     content->fd = -1;
+    content->hash = NULL;
 }
 
 /* ---- Extended attributes ---- */

@@ -63,8 +63,10 @@ enum deploy_action {
 
 struct deploy_change {
     enum deploy_action action;
-    const char *key; /* from the root of the mount */
-    uint32_t mode;   /* the new one; of a deletion, the old one */
+    const char *key;   /* from the root of the mount */
+    uint32_t mode;     /* the new one; of a deletion, the old one */
+    uint32_t old_mode; /* of the inode or content that it destroys; 0: none */
+    uint64_t old_bytes;
 };
 
 enum { DEPLOY_WHY_BYTES = 8192, DEPLOY_NOTES = 4 };

@@ -362,7 +362,7 @@ static int plan_leaf(struct deploy *d, const struct pair *pair, const char *key)
         deploy_choose_mode(d, &task, d->keeps_modes);
     }
     enum deploy_action action = !found ? DEPLOY_CREATE : same ? DEPLOY_ATTRIBUTES : DEPLOY_UPDATE;
-    task.change = (struct deploy_change){action, key, task.mode};
+    task.change = (struct deploy_change){.action = action, .key = key, .mode = task.mode};
     add_task(d, task);
     return 0;
 }
@@ -396,8 +396,7 @@ static bool is_special(const char *key)
 
 static bool is_staged(const struct pair *pair)
 {
-    return pair->found && S_ISREG(pair->found->entry.mode) &&
-           !strncmp(pair->name, DEPLOY_STAGING_PREFIX, strlen(DEPLOY_STAGING_PREFIX));
+    return pair->found && S_ISREG(pair->found->entry.mode) && deploy_is_staging(pair->name);
 }
 
 /* Deletions come first, so that in one transaction they free up space under a quota. */
@@ -452,7 +451,7 @@ static int plan_removal(struct planner *p, const struct pair *pair, const char *
     task.kind = p->spared == spared ? TASK_DELETE : TASK_SEAL;
     if (task.kind == TASK_DELETE) {
         task.role = is_staged(pair) ? ROLE_PREPARE : ROLE_DELETE;
-        task.change = (struct deploy_change){DEPLOY_DELETE, key, mode};
+        task.change = (struct deploy_change){.action = DEPLOY_DELETE, .key = key, .mode = mode};
     }
     if (task.kind == TASK_DELETE || opens)
         add_task(d, task);
@@ -496,10 +495,11 @@ static int plan_directory(struct planner *p, const struct pair *pair, const char
     uint32_t mode = place->mode = task.mode;
     bool closed = is_closed(d, mode);
     if (!exists || !has_same_attributes(&task))
-        task.change = (struct deploy_change){exists  ? DEPLOY_ATTRIBUTES
-                                             : found ? DEPLOY_UPDATE
-                                                     : DEPLOY_CREATE,
-                                             key, mode};
+        task.change = (struct deploy_change){.action = exists  ? DEPLOY_ATTRIBUTES
+                                                       : found ? DEPLOY_UPDATE
+                                                               : DEPLOY_CREATE,
+                                             .key = key,
+                                             .mode = mode};
     else if (closed && owns(d, found))
         task.kind = TASK_OPEN_UP;
     else
@@ -541,7 +541,7 @@ static int plan_over_directory(struct planner *p, const struct pair *pair, const
     task->kind = TASK_REPLACE;
     task->wanted = pair->wanted;
     deploy_choose_mode(d, task, d->keeps_modes);
-    task->change = (struct deploy_change){DEPLOY_UPDATE, key, task->mode};
+    task->change = (struct deploy_change){.action = DEPLOY_UPDATE, .key = key, .mode = task->mode};
     return 0;
 }
 
@@ -612,6 +612,11 @@ static void list_changes(struct deploy *d)
     struct task *tasks = (void *)d->plan->tasks.data;
     d->plan->changes.bytes = 0;
     for (size_t i = 0; i < d->plan->tasks.bytes / sizeof(*tasks); i++) {
+        if (tasks[i].found && tasks[i].kind != TASK_ATTRIBUTES &&
+            !deploy_is_staging(tasks[i].key)) {
+            tasks[i].change.old_mode = tasks[i].found->entry.mode;
+            tasks[i].change.old_bytes = tasks[i].found->entry.size;
+        }
         if (tasks[i].change.key)
             array_append(&d->plan->changes, &tasks[i].change, sizeof(tasks[i].change));
         tasks[i].changes_end = d->change_count = d->plan->changes.bytes / sizeof(*d->changes);

@@ -125,6 +125,9 @@ struct deploy_plan {
     struct volume *volumes;
 };
 
+/* Whether the last name of the path starts with DEPLOY_STAGING_PREFIX. */
+bool deploy_is_staging(const char *path);
+
 /* Has deploy_free() free the block, and returns it. */
 void *deploy_keep(struct deploy *d, void *block);
 
@@ -144,9 +147,14 @@ struct content {
     const struct deploy_entry *entry;
     uint64_t done;
     int fd;
+    struct timespec changed;   /* the source's ctime when it was opened */
+    struct XXH3_state_s *hash; /* of what was read */
 };
 
-/* Reads exactly so many bytes. It fails if the source was replaced, or has another size. */
+/*
+ * Reads exactly so many bytes. It fails if the source was replaced or has another size, and with
+ * the last piece at the latest if it was overwritten since the first.
+ */
 int deploy_read(struct deploy *d, struct content *content, char *out, size_t bytes);
 void deploy_close(struct content *content);
 

@@ -4,6 +4,7 @@
  * it, and prints each change once it is made.
  */
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
@@ -11,11 +12,13 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "access/facts.h"
 #include "access/json.h"
 #include "base/escape.h"
 #include "ctl/deploy/deploy.h"
 #include "ctl/deploy/results.h"
 #include "ctl/deploy/source_tree.h"
+#include "ctl/deploy/unkept.h"
 #include "ctl/keys/keys.h"
 #include "ctl/paths.h"
 #include "ctl/question.h"
@@ -79,18 +82,41 @@ static void print_quoted(const char *text)
     fputs(quote, stderr);
 }
 
+/* Who can run undo, and where, if not the caller on this mount. */
+static const char *describe_undoer(const struct ctl *ctl)
+{
+    static struct facts facts;
+    int fd = ctl_open(ctl, ".status", O_RDONLY);
+    bool is_on =
+        fd >= 0 && facts_read(fd, &facts) && strcmp(facts_get(&facts, "history"), "on") == 0;
+    if (fd >= 0)
+        close(fd);
+    if (!is_on)
+        return ", on a member that keeps a history (this one does not)";
+    fd = ctl_open(ctl, ".raft/history", O_RDONLY | O_DIRECTORY);
+    if (fd < 0)
+        return ", as root";
+    close(fd);
+    return "";
+}
+
 /* A client has no history, and does not know where its volume is in a member's tree. */
 static void print_undo(const struct sync *sync)
 {
     const struct deploy *d = &sync->deploy;
     bool on_client = status_file_of_client(sync->ctl) != NULL;
     char *key = deploy_normalize(d->root);
-    fprintf(stderr, "raftfsctl: sync: to take it back%s: raftfsctl undo ",
-            on_client ? ", on a member and with the volume's directory for VOLUME" : "");
+    const char *loss = unkept_describe(sync->ctl, d);
+    if (loss)
+        ctl_fail(CTL_DONE, "sync: this %s", loss);
+    fprintf(stderr, "raftfsctl: sync: to take %s back%s: raftfsctl undo ", loss ? "the rest" : "it",
+            on_client ? ", on a member and with the volume's directory for VOLUME"
+                      : describe_undoer(sync->ctl));
     print_quoted(on_client ? "VOLUME" : sync->ctl->mount);
     fputs(*key ? "/" : "", stderr);
     print_quoted(key);
-    fprintf(stderr, " --to %" PRIu64 " --delete", d->first_index - 1);
+    fprintf(stderr, " --to %" PRIu64 " --delete%s", d->first_index - 1,
+            loss ? " --skip-missing" : "");
     for (const char *const *pattern = d->excludes; pattern && *pattern; pattern++) {
         fputs(" --exclude=", stderr);
         print_quoted(*pattern);

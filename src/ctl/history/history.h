@@ -12,8 +12,7 @@
 #include "base/array.h"
 #include "ctl/ctl.h"
 #include "ctl/deploy/deploy.h"
-
-enum { HISTORY_KEPT_BYTES = 1024 * 1024 }; /* of the largest value that it keeps */
+#include "ctl/deploy/unkept.h"
 
 /* The history of one path. */
 struct history_path {

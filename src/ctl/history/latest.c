@@ -8,14 +8,21 @@
  * A rename is taken back with its source, or its content would vanish from the tree. The exception
  * is a temporary file, which a program creates and renames at once. That is a guess, so it errs
  * towards restoring one file too many, and undo names what it leaves out.
+ *
+ * Nothing in the log marks the batches of one sync. They are steps of one author in quick
+ * succession that change no file twice, and are too much for one transaction. That is a guess too,
+ * so it only makes undo name the index before them.
  */
 #include "ctl/history/latest.h"
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <xxhash.h>
 
 #include "base/clock.h"
 #include "base/editor_files.h"
+#include "base/map.h"
 #include "base/stretch.h"
 #include "ctl/deploy/deploy_plan.h"
 #include "ctl/history/moment.h"
@@ -140,8 +147,7 @@ static bool examine_source(void *ctx, struct history_line *line)
 static void note_source(struct latest *latest, const struct history_path *h,
                         const struct history_path *source, bool is_temporary)
 {
-    if (!source->path[0] ||
-        strncmp(name_of(source), DEPLOY_STAGING_PREFIX, strlen(DEPLOY_STAGING_PREFIX)) == 0)
+    if (!source->path[0] || deploy_is_staging(source->path))
         return;
     if (is_temporary)
         latest->source_is = SOURCE_TEMPORARY;
@@ -215,7 +221,113 @@ static bool count_deletion(void *ctx, struct history_line *line)
     return true;
 }
 
+/* ---- A series of batches, as by sync ---- */
+
+enum {
+    CHANGE_LINES = 10,         /* that one change may take in a transaction */
+    STAGED_BYTES_PER_MS = 256, /* a large file is written before its step, at least this fast */
+};
+
+struct changed_file {
+    struct map_link link; /* by the hash of the path */
+    uint64_t index;
+    bool is_staged;
+    char path[];
+};
+
+struct batches {
+    struct step oldest;  /* it may still turn out to precede the series */
+    uint64_t pause_ms;   /* that may lie before it */
+    uint64_t weight;     /* of its lines, as a share of TXN_TEXT_BYTES */
+    uint64_t taken_back; /* steps after this index are */
+    struct map files;
+    uint64_t count; /* of the later steps, as are the rest */
+    uint64_t all_weight;
+    uint64_t before;
+};
+
+/* False: a later step has changed it. Under a quota, sync deletes a file before it stages it. */
+static bool add_file(struct batches *b, const char *path, const struct step *step)
+{
+    size_t bytes = strlen(path) + 1;
+    uint64_t hash = XXH3_64bits(path, bytes);
+    for (struct map_link *link = map_find(&b->files, hash); link; link = map_next(link)) {
+        const struct changed_file *file = map_entry(link, struct changed_file, link);
+        if (strcmp(file->path, path) == 0)
+            return file->index == step->index || (file->is_staged && step->deletes);
+    }
+    struct changed_file *file = memory_zalloc(sizeof(*file) + bytes);
+    file->index = step->index;
+    file->is_staged = deploy_is_staging(step->source.path);
+    memcpy(file->path, path, bytes);
+    map_insert(&b->files, hash, &file->link);
+    return true;
+}
+
+static void accept_oldest(struct batches *b)
+{
+    if (b->weight == 0)
+        return;
+    b->count += b->count == 0 || b->oldest.index <= b->taken_back;
+    b->all_weight += b->weight;
+    b->before = b->oldest.index - 1;
+    b->weight = 0;
+    b->pause_ms = SAVE_MS;
+}
+
+static bool count_batch(void *ctx, struct history_line *line)
+{
+    struct batches *b = ctx;
+    struct step step;
+    if (line->index > b->oldest.index || deploy_is_staging(line->path))
+        return true;
+    start_step(&step, &b->oldest.file, line);
+    if (step.index < b->oldest.index) {
+        if (b->oldest.time_ns >= step.time_ns + stretched(b->pause_ms) * 1000000 ||
+            strcmp(line->kind, "gap") == 0)
+            return false;
+        if (strcmp(step.author, b->oldest.author) != 0)
+            return true;
+        accept_oldest(b);
+        b->oldest = step;
+    }
+    if (step.is_file && !add_file(b, line->path, &step)) {
+        b->weight = 0;
+        return false;
+    }
+    uint64_t bytes = step.deletes ? 0 : strtoull(line->size, NULL, 10);
+    b->weight += bytes + CHANGE_LINES * (TXN_TEXT_BYTES / TXN_LINES + strlen(line->path));
+    b->pause_ms += bytes / STAGED_BYTES_PER_MS;
+    return true;
+}
+
+static int find_batches(const struct history_path *h, const struct step *last, uint64_t taken_back,
+                        struct latest *latest)
+{
+    struct batches b = {.oldest = *last, .pause_ms = SAVE_MS, .taken_back = taken_back};
+    map_init(&b.files);
+    int status = history_read_log(h, FIRST_LINES, count_batch, &b);
+    accept_oldest(&b);
+    if (b.count > 1 && b.all_weight > TXN_TEXT_BYTES) {
+        latest->batches = b.count;
+        latest->before_batches = b.before;
+    }
+    map_for_each (link, &b.files) {
+        map_remove(&b.files, link);
+        memory_free(map_entry(link, struct changed_file, link));
+    }
+    map_close(&b.files);
+    return status;
+}
+
 /* ---- The interface ---- */
+
+static bool is_inner_rename(const struct history_path *h, const struct step *step)
+{
+    return step->lines == 2 && step->source.path[0] &&
+           (!h->path[0] || (ctl_is_beneath(step->source.path, h->path) &&
+                            ctl_is_beneath(step->file.path, h->path)));
+}
 
 int latest_read(const struct history_path *h, struct latest *latest, struct past *past)
 {
@@ -239,6 +351,11 @@ int latest_read(const struct history_path *h, struct latest *latest, struct past
         status = past_read_at(h, step->index - 1, past);
     }
     past->through = step->index; /* a later change was not meant */
+    if (status == CTL_DONE && is_inner_rename(h, step) && past->index == step->index - 1 &&
+        latest->source_is == SOURCE_RESTORED && latest->source[0])
+        snprintf(latest->target, sizeof(latest->target), "%s", step->file.path);
+    if (status == CTL_DONE)
+        status = find_batches(h, step, past->index, latest);
     if (status != CTL_DONE || !step->deletes)
         return status;
     latest->deletions = 1;
@@ -252,6 +369,13 @@ int latest_confirm(const struct history_path *h, const struct latest *latest)
                  "undo: --last takes back only the last of %" PRIu64 " deletions in a row; for "
                  "all of them, give --to %" PRIu64,
                  latest->deletions, latest->before_deletions);
+    if (latest->batches &&
+        (latest->deletions < 2 || latest->before_batches < latest->before_deletions))
+        ctl_fail(CTL_DONE,
+                 "undo: --last takes back only the last of %" PRIu64
+                 " steps in a row, which may be "
+                 "the batches of one sync; for all of them, give --to %" PRIu64 " --delete",
+                 latest->batches, latest->before_batches);
     const char *source = history_shown(latest->source);
     if (latest->source_is == SOURCE_TEMPORARY)
         ctl_fail(CTL_DONE,

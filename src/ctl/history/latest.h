@@ -13,6 +13,9 @@ struct latest {
     char source[CTL_PATH_BYTES];
     uint64_t deletions; /* indexes in the series of deletions that the change ends */
     uint64_t before_deletions;
+    uint64_t batches; /* indexes in the series that it ends, if that may be one sync or undo */
+    uint64_t before_batches;
+    char target[CTL_PATH_BYTES]; /* if the change is only a rename within the path, from `source` */
 };
 
 /* Both return an exit status, and have reported a failure. */

@@ -5,6 +5,9 @@
  * The history lists only the paths that have changed; all others stay. A change made after it was
  * read is never overwritten: until the plan is made the log shows it, and from then on the
  * conditions of the plan's transactions do.
+ *
+ * A plan writes copies. Where --last is to reverse a rename of something that cannot be copied from
+ * the history, it renames that back instead.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -173,9 +176,7 @@ static bool is_skipped(const struct undo *u, const struct past_entry *entry)
                      : "skipped: it is ephemeral, so its own node has to create it");
         return !is_named;
     }
-    return !is_named && S_ISREG(entry->version.mode) &&
-           strncmp(strrchr(entry->path, '/') + 1, DEPLOY_STAGING_PREFIX,
-                   strlen(DEPLOY_STAGING_PREFIX)) == 0;
+    return !is_named && S_ISREG(entry->version.mode) && deploy_is_staging(entry->path);
 }
 
 /* Without --delete or --last, only the path itself is removed, and only if that can be undone. */
@@ -349,6 +350,87 @@ static int report_outcome(const struct undo *u)
     return CTL_DONE;
 }
 
+/* ---- Renaming back ---- */
+
+static bool needs_rename(const struct undo *u)
+{
+    bool target_was_absent = false, lacks_copy = false;
+    const char *const *excludes = u->ctl->excludes;
+    if (!u->latest.target[0] || u->past.gap_first || (excludes && *excludes))
+        return false;
+    for (size_t i = 0; i < u->past.count; i++) {
+        const struct past_entry *entry = &u->past.entries[i];
+        uint32_t mode = entry->version.mode;
+        if (strcmp(entry->path, u->latest.target) == 0)
+            target_was_absent = entry->kind == PAST_ABSENT;
+        else if (mode && ctl_is_beneath(entry->path, u->latest.source))
+            lacks_copy |=
+                entry->kind == PAST_MISSING || !(S_ISREG(mode) || S_ISDIR(mode) || S_ISLNK(mode));
+    }
+    return target_was_absent && lacks_copy;
+}
+
+/* Runs and empties the script. 0 or a negative errno, which deploy.why explains. */
+static int run_script(struct undo *u, struct txn_script *script, struct txn_reply *reply)
+{
+    int error = txn_run(u->deploy.mount_fd, script, reply);
+    txn_rewind(script, &(struct txn_script){0});
+    u->deploy.read_only = reply->read_only;
+    return error ? deploy_fail(&u->deploy, error, NULL, reply->why) : 0;
+}
+
+static int check_parent(struct undo *u, const char *key)
+{
+    const char *name;
+    int dir = deploy_open_parent(&u->deploy, key, &name);
+    if (dir < 0)
+        return dir;
+    int error = faccessat(dir, ".", W_OK | X_OK, AT_EACCESS) < 0 && errno != EROFS ? errno : 0;
+    close(dir);
+    return error ? deploy_fail(&u->deploy, -error, key, strerror(error)) : 0;
+}
+
+static int rename_back(struct undo *u)
+{
+    struct deploy *d = &u->deploy;
+    struct txn_script script = {0};
+    struct txn_reply reply = {0};
+    struct txn_result now = {0};
+    const char *from = u->latest.target + 1, *to = u->latest.source + 1;
+    txn_line(&script, "stat", from);
+    int error = run_script(u, &script, &reply);
+    if (error == 0)
+        txn_next(&reply, &now); /* if it is gone, the log says so */
+    d->changes = past_own(&u->past, memory_alloc(2 * sizeof(*d->changes)));
+    d->changes[0] = (struct deploy_change){.action = DEPLOY_CREATE, .key = to, .mode = now.mode};
+    d->changes[1] = (struct deploy_change){.action = DEPLOY_DELETE, .key = from, .mode = now.mode};
+    d->change_count = 2;
+    d->atomic = true;
+    d->ctx = u;
+    for (size_t i = 0; error == 0 && i < d->change_count; i++)
+        error = check_parent(u, d->changes[i].key);
+    int status = error ? CTL_DONE : check_log(u);
+    if (status == CTL_DONE && error == 0 && !u->ctl->dry_run) {
+        txn_line(&script, "if", from);
+        txn_words(&script, "tag %" PRIu64, now.tag);
+        txn_line(&script, "if", to);
+        txn_words(&script, "absent");
+        txn_line(&script, "rename", from);
+        txn_name(&script, to);
+        error = run_script(u, &script, &reply);
+        error = reply.applied ? 0 : error;
+        d->index = reply.index;
+    }
+    txn_script_free(&script);
+    txn_reply_free(&reply);
+    if (error || status != CTL_DONE)
+        return error ? report_error(u, error) : status;
+    print_changes(d, 0, d->change_count);
+    if (u->ctl->json)
+        print_json(u);
+    return CTL_DONE;
+}
+
 /* ---- The command ---- */
 
 static int restore(struct undo *u)
@@ -395,10 +477,11 @@ int ctl_undo(const struct ctl *ctl)
     if (status == CTL_DONE)
         status = ctl->last ? latest_read(&u->history, &u->latest, &u->past)
                            : past_read(&u->history, &u->past);
-    if (status == CTL_DONE)
+    bool renames = status == CTL_DONE && needs_rename(u);
+    if (status == CTL_DONE && !renames)
         status = want_all(u);
     if (status == CTL_DONE)
-        status = restore(u);
+        status = renames ? rename_back(u) : restore(u);
     if (u->deploy.mount_fd >= 0)
         close(u->deploy.mount_fd);
     deploy_free(&u->deploy);

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """undo --last loses no renamed file unnoticed, and says when it takes back only a part."""
+import os
 import re
 import time
 
@@ -7,6 +8,7 @@ import pytest
 
 from cluster import STRETCH
 from histories import ctl, describe, on_a_terminal, shell
+from transactions import commit
 
 
 @pytest.mark.long
@@ -70,3 +72,50 @@ def test_it_names_the_index_before_a_series_of_deletions(pair):
     assert advice
     ctl(b, "undo", "series", "--to", advice[1])
     assert describe(a.path("series")) == before
+
+
+@pytest.mark.each_parameter
+@pytest.mark.parametrize("name", [".#value", ".#folder"])
+def test_consul_s_keys_are_no_swap_files(pair, name):
+    a, b = pair
+    top = f"consul{name[2:]}"
+    commit(a.mount, f"mkdirs {top}/db", f"put {top}/db/{name} good", f"put {top}/replicas 3")
+    commit(a.mount, f"put {top}/replicas 5")
+    commit(a.mount, f"put {top}/db/{name} bad")
+    os.symlink("user@host.1", a.path(f"{top}/.#replicas"))  # Emacs's lock
+    assert ctl(b, "undo", top, "--last").stdout == f"update /{top}/db/{name}\n"
+    assert (a.read(f"{top}/db/{name}"), a.read(f"{top}/replicas")) == ("good", "5")
+
+
+@pytest.mark.parametrize("name, script", [
+    ("many", "for i in $(seq 520); do echo $V >$i; done"),
+    ("bytes", "for i in 1 2 3; do yes $V | head -c 600000 >$i; done"),
+    ("staged", "echo $V | tee a z >/dev/null; truncate -s 1100000 large$V"),
+    ("link", "mkdir -p $V; for i in 1 2; do yes | head -c 600000 >$V/$i; done; ln -sfn $V l; rm -rf $((V-1))"),
+])
+def test_it_names_the_index_before_the_batches_of_a_sync(pair, top, name, script):
+    a, b = pair
+    for value in 1, 2:
+        before = describe(a.path(name))
+        shell(a, f"mkdir -p {top}/src; cd {top}/src; V={value}; {script}")
+        assert "in batches" in ctl(a, "sync", f"{top}/src", f"/{name}", "--delete").stderr
+    advice = re.search(r"batches of one sync.* (--to .*)", ctl(b, "undo", name, "--last").stderr)
+    assert advice
+    ctl(b, "undo", name, *advice[1].split())
+    assert describe(a.path(name)) == before
+
+
+@pytest.mark.each_parameter
+@pytest.mark.parametrize("name, moved", [("dir", "app"), ("program", "app/program")])
+def test_it_reverses_the_rename_of_what_the_history_cannot_keep(pair, name, moved):
+    a, b = pair
+    shell(b, f"mkdir -p {name}/app; cd {name}/app; echo 1 >conf; truncate -s 1100000 program")
+    before = describe(a.path(name))
+    shell(a, f"mv {name}/{moved} {name}/old")
+    after = describe(a.path(name))
+    printed = ctl(b, "undo", name, "--last", "--dry-run").stdout
+    assert describe(a.path(name)) == after and f"delete /{name}/old" in printed
+    r = ctl(b, "undo", name, "--last")
+    assert (r.stdout, r.stderr) == (printed, "") and describe(a.path(name)) == before
+    ctl(b, "undo", name, "--last")
+    assert describe(a.path(name)) == after

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: MIT
 """raftfsctl sync, and the examples that use it."""
+import mmap
 import os
+import pathlib
 import pty
 import random
 import shutil
@@ -13,6 +15,7 @@ import pytest
 
 from cluster import PATIENCE_S, free_port, until_done
 from commands import CTL, SOURCE, ctl_json, fails
+from restarts import eventually
 from transactions import commit, revision
 
 MIB = 1024 * 1024
@@ -228,6 +231,32 @@ def test_changes_between_batches(one, src, top):
     status, errors = sync_beside(one, src, lambda: shell(src, "rm -r sub; ln -s ../other sub"))
     assert status == 1 and "sub/f: it has changed meanwhile" in errors
     assert not os.path.exists(one.path("app/sub/f"))
+
+
+@pytest.mark.each_parameter
+@pytest.mark.parametrize("through", ["write", "mapping"])
+def test_a_source_that_is_overwritten_while_it_is_read_is_not_published(one, src, top, through):
+    """strace stops sync at its first read of the file."""
+    with open(f"{src}/f", "w+b", buffering=0) as f:
+        f.truncate(2 * MIB)
+        with mmap.mmap(f.fileno(), 0) as mapping:
+            mapping[:] = b"A" * 2 * MIB  # later stores to these dirty pages leave the times as they are
+            shell(top, ": > trace")
+            process = subprocess.Popen(
+                ["strace", "-o", f"{top}/trace", "-P", f"{src}/f", "-e", "inject=read,pread64:signal=STOP:when=1",
+                 CTL, "-m", one.mount, "sync", src, "app"], stderr=subprocess.PIPE, text=True,
+                start_new_session=True, env={**os.environ, "ASAN_OPTIONS": "detect_leaks=0"})
+            try:
+                eventually("the first read", lambda: "stopped by" in pathlib.Path(top, "trace").read_text())
+                if through == "write":
+                    f.write(b"B" * 2 * MIB)
+                else:
+                    mapping[:] = b"B" * 2 * MIB
+            finally:
+                os.killpg(process.pid, signal.SIGCONT)
+            errors = process.communicate(timeout=PATIENCE_S)[1]
+    assert process.returncode == 1 and "f: it has changed meanwhile" in errors
+    assert not os.path.exists(one.path("app/f"))
 
 
 def test_a_reader_never_sees_two_runs(three, src):

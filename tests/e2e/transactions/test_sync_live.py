@@ -71,6 +71,23 @@ def test_batches_add_then_replace_then_delete_and_can_be_undone(one: Node, src: 
     assert listing(one.path(dest)) == before and one.read(f"{dest}/index") == "1\n"
 
 
+@pytest.mark.each_parameter
+@pytest.mark.parametrize("old", ["truncate -s 1100000", "mkfifo"])
+def test_it_names_what_cannot_be_taken_back(one: Node, src: str, old: str) -> None:
+    one.shell(f"mkdir app; echo 1 > app/conf; {old} app/program")
+    shell(src, "echo 2 > conf; truncate -s 1200000 program")
+    said = sync(one, src).stderr
+    assert "/app/program" in said and "for good" in said and "to take it back" not in said
+    shell(src, f"PATH={os.path.dirname(src)}:$PATH; {said.split('to take the rest back: ')[1]}")
+    assert one.read("app/conf") == "1\n"
+
+
+def test_it_says_who_can_take_it_back(one: Node, src: str) -> None:
+    one.shell("install -d -o 4242 app")
+    shell(src, "truncate -s 1100000 program")
+    assert "to take it back, as root: " in sync(one, src, user=USER).stderr
+
+
 @pytest.mark.parametrize("user", [(), USER], ids=["root", "user"])
 def test_quotas_are_checked_first(one: Node, src: str, user: tuple[str, ...]) -> None:
     ctl(one, "volume", "create", "app", "--quota", "3M", "--files", "6")
