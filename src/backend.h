@@ -134,6 +134,9 @@ struct backend {
      */
     uint64_t (*session)(void *ctx);
 
+    /* Whether a command may have COMMAND_MORE_ENDS. NULL: the store's feature level tells. */
+    bool (*offers_many_ends)(void *ctx);
+
     /* As store_find_lock(), on any thread. NULL: the store has the locks. */
     int (*find_lock)(void *ctx, const struct command *lock, struct store_lock *found);
 

@@ -154,6 +154,11 @@ static void cancel_change(void *ctx, struct backend_change *change)
     changes_cancel(((struct client *)ctx)->session.changes, change);
 }
 
+static bool offers_many_ends(void *ctx)
+{
+    return ((const struct client *)ctx)->notes.welcome.offers & FEED_OFFERS_MANY_ENDS;
+}
+
 static uint64_t session(void *ctx)
 {
     return session_number(ctx);
@@ -248,6 +253,7 @@ struct backend client_backend(struct client *c)
                             .cancel_change = cancel_change,
                             .cancel_order = cancel_order,
                             .session = session,
+ .offers_many_ends = offers_many_ends,
                             .find_lock = session_find_lock,
                             .status_text = status_text,
                             .leader_text = leader_text,

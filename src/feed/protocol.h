@@ -99,9 +99,13 @@ struct feed_hello {
     uint64_t room_bytes; /* not 0: the last item did not fit; it asks for a copy that does */
 };
 
+enum feed_offer {
+    FEED_OFFERS_MANY_ENDS = 1 << 0, /* commands may have COMMAND_MORE_ENDS */
+};
+
 struct feed_welcome {
     uint16_t version;
-    uint32_t offers; /* bits for what later releases add; none yet */
+    uint32_t offers; /* enum feed_offer */
     uint64_t cluster;
     uint32_t volume;
     uint64_t credential;

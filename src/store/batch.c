@@ -376,15 +376,18 @@ int store_reveal(struct store *s, uint64_t ino, struct store_result *result)
 /* ---- Entries that are saved later ---- */
 
 /* The end of a rewrite removes a file that has lost its name meanwhile. */
-static bool may_remove_by_end(struct store *s, const struct command *c)
+static bool may_be_nameless(struct store *s, uint64_t ino)
 {
     struct store_attr attr;
-    uint64_t epoch = cache_epoch(s->cache);
-    const uint64_t ended[] = {c->ends_ino, c->op == COMMAND_END_REWRITE ? c->ino : 0};
-    for (int i = 0; i < 2; i++)
-        if (ended[i] && !(cache_find(s->cache, epoch, ended[i], &attr) && attr.nlink > 0))
+    return ino && !(cache_find(s->cache, cache_epoch(s->cache), ino, &attr) && attr.nlink > 0);
+}
+
+static bool may_remove_by_end(struct store *s, const struct command *c)
+{
+    for (unsigned k = 0; k < command_end_count(c); k++)
+        if (may_be_nameless(s, command_get_end(c, k).ino))
             return true;
-    return false;
+    return c->op == COMMAND_END_REWRITE && may_be_nameless(s, c->ino);
 }
 
 /*

@@ -4,6 +4,7 @@
 #include <assert.h>
 
 #include "base/clock.h"
+#include "base/level.h"
 #include "base/memory.h"
 #include "base/rare.h"
 #include "fuse/file/inode.h"
@@ -11,7 +12,7 @@
 #include "fuse/file/stream.h"
 #include "fuse/file/submit.h"
 
-enum { LINGER_US = 4000, LINGER_PER_END_US = 250, LONGEST_LINGER_US = 20000 };
+enum { LINGER_US = 4000 };
 
 /* It counts as running while it lingers; afterwards its command does. */
 struct ending {
@@ -20,6 +21,7 @@ struct ending {
     struct inode *inode;
     uint64_t claim; /* with the flags of stream.h; 0: it discards an O_TMPFILE */
     uint64_t since_us;
+    struct ending *next; /* that the same command carries */
 };
 
 static struct ending *first_of(const struct list *list)
@@ -28,19 +30,44 @@ static struct ending *first_of(const struct list *list)
 }
 
 static void on_sent(void *ctx, int status, const struct store_result *result);
+static void step(struct ending *e, enum ending_event event);
 
-static void send_alone(struct ending *e)
+static uint32_t most_per_command(const struct mount *m)
+{
+    const struct backend *b = m->backend;
+    bool many = b->offers_many_ends ? b->offers_many_ends(b->ctx)
+                                    : store_level(m->store) >= LEVEL_MANY_ENDS;
+    return many ? COMMAND_MAX_ENDS : 1;
+}
+
+/* Piggybacks up to `most` of the oldest ends, and returns their chain. */
+static struct ending *load(struct mount *m, struct command *command, uint32_t most)
+{
+    struct ending *chain = NULL, **last = &chain;
+    for (struct ending *e; most > 0 && (e = first_of(&m->endings.lingering)); most--) {
+        command_add_end(command, (struct command_end){e->inode->link.key, e->claim},
+                        m->endings.encoded);
+        step(e, ENDING_ON_PIGGYBACK);
+        *last = e;
+        last = &e->next;
+    }
+    return chain;
+}
+
+/* An end that is repeated takes no others along, since it may well fail again. */
+static void send_alone(struct ending *e, bool carries)
 {
     struct mount *m = e->inode->mount;
-    const struct command end = {.op = COMMAND_END_REWRITE,
-                                .ino = e->inode->link.key,
-                                .owner = m->backend->session(m->backend->ctx),
-                                .ended = e->claim};
+    struct command end = {.op = COMMAND_END_REWRITE,
+                          .ino = e->inode->link.key,
+                          .owner = m->backend->session(m->backend->ctx),
+                          .ended = e->claim};
     const struct command discard = {.op = COMMAND_DISCARD, .ino = end.ino};
+    e->next = carries ? load(m, &end, most_per_command(m) - 1) : NULL;
     submit(m, e->claim ? &end : &discard, on_sent, e);
 }
 
-static void enter_state(struct ending *e)
+static void enter_state(struct ending *e, bool lingered)
 {
     struct mount *m = e->inode->mount;
     switch (e->state) {
@@ -51,13 +78,12 @@ static void enter_state(struct ending *e)
     case ENDING_LINGERING:
         assert(!e->inode->ending);
         e->inode->ending = e;
-        if (m->endings.count++ == 0 || m->endings.count > m->endings.peak)
-            m->endings.peak = m->endings.count;
+        m->endings.count++;
         list_push_back(&m->endings.lingering, &e->link);
         m->running++;
         break;
     case ENDING_SENT:
-        send_alone(e);
+        send_alone(e, lingered);
         break;
     case ENDING_FAILED:
         list_push_back(&m->endings.failed, &e->link);
@@ -83,15 +109,16 @@ static void step(struct ending *e, enum ending_event event)
         m->endings.count--;
     }
     ending_step(&e->state, event);
-    enter_state(e);
+    enter_state(e, lingered);
     if (lingered)
         mount_ran(m);
 }
 
 static void on_sent(void *ctx, int status, const struct store_result *result)
 {
-    (void)status;
-    step(ctx, result ? ENDING_ON_SUCCESS : ENDING_ON_FAILURE);
+    struct ending *e = ctx;
+    ending_note_carrier(e->next, result ? 0 : status);
+    step(e, result ? ENDING_ON_SUCCESS : ENDING_ON_FAILURE);
 }
 
 static void start_timer(struct mount *m)
@@ -100,19 +127,12 @@ static void start_timer(struct mount *m)
     timer_start(&m->timers, &m->endings.timer, rare(RARE_EARLY_TIMER) ? TIMER_NOW : TIMER_150_US);
 }
 
-/* By the peak, because the last ends of a burst have waited for all the others. */
-static uint64_t linger_us(const struct endings *endings)
-{
-    uint64_t us = LINGER_US + (uint64_t)(endings->peak - 1) * LINGER_PER_END_US;
-    return us < LONGEST_LINGER_US ? us : LONGEST_LINGER_US;
-}
-
 void ending_send_overdue(struct mount *m, uint64_t now_us)
 {
     bool quiet = m->endings.requests == m->channel.requests && !m->changing;
     struct ending *e;
     while ((e = first_of(&m->endings.lingering)) &&
-           (quiet || now_us >= e->since_us + linger_us(&m->endings)))
+           (quiet || now_us >= e->since_us + LINGER_US))
         step(e, ENDING_ON_TIMER);
 }
 
@@ -174,22 +194,20 @@ void ending_discard(struct inode *inode)
 
 struct ending *ending_piggyback(struct mount *m, struct command *command)
 {
-    struct ending *e = first_of(&m->endings.lingering);
-    if (!e)
-        return NULL;
-    const struct inode *own = inode_find(m, command->ino);
-    if (own && own->ending)
-        e = own->ending;
-    command->ends_ino = e->inode->link.key;
-    command->ends_claim = e->claim;
-    step(e, ENDING_ON_PIGGYBACK);
-    return e;
+    const uint32_t most = most_per_command(m);
+    step_failed(m, ENDING_ON_TIMER);
+    while (m->endings.count > most)
+        step(first_of(&m->endings.lingering), ENDING_ON_TIMER);
+    return load(m, command, most);
 }
 
-void ending_note_carrier(struct ending *e, int status)
+void ending_note_carrier(struct ending *carried, int status)
 {
-    if (e)
+    while (carried) {
+        struct ending *e = carried;
+        carried = e->next;
         step(e, status == 0 ? ENDING_ON_SUCCESS : ENDING_ON_FAILURE);
+    }
 }
 
 void ending_drop_failed(struct mount *m)

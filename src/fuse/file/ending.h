@@ -5,9 +5,11 @@
  * A command of its own would double the cost of `echo v > key`. So an end *lingers*, and is
  * piggybacked on the next change of this node, whatever that is. Requests that arrive may lead to
  * one, and so may the answer to a change that is in flight. So it is sent alone once the mount has
- * had neither for a moment, or after 4 ms. Many writers take longer to reach their next changes, so
- * that limit grows with the number of lingering ends. Readers on other nodes wait meanwhile, so it
- * stops at 20 ms.
+ * had neither for a moment, or after 4 ms; the other lingering ends are then piggybacked on it.
+ *
+ * No change overtakes an end, because a local client shows a file only from its end on
+ * (store/replica/withhold.h). A change carries all lingering ends. Those that do not fit into it,
+ * which below LEVEL_MANY_ENDS is all but one, and those that have failed are sent just before it.
  *
  * An end is also sent alone if its carrier fails, as a write does on full disks.
  *
@@ -34,11 +36,11 @@ struct mount;
 struct endings {
     struct list lingering; /* oldest first */
     uint32_t count;        /* of them */
-    uint32_t peak;         /* the highest count since there were none */
     struct timer timer;
     uint64_t requests; /* that the channel had read when the timer was started */
     struct list failed;
     struct timer retry;
+    uint8_t encoded[COMMAND_MAX_ENDS * COMMAND_END_BYTES]; /* borrowed by the latest carrier */
     struct array suspended; /* of struct handover_ending */
 };
 
@@ -51,16 +53,16 @@ void ending_begin(struct inode *inode);
 void ending_discard(struct inode *inode);
 
 /*
- * Puts a lingering end into a command that is about to be encoded; NULL if there is none. One of
- * the command's own inode goes first: it must not land after a new claim.
+ * Puts the lingering ends into a command that is encoded next, and returns them for
+ * ending_note_carrier(); NULL if there are none.
  */
 struct ending *ending_piggyback(struct mount *m, struct command *command);
 
-/* As the timer does: sends the ends alone that are too old at that time, or all if it is quiet. */
+/* As the timer does: sends the ends if one is too old at that time, or if it is quiet. */
 void ending_send_overdue(struct mount *m, uint64_t now_us);
 
-/* What became of its carrier: 0 if it was applied, whatever the result. NULL is allowed. */
-void ending_note_carrier(struct ending *ending, int status);
+/* What became of their carrier: 0 if it was applied, whatever the result. NULL is allowed. */
+void ending_note_carrier(struct ending *carried, int status);
 
 /* The mount goes: leaves the ends that have failed to the leader. */
 void ending_drop_failed(struct mount *m);

@@ -18,7 +18,7 @@ struct submission {
     bool claims;
     bool empties;
     enum submit_fault fault;
-    struct ending *ending; /* that is piggybacked on it, or NULL */
+    struct ending *ending; /* those that are piggybacked on it, or NULL */
     submit_fn *done;
     void *ctx;
     union {

@@ -2,11 +2,10 @@
 /*
  * submit.h - the one way by which the mount's commands reach the log.
  *
- *     feature level -> a lingering end is piggybacked -> the fence -> the log -> [the orphan] ->
- * done
+ *     feature level -> lingering ends are added -> the fence -> the log -> [the orphan] -> done
  *
  * A *change* is a command that a program has asked for. It names this node's lock lease
- * (lock/fence.h), and takes along the end of a rewrite if one lingers (ending.h). The mount's own
+ * (lock/fence.h), and takes along the ends of rewrites that linger (ending.h). The mount's own
  * commands, such as that end or an unlock, do neither.
  *
  * A file that has left the tree lives on as this node's *orphan* (store/orphans/orphans.h). A

@@ -117,6 +117,8 @@ static void admit(struct connection *c, struct credential *credential,
                                    .volume = (uint32_t)credential->volume->link.key,
                                    .credential = credential->by_id.key,
                                    .writes = credential->writes};
+    if (store_level(s->store) >= LEVEL_MANY_ENDS)
+        welcome.offers |= FEED_OFFERS_MANY_ENDS;
     memcpy(welcome.name, credential->name, sizeof(welcome.name));
     memcpy(welcome.member, s->member, sizeof(welcome.member));
     feed_put_welcome(&c->link.out, &welcome);

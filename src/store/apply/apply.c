@@ -76,8 +76,10 @@ static int apply_admitted(struct txn *t, const struct command *c, struct store_r
 {
     struct command confined;
     int status = 0;
-    if (c->ends_claim)
-        rewrites_end(t, c->ends_ino, c->session, c->ends_claim);
+    for (unsigned k = 0; k < command_end_count(c); k++) {
+        const struct command_end end = command_get_end(c, k);
+        rewrites_end(t, end.ino, c->session, end.claim);
+    }
     if (t->client.volume) {
         confined = *c;
         status = confine_command(t, &confined);

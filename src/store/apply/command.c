@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * The bytes of a command. Behind the header come the caller's credentials, the optional parts that
- * the flags announce (lease, capabilities, claim, end of a rewrite), and then the operation's own
+ * the flags announce (lease, capabilities, claim, ends of rewrites), and then the operation's own
  * fields, as its row lists them (operations.c): numbers as wide as they are in memory, a name as u8
  * length and its bytes, data as u32 length and its bytes. Decoding accepts exactly what encoding
  * makes: a trailing byte, an unknown flag or a name with a slash in it is no command.
  */
 #include "store/apply/command.h"
 
+#include <assert.h>
 #include <string.h>
 
 #include "base/bytes.h"
@@ -21,8 +22,8 @@ enum {
     AT_SEQ = 20,
     AT_LOWEST_AWAITED = 28,
     CAPABILITIES_BYTES = 4 + 16 * COMMAND_ID_RANGES,
-    KNOWN_FLAGS = (COMMAND_UNCLOSED << 1) - 1,
-    OPTIONAL_PARTS = COMMAND_LEASED | COMMAND_CAPABLE | COMMAND_CLAIMS | COMMAND_ENDS,
+    KNOWN_FLAGS = (COMMAND_MORE_ENDS << 1) - 1,
+    OPTIONAL_PARTS = COMMAND_LEASED | COMMAND_CAPABLE | COMMAND_CLAIMS | COMMAND_ENDS | COMMAND_MORE_ENDS,
     KNOWN_SET = (COMMAND_SET_MTIME_NOW << 1) - 1,
 };
 
@@ -146,6 +147,66 @@ static void get_field(struct bytes_reader *r, struct command *c, const struct fi
     memcpy((char *)c + f->at, &data, sizeof(data));
 }
 
+/* ---- Ends of rewrites ---- */
+
+_Static_assert(COMMAND_MAX_ENDS - 1 == UINT8_MAX, "any more_end_count is valid");
+
+struct command_end command_get_end(const struct command *c, unsigned k)
+{
+    assert(k < command_end_count(c));
+    if (k == 0)
+        return (struct command_end){c->ends_ino, c->ends_claim};
+    struct bytes_reader r =
+        bytes_reader(c->more_ends + (size_t)(k - 1) * COMMAND_END_BYTES, COMMAND_END_BYTES);
+    uint64_t ino = bytes_get_u64(&r);
+    return (struct command_end){ino, bytes_get_u64(&r)};
+}
+
+void command_add_end(struct command *c, struct command_end end,
+                     uint8_t room[COMMAND_MAX_ENDS * COMMAND_END_BYTES])
+{
+    assert(command_end_count(c) < COMMAND_MAX_ENDS);
+    if (!c->ends_claim) {
+        c->ends_ino = end.ino;
+        c->ends_claim = end.claim;
+        return;
+    }
+    struct bytes_writer w =
+        bytes_writer(room + (size_t)c->more_end_count++ * COMMAND_END_BYTES, COMMAND_END_BYTES);
+    bytes_put_u64(&w, end.ino);
+    bytes_put_u64(&w, end.claim);
+    c->more_ends = room;
+}
+
+static size_t more_ends_bytes(const struct command *c)
+{
+    return (size_t)c->more_end_count * COMMAND_END_BYTES;
+}
+
+static void put_ends(struct bytes_writer *w, const struct command *c)
+{
+    bytes_put_u64(w, c->ends_ino);
+    bytes_put_u64(w, c->ends_claim);
+    if (c->more_end_count == 0)
+        return;
+    bytes_put_u8(w, c->more_end_count);
+    bytes_put(w, c->more_ends, more_ends_bytes(c));
+}
+
+static void get_ends(struct bytes_reader *r, struct command *c)
+{
+    c->ends_ino = bytes_get_u64(r);
+    c->ends_claim = bytes_get_u64(r);
+    if (c->flags & COMMAND_MORE_ENDS) {
+        c->more_end_count = bytes_get_u8(r);
+        c->more_ends = bytes_take(r, more_ends_bytes(c));
+    }
+    for (unsigned k = 0; k < command_end_count(c) && !r->bad; k++) {
+        const struct command_end end = command_get_end(c, k);
+        r->bad = end.ino > INT64_MAX || end.claim == 0;
+    }
+}
+
 /* ---- The whole ---- */
 
 static void put_caller(struct bytes_writer *w, const struct command_caller *caller)
@@ -202,13 +263,14 @@ static void get_capabilities(struct bytes_reader *r, struct command_caller *call
 static uint16_t optional_parts(const struct command *c)
 {
     return (c->lease ? COMMAND_LEASED : 0) | (c->caller.capabilities ? COMMAND_CAPABLE : 0) |
-           (c->claim ? COMMAND_CLAIMS : 0) | (c->ends_claim ? COMMAND_ENDS : 0);
+           (c->claim ? COMMAND_CLAIMS : 0) | (c->ends_claim ? COMMAND_ENDS : 0) |
+ (command_end_count(c) > 1 ? COMMAND_MORE_ENDS : 0);
 }
 
 struct buf *command_encode(const struct command *c)
 {
     size_t most = COMMAND_HEADER_BYTES + 128 + 4u * c->caller.group_count + c->name_bytes +
-                  c->new_name_bytes + c->attribute_bytes + c->data_bytes +
+                  c->new_name_bytes + c->attribute_bytes + c->data_bytes + more_ends_bytes(c) +
                   (c->caller.capabilities ? CAPABILITIES_BYTES : 0);
     const struct operation *op = operation_find(c->op);
     if (!op || most > COMMAND_MAX_BYTES)
@@ -229,10 +291,8 @@ struct buf *command_encode(const struct command *c)
         put_capabilities(&w, &c->caller);
     if (c->claim)
         bytes_put_u64(&w, c->claim);
-    if (c->ends_claim) {
-        bytes_put_u64(&w, c->ends_ino);
-        bytes_put_u64(&w, c->ends_claim);
-    }
+    if (c->ends_claim)
+        put_ends(&w, c);
     for (const uint8_t *f = op->fields; *f; f++)
         put_field(&w, c, &fields[*f]);
     if (w.bad) {
@@ -263,17 +323,15 @@ bool command_decode(struct command *c, uint32_t groups[COMMAND_MAX_GROUPS], cons
         get_capabilities(&r, &c->caller);
     if (c->flags & COMMAND_CLAIMS)
         c->claim = bytes_get_u64(&r);
-    if (c->flags & COMMAND_ENDS) {
-        c->ends_ino = bytes_get_u64(&r);
-        c->ends_claim = bytes_get_u64(&r);
-    }
+    if (c->flags & COMMAND_ENDS)
+        get_ends(&r, c);
     const struct operation *op = operation_find(c->op);
     if (!op || (c->flags & OPTIONAL_PARTS) != optional_parts(c))
         return false;
     for (const uint8_t *f = op->fields; *f; f++)
         get_field(&r, c, &fields[*f]);
     /* They are row ids and the like, where SQLite's integers have a sign. */
-    if ((c->seq | c->ino | c->parent | c->new_parent | c->session | c->offset | c->ends_ino) >
+    if ((c->seq | c->ino | c->parent | c->new_parent | c->session | c->offset) >
         INT64_MAX)
         return false;
     return !r.bad && bytes_left(&r) == 0 && (c->flags & ~(unsigned)KNOWN_FLAGS) == 0 &&

@@ -33,6 +33,8 @@ enum {
     COMMAND_STEPS_BYTES = 1072 * 1024, /* of a transaction: 1 MiB of text, encoded */
     COMMAND_MAX_GROUPS = 1024,
     COMMAND_ID_RANGES = 5,
+    COMMAND_MAX_ENDS = 256, /* of rewrites, from LEVEL_MANY_ENDS on; before it 1 */
+    COMMAND_END_BYTES = 16,
     COMMAND_MAX_BYTES = 1100 * 1024,
 };
 
@@ -106,6 +108,7 @@ enum command_flags {
     COMMAND_CLAIMS = 1 << 10,     /* has a claim; likewise */
     COMMAND_ENDS = 1 << 11,       /* carries the end of a rewrite; likewise */
     COMMAND_UNCLOSED = 1 << 12, /* WRITE, FALLOCATE, SETATTR(size): a close follows (rewrites.h) */
+    COMMAND_MORE_ENDS = 1 << 13, /* carries further ends; set by command_encode() */
 };
 
 /*
@@ -200,6 +203,8 @@ struct command {
     uint64_t claim;      /* CREATE, WRITE, SETATTR(size): it starts a rewrite under this number */
     uint64_t ends_ino;   /* the session's claim on this inode ends first, */
     uint64_t ends_claim; /* unless its number is higher than this */
+    const uint8_t *more_ends; /* further such pairs, encoded: see command_get_end() */
+    uint8_t more_end_count;
 
     uint64_t incarnation;
     uint64_t boot;
@@ -265,6 +270,23 @@ static inline enum command_content command_content(const struct command *c)
     }
     return COMMAND_KEEPS_CONTENT;
 }
+
+/* The end of a rewrite that a command carries (rewrites.h). */
+struct command_end {
+    uint64_t ino;
+    uint64_t claim;
+};
+
+static inline unsigned command_end_count(const struct command *c)
+{
+    return c->ends_claim ? 1U + c->more_end_count : 0;
+}
+
+struct command_end command_get_end(const struct command *c, unsigned k);
+
+/* The command borrows `room`, which is the same for all of its ends. */
+void command_add_end(struct command *c, struct command_end end,
+                     uint8_t room[COMMAND_MAX_ENDS * COMMAND_END_BYTES]);
 
 /* The command as a new buffer; NULL if a field is over its limit. */
 struct buf *command_encode(const struct command *command);

@@ -69,6 +69,7 @@ uint64_t work_weight_for_client(const struct command *c, uint32_t level)
         c->op == COMMAND_RENAME || c->op == COMMAND_SETXATTR ? CLIENT_ANCESTORS : CLIENT_COMMAND;
     uint64_t weight = is_transaction(c->op) ? work_weight_of_steps(c->data, c->data_bytes, level)
                                             : c->data_bytes / DATA_BYTES;
+    weight += (uint64_t)command_end_count(c) * CHANGE;
     return weight > least ? weight : least;
 }
 

@@ -186,26 +186,29 @@ static void unmounting_ends_rewrites(void **state)
 /* How many ends linger just before the limit, and at it. */
 static struct {
     uint32_t ends;
-    uint32_t carriers;
     uint32_t in_flight; /* changes */
     uint64_t limit_us;
     uint32_t before;
     uint32_t after;
+    uint32_t carried; /* by the change */
 } burst;
+
+static void begin_ends(struct mount *m)
+{
+    for (uint32_t i = 0; i < burst.ends; i++) {
+        struct inode *inode = inode_get(m, 1000 + i);
+        ending_begin(inode);
+        inode_put(inode);
+    }
+}
 
 /* Within one call on the loop, so that no timer runs. */
 static void linger_in_a_burst(struct solo *s)
 {
     struct mount *m = s->fs;
     uint64_t first_us = clock_mono_us();
-    for (uint32_t i = 0; i < burst.ends; i++) {
-        struct inode *inode = inode_get(m, 1000 + i);
-        ending_begin(inode);
-        inode_put(inode);
-    }
+    begin_ends(m);
     uint64_t last_us = clock_mono_us();
-    for (uint32_t i = 0; i < burst.carriers; i++)
-        ending_note_carrier(ending_piggyback(m, &(struct command){0}), 0);
     m->changing += burst.in_flight;
     ending_send_overdue(m, first_us + burst.limit_us - 1);
     burst.before = m->endings.count;
@@ -214,25 +217,51 @@ static void linger_in_a_burst(struct solo *s)
     m->changing -= burst.in_flight;
 }
 
-static void expect_limit(struct solo *s, uint32_t ends, uint32_t carriers, uint64_t limit_us)
-{
-    burst.ends = ends;
-    burst.carriers = carriers;
-    burst.in_flight = 1;
-    burst.limit_us = limit_us;
-    solo_on_loop(s, linger_in_a_burst);
-    assert_int_equal(burst.before, ends - carriers);
-    assert_int_equal(burst.after, 0);
-    await(s, count_running, 0);
-}
-
-static void many_ends_wait_longer_for_a_carrier_up_to_a_cap(void **state)
+static void overdue_ends_share_a_command(void **state)
 {
     NEEDS_MOUNT(s);
     prepare(s);
-    expect_limit(s, 64, 63, 19750);
-    expect_limit(s, 1, 0, 4000);
-    expect_limit(s, 200, 190, 20000);
+    solo_raise_level(s, LEVEL_MANY_ENDS);
+    uint64_t index = store_applied_index(s->store);
+    burst.ends = COMMAND_MAX_ENDS + 1;
+    burst.in_flight = 1;
+    burst.limit_us = 4000;
+    solo_on_loop(s, linger_in_a_burst);
+    assert_int_equal(burst.before, burst.ends);
+    assert_int_equal(burst.after, 0);
+    await(s, count_running, 0);
+    assert_int_equal(store_applied_index(s->store) - index, 2);
+}
+
+static void change_after_a_burst(struct solo *s)
+{
+    struct command change = {0};
+    begin_ends(s->fs);
+    ending_note_carrier(ending_piggyback(s->fs, &change), 0);
+    burst.carried = command_end_count(&change);
+    burst.after = s->fs->endings.count;
+}
+
+static void expect_carried(struct solo *s, uint32_t ends, uint32_t carried, uint64_t commands)
+{
+    uint64_t index = store_applied_index(s->store);
+    burst.ends = ends;
+    solo_on_loop(s, change_after_a_burst);
+    assert_int_equal(burst.carried, carried);
+    assert_int_equal(burst.after, 0);
+    await(s, count_running, 0);
+    assert_int_equal(store_applied_index(s->store) - index, commands);
+}
+
+static void a_change_leaves_no_end_behind(void **state)
+{
+    NEEDS_MOUNT(s);
+    prepare(s);
+    expect_carried(s, 5, 1, 4);
+    solo_raise_level(s, LEVEL_MANY_ENDS);
+    expect_carried(s, 5, 5, 0);
+    expect_carried(s, COMMAND_MAX_ENDS, COMMAND_MAX_ENDS, 0);
+    expect_carried(s, COMMAND_MAX_ENDS + 3, 3, 1);
 }
 
 static void no_end_waits_on_a_quiet_mount(void **state)
@@ -240,7 +269,7 @@ static void no_end_waits_on_a_quiet_mount(void **state)
     NEEDS_MOUNT(s);
     prepare(s);
     burst.ends = 64;
-    burst.carriers = burst.in_flight = 0;
+    burst.in_flight = 0;
     burst.limit_us = 1;
     solo_on_loop(s, linger_in_a_burst);
     assert_int_equal(burst.before, 0);
@@ -260,7 +289,8 @@ int main(void)
         ON_A_MOUNT(closing_a_copy_empties_nothing),
         WITH_REAL_DEADLINES(a_truncation_outlasts_its_deadline_without_a_leader),
         ON_A_MOUNT(unmounting_ends_rewrites),
-        ON_A_MOUNT(many_ends_wait_longer_for_a_carrier_up_to_a_cap),
+        ON_A_MOUNT(overdue_ends_share_a_command),
+ ON_A_MOUNT(a_change_leaves_no_end_behind),
         ON_A_MOUNT(no_end_waits_on_a_quiet_mount),
     };
     return cmocka_run_group_tests_name("rewrite_ends", tests, NULL, NULL);
