@@ -37,6 +37,13 @@ enum epoch_state {
     EPOCH_DRAINED,  /* nothing refers to an inode number, so the tree may be replaced */
 };
 
+/* An inode that the kernel knew when its epoch ended. */
+struct stale_inode {
+    uint64_t ino;
+    uint64_t kernel_id;
+    uint32_t type; /* S_IFMT */
+};
+
 /* A mount's. */
 struct epoch {
     pthread_mutex_t lock; /* for `highest`; the loop also changes the base and maps under it */

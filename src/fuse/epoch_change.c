@@ -285,8 +285,11 @@ static void on_replaced(struct inbox_item *item)
     struct map *carried = m->epoch.directories;
     for (struct map_link *alias; (alias = map_any(&m->aliases));)
         inode_remove_alias(m, alias->key);
-    notify_forget_all_but(m, carried);
+    struct array stale = {0};
+    notify_forget_all_but(m, carried, &stale);
     epoch_advance(&m->epoch, carried);
+    relay_note_stale(&m->relay, &stale);
+    array_free(&stale);
     serve_held(m);
     map_for_each (link, carried)
         remove_directory(carried, link);

@@ -53,10 +53,11 @@ void mount_tree_replaced(struct mount *m)
     notify_everything(m);
 }
 
+/* A client's copy may also bring older values: restored, withheld or renamed ones. */
 void mount_snapshot_installed(struct mount *m)
 {
     notify_everything(m);
-    relay_note_snapshot(&m->relay);
+    relay_note_snapshot(&m->relay, m->backend->is_client);
 }
 
 /* ---- Opening and closing ---- */

@@ -30,6 +30,15 @@ static struct known_inode *find(const struct kernel_cache *cache, uint64_t ino)
     return map_entry(map_find(&cache->inodes, ino), struct known_inode, link);
 }
 
+/* Without attributes, what is no directory is most likely a regular file. */
+uint32_t kernel_cache_type(const struct kernel_cache *cache, uint64_t nodeid)
+{
+    const struct known_inode *inode = find(cache, nodeid);
+    if (inode->access.mode & S_IFMT)
+        return inode->access.mode & S_IFMT;
+    return inode->is_dir ? S_IFDIR : S_IFREG;
+}
+
 /* ---- Names ---- */
 
 static uint64_t hash_name(struct kernel_name name)

@@ -48,6 +48,7 @@ void kernel_cache_add(struct kernel_cache *cache, uint64_t nodeid, bool is_dir,
                       struct kernel_name name);
 void kernel_cache_forget(struct kernel_cache *cache, uint64_t nodeid, uint64_t lookups);
 bool kernel_cache_has(const struct kernel_cache *cache, uint64_t nodeid);
+uint32_t kernel_cache_type(const struct kernel_cache *cache, uint64_t nodeid); /* of a known one */
 bool kernel_cache_has_name(const struct kernel_cache *cache, struct kernel_name name,
                            uint64_t nodeid);
 

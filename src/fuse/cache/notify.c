@@ -326,6 +326,7 @@ void notify_list_directories(struct mount *m, kernel_cache_each_fn *each, void *
 struct forgetting {
     struct mount *mount;
     const struct map *carried;
+    struct array *stale;
 };
 
 /* Names in a stale directory cannot be reached without its attributes. */
@@ -334,6 +335,9 @@ static void invalidate_stale(void *ctx, uint64_t nodeid, struct kernel_name name
     const struct forgetting *f = ctx;
     struct notifier *n = &f->mount->notifier;
     if (!name.text) {
+        const struct stale_inode inode = {nodeid, epoch_kernel_id(f->mount, nodeid),
+                                          kernel_cache_type(&n->cache, nodeid)};
+        array_append(f->stale, &inode, sizeof(inode));
         notify_take_back_attributes(f->mount, nodeid);
     } else if (n->caches_names && (name.dir == STORE_ROOT_INO || map_find(f->carried, name.dir))) {
         const struct invalidation item = of_name(name.dir, name.text);
@@ -341,13 +345,13 @@ static void invalidate_stale(void *ctx, uint64_t nodeid, struct kernel_name name
     }
 }
 
-void notify_forget_all_but(struct mount *m, const struct map *carried)
+void notify_forget_all_but(struct mount *m, const struct map *carried, struct array *stale)
 {
     struct notifier *n = &m->notifier;
     pthread_mutex_lock(&n->lock);
     size_t before = n->cache.inodes.count;
     kernel_cache_forget_all_but(&n->cache, carried, invalidate_stale,
-                                &(struct forgetting){m, carried});
+                                &(struct forgetting){m, carried, stale});
     count_inodes(m, before);
     pthread_cond_signal(&n->added);
     pthread_mutex_unlock(&n->lock);

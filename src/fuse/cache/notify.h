@@ -80,7 +80,8 @@ void notify_everything(struct mount *m);
 void notify_list_directories(struct mount *m, kernel_cache_each_fn *each, void *ctx);
 
 /* The epoch is about to end: invalidates and forgets all inodes but the keys of `carried`. */
-void notify_forget_all_but(struct mount *m, const struct map *carried);
+void notify_forget_all_but(struct mount *m, const struct map *carried,
+                           struct array *stale /* of struct stale_inode */);
 
 /* How long the kernel may keep an entry. Any thread. */
 double notify_entry_timeout(const struct mount *m, uint64_t parent, const char *name);

@@ -38,10 +38,31 @@ static void note_reached(struct mount *m)
     pthread_mutex_unlock(&m->relay.lock);
 }
 
+/* The store does not know a stale inode, and its kernel ID takes no translation. */
+static bool answer_stale(struct mount *m, fuse_req_t req)
+{
+    const struct replay replay = current_replay(m);
+    if (!replay.stale_id)
+        return false;
+    const struct fuse_entry_param entry = {.ino = replay.stale_id,
+                                           .attr = {.st_ino = replay.change.ino,
+                                                    .st_mode = replay.change.attr.mode,
+                                                    .st_nlink = 1,
+                                                    .st_uid = m->owner_uid,
+                                                    .st_gid = m->owner_gid}};
+    pthread_mutex_lock(&m->relay.lock);
+    m->relay.replay.name_shown = true;
+    pthread_mutex_unlock(&m->relay.lock);
+    fuse_reply_entry(req, &entry);
+    return true;
+}
+
 /* The name is not cached, so only the replayer finds it. The store could not answer a GETATTR. */
 bool answers_scratch(fuse_req_t req, uint64_t parent, const char *name)
 {
     struct mount *m = fuse_req_userdata(req);
+    if (parent == NODEID_SCRATCH && relay_is_replayer(&m->relay, fuse_req_ctx(req)->pid))
+        return answer_stale(m, req);
     if (!nodeid_is_special(parent) || !relay_is_replayer(&m->relay, fuse_req_ctx(req)->pid) ||
         strcmp(name, REPLAYER_SCRATCH_NAME) != 0)
         return false;

@@ -41,8 +41,12 @@ static void add_or_lose(struct backlog *backlog, const struct store_change *chan
                         uint64_t *lost_after)
 {
     struct store_change dropped;
-    if (backlog_add(backlog, change, &dropped))
-        *lost_after = lower(*lost_after, dropped.index - 1);
+    if (!backlog_add(backlog, change, &dropped))
+        return;
+    /* A client reports a rewrite at its end, which is later than the file's version. */
+    bool writes = dropped.kind == STORE_CHANGE_WRITE && dropped.attr.version;
+    *lost_after = lower(*lost_after,
+                        (writes ? lower(dropped.attr.version, dropped.index) : dropped.index) - 1);
 }
 
 /* The kernel has raised the events of local changes. */
@@ -64,11 +68,19 @@ void relay_changes(struct relay *relay, const struct store_change *changes, uint
     pthread_mutex_unlock(&relay->lock);
 }
 
-void relay_note_snapshot(struct relay *relay)
+void relay_note_snapshot(struct relay *relay, bool any_version)
 {
     pthread_mutex_lock(&relay->lock);
-    relay->lost_after = lower(relay->lost_after, relay->index);
+    relay->lost_after = any_version ? 0 : lower(relay->lost_after, relay->index);
     pthread_cond_signal(&relay->added);
+    pthread_mutex_unlock(&relay->lock);
+}
+
+void relay_note_stale(struct relay *relay, const struct array *stale)
+{
+    pthread_mutex_lock(&relay->lock);
+    if (!relay->closing && stale->bytes)
+        array_append(&relay->stale, stale->data, stale->bytes);
     pthread_mutex_unlock(&relay->lock);
 }
 
@@ -242,6 +254,23 @@ static bool has_missed(const struct relay *relay)
     return relay->missed.count || lower(relay->missed_after, relay->all_missed_after) != NONE_LOST;
 }
 
+/* No change reaches a stale inode any more, so its watchers must watch the path again. */
+static void end_stale_watches(struct mount *m)
+{
+    struct relay *relay = &m->relay;
+    struct stale_inode inode;
+    pthread_mutex_lock(&relay->lock);
+    struct array stale = relay->stale;
+    relay->stale = (struct array){0};
+    pthread_mutex_unlock(&relay->lock);
+    for (size_t at = 0; at < stale.bytes; at += sizeof(inode)) {
+        memcpy(&inode, stale.data + at, sizeof(inode));
+        if (watches_inode(&relay->watches, inode.ino))
+            replay_stale(m, &inode);
+    }
+    array_free(&stale);
+}
+
 /*
  * New watches count for what has changed since the previous scan. By the wall clock, each moment
  * without a processor would delay the next scan 200 times as long.
@@ -259,6 +288,8 @@ static void scan(struct mount *m)
         relay->watched_us = relay->scanned_us;
     else if (relay->scanned_us - relay->watched_us > KEEP_PATHS_US)
         store_release_paths(m->store);
+    if (relay->all_missed_after != NONE_LOST)
+        end_stale_watches(m);
     coalesce_lost(m);
     budget_spend(&relay->scanning, clock_thread_us() - begun_us + relay->watches.cpu_us);
     while (backlog_take(&relay->missed, &change))
@@ -444,6 +475,7 @@ void relay_free(struct mount *m)
         watches_free(&relay->watches);
     coalesced_free(&relay->coalesced);
     coalesced_free(&relay->unclosed);
+    array_free(&relay->stale);
     backlog_free(&relay->queue);
     backlog_free(&relay->missed);
     backlog_free(&relay->due);

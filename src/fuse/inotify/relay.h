@@ -27,6 +27,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+#include "base/array.h"
 #include "fuse/inotify/backlog.h"
 #include "fuse/inotify/budget.h"
 #include "fuse/inotify/coalesced.h"
@@ -39,8 +40,9 @@ struct replay_task;
 /* The change that is being replayed, and how far the kernel has asked for it. */
 struct replay {
     struct store_change change;
-    bool handshake;  /* the replayer has only to be recognized */
-    bool name_shown; /* change.name was answered as it was before the change */
+    uint64_t stale_id; /* not 0: the kernel ID of change.ino in an earlier epoch (epoch.h) */
+    bool handshake;    /* the replayer has only to be recognized */
+    bool name_shown;   /* change.name was answered as it was before the change */
     bool from_shown;
     bool reached; /* the call itself has arrived */
 };
@@ -54,6 +56,7 @@ struct relay {
     struct backlog queue;
     uint64_t index;      /* of the last change */
     uint64_t lost_after; /* the queue lacks changes after this index; UINT64_MAX: none */
+    struct array stale;  /* of struct stale_inode, until the next scan */
     bool sleeps;         /* the thread is to be woken for a change */
     bool suspended;      /* the thread exits, and changes stay queued */
     bool closing;
@@ -85,9 +88,15 @@ static inline bool relay_is_replayer(struct relay *relay, pid_t thread)
     return thread > 0 && thread == atomic_load(&relay->replayer);
 }
 
-/* Changes have become visible; or a snapshot has brought unknown ones. Any thread. */
+/*
+ * Changes have become visible; or a snapshot has brought unknown ones. With `any_version` those are
+ * not only in files whose versions are newer than the last change. Any thread.
+ */
 void relay_changes(struct relay *relay, const struct store_change *changes, uint32_t count);
-void relay_note_snapshot(struct relay *relay);
+void relay_note_snapshot(struct relay *relay, bool any_version);
+
+/* An epoch has ended. Watches on these inodes get IN_DELETE_SELF, after the next snapshot. */
+void relay_note_stale(struct relay *relay, const struct array *stale);
 
 /* The thread that opens and closes the mount, from here on. */
 void relay_init(struct mount *m);

@@ -224,20 +224,26 @@ static void invalidate_names(struct mount *m, const struct store_change *change)
 }
 
 /* 0: the kernel has raised the call's events. */
-static int replay(struct mount *m, enum replay_call what, const struct store_change *change)
+static int run_replay(struct mount *m, enum replay_call what, const struct replay *now)
 {
+    const struct store_change *change = &now->change;
     struct relay *relay = &m->relay;
     int status = start_replayer(m);
     if (status == 0)
         status = set_task(m, what, change);
     if (status < 0)
         return status;
-    set_replay(relay, &(struct replay){.change = *change});
+    set_replay(relay, now);
     if (m->notifier.caches_names)
         invalidate_names(m, change);
     m->op_stats.inotify_replays++;
     status = call(relay);
     return status == 0 && !has_reached(relay) && what != REPLAY_CLOSE ? -EEXIST : status;
+}
+
+static int replay(struct mount *m, enum replay_call what, const struct store_change *change)
+{
+    return run_replay(m, what, &(struct replay){.change = *change});
 }
 
 /* ---- Changes of an inode ---- */
@@ -321,6 +327,14 @@ static void replay_delete_self(struct mount *m, uint64_t ino, uint32_t mode)
         .kind = STORE_CHANGE_UNLINK, .ino = ino, .attr.mode = mode, .name = scratch};
     if (ino && (!S_ISDIR(mode) || is_watched(m, ino)) && replay_is_gone(m, ino))
         (void)replay(m, REPLAY_REMOVE, &change);
+}
+
+void replay_stale(struct mount *m, const struct stale_inode *inode)
+{
+    const struct store_change change = {
+        .kind = STORE_CHANGE_UNLINK, .ino = inode->ino, .attr.mode = inode->type, .name = scratch};
+    (void)run_replay(m, REPLAY_REMOVE,
+                     &(struct replay){.change = change, .stale_id = inode->kernel_id});
 }
 
 /* IN_MOVE_SELF, likewise. A directory would really be moved there, with what is mounted in it. */

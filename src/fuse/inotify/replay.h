@@ -21,6 +21,7 @@
 #include "store/store.h"
 
 struct mount;
+struct stale_inode;
 struct relay;
 
 /* A change without a name is replayed under the watched names that its inode has now. */
@@ -37,5 +38,8 @@ void replay_prepare_read_only(const char *mountpoint);
 
 /* Stops the replayer, if there is one. */
 void replay_stop(struct relay *relay);
+
+/* Raises IN_DELETE_SELF on an inode of an earlier epoch (epoch.h). */
+void replay_stale(struct mount *m, const struct stale_inode *inode);
 
 #endif
