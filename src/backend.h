@@ -49,6 +49,7 @@ struct backend_barrier {
     bool need_quorum; /* also with consistency=local */
     bool need_session;
     bool need_repaired;
+    bool need_revealed; /* with need_quorum, on a client: nothing is withheld (store/fleet.h) */
     void (*done)(struct backend_barrier *barrier, int status);
 };
 

@@ -66,6 +66,17 @@ void client_barriers_pass(struct client *c, uint64_t token)
         finish(first, 0);
 }
 
+bool client_barriers_need_revealed(const struct client *c, uint64_t token)
+{
+    const struct queue *q = &c->barriers.waiting;
+    for (struct backend_link *link = q->head.next; link != &q->head; link = link->next) {
+        const struct backend_barrier *barrier = queue_entry(link, struct backend_barrier, link);
+        if (barrier->need_revealed && barrier->index <= token)
+            return true;
+    }
+    return false;
+}
+
 void client_barriers_repaired(struct client *c)
 {
     for (struct backend_barrier *first; (first = first_of(&c->barriers.repairing));)
@@ -253,7 +264,7 @@ struct backend client_backend(struct client *c)
                             .cancel_change = cancel_change,
                             .cancel_order = cancel_order,
                             .session = session,
- .offers_many_ends = offers_many_ends,
+                            .offers_many_ends = offers_many_ends,
                             .find_lock = session_find_lock,
                             .status_text = status_text,
                             .leader_text = leader_text,

@@ -339,6 +339,7 @@ static int run_store(struct client *c, struct run *run, const struct handover_no
 {
     const char *dir = c->options->data_dir;
     cache_dir_load(dir, &c->notes);
+    c->inflow.lost_replica = !client_has_replica(c) && c->notes.welcome.cluster;
     if (!client_has_replica(c))
         c->notes.cluster = c->notes.current_ns = 0;
     if (run->welcome.cluster)

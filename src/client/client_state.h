@@ -64,9 +64,11 @@ struct uplink {
     uint64_t connections;
 };
 
-/* It has arrived, and waits for its rewrites to end. */
+/* It has arrived, and waits for its rewrites to end, or for a barrier to pass. */
 struct staged_copy {
     bool exists;
+    bool is_partial; /* it has files with half a value */
+    bool may_be_old; /* it may take the client back, unless the member has a quorum */
     uint64_t number; /* counts them */
     uint64_t index;
     uint64_t since_us; /* CLOCK_BOOTTIME, as tokens are */
@@ -81,6 +83,7 @@ struct inflow {
     uint64_t cluster;      /* whose inode numbers the mount has; 0: unknown */
     bool corrupt;          /* the replica, until a copy replaces it */
     bool diverged;         /* likewise: it has changes that the cluster has lost */
+    bool lost_replica;     /* the store was found empty, though the notes tell of a replica */
     uint32_t renumberings; /* pending jobs that renumber: changes are refused meanwhile */
     uint64_t room_bytes;   /* for HELLO, until a member has welcomed it */
     uint32_t saved_ms_ago;
@@ -245,6 +248,7 @@ void client_barriers_tick(struct client *c);
 /* Sends BARRIER if a request waits for one; with `anyway`, as a heartbeat too. */
 void client_barriers_send(struct client *c, bool anyway);
 void client_barriers_pass(struct client *c, uint64_t token);
+bool client_barriers_need_revealed(const struct client *c, uint64_t token);
 void client_barriers_repaired(struct client *c);
 void client_barriers_session_open(struct client *c);
 

@@ -5,6 +5,9 @@
  * With consistency=local the store keeps the previous values of files that are being rewritten. A
  * copy that was made during a rewrite has none, so it is *staged*: the records go to the copy until
  * those rewrites have ended, and only then is it installed. An outage discards it.
+ *
+ * A copy that may be older than what the client has shown is staged too, until a barrier passes. A
+ * client with a corrupt replica claims no position, so a member that is behind sends it one.
  */
 #include <assert.h>
 #include <stdio.h>
@@ -81,12 +84,18 @@ static void install(struct client *c, uint64_t index)
 static void take_copy(struct client *c)
 {
     struct inflow *in = &c->inflow;
-    if (!in->item.partial || !c->local_reads) {
+    bool is_partial = in->item.partial && c->local_reads;
+    bool may_be_old = in->lost_replica || in->item.index < store_applied_index(c->store);
+    if (!is_partial && !may_be_old) {
         install(c, in->item.index);
         return;
     }
-    report_info("the copy of the volume has files with half a value, and waits for their rewrites");
+    if (is_partial)
+        report_info(
+            "the copy of the volume has files with half a value, and waits for their rewrites");
     in->staged = (struct staged_copy){.exists = true,
+                                      .is_partial = is_partial,
+                                      .may_be_old = may_be_old,
                                       .number = in->staged.number + 1,
                                       .index = in->item.index,
                                       .since_us = clock_boot_us()};
@@ -111,7 +120,8 @@ static bool pass_once_installed(struct client *c, struct bytes_reader *body)
     if (!feed_get_number(body, &token) || token > c->barriers.sent)
         return false;
     staged->passed = token;
-    if (token > staged->since_us + stretched(STAGED_US))
+    staged->may_be_old = false;
+    if (!staged->is_partial || token > staged->since_us + stretched(STAGED_US))
         install_staged(c);
     return true;
 }
@@ -195,6 +205,9 @@ static uint64_t revealed_by(struct client *c, uint8_t type, struct bytes_reader 
     struct store_result result;
     if (!c->local_reads) /* an earlier run may have withheld something */
         return type == FEED_PASSED ? STORE_ANY_INO : 0;
+    uint64_t token;
+    if (type == FEED_PASSED && feed_get_number(&body, &token))
+        return client_barriers_need_revealed(c, token) ? STORE_ANY_INO : 0;
     if (type != FEED_RESULT)
         return 0;
     const struct buf *command =
@@ -278,7 +291,7 @@ static void on_installed(struct client *c)
 {
     bool was_unknown = c->notes.cluster == 0 || c->inflow.diverged;
     c->inflow.copies++;
-    c->inflow.corrupt = c->inflow.diverged = false;
+    c->inflow.corrupt = c->inflow.diverged = c->inflow.lost_replica = false;
     c->corruption_seen = false;
     c->notes.cluster = c->inflow.cluster = c->notes.welcome.cluster;
     c->notes.volume = c->notes.welcome.volume;
@@ -305,8 +318,11 @@ static void tell_events(struct client *c, const struct store_event *events)
 
 static void on_staged(struct client *c, const struct job *job)
 {
-    const struct staged_copy *staged = &c->inflow.staged;
-    if (job->marks == 0 && staged->exists && staged->number == job->copy && !c->closing)
+    struct staged_copy *staged = &c->inflow.staged;
+    if (job->marks > 0 || !staged->exists || staged->number != job->copy || c->closing)
+        return;
+    staged->is_partial = false;
+    if (!staged->may_be_old)
         install_staged(c);
 }
 

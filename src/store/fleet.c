@@ -14,6 +14,7 @@
 #include "store/tables/inode.h"
 #include "store/tables/progress.h"
 #include "store/tables/volumes.h"
+#include "store/tables/withheld.h"
 
 bool store_is_replica(const struct store *s)
 {
@@ -28,6 +29,19 @@ void store_keep_previous(struct store *s)
 bool store_may_withhold(const struct store *s)
 {
     return !s->shows_everything;
+}
+
+int store_is_stand_in(struct store *s, uint64_t ino, bool *is_stand_in)
+{
+    int error;
+    *is_stand_in = false;
+    if (!s->keeps_previous || !store_may_withhold(s))
+        return 0;
+    struct sql *sql = query_begin_saved(s, &error);
+    if (!sql)
+        return error;
+    *is_stand_in = withheld_any(sql) && withheld_count_stand_ins(sql, ino) > 0;
+    return query_end(s, sql, 0);
 }
 
 /* A replica has one volume, and its last stamp is that volume's. */

@@ -100,6 +100,9 @@ void store_keep_previous(struct store *store);
 
 bool store_may_withhold(const struct store *store); /* cheap */
 
+/* Whether a name still shows this inode only because its new file is withheld. A query. */
+int store_is_stand_in(struct store *store, uint64_t ino, bool *is_stand_in);
+
 /* Shows a withheld file as members do, or all with STORE_ANY_INO. Otherwise as store_redo(). */
 int store_reveal(struct store *store, uint64_t ino, struct store_result *result);
 

@@ -131,8 +131,7 @@ void ending_send_overdue(struct mount *m, uint64_t now_us)
 {
     bool quiet = m->endings.requests == m->channel.requests && !m->changing;
     struct ending *e;
-    while ((e = first_of(&m->endings.lingering)) &&
-           (quiet || now_us >= e->since_us + LINGER_US))
+    while ((e = first_of(&m->endings.lingering)) && (quiet || now_us >= e->since_us + LINGER_US))
         step(e, ENDING_ON_TIMER);
 }
 

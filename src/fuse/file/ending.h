@@ -41,7 +41,7 @@ struct endings {
     struct list failed;
     struct timer retry;
     uint8_t encoded[COMMAND_MAX_ENDS * COMMAND_END_BYTES]; /* borrowed by the latest carrier */
-    struct array suspended; /* of struct handover_ending */
+    struct array suspended;                                /* of struct handover_ending */
 };
 
 void endings_init(struct endings *endings);

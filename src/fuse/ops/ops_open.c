@@ -35,6 +35,7 @@
 #include "fuse/special/special.h"
 #include "store/apply/acl.h"
 #include "store/apply/permit.h"
+#include "store/fleet.h"
 
 /* OPEN's and CREATE's. */
 struct open_request {
@@ -176,14 +177,18 @@ static void renewed(struct request *r, int status, const struct store_result *re
         truncate_later(r);
 }
 
-/* result->number: whether the file has a TTL. */
+enum { FOUND_TTL = 1 << 0, FOUND_STAND_IN = 1 << 1 };
+
+/* result->number: those flags. */
 static int open_query(const struct request *r, struct query_result *result)
 {
-    bool has_ttl = false;
+    bool has_ttl = false, is_stand_in = false;
     int status = store_getattr(r->store, r->ino, &result->attr);
     if (status == 0 && result->attr.has_xattrs && (r->fi.flags & O_TRUNC))
         status = store_has_ttl(r->store, r->ino, &has_ttl);
-    result->number = has_ttl;
+    if (status == 0 && handle_writes(r->handle) && !r->replays)
+        status = store_is_stand_in(r->store, r->ino, &is_stand_in);
+    result->number = (has_ttl ? FOUND_TTL : 0) | (is_stand_in ? FOUND_STAND_IN : 0);
     if (status < 0 || !revocation_is_recent(r->mount))
         return status;
     return caller_access(r->fuse, r->store, &result->attr, wanted_access(r->handle));
@@ -205,23 +210,34 @@ static void open_for_truncation(struct request *r)
         request_reply(r, -ETXTBSY);
     else if (!is_write_only(r->fi.flags) && !r->handle->inode->orphan)
         truncate_now(r);
-    else if (r->result.number && command_refusal(renew.op, store_level(r->mount->store)) == 0)
+    else if ((r->result.number & FOUND_TTL) &&
+             command_refusal(renew.op, store_level(r->mount->store)) == 0)
         propose(r, &renew, SUBMIT_TREE,
                 renewed); /* or it could expire before its truncation is committed */
     else
         truncate_later(r);
 }
 
+static void walk_again(struct request *r)
+{
+    request_reply(r, -ESTALE);
+}
+
 /*
  * A file that was removed since the kernel found it is not what a writer wants. ESTALE makes the
  * kernel walk the path again. If that leads to a removed file again, as a bind mount does, it is
- * opened.
+ * opened. Nor does a writer want a stand-in (store/replica/withhold.h), which is revealed first.
  */
 static void opened(struct request *r)
 {
     struct handle *handle = r->handle;
     if (r->status == 0 && !r->stale)
         r->stale = revocation_take_stale(r);
+    if (r->status == 0 && (r->result.number & FOUND_STAND_IN) && !r->stale) {
+        request_barrier(r, (struct backend_barrier){.need_quorum = true, .need_revealed = true},
+                        walk_again);
+        return;
+    }
     bool removed =
         r->status == 0 && r->result.attr.nlink == 0 && store_is_orphan(r->mount->store, r->ino);
     bool misled = removed && handle_writes(handle) && !r->replays && !r->stale;

@@ -23,7 +23,8 @@ enum {
     AT_LOWEST_AWAITED = 28,
     CAPABILITIES_BYTES = 4 + 16 * COMMAND_ID_RANGES,
     KNOWN_FLAGS = (COMMAND_MORE_ENDS << 1) - 1,
-    OPTIONAL_PARTS = COMMAND_LEASED | COMMAND_CAPABLE | COMMAND_CLAIMS | COMMAND_ENDS | COMMAND_MORE_ENDS,
+    OPTIONAL_PARTS =
+        COMMAND_LEASED | COMMAND_CAPABLE | COMMAND_CLAIMS | COMMAND_ENDS | COMMAND_MORE_ENDS,
     KNOWN_SET = (COMMAND_SET_MTIME_NOW << 1) - 1,
 };
 
@@ -264,7 +265,7 @@ static uint16_t optional_parts(const struct command *c)
 {
     return (c->lease ? COMMAND_LEASED : 0) | (c->caller.capabilities ? COMMAND_CAPABLE : 0) |
            (c->claim ? COMMAND_CLAIMS : 0) | (c->ends_claim ? COMMAND_ENDS : 0) |
- (command_end_count(c) > 1 ? COMMAND_MORE_ENDS : 0);
+           (command_end_count(c) > 1 ? COMMAND_MORE_ENDS : 0);
 }
 
 struct buf *command_encode(const struct command *c)
@@ -331,8 +332,7 @@ bool command_decode(struct command *c, uint32_t groups[COMMAND_MAX_GROUPS], cons
     for (const uint8_t *f = op->fields; *f; f++)
         get_field(&r, c, &fields[*f]);
     /* They are row ids and the like, where SQLite's integers have a sign. */
-    if ((c->seq | c->ino | c->parent | c->new_parent | c->session | c->offset) >
-        INT64_MAX)
+    if ((c->seq | c->ino | c->parent | c->new_parent | c->session | c->offset) > INT64_MAX)
         return false;
     return !r.bad && bytes_left(&r) == 0 && (c->flags & ~(unsigned)KNOWN_FLAGS) == 0 &&
            (c->set & ~(unsigned)KNOWN_SET) == 0;

@@ -107,7 +107,7 @@ enum command_flags {
     COMMAND_CAPABLE = 1 << 9,     /* has the caller's capabilities; likewise */
     COMMAND_CLAIMS = 1 << 10,     /* has a claim; likewise */
     COMMAND_ENDS = 1 << 11,       /* carries the end of a rewrite; likewise */
-    COMMAND_UNCLOSED = 1 << 12, /* WRITE, FALLOCATE, SETATTR(size): a close follows (rewrites.h) */
+    COMMAND_UNCLOSED = 1 << 12,  /* WRITE, FALLOCATE, SETATTR(size): a close follows (rewrites.h) */
     COMMAND_MORE_ENDS = 1 << 13, /* carries further ends; set by command_encode() */
 };
 

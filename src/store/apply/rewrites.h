@@ -12,8 +12,9 @@
  * An *end* removes a session's claim. If that was the first, the mark is cleared and the next claim
  * has its turn: its node repeats the command. Without the queue, a node whose end rides on its next
  * claim would keep the file for ever. An end is END_REWRITE, or rides on any other command of the
- * session and is applied before it; from LEVEL_MANY_ENDS on, many can. It names a number and leaves higher ones alone, so a late end
- * cannot cut a later rewrite short. Claims also end with their session.
+ * session and is applied before it; from LEVEL_MANY_ENDS on, many can. It names a number and leaves
+ * higher ones alone, so a late end cannot cut a later rewrite short. Claims also end with their
+ * session.
  *
  * A client is not trusted to end its rewrite, and could outrun the leader's end with ever higher
  * numbers. So a new number does not renew its claim, and the leader names that claim by the index

@@ -15,7 +15,8 @@
  * gains are withheld too. Such a name keeps what it stood for, as a *stand-in*: a key that is
  * replaced by rename is never absent. A stand-in counts as a link.
  *
- * A change by the replica's own client reveals the file at once, marked as on a member.
+ * A change by the replica's own client reveals the file at once, marked as on a member. All files
+ * are revealed before it opens a stand-in for writing, or its writes would go to a replaced file.
  *
  * The volume's row counts a withheld file among its marks. So after a downgrade to 0.3.0, which
  * knows nothing of the tables, the file's next record does not fit, and a copy is fetched.

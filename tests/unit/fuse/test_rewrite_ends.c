@@ -290,7 +290,7 @@ int main(void)
         WITH_REAL_DEADLINES(a_truncation_outlasts_its_deadline_without_a_leader),
         ON_A_MOUNT(unmounting_ends_rewrites),
         ON_A_MOUNT(overdue_ends_share_a_command),
- ON_A_MOUNT(a_change_leaves_no_end_behind),
+        ON_A_MOUNT(a_change_leaves_no_end_behind),
         ON_A_MOUNT(no_end_waits_on_a_quiet_mount),
     };
     return cmocka_run_group_tests_name("rewrite_ends", tests, NULL, NULL);

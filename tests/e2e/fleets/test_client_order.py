@@ -1,0 +1,196 @@
+# SPDX-License-Identifier: MIT
+"""A client shows changes in their order, reports each, and neither loses one nor goes back."""
+import errno
+import os
+import re
+
+import pytest
+
+from clients import fails_with, forget_records, restore, return_to_image, save_image
+from cluster import STRETCH, write_until_done
+from corruption import flip
+from inotify import Watcher
+from transactions import commit
+
+LOCAL = ["-o", "consistency=local"]
+
+
+def catch_up(client):
+    os.getxattr(client.path(".status"), "trusted.raftfs.current")
+
+
+def first_indexes(events):
+    """Of the paths in the lines that an open .raft/events has."""
+    text = b""
+    with pytest.raises(BlockingIOError):
+        while True:
+            text += os.read(events, 1 << 16)
+    return {words[-1].decode(): int(words[0]) for words in map(bytes.split, reversed(text.splitlines()))}
+
+
+def await_watch(watcher, member, name):
+    while ("close_write", name) not in watcher.told():
+        member.write(f"v/{name}", "watched")
+        watcher.take(0.1)
+    os.mkdir(member.path("v/watching"))
+    watcher.wait(("create dir", "watching"))
+
+
+@pytest.mark.each_parameter
+@pytest.mark.parametrize("writer", ["member", "client"])
+def test_closed_files_show_before_the_link_to_them(shared, writer):
+    reader = shared.client(shared.volume(writer))
+    top = shared.nodes[0].path(writer)
+    if writer == "client":
+        top = shared.client(shared.credential("writer", writer, "rw")).mount
+    events = os.open(reader.path(".raft/events"), os.O_RDONLY | os.O_NONBLOCK)
+    try:
+        for k in range(10):
+            files = [os.open(f"{top}/{k}.{i}", os.O_WRONLY | os.O_CREAT | os.O_TRUNC) for i in range(8)]
+            for fd in files:
+                os.write(fd, b"value")
+            for fd in files:
+                os.close(fd)
+            os.symlink(f"{k}.7", f"{top}/{k}.link")
+        catch_up(reader)
+        shown = first_indexes(events)
+    finally:
+        os.close(events)
+    assert [(k, i) for k in range(10) for i in range(8) if shown[f"/{k}.{i}"] > shown[f"/{k}.link"]] == []
+
+
+@pytest.mark.parametrize("way", ["restore", "image"])
+def test_watchers_hear_of_a_value_that_has_gone_back(fleet, way):
+    fleet.start(1)
+    (member,) = fleet.nodes
+    client = fleet.client(fleet.volume("v"))
+    member.write("v/conf", "good")
+    if way == "restore":
+        fleet.ctl("backup", f"{fleet.top}/backup.db")
+    else:
+        save_image(member)
+    with Watcher(client.mount) as watcher:
+        await_watch(watcher, member, "conf")
+        if way == "restore":
+            restore(fleet, member)
+        else:
+            return_to_image(member)
+        watcher.wait(("modify", "conf"), ("close_write", "conf"))
+        assert client.read("conf") == "good"
+
+
+def test_watches_on_what_a_restore_makes_stale_end(fleet):
+    """The directory is not carried over, since its mode differs."""
+    fleet.start(1)
+    (member,) = fleet.nodes
+    client = fleet.client(fleet.volume("v"))
+    commit(member.mount, "put v/conf good", "mkdir v/dir")
+    fleet.ctl("backup", f"{fleet.top}/backup.db")
+    commit(member.mount, "put v/conf bad", "chmod v/dir 700")
+    catch_up(client)
+    with Watcher(client.path("conf")) as of_file, Watcher(client.path("dir")) as of_directory:
+        restore(fleet, member)
+        for watcher in of_file, of_directory:
+            watcher.wait(("delete_self", ""), ("ignored", ""))
+        assert client.read("conf") == "good"
+        of_file.add(client.path("conf"))
+        write_until_done(member, "v/conf", "better")
+        of_file.wait(("close_write", ""))
+
+
+def test_watchers_hear_of_old_versions_that_a_copy_brings(fleet):
+    """One value was withheld, and the other is renamed into place."""
+    member = fleet.add()
+    member.environment[STRETCH] = "1000"
+    fleet.start_all()
+    client = fleet.client(fleet.volume("v"))
+    commit(member.mount, "put v/withheld old", "put v/renamed old", "put v/tmp new")
+    with Watcher(client.mount) as watcher:
+        with open(member.path("v/withheld"), "wb", 0) as f:
+            f.write(b"new")
+            await_watch(watcher, member, "other")
+            assert client.read("withheld") == "old"
+            client.pause()
+            member.kill()
+        member.restart()
+        os.rename(member.path("v/tmp"), member.path("v/renamed"))
+        forget_records(member)
+        client.resume()
+        for name in "withheld", "renamed":
+            while ("close_write", name) not in watcher.told():
+                assert watcher.take(60), watcher.events
+            assert client.read(name) == "new"
+
+
+def append(path):
+    with open(path, "a") as f:
+        f.write("+mine")
+
+
+@pytest.mark.parametrize("has_link", [False, True])
+def test_a_write_reaches_the_open_file_that_was_renamed_over_its_name(fleet, has_link):
+    member = fleet.add()
+    member.environment[STRETCH] = "1000"
+    fleet.start_all()
+    client = fleet.client(fleet.volume("v", "rw"), options=LOCAL)
+    commit(member.mount, "put v/conf old")
+    if has_link:
+        os.link(member.path("v/conf"), member.path("v/link"))
+    with open(member.path("v/tmp"), "wb", 0) as f:
+        f.write(b"theirs")
+        os.rename(member.path("v/tmp"), member.path("v/conf"))
+        catch_up(client)
+        assert client.read("conf") == "old"
+        append(client.path("conf"))
+    assert member.read("v/conf") == "theirs+mine"
+    assert not has_link or member.read("v/link") == "old"
+
+
+def test_a_change_of_mode_reaches_the_open_file_that_was_renamed_over_its_name(fleet):
+    member = fleet.add()
+    member.environment[STRETCH] = "1000"
+    fleet.start_all()
+    client = fleet.client(fleet.volume("v", "rw"), options=LOCAL)
+    commit(member.mount, "put v/conf old")
+    with open(member.path("v/tmp"), "wb", 0) as f:
+        f.write(b"theirs")
+        os.rename(member.path("v/tmp"), member.path("v/conf"))
+        catch_up(client)
+        os.chmod(client.path("conf"), 0o600)
+    assert os.stat(member.path("v/conf")).st_mode & 0o777 == 0o600
+
+
+def connections(client):
+    return int(re.search(r"^raftfs_client_connections_total (\d+)", client.read(".raft/metrics"), re.M)[1])
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("fault", ["page", "header"])
+def test_a_repair_does_not_take_a_client_back(fleet, fault):
+    fleet.start(3)
+    *others, late = fleet.nodes
+    key = fleet.volume("v")
+    commit(others[0].mount, "put v/conf one", "put v/large " + "".join(f"line-{k}." for k in range(30000)))
+    client = fleet.client(key, options=["-o", "timeout=1"])
+    assert late.read("v/conf") == "one"
+    late.stop()
+    fleet.wait_leader()
+    commit(others[0].mount, "put v/conf two")
+    client.wait_value("conf", "two")
+    for node in client, *others:
+        node.stop()
+    with open(f"{client.data}/store.db", "rb") as f:
+        flip(f.name, f.read().index(b"line-20000") if fault == "page" else 0)
+    late.restart()
+    client.restart()
+    if fault == "page":
+        fails_with(errno.EUCLEAN, client.read, "large")
+    before = connections(client)
+    client.wait("a whole connection", lambda _: connections(client) >= before + 2)
+    assert client.count("copies") == 0
+    if fault == "page":
+        assert client.read("conf") == "two"
+    for node in others:
+        node.restart()
+    client.wait_healthy()
+    assert client.read("conf") == "two" and "line-20000" in client.read("large")
