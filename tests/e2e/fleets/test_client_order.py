@@ -1,13 +1,13 @@
 # SPDX-License-Identifier: MIT
 """A client shows changes in their order, reports each, and neither loses one nor goes back."""
+import contextlib
 import errno
 import os
-import re
 
 import pytest
 
 from clients import fails_with, forget_records, restore, return_to_image, save_image
-from cluster import STRETCH, write_until_done
+from cluster import PATIENCE_S, STRETCH, until_done, write_until_done
 from corruption import flip
 from inotify import Watcher
 from transactions import commit
@@ -106,19 +106,24 @@ def test_watchers_hear_of_old_versions_that_a_copy_brings(fleet):
     client = fleet.client(fleet.volume("v"))
     commit(member.mount, "put v/withheld old", "put v/renamed old", "put v/tmp new")
     with Watcher(client.mount) as watcher:
-        with open(member.path("v/withheld"), "wb", 0) as f:
-            f.write(b"new")
+        fd = os.open(member.path("v/withheld"), os.O_WRONLY | os.O_TRUNC)
+        try:
+            os.write(fd, b"new")
             await_watch(watcher, member, "other")
             assert client.read("withheld") == "old"
             client.pause()
             member.kill()
+        finally:
+            with contextlib.suppress(OSError):  # the member is dead
+                os.close(fd)
         member.restart()
+        until_done(lambda: os.listdir(member.mount))
         os.rename(member.path("v/tmp"), member.path("v/renamed"))
         forget_records(member)
         client.resume()
         for name in "withheld", "renamed":
             while ("close_write", name) not in watcher.told():
-                assert watcher.take(60), watcher.events
+                assert watcher.take(PATIENCE_S), watcher.events
             assert client.read(name) == "new"
 
 
@@ -160,10 +165,6 @@ def test_a_change_of_mode_reaches_the_open_file_that_was_renamed_over_its_name(f
     assert os.stat(member.path("v/conf")).st_mode & 0o777 == 0o600
 
 
-def connections(client):
-    return int(re.search(r"^raftfs_client_connections_total (\d+)", client.read(".raft/metrics"), re.M)[1])
-
-
 @pytest.mark.long
 @pytest.mark.parametrize("fault", ["page", "header"])
 def test_a_repair_does_not_take_a_client_back(fleet, fault):
@@ -174,8 +175,7 @@ def test_a_repair_does_not_take_a_client_back(fleet, fault):
     client = fleet.client(key, options=["-o", "timeout=1"])
     assert late.read("v/conf") == "one"
     late.stop()
-    fleet.wait_leader()
-    commit(others[0].mount, "put v/conf two")
+    write_until_done(others[0], "v/conf", "two")
     client.wait_value("conf", "two")
     for node in client, *others:
         node.stop()
@@ -185,8 +185,8 @@ def test_a_repair_does_not_take_a_client_back(fleet, fault):
     client.restart()
     if fault == "page":
         fails_with(errno.EUCLEAN, client.read, "large")
-    before = connections(client)
-    client.wait("a whole connection", lambda _: connections(client) >= before + 2)
+    before = client.metric("client_connections_total")
+    client.wait("a whole connection", lambda _: client.metric("client_connections_total") >= before + 2)
     assert client.count("copies") == 0
     if fault == "page":
         assert client.read("conf") == "two"

@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: MIT
 """Clients and members are upgraded independently: either may run a release from 0.3.0 on."""
+import contextlib
 import errno
 import fcntl
 import os
+import struct
 
 import pytest
 
@@ -12,7 +14,8 @@ from corruption import scrub
 from fleets import volumes
 from histories import ctl, log, shell
 from locking import COUNT, finish, is_free, opened, python
-from released import FOURTH, LEVELS, VERSIONS, released, since
+from mock_client import COMMAND, MockClient, command, message
+from released import FIFTH, FOURTH, LEVELS, VERSIONS, released, since
 from restarts import eventually, install, restart, try_restart
 from stored import fill, fill_level_1
 from transactions import attempt, commit, revision
@@ -106,6 +109,13 @@ def work(fleet, rw, top):
             finish(counter)
     assert rw.read(f"{top}/value") == "20\n"
 
+    for path in here, there:  # the link follows the ends of several rewrites
+        with contextlib.ExitStack() as stack:
+            for k in range(4):
+                stack.enter_context(open(f"{path}/closed{k}", "wb", 0)).write(b"value")
+        os.symlink("closed3", f"{path}/link")
+        os.unlink(f"{path}/link")
+
     rw.write(f"{top}/expires", "")
     os.setxattr(f"{here}/expires", "user.raftfs.ttl", b"1s")
     eventually("expiry", lambda: not os.path.exists(f"{there}/expires"))
@@ -191,6 +201,28 @@ def test_new_clients_of_a_released_cluster_work_and_leave_replicas_that_the_rele
         client.restart()
     assert check_replicas(fleet) == [0, 0]
     stop_and_expire(member, rw)
+
+
+def test_a_client_may_send_many_ends_only_once_every_member_knows_them(fleet):
+    def many_ends(session):
+        end_rewrite, ends_and_more_ends = 22, 1 << 11 | 1 << 13
+        fields = struct.pack("<QQBQQQQQ", 5, 1, 1, 6, 1, 7, session, 1)
+        return command(end_rewrite, session, 1, fields, ends_and_more_ends)
+
+    start_members(fleet, 2, FIFTH)
+    key = fleet.credential("mock", "v", "rw")
+    new, old = fleet.nodes
+    restart_as(new)
+    fleet.wait_whole()
+    with MockClient(new.client_address, key) as c:
+        c.handshake()
+        c.send(message(COMMAND, many_ends(c.open_session(1)[0])))
+        assert "it sent a" in c.refusal()
+    restart_as(old)
+    new.wait_level()
+    with MockClient(new.client_address, key) as c:
+        c.handshake()
+        assert c.apply(many_ends(c.open_session(2)[0])) == 0
 
 
 class Appender(Writer):

@@ -3,6 +3,7 @@
 #include <errno.h>
 
 #include "base/clock.h"
+#include "base/level.h"
 #include "fuse/file/ending.h"
 #include "fuse/file/inode.h"
 #include "rewrite_fixture.h"

@@ -223,10 +223,51 @@ static void damaged_commands_are_decoded_or_refused(void **state)
     }
 }
 
+static void many_ends_come_back(void **state)
+{
+    (void)state;
+    uint8_t room[COMMAND_MAX_ENDS * COMMAND_END_BYTES];
+    uint32_t groups[COMMAND_MAX_GROUPS];
+    struct command c = example(COMMAND_WRITE), back;
+    for (unsigned count = 1; count <= COMMAND_MAX_ENDS; count++) {
+        command_add_end(&c, (struct command_end){count, count | REWRITES_EARLY}, room);
+        struct buf *b = command_encode(&c);
+        assert_true(command_decode(&back, groups, b->data, b->bytes));
+        assert_int_equal(!!(back.flags & COMMAND_MORE_ENDS), count > 1);
+        assert_int_equal(command_end_count(&back), count);
+        assert_memory_equal(back.data, "data", 4);
+        for (unsigned k = 0; k < count; k++) {
+            assert_int_equal(command_get_end(&back, k).ino, k + 1);
+            assert_int_equal(command_get_end(&back, k).claim, (k + 1) | REWRITES_EARLY);
+        }
+        for (uint32_t n = 0; n < b->bytes && count == 3; n++)
+            assert_false(command_decode(&back, groups, b->data, n));
+        buf_unref(b);
+    }
+}
+
+static void an_invalid_end_is_no_command(void **state)
+{
+    (void)state;
+    const struct command_end invalid[] = {{1, 0}, {UINT64_MAX, 1}};
+    uint8_t room[COMMAND_MAX_ENDS * COMMAND_END_BYTES];
+    uint32_t groups[COMMAND_MAX_GROUPS];
+    for (int i = 0; i < 2; i++) {
+        struct command c = example(COMMAND_WRITE), back;
+        command_add_end(&c, (struct command_end){1, 1}, room);
+        command_add_end(&c, invalid[i], room);
+        struct buf *b = command_encode(&c);
+        assert_false(command_decode(&back, groups, b->data, b->bytes));
+        buf_unref(b);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(every_op_comes_back),
+        cmocka_unit_test(many_ends_come_back),
+        cmocka_unit_test(an_invalid_end_is_no_command),
         cmocka_unit_test(the_bytes_are_those_of_the_first_release),
         cmocka_unit_test(sealing_and_stamping_change_the_header_only),
         cmocka_unit_test(names_that_no_directory_can_hold_are_refused),
