@@ -196,6 +196,7 @@ static struct {
 
 static void begin_ends(struct mount *m)
 {
+    m->claim_counter++;
     for (uint32_t i = 0; i < burst.ends; i++) {
         struct inode *inode = inode_get(m, 1000 + i);
         ending_begin(inode);
