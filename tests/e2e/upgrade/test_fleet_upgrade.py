@@ -113,8 +113,8 @@ def work(fleet, rw, top):
         with contextlib.ExitStack() as stack:
             for k in range(4):
                 stack.enter_context(open(f"{path}/closed{k}", "wb", 0)).write(b"value")
-        os.symlink("closed3", f"{path}/link")
-        os.unlink(f"{path}/link")
+        os.symlink("closed3", f"{path}/current")
+        os.unlink(f"{path}/current")
 
     rw.write(f"{top}/expires", "")
     os.setxattr(f"{here}/expires", "user.raftfs.ttl", b"1s")
