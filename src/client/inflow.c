@@ -101,6 +101,12 @@ static void take_copy(struct client *c)
                                       .since_us = clock_boot_us()};
 }
 
+/* Without local reads nothing may be withheld, though a staged copy or an earlier run has. */
+static uint64_t revealed_by_pass(const struct client *c, uint64_t token)
+{
+    return !c->local_reads || client_barriers_need_revealed(c, token) ? STORE_ANY_INO : 0;
+}
+
 static void install_staged(struct client *c)
 {
     struct staged_copy *staged = &c->inflow.staged;
@@ -109,8 +115,11 @@ static void install_staged(struct client *c)
     bytes_put_u64(&w, staged->passed);
     staged->exists = false;
     install(c, staged->index);
-    if (staged->passed)
-        replica_add(c->replica, job_new(JOB_MESSAGE, FEED_PASSED, buf_copy(token, sizeof(token))));
+    if (!staged->passed)
+        return;
+    struct job *job = job_new(JOB_MESSAGE, FEED_PASSED, buf_copy(token, sizeof(token)));
+    job->reveals = revealed_by_pass(c, staged->passed);
+    replica_add(c->replica, job);
 }
 
 static bool pass_once_installed(struct client *c, struct bytes_reader *body)
@@ -203,12 +212,10 @@ static bool deliver(struct client *c, uint8_t type, struct bytes_reader *body)
 static uint64_t revealed_by(struct client *c, uint8_t type, struct bytes_reader body)
 {
     struct store_result result;
-    if (!c->local_reads) /* an earlier run may have withheld something */
-        return type == FEED_PASSED ? STORE_ANY_INO : 0;
     uint64_t token;
     if (type == FEED_PASSED && feed_get_number(&body, &token))
-        return client_barriers_need_revealed(c, token) ? STORE_ANY_INO : 0;
-    if (type != FEED_RESULT)
+        return revealed_by_pass(c, token);
+    if (type != FEED_RESULT || !c->local_reads)
         return 0;
     const struct buf *command =
         feed_get_result(&body, &result) ? changes_command(c->session.changes, result.seq) : NULL;
