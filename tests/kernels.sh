@@ -12,8 +12,9 @@
 # build/kernels/results.
 #
 # COMMAND runs in the top directory of the source. Environment:
-#   RAFTFS       the daemon (default: build/none/src/raftfs)
-#   QEMU_ACCEL   kvm is much faster, where it works (default: tcg)
+#   RAFTFS         the daemon (default: build/none/src/raftfs)
+#   QEMU_ACCEL     kvm is much faster, where it works (default: tcg)
+#   QEMU_LIMIT_S   a guest that runs for longer is stopped, and fails (default: no limit)
 set -euo pipefail
 cd -P "$(dirname "$0")/.."
 export LC_ALL=C.UTF-8 # apt-cache translates its output
@@ -102,7 +103,8 @@ boot() {
     rm -f "$work/disk"
     truncate -s 8G "$work/disk"
     mkfs.ext4 -q "$work/disk"
-    qemu-system-x86_64 -accel "${QEMU_ACCEL:-tcg}" -cpu max -smp 2 -m 3G -nodefaults -no-reboot \
+    timeout --foreground --verbose --kill-after 60 "${QEMU_LIMIT_S:-0}" \
+        qemu-system-x86_64 -accel "${QEMU_ACCEL:-tcg}" -cpu max -smp 2 -m 3G -nodefaults -no-reboot \
         -display none -serial stdio -nic none \
         -kernel "$root/boot/vmlinuz-$release" -initrd "$work/initrd.cpio" \
         -append "console=ttyS0 quiet panic=-1 mitigations=off" \

@@ -27,6 +27,7 @@ at_once=$((2 * $(nproc))) # tests: they wait for disks and for each other more t
 light_at_once=$((3 * $(nproc)))
 apt_get=(apt-get -q -o Acquire::Retries=5 -o DPkg::Lock::Timeout=300)
 
+export QEMU_LIMIT_S=3600 # for a guest that hangs
 export ASAN_OPTIONS=abort_on_error=1 UBSAN_OPTIONS=halt_on_error=1 TSAN_OPTIONS=halt_on_error=1
 
 install_packages() {
@@ -138,23 +139,19 @@ debian13() {
     cp $log "$report.json" && return $status
 }
 
-# conda NAME PACKAGE...: installs them from conda-forge into build/conda/NAME.
+# conda DIRECTORY PACKAGE...: installs them there, from conda-forge.
 conda() {
     hash micromamba || { echo "run.sh: install micromamba; it fetches ${*:2}" && return 1; }
-    rm -rf "build/conda/$1"
-    micromamba create -q -y -p "$PWD/build/conda/$1" --override-channels -c conda-forge "${@:2}"
+    rm -rf "$1"
+    (umask 022 && micromamba create -q -y -p "$1" --override-channels -c conda-forge "${@:2}")
 }
 
 # newest_sqlite: the plans of the store's statements, which change between SQLite's releases.
+# meson's --wrapper would change the name of the log.
 newest_sqlite() {
     local lib=$PWD/build/conda/sqlite/lib
-    conda sqlite libsqlite && ls "$lib"/libsqlite3.so.0 &&
-        meson_test none --wrapper "env 'LD_LIBRARY_PATH=$lib'" store-plans store-scrub
-}
-
-# with_consul_programs COMMAND...
-with_consul_programs() {
-    PATH=$PATH:$PWD/build/conda/consul/bin "$@"
+    conda "${lib%/lib}" libsqlite && ls "$lib"/libsqlite3.so.0 &&
+        LD_LIBRARY_PATH=$lib meson_test none store-plans store-scrub
 }
 
 # on_kernel KERNEL MARKERS FILE...: those end-to-end tests, under QEMU.
@@ -162,7 +159,7 @@ on_kernel() {
     local log=build/kernels/results/${report##*/}.xml status=0
     rm -f "$log"
     "${apt_get[@]}" update || true # the archive drops old kernels
-    timeout --foreground 3600 tests/kernels.sh "$1" -- env PYTEST_DISABLE_PLUGIN_AUTOLOAD=1 /usr/bin/python3 \
+    tests/kernels.sh "$1" -- env PYTEST_DISABLE_PLUGIN_AUTOLOAD=1 /usr/bin/python3 \
         -m pytest -q --tb=short -p xdist.plugin --numprocesses 2 --durations 20 \
         --junitxml="/results/${log##*/}" -m "$2" "${@:3}" || status=1
     cp "$log" "$report.xml" && return $status
@@ -386,12 +383,17 @@ release_packages() {
     phase package-trixie tests/package.sh trixie
 }
 
+# The programs run as another user, who may not enter the clone. The comparison is with one version.
 release_consul() {
+    local top
     install_packages patroni postgresql
+    top=$(mktemp -d -p /tmp)
+    chmod 755 "$top"
     phase build build none
-    phase consul-programs conda consul consul traefik vault opentofu
-    phase consul with_consul_programs seeded tests/consul/run.py
-    phase consul-failover with_consul_programs tests/consul/failover.py
+    phase consul-programs conda "$top/conda" consul=1.7.3 traefik vault opentofu
+    PATH=$top/conda/bin:$PATH phase consul seeded tests/consul/run.py
+    PATH=$top/conda/bin:$PATH phase consul-failover tests/consul/failover.py
+    rm -rf "$top"
 }
 
 # release_kernel KERNEL files|security
