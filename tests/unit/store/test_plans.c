@@ -52,7 +52,10 @@ static bool has_word(const char *words, const char *word)
     return strstr(padded, wanted) != NULL;
 }
 
-/* `step` is a line of EXPLAIN QUERY PLAN. An automatic index is filled by a scan, at each run. */
+/*
+ * `step` is a line of EXPLAIN QUERY PLAN. An automatic index is filled by a scan, at each run. For
+ * min() and max(), SQLite calls a scan SEARCH too, but names no constraint in parentheses.
+ */
 static bool is_expected(const struct sql_statement *statement, const char *step)
 {
     char table[64];
@@ -61,6 +64,8 @@ static bool is_expected(const struct sql_statement *statement, const char *step)
     if (strstr(step, "AUTOMATIC"))
         return statement->sorts && sscanf(step, "SEARCH %63s", table) == 1 &&
                has_word(statement->scans, table);
+    if (!strchr(step, '(') && sscanf(step, "SEARCH %63s", table) == 1)
+        return has_word(statement->scans, table);
     if (strstr(step, "CONSTANT ROW") || sscanf(step, "SCAN %63s", table) != 1)
         return true;
     bool is_subquery = table[0] == '('; /* its own steps say where its rows come from */
@@ -96,6 +101,8 @@ static void bad_plans_are_recognized(void **state)
     static const struct sql_statement bad[] = {
         {.text = "SELECT ino FROM inode WHERE size=?1"},
         {.text = "SELECT ino FROM inode WHERE size=?1", .scans = "dentry", .sorts = true},
+        {.text = "SELECT max(size) FROM inode"},
+        {.text = "SELECT min(cookie) FROM dentry WHERE ino=?1"},
         {.text = "SELECT ino FROM dentry ORDER BY parent, cookie"},
         {.text = "SELECT ino FROM dentry WHERE parent=?1 ORDER BY ino"},
         {.text = "SELECT 1 FROM inode a CROSS JOIN inode b ON a.size=b.size", .scans = "a"},
