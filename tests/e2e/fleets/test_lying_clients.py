@@ -215,11 +215,11 @@ def test_commands_stay_in_the_volume(shared):
         c.handshake()
         session, _ = c.open_session(1)
         assert c.apply(command(WRITE_OP, session, 1, write_fields(outside))) == errno.ESTALE
-        assert c.apply(command(END_LEASE_OP, session, 2, struct.pack("<QQ", 1, 1))) != 0
+        assert c.apply(command(END_LEASE_OP, session, 2, struct.pack("<QQ", 1, 1))) == errno.EPERM
         assert c.apply(command(WRITE_OP, session, 3, write_fields(inside))) == 0
         c.send(message(FIND_LOCK, bytes(8) + command(LOCK_OP, session, 1, lock_fields(outside))))
         answer = c.expect(LOCK_FOUND)
-        assert struct.unpack_from("<8xH", answer)[0] != 0 and not any(answer[10:])
+        assert struct.unpack_from("<8xH", answer)[0] == errno.ESTALE and not any(answer[10:])
     assert (member.read("confined/key"), member.read("beyond")) == ("lies", "true")
 
 
@@ -345,21 +345,31 @@ def test_an_inode_number_that_is_used_again_crashes_no_member(shared):
         for k in 0, 0, 1, 0, 2, 1, 1, 2, 0:
             make, fields, remove = kinds[k]
             assert c.run(make, name_fields(1, b"it") + struct.pack("<Q", c.session << 32 | 1) + fields) == 0
-            with contextlib.suppress(OSError):
+            with of_a_replaced_inode():
                 fds.append(os.open(member.path("again/it"), os.O_RDONLY if k else os.O_RDWR))
                 stack.callback(close_quietly, fds[-1])
             for removed in False, True:
                 assert not removed or c.run(remove, name_fields(1, b"it")) == 0
                 for fd, call in ((fd, call) for fd in fds for call in calls):
-                    with contextlib.suppress(OSError):
+                    with of_a_replaced_inode():
                         call(fd)
         assert fds
     member.write("again/key", "v")
     assert os.listdir(member.path("again")) == ["key"] and member.status()["health"] == "ok"
 
 
+@contextlib.contextmanager
+def of_a_replaced_inode():
+    """The file may be gone or of another type. Once a type has changed, the kernel answers EIO itself."""
+    try:
+        yield
+    except OSError as e:
+        assert e.errno in (errno.ENOENT, errno.ESTALE, errno.ENOTDIR, errno.EISDIR, errno.EBADF, errno.EINVAL,
+                           errno.EIO), e
+
+
 def close_quietly(fd):
-    with contextlib.suppress(OSError):
+    with of_a_replaced_inode():
         os.close(fd)
 
 

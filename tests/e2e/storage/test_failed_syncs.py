@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: MIT
 """A failed sync is never retried: the node exits, or discards the file that it was making."""
-import contextlib
 import errno
 import os
 
@@ -10,8 +9,10 @@ from cluster import until_done
 from corruption import flip, scrub
 from faults import FaultyDisk
 from orders import fails_with
+from writers import MOUNT_GONE
 
 MIB = 1024 * 1024
+UNKNOWN_OUTCOME = {*MOUNT_GONE, errno.ETIMEDOUT}
 
 
 def check_exit(node, path):
@@ -30,10 +31,11 @@ def test_a_sync_of_the_store_fails(cluster, name, switch):
     until_done(lambda: node.write("key", "new" * 9000))
     root = node.open_root()
     disk.make(switch)
-    with pytest.raises(OSError):
+    with pytest.raises(OSError) as failed:
         for i in range(80):  # beyond the size at which changes wait for a checkpoint
             node.write(f"filler{i}", "x" * MIB, root)
     os.close(root)
+    assert failed.value.errno in UNKNOWN_OUTCOME, failed.value
     check_exit(node, f"{node.data}/{name}")
     node.restart()
     assert until_done(lambda: node.read("key")) == "new" * 9000
@@ -62,8 +64,9 @@ def test_a_sync_of_a_directory_fails(cluster):
     node.start()
     node.write("key", "value")
     disk.fail_once()
-    with contextlib.suppress(OSError):
+    with pytest.raises(OSError) as failed:
         node.write(".raft/snapshot", "now")
+    assert failed.value.errno in UNKNOWN_OUTCOME, failed.value
     check_exit(node, f"{node.data}/snapshots")
     node.restart()
     assert until_done(lambda: node.read("key")) == "value"
