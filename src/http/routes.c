@@ -53,6 +53,8 @@ static struct reply serve_token(const struct request *request)
 enum {
     SUBTREE = 1 << 0, /* also the paths beneath it */
     TOKEN = 1 << 1,
+    /* 500 replaces 503, as in Consul. Patroni and Go's client give up a lock at any other error. */
+    CONSUL = 1 << 2,
 };
 
 static const char reading[] = "GET, HEAD";
@@ -76,14 +78,14 @@ static const struct route {
     {"/api/token", reading, TOKEN, serve_token},
     {"/api/changes", reading, TOKEN, serve_changes},
     {"/api/keys", reading, TOKEN | SUBTREE, serve_keys},
-    {"/v1/kv", "GET, HEAD, PUT, DELETE", TOKEN | SUBTREE, serve_kv},
-    {"/v1/txn", "PUT", TOKEN, serve_txn},
-    {"/v1/session/create", "PUT", TOKEN, serve_session_create},
-    {"/v1/session/destroy", "PUT", TOKEN | SUBTREE, serve_session_destroy},
-    {"/v1/session/renew", "PUT", TOKEN | SUBTREE, serve_session_renew},
-    {"/v1/session/info", reading, TOKEN | SUBTREE, serve_session_info},
-    {"/v1/session/list", reading, TOKEN, serve_session_list},
-    {"/v1/session/node", reading, TOKEN | SUBTREE, serve_session_node},
+    {"/v1/kv", "GET, HEAD, PUT, DELETE", TOKEN | CONSUL | SUBTREE, serve_kv},
+    {"/v1/txn", "PUT", TOKEN | CONSUL, serve_txn},
+    {"/v1/session/create", "PUT", TOKEN | CONSUL, serve_session_create},
+    {"/v1/session/destroy", "PUT", TOKEN | CONSUL | SUBTREE, serve_session_destroy},
+    {"/v1/session/renew", "PUT", TOKEN | CONSUL | SUBTREE, serve_session_renew},
+    {"/v1/session/info", reading, TOKEN | CONSUL | SUBTREE, serve_session_info},
+    {"/v1/session/list", reading, TOKEN | CONSUL, serve_session_list},
+    {"/v1/session/node", reading, TOKEN | CONSUL | SUBTREE, serve_session_node},
     {"/v1/status/leader", reading, 0, serve_leader},
     {"/v1/status/peers", reading, 0, serve_peers},
     {"/v1/agent/self", reading, 0, serve_agent},
@@ -179,6 +181,8 @@ struct reply request_route(struct request *request)
     if (denied)
         return reply_line(403, "%s", denied);
     struct reply reply = route->handler(request);
+    if (reply.status == 503 && (route->flags & CONSUL))
+        reply.status = 500;
     if (request_only_reads(request) && !is_still_granted(request)) {
         reply_free(&reply);
         return reply_line(403, "the token was revoked or narrowed during the request");

@@ -328,9 +328,6 @@ struct reply operations_run(struct operations *ops)
     txn_pool_hold();
     struct reply refusal = repeat_attempts(ops);
     txn_pool_release();
-    for (size_t i = 0; i < ops->count; i++)
-        if (names_session(&ops->all[i]))
-            return session_status(refusal);
     return refusal;
 }
 

@@ -21,13 +21,6 @@ void session_free(struct session *session)
     session->shown = NULL;
 }
 
-struct reply session_status(struct reply reply)
-{
-    if (reply.status == 503)
-        reply.status = 500;
-    return reply;
-}
-
 /* ---- Names ---- */
 
 /* The key as seen from the parent of the sessions' directory, with ../ where it is outside. */

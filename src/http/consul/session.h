@@ -55,9 +55,6 @@ static inline bool session_is_valid(const struct session *session)
 
 void session_free(struct session *session);
 
-/* Patroni and Go's client retry only status 500, which Consul gives without a leader. */
-struct reply session_status(struct reply reply);
-
 /* ---- Files ---- */
 
 /* With a NULL `name`, the session's directory. */

@@ -217,7 +217,7 @@ struct reply serve_session_create(const struct request *request)
     if (!reply.status)
         reply = render(json_pack("{s:s}", "ID", session.id), &parameters);
     session_free(&session);
-    return session_status(reply);
+    return reply;
 }
 
 /* ---- destroy and renew ---- */
@@ -240,7 +240,7 @@ struct reply serve_session_destroy(const struct request *request)
     if (!reply.status && session.state != SESSION_ABSENT)
         reply = session_destroy(session.id);
     session_free(&session);
-    return reply.status ? session_status(reply) : render(json_true(), &parameters);
+    return reply.status ? reply : render(json_true(), &parameters);
 }
 
 struct reply serve_session_renew(const struct request *request)
@@ -257,7 +257,7 @@ struct reply serve_session_renew(const struct request *request)
     if (!reply.status)
         reply = reply_line(404, "Session id '%s' not found", request->rest);
     session_free(&session);
-    return session_status(reply);
+    return reply;
 }
 
 /* ---- info, list and node ---- */
@@ -325,7 +325,7 @@ static struct reply list(const struct request *request, const char *id, const ch
         reply.consul = headers;
     }
     json_decref(found);
-    return session_status(reply);
+    return reply;
 }
 
 struct reply serve_session_info(const struct request *request)

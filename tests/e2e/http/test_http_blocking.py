@@ -97,7 +97,7 @@ def test_changes_across_compacted_events_and_restarts(node, server, serve):
     waiting = [send(server, *query) for query in queries]
     server.wait_blocked(2)
     node.kill()
-    assert [receive(query).status for query in waiting] == [503, 503]
+    assert [receive(query).status for query in waiting] == [500, 500]
     node.restart()
     until_done(lambda: os.unlink(node.path("app/key")))
     deletion_is_seen([send(server, *query) for query in queries])
@@ -132,7 +132,7 @@ def test_a_node_that_is_cut_from_its_leader_ends_its_queries(cluster, serve):
             stack.callback(run, "ip", "-n", source.netns, "route", "del", *route)
         write_until_done(third, "key", "new")
         reply = receive(query)
-    if reply.status == 503:
+    if reply.status == 500:
         assert "No cluster leader" in reply.text
     else:  # another node was elected
         assert reply.values == {"key": b"new"}

@@ -374,14 +374,14 @@ def test_without_a_quorum_only_stale_reads_work(cluster, serve):
         waiting = pool.submit(server.get, f"key?index={index}&wait=10m")
         until("a blocked query", lambda: server.threads()["blocked"] or waiting.done())
         lost.kill()
-        refused(waiting.result(), 503, "No cluster leader")  # it could no longer learn of a change
+        refused(waiting.result(), 500, "No cluster leader")  # it could no longer learn of a change
     for reply in server.get("key"), server.get("absent"), server.put("key"), server.delete("?recurse"):
-        refused(reply, 503, "No cluster leader")
+        refused(reply, 500, "No cluster leader")
     stale = until("the news", lambda: server.get("key?stale"),
                   lambda reply: int(reply.headers["X-Consul-Lastcontact"]) > 1)
     assert (stale.values, stale.headers["X-Consul-Knownleader"]) == ({"key": b"value"}, "false")
     assert server.get("?keys&max_stale=24h").json == ["key"]
-    assert server.get("key?max_stale=1ms").status == 503
+    assert server.get("key?max_stale=1ms").status == 500
     assert server.ask("/v1/status/leader").json == ""
     assert sorted(server.ask("/v1/status/peers").json) == sorted([kept.address, lost.address])
 
@@ -408,9 +408,9 @@ def test_a_counter_loses_nothing_while_leaders_are_killed(three, serve):
                 if old.status == 200:
                     value = old.values["counter"] + name.encode()
                     reply = server.put(f"counter?cas={old.consul_index}", value)
-                    assert reply.status in (200, 503), reply
+                    assert reply.status in (200, 500), reply
                     return reply.json if reply.status == 200 else None
-                assert old.status == 503, old
+                assert old.status == 500, old
                 return False
         return increment
 

@@ -94,11 +94,13 @@ def test_paths_methods_and_headers(server):
     for path in "/absent", "/health/", "/healthy", "/api/keysx", "/page.js%00", "/v10", "//":
         assert server.ask(path).status == 404
     for method, path, status in [
-            ("GET", "/v1/kv/key?raw", 503), ("PUT", "/v1/kv/key", 503), ("DELETE", "/v1/kv/?recurse", 503),
-            ("GET", "/v1/kv/key?index=1", 503), ("GET", "/v1/status/leader", 503), ("GET", "/v1/txn", 405),
+            ("GET", "/v1/kv/key?raw", 500), ("PUT", "/v1/kv/key", 500), ("DELETE", "/v1/kv/?recurse", 500),
+            ("GET", "/v1/session/list", 500), ("GET", "/api/keys/key", 503), ("GET", "/health", 503),
+            ("GET", "/v1/kv/key?index=1", 500), ("GET", "/v1/status/leader", 503), ("GET", "/v1/txn", 405),
             ("POST", "/v1/kv/key", 405), ("PUT", "/v1/catalog/register", 501), ("GET", "/v1/agent/join", 501),
             ("PUT", "/v1/kv/key?acquire=a", 500), ("PUT", "/v1/kv/key?release=a", 500)]:
         assert server.ask(path, TOKEN, method, body=b"v" if method == "PUT" else None).status == status
+    assert server.txn({"KV": {"Verb": "get", "Key": "key"}}).status == 500
 
 
 def test_oversized_and_malformed_requests(server):

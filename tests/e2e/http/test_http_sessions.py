@@ -518,4 +518,4 @@ def test_slow_requests_do_not_hold_up_a_renewal(node: Node, server: Any, verb: s
                 assert server.session(f"renew/{session}").status == 200
             finally:
                 renewed.set()
-        assert {receive(connection).status for connection in slow} <= {200, 503}
+        assert {receive(connection).status for connection in slow} <= {200, 500}
