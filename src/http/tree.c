@@ -26,6 +26,25 @@ int tree_find(int root, const char *key, struct tree_file *file)
     return 0;
 }
 
+int tree_open_local(int root, const char *key, mode_t type)
+{
+    struct tree_file file = {0};
+    int replica = openat(root, ".raft/local", O_PATH | O_DIRECTORY | O_CLOEXEC);
+    if (replica < 0)
+        return -errno;
+    int error = tree_find(replica, key, &file);
+    close(replica);
+    if (error)
+        return error == -ENOTDIR || error == -ELOOP ? -ENOENT : error;
+    int fd = -ENOENT;
+    if ((file.stat.st_mode & S_IFMT) == type) {
+        fd = open(file.link, O_RDONLY | O_CLOEXEC);
+        fd = fd < 0 ? -errno : fd;
+    }
+    close(file.fd);
+    return fd;
+}
+
 struct reply tree_failure(int error)
 {
     switch (error) {

@@ -27,6 +27,12 @@ struct tree_file {
 /* 0 or -errno. A symbolic link in the last component is found, not followed. */
 int tree_find(int root, const char *key, struct tree_file *file);
 
+/*
+ * Opens a key for reading in this node's replica, which needs no quorum and waits for no rewrite.
+ * `type` is S_IFREG or S_IFDIR. A descriptor, or -errno; -ENOENT also if it has another type.
+ */
+int tree_open_local(int root, const char *key, mode_t type);
+
 /* The reply for a failed system call on a key. */
 struct reply tree_failure(int error);
 

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "http/consul/swap.h"
 #include "http/mount.h"
 #include "http/tree.h"
 
@@ -71,7 +72,7 @@ static char *search(int replica, const char *directory, struct array *stack)
             strncmp(name, reserved, strlen(reserved)) == 0 ||
             snprintf(path, sizeof(path), "%s/%s", directory, name) >= KEY_BYTES)
             continue;
-        if (entry->d_type == DT_REG)
+        if (entry->d_type == DT_REG && !swap_has_name(name))
             return memory_strdup(path);
         if (entry->d_type == DT_DIR && !scope_is_hidden(path)) {
             array_append(stack, "", 1);

@@ -8,8 +8,12 @@
 
 #include "http/consul/parameters.h"
 #include "http/consul/session_id.h"
+#include "http/consul/swap.h"
 #include "http/mount.h"
+#include "http/tree.h"
 #include "http/txn_pool.h"
+
+enum { SWAP_READS = 3 }; /* of a prefix whose swap files vanish before they are recognized */
 
 static const char unknown[] = "it is unknown whether the change was applied";
 
@@ -21,16 +25,23 @@ struct readout *readout_new(bool stale)
     return readout;
 }
 
+static void clear_sections(struct readout *readout)
+{
+    array_free(&readout->items);
+    for (size_t i = 0; i < readout->keys.bytes / sizeof(char *); i++)
+        memory_free(((char **)readout->keys.data)[i]);
+    array_free(&readout->keys);
+    for (unsigned i = 0; i < readout->section_count; i++)
+        readout->sections[i] = (struct section){0};
+}
+
 void readout_free(struct readout *readout)
 {
     if (!readout)
         return;
     txn_script_free(&readout->script);
     txn_reply_free(&readout->reply);
-    array_free(&readout->items);
-    for (size_t i = 0; i < readout->keys.bytes / sizeof(char *); i++)
-        memory_free(((char **)readout->keys.data)[i]);
-    array_free(&readout->keys);
+    clear_sections(readout);
     memory_free(readout);
 }
 
@@ -60,6 +71,7 @@ unsigned readout_add(struct readout *readout, const struct scope *scope, enum re
 {
     struct txn_script *script = &readout->script;
     unsigned number = begin_section(readout);
+    readout->has_prefix = readout->has_prefix || scope->kind != SCOPE_KEY;
     if (scope->kind != SCOPE_KEY)
         add_listing(script, detail == READOUT_LEVEL ? "list" : "tree", scope->path, detail,
                     scope->kind == SCOPE_PREFIX ? scope_name_prefix(scope) : "");
@@ -171,7 +183,7 @@ const struct item *readout_find(const struct section *section, const char *path)
 static bool is_key_of(const struct item *item, const struct scope *scope)
 {
     return S_ISREG(item->mode) && *item->key && scope_contains(scope, item->key) &&
-           (scope->kind == SCOPE_KEY || !scope_is_hidden(item->path));
+           (scope->kind == SCOPE_KEY || !(item->is_swap || scope_is_hidden(item->path)));
 }
 
 const struct item *readout_next_key(const struct section *section, const struct scope *scope,
@@ -276,16 +288,47 @@ static struct reply explain(const struct readout *readout)
     }
 }
 
+/* A file that is unreadable or gone stays a key. 0 or -errno; -ENOENT only if nothing else failed.
+ */
+static int mark_swap_files(int root, struct readout *readout)
+{
+    struct item *items = (struct item *)readout->items.data;
+    int error = 0;
+    for (size_t i = 0; i < readout->items.bytes / sizeof(*items); i++) {
+        struct item *item = &items[i];
+        if (!S_ISREG(item->mode) || !swap_has_name(item->path))
+            continue;
+        int found = item->value ? swap_has_magic(item->value, item->bytes)
+                                : swap_read_magic(root, item->path);
+        item->is_swap = found == 1;
+        if (found == -ENOENT)
+            error = found;
+        else if (found < 0 && found != -EACCES)
+            return found;
+    }
+    return error;
+}
+
 static struct reply run(int root, void *argument)
 {
     struct readout *readout = argument;
     enum txn_wanted wanted = readout->section_count > 0 ? TXN_RESULTS : TXN_OUTCOME;
-    readout->error = txn_pool_run(root, &readout->script, wanted, &readout->reply);
-    if (readout->error)
-        return explain(readout);
-    if (readout->section_count > 0)
-        parse(readout);
-    return (struct reply){0};
+    for (unsigned reads = 1;; reads++) {
+        readout->error = txn_pool_run(root, &readout->script, wanted, &readout->reply);
+        if (readout->error)
+            return explain(readout);
+        if (readout->section_count > 0)
+            parse(readout);
+        int error = readout->has_prefix ? mark_swap_files(root, readout) : 0;
+        if (!error ||
+            readout->changes) /* a change that was applied is neither failed nor repeated */
+            return (struct reply){0};
+        if (error != -ENOENT)
+            return tree_failure(-error);
+        if (reads == SWAP_READS)
+            return (struct reply){0};
+        clear_sections(readout);
+    }
 }
 
 static void release(void *readout)

@@ -42,6 +42,7 @@ struct item {
     uint32_t mode;   /* 0: absent */
     bool denied;
     bool implicit; /* it has XATTR_IMPLICIT */
+    bool is_swap;  /* an editor's (swap.h), which no prefix includes */
     uint32_t links;
     uint64_t revision;
     uint64_t tag;
@@ -74,6 +75,7 @@ struct readout {
     bool changes;             /* the caller sets it if they change something */
     bool of_renewal; /* the caller sets it for the small ones that a renewal needs (mount.h) */
     unsigned section_count;
+    bool has_prefix;
 
     /* After readout_run(). */
     int error; /* the transaction's: 0 or -errno */

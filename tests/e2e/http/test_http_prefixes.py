@@ -101,3 +101,24 @@ def test_a_full_volume_takes_an_overwrite_of_the_same_size(node: Node, server: A
                 f"v/lock?acquire={session}", f"v/lock?release={session}"):
         assert server.put(key, b"new").text == "true"
     assert set(server.get("v?recurse").values.values()) == {b"new"}
+
+
+def test_a_prefix_has_no_swap_files_of_editors(node, server):
+    swaps = {"db/.config.swp": b"b0VIM 9.0\0\x98\xf3", "db/.config.swo": b"b0nano 7.2",
+             "db/.large.swp": b"b0VIM".ljust(2**20 + 1), "db/only/.new.swp": b"b0VIM"}
+    keys = {"db/.empty.swp": b"", "db/.key.swp": b"b0", "db/config": b"b0VIM", "db/config.swp": b"b0VIM",
+            "db/kept/.key.swx": b"value"}
+    for path, value in {**swaps, **keys}.items():
+        os.makedirs(os.path.dirname(node.path(path)), exist_ok=True)
+        with open(node.path(path), "wb") as f:
+            f.write(value)
+    for option in "", "&stale":
+        assert server.get(f"db/?recurse{option}").values == keys
+        assert server.get(f"db?keys{option}").json == list(keys)
+        assert server.get(f"db/?keys&separator=/{option}").json == [*list(keys)[:-1], "db/kept/"]
+    for others in [], [operation("delete", "absent")]:
+        results = server.txn(operation("get-tree", "db/"), *others).json["Results"]
+        assert [result["KV"]["Key"] for result in results] == list(keys)
+    assert server.get("db/only/?recurse").status == 404
+    assert server.get("db/.config.swp?raw").body == swaps["db/.config.swp"]
+    assert server.delete("db/?recurse").json and os.listdir(node.path("db")) == []
