@@ -19,7 +19,8 @@ enum {
     LIMIT_VALUE_BYTES = 1024 * 1024,      /* the most that a reader sees as one version */
     LIMIT_ENTRIES = 5000,                 /* of a listing */
     LIMIT_CHANGES = 500,                  /* in one reply */
-    LIMIT_SESSIONS = 1000,                /* in one directory */
+    LIMIT_SESSIONS = 1000,                /* of the tokens with one prefix */
+    LIMIT_ALL_SESSIONS = 10000,           /* in one directory */
     LIMIT_SESSION_BYTES = 4096,           /* the body that creates one */
 
     /* These are Consul's. */

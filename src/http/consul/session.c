@@ -332,7 +332,31 @@ static struct reply explain_set_up(void)
     return reply;
 }
 
-/* Chooses the ID. Each session is a subdirectory, which the link count includes. */
+/* Each session is a subdirectory, which the link count includes. So few need not be read. */
+static struct reply check_limits(const char *prefix, const struct item *directory)
+{
+    if (directory->links < 2 + LIMIT_SESSIONS)
+        return (struct reply){0};
+    if (directory->links >= 2 + LIMIT_ALL_SESSIONS)
+        return reply_line(429, "there are %d sessions already: destroy some, or give them a TTL",
+                          LIMIT_ALL_SESSIONS);
+    struct readout *tree;
+    struct session other;
+    size_t count = 0;
+    struct reply refusal = session_read_tree(NULL, READOUT_VALUES, false, &tree);
+    for (size_t cursor = 0; !refusal.status && session_next(tree->sections, &cursor, &other);) {
+        count += strcmp(other.prefix, prefix) == 0;
+        session_free(&other);
+    }
+    readout_free(tree);
+    if (count < LIMIT_SESSIONS)
+        return refusal;
+    return reply_line(
+        429, "this token's prefix has %d sessions already: destroy some, or give them a TTL",
+        LIMIT_SESSIONS);
+}
+
+/* Chooses the ID. */
 static struct reply prepare(struct session *session, const struct section *section, bool *is_first)
 {
     const struct item *identity = &section->items[1];
@@ -343,10 +367,7 @@ static struct reply prepare(struct session *session, const struct section *secti
         return reply_line(500,
                           "\"%s\" is corrupt: it must hold the last 8 digits of a session's ID",
                           identity->path);
-    if (section->items->links >= 2 + LIMIT_SESSIONS)
-        return reply_line(429, "there are %d sessions already: destroy some, or give them a TTL",
-                          LIMIT_SESSIONS);
-    return (struct reply){0};
+    return check_limits(session->prefix, section->items);
 }
 
 static struct reply create_once(struct session *session, int *error)

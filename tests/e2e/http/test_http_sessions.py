@@ -318,6 +318,18 @@ def test_the_number_of_sessions_is_limited(node: Node, server: Any) -> None:
     assert server.session("create").status == 200 and len(server.session("list").json) == 1000
 
 
+def test_leaked_sessions_leave_room_for_other_prefixes(node: Node, server: Any) -> None:
+    first = server.new_session(APP_WRITER)
+    info = node.read(f".#sessions/{first}/info").strip()
+    for part in range(3):
+        others = [f".#sessions/{part}{i:07}{first[8:]}" for i in range(333)]
+        commit(node.mount, *(line for path in others
+                             for line in (f"mkdir {path}", f"put {path}/info {info}", f"put {path}/alive x")))
+    assert server.put(f"db?acquire={server.new_session()}").json
+    refused(server.session("create", APP_WRITER), 429, "prefix has 1000 sessions")
+    assert server.session(f"destroy/{first}").json and server.new_session(APP_WRITER)
+
+
 @pytest.mark.long
 def test_the_refusal_names_the_set_up(node: Node, serve: Any, top: str) -> None:
     os.chmod(top, 0o755)
