@@ -25,7 +25,7 @@ enum {
 
     /* These are Consul's. */
     LIMIT_PUT_BYTES = 512 * 1024,
-    LIMIT_OPERATIONS = 64,
+    LIMIT_OPERATIONS = 128,
     LIMIT_WAIT_MS = 10 * 60 * 1000,
 };
 

@@ -7,6 +7,7 @@
 
 enum {
     RUNNING_BATCHES = 2,
+    BATCH_KEYS = 64,
     COALESCE_US = 10 * 1000, /* then it runs even so */
     PROBE_US = 50 * 1000,    /* until the first read leaves a slow batch */
 };
@@ -122,7 +123,7 @@ static void read_together(struct reading *reading, const struct scope *scope,
                           enum readout_detail detail)
 {
     pthread_mutex_lock(&lock);
-    bool first = !open_batch || open_batch->readout->section_count == LIMIT_OPERATIONS;
+    bool first = !open_batch || open_batch->readout->section_count == BATCH_KEYS;
     if (first)
         open_batch = new_batch(false);
     struct batch *batch = open_batch;

@@ -131,12 +131,16 @@ static bool is_valid_session(struct operations *ops, const struct operation *op)
     struct session session;
     if (draft->refusal.status)
         return false;
+    if (ops->required && strcmp(ops->required, op->session) == 0)
+        return true;
     draft->refusal = session_read(op->session, ops->grant, &session);
     if (!draft->refusal.status && session.state != SESSION_LIVE)
         draft->refusal = session_end_if_due(&session);
     bool valid = !draft->refusal.status && session_is_valid(&session);
-    if (valid)
+    if (valid) {
         session_require(&draft->readout->script, op->session);
+        ops->required = op->session;
+    }
     session_free(&session);
     return valid;
 }
@@ -252,18 +256,23 @@ static void add_key_operation(struct operations *ops, struct operation *op)
         add_delete(draft, op, file);
 }
 
+static const struct section *add_result(struct draft *draft, const struct operation *op)
+{
+    struct readout *readout = draft->readout;
+    const struct item *file = op->verb == VERB_GET_TREE ? NULL : draft_key(draft, &op->scope);
+    return &readout->sections[file ? readout_add_single(readout, file->path, result_detail(op))
+                                   : readout_add(readout, &op->scope, result_detail(op))];
+}
+
 static void add_operation(struct operations *ops, struct operation *op, bool writes)
 {
-    struct readout *readout = ops->commit.readout;
     if (op->verb == VERB_DELETE_TREE)
         draft_delete_tree(&ops->commit, &op->scope);
     else if (op->verb != VERB_GET_TREE)
         add_key_operation(ops, op);
     op->result = NULL;
     if (ops->wants_results && has_result(op))
-        op->result = writes
-                         ? &readout->sections[readout_add(readout, &op->scope, result_detail(op))]
-                         : op->lookup;
+        op->result = writes ? add_result(&ops->commit, op) : op->lookup;
 }
 
 static struct reply commit(struct operations *ops)
@@ -313,8 +322,8 @@ static struct reply repeat_attempts(struct operations *ops)
     do {
         struct reply refusal = attempt(ops, is_minimal);
         int error = ops->commit.readout ? ops->commit.readout->error : 0;
-        if (error == -EDQUOT && ops->commit.has_optional)
-            is_minimal = true; /* they count against a quota, and must not keep out a value */
+        if ((error == -EDQUOT || error == -E2BIG) && ops->commit.has_optional)
+            is_minimal = true; /* they take quota and lines, and must not keep out a value */
         else if (error != -ECANCELED)
             return refusal;
         reply_free(&refusal);
@@ -341,5 +350,6 @@ void operations_clear(struct operations *ops)
     batch_release(&ops->only_lookup);
     readout_free(ops->lookup);
     ops->lookup = NULL;
+    ops->required = NULL;
     draft_free(&ops->commit);
 }

@@ -73,6 +73,7 @@ struct operations {
     struct reading only_lookup; /* of a single operation */
     struct readout *lookup;
     struct draft commit;
+    const char *required; /* the last session whose validity became a condition */
 };
 
 bool verb_writes(enum verb verb);

@@ -48,7 +48,7 @@ void readout_free(struct readout *readout)
 static unsigned begin_section(struct readout *readout)
 {
     assert(readout->section_count < LIMIT_OPERATIONS);
-    if (readout->section_count > 0)
+    if (readout->section_count > 0 && !readout->is_single[readout->section_count - 1])
         txn_line(&readout->script, "stat", ""); /* the root's entry separates the sections */
     return readout->section_count++;
 }
@@ -88,11 +88,20 @@ unsigned readout_add(struct readout *readout, const struct scope *scope, enum re
     return number;
 }
 
+unsigned readout_add_single(struct readout *readout, const char *path, enum readout_detail detail)
+{
+    unsigned number = begin_section(readout);
+    readout_add_file(readout, path, detail);
+    readout->is_single[number] = true;
+    return number;
+}
+
 void readout_add_file(struct readout *readout, const char *path, enum readout_detail detail)
 {
     assert(*path);
     if (readout->section_count == 0)
         begin_section(readout);
+    assert(!readout->is_single[readout->section_count - 1]);
     add_listing(&readout->script, "stat", path, detail, "");
 }
 
@@ -159,6 +168,7 @@ static void parse(struct readout *readout)
         } else {
             item = add_item(readout, &result);
             section->count++;
+            section += readout->is_single[section - readout->sections];
         }
     }
     item = (struct item *)readout->items.data;
@@ -237,10 +247,11 @@ struct reply readout_check(const struct section *section, const struct scope *sc
 
 struct reply readout_refuse_large_change(void)
 {
-    return reply_line(413, "too large for one transaction, which takes 1 MiB of values, returns "
-                           "1 MiB, deletes or lists 10,000 names, and on a client reaches 4 MiB of "
-                           "attributes; nothing was changed. Do it in parts, or use rm -r in a "
-                           "mount");
+    return reply_line(
+        413, "too large for one transaction, which takes 1,000 steps and 1 MiB of values, returns "
+             "1 MiB, deletes or lists 10,000 names, and on a client reaches 4 MiB of "
+             "attributes; nothing was changed. Do it in parts, or use rm -r in a "
+             "mount");
 }
 
 static struct reply explain(const struct readout *readout)

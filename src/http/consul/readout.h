@@ -76,6 +76,7 @@ struct readout {
     bool of_renewal; /* the caller sets it for the small ones that a renewal needs (mount.h) */
     unsigned section_count;
     bool has_prefix;
+    bool is_single[LIMIT_OPERATIONS]; /* that section has one item, and needs no separator */
 
     /* After readout_run(). */
     int error; /* the transaction's: 0 or -errno */
@@ -91,6 +92,9 @@ void readout_free(struct readout *readout); /* takes NULL */
 /* Returns the number of its section. */
 unsigned readout_add(struct readout *readout, const struct scope *scope,
                      enum readout_detail detail);
+
+/* The same for one file, in one line. The path is not the root. */
+unsigned readout_add_single(struct readout *readout, const char *path, enum readout_detail detail);
 
 /* Adds one file to the last section, or begins the first. The path is not the root. */
 void readout_add_file(struct readout *readout, const char *path, enum readout_detail detail);

@@ -20,7 +20,7 @@
 #include "http/monitor.h"
 
 enum {
-    STEP_KEYS = LIMIT_OPERATIONS,
+    STEP_KEYS = 64, /* each takes up to 15 lines */
     STEP_VALUE_BYTES = 768 * 1024,
     SHORTEST_DELAY_MS = 100, /* Patroni's 1 ms means none, and a TTL would make it a second */
     SWEEP_US = 1000 * 1000,

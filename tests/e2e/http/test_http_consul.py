@@ -163,7 +163,7 @@ def test_transactions_report_as_consul_does(node, server):
     refused(server.txn(operation("set", "")), 409, "Must provide key")
     refused(server.txn(operation("set", "new"), operation("lock", "a", Session="s")), 409, "invalid session")
     refused(server.txn({"Node": {"Verb": "get"}}), 501, "catalog")
-    refused(server.txn(*[operation("set", "new")] * 65), 413, "(65 > 64)")
+    refused(server.txn(*[operation("set", "new")] * 129), 413, "(129 > 128)")
     refused(server.txn(operation("set", "new", bytes(2**19 + 1))), 413, "too large")
     for body in "", "{}", "[1]", "[{}]", "[", '["\\', '[{"KV":{"Verb":"set","Key":"new\\u0000"}}]':
         refused(server.ask("/v1/txn", TOKEN, "PUT", body=body), 400, "Failed to parse body")
@@ -463,3 +463,26 @@ def test_a_counter_loses_nothing_while_leaders_are_killed(three, serve):
     for done in outcomes:
         for name, outcome in done.items():
             assert counted[name[:-1]] in {True: [1], False: [0], None: [0, 1]}[outcome], (name, outcome)
+
+
+@pytest.mark.long
+def test_the_largest_transactions(server):
+    def apply(verb, keys, **fields):
+        reply = server.txn(*(operation(verb, key, verb.encode(), Flags=1, **fields) for key in keys))
+        assert reply.status == 200, reply
+        return [result["KV"] for result in reply.json["Results"]]
+
+    keys = [f"set/{i}/a/b/key" for i in range(128)]
+    entries = apply("set", keys)
+    assert [(entry["Key"], entry["Flags"]) for entry in entries] == [(key, 1) for key in keys]
+    assert server.txn(*(operation("cas", entry["Key"], b"new", Flags=2, Index=entry["ModifyIndex"])
+                        for entry in entries)).status == 200
+    assert server.get("set/?recurse").values == dict.fromkeys(keys, b"new")
+    assert len(apply("get", keys)) == 128 and apply("delete", keys) == []
+
+    session, locks = server.new_session(LockDelay="1s"), [f"lock/{i}/key" for i in range(64)]
+    for verb, holder in ("lock", session), ("unlock", None), ("lock", session):
+        assert [entry.get("Session") for entry in apply(verb, locks, Session=session)] == [holder] * 64
+    refused(server.txn(*(operation("lock", key, Session=session) for key in keys)), 413, "1,000 steps")
+    assert server.session(f"destroy/{session}").json and server.get("set/?keys").status == 404
+    assert not any("Session" in entry for entry in server.get("lock/?recurse").json)

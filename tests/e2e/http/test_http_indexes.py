@@ -155,6 +155,6 @@ def test_a_body_of_many_values_takes_little_memory(server):
 
     many = "[" + ",".join(["{}"] * 349000) + "]"
     before = peak_mib()
-    assert refusal(many) == (413, "Transaction contains too many operations (349000 > 64)\n")
+    assert refusal(many) == (413, "Transaction contains too many operations (349000 > 128)\n")
     assert refusal(f'[{{"KV":{many}}}]')[0] == refusal("[" * 2000 + "]" * 2000)[0] == 400
     assert peak_mib() - before < 50  # Jansson would take 78
