@@ -18,10 +18,11 @@ enum {
     LIMIT_KEYS_MS = 8000,                 /* about keys: longer than the daemon's default timeout */
     LIMIT_VALUE_BYTES = 1024 * 1024,      /* the most that a reader sees as one version */
     LIMIT_ENTRIES = 5000,                 /* of a listing */
-    LIMIT_CHANGES = 500,                  /* in one reply */
-    LIMIT_SESSIONS = 1000,                /* of the tokens with one prefix */
-    LIMIT_ALL_SESSIONS = 10000,           /* in one directory */
-    LIMIT_SESSION_BYTES = 4096,           /* the body that creates one */
+    LIMIT_LEVEL_BYTES = 256 * 1024 * 1024, /* the keys of ?keys&separator=/ */
+    LIMIT_CHANGES = 500,                   /* in one reply */
+    LIMIT_SESSIONS = 1000,                 /* of the tokens with one prefix */
+    LIMIT_ALL_SESSIONS = 10000,            /* in one directory */
+    LIMIT_SESSION_BYTES = 4096,            /* the body that creates one */
 
     /* These are Consul's. */
     LIMIT_PUT_BYTES = 512 * 1024,

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "http/consul/swap.h"
+#include "http/consul/walk.h"
 #include "http/mount.h"
 #include "http/tree.h"
 
@@ -222,7 +223,7 @@ static bool read_with_witnesses(struct readout **readout, const struct scope *sc
     return done;
 }
 
-struct reply level_read(struct readout **readout, const struct scope *scope, bool stale)
+static struct reply read_one_view(struct readout **readout, const struct scope *scope, bool stale)
 {
     struct reply refusal;
     if (read_with_witnesses(readout, scope, stale, &refusal))
@@ -232,4 +233,59 @@ struct reply level_read(struct readout **readout, const struct scope *scope, boo
     *readout = readout_new(stale);
     readout_add(*readout, scope, READOUT_NAMES);
     return readout_run(readout);
+}
+
+/* ---- A level that is too large for that ---- */
+
+struct walking {
+    struct scope scope;
+    struct array paths;
+};
+
+static void free_walking(void *argument)
+{
+    struct walking *walking = argument;
+    if (walking)
+        array_free(&walking->paths);
+    memory_free(walking);
+}
+
+static struct reply run_walk(int root, void *argument)
+{
+    struct walking *walking = argument;
+    return walk_level(root, &walking->scope, &walking->paths);
+}
+
+/* The transaction is the read barrier. Its index precedes any change during the walk, so a blocking
+ * query with it reads again. */
+static struct reply read_by_walk(struct readout **readout, const struct scope *scope, bool stale)
+{
+    struct scope directory = *scope;
+    directory.kind = SCOPE_KEY;
+    *readout = readout_new(stale);
+    readout_add(*readout, &directory, READOUT_NAMES);
+    struct reply refusal = readout_run(readout);
+    if (refusal.status)
+        return refusal;
+    struct walking *walking = memory_zalloc(sizeof(*walking));
+    void *argument = walking;
+    walking->scope = *scope;
+    refusal = mount_call_with(MOUNT_KEYS, run_walk, &argument, free_walking);
+    if (!refusal.status) {
+        (*readout)->found = walking->paths;
+        walking->paths = (struct array){0};
+        readout_take_found(*readout);
+    }
+    free_walking(argument);
+    return refusal;
+}
+
+struct reply level_read(struct readout **readout, const struct scope *scope, bool stale)
+{
+    struct reply refusal = read_one_view(readout, scope, stale);
+    if (refusal.status != 413)
+        return refusal;
+    reply_free(&refusal);
+    readout_free(*readout);
+    return read_by_walk(readout, scope, stale);
 }

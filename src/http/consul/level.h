@@ -7,7 +7,8 @@
  * transaction with them. A subdirectory without a witness is read whole there. The result is thus
  * one consistent readout, which gives the same names as the whole tree.
  *
- * If the witnesses do not fit into a transaction or keep changing, it reads the whole tree.
+ * If the witnesses do not fit into a transaction or keep changing, it reads the whole tree. What
+ * exceeds a transaction's results is left to walk.h.
  *
  * Thread: a connection's.
  */

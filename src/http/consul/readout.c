@@ -42,6 +42,7 @@ void readout_free(struct readout *readout)
     txn_script_free(&readout->script);
     txn_reply_free(&readout->reply);
     clear_sections(readout);
+    array_free(&readout->found);
     memory_free(readout);
 }
 
@@ -179,6 +180,19 @@ static void parse(struct readout *readout)
         qsort(item + 1, section->count - 1, sizeof(*item), by_key);
         item += section->count;
     }
+}
+
+void readout_take_found(struct readout *readout)
+{
+    assert(readout->section_count == 1);
+    for (size_t at = 0; at < readout->found.bytes; at += strlen(readout->found.data + at) + 1)
+        add_item(readout, &(struct txn_result){.kind = TXN_ENTRY,
+                                               .path = readout->found.data + at,
+                                               .mode = S_IFREG});
+    struct section *section = readout->sections;
+    section->items = (struct item *)readout->items.data;
+    section->count = readout->items.bytes / sizeof(struct item);
+    qsort(section->items + 1, section->count - 1, sizeof(struct item), by_key);
 }
 
 const struct item *readout_find(const struct section *section, const char *path)

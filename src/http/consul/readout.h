@@ -83,7 +83,8 @@ struct readout {
     struct txn_reply reply;
     struct section sections[LIMIT_OPERATIONS];
     struct array items;
-    struct array keys; /* of char *: those that differ from their paths */
+    struct array keys;  /* of char *: those that differ from their paths */
+    struct array found; /* for readout_take_found(): paths, each with a NUL */
 };
 
 struct readout *readout_new(bool stale);
@@ -104,6 +105,9 @@ const struct item *readout_find(const struct section *section, const char *path)
 
 /* Returns status 0, or the refusal. *readout becomes NULL if the mount did not answer. */
 struct reply readout_run(struct readout **readout);
+
+/* Adds the paths in `found` to the only section, as regular files. Once, after readout_run(). */
+void readout_take_found(struct readout *readout);
 
 struct reply readout_refuse_large_change(void);
 
