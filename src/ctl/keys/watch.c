@@ -20,6 +20,7 @@
 
 #include "access/events.h"
 #include "access/json.h"
+#include "base/consul_files.h"
 #include "base/escape.h"
 #include "base/memory.h"
 #include "ctl/keys/keys.h"
@@ -105,6 +106,12 @@ static bool concerns(const struct event *event, const char *watched)
            mounts_is_beneath(watched, event->path);
 }
 
+/* Consul's sessions change at each renewal, and are no configuration. */
+static bool runs_command(const struct event *event, const char *watched)
+{
+    return !event->path || !consul_is_session_path(event->path) || consul_is_session_path(watched);
+}
+
 static void print_event(const struct event *event, bool json)
 {
     struct array path = {0};
@@ -154,7 +161,7 @@ static int take_events(const struct ctl *ctl, const char *watched, struct events
     for (int i = 0; i < FLOOD_EVENTS && (error = events_next(events, &event)) == 0; i++) {
         if (!concerns(&event, watched))
             continue;
-        any = true;
+        any = any || runs_command(&event, watched);
         if (!ctl->exec)
             print_event(&event, ctl->json);
     }

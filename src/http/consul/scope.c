@@ -42,7 +42,7 @@ const char *scope_sessions(void)
 
 bool scope_is_hidden(const char *path)
 {
-    return has_name(path, SESSIONS_NAME, false);
+    return consul_is_session_path(path);
 }
 
 static const char *parse(struct scope *scope, const char *key, size_t bytes)

@@ -12,11 +12,11 @@
 #ifndef RAFTFS_HTTP_CONSUL_SCOPE_H
 #define RAFTFS_HTTP_CONSUL_SCOPE_H
 
+#include "base/consul_files.h"
 #include "http/reply.h"
 #include "http/tokens.h"
 
-#define VALUE_FILE    ".#value"
-#define SESSIONS_NAME ".#sessions"
+#define VALUE_FILE ".#value"
 
 enum { PATH_BYTES = KEY_BYTES + 128 }; /* a key, and a name of this program's beneath it */
 

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "base/consul_files.h"
 #include "node/history/path_tree.h"
 #include "node/history/timeline.h"
 #include "node/history/traces.h"
@@ -568,7 +569,7 @@ static int read_version(struct past *p, struct array *out)
 {
     const struct path_state *state = &p->top->state;
     const struct record_version *version = &state->version;
-    if (!is_certain(p, state))
+    if (!is_certain(p, state) || consul_is_session_path(p->query->path)) /* it has no records */
         return -ENODATA;
     if (version->mode == 0 || S_ISDIR(version->mode))
         return version->mode ? -EISDIR : -ENOENT;

@@ -5,6 +5,7 @@
 #include <xxhash.h>
 
 #include "base/clock.h"
+#include "base/consul_files.h"
 #include "base/map.h"
 #include "node/history/eviction.h"
 #include "node/history/traces.h"
@@ -205,6 +206,13 @@ static void add_change(struct writer *w, const struct record *r)
 
 /* ---- Records ---- */
 
+/* Consul's sessions are never restored. A rename across their boundary keeps both its records. */
+static bool is_of_sessions(const struct record *r)
+{
+    bool leaves = r->other && *r->other && !consul_is_session_path(r->other);
+    return consul_is_session_path(r->path) && !leaves && r->head.kind != RECORD_FORGET;
+}
+
 /* `encoded` is where the record stands, and stays until the commit. */
 static void add(struct writer *w, struct record *r, struct bytes_reader encoded, uint64_t covered)
 {
@@ -221,6 +229,8 @@ static void add(struct writer *w, struct record *r, struct bytes_reader encoded,
         archive_add_gap(a, (struct gap){first, r->head.index}, clock_real_ns());
         return;
     }
+    if (is_of_sessions(r))
+        return;
     r->head.seq = a->next_seq++;
     if (r->head.kind == RECORD_VALUE) {
         memcpy((void *)encoded.at, &r->head, sizeof(r->head));

@@ -330,6 +330,37 @@ def test_leaked_sessions_leave_room_for_other_prefixes(node: Node, server: Any) 
     assert server.session(f"destroy/{first}").json and server.new_session(APP_WRITER)
 
 
+def test_sessions_take_no_history(node: Node, server: Any) -> None:
+    session = server.new_session(TTL="1h", LockDelay="1s")
+    assert server.put(f"lock?acquire={session}").json and server.session(f"renew/{session}").status == 200
+    assert server.session(f"destroy/{session}").json
+    log = ctl(node, "log").stdout
+    assert "/lock" in log and ".#sessions" not in log
+
+
+def test_a_renewal_runs_no_watcher(node: Node, server: Any) -> None:
+    def bytes_read() -> int:
+        return int(pathlib.Path(f"/proc/{watcher.pid}/io").read_text().split()[1])
+
+    def is_idle() -> bool:
+        return "poll" in pathlib.Path(f"/proc/{watcher.pid}/wchan").read_text()
+
+    session = server.new_session(TTL="1h")
+    commit(node.mount, "put config one")
+    with subprocess.Popen([CTL, "-m", node.mount, "watch", "/", "--exec", "cat config; echo"], cwd=node.mount,
+                          stdout=subprocess.PIPE, text=True) as watcher:
+        try:
+            assert watcher.stdout and watcher.stdout.readline() == "one\n"
+            until("the end of the first run", is_idle)
+            before = bytes_read()
+            assert server.session(f"renew/{session}").status == 200
+            until("the renewal's events", lambda: bytes_read() > before and is_idle())
+            commit(node.mount, "put config two")
+            assert watcher.stdout.readline() == "two\n"
+        finally:
+            watcher.terminate()
+
+
 @pytest.mark.long
 def test_the_refusal_names_the_set_up(node: Node, serve: Any, top: str) -> None:
     os.chmod(top, 0o755)
