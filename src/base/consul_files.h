@@ -22,4 +22,18 @@ static inline bool consul_is_session_path(const char *path)
     return false;
 }
 
+/*
+ * In a full volume, a free key keeps its attribute user.consul.session for the next holder, with a
+ * *reservation* in place of the ID: a decimal number of the same length.
+ */
+enum { CONSUL_RESERVATION_BYTES = 36 };
+
+static inline bool consul_is_reservation(const char *value, size_t bytes)
+{
+    for (size_t i = 0; i < bytes; i++)
+        if (value[i] < '0' || value[i] > '9')
+            return false;
+    return bytes == CONSUL_RESERVATION_BYTES;
+}
+
 #endif

@@ -102,6 +102,7 @@ static int describe_consul_key(const struct tree_file *file, const char *path, u
     int bytes = read_attribute(file, XATTR_SESSION, text);
     if (bytes < 0)
         return bytes;
+    readout_note_freed(&item, text, (size_t)bytes);
     bool has_session = session_id_is_valid(text, (size_t)bytes);
     *(char *)mempcpy(key, path, scope_key_bytes(path)) = '\0';
     json_t *name = *key && !scope_is_hidden(path) ? reply_string(key) : json_null();

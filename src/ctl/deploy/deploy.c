@@ -8,6 +8,7 @@
 #include <unistd.h>
 #include <xxhash.h>
 
+#include "base/consul_files.h"
 #include "base/escape.h"
 #include "ctl/deploy/deploy_plan.h"
 
@@ -210,7 +211,8 @@ bool deploy_is_of_sessions(const char *path)
 
 bool deploy_is_held(const struct deploy_xattr *xattrs, size_t count)
 {
-    return deploy_find_xattr(xattrs, count, XATTR_HOLDER) != NULL;
+    const struct deploy_xattr *holder = deploy_find_xattr(xattrs, count, XATTR_HOLDER);
+    return holder && !consul_is_reservation(holder->value, holder->bytes);
 }
 
 bool deploy_takes_xattr(const char *name)

@@ -11,6 +11,11 @@
 /* Further directories stay unmarked, so that the marks do not make a transaction too large. */
 enum { MOST_MARKS = 256, MOST_MARKED_BYTES = 64 * 1024 };
 
+enum {
+    LOCKS_DIGITS = 10,
+    PROBE_BYTES = 128, /* more than the attributes that freeing a key may add */
+};
+
 enum note_kind {
     NOTE_FACT,
     NOTE_ASSUMED,        /* a fact that has its condition */
@@ -303,6 +308,42 @@ void draft_set_number(struct draft *draft, const char *path, const char *name, u
         txn_words(&draft->readout->script, "%" PRIu64, number);
 }
 
+static void set_padded(struct draft *draft, const char *path, const char *name, int digits,
+                       uint64_t number)
+{
+    char text[CONSUL_RESERVATION_BYTES + PROBE_BYTES + 1];
+    snprintf(text, sizeof(text), "%0*" PRIu64, digits, number);
+    change(draft, "setxattr", path);
+    txn_name(&draft->readout->script, name);
+    txn_value(&draft->readout->script, text, strlen(text));
+}
+
+void draft_set_locks(struct draft *draft, struct item *file, uint64_t locks)
+{
+    if (file->locks_digits > LOCKS_DIGITS ||
+        (file->locks_digits < LOCKS_DIGITS && add_optional(draft)))
+        file->locks_digits = LOCKS_DIGITS;
+    file->locks = locks;
+    set_padded(draft, file->path, XATTR_LOCKS, file->locks_digits, locks);
+}
+
+void draft_probe_quota(struct draft *draft, const char *path)
+{
+    if (!draft->lacks_quota)
+        set_padded(draft, path, XATTR_SESSION, CONSUL_RESERVATION_BYTES + PROBE_BYTES, 0);
+}
+
+void draft_remove_holder(struct draft *draft, const char *path, uint64_t freed)
+{
+    if (draft->lacks_quota) {
+        set_padded(draft, path, XATTR_SESSION, CONSUL_RESERVATION_BYTES, freed);
+        return;
+    }
+    draft_set_number(draft, path, XATTR_SESSION, 0);
+    if (freed)
+        draft_set_number(draft, path, XATTR_FREED, freed);
+}
+
 struct item *draft_put(struct draft *draft, const struct scope *scope, const char *value,
                        size_t bytes)
 {
@@ -318,7 +359,10 @@ struct item *draft_put(struct draft *draft, const struct scope *scope, const cha
         draft_set_number(draft, path, XATTR_CREATED, old->revision);
     if (old->freed)
         draft_set_number(draft, path, XATTR_FREED, 0);
-    struct item file = {.mode = S_IFREG, .locks = old->locks, .session = old->session};
+    struct item file = {.mode = S_IFREG,
+                        .locks = old->locks,
+                        .locks_digits = old->locks_digits,
+                        .session = old->session};
     struct note *note = add_note(&draft->effects, NOTE_FILE, path, &file);
     if (S_ISREG(old->mode))
         note->read = as_read(old);

@@ -21,8 +21,9 @@
 struct draft {
     struct readout *readout; /* the caller may add lines that change no key's file type or name */
     struct reply refusal;
-    bool is_minimal;   /* the caller may set it: no optional attribute is added */
-    bool has_optional; /* one was: a directory's mark, or a key's CreateIndex */
+    bool is_minimal;   /* the caller may set it: nothing optional is added */
+    bool lacks_quota;  /* the caller may set it too: an earlier commit has failed with EDQUOT */
+    bool has_optional; /* something was, such as a directory's mark or a key's CreateIndex */
 
     const char *prefix;
     struct note *facts, *effects, *to_prune; /* the latest first */
@@ -54,6 +55,19 @@ struct item *draft_put(struct draft *draft, const struct scope *scope, const cha
 
 /* 0 removes the attribute. */
 void draft_set_number(struct draft *draft, const char *path, const char *name, uint64_t number);
+
+/* Sets LockIndex with leading zeros, so that a later one needs no more quota. */
+void draft_set_locks(struct draft *draft, struct item *file, uint64_t locks);
+
+/*
+ * These two free a held key. The first goes before all that frees space: it fails the commit with
+ * EDQUOT if the volume is nearly full. With `lacks_quota`, the second leaves a reservation
+ * (base/consul_files.h), so that the next holder needs no more quota than this one.
+ *
+ * `freed` is the key's revision if no put gives it a new one, else 0.
+ */
+void draft_probe_quota(struct draft *draft, const char *path);
+void draft_remove_holder(struct draft *draft, const char *path, uint64_t freed);
 
 void draft_delete(struct draft *draft, const struct item *file);
 void draft_delete_tree(struct draft *draft, const struct scope *scope);

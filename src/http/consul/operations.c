@@ -208,6 +208,11 @@ static void decide(struct operation *op, const struct item *file)
 static void add_set(struct draft *draft, struct operation *op, const struct item *old)
 {
     struct txn_script *script = &draft->readout->script;
+    if (op->verb == VERB_UNLOCK) {
+        draft_probe_quota(draft, old->path);
+        draft_remove_holder(draft, old->path, 0);
+        session_add_unlock(script, op->session, op->scope.key);
+    }
     struct item *file = draft_put(draft, &op->scope, op->value.data, op->value.bytes);
     if (!file) {
         fail(op, VERDICT_CONFLICT,
@@ -221,20 +226,18 @@ static void add_set(struct draft *draft, struct operation *op, const struct item
     if (op->verb == VERB_LOCK && !file->session) {
         file->session = op->session;
         session_add_lock(script, op->session, op->scope.key, file->path);
-        draft_set_number(draft, file->path, XATTR_LOCKS, ++file->locks);
+        draft_set_locks(draft, file, file->locks + 1);
     } else if (op->verb == VERB_UNLOCK) {
         file->session = NULL;
-        session_add_unlock(script, op->session, op->scope.key, file->path);
     } else if (op->verb != VERB_LOCK && file->locks) { /* as in Consul */
-        file->locks = 0;
-        draft_set_number(draft, file->path, XATTR_LOCKS, 0);
+        draft_set_locks(draft, file, 0);
     }
 }
 
 static void add_delete(struct draft *draft, const struct operation *op, const struct item *file)
 {
     if (file->session)
-        session_add_unlock(&draft->readout->script, file->session, op->scope.key, NULL);
+        session_add_unlock(&draft->readout->script, file->session, op->scope.key);
     draft_delete(draft, file);
 }
 
@@ -292,7 +295,7 @@ static struct reply commit(struct operations *ops)
 
 /* ---- Both ---- */
 
-static struct reply attempt(struct operations *ops, bool is_minimal)
+static struct reply attempt(struct operations *ops, bool is_minimal, bool lacks_quota)
 {
     struct reply refusal = run_lookup(ops);
     if (refusal.status)
@@ -300,6 +303,7 @@ static struct reply attempt(struct operations *ops, bool is_minimal)
     bool writes = false;
     draft_init(&ops->commit, ops->grant->prefix);
     ops->commit.is_minimal = is_minimal;
+    ops->commit.lacks_quota = lacks_quota;
     for (const struct operation *op = ops->all; op < ops->all + ops->count; op++) {
         writes = writes || verb_writes(op->verb);
         if (!verb_takes_prefix(op->verb))
@@ -318,12 +322,15 @@ static struct reply attempt(struct operations *ops, bool is_minimal)
 static struct reply repeat_attempts(struct operations *ops)
 {
     uint64_t until_us = clock_mono_us() + (uint64_t)LIMIT_KEYS_MS * 1000;
-    bool is_minimal = false;
+    bool is_minimal = false, lacks_quota = false;
     do {
-        struct reply refusal = attempt(ops, is_minimal);
+        struct reply refusal = attempt(ops, is_minimal, lacks_quota);
         int error = ops->commit.readout ? ops->commit.readout->error : 0;
-        if ((error == -EDQUOT || error == -E2BIG) && ops->commit.has_optional)
-            is_minimal = true; /* they take quota and lines, and must not keep out a value */
+        /* Optional attributes take quota and lines, and must not keep out a value. */
+        if (error == -EDQUOT && !lacks_quota)
+            is_minimal = lacks_quota = true;
+        else if (error == -E2BIG && ops->commit.has_optional)
+            is_minimal = true;
         else if (error != -ECANCELED)
             return refusal;
         reply_free(&refusal);

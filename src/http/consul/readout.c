@@ -127,6 +127,13 @@ static struct item *add_item(struct readout *readout, const struct txn_result *r
     return item;
 }
 
+void readout_note_freed(struct item *file, const char *value, size_t bytes)
+{
+    uint64_t revision;
+    if (parameters_parse_number(value, bytes, &revision) && revision == file->revision)
+        file->freed = revision;
+}
+
 /* An attribute that is no number counts as absent: anyone who may write the file can set it. */
 static void add_detail(struct item *item, const struct txn_result *result)
 {
@@ -140,11 +147,13 @@ static void add_detail(struct item *item, const struct txn_result *result)
     } else if (result->kind == TXN_XATTR && strcmp(result->name, XATTR_CREATED) == 0) {
         parameters_parse_number(result->data, result->bytes, &item->created);
     } else if (result->kind == TXN_XATTR && strcmp(result->name, XATTR_LOCKS) == 0) {
-        parameters_parse_number(result->data, result->bytes, &item->locks);
+        if (parameters_parse_number(result->data, result->bytes, &item->locks))
+            item->locks_digits = (int)result->bytes;
     } else if (result->kind == TXN_XATTR && strcmp(result->name, XATTR_FREED) == 0) {
-        parameters_parse_number(result->data, result->bytes, &item->freed);
+        readout_note_freed(item, result->data, result->bytes);
     } else if (result->kind == TXN_XATTR && strcmp(result->name, XATTR_SESSION) == 0) {
         item->session = session_id_is_valid(result->data, result->bytes) ? result->data : NULL;
+        readout_note_freed(item, result->data, result->bytes);
     } else if (result->kind == TXN_XATTR && strcmp(result->name, XATTR_IMPLICIT) == 0) {
         item->implicit = true;
     }

@@ -49,6 +49,7 @@ struct item {
     uint64_t flags;
     uint64_t created; /* 0: not recorded */
     uint64_t locks;
+    int locks_digits; /* with leading zeros */
     uint64_t freed;
     const char *session; /* NULL: the key is free */
     const char *value;   /* NULL: not asked for, or too large */
@@ -57,12 +58,16 @@ struct item {
 
 /*
  * A value that is too large to put again keeps its revision when its session ends. XATTR_FREED then
- * names that revision, and the index is one more: still less than any of a later log entry.
+ * names that revision, or the key's reservation (base/consul_files.h) does. The index is one more:
+ * still less than any of a later log entry.
  */
 static inline uint64_t readout_modify_index(const struct item *file)
 {
     return file->revision + (file->revision && file->freed == file->revision);
 }
+
+/* Takes the value of XATTR_FREED or XATTR_SESSION. Either may be left from an older revision. */
+void readout_note_freed(struct item *file, const char *value, size_t bytes);
 
 /* The first item is the scope's own path, also if that is absent. The others are sorted. */
 struct section {

@@ -254,13 +254,10 @@ void session_add_lock(struct txn_script *script, const char *id, const char *key
     forbid_expiry(script, path);
 }
 
-void session_add_unlock(struct txn_script *script, const char *id, const char *key,
-                        const char *path)
+void session_add_unlock(struct txn_script *script, const char *id, const char *key)
 {
     char record[PATH_BYTES];
     txn_line(script, "rmtree", session_record_path(id, key, record));
-    if (path)
-        remove_attribute(script, path, XATTR_SESSION);
 }
 
 void session_add_timer(struct txn_script *script, const char *path, uint64_t ms)

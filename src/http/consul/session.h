@@ -91,9 +91,8 @@ struct reply session_renew(struct session *session);
 void session_require(struct txn_script *script, const char *id);
 void session_add_lock(struct txn_script *script, const char *id, const char *key, const char *path);
 
-/* `path` is NULL if the key is deleted. */
-void session_add_unlock(struct txn_script *script, const char *id, const char *key,
-                        const char *path);
+/* Removes the record. The key's attribute is left to draft_remove_holder(). */
+void session_add_unlock(struct txn_script *script, const char *id, const char *key);
 
 /* Puts a file of the sessions' that expires after `ms`, or never if that is 0. */
 void session_add_timer(struct txn_script *script, const char *path, uint64_t ms);

@@ -28,11 +28,15 @@ enum {
 
 /* ---- One session ---- */
 
+/* What a step leaves out, after each EDQUOT: a quota must not keep a lock. */
+enum omission { OMIT_NOTHING, OMIT_OPTIONAL, OMIT_DELAY };
+
 struct ending {
     const char *id;
     bool destroy;
     size_t most_keys; /* of a step */
     size_t skipped;   /* the first records: their keys cannot be freed */
+    enum omission omits;
 
     enum session_state state; /* as of the last step */
     int error;                /* of its transactions */
@@ -59,7 +63,8 @@ static const struct item *held_file(const struct session *session, const struct 
 }
 
 /* What frees space comes first, so that a full volume does not keep a lock. */
-static void add_release(struct draft *draft, const struct session *session, const struct lock *lock)
+static void add_release(struct draft *draft, const struct session *session, const struct lock *lock,
+                        bool delays)
 {
     char path[PATH_BYTES];
     struct txn_script *script = &draft->readout->script;
@@ -72,13 +77,13 @@ static void add_release(struct draft *draft, const struct session *session, cons
     if (session->deletes) {
         draft_delete(draft, file);
     } else {
-        session_add_unlock(script, session->id, lock->scope.key, file->path);
-        if (file->value && file->bytes <= STEP_VALUE_BYTES)
+        bool puts = file->value && file->bytes <= STEP_VALUE_BYTES;
+        session_add_unlock(script, session->id, lock->scope.key);
+        draft_remove_holder(draft, file->path, puts ? 0 : file->revision);
+        if (puts)
             draft_put(draft, &lock->scope, file->value, file->bytes);
-        else
-            draft_set_number(draft, file->path, XATTR_FREED, file->revision);
     }
-    if (session->delay_ms >= SHORTEST_DELAY_MS)
+    if (delays)
         session_add_timer(script, session_delay_path(lock->scope.key, path), session->delay_ms);
 }
 
@@ -114,7 +119,14 @@ static struct reply commit_step(struct ending *ending, const struct session *ses
     struct draft draft;
     draft_init(&draft, session->prefix);
     struct txn_script *script = &draft.readout->script;
+    bool delays = session->delay_ms >= SHORTEST_DELAY_MS && ending->omits < OMIT_DELAY;
     draft.readout->changes = true;
+    draft.is_minimal = draft.lacks_quota = ending->omits >= OMIT_OPTIONAL;
+    for (size_t i = 0; i < count && !session->deletes; i++) {
+        const struct item *file = held_file(session, &locks[i]);
+        if (file)
+            draft_probe_quota(&draft, file->path);
+    }
     txn_line(script, "if", session_path(session->id, NULL, path));
     txn_words(script, "tag %" PRIu64, tag);
     if (is_last) {
@@ -124,7 +136,7 @@ static struct reply commit_step(struct ending *ending, const struct session *ses
         txn_name(script, session_path(session->id, "ended", path));
     }
     for (size_t i = 0; i < count; i++)
-        add_release(&draft, session, &locks[i]);
+        add_release(&draft, session, &locks[i], delays);
     if (session_is_valid(session)) {
         txn_line(script, "put", session_identity_path(path));
         txn_value(script, session->id + SESSION_ID_BYTES - SESSION_IDENTITY_BYTES,
@@ -199,6 +211,8 @@ static struct reply end(struct ending *ending)
         bool blames_key = more && (refusal.status == 403 || refusal.status == 413);
         if (blames_key && ending->most_keys > 1) {
             ending->most_keys /= 8;
+        } else if (ending->error == -EDQUOT && ending->omits < OMIT_DELAY) {
+            ending->omits++;
         } else if (refusal.status && ending->error != -ECANCELED) {
             more = blames_key && ending->state == SESSION_ENDING;
             ending->skipped++;

@@ -330,11 +330,57 @@ def test_leaked_sessions_leave_room_for_other_prefixes(node: Node, server: Any) 
     assert server.session(f"destroy/{first}").json and server.new_session(APP_WRITER)
 
 
+@pytest.mark.parametrize("excess, sessions", [(1, "locks"), (0, "locks"), (0, "app")])
+def test_a_lock_changes_hands_in_a_full_volume(node: Node, serve: Any, excess: int, sessions: str) -> None:
+    ctl(node, "volume", "create", "app")
+    server = serve(node.mount, options=("-sessions", node.path(sessions)))
+    session = server.new_session()
+    assert server.put(f"app/lock?acquire={session}&flags=7", b"holder").json
+    used = volumes(node)["app"]
+    ctl(node, "volume", "set", "app", "--files", str(used["files"]), "--quota", str(used["bytes"] - excess))
+    for turn in range(2, 12):  # LockIndex gains a digit
+        if turn % 3:
+            assert server.session(f"destroy/{session}").json
+            session = server.new_session()
+        else:
+            assert server.put(f"app/lock?release={session}&flags=7", b"holder").json
+        assert server.holder("app/lock") is None
+        assert server.put(f"app/lock?acquire={session}&flags=7", b"holder").json
+        entry = server.get("app/lock").json[0]
+        assert (entry["Session"], entry["LockIndex"]) == (session, turn)
+    assert server.put("app/more", b"x").status == 507
+    ctl(node, "volume", "set", "app", "--quota", "1M")
+    assert server.session(f"destroy/{session}").json
+    assert "user.consul.session" not in os.listxattr(node.path("app/lock"))
+
+
+@pytest.mark.long
+def test_a_session_ends_in_a_volume_over_its_quota(node: Node, serve: Any, top: str) -> None:
+    ctl(node, "volume", "create", "app")
+    server = serve(node.mount, options=("-sessions", node.path("app")))
+    session, keys = server.new_session(TTL="1h", LockDelay="60s"), ("app/small", "app/large")
+    for key in keys:
+        assert server.put(f"{key}?acquire={session}").json
+    node.write("app/large", "x" * 800000)
+    before = [server.get(key).consul_index for key in keys]
+    ctl(node, "volume", "set", "app", "--files", "1", "--quota", "1")
+    assert server.session(f"destroy/{session}").json
+    for key, index in zip(keys, before):
+        assert server.holder(key) is None and server.get(key).consul_index > index
+        assert server.key(key).json["consul"]["index"] == str(server.get(key).consul_index)
+    ctl(node, "volume", "set", "app", "--files", "100", "--quota", "1M")
+    source = pathlib.Path(top, "source")
+    source.mkdir()
+    (source / "small").write_text("new")
+    run(CTL, "-m", node.mount, "sync", str(source), node.path("app"))  # it skips a key that is held
+    assert node.read("app/small") == "new"
+
+
 def test_sessions_take_no_history(node: Node, server: Any) -> None:
     session = server.new_session(TTL="1h", LockDelay="1s")
     assert server.put(f"lock?acquire={session}").json and server.session(f"renew/{session}").status == 200
     assert server.session(f"destroy/{session}").json
-    log = ctl(node, "log").stdout
+    log = ctl(node, "log", node.mount)
     assert "/lock" in log and ".#sessions" not in log
 
 
@@ -347,7 +393,7 @@ def test_a_renewal_runs_no_watcher(node: Node, server: Any) -> None:
 
     session = server.new_session(TTL="1h")
     commit(node.mount, "put config one")
-    with subprocess.Popen([CTL, "-m", node.mount, "watch", "/", "--exec", "cat config; echo"], cwd=node.mount,
+    with subprocess.Popen([CTL, "-m", node.mount, "watch", "--exec", "cat config; echo"], cwd=node.mount,
                           stdout=subprocess.PIPE, text=True) as watcher:
         try:
             assert watcher.stdout and watcher.stdout.readline() == "one\n"

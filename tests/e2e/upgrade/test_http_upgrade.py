@@ -5,6 +5,7 @@ import os
 import pytest
 
 from cluster import PATIENCE_S
+from fleets import ctl
 from released import FIFTH, HTTP_PROGRAM, released, since
 from stored import describe_consul, fill_consul
 from web import Server
@@ -31,3 +32,22 @@ def test_each_server_takes_over_what_the_other_has_written(cluster, release):
             for session in writer.session("list").json:
                 assert other.session(f"destroy/{session['ID']}").json is True
             assert os.listdir(node.mount) == [".#sessions"] and writer.session("list").json == []
+
+
+@pytest.mark.parametrize("release", since(FIFTH))
+def test_a_released_server_takes_a_key_that_was_freed_in_a_full_volume(cluster, release):
+    cluster.start(1, ["-o", f"timeout={PATIENCE_S}"])
+    (node,) = cluster.nodes
+    node.wait_level()
+    ctl(node, "volume", "create", "app")
+    with Server(cluster.top, node.mount, program=released(release, HTTP_PROGRAM)) as old, \
+            Server(cluster.top, node.mount) as new:
+        session = old.new_session()
+        assert old.put(f"app/lock?acquire={session}", b"value").json is True
+        ctl(node, "volume", "set", "app", "--quota", "1")
+        for turn, server in enumerate([old, new, old], 2):
+            assert new.session(f"destroy/{session}").json is True and old.holder("app/lock") is None
+            session = server.new_session()
+            assert server.put(f"app/lock?acquire={session}", b"value").json is True
+            assert old.get("app/lock").json == new.get("app/lock").json
+            assert (old.holder("app/lock"), old.get("app/lock").json[0]["LockIndex"]) == (session, turn)
