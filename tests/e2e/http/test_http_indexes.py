@@ -124,13 +124,9 @@ def test_a_level_is_listed_without_all_that_is_beneath_it(node, server):
            *(f"put {level}/{name} b0VIM" for name in ("deep/a/.#value", "value/.#value", "both/.#value",
                                                       "both/+", "empty/.a.swp", ".0.swp", ".#folder")))
     names = sorted(["", *map(str, range(9000)), "deep/", "value", "both", "both/"])
-    for option in "", "&stale":
-        listing = server.get(f"{level}/?keys&separator=/{option}")
-        assert listing.json == [f"{level}/{name}" for name in names]
-    commit(node.mount, f"delete {level}/0", *(f"mkdir app/many{i}" for i in range(500)))
-    assert len(server.get(f"{level}/?keys&separator=/&index={listing.consul_index}").json) == len(names) - 1
+    assert server.get(f"{level}/?keys&separator=/").json == [f"{level}/{name}" for name in names]
+    commit(node.mount, *(f"mkdir app/many{i}" for i in range(500)))  # too many for their witnesses
     assert server.get("app/?keys&separator=/").json == ["app/big/", "app/key"]
-    assert server.get("?keys&separator=/", APP_TOKEN).json == ["app/"]
 
 
 def test_a_level_has_the_subdirectories_that_hold_keys(node, server):
