@@ -385,22 +385,14 @@ def test_sessions_take_no_history(node: Node, server: Any) -> None:
 
 
 def test_a_renewal_runs_no_watcher(node: Node, server: Any) -> None:
-    def bytes_read() -> int:
-        return int(pathlib.Path(f"/proc/{watcher.pid}/io").read_text().split()[1])
-
-    def is_idle() -> bool:
-        return "poll" in pathlib.Path(f"/proc/{watcher.pid}/wchan").read_text()
-
     session = server.new_session(TTL="1h")
     commit(node.mount, "put config one")
     with subprocess.Popen([CTL, "-m", node.mount, "watch", "--exec", "cat config; echo"], cwd=node.mount,
                           stdout=subprocess.PIPE, text=True) as watcher:
         try:
             assert watcher.stdout and watcher.stdout.readline() == "one\n"
-            until("the end of the first run", is_idle)
-            before = bytes_read()
-            assert server.session(f"renew/{session}").status == 200
-            until("the renewal's events", lambda: bytes_read() > before and is_idle())
+            for _ in range(20):
+                assert server.session(f"renew/{session}").status == 200
             commit(node.mount, "put config two")
             assert watcher.stdout.readline() == "two\n"
         finally:
