@@ -2,7 +2,8 @@
 # SPDX-License-Identifier: MIT
 """failover.py - programs that elect a leader or lock a state, through faults of raftfs.
 
-Each keeps its lock through an election. Then its server and node are killed, and then the next
+Each keeps its lock through an election; Vault, Patroni and `consul lock` also through a restart of their
+node, and the first two of its server with it. Then its server and node are killed, and then the next
 holder's node is partitioned. There must never be two holders, and no acknowledged write may be lost.
 
 `tests/run.sh release consul` runs it. It needs root, RAFTFS (a build's daemon), `consul`, `vault` and

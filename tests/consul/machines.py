@@ -28,6 +28,13 @@ def wait_for(what: str, probe: Callable[[], Any]) -> Any:
     return result
 
 
+def keep_holding(holds: Callable[[], bool], cause: str) -> None:
+    end = time.monotonic() + 10
+    while time.monotonic() < end:
+        assert holds(), f"{cause} has cost the holder its lock"
+        time.sleep(0.3)
+
+
 class Machines:
     """All that runs on machine N uses only server N."""
 
@@ -90,13 +97,24 @@ class Machines:
         self.cluster.wait_whole()
         until("reads", lambda: server.get("absent").status == 404)
 
+    def survive_restart(self, machine: int, with_server: bool, holds: Callable[[], bool]) -> None:
+        """As `systemctl restart` of the node's unit, or of both units: SIGTERM, and a new process."""
+        node, server = self.cluster.nodes[machine], self.servers[machine]
+        write_until_done(node, ".leader", node.name)
+        if with_server:
+            server.stop()
+        node.stop()
+        node.restart()
+        if with_server:
+            server.start()
+        self.cluster.wait_whole()
+        keep_holding(holds, "a restart")
+        print(f"  restart of node {machine}{' and its server' * with_server}: ok", flush=True)
+
     def survive_election(self, holds: Callable[[], bool]) -> None:
         """The holder is not on machine 2, and keeps its lock when that fails."""
         with self.fault("kill", 2):
-            end = time.monotonic() + 10
-            while time.monotonic() < end:
-                assert holds(), "an election has cost the holder its lock"
-                time.sleep(0.3)
+            keep_holding(holds, "an election")
 
 
 def kill_group(process: "subprocess.Popen[bytes]") -> None:
@@ -151,6 +169,9 @@ def fail_over(machines: Machines, is_holder: Callable[[int], bool], write: Calla
     with writing(is_holder, write) as acknowledged:
         holder = settle()
         machines.survive_election(lambda: is_holder(holder))
+        for with_server in False, True:
+            machines.survive_restart(holder, with_server, lambda: is_holder(holder))
+            wait_for_writes()
         for kind in FAULTS:
             with machines.fault(kind, holder):
                 wait_for("a failover", lambda: is_holder(1 - holder))

@@ -36,6 +36,7 @@ def contend(machines: Machines, slots: int) -> int:
     machines.servers[slots].wait_blocked(1)
     if slots == 1:
         machines.survive_election(lambda: processes[0].poll() is None and len(turns()) == 1)
+        machines.survive_restart(0, False, lambda: processes[0].poll() is None and len(turns()) == 1)
     for kind in FAULTS:
         count, holder = len(turns()), int(turns()[-1][0])
         with machines.fault(kind, holder):
