@@ -19,6 +19,8 @@ struct submission {
     bool empties;
     enum submit_fault fault;
     struct ending *ending; /* those that are piggybacked on it, or NULL */
+    bool asks_fence;       /* within that call, whose answer is then only noted */
+    int fence_status;
     submit_fn *done;
     void *ctx;
     union {
@@ -152,9 +154,8 @@ static void on_applied(struct backend_change *change, int status, const struct s
         finish(s, status, result);
 }
 
-static void send_unless_fenced(void *ctx, int status)
+static void send_unless_fenced(struct submission *s, int status)
 {
-    struct submission *s = ctx;
     struct mount *m = s->mount;
     struct request *r = s->options.request;
     if (s->fault == SUBMIT_FAULT_NO_SPACE)
@@ -172,6 +173,37 @@ static void send_unless_fenced(void *ctx, int status)
     m->backend->change(m->backend->ctx, &s->change);
 }
 
+static void on_fence(void *ctx, int status)
+{
+    struct submission *s = ctx;
+    s->fence_status = status;
+    if (s->asks_fence)
+        s->asks_fence = false;
+    else
+        send_unless_fenced(s, status);
+}
+
+/* Other changes may pass one that waits at the fence, so its ends go ahead without it. */
+static void ask_fence(struct submission *s, const struct command *command)
+{
+    s->asks_fence = true;
+    s->mount->hooks->check_fence(s->mount, s->options.origin, on_fence, s);
+    if (!s->asks_fence) {
+        send_unless_fenced(s, s->fence_status);
+        return;
+    }
+    s->asks_fence = false;
+    struct ending *ends = s->ending;
+    if (!ends)
+        return;
+    struct command bare = *command;
+    bare.ends_claim = 0;
+    buf_unref(s->command);
+    s->command = command_encode(&bare);
+    s->ending = NULL;
+    ending_note_carrier(ends, -EAGAIN);
+}
+
 static void start(struct submission *s, const struct command *command)
 {
     struct mount *m = s->mount;
@@ -186,7 +218,7 @@ static void start(struct submission *s, const struct command *command)
     else if (s->options.passed_fence)
         send_unless_fenced(s, 0);
     else
-        m->hooks->check_fence(m, s->options.origin, send_unless_fenced, s);
+        ask_fence(s, command);
 }
 
 void submit(struct mount *m, const struct command *command, submit_fn *done, void *ctx)

@@ -6,6 +6,7 @@
 #include "base/level.h"
 #include "fuse/file/ending.h"
 #include "fuse/file/inode.h"
+#include "fuse/file/submit.h"
 #include "rewrite_fixture.h"
 
 static void a_rewrite_becomes_a_stream(void **state)
@@ -266,6 +267,57 @@ static void a_change_leaves_no_end_behind(void **state)
     expect_carried(s, COMMAND_MAX_ENDS + 3, 3, 1);
 }
 
+static struct {
+    void (*done)(void *ctx, int status);
+    void *ctx;
+} at_fence;
+
+static void hold_at_fence(struct mount *m, struct fence_origin origin,
+                          void (*done)(void *ctx, int status), void *ctx)
+{
+    (void)m, (void)origin;
+    at_fence.done = done;
+    at_fence.ctx = ctx;
+}
+
+static void expect_applied(void *ctx, int status, const struct store_result *result)
+{
+    (void)ctx, (void)status;
+    assert_non_null(result);
+}
+
+static void change_behind_the_fence(struct solo *s)
+{
+    struct mount *m = s->fs;
+    const struct hooks *real = m->hooks;
+    struct hooks holding = *real;
+    holding.check_fence = hold_at_fence;
+    begin_ends(m);
+    m->hooks = &holding;
+    submit_change(m, &(struct command){.op = COMMAND_SETATTR, .ino = STORE_ROOT_INO},
+                  &(struct submit_options){0}, expect_applied, NULL);
+    m->hooks = real;
+}
+
+static void pass_the_fence(struct solo *s)
+{
+    (void)s;
+    at_fence.done(at_fence.ctx, 0);
+}
+
+static void no_end_waits_at_the_fence(void **state)
+{
+    NEEDS_MOUNT(s);
+    prepare(s);
+    solo_raise_level(s, LEVEL_MANY_ENDS);
+    burst.ends = 3;
+    solo_on_loop(s, change_behind_the_fence);
+    solo_await_count(s, 3);
+    solo_on_loop(s, pass_the_fence);
+    await(s, count_running, 0);
+    assert_int_equal(solo_count(s), 4);
+}
+
 static void no_end_waits_on_a_quiet_mount(void **state)
 {
     NEEDS_MOUNT(s);
@@ -292,6 +344,7 @@ int main(void)
         WITH_REAL_DEADLINES(a_truncation_outlasts_its_deadline_without_a_leader),
         ON_A_MOUNT(unmounting_ends_rewrites),
         ON_A_MOUNT(overdue_ends_share_a_command),
+        ON_A_MOUNT(no_end_waits_at_the_fence),
         ON_A_MOUNT(a_change_leaves_no_end_behind),
         ON_A_MOUNT(no_end_waits_on_a_quiet_mount),
     };
