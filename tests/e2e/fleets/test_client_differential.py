@@ -92,8 +92,8 @@ class Run:
         self.count = 0
         fleet.ctl("volume", "create", "v")
         commit(self.member.mount, "mkdir v/ordered", "put v/A first", "put v/F first")
-        self.followers = [Follower(fleet.client(fleet.credential(access, "v", access), options=LOCAL), stack)
-                          for access in ("ro", "rw")]
+        keys = fleet.credential("client1", "v", "ro"), fleet.credential("client2", "v", "rw")
+        self.followers = [Follower(fleet.client(key, options=LOCAL), stack) for key in keys]
         fleet.ctl("backup", f"{fleet.top}/backup.db")
         stack.callback(self.close_all)
 
