@@ -42,7 +42,7 @@ def test_closed_files_show_before_the_link_to_them(shared, writer):
     reader = shared.client(shared.volume(writer))
     top = shared.nodes[0].path(writer)
     if writer == "client":
-        top = shared.client(shared.credential("writer", writer, "rw")).mount
+        top = shared.client(shared.credential("writer", writer, "rw"), options=LOCAL).mount
     events = os.open(reader.path(".raft/events"), os.O_RDONLY | os.O_NONBLOCK)
     try:
         for k in range(10):
