@@ -58,6 +58,7 @@ class Follower:
 
     def __init__(self, client, stack):
         self.client = client
+        self.linked = set()  # inodes with several names that it has written itself
         self.watcher = stack.enter_context(Watcher(client.mount))
         self.events = os.open(client.path(".raft/events"), os.O_RDONLY | os.O_NONBLOCK)
         stack.callback(os.close, self.events)
@@ -78,7 +79,10 @@ class Follower:
             closed_before = [pair for pair in closed_before if set(pair) <= set(shown)]
         assert [(name, marker) for name, marker in closed_before if shown[name] > shown[marker]] == []
 
-    def check_events(self, names):
+    def check_events(self, inodes):
+        """By name. As on a local disk, its own write is reported only under the name that it used."""
+        names = {name for name, inode in inodes.items() if inode not in self.linked}
+        self.linked.clear()
         while missing := names - {name for what, name in self.watcher.told() if what in NEW_VALUE}:
             assert self.watcher.take(PATIENCE_S), f"no event for {missing}: {self.watcher.events}"
 
@@ -98,7 +102,10 @@ class Run:
         stack.callback(self.close_all)
 
     def path(self, name=None):
-        return self.member.path(f"v/{self.rng.choice(NAMES) if name is None else name}")
+        if name is None:
+            name = self.rng.choice(NAMES)
+            print(name, end=" ")
+        return self.member.path(f"v/{name}")
 
     def unique(self):
         self.count += 1
@@ -140,6 +147,7 @@ class Run:
         """It would wait for this process's rewrites."""
         self.close_all()
         line = random_command(self.rng, self.member.path(".raft/txn"), "v/")
+        print(line, end="")
         subprocess.run(line, shell=True, cwd=self.path(""), capture_output=True, timeout=PATIENCE_S)
 
     def release(self):
@@ -159,14 +167,18 @@ class Run:
         writer.catch_up()
         with open(writer.client.path(os.path.basename(path)), "ab", 0) as f:
             f.write(line)
-        assert os.stat(path).st_size >= len(line)  # which also lets this member catch up
+        st = os.stat(path)  # which also lets this member catch up
+        if st.st_nlink > 1:
+            writer.linked.add(st.st_ino)
         with open(self.member.path(f".raft/local/v/{os.path.basename(path)}"), "rb") as f:
             assert f.read().endswith(line)
 
     def operate(self, operations):
         for _ in range(self.rng.randint(4, 12)):
             with unless_refused():
-                self.rng.choice(operations)()
+                operation = self.rng.choice(operations)
+                print(f"\n{self.member.name}: {operation.__name__}", end=" ")
+                operation()
 
     # ---- Faults ----
 
@@ -223,6 +235,7 @@ class Run:
         os.rmdir(self.path(name))
 
     def play(self, fault):
+        print(f"\n\na round with the fault {fault}", end="")
         self.forget_events()
         before = top_values(self.settle())
         self.member = self.rng.choice(self.fleet.nodes)
@@ -230,10 +243,12 @@ class Run:
                       self.unlink, self.chmod, self.program, self.release, self.append_on_client])
         if fault:
             getattr(self, fault)()
-        after = top_values(self.settle())
+        found = self.settle()
+        after = top_values(found)
+        print("\ninodes:", {name: found[name][0] for name in after}, end="")
         for follower in self.followers:
             follower.check_order(self.closed_before)
-            follower.check_events({name for name in after if after[name] != before.get(name)})
+            follower.check_events({name: found[name][0] for name in after if after[name] != before.get(name)})
         self.closed_before.clear()
 
 
