@@ -137,7 +137,7 @@ static void on_written_back(struct flusher_wait *wait)
 static void on_invalidated(void *ctx)
 {
     struct extent_io *io = ctx;
-    flusher_await(io->mount, &io->writebacks, on_written_back);
+    flusher_await(io->mount, &io->writebacks, io->nodeid, on_written_back);
 }
 
 static void invalidate(struct extent_io *io, struct extent extent)

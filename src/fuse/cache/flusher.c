@@ -143,7 +143,8 @@ void flusher_admit(struct request *r, request_fn *then)
 {
     struct flusher *f = &r->mount->flusher;
     extend_run(f, r);
-    f->writebacks++;
+    if (++f->writebacks > f->peak)
+        f->peak = f->writebacks;
     r->cleanup = note_answered;
     /* Ever more rarely, since an earlier child has not helped. */
     bool is_due = f->run_pages >= RUN_PAGES && (f->run_pages & (f->run_pages - 1)) == 0;
@@ -160,46 +161,58 @@ void flusher_note_fsync(struct mount *m)
 
 /* ---- Waiting for writeback ---- */
 
-/* Whether a WRITE of dirty pages that was read by then is not answered yet. */
-static bool has_writeback(const struct mount *m, uint64_t read_by_us)
+/* Whether a WRITE that the round waits for is not answered yet. */
+static bool has_writeback(const struct flusher_wait *w)
 {
+    const struct mount *m = w->mount;
     if (m->flusher.writebacks == 0)
         return false;
     list_for_each_entry (const struct request, r, &m->watchdog.live, in_watchdog)
-        if (r->cleanup == note_answered && r->since_us <= read_by_us)
+        if (r->cleanup == note_answered && r->since_us <= w->read_us &&
+            (!w->nodeid || r->nodeid == w->nodeid))
             return true;
     return false;
 }
 
-static void begin_round(struct flusher_wait *w)
+static void begin_round(struct flusher_wait *w, enum timer_delay delay)
 {
-    w->answered = w->mount->flusher.answered;
+    struct mount *m = w->mount;
+    w->answered = m->flusher.answered;
+    w->ended = m->channel.requests - m->watchdog.live_count;
     w->read_us = 0;
-    timer_start(&w->mount->timers, &w->timer, TIMER_NOW);
+    timer_start(&m->timers, &w->timer, delay);
+}
+
+/* Any request of the round may have had a slot. */
+static bool may_have_been_full(const struct flusher_wait *w)
+{
+    const struct flusher *f = &w->mount->flusher;
+    return f->answered - w->answered + f->writebacks >= FEWEST_SLOTS &&
+           w->mount->channel.requests - w->ended >= f->peak;
 }
 
 static void await_writes(struct timer *timer)
 {
     struct flusher_wait *w = map_entry(timer, struct flusher_wait, timer);
-    const struct flusher *f = &w->mount->flusher;
     if (!w->read_us) {
         w->read_us = clock_mono_us();
-        w->was_full = f->answered - w->answered + f->writebacks >= FEWEST_SLOTS;
+        w->was_full = may_have_been_full(w);
     }
-    if (has_writeback(w->mount, w->read_us))
+    if (has_writeback(w))
         timer_start(&w->mount->timers, timer, TIMER_10_MS);
     else if (w->was_full && w->read_us < w->until_us)
-        begin_round(w);
+        begin_round(w, TIMER_150_US);
     else
         w->done(w);
 }
 
-void flusher_await(struct mount *m, struct flusher_wait *wait,
+void flusher_await(struct mount *m, struct flusher_wait *wait, uint64_t nodeid,
                    void (*done)(struct flusher_wait *wait))
 {
     *wait = (struct flusher_wait){.mount = m,
                                   .done = done,
+                                  .nodeid = nodeid,
                                   .timer = {.expired = await_writes, .behind_requests = true},
                                   .until_us = clock_mono_us() + 1000 * request_deadline_ms(m)};
-    begin_round(wait);
+    begin_round(wait, TIMER_NOW);
 }

@@ -42,6 +42,7 @@ struct flusher {
     struct request *held; /* while STARTING */
     uint32_t writebacks;  /* WRITEs of dirty pages that are not answered */
     uint64_t answered;    /* and those that are */
+    uint32_t peak;        /* of `writebacks`: the kernel has at least so many slots */
     uint32_t run_pages;
     uint64_t run_nodeid;
     uint64_t run_offset; /* of its last page */
@@ -51,11 +52,13 @@ struct flusher {
 struct flusher_wait {
     struct mount *mount;
     void (*done)(struct flusher_wait *wait);
+    uint64_t nodeid;
     struct timer timer;
     uint64_t until_us; /* when its last round begins */
 
     /* The round. */
     uint64_t answered; /* the flusher's count, when it began */
+    uint64_t ended;    /* requests of any kind, likewise */
     uint64_t read_us;  /* when all WRITEs that had been sent by then were read; 0: not yet */
     bool was_full;     /* so many that others may have had no slot */
 };
@@ -70,11 +73,11 @@ void flusher_note_opendir(struct mount *m, pid_t thread);
 /*
  * Older kernels, 6.1 among them, drop a page as soon as its WRITE is queued, unless they launder
  * it. So the end of an invalidation does not mean that its pages are written back. `done` runs,
- * never within this call, once the WRITEs that are queued now have been read and answered. That
- * takes several *rounds* if the kernel has more of them than slots. Rounds end in time, since other
- * writers may keep it so for ever.
+ * never within this call, once the WRITEs that are queued now have been read, and those of `nodeid`
+ * (0: of any file) answered. That takes several *rounds* if the kernel may have more of them than
+ * slots. Rounds end in time, since other writers may keep it so for ever.
  */
-void flusher_await(struct mount *m, struct flusher_wait *wait,
+void flusher_await(struct mount *m, struct flusher_wait *wait, uint64_t nodeid,
                    void (*done)(struct flusher_wait *wait));
 
 /* No request is read any more. */

@@ -56,7 +56,7 @@ static void on_written_back(void *ctx)
         return;
     }
     m->has_left_pages = m->notifier.closing;
-    flusher_await(m, &w->writes, on_writes_answered);
+    flusher_await(m, &w->writes, 0, on_writes_answered);
 }
 
 /* The kernel writes dirty pages back before it invalidates them. An alias has pages of its own. */

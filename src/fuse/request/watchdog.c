@@ -15,17 +15,20 @@ enum {
 void watchdog_init(struct watchdog *w)
 {
     list_init(&w->live);
+    w->live_count = 0;
     w->notify_since_us = 0;
 }
 
 void watchdog_add(struct watchdog *w, struct request *r)
 {
     list_push_back(&w->live, &r->in_watchdog);
+    w->live_count++;
 }
 
 void watchdog_remove(struct request *r)
 {
     list_remove(&r->in_watchdog);
+    r->mount->watchdog.live_count--;
 }
 
 struct request *watchdog_newest(struct watchdog *w)

@@ -22,7 +22,8 @@
 struct request;
 
 struct watchdog {
-    struct list live;                 /* linked by request.in_watchdog, oldest first */
+    struct list live; /* linked by request.in_watchdog, oldest first */
+    uint32_t live_count;
     _Atomic uint64_t notify_since_us; /* 0: no invalidation is in progress */
 };
 

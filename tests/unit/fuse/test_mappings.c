@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * What an unlock waits for. The test stands in for a kernel such as 6.1: an invalidation does not
- * wait for WRITEs that are queued, and those beyond the kernel's slots are sent only after replies.
+ * What an unlock or a write waits for. The test stands in for a kernel such as 6.1: an invalidation
+ * does not wait for WRITEs that are queued, and those beyond the kernel's slots are sent only after
+ * replies.
  */
 #include <errno.h>
 #include <setjmp.h>
@@ -45,7 +46,7 @@ void __wrap_request_reply(struct request *r, int status)
 
 static void begin_write(struct request *r)
 {
-    list_push_back(&m->watchdog.live, &r->in_watchdog);
+    watchdog_add(&m->watchdog, r);
     unanswered++;
 }
 
@@ -54,7 +55,8 @@ static void read_requests(void *ctx)
     (void)ctx;
     for (; unsent > 0 && unanswered < SLOTS; unsent--) {
         struct request *r = memory_alloc(sizeof(*r));
-        *r = (struct request){.mount = m, .since_us = clock_mono_us()};
+        *r = (struct request){.mount = m, .nodeid = handle.nodeid, .since_us = clock_mono_us()};
+        m->channel.requests++;
         flusher_admit(r, begin_write);
     }
     reads++;
@@ -63,8 +65,8 @@ static void read_requests(void *ctx)
 
 static void answer_writes(void)
 {
-    for (struct list_link *link; (link = list_pop_front(&m->watchdog.live)); unanswered--) {
-        struct request *r = list_entry(link, struct request, in_watchdog);
+    for (struct request *r; (r = watchdog_newest(&m->watchdog)); unanswered--) {
+        watchdog_remove(r);
         r->cleanup(r);
         memory_free(r);
     }
@@ -164,12 +166,37 @@ static void none_succeeds_once_pages_were_left_behind(void **state)
     assert_int_equal(r.status, -ENOTCONN);
 }
 
+static bool is_done;
+
+static void note_done(struct flusher_wait *wait)
+{
+    (void)wait;
+    is_done = true;
+}
+
+/* The kernel has shown that it has more slots than are in use, so it hides no WRITE. */
+static void a_write_does_not_wait_for_other_files(void **state)
+{
+    (void)state;
+    struct flusher_wait wait;
+    unsent = SLOTS;
+    read_requests(NULL);
+    answer_writes();
+    unsent = SLOTS - 1;
+    flusher_await(m, &wait, handle.nodeid + 1, note_done);
+    turn();
+    assert_true(is_done);
+    assert_int_equal(unanswered, SLOTS - 1);
+    answer_writes();
+}
+
 #define TEST(test) cmocka_unit_test_setup_teardown(test, open_mount, close_mount)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {TEST(it_waits_for_writes_that_had_no_slot),
                                        TEST(an_earlier_one_is_known_until_it_ends),
+                                       TEST(a_write_does_not_wait_for_other_files),
                                        TEST(none_succeeds_once_pages_were_left_behind)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
