@@ -115,7 +115,8 @@ static struct mount *new_mount(const struct mount_options *options)
     watchdog_init(&m->watchdog);
     list_init(&m->handles);
     list_init(&m->newly_paged);
-    list_init(&m->extent_ios);
+    list_init(&m->extent_changes);
+    list_init(&m->extent_writebacks);
     list_init(&m->pending);
     list_init(&m->rewriters);
     list_init(&m->special_files);

@@ -74,7 +74,8 @@ struct mount {
     char *spare_out; /* of the last large read (request_alloc_content()); NULL: none */
     struct notifier notifier;
     struct flusher flusher;
-    struct list extent_ios; /* cache/coherence.h */
+    struct list extent_changes;    /* cache/coherence.h */
+    struct list extent_writebacks; /* apart, so that thousands do not search each other */
     struct relay relay;
     struct op_stats op_stats;
     struct watchdog watchdog;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/cache/coherence.h"
 
+#include <errno.h>
 #include <unistd.h>
 
 #include "base/array.h"
@@ -8,17 +9,17 @@
 #include "fuse/file/handle.h"
 
 struct extent_io {
-    struct list_link link; /* in mount->extent_ios */
+    struct list_link link; /* in mount->extent_changes or mount->extent_writebacks */
     struct mount *mount;
     uint64_t ino;
     uint64_t nodeid; /* whose pages are invalidated */
     struct extent extent;
-    bool is_writeback;
     bool leaves_stale_pages;
     bool applied;        /* otherwise it is in the log */
     struct list waiters; /* for the end of that state */
     struct array reread; /* extents, since it was applied */
     struct flusher_wait writebacks;
+    int status; /* of the invalidation */
 };
 
 static bool overlap(struct extent a, struct extent b)
@@ -40,11 +41,10 @@ static bool concerns(const struct extent_io *io, const struct request *r, struct
 
 bool coherence_hold(struct request *r, struct extent extent, request_fn *again)
 {
-    const bool is_page_io = coherence_is_page_io(r);
-    if (!is_page_io && r->mount->flusher.writebacks == 0)
-        return false;
-    list_for_each_entry (struct extent_io, io, &r->mount->extent_ios, link) {
-        if (!io->applied && io->is_writeback != is_page_io && concerns(io, r, extent)) {
+    struct mount *m = r->mount;
+    struct list *others = coherence_is_page_io(r) ? &m->extent_changes : &m->extent_writebacks;
+    list_for_each_entry (struct extent_io, io, others, link) {
+        if (!io->applied && concerns(io, r, extent)) {
             request_park(r, &io->waiters, again);
             return true;
         }
@@ -52,20 +52,26 @@ bool coherence_hold(struct request *r, struct extent extent, request_fn *again)
     return false;
 }
 
+/* An alias (file/inode.h) comes from a write-only open, so mappings have the file's own number. */
+static uint64_t paged_nodeid(const struct request *r)
+{
+    return handle_reads(r->handle) ? r->nodeid : handle_ino(r->handle);
+}
+
 struct extent_io *coherence_begin(struct request *r, struct extent extent)
 {
     const bool is_cached = r->opcode == FUSE_WRITE && r->fi.lock_owner == 0;
+    struct mount *m = r->mount;
     struct extent_io *io = memory_alloc(sizeof(*io));
-    *io = (struct extent_io){.mount = r->mount,
+    *io = (struct extent_io){.mount = m,
                              .ino = handle_ino(r->handle),
-                             .nodeid = r->nodeid,
+                             .nodeid = paged_nodeid(r),
                              .extent = extent,
-                             .is_writeback = r->fi.writepage,
                              .leaves_stale_pages =
                                  r->handle->inode->paged && !is_cached && !r->replays};
     list_init(&io->waiters);
-    list_push_back(&r->mount->extent_ios, &io->link);
-    r->mount->running++;
+    list_push_back(r->fi.writepage ? &m->extent_writebacks : &m->extent_changes, &io->link);
+    m->running++;
     return io;
 }
 
@@ -75,7 +81,7 @@ struct extent_io *coherence_begin(struct request *r, struct extent extent)
 void coherence_note_read(const struct request *r)
 {
     const struct extent read = {r->offset, r->offset + r->bytes};
-    list_for_each_entry (struct extent_io, io, &r->mount->extent_ios, link)
+    list_for_each_entry (struct extent_io, io, &r->mount->extent_changes, link)
         if (io->applied && io->nodeid == r->nodeid && concerns(io, r, read))
             array_append(&io->reread, &read, sizeof(read));
 }
@@ -95,7 +101,7 @@ static bool is_stale(const struct request *r, uint64_t offset, uint64_t *until)
     const uint64_t page_bytes = (uint64_t)getpagesize();
     struct extent rest = {offset, offset - offset % page_bytes + page_bytes};
     bool stale = false;
-    list_for_each_entry (const struct extent_io, io, &r->mount->extent_ios, link) {
+    list_for_each_entry (const struct extent_io, io, &r->mount->extent_changes, link) {
         if (!io->applied || !concerns(io, r, rest) || is_reread(io, rest))
             continue;
         const bool covers = io->extent.start <= offset;
@@ -123,7 +129,7 @@ static void finish(struct extent_io *io)
 {
     struct mount *m = io->mount;
     list_remove(&io->link);
-    waiters_resume(&io->waiters, 0);
+    waiters_resume(&io->waiters, io->status);
     array_free(&io->reread);
     memory_free(io);
     mount_ran(m);
@@ -137,6 +143,7 @@ static void on_written_back(struct flusher_wait *wait)
 static void on_invalidated(void *ctx)
 {
     struct extent_io *io = ctx;
+    io->status = io->mount->notifier.closing ? -ENOTCONN : 0;
     flusher_await(io->mount, &io->writebacks, io->nodeid, on_written_back);
 }
 
@@ -167,6 +174,7 @@ void coherence_await(struct extent_io *io, struct request *r, request_fn *then)
     }
     r->data = NULL; /* or it would be copied */
     request_park(r, &io->waiters, then);
+    r->fails_with_wait = true;
 }
 
 bool coherence_hides_stores(const struct inode *inode, uint64_t nodeid)
@@ -191,7 +199,7 @@ void coherence_write_back(struct request *r, struct extent extent, request_fn *t
 
 bool coherence_is_invalidating(const struct mount *m)
 {
-    list_for_each_entry (const struct extent_io, io, &m->extent_ios, link)
+    list_for_each_entry (const struct extent_io, io, &m->extent_changes, link)
         if (io->applied)
             return true;
     return false;

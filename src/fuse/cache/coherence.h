@@ -67,7 +67,10 @@ struct extent_io *coherence_begin(struct request *r, struct extent extent);
  */
 struct extent_io *coherence_end(struct extent_io *io, struct extent changed);
 
-/* Rule 2: `then` runs once no page is stale. `io` is the result of coherence_end(). */
+/*
+ * Rule 2: `then` runs once no page is stale. `io` is the result of coherence_end(). A mount that is
+ * stopping invalidates nothing, so there the request fails with ENOTCONN instead.
+ */
 void coherence_await(struct extent_io *io, struct request *r, request_fn *then);
 
 /* Whether a direct read of this file may miss stores to a mapping. `inode` may be NULL. */

@@ -2,15 +2,17 @@
 """On one node, mappings agree with read(2) and write(2) as on a local disk (src/fuse/cache/coherence.h)."""
 import contextlib
 import fcntl
+import glob
 import mmap
 import os
+import signal
 import time
 
 import pytest
 
 from locking import applied, opened
 from processes import iterations, processes
-from restarts import restart
+from restarts import eventually, proc_text, restart
 
 
 @pytest.fixture
@@ -55,16 +57,32 @@ def keep_storing(offset):
     return i % 256
 
 
-@pytest.mark.old_kernel
-def test_a_store_does_not_undo_a_concurrent_write(cluster, node):
-    node.write("f", "\0" * 200)
-    with processes(cluster) as group, opened(node.path("f"), os.O_WRONLY) as fd:
+def write_beside_stores(cluster, node, fd):
+    with processes(cluster) as group:
         group.python(node, keep_storing, 199)
         group.wait_done()
         for offset in range(40):
             os.pwrite(fd, b"w", offset)
         [last] = group.stop()
     assert stored(node, "f") == (b"w" * 40).ljust(199, b"\0") + bytes([last])
+
+
+@pytest.mark.old_kernel
+def test_a_store_does_not_undo_a_concurrent_write(cluster, node):
+    node.write("f", "\0" * 200)
+    with opened(node.path("f"), os.O_WRONLY) as fd:
+        write_beside_stores(cluster, node, fd)
+
+
+@pytest.mark.long
+def test_a_store_does_not_undo_a_write_whose_open_lost_the_race_to_create_the_file(cluster):
+    """The kernel has two inodes for that file."""
+    cluster.start(2)
+    node, other = cluster.nodes
+    with opened(node.path("f"), os.O_WRONLY | os.O_CREAT) as fd:
+        other.write("f", "")
+        os.pwrite(fd, bytes(200), 0)
+        write_beside_stores(cluster, node, fd)
 
 
 def answer_writes(rounds):
@@ -251,3 +269,65 @@ def test_a_mapped_database_keeps_every_commit(cluster, node, commit, commits):
         for count in commits, 0:
             group.python(node, commit, count)
             assert group.stop() == [list(range(commits))]
+
+
+def keep_writing_back(name, pages):
+    """Every second page, so that each is a request of its own."""
+    fd = os.open(name, os.O_RDWR | os.O_CREAT)
+    os.ftruncate(fd, 2 * pages * mmap.PAGESIZE)
+    with mmap.mmap(fd, 0) as mapping:
+        for i in iterations(1):
+            mapping[::2 * mmap.PAGESIZE] = bytes([i % 256]) * pages
+            mapping.flush()
+
+
+@pytest.mark.long
+def test_a_write_does_not_wait_for_the_endless_writeback_of_other_files(cluster, node):
+    node.write("f", "\0")
+    with processes(cluster) as group, opened(node.path("f")) as fd, mmap.mmap(fd, 0) as mapping:
+        for name in "abcd":
+            group.python(node, keep_writing_back, name, 150)
+        group.wait_done()
+        with opened(node.path("f"), os.O_WRONLY) as writer:
+            for i in range(3):
+                assert mapping[0] == i
+                os.pwrite(writer, bytes([i + 1]), 0)
+        group.stop()
+
+
+def write_on_signal(name):
+    """Whether the write has succeeded."""
+    import signal
+    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
+    mapping = mmap.mmap(os.open(name, os.O_RDWR), 0)
+    fd = os.open(name, os.O_WRONLY)
+    assert mapping[0] == 0
+    print("done", flush=True)
+    signal.sigwait([signal.SIGUSR1])
+    print("done", flush=True)
+    try:
+        return os.pwrite(fd, b"w", 0) == 1
+    except OSError:
+        return False
+
+
+@pytest.mark.long
+def test_a_stop_acknowledges_no_write_that_leaves_a_stale_page(cluster):
+    """The write is committed after the thread that invalidates pages has ended."""
+    cluster.start(2)
+    leader = cluster.leader()
+    [node] = cluster.others(leader)
+    node.write("f", "\0")
+    threads = f"/proc/{node.process.pid}/task/*/comm"
+    with processes(cluster) as group:
+        writer = group.python(node, write_on_signal, "f")
+        group.wait_done()
+        leader.pause()
+        writer.send_signal(signal.SIGUSR1)
+        group.wait_done()
+        eventually("the write", lambda: "State:\tR" not in proc_text(f"/proc/{writer.pid}/status"))
+        node.process.terminate()
+        eventually("the thread's end", lambda: not any("ranges" in proc_text(t) for t in glob.glob(threads)))
+        leader.resume()
+        assert group.stop() == [False]
+    assert node.reap() == 0
