@@ -267,11 +267,12 @@ static void written(struct request *r, int status, const struct store_result *re
         coherence_await(op->io, r, request_reply_written);
 }
 
-/* Where an append will land is not known before, and a truncation changes every byte. */
+/* An append lands at the size that the kernel knows, or later. A truncation changes every byte. */
 static struct extent extent_at_most(const struct request *r, uint16_t flags)
 {
-    return flags & (COMMAND_APPEND | COMMAND_TRUNCATE) ? (struct extent){0, UINT64_MAX}
-                                                       : extent_of(r);
+    if (flags & COMMAND_TRUNCATE)
+        return (struct extent){0, UINT64_MAX};
+    return flags & COMMAND_APPEND ? (struct extent){r->offset, UINT64_MAX} : extent_of(r);
 }
 
 static struct extent extent_written(struct request *r, const struct store_result *result)

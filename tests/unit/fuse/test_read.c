@@ -145,6 +145,28 @@ static void large_files_and_maps(void **state)
     assert_string_equal(s->out, "");
 }
 
+static void a_fault_does_not_wait_for_an_append_to_other_pages(void **state)
+{
+    NEEDS_MOUNT(s);
+    assert_int_equal(solo_bash(s, "head -c 1000000 /dev/zero > log"), 0);
+    struct solo_child *mapper =
+        solo_start(s, "python3",
+                   "import mmap, os\n"
+                   "m = mmap.mmap(os.open('log', os.O_RDONLY), 0, mmap.MAP_PRIVATE)\n"
+                   "print('mapped', flush=True)\n"
+                   "input()\n"
+                   "print(m[0], flush=True)\n");
+    assert_string_equal(solo_hear(mapper), "mapped");
+    solo_hold(s, true);
+    struct solo_child *writer = solo_start(s, "bash", "echo line >> log");
+    solo_await_waiting(s, 1);
+    solo_say(mapper, "");
+    assert_string_equal(solo_hear(mapper), "0");
+    solo_hold(s, false);
+    assert_int_equal(solo_wait(writer), 0);
+    assert_int_equal(solo_wait(mapper), 0);
+}
+
 static void an_executable_runs(void **state)
 {
     NEEDS_MOUNT(s);
@@ -173,6 +195,7 @@ int main(void)
         ON_A_MOUNT(a_version_without_a_copy_is_never_mixed),
         ON_A_MOUNT(a_file_replaced_in_a_loop_can_always_be_opened),
         ON_A_MOUNT(large_files_and_maps),
+        ON_A_MOUNT(a_fault_does_not_wait_for_an_append_to_other_pages),
         ON_A_MOUNT(an_executable_runs),
         ON_A_MOUNT(the_local_tree_reads_without_a_quorum),
     };
