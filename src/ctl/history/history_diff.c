@@ -32,7 +32,9 @@ struct present {
     struct txn_reply reply;
 };
 
-static int read_present(int mount_fd, const char *path, struct present *now)
+/* Below the path that was named, a directory may have become a symbolic link: its names are gone.
+ */
+static int read_present(int mount_fd, const char *path, bool is_named, struct present *now)
 {
     struct txn_script script = {0};
     struct txn_result r;
@@ -41,9 +43,11 @@ static int read_present(int mount_fd, const char *path, struct present *now)
     txn_words(&script, "values xattrs");
     int error = txn_run(mount_fd, &script, &now->reply);
     txn_script_free(&script);
+    v->data = "";
+    if (error == -ELOOP && !is_named)
+        return CTL_DONE;
     if (error)
         return ctl_fail(keys_exit_status(error, false), "diff: %s", now->reply.why);
-    v->data = "";
     while (txn_next(&now->reply, &r)) {
         if (r.kind == TXN_ENTRY) {
             *v = (struct deploy_entry){.mode = r.mode, .uid = r.uid, .gid = r.gid};
@@ -227,7 +231,7 @@ static int compare(const struct history_path *h, struct past *past, struct past_
     if (entry->kind == PAST_ABSENT)
         entry->version.data = "";
     if (status == CTL_DONE && entry->kind != PAST_MISSING)
-        status = read_present(mount_fd, entry->path, &now);
+        status = read_present(mount_fd, entry->path, entry == past->entries, &now);
     if (status == CTL_DONE && entry->kind != PAST_MISSING && h->ctl->json)
         add_versions(entry->path, &entry->version, &now.version);
     else if (status == CTL_DONE && entry->kind != PAST_MISSING)

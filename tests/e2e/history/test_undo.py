@@ -120,6 +120,8 @@ def test_no_symbolic_link_is_followed(pair, top):
     shell(a, f"mkdir s s/dir; echo 1 >s/dir/f; echo outside >{top}/f")
     then, before = index(a), describe(a.path("s"))
     shell(a, f"rm -r s/dir; ln -s {top} s/dir")
+    shown = ctl(b, "diff", "s", "--to", then).stdout
+    assert "-1\n" in shown and "outside" not in shown
     ctl(b, "undo", "s/dir/f", "--to", then, status=1)
     ctl(b, "undo", "s", "--to", then)
     assert describe(a.path("s")) == before and describe(f"{top}/f")[-1] == b"outside\n"
