@@ -86,6 +86,7 @@ struct deploy {
     bool delete_extra;           /* removes names that have no entry */
     bool keeps_root_type;        /* -ENOTDIR, if the root exists as something else */
     bool keeps_modes;            /* as rsync --no-perms; for entries without sets_xattrs */
+    bool on_client;              /* the mount is a client's, which may not create everything */
     const char *const *excludes; /* exclude.h: these are never removed. May be NULL */
 
     /* Called after each transaction: changes from `first` up to `end` are made. May be NULL. */

@@ -5,7 +5,9 @@
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <linux/capability.h>
+#include <stdio.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -70,6 +72,53 @@ static bool may_chown(const struct deploy *d, const struct task *task, bool new_
                      : task->found->entry.gid == wanted->gid;
 }
 
+static bool leads_outside(const struct deploy_entry *link)
+{
+    const char *target = link->data;
+    for (size_t at = 0; at + 2 <= link->bytes; at++)
+        if ((at == 0 || target[at - 1] == '/') && memcmp(target + at, "..", 2) == 0 &&
+            (at + 2 == link->bytes || target[at + 2] == '/'))
+            return true;
+    return link->bytes && target[0] == '/';
+}
+
+/*
+ * Only the members know whether the volume allows such a link. A transaction that creates it and
+ * then fails asks them, and changes nothing. Any other answer than a refusal is left to the task.
+ */
+static int probe_link(struct deploy *d, const struct task *task)
+{
+    struct txn_script script = {0};
+    char key[PATH_MAX];
+    const struct place *place = task->place;
+    while (!place->found)
+        place = place->parent;
+    snprintf(key, sizeof(key), "%s%s" DEPLOY_STAGING_PREFIX "probe", place->key,
+             *place->key ? "/" : "");
+    unsigned line = txn_line(&script, "symlink", key);
+    txn_value(&script, task->wanted->data, task->wanted->bytes);
+    txn_line(&script, "mkdir", key);
+    int error = txn_run(d->mount_fd, &script, &d->plan->reply);
+    txn_script_free(&script);
+    if (error != -EPERM || d->plan->reply.line != line)
+        return 0;
+    return deploy_fail(d, -EPERM, task->key,
+                       "a client may make a symbolic link that is absolute or contains .. only in "
+                       "a volume with --symlinks any");
+}
+
+/* What store/apply/confine.h forbids. One link answers for all. */
+static int check_confinement(struct deploy *d, const struct task *task, bool *has_probed)
+{
+    if (S_ISREG(task->mode) && (task->mode & (S_ISUID | S_ISGID)) && task->cost.chmods)
+        return deploy_fail(d, -EPERM, task->key, "a client may not give a file a set-ID bit");
+    if (*has_probed || !S_ISLNK(task->mode) || !task->wanted || task->kind == TASK_ATTRIBUTES ||
+        !leads_outside(task->wanted))
+        return 0;
+    *has_probed = true;
+    return probe_link(d, task);
+}
+
 static int check_task(struct deploy *d, const struct task *task)
 {
     bool in_place = task->kind == TASK_WRITE || task->kind == TASK_ATTRIBUTES;
@@ -95,7 +144,11 @@ int deploy_check_rights(struct deploy *d)
 {
     const struct task *tasks = (const void *)d->plan->tasks.data;
     int error = 0;
-    for (size_t i = 0; error == 0 && i < d->plan->tasks.bytes / sizeof(*tasks); i++)
+    bool has_probed = false;
+    for (size_t i = 0; error == 0 && i < d->plan->tasks.bytes / sizeof(*tasks); i++) {
         error = check_task(d, &tasks[i]);
+        if (error == 0 && d->on_client)
+            error = check_confinement(d, &tasks[i], &has_probed);
+    }
     return error;
 }

@@ -104,7 +104,7 @@ static const char *describe_undoer(const struct ctl *ctl)
 static void print_undo(const struct sync *sync)
 {
     const struct deploy *d = &sync->deploy;
-    bool on_client = status_file_of_client(sync->ctl) != NULL;
+    bool on_client = d->on_client;
     char *key = deploy_normalize(d->root);
     const char *loss = unkept_describe(sync->ctl, d);
     if (loss)
@@ -319,6 +319,7 @@ static int scan_and_run(const struct ctl *ctl, const char *key, int mount_fd)
                                    .delete_extra = ctl->delete_extra,
                                    .keeps_root_type = true,
                                    .keeps_modes = ctl->no_perms,
+                                   .on_client = status_file_of_client(ctl) != NULL,
                                    .excludes = ctl->excludes,
                                    .applied = on_applied,
                                    .progressed = show_progress,

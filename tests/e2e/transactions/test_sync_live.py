@@ -313,6 +313,18 @@ def test_a_user_is_warned_of_a_volume_beyond_its_quota(one: Node, src: str, quot
     assert "perhaps beyond" in sync(one, src, "--delete", "--dry-run", dest="v/app", user=USER).stderr
 
 
+def test_what_a_client_may_not_create_is_found_first(fleet: Fleet, src: str) -> None:
+    fleet.start(1)
+    client = fleet.client(fleet.volume("v", "rw"))
+    shell(src, "mkdir z; truncate -s 600000 1 2 z/3; chmod u+s z/3; ln -s a..b y")
+    refused(client, src, "app/z/3: a client may not give a file a set-ID bit")
+    shell(src, "chmod u-s z/3; ln -s ../1 z/link")
+    refused(client, src, "app/z/link: a client may make a symbolic link")
+    ctl(fleet.nodes[0], "volume", "set", "v", "--symlinks", "any")
+    sync(client, src)
+    assert os.listdir(client.mount) == ["app"] and listing(client.path("app")) == listing(src)
+
+
 def fill_attributes(path: str, count: int) -> None:
     for i in range(count):
         os.setxattr(path, f"user.{i}", b"x" * (1 << 16))
