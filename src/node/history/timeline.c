@@ -298,13 +298,19 @@ static bool follows_within(const struct lines *lines, size_t i, uint64_t ms)
            later->first_ns - earlier->time_ns < (int64_t)stretched(ms) * 1000000;
 }
 
+/* rsync --inplace ends a new file by truncating it to its size. */
+static bool keeps_content(const struct record_head *h)
+{
+    return h->kind == RECORD_ATTRIB || ((h->flags & RECORD_SAME_SIZE) && h->count == 1);
+}
+
 /*
  * Past the changes of attributes from line i on, each of which follows within `ms`. While the
  * rewrite is open they may take longer, but not for ever: a stream may stay open for days.
  */
 static size_t skip_attributes(const struct lines *lines, size_t i, uint64_t ms)
 {
-    while (head_at(lines, i)->kind == RECORD_ATTRIB &&
+    while (keeps_content(head_at(lines, i)) &&
            follows_within(lines, i, head_at(lines, i)->flags & RECORD_CONTINUES ? SAVE_MS : ms))
         i++;
     return i;
@@ -354,6 +360,18 @@ static size_t find_removal(const struct lines *lines, size_t start)
     return removes && removal->before.ino != made->after.ino ? i + 1 : start;
 }
 
+/* vim and `sort -o` create a new file empty, and then truncate it. Returns that line, or `start`.
+ */
+static size_t find_creation(const struct lines *lines, size_t start)
+{
+    const struct record_head *h = head_at(lines, start);
+    if (h->kind != RECORD_WRITE || h->before.size_bytes ||
+        !follows_within(lines, start, ATTRIBUTES_MS))
+        return start;
+    const struct record_head *made = head_at(lines, start + 1);
+    return made->kind == RECORD_CREATE && !(made->flags & RECORD_TRANSACTION) ? start + 1 : start;
+}
+
 /* A read-only file is made writable for the save, and read-only again after it. */
 static size_t find_unlocking(const struct lines *lines, size_t start)
 {
@@ -371,7 +389,8 @@ static size_t find_start(const struct lines *lines)
     size_t start = skip_attributes(lines, 0, ATTRIBUTES_MS);
     if (!is_own(lines, start) || !is_save(head_at(lines, start)))
         return 0;
-    return find_unlocking(lines, find_removal(lines, find_opening(lines, start)));
+    start = find_removal(lines, find_opening(lines, start));
+    return find_unlocking(lines, find_creation(lines, start));
 }
 
 struct last_change timeline_last_change(struct archive *a, const char *path)

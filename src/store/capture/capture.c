@@ -331,6 +331,8 @@ static void classify(struct capture *cap, const struct command *c, const struct 
         cap->kind = RECORD_WRITE;
     else
         cap->kind = appends ? RECORD_APPEND : RECORD_IN_PLACE;
+    if (cap->kind == RECORD_IN_PLACE && resizes && c->size == attr->size_bytes)
+        cap->flags = RECORD_SAME_SIZE;
 }
 
 static void on_stream(void *ctx, uint64_t ino)

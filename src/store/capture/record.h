@@ -42,6 +42,7 @@ enum record_flags {
     RECORD_TRANSACTION = 1 << 5, /* a step of one */
     RECORD_FILLS = 1 << 6,       /* a whole value for an empty file whose rewrite is still open */
     RECORD_DELETED = 1 << 7,     /* a RECORD_VALUE whose file is deleted, not replaced */
+    RECORD_SAME_SIZE = 1 << 8, /* its first change has truncated the file to the size that it had */
 };
 
 #define RECORD_NO_USER COMMAND_NO_USER

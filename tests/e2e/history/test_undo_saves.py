@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """One undo takes back one save, however the program saves, and nothing before it."""
 import os
+import re
 import subprocess
 import sys
 import time
@@ -47,14 +48,21 @@ SAVES = {
     "chmod, write, chmod": "chmod u+w f; echo new >f; chmod u-w f",
 }
 
+# Each creates the file f.
+CREATIONS = {
+    **{program: command.replace("1s/1/new/", "call setline(1, 7)") for program, command in SAVES.items()
+       if not re.search("sed|perl|chmod", program)},
+    "sort -o": "sort -o f $NEW",
+}
+
 
 class Save:
     """A program that is saving a file of its own, which another node has made."""
 
-    def __init__(self, pair, top, program, changes_mode, delay_s=0):
+    def __init__(self, pair, top, program, changes_mode, delay_s=0, is_new=False):
         saver, self.node = pair
         self.name = f"{program}, {'new' if changes_mode else 'same'} mode, delay {delay_s}"
-        self.dir = f"save{list(SAVES).index(program)}.{changes_mode}.{delay_s}"
+        self.dir = f"save{list(SAVES).index(program)}.{changes_mode}.{delay_s}.{is_new}"
         self.path = self.node.path(f"{self.dir}/f")
         unlocks = program.startswith("chmod")
         old_mode = 0o444 if unlocks else 0o644
@@ -65,8 +73,13 @@ class Save:
             with open(path, "w") as f:
                 f.write(text)
             os.chmod(path, its_mode)
+        if is_new:
+            self.dir += "/empty"
+            self.path = self.node.path(f"{self.dir}/f")
+            os.mkdir(os.path.dirname(self.path))
         self.before = describe(self.path)
-        script = f"{SAVES[program]}\ntest $(stat -c %a f) = $MODE || chmod $MODE f"
+        command = (CREATIONS if is_new else SAVES)[program]
+        script = f"{command}\ntest $(stat -c %a f) = $MODE || chmod $MODE f"
         calls = "write,pwrite64,writev,sendfile"
         slowly = ["strace", "-fqq", "-o", "/dev/null", "-P", saver.path(f"{self.dir}/f"), "-e", calls,
                   "-e", f"inject={calls}:delay_enter={delay_s}s:when=1"]
@@ -76,7 +89,7 @@ class Save:
 
     def is_undone(self):
         assert self.process.wait(STRETCH_FACTOR + 4 * PATIENCE_S) == 0, self.name
-        assert describe(self.path)[-1] != self.before[-1], self.name
+        assert describe(self.path)[-1] != (self.before[-1] if self.before else b""), self.name
         r = ctl(self.node, "undo", self.path, status=None)
         return r.returncode == 0 and describe(self.path) == self.before
 
@@ -92,6 +105,14 @@ def test_install_is_undone(pair, top):
 def test_every_way_of_saving_is_undone(pair, top, delay_s):
     saves = [Save(pair, top, program, changes_mode, delay_s)
              for program in SAVES for changes_mode in (False, True)]
+    assert [save.name for save in saves if not save.is_undone()] == []
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("delay_s", [0, pytest.param(STRETCH_FACTOR + 2, marks=pytest.mark.release)])
+def test_every_way_of_creating_is_undone(pair, top, delay_s):
+    saves = [Save(pair, top, program, changes_mode, delay_s, is_new=True)
+             for program in CREATIONS for changes_mode in (False, True)]
     assert [save.name for save in saves if not save.is_undone()] == []
 
 
