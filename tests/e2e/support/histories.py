@@ -113,17 +113,17 @@ REFUSALS = {"write": {errno.EISDIR}, "append": {errno.EISDIR}, "mkdir": {errno.E
             "txn": {errno.EISDIR, errno.ENOTEMPTY, errno.EINVAL, errno.ELOOP}}
 
 
-def change(rng, node, top, appends):
+def change(rng, node, top, appends, names="abc", more_sizes=()):
     """One random call. Returns whether it succeeded: the names that it draws may not suit it."""
     def path():
-        return "/".join([top, *rng.choices("abc", k=rng.choice([1, 1, 2, 2, 3]))])
+        return "/".join([top, *rng.choices(names, k=rng.choice([1, 1, 2, 2, 3]))])
 
     def write(name, mode, data):
         with open(name, mode) as f:
             f.write(data)
 
     first, second = node.path(path()), node.path(path())
-    value = rng.randbytes(rng.choice([0, 5, 5, 1024, 1025, 70000]))
+    value = rng.randbytes(rng.choice([0, 5, 5, 1024, 1025, 70000, *more_sizes]))
     kind = rng.choice(["write"] * 5 + ["mkdir"] * 4 + ["rename"] * 4 + ["append"] * 2 * appends + [
         "exchange", "unlink", "rmtree", "symlink", "link", "chmod", "chown", "xattr", "txn"])
     try:
