@@ -307,13 +307,13 @@ static void add_alias(struct array *aliases, struct alias alias)
     array_append(aliases, &alias, sizeof(alias));
 }
 
-/* What a rename of `from` to `to` takes along of `path`, at its new place; or no path. */
-static struct alias carry(const char *path, const char *from, const char *to)
+/* What a rename of `from` to `to` takes along of `old`, at its new place; or no path. */
+static struct alias carry(const char *old, const char *from, const char *to)
 {
     struct alias alias = {0};
-    const char *rest = archive_is_within(path, from) ? path + strlen(from) : "";
+    const char *rest = archive_is_within(old, from) ? old + strlen(from) : "";
     size_t bytes = strlen(to) + strlen(rest) + 1;
-    if (bytes > PATH_MAX || !(archive_is_within(path, from) || archive_is_within(from, path)))
+    if (bytes > PATH_MAX || !(archive_is_within(old, from) || archive_is_within(from, old)))
         return alias;
     alias.path = memory_alloc(bytes);
     alias.is_below = rest[0];

@@ -91,7 +91,7 @@ def test_consul_s_keys_are_no_swap_files(pair, name):
     ("many", "for i in $(seq 520); do echo $V >$i; done"),
     ("bytes", "for i in 1 2 3; do yes $V | head -c 600000 >$i; done"),
     ("staged", "echo $V | tee a z >/dev/null; truncate -s 1100000 large$V"),
-    ("link", "mkdir -p $V; for i in 1 2; do yes | head -c 600000 >$V/$i; done; ln -sfn $V l; rm -rf $((V-1))"),
+    ("link", "mkdir -p $V; for i in 1 2; do truncate -s 600000 $V/$i; done; ln -sfn $V l; rm -rf $((V-1))"),
 ])
 def test_it_names_the_index_before_the_batches_of_a_sync(pair, top, name, script):
     a, b = pair

@@ -243,7 +243,8 @@ def test_a_source_that_is_overwritten_while_it_is_read_is_not_published(one, src
             mapping[:] = b"A" * 2 * MIB  # later stores to these dirty pages leave the times as they are
             shell(top, ": > trace")
             process = subprocess.Popen(
-                ["strace", "-o", f"{top}/trace", "-P", f"{src}/f", "-e", "inject=read,pread64:signal=STOP:when=1",
+                ["strace", "-o", f"{top}/trace", "-P", f"{src}/f",
+                 "-e", "inject=read,pread64:signal=STOP:when=1",
                  CTL, "-m", one.mount, "sync", src, "app"], stderr=subprocess.PIPE, text=True,
                 start_new_session=True, env={**os.environ, "ASAN_OPTIONS": "detect_leaks=0"})
             try:
