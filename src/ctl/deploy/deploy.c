@@ -12,7 +12,6 @@
 #include "base/escape.h"
 #include "ctl/deploy/deploy_plan.h"
 
-#define SESSIONS     ".#sessions"
 #define XATTR_HOLDER "user.consul.session"
 
 #define HAS_CHANGED "it has changed meanwhile; run this again"
@@ -201,12 +200,7 @@ const struct deploy_xattr *deploy_find_xattr(const struct deploy_xattr *xattrs, 
 
 bool deploy_is_of_sessions(const char *path)
 {
-    for (size_t bytes; *path; path += bytes + (path[bytes] == '/')) {
-        bytes = strcspn(path, "/");
-        if (bytes == strlen(SESSIONS) && memcmp(path, SESSIONS, bytes) == 0)
-            return true;
-    }
-    return false;
+    return consul_is_session_path(path);
 }
 
 bool deploy_is_held(const struct deploy_xattr *xattrs, size_t count)

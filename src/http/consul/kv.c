@@ -4,13 +4,13 @@
  *
  *     kv.c, txn.c, status.c   the endpoints
  *     blocking.c              a GET that waits; tracker.c knows when its keys have changed
- *     query.c                 a GET; level.c reads one level of a tree
+ *     query.c                 a GET; level.c reads one level of a tree, walk.c a very large one
  *     operations.c            PUT, DELETE and the verbs of /v1/txn
  *     session_api.c           /v1/session/; session.h has the design of sessions and locks
  *     holders.c               whether the keys that were read are held; session_end.c frees them
  *     draft.c                 the changes of files that set and delete keys; then prune.c
  *     batch.c                 concurrent reads share a transaction
- *     readout.c                  one transaction on the mount
+ *     readout.c               one transaction on the mount; swap.c recognizes editors' files
  *     scope.c                 from keys to files, within a token's prefix
  *     parameters.c, output.c
  */
