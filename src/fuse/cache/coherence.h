@@ -20,7 +20,10 @@
  *
  * A write through the page cache (before Linux 6.6) gets the first rule only. It has updated its
  * pages, and may hold the lock of the last one until it is answered. That leaves a race which no
- * request reveals: a page can be dropped and read again between that update and the WRITE.
+ * request reveals: a page can be dropped and read again between that update and the WRITE. The
+ * other rules would only trade it for another. A writeback of that stale page is identical to one
+ * in which a thread has seen the write and stored the old bytes again, and so are all requests
+ * before it and the result of FUSE_NOTIFY_RETRIEVE. Rule 3 would drop that store.
  *
  * Nor does Linux 6.1 write dirty pages back before a direct read, so an invalidation does that.
  *
