@@ -421,6 +421,7 @@ run_release() {
 }
 
 usage() {
+    echo "run.sh: no such run or part: $1"
     echo "usage: tests/run.sh [short|long|all|quick|lint|unit|sim|e2e|shipped|kernel|release [PART...]]"
     echo "The parts of release: ${release_parts[*]}"
     exit 2
@@ -428,9 +429,9 @@ usage() {
 
 run=${1:-short}
 parts=("${@:2}")
-[ "$(type -t "run_$run")" = function ] || usage
+[ "$(type -t "run_$run")" = function ] || usage "$run"
 for part in "${parts[@]}"; do
-    [[ $run = release && " ${release_parts[*]} " = *" $part "* ]] || usage
+    [[ $run = release && $part != *' '* && " ${release_parts[*]} " = *" $part "* ]] || usage "$part"
 done
 if [[ $run = release && $(id -u) != 0 ]]; then
     echo "run.sh: run this as root: it mounts, and makes root directories" >&2
