@@ -237,25 +237,6 @@ static struct reply read_one_view(struct readout **readout, const struct scope *
 
 /* ---- A level that is too large for that ---- */
 
-struct walking {
-    struct scope scope;
-    struct array paths;
-};
-
-static void free_walking(void *argument)
-{
-    struct walking *walking = argument;
-    if (walking)
-        array_free(&walking->paths);
-    memory_free(walking);
-}
-
-static struct reply run_walk(int root, void *argument)
-{
-    struct walking *walking = argument;
-    return walk_level(root, &walking->scope, &walking->paths);
-}
-
 /* The transaction is the read barrier. Its index precedes any change during the walk, so a blocking
  * query with it reads again. */
 static struct reply read_by_walk(struct readout **readout, const struct scope *scope, bool stale)
@@ -265,18 +246,10 @@ static struct reply read_by_walk(struct readout **readout, const struct scope *s
     *readout = readout_new(stale);
     readout_add(*readout, &directory, READOUT_NAMES);
     struct reply refusal = readout_run(readout);
-    if (refusal.status)
-        return refusal;
-    struct walking *walking = memory_zalloc(sizeof(*walking));
-    void *argument = walking;
-    walking->scope = *scope;
-    refusal = mount_call_with(MOUNT_KEYS, run_walk, &argument, free_walking);
-    if (!refusal.status) {
-        (*readout)->found = walking->paths;
-        walking->paths = (struct array){0};
+    if (!refusal.status)
+        refusal = walk_level(scope, &(*readout)->found);
+    if (!refusal.status)
         readout_take_found(*readout);
-    }
-    free_walking(argument);
     return refusal;
 }
 

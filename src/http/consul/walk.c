@@ -6,14 +6,21 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "http/client_limits.h"
 #include "http/consul/swap.h"
+#include "http/mount.h"
 #include "http/tree.h"
 
+enum { SLICE_US = 500 * 1000 };
+
 struct walk {
-    int root;
-    struct array *paths;
-    struct array pending; /* the directories that remain to be read: each a NUL and a path */
+    struct scope scope;
+    int root; /* of the current call */
+    enum { WALK_NEW, WALK_LEVEL, WALK_SUBDIRECTORIES, WALK_DONE } phase;
+    DIR *level;                  /* or NULL */
+    struct array subdirectories; /* that remain to be searched: each a NUL and a path */
+    struct array paths;
     int error;
 };
 
@@ -32,8 +39,8 @@ static bool add_file(struct walk *walk, const char *path)
         note_error(walk, is_swap < 0 ? is_swap : 0);
         return false;
     }
-    array_append(walk->paths, path, strlen(path) + 1);
-    if (walk->paths->bytes > LIMIT_LEVEL_BYTES)
+    array_append(&walk->paths, path, strlen(path) + 1);
+    if (walk->paths.bytes > LIMIT_LEVEL_BYTES)
         note_error(walk, -E2BIG);
     return true;
 }
@@ -54,43 +61,40 @@ static bool pop(struct array *stack, char path[KEY_BYTES])
     return true;
 }
 
-/*
- * Adds the files whose names begin with `start`, and pushes such directories. With `one` it stops
- * at the first key, and returns whether there was one.
- */
-static bool scan(struct walk *walk, const char *directory, const char *start, bool one)
+static DIR *open_directory(struct walk *walk, const char *path)
 {
-    int fd = tree_open_local(walk->root, directory, S_IFDIR);
+    int fd = tree_open_local(walk->root, path, S_IFDIR);
     DIR *dir = fd < 0 ? NULL : fdopendir(fd);
-    if (!dir) {
+    if (!dir)
         note_error(walk, fd < 0 ? fd : -errno);
-        if (fd >= 0)
-            close(fd);
-        return false;
-    }
-    bool found = false;
-    while (!found && !walk->error) {
-        char path[KEY_BYTES];
-        errno = 0;
-        const struct dirent *entry = readdir(dir);
-        if (!entry) {
-            note_error(walk, -errno);
-            break;
-        }
-        const char *name = entry->d_name;
-        if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0 || scope_is_hidden(name) ||
-            strncmp(name, start, strlen(start)) != 0)
-            continue;
-        if (snprintf(path, sizeof(path), "%s%s%s", directory, *directory ? "/" : "", name) >=
-            KEY_BYTES)
-            note_error(walk, -ENAMETOOLONG);
-        else if (entry->d_type == DT_DIR)
-            push(&walk->pending, path);
-        else if (entry->d_type == DT_REG)
-            found = add_file(walk, path) && one && strcmp(name, VALUE_FILE) != 0;
-    }
-    closedir(dir);
-    return found;
+    if (!dir && fd >= 0)
+        close(fd);
+    return dir;
+}
+
+enum entry { ENTRY_END, ENTRY_KEY, ENTRY_OTHER };
+
+/* Takes the next name, if it begins with `start`: a file is added, and a directory is pushed. */
+static enum entry take_entry(struct walk *walk, DIR *dir, const char *parent, const char *start,
+                             struct array *stack)
+{
+    char path[KEY_BYTES];
+    errno = 0;
+    const struct dirent *entry = dir ? readdir(dir) : NULL;
+    note_error(walk, entry ? 0 : -errno);
+    if (!entry || walk->error)
+        return ENTRY_END;
+    const char *name = entry->d_name;
+    if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0 || scope_is_hidden(name) ||
+        strncmp(name, start, strlen(start)) != 0)
+        return ENTRY_OTHER;
+    if (snprintf(path, sizeof(path), "%s%s%s", parent, *parent ? "/" : "", name) >= KEY_BYTES)
+        note_error(walk, -ENAMETOOLONG);
+    else if (entry->d_type == DT_DIR)
+        push(stack, path);
+    else if (entry->d_type == DT_REG && add_file(walk, path) && strcmp(name, VALUE_FILE) != 0)
+        return ENTRY_KEY;
+    return ENTRY_OTHER;
 }
 
 static void add_value_file(struct walk *walk, const char *directory)
@@ -99,7 +103,8 @@ static void add_value_file(struct walk *walk, const char *directory)
     if (snprintf(path, sizeof(path), "%s/" VALUE_FILE, directory) >= KEY_BYTES)
         return;
     int fd = tree_open_local(walk->root, path, S_IFREG);
-    if (fd >= 0 || fd == -EACCES) /* its name is no secret, and scan() reports a denied directory */
+    if (fd >= 0 ||
+        fd == -EACCES) /* its name is no secret, and search() reports a denied directory */
         add_file(walk, path);
     else
         note_error(walk, fd);
@@ -107,22 +112,77 @@ static void add_value_file(struct walk *walk, const char *directory)
         close(fd);
 }
 
-struct reply walk_level(int root, const struct scope *scope, struct array *paths)
+/* Depth first, until the first key. It overwrites `path`. */
+static void search(struct walk *walk, char path[KEY_BYTES])
+{
+    struct array stack = {0};
+    enum entry entry;
+    do {
+        DIR *dir = open_directory(walk, path);
+        while ((entry = take_entry(walk, dir, path, "", &stack)) == ENTRY_OTHER)
+            continue;
+        if (dir)
+            closedir(dir);
+    } while (entry != ENTRY_KEY && !walk->error && pop(&stack, path));
+    array_free(&stack);
+}
+
+static void take_step(struct walk *walk)
 {
     char path[KEY_BYTES];
-    struct walk walk = {.root = root, .paths = paths};
-    scan(&walk, scope->path, scope->kind == SCOPE_PREFIX ? scope_name_prefix(scope) : "", false);
-    struct array level = walk.pending;
-    walk.pending = (struct array){0};
-    while (!walk.error && pop(&level, path)) {
-        add_value_file(&walk, path);
-        while (!scan(&walk, path, "", true) && !walk.error && pop(&walk.pending, path))
-            continue;
-        walk.pending.bytes = 0;
+    const struct scope *scope = &walk->scope;
+    const char *start = scope->kind == SCOPE_PREFIX ? scope_name_prefix(scope) : "";
+    if (walk->phase == WALK_NEW) {
+        walk->level = open_directory(walk, scope->path);
+        walk->phase = WALK_LEVEL;
+    } else if (walk->phase == WALK_LEVEL) {
+        if (take_entry(walk, walk->level, scope->path, start, &walk->subdirectories) == ENTRY_END)
+            walk->phase = WALK_SUBDIRECTORIES;
+    } else if (pop(&walk->subdirectories, path)) {
+        add_value_file(walk, path);
+        search(walk, path);
+    } else {
+        walk->phase = WALK_DONE;
     }
-    array_free(&level);
-    array_free(&walk.pending);
-    if (walk.error == -E2BIG)
+}
+
+static struct reply run_slice(int root, void *argument)
+{
+    struct walk *walk = argument;
+    uint64_t until_us = clock_mono_us() + SLICE_US;
+    walk->root = root;
+    do
+        take_step(walk);
+    while (walk->phase != WALK_DONE && !walk->error && clock_mono_us() < until_us);
+    if (walk->error == -E2BIG)
         return reply_line(413, "these keys exceed 256 MiB: read a longer prefix");
-    return walk.error ? tree_failure(-walk.error) : (struct reply){0};
+    return walk->error ? tree_failure(-walk->error) : (struct reply){0};
+}
+
+static void free_walk(void *argument)
+{
+    struct walk *walk = argument;
+    if (!walk)
+        return;
+    if (walk->level)
+        closedir(walk->level);
+    array_free(&walk->subdirectories);
+    array_free(&walk->paths);
+    memory_free(walk);
+}
+
+struct reply walk_level(const struct scope *scope, struct array *paths)
+{
+    struct walk *walk = memory_zalloc(sizeof(*walk));
+    void *argument = walk;
+    struct reply refusal = {0};
+    walk->scope = *scope;
+    while (!refusal.status && walk->phase != WALK_DONE)
+        refusal = mount_call_with(MOUNT_KEYS, run_slice, &argument, free_walk);
+    if (!refusal.status) {
+        *paths = walk->paths;
+        walk->paths = (struct array){0};
+    }
+    free_walk(argument);
+    return refusal;
 }
