@@ -569,7 +569,7 @@ static int read_version(struct past *p, struct array *out)
 {
     const struct path_state *state = &p->top->state;
     const struct record_version *version = &state->version;
-    if (!is_certain(p, state) || consul_is_session_path(p->query->path)) /* it has no records */
+    if (!is_certain(p, state))
         return -ENODATA;
     if (version->mode == 0 || S_ISDIR(version->mode))
         return version->mode ? -EISDIR : -ENOENT;
@@ -657,6 +657,8 @@ int past_read(const struct past_source *source, const struct history_query *quer
     struct past p = {.source = source, .query = query, .archive = source->archive};
     path_tree_init(&p.tree);
     int status = reconstruct(&p);
+    if (status == 0 && consul_is_session_path(query->path))
+        p.top->state.knowledge = PATH_UNKNOWN; /* it has no records, and would seem unchanged */
     if (status == 0)
         status = query->kind == HISTORY_VERSION ? read_version(&p, text) : print_changes(&p, text);
     path_tree_free(&p.tree);

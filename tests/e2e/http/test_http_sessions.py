@@ -382,6 +382,8 @@ def test_sessions_take_no_history(node: Node, server: Any) -> None:
     assert server.session(f"destroy/{session}").json
     log = ctl(node, "log", node.mount)
     assert "/lock" in log and ".#sessions" not in log
+    diff = [CTL, "-m", node.mount, "diff", node.path(".#sessions/identity"), "--to", log.split()[0]]
+    assert subprocess.run(diff, capture_output=True, timeout=PATIENCE_S).returncode == 1  # unknown, not equal
 
 
 def test_a_renewal_runs_no_watcher(node: Node, server: Any) -> None:
