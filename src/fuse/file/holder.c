@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "base/array.h"
+#include "base/clock.h"
 #include "base/memory.h"
 #include "fuse/caller/inquiry.h"
 #include "fuse/file/handle.h"
@@ -180,6 +181,10 @@ void holder_note_close(struct handle *handle, pid_t caller)
 {
     bool matters = handle->deferred || rewrite_is_active(handle->rewriter.state);
     handle->flushed = true;
+    if (handle->deferred) {
+        handle->closer = caller;
+        handle->closed_us = clock_boot_us();
+    }
     handle->closed_by_opener = handle->closed_by_opener || !matters || !handle->opening_process ||
                                !caller || is_in_opening_process(handle, caller);
 }

@@ -151,12 +151,18 @@ static void destroy(struct inquiry *inquiry)
     memory_free(((struct search *)inquiry)->candidates);
 }
 
-/* Marks what the known holders have opened, and lists the rest. */
+/* A process that releases the lock by exiting has no descriptors left for /proc to show. */
+static bool is_closed_by_holder(const struct search *s, const struct handle *h)
+{
+    return h->closed_us > s->holders.since_us && is_known_holder(s, process_of(h->closer));
+}
+
+/* Marks what the known holders have opened or closed, and lists the rest. */
 static void list_candidates(struct search *s)
 {
     struct array all = {0};
     for (struct handle *h = NULL; (h = deferred_next(s->mount, h));) {
-        if (is_known_holder(s, handle_opener(h))) {
+        if (is_known_holder(s, handle_opener(h)) || is_closed_by_holder(s, h)) {
             deferred_precede_unlocks(h);
             continue;
         }

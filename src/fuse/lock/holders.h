@@ -5,7 +5,8 @@
  * The next holder of a lock must find all that the last one did. But a release must not commit the
  * truncation of an unrelated `producer > key`, or readers would get an empty value. So it commits
  *
- *   - what a holder has opened, and what the releasing process has a descriptor of;
+ *   - what a holder has opened, and what the releasing process has a descriptor of, or had until
+ *     it exited;
  *   - what was opened while the lock was held, unless by a stranger.
  *
  * The *holders* are the processes that opened the locked file, took the lock and release it, and

@@ -90,6 +90,14 @@ def test_a_child_is_a_stranger_to_a_later_lock(node):
     finish(producer)
 
 
+def test_a_child_that_has_closed_the_file_before_its_lock_is_a_stranger(node):
+    script = f"exec 3>key; (exec 3>&- 9<lock; flock 9; true); {WAIT}; echo new >&3"
+    with subprocess.Popen(["bash", "-c", script], cwd=node.mount, stdin=subprocess.PIPE,
+                          stdout=subprocess.PIPE) as shell:
+        assert shell.stdout.readline() == b"\n"
+        assert size_for_next_holder(node) == len("old")
+
+
 @pytest.mark.long
 def test_a_stranger_is_known_after_a_restart_in_place(node):
     locker = start(LOCKER, node.path("lock"), *RELEASES[0])
@@ -106,6 +114,8 @@ HOLDERS = {
     "opened before": f"exec 3>key 9<lock; flock 9; flock -u 9; {WAIT}",
     "closed": f"exec 3>key 9<lock; flock 9; exec 9<&-; {WAIT}",
     "inherited by the unlocker": f"exec 3>key; (flock 9; flock -u 9) 9<lock; {WAIT}",
+    "inherited by a subshell that exits": f"exec 3>key; (flock 9; true) 9<lock; {WAIT}",
+    "inherited by flock(1)": f"exec 3>key; flock lock true; {WAIT}",
     "child": "exec 9<lock; flock 9; coproc { exec 9<&- 3>key; echo; read; }; read <&$COPROC; "
              f"flock -u 9; {WAIT}",
     "child that shares a later lock": "exec 9<lock; coproc { exec 3>key; echo; read; }; read <&$COPROC; "
