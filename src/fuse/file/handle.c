@@ -115,6 +115,16 @@ void handle_note_transaction(struct mount *m, uint64_t index, pid_t thread)
     }
 }
 
+bool handle_may_map_writably(const struct inode *inode, uint64_t nodeid)
+{
+    if (!inode || !inode->paged)
+        return false;
+    list_for_each_entry (const struct handle, h, &inode->handles, of_inode)
+        if ((h->flags & O_ACCMODE) == O_RDWR && h->nodeid == nodeid)
+            return true;
+    return false;
+}
+
 /* ---- A restart in place ---- */
 
 void handle_save_all(struct mount *m, struct handover *h)

@@ -102,6 +102,9 @@ void handle_note_change(struct mount *m, uint64_t ino, struct process process, b
 /* Likewise for the files that a thread's transaction has replaced at this index. */
 void handle_note_transaction(struct mount *m, uint64_t index, pid_t thread);
 
+/* Whether the kernel may have pages of `nodeid` that a mapping can dirty. `inode` may be NULL. */
+bool handle_may_map_writably(const struct inode *inode, uint64_t nodeid);
+
 /* Handles, with their inodes and views; the modules that own their other parts save those. */
 void handle_save_all(struct mount *m, struct handover *h);
 void handle_restore_all(struct mount *m, const struct handover *h);

@@ -418,20 +418,24 @@ static void copy_what_was_read(struct request *r)
  * whole, and a large file with a sixteenth of the commands that the kernel's own copy takes.
  * EOPNOTSUPP makes the kernel copy through its page cache. Before Linux 6.5 that would succeed for
  * a special file, and end at its nominal size; on EINVAL programs use read(2).
+ *
+ * After a copy by the daemon the kernel discards the target's pages, even dirty ones that were
+ * copied to only in part. Its own copy is a write, which keeps the stores to a mapping.
  */
 void op_copy_file_range(fuse_req_t req, fuse_ino_t from, off_t from_offset,
                         struct fuse_file_info *from_fi, fuse_ino_t to, off_t to_offset,
                         struct fuse_file_info *to_fi, size_t bytes, int flags)
 {
     struct handle *source = handle_of(req, from_fi);
+    struct handle *target = handle_of(req, to_fi);
     bool ordinary = !nodeid_is_own(from) && !nodeid_is_own(to) && !flags;
-    if (!ordinary || handle_writes(source)) {
+    if (!ordinary || handle_writes(source) || handle_may_map_writably(target->inode, to)) {
         fuse_reply_err(req, source->special ? EINVAL : EOPNOTSUPP);
         return;
     }
     struct request *r = new_request(req, from, from_fi, from_offset,
                                     bytes < COMMAND_DATA_BYTES ? bytes : COMMAND_DATA_BYTES);
-    data_of(r)->target = handle_of(req, to_fi);
+    data_of(r)->target = target;
     data_of(r)->target_offset = (uint64_t)to_offset;
     read_content(r);
 }

@@ -85,6 +85,28 @@ def test_a_store_does_not_undo_a_write_whose_open_lost_the_race_to_create_the_fi
         write_beside_stores(cluster, node, fd)
 
 
+def count_stores(name, offset):
+    with mmap.mmap(os.open(name, os.O_RDWR), 0) as mapping:
+        for i in iterations(1):
+            assert mapping[offset] == i % 256
+            mapping[offset] = (i + 1) % 256
+            time.sleep(0.002)
+    return (i + 1) % 256
+
+
+def test_a_copy_keeps_the_stores_to_its_page(cluster, node):
+    node.write("source", "w")
+    node.write("f", "\0" * 200)
+    with opened(node.path("source"), os.O_RDONLY) as source, opened(node.path("f"), os.O_WRONLY) as fd:
+        with processes(cluster) as group:
+            group.python(node, count_stores, "f", 199)
+            group.wait_done()
+            for offset in range(40):
+                assert os.copy_file_range(source, fd, 1, 0, offset) == 1
+            [last] = group.stop()
+    assert stored(node, "f") == (b"w" * 40).ljust(199, b"\0") + bytes([last])
+
+
 def answer_writes(rounds):
     with mmap.mmap(os.open("f", os.O_RDWR), 0) as mapping:
         for offset in range(rounds):
