@@ -77,6 +77,7 @@ bool suspension_hold_back(struct mount *m, const struct fuse_in_header *in)
 static void stop_holding_back(struct mount *m)
 {
     m->suspension.holds_back = false;
+    notify_hold_back(m, false);
     suspension_restore(m, &m->suspension.held_back);
     handover_free(&m->suspension.held_back);
 }
@@ -181,10 +182,12 @@ static void on_poll(struct timer *timer)
         sem_post(&s->ended);
         return;
     }
-    if (census.orders)
+    if (census.orders) {
         stop_holding_back(m);
-    else
+    } else {
         s->holds_back = true;
+        notify_hold_back(m, true);
+    }
     bool serves = !s->committed && needs_requests(m, &census, now_us);
     timer_start(&m->timers, timer, serves ? TIMER_10_MS : TIMER_150_US);
     channel_set_paused(m, !serves);

@@ -10,7 +10,8 @@
  * An invalidation may need a request that is not read: one that holds a kernel lock, or the WRITEs
  * of a writeback. Then the mount serves for a moment, and pauses again. Requests that would wait
  * for further invalidations are *held back* meanwhile, and handed over unserved; otherwise a loop
- * of them would prevent the restart. If the mount finds no rest for half a minute it gives up.
+ * of them would prevent the restart. So are invalidations for which no request waits. If the mount
+ * finds no rest for half a minute it gives up.
  *
  * Thread: the loop's, except suspension_wait().
  */

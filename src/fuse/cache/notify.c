@@ -569,7 +569,7 @@ static void *notifier_thread(void *arg)
         struct list awaited;
         list_init(&awaited);
         list_splice(&awaited, &n->awaited);
-        bool worked = has_work(n) && !n->closing;
+        bool worked = has_work(n) && !n->closing && !(n->holds_back && list_is_empty(&awaited));
         if (worked)
             work_off(m);
         while (run_job(m, &awaited))
@@ -661,6 +661,16 @@ void notify_free(struct mount *m)
 }
 
 /* ---- A restart in place ---- */
+
+void notify_hold_back(struct mount *m, bool holds_back)
+{
+    struct notifier *n = &m->notifier;
+    pthread_mutex_lock(&n->lock);
+    if (n->holds_back && !holds_back)
+        pthread_cond_signal(&n->added);
+    n->holds_back = holds_back;
+    pthread_mutex_unlock(&n->lock);
+}
 
 bool notify_suspend(struct mount *m)
 {

@@ -46,7 +46,8 @@ struct notifier {
     bool prunes;                    /* prune.h */
     uint64_t prune_due;             /* inodes */
     bool sleeps;
-    bool suspended; /* the thread exits, and what is queued stays */
+    bool holds_back; /* notify_hold_back() */
+    bool suspended;  /* the thread exits, and what is queued stays */
     atomic_bool closing;
     struct kernel_cache cache;
     struct revocations revocations;
@@ -61,6 +62,12 @@ void notify_start(struct mount *m);
  */
 void notify_stop(struct mount *m);
 void notify_free(struct mount *m);
+
+/*
+ * While it is set, queued invalidations are sent only if a request waits for them. Otherwise the
+ * thread might never rest: invalidating a dirty page writes it back, which queues another.
+ */
+void notify_hold_back(struct mount *m, bool holds_back);
 
 /*
  * Ends the thread for a restart in place, unless it is at work: then false. Invalidations are still

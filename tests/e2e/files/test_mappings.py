@@ -242,6 +242,24 @@ def test_calls_on_a_mapped_file_do_not_prevent_a_restart(cluster, node):
     assert stored(node, "f") == b"w".ljust(mmap.PAGESIZE, b"\0") + bytes([last])
 
 
+@pytest.mark.long
+def test_stores_to_many_mappings_do_not_prevent_a_restart(cluster, node):
+    """A change invalidates the file's dirty page, whose writeback is a change again."""
+    names = "abcdefgh"
+    with processes(cluster) as group:
+        for name in names:
+            node.write(name, "\0\0")
+            group.python(node, count_stores, name, 0)
+        group.wait_done()
+        for _ in range(3):
+            for name in names * 2:
+                with opened(node.path(name), os.O_WRONLY) as fd:
+                    os.pwrite(fd, b"w", 1)
+            restart(node)
+        lasts = group.stop()
+    assert [stored(node, name) for name in names] == [bytes([last]) + b"w" for last in lasts]
+
+
 def test_an_unlock_does_not_commit_many_small_mappings_page_by_page(node):
     files, pages = 20, 28
     content = b"x" * pages * mmap.PAGESIZE
