@@ -360,13 +360,15 @@ static size_t find_removal(const struct lines *lines, size_t start)
     return removes && removal->before.ino != made->after.ino ? i + 1 : start;
 }
 
-/* vim and `sort -o` create a new file empty, and then truncate it. Returns that line, or `start`.
+/*
+ * vim and `sort -o` create a new file empty, and truncate it at once. rsync --inplace writes to it
+ * when its data arrives. Returns the line of that creation, or `start`.
  */
 static size_t find_creation(const struct lines *lines, size_t start)
 {
     const struct record_head *h = head_at(lines, start);
-    if (h->kind != RECORD_WRITE || h->before.size_bytes ||
-        !follows_within(lines, start, ATTRIBUTES_MS))
+    if ((h->kind != RECORD_WRITE && h->kind != RECORD_IN_PLACE) || h->before.size_bytes ||
+        !follows_within(lines, start, h->kind == RECORD_WRITE ? ATTRIBUTES_MS : SAVE_MS))
         return start;
     const struct record_head *made = head_at(lines, start + 1);
     return made->kind == RECORD_CREATE && !(made->flags & RECORD_TRANSACTION) ? start + 1 : start;
