@@ -35,6 +35,8 @@ static int check_directory(struct deploy *d, struct place *place)
 {
     if (!place->found || place->is_writable)
         return 0;
+    if (!S_ISDIR(place->found->entry.mode))
+        return deploy_fail(d, -ENOTDIR, place->key, strerror(ENOTDIR));
     if (faccessat(d->mount_fd, *place->key ? place->key : ".", W_OK | X_OK, AT_EACCESS) < 0 &&
         errno != EROFS)
         return deploy_fail(d, -errno, place->key, strerror(errno));
