@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * consul_files.h - what other programs must know of the files that hold Consul's sessions
- * (http/consul/session.h). Pure; any thread.
+ * (http/consul/session.h) and keys (http/consul/prune.h). Pure; any thread.
  */
 #ifndef RAFTFS_BASE_CONSUL_FILES_H
 #define RAFTFS_BASE_CONSUL_FILES_H
@@ -10,6 +10,22 @@
 #include <string.h>
 
 #define SESSIONS_NAME ".#sessions"
+
+/* A value has a name with this prefix within the transaction that moves it to or from .#value. */
+#define MOVING_PREFIX ".#moving-"
+
+static inline bool consul_is_moving(const char *path)
+{
+    const char *name = strrchr(path, '/');
+    return name && strncmp(name + 1, MOVING_PREFIX, strlen(MOVING_PREFIX)) == 0;
+}
+
+/* Whether this rename puts a value in the place of its directory, whose last key was deleted. */
+static inline bool consul_replaces_directory(const char *from, const char *to)
+{
+    const char *name = strrchr(to, '/');
+    return consul_is_moving(from) && name && strcmp(name, "/.#value") != 0;
+}
 
 /* Whether the path is a sessions' directory, or in one. */
 static inline bool consul_is_session_path(const char *path)

@@ -10,8 +10,8 @@
  * towards restoring one file too many, and undo names what it leaves out.
  *
  * Nothing in the log marks the batches of one sync. They are steps of one author in quick
- * succession that change no file twice, and are too much for one transaction. That is a guess too,
- * so it only makes undo name the index before them.
+ * succession that change no file twice, rename only staged files, and are too much for one
+ * transaction. That is a guess too, so it only makes undo name the index before them.
  */
 #include "ctl/history/latest.h"
 
@@ -21,6 +21,7 @@
 #include <xxhash.h>
 
 #include "base/clock.h"
+#include "base/consul_files.h"
 #include "base/editor_files.h"
 #include "base/map.h"
 #include "base/stretch.h"
@@ -52,11 +53,12 @@ static void start_step(struct step *step, const struct history_path *h, struct h
     *step = (struct step){.index = line->index, .file = *h, .source = *h};
     step->time_ns = moment_parse(line->time, clock_real_ns(), &moment) ? 0 : moment.number;
     step->is_file = line->path[strlen(line->path) - 1] != '/' && strcmp(line->kind, "forget") != 0;
-    step->deletes = strcmp(line->kind, "delete") == 0;
     snprintf(step->author, sizeof(step->author), "%s %s", line->node, line->user);
     bool is_renamed = line->other && strcmp(line->kind, "moved_to") == 0;
     snprintf(step->source.path, sizeof(step->source.path), "%s",
              is_renamed ? history_decode_path(line->other) : "");
+    step->deletes = strcmp(line->kind, "delete") == 0 ||
+                    consul_replaces_directory(step->source.path, line->path);
 }
 
 static bool follows(const struct step *later, const struct step *earlier, uint64_t ms)
@@ -147,7 +149,7 @@ static bool examine_source(void *ctx, struct history_line *line)
 static void note_source(struct latest *latest, const struct history_path *h,
                         const struct history_path *source, bool is_temporary)
 {
-    if (!source->path[0] || deploy_is_staging(source->path))
+    if (!source->path[0] || deploy_is_staging(source->path) || consul_is_moving(source->path))
         return;
     if (is_temporary)
         latest->source_is = SOURCE_TEMPORARY;
@@ -291,7 +293,8 @@ static bool count_batch(void *ctx, struct history_line *line)
         accept_oldest(b);
         b->oldest = step;
     }
-    if (step.is_file && !add_file(b, line->path, &step)) {
+    bool renames = step.source.path[0] && !deploy_is_staging(step.source.path);
+    if (renames || (step.is_file && !add_file(b, line->path, &step))) {
         b->weight = 0;
         return false;
     }

@@ -119,3 +119,18 @@ def test_it_reverses_the_rename_of_what_the_history_cannot_keep(pair, name, move
     assert (r.stdout, r.stderr) == (printed, "") and describe(a.path(name)) == before
     ctl(b, "undo", name, "--last")
     assert describe(a.path(name)) == after
+
+
+def test_a_rename_is_no_batch_of_a_sync(pair):
+    a, b = pair
+    shell(a, "mkdir -p swap/app swap/new; truncate -s 1100000 swap/app/program; mv swap/app swap/old; "
+             "mv swap/new swap/app")
+    assert "batches" not in ctl(b, "undo", "swap", "--last").stderr
+    assert sorted(os.listdir(a.path("swap"))) == ["new", "old"]
+
+
+def test_a_file_in_the_place_of_the_directory_is_named(pair):
+    a, b = pair
+    shell(a, "mkdir displaced; echo 1 >displaced/f; rm -r displaced; echo 2 >displaced; chmod +x displaced")
+    for options in ["--dry-run"], []:
+        assert "displaced: Not a directory" in ctl(b, "undo", "displaced/f", *options, status=1).stderr

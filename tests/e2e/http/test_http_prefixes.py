@@ -2,10 +2,12 @@
 """Keys that are also prefixes, and the directories that PUT makes."""
 import concurrent.futures
 import os
+import re
 from typing import Any
 
 import pytest
 
+import histories
 from cluster import Node, run
 from fleets import ctl, volumes
 from transactions import commit, revision
@@ -30,6 +32,17 @@ def test_a_key_may_be_a_prefix(node: Node, server: Any) -> None:
     assert node.read("tf/state") == "two" and revision(node.path("tf/state")) == index
     assert server.put("tf", b"above").json and server.delete("tf/state").json
     assert os.listdir(node.mount) == ["tf"] and node.read("tf") == "above"
+
+
+def test_undo_last_names_the_index_before_the_last_key_of_a_prefix(node: Node, server: Any) -> None:
+    assert server.put("app/db", b"above").json and server.put("app/db/port", b"5432").json
+    assert server.delete("app/db/port").json and node.read("app/db") == "above"
+    for path in "app/db", "app":
+        said = histories.ctl(node, "undo", node.path(path), "--last", "--dry-run").stderr
+        advice = re.search(r"2 deletions.* --to (\d+)", said)
+        assert advice and ".#moving" not in said
+    histories.ctl(node, "undo", node.path("app"), "--to", advice[1])
+    assert server.get("?recurse").values == {"app/db": b"above", "app/db/port": b"5432"}
 
 
 @pytest.mark.long
