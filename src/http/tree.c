@@ -10,6 +10,8 @@
 
 #include "http/mount.h"
 
+enum { STALE_TRIES = 10 };
+
 int tree_find(int root, const char *key, struct tree_file *file)
 {
     struct open_how how = {.flags = O_PATH | O_NOFOLLOW | O_CLOEXEC,
@@ -32,7 +34,9 @@ int tree_open_local(int root, const char *key, mode_t type)
     int replica = openat(root, ".raft/local", O_PATH | O_DIRECTORY | O_CLOEXEC);
     if (replica < 0)
         return -errno;
-    int error = tree_find(replica, key, &file);
+    int error = -ESTALE; /* a directory was removed during the lookup */
+    for (int tries = 0; error == -ESTALE && tries < STALE_TRIES; tries++)
+        error = tree_find(replica, key, &file);
     close(replica);
     if (error)
         return error == -ENOTDIR || error == -ELOOP ? -ENOENT : error;

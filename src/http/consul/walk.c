@@ -72,6 +72,13 @@ static DIR *open_directory(struct walk *walk, const char *path)
     return dir;
 }
 
+/* The local replica gives ESTALE for a removed directory, but also after a restore. */
+static int read_error(DIR *dir, int error)
+{
+    struct stat st;
+    return error == ESTALE && fstat(dirfd(dir), &st) == 0 && st.st_nlink == 0 ? -ENOENT : -error;
+}
+
 enum entry { ENTRY_END, ENTRY_KEY, ENTRY_OTHER };
 
 /* Takes the next name, if it begins with `start`: a file is added, and a directory is pushed. */
@@ -81,7 +88,8 @@ static enum entry take_entry(struct walk *walk, DIR *dir, const char *parent, co
     char path[KEY_BYTES];
     errno = 0;
     const struct dirent *entry = dir ? readdir(dir) : NULL;
-    note_error(walk, entry ? 0 : -errno);
+    if (dir && !entry)
+        note_error(walk, read_error(dir, errno));
     if (!entry || walk->error)
         return ENTRY_END;
     const char *name = entry->d_name;
@@ -97,22 +105,29 @@ static enum entry take_entry(struct walk *walk, DIR *dir, const char *parent, co
     return ENTRY_OTHER;
 }
 
+/* False: no key is there. */
+static bool add_if_file(struct walk *walk, const char *path)
+{
+    int fd = tree_open_local(walk->root, path, S_IFREG);
+    if (fd >= 0)
+        close(fd);
+    if (fd >= 0 || fd == -EACCES) /* its name is no secret; search() reports a denied directory */
+        return add_file(walk, path);
+    note_error(walk, fd);
+    return false;
+}
+
 static void add_value_file(struct walk *walk, const char *directory)
 {
     char path[PATH_BYTES];
-    if (snprintf(path, sizeof(path), "%s/" VALUE_FILE, directory) >= KEY_BYTES)
-        return;
-    int fd = tree_open_local(walk->root, path, S_IFREG);
-    if (fd >= 0 ||
-        fd == -EACCES) /* its name is no secret, and search() reports a denied directory */
-        add_file(walk, path);
-    else
-        note_error(walk, fd);
-    if (fd >= 0)
-        close(fd);
+    if (snprintf(path, sizeof(path), "%s/" VALUE_FILE, directory) < KEY_BYTES)
+        add_if_file(walk, path);
 }
 
-/* Depth first, until the first key. It overwrites `path`. */
+/*
+ * Depth first, until the first key. It overwrites `path`. A directory may have been replaced by its
+ * value file since its name was read (prune.h).
+ */
 static void search(struct walk *walk, char path[KEY_BYTES])
 {
     struct array stack = {0};
@@ -123,7 +138,7 @@ static void search(struct walk *walk, char path[KEY_BYTES])
             continue;
         if (dir)
             closedir(dir);
-    } while (entry != ENTRY_KEY && !walk->error && pop(&stack, path));
+    } while (entry != ENTRY_KEY && !add_if_file(walk, path) && !walk->error && pop(&stack, path));
     array_free(&stack);
 }
 

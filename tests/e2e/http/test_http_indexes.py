@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """What a prefix's X-Consul-Index promises, and what watching and listing a prefix cost."""
 import concurrent.futures
+import contextlib
 import json
 import os
 import random
@@ -9,7 +10,7 @@ import resource
 import pytest
 
 from transactions import commit
-from web import APP_TOKEN, TOKEN, receive, send
+from web import APP_TOKEN, TOKEN, receive, send, until
 
 DEEP = "/".join(["x" * 250] * 15)
 
@@ -127,6 +128,40 @@ def test_a_level_is_listed_without_all_that_is_beneath_it(node, server):
     assert server.get(f"{level}/?keys&separator=/").json == [f"{level}/{name}" for name in names]
     commit(node.mount, *(f"mkdir app/many{i}" for i in range(500)))  # too many for their witnesses
     assert server.get("app/?keys&separator=/").json == ["app/big/", "app/key"]
+
+
+@pytest.mark.long
+def test_a_large_level_is_listed_while_its_directories_vanish(node, server):
+    keys, empty = [f"{DEEP}/key{i}" for i in range(10)], [f"{DEEP}/empty{i}" for i in range(25)]
+    for key in keys:
+        assert server.put(key, b"v").json and server.put(f"{key}/child", b"v").json
+    commit(node.mount, *(f"mkdir {path}" for path in empty))
+    for start in range(0, 9000, 250):  # over 32 MiB of names
+        commit(node.mount, *(f"put {DEEP}/{i} v" for i in range(start, start + 250)))
+
+    def is_walking():
+        names = []
+        for fd in os.scandir(f"/proc/{server.process.pid}/fd"):
+            with contextlib.suppress(FileNotFoundError):
+                names.append(os.readlink(fd.path))
+        return any(name.endswith(f".raft/local/{DEEP}") for name in names)
+
+    @contextlib.contextmanager
+    def walk():
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            listing = pool.submit(server.get, f"{DEEP}/?keys&separator=/")
+            until("the walk", lambda: is_walking() or listing.done())
+            yield listing
+        assert listing.result().status == 200, listing.result().text
+        assert [name for name in listing.result().json if name in keys] == keys
+
+    with walk():
+        for key in keys:
+            assert server.delete(f"{key}/child").json and os.path.isfile(node.path(key))
+    with walk() as listing:
+        for _ in range(25):
+            if not listing.done():
+                commit(node.mount, *(f"{verb} {path}" for path in empty for verb in ("delete", "mkdir")))
 
 
 def test_a_level_has_the_subdirectories_that_hold_keys(node, server):
