@@ -8,8 +8,8 @@
  * of snapshots that are sent to others.
  *
  * Level 0 has store format 3, log format 2 and protocol 5. Level 2 came with version 0.2.0,
- * level 3 with 0.3.0, level 4 with 0.4.0 and level 5 with 0.5.0; docs/upgrading.md has the table of
- * formats.
+ * level 3 with 0.3.0, level 4 with 0.4.0 and level 5 with 0.5.0. docs/design/formats.md has the
+ * table of formats.
  *
  * The level is part of the replicated configuration (struct raft_config). It starts at 0, and the
  * leader raises it, permanently, once every member has announced a release that supports the

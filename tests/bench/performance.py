@@ -156,7 +156,7 @@ def links(f, folder):
 ![Latency of one client, raftfs and etcd](performance/peers.svg)
 
 In both systems a write takes one round trip on the leader and two on a follower. So does a read in etcd;
-raftfs reads under a [lease](leases.md#how-a-read-is-made-current), without a round trip. A follower that has
+raftfs reads under a [lease](design/leases.md#how-a-read-is-made-current), without a round trip. A follower that has
 not read for a second has no lease, and its first request asks the leader. The next table shows single runs of
 commands on a follower, including the start of the program, and the counts per repeated run.
 

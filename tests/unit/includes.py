@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: MIT
 """includes.py SOURCES - fails if a folder of src/ includes one that it must not depend on.
 
-docs/architecture.md describes the dependencies; layers.py checks those within three of its parts.
+docs/design/architecture.md describes the dependencies; layers.py checks those within three of its parts.
 """
 import pathlib
 import re

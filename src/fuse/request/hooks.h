@@ -2,7 +2,7 @@
 /*
  * hooks.h - the calls that go up, from request/ and file/ to the folders above them.
  *
- * Every other call within src/fuse/ goes down (docs/architecture.md). mount.c has the one table.
+ * Every other call within src/fuse/ goes down (docs/design/architecture.md). mount.c has the table.
  *
  * Thread: the loop's.
  */

@@ -3,7 +3,7 @@
  * hooks.h - the calls that go up, from tables/ to the folders above it.
  *
  * Each change of a row has the same consequences, so the tables trigger them. Every other call
- * within src/store/ goes down (docs/architecture.md). store/hooks.c has the one table.
+ * within src/store/ goes down (docs/design/architecture.md). store/hooks.c has the one table.
  *
  * Thread: the caller's.
  */

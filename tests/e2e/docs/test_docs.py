@@ -391,7 +391,7 @@ ELSEWHERE = {
 }
 
 # No commands, or such as are only looked at.
-SHOWN = {"docs/architecture.md": ["The parts", "One write", "One read", "One lock"],
+SHOWN = {"docs/design/architecture.md": ["The parts", "One write", "One read", "One lock"],
          "docs/http.md": ["As a service"],  # tests/package/cases.sh runs it
          "docs/setup.md": ["Starting at boot"]}  # tests/package/cases.sh uses that drop-in
 
@@ -410,7 +410,8 @@ def sections(page):
 
 
 def pages():
-    return ["README.md", *glob.glob("docs/*.md", root_dir=SOURCE)]
+    return ["README.md", *(page for folder in ("docs", "docs/design")
+                           for page in glob.glob(f"{folder}/*.md", root_dir=SOURCE))]
 
 
 @pytest.mark.needs_no_mount
