@@ -322,7 +322,9 @@ static struct reply explain(const struct readout *readout)
     }
 }
 
-/* A file that is unreadable or gone stays a key. 0 or -errno; -ENOENT only if nothing else failed.
+/*
+ * The name alone decides for a file whose value was denied, which would fail the whole read. A file
+ * that is gone stays a key. 0 or -errno; -ENOENT only if nothing else failed.
  */
 static int mark_swap_files(int root, struct readout *readout)
 {
@@ -332,8 +334,11 @@ static int mark_swap_files(int root, struct readout *readout)
         struct item *item = &items[i];
         if (!S_ISREG(item->mode) || !swap_has_name(item->path))
             continue;
-        int found = item->value ? swap_has_magic(item->value, item->bytes)
-                                : swap_read_magic(root, item->path);
+        int found = 1;
+        if (item->value)
+            found = swap_has_magic(item->value, item->bytes);
+        else if (!item->denied)
+            found = swap_read_magic(root, item->path);
         item->is_swap = found == 1;
         if (found == -ENOENT)
             error = found;

@@ -310,6 +310,19 @@ def test_an_ordinary_user_needs_the_manuals_acl(node, serve, top):
         assert waiting.result().status == 404
 
 
+def test_an_unreadable_swap_file_does_not_fail_its_prefix(node, serve, top):
+    """vim creates it with mode 600, which also masks a default ACL."""
+    os.chmod(top, 0o755)
+    server = serve(node.mount, program=shutil.copy(HTTP, top), user=NOBODY, group=NOBODY, extra_groups=[])
+    assert node.shell("""set -e; umask 022; mkdir app; printf 1 >app/key
+                         umask 077; printf b0VIM >app/.key.swp""").returncode == 0
+    assert server.get("app/?recurse").values == {"app/key": b"1"}
+    assert server.get("app/?keys").json == ["app/.key.swp", "app/key"]
+    refused(server.get("app/.key.swp"), 403, "Permission denied")
+    os.rename(node.path("app/.key.swp"), node.path("app/secret"))
+    refused(server.get("app/?recurse"), 403, "Permission denied")
+
+
 def test_a_recursive_read_is_one_view_of_whole_values(node, server):
     stop = threading.Event()
 
