@@ -13,6 +13,7 @@
 #include "ctl/ctl.h"
 #include "ctl/help.h"
 #include "ctl/status_file.h"
+#include "ctl/suggestion.h"
 
 static const char usage[] =
     "usage: raftfsctl [-m DIR] [-o json] [-t SECONDS] COMMAND\n"
@@ -87,33 +88,36 @@ static const struct command {
     const char *name;
     int words; /* that it takes */
     ctl_command_fn *run;
+    const char *needed; /* the words that it cannot do without */
 } commands[] = {
-    {"status", 0, ctl_status},
-    {"members", UP_TO_FOUR, ctl_members},
-    {"volume", UP_TO_FOUR, ctl_volume},
-    {"client", UP_TO_FOUR, ctl_client},
-    {"watch", PERHAPS_ONE, ctl_watch},
-    {"wait", 0, ctl_wait},
-    {"lead", 1, ctl_lead},
-    {"restart", 0, ctl_restart},
-    {"snapshot", 0, ctl_snapshot},
-    {"backup", 1, ctl_backup},
-    {"verify", 0, ctl_verify},
-    {"lock", ANY, ctl_lock},
-    {"get", SOME, ctl_get},
-    {"put", ONE_OR_TWO, ctl_put},
-    {"rm", SOME, ctl_rm},
-    {"txn", PERHAPS_ONE, ctl_txn},
-    {"sync", 2, ctl_sync},
-    {"log", PERHAPS_ONE, ctl_log},
-    {"diff", 1, ctl_diff},
-    {"undo", 1, ctl_undo},
-    {"forget", 1, ctl_forget},
+    {"status", 0, ctl_status, NULL},
+    {"members", UP_TO_FOUR, ctl_members, NULL},
+    {"volume", UP_TO_FOUR, ctl_volume, NULL},
+    {"client", UP_TO_FOUR, ctl_client, NULL},
+    {"watch", PERHAPS_ONE, ctl_watch, NULL},
+    {"wait", 0, ctl_wait, NULL},
+    {"lead", 1, ctl_lead, "NAME"},
+    {"restart", 0, ctl_restart, NULL},
+    {"snapshot", 0, ctl_snapshot, NULL},
+    {"backup", 1, ctl_backup, "FILE"},
+    {"verify", 0, ctl_verify, NULL},
+    {"lock", ANY, ctl_lock, "FILE"},
+    {"get", SOME, ctl_get, "KEY"},
+    {"put", ONE_OR_TWO, ctl_put, "KEY"},
+    {"rm", SOME, ctl_rm, "KEY"},
+    {"txn", PERHAPS_ONE, ctl_txn, NULL},
+    {"sync", 2, ctl_sync, "SRC DEST"},
+    {"log", PERHAPS_ONE, ctl_log, NULL},
+    {"diff", 1, ctl_diff, "PATH"},
+    {"undo", 1, ctl_undo, "PATH"},
+    {"forget", 1, ctl_forget, "PATH"},
 };
+
+enum { COMMANDS = sizeof(commands) / sizeof(commands[0]) };
 
 static const struct command *find_command(const char *name)
 {
-    for (size_t i = 0; i < sizeof(commands) / sizeof(commands[0]); i++)
+    for (size_t i = 0; i < COMMANDS; i++)
         if (strcmp(commands[i].name, name) == 0)
             return &commands[i];
     return NULL;
@@ -303,11 +307,15 @@ static int run(struct ctl *ctl, const struct command *command)
     else if (command->words == UP_TO_FOUR)
         least = 0, most = 4;
     if (words < least)
-        return ctl_fail(CTL_USAGE, "%s: missing argument", command->name);
+        return ctl_fail(CTL_USAGE, "%s: missing argument %s", command->name,
+                        words ? strchr(command->needed, ' ') + 1 : command->needed);
     if (words > most && command->run == ctl_put) /* it may be part of a secret */
         return ctl_fail(CTL_USAGE, "put: unexpected argument; quote a value that has spaces");
-    if (words > most)
-        return ctl_fail(CTL_USAGE, "%s: unexpected argument '%s'", command->name, ctl->args[most]);
+    if (words > most) {
+        const char *advice = suggestion_equivalent(command->name, ctl->args[0]);
+        return ctl_fail(CTL_USAGE, "%s: unexpected argument '%s'%s%s", command->name,
+                        ctl->args[most], advice ? "; " : "", advice ? advice : "");
+    }
     if (ctl->exec && command->run != ctl_watch)
         return ctl_fail(CTL_USAGE, "--exec applies only to watch");
     if (ctl->deep && command->run != ctl_verify)
@@ -376,6 +384,15 @@ static int run(struct ctl *ctl, const struct command *command)
 
 static int refuse_command(const char *name)
 {
+    const char *names[COMMANDS + 1] = {[COMMANDS] = "help"};
+    for (size_t i = 0; i < COMMANDS; i++)
+        names[i] = commands[i].name;
+    const char *advice = suggestion_equivalent(name, NULL);
+    const char *nearest = suggestion_nearest(name, names, COMMANDS + 1);
+    if (advice)
+        return ctl_fail(CTL_USAGE, "unknown command %s; %s", name, advice);
+    if (nearest)
+        return ctl_fail(CTL_USAGE, "unknown command %s; did you mean %s?", name, nearest);
     return ctl_fail(CTL_USAGE, "unknown command %s", name);
 }
 

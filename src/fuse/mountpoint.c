@@ -135,7 +135,9 @@ int mount_prepare(const char *mountpoint, char why[MOUNT_WHY_BYTES])
     if (stat(mountpoint, &stat_now) < 0) {
         status = -errno;
         if (status == -ENOENT)
-            return fail(status, why, mountpoint, "does not exist: make it with mkdir -p");
+            return fail(status, why, mountpoint,
+                        "does not exist: make it with mkdir -p; for commands such as status, use "
+                        "raftfsctl");
         return fail(status, why, mountpoint, strerror(-status));
     }
     if (!S_ISDIR(stat_now.st_mode))

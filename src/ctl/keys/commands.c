@@ -270,6 +270,8 @@ static int put(struct job *job)
         return ctl_fail(CTL_FAILED, "put: key and value are limited to 1 MiB together; write a "
                                     "larger value as a file, and rename that");
     int error = txn_run(job->mount_fd, &job->script, &job->reply);
+    if (error == -ENOENT && job->reply.line == line && !ctl->parents)
+        return ctl_fail(CTL_FAILED, "put: %s; -p creates missing directories", job->reply.why);
     if (error)
         return report(job, "put", error);
     if (ctl->json)

@@ -27,6 +27,25 @@ def node(cluster: Cluster) -> Node:
     return cluster.nodes[0]
 
 
+@pytest.mark.needs_no_mount
+@pytest.mark.each_parameter
+@pytest.mark.parametrize("line, said", [
+    ("stauts", "did you mean status?"), ("gte key", "did you mean get?"), ("PUT k v", "did you mean put?"),
+    ("hlep", "did you mean help?"), ("xyzzy", "unknown command xyzzy (see"), ("x" * 99, "x (see"),
+    ("ls app", "get --prefix"), ("del key", "raftfsctl rm KEY"), ("member list", "raftfsctl members"),
+    ("snapshot save f.db", "raftfsctl backup FILE"), ("snapshot now", "argument 'now' (see"),
+    ("snapshot restore f.db", "raftfs --restore FILE"), ("restore f.db", "raftfs --restore FILE"),
+    ("version", "raftfsctl --version"), ("lead", "missing argument NAME"),
+    ("sync", "missing argument SRC DEST"), ("sync conf", "missing argument DEST")])
+def test_a_wrong_command_is_answered_with_the_right_one(line: str, said: str) -> None:
+    assert said in ctl(*line.split(), status=2).stderr
+
+
+def test_put_into_a_missing_directory_mentions_its_option(node: Node) -> None:
+    assert "-p creates missing directories" in ctl("-m", node.mount, "put", "a/b", "c", status=1).stderr
+    ctl("-m", node.mount, "put", "-p", "a/b", "c")
+
+
 def test_each_command_has_its_own_help() -> None:
     usage = ctl("--help").stdout
     assert ctl("help").stdout == ctl("--help", "--no-such-option").stdout == usage
