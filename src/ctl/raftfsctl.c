@@ -47,7 +47,8 @@ static const char usage[] =
     "                      remove a member, make it a voter, or make it a nonvoter\n"
     "  volume list         list the volumes, with their use and quotas\n"
     "  volume create|set PATH [--quota SIZE] [--files N] [--symlinks inside|any]\n"
-    "                      make a directory a volume (default: 1G, 100000), or change its quotas\n"
+    "                      make a directory a volume (default: 1G, 100000), or change its quotas;\n"
+    "                      create --if-absent leaves an existing volume as it is, and succeeds\n"
     "  volume remove PATH  make it an ordinary directory again\n"
     "  client list         list the credentials, and their connected clients\n"
     "  client add NAME VOLUME ro|rw\n"
@@ -320,8 +321,11 @@ static int run(struct ctl *ctl, const struct command *command)
         return ctl_fail(CTL_USAGE, "--exec applies only to watch");
     if (ctl->deep && command->run != ctl_verify)
         return ctl_fail(CTL_USAGE, "--deep applies only to verify");
-    if ((ctl->if_absent || ctl->ttl) && command->run != ctl_put)
-        return ctl_fail(CTL_USAGE, "--if-absent and --ttl apply only to put");
+    if (ctl->ttl && command->run != ctl_put)
+        return ctl_fail(CTL_USAGE, "--ttl applies only to put");
+    bool creates_volume = command->run == ctl_volume && words && !strcmp(ctl->args[0], "create");
+    if (ctl->if_absent && command->run != ctl_put && !creates_volume)
+        return ctl_fail(CTL_USAGE, "--if-absent applies only to put and volume create");
     if (ctl->if_revision && command->run != ctl_put && command->run != ctl_rm)
         return ctl_fail(CTL_USAGE, "--if-revision applies only to put and rm");
     if (ctl->prefix && command->run != ctl_get)

@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "access/json.h"
+#include "base/escape.h"
 #include "base/size.h"
 #include "ctl/fleet/fleet.h"
 #include "ctl/paths.h"
@@ -151,6 +152,27 @@ static void explain(const struct volume_dir *dir, const char *what, const char *
 
 /* ---- Commands ---- */
 
+/* False also if the list cannot be read, so that the caller's refusal stands. */
+static bool is_volume(const struct ctl *ctl, const char *key)
+{
+    int fd = ctl_open(ctl, VOLUMES, O_RDONLY);
+    FILE *file = fd < 0 ? NULL : fdopen(fd, "r");
+    char *line = NULL;
+    size_t capacity = 0;
+    bool found = false;
+    while (file && !found && getline(&line, &capacity, file) > 0) {
+        size_t bytes = strcspn(line, " ");
+        found =
+            escape_decode(line, &bytes) && bytes == strlen(key) && memcmp(line, key, bytes) == 0;
+    }
+    free(line);
+    if (file)
+        fclose(file);
+    else if (fd >= 0)
+        close(fd);
+    return found;
+}
+
 static int change(const struct ctl *ctl, int fd, const char *what)
 {
     struct volume_dir dir;
@@ -167,13 +189,16 @@ static int change(const struct ctl *ctl, int fd, const char *what)
         text_add(&request, " symlinks=%s", ctl->symlinks);
     if (status == CTL_DONE)
         status = fleet_request(fd, line, what, reason);
-    if (reason[0])
+    const char *key = dir.path + strlen(ctl->mount);
+    key += *key == '/';
+    /* Asked after the refusal, so that all of several concurrent calls succeed. */
+    if (reason[0] && ctl->if_absent && is_volume(ctl, key))
+        status = CTL_DONE;
+    else if (reason[0])
         explain(&dir, what, reason);
     if (status != CTL_DONE && status != CTL_NO_QUORUM)
         remove_created(&dir);
     if (status == CTL_DONE && ctl->json) {
-        const char *key = dir.path + strlen(ctl->mount);
-        key += *key == '/';
         json_begin_object(NULL);
         json_add_bytes("path", key, strlen(key));
         json_end_object();

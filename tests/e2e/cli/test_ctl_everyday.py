@@ -46,6 +46,21 @@ def test_put_into_a_missing_directory_mentions_its_option(node: Node) -> None:
     ctl("-m", node.mount, "put", "-p", "a/b", "c")
 
 
+def test_a_script_can_repeat_volume_create(node: Node) -> None:
+    def volume(*args: str, status: int = 0) -> "subprocess.CompletedProcess[str]":
+        return ctl("-m", node.mount, "-o", "json", "volume", *args, status=status)
+
+    for quota in "1M", "2M":
+        created = volume("create", "a b/web", "--if-absent", "--quota", quota)
+        assert json.loads(created.stdout) == {"path": "a b/web"}
+    assert [(v["path"], v["quota"]) for v in json.loads(volume("list").stdout)] == [("a b/web", 1 << 20)]
+    assert "a volume already" in volume("create", "a b/web", status=1).stderr
+    for path in "a b/web/inner", "a b":
+        assert "do not nest" in volume("create", path, "--if-absent", status=1).stderr
+    assert os.listdir(node.path("a b/web")) == []
+    assert "only to put and volume create" in volume("remove", "a b/web", "--if-absent", status=2).stderr
+
+
 def test_each_command_has_its_own_help() -> None:
     usage = ctl("--help").stdout
     assert ctl("help").stdout == ctl("--help", "--no-such-option").stdout == usage
