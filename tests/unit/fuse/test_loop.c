@@ -395,7 +395,8 @@ static void unmounting_empties_nothing_that_is_opened_meanwhile(void **state)
     NEEDS_MOUNT(s);
     pthread_t unmounter;
     make_files(s);
-    struct solo_child *writer = solo_start(s, "bash", "echo in; read; echo new 2> /dev/null > f0; echo $?");
+    struct solo_child *writer =
+        solo_start(s, "bash", "echo in; read; echo new 2> /dev/null > f0; echo $?");
     struct solo_child *reader = solo_start(s, "bash", "echo in; read; stat -c %s f0");
     assert_string_equal(solo_hear(writer), "in");
     assert_string_equal(solo_hear(reader), "in");
