@@ -16,9 +16,9 @@ add_project_arguments(
     '-Wno-format-truncation'), # messages are cut, paths are checked
   language: 'c')
 
-# A test build has hooks: it can be made to take rare paths (base/rare.h), and to stretch its
-# deadlines (base/stretch.h). Only those two sources may test the macro, so that all others are
-# tested as they are shipped.
+# A test build has hooks: it can be made to take rare paths (base/rare.h), to stretch its
+# deadlines (base/stretch.h) and to shrink its log (base/shrink.h). Only those sources may test the
+# macro, so that all others are tested as they are shipped.
 test_build = get_option('hooks') or get_option('b_sanitize') != 'none'
 if test_build
   add_project_arguments('-DRAFTFS_HOOKS', language: 'c')

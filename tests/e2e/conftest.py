@@ -17,6 +17,8 @@ from schedule import make_scheduler, start_longest_first
 
 MOST_S = 10 * PATIENCE_S + SOAK_S  # for one test: five times what the longest takes
 GIVEN_RARE_SEED = os.environ.get(RARE)  # for all tests; if it is empty, none has a seed
+# These examine the log's files, disk space or stored data, or count work.
+REAL_SEGMENTS = {"recovery", "storage", "tools", "upgrade", "test_adding.py", "test_user_disk.py"}
 
 
 def missing():
@@ -86,6 +88,8 @@ def pytest_runtest_setup(item):
     os.environ[RARE] = "" if "common_paths" in item.keywords else seed
     os.environ[STRETCH] = "1" if "real_deadlines" in item.keywords else str(STRETCH_FACTOR)
     os.environ[SHORT] = "" if item.get_closest_marker("long") else "1"
+    # A long test may start an earlier release, which cannot read small segments.
+    os.environ["RAFTFS_SHRINK"] = "" if REAL_SEGMENTS & set(item.path.parts[-2:]) else os.environ[SHORT]
 
 
 @pytest.hookimpl(hookwrapper=True)

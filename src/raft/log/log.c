@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/memory.h"
+#include "base/shrink.h"
 #include "base/thread.h"
 #include "raft/log/log_state.h"
 
@@ -91,7 +92,7 @@ static struct raft_log *new_log(const struct raft_log_options *options)
     struct raft_log *log = memory_zalloc(sizeof(*log));
     log->options = *options;
     if (log->options.segment_bytes == 0)
-        log->options.segment_bytes = RAFT_LOG_SEGMENT_BYTES;
+        log->options.segment_bytes = shrunk(RAFT_LOG_SEGMENT_BYTES);
     if (log->options.block_bytes == 0)
         log->options.block_bytes = FORMAT_BLOCK_BYTES;
     log->job_bytes = largest_job(&log->options);
