@@ -331,9 +331,9 @@ release_analyzer() {
 release_unit() {
     build_both
     phase build-tsan build thread
-    phase store-slow meson_test none --suite slow-asan --suite slow-tsan
-    phase store-races-asan meson_test address,undefined --suite slow-tsan
-    phase store-slow-tsan meson_test thread --suite slow-asan --no-suite sequential
+    phase slow-plain meson_test none --suite slow-asan --suite slow-tsan
+    phase slow-asan meson_test address,undefined --suite slow-tsan
+    phase slow-tsan meson_test thread --suite slow-asan --no-suite sequential
 }
 
 release_sim() {

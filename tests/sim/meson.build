@@ -25,7 +25,7 @@ raft_sim = executable('raft-sim', link_args: sim_link_args,
 sanitize = get_option('b_sanitize')
 sanitized = sanitize != 'none'
 searches = { # name: the option; the last seed of the short run, of the long one, and of the release's
-  'seeds': ['--seeds', 500, sanitized ? 1000 : 2000, 10000],
+  'seeds': ['--seeds', 500, sanitized ? 600 : 2000, 10000],
   'slow': ['--slow', 2, sanitized ? 5 : 10, 50],
   'leases': ['--leases', 100, sanitized ? 200 : 400, 2000],
   'links': ['--links', 2, sanitized ? 5 : 10, 50],

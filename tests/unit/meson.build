@@ -1,5 +1,6 @@
 # A part's unit tests live in unit/PART, each listed by its own meson.build. The short run
-# leaves out the suite `slow`, and the run under ThreadSanitizer the suite `sequential`.
+# leaves out the suite `slow`, and the run under ThreadSanitizer the suite `sequential`. The long
+# run has the suites `slow-asan` and `slow-tsan` only in that build.
 if cmocka.found()
   # The core has no threads for ThreadSanitizer to watch.
   if get_option('b_sanitize') != 'thread'

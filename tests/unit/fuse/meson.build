@@ -8,7 +8,7 @@ foreach name : ['cache', 'deferred', 'loop', 'read', 'rewrite_ends', 'rewrite_re
     link_args: name == 'loop' ? '-Wl,--wrap=store_read' : [],
     dependencies: [cmocka, fuse, uv, isal, sqlite, xxhash, threads])
   test('fuse-' + name, exe, timeout: 120, is_parallel: false,
-    suite: name in ['rewrite_ends', 'rewrite_readers'] ? ['unit', 'slow'] : 'unit')
+    suite: name in ['rewrite_ends', 'rewrite_readers'] ? ['unit', 'slow', 'slow-asan'] : 'unit')
 endforeach
 
 foreach name : ['backlog', 'event_ring', 'map', 'pins', 'ranges', 'walk']

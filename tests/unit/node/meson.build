@@ -48,7 +48,7 @@ exe = executable('test-node-expiring', 'test_expiring.c',
   meson.project_source_root() / 'src/node/requests/expiring.c',
   include_directories: inc, link_with: [store_harness, store_lib, base],
   dependencies: [cmocka, uv, isal, sqlite, xxhash, threads])
-test('node-expiring', exe, suite: ['unit', 'slow'], timeout: 120)
+test('node-expiring', exe, suite: ['unit', 'slow', 'slow-asan'], timeout: 120)
 
 sources = []
 foreach unit : ['archive', 'bulk', 'eviction', 'past', 'path_tree', 'recorder', 'runs', 'timeline', 'traces']
