@@ -50,7 +50,15 @@ struct backend_barrier {
     bool need_session;
     bool need_repaired;
     bool need_revealed; /* with need_quorum, on a client: nothing is withheld (store/fleet.h) */
+    bool may_fall_back; /* the mount's own note (fuse/request/fallback.h) */
     void (*done)(struct backend_barrier *barrier, int status);
+};
+
+/* What becomes of a read whose barrier has timed out. */
+enum backend_fallback {
+    BACKEND_FALLBACK_NEVER,  /* no consistency=fallback, or a replica that is not fit for it */
+    BACKEND_FALLBACK_READY,  /* the quorum is not known to be lost */
+    BACKEND_FALLBACK_ACTIVE, /* there has been no quorum for the timeout: read the replica */
 };
 
 /*
@@ -113,6 +121,9 @@ struct backend {
 
     /* Whether a barrier that needs neither session nor mending would be passed at once. */
     bool (*is_current)(void *ctx);
+
+    /* NULL: BACKEND_FALLBACK_NEVER. */
+    enum backend_fallback (*fallback)(void *ctx);
 
     /* Whether a leader is known. */
     bool (*has_leader)(void *ctx);

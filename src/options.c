@@ -75,7 +75,8 @@ static const char usage[] =
     "  -o lock_lease=SECONDS\n"
     "                      how long an unreachable node keeps its locks and ephemeral files\n"
     "                      (default 10); use the same value on every node\n"
-    "  -o consistency=linearizable|local\n"
+    "  -o consistency=linearizable|fallback|local\n"
+    "                      fallback: read this node's replica while there is no quorum\n"
     "                      local: read this node's replica, which may be stale\n"
     "                      (default linearizable)\n"
     "  -o lease=on|off     serve reads under a lease, without a round trip; safe if clock\n"
@@ -222,6 +223,16 @@ static int set_choice(bool *out, const char *option, const char *value, const ch
     return OPTIONS_RUN;
 }
 
+static int set_consistency(struct options *o, const char *value)
+{
+    for (enum consistency c = CONSISTENCY_LINEARIZABLE; c <= CONSISTENCY_LOCAL; c++) {
+        o->node.consistency = c;
+        if (strcmp(value, consistency_name(c)) == 0)
+            return OPTIONS_RUN;
+    }
+    return fail(OPTIONS_USAGE, "-o consistency=%s: give linearizable, fallback or local", value);
+}
+
 static int pass_to_fuse(const char *option)
 {
     size_t used = strlen(fuse_options);
@@ -264,7 +275,6 @@ static int mount_option(struct options *o, char *option)
     for (size_t i = 0; i < sizeof(of_members) / sizeof(of_members[0]); i++)
         if (strncmp(option, of_members[i], strlen(of_members[i])) == 0)
             o->member_option = of_members[i];
-    o->node.has_consistency = o->node.has_consistency || strncmp(option, "consistency=", 12) == 0;
     if (strncmp(option, "timeout=", 8) == 0)
         return set_seconds(&o->node.timeout_ms, "timeout", option + 8, 0.1);
     if (strncmp(option, "lock_lease=", 11) == 0)
@@ -278,8 +288,7 @@ static int mount_option(struct options *o, char *option)
     if (strncmp(option, "keep=", 5) == 0)
         return set_retention(o, option + 5);
     if (strncmp(option, "consistency=", 12) == 0)
-        return set_choice(&o->node.local_reads, "consistency", option + 12, "linearizable",
-                          "local");
+        return set_consistency(o, option + 12);
     if (strncmp(option, "lease=", 6) == 0)
         return set_choice(&o->node.no_lease, "lease", option + 6, "on", "off");
     if (strncmp(option, "spin=", 5) == 0)

@@ -125,6 +125,24 @@ static bool is_current(void *ctx)
     return c->local_reads && client_has_replica(c);
 }
 
+/* A refused key or a failed disk is no lack of a quorum, and neither is catching up. */
+enum backend_fallback client_fallback(const struct client *c)
+{
+    const struct uplink *u = &c->uplink;
+    bool has_caught_up = c->notes.cluster && (c->barriers.passed || c->notes.current_ns);
+    if (c->options->consistency != CONSISTENCY_FALLBACK || !client_has_replica(c) ||
+        !has_caught_up || c->inflow.corrupt || c->inflow.diverged || u->revoked ||
+        u->problem.kind >= PROBLEM_KEY)
+        return BACKEND_FALLBACK_NEVER;
+    bool has_quorum = u->state >= UPLINK_WELCOMED && c->notes.view.quorum;
+    return is_stalled(c) && !has_quorum ? BACKEND_FALLBACK_ACTIVE : BACKEND_FALLBACK_READY;
+}
+
+static enum backend_fallback fallback(void *ctx)
+{
+    return client_fallback(ctx);
+}
+
 static void submit_barrier(void *ctx, struct backend_barrier *barrier)
 {
     struct client *c = ctx;
@@ -256,6 +274,7 @@ struct backend client_backend(struct client *c)
                             .is_client = true,
                             .is_read_only = !c->writes,
                             .is_current = is_current,
+                            .fallback = fallback,
                             .has_leader = has_leader,
                             .barrier = submit_barrier,
                             .change = submit_change,

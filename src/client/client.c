@@ -346,7 +346,8 @@ static int run_store(struct client *c, struct run *run, const struct handover_no
         c->notes.welcome = run->welcome;
     c->writes = run->handovers->predecessor.records.bytes ? predecessor->boot != 0
                                                           : c->notes.welcome.writes;
-    c->local_reads = c->options->has_consistency ? c->options->local_reads : !c->writes;
+    c->local_reads = c->options->consistency == CONSISTENCY_LOCAL ||
+                     (c->options->consistency == CONSISTENCY_DEFAULT && !c->writes);
     client_session_open(c, predecessor);
     c->history = history_open(dir, dir); /* always empty */
     c->backend = client_backend(c);

@@ -242,6 +242,7 @@ int session_find_lock(void *ctx, const struct command *lock, struct store_lock *
 /* ---- backend.c ---- */
 
 struct backend client_backend(struct client *c);
+enum backend_fallback client_fallback(const struct client *c);
 void client_barriers_init(struct client_barriers *b);
 void client_barriers_tick(struct client *c);
 

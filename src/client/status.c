@@ -44,6 +44,11 @@ static const struct feed_member *leader_of(const struct client *c)
     return is_connected(c) ? feed_find_member(&c->notes.view, c->notes.view.leader) : NULL;
 }
 
+static bool falls_back(const struct client *c)
+{
+    return client_fallback(c) == BACKEND_FALLBACK_ACTIVE;
+}
+
 /* ---- Health ---- */
 
 /* Coarse, because each change of the health line wakes those who poll .status. */
@@ -80,8 +85,9 @@ static bool add_feed_problem(const struct client *c, struct text *t)
         text_add(t, ". Reads fail until the volume has been fetched");
         return true;
     }
-    text_add(t, c->local_reads ? ". Serving the last known state, "
-                               : ". Reads fail meanwhile, except in .raft/local, ");
+    text_add(t, c->local_reads || falls_back(c)
+                    ? ". Serving the last known state, "
+                    : ". Reads fail meanwhile, except in .raft/local, ");
     add_age(c, t);
     return true;
 }
@@ -185,7 +191,8 @@ size_t client_status_text(struct client *c, char *out, size_t out_bytes)
              !c->notes.welcome.cluster ? "-"
              : c->notes.welcome.writes ? "rw"
                                        : "ro");
-    text_add(&t, "consistency: %s\n", c->local_reads ? "local" : "linearizable");
+    text_add(&t, "consistency: %s\n",
+             consistency_name(c->local_reads ? CONSISTENCY_LOCAL : c->options->consistency));
     if (is_connected(c))
         text_add(&t, "connected: %s %s\n", c->notes.welcome.member, c->uplink.address);
     else
@@ -198,6 +205,7 @@ size_t client_status_text(struct client *c, char *out, size_t out_bytes)
     text_add(&t, "stored_bytes: %" PRIu64 "\n", store_stored_bytes(c->store));
     status_add_process(&t);
     text_add(&t, "history: off\n");
+    text_add(&t, "fallback: %s\n", falls_back(c) ? "yes" : "no");
     add_members(&t, c);
     return t.used;
 }
@@ -255,6 +263,7 @@ size_t client_metrics_text(struct client *c, const struct op_stats *fuse, char *
     metric_add_labelled(&p, "client_info", "version", build_text, 1);
     metric_add_shared(&p, (clock_mono_us() - c->started_us) / 1000, strcmp(health, "ok") == 0, fuse,
                       0);
+    metric_add_fallback(&p, falls_back(c), fuse);
     metric_add_numbers(&p, numbers, sizeof(numbers) / sizeof(numbers[0]));
     if (age_ms >= 0)
         metric_add_duration(&p, "client_age_seconds",

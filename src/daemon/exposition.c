@@ -65,6 +65,16 @@ void metric_add_shared(struct metrics_page *p, uint64_t uptime_ms, bool healthy,
                             op_stats_failure_name((enum op_stats_failure)i), fuse->failures[i]);
 }
 
+void metric_add_fallback(struct metrics_page *p, bool active, const struct op_stats *fuse)
+{
+    const struct metric_number numbers[] = {
+        {"fallback", "gauge", "Whether reads come from the replica for lack of a quorum.", active},
+        {"fallback_reads_total", "counter", "Requests that were answered so, and may be stale.",
+         fuse->fallback_reads},
+    };
+    metric_add_numbers(p, numbers, sizeof(numbers) / sizeof(numbers[0]));
+}
+
 void status_add_process(struct text *t)
 {
     const struct restart_history history = successor_history();

@@ -43,6 +43,9 @@ void metric_add_numbers(struct metrics_page *p, const struct metric_number *numb
 void metric_add_shared(struct metrics_page *p, uint64_t uptime_ms, bool healthy,
                        const struct op_stats *fuse, uint64_t overdue_rewrites);
 
+/* Of consistency=fallback. */
+void metric_add_fallback(struct metrics_page *p, bool active, const struct op_stats *fuse);
+
 /* The lines of .status from `pid` to `conf_error`. */
 void status_add_process(struct text *t);
 

@@ -14,6 +14,20 @@
 
 enum { NODE_WHY_BYTES = 1024 };
 
+enum consistency {
+    CONSISTENCY_DEFAULT, /* local on a client with an ro credential, else linearizable */
+    CONSISTENCY_LINEARIZABLE,
+    CONSISTENCY_FALLBACK,
+    CONSISTENCY_LOCAL,
+};
+
+static inline const char *consistency_name(enum consistency consistency)
+{
+    return consistency == CONSISTENCY_LOCAL      ? "local"
+           : consistency == CONSISTENCY_FALLBACK ? "fallback"
+                                                 : "linearizable";
+}
+
 struct node_options {
     char name[RAFT_NAME_BYTES];
     bool named_by_host;                      /* not by -id */
@@ -27,8 +41,7 @@ struct node_options {
     const char *mountpoint;                  /* absolute; NULL: it only votes and stores */
     const char *fuse_options;                /* what -o holds for FUSE itself */
     bool nonvoter;
-    bool local_reads;     /* consistency=local */
-    bool has_consistency; /* it was given; a client's default depends on its credential */
+    enum consistency consistency;
     bool special_hidden;
     bool no_lease; /* the leader asks the others before each read */
     uint32_t timeout_ms;

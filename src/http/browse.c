@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "access/base64.h"
+#include "access/txn_client.h"
 #include "access/volume_statfs.h"
 #include "http/client_limits.h"
 #include "http/consul/parameters.h"
@@ -216,10 +217,31 @@ static int describe(int root, const char *key, struct reply *reply)
     return status == -ENOENT ? -ESTALE : status; /* the inode is gone; the key may not be */
 }
 
+/* A transaction never falls back, and what is read after it is at least as new. 0 or -errno. */
+static int rule_out_fallback(int root)
+{
+    struct facts *facts = memory_alloc(sizeof(*facts));
+    int status = mount_read_facts(root, facts);
+    bool may_fall_back = status == 0 && strcmp(facts_get(facts, "consistency"), "fallback") == 0;
+    memory_free(facts);
+    if (!may_fall_back)
+        return status;
+    struct txn_script script = {0};
+    struct txn_reply reply = {0};
+    txn_line(&script, "stat", "");
+    status = txn_run(root, &script, &reply);
+    txn_script_free(&script);
+    txn_reply_free(&reply);
+    return status;
+}
+
 static struct reply read_key(int root, void *key)
 {
     struct reply reply = {0};
-    int status = -ESTALE; /* another node replaced or removed the file after the lookup */
+    int status = rule_out_fallback(root);
+    if (status < 0)
+        return tree_failure(-status);
+    status = -ESTALE; /* another node replaced or removed the file after the lookup */
     for (int attempt = 0; status == -ESTALE && attempt < ATTEMPTS; attempt++)
         status = describe(root, key, &reply);
     return status < 0 ? tree_failure(-status) : reply;

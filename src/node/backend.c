@@ -18,9 +18,20 @@ static bool backend_is_current(void *ctx)
 {
     struct node *n = ctx;
     uint64_t index;
-    return n->options->local_reads ||
+    return n->options->consistency == CONSISTENCY_LOCAL ||
            (changes_session(n->changes) && raft_driver_read_now(n->driver, &index) &&
             index <= store_applied_index(n->store));
+}
+
+/* A member has applied the configuration that added it, and so all that came before. */
+static enum backend_fallback backend_fallback(void *ctx)
+{
+    struct node *n = ctx;
+    if (n->options->consistency != CONSISTENCY_FALLBACK || n->dir.state != DATADIR_MEMBER ||
+        store_applied_index(n->store) == 0 || !node_replica_is_sound(n))
+        return BACKEND_FALLBACK_NEVER;
+    return barriers_lack_quorum(n->barriers, clock_mono_us()) ? BACKEND_FALLBACK_ACTIVE
+                                                              : BACKEND_FALLBACK_READY;
 }
 
 static bool backend_has_leader(void *ctx)
@@ -149,6 +160,8 @@ static size_t backend_status_text(void *ctx, char *out, size_t out_bytes)
                                    .scrub_round = n->integrity.round,
                                    .health = health,
                                    .history = recorder_state(n->recorder),
+                                   .consistency = consistency_name(n->options->consistency),
+                                   .falls_back = backend_fallback(n) == BACKEND_FALLBACK_ACTIVE,
                                    .access = access};
     size_t used = status_format(&source, out, out_bytes);
     memory_free(raft);
@@ -248,6 +261,7 @@ static size_t backend_metrics_text(void *ctx, const struct op_stats *op_stats, c
                                     .store = &totals,
                                     .snapshot = &snapshot,
                                     .healthy = strcmp(health, "ok") == 0,
+                                    .falls_back = backend_fallback(n) == BACKEND_FALLBACK_ACTIVE,
                                     .uptime_ms = (clock_mono_us() - n->started_us) / 1000,
                                     .log_bytes = raft_driver_log_bytes(n->driver),
                                     .disk = disk_space(n->dir.path),
@@ -278,6 +292,7 @@ struct backend node_backend(struct node *n)
     return (struct backend){.ctx = n,
                             .store = n->store,
                             .is_current = backend_is_current,
+                            .fallback = backend_fallback,
                             .has_leader = backend_has_leader,
                             .barrier = backend_barrier,
                             .change = backend_change,

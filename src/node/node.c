@@ -339,7 +339,7 @@ static void init_requests(struct node *n)
                 n->dir.identity.id);
     overdue_init(&n->overdue, n->store, n->changes, &n->loop);
     expiring_init(&n->expiring, n->store, n->changes, &n->loop);
-    n->barriers = barriers_init(&n->contact, n->options->local_reads);
+    n->barriers = barriers_init(&n->contact, n->options->consistency == CONSISTENCY_LOCAL);
     n->recorder =
         recorder_open(&(struct recorder_options){.store = n->store,
                                                  .data_dir = n->dir.path,
@@ -365,7 +365,7 @@ static struct mount_options mount_options_of(struct node *n)
 {
     return (struct mount_options){.mountpoint = n->options->mountpoint,
                                   .fuse_options = n->options->fuse_options,
-                                  .cache_names = n->options->local_reads,
+                                  .cache_names = n->options->consistency == CONSISTENCY_LOCAL,
                                   .special_hidden = n->options->special_hidden,
                                   .loop = &n->loop,
                                   .inbox = &n->inbox,

@@ -267,6 +267,9 @@ void node_check_corruption(struct node *node);
 /* Whether another member is reachable and reports no corruption. */
 bool node_has_repair_source(const struct node *node, const struct raft_driver_status *raft);
 
+/* Whether the store is complete, and not known to hold wrong rows. */
+bool node_replica_is_sound(struct node *n);
+
 /* Remembers it until a repair or a scrub that passes, and tells the other members. */
 void node_note_bad_page(struct node *node);
 

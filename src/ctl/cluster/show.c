@@ -244,8 +244,9 @@ static double now_s(void)
 /* Such a client needs no quorum, so a boot during an outage does not wait for one. */
 static bool serves_its_replica(const struct facts *f)
 {
-    return facts_is_client(f) && strcmp(facts_get(f, "consistency"), "local") == 0 &&
-           strcmp(facts_get(f, "applied_index"), "0") != 0;
+    bool local = strcmp(facts_get(f, "consistency"), "local") == 0 &&
+                 strcmp(facts_get(f, "applied_index"), "0") != 0;
+    return facts_is_client(f) && (local || strcmp(facts_get(f, "fallback"), "yes") == 0);
 }
 
 /* A joining node sees the quorum as soon as the leader replicates to it, before it is added. */

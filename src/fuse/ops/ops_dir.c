@@ -20,6 +20,7 @@
 #include "fuse/file/listings.h"
 #include "fuse/nodeid.h"
 #include "fuse/ops/ops.h"
+#include "fuse/request/fallback.h"
 #include "fuse/request/request.h"
 #include "fuse/special/special.h"
 #include "store/apply/permit.h"
@@ -73,7 +74,7 @@ void op_opendir(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
     }
     struct request *r = request_new(req, nodeid);
     r->fi = *fi;
-    request_look(r, opendir_ask);
+    fallback_read(r, opendir_ask);
 }
 
 void op_releasedir(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
@@ -238,7 +239,7 @@ static void readdir_start(struct request *r)
     if (r->offset > 0 || nodeid_is_special(r->nodeid) || nodeid_is_local(r->nodeid))
         readdir_ask(r);
     else if (!deferred_hold_name(r, DEFERRED_LOOK, r->nodeid, "", readdir_start))
-        request_look(r, readdir_ask);
+        fallback_read(r, readdir_ask);
 }
 
 static void read_directory(fuse_req_t req, uint64_t dir, size_t bytes, off_t offset,

@@ -22,6 +22,7 @@
 #include "fuse/inotify/answers.h"
 #include "fuse/nodeid.h"
 #include "fuse/ops/ops.h"
+#include "fuse/request/fallback.h"
 #include "fuse/request/request.h"
 #include "fuse/special/special.h"
 #include "store/fleet.h"
@@ -107,7 +108,7 @@ static void lookup_start(struct request *r)
     r->unreached = lookup_unreached;
     if (nodeid_is_local(r->nodeid) ||
         !deferred_hold_name(r, DEFERRED_LOOK, r->nodeid, r->name, lookup_start))
-        request_look(r, lookup_ask);
+        fallback_read(r, lookup_ask);
 }
 
 /* What is known of .raft/snapshots/TIME is in that snapshot. */
@@ -291,8 +292,10 @@ static void getattr_start(struct request *r)
         return;
     else if (deferred_attributes(r->mount, r->ino, &may_exist) && !may_exist)
         reply_uncreated(r);
-    else
+    else if (r->handle && handle_writes(r->handle)) /* see getattr_unreached() */
         request_look(r, getattr_behind_barrier);
+    else
+        fallback_read(r, getattr_behind_barrier);
 }
 
 static void on_unreached_call(void *ctx, struct system_call call)

@@ -28,6 +28,7 @@
 #include "fuse/lock/mappings.h"
 #include "fuse/nodeid.h"
 #include "fuse/ops/ops.h"
+#include "fuse/request/fallback.h"
 #include "fuse/request/request.h"
 #include "fuse/special/event_file.h"
 #include "fuse/special/fleet_file.h"
@@ -290,8 +291,12 @@ static void open_start(struct request *r)
     enum deferred_need need = change ? DEFERRED_CHANGE : DEFERRED_LOOK;
     if (rewrite_by_flags(r->fi.flags, false) && rewrite_hold_open(r, open_start))
         return;
-    if (nodeid_is_local(r->nodeid) || !deferred_hold(r, need, handle_ino(r->handle), open_start))
+    if (!nodeid_is_local(r->nodeid) && deferred_hold(r, need, handle_ino(r->handle), open_start))
+        return;
+    if (handle_writes(r->handle) || (r->fi.flags & O_TRUNC))
         request_look(r, open_ask);
+    else
+        fallback_read(r, open_ask);
 }
 
 /* `exec 9> lock` opens the file again before it closes the lost descriptor, so that must pass. */
@@ -523,6 +528,10 @@ static void create_afterwards(struct request *r)
 
 static void create_start(struct request *r)
 {
+    if (fallback_is_active(r->mount)) { /* a deferred creation would succeed, and fail at close */
+        request_reply(r, -EROFS);
+        return;
+    }
     if (!request_take_number(r, create_start) || hold_behind_creation(r, create_afterwards))
         return;
     if (is_tmpfile_name(r->name))

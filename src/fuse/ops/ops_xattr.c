@@ -19,6 +19,7 @@
 #include "fuse/ops/changed.h"
 #include "fuse/ops/ops.h"
 #include "fuse/ops/test_control.h"
+#include "fuse/request/fallback.h"
 #include "fuse/request/request.h"
 
 /* ---- Changes ---- */
@@ -165,7 +166,7 @@ static void query_start(struct request *r)
     if (is_for_path_walk(r) || precedes_write(r))
         query_ask(r);
     else if (nodeid_is_local(r->nodeid) || !deferred_hold(r, need_of(r), r->ino, query_start))
-        request_look(r, query_ask);
+        fallback_read(r, query_ask);
 }
 
 void op_getxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name, size_t bytes)

@@ -11,6 +11,7 @@
 #include "base/stretch.h"
 #include "fuse/caller/caller.h"
 #include "fuse/nodeid.h"
+#include "fuse/request/fallback.h"
 #include "fuse/request/share.h"
 
 enum {
@@ -204,8 +205,10 @@ void request_delay(struct request *r, request_fn *then)
 static void on_barrier(struct backend_barrier *barrier, int status)
 {
     struct request *r = map_entry(barrier, struct request, barrier);
-    request_fn *unreached = r->unreached;
     r->wait = REQUEST_RUNS;
+    if (status == -ETIMEDOUT && barrier->may_fall_back && fallback_continue(r))
+        return;
+    request_fn *unreached = r->unreached;
     r->unreached = NULL;
     if (status == -ETIMEDOUT && unreached)
         unreached(r);
@@ -227,14 +230,20 @@ void request_barrier(struct request *r, struct backend_barrier barrier, request_
     backend->barrier(backend->ctx, &r->barrier);
 }
 
-void request_look(struct request *r, request_fn *then)
+bool request_needs_barrier(const struct request *r)
 {
     const struct backend *backend = r->mount->backend;
     bool has_tree = !backend->is_client || store_applied_index(backend->store) > 0;
-    if ((nodeid_is_local(r->nodeid) && has_tree) || r->replays || backend->is_current(backend->ctx))
-        then(r);
-    else
+    return !(nodeid_is_local(r->nodeid) && has_tree) && !r->replays &&
+           !backend->is_current(backend->ctx);
+}
+
+void request_look(struct request *r, request_fn *then)
+{
+    if (request_needs_barrier(r))
         request_barrier(r, (struct backend_barrier){0}, then);
+    else
+        then(r);
 }
 
 void request_confirm(struct request *r, request_fn *then)

@@ -126,6 +126,7 @@ struct request {
     struct request_deadline deadline;
     request_fn *then;            /* the barrier is passed, or it is resumed */
     request_fn *unreached;       /* no quorum answers the barrier; NULL: it fails */
+    request_fn *after_fallback;  /* `then` of fallback_read() */
     request_changed_fn *changed; /* the change is applied, or has failed */
     request_fn *cleanup;         /* runs when it is answered, however; NULL: nothing does */
 
@@ -170,6 +171,9 @@ void request_keep_data(struct request *r);
 
 /* Allocates r->out for r->bytes of content, which are at most COMMAND_DATA_BYTES. */
 void request_alloc_content(struct request *r);
+
+/* False in .raft/local, and if this replica is known to be current. */
+bool request_needs_barrier(const struct request *r);
 
 /* `then` runs once a query may look: after a barrier, or at once in .raft/local. */
 void request_look(struct request *r, request_fn *then);

@@ -24,6 +24,7 @@ struct barriers {
     uint64_t next_token;
     uint64_t probed_us;
     uint64_t hold_until_us;
+    uint64_t unanswered_us; /* since when a read index is wanted in vain; 0: none is */
 
     bool session_open;
     uint64_t applied_index;
@@ -128,8 +129,28 @@ static bool should_probe(struct barriers *b, uint64_t now_us)
     return contact_refuses(b->contact, now_us) && now_us >= b->probed_us + PROBE_US;
 }
 
+static void note_unanswered(struct barriers *b, uint64_t now_us)
+{
+    bool wanted = !queue_empty(&b->asked) || contact_refuses(b->contact, now_us);
+    for (int i = 0; i < ROUNDS; i++)
+        wanted = wanted || !queue_empty(&b->rounds[i].batch);
+    if (!wanted)
+        b->unanswered_us = 0;
+    else if (b->unanswered_us == 0)
+        b->unanswered_us = now_us;
+}
+
+bool barriers_lack_quorum(const struct barriers *b, uint64_t now_us)
+{
+    uint64_t leaderless_us = b->contact->no_leader_since_us;
+    return (leaderless_us && contact_waited(b->contact, leaderless_us, now_us)) ||
+           (b->unanswered_us && contact_waited(b->contact, b->unanswered_us, now_us) &&
+            contact_refuses(b->contact, now_us));
+}
+
 uint64_t barriers_pump(struct barriers *b, struct raft_driver *driver, uint64_t now_us)
 {
+    note_unanswered(b, now_us);
     if (raft_driver_leader(driver) == 0)
         return UINT64_MAX;
     struct round *round = round_of(b, 0);
@@ -174,6 +195,7 @@ void barriers_read_done(struct barriers *b, uint64_t token, uint64_t index, bool
         while ((link = queue_pop(&round->batch)))
             index_known(b, barrier_of(link), index);
         round->token = 0;
+        b->unanswered_us = 0;
         contact_progress(b->contact, clock_mono_us());
     } else if (round) {
         take_back(b, round);

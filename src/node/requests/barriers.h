@@ -36,6 +36,12 @@ uint64_t barriers_pump(struct barriers *barriers, struct raft_driver *driver, ui
 /* Whether barriers_pump() would ask on behalf of a barrier. */
 bool barriers_runnable(struct barriers *barriers, struct raft_driver *driver, uint64_t now_us);
 
+/*
+ * Whether no quorum has answered for the timeout: no leader is known, or it gives no read index. A
+ * barrier that times out with its index known, behind a backlog, does not count.
+ */
+bool barriers_lack_quorum(const struct barriers *barriers, uint64_t now_us);
+
 /* Another leader or term, or the leader's connection came or went: questions may be lost. */
 void barriers_resend(struct barriers *barriers);
 void barriers_read_done(struct barriers *barriers, uint64_t token, uint64_t index, bool ok);

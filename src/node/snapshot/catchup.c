@@ -119,7 +119,7 @@ static void on_installed(void *ctx, uint64_t index, struct buf *config)
     node_rerun(n);
 }
 
-static bool can_serve(struct node *n)
+bool node_replica_is_sound(struct node *n)
 {
     return !n->integrity.apply_failed && !store_is_suspect(n->store) && !n->evicted &&
            !store_has_evicted(n->store);
@@ -139,7 +139,7 @@ bool node_has_repair_source(const struct node *n, const struct raft_driver_statu
 static void postpone_repair_without_source(struct node *n)
 {
     struct raft_driver_status *status = raft_driver_status(n->driver);
-    bool postpone = can_serve(n) && !node_has_repair_source(n, status);
+    bool postpone = node_replica_is_sound(n) && !node_has_repair_source(n, status);
     memory_free(status);
     if (!postpone || !fetching_cancel_repair(n->fetching, n->driver))
         return;
@@ -154,7 +154,7 @@ bool node_repair_store(struct node *n)
 {
     struct raft_driver_status *status = raft_driver_status(n->driver);
     bool can = status->quorum && status->member_count > 1 &&
-               (!can_serve(n) || node_has_repair_source(n, status));
+               (!node_replica_is_sound(n) || node_has_repair_source(n, status));
     memory_free(status);
     if (!can)
         return n->repairing;
@@ -175,7 +175,7 @@ bool node_repair_store(struct node *n)
 void node_check_corruption(struct node *n)
 {
     node_check_integrity(n);
-    if (atomic_exchange(&n->corruption_seen, false) && can_serve(n))
+    if (atomic_exchange(&n->corruption_seen, false) && node_replica_is_sound(n))
         node_note_bad_page(n);
     if (n->repairing)
         postpone_repair_without_source(n);

@@ -228,6 +228,7 @@ size_t metrics_format(const struct metrics_source *s, char *out, size_t out_byte
              s->identity->name);
     add_node(&p, s);
     metric_add_shared(&p, s->uptime_ms, s->healthy, s->fuse, s->overdue_rewrites);
+    metric_add_fallback(&p, s->falls_back, s->fuse);
     add_consensus(&p, s);
     add_members(&p, s->raft);
     add_space(&p, s);

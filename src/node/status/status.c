@@ -167,6 +167,8 @@ size_t status_format(const struct status_source *source, char *out, size_t out_b
     text_add(&t, "stored_bytes: %" PRIu64 "\n", store_stored_bytes(source->replica));
     status_add_process(&t);
     text_add(&t, "history: %s\n", source->history);
+    text_add(&t, "consistency: %s\n", source->consistency);
+    text_add(&t, "fallback: %s\n", source->falls_back ? "yes" : "no");
     for (uint32_t i = 0; i < raft->member_count; i++)
         if (!is_successor(raft, i))
             add_member(&t, source, i);

@@ -27,6 +27,8 @@ struct status_source {
     const char *health;  /* health.h */
     const char *history; /* recorder_state() */
     const char *access;  /* which peers are admitted (raft/net/keyring.h) */
+    const char *consistency;
+    bool falls_back; /* reads are answered without a quorum */
     struct scrub_state scrub;
     uint64_t scrub_round; /* the last that was requested on this node; 0: none */
 };

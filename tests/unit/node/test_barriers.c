@@ -309,6 +309,45 @@ static void a_barrier_is_runnable_until_a_leader_is_asked(void **state)
     assert_false(barriers_runnable(barriers, NULL, now_us));
 }
 
+/* Lets the timeout pass, with the polls of a running loop. Returns the time. */
+static uint64_t outwait(void)
+{
+    uint64_t now_us = clock_mono_us();
+    for (uint64_t end_us = now_us + TIMEOUT_US + 1; now_us < end_us;) {
+        now_us += CONTACT_POLL_MS * 1000;
+        contact_poll(&contact, now_us);
+        barriers_expire(barriers, now_us);
+    }
+    return now_us;
+}
+
+static void a_leader_that_gives_no_read_index_is_no_quorum(void **state)
+{
+    (void)state;
+    struct request r;
+    ask(&r, false);
+    pump();
+    assert_false(barriers_lack_quorum(barriers, clock_mono_us()));
+    uint64_t now_us = outwait();
+    assert_int_equal(r.status, -ETIMEDOUT);
+    assert_true(barriers_lack_quorum(barriers, now_us));
+    barriers_read_done(barriers, driver.token, 10, true);
+    assert_false(barriers_lack_quorum(barriers, now_us));
+}
+
+static void a_backlog_is_no_lack_of_a_quorum(void **state)
+{
+    (void)state;
+    struct request r;
+    ask(&r, false);
+    pump();
+    barriers_read_done(barriers, driver.token, 11, true);
+    uint64_t now_us = outwait();
+    assert_int_equal(r.status, -ETIMEDOUT);
+    barriers_pump(barriers, NULL, now_us);
+    assert_false(barriers_lack_quorum(barriers, now_us));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -322,6 +361,8 @@ int main(void)
         T(a_failed_round_is_asked_again),
         T(a_lost_round_is_asked_again_of_the_next_leader),
         T(without_an_answer_it_times_out_and_then_refuses),
+        T(a_leader_that_gives_no_read_index_is_no_quorum),
+        T(a_backlog_is_no_lack_of_a_quorum),
         T(all_wait_for_the_session),
         T(the_dead_are_answered_once),
         T(who_meets_damage_waits_until_it_is_mended),

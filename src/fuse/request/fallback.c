@@ -1,0 +1,50 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/request/fallback.h"
+
+#include "base/clock.h"
+
+/* Long enough for an election, or for a client to give up a silent member. */
+enum { DETECTION_MS = 3000 };
+
+static enum backend_fallback state_of(const struct mount *m)
+{
+    const struct backend *backend = m->backend;
+    return backend->fallback ? backend->fallback(backend->ctx) : BACKEND_FALLBACK_NEVER;
+}
+
+bool fallback_is_active(const struct mount *m)
+{
+    return state_of(m) == BACKEND_FALLBACK_ACTIVE;
+}
+
+void fallback_read(struct request *r, request_fn *then)
+{
+    r->after_fallback = then;
+    if (request_needs_barrier(r))
+        request_barrier(r, (struct backend_barrier){.may_fall_back = true}, then);
+    else
+        then(r);
+}
+
+static void ask_again(struct request *r)
+{
+    fallback_read(r, r->after_fallback);
+}
+
+bool fallback_continue(struct request *r)
+{
+    struct mount *m = r->mount;
+    enum backend_fallback state = state_of(m);
+    uint64_t until_us = r->since_us + (2ull * m->backend->timeout_ms + DETECTION_MS) * 1000;
+    if (state == BACKEND_FALLBACK_ACTIVE) {
+        m->op_stats.fallback_reads++;
+        r->unreached = NULL;
+        r->after_fallback(r);
+        return true;
+    }
+    if (state == BACKEND_FALLBACK_NEVER || m->leaving || clock_mono_us() >= until_us)
+        return false;
+    request_park(r, NULL, ask_again);
+    waiter_poll(&r->waiter, &r->mount->timers, TIMER_20_MS);
+    return true;
+}

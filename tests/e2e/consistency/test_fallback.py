@@ -1,0 +1,148 @@
+# SPDX-License-Identifier: MIT
+"""consistency=fallback: reads are linearizable, and come from the replica only without a quorum."""
+import errno
+import fcntl
+import os
+import subprocess
+
+import pytest
+
+from clients import fails_with
+from cluster import PATIENCE_S, no_quorum, until_done, write_until_done
+from commands import CTL
+from web import Server
+
+FALLBACK = ["-o", "consistency=fallback,timeout=1"]
+
+
+def ctl(node, *args):
+    return subprocess.run([CTL, "-m", node.mount, *args], capture_output=True, text=True,
+                          timeout=PATIENCE_S)
+
+
+def fill(node, directory="app"):
+    until_done(lambda: os.makedirs(node.path(directory), exist_ok=True))
+    write_until_done(node, f"{directory}/key", "value")
+    until_done(lambda: os.setxattr(node.path(f"{directory}/key"), "user.note", b"text"))
+
+
+def check_reads(node, directory):
+    key = f"{directory}/key"
+    assert node.read(key) == "value"  # the first one waits for the timeout, and does not fail
+    assert os.stat(node.path(key)).st_size == 5
+    assert os.listdir(node.path(directory)) == ["key"]
+    assert os.getxattr(node.path(key), "user.note") == b"text"
+    fails_with(errno.ENOENT, os.stat, node.path(f"{directory}/absent"))
+    with open(node.path(key), "rb") as f:
+        assert f.seek(0, os.SEEK_END) == 5
+    assert node.status()["consistency"] == "fallback" and node.status()["fallback"] == "yes"
+    assert node.metric("fallback") == 1 and node.metric("fallback_reads_total") > 0
+
+
+def check_nothing_else(node, directory):
+    key = node.path(f"{directory}/key")
+    for path, flags in ((key, os.O_WRONLY), (key, os.O_RDWR), (key, os.O_WRONLY | os.O_TRUNC),
+                        (key, os.O_RDONLY | os.O_TRUNC), (f"{key}2", os.O_WRONLY | os.O_CREAT)):
+        with no_quorum():
+            os.open(path, flags)
+    with no_quorum():
+        os.unlink(key)
+    with open(key) as f:
+        with no_quorum():
+            fcntl.flock(f, fcntl.LOCK_SH)
+        with no_quorum():
+            fcntl.fcntl(f, fcntl.F_GETLK, bytes(32))
+    answer = ctl(node, "get", f"{directory}/key")
+    assert answer.returncode != 0 and answer.stdout == "", answer
+
+
+def test_a_member_reads_its_replica_in_an_outage(cluster, top):
+    cluster.start(2, FALLBACK)
+    a, b = cluster.nodes
+    b.wait_level()
+    fill(a)
+    assert until_done(lambda: b.read("app/key")) == "value"
+    writer = until_done(lambda: os.open(b.path("app/key"), os.O_WRONLY))
+    with Server(top, b.mount) as server:
+        assert server.key("app/key").status == 200
+        a.kill()
+        b.wait("the loss of the leader", lambda s: s["leader"] == "-")
+        check_reads(b, "app")
+        check_nothing_else(b, "app")
+        fails_with(errno.ETIMEDOUT, os.lseek, writer, 0, os.SEEK_END)
+        os.close(writer)
+        assert server.key("app/key").status == 503
+        assert server.get("app/key").status == 500
+        assert server.get("app/key?stale&raw").body == b"value"
+
+    b.kill()
+    b.restart()
+    check_reads(b, "app")
+
+    a.restart()
+    b.wait("the quorum", lambda s: s["fallback"] == "no")
+    write_until_done(a, "app/key", "newer")
+    assert until_done(lambda: b.read("app/key")) == "newer"
+
+
+@pytest.mark.long
+def test_a_client_reads_its_replica_in_an_outage(fleet):
+    fleet.start(1)
+    member, = fleet.nodes
+    key = fleet.volume("volume", "rw")
+    client = fleet.client(key, options=FALLBACK)
+    fill(member, "volume/app")
+    assert until_done(lambda: client.read("app/key")) == "value"
+    client.stop()  # a replica is synced from time to time, and now
+    client.restart()
+    client.wait_healthy()
+    member.kill()
+    check_reads(client, "app")
+    check_nothing_else(client, "app")
+    assert "Serving the last known state" in client.status()["health"]
+
+    client.kill()
+    client.restart()
+    check_reads(client, "app")
+    assert ctl(client, "wait").returncode == 0
+
+    empty = fleet.new_client(key)
+    empty.start(options=FALLBACK)
+    fails_with(errno.ETIMEDOUT, os.listdir, empty.mount)
+    assert empty.status()["fallback"] == "no"
+    empty.stop()
+
+    member.restart()
+    client.wait_healthy()
+    fleet.ctl("client", "remove", "volume")
+    client.wait_health("revoked")
+    fails_with(errno.ETIMEDOUT, client.read, "app/key")
+    assert client.status()["fallback"] == "no"
+
+
+@pytest.mark.long
+def test_a_node_that_has_never_joined_does_not_fall_back(cluster):
+    absent, node = cluster.add(), cluster.add()
+    node.start(join=absent.address, options=FALLBACK)
+    fails_with(errno.ETIMEDOUT, os.listdir, node.mount)
+    fails_with(errno.ETIMEDOUT, os.stat, node.path("key"))
+    assert node.status()["fallback"] == "no"
+
+
+@pytest.mark.long
+def test_a_file_in_the_midst_of_a_rewrite_still_fails(cluster):
+    cluster.start(2, FALLBACK)
+    a, b = cluster.nodes
+    b.wait_level()
+    fill(a)
+    writer = subprocess.Popen(["bash", "-c", "exec >half; printf first; echo >&2; read"], cwd=a.mount,
+                              stdin=subprocess.PIPE, stderr=subprocess.PIPE)
+    try:
+        assert writer.stderr.readline() == b"\n"
+        assert until_done(lambda: os.stat(b.path("half"))).st_size == 5
+        a.kill()
+        b.wait("the fallback", lambda s: s["fallback"] == "yes")
+        assert b.read("app/key") == "value"
+        fails_with(errno.ETIMEDOUT, b.read, "half")
+    finally:
+        writer.communicate(b"\n", timeout=PATIENCE_S)
