@@ -18,6 +18,7 @@
 #include "base/build.h"
 #include "base/crc32c.h"
 #include "base/level.h"
+#include "base/random.h"
 #include "base/report.h"
 #include "client/client_state.h"
 #include "feed/socket.h"
@@ -381,7 +382,7 @@ static void end_round(struct client *c)
     uint32_t doublings = u->failed_rounds < 8 ? u->failed_rounds : 8;
     uint32_t most_ms = 2 * CLIENT_TICK_MS << doublings;
     most_ms = most_ms < LONGEST_BACKOFF_MS ? most_ms : LONGEST_BACKOFF_MS;
-    u->wait_ms = most_ms / 2 + arc4random_uniform(most_ms / 2);
+    u->wait_ms = most_ms / 2 + random_below(most_ms / 2);
     u->in_round = false;
     u->failed_rounds++;
     u->problem = u->of_round;
@@ -400,9 +401,9 @@ static void pick_address(struct uplink *u)
     uint32_t count = (uint32_t)(u->untried.bytes / RAFT_ADDRESS_BYTES);
     char(*all)[RAFT_ADDRESS_BYTES] = (void *)u->untried.data;
     assert(u->in_round && count > 0);
-    uint32_t k = arc4random_uniform(count);
+    uint32_t k = random_below(count);
     while (count > 1 && strcmp(all[k], u->address) == 0)
-        k = arc4random_uniform(count);
+        k = random_below(count);
     memcpy(u->address, all[k], RAFT_ADDRESS_BYTES);
     memmove(all[k], all[count - 1], RAFT_ADDRESS_BYTES);
     u->untried.bytes -= RAFT_ADDRESS_BYTES;

@@ -8,12 +8,12 @@
 #include <spawn.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/mount.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/degraded.h"
 #include "base/memory.h"
+#include "base/mount_calls.h"
 #include "base/thread.h"
 #include "fuse/mountpoint.h"
 
@@ -31,9 +31,9 @@ struct guard {
 /* A container rarely has fusectl mounted, but root can make an instance that is mounted nowhere. */
 static int open_fusectl(void)
 {
-    int root = -1, context = fsopen("fusectl", FSOPEN_CLOEXEC);
-    if (context >= 0 && fsconfig(context, FSCONFIG_CMD_CREATE, NULL, NULL, 0) == 0)
-        root = fsmount(context, FSMOUNT_CLOEXEC, 0);
+    int root = -1, context = sys_fsopen("fusectl", FSOPEN_CLOEXEC);
+    if (context >= 0 && sys_fsconfig(context, FSCONFIG_CMD_CREATE, NULL, NULL, 0) == 0)
+        root = sys_fsmount(context, FSMOUNT_CLOEXEC, 0);
     if (context >= 0)
         close(context);
     return root >= 0 ? root : open("/sys/fs/fuse/connections", O_PATH | O_DIRECTORY | O_CLOEXEC);

@@ -23,6 +23,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/mount_calls.h"
 #include "base/mountinfo.h"
 #include "base/report.h"
 #include "fuse/mount.h"
@@ -161,7 +162,8 @@ int mountpoint_set_read_only(const char *mountpoint, bool read_only)
     mountinfo_close(&mounts);
     struct mount_attr attr = {.attr_set = read_only ? MOUNT_ATTR_RDONLY : 0,
                               .attr_clr = read_only ? 0 : MOUNT_ATTR_RDONLY};
-    return is_so || mount_setattr(AT_FDCWD, mountpoint, 0, &attr, sizeof(attr)) == 0 ? 0 : -errno;
+    return is_so || sys_mount_setattr(AT_FDCWD, mountpoint, 0, &attr, sizeof(attr)) == 0 ? 0
+                                                                                         : -errno;
 }
 
 void mountpoint_look_up_special(const char *mountpoint)

@@ -3,11 +3,11 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <sys/mount.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/mount_calls.h"
 #include "fuse/cache/prune.h"
 #include "fuse/inotify/replayer.h"
 #include "fuse/mount_state.h"
@@ -39,8 +39,8 @@ static bool reconfigure(struct mount *m)
     int root = open(m->mountpoint, O_PATH | O_DIRECTORY | O_CLOEXEC);
     if (root < 0)
         return false;
-    int fd = is_own_mount(m, root) ? fspick(root, "", FSPICK_EMPTY_PATH | FSPICK_CLOEXEC) : -1;
-    bool done = fd >= 0 && fsconfig(fd, FSCONFIG_CMD_RECONFIGURE, NULL, NULL, 0) == 0;
+    int fd = is_own_mount(m, root) ? sys_fspick(root, "", FSPICK_EMPTY_PATH | FSPICK_CLOEXEC) : -1;
+    bool done = fd >= 0 && sys_fsconfig(fd, FSCONFIG_CMD_RECONFIGURE, NULL, NULL, 0) == 0;
     if (fd >= 0)
         close(fd);
     close(root);

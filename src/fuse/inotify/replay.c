@@ -8,12 +8,12 @@
 #include <spawn.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/mount.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/mount_calls.h"
 #include "fuse/inotify/answers.h"
 #include "fuse/inotify/evict.h"
 #include "fuse/inotify/replayer.h"
@@ -156,11 +156,11 @@ static int start_replayer(struct mount *m)
 /* A failure is reported when the replayer is first needed: open_tree(2) fails for it too. */
 void replay_prepare_read_only(const char *mountpoint)
 {
-    int fd = fspick(AT_FDCWD, mountpoint, FSPICK_CLOEXEC);
+    int fd = sys_fspick(AT_FDCWD, mountpoint, FSPICK_CLOEXEC);
     if (fd < 0)
         return;
-    if (fsconfig(fd, FSCONFIG_SET_FLAG, "rw", NULL, 0) == 0)
-        (void)fsconfig(fd, FSCONFIG_CMD_RECONFIGURE, NULL, NULL, 0);
+    if (sys_fsconfig(fd, FSCONFIG_SET_FLAG, "rw", NULL, 0) == 0)
+        (void)sys_fsconfig(fd, FSCONFIG_CMD_RECONFIGURE, NULL, NULL, 0);
     close(fd);
 }
 

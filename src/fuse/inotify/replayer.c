@@ -5,11 +5,12 @@
 #include <fcntl.h>
 #include <linux/openat2.h>
 #include <stdio.h>
-#include <sys/mount.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/sysmacros.h>
 #include <unistd.h>
+
+#include "base/mount_calls.h"
 
 enum { ALL_READ_WRITE = 0666 };
 
@@ -26,7 +27,7 @@ static int open_root(const char *mountpoint, bool read_only, const struct replay
 {
     struct stat root;
     struct mount_attr writable = {.attr_clr = MOUNT_ATTR_RDONLY};
-    int fd = read_only ? open_tree(AT_FDCWD, mountpoint, OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC)
+    int fd = read_only ? sys_open_tree(AT_FDCWD, mountpoint, OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC)
                        : open(mountpoint, O_PATH | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0)
         return -errno;
@@ -35,7 +36,7 @@ static int open_root(const char *mountpoint, bool read_only, const struct replay
         (major(root.st_dev) != task->device_major || minor(root.st_dev) != task->device_minor))
         status = -EXDEV;
     if (status == 0 && read_only &&
-        mount_setattr(fd, "", AT_EMPTY_PATH, &writable, sizeof(writable)) < 0)
+        sys_mount_setattr(fd, "", AT_EMPTY_PATH, &writable, sizeof(writable)) < 0)
         status = -errno;
     if (status == 0)
         return fd;

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/consul_files.h"
+#include "base/random.h"
 #include "http/mount.h"
 #include "http/tree.h"
 
@@ -30,8 +31,8 @@ void prune_mark(struct txn_script *script, const char *path)
 void prune_temporary_path(const char *path, char temporary[PATH_BYTES])
 {
     size_t bytes = scope_parent_bytes(path);
-    snprintf(temporary, PATH_BYTES, "%.*s" MOVING_PREFIX "%08x%08x", (int)(bytes ? bytes + 1 : 0),
-             path, arc4random(), arc4random());
+    snprintf(temporary, PATH_BYTES, "%.*s" MOVING_PREFIX "%016" PRIx64,
+             (int)(bytes ? bytes + 1 : 0), path, random_u64());
 }
 
 /* ---- Whether a directory is as it was made ---- */

@@ -10,6 +10,7 @@
 #include <xxhash.h>
 
 #include "base/escape.h"
+#include "base/random.h"
 #include "http/monitor.h"
 #include "http/mount.h"
 
@@ -275,7 +276,7 @@ void session_add_timer(struct txn_script *script, const char *path, uint64_t ms)
 static void choose_id(char id[SESSION_ID_BYTES + 1], const char *identity)
 {
     for (size_t i = 0; i < SESSION_ID_BYTES; i++)
-        id[i] = (char)(session_id_has_dash_at(i) ? '-' : "0123456789abcdef"[arc4random() % 16]);
+        id[i] = (char)(session_id_has_dash_at(i) ? '-' : "0123456789abcdef"[random_below(16)]);
     id[SESSION_ID_BYTES] = '\0';
     if (identity)
         memcpy(id + SESSION_ID_BYTES - SESSION_IDENTITY_BYTES, identity, SESSION_IDENTITY_BYTES);

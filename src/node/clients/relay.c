@@ -9,6 +9,7 @@
  */
 #include <stdlib.h>
 
+#include "base/random.h"
 #include "node/clients/clients_state.h"
 
 #define RELAYED_SEQ ((uint64_t)1 << 62) /* above the node's own numbers; then session and seq */
@@ -136,7 +137,7 @@ void relay_open_sessions(struct clients *c)
     c->server.propose = propose;
     c->server.renew = renew;
     c->server.lock_lease_ms = c->node->options->lock_lease_ms;
-    arc4random_buf(&c->renewals_from, sizeof(c->renewals_from));
+    c->renewals_from = random_u64();
     map_init(&c->sessions);
     map_init(&c->credentials);
 }

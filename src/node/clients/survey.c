@@ -7,6 +7,7 @@
 
 #include "base/clock.h"
 #include "base/level.h"
+#include "base/random.h"
 #include "node/clients/clients_state.h"
 
 enum { NOTE_ASK = 16, NOTE_ANSWER }; /* apart from those of leases.c */
@@ -97,7 +98,7 @@ void survey_start(struct node *n, struct backend_order *order)
     struct survey *s = memory_zalloc(sizeof(*s));
     s->order = order;
     s->until_us = clock_mono_us() + n->options->timeout_ms * 1000ull;
-    arc4random_buf(&s->token, sizeof(s->token));
+    s->token = random_u64();
     for (; s->count < raft->member_count; s->count++) {
         s->members[s->count].id = raft->members[s->count].member.id;
         memcpy(s->members[s->count].name, raft->members[s->count].member.name, RAFT_NAME_BYTES);
