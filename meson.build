@@ -11,10 +11,15 @@ add_project_arguments(
   '-DRAFTFS_VERSION="@0@"'.format(meson.project_version()),
   cc.get_supported_arguments(
     '-Wshadow', '-Wstrict-prototypes', '-Wmissing-prototypes', '-Wold-style-definition',
-    '-Wpointer-arith', '-Wvla', '-Wformat=2', '-Wundef', '-Wwrite-strings', '-Wcast-align',
+    '-Wpointer-arith', '-Wvla', '-Wformat=2', '-Wundef', '-Wwrite-strings',
     '-Wimplicit-fallthrough',
     '-Wno-format-truncation'), # messages are cut, paths are checked
   language: 'c')
+# GCC warns only on processors that need the alignment. clang warns on all, also of the casts that
+# the socket API requires.
+if cc.get_id() == 'gcc'
+  add_project_arguments('-Wcast-align', language: 'c')
+endif
 
 # A test build has hooks: it can be made to take rare paths (base/rare.h), to stretch its
 # deadlines (base/stretch.h) and to shrink its log (base/shrink.h). Only those sources may test the

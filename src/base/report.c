@@ -67,7 +67,8 @@ static void escape_controls(const char *text, char *out)
 }
 
 /* One write(2) a line, so that lines of several threads and nodes never mix. */
-static void say(int priority, const char *format, va_list args)
+__attribute__((format(printf, 2, 0))) static void say(int priority, const char *format,
+                                                      va_list args)
 {
     static const char *const levels[] = {[LOG_CRIT] = "fatal: ",
                                          [LOG_ERR] = "error: ",
