@@ -21,6 +21,13 @@
 
 enum { ATTEMPTS = 100, ATTRIBUTE_BYTES = 64 };
 
+/* Copied to the thread that reads. */
+struct browsing {
+    bool stale;   /* from this node's replica, without a quorum */
+    bool details; /* the entries' sizes and times */
+    char key[KEY_BYTES];
+};
+
 struct entry {
     char *name;
     mode_t mode;
@@ -165,7 +172,21 @@ static bool is_listed(const char *name, bool in_root)
            !(in_root && key_is_special(name, strlen(name)));
 }
 
-static int describe_directory(const struct tree_file *file, bool is_root, json_t *result)
+/*
+ * From the replica, which is at least as new as the listing and needs no barrier for each name. An
+ * entry that was removed since, or whose directory cannot be searched, has null.
+ */
+static void add_details(json_t *entry, int replica_dir, const char *name)
+{
+    struct stat st;
+    bool known = replica_dir >= 0 && fstatat(replica_dir, name, &st, AT_SYMLINK_NOFOLLOW) == 0;
+    json_object_set_new(entry, "size",
+                        known && S_ISREG(st.st_mode) ? json_integer(st.st_size) : json_null());
+    json_object_set_new(entry, "mtime", known ? json_integer(st.st_mtime) : json_null());
+}
+
+static int describe_directory(int root, const struct browsing *b, const struct tree_file *file,
+                              json_t *result)
 {
     DIR *dir = opendir(file->link);
     if (!dir)
@@ -174,7 +195,7 @@ static int describe_directory(const struct tree_file *file, bool is_root, json_t
     size_t count = 0;
     const struct dirent *next;
     for (errno = 0; (next = readdir(dir)); errno = 0) {
-        if (!is_listed(next->d_name, is_root))
+        if (!is_listed(next->d_name, *b->key == '\0'))
             continue;
         if (count == LIMIT_ENTRIES)
             break;
@@ -185,20 +206,27 @@ static int describe_directory(const struct tree_file *file, bool is_root, json_t
     closedir(dir);
     qsort(entries, count, sizeof(*entries), by_name);
     json_t *all = json_array();
+    int replica_dir = b->details ? tree_open_local(root, b->key, S_IFDIR) : -1;
     for (size_t i = 0; i < count; i++) {
-        json_array_append_new(all, json_pack("{s:o, s:s}", "name", reply_string(entries[i].name),
-                                             "type", type_name(entries[i].mode)));
+        json_t *entry = json_pack("{s:o, s:s}", "name", reply_string(entries[i].name), "type",
+                                  type_name(entries[i].mode));
+        if (b->details)
+            add_details(entry, replica_dir, entries[i].name);
+        json_array_append_new(all, entry);
         memory_free(entries[i].name);
     }
+    if (replica_dir >= 0)
+        close(replica_dir);
     memory_free(entries);
     json_object_set_new(result, "entries", all);
     return status;
 }
 
-static int describe(int root, const char *key, struct reply *reply)
+static int describe(int root, const struct browsing *b, struct reply *reply)
 {
+    const char *key = b->key;
     struct tree_file file;
-    int status = tree_find(root, key, &file);
+    int status = (b->stale ? tree_find_local : tree_find)(root, key, &file);
     if (status < 0)
         return status;
     mode_t mode = file.stat.st_mode;
@@ -206,7 +234,7 @@ static int describe(int root, const char *key, struct reply *reply)
     if (S_ISREG(mode))
         status = describe_file(&file, key, result);
     else if (S_ISDIR(mode))
-        status = describe_directory(&file, *key == '\0', result);
+        status = describe_directory(root, b, &file, result);
     if (status == 0 && (S_ISREG(mode) || S_ISDIR(mode)))
         status = describe_volume(&file, result);
     close(file.fd);
@@ -235,25 +263,27 @@ static int rule_out_fallback(int root)
     return status;
 }
 
-static struct reply read_key(int root, void *key)
+static struct reply read_key(int root, void *argument)
 {
+    const struct browsing *b = argument;
     struct reply reply = {0};
-    int status = rule_out_fallback(root);
+    int status = b->stale ? 0 : rule_out_fallback(root);
     if (status < 0)
         return tree_failure(-status);
     status = -ESTALE; /* another node replaced or removed the file after the lookup */
     for (int attempt = 0; status == -ESTALE && attempt < ATTEMPTS; attempt++)
-        status = describe(root, key, &reply);
+        status = describe(root, b, &reply);
     return status < 0 ? tree_failure(-status) : reply;
 }
 
 struct reply serve_keys(const struct request *request)
 {
-    char key[KEY_BYTES];
-    const char *why = key_from_url(request->rest, key);
+    struct browsing b = {.stale = parameters_has(request, "stale"),
+                         .details = parameters_has(request, "details")};
+    const char *why = key_from_url(request->rest, b.key);
     if (why)
         return reply_line(400, "%s", why);
-    if (!key_is_within(key, request->grant.prefix))
+    if (!key_is_within(b.key, request->grant.prefix))
         return reply_line(403, "the key is outside this token's prefix");
-    return mount_call(MOUNT_KEYS, read_key, key, strlen(key) + 1);
+    return mount_call(MOUNT_KEYS, read_key, &b, sizeof(b));
 }

@@ -28,16 +28,22 @@ int tree_find(int root, const char *key, struct tree_file *file)
     return 0;
 }
 
-int tree_open_local(int root, const char *key, mode_t type)
+int tree_find_local(int root, const char *key, struct tree_file *file)
 {
-    struct tree_file file = {0};
     int replica = openat(root, ".raft/local", O_PATH | O_DIRECTORY | O_CLOEXEC);
     if (replica < 0)
         return -errno;
     int error = -ESTALE; /* a directory was removed during the lookup */
     for (int tries = 0; error == -ESTALE && tries < STALE_TRIES; tries++)
-        error = tree_find(replica, key, &file);
+        error = tree_find(replica, key, file);
     close(replica);
+    return error;
+}
+
+int tree_open_local(int root, const char *key, mode_t type)
+{
+    struct tree_file file = {0};
+    int error = tree_find_local(root, key, &file);
     if (error)
         return error == -ENOTDIR || error == -ELOOP ? -ENOENT : error;
     int fd = -ENOENT;

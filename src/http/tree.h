@@ -27,6 +27,9 @@ struct tree_file {
 /* 0 or -errno. A symbolic link in the last component is found, not followed. */
 int tree_find(int root, const char *key, struct tree_file *file);
 
+/* The same in this node's replica, without a barrier. */
+int tree_find_local(int root, const char *key, struct tree_file *file);
+
 /*
  * Opens a key for reading in this node's replica, which needs no quorum and waits for no rewrite.
  * `type` is S_IFREG or S_IFDIR. A descriptor, or -errno; -ENOENT also if it has another type.

@@ -30,6 +30,7 @@ function openEditor(action, shown) {
   $("value-field").hidden = action === "delete";
   $("name").value = "";
   $("value").value = action === "edit" ? base.value : "";
+  edit.firstValue = $("value").value;
   $("confirm").className = action === "delete" ? "danger" : "";
   $("confirm").disabled = false;
   drawEditor("", action === "delete" ? "Delete" : "Save", action === "delete" ? fileView(base) : []);
@@ -59,7 +60,7 @@ async function finish(path) {
   $("editor").close();
   let answer;
   while ((answer = await readPath(path)).status === 404 && path !== own.prefix) path = parentOf(path);
-  if (session === own && own.key === shown) showKey(answer.data?.key ?? path);
+  if (session === own && own.key === shown) goTo(answer.data?.key ?? path);
 }
 
 // A key moves between its own file and its value file as keys beneath it come and go.
@@ -126,6 +127,13 @@ $("editor-form").addEventListener("submit", async (event) => {
 // The second half of a double click must not confirm a conflict that the first has just found.
 $("confirm").addEventListener("click", (event) => {
   if (event.detail > 1) event.preventDefault();
+});
+// Not the cancel event: a browser lets only every other one be prevented.
+document.addEventListener("keydown", (event) => {
+  if (event.key !== "Escape" || event.isComposing || !$("editor").open) return;
+  event.preventDefault();
+  const untouched = $("name").value === "" && $("value").value === edit.firstValue;
+  if (untouched || window.confirm("Discard what you have typed?")) $("editor").close();
 });
 $("cancel").addEventListener("click", () => $("editor").close());
 $("editor").addEventListener("close", () => {

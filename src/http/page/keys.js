@@ -48,15 +48,25 @@ function drawCrumbs(key) {
     [element("span", "muted", "/"), keyButton(names.slice(0, i + 1).join("/"), name)]));
 }
 
+const dateAndTime = (seconds) => new Date(seconds * 1000).toLocaleString("sv");
+
+function entryRow(directory, { name, type, size: bytes, mtime }) {
+  return element("li", "", keyButton(join(directory, name), type === "directory" ? `${name}/` : name, "grow"),
+    element("span", "muted", bytes === null ? type : size(bytes)),
+    element("span", "muted changed", mtime === null ? "" : dateAndTime(mtime)));
+}
+
 function directoryView({ key, entries, truncated }) {
-  const rows = entries.map(({ name, type }) => element("li", "",
-    keyButton(join(key, name), type === "directory" ? `${name}/` : name, "grow"), element("span", "muted", type)));
-  const note = truncated ? `Only ${number(entries.length)} of its entries are shown.` : entries.length ? "" : "Empty.";
-  return [element("ol", "rows", ...rows), element("p", "note", note)];
+  const filter = $("filter").value.trim().toLowerCase();
+  const shown = entries.filter(({ name }) => name.toLowerCase().includes(filter));
+  const notes = [!entries.length && "Empty.", filter && `${number(shown.length)} of ${number(entries.length)} names match.`,
+    truncated && `Only ${number(entries.length)} of its entries are ${filter ? "searched" : "shown"}.`];
+  return [element("ol", "rows", ...shown.map((entry) => entryRow(key, entry))),
+    element("p", "note", notes.filter(Boolean).join(" "))];
 }
 
 function fileView({ size: bytes, mtime, revision, encoding, value }) {
-  const about = `${size(bytes)} · revision ${revision ?? "unknown"} · changed ${new Date(mtime * 1000).toLocaleString("sv")}`;
+  const about = `${size(bytes)} · revision ${revision ?? "unknown"} · changed ${dateAndTime(mtime)}`;
   if (value === null) return [element("p", "note", `${about} · too large to show`)];
   if (encoding === "utf-8") return [element("p", "note", about), element("pre", "", value)];
   const hex = [...atob(value).slice(0, DUMP_BYTES)].map((c) => c.charCodeAt(0).toString(16).padStart(2, "0"));
@@ -88,7 +98,7 @@ function actionButton(action, text) {
 }
 
 function actions(data) {
-  if (!session.writes || lastNode?.client?.credential === "ro") return [];
+  if (!session.writes || data.stale || lastNode?.client?.credential === "ro") return [];
   if (data.type === "directory") return [actionButton("create", "New key")];
   if (!data.consul?.key || data.revision === null) return [];
   const why = whyNotEditable(data);
@@ -121,28 +131,59 @@ async function readHolder({ consul }, token) {
 
 function drawKey(content, data, holder = "") {
   session.shown = data;
+  $("filter").hidden = !data?.entries?.length;
+  $("stale").hidden = !data?.stale;
   fill($("content"), ...content);
   fill($("volume"), ...(data?.volume ? volumeView(data.volume) : []));
   fill($("holder"), ...(holder ? [holder] : []));
   fill($("actions"), ...(data ? actions(data) : []));
 }
 
+// Without a quorum it reads this node's replica, and marks the answer as stale.
+async function readKey(key, token) {
+  const url = `api/keys/${encodeKey(key)}?details`;
+  const answer = await ask(url, token);
+  if (answer.data || answer.status < 500) return answer;
+  const { data, status } = await ask(`${url}&stale`, token);
+  if (status === 404) return { ...answer, error: `${answer.error} This node's replica has no such key.` };
+  return data ? { data: { ...data, stale: true } } : answer;
+}
+
 async function showKey(key) {
   const own = session, turn = ++own.turn;
-  if (key !== own.key) drawKey([element("p", "note", "Reading…")]);
+  if (key !== own.key) {
+    $("filter").value = "";
+    drawKey([element("p", "note", "Reading…")]);
+  }
   own.key = key;
   own.outdated = false;
   own.reading = true;
   drawCrumbs(key);
-  const { data, error, status } = await ask(`api/keys/${encodeKey(key)}`, own.token);
-  const holder = data ? await readHolder(data, own.token) : "";
+  const { data, error, status } = await readKey(key, own.token);
+  const holder = data && !data.stale ? await readHolder(data, own.token) : "";
   if (session !== own || own.turn !== turn) return;
   own.reading = false;
-  own.rereadAt = data?.volume || holder ? Date.now() + REREAD_EVERY_MS : Infinity;
+  own.rereadAt = data?.volume || data?.stale || holder ? Date.now() + REREAD_EVERY_MS : Infinity;
   if (!data && !(status < 500)) own.outdated = true;
   // A token's own prefix may not exist yet, and there is no directory above it to start from.
   const absent = status === 404 && key === own.prefix ? { key, type: "directory" } : undefined;
   drawKey(data ? view(data) : [element("p", "error", error)], data ?? absent, holder);
+}
+
+// ---- The address: #/KEY ----
+
+function keyFromAddress(prefix) {
+  try {
+    const names = /^#\/(.*?)\/?$/.exec(location.hash)[1].split("/").map(decodeURIComponent).join("/").split("/");
+    return names.some((name) => ["", ".", ".."].includes(name)) ? prefix : names.join("/");
+  } catch {
+    return prefix; // it names no key, or is badly encoded
+  }
+}
+
+function goTo(key) {
+  if (key !== session.key) history.pushState(null, "", `#/${key.split("/").map(encodeURIComponent).join("/")}`);
+  showKey(key);
 }
 
 // ---- Changes ----
@@ -187,6 +228,8 @@ function showPanels() {
   $("editor").close();
   $("locked").hidden = session !== null;
   $("browser").hidden = $("recent").hidden = session === null;
+  $("filter").value = "";
+  $("filter").hidden = $("stale").hidden = true;
   for (const id of ["crumbs", "volume", "content", "holder", "actions", "changes", "changes-note", "login-error"]) fill($(id));
 }
 
@@ -200,7 +243,7 @@ function logout(reason = "") {
 async function login(token) {
   const { data, error } = /^[!-~]+$/.test(token) ? await ask("api/token", token) : { error: "unknown token" };
   if (!data) return logout(error);
-  session = { token, writes: data.access === "rw", prefix: data.prefix, key: data.prefix, turn: 0,
+  session = { token, writes: data.access === "rw", prefix: data.prefix, key: keyFromAddress(data.prefix), turn: 0,
     outdated: true, reading: false, rereadAt: Infinity };
   sessionStorage.setItem("token", token);
   showPanels();
@@ -216,8 +259,9 @@ function tokenFromAddress() {
 }
 
 function resume() {
-  const token = tokenFromAddress() ?? sessionStorage.getItem("token");
+  const token = tokenFromAddress() ?? (session ? null : sessionStorage.getItem("token"));
   if (token) login(token);
+  else if (session) showKey(keyFromAddress(session.prefix));
 }
 
 $("login").addEventListener("submit", (event) => {
@@ -225,9 +269,13 @@ $("login").addEventListener("submit", (event) => {
   login($("token").value.trim());
   $("token").value = "";
 });
-$("logout").addEventListener("click", () => logout());
+$("logout").addEventListener("click", () => {
+  history.replaceState(null, "", location.pathname);
+  logout();
+});
+$("filter").addEventListener("input", () => fill($("content"), ...view(session.shown)));
 document.addEventListener("click", ({ target }) => {
-  if (target.dataset?.key !== undefined) showKey(target.dataset.key);
+  if (target.dataset?.key !== undefined) goTo(target.dataset.key);
 });
 addEventListener("hashchange", resume);
 
