@@ -103,6 +103,15 @@ groups:
         annotations:
           summary: The p99 log write latency of {{ $labels.node }} is {{ $value | humanizeDuration }}
 
+      - alert: RaftfsWrongClock
+        expr: >
+          max by (cluster, member) (abs(raftfs_member_clock_offset_seconds) and on (cluster, node) raftfs:node_live) > 2
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: The clock of {{ $labels.member }} differs from the others' by {{ $value | humanizeDuration }}
+
       - alert: RaftfsManyElections
         expr: max by (cluster) (increase(raftfs_elections_total[15m])) > 5
         labels:

@@ -113,6 +113,8 @@ bool facts_member(const struct facts *f, int k, struct facts_member *out)
     find_word(replica, "fingerprint", out->fingerprint, sizeof(out->fingerprint));
     find_word(replica, "agrees", out->agrees, sizeof(out->agrees));
     find_word(replica, "scrub", out->scrub, sizeof(out->scrub));
+    find_word(replica, "clock", out->clock, sizeof(out->clock));
+    out->clock_offset_ms = number(replica, "clock_offset_ms");
     add_details(f, out);
     return true;
 }

@@ -126,6 +126,12 @@ void json_add_number(const char *name, uint64_t value)
     printf("%ju", (uintmax_t)value);
 }
 
+void json_add_signed(const char *name, int64_t value)
+{
+    begin_value(name, "");
+    printf("%jd", (intmax_t)value);
+}
+
 static void add_quoted(const char *name, const void *data, size_t bytes, bool base64)
 {
     begin_value(name, base64 ? "_base64" : "");

@@ -65,7 +65,8 @@ enum {
     LEVEL_SHORT_WALKS = 4,   /* STEP_SHORT (store/transaction/steps.h) */
     LEVEL_BOUNDED_WORK = 4,  /* CONFINE_XATTR_BYTES (confine.h) and SETTER_CHECKS (setter.h) */
 
-    LEVEL_MANY_ENDS = 5, /* of rewrites, in one command (store/apply/command.h) */
+    LEVEL_MANY_ENDS = 5,   /* of rewrites, in one command (store/apply/command.h) */
+    LEVEL_CLOCK_NOTES = 5, /* a member that understands it tells its time (clock_watch.h) */
 
     LEVEL_HIGHEST = 5, /* that this program understands */
 };

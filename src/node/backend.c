@@ -148,8 +148,11 @@ static size_t backend_status_text(void *ctx, char *out, size_t out_bytes)
     keyring_describe(n->options->keyring, access);
     struct member_details details[RAFT_MAX_MEMBERS];
     raft_driver_member_details(n->driver, raft, details);
+    struct clock_skew clocks;
+    clock_watch_skew(n, raft, &clocks);
     struct status_source source = {.identity = &n->dir.identity,
                                    .details = details,
+                                   .clocks = &clocks,
                                    .raft = raft,
                                    .store = &totals,
                                    .replica = n->store,
@@ -256,6 +259,8 @@ static size_t backend_metrics_text(void *ctx, const struct op_stats *op_stats, c
     struct clients_counts clients =
         n->clients ? clients_counts(n->clients) : (struct clients_counts){0};
     struct array volumes = fleet_watch_shown(&n->fleet_watch);
+    struct clock_skew clocks;
+    clock_watch_skew(n, raft, &clocks);
     struct metrics_source source = {.identity = &n->dir.identity,
                                     .raft = raft,
                                     .store = &totals,
@@ -273,6 +278,7 @@ static size_t backend_metrics_text(void *ctx, const struct op_stats *op_stats, c
                                     .overdue_rewrites = n->overdue.ended,
                                     .scrub = scrubber_state(n->integrity.scrubber),
                                     .clients = n->clients ? &clients : NULL,
+                                    .clocks = &clocks,
                                     .volumes = &volumes,
                                     .fuse = op_stats};
     size_t used = metrics_format(&source, out, out_bytes);

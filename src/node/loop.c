@@ -111,6 +111,7 @@ static void settle(struct node *n, uint64_t now_us)
                        leader_transfer_pump(&n->leader_transfer, n->driver, &n->freshness, now_us));
     again_us = earlier(again_us, members_pump(n->members, n->driver, &n->freshness, now_us));
     again_us = earlier(again_us, survey_pump(n, now_us));
+    again_us = earlier(again_us, clock_watch_pump(n, now_us));
     again_us = earlier(again_us, node_pump_catchup(n, now_us));
     again_us = earlier(again_us, node_watch_quorum(n, now_us));
     arm_housekeeping(n, now_us, again_us);

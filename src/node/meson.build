@@ -16,7 +16,7 @@ sources = files(
   'restart/node_handover.c',
   'snapshot/catchup.c', 'snapshot/compaction.c', 'snapshot/fetching.c', 'snapshot/intake.c',
   'snapshot/rescue.c', 'snapshot/serving.c', 'snapshot/snapshots.c',
-  'status/fleet_watch.c',
+  'status/clock_skew.c', 'status/clock_watch.c', 'status/fleet_watch.c',
   'status/event_lines.c', 'status/health.c', 'status/metrics.c', 'status/status.c',
   'status/status_files.c', 'status/status_guard.c', 'status/vitals.c',
 )

@@ -154,6 +154,7 @@ static void on_peer_changed(void *ctx, raft_id peer)
     if (peer == raft_driver_leader(n->driver))
         resend(n);
     fetching_peer_changed(n->fetching, peer);
+    clock_watch_peer_changed(&n->clock_watch, peer);
     tell_of_change(n);
 }
 
@@ -170,6 +171,7 @@ static void on_note(void *ctx, raft_id from, const uint8_t *data, size_t bytes)
     struct node *n = ctx;
     uint64_t token;
     survey_take_note(n, from, data, bytes);
+    clock_watch_take_note(n, from, data, bytes);
     if (leases_take_note(&n->leases, n->driver, from, data, bytes, &token) && n->clients)
         clients_renewed(n->clients, token);
 }

@@ -36,6 +36,7 @@
 #include "node/snapshot/rescue.h"
 #include "node/snapshot/serving.h"
 #include "node/snapshot/snapshots.h"
+#include "node/status/clock_watch.h"
 #include "node/status/event_lines.h"
 #include "node/status/fleet_watch.h"
 #include "node/status/health.h"
@@ -120,6 +121,7 @@ struct node {
     struct clients *clients; /* NULL: it serves none */
     struct list surveys;
     struct fleet_watch fleet_watch;
+    struct clock_watch clock_watch;
     struct snapshots *snapshots;
     struct compaction *compaction;
     struct rescue rescue;

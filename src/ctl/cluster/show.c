@@ -39,8 +39,9 @@ void ctl_add_json_fact(const char *key, const char *value)
 /* The other "key=value" words of a line, so that what later releases add is there, too. */
 static void put_other_words(const char *line)
 {
-    static const char *const known[] = {"match",       "lag",    "key_ids", "tree_index",
-                                        "fingerprint", "agrees", "scrub",   NULL};
+    static const char *const known[] = {"match",           "lag",    "key_ids", "tree_index",
+                                        "fingerprint",     "agrees", "scrub",   "clock",
+                                        "clock_offset_ms", NULL};
     char copy[1024], *save;
     snprintf(copy, sizeof(copy), "%s", line);
     for (char *word = strtok_r(copy, " ", &save); word; word = strtok_r(NULL, " ", &save)) {
@@ -70,6 +71,16 @@ static void put_key_ids(struct facts_member *m)
     json_end_array();
 }
 
+static void put_clock(const struct facts_member *m)
+{
+    bool known = m->clock[0] && strcmp(m->clock, "unknown") != 0;
+    json_add_string("clock", known ? m->clock : NULL);
+    if (known)
+        json_add_signed("clock_offset_ms", m->clock_offset_ms);
+    else
+        json_add_null("clock_offset_ms");
+}
+
 static void put_member(struct facts_member *m)
 {
     json_begin_object(NULL);
@@ -84,6 +95,7 @@ static void put_member(struct facts_member *m)
     json_add_string("fingerprint", m->fingerprint[0] ? m->fingerprint : NULL);
     ctl_add_json_fact("agrees", m->agrees[0] && m->up ? m->agrees : "unknown");
     ctl_add_json_fact("scrub", m->scrub[0] && m->up ? m->scrub : "unknown");
+    put_clock(m);
     put_other_words(m->line);
     put_other_words(m->replica);
     json_end_object();
@@ -151,6 +163,19 @@ static void print_table(const struct facts *f)
     }
 }
 
+static void print_wrong_clocks(const struct facts *f)
+{
+    struct facts_member m;
+    const char *gap = "\n";
+    for (int k = 0; facts_member(f, k, &m); k++) {
+        if (strcmp(m.clock, "ahead") != 0 && strcmp(m.clock, "behind") != 0)
+            continue;
+        printf("%sThe clock of %s is %.1f s %s.\n", gap, m.name,
+               (double)llabs(m.clock_offset_ms) / 1000, m.clock);
+        gap = "";
+    }
+}
+
 static void print_client(const struct facts *f)
 {
     const char *age_ms = facts_get(f, "age_ms");
@@ -172,6 +197,7 @@ static void print_all(const struct facts *f)
            facts_get(f, "quorum"), facts_get(f, "term"), facts_get(f, "commit_index"),
            facts_get(f, "keys"), facts_get(f, "id"));
     print_table(f);
+    print_wrong_clocks(f);
 }
 
 /* ---- Commands ---- */

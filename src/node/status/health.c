@@ -367,6 +367,36 @@ static bool member_disk_stalled(const struct health_facts *f, struct text *t)
     return true;
 }
 
+bool health_add_wrong_clock(struct text *t, const struct raft_driver_status *raft,
+                            const struct clock_skew *clocks)
+{
+    uint32_t worst = 0, off = 0;
+    for (uint32_t i = 0; i < raft->member_count; i++) {
+        off += member_clock_is_off(clocks->members[i]);
+        if (member_clock_error_ms(clocks->members[i]) >
+            member_clock_error_ms(clocks->members[worst]))
+            worst = i;
+    }
+    if (off == 0)
+        return false;
+    struct member_clock clock = clocks->members[worst];
+    text_add(t, "%s: %s at %s is ", clocks->has_majority ? "wrong clock" : "clocks differ",
+             raft->members[worst].member.name, raft->members[worst].member.address);
+    add_time(t, member_clock_error_ms(clock) + 500); /* rounded to a second */
+    text_add(t, " %s %s", clock.offset_ms < 0 ? "behind" : "ahead of",
+             clocks->has_majority ? "most members" : "this node");
+    if (off > 1)
+        text_add(t, " (raftfsctl status names %u more)", off - 1);
+    text_add(t, ". Files get the leader's time: synchronize the clock %s with NTP",
+             clocks->has_majority ? "there" : "of each member");
+    return true;
+}
+
+static bool wrong_clock(const struct health_facts *f, struct text *t)
+{
+    return f->clocks && health_add_wrong_clock(t, f->raft, f->clocks);
+}
+
 static bool overloaded(const struct health_facts *f, struct text *t)
 {
     if (f->overloading_client)
@@ -498,6 +528,7 @@ static bool (*const faults[])(const struct health_facts *facts, struct text *tex
     bad_snapshot,
     member_disk_full,
     member_disk_stalled,
+    wrong_clock,
     overloaded,
     upgrade_not_over,
     left_open,

@@ -13,9 +13,11 @@
 
 #include <stddef.h>
 
+#include "base/text.h"
 #include "fuse/mount.h"
 #include "node/history/usage.h"
 #include "node/repair/scrub_state.h"
+#include "node/status/clock_skew.h"
 #include "raft/driver/member_details.h"
 #include "store/snapshot/snapshot.h"
 
@@ -25,6 +27,7 @@ struct health_facts {
     const struct raft_net_identity *self;
     const struct raft_driver_status *raft;
     const struct member_details *details; /* of each of its members; or NULL */
+    const struct clock_skew *clocks;      /* likewise */
     const char *data_dir;
     const char *claimed_at;       /* bootstrapped by mistake: the real cluster; or "" */
     const char *cannot_join;      /* why joining fails; empty for a member */
@@ -57,5 +60,9 @@ struct health_facts {
 
 /* One line without a newline. */
 void health_describe(const struct health_facts *facts, char out[HEALTH_BYTES]);
+
+/* Appends what `health:` says of the members' clocks; false: they agree. */
+bool health_add_wrong_clock(struct text *t, const struct raft_driver_status *raft,
+                            const struct clock_skew *clocks);
 
 #endif

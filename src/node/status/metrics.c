@@ -172,6 +172,17 @@ static void add_members(struct metrics_page *p, const struct raft_driver_status 
             metric_add_labelled(p, "member_lag_entries", "member", m->member.name, lag(raft, m));
 }
 
+static void add_clocks(struct metrics_page *p, const struct metrics_source *s)
+{
+    metric_begin(p, "member_clock_offset_seconds", "gauge",
+                 "How far a member's clock is ahead of most members', or else of this node's.");
+    for (uint32_t i = 0; i < s->raft->member_count; i++)
+        if (is_shown(&s->raft->members[i]) && s->clocks->members[i].known)
+            text_add(&p->text, "raftfs_member_clock_offset_seconds{%s,member=\"%s\"} %.3f\n",
+                     p->labels, s->raft->members[i].member.name,
+                     (double)s->clocks->members[i].offset_ms / 1000);
+}
+
 /* ---- What happened ---- */
 
 /* `labels`: of this histogram alone, with a comma in front, or empty. */
@@ -231,6 +242,7 @@ size_t metrics_format(const struct metrics_source *s, char *out, size_t out_byte
     metric_add_fallback(&p, s->falls_back, s->fuse);
     add_consensus(&p, s);
     add_members(&p, s->raft);
+    add_clocks(&p, s);
     add_space(&p, s);
     add_scrub(&p, &s->scrub);
     if (s->clients)

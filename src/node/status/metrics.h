@@ -16,6 +16,7 @@
 #include "node/clients/clients.h"
 #include "node/history/usage.h"
 #include "node/repair/scrub_state.h"
+#include "node/status/clock_skew.h"
 #include "raft/driver/driver.h"
 #include "store/snapshot/snapshot.h"
 #include "store/store.h"
@@ -24,6 +25,7 @@
 struct metrics_source {
     const struct raft_net_identity *identity;
     const struct raft_driver_status *raft;
+    const struct clock_skew *clocks; /* of its members */
     const struct store_totals *store;
     const struct snapshot *snapshot; /* the newest; index 0: there is none */
     bool healthy;

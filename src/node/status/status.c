@@ -120,6 +120,13 @@ static void add_key_ids(struct text *t, const struct key_ids *keys)
     }
 }
 
+static void add_clock(struct text *t, struct member_clock clock)
+{
+    text_add(t, " clock=%s", member_clock_state(clock));
+    if (clock.known)
+        text_add(t, " clock_offset_ms=%" PRId64, clock.offset_ms);
+}
+
 static void add_replica(struct text *t, const struct status_source *source, uint32_t k)
 {
     const struct raft_driver_member_status *m = &source->raft->members[k];
@@ -127,6 +134,7 @@ static void add_replica(struct text *t, const struct status_source *source, uint
     add_tree(t, source, m);
     add_member_scrub(t, source, m);
     add_key_ids(t, source->details[k].keys);
+    add_clock(t, source->clocks->members[k]);
     text_add(t, "\n");
 }
 

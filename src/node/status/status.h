@@ -11,6 +11,7 @@
 #include <stddef.h>
 
 #include "node/repair/scrub_state.h"
+#include "node/status/clock_skew.h"
 #include "raft/driver/member_details.h"
 #include "store/store.h"
 
@@ -19,6 +20,7 @@ struct status_source {
     const struct raft_net_identity *identity;
     const struct raft_driver_status *raft;
     const struct member_details *details; /* of each of its members */
+    const struct clock_skew *clocks;      /* likewise */
     const struct store_totals *store;
     struct store *replica; /* asked for its fingerprints behind earlier entries */
     uint64_t snapshot_index;

@@ -68,6 +68,8 @@ void node_health(struct node *n, const struct raft_driver_status *raft, char out
     struct replicas replicas = node_replicas(n, raft);
     struct member_details details[RAFT_MAX_MEMBERS];
     raft_driver_member_details(n->driver, raft, details);
+    struct clock_skew clocks;
+    clock_watch_skew(n, raft, &clocks);
     /* A follower knows of the others' disks only from the leader's report. */
     struct raft_driver_status *known = memory_alloc(sizeof(*known));
     *known = *raft;
@@ -82,6 +84,7 @@ void node_health(struct node *n, const struct raft_driver_status *raft, char out
             .self = &n->dir.identity,
             .raft = known,
             .details = details,
+            .clocks = &clocks,
             .data_dir = n->dir.path,
             .claimed_at = n->claimed_at,
             .cannot_join = why,

@@ -18,7 +18,7 @@ import pytest
 from cluster import RAFTFS, no_quorum, run, write_until_done
 from commands import SOURCE, ctl_json
 from disks import MIB, small_disks
-from faults import FaultyDisk
+from faults import FaultyDisk, WrongClock
 from mock_client import MockClient
 from prometheus import promtool
 from restarts import eventually
@@ -270,6 +270,19 @@ def test_a_volume_fills_up(fleet, quota, gauge):
     eventually("its use", lambda: member.metric(gauge) > 0)
     r.scrape(7)
     r.expect("VolumeFillsUp", "VolumeFillsUp")
+    r.check()
+
+
+@pytest.mark.long
+def test_a_clock_is_wrong(cluster):
+    *_, last = (cluster.add() for _ in range(3))
+    WrongClock(last).set(3600)
+    cluster.start_all()
+    for node in cluster.nodes:
+        node.wait("all clocks", lambda s: s["health"].startswith("wrong clock"))
+    r = Recording(cluster)
+    r.scrape(4)
+    r.expect("WrongClock", "WrongClock node3")
     r.check()
 
 

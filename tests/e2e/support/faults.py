@@ -13,6 +13,22 @@ from cluster import PATIENCE_S, PLAIN, Timeout
 MODULE = os.path.abspath(f"{os.path.dirname(PLAIN)}/../tests/faults/disk_faults.so")
 
 
+class WrongClock:
+    """The real time of a node that has not been started yet (tests/faults/wrong_clock.c)."""
+
+    def __init__(self, node):
+        module = f"{os.path.dirname(MODULE)}/wrong_clock.so"
+        assert os.path.exists(module), f"{module} is not built"
+        self.link = f"{node.data}.clock"
+        node.program = PLAIN  # nothing can be loaded before ASan's runtime
+        preload = f"{node.environment.get('LD_PRELOAD', '')} {module}".strip()
+        node.environment = {**node.environment, "LD_PRELOAD": preload, "WRONG_CLOCK": self.link}
+
+    def set(self, offset_s):
+        os.symlink(str(offset_s), f"{self.link}.new")
+        os.rename(f"{self.link}.new", self.link)
+
+
 class FaultyDisk:
     """Of a node that has not been started yet; only files whose path begins so are concerned."""
 

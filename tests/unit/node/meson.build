@@ -9,7 +9,7 @@ node_tests = {
   'contact': ['daemon/contact'],
   'datadir': ['node/identity/datadir', 'daemon/directory_lock'],
   'fetching': ['node/snapshot/fetching'],
-  'health': ['node/status/health'],
+  'health': ['node/status/clock_skew', 'node/status/health'],
 }
 foreach name, units : node_tests
   sources = []

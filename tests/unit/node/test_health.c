@@ -134,6 +134,33 @@ static void a_shrunk_history_is_no_lasting_problem(void **state)
     expect("history paused");
 }
 
+/* Offsets from node1's clock in seconds; node4 is not measured. */
+static void expect_of_clocks(int64_t second_s, int64_t third_s, const char *words)
+{
+    static struct clock_skew clocks;
+    clocks = (struct clock_skew){
+        .members = {{true, 0}, {true, second_s * 1000}, {true, third_s * 1000}, {false, 0}}};
+    clock_skew_judge(&clocks, raft.member_count);
+    facts.clocks = &clocks;
+    expect(words);
+}
+
+static void the_clock_that_differs_from_most_is_named(void **state)
+{
+    (void)state;
+    raft.members[3] = raft.members[2];
+    raft.member_count = 4;
+    expect_of_clocks(1, -259200, "wrong clock: node3 at h:3 is 3 days behind most members.");
+    expect_of_clocks(-600, -600, "wrong clock: node1 at h:1 is 10 min ahead of most members.");
+    expect_of_clocks(60, -90, "clocks differ: node3 at h:3 is 90 s behind this node (raftfsctl");
+    raft.member_count = 2;
+    expect_of_clocks(3, 0, "clocks differ: node2 at h:2 is 3 s ahead of this node.");
+    raft.member_count = 3;
+    expect_of_clocks(2, 4, "ok");
+    for (uint32_t i = 0; i < raft.member_count; i++)
+        assert_string_equal(member_clock_state(facts.clocks->members[i]), "ok");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -142,6 +169,7 @@ int main(void)
         cmocka_unit_test_setup(a_minority_is_not_told_to_recover, setup),
         cmocka_unit_test_setup(one_that_joins_has_no_members_to_blame, setup),
         cmocka_unit_test_setup(a_member_that_is_replaced_is_told_once, setup),
+        cmocka_unit_test_setup(the_clock_that_differs_from_most_is_named, setup),
         cmocka_unit_test_setup(a_shrunk_history_is_no_lasting_problem, setup),
     };
     return cmocka_run_group_tests_name("health", tests, NULL, NULL);
