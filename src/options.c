@@ -50,6 +50,8 @@ static const char usage[] =
     "                      wildcard such as 0.0.0.0:8001, this host's first address)\n"
     "  -join HOST:PORT[,…] join the cluster through any of these members; without it, a node\n"
     "                      with an empty data directory bootstraps a new cluster\n"
+    "  -bootstrap          give all nodes the same -join list: its first address creates the\n"
+    "                      cluster once all of them run with empty data directories\n"
     "  -data DIR           data directory (default: /var/lib/raftfs/NAME as root, else\n"
     "                      $XDG_STATE_HOME/raftfs/NAME, else ~/.local/state/raftfs/NAME)\n"
     "  -key FILE           peers must authenticate with one of these keys; traffic is\n"
@@ -269,8 +271,8 @@ static int named_option(struct options *o, char *option);
 
 static int mount_option(struct options *o, char *option)
 {
-    static const char *const of_members[] = {
-        "lock_lease=", "snapshot=", "scrub=", "keep=", "history=", "lease=", "nonvoter"};
+    static const char *const of_members[] = {"lock_lease=", "snapshot=", "scrub=",   "keep=",
+                                             "history=",    "lease=",    "nonvoter", "bootstrap"};
     bool unused;
     for (size_t i = 0; i < sizeof(of_members) / sizeof(of_members[0]); i++)
         if (strncmp(option, of_members[i], strlen(of_members[i])) == 0)
@@ -301,6 +303,10 @@ static int mount_option(struct options *o, char *option)
         return set_choice(&o->debug_log, "log", option + 4, "info", "debug");
     if (strcmp(option, "nonvoter") == 0) {
         o->node.nonvoter = true;
+        return OPTIONS_RUN;
+    }
+    if (strcmp(option, "bootstrap") == 0) {
+        o->node.bootstrap = true;
         return OPTIONS_RUN;
     }
     if (is_for_others(option) || is_about_atime(option))
@@ -380,6 +386,19 @@ static int add_addresses(char list[JOIN_BYTES], const char *option, const char *
             return fail(OPTIONS_USAGE, "%s: too many addresses", option);
         used += (size_t)sprintf(list + used, "%s%.*s", used ? "," : "", (int)bytes, at + skip);
     }
+    return OPTIONS_RUN;
+}
+
+static int check_bootstrap(const struct node_options *n)
+{
+    unsigned count = 0;
+    for (const char *at = n->join; at; at = strchr(at + 1, ','))
+        count++;
+    if (n->bootstrap && (count == 0 || count > RAFT_MAX_MEMBERS))
+        return fail(OPTIONS_USAGE,
+                    "-bootstrap needs -join with the addresses of the first nodes, at most %d: "
+                    "give every node the same list",
+                    RAFT_MAX_MEMBERS);
     return OPTIONS_RUN;
 }
 
@@ -473,6 +492,7 @@ enum {
     OPTION_ADDR,
     OPTION_ADVERTISE,
     OPTION_JOIN,
+    OPTION_BOOTSTRAP,
     OPTION_CLIENT_ADDR,
     OPTION_CONNECT,
     OPTION_DATA,
@@ -493,6 +513,7 @@ static const struct option long_options[] = {
     {"addr", required_argument, NULL, OPTION_ADDR},
     {"advertise", required_argument, NULL, OPTION_ADVERTISE},
     {"join", required_argument, NULL, OPTION_JOIN},
+    {"bootstrap", no_argument, NULL, OPTION_BOOTSTRAP},
     {"client-addr", required_argument, NULL, OPTION_CLIENT_ADDR},
     {"connect", required_argument, NULL, OPTION_CONNECT},
     {"data", required_argument, NULL, OPTION_DATA},
@@ -513,7 +534,7 @@ static void note_member_option(struct options *o, int option)
 {
     static const int of_members[] = {OPTION_ADDR,        OPTION_ADVERTISE, OPTION_JOIN,
                                      OPTION_CLIENT_ADDR, OPTION_NONVOTER,  OPTION_NOMOUNT,
-                                     OPTION_RECOVER,     OPTION_RESTORE};
+                                     OPTION_RECOVER,     OPTION_RESTORE,   OPTION_BOOTSTRAP};
     for (size_t i = 0; i < sizeof(of_members) / sizeof(of_members[0]); i++)
         for (const struct option *at = long_options; option == of_members[i] && at->name; at++)
             if (at->val == option)
@@ -533,6 +554,9 @@ static int one_option(struct options *o, int option)
     case OPTION_JOIN:
         o->node.join = join_list;
         return add_addresses(join_list, "-join", optarg);
+    case OPTION_BOOTSTRAP:
+        o->node.bootstrap = true;
+        return OPTIONS_RUN;
     case OPTION_CLIENT_ADDR:
         return set_address(o->node.client_address, "-client-addr", optarg);
     case OPTION_CONNECT:
@@ -654,6 +678,7 @@ int options_parse(struct options *o, int argc, char **argv)
     if (status != OPTIONS_RUN)
         return status;
     if ((status = check_client_options(o)) != OPTIONS_RUN ||
+        (status = check_bootstrap(&o->node)) != OPTIONS_RUN ||
         (status = complete_address(o)) != OPTIONS_RUN)
         return status;
     if (o->restore && o->node.name[0] == '\0' && (status = set_host_name(o)) != OPTIONS_RUN)

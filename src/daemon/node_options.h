@@ -42,6 +42,7 @@ struct node_options {
     const char *fuse_options;                /* what -o holds for FUSE itself */
     bool nonvoter;
     enum consistency consistency;
+    bool bootstrap;       /* node/identity/bootstrap.h */
     bool special_hidden;
     bool no_lease; /* the leader asks the others before each read */
     uint32_t timeout_ms;

@@ -6,7 +6,7 @@ sources = files(
   'history/archive.c', 'history/bulk.c', 'history/eviction.c', 'history/past.c', 'history/path_tree.c',
   'history/recorder.c', 'history/runs.c', 'history/timeline.c', 'history/traces.c',
   'identity/belonging.c', 'identity/datadir.c', 'identity/persisting.c', 'identity/joining.c',
-  'identity/directory_check.c', 'identity/gaps.c', 'identity/keyed.c',
+  'identity/bootstrap.c', 'identity/directory_check.c', 'identity/gaps.c', 'identity/keyed.c',
   'identity/rollback.c', 'identity/renamed.c', 'identity/boot_ids.c', 'identity/listened.c',
   'repair/divergence.c', 'repair/integrity.c', 'repair/scrubber.c', 'repair/verdict.c',
   'repair/damage.c', 'repair/offline.c', 'repair/probe.c', 'repair/recover.c', 'repair/restore.c',

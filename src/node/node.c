@@ -316,6 +316,7 @@ static int init_driver(struct node *n)
                                               .peer_changed = on_peer_changed,
                                               .changed = on_changed,
                                               .invite = node_on_invite,
+                                              .newcomer = bootstrap_answer,
                                               .claim = node_on_claim};
     node_init_loop(n);
     struct raft_net_identity identity = n->dir.identity;
@@ -420,6 +421,8 @@ static void check_join_option(struct node *n)
     const struct node_options *o = n->options;
     if (!o->join || n->dir.state != DATADIR_MEMBER || strcmp(o->join, o->advertise) == 0)
         return;
+    if (o->bootstrap && n->dir.identity.cluster == n->dir.identity.id)
+        return; /* it has created this cluster from that list */
     struct raft_driver_status *raft = raft_driver_status(n->driver);
     n->join_ignored = raft->member_count == 1;
     memory_free(raft);
@@ -461,8 +464,7 @@ static int run_threads(struct node *n, void (*on_serving)(void *ctx), void *ctx)
     int status = 0;
     keyed_record(n->dir.path, n->options->keyring);
     node_check_directory(n);
-    bool asks =
-        joining_start(&n->joining, n->driver, &n->dir, n->options->join, !n->options->nonvoter);
+    bool asks = joining_start(&n->joining, n);
     check_join_option(n);
     if (!n->options->mountpoint)
         status_files_start(n);

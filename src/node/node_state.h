@@ -17,6 +17,7 @@
 #include "node/clients/survey.h"
 #include "node/history/recorder.h"
 #include "node/identity/boot_ids.h"
+#include "node/identity/bootstrap.h"
 #include "node/identity/gaps.h"
 #include "node/identity/joining.h"
 #include "node/identity/persisting.h"
@@ -151,6 +152,7 @@ struct node {
     uint64_t event_snapshot;   /* the newest one that was told */
 
     struct joining joining;
+    struct bootstrap bootstrap;
 
     char bound_address[RAFT_ADDRESS_BYTES];
     struct handover *predecessor; /* NULL: there is none, or it is restored */
@@ -172,6 +174,9 @@ bool node_on_invite(void *ctx, const struct raft_net_invitation *invitation,
 enum raft_net_claim node_on_claim(void *ctx, uint64_t cluster, raft_id from, const char *from_name,
                                   const char *from_address, raft_id expected_id);
 void node_on_config(void *ctx, const struct raft_entry *entry);
+
+/* Records the cluster of a joining directory; false: it cannot be written. */
+bool node_adopt_cluster(struct node *node, uint64_t cluster);
 
 /* This configuration, encoded or NULL, is in force by what the store holds. */
 void node_adopt_config(struct node *node, const struct buf *encoded);

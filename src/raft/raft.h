@@ -230,6 +230,7 @@ enum raft_event_kind {
     RAFT_INSTALLED, /* the state machine was replaced by a snapshot, and is synced */
     RAFT_DISK,      /* this node's log has no room left but its reserve, or has room again */
     RAFT_FORGOTTEN, /* the caller has proof that this node's log went back (amnesia.c) */
+    RAFT_BOOTSTRAP, /* this node's empty log becomes that of a new cluster (membership.c) */
 };
 
 enum raft_change_kind {
@@ -281,6 +282,7 @@ struct raft_event {
             bool reserve; /* frees space (a removal): accepted when disks are full, too */
         } propose;
         struct raft_change change;
+        const struct raft_config *bootstrap; /* learners only; the first is this node */
         struct {
             uint64_t token; /* the caller's, new each time */
         } read;

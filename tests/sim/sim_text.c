@@ -204,5 +204,8 @@ void sim_event_text(char out[SIM_TEXT_BYTES], const struct raft_event *e)
     case RAFT_FORGOTTEN:
         add(out, "forgotten");
         break;
+    case RAFT_BOOTSTRAP:
+        add(out, "bootstrap");
+        break;
     }
 }

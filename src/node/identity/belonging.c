@@ -4,6 +4,7 @@
  *
  *     founding --founds one--> member
  *     joining --a hello of the cluster that let it in--> its cluster is on file
+ *             --it bootstraps one (bootstrap.h)--> likewise
  *             --a configuration that holds it is applied--> member
  *     member --a member says that it is none any more--> removed, for ever
  *
@@ -122,12 +123,15 @@ static bool is_alone(struct node *n)
 }
 
 /* Synced to disk before anything is accepted from the cluster, and while nothing else happens. */
-static bool adopt_cluster(struct node *n, uint64_t cluster)
+bool node_adopt_cluster(struct node *n, uint64_t cluster)
 {
+    uint64_t before = n->dir.identity.cluster;
     n->dir.identity.cluster = cluster;
     bool saved = datadir_save(&n->dir) == 0;
-    if (!saved)
-        n->dir.identity.cluster = 0;
+    if (saved)
+        raft_driver_set_cluster(n->driver, cluster);
+    else
+        n->dir.identity.cluster = before;
     snapshot_set_own_cluster(n->dir.identity.cluster);
     return saved;
 }
@@ -163,7 +167,9 @@ enum raft_net_claim node_on_claim(void *ctx, uint64_t cluster, raft_id from, con
     const struct raft_net_identity *self = &n->dir.identity;
     bool joins = n->dir.state == DATADIR_JOINING;
     if (joins && self->cluster == 0 && expected_id == self->id) {
-        claim = adopt_cluster(n, cluster) ? RAFT_CLAIM_ADOPTED : RAFT_CLAIM_IGNORED;
+        claim = node_adopt_cluster(n, cluster) ? RAFT_CLAIM_ADOPTED : RAFT_CLAIM_IGNORED;
+    } else if (joins) {
+        bootstrap_note_claim(n, from_address);
     } else if (!joins && expected_id != self->id && is_alone(n)) {
         claim = RAFT_CLAIM_NOTED;
         if (!n->claimed)
@@ -172,8 +178,6 @@ enum raft_net_claim node_on_claim(void *ctx, uint64_t cluster, raft_id from, con
         snprintf(n->former_member_at, sizeof(n->former_member_at), "%s", from_address);
         n->former_member_us = clock_mono_us();
     }
-    if (claim == RAFT_CLAIM_ADOPTED)
-        raft_driver_set_cluster(n->driver, cluster);
     return claim;
 }
 

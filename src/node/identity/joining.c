@@ -11,6 +11,7 @@
 #include "base/memory.h"
 #include "base/report.h"
 #include "base/thread.h"
+#include "node/node_state.h"
 
 enum { FIRST_ANSWER_S = 3 };
 
@@ -40,11 +41,10 @@ static bool is_refusal(int status)
     return status == RAFT_JOIN_NAME_TAKEN || status == RAFT_JOIN_REFUSED;
 }
 
-static void report(struct joining *j, const struct raft_net_join_reply *reply)
+static void report(struct joining *j, const char *why, bool heard)
 {
     if (report_is_due(&j->reported_us))
-        report_warn("cannot join yet: %s; retrying%s", reply->why,
-                    how_to_join(reply->cluster != 0));
+        report_warn("cannot join yet: %s; retrying%s", why, how_to_join(heard));
 }
 
 static void ignore_reply(void *ctx, const struct raft_net_join_reply *reply)
@@ -77,19 +77,25 @@ static void announce(struct joining *j)
 static void on_reply(void *ctx, const struct raft_net_join_reply *reply)
 {
     struct joining *j = ctx;
+    char why[JOINING_REASON_BYTES] = "";
+    struct text t = {.out = why, .bytes = sizeof(why)};
+    bool no_cluster = bootstrap_note_reply(j->node, reply, &t) && reply->status == RAFT_JOIN_RETRY;
+    bool heard = no_cluster || reply->cluster != 0;
     if (reply->status == RAFT_JOIN_REDIRECT)
         return;
+    if (!no_cluster)
+        snprintf(why, sizeof(why), "%s", reply->why);
     pthread_mutex_lock(&j->lock);
     bool first = j->status < 0;
     j->status = (int)reply->status;
-    j->heard = reply->cluster != 0;
-    memcpy(j->why, reply->why, sizeof(j->why));
+    j->heard = heard;
+    memcpy(j->why, why, sizeof(j->why));
     pthread_cond_signal(&j->answered);
     pthread_mutex_unlock(&j->lock);
     if (is_refusal((int)reply->status) && !first)
         kill(getpid(), SIGTERM);
     else if (reply->status == RAFT_JOIN_RETRY)
-        report(j, reply);
+        report(j, why, heard);
     else if (reply->status == RAFT_JOIN_OK && j->request.cluster)
         announce(j);
 }
@@ -134,9 +140,11 @@ void joining_note_members(struct joining *j, const struct raft_driver_status *st
     j->announcing = false;
 }
 
-bool joining_start(struct joining *j, struct raft_driver *driver, const struct datadir *dir,
-                   const char *join, bool voter)
+bool joining_start(struct joining *j, struct node *n)
 {
+    struct raft_driver *driver = n->driver;
+    const struct datadir *dir = &n->dir;
+    const char *join = n->options->join;
     const struct raft_net_identity *self = &dir->identity;
     char addresses[4 * RAFT_MAX_MEMBERS * RAFT_ADDRESS_BYTES];
     struct raft_driver_status *status = raft_driver_status(driver);
@@ -148,9 +156,11 @@ bool joining_start(struct joining *j, struct raft_driver *driver, const struct d
                  "no member is known: start this node with -join HOST:PORT of a running member");
         report_warn("cannot join: %s", j->why);
     }
+    j->node = n;
     j->driver = driver;
     j->join = join;
-    j->request = (struct raft_net_join){.id = self->id, .voter = voter};
+    j->request = (struct raft_net_join){
+        .id = self->id, .voter = !n->options->nonvoter, .list = bootstrap_question(n)};
     if (dir->state == DATADIR_MEMBER)
         j->request.cluster = self->cluster;
     memcpy(j->request.name, self->name, sizeof(j->request.name));
@@ -190,7 +200,7 @@ int joining_check_refusal(struct joining *j, char why[RAFT_DRIVER_WHY_BYTES])
     pthread_mutex_lock(&j->lock);
     bool refused = is_refusal(j->status);
     if (refused)
-        snprintf(why, RAFT_DRIVER_WHY_BYTES, "cannot join: %s", j->why);
+        snprintf(why, RAFT_DRIVER_WHY_BYTES, "cannot join: %.*s", RAFT_NET_WHY_BYTES, j->why);
     pthread_mutex_unlock(&j->lock);
     return refused ? -EEXIST : 0;
 }

@@ -18,16 +18,19 @@
 #include "node/identity/datadir.h"
 #include "raft/driver/driver.h"
 
-enum { JOINING_WHY_BYTES = RAFT_NET_WHY_BYTES + 128 };
+struct node;
+
+enum { JOINING_REASON_BYTES = 768, JOINING_WHY_BYTES = JOINING_REASON_BYTES + 128 };
 
 struct joining {
     pthread_mutex_t lock; /* guards the three below */
     pthread_cond_t answered;
-    int status;                   /* -1: no answer yet; else enum raft_net_join_status */
-    bool heard;                   /* by a member, which has said why not */
-    char why[RAFT_NET_WHY_BYTES]; /* of the last answer */
+    int status;                     /* -1: no answer yet; else enum raft_net_join_status */
+    bool heard;                     /* `why` needs no advice added */
+    char why[JOINING_REASON_BYTES]; /* of the last answer, or of bootstrap.h */
     uint64_t reported_us;
     bool announcing;
+    struct node *node;
     struct raft_driver *driver;
     const char *join; /* the option, which outlives this; NULL: not given */
     struct raft_net_join request;
@@ -37,11 +40,10 @@ void joining_init(struct joining *joining);
 void joining_close(struct joining *joining);
 
 /*
- * Asks at `join` (addresses with commas between them, or NULL) and at the members on file and in
- * the log; false: there is nothing to ask, or nobody. Call it before the loop's thread runs.
+ * Asks at the addresses of -join and at the members on file and in the log; false: there is nothing
+ * to ask, or no address. Call it before the loop's thread runs.
  */
-bool joining_start(struct joining *joining, struct raft_driver *driver, const struct datadir *dir,
-                   const char *join, bool voter);
+bool joining_start(struct joining *joining, struct node *node);
 
 /* Members may have become reachable. The loop. */
 void joining_note_members(struct joining *joining, const struct raft_driver_status *status);

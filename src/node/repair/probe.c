@@ -32,7 +32,7 @@ static void on_reply(void *ctx, const struct raft_net_join_reply *reply)
         return;
     }
     /* The leader that a member named may be gone: that member is asked again. */
-    p->done = !waits || reply->wrong_key || !reply->redirected;
+    p->done = !waits || reply->wrong_key || !(reply->redirected && reply->unreachable);
     p->refused = !waits || reply->wrong_key;
     if (member)
         snprintf(p->why, NODE_WHY_BYTES,

@@ -215,6 +215,7 @@ void disk_watch(struct raft *r);
 void disk_learn(struct raft *r, uint64_t write_id); /* this write is about to be done */
 
 /* ---- membership.c ---- */
+void membership_bootstrap(struct raft *r, const struct raft_config *learners);
 void membership_change(struct raft *r, const struct raft_change *change);
 void membership_adopt(struct raft *r, const struct raft_config *config, uint64_t index);
 void membership_roll_back(struct raft *r, uint64_t truncate_from);

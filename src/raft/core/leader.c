@@ -23,7 +23,7 @@ bool leader_settled(const struct raft *r)
 void leader_append_own(struct raft *r, enum raft_entry_kind kind, const struct raft_config *config)
 {
     struct raft_write *w = &r->out->write;
-    assert(r->role == RAFT_LEADER && w->count == 0);
+    assert((r->role == RAFT_LEADER || r->log.last_index == 0) && w->count == 0);
     w->own_kind = kind;
     w->own_bytes = 0;
     if (config) {

@@ -243,6 +243,29 @@ static void append_config(struct raft *r)
     membership_adopt(r, &r->scratch, r->log.last_index);
 }
 
+/*
+ * Entry 1, of term 1, in which no leader is elected. The others have no configuration, so they vote
+ * but do not campaign until this node has won and sent it. The caller makes sure that only one node
+ * does this.
+ */
+void membership_bootstrap(struct raft *r, const struct raft_config *learners)
+{
+    const struct raft_member *first = &learners->members[0];
+    if (r->hard.term > 0 || !peer_is_self(r, first->id) || !first->promote) {
+        r->out->refusal = RAFT_INVALID;
+        return;
+    }
+    struct raft_config *c = &r->scratch;
+    *c = *learners;
+    for (uint32_t i = 0; i < c->count && count_voters(c) < RAFT_MAX_VOTERS; i++) {
+        c->members[i].voter = c->members[i].promote;
+        c->members[i].promote = false;
+    }
+    become_follower(r, 1, 0);
+    append_config(r);
+    r->election_at_us = r->now_us;
+}
+
 static bool already_so(const struct raft *r, const struct raft_change *change)
 {
     const struct raft_member *m = &change->member;

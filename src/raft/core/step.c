@@ -264,6 +264,9 @@ static void handle(struct raft *r, const struct raft_event *e)
     case RAFT_FORGOTTEN:
         amnesia_of_own(r);
         break;
+    case RAFT_BOOTSTRAP:
+        membership_bootstrap(r, e->bootstrap);
+        break;
     }
 }
 

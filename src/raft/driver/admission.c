@@ -156,6 +156,8 @@ void raft_driver_on_join(void *ctx, const struct raft_net_join *join,
     if (!d->core || d->closing)
         return;
     reply->cluster = d->identity.cluster;
+    if (join->list)
+        d->callbacks.newcomer(d->callbacks.ctx, &reply->newcomer);
     struct member_heard *lost = join->replaces ? raft_driver_heard(d, join->replaces) : NULL;
     if (lost)
         lost->lost_data = true;
@@ -289,6 +291,16 @@ void raft_driver_find_self(struct raft_driver *d, const char *address,
 bool raft_driver_self_is_silent(const struct raft_driver *d)
 {
     return raft_net_self_is_silent(d->net);
+}
+
+bool raft_driver_is_new(const struct raft_driver *d)
+{
+    return raft_term(d->core) == 0;
+}
+
+void raft_driver_bootstrap(struct raft_driver *d, const struct raft_config *learners)
+{
+    raft_driver_step(d, &(struct raft_event){.kind = RAFT_BOOTSTRAP, .bootstrap = learners});
 }
 
 void raft_driver_set_cluster(struct raft_driver *d, uint64_t cluster)

@@ -102,6 +102,9 @@ struct raft_driver_callbacks {
     bool (*invite)(void *ctx, const struct raft_net_invitation *invitation,
                    struct raft_net_join *self, char why[RAFT_NET_WHY_BYTES]);
 
+    /* A node asks whether this one's directory is empty: if so, fill in `self`. */
+    void (*newcomer)(void *ctx, struct raft_net_newcomer *self);
+
     /* As raft_net_callbacks.on_claim. */
     enum raft_net_claim (*claim)(void *ctx, uint64_t cluster, raft_id from, const char *from_name,
                                  const char *from_address, raft_id expected_id);
@@ -235,6 +238,12 @@ void raft_driver_admit_nobody(struct raft_driver *driver, const char *instead);
 void raft_driver_find_self(struct raft_driver *driver, const char *address,
                            void (*on_found)(void *ctx, uint64_t boot_id), void *ctx);
 bool raft_driver_self_is_silent(const struct raft_driver *driver);
+
+/* Whether this node has no entry and has taken part in no term. */
+bool raft_driver_is_new(const struct raft_driver *driver);
+
+/* As RAFT_BOOTSTRAP, on such a node, after raft_driver_set_cluster(). */
+void raft_driver_bootstrap(struct raft_driver *driver, const struct raft_config *learners);
 
 void raft_driver_set_cluster(struct raft_driver *driver, uint64_t cluster);
 

@@ -7,6 +7,8 @@
  *                  raft_net_run); HELLO the receiver's last known boot ID; JOIN the cluster that
  *                  its sender belonged to. An INVITE may only probe for a member. Refusals have
  *                  their own frame, DENIED
+ *                  From 0.5.0 on, JOIN may end with the question of -bootstrap, and JOIN_REPLY
+ *                  with its answer. Earlier releases skip both
  *     later ones   may append fields, which are skipped here
  *
  * A handshake starts in the newest protocol. A REFUSED in reply comes from a node that speaks only
@@ -146,6 +148,8 @@ size_t wire_put_join(uint8_t out[WIRE_MAX_GREETING_BYTES], uint16_t version,
     put_run(&w, version, &join->run);
     if (version > RAFT_NET_PROTOCOL_OLDEST)
         bytes_put_u64(&w, join->cluster);
+    if (version > RAFT_NET_PROTOCOL_OLDEST && join->list)
+        bytes_put_u32(&w, join->list);
     return finish(&w);
 }
 
@@ -163,6 +167,8 @@ bool wire_get_join(struct raft_net_join *join, uint16_t *version, const uint8_t 
     get_run(&r, *version, &join->run);
     if (*version > RAFT_NET_PROTOCOL_OLDEST)
         join->cluster = bytes_get_u64(&r);
+    if (*version > RAFT_NET_PROTOCOL_OLDEST && bytes_left(&r) >= sizeof(uint32_t))
+        join->list = bytes_get_u32(&r);
     return ends(&r, *version) && join->id != 0 && join->id != join->replaces &&
            raft_net_is_member(join->name, join->address);
 }
@@ -193,6 +199,35 @@ bool wire_get_invitation(struct raft_net_invitation *invitation, uint16_t *versi
     return ends(&r, *version) && invitation->cluster != 0 && raft_net_is_name(invitation->name);
 }
 
+static void put_newcomer(struct bytes_writer *w, const struct raft_net_newcomer *c)
+{
+    bytes_put_u64(w, c->member.id);
+    bytes_put_string(w, c->member.name);
+    bytes_put_string(w, c->member.address);
+    bytes_put_u8(w, c->member.promote);
+    bytes_put_u32(w, c->list);
+    bytes_put_u64(w, c->first);
+    bytes_put_u32(w, c->level);
+    bytes_put_u8(w, c->bootstraps);
+    bytes_put_u8(w, c->claimed);
+}
+
+/* What is missing or malformed is no answer. */
+static void get_newcomer(struct bytes_reader r, struct raft_net_newcomer *c)
+{
+    c->member.id = bytes_get_u64(&r);
+    bytes_get_string(&r, c->member.name, sizeof(c->member.name));
+    bytes_get_string(&r, c->member.address, sizeof(c->member.address));
+    c->member.promote = bytes_get_bool(&r);
+    c->list = bytes_get_u32(&r);
+    c->first = bytes_get_u64(&r);
+    c->level = bytes_get_u32(&r);
+    c->bootstraps = bytes_get_bool(&r);
+    c->claimed = bytes_get_bool(&r);
+    if (r.bad || c->member.id == 0 || !raft_net_is_member(c->member.name, c->member.address))
+        memset(c, 0, sizeof(*c));
+}
+
 size_t wire_put_join_reply(uint8_t out[WIRE_MAX_GREETING_BYTES],
                            const struct raft_net_join_reply *reply)
 {
@@ -201,6 +236,8 @@ size_t wire_put_join_reply(uint8_t out[WIRE_MAX_GREETING_BYTES],
     bytes_put_u64(&w, reply->cluster);
     bytes_put_string(&w, reply->leader_address);
     bytes_put_string(&w, reply->why);
+    if (reply->newcomer.member.id)
+        put_newcomer(&w, &reply->newcomer);
     return finish(&w);
 }
 
@@ -211,6 +248,7 @@ bool wire_get_join_reply(struct raft_net_join_reply *reply, const uint8_t *body,
     reply->cluster = bytes_get_u64(&r);
     bytes_get_string(&r, reply->leader_address, sizeof(reply->leader_address));
     bytes_get_string(&r, reply->why, sizeof(reply->why));
+    get_newcomer(r, &reply->newcomer);
     if (reply->status > RAFT_JOIN_PENDING)
         return false;
     return !r.bad && (reply->status != RAFT_JOIN_OK || reply->cluster != 0);

@@ -10,11 +10,15 @@
 #include "raft/net/net_state.h"
 
 /* Hands the reply on, unless asking was stopped. */
-static void tell(struct raft_net *net, const struct raft_net_join_reply *reply)
+static void tell(struct raft_net *net, struct raft_net_join_reply *reply)
 {
     struct net_join *j = &net->join;
     if (!j->running)
         return;
+    reply->redirected = j->redirected;
+    reply->asked = j->asked;
+    if (reply->newcomer.member.id)
+        j->asked_ms = 0; /* a bootstrap takes several rounds */
     if (reply->status == RAFT_JOIN_REDIRECT) {
         memcpy(j->redirect, reply->leader_address, sizeof(j->redirect));
         j->asked_ms = 0;
@@ -46,8 +50,8 @@ static void on_unreachable(void *owner, const char *what)
 {
     struct raft_net *net = owner;
     struct raft_net_join_reply reply = {.status = RAFT_JOIN_RETRY,
-                                        .wrong_key = net->join.question.failure == UV_EACCES,
-                                        .redirected = net->join.redirected};
+                                        .unreachable = true,
+                                        .wrong_key = net->join.question.failure == UV_EACCES};
     snprintf(reply.why, sizeof(reply.why), "%s cannot be reached: %s", net->join.question.address,
              what);
     tell(net, &reply);
@@ -75,6 +79,7 @@ static void choose(struct net_join *j, char address[RAFT_ADDRESS_BYTES])
         j->redirect[0] = '\0';
         return;
     }
+    j->asked = j->at == j->addresses ? 0 : j->asked + 1;
     size_t bytes = strcspn(j->at, ",");
     snprintf(address, RAFT_ADDRESS_BYTES, "%.*s", (int)bytes, j->at);
     j->at += bytes;

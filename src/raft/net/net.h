@@ -74,6 +74,17 @@ struct raft_net_join {
     raft_id replaces;        /* its predecessor in the same data directory; 0: it knows of none */
     uint64_t cluster;        /* that it was a member of; 0: of none yet, or it speaks protocol 5 */
     struct raft_net_run run; /* filled in by its net */
+    uint32_t list;           /* not 0: it also asks for a raft_net_newcomer; a hash of its -join */
+};
+
+/* The answer of a node whose directory is empty (node/identity/bootstrap.h). */
+struct raft_net_newcomer {
+    struct raft_member member; /* as a learner; id 0: there is no such answer */
+    uint32_t list;             /* a hash of its -join */
+    raft_id first;             /* the newcomer that it has reached at the first address, or 0 */
+    uint32_t level;            /* the highest feature level that it understands */
+    bool bootstraps;           /* it runs with -bootstrap */
+    bool claimed;              /* a cluster has a member of its name */
 };
 
 enum raft_net_join_status {
@@ -90,9 +101,12 @@ struct raft_net_join_reply {
     uint64_t cluster;
     char leader_address[RAFT_ADDRESS_BYTES];
     char why[RAFT_NET_WHY_BYTES];
-    /* Filled in by the asking node's net, where no answer came: */
-    bool wrong_key;  /* a node is there, but shares no key with this one */
-    bool redirected; /* the address was named by a redirect */
+    struct raft_net_newcomer newcomer;
+    /* Filled in by the asking node's net: */
+    bool unreachable; /* no answer came */
+    bool wrong_key;   /* a node is there, but shares no key with this one */
+    bool redirected;  /* the address was named by a redirect */
+    uint32_t asked;   /* otherwise its position in the list, from 0 */
 };
 
 /* A member asks whoever listens at an address to introduce itself: it is to be added as `name`. */

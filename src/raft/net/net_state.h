@@ -97,6 +97,7 @@ struct net_join {
     const char *at;                    /* the one that is asked next */
     char redirect[RAFT_ADDRESS_BYTES]; /* asked instead, if not empty */
     bool redirected;                   /* the current RPC goes there */
+    uint32_t asked;                    /* or to this position in `addresses` */
     uint64_t asked_ms;
     struct raft_net_join join;
     struct net_question question;
