@@ -196,7 +196,9 @@ static void dispatch(struct raft *r, const struct raft_msg *m)
 
 static void on_message(struct raft *r, const struct raft_msg *m)
 {
-    if (m->to != r->options.id || m->from == 0 || m->from == r->options.id || m->term == 0 ||
+    /* The voters of a new cluster are in term 0 until their first vote. */
+    bool lacks_term = m->term == 0 && m->kind != RAFT_MSG_PREVOTE_REPLY;
+    if (m->to != r->options.id || m->from == 0 || m->from == r->options.id || lacks_term ||
         m->term > MAX_TERM) {
         r->dropped++;
         return;
