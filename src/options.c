@@ -85,6 +85,8 @@ static const char usage[] =
     "                      rates differ by at most 25% (default on). Turn it off in virtual\n"
     "                      machines that get paused (live migration): their clocks stop, so\n"
     "                      reads could be stale for 130 ms afterwards\n"
+    "  -o voters=N         keep N voters, from 1 to 9; further members are standbys, and one\n"
+    "                      takes the vote of a voter that has been silent for 30 s\n"
     "  -o snapshot=ENTRIES changes between snapshots (default 10000; 0: only on request)\n"
     "  -o keep=24h+7d+4w   snapshot retention: keep the first snapshot of each of the last 24\n"
     "                      hours, 7 days and 4 weeks with changes, in .raft/snapshots. Each is\n"
@@ -184,6 +186,15 @@ static int set_snapshot(struct options *o, const char *value)
     return OPTIONS_RUN;
 }
 
+static int set_voters(struct options *o, const char *value)
+{
+    if (value[0] < '1' || value[0] > '0' + RAFT_MAX_VOTERS || value[1] != '\0')
+        return fail(OPTIONS_USAGE, "-o voters=%s: give a number from 1 to %d, such as 3 or 5",
+                    value, RAFT_MAX_VOTERS);
+    o->node.voter_limit = (uint8_t)(value[0] - '0');
+    return OPTIONS_RUN;
+}
+
 static int set_scrub(struct options *o, const char *value)
 {
     double seconds = 0;
@@ -271,8 +282,9 @@ static int named_option(struct options *o, char *option);
 
 static int mount_option(struct options *o, char *option)
 {
-    static const char *const of_members[] = {"lock_lease=", "snapshot=", "scrub=",   "keep=",
-                                             "history=",    "lease=",    "nonvoter", "bootstrap"};
+    static const char *const of_members[] = {
+        "lock_lease=", "snapshot=", "scrub=",    "keep=",  "history=",
+        "lease=",      "nonvoter",  "bootstrap", "voters="};
     bool unused;
     for (size_t i = 0; i < sizeof(of_members) / sizeof(of_members[0]); i++)
         if (strncmp(option, of_members[i], strlen(of_members[i])) == 0)
@@ -283,6 +295,8 @@ static int mount_option(struct options *o, char *option)
         return set_seconds(&o->node.lock_lease_ms, "lock_lease", option + 11, LEAST_LOCK_LEASE_S);
     if (strncmp(option, "snapshot=", 9) == 0)
         return set_snapshot(o, option + 9);
+    if (strncmp(option, "voters=", 7) == 0)
+        return set_voters(o, option + 7);
     if (strncmp(option, "scrub=", 6) == 0)
         return set_scrub(o, option + 6);
     if (strncmp(option, "history=", 8) == 0)

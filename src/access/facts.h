@@ -27,6 +27,7 @@ struct facts_member {
     const char *version;   /* NULL: unknown */
     char key_ids[16 * 17]; /* "ID,ID" in the order of its key file, "none", or "" if unknown */
     bool voter;
+    bool standby; /* a nonvoter that waits for a vote */
     bool up;
     uint64_t match;       /* its last replicated entry; 0: unknown to this node */
     int64_t lag;          /* -1: unknown to this node */

@@ -40,9 +40,10 @@ struct node_options {
     const char *data_dir;                    /* absolute */
     const char *mountpoint;                  /* absolute; NULL: it only votes and stores */
     const char *fuse_options;                /* what -o holds for FUSE itself */
+    uint8_t voter_limit;                     /* -o voters; 0: not given */
     bool nonvoter;
     enum consistency consistency;
-    bool bootstrap;       /* node/identity/bootstrap.h */
+    bool bootstrap; /* node/identity/bootstrap.h */
     bool special_hidden;
     bool no_lease; /* the leader asks the others before each read */
     uint32_t timeout_ms;

@@ -231,6 +231,7 @@ int node_start_driver(struct node *n)
 {
     struct reconcile standing;
     reconcile_init(&standing, n->store, n->dir.path);
+    standing.start.voter_limit = n->options->voter_limit;
     standing.start.lease = !n->options->no_lease;
     int status = node_load_boot_ids(n);
     barriers_applied(n->barriers, standing.start.applied_index);

@@ -71,7 +71,8 @@ struct raft_member {
 
 /* A configuration is joint exactly while some member has voter_out. A learner has neither flag. */
 struct raft_config {
-    uint32_t level; /* the feature level (base/level.h), which only grows */
+    uint32_t level;       /* the feature level (base/level.h), which only grows */
+    uint32_t voter_limit; /* -o voters; 0: never set, so it is RAFT_MAX_VOTERS without standbys */
     uint32_t count;
     struct raft_member members[RAFT_MAX_MEMBERS];
 };
@@ -241,13 +242,15 @@ enum raft_change_kind {
     RAFT_CHANGE_ADDRESS, /* member.id lives at member.address */
     RAFT_CHANGE_REPLACE, /* `member`, as a learner, to take the place of the member `replaces` */
     RAFT_CHANGE_LEVEL,   /* every member understands `level` */
+    RAFT_CHANGE_VOTER_LIMIT, /* from feature level 5 on */
 };
 
 struct raft_change {
     enum raft_change_kind kind;
     struct raft_member member;
-    raft_id replaces; /* REPLACE */
-    uint32_t level;   /* LEVEL */
+    raft_id replaces;     /* REPLACE */
+    uint32_t level;       /* LEVEL */
+    uint32_t voter_limit; /* VOTER_LIMIT: from 1 to RAFT_MAX_VOTERS */
 };
 
 struct raft_event {
@@ -415,6 +418,8 @@ struct raft_options {
     uint32_t idle_us; /* 0: it takes none */
     /* A silent member's free space counts this much longer than an election timeout (disk.c). */
     uint32_t room_grace_us;
+    /* A voter that is silent for so long loses its vote to a standby (membership.c). */
+    uint32_t swap_us;
 };
 
 /* The bytes that a core with these options needs, aligned as max_align_t. */

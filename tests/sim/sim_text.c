@@ -155,6 +155,8 @@ void sim_config_text(char out[SIM_TEXT_BYTES], const struct raft_config *config)
     add(out, " ]");
     if (config->level)
         add(out, " level %u", config->level);
+    if (config->voter_limit)
+        add(out, " voters %u", config->voter_limit);
 }
 
 void sim_event_text(char out[SIM_TEXT_BYTES], const struct raft_event *e)
@@ -163,7 +165,7 @@ void sim_event_text(char out[SIM_TEXT_BYTES], const struct raft_event *e)
         [RAFT_CHANGE_ADD] = "add",         [RAFT_CHANGE_REMOVE] = "remove",
         [RAFT_CHANGE_PROMOTE] = "promote", [RAFT_CHANGE_DEMOTE] = "demote",
         [RAFT_CHANGE_ADDRESS] = "address", [RAFT_CHANGE_REPLACE] = "replace",
-        [RAFT_CHANGE_LEVEL] = "level",
+        [RAFT_CHANGE_LEVEL] = "level",     [RAFT_CHANGE_VOTER_LIMIT] = "voters",
     };
     out[0] = '\0';
     switch (e->kind) {

@@ -131,7 +131,7 @@ static const char *role_of(const struct facts *f, const struct facts_member *m)
 {
     if (strcmp(facts_get(f, "leader"), m->name) == 0)
         return "leader";
-    return m->voter ? "voter" : "nonvoter";
+    return m->voter ? "voter" : m->standby ? "standby" : "nonvoter";
 }
 
 static void print_table(const struct facts *f)

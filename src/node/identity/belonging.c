@@ -49,11 +49,26 @@ static void report_members(const struct raft_config *config)
     report_info("the members are now %s", names);
 }
 
+static void report_standbys(const struct raft_config *before, const struct raft_config *config)
+{
+    if (config->voter_limit != before->voter_limit && config->voter_limit)
+        report_info("the cluster keeps %u voters (-o voters)", config->voter_limit);
+    for (uint32_t i = 0; config->voter_limit && i < config->count; i++) {
+        const struct raft_member *m = &config->members[i];
+        const struct raft_member *was = raft_config_find(before, m->id);
+        if (was && was->voter && m->promote)
+            report_warn("%s has stopped responding, and is a standby now", m->name);
+        else if (was && was->promote && m->voter)
+            report_info("%s is a voter now", m->name);
+    }
+}
+
 void node_adopt_config(struct node *n, const struct buf *encoded)
 {
     struct raft_config *config = memory_alloc(sizeof(*config));
     if (encoded && raft_config_decode(config, encoded->data, encoded->bytes)) {
         bool changed = note_peers(&n->dir, config);
+        report_standbys(&n->config, config);
         n->config = *config;
         /* The first configuration that holds this node makes a joining directory a member's. */
         bool joins =

@@ -81,7 +81,7 @@ static const char *obstacle(const struct node *n, uint32_t k)
         return "has another -join list: give every node the same addresses in the same order";
     if (c->claimed || (cluster && cluster != first->member.id))
         return "is known to an existing cluster: start that cluster's members or, if they are "
-               "lost, empty this data directory again";
+               "lost, restart that node with an empty data directory";
     if (!n->options->bootstrap)
         return NULL;
     if (!c->bootstraps)
@@ -144,11 +144,12 @@ static void start_cluster(struct node *n, uint32_t count, struct text *why)
     }
     struct raft_config *config = memory_zalloc(sizeof(*config));
     config->level = LEVEL_HIGHEST;
+    config->voter_limit = n->options->voter_limit;
     for (uint32_t k = 0; k < count; k++) {
         const struct raft_net_newcomer *c = &n->bootstrap.answers[k].reply.newcomer;
         if (!raft_config_find(config, c->member.id))
             config->members[config->count++] = c->member;
-        if (c->level < config->level)
+        if (c->level >= LEVEL_VOTER_LIMIT && c->level < config->level)
             config->level = c->level;
     }
     report_info("all addresses of -join are empty: bootstrapping a cluster of %u", config->count);

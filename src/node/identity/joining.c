@@ -159,8 +159,10 @@ bool joining_start(struct joining *j, struct node *n)
     j->node = n;
     j->driver = driver;
     j->join = join;
-    j->request = (struct raft_net_join){
-        .id = self->id, .voter = !n->options->nonvoter, .list = bootstrap_question(n)};
+    j->request = (struct raft_net_join){.id = self->id,
+                                        .voter = !n->options->nonvoter,
+                                        .list = bootstrap_question(n),
+                                        .voter_limit = n->options->voter_limit};
     if (dir->state == DATADIR_MEMBER)
         j->request.cluster = self->cluster;
     memcpy(j->request.name, self->name, sizeof(j->request.name));

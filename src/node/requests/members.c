@@ -85,7 +85,7 @@ static bool voters_are_full(const struct raft_driver_status *status, bool pendin
     uint32_t voters = 0;
     for (uint32_t i = 0; i < status->member_count; i++)
         voters += status->members[i].member.voter || (pending && status->members[i].member.promote);
-    return voters >= RAFT_MAX_VOTERS;
+    return voters >= (status->voter_limit ? status->voter_limit : RAFT_MAX_VOTERS);
 }
 
 /* What is missing of a member that is none yet; who it is, is to be found out. */
@@ -97,7 +97,7 @@ static int examine_new(const struct backend_order *order, const struct raft_driv
     if (!raft_net_is_name(order->name) || spec->address[0] == '\0')
         return -EINVAL;
     if (status->member_count == RAFT_MAX_MEMBERS ||
-        (spec->role == ROLE_VOTER && voters_are_full(status, true)))
+        (spec->role == ROLE_VOTER && !status->voter_limit && voters_are_full(status, true)))
         return -ENOSPC;
     change->kind = RAFT_CHANGE_ADD;
     change->promote = spec->role != ROLE_NONVOTER;
@@ -130,12 +130,15 @@ static int examine(const struct backend_order *order, const struct raft_driver_s
         return examine_new(order, status, &spec, change);
     if (missing(known, &spec, change)) {
         bool votes = change->kind == RAFT_CHANGE_PROMOTE;
-        return votes && voters_are_full(status, true) ? -ENOSPC : 1;
+        return votes && !status->voter_limit && voters_are_full(status, true) ? -ENOSPC : 1;
     }
     change->kind = 0;
     bool awaits_promotion = spec.role == ROLE_VOTER && !known->voter;
-    if (awaits_promotion && !known->replaces && voters_are_full(status, false))
-        return -ENOSPC; /* it joined a cluster with all its voters, and votes once one leaves */
+    bool waits_for_vacancy = awaits_promotion && !known->replaces && voters_are_full(status, false);
+    if (waits_for_vacancy && !status->voter_limit)
+        return -ENOSPC;    /* it joined a cluster with all its voters, and votes once one leaves */
+    if (waits_for_vacancy) /* it is a standby, which is all that -o voters allows */
+        return status->config_committed ? 0 : 1;
     return status->config_committed && !awaits_promotion ? 0 : 1;
 }
 

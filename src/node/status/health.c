@@ -322,7 +322,12 @@ static bool member_down(const struct health_facts *f, struct text *t)
     text_add(t, " cannot be reached for ");
     add_time(t, longest->down_ms);
     text_add(t, ": ");
-    if (!add_known_cause(f, t))
+    bool has_cause = add_known_cause(f, t);
+    /* A lost standby's name may not resolve, or its replacement may answer at its address. */
+    if (f->raft->voter_limit && longest->member.promote)
+        text_add(t, "%sif the standby %s is permanently lost, run: raftfsctl members remove %s",
+                 has_cause ? "; " : "", longest->member.name, longest->member.name);
+    else if (!has_cause)
         text_add(t, "start %s: raftfsctl members remove %s",
                  down == 1 ? "it or, if it is permanently lost, run"
                            : "them, or remove each that is permanently lost, as in",

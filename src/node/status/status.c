@@ -47,6 +47,18 @@ static bool is_successor(const struct raft_driver_status *raft, uint32_t k)
     return raft->members[k].member.replaces != 0;
 }
 
+static void add_standbys(struct text *t, const struct raft_driver_status *raft)
+{
+    if (raft->voter_limit == 0)
+        return;
+    text_add(t, "voter_limit: %u\nstandbys:", raft->voter_limit);
+    size_t before = t->used;
+    for (uint32_t i = 0; i < raft->member_count; i++)
+        if (raft->members[i].member.promote)
+            text_add(t, " %s", raft->members[i].member.name);
+    text_add(t, "%s\n", t->used > before ? "" : " -");
+}
+
 /* Behind which entry a member's tree had which fingerprint, and whether this node had the same. */
 static void add_tree(struct text *t, const struct status_source *source,
                      const struct raft_driver_member_status *m)
@@ -177,6 +189,7 @@ size_t status_format(const struct status_source *source, char *out, size_t out_b
     text_add(&t, "history: %s\n", source->history);
     text_add(&t, "consistency: %s\n", source->consistency);
     text_add(&t, "fallback: %s\n", source->falls_back ? "yes" : "no");
+    add_standbys(&t, raft);
     for (uint32_t i = 0; i < raft->member_count; i++)
         if (!is_successor(raft, i))
             add_member(&t, source, i);

@@ -4,8 +4,10 @@
  *
  *     u8 version  [u32 level]  u16 count  then for each member:
  *         u64 id  u8 flags  [u64 replaces]  string name  string address
+ *     [u8 voter limit]
  *
  * Version 1, which commit 7478b5e reads, has no level: it is 0. Version 2 has one above 0.
+ * The voter limit is there only if it is set, which needs feature level 5.
  * A flag says whether the member replaces another. Strings are a u16 length and bytes. What cannot
  * be encoded cannot be decoded: ids are not 0 and unique, names and addresses not empty, voters at
  * most RAFT_MAX_VOTERS a side.
@@ -41,6 +43,8 @@ size_t raft_config_encode(const struct raft_config *config, uint8_t *out, size_t
         bytes_put_string(&w, m->name);
         bytes_put_string(&w, m->address);
     }
+    if (config->voter_limit)
+        bytes_put_u8(&w, (uint8_t)config->voter_limit);
     return w.bad ? 0 : bytes_written(&w);
 }
 
@@ -91,6 +95,10 @@ bool raft_config_decode(struct raft_config *config, const uint8_t *data, size_t 
         voters += m->voter;
         voters_out += m->voter_out;
     }
+    bool limited = config->level >= LEVEL_VOTER_LIMIT && bytes_left(&r) > 0;
+    config->voter_limit = limited ? bytes_get_u8(&r) : 0;
+    if (limited && (config->voter_limit == 0 || config->voter_limit > RAFT_MAX_VOTERS))
+        return false;
     return bytes_left(&r) == 0 && voters > 0 && voters <= RAFT_MAX_VOTERS &&
            voters_out <= RAFT_MAX_VOTERS;
 }

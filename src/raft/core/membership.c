@@ -14,6 +14,11 @@
  * as a learner, and when it has caught up a joint configuration exchanges the two. So there is
  * never a voter more, which could not be lost, nor one less, which might be needed. Only a full
  * configuration has no slot for that: there the old voter is removed first.
+ *
+ * No learner is promoted beyond the voter limit. If that is set (-o voters), those that wait are
+ * standbys, as in dqlite: once one is ready, a voter that has long been silent becomes a standby,
+ * and the ordinary promotion fills its place. These are two single changes, and each leaves a
+ * majority that answers. The exchange above would erase the silent member, which may yet return.
  */
 #include <string.h>
 
@@ -83,6 +88,11 @@ static uint32_t count_voters(const struct raft_config *c)
     for (uint32_t i = 0; i < c->count; i++)
         voters += c->members[i].voter;
     return voters;
+}
+
+static bool has_vacancy(const struct raft_config *c)
+{
+    return count_voters(c) < (c->voter_limit ? c->voter_limit : RAFT_MAX_VOTERS);
 }
 
 static struct raft_member *find(struct raft_config *c, raft_id id)
@@ -194,6 +204,10 @@ static bool apply_change(struct raft_config *c, const struct raft_change *change
             return false;
         c->level = change->level;
         return true;
+    case RAFT_CHANGE_VOTER_LIMIT:
+        c->voter_limit = change->voter_limit;
+        return c->level >= LEVEL_VOTER_LIMIT && c->voter_limit > 0 &&
+               c->voter_limit <= RAFT_MAX_VOTERS;
     }
     return false;
 }
@@ -257,13 +271,13 @@ void membership_bootstrap(struct raft *r, const struct raft_config *learners)
     }
     struct raft_config *c = &r->scratch;
     *c = *learners;
-    for (uint32_t i = 0; i < c->count && count_voters(c) < RAFT_MAX_VOTERS; i++) {
+    for (uint32_t i = 0; i < c->count && has_vacancy(c); i++) {
         c->members[i].voter = c->members[i].promote;
         c->members[i].promote = false;
     }
     become_follower(r, 1, 0);
     append_config(r);
-    r->election_at_us = r->now_us;
+    r->election_at_us = r->now_us + r->options.heartbeat_us; /* time to connect */
 }
 
 static bool already_so(const struct raft *r, const struct raft_change *change)
@@ -272,6 +286,8 @@ static bool already_so(const struct raft *r, const struct raft_change *change)
     const struct raft_member *known = raft_config_find(&r->config, m->id);
     if (change->kind == RAFT_CHANGE_LEVEL)
         return change->level == r->config.level;
+    if (change->kind == RAFT_CHANGE_VOTER_LIMIT)
+        return change->voter_limit == r->config.voter_limit;
     return (change->kind == RAFT_CHANGE_ADD || change->kind == RAFT_CHANGE_REPLACE) && known &&
            strcmp(known->name, m->name) == 0 && strcmp(known->address, m->address) == 0;
 }
@@ -324,7 +340,7 @@ static bool is_ready_to_vote(const struct raft *r, const struct progress *p)
 
 static bool promote_one(struct raft *r, struct raft_config *c)
 {
-    if (count_voters(c) >= RAFT_MAX_VOTERS)
+    if (!has_vacancy(c))
         return false;
     for (uint32_t i = 0; i < c->count; i++) {
         if (c->members[i].promote && !c->members[i].voter && is_ready_to_vote(r, &r->peers[i])) {
@@ -334,6 +350,31 @@ static bool promote_one(struct raft *r, struct raft_config *c)
         }
     }
     return false;
+}
+
+/* A new leader counts from its election: it knows nothing of the time before. */
+static bool is_silent(const struct raft *r, const struct progress *p)
+{
+    uint64_t heard_us = p->contact_us ? p->contact_us : r->role_since_us;
+    return !peer_is_self(r, p->id) &&
+           election_silence_us(r, heard_us, r->now_us) >= r->options.swap_us;
+}
+
+static bool demote_silent(struct raft *r, struct raft_config *c)
+{
+    struct raft_member *silent = NULL;
+    bool has_standby = false;
+    for (uint32_t i = 0; c->voter_limit && i < c->count; i++) {
+        struct raft_member *m = &c->members[i];
+        has_standby = has_standby || (m->promote && is_ready_to_vote(r, &r->peers[i]));
+        if (m->voter && is_silent(r, &r->peers[i]))
+            silent = m;
+    }
+    if (!silent || !has_standby)
+        return false;
+    silent->voter = false;
+    silent->promote = true;
+    return keeps_quorum(r, c);
 }
 
 /* From here on the two are a joint configuration, or one step when no voter is touched. */
@@ -366,7 +407,7 @@ static bool exchange_one(struct raft *r, struct raft_config *c)
     return false;
 }
 
-/* What the leader does by itself: leave a joint configuration, promote who has caught up. */
+/* What the leader does by itself: leave a joint configuration, promote, swap a silent voter. */
 void membership_advance(struct raft *r)
 {
     if (r->role != RAFT_LEADER || !may_change(r))
@@ -377,6 +418,7 @@ void membership_advance(struct raft *r)
     if (!wanted)
         return;
     r->scratch = r->config;
-    if (leave_joint(&r->scratch) || exchange_one(r, &r->scratch) || promote_one(r, &r->scratch))
+    if (leave_joint(&r->scratch) || exchange_one(r, &r->scratch) || promote_one(r, &r->scratch) ||
+        demote_silent(r, &r->scratch))
         append_config(r);
 }

@@ -126,6 +126,10 @@ static enum raft_net_join_status admit(struct raft_driver *d, const struct raft_
         return RAFT_JOIN_RETRY; /* its removal may not come to pass */
     if (!known && was_member)
         return refuse_removed(join, reply);
+    if (!known && join->voter_limit && !config->voter_limit) /* before it can be promoted */
+        raft_driver_step(d, &(struct raft_event){.kind = RAFT_CHANGE,
+                                                 .change = {.kind = RAFT_CHANGE_VOTER_LIMIT,
+                                                            .voter_limit = join->voter_limit}});
     if (!known)
         return admit_new(d, config, join, reply);
     if (strcmp(known->address, join->address) == 0 && index <= raft_commit_index(d->core))
@@ -212,9 +216,10 @@ void raft_driver_file_addresses(struct raft_driver *d)
 
 static enum raft_refusal change(struct raft_driver *d, const struct raft_net_change *c)
 {
-    struct raft_event event = {
-        .kind = RAFT_CHANGE,
-        .change = {.kind = c->kind, .member = {.id = c->member, .promote = c->promote}}};
+    struct raft_event event = {.kind = RAFT_CHANGE,
+                               .change = {.kind = c->kind,
+                                          .member = {.id = c->member, .promote = c->promote},
+                                          .voter_limit = c->voter_limit}};
     memcpy(event.change.member.address, c->address, sizeof(c->address));
     memcpy(event.change.member.name, c->name, sizeof(c->name));
     raft_driver_step(d, &event);
@@ -295,7 +300,7 @@ bool raft_driver_self_is_silent(const struct raft_driver *d)
 
 bool raft_driver_is_new(const struct raft_driver *d)
 {
-    return raft_term(d->core) == 0;
+    return raft_last_index(d->core) == 0;
 }
 
 void raft_driver_bootstrap(struct raft_driver *d, const struct raft_config *learners)

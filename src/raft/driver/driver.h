@@ -128,6 +128,7 @@ struct raft_driver_start {
     struct buf *config;    /* its encoding, or NULL; the caller's reference */
     int config_status;     /* a negative errno: those two cannot be read */
     uint32_t level;        /* the feature level that the state machine has reached */
+    uint8_t voter_limit;   /* to be set in the configuration (voter_limit.c); 0: leave it */
     bool lease;            /* when leading, answer reads under a lease (core/lease.c) */
     void *ctx;
     /*
@@ -239,7 +240,7 @@ void raft_driver_find_self(struct raft_driver *driver, const char *address,
                            void (*on_found)(void *ctx, uint64_t boot_id), void *ctx);
 bool raft_driver_self_is_silent(const struct raft_driver *driver);
 
-/* Whether this node has no entry and has taken part in no term. */
+/* Whether this node has never stored an entry. */
 bool raft_driver_is_new(const struct raft_driver *driver);
 
 /* As RAFT_BOOTSTRAP, on such a node, after raft_driver_set_cluster(). */
@@ -339,6 +340,7 @@ struct raft_driver_status {
     uint64_t base_index;
     bool config_committed; /* level and members below; until then they may change back */
     uint32_t level;        /* the feature level (base/level.h) */
+    uint32_t voter_limit;  /* as in struct raft_config */
     uint64_t bad_inputs;   /* as raft_net_bad_inputs() */
     uint64_t refusals;     /* as raft_net_refusals() */
     uint32_t member_count;

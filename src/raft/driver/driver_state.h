@@ -73,6 +73,8 @@ struct raft_driver {
     uint64_t committed_config_index;          /* whose removals the net has acted on */
     struct member_heard heard[RAFT_MAX_MEMBERS];
     struct former_members former; /* admission.c */
+    uint8_t wanted_voter_limit;   /* voter_limit.c; 0: none, or it has been set */
+    uint64_t voter_limit_asked_us;
 
     struct raft_entry_cache cache;
     struct raft_outbox outbox;
@@ -179,6 +181,11 @@ void raft_driver_watch_disk(struct raft_driver *driver, uint64_t now_us);
 
 /* Notes what members understand; the leader raises the feature level once all do. Cheap after. */
 void raft_driver_watch_level(struct raft_driver *driver);
+
+/* ---- voter_limit.c ---- */
+
+/* Asks for this node's -o voters until that is committed. Cheap after. */
+void raft_driver_watch_voter_limit(struct raft_driver *driver);
 
 /* ---- startup.c, admission.c, and callbacks of log and net ---- */
 

@@ -122,6 +122,7 @@ struct raft_driver_status *raft_driver_status(struct raft_driver *d)
         .base_index = raft_base_index(d->core),
         .config_committed = config_index <= raft_commit_index(d->core),
         .level = config->level,
+        .voter_limit = config->voter_limit,
         .bad_inputs = raft_net_bad_inputs(d->net),
         .refusals = raft_net_refusals(d->net),
         .member_count = config->count,

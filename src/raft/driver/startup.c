@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/report.h"
+#include "base/shrink.h"
 #include "base/stretch.h"
 #include "raft/driver/driver_state.h"
 
@@ -205,6 +206,7 @@ static void init_core(struct raft_driver *d, bool lease)
                                    .renew_us = RAFT_DRIVER_RENEW_US,
                                    .idle_us = RAFT_DRIVER_IDLE_US,
                                    .room_grace_us = (uint32_t)room_grace_us,
+                                   .swap_us = shrunk(RAFT_DRIVER_SWAP_US),
                                    .lease = lease,
                                    .term_run_capacity = TERM_RUNS,
                                    .entry_size_capacity = ENTRY_SIZES};
@@ -288,6 +290,7 @@ int raft_driver_start(struct raft_driver *d, struct raft_driver_start *start,
     fill_configs(&event, &recovered, start, configs);
     d->handed_index = d->applied_index = start->applied_index;
     raft_entry_cache_init(&d->cache, recovered.last_index);
+    d->wanted_voter_limit = start->voter_limit;
     init_core(d, start->lease);
     raft_driver_step(d, &event);
     raft_driver_adopt_members(d);

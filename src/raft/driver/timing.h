@@ -7,6 +7,7 @@
 enum {
     RAFT_DRIVER_HEARTBEAT_US = 100 * 1000,
     RAFT_DRIVER_ELECTION_US = 700 * 1000,
+    RAFT_DRIVER_SWAP_US = 30 * 1000 * 1000, /* a voter this silent yields to a standby */
     /*
      * The same on all nodes. Slightly longer than a heartbeat interval, so that it does not lapse;
      * no longer, because a dead leader is replaced only after its lease has ended.

@@ -7,8 +7,8 @@
  *                  raft_net_run); HELLO the receiver's last known boot ID; JOIN the cluster that
  *                  its sender belonged to. An INVITE may only probe for a member. Refusals have
  *                  their own frame, DENIED
- *                  From 0.5.0 on, JOIN may end with the question of -bootstrap, and JOIN_REPLY
- *                  with its answer. Earlier releases skip both
+ *                  From 0.5.0 on, JOIN may end with the question of -bootstrap and -o voters, and
+ *                  JOIN_REPLY with the answer. Earlier releases skip them
  *     later ones   may append fields, which are skipped here
  *
  * A handshake starts in the newest protocol. A REFUSED in reply comes from a node that speaks only
@@ -148,8 +148,10 @@ size_t wire_put_join(uint8_t out[WIRE_MAX_GREETING_BYTES], uint16_t version,
     put_run(&w, version, &join->run);
     if (version > RAFT_NET_PROTOCOL_OLDEST)
         bytes_put_u64(&w, join->cluster);
-    if (version > RAFT_NET_PROTOCOL_OLDEST && join->list)
+    if (version > RAFT_NET_PROTOCOL_OLDEST && (join->list || join->voter_limit)) {
         bytes_put_u32(&w, join->list);
+        bytes_put_u8(&w, join->voter_limit);
+    }
     return finish(&w);
 }
 
@@ -167,8 +169,10 @@ bool wire_get_join(struct raft_net_join *join, uint16_t *version, const uint8_t 
     get_run(&r, *version, &join->run);
     if (*version > RAFT_NET_PROTOCOL_OLDEST)
         join->cluster = bytes_get_u64(&r);
-    if (*version > RAFT_NET_PROTOCOL_OLDEST && bytes_left(&r) >= sizeof(uint32_t))
+    if (*version > RAFT_NET_PROTOCOL_OLDEST && bytes_left(&r) > sizeof(uint32_t)) {
         join->list = bytes_get_u32(&r);
+        join->voter_limit = bytes_get_u8(&r);
+    }
     return ends(&r, *version) && join->id != 0 && join->id != join->replaces &&
            raft_net_is_member(join->name, join->address);
 }

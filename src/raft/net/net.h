@@ -75,6 +75,7 @@ struct raft_net_join {
     uint64_t cluster;        /* that it was a member of; 0: of none yet, or it speaks protocol 5 */
     struct raft_net_run run; /* filled in by its net */
     uint32_t list;           /* not 0: it also asks for a raft_net_newcomer; a hash of its -join */
+    uint8_t voter_limit;     /* its -o voters, or 0 */
 };
 
 /* The answer of a node whose directory is empty (node/identity/bootstrap.h). */
@@ -143,6 +144,7 @@ struct raft_net_change {
     char address[RAFT_ADDRESS_BYTES]; /* of RAFT_CHANGE_ADDRESS and _ADD */
     char name[RAFT_NAME_BYTES];       /* of RAFT_CHANGE_ADD */
     bool promote;                     /* of RAFT_CHANGE_ADD */
+    uint8_t voter_limit;              /* of RAFT_CHANGE_VOTER_LIMIT */
 };
 
 /* A node asks another for a piece of a snapshot. */

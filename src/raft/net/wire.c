@@ -351,6 +351,8 @@ size_t wire_put_change(uint8_t out[WIRE_MAX_GREETING_BYTES], const struct raft_n
     bytes_put_string(&w, change->address);
     bytes_put_string(&w, change->name);
     bytes_put_u8(&w, change->promote);
+    if (change->kind == RAFT_CHANGE_VOTER_LIMIT)
+        bytes_put_u8(&w, change->voter_limit);
     return finish(&w);
 }
 
@@ -363,7 +365,9 @@ bool wire_get_change(struct raft_net_change *change, const uint8_t *body, size_t
     bytes_get_string(&r, change->address, sizeof(change->address));
     bytes_get_string(&r, change->name, sizeof(change->name));
     change->promote = bytes_get_bool(&r);
-    if (change->kind < RAFT_CHANGE_ADD || change->kind > RAFT_CHANGE_ADDRESS)
+    if (change->kind == RAFT_CHANGE_VOTER_LIMIT)
+        change->voter_limit = bytes_get_u8(&r);
+    else if (change->kind < RAFT_CHANGE_ADD || change->kind > RAFT_CHANGE_ADDRESS)
         return false;
     return is_whole(&r) &&
            (change->kind != RAFT_CHANGE_ADD || raft_net_is_member(change->name, change->address));
