@@ -162,5 +162,7 @@ script_command script_do_demote;
 script_command script_do_address;
 script_command script_do_replace;
 script_command script_do_level;
+script_command script_do_voters;
+script_command script_do_bootstrap;
 
 #endif

@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/level.h"
+
 enum { COMMAND_BYTES = 100 };
 
 const char *script_do_propose(struct script *s, struct script_words w)
@@ -95,6 +97,36 @@ const char *script_do_level(struct script *s, struct script_words w)
         &(struct raft_event){.kind = RAFT_CHANGE,
                              .change = {.kind = RAFT_CHANGE_LEVEL, .level = (uint32_t)level}},
         NULL);
+    return NULL;
+}
+
+const char *script_do_voters(struct script *s, struct script_words w)
+{
+    struct script_node *n = script_running_at(s, w, 0);
+    struct raft_event e = {.kind = RAFT_CHANGE, .change.kind = RAFT_CHANGE_VOTER_LIMIT};
+    uint64_t limit;
+    if (!n || w.count != 2 || !script_parse_number(w.word[1], &limit) || limit > UINT32_MAX)
+        return "voters AT LIMIT";
+    e.change.voter_limit = (uint32_t)limit;
+    script_step(n, &e, NULL);
+    return NULL;
+}
+
+const char *script_do_bootstrap(struct script *s, struct script_words w)
+{
+    static const char usage[] = "bootstrap AT MEMBERS VOTERS";
+    struct script_node *n = script_running_at(s, w, 0);
+    uint64_t count, limit;
+    if (!n || w.count != 3 || !script_parse_number(w.word[1], &count) || count > SCRIPT_NODES ||
+        !script_parse_number(w.word[2], &limit) || limit > RAFT_MAX_VOTERS)
+        return usage;
+    struct raft_config config = {
+        .level = LEVEL_VOTER_LIMIT, .voter_limit = (uint32_t)limit, .count = (uint32_t)count};
+    for (uint32_t i = 0; i < count; i++) {
+        config.members[i] = script_member(i + 1);
+        config.members[i].promote = true;
+    }
+    script_step(n, &(struct raft_event){.kind = RAFT_BOOTSTRAP, .bootstrap = &config}, NULL);
     return NULL;
 }
 

@@ -255,6 +255,8 @@ static const struct {
     {"address", script_do_address},
     {"replace", script_do_replace},
     {"level", script_do_level},
+    {"voters", script_do_voters},
+    {"bootstrap", script_do_bootstrap},
     {"status", do_status},
     {"log", do_log},
 };

@@ -55,6 +55,7 @@ struct script *script_new(FILE *out)
         struct raft_options options = {.id = i + 1,
                                        .heartbeat_us = SCRIPT_HEARTBEAT_US,
                                        .election_us = SCRIPT_ELECTION_US,
+                                       .swap_us = RAFT_DRIVER_SWAP_US,
                                        .term_run_capacity = SCRIPT_TERMS,
                                        .entry_size_capacity = 4096};
         sim_node_init(&s->nodes[i].node, &options, &s->hooks, &s->configs);

@@ -1,0 +1,129 @@
+# SPDX-License-Identifier: MIT
+"""-bootstrap: all nodes have the same options, and exactly one cluster forms."""
+import pytest
+
+from cluster import RAFTFS, run, write_until_done
+from same_options import join_list, voters, wait_health, wait_voters
+
+NO_CLUSTER = "0" * 16
+
+
+def add(cluster, count):
+    return [cluster.add() for _ in range(count)]
+
+
+def bootstrap(nodes, join, options=()):
+    for node in nodes:
+        node.spawn(join, ["-bootstrap", *options])
+    for node in nodes:
+        node.hear("serves")
+
+
+def test_nodes_say_for_whom_they_wait_and_then_form_one_cluster(cluster):
+    a, b, c = nodes = add(cluster, 3)
+    bootstrap([c, a], join_list(nodes))
+    for node in (a, c):
+        assert wait_health(node, "waiting to bootstrap", f"{b.address} cannot be reached")["cluster"] == NO_CLUSTER
+    b.start(join_list(nodes), ["-o", "bootstrap"])  # as in fstab
+    cluster.wait_whole()
+    write_until_done(c, "k", "v")
+    assert a.read("k") == "v"
+    assert len({node.wait("health", lambda s: s["health"] == "ok")["cluster"] for node in nodes}) == 1
+    a.hear("bootstrapping a cluster of 3")
+
+    a.kill()  # the first node is wiped, and joins like any other
+    a.data += ".new"
+    bootstrap([a], join_list(nodes))
+    a.wait("to vote", lambda s: s["state"] in ("follower", "leader") and s["health"] == "ok")
+    assert a.read("k") == "v" and a.status()["cluster"] == b.status()["cluster"]
+
+
+def test_new_nodes_without_the_option_name_the_cure(cluster):
+    nodes = add(cluster, 2)
+    for node in nodes:
+        node.start(join_list(nodes))
+    for node in nodes:
+        assert wait_health(node, "-bootstrap", "the first without -join")["cluster"] == NO_CLUSTER
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("fault", ["another -join list", "without -bootstrap", "the same name", "-nonvoter"])
+def test_a_node_that_differs_is_reported(cluster, fault):
+    a, b = nodes = add(cluster, 2)
+    if fault == "the same name":
+        b.name = a.name
+    a.start(join_list(nodes), ["-bootstrap"] + ["-nonvoter"] * (fault == "-nonvoter"))
+    b.start(join_list(nodes[::-1] if fault == "another -join list" else nodes),
+            [] if fault == "without -bootstrap" else ["-bootstrap"])
+    wait_health(a, f"{(a if fault == '-nonvoter' else b).address} ", fault)
+    stays_new(nodes)
+
+
+def stays_new(nodes):
+    """For three times as long as the answers must be steady."""
+    until_ms = int(nodes[0].status()["uptime_ms"]) + 3000
+    nodes[0].wait("time to pass", lambda s: int(s["uptime_ms"]) > until_ms)
+    assert [node.status()["cluster"] for node in nodes] == [NO_CLUSTER] * len(nodes)
+
+
+@pytest.mark.long
+def test_no_second_cluster_while_one_listed_node_keeps_its_directory(cluster):
+    a, b, c = nodes = add(cluster, 3)
+    bootstrap(nodes, join_list(nodes))
+    cluster.wait_whole()
+    for node in nodes:
+        node.kill()
+    a.data += ".new"
+    b.data += ".new"
+    bootstrap([a, b], join_list(nodes))
+    wait_health(a, f"{c.address} cannot be reached")
+    c.restart()
+    wait_health(a, "the cluster has no leader")
+    stays_new([a, b])
+
+
+@pytest.mark.long
+def test_no_second_cluster_while_an_unlisted_member_knows_a_listed_node(cluster):
+    a, b = add(cluster, 2)
+    bootstrap([a], a.address)
+    b.start(a.address)
+    cluster.wait_whole()
+    a.kill()
+    a.data += ".new"
+    bootstrap([a], a.address)
+    wait_health(a, f"the cluster of {b.address} has a member with this node's name")
+    stays_new([a])
+
+
+@pytest.mark.long
+def test_the_first_configuration_counts_each_node_once_up_to_the_limit(cluster):
+    a, b, c, d = nodes = add(cluster, 4)
+    join = f"{a.address},{a.address},{join_list([b, c, d])}"
+    bootstrap([b], join, ["-nonvoter"])
+    bootstrap([a, c, d], join, ["-o", "voters=2"])
+    for node in nodes:
+        status = wait_voters(node, [a, c])
+        assert (status["voter_limit"], status["standbys"]) == ("2", d.name)
+    a.hear("bootstrapping a cluster of 4")
+
+
+@pytest.mark.long
+def test_it_joins_a_cluster_that_was_started_without_it(cluster):
+    a, b = nodes = add(cluster, 2)
+    b.start()
+    bootstrap([a], join_list(nodes))
+    cluster.wait_whole()
+    assert voters(a.status()) == {a.name, b.name}
+
+
+@pytest.mark.parametrize("options, message", [
+    (["-bootstrap"], "-bootstrap needs -join"),
+    (["-bootstrap", "-join", ",".join(["127.0.0.1:1"] * 65)], "at most 64"),
+    (["-o", "bootstrap", "-connect", "127.0.0.1:1"], "the option bootstrap is for members"),
+    (["-o", "voters=3", "-connect", "127.0.0.1:1"], "the option voters is for members"),
+    *((["-o", f"voters={value}"], "give a number from 1 to 9") for value in ("", "0", "10", "3x", "-1"))])
+@pytest.mark.each_parameter
+@pytest.mark.needs_no_mount
+def test_bad_options_are_refused(top, options, message):
+    result = run(RAFTFS, *options, "-data", f"{top}/data", f"{top}/missing", check=False)
+    assert result.returncode == 2 and message in result.stderr, result

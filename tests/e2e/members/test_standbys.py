@@ -1,0 +1,60 @@
+# SPDX-License-Identifier: MIT
+"""-o voters=N: further members are standbys, and take the votes of silent voters."""
+import pytest
+
+from cluster import run, write_until_done
+from commands import CTL
+from same_options import swap_soon, wait_health, wait_voters
+
+
+def ctl(node, *args):
+    return run(CTL, "-m", node.mount, *args, check=False)
+
+
+def test_a_standby_takes_the_vote_of_a_dead_voter(cluster):
+    a, b, c, d = nodes = [cluster.add() for _ in range(4)]
+    for node in nodes:
+        swap_soon(node)
+    a.start()
+    for node in (b, c):
+        node.start(a.address)
+    wait_voters(a, [a, b, c])
+    assert "voter_limit" not in a.status()
+    d.start(a.address, ["-o", "voters=3"])  # the only node with the option
+    write_until_done(d, "k", "v")
+    assert wait_voters(b, [a, b, c])["standbys"] == d.name
+    assert [line.split()[0] for line in ctl(b, "status").stdout.splitlines() if " standby " in line] == [d.name]
+
+    c.kill()
+    assert wait_voters(a, [a, b, d])["standbys"] == c.name
+    wait_health(a, f"the standby {c.name} is permanently lost, run: raftfsctl members remove {c.name}")
+    assert ctl(a, "members", "remove", c.name).returncode == 0
+    a.wait("health", lambda s: s["health"] == "ok" and s["standbys"] == "-")
+    a.kill()
+    write_until_done(d, "k", "w")
+
+
+@pytest.mark.long
+def test_the_limit_is_replicated_and_the_last_start_changes_it(cluster):
+    a, b, c = nodes = [cluster.add() for _ in range(3)]
+    a.start(options=["-o", "voters=1"])
+    b.start(a.address)
+    a.wait("a standby", lambda s: s.get("standbys") == b.name)
+    c.start(a.address, ["-nonvoter"])
+    write_until_done(c, "k", "v")
+    a.stop()
+    a.start()
+    assert wait_voters(a, [a])["voter_limit"] == "1"
+
+    c.stop()
+    c.start(a.address, ["-nonvoter", "-o", "voters=3"])
+    assert wait_voters(a, [a, b])["standbys"] == "-"  # the nonvoter stays one
+
+    b.stop()
+    b.start(a.address, ["-o", "voters=1"])
+    for node in nodes:
+        node.wait("the lower limit", lambda s: s.get("voter_limit") == "1")
+    assert ctl(a, "members", "promote", c.name).returncode == 0
+    assert wait_voters(a, [a, b])["standbys"] == c.name
+    assert ctl(a, "members", "demote", c.name).returncode == 0
+    assert a.status()["standbys"] == "-"
