@@ -125,6 +125,15 @@ SCRIPTS = {
             await "health: ok"
             await "access: nodes with a key"
             """,
+        "The same options on every node": NETWORK + """
+            raftfs --new-key >/etc/raftfs/key
+            # The three machines share one host name and one network here.
+            eval "on_machine() $(declare -f raftfs | tail -n +2)"
+            raftfs() { for k in 1 2 3; do on_machine "$@" -id node$k -addr 10.0.0.$k:8001; done; }
+            BLOCK 0
+            await "quorum: yes 3/3"
+            await "voter_limit: 3"
+            """,
         "Without systemd": NETWORK + """
             raftfs --new-key >/etc/raftfs/key
             BLOCK 0
