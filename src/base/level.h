@@ -68,6 +68,7 @@ enum {
     LEVEL_MANY_ENDS = 5,   /* of rewrites, in one command (store/apply/command.h) */
     LEVEL_CLOCK_NOTES = 5, /* a member that understands it tells its time (clock_watch.h) */
     LEVEL_VOTER_LIMIT = 5, /* -o voters, and standbys (raft/core/membership.c) */
+    LEVEL_STALLS = 5,      /* in answers to heartbeats (raft/core/stall.c) */
 
     LEVEL_HIGHEST = 5, /* that this program understands */
 };

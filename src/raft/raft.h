@@ -142,6 +142,22 @@ struct raft_disk_state {
     bool stalled; /* a write has made no progress for an election timeout */
 };
 
+/* Work that a member has and that does not advance (core/stall.c), as bits. They are sent. */
+enum raft_stall {
+    RAFT_STALL_ENTRIES = 1 << 0, /* it answers heartbeats, but the leader's entries do not arrive */
+    RAFT_STALL_COMMITS = 1 << 1, /* it leads */
+    RAFT_STALL_APPLYING = 1 << 2,
+    RAFT_STALL_HOUSEKEEPING = 1 << 3, /* the leader's: TTLs, lock leases, overdue rewrites */
+    RAFT_STALL_CHANGES = 1 << 4,
+    RAFT_STALL_READS = 1 << 5,
+    RAFT_STALLS = (1 << 6) - 1,
+    RAFT_STALLS_UNFIT = RAFT_STALL_APPLYING | RAFT_STALL_HOUSEKEEPING, /* it should not lead */
+
+    /* Sent with them: the state of the member's connections to the leader. */
+    RAFT_LINK_RECEIVING = 1 << 6,    /* a large message is arriving */
+    RAFT_LINK_LOST_FORWARD = 1 << 7, /* one broke while it carried a large proposal */
+};
+
 /*
  * In the `retired` fields, earlier releases ask for and grant a read lease of one millisecond. They
  * are sent as 0, which means none, and ignored.
@@ -186,6 +202,7 @@ struct raft_msg {
         struct {
             uint64_t round;
             struct raft_disk_state disk;
+            uint8_t stalls; /* enum raft_stall; 0 below LEVEL_STALLS */
         } heartbeat_reply;
         struct {
             uint64_t token; /* READ: the asker's */
@@ -467,6 +484,17 @@ struct raft_grant raft_grant(const struct raft *r);
 /* The caller has read without RAFT_READ: a follower goes on renewing its lease. */
 void raft_note_read(struct raft *r, uint64_t now_us);
 
+/* What the caller knows of this node, as enum raft_stall. It holds until the next call. */
+void raft_note_stalls(struct raft *r, uint8_t stalls);
+
+/* Leadership that this node gave up, or tried to, because of a stall. */
+struct raft_resignation {
+    uint64_t count;
+    uint64_t at_us; /* of the last one */
+    uint8_t cause;  /* its enum raft_stall */
+};
+struct raft_resignation raft_resignation(const struct raft *r);
+
 uint64_t raft_elections(const struct raft *r);     /* leaders this node has seen take office */
 uint64_t raft_read_requests(const struct raft *r); /* sent to a leader, for a read index */
 uint64_t raft_dropped_messages(const struct raft *r);
@@ -486,6 +514,7 @@ struct raft_peer_status {
     bool pipelining;
     bool snapshot;               /* it waits for one, since the log begins behind its next entry */
     struct raft_disk_state disk; /* of this node itself on any */
+    uint8_t stalls;              /* likewise; enum raft_stall */
 };
 
 /* The leader: the least that a member holds which is catching up from the log. Else UINT64_MAX. */

@@ -15,7 +15,7 @@ sim_node = static_library('sim_node', 'sim_log.c', 'sim_node.c', 'sim_seam_log.c
 sim_world = static_library('sim_world', 'sim_address.c', 'sim_check.c', 'sim_check_config.c',
   'sim_check_lease.c', 'sim_client.c', 'sim_faults.c', 'sim_links.c', 'sim_main.c', 'sim_map.c',
   'sim_net.c', 'sim_process.c', 'sim_rollback.c', 'sim_settle.c', 'sim_slow.c', 'sim_snapshot.c',
-  'sim_swarm.c', 'sim_trace.c', 'sim_world.c',
+  'sim_stalls.c', 'sim_swarm.c', 'sim_trace.c', 'sim_world.c',
   '../../src/raft/net/route.c', '../../src/raft/net/duplicate_rules.c',
   include_directories: inc, c_args: sim_args)
 
@@ -28,6 +28,7 @@ searches = { # name: the option; the last seed of the short run, of the long one
   'seeds': ['--seeds', 500, sanitized ? 600 : 2000, 10000],
   'slow': ['--slow', 2, sanitized ? 5 : 10, 50],
   'leases': ['--leases', 100, sanitized ? 200 : 400, 2000],
+  'narrow': ['--narrow', 30, sanitized ? 60 : 200, 2000],
   'links': ['--links', 2, sanitized ? 5 : 10, 50],
   'replay': ['--same', 10, 50, 200],
 }

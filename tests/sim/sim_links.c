@@ -52,7 +52,7 @@ static void connect_slot(struct sim_world *w, const struct sim_slot *s, uint64_t
         w->wires[s->index][i].delay_us = w->wires[i][s->index].delay_us = round_trip_us / 2;
 }
 
-static void pass(struct sim_world *w, uint64_t for_us)
+void sim_links_pass(struct sim_world *w, uint64_t for_us)
 {
     uint64_t end_us = w->now_us + for_us;
     while (w->heap.count > 0 && w->heap.events[0].at_us <= end_us && sim_world_turn(w))
@@ -69,8 +69,7 @@ static void wait_for_commit(struct sim_world *w, const struct sim_slot *s, uint6
                            index);
 }
 
-/* An idle cluster; returns its leader, or NULL if this scenario or an earlier one has failed. */
-static struct sim_slot *found(struct sim_world *w, uint64_t seed, uint64_t round_trip_us)
+struct sim_slot *sim_links_found(struct sim_world *w, uint64_t seed, uint64_t round_trip_us)
 {
     if (w->failed)
         return NULL;
@@ -79,7 +78,7 @@ static struct sim_slot *found(struct sim_world *w, uint64_t seed, uint64_t round
         connect_slot(w, &w->slots[i], round_trip_us);
     while (!sim_some_leader(w) && w->now_us < DEADLINE_US && sim_world_turn(w))
         continue;
-    pass(w, 3 * SECOND + sim_below(&w->rng, w->swarm.heartbeat_us));
+    sim_links_pass(w, 3 * SECOND + sim_below(&w->rng, w->swarm.heartbeat_us));
     struct sim_slot *leader = sim_some_leader(w);
     if (!leader)
         sim_world_fail(w, "links: nobody leads");
@@ -118,7 +117,7 @@ static uint64_t propose_bytes(struct sim_world *w, struct sim_slot *leader, uint
 /* With `outage`, the link to one follower drops the first appends, as a broken connection does. */
 static void slow_link(struct sim_world *w, uint64_t seed, uint64_t bytes, bool outage)
 {
-    struct sim_slot *leader = found(w, seed, 2 * MS);
+    struct sim_slot *leader = sim_links_found(w, seed, 2 * MS);
     if (!leader)
         return;
     struct sim_wire *wires = w->wires[leader->index];
@@ -150,7 +149,7 @@ static uint64_t read_times(struct sim_world *w, struct sim_slot *s, uint32_t cou
             if (w->now_us > begun_us + DEADLINE_US)
                 sim_world_fail(w, "links: node %" PRIu64 " cannot read", s->node.id);
         waited_us += w->now_us - begun_us;
-        pass(w, REQUEST_US);
+        sim_links_pass(w, REQUEST_US);
     }
     return waited_us;
 }
@@ -160,7 +159,7 @@ static uint64_t write_once(struct sim_world *w, struct sim_slot *leader, const s
 {
     uint64_t begun_us = w->now_us;
     if (s != leader)
-        pass(w, w->wires[s->index][leader->index].delay_us);
+        sim_links_pass(w, w->wires[s->index][leader->index].delay_us);
     if (!w->failed && !sim_client_propose(w, leader, 1))
         sim_world_fail(w, "links: a proposal was refused");
     wait_for_commit(w, s, leader->node.log.last);
@@ -170,7 +169,7 @@ static uint64_t write_once(struct sim_world *w, struct sim_slot *leader, const s
 static void begin_reading(struct sim_world *w, struct sim_slot *s)
 {
     read_times(w, s, CAT_READS);
-    pass(w, 2 * FAR_US);
+    sim_links_pass(w, 2 * FAR_US);
 }
 
 struct command {
@@ -186,7 +185,7 @@ struct command {
 static void round_trips(struct sim_world *w, uint64_t seed, uint64_t round_trip_us,
                         const struct command *c)
 {
-    struct sim_slot *leader = found(w, seed, round_trip_us);
+    struct sim_slot *leader = sim_links_found(w, seed, round_trip_us);
     for (uint32_t i = 0; leader && i < 4 && !w->failed; i++) {
         struct sim_slot *s = follower_of(w, leader);
         uint64_t begun_us = w->now_us, waited_us = read_times(w, s, c->reads);
@@ -195,8 +194,8 @@ static void round_trips(struct sim_world *w, uint64_t seed, uint64_t round_trip_
         expect_at_most(w, i == 0 ? c->first : c->next, waited_us,
                        (2 * (i == 0) + 2 * c->writes) * round_trip_us);
         if (w->now_us < begun_us + 2 * round_trip_us)
-            pass(w, begun_us + 2 * round_trip_us - w->now_us);
-        pass(w, i == 0 ? 0 : sim_below(&w->rng, SECOND));
+            sim_links_pass(w, begun_us + 2 * round_trip_us - w->now_us);
+        sim_links_pass(w, i == 0 ? 0 : sim_below(&w->rng, SECOND));
     }
 }
 
@@ -206,7 +205,7 @@ static uint64_t messages_within(struct sim_world *w, uint64_t for_us)
     for (uint32_t from = 0; from < w->swarm.slots; from++)
         for (uint32_t to = 0; to < w->swarm.slots; to++)
             w->wires[from][to].messages = 0;
-    pass(w, for_us);
+    sim_links_pass(w, for_us);
     for (uint32_t from = 0; from < w->swarm.slots; from++)
         for (uint32_t to = 0; to < w->swarm.slots; to++)
             count += w->wires[from][to].messages;
@@ -216,13 +215,13 @@ static uint64_t messages_within(struct sim_world *w, uint64_t for_us)
 /* A heartbeat and its answer for each member, and nothing else. */
 static void idle_traffic(struct sim_world *w, uint64_t seed)
 {
-    struct sim_slot *leader = found(w, seed, FAR_US);
+    struct sim_slot *leader = sim_links_found(w, seed, FAR_US);
     if (!leader)
         return;
     uint64_t most = (SECOND / RAFT_DRIVER_HEARTBEAT_US + 1) * 2 * (w->swarm.slots - 1);
     expect_at_most(w, "messages in an idle second", messages_within(w, SECOND), most);
     read_times(w, follower_of(w, leader), CAT_READS);
-    pass(w, RAFT_DRIVER_IDLE_US + RAFT_DRIVER_LEASE_US);
+    sim_links_pass(w, RAFT_DRIVER_IDLE_US + RAFT_DRIVER_LEASE_US);
     expect_at_most(w, "messages in an idle second after reads", messages_within(w, SECOND), most);
 }
 
@@ -238,7 +237,7 @@ static void poke(struct sim_world *w, struct sim_slot *reader)
 /* A holder that is as near as the quorum keeps its lease and delays nothing. */
 static void near_holder(struct sim_world *w, uint64_t seed, uint64_t round_trip_us)
 {
-    struct sim_slot *leader = found(w, seed, round_trip_us);
+    struct sim_slot *leader = sim_links_found(w, seed, round_trip_us);
     if (!leader)
         return;
     struct sim_slot *holder = &w->slots[VOTERS];
@@ -258,13 +257,13 @@ static void near_holder(struct sim_world *w, uint64_t seed, uint64_t round_trip_
 static void stopped_holder(struct sim_world *w, uint64_t seed, uint64_t round_trip_us,
                            bool for_good)
 {
-    struct sim_slot *leader = found(w, seed, round_trip_us);
+    struct sim_slot *leader = sim_links_found(w, seed, round_trip_us);
     if (!leader)
         return;
     struct sim_slot *holder = follower_of(w, leader);
     uint64_t stalls = 0, longest_us = 0, stop_us = 0;
     begin_reading(w, holder);
-    pass(w, sim_below(&w->rng, RAFT_DRIVER_HEARTBEAT_US));
+    sim_links_pass(w, sim_below(&w->rng, RAFT_DRIVER_HEARTBEAT_US));
     expect_at_most(w, "holders without a lease", !sim_holds_lease(w, holder), 0);
     for (uint64_t end_us = w->now_us + 2 * SECOND; w->now_us < end_us && !w->failed;) {
         if (w->now_us >= stop_us) {
@@ -275,7 +274,7 @@ static void stopped_holder(struct sim_world *w, uint64_t seed, uint64_t round_tr
         uint64_t took_us = write_once(w, leader, leader);
         stalls += took_us > round_trip_us;
         longest_us = took_us > longest_us ? took_us : longest_us;
-        pass(w, 10 * MS);
+        sim_links_pass(w, 10 * MS);
     }
     expect_at_most(w, "writes that a stopped holder stalled", stalls, 1);
     expect_at_most(w, "us for which it did", longest_us, 200 * MS - 1);
@@ -285,7 +284,7 @@ static void stopped_holder(struct sim_world *w, uint64_t seed, uint64_t round_tr
 static void far_holder(struct sim_world *w, uint64_t seed, uint32_t writes, uint64_t pause_us)
 {
     const uint64_t round_trip_us = 2 * MS;
-    struct sim_slot *leader = found(w, seed, round_trip_us);
+    struct sim_slot *leader = sim_links_found(w, seed, round_trip_us);
     if (!leader)
         return;
     struct sim_slot *holder = &w->slots[VOTERS];
@@ -297,12 +296,12 @@ static void far_holder(struct sim_world *w, uint64_t seed, uint32_t writes, uint
     for (uint32_t i = 0; i < writes && !w->failed; i++) {
         poke(w, holder);
         write_once(w, leader, leader);
-        pass(w, pause_us);
+        sim_links_pass(w, pause_us);
     }
     expect_at_most(w, "us that a far holder costs a writer", w->now_us - begun_us - alone_us,
                    alone_us / 10);
     read_times(w, holder, 1);
-    pass(w, SECOND);
+    sim_links_pass(w, SECOND);
     expect_at_most(w, "us that a far holder waits when the log is idle again",
                    read_times(w, holder, LS_READS), 0);
 }
@@ -310,7 +309,7 @@ static void far_holder(struct sim_world *w, uint64_t seed, uint32_t writes, uint
 /* Writes pause while the leases end, and no longer. */
 static void transfer_from_holders(struct sim_world *w, uint64_t seed)
 {
-    struct sim_slot *leader = found(w, seed, 2 * MS);
+    struct sim_slot *leader = sim_links_found(w, seed, 2 * MS);
     if (!leader)
         return;
     struct sim_slot *next = follower_of(w, leader);
@@ -345,4 +344,5 @@ void sim_links(struct sim_world *w, uint64_t seed)
     far_holder(w, seed, 1000, 0);
     far_holder(w, seed, 20, 150 * MS);
     far_holder(w, seed, 5, 700 * MS);
+    sim_stalls(w, seed);
 }

@@ -6,6 +6,7 @@
  *     raft-sim --seed 17 [--trace]       one seed, with its whole trace if asked
  *     raft-sim --slow 1-50 [--trace]     nothing fails there, but much is late (sim_slow.c)
  *     raft-sim --leases 1-2000 [--trace] as --seeds, with followers that hold read leases
+ *     raft-sim --narrow 1-200 [--trace]  as --seeds, with links that drop only large messages
  *     raft-sim --links 1-50 [--trace]    counts bytes and round trips over links (sim_links.c)
  *     raft-sim --same 1-100              plays each seed twice and compares the trace hashes
  *
@@ -38,6 +39,7 @@ struct family {
 static const struct family families[] = {
     {"--seeds", sim_world_play},
     {"--leases", sim_world_play_leases},
+    {"--narrow", sim_world_play_narrow},
     {"--slow", sim_slow},
     {"--links", sim_links},
 };
@@ -143,8 +145,9 @@ static bool parse_range(const char *text, uint64_t *first, uint64_t *last)
 
 static int usage(void)
 {
-    fprintf(stderr, "usage: raft-sim --seeds | --leases | --slow | --links | --same FIRST-LAST\n"
-                    "       raft-sim --seed | --leases | --slow | --links N [--trace]\n");
+    fprintf(stderr,
+            "usage: raft-sim --seeds | --leases | --narrow | --slow | --links | --same FIRST-LAST\n"
+            "       raft-sim --seed | --leases | --narrow | --slow | --links N [--trace]\n");
     return 2;
 }
 

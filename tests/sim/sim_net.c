@@ -5,6 +5,7 @@
  *
  * A packet is lost, delayed, doubled and overtaken as the swarm says; some straggle until the world
  * has moved on by several elections. A blocked link eats what is sent while it is blocked, one way.
+ * A narrow one eats only messages with a large command, as a wrong MTU does.
  * What is on the wire outlives its sender. Forwarded commands are not doubled: it is the store that
  * tells a repetition.
  */
@@ -98,9 +99,30 @@ static void send_on_wire(struct sim_world *w, struct sim_wire *wire, const struc
             .kind = SIM_PACKET, .slot = to->index, .life = to->life, .packet = packet});
 }
 
+bool sim_net_is_carrying(const struct sim_world *w, uint32_t from, uint32_t to)
+{
+    return w->now_us < w->wires[from][to].busy_until_us;
+}
+
+static bool is_large(const struct sim_world *w, const struct sim_packet *packet)
+{
+    uint32_t count = packet->kind == SIM_FORWARD           ? packet->forward.count
+                     : packet->msg.kind == RAFT_MSG_APPEND ? packet->msg.append.count
+                                                           : 0;
+    for (uint32_t i = 0; i < count; i++)
+        if (packet->entries[i].kind == RAFT_ENTRY_COMMAND &&
+            packet->entries[i].bytes > w->swarm.entry_bytes / 2)
+            return true;
+    return false;
+}
+
 void sim_net_send(struct sim_world *w, struct sim_slot *from, struct sim_packet *packet)
 {
     struct sim_slot *to = sim_world_find(w, packet->msg.to);
+    if (to && w->now_us < w->narrow_until_us[from->index][to->index] && is_large(w, packet)) {
+        memory_free(packet);
+        return;
+    }
     struct sim_wire *wire = to ? &w->wires[from->index][to->index] : NULL;
     if (wire && wire->delay_us && !sim_net_is_down(w, from->index, to->index)) {
         send_on_wire(w, wire, to, packet);
@@ -136,6 +158,11 @@ void sim_net_died(struct sim_world *w, const struct sim_slot *s)
 
 void sim_net_block(struct sim_world *w, uint32_t from, uint32_t to, uint64_t duration_us)
 {
+    if (w->swarm.narrows && sim_chance(&w->rng, 800)) {
+        w->narrow_until_us[from][to] =
+            w->now_us + duration_us + 10 * (uint64_t)w->swarm.election_us;
+        return;
+    }
     w->blocked_until_us[from][to] = w->now_us + duration_us;
     w->flap_us[from][to] = 0;
 }
@@ -144,5 +171,5 @@ void sim_net_heal(struct sim_world *w)
 {
     for (uint32_t from = 0; from < SIM_MAX_SLOTS; from++)
         for (uint32_t to = 0; to < SIM_MAX_SLOTS; to++)
-            w->blocked_until_us[from][to] = 0;
+            w->blocked_until_us[from][to] = w->narrow_until_us[from][to] = 0;
 }

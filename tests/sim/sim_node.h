@@ -57,6 +57,8 @@ struct sim_hooks {
     void (*members_set)(void *ctx, struct sim_node *n);
     /* As raft_net_reached_at(). Without this hook every peer is up, at no known address. */
     const char *(*reached_at)(void *ctx, struct sim_node *n, raft_id peer);
+    /* As raft_net_is_receiving(). */
+    bool (*is_receiving)(void *ctx, struct sim_node *n, raft_id peer);
 
     /* As in struct raft_driver_callbacks. */
     void (*apply)(void *ctx, struct sim_node *n, uint64_t index, const struct sim_entry *entry);

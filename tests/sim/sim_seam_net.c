@@ -69,6 +69,12 @@ bool raft_net_is_up(const struct raft_net *net, raft_id peer)
     return !node_of(net)->hooks->reached_at || raft_net_reached_at(net, peer);
 }
 
+bool raft_net_is_receiving(const struct raft_net *net, raft_id peer)
+{
+    struct sim_node *n = node_of(net);
+    return n->hooks->is_receiving && n->hooks->is_receiving(n->hooks->ctx, n, peer);
+}
+
 uint64_t raft_net_bad_inputs(const struct raft_net *net)
 {
     (void)net;

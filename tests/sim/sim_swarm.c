@@ -131,3 +131,11 @@ void sim_swarm_draw_leases(struct sim_swarm *s, struct sim_rng *rng)
         if (sim_chance(rng, 300))
             s->fault_us[aimed[i]] = scaled(rng, s->election_us / 2, 4 * (uint64_t)s->election_us);
 }
+
+void sim_swarm_draw_narrow(struct sim_swarm *s, struct sim_rng *rng)
+{
+    sim_swarm_draw(s, rng);
+    s->narrows = true;
+    s->level = sim_chance(rng, 700) ? LEVEL_STALLS : s->level;
+    s->fault_us[SIM_FAULT_PARTITION] = 4 * (uint64_t)s->election_us;
+}

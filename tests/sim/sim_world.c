@@ -257,6 +257,12 @@ static const char *reached_at(void *ctx, struct sim_node *n, raft_id peer)
     return sim_address_reached_at(ctx, slot_of(n), peer);
 }
 
+static bool is_receiving(void *ctx, struct sim_node *n, raft_id peer)
+{
+    const struct sim_slot *from = sim_world_find(ctx, peer);
+    return from && sim_net_is_carrying(ctx, from->index, slot_of(n)->index);
+}
+
 static void on_apply(void *ctx, struct sim_node *n, uint64_t index, const struct sim_entry *entry)
 {
     sim_process_apply(ctx, slot_of(n), index, entry);
@@ -297,6 +303,7 @@ static void set_hooks(struct sim_world *w)
                                   .reported = w->trace.mode ? on_reported : NULL,
                                   .members_set = on_members_set,
                                   .reached_at = reached_at,
+                                  .is_receiving = is_receiving,
                                   .apply = on_apply,
                                   .frees_space = frees_space,
                                   .read_done = on_read_done,
@@ -556,6 +563,7 @@ static void clear(struct sim_world *w)
     w->addresses = 0;
     w->copy.of = NULL;
     memset(w->blocked_until_us, 0, sizeof(w->blocked_until_us));
+    memset(w->narrow_until_us, 0, sizeof(w->narrow_until_us));
     memset(w->flap_us, 0, sizeof(w->flap_us));
     memset(w->bulk_at_us, 0, sizeof(w->bulk_at_us));
     memset(w->stuck_until_us, 0, sizeof(w->stuck_until_us));
@@ -645,5 +653,11 @@ void sim_world_play(struct sim_world *w, uint64_t seed)
 void sim_world_play_leases(struct sim_world *w, uint64_t seed)
 {
     sim_world_found(w, seed, sim_swarm_draw_leases);
+    play(w);
+}
+
+void sim_world_play_narrow(struct sim_world *w, uint64_t seed)
+{
+    sim_world_found(w, seed, sim_swarm_draw_narrow);
     play(w);
 }

@@ -81,6 +81,7 @@ struct sim_swarm {
     uint32_t loss_per_mille;
     uint32_t duplicate_per_mille;
     uint32_t straggler_per_mille;      /* arrive when the world has moved on */
+    bool narrows;                      /* most blocked links drop only large messages */
     uint64_t disk_us;                  /* a typical sync */
     uint32_t read_error_per_mille;     /* of the reads of a log */
     uint64_t apply_us;                 /* a state machine's typical lag; 0: it has none */
@@ -96,6 +97,7 @@ struct sim_swarm {
 
 void sim_swarm_draw(struct sim_swarm *swarm, struct sim_rng *rng);
 void sim_swarm_draw_leases(struct sim_swarm *swarm, struct sim_rng *rng);
+void sim_swarm_draw_narrow(struct sim_swarm *swarm, struct sim_rng *rng);
 
 /* ---- Events ---- */
 
@@ -309,6 +311,7 @@ struct sim_world {
     struct sim_heap heap;
     struct sim_slot slots[SIM_MAX_SLOTS];
     uint64_t blocked_until_us[SIM_MAX_SLOTS][SIM_MAX_SLOTS]; /* from, to */
+    uint64_t narrow_until_us[SIM_MAX_SLOTS][SIM_MAX_SLOTS];  /* it drops only large messages */
     uint64_t flap_us[SIM_MAX_SLOTS][SIM_MAX_SLOTS];          /* half a period; 0: steady */
     uint64_t bulk_at_us[SIM_MAX_SLOTS][SIM_MAX_SLOTS];       /* busy: when the newest arrives */
     uint64_t stuck_until_us[SIM_MAX_SLOTS];                  /* all that a slot sends meanwhile */
@@ -334,6 +337,8 @@ void sim_world_found(struct sim_world *w, uint64_t seed,
 void sim_world_play(struct sim_world *w, uint64_t seed);
 /* The same, in a world that is about follower read leases. */
 void sim_world_play_leases(struct sim_world *w, uint64_t seed);
+/* The same, in one whose links may drop only large messages. */
+void sim_world_play_narrow(struct sim_world *w, uint64_t seed);
 
 /* Stops all nodes; what was counted stays. */
 void sim_world_end(struct sim_world *w);
@@ -381,6 +386,8 @@ void sim_process_fill(struct sim_world *w, struct sim_slot *s, bool full);
 void sim_net_send(struct sim_world *w, struct sim_slot *from, struct sim_packet *packet);
 void sim_net_died(struct sim_world *w, const struct sim_slot *s); /* its peers may notice */
 void sim_net_block(struct sim_world *w, uint32_t from, uint32_t to, uint64_t duration_us);
+/* Whether appends are on their way over a measured link that has a rate. */
+bool sim_net_is_carrying(const struct sim_world *w, uint32_t from, uint32_t to);
 void sim_net_heal(struct sim_world *w);
 bool sim_net_is_down(const struct sim_world *w, uint32_t from, uint32_t to);
 
@@ -465,6 +472,12 @@ void sim_slow(struct sim_world *w, uint64_t seed);
 
 /* sim_links.c: plays a seed over links of known delay and rate, and counts bytes and waits. */
 void sim_links(struct sim_world *w, uint64_t seed);
+/* An idle cluster over such links; returns its leader, or NULL if the world has failed. */
+struct sim_slot *sim_links_found(struct sim_world *w, uint64_t seed, uint64_t round_trip_us);
+void sim_links_pass(struct sim_world *w, uint64_t for_us);
+
+/* sim_stalls.c: leaders that cannot commit or apply, over the same links. Part of sim_links(). */
+void sim_stalls(struct sim_world *w, uint64_t seed);
 
 /* sim_settle.c: heals everything and runs until the cluster is at rest, or says why it is not. */
 void sim_settle(struct sim_world *w);

@@ -47,6 +47,16 @@ struct ack_latency {
     uint64_t latency_us; /* of the last one, from append to quorum */
 };
 
+/* This node's stalls, and the back-off of its resignations (stall.c). */
+struct stalls {
+    uint8_t own;     /* raft_note_stalls() */
+    uint64_t fit_us; /* leader: when it was last fit to lead, or had no successor */
+    bool missed;     /* follower: it has refused an append for a gap, and taken none since */
+    uint32_t doublings;
+    uint64_t doubled_us;
+    struct raft_resignation resignation;
+};
+
 struct raft {
     struct raft_options options;
     uint64_t now_us;
@@ -82,6 +92,8 @@ struct raft {
     bool disk_full;              /* this node's: a leader appends only what frees space */
     bool disk_packed;            /* and a follower takes only what frees space */
     bool disk_crowded;           /* no snapshot would find room */
+
+    struct stalls stalls;
 
     struct logview log;
     uint64_t commit_index;
@@ -213,6 +225,12 @@ struct raft_disk_state disk_state(const struct raft *r);
 bool disk_refuses(const struct raft *r); /* leader: ordinary proposals */
 void disk_watch(struct raft *r);
 void disk_learn(struct raft *r, uint64_t write_id); /* this write is about to be done */
+
+/* ---- stall.c ---- */
+void stall_watch(struct raft *r); /* leader; it may step down */
+void stall_term_ends(struct raft *r);
+bool stall_defers_campaign(const struct raft *r);
+uint8_t stall_of(const struct raft *r, raft_id id); /* enum raft_stall */
 
 /* ---- membership.c ---- */
 void membership_bootstrap(struct raft *r, const struct raft_config *learners);

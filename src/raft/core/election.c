@@ -175,7 +175,7 @@ static void ask_again_soon(struct raft *r)
 
 static void pre_campaign(struct raft *r)
 {
-    if (!may_campaign(r)) {
+    if (!may_campaign(r) || stall_defers_campaign(r)) {
         set_leader(r, 0);
         election_reset_timer(r);
         return;

@@ -222,7 +222,7 @@ static void on_refusal(struct raft *r, struct progress *p, const struct raft_msg
     uint64_t hint = m->append_reply.hint_index < prev ? m->append_reply.hint_index : prev - 1;
     if (hint >= logview_floor(&r->log))
         hint = logview_last_at_most(&r->log, hint, m->append_reply.hint_term);
-    progress_probe(p, hint + 1); /* behind the floor: it needs a snapshot */
+    progress_refused(p, hint + 1); /* behind the floor: it needs a snapshot */
 }
 
 void leader_on_append_reply(struct raft *r, const struct raft_msg *m)
@@ -262,6 +262,9 @@ void leader_on_heartbeat_reply(struct raft *r, const struct raft_msg *m)
     struct progress *p = &r->peers[slot];
     p->contact_us = r->now_us;
     p->disk = m->heartbeat_reply.disk;
+    p->stalls = m->heartbeat_reply.stalls;
+    if (p->stalls & RAFT_LINK_RECEIVING)
+        p->received_us = r->now_us;
     if (m->heartbeat_reply.round > r->round) {
         r->dropped++;
         return;
@@ -338,7 +341,7 @@ raft_id leader_best_successor(const struct raft *r, bool sound)
         const struct progress *p = &r->peers[i];
         if (peer_is_self(r, p->id) || !r->config.members[i].voter || p->contact_us == 0 ||
             election_silence_us(r, p->contact_us, r->now_us) > r->options.election_us ||
-            (sound && (p->disk.full || p->disk.stalled)))
+            (sound && (p->disk.full || p->disk.stalled || (p->stalls & RAFT_STALLS_UNFIT))))
             continue;
         if (best == 0 || p->match > best_match) {
             best = p->id;
@@ -366,6 +369,8 @@ void leader_push_transfer(struct raft *r)
 void leader_tick(struct raft *r)
 {
     disk_watch(r);
+    if (r->role == RAFT_LEADER)
+        stall_watch(r);
     if (r->role != RAFT_LEADER)
         return;
     bool removed = r->config_index <= r->commit_index && !membership_is_voter(r, r->options.id);

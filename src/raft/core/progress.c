@@ -11,7 +11,7 @@ void progress_reset(struct progress *p, raft_id id, uint64_t next, uint64_t now_
     memset(p, 0, sizeof(*p));
     p->id = id;
     p->next = next;
-    p->progress_us = now_us;
+    p->progress_us = p->excused_us = now_us;
 }
 
 static void enter(struct progress *p, enum progress_state state)
@@ -27,6 +27,20 @@ void progress_probe(struct progress *p, uint64_t next)
 {
     enter(p, PROGRESS_PROBE);
     p->next = next > p->match ? next : p->match + 1;
+}
+
+void progress_refused(struct progress *p, uint64_t next)
+{
+    progress_probe(p, next);
+    p->losses += p->next == p->refused_next;
+    p->refused_next = p->next;
+}
+
+void progress_excuse(struct progress *p, uint64_t now_us)
+{
+    p->excused_us = now_us;
+    p->refused_next = 0;
+    p->losses = 0;
 }
 
 void progress_replicate(struct progress *p)
@@ -88,6 +102,7 @@ bool progress_matched(struct progress *p, uint64_t match, uint64_t now_us)
         return false;
     p->match = match;
     p->progress_us = p->waiting_us = now_us;
+    progress_excuse(p, now_us);
     p->checks = 0;
     p->check_due = false;
     return true;

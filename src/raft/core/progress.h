@@ -54,6 +54,11 @@ struct progress {
     uint64_t catch_up_since_us;
     uint32_t catch_up_rounds;
     bool caught_up;
+    uint8_t stalls;        /* as its last answer to a heartbeat said */
+    uint64_t excused_us;   /* when it last advanced, or had a reason not to (stall.c) */
+    uint64_t received_us;  /* when it last said that a large message is arriving */
+    uint64_t refused_next; /* where its last refusal made the leader resume */
+    uint32_t losses;       /* refusals since excused_us that led there again */
     uint32_t head;
     uint32_t count;
     uint64_t bytes;
@@ -76,6 +81,12 @@ void progress_check_sent(struct progress *p, uint64_t now_us);
 
 /* Whether the refusal of an append after `prev_index` may be of one that is in flight. */
 bool progress_awaits(const struct progress *p, uint64_t prev_index);
+
+/* It has refused one that was in flight: probes from `next`. */
+void progress_refused(struct progress *p, uint64_t next);
+
+/* Its match has moved, or cannot be expected to: the time of a stall begins again. */
+void progress_excuse(struct progress *p, uint64_t now_us);
 
 /* Appends are pipelined, and it has not left them unanswered past a second check. */
 bool progress_keeps_up(const struct progress *p);

@@ -33,6 +33,7 @@ static void enter(struct raft *r, enum raft_role role)
 static void set_term(struct raft *r, uint64_t term, raft_id vote)
 {
     assert(term >= r->hard.term);
+    stall_term_ends(r);
     r->hard = (struct raft_hard_state){.term = term, .vote = vote};
     effects_write_hard(r);
     holder_drop(r);

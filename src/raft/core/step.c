@@ -441,6 +441,7 @@ struct raft_peer_status raft_peer_status(const struct raft *r, raft_id id, uint6
     int slot = membership_slot(r, id);
     if (peer_is_self(r, id))
         s.disk = disk_state(r);
+    s.stalls = stall_of(r, id);
     if (r->role != RAFT_LEADER || slot < 0)
         return s;
     const struct progress *p = &r->peers[slot];

@@ -306,6 +306,21 @@ bool raft_driver_snapshot_ask(struct raft_driver *driver, raft_id to,
 bool raft_driver_snapshot_piece(struct raft_driver *driver, raft_id to,
                                 const struct raft_net_snapshot_piece *piece, struct buf *data);
 
+/* What does not advance on this node, as enum raft_stall; a lack of space does not count. */
+void raft_driver_set_stalls(struct raft_driver *driver, uint8_t stalls);
+
+/* What the node's watch of its progress samples (node/status/progress_watch.h). */
+struct raft_driver_progress {
+    uint64_t commit_index;
+    bool uncommitted;  /* it leads, and has such entries */
+    bool unapplied;    /* there are committed entries, and no snapshot takes their place */
+    bool in_transit;   /* a large message is arriving here or, if this node leads, at a voter */
+    bool lost_forward; /* it leads, and a member says that a large proposal was lost */
+    uint8_t stalls;    /* of all members together, as far as the core knows */
+    struct raft_resignation resignation;
+};
+struct raft_driver_progress raft_driver_progress(const struct raft_driver *driver);
+
 raft_id raft_driver_leader(const struct raft_driver *driver);
 bool raft_driver_leads(const struct raft_driver *driver);
 uint64_t raft_driver_commit_index(const struct raft_driver *driver);
@@ -320,6 +335,8 @@ struct raft_driver_member_status {
     bool lost_data;              /* it is not, and has asked to start over */
     bool needs_snapshot;         /* known to the leader only */
     struct raft_disk_state disk; /* on the leader, and of this node itself */
+    uint8_t stalls;              /* likewise; of RAFT_STALLS */
+    bool refuses_vote;           /* it has just refused this node a pre-vote */
     struct raft_net_report report;
     int64_t report_ms; /* since it came; -1: none yet, and never from an older release */
     int64_t level; /* that it understands, while a higher one than the cluster's is waited for; -1:

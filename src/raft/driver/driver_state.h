@@ -32,10 +32,11 @@ struct payload_source {
 
 struct member_heard {
     raft_id id;
-    uint64_t at_us;   /* by every message */
-    uint64_t down_us; /* since when it is not connected; 0: it is */
-    bool lost_data;   /* since when it wants to start over, and none may let it */
-    uint32_t fetches; /* appends for it whose entries are being read from the log */
+    uint64_t at_us;      /* by every message */
+    uint64_t down_us;    /* since when it is not connected; 0: it is */
+    bool lost_data;      /* since when it wants to start over, and none may let it */
+    uint64_t refused_us; /* when it last refused this node a pre-vote; 0: never */
+    uint32_t fetches;    /* appends for it whose entries are being read from the log */
     struct raft_net_report report;
     uint64_t report_us; /* when it came; 0: none has */
     int64_t level;      /* upgrading.c: the highest that it understands; -1: not known */
@@ -103,6 +104,11 @@ struct raft_driver {
     bool told_full;          /* as the last RAFT_DISK said */
     bool told_packed;
     struct disk_watch disk;
+
+    /* stalls.c */
+    uint8_t stalls;            /* raft_driver_set_stalls() */
+    uint64_t large_forward_us; /* when a large proposal was last forwarded; 0: never */
+    uint64_t lost_forward_us;  /* when the connection last broke soon after one; 0: never */
 
     pthread_mutex_t fetch_lock;
     struct fetch *fetched; /* by the reader thread, newest first */
@@ -176,6 +182,14 @@ void raft_driver_log_role(const struct raft_driver *driver, const struct raft_ev
 
 /* Part of each step: measures the room, and reports a write that does not end, once a minute. */
 void raft_driver_watch_disk(struct raft_driver *driver, uint64_t now_us);
+
+/* ---- stalls.c ---- */
+
+/* Gives the core what it tells the leader in its answer to a heartbeat. */
+void raft_driver_tell_stalls(struct raft_driver *driver);
+void raft_driver_note_forward(struct raft_driver *driver, struct buf *const *payloads,
+                              uint32_t count);
+void raft_driver_note_broken(struct raft_driver *driver, raft_id peer);
 
 /* ---- upgrading.c ---- */
 

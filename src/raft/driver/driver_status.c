@@ -5,6 +5,7 @@
 #include "raft/driver/driver_state.h"
 
 enum { STALLED_MS = 3000 }; /* beyond the core's longest adaptive timeout */
+enum { REFUSES_MS = 3000 }; /* a node without a leader asks at least twice in that time */
 
 raft_id raft_driver_leader(const struct raft_driver *d)
 {
@@ -74,6 +75,7 @@ static void member_status(struct raft_driver *d, const struct raft_member *m, ui
     *out = (struct raft_driver_member_status){.member = *m,
                                               .contact_ms = -1,
                                               .disk = peer.disk,
+                                              .stalls = peer.stalls & RAFT_STALLS,
                                               .report_ms = -1,
                                               .level = heard ? heard->level : -1};
     if (heard && heard->report_us) {
@@ -97,6 +99,7 @@ static void member_status(struct raft_driver *d, const struct raft_member *m, ui
     bool silent = peer.contact_us != UINT64_MAX && peer.contact_us >= 2 * RAFT_DRIVER_ELECTION_US;
     out->up = heard->down_us == 0 && !silent;
     out->lost_data = heard->lost_data;
+    out->refuses_vote = heard->refused_us && since_ms(heard->refused_us, now_us) < REFUSES_MS;
     if (!out->up)
         out->down_ms = heard->down_us ? since_ms(heard->down_us, now_us) : peer.contact_us / 1000;
 }

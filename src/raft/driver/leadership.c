@@ -38,13 +38,16 @@ bool raft_driver_hand_over(struct raft_driver *d)
     const struct raft_config *config = raft_config(d->core, NULL);
     uint64_t now_us = clock_boot_us(), best_match = 0;
     raft_id best = 0;
+    bool best_fit = false;
     for (uint32_t i = 0; i < config->count; i++) {
         const struct raft_member *m = &config->members[i];
         struct raft_peer_status s = raft_peer_status(d->core, m->id, now_us);
         bool there = raft_net_is_up(d->net, m->id) && s.contact_us <= RAFT_DRIVER_ELECTION_US;
         if (m->id == d->identity.id || !m->voter || !there)
             continue;
-        if (best == 0 || s.match > best_match) {
+        bool fit = !(s.stalls & (RAFT_STALLS_UNFIT | RAFT_STALL_ENTRIES));
+        if (best == 0 || (fit == best_fit ? s.match > best_match : fit)) {
+            best_fit = fit;
             best = m->id;
             best_match = s.match;
         }

@@ -24,6 +24,7 @@ void raft_driver_fill_lags(void *ctx, struct member_lags *lags)
             continue;
         lags->members[lags->count] = m->member.id;
         lags->disks[lags->count] = m->disk;
+        lags->stalls[lags->count] = m->stalls;
         lags->entries[lags->count++] = lag < UINT32_MAX ? (uint32_t)lag : UINT32_MAX;
     }
     memory_free(status);
@@ -39,8 +40,13 @@ static void add_leaders_report(const struct raft_driver *d, const struct raft_dr
         if (leader->lags.members[i] != member)
             continue;
         out->lag = leader->lags.entries[i];
-        if (member != d->identity.id)
+        if (member == d->identity.id) {
+            out->stalls |=
+                leader->lags.stalls[i] & RAFT_STALL_ENTRIES; /* it knows the rest better */
+        } else {
             out->disk = leader->lags.disks[i];
+            out->stalls = leader->lags.stalls[i];
+        }
     }
 }
 
@@ -65,6 +71,7 @@ void raft_driver_member_details(struct raft_driver *d, const struct raft_driver_
             .keys = m->up && details && details->keys.count ? &details->keys : NULL,
             .lag = status->role == RAFT_LEADER ? (int64_t)lag_on_leader(status, m) : -1,
             .disk = m->disk,
+            .stalls = m->stalls,
             .client_address = details ? details->client_address : "",
             .lookup_error = m->up ? NULL : raft_net_peer_lookup_error(d->net, m->member.id),
             .refusal = m->up ? NULL : raft_net_peer_refusal(d->net, m->member.id)};

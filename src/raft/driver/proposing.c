@@ -48,5 +48,6 @@ enum raft_driver_sent raft_driver_propose(struct raft_driver *d, uint64_t seq,
     raft_id leader = raft_leader(d->core);
     if (leader == 0 || !raft_net_forward(d->net, leader, seq, payloads, count))
         return RAFT_SENT_NOWHERE;
+    raft_driver_note_forward(d, payloads, count);
     return RAFT_SENT_FORWARDED;
 }

@@ -25,6 +25,10 @@ static void on_message(void *ctx, const struct raft_msg *msg, struct buf **paylo
         struct member_heard *heard = raft_driver_heard(d, msg->from);
         if (heard)
             heard->at_us = clock_boot_us();
+        if (heard && msg->kind == RAFT_MSG_PREVOTE_REPLY)
+            heard->refused_us = msg->vote_reply.granted ? 0 : heard->at_us;
+        if (msg->kind == RAFT_MSG_HEARTBEAT && msg->heartbeat.round)
+            raft_driver_tell_stalls(d);
         raft_driver_step_with(
             d, &(struct raft_event){.kind = RAFT_MESSAGE, .message = msg},
             (struct payload_source){.payloads = payloads, .metas = msg->append.entries});
@@ -80,8 +84,10 @@ static void on_peer_up(void *ctx, raft_id peer)
 static void on_peer_down(void *ctx, raft_id peer)
 {
     struct raft_driver *d = ctx;
-    if (runs(d))
-        set_up(d, peer, false);
+    if (!runs(d))
+        return;
+    set_up(d, peer, false);
+    raft_driver_note_broken(d, peer);
 }
 
 static void on_peer_lost(void *ctx, raft_id peer)

@@ -50,6 +50,8 @@ static const char *step_down_cause(const struct raft_driver *d, uint64_t now_us)
         return "this node is no longer a voter";
     if (raft_peer_status(d->core, d->identity.id, now_us).disk.stalled)
         return "this node's disk is stalled";
+    if (raft_resignation(d->core).at_us == now_us)
+        return "its entries do not reach a majority";
     return "no response from a majority";
 }
 

@@ -157,6 +157,7 @@ static bool next_frame(struct net_conn *c, size_t at, struct wire_header *header
 static bool handle_frame(struct net_conn *c, size_t at, const struct wire_header *header)
 {
     const uint8_t *body = c->in + at + WIRE_HEADER_BYTES;
+    c->mid_frame = false;
     if (!wire_check(header, body)) {
         refuse_input(c, "a frame with a bad checksum");
         return false;
@@ -272,6 +273,7 @@ static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
     if (n == 0 || c->last || c->closing)
         return;
     c->heard_ms = uv_now(c->net->loop);
+    c->mid_frame = true;
     if (c->tls) {
         take_sealed(c, buf->base, (size_t)n);
         return;

@@ -71,6 +71,7 @@ struct net_conn {
     size_t in_bytes;
     size_t in_capacity;
     uint64_t heard_ms; /* when bytes came last */
+    bool mid_frame;    /* they completed no frame */
 
     TAILQ_ENTRY(net_conn) in_unflushed;
     bool is_unflushed;

@@ -7,7 +7,7 @@
 #include "base/bytes.h"
 #include "raft/net/net.h"
 
-enum { DISK_FULL = 1, DISK_STALLED = 2 };
+enum { DISK_FULL = 1, DISK_STALLED = 2, STALLS_SHIFT = 2 };
 
 size_t details_put(uint8_t out[DETAILS_MAX_BYTES], const struct details *d)
 {
@@ -20,7 +20,8 @@ size_t details_put(uint8_t out[DETAILS_MAX_BYTES], const struct details *d)
         bytes_put_u64(&w, d->lags.members[i]);
         bytes_put_u32(&w, d->lags.entries[i]);
         struct raft_disk_state disk = d->lags.disks[i];
-        bytes_put_u8(&w, (uint8_t)(disk.full * DISK_FULL | disk.stalled * DISK_STALLED));
+        bytes_put_u8(&w, (uint8_t)(disk.full * DISK_FULL | disk.stalled * DISK_STALLED |
+                                   d->lags.stalls[i] << STALLS_SHIFT));
     }
     if (d->client_address[0])
         bytes_put_string(&w, d->client_address);
@@ -46,6 +47,7 @@ static bool decode(struct details *d, struct bytes_reader *r)
         uint8_t disk = bytes_get_u8(r);
         d->lags.disks[i] =
             (struct raft_disk_state){.full = disk & DISK_FULL, .stalled = disk & DISK_STALLED};
+        d->lags.stalls[i] = disk >> STALLS_SHIFT;
     }
     return !r->bad;
 }

@@ -9,6 +9,8 @@
  *     u8 count   count * key ID   u64 term   u8 count   count * (u64 member, u32 lag, u8 disk)
  *     u16 length   -client-addr   (if it has one)
  *
+ * The upper six bits of `disk` are the member's stalls, which releases before 0.5.0 ignore.
+ *
  * Pure; any thread.
  */
 #ifndef RAFTFS_RAFT_NET_DETAILS_H
@@ -34,6 +36,7 @@ struct member_lags {
     raft_id members[RAFT_MAX_MEMBERS];
     uint32_t entries[RAFT_MAX_MEMBERS];
     struct raft_disk_state disks[RAFT_MAX_MEMBERS];
+    uint8_t stalls[RAFT_MAX_MEMBERS]; /* of RAFT_STALLS */
 };
 
 struct details {

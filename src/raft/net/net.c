@@ -427,6 +427,13 @@ bool raft_net_is_up(const struct raft_net *net, raft_id peer)
     return raft_net_reached_at(net, peer) != NULL;
 }
 
+bool raft_net_is_receiving(const struct raft_net *net, raft_id peer)
+{
+    const struct net_peer *p = net_peer_find(net, peer);
+    const struct net_conn *c = p ? p->accepted[WIRE_BULK] : NULL;
+    return c && c->mid_frame && uv_now(net->loop) < c->heard_ms + 1000;
+}
+
 const char *raft_net_reached_at(const struct raft_net *net, raft_id peer)
 {
     const struct net_peer *p = net->peers;

@@ -418,6 +418,9 @@ void raft_net_find_self(struct raft_net *net, const char *address,
 /* After a 0: whether connections are taken there, but not answered. */
 bool raft_net_self_is_silent(const struct raft_net *net);
 
+/* Whether a part of a large frame from this peer has arrived within the last second. */
+bool raft_net_is_receiving(const struct raft_net *net, raft_id peer);
+
 /* Whether both lanes to a peer are up. */
 bool raft_net_is_up(const struct raft_net *net, raft_id peer);
 

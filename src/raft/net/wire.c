@@ -125,6 +125,8 @@ size_t wire_put_message(uint8_t out[WIRE_MAX_HEAD_BYTES], const struct raft_msg 
     case RAFT_MSG_HEARTBEAT_REPLY:
         bytes_put_u64(&w, msg->heartbeat_reply.round);
         put_disk(&w, &msg->heartbeat_reply.disk);
+        if (msg->heartbeat_reply.stalls) /* never below LEVEL_STALLS */
+            bytes_put_u8(&w, msg->heartbeat_reply.stalls);
         break;
     case RAFT_MSG_READ:
         bytes_put_u64(&w, msg->read.token);
@@ -219,6 +221,10 @@ static void get_fields(struct bytes_reader *r, struct raft_msg *msg,
     case RAFT_MSG_HEARTBEAT_REPLY:
         msg->heartbeat_reply.round = bytes_get_u64(r);
         get_disk(r, &msg->heartbeat_reply.disk);
+        if (!r->bad && bytes_left(r) > 0) {
+            msg->heartbeat_reply.stalls = bytes_get_u8(r);
+            r->bad = msg->heartbeat_reply.stalls == 0; /* one encoding for each message */
+        }
         return;
     case RAFT_MSG_READ:
         msg->read.token = bytes_get_u64(r);

@@ -86,7 +86,7 @@ static void every_message_comes_back(void **state)
         {.kind = RAFT_MSG_APPEND, .term = 5, .append = {7, 3, 6, 0, false, NULL}},
         {.kind = RAFT_MSG_APPEND_REPLY, .term = 5, .append_reply = {true, 9, 8, 7, {true, false}}},
         {.kind = RAFT_MSG_HEARTBEAT, .term = 5, .heartbeat = {6, 11, 200000, 1000}},
-        {.kind = RAFT_MSG_HEARTBEAT_REPLY, .term = 5, .heartbeat_reply = {11, {false, true}}},
+        {.kind = RAFT_MSG_HEARTBEAT_REPLY, .term = 5, .heartbeat_reply = {11, {false, true}, 0}},
         {.kind = RAFT_MSG_READ, .term = 5, .read = {12, true}},
         {.kind = RAFT_MSG_READ_REPLY, .term = 5, .read_reply = {12, 9, true, 400}},
         {.kind = RAFT_MSG_TIMEOUT_NOW, .term = 5},
@@ -117,6 +117,22 @@ static void every_message_comes_back(void **state)
     }
     buf_unref(command);
     buf_unref(config);
+}
+
+/* Earlier releases refuse the longer answer, so one without stalls must stay as it was. */
+static void stalls_take_a_byte_only_if_there_are_any(void **state)
+{
+    (void)state;
+    struct raft_msg back, reply = {.kind = RAFT_MSG_HEARTBEAT_REPLY, .term = 5};
+    struct buf *plain = body_of(&reply, NULL);
+    reply.heartbeat_reply.stalls = RAFT_STALL_APPLYING | RAFT_LINK_RECEIVING;
+    struct buf *stalled = body_of(&reply, NULL);
+    assert_int_equal(plain->bytes, 19);
+    assert_int_equal(stalled->bytes, 20);
+    assert_true(decode(&back, stalled->data, stalled->bytes));
+    assert_int_equal(back.heartbeat_reply.stalls, reply.heartbeat_reply.stalls);
+    buf_unref(plain);
+    buf_unref(stalled);
 }
 
 static void greetings_come_back(void **state)
@@ -437,6 +453,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(every_message_comes_back),
+        cmocka_unit_test(stalls_take_a_byte_only_if_there_are_any),
         cmocka_unit_test(greetings_come_back),
         cmocka_unit_test(forwards_come_back),
         cmocka_unit_test(changes_come_back),
