@@ -61,6 +61,14 @@ groups:
         annotations:
           summary: "{{ $labels.node }} has stopped reporting: is it running?"
 
+      - alert: RaftfsStalled
+        expr: group by (cluster, instance, node) (raftfs_stalled == 1)
+        for: 10s
+        labels:
+          severity: critical
+        annotations:
+          summary: "Work on {{ $labels.node }} does not advance: see the health line of its .status"
+
       - alert: RaftfsDiskStalled
         expr: raftfs_disk_stalled == 1
         for: 10s

@@ -18,6 +18,13 @@
 
 enum { CLIENT_TICK_MS = 100, CLIENT_HEALTH_BYTES = 2048, CLIENT_PROBLEM_BYTES = 640 };
 
+enum { CLIENT_BEHIND_MS = 5000 }; /* without a barrier that has passed, until `health:` says so */
+
+/* For the log and for `health:`. */
+#define CLIENT_CHANGES_STALLED                                                                   \
+    "changes stalled: none has completed for over %d s. Check the network and MTU between this " \
+    "client and its member, and health: there"
+
 /* Of all that went wrong with the members, the most telling is shown: the last in this list. */
 enum problem_kind {
     PROBLEM_NONE = 0,
@@ -106,6 +113,8 @@ struct client_barriers {
 struct client_session {
     struct contact contact;
     struct changes *changes;
+    struct stall stall; /* of the changes */
+    bool logged_stall;
     uint64_t boot;
     bool attached;      /* to the connection */
     bool renewed;       /* its lock lease, since then */

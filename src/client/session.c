@@ -335,6 +335,21 @@ bool session_receive(struct client *c, uint8_t type, struct bytes_reader *body)
     }
 }
 
+/* While the feed is behind, `health:` has a line that says more. */
+static void watch_progress(struct client *c, uint64_t now_us)
+{
+    struct client_session *s = &c->session;
+    stall_observe(&s->stall, changes_progress(s->changes), now_us);
+    if (c->barriers.stalled_ms >= CLIENT_BEHIND_MS)
+        stall_excuse(&s->stall);
+    bool stalled = stall_has_lasted(&s->stall, STALL_S);
+    if (stalled && !s->logged_stall)
+        report_warn(CLIENT_CHANGES_STALLED, STALL_S);
+    else if (!stalled && s->logged_stall)
+        report_info("no work is stalled any more");
+    s->logged_stall = stalled;
+}
+
 void session_tick(struct client *c)
 {
     struct client_session *s = &c->session;
@@ -343,6 +358,7 @@ void session_tick(struct client *c)
     assert(!s->attached || (uplink_out(c) && session_number(c) && !s->displaced));
     contact_poll(&s->contact, now_us);
     changes_expire(s->changes, now_us);
+    watch_progress(c, now_us);
     list_for_each (link, &s->lock_queries) {
         struct lock_query *q = list_entry(link, struct lock_query, link);
         if (contact_refuses(&s->contact, now_us) ||

@@ -14,11 +14,7 @@
 #include "daemon/exposition.h"
 #include "store/sqlite/vfs.h"
 
-enum {
-    BEHIND_MS = 5000,
-    UNREADABLE_US = 60 * 1000 * 1000,
-    LABELS_BYTES = RAFT_NAME_BYTES + 3 * PATH_MAX + 64
-};
+enum { UNREADABLE_US = 60 * 1000 * 1000, LABELS_BYTES = RAFT_NAME_BYTES + 3 * PATH_MAX + 64 };
 
 int64_t client_age_ms(const struct client *c)
 {
@@ -51,6 +47,15 @@ static bool falls_back(const struct client *c)
 
 /* ---- Health ---- */
 
+/* A barrier passes once all before it is applied, so that covers the feed and the replica too. */
+static uint8_t stalls_of(const struct client *c)
+{
+    bool reads = !c->local_reads && c->barriers.stalled_ms >= STALL_S * 1000;
+    reads = reads || (c->mount && mount_has_old_query(c->mount, STALL_S));
+    bool changes = stall_has_lasted(&c->session.stall, STALL_S);
+    return (reads ? RAFT_STALL_READS : 0) | (changes ? RAFT_STALL_CHANGES : 0);
+}
+
 /* Coarse, because each change of the health line wakes those who poll .status. */
 static void add_age(const struct client *c, struct text *t)
 {
@@ -68,7 +73,7 @@ static void add_age(const struct client *c, struct text *t)
 static bool add_feed_problem(const struct client *c, struct text *t)
 {
     const struct uplink *u = &c->uplink;
-    if (u->state == UPLINK_CONFIRMED && c->barriers.stalled_ms < BEHIND_MS)
+    if (u->state == UPLINK_CONFIRMED && c->barriers.stalled_ms < CLIENT_BEHIND_MS)
         return false;
     if (u->problem.kind == PROBLEM_UNREACHABLE && u->failed_rounds > 0 && !is_connected(c))
         text_add(t, "no member is reachable: %s", u->problem.text);
@@ -122,6 +127,11 @@ static void add_problem(const struct client *c, struct text *t)
         text_add(t, "opening a session through %s: changes wait for it", c->notes.welcome.member);
     else if (read_failed_us && clock_mono_us() < read_failed_us + UNREADABLE_US)
         text_add(t, "%s/store.db cannot be read, so some reads fail: check this machine's disk",
+                 c->options->data_dir);
+    else if (stall_has_lasted(&c->session.stall, STALL_S))
+        text_add(t, CLIENT_CHANGES_STALLED, STALL_S);
+    else if (stalls_of(c) & RAFT_STALL_READS)
+        text_add(t, "reads stalled: no progress for over %d s. Check the disk of %s", STALL_S,
                  c->options->data_dir);
     else if (degraded_describe(degraded))
         text_add(t, "%s", degraded);
@@ -206,6 +216,7 @@ size_t client_status_text(struct client *c, char *out, size_t out_bytes)
     status_add_process(&t);
     text_add(&t, "history: off\n");
     text_add(&t, "fallback: %s\n", falls_back(c) ? "yes" : "no");
+    status_add_stalls(&t, stalls_of(c));
     add_members(&t, c);
     return t.used;
 }
@@ -264,6 +275,7 @@ size_t client_metrics_text(struct client *c, const struct op_stats *fuse, char *
     metric_add_shared(&p, (clock_mono_us() - c->started_us) / 1000, strcmp(health, "ok") == 0, fuse,
                       0);
     metric_add_fallback(&p, falls_back(c), fuse);
+    metric_add_stalls(&p, stalls_of(c));
     metric_add_numbers(&p, numbers, sizeof(numbers) / sizeof(numbers[0]));
     if (age_ms >= 0)
         metric_add_duration(&p, "client_age_seconds",

@@ -39,6 +39,8 @@ struct changes {
     uint64_t hold_until_us;
     uint32_t window_limit;
     struct histogram took;
+    uint64_t answered;   /* applied, or refused for lack of space */
+    uint64_t unanswered; /* given up, or refused for lack of contact */
 };
 
 /* One run of consecutive changes on its way to the driver. */
@@ -106,7 +108,9 @@ void changes_submit(struct changes *c, struct backend_change *change)
     change->seq = 0;
     change->copies = 0;
     change->state = CHANGE_ASKED;
-    if (c->refusing || contact_refuses(c->contact, change->asked_us))
+    bool no_contact = contact_refuses(c->contact, change->asked_us);
+    c->unanswered += no_contact;
+    if (c->refusing || no_contact)
         finish(change, -EROFS, NULL);
     else
         queue_push(&c->asked, &change->link);
@@ -248,6 +252,7 @@ static void fail_full(struct changes *c, uint64_t seq, uint32_t count, uint64_t 
         if (!change || change->copies > 0)
             continue;
         forget(c, s);
+        c->answered++;
         finish(change, -ENOSPC, NULL);
     }
 }
@@ -366,6 +371,7 @@ bool changes_applied(struct changes *c, const struct store_result *result)
     if (change) {
         forget(c, result->seq);
         uint64_t now_us = clock_mono_us();
+        c->answered++;
         contact_progress(c->contact, now_us);
         histogram_add(&c->took, now_us - change->asked_us);
         finish(change, 0, result);
@@ -385,6 +391,7 @@ static struct backend_change *oldest(struct changes *c)
 static void give_up(struct changes *c, struct backend_change *change)
 {
     take_out(c, change);
+    c->unanswered++;
     finish(change, change->copies ? -ETIMEDOUT : -EROFS, NULL);
 }
 
@@ -412,4 +419,9 @@ const struct histogram *changes_took(const struct changes *c)
 bool changes_pending(struct changes *c)
 {
     return oldest(c) != NULL;
+}
+
+struct stall_sample changes_progress(struct changes *c)
+{
+    return (struct stall_sample){changes_pending(c), c->answered, c->unanswered};
 }

@@ -22,6 +22,7 @@
 #include "backend.h"
 #include "daemon/contact.h"
 #include "daemon/queue.h"
+#include "daemon/stall.h"
 #include "raft/driver/driver.h"
 
 struct changes;
@@ -84,6 +85,7 @@ bool changes_applied(struct changes *changes, const struct store_result *result)
 const struct buf *changes_command(struct changes *changes, uint64_t seq);
 
 bool changes_pending(struct changes *changes);
+struct stall_sample changes_progress(struct changes *changes);
 
 /* How long those took that were applied, from when they were asked for. */
 const struct histogram *changes_took(const struct changes *changes);

@@ -7,6 +7,7 @@
 #include "base/report.h"
 #include "daemon/successor.h"
 #include "fuse/request/op_stats.h"
+#include "raft/raft.h"
 
 void metric_begin(struct metrics_page *p, const char *name, const char *type, const char *help)
 {
@@ -86,4 +87,27 @@ void status_add_process(struct text *t)
     text_add(t, "restart_error: %s\n", history.error[0] ? history.error : "-");
     text_add(t, "options: %s\n", successor_options());
     text_add(t, "conf_error: %s\n", misconfig_get(MISCONFIG_CONF_FILE, error) ? error : "-");
+}
+
+/* By the bits of enum raft_stall. */
+static const char *const stall_names[] = {"entries",      "commits", "applying",
+                                          "housekeeping", "changes", "reads"};
+enum { STALL_NAMES = sizeof(stall_names) / sizeof(stall_names[0]) };
+_Static_assert(RAFT_STALLS == (1 << STALL_NAMES) - 1, "each has a name");
+
+void metric_add_stalls(struct metrics_page *p, uint8_t stalls)
+{
+    metric_begin(p, "stalled", "gauge",
+                 "Whether this kind of work is waiting and does not advance.");
+    for (unsigned i = 0; i < STALL_NAMES; i++)
+        metric_add_labelled(p, "stalled", "work", stall_names[i], (stalls >> i) & 1);
+}
+
+void status_add_stalls(struct text *t, uint8_t stalls)
+{
+    text_add(t, "stalled:");
+    for (unsigned i = 0; i < STALL_NAMES; i++)
+        if ((stalls >> i) & 1)
+            text_add(t, " %s", stall_names[i]);
+    text_add(t, stalls ? "\n" : " -\n");
 }

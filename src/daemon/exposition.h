@@ -45,6 +45,9 @@ void metric_add_shared(struct metrics_page *p, uint64_t uptime_ms, bool healthy,
 
 /* Of consistency=fallback. */
 void metric_add_fallback(struct metrics_page *p, bool active, const struct op_stats *fuse);
+/* The metric and the line of .status that name what does not advance (enum raft_stall). */
+void metric_add_stalls(struct metrics_page *p, uint8_t stalls);
+void status_add_stalls(struct text *t, uint8_t stalls);
 
 /* The lines of .status from `pid` to `conf_error`. */
 void status_add_process(struct text *t);

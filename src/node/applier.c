@@ -14,6 +14,7 @@
 #include "base/report.h"
 #include "base/thread.h"
 #include "store/apply/work.h"
+#include "store/sqlite/vfs.h"
 
 enum {
     BATCH_ENTRIES = 1024,
@@ -41,6 +42,7 @@ struct applier {
     pthread_t thread;
     uint32_t pending;  /* entries that the thread has, or has had: the loop has no result yet */
     atomic_bool ended; /* nothing is applied any more */
+    atomic_int error;  /* applier_error() */
 
     pthread_mutex_t lock;
     pthread_cond_t added;
@@ -118,6 +120,7 @@ static struct batch *take_batch(struct applier *a)
 
 static void report_failure(struct applier *a, int status)
 {
+    a->error = status;
     if (report_is_due(&a->reported_us))
         report_error("store.db: changes cannot be written: %s. Reads fail or return older data; "
                      "the node resumes when %s",
@@ -157,6 +160,7 @@ static int apply(struct applier *a, struct batch *b)
         }
         nanosleep(&(struct timespec){.tv_nsec = RETRY_MS * 1000000L}, NULL);
     }
+    a->error = 0;
     memory_free(entries);
     return status;
 }
@@ -287,6 +291,8 @@ static void run_save(struct applier *a)
     a->save_us = 0;
     pthread_mutex_unlock(&a->lock);
     int status = a->ended ? 0 : store_save(a->options.store);
+    if (status == 0 || status == -EUCLEAN)
+        a->error = 0;
     if (status == -EUCLEAN)
         damaged(a);
     else if (status < 0)
@@ -308,6 +314,7 @@ static void sleep_on(struct applier *a)
 static void *apply_thread(void *arg)
 {
     struct applier *a = arg;
+    vfs_count_reads();
     pthread_mutex_lock(&a->lock);
     while (a->count > 0 || !a->closing) {
         if (a->count > 0)
@@ -387,6 +394,20 @@ void applier_add(struct applier *a, const struct raft_entry *entries, uint32_t c
 bool applier_has_pending(const struct applier *a)
 {
     return a->pending > 0;
+}
+
+int applier_error(const struct applier *a)
+{
+    return a->error;
+}
+
+uint64_t applier_cpu_us(const struct applier *a)
+{
+    clockid_t clock;
+    struct timespec t = {0};
+    if (pthread_getcpuclockid(a->thread, &clock) == 0)
+        clock_gettime(clock, &t);
+    return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
 }
 
 void applier_call(struct applier *a, void (*call)(void *ctx), void *ctx)

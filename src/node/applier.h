@@ -43,6 +43,12 @@ void applier_add(struct applier *applier, const struct raft_entry *entries, uint
 /* Whether entries were added whose callbacks have not run yet. */
 bool applier_has_pending(const struct applier *applier);
 
+/* The negative errno with which applying or saving is failing and being retried; or 0. */
+int applier_error(const struct applier *applier);
+
+/* The processor time that the apply thread has used. */
+uint64_t applier_cpu_us(const struct applier *applier);
+
 /*
  * Runs `call` on the apply thread once all that was added is applied, unless it is closed before.
  * One at a time, and nothing is added until it has run.

@@ -98,7 +98,8 @@ static void settle(struct node *n, uint64_t now_us)
 {
     node_handle_missing_file(n);
     raft_driver_applied(n->driver, store_applied_index(n->store));
-    /* These three call changes_submit() themselves, so they come before changes_pump(). */
+    /* These four call changes_submit() themselves, so they come before changes_pump(). */
+    progress_watch_pump(n, now_us);
     uint64_t again_us = leases_pump(&n->leases, n->driver, &n->contact, n->mount, now_us);
     again_us = earlier(again_us, expiring_pump(&n->expiring, raft_driver_leads(n->driver), now_us));
     again_us = earlier(again_us, overdue_pump(&n->overdue, raft_driver_leads(n->driver), now_us));

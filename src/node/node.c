@@ -509,6 +509,7 @@ static void close_requests(struct node *n)
     leases_close(&n->leases);
     overdue_close(&n->overdue);
     expiring_close(&n->expiring);
+    progress_watch_close(n);
     changes_close(n->changes);
 }
 

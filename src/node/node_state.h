@@ -41,6 +41,7 @@
 #include "node/status/event_lines.h"
 #include "node/status/fleet_watch.h"
 #include "node/status/health.h"
+#include "node/status/progress_watch.h"
 #include "node/status/status_files.h"
 
 enum { NODE_PATH_BYTES = 4096, NODE_WATCHED_FILES = 2 };
@@ -123,6 +124,7 @@ struct node {
     struct list surveys;
     struct fleet_watch fleet_watch;
     struct clock_watch clock_watch;
+    struct progress_watch progress;
     struct snapshots *snapshots;
     struct compaction *compaction;
     struct rescue rescue;

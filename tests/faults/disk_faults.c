@@ -15,6 +15,7 @@
  *     DIR/fail-read   one pread(2) fails with EIO
  *     DIR/bad-page    each pread(2) at the offset that this symbolic link spells fails with EIO
  *     DIR/unreadable  each pread(2) fails with EIO while the file is there
+ *     DIR/unwritable  each pwrite(2) fails with EIO while the file is there
  *     DIR/stall-read  each pread(2) waits until the file is gone, and makes DIR/stalled
  *
  * While fail-read, unreadable or stall-read is there, nothing is in the page cache for who asks by
@@ -137,6 +138,10 @@ ssize_t pwrite64(int fd, const void *data, size_t bytes, off64_t offset)
 {
     write_function *real;
     *(void **)&real = dlsym(RTLD_NEXT, "pwrite64");
+    if (concerned(fd) && has_switch("unwritable")) {
+        errno = EIO;
+        return -1;
+    }
     return concerned(fd) && has_switch("lose") ? (ssize_t)bytes : real(fd, data, bytes, offset);
 }
 

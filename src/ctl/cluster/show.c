@@ -275,11 +275,19 @@ static bool serves_its_replica(const struct facts *f)
     return facts_is_client(f) && (local || strcmp(facts_get(f, "fallback"), "yes") == 0);
 }
 
+/* Stalled housekeeping fails no request. Earlier releases have no such line. */
+static bool is_stalled(const struct facts *f)
+{
+    const char *stalled = facts_get(f, "stalled");
+    return *stalled && strcmp(stalled, "-") != 0 && strcmp(stalled, "housekeeping") != 0;
+}
+
 /* A joining node sees the quorum as soon as the leader replicates to it, before it is added. */
 static bool is_ready(const struct facts *f)
 {
     static const char joining[] = "not a member yet";
-    return facts_has_quorum(f) && strncmp(facts_get(f, "health"), joining, strlen(joining)) != 0;
+    return facts_has_quorum(f) && !is_stalled(f) &&
+           strncmp(facts_get(f, "health"), joining, strlen(joining)) != 0;
 }
 
 int ctl_wait(const struct ctl *ctl)

@@ -25,6 +25,8 @@ struct barriers {
     uint64_t probed_us;
     uint64_t hold_until_us;
     uint64_t unanswered_us; /* since when a read index is wanted in vain; 0: none is */
+    uint64_t passed;
+    uint64_t timed_out;
 
     bool session_open;
     uint64_t applied_index;
@@ -66,10 +68,18 @@ void barriers_close(struct barriers *b)
 
 static void pass(struct barriers *b, struct backend_barrier *barrier)
 {
-    if (!b->session_open && (barrier->need_session || !b->local))
+    if (!b->session_open && (barrier->need_session || !b->local)) {
         queue_push(&b->sessionless, &barrier->link);
-    else
-        barrier->done(barrier, 0);
+        return;
+    }
+    b->passed++;
+    barrier->done(barrier, 0);
+}
+
+static void time_out(struct barriers *b, struct backend_barrier *barrier)
+{
+    b->timed_out++;
+    barrier->done(barrier, -ETIMEDOUT);
 }
 
 static void index_known(struct barriers *b, struct backend_barrier *barrier, uint64_t index)
@@ -98,7 +108,7 @@ void barriers_submit(struct barriers *b, struct backend_barrier *barrier)
     else if (local && (b->session_open || !barrier->need_session))
         barrier->done(barrier, 0);
     else if (contact_refuses(b->contact, barrier->asked_us))
-        barrier->done(barrier, -ETIMEDOUT);
+        time_out(b, barrier);
     else if (local)
         pass(b, barrier);
     else
@@ -254,7 +264,7 @@ static void expire_queue(struct barriers *b, struct queue *q, uint64_t now_us)
 {
     struct backend_barrier *barrier;
     while ((barrier = take_expired(b, q, now_us)))
-        barrier->done(barrier, -ETIMEDOUT);
+        time_out(b, barrier);
 }
 
 /* What the others have can be had from them: no loss of contact, so each waits for its own time. */
@@ -285,4 +295,9 @@ bool barriers_pending(struct barriers *b)
     for (int i = 0; i < ROUNDS; i++)
         pending = pending || !queue_empty(&b->rounds[i].batch);
     return pending;
+}
+
+struct stall_sample barriers_progress(struct barriers *b)
+{
+    return (struct stall_sample){barriers_pending(b), b->passed, b->timed_out};
 }

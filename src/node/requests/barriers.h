@@ -15,6 +15,7 @@
 #include "backend.h"
 #include "daemon/contact.h"
 #include "daemon/queue.h"
+#include "daemon/stall.h"
 #include "raft/driver/driver.h"
 
 struct barriers;
@@ -56,5 +57,6 @@ void barriers_session_open(struct barriers *barriers);
 
 void barriers_expire(struct barriers *barriers, uint64_t now_us);
 bool barriers_pending(struct barriers *barriers);
+struct stall_sample barriers_progress(struct barriers *barriers);
 
 #endif

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 #include "node/requests/expiring.h"
 
+#include <errno.h>
+
 #include "base/level.h"
 #include "base/map.h"
 
@@ -120,7 +122,9 @@ static void find(uv_work_t *work)
         e->elapsed.shortest_ttl_s = e->elapsed.count = 0;
     e->since_tick_us =
         e->elapsed.count ? ages_of(&e->ages, e->elapsed.ticks[0].index, e->asked_us) : 0;
-    if (store_find_expired(e->store, &ages, e->found, EXPIRING_AT_ONCE, &e->found_count) < 0)
+    int status = store_find_expired(e->store, &ages, e->found, EXPIRING_AT_ONCE, &e->found_count);
+    e->unreadable = status == -EIO;
+    if (status < 0)
         e->found_count = 0;
 }
 
@@ -129,6 +133,7 @@ static void on_found(uv_work_t *work, int status)
     (void)status;
     struct expiring *e = work->data;
     e->asking = false;
+    e->queries += !e->unreadable;
     if (e->closing)
         return;
     if (tick_is_due(e))
@@ -160,4 +165,9 @@ uint64_t expiring_pump(struct expiring *e, bool leads, uint64_t now_us)
     e->asked_us = now_us;
     uv_queue_work(e->loop, &e->query, find, on_found);
     return UINT64_MAX;
+}
+
+struct stall_sample expiring_progress(const struct expiring *e)
+{
+    return (struct stall_sample){.waits = e->asking || e->unreadable, .advanced = e->queries};
 }

@@ -43,6 +43,8 @@ struct expiring {
     uv_work_t query;
     bool asking; /* the query owns `ages`, `asked_us`, `elapsed` and the results */
     bool closing;
+    bool unreadable;  /* the query's: the disk has failed it */
+    uint64_t queries; /* that it has not */
     struct ages ages;
     uint64_t applied_index; /* as of the last loop iteration */
     uint64_t note_us;       /* when to take the next sample */
@@ -62,6 +64,8 @@ void expiring_init(struct expiring *expiring, struct store *store, struct change
 
 /* Before `changes` is closed. The memory is needed until the loop is closed, too. */
 void expiring_close(struct expiring *expiring);
+
+struct stall_sample expiring_progress(const struct expiring *expiring);
 
 /* Once per loop iteration; returns when to call again. */
 uint64_t expiring_pump(struct expiring *expiring, bool leads, uint64_t now_us);

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 #include "node/requests/leases.h"
 
+#include <errno.h>
+
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/memory.h"
@@ -149,7 +151,9 @@ static void ask_for_holders(uv_work_t *work)
     uint32_t capacity = (uint32_t)(l->holders.capacity / sizeof(struct store_holder)), count;
     for (capacity = capacity ? capacity : FIRST_HOLDERS;; capacity *= 2) {
         void *all = array_extend(&l->holders, capacity * sizeof(struct store_holder));
-        if (store_lock_holders(l->store, all, capacity, &count) < 0)
+        int status = store_lock_holders(l->store, all, capacity, &count);
+        l->unreadable = status == -EIO;
+        if (status < 0)
             count = 0;
         l->holders.bytes = count < capacity ? count * sizeof(struct store_holder) : 0;
         if (count < capacity)
@@ -162,6 +166,7 @@ static void on_holders(uv_work_t *work, int status)
     (void)status;
     struct leases *l = work->data;
     l->asking = false;
+    l->queries += !l->unreadable;
     if (l->closing)
         array_free(&l->holders);
 }
@@ -243,6 +248,11 @@ static bool is_doubtful(const struct leases *l, const struct contact *contact, u
     uint64_t trusted_us = l->length_us - l->length_us / 4, since_us = contact->no_leader_since_us;
     return (l->iteration_us && now_us >= l->iteration_us + trusted_us) ||
            (since_us && now_us >= since_us + trusted_us);
+}
+
+struct stall_sample leases_progress(const struct leases *l)
+{
+    return (struct stall_sample){.waits = l->asking || l->unreadable, .advanced = l->queries};
 }
 
 uint64_t leases_pump(struct leases *l, struct raft_driver *driver, const struct contact *contact,

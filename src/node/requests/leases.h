@@ -41,6 +41,8 @@ struct leases {
     uv_work_t query;
     bool asking;
     bool closing;
+    bool unreadable;       /* the query's: the disk has failed it */
+    uint64_t queries;      /* that it has not */
     uint64_t self;         /* this node's incarnation */
     uint64_t led_from_us;  /* 0: this node does not lead */
     uint64_t check_us;     /* when to check the holders next */
@@ -55,6 +57,8 @@ void leases_init(struct leases *leases, uint64_t length_us, struct store *store,
 
 /* Before `changes` is closed. The memory is needed until the loop is closed, too. */
 void leases_close(struct leases *leases);
+
+struct stall_sample leases_progress(const struct leases *leases);
 
 /* Once per loop iteration; returns when to call again. `mount` may be NULL. */
 uint64_t leases_pump(struct leases *leases, struct raft_driver *driver,

@@ -156,11 +156,11 @@ static bool no_quorum(const struct health_facts *f, struct text *t)
         add_lost_data_remedy(f, t);
     else if (add_known_cause(f, t))
         return true;
-    else if (add_members(t, f->raft, is_down))
+    else if (!add_members(t, f->raft, is_down))
+        text_add(t, "An election is in progress");
+    else if (!stall_add_cut_link(f->raft, t))
         text_add(t,
                  " cannot be reached: start the stopped members, check the network and firewall");
-    else
-        text_add(t, "An election is in progress");
     return true;
 }
 
@@ -282,6 +282,17 @@ static bool own_identity(const struct health_facts *f, struct text *t)
                  "%s/identity cannot be written, so this node accepts no changes: check its disk",
                  f->data_dir);
     return f->identity_unwritable;
+}
+
+static bool applying_stalled(const struct health_facts *f, struct text *t)
+{
+    return stall_add_applying(&f->stalls, t);
+}
+
+/* After all rows that name a cause of it. */
+static bool work_stalled(const struct health_facts *f, struct text *t)
+{
+    return stall_add_other(&f->stalls, t);
 }
 
 static bool requests_stuck(const struct health_facts *f, struct text *t)
@@ -510,34 +521,21 @@ static bool feature_off(const struct health_facts *f, struct text *t)
 
 /* The most urgent first. */
 static bool (*const faults[])(const struct health_facts *facts, struct text *text) = {
-    directory_lost,
-    bootstrapped_by_mistake,
-    key_dropped,
-    former_member,
-    ignored_join,
-    cannot_join,
-    no_quorum,
-    own_replica,
-    trees_differ,
-    has_evicted,
-    own_disk,
-    own_store,
-    own_identity,
-    requests_stuck,
-    notifier_stuck,
-    far_behind,
-    member_down,
-    member_far_behind,
-    member_corrupt,
-    scrub_failed,
-    bad_snapshot,
-    member_disk_full,
-    member_disk_stalled,
-    wrong_clock,
-    overloaded,
-    upgrade_not_over,
-    left_open,
-    history_lost,
+    directory_lost,    bootstrapped_by_mistake,
+    key_dropped,       former_member,
+    ignored_join,      cannot_join,
+    no_quorum,         own_replica,
+    trees_differ,      has_evicted,
+    own_disk,          own_store,
+    own_identity,      requests_stuck,
+    applying_stalled,  notifier_stuck,
+    far_behind,        member_down,
+    member_far_behind, member_corrupt,
+    scrub_failed,      bad_snapshot,
+    member_disk_full,  member_disk_stalled,
+    work_stalled,      wrong_clock,
+    overloaded,        upgrade_not_over,
+    left_open,         history_lost,
     feature_off,
 };
 

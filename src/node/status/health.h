@@ -18,6 +18,7 @@
 #include "node/history/usage.h"
 #include "node/repair/scrub_state.h"
 #include "node/status/clock_skew.h"
+#include "node/status/stall_text.h"
 #include "raft/driver/member_details.h"
 #include "store/snapshot/snapshot.h"
 
@@ -52,6 +53,7 @@ struct health_facts {
     struct scrub_state scrub;
     struct recorder_usage history;
     struct mount_stuck stuck;
+    struct stall_facts stalls;
     const char *overloading_client;   /* base/admission.h; or NULL */
     const uint32_t *overloading_user; /* likewise */
     const char *degraded;             /* the line of base/degraded.h; or NULL */

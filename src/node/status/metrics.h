@@ -30,6 +30,7 @@ struct metrics_source {
     const struct snapshot *snapshot; /* the newest; index 0: there is none */
     bool healthy;
     bool falls_back;
+    uint8_t stalls; /* enum raft_stall */
     uint64_t uptime_ms;
     uint64_t log_bytes;
     struct disk_space disk;  /* of the data directory */

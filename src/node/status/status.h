@@ -31,6 +31,7 @@ struct status_source {
     const char *access;  /* which peers are admitted (raft/net/keyring.h) */
     const char *consistency;
     bool falls_back; /* reads are answered without a quorum */
+    uint8_t stalls;  /* enum raft_stall */
     struct scrub_state scrub;
     uint64_t scrub_round; /* the last that was requested on this node; 0: none */
 };

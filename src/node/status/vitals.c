@@ -114,6 +114,7 @@ void node_health(struct node *n, const struct raft_driver_status *raft, char out
             .overloading_client =
                 n->clients && clients_overloader(n->clients, client) ? client : NULL,
             .overloading_user = mount && mount_overloading_user(mount, now_us, &uid) ? &uid : NULL,
+            .stalls = progress_watch_facts(n, raft, details),
             .stuck = stuck},
         out);
     memory_free(known);

@@ -61,6 +61,8 @@ enum { DATABASE_HEADER_BYTES = 100, EXTENT_PAGES = 64 };
 
 static sqlite3_vfs *system_vfs;
 static _Atomic(uint64_t) read_failed_us;
+static _Atomic(uint64_t) transfers;
+static _Thread_local bool counts_reads;
 
 static uint64_t page_checksum(const uint8_t *page, uint64_t number)
 {
@@ -140,6 +142,8 @@ static bool page_report_is_due(struct vfs_file *f, uint64_t page)
 static int read_page(struct vfs_file *f, uint8_t page[VFS_PAGE_BYTES], sqlite3_int64 offset)
 {
     int rc = f->system->pMethods->xRead(f->system, page, VFS_PAGE_BYTES, offset);
+    if (counts_reads)
+        transfers++;
     if (rc == SQLITE_IOERR_SHORT_READ)
         rc = SQLITE_OK;
     if (rc != SQLITE_OK || vfs_page_is_good(page, page_number(offset)))
@@ -202,6 +206,7 @@ static int file_write(sqlite3_file *file, const void *data, int bytes, sqlite3_i
 {
     struct vfs_file *f = (struct vfs_file *)file;
     sqlite3_file *sys = f->system;
+    transfers++;
     if (!is_page(bytes, offset))
         return sys->pMethods->xWrite(sys, data, bytes, offset);
     uint8_t page[VFS_PAGE_BYTES];
@@ -475,6 +480,16 @@ void vfs_set_small_extents(sqlite3 *db, int fd)
 void vfs_set_quiet(sqlite3 *db)
 {
     sqlite3_file_control(db, "main", CONTROL_QUIET, NULL);
+}
+
+uint64_t vfs_transfers(void)
+{
+    return transfers;
+}
+
+void vfs_count_reads(void)
+{
+    counts_reads = true;
 }
 
 uint64_t vfs_read_failed_us(void)

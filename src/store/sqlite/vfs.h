@@ -58,6 +58,13 @@ void vfs_set_quiet(sqlite3 *db);
 /* When the disk last failed to read a database, on clock_mono_us(); 0: never. Any thread. */
 uint64_t vfs_read_failed_us(void);
 
+/*
+ * Grows with each write to a database or its write-ahead log, and with each page that a thread
+ * reads after it has called vfs_count_reads(). Any thread.
+ */
+uint64_t vfs_transfers(void);
+void vfs_count_reads(void);
+
 /* Registers the VFS; once or more, any thread. 0 or -EIO. */
 int vfs_register(void);
 

@@ -187,6 +187,25 @@ def test_a_disk_is_slow_and_then_stalls(cluster):
     r.check()
 
 
+def test_a_store_cannot_be_written(cluster):
+    node = cluster.add()
+    disk = FaultyDisk(node, "store.db-wal")
+    node.start()
+    node.wait_quorum(1)
+    node.write("key", "value")
+    r = Recording(cluster)
+    r.scrape(2)
+    r.expect("Stalled")
+    disk.make("unwritable")
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        pool.submit(os.utime, node.mount)
+        node.wait("the stall", lambda s: s["stalled"] == "applying")
+        r.scrape(2)
+        disk.remove("unwritable")
+    r.expect("Stalled", "Stalled node1")
+    r.check()
+
+
 def test_a_disk_fills_up(cluster):
     node = cluster.add()
     with small_disks(cluster, [node]) as (disk,):

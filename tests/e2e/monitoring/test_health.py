@@ -83,6 +83,7 @@ def test_a_stuck_request_is_reported_but_no_waiter(cluster):
             with disk.stall("stall-read"):
                 cold = pool.submit(node.read, "cold")
                 disk.wait_stalled()
+                node.wait("the stall", lambda s: "reads" in s["stalled"] and s["health"] != "ok")
                 wait_health(node, "requests stuck: ", " s. Check the disk")
             assert cold.result() == value
             node.wait("health: ok", lambda s: s["health"] == "ok")

@@ -9,7 +9,8 @@ node_tests = {
   'contact': ['daemon/contact'],
   'datadir': ['node/identity/datadir', 'daemon/directory_lock'],
   'fetching': ['node/snapshot/fetching'],
-  'health': ['node/status/clock_skew', 'node/status/health'],
+  'health': ['node/status/clock_skew', 'node/status/health', 'node/status/stall_text'],
+  'stall': ['daemon/stall'],
 }
 foreach name, units : node_tests
   sources = []

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /* health.c: of several faults the most urgent is reported, in one line that says what to do. */
+#include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -106,6 +107,43 @@ static void a_minority_is_not_told_to_recover(void **state)
     expect("may have writes that this node lacks");
 }
 
+static void a_stall_is_named_by_its_cause(void **state)
+{
+    (void)state;
+    struct member_details details[3] = {0};
+    facts.stalls =
+        (struct stall_facts){.self = 1, .raft = &raft, .details = details, .data_dir = "/d"};
+    raft.leader = 3;
+    details[1].stalls = RAFT_STALL_APPLYING;
+    expect("node2: applying stalled");
+    details[0].stalls = RAFT_STALL_READS;
+    expect("reads stalled: no progress for over 10 s");
+    details[0].stalls |= RAFT_STALL_HOUSEKEEPING;
+    expect("housekeeping stalled");
+    facts.stalls.resigned = true;
+    expect("gave up leadership");
+    details[1].stalls = RAFT_STALL_ENTRIES;
+    expect("node2 answers heartbeats but receives no entries; check the MTU between it and the "
+           "leader, node3");
+    facts.stalls.apply_error = -EIO;
+    expect("applying stalled: /d/store.db cannot be written");
+    facts.stalls.apply_error = -ENOSPC;
+    expect("disk full");
+}
+
+static void a_cut_link_is_no_stopped_member(void **state)
+{
+    (void)state;
+    raft.quorum = raft.members[1].up = false;
+    raft.voter = true;
+    for (uint32_t i = 0; i < 3; i++)
+        raft.members[i].member.voter = true;
+    expect("start the stopped members");
+    raft.members[2].refuses_vote = true;
+    expect("node2 at h:2 cannot be reached from this node");
+    expect("raftfsctl lead node3");
+}
+
 static void one_that_joins_has_no_members_to_blame(void **state)
 {
     (void)state;
@@ -167,6 +205,8 @@ int main(void)
         cmocka_unit_test_setup(the_most_urgent_fault_is_told, setup),
         cmocka_unit_test_setup(a_node_that_waits_to_resynchronize_names_the_remedy, setup),
         cmocka_unit_test_setup(a_minority_is_not_told_to_recover, setup),
+        cmocka_unit_test_setup(a_stall_is_named_by_its_cause, setup),
+        cmocka_unit_test_setup(a_cut_link_is_no_stopped_member, setup),
         cmocka_unit_test_setup(one_that_joins_has_no_members_to_blame, setup),
         cmocka_unit_test_setup(a_member_that_is_replaced_is_told_once, setup),
         cmocka_unit_test_setup(the_clock_that_differs_from_most_is_named, setup),

@@ -1,0 +1,205 @@
+/* SPDX-License-Identifier: MIT */
+#include "node/status/progress_watch.h"
+
+#include <errno.h>
+
+#include "base/clock.h"
+#include "base/memory.h"
+#include "base/report.h"
+#include "node/node_state.h"
+#include "store/sqlite/vfs.h"
+
+enum {
+    SAMPLE_US = 200 * 1000,
+    WORKING_US = 12 * 1000, /* of processor time in a sample: more than a thread that only polls */
+    RESIGNED_US = 10 * 1000 * 1000, /* so long health: says why this node stepped down */
+    PROBE_EVERY_US = 10 * 1000 * 1000,
+    PROBE_BYTES = 16 * 1024, /* more than a jumbo frame */
+};
+
+static bool is_lack_of_space(int error)
+{
+    return error == -ENOSPC || error == -EDQUOT;
+}
+
+/* ---- Sampling ---- */
+
+/* True if it is working on entries that were committed at the previous sample already. */
+static bool sample_applying(struct node *n, const struct raft_driver_progress *raft,
+                            uint64_t now_us)
+{
+    struct progress_watch *w = &n->progress;
+    uint64_t applied = store_applied_index(n->store), cpu_us = applier_cpu_us(n->applier);
+    struct stall_sample sample = {.waits = raft->unapplied, .advanced = applied + vfs_transfers()};
+    bool failing = applier_error(n->applier) != 0; /* which is reported by itself */
+    bool works = sample.advanced != w->applying.last.advanced || cpu_us >= w->cpu_us + WORKING_US;
+    bool backlog = applied < w->commit_index;
+    stall_observe(&w->applying, sample, now_us);
+    if (works || failing)
+        stall_excuse(&w->applying);
+    w->cpu_us = cpu_us;
+    w->commit_index = raft->commit_index;
+    return backlog && works && !failing;
+}
+
+static void sample_requests(struct node *n, bool excused, uint64_t now_us)
+{
+    struct progress_watch *w = &n->progress;
+    stall_observe(&w->changes, changes_progress(n->changes), now_us);
+    stall_observe(&w->reads, barriers_progress(n->barriers), now_us);
+    if (excused || n->seen_leader == 0 || n->seen_term != w->term) {
+        stall_excuse(&w->changes);
+        stall_excuse(&w->reads);
+    }
+    w->term = n->seen_term;
+}
+
+static void sample_leading(struct node *n, const struct raft_driver_progress *raft, uint64_t now_us)
+{
+    struct progress_watch *w = &n->progress;
+    struct stall_sample commits = {.waits = raft->uncommitted, .advanced = raft->commit_index};
+    stall_observe(&w->commits, commits, now_us);
+    if (raft->in_transit)
+        stall_excuse(&w->commits);
+    stall_observe(&w->expiry, expiring_progress(&n->expiring), now_us);
+    stall_observe(&w->leases, leases_progress(&n->leases), now_us);
+    if (!raft_driver_leads(n->driver)) {
+        stall_excuse(&w->expiry);
+        stall_excuse(&w->leases);
+    }
+}
+
+static uint8_t own_stalls(const struct node *n)
+{
+    const struct progress_watch *w = &n->progress;
+    int error = applier_error(n->applier);
+    uint8_t stalls = 0;
+    if (error ? !is_lack_of_space(error) : stall_has_lasted(&w->applying, STALL_APPLYING_S))
+        stalls |= RAFT_STALL_APPLYING;
+    if (stall_has_lasted(&w->commits, STALL_S))
+        stalls |= RAFT_STALL_COMMITS;
+    if (stall_has_lasted(&w->expiry, STALL_S) || stall_has_lasted(&w->leases, STALL_S))
+        stalls |= RAFT_STALL_HOUSEKEEPING;
+    if (stall_has_lasted(&w->changes, STALL_S))
+        stalls |= RAFT_STALL_CHANGES;
+    struct mount *mount = n->mount;
+    if (stall_has_lasted(&w->reads, STALL_S) || (mount && mount_has_old_query(mount, STALL_S)))
+        stalls |= RAFT_STALL_READS;
+    return stalls;
+}
+
+/* ---- The probe ---- */
+
+static void on_probed(struct backend_change *change, int status, const struct store_result *result)
+{
+    (void)change, (void)status, (void)result;
+}
+
+/* A write to an inode that never exists. */
+static void probe(struct node *n, uint64_t now_us)
+{
+    static const uint8_t padding[PROBE_BYTES];
+    struct progress_watch *w = &n->progress;
+    if (w->probe.command || n->stopping || (w->probed_us && now_us < w->probed_us + PROBE_EVERY_US))
+        return;
+    struct command write = {
+        .op = COMMAND_WRITE, .ino = INT64_MAX, .data = padding, .data_bytes = PROBE_BYTES};
+    w->probed_us = now_us;
+    w->probe = (struct backend_change){.command = command_encode(&write), .done = on_probed};
+    changes_submit(n->changes, &w->probe);
+}
+
+void progress_watch_close(struct node *n)
+{
+    if (n->progress.probe.command)
+        changes_cancel(n->changes, &n->progress.probe);
+}
+
+/* ---- Reporting ---- */
+
+struct stall_facts progress_watch_facts(struct node *n, const struct raft_driver_status *raft,
+                                        const struct member_details *details)
+{
+    const struct progress_watch *w = &n->progress;
+    return (struct stall_facts){.self = n->dir.identity.id,
+                                .raft = raft,
+                                .details = details,
+                                .data_dir = n->dir.path,
+                                .apply_error = applier_error(n->applier),
+                                .resigned = w->resigned_us &&
+                                            clock_mono_us() < w->resigned_us + RESIGNED_US};
+}
+
+uint8_t progress_watch_stalls(struct node *n, const struct raft_driver_status *raft)
+{
+    struct member_details details[RAFT_MAX_MEMBERS];
+    uint8_t stalls = applier_error(n->applier) ? RAFT_STALL_APPLYING : 0;
+    raft_driver_member_details(n->driver, raft, details);
+    for (uint32_t i = 0; i < raft->member_count; i++) {
+        bool self = raft->members[i].member.id == n->dir.identity.id;
+        stalls |= details[i].stalls & (self ? RAFT_STALLS : RAFT_STALL_COMMITS);
+    }
+    return stalls;
+}
+
+static void log_stall(struct node *n)
+{
+    char line[HEALTH_BYTES];
+    struct text t = {.out = line, .bytes = sizeof(line)};
+    struct member_details details[RAFT_MAX_MEMBERS];
+    struct raft_driver_status *raft = raft_driver_status(n->driver);
+    raft_driver_member_details(n->driver, raft, details);
+    struct stall_facts facts = progress_watch_facts(n, raft, details);
+    /* The applier logs its own errors. */
+    if (!facts.apply_error && (stall_add_applying(&facts, &t) || stall_add_other(&facts, &t)))
+        report_warn("%s", line);
+    memory_free(raft);
+}
+
+static void log_resignation(struct node *n, struct raft_resignation last, uint64_t now_us)
+{
+    n->progress.resignations = last.count;
+    if (last.cause == RAFT_STALL_COMMITS) {
+        n->progress.resigned_us = now_us;
+        report_warn("%s", stall_resigned_text);
+    } else {
+        report_warn("transferring leadership, because this node's %s is stalled",
+                    last.cause & RAFT_STALL_APPLYING ? "applying" : "housekeeping");
+    }
+}
+
+static void announce(struct node *n, uint8_t members)
+{
+    struct progress_watch *w = &n->progress;
+    struct mount *mount = n->mount;
+    if (!w->members)
+        log_stall(n);
+    else if (!members && !progress_watch_facts(n, NULL, NULL).resigned)
+        report_info("no work is stalled any more");
+    w->members = members;
+    raft_driver_report_soon(n->driver);
+    status_files_changed(n);
+    if (mount)
+        mount_state_changed(mount);
+}
+
+void progress_watch_pump(struct node *n, uint64_t now_us)
+{
+    struct progress_watch *w = &n->progress;
+    if (now_us < w->sampled_us + SAMPLE_US)
+        return;
+    w->sampled_us = now_us;
+    struct raft_driver_progress raft = raft_driver_progress(n->driver);
+    bool catching_up = sample_applying(n, &raft, now_us);
+    sample_requests(n, catching_up || raft.in_transit, now_us);
+    sample_leading(n, &raft, now_us);
+    raft_driver_set_stalls(n->driver, own_stalls(n));
+
+    raft = raft_driver_progress(n->driver);
+    if (raft.resignation.count != w->resignations)
+        log_resignation(n, raft.resignation, now_us);
+    if (raft.stalls != w->members)
+        announce(n, raft.stalls);
+    if (raft.lost_forward)
+        probe(n, now_us);
+}

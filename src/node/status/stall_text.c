@@ -1,0 +1,142 @@
+/* SPDX-License-Identifier: MIT */
+#include "node/status/stall_text.h"
+
+#include <errno.h>
+#include <string.h>
+
+#include "daemon/stall.h"
+
+enum { MOST_NAMED = 4 };
+
+const char stall_resigned_text[] =
+    "gave up leadership: a majority answered this node's heartbeats but received no entries. Check "
+    "the MTU of this node's network interface and switch port";
+
+static uint8_t own_stalls(const struct stall_facts *f)
+{
+    for (uint32_t i = 0; f->details && i < f->raft->member_count; i++)
+        if (f->raft->members[i].member.id == f->self)
+            return f->details[i].stalls;
+    return 0;
+}
+
+static const char *leader_name(const struct stall_facts *f)
+{
+    for (uint32_t i = 0; i < f->raft->member_count; i++)
+        if (f->raft->members[i].member.id == f->raft->leader)
+            return f->raft->members[i].member.name;
+    return "(unknown)";
+}
+
+/* Adds "node2, node3" for the members that have this stall; returns how many there are. */
+static uint32_t add_members(const struct stall_facts *f, struct text *t, enum raft_stall stall)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; f->details && i < f->raft->member_count; i++)
+        if ((f->details[i].stalls & stall) && count++ < MOST_NAMED)
+            text_add(t, "%s%s", count > 1 ? ", " : "", f->raft->members[i].member.name);
+    if (count > MOST_NAMED)
+        text_add(t, " and %u more", count - MOST_NAMED);
+    return count;
+}
+
+bool stall_add_applying(const struct stall_facts *f, struct text *t)
+{
+    if (f->apply_error == -ENOSPC || f->apply_error == -EDQUOT)
+        text_add(t, "disk full: free up space for %s", f->data_dir);
+    else if (f->apply_error)
+        text_add(t,
+                 "applying stalled: %s/store.db cannot be written: %s. Reads and changes on this "
+                 "node fail; check its disk",
+                 f->data_dir, strerror(-f->apply_error));
+    else if (own_stalls(f) & RAFT_STALL_APPLYING)
+        text_add(t,
+                 "applying stalled: no progress for over %d s. Check the disk of %s; if it "
+                 "responds, restart this node",
+                 STALL_APPLYING_S, f->data_dir);
+    else
+        return false;
+    return true;
+}
+
+static bool add_starved(const struct stall_facts *f, struct text *t)
+{
+    uint32_t count = add_members(f, t, RAFT_STALL_ENTRIES);
+    if (count)
+        text_add(t, " %s no entries; check the MTU between %s and the leader, %s",
+                 count == 1 ? "answers heartbeats but receives" : "answer heartbeats but receive",
+                 count == 1 ? "it" : "them", leader_name(f));
+    return count > 0;
+}
+
+static bool add_own(const struct stall_facts *f, struct text *t)
+{
+    uint8_t own = own_stalls(f);
+    if (own & RAFT_STALL_HOUSEKEEPING)
+        text_add(t,
+                 "housekeeping stalled: this node leads and cannot query %s/store.db, so no TTL "
+                 "and no lock lease ends. Check its disk",
+                 f->data_dir);
+    else if (own & RAFT_STALL_COMMITS)
+        text_add(t,
+                 "commits stalled: this node leads and has committed nothing for over %d s. See "
+                 "health: on the other members, and check the network between them",
+                 STALL_S);
+    else if (own & (RAFT_STALL_CHANGES | RAFT_STALL_READS))
+        text_add(t,
+                 "%s stalled: no progress for over %d s. Check this node's disk, its network "
+                 "and MTU, and health: on the leader, %s",
+                 own & RAFT_STALL_CHANGES ? "changes" : "reads", STALL_S, leader_name(f));
+    else
+        return false;
+    return true;
+}
+
+static bool add_others(const struct stall_facts *f, struct text *t, enum raft_stall stall,
+                       const char *work)
+{
+    if (!add_members(f, t, stall))
+        return false;
+    text_add(t, ": %s stalled, see health: there", work);
+    return true;
+}
+
+/* Causes come before their symptoms. */
+bool stall_add_other(const struct stall_facts *f, struct text *t)
+{
+    if (add_starved(f, t))
+        return true;
+    if (f->resigned) {
+        text_add(t, "%s", stall_resigned_text);
+        return true;
+    }
+    return add_own(f, t) || add_others(f, t, RAFT_STALL_APPLYING, "applying") ||
+           add_others(f, t, RAFT_STALL_HOUSEKEEPING, "housekeeping") ||
+           add_others(f, t, RAFT_STALL_COMMITS, "commits") ||
+           add_others(f, t, RAFT_STALL_CHANGES, "changes") ||
+           add_others(f, t, RAFT_STALL_READS, "reads");
+}
+
+/*
+ * A voter that goes on refusing pre-votes follows a leader, or it would be elected itself. A node
+ * without a vote asks for none, and knows only that it reaches a majority.
+ */
+bool stall_add_cut_link(const struct raft_driver_status *raft, struct text *t)
+{
+    const char *bridge = NULL;
+    uint32_t voters = 0, up = 0;
+    for (uint32_t i = 0; i < raft->member_count; i++) {
+        const struct raft_driver_member_status *m = &raft->members[i];
+        voters += m->member.voter;
+        up += m->member.voter && m->up;
+        if (m->member.voter && m->up && (m->refuses_vote || !raft->voter))
+            bridge = m->member.name;
+    }
+    if (!bridge || up <= voters / 2)
+        return false;
+    text_add(t,
+             " cannot be reached from this node, but a majority can. If %s has a leader, only this "
+             "node's link to that leader is down: repair it, or run raftfsctl lead %s on %s",
+             bridge, bridge, bridge);
+    return true;
+}

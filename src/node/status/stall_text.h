@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * stall_text.h - describes stalls (progress_watch.h) for `health:` and the log: the cause if it is
+ * known, else the symptom, and what to do. Pure; any thread.
+ */
+#ifndef RAFTFS_NODE_STATUS_STALL_TEXT_H
+#define RAFTFS_NODE_STATUS_STALL_TEXT_H
+
+#include "base/text.h"
+#include "raft/driver/member_details.h"
+
+/* Shorter than STALL_S, so that a leader has made way before others' locks and TTLs suffer. */
+enum { STALL_APPLYING_S = 5 };
+
+struct stall_facts {
+    raft_id self;
+    const struct raft_driver_status *raft;
+    const struct member_details *details; /* of each of its members; NULL: no stall is known */
+    const char *data_dir;
+    int apply_error; /* applier_error() */
+    bool resigned;   /* lately, because its entries did not reach a majority */
+};
+
+extern const char stall_resigned_text[];
+
+/* These add one fault and return true, or nothing. This node's applying, and all else. */
+bool stall_add_applying(const struct stall_facts *facts, struct text *text);
+bool stall_add_other(const struct stall_facts *facts, struct text *text);
+
+/* After the names of the members that are down: why a node that reaches a majority has no leader.
+ */
+bool stall_add_cut_link(const struct raft_driver_status *raft, struct text *text);
+
+#endif
