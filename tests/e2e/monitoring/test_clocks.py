@@ -28,7 +28,8 @@ def test_every_node_names_the_member_whose_clock_is_behind(cluster):
         (offset,) = re.findall(r'clock_offset_seconds\{.*member="node3"\} (\S+)', node.read(".raft/metrics"))
         assert float(offset) == pytest.approx(-3 * DAY_S, abs=1)
     table = run(CTL, "-m", one.mount, "status", check=False)
-    assert table.returncode == 5 and re.search(r"\nThe clock of node3 is 259\d+\.\d s behind\.\n$", table.stdout)
+    assert table.returncode == 5
+    assert re.search(r"\nThe clock of node3 is 259\d+\.\d s behind\.\n$", table.stdout)
 
     wrong.kill()
     wait_health([one], f"node3 at {wrong.address} cannot be reached")
