@@ -10,6 +10,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "access/fd_wait.h"
+
 /* A running -nomount node rewrites the file every 15 seconds. */
 enum { SILENT_S = 60, POLL_MS = 100 };
 
@@ -72,7 +74,7 @@ static bool is_outdated(const struct status_file *f)
 void status_file_await(const struct status_file *f, int at_most_ms)
 {
     if (!f->ctl->is_data_dir) {
-        poll(&(struct pollfd){.fd = f->fd, .events = POLLPRI}, 1, at_most_ms);
+        fd_wait(&(struct pollfd){.fd = f->fd, .events = POLLPRI}, 1, at_most_ms);
         return;
     }
     for (int64_t waited_ms = 0; (at_most_ms < 0 || waited_ms < at_most_ms) && !is_outdated(f);

@@ -15,6 +15,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "access/fd_wait.h"
 #include "base/thread.h"
 #include "ctl/ctl.h"
 #include "ctl/keys/job_tree.h"
@@ -68,7 +69,7 @@ static void *keep_checking(void *unused)
 {
     (void)unused;
     while (!lock.error) {
-        poll(&(struct pollfd){.fd = lock.fd}, 1, CHECK_MS); /* returns when the daemon dies */
+        fd_wait(&(struct pollfd){.fd = lock.fd}, 1, CHECK_MS); /* returns when the daemon dies */
         check();
     }
     kill(getpid(), SIGCHLD); /* wakes the main thread */

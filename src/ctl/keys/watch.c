@@ -9,7 +9,6 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <limits.h>
-#include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -19,6 +18,7 @@
 #include <unistd.h>
 
 #include "access/events.h"
+#include "access/fd_wait.h"
 #include "access/json.h"
 #include "base/consul_files.h"
 #include "base/escape.h"
@@ -189,7 +189,7 @@ static int watch_tree(const struct ctl *ctl, const char *watched)
         if (fflush(stdout) != 0)
             status = CTL_FAILED;
         else if (error == -EAGAIN)
-            poll(&(struct pollfd){.fd = events.fd, .events = POLLIN}, 1, -1);
+            fd_wait(&(struct pollfd){.fd = events.fd, .events = POLLIN}, 1, -1);
         else if (error && error != -EINTR)
             status = ctl_fail(CTL_FAILED, "the daemon of %s has exited", ctl->mount);
     }

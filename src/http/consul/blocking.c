@@ -7,6 +7,7 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "access/fd_wait.h"
 #include "base/clock.h"
 #include "base/list.h"
 #include "base/thread.h"
@@ -102,7 +103,7 @@ static int follow_events(void)
     while ((status = tracker_read(&events)) == 0 && end_rounds(is_outdated)) {
         struct pollfd fds[] = {{.fd = events.fd, .events = POLLIN},
                                {.fd = tracker_stop, .events = POLLIN}};
-        if (poll(fds, 2, SILENCE_MS) == 0) {
+        if (fd_wait(fds, 2, SILENCE_MS) == 0) {
             check_silence();
             break;
         }
