@@ -151,6 +151,19 @@ bool node_adopt_cluster(struct node *n, uint64_t cluster)
     return saved;
 }
 
+/*
+ * The next start may find the claimant down, and must not found a cluster then either. A member's
+ * directory never records a claim, or one stale node could disable a restored cluster for good.
+ */
+static void record_claim(struct node *n, const char *from_address)
+{
+    snprintf(n->dir.peers, sizeof(n->dir.peers), "%s", from_address);
+    int status = datadir_save(&n->dir);
+    if (status < 0)
+        report_warn("%s/identity cannot be written: %s. Do not start this node again without -join",
+                    n->dir.path, strerror(-status));
+}
+
 /* This node should not have been founded: nothing may be added to what is to be thrown away. */
 static void stop_taking_changes(struct node *n, const char *from_name, const char *from_address)
 {
@@ -161,6 +174,8 @@ static void stop_taking_changes(struct node *n, const char *from_name, const cha
              "%s-join %s",
              from_name, from_address, n->dir.identity.name,
              n->dir.state == DATADIR_FOUNDING ? "" : "an empty -data directory and ", from_address);
+    if (n->dir.state == DATADIR_FOUNDING)
+        record_claim(n, from_address);
     if (!n->changes)
         return;
     changes_refuse(n->changes);

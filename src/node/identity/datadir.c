@@ -172,6 +172,7 @@ uint64_t datadir_draw(void)
 static int make_identity(struct datadir *dir, const char *name, const char *address, bool joining)
 {
     dir->state = joining ? DATADIR_JOINING : DATADIR_FOUNDING;
+    dir->peers[0] = '\0';
     snprintf(dir->identity.name, sizeof(dir->identity.name), "%s", name);
     snprintf(dir->identity.address, sizeof(dir->identity.address), "%s", address);
     dir->identity.id = datadir_draw();
@@ -248,6 +249,13 @@ static int check_owner(const struct datadir *dir, const char *name, char why[DAT
                  "directory and -join (%s is kept as it is)",
                  name, dir->path);
         return -EIDRM;
+    }
+    if (dir->state == DATADIR_FOUNDING && dir->peers[0]) {
+        snprintf(why, DATADIR_WHY_BYTES,
+                 "at an earlier start, the cluster of %.127s had %s as a member: to rejoin it, "
+                 "start this node with -join %.127s. To start a new cluster instead, empty %s",
+                 dir->peers, name, dir->peers, dir->path);
+        return -EEXIST;
     }
     return 0;
 }

@@ -21,7 +21,8 @@
  * the number of the last start. Each is above all earlier ones: the time in microseconds, or one
  * more than the last. A session is one start's, and a later start ends the earlier one's. peers,
  * which may be missing, are the other members: what log and store know, for when neither can be
- * read.
+ * read. In a founding directory it is the member that has claimed this node for an existing cluster
+ * (belonging.c): that directory can only join.
  *
  * DIR/lock is locked (flock) for as long as a daemon uses the directory. One thread at a time.
  */
@@ -55,8 +56,8 @@ struct datadir {
 /*
  * Locks the directory, making it if need be, and reads whose it is; an empty one becomes `name`'s,
  * founding or joining. 0, or a negative errno with a line in `why`: -EBUSY
- * (another daemon), -EEXIST (another node's), -EUCLEAN (not readable as an identity), -EPROTO (a
- * newer format), -EIDRM (removed from its cluster).
+ * (another daemon), -EEXIST (another node's, or claimed), -EUCLEAN (not readable as an identity),
+ * -EPROTO (a newer format), -EIDRM (removed from its cluster).
  */
 int datadir_open(struct datadir *dir, const char *path, const char *name, const char *address,
                  bool joining, char why[DATADIR_WHY_BYTES]);

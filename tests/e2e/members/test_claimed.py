@@ -98,6 +98,24 @@ def test_it_is_told(three):
     three.wait_equal()
 
 
+def test_a_claim_outlasts_the_node_that_made_it(cluster):
+    cluster.start(3)
+    victim, *others = cluster.nodes
+    victim.write("k", "v")
+    assert found_heard(victim) == 1
+    claimant = claims(victim).rsplit(" ", 1)[1]
+    for other in others:
+        other.stop()
+    victim.respawn()
+    victim.hear(f"start this node with -join {claimant}. To start a new cluster instead, empty")
+    assert victim.reap() == 1
+    for other in others:
+        other.restart()
+    victim.start(join=claimant)
+    cluster.wait_whole()
+    assert victim.read("k") == "v"
+
+
 def test_a_rewrite_whose_end_is_refused_can_be_read(three):
     victim = three.others(three.leader())[0]
     others = three.others(victim)
