@@ -59,6 +59,7 @@ void client_barriers_pass(struct client *c, uint64_t token)
     if (token <= b->passed || c->inflow.corrupt)
         return;
     b->passed = token;
+    inflow_note_passed(c, token);
     b->stalled_ms = 0;
     contact_progress(&c->session.contact, clock_mono_us());
     uplink_confirm(c);

@@ -94,6 +94,8 @@ struct inflow {
     uint32_t renumberings; /* pending jobs that renumber: changes are refused meanwhile */
     uint64_t room_bytes;   /* for HELLO, until a member has welcomed it */
     uint32_t saved_ms_ago;
+    uint64_t copied_us; /* when a copy arrived on this connection, until it has caught up; or 0 */
+    bool too_slow;      /* it needed another copy before it had caught up, and still has not */
     uint64_t copies;
     uint64_t records;
 };
@@ -212,6 +214,9 @@ void inflow_reset(struct client *c);
 
 /* The replica's position, for HELLO. False: jobs are pending, so it is not known yet. */
 bool inflow_position(struct client *c, struct feed_position *position);
+
+/* The barrier that was sent at `token` has passed. */
+void inflow_note_passed(struct client *c, uint64_t token);
 
 bool inflow_is_full(const struct client *c);
 void inflow_check_corruption(struct client *c);

@@ -8,6 +8,11 @@
  *
  * A copy that may be older than what the client has shown is staged too, until a barrier passes. A
  * client with a corrupt replica claims no position, so a member that is behind sends it one.
+ *
+ * A client that needs another copy before it has caught up after the last is *too slow*: the member
+ * drops records faster than they arrive. A barrier that was sent before the copy ended may pass
+ * with the copy itself, so only a later one that passes promptly shows that the client has caught
+ * up.
  */
 #include <assert.h>
 #include <stdio.h>
@@ -84,6 +89,7 @@ static void install(struct client *c, uint64_t index)
 static void take_copy(struct client *c)
 {
     struct inflow *in = &c->inflow;
+    in->copied_us = clock_boot_us();
     bool is_partial = in->item.partial && c->local_reads;
     bool may_be_old = in->lost_replica || in->item.index < store_applied_index(c->store);
     if (!is_partial && !may_be_old) {
@@ -99,6 +105,26 @@ static void take_copy(struct client *c)
                                       .number = in->staged.number + 1,
                                       .index = in->item.index,
                                       .since_us = clock_boot_us()};
+}
+
+static void begin_copy(struct client *c)
+{
+    struct inflow *in = &c->inflow;
+    if (in->copied_us && !in->too_slow)
+        report_warn("this client needs another copy of the volume before it has caught up: its "
+                    "line or disk is too slow for the volume's changes");
+    in->too_slow = in->too_slow || in->copied_us;
+    in->staged.exists = false;
+    replica_add(c->replica, job_new(JOB_BEGIN, in->item.bytes, NULL));
+}
+
+void inflow_note_passed(struct client *c, uint64_t token)
+{
+    struct inflow *in = &c->inflow;
+    if (token <= in->copied_us || clock_boot_us() > token + CLIENT_BEHIND_MS * 1000)
+        return;
+    in->copied_us = 0;
+    in->too_slow = false;
 }
 
 /* Without local reads nothing may be withheld, though a staged copy or an earlier run has. */
@@ -163,12 +189,10 @@ static bool take_item(struct client *c, struct bytes_reader *body)
     in->received = 0;
     if (item.diverged || (c->notes.cluster && c->notes.cluster != c->notes.welcome.cluster))
         in->diverged = true;
-    if (item.is_copy) {
-        in->staged.exists = false;
-        replica_add(c->replica, job_new(JOB_BEGIN, item.bytes, NULL));
-    } else {
+    if (item.is_copy)
+        begin_copy(c);
+    else
         in->record = buf_new((uint32_t)item.bytes);
-    }
     return true;
 }
 
@@ -255,6 +279,7 @@ void inflow_reset(struct client *c)
     buf_unref(in->record);
     in->record = NULL;
     in->item.bytes = in->received = 0;
+    in->copied_us = 0; /* after an outage, another copy says nothing about the line */
 }
 
 bool inflow_is_full(const struct client *c)
