@@ -9,6 +9,7 @@
 #include "base/text.h"
 #include "node/reconcile.h"
 #include "store/snapshot/evict.h"
+#include "store/snapshot/install.h"
 
 /* Nothing can be open on a node that does not run. */
 static bool is_open(void *ctx, uint64_t ino)
@@ -66,6 +67,26 @@ int offline_last_applied(const struct datadir *dir, uint64_t *index, uint64_t *t
     *term = store_applied_term(store);
     store_close(store);
     return 0;
+}
+
+int offline_install(const struct datadir *dir, const char *snapshot_path, char why[NODE_WHY_BYTES])
+{
+    struct store *store = NULL;
+    uint64_t index, term;
+    int status = open_store(dir, &store, why);
+    if (status < 0)
+        return status;
+    status = store_install(store, snapshot_path, &index, &term);
+    if (status == 0)
+        status = store_sync(store);
+    store_close(store);
+    if (status < 0)
+        snprintf(why, NODE_WHY_BYTES,
+                 "node %s was not recovered: %.400s is newer than store.db, but cannot be "
+                 "installed: %s. Free up space, or --restore that file, or move it elsewhere to "
+                 "recover without it",
+                 dir->identity.name, snapshot_path, strerror(-status));
+    return status;
 }
 
 bool offline_find_tail(const struct datadir *dir, struct raft_log_tail *tail)

@@ -17,6 +17,9 @@ int offline_stand_alone(const struct datadir *dir, bool create, char why[NODE_WH
 int offline_last_applied(const struct datadir *dir, uint64_t *index, uint64_t *term,
                          char why[NODE_WHY_BYTES]);
 
+/* Replaces the content of store.db with that snapshot's. 0 or a negative errno with `why`. */
+int offline_install(const struct datadir *dir, const char *snapshot_path, char why[NODE_WHY_BYTES]);
+
 /* raft_log_find_tail() and raft_log_cut_tail() of the directory's log. */
 bool offline_find_tail(const struct datadir *dir, struct raft_log_tail *tail);
 int offline_cut_tail(const struct datadir *dir, const struct raft_log_tail *tail,

@@ -5,13 +5,15 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/file.h"
 #include "base/report.h"
 #include "node/history/recorder.h"
 #include "node/identity/datadir.h"
 #include "node/identity/keyed.h"
 #include "node/repair/offline.h"
 #include "node/repair/probe.h"
-#include "store/snapshot/snapshot.h"
+#include "store/snapshot/snapshot_dir.h"
+#include "store/snapshot/snapshot_sink.h"
 
 static int check_majority_is_lost(const struct datadir *dir, const char *key_file,
                                   char why[NODE_WHY_BYTES])
@@ -30,6 +32,51 @@ static int check_majority_is_lost(const struct datadir *dir, const char *key_fil
                  "node %s was not recovered: %.800s. With --force it becomes a separate cluster "
                  "regardless",
                  dir->identity.name, reason);
+    return status;
+}
+
+/* One that records no cluster may be from before an earlier --recover, and lack newer writes. */
+static int install_newer_snapshot(const struct datadir *dir, char why[NODE_WHY_BYTES])
+{
+    char snapshots[DATADIR_PATH_BYTES], path[SNAPSHOT_PATH_BYTES];
+    struct snapshot all[SNAPSHOT_MOST_LISTED];
+    uint64_t index = 0, term = 0;
+    snprintf(snapshots, sizeof(snapshots), "%s/snapshots", dir->path);
+    int status = offline_last_applied(dir, &index, &term, why); /* first: it sets up SQLite */
+    if (status < 0)
+        return status;
+    int count = snapshot_list(snapshots, all, NULL), newest = 0;
+    while (newest < count && all[newest].cluster == 0)
+        newest++;
+    if (newest >= count || all[newest].index <= index)
+        return 0;
+    snapshot_path(path, snapshots, all[newest].name);
+    report_info("%s is newer than store.db: installing it", path);
+    return offline_install(dir, path, why);
+}
+
+/* After the log and the store were aligned, which may need such a snapshot. */
+static int quarantine_newer_snapshots(const struct datadir *dir, char why[NODE_WHY_BYTES])
+{
+    char snapshots[DATADIR_PATH_BYTES], path[SNAPSHOT_PATH_BYTES], aside[SNAPSHOT_PATH_BYTES + 16];
+    struct snapshot all[SNAPSHOT_MOST_LISTED];
+    uint64_t index = 0, term = 0;
+    snprintf(snapshots, sizeof(snapshots), "%s/snapshots", dir->path);
+    snapshot_sink_remove_left(snapshots);
+    int count = snapshot_list(snapshots, all, NULL);
+    int status = count > 0 ? offline_last_applied(dir, &index, &term, why) : 0;
+    for (int i = 0; status == 0 && i < count && all[i].index > index; i++) {
+        snapshot_path(path, snapshots, all[i].name);
+        snprintf(aside, sizeof(aside), "%s.abandoned", path);
+        status = rename(path, aside) < 0 ? -errno : file_sync_dir(snapshots);
+        if (status < 0)
+            snprintf(why, NODE_WHY_BYTES, "node %s was not recovered: cannot rename %.400s: %s",
+                     dir->identity.name, path, strerror(-status));
+        else
+            report_warn("%s is beyond store.db and does not record its cluster, so it is not used. "
+                        "Delete it, or start a cluster from it with --restore",
+                        aside);
+    }
     return status;
 }
 
@@ -92,10 +139,14 @@ static int recover(struct datadir *dir, const char *key_file, const struct recov
     if (status < 0)
         return status;
     bool has_tail = offline_find_tail(dir, &tail);
-    if (has_tail)
+    if (!has_tail || how->cut_log) /* a refusal changes nothing */
+        status = install_newer_snapshot(dir, why);
+    if (status == 0 && has_tail)
         status = cut_tail(dir, &tail, how->cut_log, why);
     if (status == 0)
         status = offline_stand_alone(dir, false, why);
+    if (status == 0)
+        status = quarantine_newer_snapshots(dir, why);
     if (status == -EUCLEAN && how->cut_log && !has_tail)
         report_error("nothing was cut: the damage is not confined to the end of the log");
     return status < 0 ? status : leave_cluster(dir, why);

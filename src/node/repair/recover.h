@@ -7,6 +7,11 @@
  * here; they join anew, with empty directories. Nothing is done to a directory in use, and doing it
  * twice is harmless.
  *
+ * The new cluster uses the indexes after this node's log again, so no snapshot may remain beyond
+ * it: it would pass for the newest, in backups and for joining nodes. A node that was catching up
+ * can have one. It holds committed writes, so it is installed first; if that is not safe, it is
+ * renamed.
+ *
  * Only here may a corrupt tail of the log be cut (raft/log/log.h): it may have held votes and
  * acknowledgements, which count for nothing in the new cluster.
  */

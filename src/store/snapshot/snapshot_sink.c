@@ -64,6 +64,11 @@ static int remove_others(const char *dir, const char *kept)
     return 0;
 }
 
+void snapshot_sink_remove_left(const char *dir)
+{
+    (void)remove_others(dir, NULL);
+}
+
 int snapshot_sink_left(const char *dir, struct snapshot *out)
 {
     DIR *d = opendir(dir);

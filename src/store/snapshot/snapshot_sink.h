@@ -24,6 +24,9 @@ struct snapshot_sink;
  */
 int snapshot_sink_left(const char *dir, struct snapshot *out);
 
+/* Removes that, as far as it can. */
+void snapshot_sink_remove_left(const char *dir);
+
 /*
  * A sink for the snapshot with this id, index, term and bytes: goes on with what an earlier try
  * left of the same one, and removes what is left of any other. 0 or a negative errno.

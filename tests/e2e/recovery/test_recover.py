@@ -1,12 +1,17 @@
 # SPDX-License-Identifier: MIT
 """A lost majority: the survivor becomes a cluster of its own, and only when told so."""
+import contextlib
 import os
+import shutil
+import sqlite3
 import subprocess
 
 import pytest
 
-from cluster import RAFTFS, Cluster
+from cluster import RAFTFS, Cluster, write_until_done
+from commands import ctl_json
 from corruption import scrub
+from snapshots import files, newest
 
 
 def recover(node, *options):
@@ -56,6 +61,43 @@ def test_the_survivor_goes_on(three):
     assert one.read("new") == "value again"
     three.wait_equal()
     scrub(one)
+
+
+def root_names(snapshot):
+    with contextlib.closing(sqlite3.connect(snapshot)) as db:
+        return {name for (name,) in db.execute("SELECT CAST(name AS TEXT) FROM dentry WHERE parent = 1")}
+
+
+@pytest.mark.parametrize("records_cluster", [True, False])
+def test_a_snapshot_that_was_received_but_not_installed(three, top, records_cluster):
+    """Its index is beyond the survivor's log, so it would pass for the new cluster's newest."""
+    one, two, survivor = three.nodes
+    survivor.write("early", "value")
+    survivor.stop()
+    for i in range(40):
+        write_until_done(one, "missed", str(i))
+    one.write(".raft/snapshot", "\n")
+    received = newest(one)["file"]
+    for node in one, two:
+        node.kill()
+    if not records_cluster:  # --recover erases that
+        assert recover(one).returncode == 0
+    name = os.path.basename(shutil.copy(received, f"{survivor.data}/snapshots"))
+    shutil.copy(received, f"{survivor.data}/snapshots/incoming-0000000000000001-9-9999-1000000")
+    r = recover(survivor)
+    assert r.returncode == 0, r
+    assert files(survivor) == [name if records_cluster else f"{name}.abandoned"], r
+    assert files(survivor)[0] in r.stderr
+
+    start_alone(survivor)
+    survivor.write("since", "value")
+    expected = {"early", "since", "missed"} if records_cluster else {"early", "since"}
+    assert set(os.listdir(survivor.mount)) == expected
+    assert root_names(ctl_json(survivor.mount, "backup", f"{top}/backup.db")["file"]) == expected
+    two.data += ".new"
+    two.start(join=survivor.address)
+    two.wait_quorum(2)
+    assert set(os.listdir(two.mount)) == expected
 
 
 def test_twice_is_harmless_and_survives_a_restart(three):
