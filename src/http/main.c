@@ -15,7 +15,7 @@
  *     events.c     reads .raft/events
  *     tree.c       from a key to its file
  *     mount.c      calls on the mount, with a deadline
- *     tokens.c, key.c, reply.c, base64.c, client_limits.h
+ *     tokens.c, token_text.c, key.c, reply.c, base64.c, client_limits.h
  *
  * The program knows only what the mount's files say, and has only its user's rights.
  */
@@ -171,8 +171,24 @@ static bool read_file(const char *path, size_t most, bool secret, struct array *
     return true;
 }
 
-static bool load_tokens(const char *path)
+/* The mount may be missing or hung, so its path is not resolved. */
+static void warn_of_prefixes(const struct options *o, const struct tokens *tokens)
 {
+    char directory[PATH_MAX] = "", mount[2 * PATH_MAX];
+    if (*o->mount != '/' && !getcwd(directory, sizeof(directory)))
+        *directory = '\0';
+    snprintf(mount, sizeof(mount), "%s/%s", directory,
+             o->mount + (strncmp(o->mount, "./", 2) == 0 ? 2 : 0));
+    for (size_t k = 0, line; k < tokens_count(tokens); k++) {
+        const char *doubt = tokens_doubt(tokens, k, mount, &line);
+        if (doubt)
+            report_warn("%s, line %zu: %s", o->tokens, line, doubt);
+    }
+}
+
+static bool load_tokens(const struct options *o)
+{
+    const char *path = o->tokens;
     struct array text = {0};
     struct tokens *tokens = NULL;
     char why[TOKENS_WHY_BYTES];
@@ -187,19 +203,20 @@ static bool load_tokens(const char *path)
     if (tokens_shortest(tokens) < GUESSABLE_BYTES)
         report_warn("%s has a token of fewer than %d characters, which could be guessed", path,
                     GUESSABLE_BYTES);
+    warn_of_prefixes(o, tokens);
     size_t count = tokens_count(tokens);
     tokens_install(tokens);
     report_info("tokens loaded from %s: %zu", path, count);
     return true;
 }
 
-static void wait_for_stop(const sigset_t *signals, const char *tokens)
+static void wait_for_stop(const sigset_t *signals, const struct options *o)
 {
     for (;;) {
         int signal = sigtimedwait(signals, NULL, &(struct timespec){.tv_sec = 1});
         if (signal == SIGTERM || signal == SIGINT)
             return;
-        if (signal == SIGHUP && tokens && !load_tokens(tokens)) {
+        if (signal == SIGHUP && o->tokens && !load_tokens(o)) {
             tokens_mark_outdated();
             report_warn("tokens not reloaded: the previous ones remain valid");
         }
@@ -233,7 +250,7 @@ int main(int argc, char **argv)
     json_set_alloc_funcs(memory_alloc, memory_free);
     json_object_seed(0);
 
-    if (o.tokens && !load_tokens(o.tokens))
+    if (o.tokens && !load_tokens(&o))
         return EXIT_USAGE;
     if (o.certificate && !(read_file(o.certificate, PEM_BYTES, false, &certificate) &&
                            read_file(o.private_key, PEM_BYTES, true, &private_key)))
@@ -254,7 +271,7 @@ int main(int argc, char **argv)
     report_info("serves %s at %s://%s%s%s:%s/", o.mount, o.certificate ? "https" : "http",
                 ipv6 ? "[" : "", listener.host, ipv6 ? "]" : "", listener.port);
     service_ready();
-    wait_for_stop(&signals, o.tokens);
+    wait_for_stop(&signals, &o);
 
     /* A call that is blocked on the mount can outlive even _exit(), and would keep the port. */
     shutdown(listener.fd, SHUT_RDWR);

@@ -13,12 +13,13 @@ consul = files('consul/batch.c', 'consul/blocking.c', 'consul/kv.c',
   'consul/scope.c', 'consul/status.c', 'consul/txn.c', 'consul/readout.c')
 consul += files('consul/body.c', 'consul/change_tree.c', 'consul/level.c', 'consul/tracker.c')
 consul += files('consul/draft.c', 'consul/holders.c', 'consul/prune.c', 'consul/session.c',
-  'consul/session_api.c', 'consul/session_end.c', 'consul/swap.c', 'consul/walk.c')
+  'consul/session_api.c',
+  'consul/session_end.c', 'consul/swap.c', 'consul/walk.c')
 
 raftfs_http = executable('raftfs-http', 'browse.c', 'changes.c', 'key.c',
   'listener.c', 'main.c', 'monitor.c', 'mount.c', 'probes.c', 'rates.c', 'reply.c', 'routes.c',
   'server.c', 'tokens.c', 'tree.c', consul, '../base/service.c', page_c, build_c,
   '../base/env_file.c', '../base/handover.c', '../base/misconfig.c', '../base/unit_conf.c',
-  'txn_pool.c',
+  'token_text.c', 'txn_pool.c',
   link_with: access, include_directories: inc, dependencies: [jansson, microhttpd, threads, xxhash],
   install: true)

@@ -9,12 +9,15 @@
 
 #include "base/escape.h"
 #include "base/memory.h"
+#include "http/token_text.h"
 
 struct token {
     char secret[TOKEN_BYTES]; /* padded with zeros */
     size_t bytes;
     bool writes;
     char *prefix;
+    char *typed; /* the prefix as the file has it; "" if there is none */
+    size_t line;
 };
 
 struct tokens {
@@ -44,7 +47,7 @@ static size_t search(const struct tokens *tokens, const char *token, size_t byte
     return found;
 }
 
-static const char *parse_prefix(char *word, char key[KEY_BYTES])
+static const char *decode_prefix(char *word, char key[KEY_BYTES])
 {
     size_t bytes = strlen(word);
     if (*word == '#') /* were it taken for a comment, the token would get the whole tree */
@@ -55,7 +58,15 @@ static const char *parse_prefix(char *word, char key[KEY_BYTES])
     return key_from_path(word + slash, bytes - slash, key);
 }
 
-static const char *parse_line(struct tokens *tokens, char *line)
+static const char *parse_prefix(const char *word, char key[KEY_BYTES])
+{
+    char *decoded = memory_strdup(word);
+    const char *why = decode_prefix(decoded, key);
+    memory_free(decoded);
+    return why;
+}
+
+static const char *parse_line(struct tokens *tokens, char *line, size_t number)
 {
     static const char blanks[] = " \t\r";
     char *save, key[KEY_BYTES] = "";
@@ -85,17 +96,19 @@ static const char *parse_line(struct tokens *tokens, char *line)
     token->bytes = bytes;
     token->writes = strcasecmp(access, "rw") == 0;
     token->prefix = memory_strdup(key);
+    token->typed = memory_strdup(prefix ? prefix : "");
+    token->line = number;
     return NULL;
 }
 
-struct tokens *tokens_parse(const char *text, size_t bytes, char why[TOKENS_WHY_BYTES])
+static struct tokens *parse_lines(const char *text, size_t bytes, char why[TOKENS_WHY_BYTES])
 {
     struct tokens *tokens = memory_zalloc(sizeof(*tokens));
     for (size_t at = 0, number = 1; at < bytes; number++) {
         const char *end = memchr(text + at, '\n', bytes - at);
         size_t length = end ? (size_t)(end - text) - at : bytes - at;
         char *line = memcpy(memory_zalloc(length + 1), text + at, length);
-        const char *fault = strlen(line) < length ? "a NUL byte" : parse_line(tokens, line);
+        const char *fault = strlen(line) < length ? "a NUL byte" : parse_line(tokens, line, number);
         memory_free(line);
         if (fault) {
             snprintf(why, TOKENS_WHY_BYTES, "line %zu: %s", number, fault);
@@ -107,11 +120,65 @@ struct tokens *tokens_parse(const char *text, size_t bytes, char why[TOKENS_WHY_
     return tokens;
 }
 
+/* A file that gives tokens as it is keeps that meaning, although a CR within a line is a blank. */
+struct tokens *tokens_parse(const char *text, size_t bytes, char why[TOKENS_WHY_BYTES])
+{
+    struct tokens *as_it_is = parse_lines(text, bytes, why);
+    if (as_it_is && as_it_is->count > 0)
+        return as_it_is;
+    struct array normal = token_text_normalize(text, bytes);
+    struct tokens *tokens = parse_lines(normal.data, normal.bytes, why);
+    array_free(&normal);
+    if (!tokens)
+        return as_it_is;
+    tokens_free(as_it_is);
+    return tokens;
+}
+
 void tokens_free(struct tokens *tokens)
 {
-    for (size_t i = 0; tokens && i < tokens->count; i++)
+    for (size_t i = 0; tokens && i < tokens->count; i++) {
         memory_free(tokens->all[i].prefix);
+        memory_free(tokens->all[i].typed);
+    }
     memory_free(tokens);
+}
+
+static bool has_any(const char *text, const char *const *parts)
+{
+    while (*parts && !strstr(text, *parts))
+        parts++;
+    return *parts != NULL;
+}
+
+/* It looks at the prefix as typed, so an escape, or no leading slash, says that it is meant. */
+static const char *doubt_about(const struct token *token, const char *mount_key)
+{
+    /* No-break space, zero-width space, byte order mark; typographic quotes. */
+    static const char *const invisible[] = {"\xc2\xa0", "\xe2\x80\x8b", "\xef\xbb\xbf", NULL};
+    static const char *const quotes[] = {"\"", "\xe2\x80\x98", "\xe2\x80\x9c", NULL};
+    const char *typed = token->typed;
+    if (*typed == '/' && *mount_key && key_is_within(token->prefix, mount_key))
+        return "the prefix begins with the mount point, but is taken from the mount's root: "
+               "write only the part after the mount point";
+    if (strchr(typed, '*'))
+        return "a * in the prefix is no wildcard, but part of a name: a prefix covers everything "
+               "beneath it, so leave the * out";
+    if (*typed == '\'' || has_any(typed, quotes))
+        return "quotes in the prefix are part of a name: leave them out";
+    if (has_any(typed, invisible))
+        return "the prefix has an invisible character, which is part of a name: type it again";
+    return NULL;
+}
+
+const char *tokens_doubt(const struct tokens *tokens, size_t k, const char *mount, size_t *line)
+{
+    char mount_key[KEY_BYTES];
+    mount += strspn(mount, "/");
+    if (key_from_path(mount, strlen(mount), mount_key))
+        *mount_key = '\0';
+    *line = tokens->all[k].line;
+    return doubt_about(&tokens->all[k], mount_key);
 }
 
 size_t tokens_count(const struct tokens *tokens)

@@ -3,7 +3,7 @@
  * tokens.h - the token file, and what a token grants.
  *
  * A line is `TOKEN ro|rw [PREFIX]`, blank, or a comment that begins with #. No message quotes a
- * line, since any word of a mistyped line may be a token.
+ * line, since any word of a mistyped line may be a token. token_text.h has the encodings.
  *
  * A lookup compares every byte of every token, so its time says nothing about their content or
  * length, or about which one matched.
@@ -38,6 +38,12 @@ struct tokens *tokens_parse(const char *text, size_t bytes, char why[TOKENS_WHY_
 void tokens_free(struct tokens *tokens);
 
 size_t tokens_count(const struct tokens *tokens);
+
+/*
+ * Why the prefix of token k probably names another key than was meant, with the remedy; or NULL.
+ * `mount` is the mount point's absolute path. The prefix keeps its meaning either way.
+ */
+const char *tokens_doubt(const struct tokens *tokens, size_t k, const char *mount, size_t *line);
 
 /* The length of the shortest token; SIZE_MAX if there is none. */
 size_t tokens_shortest(const struct tokens *tokens);

@@ -183,3 +183,15 @@ def test_tls(serve, top):
         r = subprocess.run([HTTP, "-m", top, "-listen", "127.0.0.1:0", "-tls-cert", f"{top}/{certificate}",
                             "-tls-key", f"{top}/{key}"], capture_output=True, text=True, timeout=PATIENCE_S)
         assert r.returncode == 2 and "check -tls-cert and -tls-key" in r.stderr, r
+
+
+def test_a_prefix_that_is_typed_as_a_path_is_warned_of_and_keeps_its_meaning(serve, top):
+    typed = {f"path-{TOKEN}": f"{top}/absent/app", f"star-{TOKEN}": "app/*", TOKEN: "/app"}
+    lines = "".join(f"{token} rw {prefix}\r\n" for token, prefix in typed.items())
+    server = serve(f"{top}/absent", tokens=f"\ufeff{lines}")
+    warnings = [line for line in server.log().splitlines() if "warning" in line and ", line " in line]
+    assert len(warnings) == 2, server.log()
+    assert "line 1: the prefix begins with the mount point" in warnings[0]
+    assert "line 2: a * in the prefix is no wildcard" in warnings[1]
+    for token, prefix in typed.items():
+        assert server.ask("/api/token", token).json["prefix"] == prefix.lstrip("/")

@@ -1,6 +1,7 @@
 # These parts need neither libmicrohttpd nor Jansson.
 parts_of_http = files('../../../src/http/key.c', '../../../src/http/rates.c',
-  '../../../src/http/tokens.c', '../../../src/http/consul/change_tree.c')
+  '../../../src/http/token_text.c', '../../../src/http/tokens.c',
+  '../../../src/http/consul/change_tree.c')
 foreach name : ['change_tree', 'rates', 'tokens']
   exe = executable('test-http-' + name, 'test_' + name + '.c', parts_of_http,
     include_directories: inc, link_with: base, dependencies: [cmocka, threads])

@@ -62,6 +62,65 @@ static void a_wrong_line_is_named_but_not_quoted(void **state)
     assert_null(tokens_parse("a ro\0 app", 9, why));
 }
 
+static void files_are_read_as_editors_save_them(void **state)
+{
+    (void)state;
+    char why[TOKENS_WHY_BYTES];
+    static const char *const texts[] = {"\xef\xbb\xbf# c\r\na rw app\r\nb ro\r\n",
+                                        "\xef\xbb\xbf"
+                                        "a rw app\nb ro",
+                                        "# c\ra rw app\rb ro\r", "a rw app\rb ro"};
+    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+        tokens_install(parse(texts[i], why));
+        expect_grant("a", true, "app");
+        expect_grant("b", false, "");
+    }
+    tokens_install(parse("a rw\rapp", why)); /* as 0.4.0 reads it */
+    expect_grant("a", true, "app");
+    tokens_install(parse("# only\ra comment", why));
+    assert_false(tokens_find("a", 1, &(struct grant){0}));
+
+    static const char little[] = "\xff\xfe"
+                                 "a\0 \0r\0w\0 \0\xe9\0\xac\x20\x3d\xd8\0\xde\r\0\n\0";
+    static const char big[] = "\xfe\xff\0b\0 \0r\0o\0 \0x";
+    tokens_install(tokens_parse(little, sizeof(little) - 1, why));
+    expect_grant("a", true, "\xc3\xa9\xe2\x82\xac\xf0\x9f\x98\x80");
+    tokens_install(tokens_parse(big, sizeof(big) - 1, why));
+    expect_grant("b", false, "x");
+    tokens_install(NULL);
+    /* A truncated prefix must not become the whole tree. */
+    assert_null(tokens_parse(big, sizeof(big) - 2, why));
+    assert_null(tokens_parse(little, 18, why));
+}
+
+static void expect_doubt(const char *prefix, const char *words)
+{
+    char text[100], why[TOKENS_WHY_BYTES];
+    size_t line;
+    snprintf(text, sizeof(text), "# comment\nSECRET rw %s\n", prefix);
+    struct tokens *tokens = parse(text, why);
+    const char *doubt = tokens_doubt(tokens, 0, "/mnt/raft/", &line);
+    assert_int_equal(line, 2);
+    if (words ? !doubt || !strstr(doubt, words) : doubt != NULL)
+        fail_msg("%s: %s", prefix, doubt ? doubt : "no doubt");
+    tokens_free(tokens);
+}
+
+static void a_prefix_that_names_an_unlikely_key_is_doubted(void **state)
+{
+    (void)state;
+    expect_doubt("/mnt/raft/app", "mount point");
+    expect_doubt("/mnt/raft", "mount point");
+    expect_doubt("app/*", "wildcard");
+    expect_doubt("*", "wildcard");
+    expect_doubt("\"app\"", "quotes");
+    expect_doubt("app\xc2\xa0", "invisible");
+    static const char *const meant[] = {"",           "/",         "/app/",  "mnt/raft/app",
+                                        "/mnt/rafts", "app/\\052", "o'brien"};
+    for (size_t i = 0; i < sizeof(meant) / sizeof(meant[0]); i++)
+        expect_doubt(meant[i], NULL);
+}
+
 static void limits_are_exact(void **state)
 {
     (void)state;
@@ -89,6 +148,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(lines_give_grants),
         cmocka_unit_test(a_wrong_line_is_named_but_not_quoted),
+        cmocka_unit_test(files_are_read_as_editors_save_them),
+        cmocka_unit_test(a_prefix_that_names_an_unlikely_key_is_doubted),
         cmocka_unit_test(limits_are_exact),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
