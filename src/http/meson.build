@@ -13,7 +13,7 @@ consul = files('consul/batch.c', 'consul/blocking.c', 'consul/kv.c',
   'consul/scope.c', 'consul/status.c', 'consul/txn.c', 'consul/readout.c')
 consul += files('consul/body.c', 'consul/change_tree.c', 'consul/level.c', 'consul/tracker.c')
 consul += files('consul/draft.c', 'consul/holders.c', 'consul/prune.c', 'consul/session.c',
-  'consul/session_api.c',
+  'consul/session_api.c', 'consul/session_denial.c',
   'consul/session_end.c', 'consul/swap.c', 'consul/walk.c')
 
 raftfs_http = executable('raftfs-http', 'browse.c', 'changes.c', 'key.c',

@@ -117,6 +117,7 @@ static struct item *add_item(struct readout *readout, const struct txn_result *r
         item->revision = result->revision;
         item->tag = result->tag;
         item->links = result->links;
+        item->uid = result->uid;
     }
     if (S_ISREG(item->mode) && item->path[scope_key_bytes(item->path)]) {
         char *key = memory_strdup(item->path);

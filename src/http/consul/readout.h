@@ -44,6 +44,7 @@ struct item {
     bool implicit; /* it has XATTR_IMPLICIT */
     bool is_swap;  /* an editor's (swap.h), which no prefix includes */
     uint32_t links;
+    uint32_t uid;
     uint64_t revision;
     uint64_t tag;
     uint64_t flags;

@@ -6,7 +6,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
-#include <unistd.h>
 #include <xxhash.h>
 
 #include "base/escape.h"
@@ -313,23 +312,6 @@ static void add_creation(struct txn_script *script, const struct session *sessio
     session_add_timer(script, session_path(session->id, "alive", path), 2 * session->ttl_ms);
 }
 
-static struct reply explain_set_up(void)
-{
-    struct array quoted = {0};
-    char path[2 * PATH_BYTES];
-    snprintf(path, sizeof(path), "%s/%s", mount_point(), scope_sessions());
-    for (const char *next = path; *next; next++)
-        array_append(&quoted, *next == '\'' ? "'\"'\"'" : next, *next == '\'' ? 5 : 1);
-    array_append(&quoted, "", 1);
-    struct reply reply = reply_line(403,
-                                    "Permission denied: the user that runs raftfs-http may not "
-                                    "write the sessions' directory. As root, run: "
-                                    "install -d -o %u '%s'",
-                                    geteuid(), quoted.data);
-    array_free(&quoted);
-    return reply;
-}
-
 /* Each session is a subdirectory, which the link count includes. So few need not be read. */
 static struct reply check_limits(const char *prefix, const struct item *directory)
 {
@@ -408,7 +390,7 @@ struct reply session_create(struct session *session)
     if (error != -EACCES)
         return refusal;
     reply_free(&refusal);
-    return explain_set_up();
+    return session_explain_denial();
 }
 
 struct reply session_renew(struct session *session)

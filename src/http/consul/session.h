@@ -83,6 +83,9 @@ struct reply session_read(const char *id, const struct grant *grant, struct sess
 /* Takes the settings, and sets the ID. */
 struct reply session_create(struct session *session);
 
+/* session_denial.c: the refusal after EACCES in a creation. It reads the mount. */
+struct reply session_explain_denial(void);
+
 /* Sets the state to SESSION_ABSENT if it came too late. */
 struct reply session_renew(struct session *session);
 

@@ -415,6 +415,26 @@ def test_the_refusal_names_the_set_up(node: Node, serve: Any, top: str) -> None:
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("left_by", [0, 60997])
+def test_the_refusal_names_another_users_id(node: Node, serve: Any, top: str, left_by: int) -> None:
+    os.chmod(top, 0o755)
+    program, sessions = shutil.copy(HTTP, top), node.path(".#sessions")
+    run("install", "-d", "-o", str(left_by), sessions)
+    serve(node.mount, program=program, user=left_by, group=NOBODY, extra_groups=[]).new_session()
+    server = serve(node.mount, program=program, user=NOBODY, group=NOBODY, extra_groups=[])
+    refused(server.session("create"), 403, f"belongs to user ID {left_by}")
+    os.chown(sessions, NOBODY, -1)  # as the set-up on a second machine does
+    reply = server.session("create")
+    refused(reply, 403, f"belongs to user ID {left_by}")
+    run("sh", "-c", reply.text.partition("run: ")[2])
+    assert server.session(f"destroy/{server.new_session()}").json
+    os.chmod(sessions, 0o555)
+    reply = server.session("create")
+    refused(reply, 403, "although it owns")
+    assert "run: " not in reply.text
+
+
+@pytest.mark.long
 def test_a_client_shares_locks_with_a_member_also_in_a_full_volume(top: str) -> None:
     with contextlib.closing(Fleet(top)) as fleet, contextlib.ExitStack() as running:
         fleet.start(1, ("-o", "timeout=30"))
