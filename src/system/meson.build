@@ -10,6 +10,7 @@ if get_option('prefix') == '/usr/local'
 endif
 if get_option('prefix') in ['/usr', '/usr/local']
   install_emptydir('/etc/raftfs')
+  install_data('needrestart/raftfs.conf', install_dir: '/etc/needrestart/conf.d')
 endif
 install_data('mount.raftfs', install_dir: helper_dir, install_mode: 'rwxr-xr-x')
 install_symlink('mount.fuse.raftfs', pointing_to: 'mount.raftfs', install_dir: helper_dir)

@@ -138,6 +138,7 @@ the_status_page_runs_as_its_own_user() {
     sed -n '/^## As a service/,/^## Limits/s/^    //p' /usr/share/doc/raftfs/docs/http.md |
         sed 's,/mnt/raft,/mnt/node1,' | bash -e
     [ "$(stat -c %U "/proc/$(systemctl show --property MainPID --value raftfs-http@node1)")" = raftfs-http ]
+    [ "$(id -u raftfs-http)" = 60851 ]
     await answers 200 /health
     answers 200 /api/keys/app/port first-token-0123456789
     grep -q 5432 /run/reply
@@ -226,6 +227,7 @@ fstab_mounts_again_at_once() {
     echo "raftfs /mnt/node4 raftfs _netdev,nofail,$node4" >>/etc/fstab
     systemctl daemon-reload
     mount /mnt/node4
+    mount -o remount /mnt/node4
     for _ in 1 2 3; do
         umount /mnt/node4
         mount /mnt/node4
@@ -241,8 +243,10 @@ fstab_mounts_again_at_once() {
 an_upgrade_restarts_no_node() {
     local pid
     pid=$(systemctl show --property MainPID --value raftfs@node1)
-    dpkg -i /opt/raftfs_*.deb
+    dpkg -i /opt/raftfs{,-http}_*.deb
     has raftfs@node1 MainPID "$pid"
+    has raftfs@node1 NeedDaemonReload no
+    await answers 200 /health
     for k in 1 2 3; do systemctl restart raftfs@node$k; done
     echo "before the reboot" >/mnt/node2/key
 }

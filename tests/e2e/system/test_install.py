@@ -20,6 +20,7 @@ def test_meson_install(top):
             shutil.copy(f"{os.path.dirname(RAFTFS)}/{os.path.relpath(path, f'{build}/src')}", path)
     run("meson", "install", "-C", build, "--no-rebuild", "--destdir", staged)
     assert os.listdir(f"{staged}/etc/raftfs") == []
+    assert os.listdir(f"{staged}/etc/needrestart/conf.d") == ["raftfs.conf"]
     examples = f"{staged}/usr/local/share/doc/raftfs/examples"
     assert os.path.exists(f"{examples}/prometheus-alerts.yml") and os.access(f"{examples}/cron.sh", os.X_OK)
     run_on_machine("""

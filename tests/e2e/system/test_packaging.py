@@ -1,0 +1,78 @@
+# SPDX-License-Identifier: MIT
+"""What the packages add to the programs: maintainer scripts, the service's user, and the mount helper."""
+import pytest
+
+from cluster import run
+from commands import SOURCE
+from machine import run_on_machine
+
+
+def test_remount():
+    run_on_machine("""
+        refused() { if mount "${@:2}" 2>said; then false; fi; grep "$1.*mount it again" said; }
+        mkdir /mnt/raft
+        echo 'raftfs /mnt/raft raftfs _netdev,nofail,id=node1,timeout=20 0 0' >/etc/fstab
+        mount /mnt/raft
+        exec 3>/mnt/raft/key
+        mount -o remount /mnt/raft
+        mount raftfs /mnt/raft -t raftfs -o remount,_netdev,nofail,id=node1,timeout=20  # as systemd does
+        refused "option ro cannot be set" -o remount,ro /mnt/raft
+        sed -i s/timeout=20/timeout=30/ /etc/fstab
+        refused "option timeout=30 cannot be set" -o remount /mnt/raft
+        sed -i s/,timeout=30// /etc/fstab
+        refused "option timeout=20 cannot be removed" -o remount /mnt/raft
+        : >/etc/fstab
+        mount.raftfs raftfs /mnt/raft -o "remount,$(findmnt -n -o OPTIONS /mnt/raft)"
+        echo value >&3
+        exec 3>&-
+        grep -x value /mnt/raft/key
+        umount /mnt/raft
+        flock /var/lib/raftfs/node1/lock true
+
+        mount -t raftfs -o ro,id=node1 raftfs /mnt/raft
+        refused "option rw cannot be set" raftfs /mnt/raft -t raftfs -o remount,rw,id=node1
+    """)
+
+
+def test_the_maintainer_scripts_reload_systemd_and_restart_no_node():
+    run_on_machine("""
+        rm /run/bin/systemctl
+        for mock in systemctl deb-systemd-invoke; do
+            printf '#!/bin/sh\\necho "$*" >>/tmp/calls\\n' >/run/bin/$mock
+            chmod +x /run/bin/$mock
+        done
+        calls() { : >/tmp/calls; sh "/run/debian/$1" "${@:2}"; paste -sd ';' /tmp/calls; }
+        test "$(calls raftfs.postinst configure)" = ""  # no systemd runs
+        mkdir -p /run/systemd/system
+        reload="--system daemon-reload"
+        test "$(calls raftfs.postinst configure 0.4.0)" = "$reload"
+        test "$(calls raftfs-http.postinst configure '')" = "$reload"
+        test "$(calls raftfs-http.postinst configure 0.4.0)" = "$reload;try-restart raftfs-http@*.service"
+        test "$(calls raftfs.postrm remove)" = "$reload"
+        test "$(calls raftfs-http.postrm remove)" = "$reload"
+    """, copied=[f"{SOURCE}/debian"])
+
+
+@pytest.mark.needs_no_mount
+def test_needrestart_spares_nodes_only():
+    """It evaluates the file as Perl, and matches the names of units against the keys."""
+    script = """
+        my %nrconf = (override_rc => {});
+        eval do { local (@ARGV, $/) = shift; <> };
+        die $@ if $@;
+        for my $unit (@ARGV) {
+            print "$unit=$nrconf{override_rc}{$_}\\n" for grep { $unit =~ /$_/ } keys %{$nrconf{override_rc}};
+        }"""
+    r = run("perl", "-e", script, f"{SOURCE}/src/system/needrestart/raftfs.conf",
+            "raftfs@node1.service", "raftfs-http@node1.service", "ssh.service")
+    assert r.stdout == "raftfs@node1.service=0\n"
+
+
+@pytest.mark.needs_no_mount
+def test_the_user_has_the_id_that_the_manual_names():
+    with open(f"{SOURCE}/src/system/raftfs-http.sysusers") as f:
+        (uid,) = (line.split()[2] for line in f if line.startswith("u raftfs-http "))
+    assert 60706 <= int(uid) <= 61183  # neither Debian nor systemd allocates from this range
+    for page in "http.md", "man/raftfs-http.8":
+        with open(f"{SOURCE}/docs/{page}") as f:
+            assert f"the ID {uid} on every machine" in f.read()
