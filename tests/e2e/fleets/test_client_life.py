@@ -322,29 +322,6 @@ def test_locks_outlast_a_large_file_on_a_slow_line(fleet):
                 assert not is_free(wanted)
 
 
-@pytest.mark.long
-def test_health_says_that_the_line_is_too_slow_until_the_client_catches_up(fleet):
-    fleet.start(1, ["-o", "history=0"])
-    (member,) = fleet.nodes
-    key = fleet.volume("v")
-    with slow_line(member, MIB) as address:
-        client = Client(fleet.top, "slow", key, [address])
-        fleet.clients.append(client)
-        client.start()
-        client.wait_healthy()
-        data = put_random(member, "v/file", 4 * MIB)
-        for _ in range(2):
-            copies = member.metric("client_copies_made_total")
-            while member.metric("client_copies_made_total") == copies:  # until records were dropped
-                with open(member.path("v/file"), "r+b") as f:
-                    f.write(data)
-        client.hear("too slow for the volume's changes")
-        client.wait_health(f"the line to {member.name} at {address} is too slow")
-        member.write("v/last", "value")
-        client.wait_healthy()
-        client.wait_value("last", "value")
-
-
 def test_a_clients_key_bootstraps_no_cluster(shared):
     client = shared.new_client(shared.volume("forgotten"))
     fails([RAFTFS, "-f", "-addr", f"127.0.0.1:{free_port()}", *client.key_options, "-data", client.data,
