@@ -94,7 +94,8 @@ struct inflow {
     uint32_t renumberings; /* pending jobs that renumber: changes are refused meanwhile */
     uint64_t room_bytes;   /* for HELLO, until a member has welcomed it */
     uint32_t saved_ms_ago;
-    uint64_t copied_us; /* when a copy arrived on this connection, until it has caught up; or 0 */
+    uint64_t unconnected_ms;
+    uint64_t copied_us; /* when the last copy arrived, until the client has caught up; or 0 */
     bool too_slow;      /* it needed another copy before it had caught up, and still has not */
     uint64_t copies;
     uint64_t records;

@@ -13,6 +13,7 @@
  * drops records faster than they arrive. A barrier that was sent before the copy ended may pass
  * with the copy itself, so only a later one that passes promptly shows that the client has caught
  * up.
+ * A member disconnects a client whose record it has dropped, so this outlasts a reconnection.
  */
 #include <assert.h>
 #include <stdio.h>
@@ -28,6 +29,7 @@ enum {
     STAGED_US = 10 * 1000 * 1000,    /* with a quorum; far longer than a rewrite lasts */
     PENDING_BYTES = 2 * 1024 * 1024, /* beyond that the connection is not read */
     SAVE_MS = 60 * 1000,             /* the age that is shown after a crash is that much too high */
+    OUTAGE_MS = 15 * 1000, /* longer than it takes to reconnect past a member that is down */
 };
 
 /* ---- The notes ---- */
@@ -118,13 +120,17 @@ static void begin_copy(struct client *c)
     replica_add(c->replica, job_new(JOB_BEGIN, in->item.bytes, NULL));
 }
 
-void inflow_note_passed(struct client *c, uint64_t token)
+/* The client has caught up, or the next copy has another cause than the line. */
+static void forget_slowness(struct inflow *in)
 {
-    struct inflow *in = &c->inflow;
-    if (token <= in->copied_us || clock_boot_us() > token + CLIENT_BEHIND_MS * 1000)
-        return;
     in->copied_us = 0;
     in->too_slow = false;
+}
+
+void inflow_note_passed(struct client *c, uint64_t token)
+{
+    if (token > c->inflow.copied_us && clock_boot_us() <= token + CLIENT_BEHIND_MS * 1000)
+        forget_slowness(&c->inflow);
 }
 
 /* Without local reads nothing may be withheld, though a staged copy or an earlier run has. */
@@ -279,7 +285,6 @@ void inflow_reset(struct client *c)
     buf_unref(in->record);
     in->record = NULL;
     in->item.bytes = in->received = 0;
-    in->copied_us = 0; /* after an outage, another copy says nothing about the line */
 }
 
 bool inflow_is_full(const struct client *c)
@@ -306,6 +311,7 @@ bool inflow_position(struct client *c, struct feed_position *position)
 static void note_corruption(struct client *c)
 {
     c->inflow.corrupt = true;
+    forget_slowness(&c->inflow);
     c->notes.cluster = 0;
     uplink_fail(c, PROBLEM_LOCAL,
                 "%s/store.db is corrupt: fetching the volume again. Check this machine's disk",
@@ -362,6 +368,7 @@ static void on_failed(struct client *c, const struct job *job)
 {
     if (job->status == -ECANCELED || c->closing)
         return;
+    forget_slowness(&c->inflow);
     if (job->room_bytes)
         c->inflow.room_bytes = job->room_bytes;
     bool of_copy = job->kind == JOB_STAGE || job->kind == JOB_INSTALL;
@@ -428,6 +435,10 @@ void inflow_tick(struct client *c)
 {
     struct inflow *in = &c->inflow;
     inflow_check_corruption(c);
+    in->unconnected_ms =
+        c->uplink.state >= UPLINK_WELCOMED ? 0 : in->unconnected_ms + CLIENT_TICK_MS;
+    if (in->unconnected_ms >= OUTAGE_MS)
+        forget_slowness(in);
     in->saved_ms_ago += CLIENT_TICK_MS;
     if (in->saved_ms_ago >= SAVE_MS && c->uplink.state == UPLINK_CONFIRMED)
         inflow_save_notes(c);

@@ -78,14 +78,14 @@ static bool add_feed_problem(const struct client *c, struct text *t)
         return false;
     if (u->problem.kind == PROBLEM_UNREACHABLE && u->failed_rounds > 0 && !is_connected(c))
         text_add(t, "no member is reachable: %s", u->problem.text);
-    else if (u->problem.kind != PROBLEM_NONE)
-        text_add(t, "%s", u->problem.text);
-    else if (is_connected(c) && c->inflow.too_slow)
+    else if (is_connected(c) && c->inflow.too_slow && u->problem.kind < PROBLEM_KEY)
         text_add(t,
                  "the line to %s at %s is too slow: the volume changes faster than it arrives, so "
                  "this client fetches one copy after another. Use a faster line or disk, or write "
                  "less to the volume",
                  c->notes.welcome.member, u->address);
+    else if (u->problem.kind != PROBLEM_NONE)
+        text_add(t, "%s", u->problem.text);
     else if (is_connected(c))
         text_add(t, "catching up with %s at %s", c->notes.welcome.member, u->address);
     else

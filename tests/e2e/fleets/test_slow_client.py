@@ -9,29 +9,30 @@ import time
 import pytest
 
 from clients import Client
+from cluster import PLAIN, free_port
 from disks import MIB
+from faults import MODULE
 from restarts import eventually
 
 FILE_MIB = 8  # more than the sockets hold
 BURST_MIB = 40  # more than the sockets and the member's records hold
+MEMBER_IP, RELAY_IP = "127.0.0.1", "127.0.0.2"
 
 
 class Line:
     """A relay to a member. Towards the client it trickles unless is_fast(), whatever the machine's load."""
 
-    def __init__(self, member):
+    def __init__(self, port):
         self.is_fast = lambda: True
-        self.listener = socket.create_server(("127.0.0.1", 0))
-        self.address = f"127.0.0.1:{self.listener.getsockname()[1]}"
-        threading.Thread(target=self.accept, args=(member.client_address,), daemon=True).start()
+        self.listener = socket.create_server((RELAY_IP, port))
+        threading.Thread(target=self.accept, args=(port,), daemon=True).start()
 
-    def accept(self, address):
-        host, port = address.split(":")
+    def accept(self, port):
         with contextlib.suppress(OSError):
             while True:
                 client, member = self.listener.accept()[0], socket.socket()
                 member.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 16384)
-                member.connect((host, int(port)))
+                member.connect((MEMBER_IP, port))
                 for ends in (client, member, False), (member, client, True):
                     threading.Thread(target=self.relay, args=ends, daemon=True).start()
 
@@ -48,10 +49,22 @@ class Line:
         self.listener.close()
 
 
+def resolve(node, ip):
+    """A client also dials the address that its member announces, so that name must lead to the relay."""
+    names = f"{node.data}.names"
+    os.mkdir(names)
+    with open(f"{names}/member.test", "w") as f:
+        f.write(ip)
+    node.program = PLAIN  # nothing can be loaded before ASan's runtime
+    node.environment = {"LD_PRELOAD": f"{os.path.dirname(MODULE)}/mock_resolver.so", "MOCK_RESOLVER": names}
+
+
 @pytest.mark.long
 def test_health_names_the_line_after_one_copy_has_followed_another(fleet):
-    fleet.start(1, ["-o", "history=0,timeout=60"])
-    (member,) = fleet.nodes
+    member, port = fleet.add(), free_port()
+    address = member.own_options[-1] = f"member.test:{port}"  # its -client-addr
+    resolve(member, MEMBER_IP)
+    fleet.start_all(["-o", "history=0,timeout=60"])
     key, data = fleet.volume("v"), os.urandom(FILE_MIB * MIB)
 
     def burst():
@@ -63,8 +76,9 @@ def test_health_names_the_line_after_one_copy_has_followed_another(fleet):
     def has_warned():
         return any("too slow for the volume's changes" in said for said in client.lines)
 
-    with contextlib.closing(Line(member)) as line:
-        client = Client(fleet.top, "slow", key, [line.address])
+    with contextlib.closing(Line(port)) as line:
+        client = Client(fleet.top, "slow", key, [address])
+        resolve(client, RELAY_IP)
         fleet.clients.append(client)
         client.start()
         client.wait_healthy()
@@ -74,7 +88,7 @@ def test_health_names_the_line_after_one_copy_has_followed_another(fleet):
         eventually("a copy", lambda: not line.is_fast())
         burst()
         line.is_fast = lambda: not has_warned()
-        client.wait_health(f"the line to {member.name} at {line.address} is too slow")
+        client.wait_health(f"the line to {member.name} at {address} is too slow")
         line.is_fast = lambda: True
         member.write("v/last", "value")
         client.wait_healthy()
