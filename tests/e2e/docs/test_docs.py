@@ -395,12 +395,15 @@ SCRIPTS = {
 # What tests/package.sh does, and what takes long, or is this.
 ELSEWHERE = {
     "README.md": ["Test", "Install"],
-    "docs/setup.md": ["Installing"],
+    "docs/installing.md": ["Debian packages"],
     "docs/performance.md": ["How to repeat it"],
 }
 
 # No commands, or such as are only looked at.
 SHOWN = {"docs/design/architecture.md": ["The parts", "One write", "One read", "One lock"],
+         "docs/installing.md": ["The tarball", "Building elsewhere"],  # tests/run.sh release runs them
+         "docs/containers.md": ["The image", "A cluster with compose", "Running a node in a container",
+                                "Volumes"],  # tests/tarball/containers.sh runs them
          "docs/http.md": ["As a service"],  # tests/package/cases.sh runs it
          "docs/setup.md": ["Starting at boot"]}  # tests/package/cases.sh uses that drop-in
 
@@ -450,6 +453,15 @@ def test_what_is_run_elsewhere_is_there():
                 assert os.access(f"{SOURCE}/{program}", os.X_OK), line
             elif not program.startswith("build/"):
                 assert line in installing, line
+
+
+@pytest.mark.needs_no_mount
+def test_each_library_of_the_build_is_named_with_its_version():
+    with open(f"{SOURCE}/meson.build") as f:
+        needed = re.findall(r"= dependency\('(?!threads)(\w+)'(?:, version: '>=([\d.]+)')?", f.read())
+    with open(f"{SOURCE}/docs/installing.md") as f:
+        named = re.findall(r"^\| [^|]+ \| `(\w+)` \| ?([\d.]*) \|", f.read(), flags=re.M)
+    assert needed and sorted(named) == sorted(needed)
 
 
 @pytest.mark.needs_no_mount
