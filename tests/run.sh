@@ -154,6 +154,20 @@ newest_sqlite() {
         LD_LIBRARY_PATH=$lib meson_test none store-plans store-scrub
 }
 
+# tarball: the newest that packaging/tarball.sh has built.
+tarball() {
+    find build/tarball -maxdepth 1 -name '*.tar.gz' | sort -V | tail -n 1
+}
+
+# build_with_clang: the commands of docs/installing.md's "Building elsewhere". A warning is an error.
+# clang's warnings do not depend on optimization.
+build_with_clang() {
+    rm -rf build/clang
+    CC=clang meson setup build/clang --werror -Dtests=disabled -Doptimization=0 -Ddebug=false &&
+        meson install -C build/clang --quiet --destdir root &&
+        build/clang/root/usr/local/bin/raftfs --version
+}
+
 # on_kernel KERNEL MARKERS FILE...: those end-to-end tests, under QEMU.
 on_kernel() {
     local log=build/kernels/results/${report##*/}.xml status=0
@@ -273,6 +287,7 @@ run_e2e() {
 run_shipped() {
     local daemon=build/package/bookworm/src/raftfs
     phase packages as_root tests/package.sh --readme
+    phase glibc as_root packaging/check-glibc.sh $daemon ${daemon%/*}/{ctl/raftfsctl,http/raftfs-http}
     phase e2e-shipped e2e $daemon $daemon tests/e2e/docs/test_{docs,manual}.py
 }
 
@@ -310,7 +325,7 @@ run_all() {
 
 # ---- The parts of the run before a release. None takes over an hour on 2 cores. ----
 
-release_parts=(analyzer unit sim e2e model sequences sweep soak sqlite packages consul
+release_parts=(analyzer unit sim e2e model sequences sweep soak sqlite packages tarball containers clang consul
     kernel-{oldest,6.1,6.12}-{files,security})
 
 # seeded COMMAND...: with this run's seed.
@@ -381,6 +396,23 @@ release_packages() {
     install_packages systemd-container
     phase package-bookworm tests/package.sh bookworm
     phase package-trixie tests/package.sh trixie
+}
+
+release_tarball() {
+    phase tarball packaging/tarball.sh
+    phase tarball-sysroot conda "$PWD/build/conda/sysroot" sysroot_linux-64=2.34
+    phase tarball-glibc tests/tarball/old_glibc.sh "$(tarball)" build/conda/sysroot
+}
+
+release_containers() {
+    install_packages podman podman-compose runc netavark aardvark-dns iptables
+    phase tarball packaging/tarball.sh
+    phase containers tests/tarball/containers.sh "$(tarball)"
+}
+
+release_clang() {
+    install_packages clang
+    phase clang build_with_clang
 }
 
 # The programs run as another user, who may not enter the clone. The comparison is with one version.
