@@ -12,7 +12,8 @@
 #include "store/tables/hooks.h"
 
 enum {
-    FEW_ROWS = 16, /* are deleted at once */
+    FEW_ROWS = 16,                   /* of one file are deleted at once */
+    DELETED_BYTES = 5 * 1024 * 1024, /* and this much in a transaction: what a batch can replace */
     PAGE_BYTES = 4096,
     CHUNK_PAGES = STORE_CHUNK_BYTES / PAGE_BYTES,
     BLOCKS_A_PAGE = PAGE_BYTES / 512,
@@ -139,12 +140,25 @@ static void rows_end(struct rows *rows)
 }
 
 /*
- * Drops an inclusive range of chunks; returns how many were stored. A few rows are deleted at once,
- * unless this node has the removed file open.
+ * Deleting a row reads all of its pages, and no other entry is applied meanwhile. So a transaction
+ * has a budget for that, and leaves the rest as garbage. True: these rows fit, and are charged.
  */
-static uint64_t drop_rows(struct txn *t, uint64_t ino, uint64_t first, uint64_t last)
+static bool charge_deletion(struct txn *t, const struct inode *inode, uint64_t rows)
 {
-    uint64_t few[FEW_ROWS], count = 0, n, hash;
+    uint64_t bytes = rows * STORE_CHUNK_BYTES;
+    if (bytes > inode->attr.size_bytes)
+        bytes = inode->attr.size_bytes < PAGE_BYTES ? PAGE_BYTES : inode->attr.size_bytes;
+    if (rows > FEW_ROWS || t->deleted_bytes + bytes > DELETED_BYTES || t->defer_deletes ||
+        table_hooks.orphan_needs_rows(t->orphans, inode->attr.ino))
+        return false;
+    t->deleted_bytes += bytes;
+    return true;
+}
+
+/* Drops an inclusive range of chunks; returns how many were stored. */
+static uint64_t drop_rows(struct txn *t, const struct inode *inode, uint64_t first, uint64_t last)
+{
+    uint64_t ino = inode->attr.ino, few[FEW_ROWS], count = 0, n, hash;
     struct rows rows;
     rows_begin(&rows, t->sql, ino, first);
     while (rows_next(&rows, last, &n, &hash)) {
@@ -154,8 +168,7 @@ static uint64_t drop_rows(struct txn *t, uint64_t ino, uint64_t first, uint64_t 
         count++;
     }
     rows_end(&rows);
-    if (count > FEW_ROWS ||
-        (count > 0 && (t->defer_deletes || table_hooks.orphan_needs_rows(t->orphans, ino))))
+    if (count > 0 && !charge_deletion(t, inode, count))
         garbage_add(t, ino, first, last);
     else
         for (uint64_t i = 0; i < count; i++)
@@ -202,7 +215,7 @@ static void put_chunk(struct txn *t, const struct chunk *chunk, struct inode *in
 /* Drops an inclusive range of chunks, with the inline data if it includes chunk 0. */
 static void drop_chunks(struct txn *t, struct inode *inode, uint64_t first, uint64_t last)
 {
-    uint64_t dropped = has_body(inode, first) ? drop_rows(t, inode->attr.ino, first, last) : 0;
+    uint64_t dropped = has_body(inode, first) ? drop_rows(t, inode, first, last) : 0;
     if (first == 0 && inode->head_bytes) {
         inode->head_bytes = 0;
         dropped++;

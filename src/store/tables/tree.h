@@ -81,8 +81,9 @@ struct txn {
     uint32_t level;        /* the feature level in force for it (base/level.h) */
     enum inode_names names;
     enum paths_state paths;
-    bool defer_deletes; /* all removed content becomes garbage, which reads none of its pages */
-    bool garbage;       /* some was made, or names are to be added: store_reclaim() */
+    bool defer_deletes;     /* all removed content becomes garbage, which reads none of its pages */
+    uint64_t deleted_bytes; /* of content that was deleted at once instead (content.c) */
+    bool garbage;           /* some was made, or names are to be added: store_reclaim() */
     struct store_volume volume; /* the row that was used last (volumes.h) */
     bool volume_is_dirty;
     struct txn_client client;

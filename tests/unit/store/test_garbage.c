@@ -3,6 +3,7 @@
  * What is cut off: gone at once for whoever looks, freed in pieces later, and it makes no
  * difference when. Rows are counted in the database itself.
  */
+#include "lone.h"
 #include "replica.h"
 
 #include <stdio.h>
@@ -169,6 +170,35 @@ static void a_few_rows_are_freed_at_once(void **state)
     reclaim_all();
     assert_int_equal(rows(), 6);
     check_chunks(ino, 0, 5, 'a');
+}
+
+/* As for one rmtree: deleting rows reads them, so a transaction deletes only some of them. */
+static void a_batch_frees_only_a_few_files_at_once(void **state)
+{
+    (void)state;
+    enum { FILES = 8, AT_ONCE = 5 };
+    struct buf *commands[FILES];
+    struct store_entry entries[FILES];
+    struct store_result results[FILES];
+    for (unsigned i = 0; i < FILES; i++)
+        make_file((char[]){(char)('a' + i), '\0'}, FEW_ROWS);
+    lone_seq = LONE_FIRST_SEQ;
+    for (unsigned i = 0; i < FILES; i++) {
+        commands[i] = encode(removal_of(COMMAND_UNLINK, (char[]){(char)('a' + i), '\0'}));
+        entries[i] = next_entry(STORE_ENTRY_COMMAND, commands[i]->data, commands[i]->bytes);
+        entries[i].index += i;
+    }
+    assert_int_equal(store_apply(store, entries, FILES, results), 0);
+    for (unsigned i = 0; i < FILES; i++) {
+        assert_int_equal(results[i].status, 0);
+        buf_unref(commands[i]);
+    }
+    assert_int_equal(rows(), (FILES - AT_ONCE) * FEW_ROWS);
+    assert_int_equal(live_rows(), 0);
+    check_fingerprint();
+    reclaim_all();
+    assert_int_equal(rows(), 0);
+    check_fingerprint();
 }
 
 static void where_there_is_none_nothing_is_written(void **state)
@@ -471,6 +501,7 @@ int main(void)
         T(what_is_cut_off_is_freed_in_pieces),
         T(a_removed_file_is_freed_too),
         T(a_few_rows_are_freed_at_once),
+        T(a_batch_frees_only_a_few_files_at_once),
         T(where_there_is_none_nothing_is_written),
         T(it_goes_on_after_a_restart),
         T(a_file_that_grows_again_is_a_hole),
