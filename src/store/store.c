@@ -277,7 +277,6 @@ void store_begin_copying(struct store *s)
     while (s->installing)
         pthread_cond_wait(&s->copy_changed, &s->copy_lock);
     s->copying++;
-    checkpoint_hold(s->checkpoint, true);
     pthread_mutex_unlock(&s->copy_lock);
 }
 
@@ -285,7 +284,6 @@ void store_end_copying(struct store *s)
 {
     pthread_mutex_lock(&s->copy_lock);
     s->copying--;
-    checkpoint_hold(s->checkpoint, s->copying > 0);
     pthread_cond_broadcast(&s->copy_changed);
     pthread_mutex_unlock(&s->copy_lock);
 }

@@ -2,10 +2,10 @@
 /*
  * volume_copy.c - store_copy_volume(): a new store that holds one volume and nothing else.
  *
- * It starts empty, and gets the rows that a walk from the volume's root reaches, within one read
- * transaction. They are added through the functions of tables/, so the copy counts its own totals
- * and fingerprint. Left out are the store's hidden attributes, which name inodes outside, and all
- * that only the rules need: sessions, locks, claims, expiry and credentials.
+ * It starts empty, and gets the rows that a walk from the volume's root reaches in a shadow of
+ * store.db (sqlite/shadow.h). They are added through the functions of tables/, so the copy counts
+ * its own totals and fingerprint. Left out are the store's hidden attributes, which name inodes
+ * outside, and all that only the rules need: sessions, locks, claims, expiry and credentials.
  */
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -13,6 +13,7 @@
 
 #include "base/level.h"
 #include "base/space.h"
+#include "store/sqlite/shadow.h"
 #include "store/store_state.h"
 #include "store/tables/body.h"
 #include "store/tables/content.h"
@@ -26,6 +27,7 @@
 struct copy {
     struct store *store;
     const atomic_bool *cancel;
+    struct shadow *shadow;
     struct sql from;
     struct sql to;
     struct txn t; /* on `to` */
@@ -146,7 +148,7 @@ static int open_both(struct copy *c, const char *path)
     if (fd < 0)
         return -errno;
     close(fd);
-    int status = sql_open(&c->from, c->store->path, SQLITE_OPEN_READONLY);
+    int status = sql_open(&c->from, shadow_uri(c->shadow), SQLITE_OPEN_READONLY | SQLITE_OPEN_URI);
     if (status == 0)
         status = sql_open(&c->to, path, SQLITE_OPEN_READWRITE);
     if (status == 0)
@@ -186,7 +188,10 @@ int store_copy_volume(struct store *s, uint32_t id, const char *path, const atom
         store_begin_copying(s);
         status = batch_save(s);
         if (status == 0)
-            status = copy_once(&copy, id, path);
+            status = checkpoint_open_shadow(s->checkpoint, cancel, &copy.shadow);
+        if (status == 0)
+            status =
+                checkpoint_close_shadow(s->checkpoint, copy.shadow, copy_once(&copy, id, path));
         store_end_copying(s);
         *index = copy.t.state.applied_index;
     } while (status == -EAGAIN);

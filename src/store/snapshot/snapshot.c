@@ -13,6 +13,7 @@
 #include "store/fleet.h"
 #include "store/snapshot/snapshot_dir.h"
 #include "store/sqlite/pace.h"
+#include "store/sqlite/shadow.h"
 #include "store/sqlite/vfs.h"
 #include "store/store_state.h"
 #include "store/tables/progress.h"
@@ -25,7 +26,7 @@ enum {
 struct copying {
     struct store *store;
     const atomic_bool *cancel;
-    struct pace pace;
+    struct shadow *shadow;
 };
 
 /*
@@ -41,24 +42,22 @@ static int must_end(const struct copying *c)
     return store_free_bytes(c->store) < SPACE_SNAPSHOT_BYTES ? -ENOSPC : 0;
 }
 
-/* No checkpoint can finish before the copy does, and a large one will delay changes. */
 static int on_progress(void *ctx)
 {
-    struct copying *c = ctx;
-    c->pace.hurry = checkpoint_is_overdue(c->store->checkpoint);
-    return must_end(c);
+    return must_end(ctx);
 }
 
 /* It has no reader yet and is nothing until it is renamed: no journal. */
 static int copy(struct copying *c, struct sql *to, struct snapshot *out)
 {
+    static const struct pace steady;
     struct store_state state = {0};
     int status = sql_exec(to, "PRAGMA journal_mode=OFF; PRAGMA synchronous=OFF");
     if (status < 0)
         return status;
-    vfs_set_pace(to->db, &c->pace);
+    vfs_set_pace(to->db, &steady);
     sqlite3_progress_handler(to->db, STEPS, on_progress, c);
-    status = schema_copy(to, c->store->path, out->id, snapshot_own_cluster());
+    status = schema_copy(to, shadow_uri(c->shadow), out->id, snapshot_own_cluster());
     int end = must_end(c);
     sqlite3_progress_handler(to->db, 0, NULL, NULL);
     if (c->store->evicted)
@@ -82,7 +81,7 @@ static int make_new(struct copying *c, const char *dir, const char *path, struct
     int fd = open(path, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     if (fd < 0)
         return -errno;
-    int status = sql_open(&to, path, SQLITE_OPEN_READWRITE);
+    int status = sql_open(&to, path, SQLITE_OPEN_READWRITE | SQLITE_OPEN_URI);
     if (status == 0) {
         status = copy(c, &to, out);
         sql_close(&to);
@@ -120,7 +119,10 @@ int snapshot_take(struct store *s, const char *dir, const atomic_bool *cancel, s
         if (status == 0)
             status = find_space(s, dir);
         if (status == 0)
-            status = make_new(&copying, dir, path, out);
+            status = checkpoint_open_shadow(s->checkpoint, cancel, &copying.shadow);
+        if (status == 0)
+            status = checkpoint_close_shadow(s->checkpoint, copying.shadow,
+                                             make_new(&copying, dir, path, out));
         store_end_copying(s);
     } while (status == -EAGAIN);
     if (status == 0)

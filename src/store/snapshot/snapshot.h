@@ -6,12 +6,12 @@
  *     DIR/snapshots/new               being made
  *     DIR/snapshots/incoming-...      being received (snapshot_sink.h)
  *
- * A copy is made row by row inside one read transaction of SQLite: it shows one applied index while
- * applying goes on beside it, and is as small as what the tree holds, however large store.db once
- * was. It is written as `new`, synced and renamed, so that under its name it is always whole. What
- * it holds is told by the row `state` in it; the name only says it to people. Pages bear the
- * checksums of vfs.h. It belongs to no data directory (incarnation 0) and has a random id of its
- * own: two nodes that copy the same state make two different files.
+ * A copy is made row by row from a shadow of store.db (sqlite/shadow.h): it shows one applied index
+ * while applying and checkpoints go on, and is as small as what the tree holds, however large
+ * store.db once was. It is written as `new`, synced and renamed, so that under its name it is
+ * always whole. What it holds is told by the row `state` in it; the name only says it to people.
+ * Pages bear the checksums of vfs.h. It belongs to no data directory (incarnation 0) and has a
+ * random id of its own: two nodes that copy the same state make two different files.
  *
  * It records its cluster's ID. A file of another cluster in the directory is never listed, and so
  * never sent, installed or deleted. One without an ID, of an earlier release or from before

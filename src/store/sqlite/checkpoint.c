@@ -6,18 +6,22 @@
  * waiting for nobody. The second copies the rest, which is little, while the apply thread waits;
  * and it waits for the readers there are, for new ones read the database alone.
  *
- * If the log grows beyond checkpoint_max_pages() during the first round, the apply thread waits for
- * that, too, and it is done without any rest.
+ * Under bulk writes the rest is not little. Then the first round is repeated until it is, and the
+ * apply thread is throttled: it waits while more of the log is still to be moved than the log may
+ * still grow (is_ahead()). That begins at half of checkpoint_max_pages(), and lets one page be
+ * added for every two that are moved. So the rest has shrunk to nothing when the log reaches its
+ * limit, and a batch waits for twice its own size, however slow the disk is.
  *
  * When a round has left nothing, the database file alone shows the newest state, and stays as it is
- * until the next one. That is the time to give free pages back to the disk (holes.h). Not before
- * feature level 1: the node may be put back to release 7478b5e, whose snapshots copy free pages,
- * too, and which takes a hole for damage.
+ * until the next one. That is the time to start shadows (shadow.h), and to give free pages back to
+ * the disk (holes.h). The latter not before feature level 1: the node may be put back to release
+ * 7478b5e, whose snapshots copy free pages, too, and which takes a hole for damage.
  */
 #include "store/sqlite/checkpoint.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <sys/stat.h>
@@ -33,6 +37,7 @@
 #include "store/sqlite/ballast.h"
 #include "store/sqlite/holes.h"
 #include "store/sqlite/pace.h"
+#include "store/sqlite/shadow.h"
 #include "store/sqlite/sql.h"
 #include "store/sqlite/vfs.h"
 #include "store/sqlite/wal.h"
@@ -41,13 +46,26 @@
 enum {
     ROOM_PAGES = CHECKPOINT_PAGES,       /* are made at a time */
     GENTLE_PAGES = CHECKPOINT_PAGES / 4, /* may come during a gentle first round */
+    SECOND_PAGES = CHECKPOINT_PAGES,     /* the most that is left to a second round */
+    PROGRESS_PAGES = 64,                 /* are moved before the apply thread is woken */
     SECOND_WAIT_MS = 10,
     WAIT_MS = 10, /* before SQLite is asked anew */
     FREED_RETRY_MS = 100,
+    SHADOW_RETRY_MS = 20,
+    SHADOW_TRIES = 50, /* first rounds that readers keep incomplete, before a second one is due */
+    SHADOW_WAIT_MS = 1000, /* of that one, for readers */
+};
+
+/* A caller of checkpoint_open_shadow(). */
+struct shadow_request {
+    struct list_link link; /* in no list once it is answered */
+    struct shadow *shadow;
+    int status;
 };
 
 struct checkpoint {
     struct sql sql;
+    char *path;
     int log_fd;  /* of SQLite's write-ahead log */
     int file_fd; /* of the database */
     int max_pages;
@@ -57,11 +75,15 @@ struct checkpoint {
     const _Atomic(uint64_t) *saved_index;
     const _Atomic(uint32_t) *level; /* the feature level */
     _Atomic(uint64_t) durable;
-    struct pace pace;       /* hurries while the apply thread waits */
-    atomic_int pages;       /* the log's, as the apply thread knows */
-    atomic_int moved_pages; /* of them, into the database */
-    uint64_t reported_us;   /* when it was last told that this fails */
-    int room_pages;         /* that its file has room for; under the store's writer_lock */
+    struct pace pace;        /* hurries while the apply thread waits */
+    atomic_int pages;        /* the log's, as the apply thread knows */
+    atomic_int moved_pages;  /* of them, into the database */
+    atomic_int synced_pages; /* of them, written back by first rounds */
+    atomic_int moving_pages; /* written to the database by the round in progress */
+    struct shadows shadows;
+    atomic_int shadow_tries;
+    uint64_t reported_us; /* when it was last told that this fails */
+    int room_pages;       /* that its file has room for; under the store's writer_lock */
 
     pthread_t thread;
     pthread_mutex_t lock;
@@ -69,11 +91,13 @@ struct checkpoint {
     bool due;
     int due_pages;     /* what the log had then */
     int from_pages;    /* none is due below */
+    int covered_pages; /* by the last round; INT_MAX if it failed, and is not worth repeating */
     bool second;       /* the next round is that */
     bool started_over; /* the log, since the last round began */
     bool running;
-    bool held;
-    bool freed; /* pages were, which the disk has not got back yet */
+    struct list shadow_requests; /* that wait for the next round */
+    unsigned shadow_count;       /* requested or started */
+    bool freed;                  /* pages were, which the disk has not got back yet */
     bool closing;
 };
 
@@ -143,6 +167,7 @@ static int run(struct checkpoint *c, int mode)
     do
         rc = sqlite3_wal_checkpoint_v2(c->sql.db, "main", mode, &pages, &copied);
     while (rc == SQLITE_FULL && takes_all && ballast_release(c->ballast));
+    c->moving_pages = 0;
     if (rc != SQLITE_OK && (rc & 0xff) != SQLITE_BUSY) {
         report_failure(c);
         return sql_errno(rc);
@@ -159,10 +184,39 @@ static int run(struct checkpoint *c, int mode)
     return 0;
 }
 
-/* What the first round leaves is little, or nothing: 0. */
-static int first_round(struct checkpoint *c, int pages)
+/* The apply thread may be waiting for it. */
+static void announce_progress(struct checkpoint *c)
 {
-    pace_write_back(c->log_fd, (int64_t)pages * WAL_FRAME_BYTES, &c->pace);
+    if (!c->pace.urgent)
+        return;
+    pthread_mutex_lock(&c->lock);
+    pthread_cond_broadcast(&c->changed);
+    pthread_mutex_unlock(&c->lock);
+}
+
+static void before_page_write(void *ctx, uint64_t number)
+{
+    struct checkpoint *c = ctx;
+    shadows_save_page(&c->shadows, number);
+    if (++c->moving_pages % PROGRESS_PAGES == 0)
+        announce_progress(c);
+}
+
+/* Follows the log as it grows: SQLite then syncs all of it at once, which shows no progress. */
+static void write_back(struct checkpoint *c)
+{
+    int64_t at = (int64_t)c->moved_pages * WAL_FRAME_BYTES / VFS_PAGE_BYTES * VFS_PAGE_BYTES;
+    while (at / WAL_FRAME_BYTES < c->pages && !c->pace.hurry) {
+        at += pace_write_back_piece(c->log_fd, at, &c->pace);
+        c->synced_pages = (int)(at / WAL_FRAME_BYTES);
+        announce_progress(c);
+    }
+}
+
+/* It waits for neither the writer nor readers. As run(). */
+static int first_round(struct checkpoint *c)
+{
+    write_back(c);
     vfs_set_pace(c->sql.db, &c->pace);
     int status = run(c, SQLITE_CHECKPOINT_PASSIVE);
     vfs_set_pace(c->sql.db, NULL);
@@ -185,11 +239,18 @@ static int run_waiting(struct checkpoint *c, int mode, uint64_t most_ms)
     return status;
 }
 
+static bool shadows_are_starved(const struct checkpoint *c)
+{
+    return c->shadow_tries >= SHADOW_TRIES;
+}
+
 /* Not long for readers either, while the log may still grow. */
 static int second_round(struct checkpoint *c, int pages)
 {
+    uint64_t wait_ms = shadows_are_starved(c) ? SHADOW_WAIT_MS : SECOND_WAIT_MS;
+    c->shadow_tries = 0;
     return run_waiting(c, SQLITE_CHECKPOINT_RESTART,
-                       pages < CHECKPOINT_MAX_PAGES ? SECOND_WAIT_MS : SQL_BUSY_MS);
+                       pages < CHECKPOINT_MAX_PAGES ? wait_ms : SQL_BUSY_MS);
 }
 
 static bool wants_holes(const struct checkpoint *c)
@@ -197,50 +258,88 @@ static bool wants_holes(const struct checkpoint *c)
     return atomic_load(c->level) >= 1 && holes_are_due(c->file_fd);
 }
 
-/* Under the lock, which it gives up meanwhile. */
-static void run_due(struct checkpoint *c)
+/* Under the lock: the connection is free again. */
+static void end_running(struct checkpoint *c)
 {
-    bool second = c->second;
-    int pages = c->due_pages, status = 0;
-    c->due = false;
-    c->started_over = false;
-    c->running = true;
-    pthread_mutex_unlock(&c->lock);
-    if (second)
-        status = second_round(c, pages);
-    else
-        first_round(c, pages);
-    pthread_mutex_lock(&c->lock);
     c->running = false;
-    c->second = !second && !c->started_over;
-    if (status < 0)
-        c->from_pages = pages + CHECKPOINT_PAGES; /* not at once again */
-    else if (second && wants_holes(c))
-        c->freed = true;
+    c->pace.urgent = false;
     pthread_cond_broadcast(&c->changed);
 }
 
 /*
- * Under the lock, which it gives up meanwhile. Readers of an older state are few and quick, or a
- * snapshot is being taken (checkpoint_hold).
+ * One round, which answers the requests for shadows that came before it. Under the lock, which it
+ * gives up meanwhile. As run().
  */
+static int run_round(struct checkpoint *c, bool second)
+{
+    struct list requests;
+    int pages = c->due_pages;
+    list_init(&requests);
+    list_splice(&requests, &c->shadow_requests);
+    c->running = true;
+    pthread_mutex_unlock(&c->lock);
+    int status = second ? second_round(c, pages) : first_round(c);
+    pthread_mutex_lock(&c->lock);
+    c->covered_pages = status == 0 || status == -EBUSY ? c->moved_pages : INT_MAX;
+    if (status == -EBUSY)
+        list_splice(&c->shadow_requests, &requests);
+    else
+        c->shadow_tries = 0;
+    for (struct list_link *link; (link = list_pop_front(&requests));) {
+        struct shadow_request *request = list_entry(link, struct shadow_request, link);
+        request->status = status ? status : shadow_start(request->shadow);
+    }
+    end_running(c);
+    return status;
+}
+
+/* Under the lock, which it gives up meanwhile. */
+static void run_due(struct checkpoint *c)
+{
+    bool second = c->second;
+    int pages = c->due_pages;
+    c->due = false;
+    c->started_over = false;
+    int status = run_round(c, second);
+    c->second = !second && !c->started_over;
+    if (!second)
+        return;
+    if (status < 0)
+        c->from_pages = pages + CHECKPOINT_PAGES; /* not at once again */
+    if (pages < c->max_pages && c->from_pages > c->max_pages)
+        c->from_pages = c->max_pages;
+    if (status == 0 && wants_holes(c))
+        c->freed = true;
+}
+
+/* Likewise. Readers of an older state are few and quick. */
+static void run_for_shadows(struct checkpoint *c)
+{
+    c->pace.gentle = false;
+    if (run_round(c, false) != -EBUSY)
+        return;
+    c->shadow_tries++;
+    if (!c->due && !c->closing)
+        thread_wait_until(&c->changed, &c->lock, clock_mono_us() + SHADOW_RETRY_MS * 1000);
+}
+
+/* Likewise. */
 static void give_back(struct checkpoint *c)
 {
     c->freed = false;
     c->running = true;
     c->pace.gentle = false;
     pthread_mutex_unlock(&c->lock);
-    int status = first_round(c, CHECKPOINT_PAGES);
+    int status = first_round(c);
     if (status == 0 && wants_holes(c))
-        status = holes_make(c->file_fd, &c->pace.hurry);
+        status = holes_make(c->file_fd, &c->pace.urgent);
     ballast_cover(c->ballast, waiting_bytes(c));
     pthread_mutex_lock(&c->lock);
-    c->running = false;
-    pthread_cond_broadcast(&c->changed);
+    end_running(c);
     if (status != -EBUSY && status != -EAGAIN)
         return;
     c->freed = true;
-    if (!c->due && !c->closing)
+    if (!c->due && !c->closing && c->shadow_count == 0)
         thread_wait_until(&c->changed, &c->lock, clock_mono_us() + FREED_RETRY_MS * 1000);
 }
 
@@ -251,7 +350,9 @@ static void *checkpoint_main(void *arg)
     while (!c->closing) {
         if (c->due)
             run_due(c);
-        else if (c->freed && !c->held && !c->running) /* by checkpoint_all() */
+        else if (!list_is_empty(&c->shadow_requests) && !c->running) /* by checkpoint_all() */
+            run_for_shadows(c);
+        else if (c->freed && c->shadow_count == 0 && !c->running)
             give_back(c);
         else
             pthread_cond_wait(&c->changed, &c->lock);
@@ -321,6 +422,10 @@ int checkpoint_open(struct checkpoint **out, const char *path, const struct stor
     run(c, SQLITE_CHECKPOINT_PASSIVE);
     pthread_mutex_init(&c->lock, NULL);
     pthread_cond_init(&c->changed, NULL);
+    c->path = memory_strdup(path);
+    list_init(&c->shadow_requests);
+    shadows_init(&c->shadows, c->file_fd);
+    vfs_set_write_hook(c->sql.db, before_page_write, c);
     thread_start(&c->thread, "checkpoint", checkpoint_main, c);
     *out = c;
     return 0;
@@ -366,50 +471,96 @@ static void start_over(struct checkpoint *c)
     c->started_over = true;
 }
 
+/* Under the lock. */
+static void make_due(struct checkpoint *c, int pages)
+{
+    if (!c->due)
+        c->pace.gentle = list_is_empty(&c->shadow_requests);
+    if (shadows_are_starved(c))
+        c->second = true;
+    if (pages - c->covered_pages > SECOND_PAGES && pages < c->max_pages)
+        c->second = false;
+    c->due = true;
+    c->due_pages = pages;
+    pthread_cond_broadcast(&c->changed);
+}
+
+/* Whether more is to be moved than the log may still grow. Half of a move is the write-back. */
+static bool is_ahead(const struct checkpoint *c, int pages)
+{
+    int moved = c->moved_pages, synced = c->synced_pages;
+    int done = ((synced > moved ? synced : moved) + moved + c->moving_pages) / 2;
+    return pages - done > c->max_pages - pages;
+}
+
+/* Under the lock, which it gives up meanwhile. */
+static void throttle(struct checkpoint *c, int pages)
+{
+    bool to_the_end = pages >= c->max_pages || (c->due && c->second);
+    c->pace.hurry = to_the_end;
+    while ((c->due || c->running) && (to_the_end || is_ahead(c, pages))) {
+        c->pace.urgent = true;
+        pthread_cond_wait(&c->changed, &c->lock);
+    }
+    c->pace.hurry = false;
+}
+
 void checkpoint_grown(struct checkpoint *c, int pages)
 {
     bool started_over = pages < c->pages;
     if (pages > c->pages && c->moved_pages == c->pages)
-        c->moved_pages = 0; /* it may have started over with a batch that is larger than it was */
+        c->moved_pages = c->synced_pages = 0; /* it may have started over with a larger batch */
     c->pages = pages;
     if (started_over) {
-        c->moved_pages = 0;
+        c->moved_pages = c->synced_pages = 0;
         c->room_pages = 0; /* its file may have been cut */
     }
-    if (pages < CHECKPOINT_PAGES && !started_over)
+    if (pages < CHECKPOINT_PAGES && !started_over && !shadows_are_starved(c))
         return;
     ballast_cover(c->ballast, waiting_bytes(c));
     pthread_mutex_lock(&c->lock);
     if (started_over)
         start_over(c);
-    if (pages >= c->from_pages && !c->running && !c->held) {
-        if (!c->due)
-            c->pace.gentle = true;
-        c->due = true;
-        c->due_pages = pages;
-        pthread_cond_broadcast(&c->changed);
-    }
+    if ((pages >= c->from_pages || shadows_are_starved(c)) && !c->running)
+        make_due(c, pages);
     if (pages >= CHECKPOINT_PAGES + GENTLE_PAGES)
         c->pace.gentle = false;
-    bool wait = pages >= c->max_pages || (c->due && c->second);
-    c->pace.hurry = wait;
-    while (wait && (c->due || c->running))
-        pthread_cond_wait(&c->changed, &c->lock);
-    c->pace.hurry = false;
+    throttle(c, pages);
     pthread_mutex_unlock(&c->lock);
 }
 
-bool checkpoint_is_overdue(const struct checkpoint *c)
+int checkpoint_open_shadow(struct checkpoint *c, const atomic_bool *cancel, struct shadow **out)
 {
-    return c->pages >= c->max_pages;
+    struct shadow_request request = {.status = -ECANCELED};
+    int error = shadow_open(&request.shadow, &c->shadows, c->path);
+    if (error)
+        return error;
+    pthread_mutex_lock(&c->lock);
+    c->shadow_count++;
+    c->pace.gentle = false;
+    list_push_back(&c->shadow_requests, &request.link);
+    pthread_cond_broadcast(&c->changed);
+    while (list_is_linked(&request.link) && !*cancel)
+        thread_wait_until(&c->changed, &c->lock, clock_mono_us() + SHADOW_RETRY_MS * 1000);
+    if (list_is_linked(&request.link))
+        list_remove(&request.link);
+    pthread_mutex_unlock(&c->lock);
+    if (request.status < 0)
+        return checkpoint_close_shadow(c, request.shadow, request.status);
+    *out = request.shadow;
+    return 0;
 }
 
-void checkpoint_hold(struct checkpoint *c, bool held)
+int checkpoint_close_shadow(struct checkpoint *c, struct shadow *shadow, int status)
 {
+    if (status == -EIO && shadow_error(shadow))
+        status = shadow_error(shadow);
+    shadow_close(shadow);
     pthread_mutex_lock(&c->lock);
-    c->held = held;
+    c->shadow_count--;
     pthread_cond_broadcast(&c->changed);
     pthread_mutex_unlock(&c->lock);
+    return status;
 }
 
 void checkpoint_freed(struct checkpoint *c)
@@ -425,8 +576,10 @@ static int run_now(struct checkpoint *c, int mode)
     pthread_mutex_lock(&c->lock);
     c->pace.gentle = false;
     c->pace.hurry = true;
-    while (c->due || c->running)
+    while (c->due || c->running) {
+        c->pace.urgent = true;
         pthread_cond_wait(&c->changed, &c->lock);
+    }
     c->pace.hurry = false;
     c->running = true; /* the connection is ours */
     pthread_mutex_unlock(&c->lock);
@@ -434,8 +587,7 @@ static int run_now(struct checkpoint *c, int mode)
     int status = run_waiting(c, mode, SQL_BUSY_MS);
     vfs_set_pace(c->sql.db, NULL);
     pthread_mutex_lock(&c->lock);
-    c->running = false;
-    pthread_cond_broadcast(&c->changed);
+    end_running(c);
     pthread_mutex_unlock(&c->lock);
     return status;
 }
@@ -473,5 +625,7 @@ void checkpoint_close(struct checkpoint *c)
     close_connection(c);
     pthread_cond_destroy(&c->changed);
     pthread_mutex_destroy(&c->lock);
+    shadows_destroy(&c->shadows);
+    memory_free(c->path);
     memory_free(c);
 }

@@ -6,6 +6,9 @@
  * and what had been saved when it began is then durable here. It runs once the write-ahead log
  * has grown to CHECKPOINT_PAGES, beside the apply thread and at the pace of pace.h; what has come
  * meanwhile is then moved while the apply thread waits for a moment. An idle store is left alone.
+ *
+ * Changes that come faster than the disk takes them are slowed gradually, so that the log stays
+ * within checkpoint_max_pages() and no change waits for all of it to be moved.
  */
 #ifndef RAFTFS_STORE_SQLITE_CHECKPOINT_H
 #define RAFTFS_STORE_SQLITE_CHECKPOINT_H
@@ -16,11 +19,12 @@
 
 struct ballast;
 struct checkpoint;
+struct shadow;
 struct store_options;
 
 enum {
     CHECKPOINT_PAGES = 2048,      /* 8 MiB: a checkpoint is due */
-    CHECKPOINT_MAX_PAGES = 16384, /* 64 MiB: the apply thread waits for it, so that it can end */
+    CHECKPOINT_MAX_PAGES = 16384, /* 64 MiB: only the batches in progress exceed it */
 };
 
 /* CHECKPOINT_MAX_PAGES, or fewer where that is too much of the disk that `path` is on. */
@@ -48,14 +52,20 @@ bool checkpoint_has_room(const struct checkpoint *c, int pages);
  */
 int64_t checkpoint_room_bytes(struct checkpoint *c);
 
-/* The write-ahead log has this many pages now. Apply thread. */
+/* The write-ahead log has this many pages now. Waits while that is too many. Apply thread. */
 void checkpoint_grown(struct checkpoint *c, int pages);
 
 /*
- * While somebody reads one old state for long, the write-ahead log cannot start over and waiting
- * for it would be in vain: it just grows. Any thread.
+ * Waits for a checkpoint, and opens a shadow that has all that was saved before the call
+ * (shadow.h). Any thread but the apply thread. 0; -ECANCELED once *cancel is set; or another
+ * negative errno.
  */
-void checkpoint_hold(struct checkpoint *c, bool held);
+int checkpoint_open_shadow(struct checkpoint *c, const atomic_bool *cancel, struct shadow **out);
+
+/* Closes it. Returns `status`, the result of reading it, or the shadow's error if that is the
+ * cause.
+ */
+int checkpoint_close_shadow(struct checkpoint *c, struct shadow *shadow, int status);
 
 /*
  * Waits until all that is applied is in the database and synced, at the pace of pace.h. Any thread.
@@ -76,8 +86,5 @@ uint64_t checkpoint_durable_index(const struct checkpoint *c); /* any thread */
 
 /* A last checkpoint, and the end of the thread. */
 void checkpoint_close(struct checkpoint *c);
-
-/* The write-ahead log has grown beyond checkpoint_max_pages(). Any thread; never waits. */
-bool checkpoint_is_overdue(const struct checkpoint *checkpoint);
 
 #endif

@@ -16,12 +16,13 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-enum { PACE_PIECE_BYTES = 512 * 1024 };
+enum { PACE_PIECE_BYTES = 512 * 1024, PACE_URGENT_PIECE_BYTES = 2 * 1024 * 1024 };
 
 /* Any thread may change it while a copy runs. */
 struct pace {
     atomic_bool gentle;
-    atomic_bool hurry; /* the copy holds up other work: no pieces and no rest */
+    atomic_bool urgent; /* other work goes at the rate of the copy: large pieces and no rest */
+    atomic_bool hurry;  /* the copy holds up other work: no pieces and no rest */
 };
 
 int pace_piece_bytes(const struct pace *pace);
@@ -29,7 +30,7 @@ int pace_piece_bytes(const struct pace *pace);
 /* Rests as long as it is since then. */
 void pace_rest(uint64_t since_us);
 
-/* The same, but longer if the pace is gentle. */
+/* The same, but longer if the pace is gentle, and not at all if it is urgent. */
 void pace_rest_at(const struct pace *pace, uint64_t since_us);
 
 /*
@@ -40,5 +41,8 @@ void pace_rest_at(const struct pace *pace, uint64_t since_us);
  * it: so the sync must use another descriptor, which was opened before this call.
  */
 void pace_write_back(int fd, int64_t bytes, const struct pace *pace);
+
+/* The same for one piece at this offset. Returns its size. */
+int pace_write_back_piece(int fd, int64_t at, const struct pace *pace);
 
 #endif

@@ -8,8 +8,10 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <stdio.h>
 #include <string.h>
 
+#include "base/memory.h"
 #include "base/rare.h"
 #include "base/report.h"
 #include "store/sqlite/vfs.h"
@@ -90,16 +92,22 @@ int sql_open(struct sql *sql, const char *path, int flags)
     return error;
 }
 
+char *sql_uri_alone(const char *path, const char *vfs)
+{
+    static const char query[] = "?immutable=1&mode=ro&vfs=";
+    char *uri = memory_alloc(sizeof("file:") + 3 * strlen(path) + sizeof(query) + strlen(vfs));
+    char *end = stpcpy(uri, "file:");
+    for (; *path; path++) /* any byte may have a meaning in a URI */
+        end += snprintf(end, sizeof("%00"), "%%%02x", (unsigned char)*path);
+    stpcpy(stpcpy(end, query), vfs);
+    return uri;
+}
+
 int sql_open_alone(struct sql *sql, const char *path)
 {
-    sqlite3_str *text = sqlite3_str_new(NULL);
-    sqlite3_str_appendall(text, "file:");
-    for (; *path; path++) /* any byte may have a meaning in a URI */
-        sqlite3_str_appendf(text, "%%%02x", (unsigned char)*path);
-    sqlite3_str_appendall(text, "?immutable=1");
-    char *uri = sqlite3_str_finish(text);
-    int error = uri ? sql_open(sql, uri, SQLITE_OPEN_READONLY | SQLITE_OPEN_URI) : -ENOMEM;
-    sqlite3_free(uri);
+    char *uri = sql_uri_alone(path, VFS_NAME);
+    int error = sql_open(sql, uri, SQLITE_OPEN_READONLY | SQLITE_OPEN_URI);
+    memory_free(uri);
     return error;
 }
 

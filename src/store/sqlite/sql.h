@@ -65,6 +65,9 @@ void sql_close(struct sql *sql);
 /* The database as it is without its write-ahead log, which nobody may write to meanwhile. */
 int sql_open_alone(struct sql *sql, const char *path);
 
+/* The URI that opens it so, through this VFS. The caller frees it. */
+char *sql_uri_alone(const char *path, const char *vfs);
+
 /* Runs text without results, as for a pragma. 0 or a negative errno; not sticky. */
 int sql_exec(struct sql *sql, const char *text);
 

@@ -52,6 +52,10 @@ struct vfs_file {
     struct vfs_file *database;   /* of a write-ahead log; it outlives that */
     _Atomic(uint64_t) own_salts; /* of a write-ahead log that has no shared index */
     struct ballast *ballast;     /* NULL: none */
+    vfs_write_hook *write_hook;  /* NULL: none */
+    void *write_hook_ctx;
+    vfs_overlay *overlay; /* NULL: none */
+    void *overlay_ctx;
 };
 
 /* Numbers of our own for xFileControl; SQLite leaves those above 100 to applications. */
@@ -146,6 +150,9 @@ static int read_page(struct vfs_file *f, uint8_t page[VFS_PAGE_BYTES], sqlite3_i
         transfers++;
     if (rc == SQLITE_IOERR_SHORT_READ)
         rc = SQLITE_OK;
+    int replaced = f->overlay ? f->overlay(f->overlay_ctx, page_number(offset), page) : 0;
+    if (replaced)
+        return replaced < 0 ? SQLITE_IOERR_READ : SQLITE_OK;
     if (rc != SQLITE_OK || vfs_page_is_good(page, page_number(offset)))
         return result_of_read(f, rc);
     if (!f->quiet && waiting_is_allowed() && page_report_is_due(f, (uint64_t)page_number(offset)))
@@ -212,6 +219,8 @@ static int file_write(sqlite3_file *file, const void *data, int bytes, sqlite3_i
     uint8_t page[VFS_PAGE_BYTES];
     memcpy(page, data, VFS_PAGE_BYTES);
     seal_page(page, page_number(offset));
+    if (f->write_hook)
+        f->write_hook(f->write_hook_ctx, page_number(offset));
     int rc = ballast_write_page(f->ballast, sys, page, bytes, offset);
     if (f->extent_fd >= 0 && ++f->written_pages % EXTENT_PAGES == 0)
         sync_file_range(f->extent_fd, 0, 0, SYNC_FILE_RANGE_WRITE); /* the sync finds errors */
@@ -477,6 +486,21 @@ void vfs_set_small_extents(sqlite3 *db, int fd)
     sqlite3_file_control(db, "main", CONTROL_EXTENTS, &fd);
 }
 
+void vfs_set_write_hook(sqlite3 *db, vfs_write_hook *hook, void *ctx)
+{
+    struct vfs_file *f = NULL;
+    sqlite3_file_control(db, "main", SQLITE_FCNTL_FILE_POINTER, (void *)&f);
+    f->write_hook = hook;
+    f->write_hook_ctx = ctx;
+}
+
+void vfs_set_overlay(sqlite3_file *file, vfs_overlay *overlay, void *ctx)
+{
+    struct vfs_file *f = (struct vfs_file *)file;
+    f->overlay = overlay;
+    f->overlay_ctx = ctx;
+}
+
 void vfs_set_quiet(sqlite3 *db)
 {
     sqlite3_file_control(db, "main", CONTROL_QUIET, NULL);
@@ -505,6 +529,7 @@ static int vfs_sleep(sqlite3_vfs *vfs, int us)
 }
 
 static sqlite3_vfs checksum_vfs;
+static sqlite3_vfs template_vfs; /* the same, but SQLite never changes it */
 static int register_rc;
 
 static void register_once(void)
@@ -521,6 +546,7 @@ static void register_once(void)
     checksum_vfs.szOsFile = (int)sizeof(struct vfs_file) + system_vfs->szOsFile;
     checksum_vfs.xOpen = vfs_open;
     checksum_vfs.xSleep = vfs_sleep;
+    template_vfs = checksum_vfs;
     register_rc = sqlite3_vfs_register(&checksum_vfs, 0) == SQLITE_OK ? 0 : -EIO;
 }
 
@@ -529,4 +555,13 @@ int vfs_register(void)
     static pthread_once_t once = PTHREAD_ONCE_INIT;
     pthread_once(&once, register_once);
     return register_rc;
+}
+
+void vfs_register_copy(sqlite3_vfs *copy, const char *name,
+                       int (*open_file)(sqlite3_vfs *, const char *, sqlite3_file *, int, int *))
+{
+    *copy = template_vfs;
+    copy->zName = name;
+    copy->xOpen = open_file;
+    sqlite3_vfs_register(copy, 0); /* fails only if SQLite cannot be initialized */
 }

@@ -49,6 +49,17 @@ void vfs_set_small_extents(sqlite3 *db, int fd);
 /* What this connection writes finds room there (ballast.h). Once it has read. */
 void vfs_set_ballast(sqlite3 *db, struct ballast *ballast);
 
+/* Called before this connection writes a page of the database. */
+typedef void vfs_write_hook(void *ctx, uint64_t number);
+void vfs_set_write_hook(sqlite3 *db, vfs_write_hook *hook, void *ctx);
+
+/*
+ * Called after each page was read from this database file. Returns 0 to keep it, 1 if it has
+ * replaced it by a good page, or a negative errno to fail the read.
+ */
+typedef int vfs_overlay(void *ctx, uint64_t number, uint8_t page[VFS_PAGE_BYTES]);
+void vfs_set_overlay(sqlite3_file *file, vfs_overlay *overlay, void *ctx);
+
 /*
  * A bad page is then not logged, and a failed sync does not end the process: both are only
  * returned, to a caller that expects them or discards the database. Before the connection has read.
@@ -67,5 +78,9 @@ void vfs_count_reads(void);
 
 /* Registers the VFS; once or more, any thread. 0 or -EIO. */
 int vfs_register(void);
+
+/* After that: registers it under another name too, with its own xOpen. The caller unregisters. */
+void vfs_register_copy(sqlite3_vfs *copy, const char *name,
+                       int (*open_file)(sqlite3_vfs *, const char *, sqlite3_file *, int, int *));
 
 #endif

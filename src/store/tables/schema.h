@@ -41,8 +41,9 @@ int schema_check(struct sql *sql, const char *path, uint64_t incarnation,
 int schema_claim(struct sql *sql, uint64_t incarnation);
 
 /*
- * Makes the empty database `to` a snapshot with this id: what the store at `path` shows now, row by
- * row, so that it holds neither free pages nor garbage. 0 or a negative errno.
+ * Makes the empty database `to` a snapshot with this id: what the store at `path`, which may be a
+ * URI, shows now. It goes row by row, and so holds neither free pages nor garbage. 0 or a negative
+ * errno.
  */
 int schema_copy(struct sql *to, const char *path, uint64_t id, uint64_t cluster);
 

@@ -15,7 +15,7 @@ foreach name : ['capabilities', 'command', 'plans', 'shm', 'shm-others', 'unsave
 endforeach
 
 # The tests with threads of their own, and those that keep the checkpointer busy.
-threaded = ['batch', 'cache-races', 'content', 'full', 'history', 'install', 'open', 'snapshot',
+threaded = ['batch', 'cache-races', 'content', 'full', 'history', 'install', 'open', 'shadow', 'snapshot',
   'transfer', 'unsavable', 'unsaved-races', 'vfs', 'wal-reset']
 slow = ['cache', 'cache-races', 'confine', 'content', 'events', 'evict', 'expiry', 'feed', 'full',
   'garbage', 'garbage-whenever', 'install', 'lock-queue', 'locks', 'open',
@@ -30,7 +30,7 @@ groups = [ # the fixtures, and the tests that use them
   [[], ['acl', 'apply', 'batch', 'body', 'cache', 'cache-races', 'change-set', 'content', 'events',
     'evict', 'full', 'garbage', 'garbage-whenever', 'history', 'install', 'links', 'listings',
     'lock-queue', 'locks', 'open', 'orphans', 'retention', 'rewrites', 'rot', 'saved-later', 'scrub',
-    'session', 'snapshot', 'transaction', 'transfer', 'unsavable', 'unsaved-races', 'vfs', 'waiting',
+    'session', 'shadow', 'snapshot', 'transaction', 'transfer', 'unsavable', 'unsaved-races', 'vfs', 'waiting',
     'wal-buffer', 'wal-reset', 'xattrs']],
   [['expiry_fixture.c'], ['ephemeral', 'expiry', 'setter']],
   [['feed_fixture.c', 'volume_fixture.c'], ['confine', 'feed', 'lies', 'tombstones', 'volumes', 'withhold']],
