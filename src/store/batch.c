@@ -188,6 +188,7 @@ static uint32_t apply_entries(struct store *s, const struct store_entry *entries
     for (; done < count && s->writer.error == 0; done++) {
         change_set_begin_entry(&s->changes, s->events_from ? &results[done].events : NULL);
         apply_entry(s, &entries[done], &results[done]);
+        checkpoint_count_entry(s->checkpoint, entries[done].bytes);
     }
     s->txn.changes = NULL;
     return done;

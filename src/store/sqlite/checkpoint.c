@@ -83,6 +83,7 @@ struct checkpoint {
     struct shadows shadows;
     atomic_int shadow_tries;
     uint64_t reported_us; /* when it was last told that this fails */
+    uint64_t entry_bytes; /* applied since a round was last due; under the store's writer_lock */
     int room_pages;       /* that its file has room for; under the store's writer_lock */
 
     pthread_t thread;
@@ -480,6 +481,7 @@ static void make_due(struct checkpoint *c, int pages)
         c->second = true;
     if (pages - c->covered_pages > SECOND_PAGES && pages < c->max_pages)
         c->second = false;
+    c->entry_bytes = 0;
     c->due = true;
     c->due_pages = pages;
     pthread_cond_broadcast(&c->changed);
@@ -505,8 +507,14 @@ static void throttle(struct checkpoint *c, int pages)
     c->pace.hurry = false;
 }
 
+void checkpoint_count_entry(struct checkpoint *c, uint32_t bytes)
+{
+    c->entry_bytes += bytes;
+}
+
 void checkpoint_grown(struct checkpoint *c, int pages)
 {
+    bool is_wanted = c->entry_bytes >= CHECKPOINT_ENTRY_BYTES || shadows_are_starved(c);
     bool started_over = pages < c->pages;
     if (pages > c->pages && c->moved_pages == c->pages)
         c->moved_pages = c->synced_pages = 0; /* it may have started over with a larger batch */
@@ -515,13 +523,13 @@ void checkpoint_grown(struct checkpoint *c, int pages)
         c->moved_pages = c->synced_pages = 0;
         c->room_pages = 0; /* its file may have been cut */
     }
-    if (pages < CHECKPOINT_PAGES && !started_over && !shadows_are_starved(c))
+    if (pages < CHECKPOINT_PAGES && !started_over && !is_wanted)
         return;
     ballast_cover(c->ballast, waiting_bytes(c));
     pthread_mutex_lock(&c->lock);
     if (started_over)
         start_over(c);
-    if ((pages >= c->from_pages || shadows_are_starved(c)) && !c->running)
+    if ((pages >= c->from_pages || is_wanted) && !c->running)
         make_due(c, pages);
     if (pages >= CHECKPOINT_PAGES + GENTLE_PAGES)
         c->pace.gentle = false;

@@ -25,6 +25,7 @@ struct store_options;
 enum {
     CHECKPOINT_PAGES = 2048,      /* 8 MiB: a checkpoint is due */
     CHECKPOINT_MAX_PAGES = 16384, /* 64 MiB: only the batches in progress exceed it */
+    CHECKPOINT_ENTRY_BYTES = 16 * 1024 * 1024,
 };
 
 /* CHECKPOINT_MAX_PAGES, or fewer where that is too much of the disk that `path` is on. */
@@ -51,6 +52,13 @@ bool checkpoint_has_room(const struct checkpoint *c, int pages);
  * disk that is short of room is given back what is free. Any thread; does not wait for the disk.
  */
 int64_t checkpoint_room_bytes(struct checkpoint *c);
+
+/*
+ * An entry of this size was applied. After CHECKPOINT_ENTRY_BYTES a checkpoint is due even if they
+ * changed little, as refused commands do: the Raft log is compacted only up to the durable index.
+ * Under the apply thread's lock.
+ */
+void checkpoint_count_entry(struct checkpoint *c, uint32_t bytes);
 
 /* The write-ahead log has this many pages now. Waits while that is too many. Apply thread. */
 void checkpoint_grown(struct checkpoint *c, int pages);

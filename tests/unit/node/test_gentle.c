@@ -20,7 +20,7 @@
 #include "node/history/recorder.h"
 #include "raft/log/log_state.h"
 #include "store/sqlite/checkpoint.h"
-#include "store/sqlite/vfs.h"
+#include "store/sqlite/wal.h"
 
 enum { KIB = 1024, MIB = 1024 * KIB, MOST_FDS = 256, MOST_PIECES = 1024, PATH_BYTES = 256 };
 
@@ -29,9 +29,10 @@ enum { KIB = 1024, MIB = 1024 * KIB, MOST_FDS = 256, MOST_PIECES = 1024, PATH_BY
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t changed = PTHREAD_COND_INITIALIZER;
 static struct disk {
-    const char *name; /* the end of the watched file's path */
-    bool holds;       /* each piece, until released */
-    bool fails;       /* the next piece */
+    const char *name;     /* the end of the watched file's path */
+    bool holds;           /* each piece, until released */
+    unsigned free_pieces; /* but for so many */
+    bool fails;           /* the next piece */
     bool has_error[MOST_FDS];
     unsigned syncs;
     unsigned pieces;
@@ -68,7 +69,7 @@ int sync_file_range(int fd, off_t offset, off_t bytes, unsigned flags)
         return pthread_mutex_unlock(&lock);
     disk.piece_bytes[disk.pieces++ % MOST_PIECES] = bytes;
     pthread_cond_broadcast(&changed);
-    while (disk.holds)
+    while (disk.holds && disk.pieces > disk.free_pieces)
         pthread_cond_wait(&changed, &lock);
     for (int other = 0; disk.fails && other < MOST_FDS; other++)
         disk.has_error[other] = is_watched(other);
@@ -222,6 +223,58 @@ static void a_checkpoint_speeds_up_if_changes_keep_coming(void **state)
     assert_int_equal(await_piece(1), PACE_PIECE_BYTES);
 }
 
+/* They add almost nothing to the WAL, but the Raft log keeps them until they are durable. */
+static void refused_commands_cause_a_checkpoint(void **state)
+{
+    (void)state;
+    static const char piece[512 * KIB] = "piece";
+    watch((struct disk){.name = "/store.db-wal", .holds = true});
+    for (unsigned bytes = 0; bytes < CHECKPOINT_ENTRY_BYTES; bytes += sizeof(piece))
+        assert_int_not_equal(do_write(12345, 0, piece, sizeof(piece), 0), 0);
+    assert_int_equal(await_piece(0), GENTLE_PIECE_BYTES);
+    release_until_sync();
+}
+
+static off_t wal_pages(void)
+{
+    char path[PATH_BYTES];
+    struct stat st;
+    snprintf(path, sizeof(path), "%s/store.db-wal", top);
+    assert_int_equal(stat(path, &st), 0);
+    return st.st_size / WAL_FRAME_BYTES;
+}
+
+static void *write_over_half_the_limit(void *is_done)
+{
+    write_pages(CHECKPOINT_MAX_PAGES * 17 / 32);
+    *(atomic_bool *)is_done = true;
+    return NULL;
+}
+
+/* The disk takes one piece at a time: the writer ends long before the first checkpoint does. */
+static void a_writer_proceeds_in_step_with_a_slow_checkpoint(void **state)
+{
+    (void)state;
+    pthread_t writer;
+    atomic_bool is_done = false;
+    uint64_t durable = store_durable_index(store);
+    watch((struct disk){.name = "/store.db-wal", .holds = true});
+    pthread_create(&writer, NULL, write_over_half_the_limit, &is_done);
+    await_piece(0);
+    while (wal_pages() < CHECKPOINT_MAX_PAGES / 2)
+        clock_sleep_us(1000);
+    clock_sleep_us(100 * 1000); /* a writer that is not throttled would go on */
+    assert_false(is_done);
+    assert_in_range(wal_pages(), CHECKPOINT_MAX_PAGES / 2, CHECKPOINT_MAX_PAGES / 2 + 256);
+    pthread_mutex_lock(&lock);
+    disk.free_pieces = 16; /* 30 MiB */
+    pthread_cond_broadcast(&changed);
+    pthread_mutex_unlock(&lock);
+    pthread_join(writer, NULL);
+    assert_int_equal(store_durable_index(store), durable);
+    release_until_sync();
+}
+
 /* In a process of its own, whose checkpoint must not get as far as a durable index. */
 static void a_failed_write_back_of_the_wal_ends_the_process(void **state)
 {
@@ -331,6 +384,8 @@ int main(void)
         TEST(zeroing_hurries_once_the_segment_is_half_used),
         TEST(a_segment_whose_write_back_fails_is_discarded),
         TEST(a_checkpoint_speeds_up_if_changes_keep_coming),
+        TEST(refused_commands_cause_a_checkpoint),
+        TEST(a_writer_proceeds_in_step_with_a_slow_checkpoint),
         TEST(the_history_is_gentle_while_nothing_waits),
         TEST(the_history_hurries_once_its_queue_is_long),
         TEST(a_history_whose_checkpoint_fails_is_discarded),
