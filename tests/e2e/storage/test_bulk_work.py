@@ -1,0 +1,253 @@
+# SPDX-License-Identifier: MIT
+"""Bulk work on slow disks fails no other program: each kind of load beside each kind of housekeeping.
+
+Meanwhile a small writer, a reader and a job under `raftfsctl lock` run on the busy member and on
+another one. None of them may fail, and the WAL and the log stay within the bounds of docs/limits.md.
+"""
+import collections
+import contextlib
+import itertools
+import os
+import subprocess
+import threading
+import time
+
+import pytest
+
+from cluster import PATIENCE_S, PLAIN
+from commands import CTL
+from disks import small_disks
+from snapshots import first_index
+from transactions import attempt, commit
+
+MODULE = os.path.abspath(f"{os.path.dirname(PLAIN)}/../tests/faults/slow_disk.so")
+MIB = 1 << 20
+MB_PER_S = 40
+DISK_MIB = 1280
+TREE_MIB = 96
+LOAD_MIB = 64  # the most that a load adds to the tree
+WAL_MIB = 64 + 16
+# Its share of the disk; the tree, for a member that catches up; four segments that are in use or spare.
+LOG_MIB = DISK_MIB // 8 + TREE_MIB + LOAD_MIB + 4 * 16
+LONG_S = 5 * PATIENCE_S
+
+
+def ctl(node, *args):
+    r = subprocess.run([CTL, "-m", node.mount, "-t", str(LONG_S), *args], capture_output=True, text=True,
+                       timeout=LONG_S)
+    assert r.returncode == 0, r
+
+
+def put(node, key, value):
+    with open(node.path(key), "wb", buffering=0) as f:
+        assert f.write(value) == len(value)
+
+
+def put_values(node, directory, count):
+    os.mkdir(node.path(directory))
+    for i in range(count):
+        put(node, f"{directory}/{i}", os.urandom(64) * (MIB // 64))
+
+
+# ---- Loads: step `i` of one thread ----
+
+def large_values(node, thread, i):
+    put(node, f"large-{thread}-{i % 8}", os.urandom(64) * (MIB // 64))
+
+
+def bursts_of_names(node, thread, i):
+    commit(node.mount, *(f"mkdirs names-{thread}/{k}/a/b/c/d/e/f/g/h/i" for k in range(300)))
+    commit(node.mount, f"rmtree names-{thread}")
+
+
+def deletions(node, thread, i):
+    if i:
+        put_values(node, "old", LOAD_MIB)
+    commit(node.mount, "rmtree old")
+
+
+def refused_commands(node, thread, i):
+    assert attempt(node.mount, "if absent exists", "put refused " + "x" * (MIB - 100)).error == "ECANCELED"
+
+
+# Their threads, and the least number of steps of all together.
+LOADS = {large_values: (8, 128), bursts_of_names: (2, 8), deletions: (1, 2), refused_commands: (4, 400)}
+
+
+# ---- Housekeeping, by the first member ----
+
+def snapshot(fleet):
+    ctl(fleet.nodes[0], "snapshot")
+
+
+def backup(fleet):
+    ctl(fleet.nodes[0], "backup", f"{fleet.top}/backup.db")
+    assert os.path.getsize(f"{fleet.top}/backup.db") > TREE_MIB * MIB
+
+
+def scrub(fleet):
+    ctl(fleet.nodes[0], "verify", "--deep")
+
+
+def wait_long(node, what, condition):
+    end = time.monotonic() + LONG_S
+    while not condition(node.status()):
+        assert time.monotonic() < end, f"{node.name}: {what} does not happen: {node.status_text()}"
+        time.sleep(0.1)
+
+
+def catch_up(fleet):
+    first, new = fleet.nodes[0], fleet.nodes[-1]
+    index = int(first.status()["applied_index"])
+    new.start(join=first.address)
+    wait_long(new, "catching up", lambda s: int(s["applied_index"]) >= index)
+    new.hear("replaces the store")
+
+
+def copy_for_a_client(fleet):
+    client = fleet.new_client(fleet.credential("reader", "volume"), fleet.nodes[:1])
+    client.start()
+    wait_long(client, "the copy", lambda s: s["health"] == "ok")
+    assert len(os.listdir(client.path("tree"))) == TREE_MIB
+
+
+def restart(fleet):
+    ctl(fleet.nodes[0], "restart")
+
+
+HOUSEKEEPING = [snapshot, backup, scrub, catch_up, copy_for_a_client, restart]
+
+
+# ---- What runs beside them ----
+
+class Background:
+    """Threads that repeat a step until the end, or until it fails."""
+
+    def __init__(self):
+        self.ends = threading.Event()
+        self.threads = []
+        self.errors = []
+        self.steps = collections.defaultdict(list)
+
+    def repeat(self, name, step, pause_s=0):
+        def run():
+            try:
+                for i in itertools.count():
+                    step(i)
+                    self.steps[name].append(i)
+                    if self.ends.wait(pause_s):
+                        return
+            except (OSError, AssertionError) as e:
+                self.errors.append(f"{name}: {e!r}")
+        self.threads.append(threading.Thread(target=run))
+        self.threads[-1].start()
+
+    def wait_steps(self, name, count):
+        end = time.monotonic() + LONG_S
+        while len(self.steps[name]) < count and not self.errors:
+            assert time.monotonic() < end, f"{name} has made only {len(self.steps[name])} of {count} steps"
+            time.sleep(0.05)
+
+    def close(self):
+        self.ends.set()
+        for thread in self.threads:
+            thread.join()
+
+
+@contextlib.contextmanager
+def locked_job(node):
+    with subprocess.Popen([CTL, "-m", node.mount, "lock", node.path(f"job-{node.name}"), "--",
+                           "sh", "-c", "echo; exec cat"], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                          stderr=subprocess.PIPE, text=True) as job:
+        assert job.stdout.readline()
+        yield
+        _, errors = job.communicate(timeout=PATIENCE_S)
+        assert job.returncode == 0, f"{node.name}: {errors}"
+
+
+def check_bounds(node):
+    wal_mib = os.path.getsize(f"{node.data}/store.db-wal") / MIB
+    assert wal_mib <= WAL_MIB, f"the WAL has {wal_mib:.0f} MiB"
+    log_mib = 0
+    for entry in os.scandir(f"{node.data}/log"):
+        with contextlib.suppress(FileNotFoundError):
+            log_mib += entry.stat().st_blocks * 512 / MIB
+    assert log_mib <= LOG_MIB, f"the log has {log_mib:.0f} MiB"
+
+
+def watch(background, node):
+    key = f"small-{node.name}"
+    node.write(key, "0")
+    background.repeat(f"the writer on {node.name}", lambda i: node.write(key, str(i)), 0.05)
+    background.repeat(f"the reader on {node.name}", lambda i: node.read("constant"), 0.05)
+    background.repeat(f"the bounds on {node.name}", lambda i: check_bounds(node), 0.05)
+
+
+def prepare(fleet, members, load, housekeeping, options):
+    """While the disks are still fast."""
+    first = members[0]
+    for node in members:
+        node.start(join=None if node is first else first.address, options=options)
+    for node in members:
+        node.wait_quorum(len(members))
+        node.wait_level()
+    ctl(first, "volume", "create", "volume")
+    put_values(first, "volume/tree", TREE_MIB)
+    if load is deletions:
+        put_values(first, "old", LOAD_MIB)
+    first.write("constant", "value")
+    for node in members if housekeeping is catch_up else ():
+        ctl(node, "snapshot")
+        node.wait("compaction", lambda _, node=node: first_index(node) > 1)
+
+
+def run_cell(fleet, count, load, housekeeping, options=()):
+    assert os.path.exists(MODULE), f"{MODULE} is not built"
+    rate = f"{fleet.top}/rate"
+    for _ in range(count):
+        node = fleet.add()
+        node.program = PLAIN  # nothing can be loaded before ASan's runtime
+        node.environment = {"LD_PRELOAD": MODULE, "SLOW_DISK": rate,
+                            "SLOW_DISK_UNCACHED": f"{node.data}/store.db"}
+    members = fleet.nodes[:-1] if housekeeping is catch_up else fleet.nodes[:]
+    threads, steps = LOADS[load]
+    with small_disks(fleet, fleet.nodes, DISK_MIB), contextlib.ExitStack() as stack:
+        prepare(fleet, members, load, housekeeping, options)
+        for node in members[:2]:
+            stack.enter_context(locked_job(node))
+        background = stack.enter_context(contextlib.closing(Background()))
+        os.symlink(str(MB_PER_S), rate)
+        stack.callback(os.unlink, rate)
+        for node in members[:2]:
+            watch(background, node)
+        for thread in range(threads):
+            background.repeat("the load", lambda i, thread=thread: load(members[0], thread, i))
+        background.wait_steps("the load", steps // 4)
+        housekeeping(fleet)
+        # Also afterwards, when what was put off has to be done.
+        background.wait_steps("the load", max(steps, len(background.steps["the load"]) + steps // 4))
+        background.close()
+        assert not background.errors
+        stack.close()
+        fleet.wait_equal()
+
+
+def name_of(function):
+    return function.__name__
+
+
+@pytest.mark.release
+@pytest.mark.common_paths
+@pytest.mark.parametrize("housekeeping", HOUSEKEEPING, ids=name_of)
+@pytest.mark.parametrize("load", LOADS, ids=name_of)
+def test_no_program_fails_with_the_default_timeouts(fleet, load, housekeeping):
+    run_cell(fleet, 3, load, housekeeping)
+
+
+@pytest.mark.long
+@pytest.mark.common_paths
+@pytest.mark.parametrize("load, housekeeping",
+                         [(large_values, backup), (refused_commands, copy_for_a_client)], ids=name_of)
+def test_wal_and_log_stay_within_their_bounds(fleet, load, housekeeping):
+    """A sample on one member, with timeouts that a busy machine cannot reach."""
+    run_cell(fleet, 1, load, housekeeping, ["-o", f"timeout={PATIENCE_S},lock_lease={PATIENCE_S}"])
