@@ -12,7 +12,7 @@ rot into a no-op when the code changes. Only that file is compiled: linked befor
 stands in for the file of its name. Each mutant is run over some measured and slow worlds
 (sim_links.c, sim_slow.c) and over seeds 1 to N, and must fail; the code as it is goes the same way
 and must not, but only for the first seeds: other tests run the rest. For mutants named grant-...,
-the seeds are those of raft-sim --leases.
+the seeds are those of raft-sim --leases; those named stall-... get only raft-sim --stalls.
 """
 
 import argparse
@@ -85,6 +85,8 @@ def hunt(args, name, mutant):
     searches = [['--links', '1-5'], [family, f'1-{FIRST_SEEDS}'], ['--slow', '1-20']]
     if mutant:
         searches.append([family, f'{FIRST_SEEDS + 1}-{last}'])
+    if name.startswith('stall-'):
+        searches = [['--stalls', '1-20']]
     for worlds in searches:
         run = subprocess.run([str(binary), *worlds], capture_output=True, text=True,
                              errors='replace')

@@ -344,5 +344,4 @@ void sim_links(struct sim_world *w, uint64_t seed)
     far_holder(w, seed, 1000, 0);
     far_holder(w, seed, 20, 150 * MS);
     far_holder(w, seed, 5, 700 * MS);
-    sim_stalls(w, seed);
 }

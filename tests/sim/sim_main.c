@@ -8,6 +8,7 @@
  *     raft-sim --leases 1-2000 [--trace] as --seeds, with followers that hold read leases
  *     raft-sim --narrow 1-200 [--trace]  as --seeds, with links that drop only large messages
  *     raft-sim --links 1-50 [--trace]    counts bytes and round trips over links (sim_links.c)
+ *     raft-sim --stalls 1-50 [--trace]   leaders that cannot commit or apply (sim_stalls.c)
  *     raft-sim --same 1-100              plays each seed twice and compares the trace hashes
  *
  * Exit status: 0 no invariant broke, 1 one did, 2 wrong usage. An assertion of the product counts
@@ -42,6 +43,7 @@ static const struct family families[] = {
     {"--narrow", sim_world_play_narrow},
     {"--slow", sim_slow},
     {"--links", sim_links},
+    {"--stalls", sim_stalls},
 };
 
 static const struct family *family = families;
@@ -145,9 +147,9 @@ static bool parse_range(const char *text, uint64_t *first, uint64_t *last)
 
 static int usage(void)
 {
-    fprintf(stderr,
-            "usage: raft-sim --seeds | --leases | --narrow | --slow | --links | --same FIRST-LAST\n"
-            "       raft-sim --seed | --leases | --narrow | --slow | --links N [--trace]\n");
+    fprintf(stderr, "usage: raft-sim FAMILY | --same FIRST-LAST\n"
+                    "       raft-sim FAMILY | --seed N [--trace]\n"
+                    "FAMILY: --seeds, --leases, --narrow, --slow, --links or --stalls\n");
     return 2;
 }
 

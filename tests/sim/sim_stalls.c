@@ -173,6 +173,7 @@ static void unfit_leader(struct sim_world *w, uint64_t seed)
 
 void sim_stalls(struct sim_world *w, uint64_t seed)
 {
+    w->failed = false; /* by the seed before */
     narrow_leader(w, seed);
     nobody_could_do_better(w, seed);
     successor_dies(w, seed);

@@ -476,7 +476,7 @@ void sim_links(struct sim_world *w, uint64_t seed);
 struct sim_slot *sim_links_found(struct sim_world *w, uint64_t seed, uint64_t round_trip_us);
 void sim_links_pass(struct sim_world *w, uint64_t for_us);
 
-/* sim_stalls.c: leaders that cannot commit or apply, over the same links. Part of sim_links(). */
+/* sim_stalls.c: leaders that cannot commit or apply, over the same links. */
 void sim_stalls(struct sim_world *w, uint64_t seed);
 
 /* sim_settle.c: heals everything and runs until the cluster is at rest, or says why it is not. */
