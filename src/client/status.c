@@ -47,10 +47,14 @@ static bool falls_back(const struct client *c)
 
 /* ---- Health ---- */
 
-/* A barrier passes once all before it is applied, so that covers the feed and the replica too. */
+/*
+ * A barrier passes once all before it is applied, so that covers the feed and the replica too. As
+ * on a member, a lack of quorum is not counted: `health:` and `quorum:` say that.
+ */
 static uint8_t stalls_of(const struct client *c)
 {
-    bool reads = !c->local_reads && c->barriers.stalled_ms >= STALL_S * 1000;
+    bool reads = c->uplink.state == UPLINK_CONFIRMED && !c->local_reads &&
+                 c->barriers.stalled_ms >= STALL_S * 1000;
     reads = reads || (c->mount && mount_has_old_query(c->mount, STALL_S));
     bool changes = stall_has_lasted(&c->session.stall, STALL_S);
     return (reads ? RAFT_STALL_READS : 0) | (changes ? RAFT_STALL_CHANGES : 0);

@@ -109,6 +109,7 @@ struct raft_driver {
     uint8_t stalls;            /* raft_driver_set_stalls() */
     uint64_t large_forward_us; /* when a large proposal was last forwarded; 0: never */
     uint64_t lost_forward_us;  /* when the connection last broke soon after one; 0: never */
+    uint64_t lost_forward_term;
 
     pthread_mutex_t fetch_lock;
     struct fetch *fetched; /* by the reader thread, newest first */

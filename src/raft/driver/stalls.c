@@ -31,8 +31,10 @@ void raft_driver_note_forward(struct raft_driver *d, struct buf *const *payloads
 
 void raft_driver_note_broken(struct raft_driver *d, raft_id peer)
 {
-    if (peer == raft_leader(d->core) && is_within(d->large_forward_us, BREAKS_US))
-        d->lost_forward_us = clock_boot_us();
+    if (peer != raft_leader(d->core) || !is_within(d->large_forward_us, BREAKS_US))
+        return;
+    d->lost_forward_us = clock_boot_us();
+    d->lost_forward_term = raft_term(d->core);
 }
 
 void raft_driver_tell_stalls(struct raft_driver *d)
@@ -40,7 +42,8 @@ void raft_driver_tell_stalls(struct raft_driver *d)
     uint8_t stalls = d->stalls;
     if (raft_net_is_receiving(d->net, raft_leader(d->core)))
         stalls |= RAFT_LINK_RECEIVING;
-    if (is_within(d->lost_forward_us, TELL_FOR_US))
+    /* A leader's death breaks the connection too, and is no news to its successor. */
+    if (d->lost_forward_term == raft_term(d->core) && is_within(d->lost_forward_us, TELL_FOR_US))
         stalls |= RAFT_LINK_LOST_FORWARD;
     raft_note_stalls(d->core, stalls);
 }

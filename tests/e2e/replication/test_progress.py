@@ -161,6 +161,22 @@ def test_changes_that_time_out_are_reported_without_a_known_cause(cluster):
     assert node.status()["last_index"] == index
 
 
+@pytest.mark.long
+def test_a_client_reports_its_stalled_changes(fleet):
+    """Its member's log stalls, so barriers pass and the feed looks sound."""
+    disk = FaultyDisk(fleet.add(), "log/")
+    fleet.start_all()
+    client = fleet.client(fleet.volume("app", "rw"), options=["-o", "timeout=2"])
+    write_until_done(client, "key", "value")
+    with disk.stall():
+        client.wait("the stall",
+                    lambda s: try_write(client, "key", "v") or s["health"].startswith("changes stalled"))
+        assert stalled_work(client) == ["changes"]
+        client.hear("changes stalled")
+    write_until_done(client, "key", "value")
+    client.wait_healthy()
+
+
 # ---- No false alarms ------------------------------------------------------------------------
 
 @pytest.mark.release
