@@ -22,7 +22,7 @@ daemon_libraries = [client_lib, node_lib, daemon_lib, feed_lib, mount_lib, store
   raft_core, raft_log, raft_net, base]
 
 daemon_main = files('background.c', 'main.c', 'options.c', 'host/absolute.c', 'host/host.c',
-  'host/privileges.c')
+  'host/privileges.c', 'usage.c')
 daemon_dependencies = [uv, sqlite, fuse, isal, ssl, xxhash, threads]
 
 # The daemon is optimized as a whole, which saves 3 % of a write's processor time. The libraries

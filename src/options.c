@@ -33,80 +33,6 @@ enum {
     JOIN_BYTES = 2 * RAFT_MAX_MEMBERS * RAFT_ADDRESS_BYTES,
 };
 
-static const char usage[] =
-    "usage: raftfs [options] MOUNTPOINT\n"
-    "       raftfs [options] -nomount\n"
-    "       raftfs -connect HOST:PORT[,…] -key FILE [options] MOUNTPOINT\n"
-    "       raftfs --new-key > FILE\n"
-    "       raftfs --recover [--force] [--cut-log] -data DIR\n"
-    "       raftfs --restore FILE -data DIR [-id NAME] [-addr HOST:PORT]\n"
-    "\n"
-    "Runs one node of a cluster and mounts its Raft-replicated filesystem. See raftfs(8).\n"
-    "\n"
-    "  -id NAME            this node's name (default: the host name)\n"
-    "  -addr HOST:PORT     listen address for peers (default 127.0.0.1:8001)\n"
-    "  -advertise HOST:PORT\n"
-    "                      address that peers connect to (default: -addr or, if that is a\n"
-    "                      wildcard such as 0.0.0.0:8001, this host's first address)\n"
-    "  -join HOST:PORT[,…] join the cluster through any of these members; without it, a node\n"
-    "                      with an empty data directory bootstraps a new cluster\n"
-    "  -bootstrap          give all nodes the same -join list: its first address creates the\n"
-    "                      cluster once all of them run with empty data directories\n"
-    "  -data DIR           data directory (default: /var/lib/raftfs/NAME as root, else\n"
-    "                      $XDG_STATE_HOME/raftfs/NAME, else ~/.local/state/raftfs/NAME)\n"
-    "  -key FILE           peers must authenticate with one of these keys; traffic is\n"
-    "                      encrypted (TLS 1.3). Same file on every node; reloaded on SIGHUP.\n"
-    "                      Without it, anyone who reaches -addr can join and read everything\n"
-    "  --new-key           print a new key for that file\n"
-    "  -client-addr HOST:PORT\n"
-    "                      also serve clients, on this address; needs -key\n"
-    "  -connect HOST:PORT[,…]\n"
-    "                      be a client: mount one volume from the -client-addr of any of these\n"
-    "                      members. -key is then a file that raftfsctl client add has printed, "
-    "and\n"
-    "                      -data a cache. With an ro credential, consistency=local is the default\n"
-    "  -nonvoter           join as a replica that does not vote\n"
-    "  -nomount            vote and store data without mounting: a tie-breaker node\n"
-    "  -f                  stay in the foreground\n"
-    "  --recover           after permanent loss of the majority, make this stopped node a\n"
-    "                      cluster of one; writes that it had not received are lost\n"
-    "  --force             with --recover: proceed even if the other members have a leader\n"
-    "  --cut-log           with --recover: cut a corrupt end of the log, and lose its writes\n"
-    "  --restore FILE      create a new cluster from the snapshot FILE, in an empty DIR\n"
-    "  -o timeout=SECONDS  how long an operation waits for a quorum (default 5)\n"
-    "  -o lock_lease=SECONDS\n"
-    "                      how long an unreachable node keeps its locks and ephemeral files\n"
-    "                      (default 10); use the same value on every node\n"
-    "  -o consistency=linearizable|fallback|local\n"
-    "                      fallback: read this node's replica while there is no quorum\n"
-    "                      local: read this node's replica, which may be stale\n"
-    "                      (default linearizable)\n"
-    "  -o lease=on|off     serve reads under a lease, without a round trip; safe if clock\n"
-    "                      rates differ by at most 25% (default on). Turn it off in virtual\n"
-    "                      machines that get paused (live migration): their clocks stop, so\n"
-    "                      reads could be stale for 130 ms afterwards\n"
-    "  -o voters=N         keep N voters, from 1 to 9; further members are standbys, and one\n"
-    "                      takes the vote of a voter that has been silent for 30 s\n"
-    "  -o snapshot=ENTRIES changes between snapshots (default 10000; 0: only on request)\n"
-    "  -o keep=24h+7d+4w   snapshot retention: keep the first snapshot of each of the last 24\n"
-    "                      hours, 7 days and 4 weeks with changes, in .raft/snapshots. Each is\n"
-    "                      a full copy; the oldest are deleted before the disk fills\n"
-    "                      (default: keep the newest two)\n"
-    "  -o history=SIZE|off disk space for this node's record of changes and earlier values,\n"
-    "                      for raftfsctl log, diff and undo (default 64M)\n"
-    "  -o scrub=TIME|off   time between background scrubs, which check all stored data\n"
-    "                      against its fingerprint (default 1d)\n"
-    "  -o log=info|debug   debug also logs role changes, connections and slow requests\n"
-    "                      (default info); SIGUSR1 toggles it while the node runs\n"
-    "  -o protect=on|off   make the mount point immutable (chattr +i), so that writes fail\n"
-    "                      while the node is down (default off; on under the systemd unit)\n"
-    "  -o special=visible|hidden\n"
-    "                      whether listings show .status and .leader (default hidden)\n"
-    "  -o id=… addr=… advertise=… join=… data=… key=… client-addr=… connect=…\n"
-    "                      the options above in fstab form; join= and connect= may be repeated\n"
-    "  -o …                FUSE mount options (allow_other, ro, fsname=…)\n"
-    "  --help, --version\n";
-
 static char fuse_options[FUSE_OPTIONS_BYTES];
 static char join_list[JOIN_BYTES];
 static char connect_list[JOIN_BYTES];
@@ -607,7 +533,7 @@ static int one_option(struct options *o, int option)
     case 'o':
         return mount_options(o, optarg);
     case OPTION_HELP:
-        fputs(usage, stdout);
+        fputs(options_usage, stdout);
         return OPTIONS_DONE;
     case OPTION_VERSION:
         printf("raftfs %s\n", build_text);

@@ -23,6 +23,8 @@ struct options {
     const char *restore; /* a snapshot file, or NULL; then there is no mount point */
 };
 
+extern const char options_usage[];
+
 /*
  * OPTIONS_RUN: go on. OPTIONS_DONE: --help or its like was answered. OPTIONS_USAGE,
  * OPTIONS_FAILED: one line on standard error has said why; the value is the exit status. Strings
