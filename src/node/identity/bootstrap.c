@@ -195,7 +195,9 @@ bool bootstrap_note_reply(struct node *n, const struct raft_net_join_reply *repl
     text_add(why, "waiting to bootstrap the cluster: ");
     uint32_t count = check_answers(n, why);
     bool is_first = b->answers[0].reply.newcomer.member.id == n->dir.identity.id;
-    if (count && is_first && is_steady(b, count))
+    uint64_t cluster = n->dir.identity.cluster; /* may be newer than this node's own answer */
+    bool is_free = cluster == 0 || cluster == n->dir.identity.id;
+    if (count && is_first && is_free && is_steady(b, count))
         start_cluster(n, count, why);
     else if (count)
         text_add(why, "all nodes are ready, and %.*s is about to create it",

@@ -111,6 +111,17 @@ void raft_driver_note_former(struct raft_driver *d, const struct raft_config *co
         former->committed[i] = i < config->count ? config->members[i].id : 0;
 }
 
+/* A cluster without a limit would promote a new node before that node could ask for its own. */
+static bool set_voter_limit(struct raft_driver *d, uint8_t limit)
+{
+    if (limit == 0)
+        return false;
+    raft_driver_step(
+        d, &(struct raft_event){.kind = RAFT_CHANGE,
+                                .change = {.kind = RAFT_CHANGE_VOTER_LIMIT, .voter_limit = limit}});
+    return d->out->refusal == RAFT_ACCEPTED;
+}
+
 /*
  * Joining is idempotent by name and incarnation: a node repeats it until it is a member at its
  * address. A member that has moved is filed there once this node has reached it there.
@@ -126,10 +137,8 @@ static enum raft_net_join_status admit(struct raft_driver *d, const struct raft_
         return RAFT_JOIN_RETRY; /* its removal may not come to pass */
     if (!known && was_member)
         return refuse_removed(join, reply);
-    if (!known && join->voter_limit && !config->voter_limit) /* before it can be promoted */
-        raft_driver_step(d, &(struct raft_event){.kind = RAFT_CHANGE,
-                                                 .change = {.kind = RAFT_CHANGE_VOTER_LIMIT,
-                                                            .voter_limit = join->voter_limit}});
+    if (!known && !config->voter_limit && set_voter_limit(d, join->voter_limit))
+        return RAFT_JOIN_PENDING;
     if (!known)
         return admit_new(d, config, join, reply);
     if (strcmp(known->address, join->address) == 0 && index <= raft_commit_index(d->core))
