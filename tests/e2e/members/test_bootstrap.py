@@ -3,6 +3,7 @@
 import pytest
 
 from cluster import RAFTFS, run, write_until_done
+from restarts import restart
 from same_options import join_list, voters, wait_health, wait_voters
 
 NO_CLUSTER = "0" * 16
@@ -105,6 +106,17 @@ def test_the_first_configuration_counts_each_node_once_up_to_the_limit(cluster):
         status = wait_voters(node, [a, c])
         assert (status["voter_limit"], status["standbys"]) == ("2", d.name)
     a.hear("bootstrapping a cluster of 4")
+
+
+@pytest.mark.long
+def test_a_waiting_node_survives_restarts(cluster):
+    a, b = nodes = add(cluster, 2)
+    bootstrap([a], join_list(nodes))
+    a.kill()
+    a.restart()
+    restart(a)
+    bootstrap([b], join_list(nodes))
+    cluster.wait_whole()
 
 
 @pytest.mark.long

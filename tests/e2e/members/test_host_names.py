@@ -47,6 +47,18 @@ def test_a_dead_members_slow_name_delays_no_restart_and_no_stop(cluster, names):
         (names / "host3.test.stall").unlink()  # or the report of a failure would hang on the mount
 
 
+@pytest.mark.long
+def test_bootstrap_waits_for_a_name_that_does_not_resolve_yet(cluster, names):
+    first, second = [add(cluster, names) for _ in range(2)]
+    join = f"{first.address},{second.address}"
+    (names / "host2.test").unlink()
+    first.start(join, ["-bootstrap"])
+    first.wait("health", lambda s: f"bootstrap the cluster: {second.address} cannot be reached" in s["health"])
+    (names / "host2.test").write_text("127.0.0.1")
+    second.start(join, ["-bootstrap"])
+    cluster.wait_whole()
+
+
 def test_health_names_an_address_that_does_not_resolve(cluster, names):
     node, second, third = [add(cluster, names) for _ in range(3)]
     cluster.start_all()

@@ -111,6 +111,23 @@ static void nonsense_is_refused(void **state)
     assert_false(raft_config_decode(&out, bytes, raft_config_encode(&c, bytes, sizeof(bytes))));
 }
 
+static void the_voter_limit_needs_level_5(void **state)
+{
+    (void)state;
+    static struct raft_config c, out;
+    uint8_t bytes[RAFT_MAX_CONFIG_BYTES];
+    c = make(5);
+    for (c.level = 4; c.level <= 5; c.level++) {
+        for (c.voter_limit = 0; c.voter_limit <= RAFT_MAX_VOTERS + 1; c.voter_limit++) {
+            bool valid = c.voter_limit == 0 || (c.level == 5 && c.voter_limit <= RAFT_MAX_VOTERS);
+            size_t n = raft_config_encode(&c, bytes, sizeof(bytes));
+            assert_int_equal(raft_config_decode(&out, bytes, n), valid);
+            if (valid)
+                assert_int_equal(out.voter_limit, c.voter_limit);
+        }
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -119,6 +136,7 @@ int main(void)
         cmocka_unit_test(the_largest_fits),
         cmocka_unit_test(every_truncation_is_refused),
         cmocka_unit_test(nonsense_is_refused),
+        cmocka_unit_test(the_voter_limit_needs_level_5),
     };
     return cmocka_run_group_tests_name("config", tests, NULL, NULL);
 }

@@ -221,6 +221,25 @@ static void greetings_come_back(void **state)
     assert_string_equal(reply_back.why, "so");
 }
 
+/* A reply that ends early, as that of an earlier release does, confirms no empty directory. */
+static void only_a_whole_newcomer_counts(void **state)
+{
+    (void)state;
+    uint8_t out[WIRE_MAX_GREETING_BYTES];
+    struct raft_net_join_reply back, reply = {.status = RAFT_JOIN_RETRY};
+    size_t released_bytes = wire_put_join_reply(out, &reply);
+    reply.newcomer = (struct raft_net_newcomer){
+        .member = {.id = 7, .name = "n", .address = "h:1"}, .list = 3, .first = 8, .claimed = true};
+    size_t bytes = wire_put_join_reply(out, &reply);
+    for (size_t n = released_bytes; n <= bytes; n++) {
+        assert_true(wire_get_join_reply(&back, out, n));
+        assert_int_equal(back.newcomer.member.id, n == bytes ? 7 : 0);
+    }
+    assert_int_equal(back.newcomer.list, 3);
+    assert_int_equal(back.newcomer.first, 8);
+    assert_true(back.newcomer.claimed && !back.newcomer.bootstraps);
+}
+
 static void forwards_come_back(void **state)
 {
     (void)state;
@@ -455,6 +474,7 @@ int main(void)
         cmocka_unit_test(every_message_comes_back),
         cmocka_unit_test(stalls_take_a_byte_only_if_there_are_any),
         cmocka_unit_test(greetings_come_back),
+        cmocka_unit_test(only_a_whole_newcomer_counts),
         cmocka_unit_test(forwards_come_back),
         cmocka_unit_test(changes_come_back),
         cmocka_unit_test(snapshot_asks_come_back),
