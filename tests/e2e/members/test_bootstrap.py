@@ -24,7 +24,8 @@ def test_nodes_say_for_whom_they_wait_and_then_form_one_cluster(cluster):
     a, b, c = nodes = add(cluster, 3)
     bootstrap([c, a], join_list(nodes))
     for node in (a, c):
-        assert wait_health(node, "waiting to bootstrap", f"{b.address} cannot be reached")["cluster"] == NO_CLUSTER
+        status = wait_health(node, "waiting to bootstrap", f"{b.address} cannot be reached")
+        assert status["cluster"] == NO_CLUSTER
     b.start(join_list(nodes), ["-o", "bootstrap"])  # as in fstab
     cluster.wait_whole()
     write_until_done(c, "k", "v")

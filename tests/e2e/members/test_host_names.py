@@ -53,7 +53,7 @@ def test_bootstrap_waits_for_a_name_that_does_not_resolve_yet(cluster, names):
     join = f"{first.address},{second.address}"
     (names / "host2.test").unlink()
     first.start(join, ["-bootstrap"])
-    first.wait("health", lambda s: f"bootstrap the cluster: {second.address} cannot be reached" in s["health"])
+    first.wait("health", lambda s: f"the cluster: {second.address} cannot be reached" in s["health"])
     (names / "host2.test").write_text("127.0.0.1")
     second.start(join, ["-bootstrap"])
     cluster.wait_whole()

@@ -52,7 +52,7 @@ class Machines:
         """One loss at a time, and not of the only copy of the first entry: more is a lost majority."""
         self.kill(node)
         self.check_one_cluster()
-        replicated = any(identity(other).get("state") == "member" for other in self.nodes if other is not node)
+        replicated = any(identity(n).get("state") == "member" for n in self.nodes if n is not node)
         if self.may_wipe and (replicated or node is not self.nodes[0] or not self.cluster_ids):
             node.data += ".new"
             self.may_wipe = False
@@ -76,7 +76,8 @@ class Machines:
 
     def disturb(self, steps, may_wipe):
         self.may_wipe = may_wipe
-        weights = {self.start: 8, self.write: 4, self.kill: 1, self.wipe: 2, self.cluster.cut: 1, self.cluster.mend: 3}
+        weights = {self.start: 8, self.write: 4, self.kill: 1, self.wipe: 2,
+                   self.cluster.cut: 1, self.cluster.mend: 3}
         for _ in range(steps):
             (step,) = self.random.choices(list(weights), list(weights.values()))
             node = self.random.choice(self.nodes)
@@ -98,7 +99,8 @@ class Machines:
             self.acknowledged.append(key)
         self.check_one_cluster()
         reader = self.random.choice(self.nodes)
-        assert [until_done(lambda key=key: reader.read(key)) for key in self.acknowledged] == self.acknowledged
+        for key in self.acknowledged:
+            assert until_done(lambda key=key: reader.read(key)) == key
 
     def replace(self, k):
         old = self.nodes[k]
@@ -108,7 +110,7 @@ class Machines:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.release) for seed in range(2, 13))])
+@pytest.mark.parametrize("seed", [1, *(pytest.param(k, marks=pytest.mark.release) for k in range(2, 13))])
 def test_one_cluster_outlives_all_its_machines(cluster, seed):
     machines = Machines(cluster, seed)
     for _ in range(2):

@@ -27,7 +27,8 @@ def test_a_standby_takes_the_vote_of_a_dead_voter(cluster):
 
     c.kill()
     assert wait_voters(a, [a, b, d])["standbys"] == c.name
-    assert [line.split()[0] for line in ctl(a, "status").stdout.splitlines() if "  standby  " in line] == [c.name]
+    table = ctl(a, "status").stdout.splitlines()
+    assert [line.split()[0] for line in table if "  standby  " in line] == [c.name]
     wait_health(a, f"the standby {c.name} is permanently lost, run: raftfsctl members remove {c.name}")
     assert ctl(a, "members", "remove", c.name).returncode == 0
     a.wait("health", lambda s: s["health"] == "ok" and s["standbys"] == "-")

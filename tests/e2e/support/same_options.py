@@ -14,7 +14,8 @@ def swap_soon(node):
 
 
 def voters(status):
-    return {key[7:] for key, value in status.items() if key.startswith("member.") and value.split()[1] == "voter"}
+    return {key[7:] for key, value in status.items()
+            if key.startswith("member.") and value.split()[1] == "voter"}
 
 
 def wait_voters(node, expected):
