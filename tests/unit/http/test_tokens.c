@@ -67,9 +67,8 @@ static void files_are_read_as_editors_save_them(void **state)
     (void)state;
     char why[TOKENS_WHY_BYTES];
     static const char *const texts[] = {"\xef\xbb\xbf# c\r\na rw app\r\nb ro\r\n",
-                                        "\xef\xbb\xbf"
-                                        "a rw app\nb ro",
-                                        "# c\ra rw app\rb ro\r", "a rw app\rb ro"};
+                                        "\357\273\277a rw app\nb ro", "# c\ra rw app\rb ro\r",
+                                        "a rw app\rb ro"};
     for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
         tokens_install(parse(texts[i], why));
         expect_grant("a", true, "app");
