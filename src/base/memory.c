@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/report.h"
+#include "base/spare_blocks.h"
 
 void memory_init(void)
 {
@@ -24,7 +25,8 @@ static void *present(void *p, size_t bytes)
 
 void *memory_alloc(size_t bytes)
 {
-    return present(malloc(bytes), bytes);
+    void *spare = spare_blocks_take(bytes);
+    return spare ? spare : present(malloc(bytes), bytes);
 }
 
 void *memory_zalloc(size_t bytes)
@@ -37,9 +39,20 @@ void *memory_alloc_pages(size_t bytes)
     return present(aligned_alloc(MEMORY_PAGE_BYTES, bytes), bytes);
 }
 
+/* A block moves if a spare one fits, or if that leaves a large one for reuse. */
 void *memory_realloc(void *p, size_t bytes)
 {
-    return present(realloc(p, bytes), bytes);
+    size_t old_bytes = malloc_usable_size(p);
+    bool shrinks = old_bytes >= MEMORY_LARGE_BYTES && bytes && bytes < MEMORY_LARGE_BYTES;
+    void *moved = shrinks             ? memory_alloc(bytes)
+                  : bytes > old_bytes ? spare_blocks_take(bytes)
+                                      : NULL;
+    if (!moved)
+        return present(realloc(p, bytes), bytes);
+    if (p)
+        memcpy(moved, p, shrinks ? bytes : old_bytes);
+    memory_free(p);
+    return moved;
 }
 
 char *memory_strdup(const char *s)
@@ -49,5 +62,6 @@ char *memory_strdup(const char *s)
 
 void memory_free(void *p)
 {
-    free(p);
+    if (!spare_blocks_keep(p))
+        free(p);
 }

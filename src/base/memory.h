@@ -14,8 +14,8 @@
 enum { MEMORY_PAGE_BYTES = 4096, MEMORY_LARGE_BYTES = 256 * 1024 };
 
 /*
- * Large blocks go back to the system as soon as they are freed: an idle node does not keep the room
- * of its largest values. Once, before any other thread runs.
+ * Large blocks go back to the system when they are freed, or soon after (spare_blocks.h): an idle
+ * node does not keep the room of its largest values. Once, before any other thread runs.
  */
 void memory_init(void);
 

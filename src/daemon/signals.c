@@ -9,6 +9,7 @@
 #include "base/misconfig.h"
 #include "base/report.h"
 #include "base/service.h"
+#include "base/spare_blocks.h"
 #include "raft/net/keyring.h"
 
 /* ---- Settings ---- */
@@ -81,6 +82,7 @@ enum signals_event signals_next(const struct node_options *options)
 {
     sigset_t signals = all_signals();
     service_resend();
+    spare_blocks_age();
     switch (sigtimedwait(&signals, NULL, &(struct timespec){.tv_sec = 1})) {
     case SIGTERM:
     case SIGINT:
