@@ -2,8 +2,8 @@
 /*
  * format.h - the log's bytes on disk.
  *
- * A segment is a file of fixed size, preallocated with zeroes that were really written, so that a
- * sync of it changes no metadata. Little-endian throughout:
+ * A segment is a file of fixed size, preallocated with zeroes. For small batches they are really
+ * written, so that a sync changes no metadata (keeper.c). Little-endian throughout:
  *
  *     sector 0    header: u64 magic  u32 version  u64 incarnation  u64 number  u64 first_batch
  *                         u64 last_index  u64 last_term  u64 hard_term  u64 hard_vote

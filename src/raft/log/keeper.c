@@ -12,6 +12,9 @@
  * the reserve had to be begun, the log is full: on_space() says so, and says so again once both
  * are there. Until then it is tried every second, and at once when a segment was removed.
  * A full log recycles that segment as its next reserve, so deletes go on without any free space.
+ *
+ * Written zeroes save each sync a change of metadata, and double the bytes that go to the disk.
+ * That pays only for small batches. So after a segment of large ones, the spare is only allocated.
  */
 #include <errno.h>
 
@@ -20,7 +23,7 @@
 #include "base/thread.h"
 #include "raft/log/log_state.h"
 
-enum { RETRY_US = 1000 * 1000 };
+enum { RETRY_US = 1000 * 1000, BULK_BATCH_BYTES = 96 * 1024 };
 
 /* Under the lock, given up meanwhile. */
 static void remove_oldest(struct raft_log *log)
@@ -60,7 +63,9 @@ static enum segment_pace choose_pace(void *ctx)
     pthread_mutex_lock(&log->lock);
     bool urgent = log->full || !log->has_reserve ||
                   log->offset + log->queued_bytes > log->options.segment_bytes / 2;
+    bool bulk = log->batch_count && log->batch_bytes / log->batch_count >= BULK_BATCH_BYTES;
     enum segment_pace pace = log->keeper_closing ? SEGMENT_STOP
+                             : bulk              ? SEGMENT_BULK
                              : urgent            ? SEGMENT_HURRY
                                                  : SEGMENT_GENTLE;
     pthread_mutex_unlock(&log->lock);

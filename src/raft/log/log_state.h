@@ -58,6 +58,8 @@ struct raft_log {
     uint64_t oldest_file;         /* lock; number of a segment; those before the first one go */
     uint64_t compact_index;       /* lock; entries up to here are no longer needed */
     uint64_t queued_bytes;        /* lock; stream_bytes of the jobs that are not written yet */
+    uint32_t batch_count;         /* lock; written to the current segment by this process */
+    uint32_t batch_bytes;         /* lock; of those */
     bool has_spare;               /* lock; SEGMENT_SPARE is there */
     bool has_reserve;             /* lock; SEGMENT_RESERVE is there */
     bool in_reserve;              /* lock; the segment at hand was it, and there is no other yet */

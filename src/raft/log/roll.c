@@ -169,6 +169,7 @@ static int begin(struct raft_log *log, enum log_room room, uint64_t last_index, 
     log->chain = h.chain;
     pthread_mutex_lock(&log->lock);
     log->offset = log->options.block_bytes;
+    log->batch_count = log->batch_bytes = 0;
     pthread_mutex_unlock(&log->lock);
     segment_bypass_cache(fd);
     return 0;

@@ -140,7 +140,8 @@ int segment_make(const char *dir, const char *name, uint32_t bytes,
     if (fd < 0)
         return -errno;
     int status = recycled ? 0 : allocate(fd, bytes); /* a full XFS refuses even that */
-    if (status == -EOPNOTSUPP || (status == 0 && (recycled || strcmp(name, SEGMENT_RESERVE) != 0)))
+    bool allocated_only = strcmp(name, SEGMENT_RESERVE) == 0 || (ask && ask(ctx) == SEGMENT_BULK);
+    if (status == -EOPNOTSUPP || (status == 0 && (recycled || !allocated_only)))
         status = fill(fd, bytes, ask, ctx);
     if (status == 0 && fdatasync(fd) < 0)
         status = -errno;

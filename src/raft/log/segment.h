@@ -21,7 +21,12 @@ void segment_path(const char *dir, uint64_t number, char path[SEGMENT_PATH_BYTES
 #define SEGMENT_RESERVE "reserve" /* for when the disk is full: allocated only, if that can be */
 #define SEGMENT_FIRST   "first"   /* begun as soon as it is made */
 
-enum segment_pace { SEGMENT_GENTLE /* base/gentle.h */, SEGMENT_HURRY, SEGMENT_STOP };
+enum segment_pace {
+    SEGMENT_GENTLE, /* base/gentle.h */
+    SEGMENT_HURRY,
+    SEGMENT_BULK, /* for large batches: it is only allocated, if the filesystem can do that */
+    SEGMENT_STOP,
+};
 
 /*
  * Makes DIR/name, zeroed and synced; the name may yet get lost in a power cut. Asks before each

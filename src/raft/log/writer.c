@@ -205,6 +205,8 @@ static void log_finish_batch(struct raft_log *log, const struct log_batch *batch
             log_index_append(&log->index, r->term, &place);
     }
     log->offset += batch->sectors * FORMAT_SECTOR_BYTES;
+    log->batch_count++;
+    log->batch_bytes += batch->sectors * FORMAT_SECTOR_BYTES;
     log->queued_bytes -= batch->job_bytes;
     log_want_spare(log);
     pthread_mutex_unlock(&log->lock);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /* Batches are whole blocks, and no block that holds one is written again (format.h). */
+#include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -171,6 +172,61 @@ static void test_a_start_writes_what_only_the_page_cache_has(void **state)
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
 
+enum { BULK_SEGMENT_BYTES = 1024 * 1024, BULK_ENTRY_BYTES = 100 * 1024 };
+
+/* Appends entries of that size until the log has its third segment. Returns the zeroes written. */
+static uint64_t zeroes_for_two_segments(struct fixture *f, uint32_t entry_bytes)
+{
+    uint64_t first, last, zeroes = 0;
+    uint32_t count;
+    f->block_bytes = 0;
+    f->segment_bytes = BULK_SEGMENT_BYTES;
+    fixture_open(f, true);
+    fixture_close(f); /* the first segment is always zeroed */
+    disk_record(f->dir, NULL, 0);
+    fixture_open(f, false);
+    while (fixture_segments(f, &first, &last) < 3)
+        fixture_append(f, 1, RAFT_ENTRY_COMMAND, entry_bytes);
+    fixture_close(f);
+    struct disk_step *steps = disk_recorded(&count);
+    for (uint32_t i = 0; i < count; i++)
+        zeroes += steps[i].kind == DISK_WRITE && is_zero(&steps[i]) ? steps[i].bytes : 0;
+    disk_free(steps, count);
+    return zeroes;
+}
+
+static void test_segments_for_small_batches_are_zeroed(void **state)
+{
+    assert_true(zeroes_for_two_segments(*state, 32 * 1024) >= UINT64_C(2) * BULK_SEGMENT_BYTES);
+}
+
+static void test_segments_for_large_batches_are_zeroed_if_they_cannot_be_allocated(void **state)
+{
+    disk_set_room(DISK_NO_ALLOCATE, UINT32_MAX);
+    uint64_t zeroes = zeroes_for_two_segments(*state, BULK_ENTRY_BYTES);
+    disk_set_room(DISK_PLAIN, UINT32_MAX);
+    assert_true(zeroes >= UINT64_C(2) * BULK_SEGMENT_BYTES);
+}
+
+/* A block that a power cut has kept from the disk is still unwritten, like the one punched here. */
+static void test_a_torn_batch_is_found_in_a_segment_that_was_only_allocated(void **state)
+{
+    struct fixture *f = *state;
+    char path[FIXTURE_PATH_BYTES * 2];
+    assert_int_equal(zeroes_for_two_segments(f, BULK_ENTRY_BYTES), 0);
+    fixture_segment(f, 0, path);
+    int fd = open(path, O_WRONLY | O_CLOEXEC);
+    assert_int_equal(fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
+                               (off_t)8 * FORMAT_BLOCK_BYTES, FORMAT_BLOCK_BYTES),
+                     0);
+    close(fd);
+    f->model.last_index--;
+    fixture_open(f, false);
+    assert_true(f->recovered.torn);
+    fixture_append(f, 1, RAFT_ENTRY_COMMAND, 100);
+    fixture_reopen(f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -179,6 +235,9 @@ int main(void)
         TEST(test_a_log_without_padding_is_continued),
         TEST(test_a_start_leaves_acknowledged_blocks_alone),
         TEST(test_a_start_writes_what_only_the_page_cache_has),
+        TEST(test_segments_for_small_batches_are_zeroed),
+        TEST(test_segments_for_large_batches_are_zeroed_if_they_cannot_be_allocated),
+        TEST(test_a_torn_batch_is_found_in_a_segment_that_was_only_allocated),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
