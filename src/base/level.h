@@ -70,6 +70,8 @@ enum {
     LEVEL_VOTER_LIMIT = 5, /* -o voters, and standbys (raft/core/membership.c) */
     LEVEL_STALLS = 5,      /* in answers to heartbeats (raft/core/stall.c) */
 
+    LEVEL_HISTORY_FILES = 5, /* which 0.4.0 could not forget (node/history/value_files.h) */
+
     LEVEL_HIGHEST = 5, /* that this program understands */
 };
 

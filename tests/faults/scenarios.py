@@ -25,6 +25,7 @@ from trial import EDITED, VOLUME, Interrupted, Trial, value
 
 PAGE_BYTES = 4096
 SEGMENT_BYTES = 512 * 1024  # as in small_segments.c
+HISTORY_FILE_BYTES = 64 * 1024  # as in value_files.h
 FILLER = bytes(range(256)) * 256
 
 
@@ -51,7 +52,7 @@ def prepare_plain(t: Trial) -> None:
     t.options += f",timeout={PATIENCE_S}"  # not all of these requests can be repeated
     found(t)
     t.victim.wait_level()
-    for size in 10, 2000, 30:  # the history stores large values apart
+    for size in 10, 2000, HISTORY_FILE_BYTES, 30:  # the history stores each size in another way
         t.do("a write", lambda: t.put(t.victim, EDITED, value(f"of {size}", size)))
         t.past[int(t.victim.read(f".raft/history/{EDITED}/@log").split()[0])] = value(f"of {size}", size)
     t.do("an attribute", lambda: os.setxattr(t.victim.path(EDITED), "user.note", b"kept"))
@@ -292,12 +293,13 @@ def upgrade(t: Trial) -> None:
 
 
 def record_and_forget(t: Trial) -> None:
-    """A query writes what the history has queued, and forgetting rewrites its file."""
+    """A query writes what the history has queued, and forgetting removes a value's file and rewrites history.db."""
     def has_answered() -> bool:
         assert t.check_history() or t.plan.fired, "the history lacks a value"
         return True
 
-    t.do("an overwrite", lambda: t.put(t.victim, "medium", value("second", 2000)))
+    t.do("an overwrite", lambda: t.put(t.victim, "medium", value("second", HISTORY_FILE_BYTES)))
+    t.do("an overwrite", lambda: t.put(t.victim, "medium", value("third", 2000)))
     t.until("a query", has_answered)
     t.do("forgetting", lambda: t.request(t.victim, ".raft/history/medium/@forget", "\n"))
     t.until("a query", has_answered)

@@ -5,15 +5,19 @@
 #include <fcntl.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/crc32c.h"
 #include "base/file.h"
+#include "node/history/value_files.h"
 #include "store/sqlite/vfs.h"
 #include "store/sqlite/wal.h"
 
 enum {
-    FORMAT = 2,
+    FORMAT_WITHOUT_FILES = 2, /* of versions 0.3.0 and 0.4.0, which ignore the empty table */
+    FORMAT = 3,
     PAGE_BYTES = VFS_PAGE_BYTES,
     ROW_BYTES = 96,
     MOST_GAPS = 1000,
@@ -27,6 +31,7 @@ static const char schema[] =
     "CREATE TABLE IF NOT EXISTS gap(last INTEGER PRIMARY KEY, first, time_ns);"
     "CREATE TABLE IF NOT EXISTS trace(dir, last, name, first, first_ns, last_ns,"
     " PRIMARY KEY(dir, last, name)) WITHOUT ROWID;"
+    "CREATE TABLE IF NOT EXISTS file(id INTEGER PRIMARY KEY, bytes, crc);"
     "CREATE TABLE IF NOT EXISTS author(node INTEGER PRIMARY KEY, name);"
     "CREATE TABLE IF NOT EXISTS item(id INTEGER PRIMARY KEY, kind, path, bytes, changes,"
     " last_index, first_ns, last_ns, ino, revision, crc, records);"
@@ -109,6 +114,13 @@ void archive_delete(const char *path)
     remove_beside(path, "-wal");
     remove_beside(path, "-journal");
     remove_beside(path, COPY_SUFFIX);
+    value_files_delete(path);
+}
+
+uint64_t archive_stored_bytes(const char *path)
+{
+    struct stat st;
+    return (stat(path, &st) == 0 ? (uint64_t)st.st_size : 0) + value_files_bytes(path);
 }
 
 void archive_close(struct archive *a)
@@ -187,10 +199,13 @@ static bool read_meta(struct archive *a)
     bool is_ours = true;
     a->through = 0;
     a->next_seq = 1;
-    a->has_residue = false;
+    a->has_residue = a->uses_files = false;
     sqlite3_stmt *s = archive_query(a, "SELECT * FROM meta", "");
     while (archive_step(a, s)) {
-        is_ours = archive_number(s, 0) == FORMAT && archive_number(s, 1) == a->incarnation;
+        uint64_t format = archive_number(s, 0);
+        is_ours = (format == FORMAT || format == FORMAT_WITHOUT_FILES) &&
+                  archive_number(s, 1) == a->incarnation;
+        a->uses_files = is_ours && format == FORMAT;
         a->through = archive_number(s, 2);
         a->next_seq = archive_number(s, 3);
         a->has_residue = archive_number(s, 4);
@@ -200,7 +215,7 @@ static bool read_meta(struct archive *a)
 
 uint64_t archive_file_bytes(struct archive *a)
 {
-    return archive_run(a, archive_query(a, "PRAGMA page_count", "")) * PAGE_BYTES;
+    return archive_run(a, archive_query(a, "PRAGMA page_count", "")) * PAGE_BYTES + a->value_bytes;
 }
 
 uint64_t archive_used_bytes(struct archive *a)
@@ -213,20 +228,24 @@ void archive_open(struct archive *a)
 {
     remove_beside(a->path, COPY_SUFFIX);
     connect(a);
-    if (read_meta(a))
-        return;
-    archive_close(a);
-    archive_delete(a->path);
-    connect(a);
-    read_meta(a);
+    if (!read_meta(a)) {
+        archive_close(a);
+        archive_delete(a->path);
+        connect(a);
+        read_meta(a);
+    }
+    archive_begin(a);
+    value_files_open(a);
+    archive_run(a, archive_query(a, "COMMIT", ""));
 }
 
 static void write_meta(struct archive *a)
 {
+    uint64_t format = a->uses_files ? FORMAT : FORMAT_WITHOUT_FILES;
     archive_run(a, archive_query(a,
                                  "REPLACE INTO meta(rowid, format, incarnation, through,"
                                  " next_seq, has_residue) VALUES(1, ?, ?, ?, ?, ?)",
-                                 "nnnnn", (uint64_t)FORMAT, a->incarnation, a->through, a->next_seq,
+                                 "nnnnn", format, a->incarnation, a->through, a->next_seq,
                                  (uint64_t)a->has_residue));
 }
 
@@ -264,18 +283,31 @@ void archive_begin(struct archive *a)
     archive_run(a, archive_query(a, "BEGIN", ""));
 }
 
+bool archive_is_overdue(const struct archive *a)
+{
+    uint64_t deadline_us = a->deadline_us;
+    return deadline_us && clock_mono_us() >= deadline_us;
+}
+
+/* -o history was lowered, or files of values have displaced items, whose pages are now free. */
+static bool is_oversized(struct archive *a)
+{
+    uint64_t bytes = archive_file_bytes(a);
+    return (a->value_bytes ? bytes : bytes / 2) > a->limit_bytes && !archive_is_overdue(a);
+}
+
 void archive_commit(struct archive *a)
 {
     write_meta(a);
     archive_run(a, archive_query(a, "COMMIT", ""));
-    /* The second: -o history was lowered. */
-    if (a->has_residue || archive_file_bytes(a) / 2 > a->limit_bytes)
+    if (a->has_residue || is_oversized(a))
         compact(a);
 }
 
 /* ---- Items ---- */
 
-void archive_put(struct archive *a, unsigned flags, const void *records, size_t bytes)
+static void put_row(struct archive *a, unsigned flags, const void *records, size_t bytes,
+                    size_t file_bytes)
 {
     struct bytes_reader in = bytes_reader(records, bytes);
     struct record first, last;
@@ -287,17 +319,54 @@ void archive_put(struct archive *a, unsigned flags, const void *records, size_t 
     sqlite3_stmt *s = archive_query(
         a, "REPLACE INTO item VALUES(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", "nnsnnnnnnnn",
         last.head.seq, (uint64_t)flags, first.path,
-        (uint64_t)(bytes + 2 * first.head.path_bytes + ROW_BYTES), changes, last.head.index,
-        (uint64_t)first.head.first_ns, (uint64_t)last.head.time_ns, first.head.before.ino,
-        first.head.before.revision, (uint64_t)crc32c(0, records, bytes));
+        (uint64_t)(bytes + file_bytes + 2 * first.head.path_bytes + ROW_BYTES), changes,
+        last.head.index, (uint64_t)first.head.first_ns, (uint64_t)last.head.time_ns,
+        first.head.before.ino, first.head.before.revision, (uint64_t)crc32c(0, records, bytes));
     if (s)
         check(a, sqlite3_bind_blob64(s, 12, records, bytes, SQLITE_STATIC));
     archive_run(a, s);
 }
 
+static void put_value(struct archive *a, unsigned flags, const void *record, size_t bytes)
+{
+    struct bytes_reader in = bytes_reader(record, bytes);
+    struct record r;
+    if (!record_next(&in, &r))
+        return;
+    /* REPLACE would leave the file of an earlier copy behind. */
+    archive_remove(a, archive_find_value(a, r.head.before.ino, r.head.before.revision));
+    size_t data_bytes = r.head.before.data_bytes;
+    if (!a->uses_files || data_bytes < VALUE_FILES_LEAST_BYTES) {
+        put_row(a, flags, record, bytes, 0);
+        return;
+    }
+    struct array stripped = {0};
+    r.head.before.data_bytes = 0;
+    record_append(&stripped, &r);
+    put_row(a, flags, stripped.data, stripped.bytes, data_bytes);
+    value_files_put(a, r.head.seq, r.before.data, data_bytes);
+    array_free(&stripped);
+}
+
+void archive_put(struct archive *a, unsigned flags, const void *records, size_t bytes)
+{
+    if (flags & ITEM_VALUE)
+        put_value(a, flags, records, bytes);
+    else
+        put_row(a, flags, records, bytes, 0);
+}
+
+void archive_remove_range(struct archive *a, uint64_t first, uint64_t last)
+{
+    archive_run(a,
+                archive_query(a, "DELETE FROM item WHERE id BETWEEN ? AND ?", "nn", first, last));
+    value_files_remove(a, first, last);
+}
+
 void archive_remove(struct archive *a, uint64_t id)
 {
-    archive_run(a, archive_query(a, "DELETE FROM item WHERE id=?", "n", id));
+    if (id)
+        archive_remove_range(a, id, id);
 }
 
 bool archive_get(struct archive *a, uint64_t id, struct array *records)

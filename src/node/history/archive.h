@@ -5,6 +5,7 @@
  *     item     a *run*: consecutive records of one path, so that a busy file costs one row per
  *              flush and not one per write. Its id is the seq of its last record.
  *              Or a *value*: content that is too large for a record, by inode and revision
+ *     file     the values whose content is in a file of its own (value_files.h)
  *     gap      ranges of indexes of which nothing is known. All before the oldest item is one
  *     trace    when evicted transient paths existed (traces.h)
  *     author   the names of nodes
@@ -42,15 +43,18 @@ enum item_flags {
 struct archive {
     char path[PATH_MAX];
     uint64_t incarnation;
-    uint64_t limit_bytes; /* may change between transactions */
-    struct pace pace;     /* of checkpoints; any thread */
+    uint64_t limit_bytes;         /* may change between transactions */
+    struct pace pace;             /* of checkpoints; any thread */
+    bool uses_files;              /* for large values: format 3. Once set, it stays */
+    _Atomic uint64_t deadline_us; /* of a stop; 0: none. Any thread */
 
     sqlite3 *db; /* NULL: closed */
     int error;   /* SQLite's code */
     uint64_t through;
     uint64_t next_seq;
-    bool has_evicted; /* since the owner has cleared this */
-    bool has_residue; /* free pages hold what is to be forgotten, or exceed the limit */
+    uint64_t value_bytes; /* in value_files.h */
+    bool has_evicted;     /* since the owner has cleared this */
+    bool has_residue;     /* free pages hold what is to be forgotten, or exceed the limit */
     struct {
         const char *text;
         sqlite3_stmt *statement;
@@ -60,11 +64,18 @@ struct archive {
 /* The first four members are set. Replaces a file that is not this incarnation's. */
 void archive_open(struct archive *a);
 void archive_close(struct archive *a);
-void archive_delete(const char *path); /* that is not open */
+
+/* Of an archive that is not open. */
+void archive_delete(const char *path);
+uint64_t archive_stored_bytes(const char *path);
 
 void archive_begin(struct archive *a);
 void archive_commit(struct archive *a); /* and rewrites the file if it has residue */
 
+/* Whether a stop waits no longer: work that is not needed for a commit is left undone. */
+bool archive_is_overdue(const struct archive *a);
+
+/* Both include the files of values. */
 uint64_t archive_used_bytes(struct archive *a);
 uint64_t archive_file_bytes(struct archive *a); /* with its free pages */
 
@@ -89,8 +100,9 @@ static inline uint64_t archive_number(sqlite3_stmt *s, int column)
 /* `records` are encoded. For a value, that is one RECORD_VALUE. */
 void archive_put(struct archive *a, unsigned flags, const void *records, size_t bytes);
 void archive_remove(struct archive *a, uint64_t id);
+void archive_remove_range(struct archive *a, uint64_t first, uint64_t last);
 
-/* Replaces the content of `records`. False: there is no such item. */
+/* Replaces the content of `records`, without what is in a file. False: there is no such item. */
 bool archive_get(struct archive *a, uint64_t id, struct array *records);
 
 /* The id of a value, or 0. */

@@ -111,7 +111,7 @@ static size_t split(struct subtree tree, struct array *parts)
         const char *rest = c->path + tree.path_bytes;
         size_t path_bytes = tree.path_bytes + (*rest ? 1 + strcspn(rest + 1, "/") : 0);
         if (!part || !*rest || part->path_bytes != path_bytes ||
-            memcmp(part->first->path, c->path, path_bytes) != 0) {
+            memcmp(part->first->path + tree.path_bytes, rest, path_bytes - tree.path_bytes) != 0) {
             part = array_extend(parts, sizeof(*part));
             *part = (struct subtree){.first = c, .path_bytes = path_bytes};
         }

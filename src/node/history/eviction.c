@@ -6,6 +6,7 @@
 
 #include "base/editor_files.h"
 #include "node/history/bulk.h"
+#include "node/history/renames.h"
 #include "node/history/traces.h"
 
 /* A path keeps this many changes however busy it is, if they fit its share. */
@@ -50,28 +51,12 @@ static uint64_t min_of(uint64_t a, uint64_t b)
 
 /* ---- The steps. Each returns about how much it has freed ---- */
 
-/* While its directory had another name, the file was at a path that no trace would name. */
-static bool has_moved(struct archive *a, const struct record *first, const struct record *last)
-{
-    char above[PATH_MAX];
-    snprintf(above, sizeof(above), "%s", first->path);
-    for (char *slash; (slash = strrchr(above, '/'));) {
-        *slash = '\0';
-        if (archive_run(a,
-                        archive_query(a,
-                                      "SELECT first_ns<=? FROM item WHERE path=? AND id>?"
-                                      " AND kind & 4 ORDER BY id LIMIT 1",
-                                      "nsn", (uint64_t)last->head.time_ns, above, first->head.seq)))
-            return true;
-    }
-    return false;
-}
-
 /*
  * False: the run stays as an ordinary one. So does one after an earlier change of its path, which
- * would seem the last. Version 0.3.0 has flagged runs for which no trace suffices.
+ * would seem the last, and one whose directory had another name meanwhile, which no trace would
+ * name. Version 0.3.0 has flagged runs for which no trace suffices.
  */
-static bool leave_trace(struct archive *a, uint64_t id)
+static bool leave_trace(struct archive *a, struct renames *renames, uint64_t id)
 {
     struct array run = {0};
     struct record first, last;
@@ -82,7 +67,7 @@ static bool leave_trace(struct archive *a, uint64_t id)
         for (last = first; record_next(&in, &last);)
             ;
         stays =
-            !traces_suffice(&run) || has_moved(a, &first, &last) ||
+            !traces_suffice(&run) || renames_until(renames, &first, last.head.time_ns) ||
             archive_run(a, archive_query(a, "SELECT id FROM item WHERE path=? AND id<? AND changes",
                                          "sn", first.path, id));
         if (stays)
@@ -103,16 +88,19 @@ static uint64_t drop_transient(struct archive *a, uint64_t class, uint64_t wante
                                                   " INDEXED BY by_path WHERE kind & 2"
                                                   " AND kind & 8 = ? ORDER BY id",
                                                   "n", class));
+    struct renames renames;
+    renames_init(&renames, a);
     for (size_t i = 0; freed < wanted && items.bytes > a->limit_bytes / TRANSIENT_SHARE; i++) {
         const struct item *item = item_at(&items, i);
         items.bytes -= item->bytes;
-        if (item->changes && !leave_trace(a, item->id))
+        if (item->changes && !leave_trace(a, &renames, item->id))
             continue;
         archive_remove(a, item->id);
         freed += item->bytes;
     }
     if (freed)
         traces_merge(a, a->limit_bytes / SMALL_SHARE / TRACE_BYTES);
+    renames_free(&renames);
     array_free(&items.array);
     return freed;
 }
@@ -208,7 +196,7 @@ static uint64_t drop_oldest(struct archive *a, uint64_t wanted)
         time_ns = archive_number(s, 2) ? archive_number(s, 4) : time_ns;
     }
     sqlite3_reset(s);
-    archive_run(a, archive_query(a, "DELETE FROM item WHERE id<=?", "n", id));
+    archive_remove_range(a, 0, id);
     if (index) {
         archive_add_gap(a, (struct gap){1, index}, time_ns);
         traces_drop(a, index);
@@ -230,7 +218,7 @@ void eviction_run(struct archive *a)
     if (!excess(a, most))
         return;
     a->has_evicted = true;
-    for (int pass = 0; pass < PASSES; pass++) {
+    for (int pass = 0; pass < PASSES && !archive_is_overdue(a); pass++) {
         uint64_t wanted = excess(a, goal);
         uint64_t freed = wanted ? drop_transient(a, ITEM_RENAMED, wanted) : 0;
         if (freed < wanted)
@@ -242,7 +230,8 @@ void eviction_run(struct archive *a)
         if (freed == 0 || !excess(a, goal + step / 4))
             break;
     }
-    while (excess(a, most - step / 4) && drop_oldest(a, excess(a, goal) / 2 + 1))
+    while (!archive_is_overdue(a) && excess(a, most - step / 4) &&
+           drop_oldest(a, excess(a, goal) / 2 + 1))
         ;
 }
 
@@ -473,6 +462,7 @@ void eviction_forget(struct archive *a, const char *path)
              record_next(&in, &r);) {
             within = archive_is_within(r.path, path);
             changed |= erase(&inos, &r.head.before);
+            changed |= (flags & ITEM_VALUE) && has_ino(&inos, r.head.before.ino); /* in a file */
             changed |= erase(&inos, &r.head.after);
             record_append(&erased, &r);
         }

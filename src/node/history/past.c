@@ -10,6 +10,7 @@
 #include "node/history/path_tree.h"
 #include "node/history/timeline.h"
 #include "node/history/traces.h"
+#include "node/history/value_files.h"
 
 /* A record that is to be undone. */
 struct step {
@@ -449,6 +450,12 @@ static bool read_from_item(struct archive *a, uint64_t id, uint64_t ino, uint64_
     return found;
 }
 
+static bool read_value(struct archive *a, uint64_t ino, uint64_t revision, struct array *out)
+{
+    uint64_t id = archive_find_value(a, ino, revision);
+    return value_files_get(a, id, out) || read_from_item(a, id, ino, revision, out);
+}
+
 /* Only appends lie between two revisions of a file. */
 struct growth {
     uint64_t from;
@@ -520,8 +527,10 @@ static bool cut_later_revision(struct archive *a, uint64_t ino, struct growth gr
                 a,
                 "SELECT revision FROM item WHERE kind & 1 AND ino=? AND revision>? AND revision<=?",
                 "nnn", ino, growth.from, growth.to));
-        if (!kept || !read_from_item(a, archive_find_value(a, ino, kept), ino, kept, &value))
+        if (!kept || !read_value(a, ino, kept, &value)) {
+            array_free(&value);
             return false;
+        }
         array_free(out);
         *out = value;
     }
@@ -560,8 +569,7 @@ static int read_content(const struct past_source *source, uint64_t run, uint64_t
         read_from_store(source->store, ino, revision, out))
         return 0;
     source->catch_up(source->ctx);
-    bool found =
-        a->db && read_from_item(a, archive_find_value(a, ino, revision), ino, revision, out);
+    bool found = a->db && read_value(a, ino, revision, out);
     return found || (run && read_before_appends(source, run, ino, revision, out)) ? 0 : -ENODATA;
 }
 

@@ -2,11 +2,12 @@
 #include "node/history/recorder.h"
 
 #include <stdio.h>
-#include <sys/stat.h>
 
 #include "base/clock.h"
+#include "base/level.h"
 #include "base/report.h"
 #include "base/space.h"
+#include "base/stretch.h"
 #include "base/thread.h"
 #include "node/history/eviction.h"
 #include "node/history/past.h"
@@ -17,6 +18,7 @@
 enum {
     FLUSH_US = 200 * 1000,
     RETRY_US = 10 * 1000 * 1000, /* after a failure of the archive */
+    STOP_US = 1000 * 1000,       /* what is not written by then becomes a gap */
     URGENT_BYTES = SPACE_MIB,    /* a queue of this length is written at once */
     VALUE_QUEUE_BYTES = 32 * SPACE_MIB,
     QUEUE_BYTES = 48 * SPACE_MIB,
@@ -224,6 +226,7 @@ static void follow_disk(struct recorder *r)
 static bool flush(struct recorder *r, uint64_t index)
 {
     follow_disk(r);
+    r->archive.uses_files |= store_level(r->options.store) >= LEVEL_HISTORY_FILES;
     pthread_mutex_lock(&r->lock);
     skip_to(r, index);
     struct array records = r->queue;
@@ -355,7 +358,6 @@ struct recorder *recorder_open(const struct recorder_options *options)
         recorder_delete(options->data_dir);
         return NULL;
     }
-    struct stat st;
     struct recorder *r = memory_zalloc(sizeof(*r));
     r->options = *options;
     snprintf(r->archive.path, sizeof(r->archive.path), "%s/" ARCHIVE_FILE, options->data_dir);
@@ -369,7 +371,7 @@ struct recorder *recorder_open(const struct recorder_options *options)
     pthread_mutex_init(&r->archive_lock, NULL);
     pthread_cond_init(&r->changed, NULL);
     r->allowed_bytes = options->limit_bytes;
-    r->file_bytes = stat(r->archive.path, &st) == 0 ? (uint64_t)st.st_size : 0;
+    r->file_bytes = archive_stored_bytes(r->archive.path);
     recorder_check_disk(r, false);
     thread_start(&r->thread, "history", run, r);
     return r;
@@ -381,6 +383,7 @@ void recorder_close(struct recorder *r)
         return;
     pthread_mutex_lock(&r->lock);
     r->closing = true;
+    r->archive.deadline_us = clock_mono_us() + stretched(STOP_US);
     r->archive.pace.hurry = true;
     pthread_cond_signal(&r->changed);
     pthread_mutex_unlock(&r->lock);

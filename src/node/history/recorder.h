@@ -11,7 +11,8 @@
  *
  * Nothing waits for history. A long queue takes no large values, and a full one makes a gap. As
  * the disk fills, the archive's limit shrinks (base/space.h). When it is full or the archive fails,
- * the file is deleted, and recording resumes after a gap.
+ * the file is deleted, and recording resumes after a gap. A stop gives it one second: the rest of a
+ * long queue becomes a gap too, unless it has a request to forget.
  *
  * Threads: as each function says. Each accepts NULL, which is -o history=off.
  */

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: MIT */
 #include "node/history/runs.h"
 
-#include <stdio.h>
 #include <xxhash.h>
 
 #include "base/clock.h"
 #include "base/consul_files.h"
 #include "base/map.h"
 #include "node/history/eviction.h"
+#include "node/history/renames.h"
 #include "node/history/traces.h"
 
 enum { RUN_BYTES = 32 * 1024, SLICE_BYTES = 1024 * 1024, MERGE_S = 60 };
@@ -21,14 +21,13 @@ struct run {
     struct array records;
     size_t last; /* the offset of the last one */
     struct array values;
-    uint64_t moved_seq; /* of its last record with RECORD_SUBTREE */
 };
 
 struct writer {
     struct archive *archive;
     struct map runs;
     struct array scratch;
-    uint64_t moved_seq; /* no record with RECORD_SUBTREE is later */
+    struct renames renames;
 };
 
 static struct record record_at(const struct array *records, size_t offset)
@@ -145,24 +144,6 @@ static struct run *run_of(struct writer *w, const char *path)
     return run;
 }
 
-/* Whether a directory above the record's path has been renamed after it. */
-static bool has_moved_since(struct writer *w, const struct record *r)
-{
-    struct archive *a = w->archive;
-    char above[PATH_MAX];
-    if (w->moved_seq < r->head.seq)
-        return false;
-    snprintf(above, sizeof(above), "%s", r->path);
-    for (char *slash; (slash = strrchr(above, '/'));) {
-        *slash = '\0';
-        const struct run *run = find_run(w, above);
-        if ((run && run->moved_seq > r->head.seq) ||
-            archive_run(a, archive_list(a, above, SCOPE_PATH_SUBTREES)) > r->head.seq)
-            return true;
-    }
-    return false;
-}
-
 /* Takes the path's last run out of the archive, if `next` merges into it or makes it transient. */
 static void reopen(struct writer *w, struct run *run, const struct record_head *next)
 {
@@ -176,7 +157,8 @@ static void reopen(struct writer *w, struct run *run, const struct record_head *
     struct bytes_reader in = bytes_reader(run->records.data, run->records.bytes);
     for (size_t at = 0; record_next(&in, &last); at = run->records.bytes - bytes_left(&in))
         run->last = at;
-    if ((may_merge(&last.head, next) && !has_moved_since(w, &last)) || is_brief(&first.head, next))
+    if ((may_merge(&last.head, next) && !renames_since(&w->renames, &last)) ||
+        is_brief(&first.head, next))
         archive_remove(a, id);
     else
         run->records.bytes = 0;
@@ -189,8 +171,9 @@ static void add_change(struct writer *w, const struct record *r)
         reopen(w, run, &r->head);
     struct record last = run->records.bytes ? record_at(&run->records, run->last) : *r;
     if (r->head.flags & RECORD_SUBTREE)
-        w->moved_seq = run->moved_seq = r->head.seq;
-    if (run->records.bytes && may_merge(&last.head, &r->head) && !has_moved_since(w, &last)) {
+        renames_note(&w->renames, r);
+    if (run->records.bytes && may_merge(&last.head, &r->head) &&
+        !renames_since(&w->renames, &last)) {
         struct record merged = merge(last, r);
         w->scratch.bytes = 0;
         record_append(&w->scratch, &merged);
@@ -251,22 +234,39 @@ static void evict(struct writer *w)
     eviction_run(w->archive);
 }
 
+/* Where the last request to forget ends. No stop may skip it. */
+static const uint8_t *end_of_forgets(const struct array *records)
+{
+    struct record r;
+    struct bytes_reader in = bytes_reader(records->data, records->bytes);
+    const uint8_t *end = in.at;
+    while (record_next(&in, &r))
+        if (r.head.kind == RECORD_FORGET)
+            end = in.at;
+    return end;
+}
+
 /* In slices, so that the file outgrows its limit by little, and the write-ahead log stays short. */
 void runs_write(struct archive *a, const struct array *records, uint64_t first, uint64_t last)
 {
     struct writer w = {.archive = a};
     struct record r;
     struct bytes_reader in = bytes_reader(records->data, records->bytes);
-    const uint8_t *at = in.at, *slice = in.at;
+    const uint8_t *at = in.at, *slice = in.at, *needed = end_of_forgets(records);
     uint64_t covered = a->through, index = 0;
     size_t slice_bytes = a->limit_bytes / 16 < SLICE_BYTES ? a->limit_bytes / 16 : SLICE_BYTES;
     map_init(&w.runs);
     archive_begin(a);
-    w.moved_seq = archive_run(a, archive_list(a, "", SCOPE_ALL_SUBTREES));
+    renames_init(&w.renames, a);
     if (first > covered + 1)
         archive_add_gap(a, (struct gap){covered + 1, first - 1}, clock_real_ns());
     for (; a->error == 0 && record_next(&in, &r); at = in.at) {
         if ((size_t)(at - slice) > slice_bytes) {
+            if (at >= needed && index > covered && archive_is_overdue(a)) {
+                uint64_t unwritten = r.head.index > index ? index + 1 : index;
+                archive_add_gap(a, (struct gap){unwritten, last}, clock_real_ns());
+                break;
+            }
             evict(&w);
             slice = at;
             if (r.head.index > index && index > covered) { /* an entry is written whole */
@@ -282,5 +282,6 @@ void runs_write(struct archive *a, const struct array *records, uint64_t first, 
     a->through = last > covered ? last : covered;
     archive_commit(a);
     map_close(&w.runs);
+    renames_free(&w.renames);
     array_free(&w.scratch);
 }

@@ -19,7 +19,8 @@
 
 /*
  * `records` are all of the entries from `first` to `last`. Those that the archive covers already
- * are skipped, and what lies between it and `first` becomes a gap. Commits, and evicts.
+ * are skipped, and what lies between it and `first` becomes a gap. So does the rest of
+ * many records once the archive is overdue. Commits, and evicts.
  */
 void runs_write(struct archive *a, const struct array *records, uint64_t first, uint64_t last);
 

@@ -64,7 +64,7 @@ static void add_space(struct metrics_page *p, const struct metrics_source *s)
         {"disk_full", "gauge", "Whether the disk of the data directory is full.", disk.full},
         {"disk_stalled", "gauge", "Whether a write to the data directory is stalled.",
          disk.stalled},
-        {"history_bytes", "gauge", "Size of history.db.", s->history.file_bytes},
+        {"history_bytes", "gauge", "Size of history.db and its values.", s->history.file_bytes},
         {"history_limit_bytes", "gauge",
          "Size limit of the history that is in effect; 0 while it is off or paused.",
          s->history.limit_bytes},

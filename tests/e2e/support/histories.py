@@ -15,6 +15,8 @@ from cluster import PATIENCE_S
 from commands import CTL, ctl_json
 from restarts import eventually
 
+VALUES = "history.db-values"
+
 
 def ctl(node, *args, status=0, **options):
     """`status` None accepts any."""
@@ -74,8 +76,17 @@ def describe(path):
     return st.st_mode, st.st_uid, st.st_gid, xattrs, content
 
 
+def value_files(node):
+    """Oldest first."""
+    try:
+        return [f"{node.data}/{VALUES}/{name}" for name in sorted(os.listdir(f"{node.data}/{VALUES}"), key=int)]
+    except FileNotFoundError:
+        return []
+
+
 def files_of(node):
-    return [f"{node.data}/{name}" for name in os.listdir(node.data) if name.startswith("history")]
+    return [f"{node.data}/{name}" for name in os.listdir(node.data)
+            if name.startswith("history") and name != VALUES] + value_files(node)
 
 
 def stored_bytes(node):
