@@ -25,7 +25,6 @@ from cluster import Node
 SMALL_WRITES = 4096  # fill one segment of the log, so that its zeroing counts once
 LARGE_WRITES = 16
 FILES = 200
-DISK_THREADS = "log-writer", "log-keeper", "apply", "checkpoint", "history"
 
 Rows = Iterator[tuple[str, float]]
 
@@ -48,7 +47,7 @@ def small(nodes: ThreeNodes, leader: Node) -> Rows:
         statements = pathlib.Path(nodes.cluster.top, "statements").read_bytes()
         return [int.from_bytes(statements, sys.byteorder),
                 costs.commands(leader) * len(nodes.nodes),
-                sum(costs.io(node, "wchar", *DISK_THREADS) for node in nodes.nodes) / 1000,
+                sum(costs.io(node, "wchar", *costs.DISK_THREADS) for node in nodes.nodes) / 1000,
                 sum(costs.io(node, "wchar", "apply") for node in nodes.nodes) / 1000]
 
     def put() -> None:
@@ -82,14 +81,16 @@ def large(nodes: ThreeNodes, leader: Node) -> Rows:
         for node in nodes.nodes:
             costs.flush_history(node, "large")
         return [sum(costs.io(node, "syscw") for node in nodes.nodes),
-                sum(costs.io(node, "wchar") for node in nodes.nodes) / 1e6]
+                sum(costs.io(node, "wchar") for node in nodes.nodes) / 1e6,
+                sum(map(costs.page_faults, nodes.nodes))]
 
     costs.put(leader.path("large"), os.urandom(costs.MIB))
     before = totals()
     for _ in range(LARGE_WRITES):
         costs.put(leader.path("large"), os.urandom(costs.MIB))
     each = [(b - a) / LARGE_WRITES / len(nodes.nodes) for a, b in zip(before, totals())]
-    yield from zip(("write calls per value of 1 MiB and node", "MB written for the same, with sockets"), each)
+    yield from zip(("write calls per value of 1 MiB and node", "MB written for the same, with sockets",
+                    "page faults for the same"), each)
 
 
 # Large writes come last: their checkpoints would count for the work that follows.

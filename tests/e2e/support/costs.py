@@ -11,6 +11,7 @@ from collections.abc import Callable
 from cluster import PATIENCE_S, Node
 
 MIB = 1 << 20
+DISK_THREADS = "log-writer", "log-keeper", "apply", "checkpoint", "history"
 
 
 def commands(node: Node) -> int:
@@ -22,6 +23,17 @@ def peak_bytes(node: Node) -> int:
     """Of its resident memory."""
     (kib,) = re.findall(r"VmHWM:\s+(\d+)", pathlib.Path(f"/proc/{node.process.pid}/status").read_text())
     return 1024 * int(kib)
+
+
+def anonymous_bytes(node: Node) -> int:
+    """Its resident memory, without mapped files."""
+    (kib,) = re.findall(r"RssAnon:\s+(\d+)", pathlib.Path(f"/proc/{node.process.pid}/status").read_text())
+    return 1024 * int(kib)
+
+
+def page_faults(node: Node) -> int:
+    """Those that needed no disk."""
+    return int(pathlib.Path(f"/proc/{node.process.pid}/stat").read_text().rpartition(")")[2].split()[7])
 
 
 def requests(node: Node) -> collections.Counter[str]:

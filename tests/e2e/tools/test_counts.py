@@ -12,8 +12,9 @@ import subprocess
 import pytest
 
 import costs
-from cluster import PATIENCE_S, Cluster, Node
+from cluster import PATIENCE_S, PLAIN, Cluster, Node
 from costs import MIB
+from restarts import eventually
 
 pytestmark = pytest.mark.common_paths
 
@@ -59,7 +60,6 @@ def test_only_the_writer_of_an_exclusive_file_is_told_to_use_a_large_buffer(node
 
 @pytest.mark.long
 def test_write_calls_for_a_value_of_1_mib(node: Node) -> None:
-    """Most are those of the history's checkpoints, one for each page."""
     def calls_after(values: int) -> int:
         for _ in range(values):
             costs.put(node.path("key"), os.urandom(MIB))
@@ -68,6 +68,34 @@ def test_write_calls_for_a_value_of_1_mib(node: Node) -> None:
 
     before = calls_after(1)
     assert (calls_after(8) - before) / 8 <= 700
+
+
+@pytest.mark.long
+def test_disk_bytes_and_page_faults_for_a_value_of_1_mib(cluster: Cluster) -> None:
+    """On three nodes. Each writes it to its log, its store's WAL and its history, and some to store.db."""
+    for _ in range(3):
+        cluster.add().program = PLAIN  # a sanitizer reuses no memory
+    cluster.start_all(["-o", f"timeout={PATIENCE_S}"])
+    for node in cluster.nodes:
+        node.wait_level()
+    leader, value = cluster.leader(), os.urandom(MIB)
+    idle_bytes = sum(map(costs.anonymous_bytes, cluster.nodes))
+
+    def totals() -> tuple[int, int]:
+        """After one more value. No node may lag, or its queues would take new memory."""
+        costs.put(leader.path("key"), value)
+        for node in cluster.nodes:
+            os.stat(node.path("key"))
+            costs.flush_history(node, "key")
+        return (sum(costs.io(node, "wchar", *costs.DISK_THREADS) for node in cluster.nodes),
+                sum(map(costs.page_faults, cluster.nodes)))
+
+    written, faults = zip(*[totals() for _ in range(65)][20:])  # the first fill caches and a zeroed segment
+    assert 9 <= (written[-1] - written[0]) / (len(written) - 1) / MIB <= 11
+    # After a stall of two seconds, a node has returned its spare memory.
+    assert statistics.median(after - before for before, after in zip(faults, faults[1:])) <= 200
+    eventually("the return of memory",
+               lambda: sum(map(costs.anonymous_bytes, cluster.nodes)) < idle_bytes + 3 * 16 * MIB)
 
 
 @pytest.mark.long
