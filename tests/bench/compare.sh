@@ -169,5 +169,6 @@ case ${parts[0]} in
 killed | pulled | ten-thousand | busy) ;;
 *) die "there is no part ${parts[0]}" ;;
 esac
+need_etcd
 lib_start "$out/${parts[0]}.jsonl"
 "${parts[0]//-/_}"

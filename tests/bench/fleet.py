@@ -5,8 +5,8 @@ fleet.py [CLIENTS [MOUNTS [SECONDS]]] - what a fleet of clients costs three memb
 
 MOUNTS of the CLIENTS (1000, 30) are real. The others speak the protocol from this process, so the time
 until a change has reached them all includes Python's for reading it. One client in ten is stopped. A
-writer runs for SECONDS (2) at a time, in turns here and on a cluster without clients. etcd gets as many
-watchers. Prints a line of JSON for each figure. Run it as root, with RAFTFS set to the daemon.
+writer runs for SECONDS (2) at a time, in turns here and on a cluster without clients. fan_out.py compares
+with etcd. Prints a line of JSON for each figure. Run it as root, with RAFTFS set to the daemon.
 """
 import concurrent.futures
 import contextlib
@@ -23,7 +23,6 @@ import time
 
 sys.path.insert(0, f"{os.path.dirname(os.path.abspath(__file__))}/../e2e/support")
 
-import etcd_watchers  # noqa: E402
 from clients import Fleet  # noqa: E402
 from cluster import Node  # noqa: E402
 from mock_client import DATA, MockClient, barrier  # noqa: E402
@@ -62,13 +61,17 @@ class Swarm:
         self.beats = 0
         self.since = time.monotonic()
 
-    def turn(self, value: bytes) -> set[int]:
-        """Sends the heartbeats that are due, and reads; returns who has received the value."""
+    def send_heartbeats(self) -> None:
+        """Those that are due."""
         while self.beats < (time.monotonic() - self.since) * len(self.all):
             client = self.all[self.beats % len(self.all)]
             client.token += 1
             client.send(barrier(client.token, urgent=False))
             self.beats += 1
+
+    def turn(self, value: bytes) -> set[int]:
+        """Sends heartbeats, and reads; returns who has received the value."""
+        self.send_heartbeats()
         reached = set()
         for fd, _ in self.poll.poll(0.01):
             client, more = self.running[fd], True
@@ -186,8 +189,6 @@ def main() -> None:
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     with contextlib.ExitStack() as end:
         measure(end, count, int(given[1]), float(given[2]))
-    with tempfile.TemporaryDirectory(prefix="raftfs-bench-") as top:
-        tell(f"fleet-{count}-etcd-reach-ms", *etcd_watchers.reach_ms(top, count, VALUES))
 
 
 if __name__ == "__main__":

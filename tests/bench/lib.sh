@@ -14,6 +14,7 @@ set -euo pipefail
 export LC_ALL=C.UTF-8 # figures have a decimal point, also in $EPOCHREALTIME and for printf
 top=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 me=$(basename "$0")
+etcd_dir=${RAFTFS_ETCD:-$top/build/etcd}
 work=
 build=
 results=
@@ -96,7 +97,7 @@ peer_versions() {
     local name version
     for name in etcd bindfs GlusterFS; do
         case $name in
-        etcd) version=$(etcd --version 2>/dev/null | awk 'NR == 1 { print $NF }') ;;
+        etcd) version=$("$etcd_dir/bin/etcd" --version 2>/dev/null | awk 'NR == 1 { print $NF }') ;;
         bindfs) version=$(bindfs --version 2>/dev/null | awk '{ print $NF }') ;;
         GlusterFS) version=$(glusterfs --version 2>/dev/null | awk 'NR == 1 { print $NF }') ;;
         esac || true
@@ -319,9 +320,15 @@ net_start() {
 
 declare -A etcd_client etcd_peer
 
+# need_etcd: version 3.5 comes first in $PATH. Call it before lib_start, which records the version.
+need_etcd() {
+    local programs
+    programs=$("$top/tests/bench/etcd35.sh" "$etcd_dir") || die "etcd 3.5 is missing"
+    PATH=$programs:$PATH
+}
+
 # etcd_start: three nodes; $etcd_leader and $etcd_follower are addresses of two of them.
 etcd_start() {
-    need etcd:etcd-server etcdctl:etcd-client
     local i
     etcd_all='' etcd_peers=''
     for i in 1 2 3; do

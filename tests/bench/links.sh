@@ -5,7 +5,8 @@
 # A PART is a round trip in milliseconds (1, 2 and 40), `holders` or `slow`. Three nodes of each system
 # reach their peers through raftfs-link. Clients are on their node's machine, so only traffic between
 # nodes is delayed. Each figure runs for SECONDS (5) and goes to OUTDIR/links-PART.jsonl; OUTDIR is the
-# current directory.
+# current directory. Below a round trip of 10 ms, a figure of writes has RAFTFS_BENCH_WRITES (10,000) of
+# them instead, so that a hundred lie beyond its p99.
 #
 #   a round trip  put and get of 16 bytes, one client, on the leader and on a follower;
 #                 cat, ls and echo on a follower, after idling and again
@@ -52,10 +53,11 @@ counted_since() {
 
 # load NAME COMMAND TARGET [NODE]
 load() {
-    local before
+    local before length=(-t "$seconds")
+    [ "$2" != put ] || [ "$round_trip_ms" -ge 10 ] || length=(-n "${RAFTFS_BENCH_WRITES:-10000}")
     "$bench_exe" "$2" "$3" -n 5 -w 0 >/dev/null
     before=$(counts "${4:-}")
-    bench "$1" "$2" "$3" -t "$seconds" -w 0
+    bench "$1" "$2" "$3" "${length[@]}" -w 0
     counted_since "$before" "$1" "$(field ops)" "${4:-}"
 }
 
@@ -177,6 +179,7 @@ holders) round_trip_ms=2 run=holders ;;
 slow) round_trip_ms=2 link_rate=1000000 run=slow ;;
 *) round_trip_ms=${parts[0]} run=beside_etcd ;;
 esac
+[ "$run" != beside_etcd ] || need_etcd
 lib_start "$out/links-${parts[0]}.jsonl"
 cluster_start n1 n2 n3
 roles n1 n2 n3

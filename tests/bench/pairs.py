@@ -6,6 +6,7 @@ OLD and NEW are raftfs programs, each with options of its own if they stand in t
 as "build/none/src/raftfs -key /etc/raftfs/key". Each gets a cluster of three nodes; both stay up, and
 are measured in turns, the first of a round second in the next one. So what the machine does meanwhile
 meets both. Printed for each figure: the median of each, and the median of the rounds' ratios NEW / OLD.
+OLD may also be the word etcd, for etcd 3.5 (etcd_nodes.py).
 A FIGURE, such as "64 writers", picks those that have it in their names.
 $BENCH is raftfs-bench (build/none/tests/bench/raftfs-bench).
 """
@@ -16,8 +17,12 @@ import statistics
 import subprocess
 import sys
 import tempfile
+from collections.abc import Sequence
 
+from etcd_nodes import EtcdNodes
 from three_nodes import BENCH, ThreeNodes
+
+Nodes = ThreeNodes | EtcdNodes
 
 # Figure: operations, on the leader or a follower, further options.
 FIGURES: dict[str, tuple[str, int, bool, list[str]]] = {
@@ -26,17 +31,20 @@ FIGURES: dict[str, tuple[str, int, bool, list[str]]] = {
     "write through a follower": ("put", 400, False, []),
     "read on a follower": ("get", 1000, False, []),
     "64 writers": ("put", 12000, True, ["-c", "64"]),
+    "1,000 writers": ("put", 12000, True, ["-c", "1000", "-w", "2"]),
     "value of 1 MiB": ("put", 20, True, ["-b", "1048576", "-w", "2"]),
 }
 
 
-def bench(command: str, ops: int, options: list[str], mount: pathlib.Path) -> dict[str, float]:
+def bench(command: str, ops: int, options: list[str], target: pathlib.Path | str) -> dict[str, float]:
     result = json.loads(subprocess.check_output([BENCH, command, "-n", str(ops), "--json", *options,
-                                                 str(mount)]))
+                                                 str(target)]))
+    if result["errors"]:
+        sys.exit(f"pairs.py: {result['errors']} operations have failed on {target}")
     return {"p50_us": result["p50_us"], "p99_us": result["p99_us"], "per_s": result["ops_per_s"]}
 
 
-def measure(cluster: ThreeNodes, figure: str) -> dict[str, float]:
+def measure(cluster: Nodes, figure: str) -> dict[str, float]:
     command, ops, leads, options = FIGURES[figure]
     target = cluster.leader if leads else cluster.follower
     before_s = cluster.cpu_s()
@@ -44,7 +52,7 @@ def measure(cluster: ThreeNodes, figure: str) -> dict[str, float]:
     return {**result, "cpu_us": (cluster.cpu_s() - before_s) * 1e6 / ops}
 
 
-def in_turns(clusters: list[ThreeNodes], figure: str, rounds: int) -> list[list[dict[str, float]]]:
+def in_turns(clusters: Sequence[Nodes], figure: str, rounds: int) -> list[list[dict[str, float]]]:
     taken: list[list[dict[str, float]]] = [[], []]
     for n in range(rounds):
         for k in (0, 1) if n % 2 else (1, 0):
@@ -52,7 +60,7 @@ def in_turns(clusters: list[ThreeNodes], figure: str, rounds: int) -> list[list[
     return taken
 
 
-def compare(clusters: list[ThreeNodes], figure: str, rounds: int) -> None:
+def compare(clusters: Sequence[Nodes], figure: str, rounds: int) -> None:
     taken = in_turns(clusters, figure, rounds)
     for unit in taken[0][0]:
         old, new = ([m[unit] for m in side] for side in taken)
@@ -68,9 +76,10 @@ def main() -> int:
         return 2
     rounds = int(sys.argv[3]) if len(sys.argv) > 3 else 9
     with tempfile.TemporaryDirectory(prefix="raftfs-pairs-") as work, contextlib.ExitStack() as end:
-        clusters = []
+        clusters: list[Nodes] = []
         for name, program in zip(("old", "new"), sys.argv[1:3]):
-            clusters.append(ThreeNodes(program, pathlib.Path(work) / name))
+            top = pathlib.Path(work) / name
+            clusters.append(EtcdNodes(top) if program == "etcd" else ThreeNodes(program, top))
             end.callback(clusters[-1].close)
         print(f"{'':26}{'':8}{'old':>10}{'new':>10}{'new/old':>9}")
         for figure in figures:

@@ -36,18 +36,21 @@ is open, read, close; all reads are linearizable. etcd is driven through gRPC by
 kind of links. A figure that was measured in several rounds is the median of the rounds.
 
 All nodes, proxies and clients share one machine's cores and disk. So figures that are bound by round trips
-carry over to other hardware, and of the others only the ratios do. The runs last seconds, so a p99 may rest on
-a few samples, and at 40 ms it may be the maximum."""
+carry over to other hardware, and of the others only the ratios do. `publish.sh` compares with etcd 3.5, and
+takes 10,000 writes for each figure of one writer at 1 and 2 ms. Its other runs last seconds, so their p99 may rest
+on a few samples, and at 40 ms it may be the maximum. The versions above and the column "operations" say what the
+present figures rest on."""
 
 HOW = """## How to repeat it
 
-    tests/bench/publish.sh                 # measure everything: at most 30 minutes, on a quiet machine
+    tests/bench/publish.sh                 # measure everything: at most 40 minutes, on a quiet machine
     tests/bench/publish.sh writers         # measure one part and regenerate this page
     tests/bench/publish.sh page            # only regenerate this page
     tests/bench/publish.sh -s /tmp/trial   # try the scripts with tiny sizes
 
 The parts are {parts}; `report` writes [docs/report/](report/report.md). They need root, /dev/fuse and the
-Debian packages etcd-server, etcd-client, bindfs, glusterfs-server, git, inotify-tools and gnuplot-nox. Each
+Debian packages bindfs, glusterfs-server, git, inotify-tools and gnuplot-nox. etcd 3.5 is unpacked from Debian 13's
+packages into `build/etcd`, also on Debian 12. Each part
 runs in a temporary directory and cleans up; one that fails keeps its earlier figures. publish.sh shows the script behind each part. These take any
 builds of the daemon, and measure them in turns:
 
@@ -55,6 +58,7 @@ builds of the daemon, and measure them in turns:
     tests/bench/counts.py OLD NEW          # commands, calls and bytes per write
     tests/bench/changes.py OLD NEW         # each kind of small change
     tests/bench/pairs.py OLD NEW           # writes and reads, with their CPU time
+    tests/bench/pairs.py etcd NEW          # the same beside etcd
     tests/bench/scrub.py RAFTFS            # a scrub's time and memory, and its cost to writers
 
 `raftfs-bench` (see its `--help`) measures any directory or etcd, and prints text or JSON."""
@@ -139,7 +143,8 @@ COMMANDS = (("`cat a/b/c/file`", "cat"), ("`ls -l`, 20 files", "ls"), ("`echo v 
 def links(f, folder):
     def beside_reader(node):
         return digits(ratio(*(f.get(f"{node}-{state}", "ops_per_s") for state in ("reading", "idle"))))
-    rows = [[what, trip, *latency(f, f"{trip}-raftfs-{name}"), *latency(f, f"{trip}-etcd-{name}")]
+    rows = [[what, trip, *latency(f, f"{trip}-raftfs-{name}"), *latency(f, f"{trip}-etcd-{name}"),
+             whole(min(f.get(f"{trip}-{system}-{name}", "ops") or 0 for system in ("raftfs", "etcd")))]
             for what, name in OPERATIONS for trip in ROUND_TRIPS_MS]
     plot_rows(["plot_bars", f"{folder}/peers.svg", "One client, round trip 2 ms, mean", "microseconds"],
               [[what, *(f.get(f"2-{system}-{name}", "mean_us") for system in ("raftfs", "etcd"))]
@@ -149,9 +154,9 @@ def links(f, folder):
                  *(digits(f.get(f"{trip}-{name}-again-{count}"), 1, 1)
                    for count in ("read-requests", "commands", "fuse-requests"))]
                 for what, name in COMMANDS for trip in ROUND_TRIPS_MS[1:]]
-    return f"""Times are in milliseconds.
+    return f"""Times are in milliseconds. The last column is the size of the smaller of the two samples.
 
-{table(["", "round trip", "raftfs mean", "median", "p99", "etcd mean", "median", "p99"], rows)}
+{table(["", "round trip", "raftfs mean", "median", "p99", "etcd mean", "median", "p99", "operations"], rows)}
 
 ![Latency of one client, raftfs and etcd](performance/peers.svg)
 
@@ -242,13 +247,11 @@ took {whole(f.get(f"watch-{many}-cpu-ms"))} ms."""
 
 
 def fleet(f, folder):
-    sizes = series(f, "fleet", "-etcd-reach-ms")
-    rows = [[what, *(digits(f.worst(f"fleet-{n}-{name}", field), unit, places) for n in sizes)]
+    sizes = series(f, "fleet", "-reach-ms")
+    rows = [[what, *(digits(f.get(f"fleet-{n}-{name}", field), unit, places) for n in sizes)]
             for what, name, field, unit, places in (
                 ("a change reaches all clients: median, ms", "reach-ms", "value", 1, 1),
                 ("the same: slowest, ms", "reach-ms", "max", 1, 1),
-                ("a put reaches as many watchers of etcd: median, ms", "etcd-reach-ms", "value", 1, 1),
-                ("the same: slowest, ms", "etcd-reach-ms", "max", 1, 1),
                 ("a writer in another volume, as a multiple of its rate without clients", "writes-ratio", "value", 1, 2),
                 ("all simulated clients reconnect at once, s", "reconnect-s", "value", 1, 2),
                 ("elections during the run", "elections", "value", 1, 0),
@@ -257,14 +260,22 @@ def fleet(f, folder):
                 ("growth of the members' memory for each client, kB", "member-kb", "value", 1, 0),
                 ("a client's resident memory, MB", "client-kb", "value", 1000, 1),
                 ("its part that is not shared, MB", "client-private-kb", "value", 1000, 1))]
+    fan_out = [[f"{system}: {what}, ms", *(digits(f.get(f"fleet-{n}-{system}-fan-out-ms", field), 1, 1) for n in sizes)]
+               for system in ("raftfs", "etcd") for what, field in (("median", "value"), ("slowest", "max"))]
+    compared = table(["clients", *map(whole, sizes)], fan_out) if series(f, "fleet", "-etcd-fan-out-ms") else missing("fleet")
     estimate = "\n\n[performance/fleets.md](performance/fleets.md) estimates what larger fleets cost." \
         if os.path.exists(f"{folder}/fleets.md") else ""
     return f"""Three members serve one volume to read-only [clients](fleets.md), without added delay. 30 clients are real
-mounts. The others are simulated by one Python process, whose time for reading a change is included; it also
-simulates etcd's watchers. Each has a TLS connection of its own, and one in ten is stopped. CPU time is that of
+mounts. The others are simulated by one Python process, whose time for reading a change is included. Each has a TLS connection of its own, and one in ten is stopped. CPU time is that of
 the threads that serve clients.
 
-{table(["clients", *map(whole, sizes)], rows)}{estimate}"""
+{table(["clients", *map(whole, sizes)], rows)}{estimate}
+
+Those real mounts share the members' cores, and etcd has nothing like them. So the time until a change has reached
+all clients is compared with etcd's watchers in a run without mounts, in which the same loop reads both systems'
+connections (`tests/bench/fan_out.py`).
+
+{compared}"""
 
 
 # ---- Failures -----------------------------------------------------------------------------------
@@ -351,7 +362,7 @@ SECTIONS = (
     ("Transactions", transactions, {"transactions": "raftfs-txn-16"}),
     ("Locks", locks, {"locks": "lock handover"}),
     ("inotify", watching, {"watching": "watch-event"}),
-    ("Fleets", fleet, {"fleet": r"fleet-\d+-etcd-reach-ms"}),
+    ("Fleets", fleet, {"fleet": r"fleet-\d+-reach-ms"}),
     ("Failover, restart and memory", failures, {"killed": "raftfs-failover", "pulled": "raftfs-pulled"}),
     ("Writers", writers, {"writers": "writers-4-raftfs"}),
     ("Large values", values, {"values": "values-65536-get"}),

@@ -3,7 +3,7 @@
 # publish.sh [-t MINUTES] [-m MINUTES] [-s DIR] [PART...] - measures everything, and writes
 # docs/performance.md, docs/report and the table in README.md.
 #
-#   -t  stop after so many minutes (30); parts are ordered by importance
+#   -t  stop after so many minutes (40); parts are ordered by importance
 #   -m  minutes of the load under which no election may happen (0.5)
 #   -s  only try the scripts: tiny sizes, and all output goes to DIR
 #
@@ -16,7 +16,7 @@ set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 all=(links-2 links-40 links-1 writers transactions killed ten-thousand work report fleet-1000 fleet-100 pulled
     changes locks links-holders links-slow members values watching busy snapshots keys)
-out=$here/../.. total_minutes=30 minutes=0.5 tiny=''
+out=$here/../.. total_minutes=40 minutes=0.5 tiny=''
 part_limit_s=420
 
 usage() { echo "usage: publish.sh [-t MINUTES] [-m MINUTES] [-s DIR] [build | page | ${all[*]}]..." >&2; exit 2; }
@@ -57,6 +57,7 @@ fleet() (
     lib_start "$stage/fleet-$1.jsonl"
     TMPDIR=$work RAFTFS=$raftfs "$here/fleet.py" "$(size "$1" $(($1 / 25)))" "$(size 30 2)" "$(size 2 0.1)" \
         >>"$results"
+    TMPDIR=$work RAFTFS=$raftfs "$here/fan_out.py" "$(size "$1" $(($1 / 25)))" >>"$results"
 )
 
 # run PART: its files go to $stage.
@@ -79,8 +80,9 @@ run() {
 
 prepare() (
     source "$here/lib.sh"
-    need python3:python3 gnuplot:gnuplot-nox etcd:etcd-server etcdctl:etcd-client bindfs:bindfs git:git \
+    need python3:python3 gnuplot:gnuplot-nox bindfs:bindfs git:git \
         glusterd:glusterfs-server inotifywait:inotify-tools ip:iproute2 column:bsdextrautils
+    need_etcd
     lib_start
 )
 
@@ -108,7 +110,7 @@ interrupted() {
 mkdir -p "$out"/docs/{performance,report}
 if [ -n "$tiny" ]; then
     cp "$here/../../README.md" "$out"
-    export RAFTFS_BENCH_MAX_KEYS=1000 RAFTFS_BENCH_FAILOVERS=2
+    export RAFTFS_BENCH_MAX_KEYS=1000 RAFTFS_BENCH_FAILOVERS=2 RAFTFS_BENCH_WRITES=20
 fi
 [ "$*" = page ] || prepare
 export RAFTFS_BUILD=${RAFTFS_BUILD:-$here/../../build/bench} here tiny minutes stage

@@ -120,5 +120,6 @@ keys | values | members | writers) ;;
 *) die "there is no part ${parts[0]}" ;;
 esac
 [ "${parts[0]}" = keys ] || round_trip_ms=1
+[ "${parts[0]}" != writers ] || need_etcd
 lib_start "$out/${parts[0]}.jsonl"
 "by_${parts[0]}"

@@ -20,6 +20,17 @@ PROXY = os.path.join(os.path.dirname(BENCH), "raftfs-link")
 NODES = 3
 
 
+def cpu_s(pids: list[int]) -> float:
+    """Processor time of all of them. /proc counts in ticks, too coarse for a short round."""
+    total_s = 0.0
+    for pid in pids:
+        clock = ctypes.c_int()
+        if ctypes.CDLL(None).clock_getcpuclockid(pid, ctypes.byref(clock)) != 0:
+            raise ProcessLookupError(f"the node with process ID {pid} has exited")
+        total_s += time.clock_gettime(clock.value)
+    return total_s
+
+
 class ThreeNodes:
     """
     `program` is a daemon, followed by its options. With a round trip, the nodes reach each other
@@ -50,14 +61,7 @@ class ThreeNodes:
         return [node.process.pid for node in self.nodes]
 
     def cpu_s(self) -> float:
-        """Processor time of all nodes. /proc counts in ticks, too coarse for a short round."""
-        total_s = 0.0
-        for pid in self.pids():
-            clock = ctypes.c_int()
-            if ctypes.CDLL(None).clock_getcpuclockid(pid, ctypes.byref(clock)) != 0:
-                raise ProcessLookupError(f"the node with process ID {pid} has exited")
-            total_s += time.clock_gettime(clock.value)
-        return total_s
+        return cpu_s(self.pids())
 
     def close(self) -> None:
         try:

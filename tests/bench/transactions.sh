@@ -23,6 +23,7 @@ both() {
 has_transactions() { [ "$(status_of t1 feature_level)" -ge 2 ]; }
 
 round_trip_ms=1
+need_etcd
 lib_start "$out/transactions.jsonl"
 etcd_start
 cluster_start t1 t2 t3

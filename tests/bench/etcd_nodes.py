@@ -1,0 +1,52 @@
+# SPDX-License-Identifier: MIT
+"""etcd_nodes.py - three nodes of etcd 3.5 on loopback, as three_nodes.py has them of raftfs.
+
+$RAFTFS_ETCD is the directory for etcd35.sh (build/etcd).
+"""
+import json
+import os
+import pathlib
+import subprocess
+
+from three_nodes import NODES, cpu_s
+
+from cluster import free_port
+
+HERE = pathlib.Path(__file__).resolve().parent
+
+
+class EtcdNodes:
+    """`ports` are those for clients. `leader` and `follower` are targets of raftfs-bench, which has no TLS."""
+
+    def __init__(self, top: pathlib.Path, tls: bool = False) -> None:
+        unpacked = os.environ.get("RAFTFS_ETCD", HERE.parents[1] / "build/etcd")
+        programs = subprocess.check_output([HERE / "etcd35.sh", unpacked], text=True).rstrip("\n")
+        self.ports = [free_port() for _ in range(NODES)]
+        peers = [f"http://127.0.0.1:{free_port()}" for _ in range(NODES)]
+        urls = [f"{'https' if tls else 'http'}://127.0.0.1:{port}" for port in self.ports]
+        self.nodes = [subprocess.Popen(
+            [f"{programs}/etcd", "--name", f"e{k}", "--data-dir", top / f"etcd{k}", *["--auto-tls"] * tls,
+             "--initial-cluster", ",".join(f"e{i}={peer}" for i, peer in enumerate(peers)),
+             "--listen-peer-urls", peers[k], "--initial-advertise-peer-urls", peers[k],
+             "--listen-client-urls", urls[k], "--advertise-client-urls", urls[k], "--log-level", "error"],
+            stderr=subprocess.DEVNULL) for k in range(NODES)]
+        # The nodes sign their own certificates.
+        ctl = [f"{programs}/etcdctl", *["--insecure-transport=false", "--insecure-skip-tls-verify"] * tls,
+               "--endpoints", ",".join(urls), "--command-timeout=60s", "--dial-timeout=60s", "endpoint"]
+        try:
+            subprocess.run([*ctl, "health"], check=True, capture_output=True)
+            roles = {node["Status"]["leader"] == node["Status"]["header"]["member_id"]:
+                     "etcd:" + node["Endpoint"].partition("//")[2]
+                     for node in json.loads(subprocess.check_output([*ctl, "status", "-w", "json"]))}
+            self.leader, self.follower = roles[True], roles[False]
+        except BaseException:
+            self.close()
+            raise
+
+    def cpu_s(self) -> float:
+        return cpu_s([node.pid for node in self.nodes])
+
+    def close(self) -> None:
+        for node in self.nodes:
+            node.kill()
+            node.wait()
