@@ -16,7 +16,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 
 
 class EtcdNodes:
-    """`ports` are those for clients. `leader` and `follower` are targets of raftfs-bench, which has no TLS."""
+    """`ports` are those for clients. `leader` and `follower` are raftfs-bench's targets, without TLS."""
 
     def __init__(self, top: pathlib.Path, tls: bool = False) -> None:
         unpacked = os.environ.get("RAFTFS_ETCD", HERE.parents[1] / "build/etcd")

@@ -293,7 +293,7 @@ def upgrade(t: Trial) -> None:
 
 
 def record_and_forget(t: Trial) -> None:
-    """A query writes what the history has queued, and forgetting removes a value's file and rewrites history.db."""
+    """A query writes what the history has queued. Forgetting removes a file, and rewrites history.db."""
     def has_answered() -> bool:
         assert t.check_history() or t.plan.fired, "the history lacks a value"
         return True

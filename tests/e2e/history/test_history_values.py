@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Large earlier values, which have a file each: forgetting, the limit, crashes, corruption, earlier releases."""
+"""Large earlier values, which have a file each: forgetting, the limit, crashes, corruption, 0.4.0."""
 import errno
 import os
 import pathlib
@@ -149,4 +149,5 @@ def test_there_are_no_files_while_a_node_can_go_back_to_0_4_0(cluster):
     node.wait("the new level", lambda s: s["feature_level"] == str(LEVEL_HIGHEST))
     until_done(lambda: save(node, "f", "last"))
     assert value_files(node)
-    assert [earlier(node, "f", when) for when in indexes] == list(map(large, ["first", "second", "third", "4"]))
+    for when, word in zip(indexes, ("first", "second", "third", "4"), strict=True):
+        assert earlier(node, "f", when) == large(word)

@@ -79,9 +79,10 @@ def describe(path):
 def value_files(node):
     """Oldest first."""
     try:
-        return [f"{node.data}/{VALUES}/{name}" for name in sorted(os.listdir(f"{node.data}/{VALUES}"), key=int)]
+        names = os.listdir(f"{node.data}/{VALUES}")
     except FileNotFoundError:
         return []
+    return [f"{node.data}/{VALUES}/{name}" for name in sorted(names, key=int)]
 
 
 def files_of(node):
