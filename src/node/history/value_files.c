@@ -88,8 +88,8 @@ bool value_files_get(struct archive *a, uint64_t id, struct array *out)
         fail(a, (int)-got);
         return false;
     }
-    report_warn("%s is missing or corrupt. This node's history has lost that earlier value; files "
-                "are not affected",
+    report_warn("%s is missing or fails its checksum. This node's history has lost that earlier "
+                "value; files are not affected",
                 path);
     archive_remove(a, id);
     return false;
