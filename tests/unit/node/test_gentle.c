@@ -158,10 +158,15 @@ static void a_rest_follows_the_piece_up_to_a_limit(void **state)
 
 /* ---- The Raft log's next segment ---- */
 
+static uint64_t durable_id;
+
 static void on_durable(void *ctx, uint64_t id)
 {
     (void)ctx;
-    (void)id;
+    pthread_mutex_lock(&lock);
+    durable_id = id;
+    pthread_cond_broadcast(&changed);
+    pthread_mutex_unlock(&lock);
 }
 
 static void append(struct raft_log *log, uint64_t index, uint32_t bytes)
@@ -170,6 +175,10 @@ static void append(struct raft_log *log, uint64_t index, uint32_t bytes)
     struct raft_entry entry = {index, 1, RAFT_ENTRY_COMMAND, buf_copy(zeroes, bytes)};
     raft_log_submit(log, &(struct raft_log_write){.id = index, .count = 1, .entries = &entry});
     buf_unref(entry.payload);
+    pthread_mutex_lock(&lock);
+    while (durable_id != index)
+        pthread_cond_wait(&changed, &lock);
+    pthread_mutex_unlock(&lock);
 }
 
 static void zeroing_hurries_once_the_segment_is_half_used(void **state)
@@ -183,9 +192,10 @@ static void zeroing_hurries_once_the_segment_is_half_used(void **state)
         .dir = dir, .create = true, .segment_bytes = MIB, .on_durable = on_durable};
     watch((struct disk){.name = "/spare.new", .holds = true});
     assert_int_equal(raft_log_open(&options, &log, &recovered, why), 0);
-    append(log, 1, MIB / 3);
+    for (uint64_t index = 1; index <= 10; index++) /* after large batches nothing is zeroed */
+        append(log, index, 32 * KIB);
     assert_int_equal(await_piece(0), GENTLE_PIECE_BYTES);
-    append(log, 2, MIB / 3);
+    append(log, 11, MIB / 3);
     assert_int_equal(release_until_sync(), 2);
     assert_int_equal(await_piece(1), MIB - GENTLE_PIECE_BYTES);
     raft_log_close(log);
