@@ -36,14 +36,23 @@ void shadows_destroy(struct shadows *shadows)
     pthread_mutex_destroy(&shadows->lock);
 }
 
-static off_t offset_of(uint64_t number)
-{
-    return (off_t)(number - 1) * VFS_PAGE_BYTES;
-}
-
 static bool is_saved(const struct shadow *shadow, uint64_t number)
 {
     return number <= shadow->pages && shadow->saved[number / 8] & 1u << number % 8;
+}
+
+/* Reads or writes a whole page. 0 or a negative errno. */
+static int transfer_page(int fd, uint64_t number, uint8_t page[VFS_PAGE_BYTES], bool writes)
+{
+    for (size_t done = 0; done < VFS_PAGE_BYTES;) {
+        off_t at = (off_t)((number - 1) * VFS_PAGE_BYTES + done);
+        ssize_t n = writes ? pwrite(fd, page + done, VFS_PAGE_BYTES - done, at)
+                           : pread(fd, page + done, VFS_PAGE_BYTES - done, at);
+        if (n <= 0)
+            return n < 0 ? -errno : -EIO;
+        done += (size_t)n;
+    }
+    return 0;
 }
 
 /* ---- Checkpoints ---- */
@@ -52,13 +61,11 @@ static bool is_saved(const struct shadow *shadow, uint64_t number)
 static int save_page(struct shadow *shadow, uint64_t number)
 {
     uint8_t page[VFS_PAGE_BYTES];
-    ssize_t n = pread(shadow->shadows->database_fd, page, sizeof(page), offset_of(number));
-    if (n != VFS_PAGE_BYTES)
-        return n < 0 ? -errno : -EIO;
-    if (vfs_page_is_good(page, number))
-        n = pwrite(shadow->fd, page, sizeof(page), offset_of(number));
-    if (n != VFS_PAGE_BYTES)
-        return n < 0 && errno != EDQUOT ? -errno : -ENOSPC;
+    int error = transfer_page(shadow->shadows->database_fd, number, page, false);
+    if (error == 0 && vfs_page_is_good(page, number))
+        error = transfer_page(shadow->fd, number, page, true);
+    if (error)
+        return error == -EDQUOT ? -ENOSPC : error;
     shadow->saved[number / 8] |= (uint8_t)(1u << number % 8);
     return 0;
 }
@@ -83,8 +90,8 @@ static int restore_page(void *ctx, uint64_t number, uint8_t page[VFS_PAGE_BYTES]
     const struct shadow *shadow = ctx;
     if (!is_saved(shadow, number))
         return shadow->error;
-    ssize_t n = pread(shadow->fd, page, VFS_PAGE_BYTES, offset_of(number));
-    return n == VFS_PAGE_BYTES && vfs_page_is_good(page, number) ? 1 : -EIO;
+    int error = transfer_page(shadow->fd, number, page, false);
+    return error == 0 && vfs_page_is_good(page, number) ? 1 : -EIO;
 }
 
 static int open_shadowed(sqlite3_vfs *vfs, const char *path, sqlite3_file *file, int flags,
