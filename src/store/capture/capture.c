@@ -3,7 +3,9 @@
 
 #include <sys/stat.h>
 
+#include "base/clock.h"
 #include "base/level.h"
+#include "base/stretch.h"
 #include "store/apply/change_set.h"
 #include "store/apply/rewrites.h"
 #include "store/capture/record.h"
@@ -20,6 +22,7 @@ enum {
     MOST_XATTR_BYTES = 128 * 1024,
     MOST_BYTES = 48 * 1024 * 1024, /* of a batch's records */
     KEPT_BYTES = 256 * 1024,       /* of the buffer, between batches */
+    MOST_READ_US = 1500 * 1000,    /* for a batch's values: all other changes wait meanwhile */
     QUIET_S = 60,
     /* What paths may cost, in slots that are read. Beyond that a change is a gap. */
     QUERY_COST = 32,
@@ -58,6 +61,7 @@ struct capture {
     bool blind;          /* this batch reads and records nothing */
     uint64_t gap_index;  /* the last entry that is recorded as a gap */
     uint32_t generation; /* of the valid slots */
+    uint64_t read_us;    /* spent on values, in this batch */
     int64_t credit;      /* of the entry, for paths */
 
     /* From capture_prepare(). */
@@ -264,11 +268,14 @@ static void read_before(struct capture *cap, struct txn *t, const struct inode *
     cap->prepared_index = 0;
     cap->has_value =
         destroyed && !record_has_data(&cap->before.head) && bytes <= STORE_VALUE_BYTES &&
-        !t->defer_deletes &&
+        !t->defer_deletes && cap->read_us < stretched(MOST_READ_US) &&
         cap->records.bytes + bytes <= cap->options->capture_capacity(cap->options->ctx);
     cap->value.bytes = 0;
-    if (cap->has_value)
-        content_read(t->sql, inode, 0, bytes, array_extend(&cap->value, bytes));
+    if (!cap->has_value)
+        return;
+    uint64_t since_us = clock_mono_us();
+    content_read(t->sql, inode, 0, bytes, array_extend(&cap->value, bytes));
+    cap->read_us += clock_mono_us() - since_us;
 }
 
 /* ---- Records ---- */
@@ -559,6 +566,7 @@ void capture_deliver(struct capture *cap, uint64_t first, uint64_t last)
     cap->options->captured(cap->options->ctx, first, last, cap->records.data, cap->records.bytes);
     cap->records.bytes = 0;
     cap->failed = cap->blind = false;
+    cap->read_us = 0;
     if (cap->records.capacity > KEPT_BYTES)
         array_free(&cap->records);
     if (cap->value.capacity > KEPT_BYTES)

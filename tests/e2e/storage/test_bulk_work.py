@@ -201,7 +201,8 @@ def prepare(fleet, members, load, housekeeping, options):
         node.wait("compaction", lambda _, node=node: first_index(node) > 1)
 
 
-def run_cell(fleet, count, load, housekeeping, options=()):
+def add_slow_nodes(fleet, count):
+    """Returns the path of the link that sets their disks' rate."""
     assert os.path.exists(MODULE), f"{MODULE} is not built"
     rate = f"{fleet.top}/rate"
     for _ in range(count):
@@ -209,6 +210,11 @@ def run_cell(fleet, count, load, housekeeping, options=()):
         node.program = PLAIN  # nothing can be loaded before ASan's runtime
         node.environment = {"LD_PRELOAD": MODULE, "SLOW_DISK": rate,
                             "SLOW_DISK_UNCACHED": f"{node.data}/store.db"}
+    return rate
+
+
+def run_cell(fleet, count, load, housekeeping, options=()):
+    rate = add_slow_nodes(fleet, count)
     members = fleet.nodes[:-1] if housekeeping is catch_up else fleet.nodes[:]
     threads, steps = LOADS[load]
     with small_disks(fleet, fleet.nodes, DISK_MIB), contextlib.ExitStack() as stack:
@@ -237,6 +243,7 @@ def name_of(function):
 
 
 @pytest.mark.release
+@pytest.mark.real_deadlines
 @pytest.mark.common_paths
 @pytest.mark.parametrize("housekeeping", HOUSEKEEPING, ids=name_of)
 @pytest.mark.parametrize("load", LOADS, ids=name_of)
@@ -251,3 +258,30 @@ def test_no_program_fails_with_the_default_timeouts(fleet, load, housekeeping):
 def test_wal_and_log_stay_within_their_bounds(fleet, load, housekeeping):
     """A sample on one member, with timeouts that a busy machine cannot reach."""
     run_cell(fleet, 1, load, housekeeping, ["-o", f"timeout={PATIENCE_S},lock_lease={PATIENCE_S}"])
+
+
+def read_mib(node):
+    with open(f"/proc/{node.process.pid}/io") as f:
+        return int(f.readline().split()[1]) / MIB
+
+
+@pytest.mark.long
+@pytest.mark.common_paths
+@pytest.mark.real_deadlines
+def test_one_rmtree_reads_only_a_part_of_its_values(fleet):
+    """Deleting them and keeping them for the history each have a budget."""
+    rate = add_slow_nodes(fleet, 1)
+    (node,) = fleet.nodes
+    fleet.start_all(["-o", f"timeout={PATIENCE_S},scrub=off"])
+    put_values(node, "old", 40)
+    node.stop()  # files that the kernel has cached count as open, and are freed later anyway
+    node.restart()
+    node.wait_quorum(1)
+    node.write("first", "value")
+    os.symlink("3", rate)
+    before_mib = read_mib(node)
+    commit(node.mount, "rmtree old")
+    mib = read_mib(node) - before_mib
+    os.unlink(rate)
+    assert mib < 20
+    assert os.listdir(node.mount) == ["first"]
