@@ -41,6 +41,10 @@ struct backend_link {
  *
  * With need_repaired it waits for nothing but this: the store has met damage, and what is damaged
  * is replaced. done(0): it is, or never was; -EUCLEAN: not in time.
+ *
+ * With held_lock and need_quorum it serves an F_GETLK by the holder of a lock, and may pass early,
+ * with skipped_backlog set (node/requests/lock_checks.h). The store is then current enough for one
+ * finding only: that the lease runs and no lock is in the way. A client's member has found so.
  */
 struct backend_barrier {
     struct backend_link link;
@@ -51,6 +55,9 @@ struct backend_barrier {
     bool need_repaired;
     bool need_revealed; /* with need_quorum, on a client: nothing is withheld (store/fleet.h) */
     bool may_fall_back; /* the mount's own note (fuse/request/fallback.h) */
+    const struct command *held_lock; /* as for find_lock(); or NULL */
+    bool skipped_backlog;
+    uint64_t check_token, check_sent_us; /* client/lock_checks.c's */
     void (*done)(struct backend_barrier *barrier, int status);
 };
 

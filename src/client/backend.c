@@ -96,6 +96,17 @@ static bool is_stalled(const struct client *c)
     return c->uplink.revoked || c->barriers.stalled_ms >= c->options->timeout_ms;
 }
 
+static struct backend_barrier *first_hopeless(const struct client *c)
+{
+    const struct queue *q = &c->barriers.waiting;
+    for (struct backend_link *link = q->head.next; link != &q->head; link = link->next) {
+        struct backend_barrier *barrier = queue_entry(link, struct backend_barrier, link);
+        if (!client_lock_checks_may_wait(c, barrier))
+            return barrier;
+    }
+    return NULL;
+}
+
 void client_barriers_tick(struct client *c)
 {
     struct client_barriers *b = &c->barriers;
@@ -104,7 +115,7 @@ void client_barriers_tick(struct client *c)
     bool waits = b->passed < b->sent || c->uplink.state != UPLINK_CONFIRMED;
     if (waits && b->stalled_ms < INT32_MAX)
         b->stalled_ms += CLIENT_TICK_MS;
-    while (is_stalled(c) && (first = first_of(&b->waiting)))
+    while (is_stalled(c) && (first = first_hopeless(c)))
         finish(first, -ETIMEDOUT);
     while ((first = first_of(&b->repairing)) &&
            clock_mono_us() >= first->asked_us + c->options->timeout_ms * 1000ull)
@@ -114,6 +125,7 @@ void client_barriers_tick(struct client *c)
         finish(first, -ETIMEDOUT);
     while (!client_may_write(c) && (first = first_of(&b->sessionless)))
         finish(first, -EROFS);
+    client_lock_checks_tick(c);
     b->idle_ms += CLIENT_TICK_MS;
     if (b->idle_ms >= FEED_HEARTBEAT_MS)
         client_barriers_send(c, true);
@@ -159,7 +171,7 @@ static void submit_barrier(void *ctx, struct backend_barrier *barrier)
         queue_push(&c->barriers.sessionless, &barrier->link);
     else if (barrier->need_repaired || (!barrier->need_quorum && is_current(c)))
         barrier->done(barrier, 0);
-    else if (is_stalled(c))
+    else if (is_stalled(c) && !client_lock_checks_may_wait(c, barrier))
         barrier->done(barrier, -ETIMEDOUT);
     else
         queue_push(&c->barriers.waiting, &barrier->link);

@@ -268,6 +268,14 @@ bool client_barriers_need_revealed(const struct client *c, uint64_t token);
 void client_barriers_repaired(struct client *c);
 void client_barriers_session_open(struct client *c);
 
+/* ---- lock_checks.c ---- */
+
+void client_lock_checks_tick(struct client *c);
+bool client_lock_checks_take(struct client *c, struct bytes_reader *body); /* LOCK_CHECKED */
+
+/* Whether it is a check that can still be answered, although no barrier has passed for long. */
+bool client_lock_checks_may_wait(const struct client *c, const struct backend_barrier *barrier);
+
 /* ---- status.c ---- */
 
 /* How long ago the replica was known to be current; -1: unknown. */

@@ -1,4 +1,4 @@
-sources = files('backend.c', 'cache_dir.c', 'client.c', 'inflow.c', 'replica.c', 'session.c',
+sources = files('backend.c', 'cache_dir.c', 'client.c', 'inflow.c', 'lock_checks.c', 'replica.c', 'session.c',
   'status.c', 'uplink.c')
 daemon_sources += sources
 client_lib = static_library('client', sources, build_by_default: false,

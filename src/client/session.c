@@ -292,11 +292,9 @@ static void send_query(struct inbox_item *item)
 int session_find_lock(void *ctx, const struct command *lock, struct store_lock *found)
 {
     struct client *c = ctx;
-    struct command asked = *lock;
+    const struct command asked = command_lock_query(lock);
     if (pthread_equal(pthread_self(), c->loop_thread))
         return -EAGAIN;
-    asked.op = COMMAND_LOCK;
-    asked.mode &= COMMAND_LOCK_EXCLUSIVE | COMMAND_LOCK_WHOLE;
     struct lock_query q = {.item.deliver = send_query, .client = c, .lock = command_encode(&asked)};
     if (!q.lock)
         return -EINVAL;

@@ -240,6 +240,8 @@ static bool take(struct client *c, uint8_t type, struct bytes_reader *body)
     case FEED_BUSY:
         u->silent_ms = 0;
         return true;
+    case FEED_LOCK_CHECKED:
+        return client_lock_checks_take(c, body);
     case FEED_RENEWED: /* does not wait for the replica */
         u->silent_ms = 0;
         return session_receive(c, type, body);

@@ -79,6 +79,8 @@ enum feed_type {
     FEED_FIND_LOCK,
     FEED_LOCK_FOUND,
     FEED_RENEWED,
+    FEED_CHECK_LOCK,
+    FEED_LOCK_CHECKED,
 };
 
 /* All 0: there is no replica. */
@@ -100,7 +102,8 @@ struct feed_hello {
 };
 
 enum feed_offer {
-    FEED_OFFERS_MANY_ENDS = 1 << 0, /* commands may have COMMAND_MORE_ENDS */
+    FEED_OFFERS_MANY_ENDS = 1 << 0,   /* commands may have COMMAND_MORE_ENDS */
+    FEED_OFFERS_LOCK_CHECKS = 1 << 1, /* CHECK_LOCK may be sent */
 };
 
 struct feed_welcome {

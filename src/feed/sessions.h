@@ -10,12 +10,16 @@
  *                                      <-   LOCK_NEWS         a waiter's turn, or the lease's end
  *     FIND_LOCK                        ->
  *                                      <-   LOCK_FOUND
+ *     CHECK_LOCK: as FIND_LOCK         ->
+ *                                      <-   LOCK_CHECKED, only if the lease runs and no lock is in
+ *                                           the way; it needs no barrier
  *     BARRIER                          ->
- *                                      <-   PASSED, and later RENEWED: the leader has heard of it
+ *                                      <-   PASSED, and RENEWED: the leader has heard of it
  *
- * SESSION, RESULT and LOCK_NEWS follow the items with their effects. RENEWED overtakes them, and
- * PASSED too. The client numbers its commands as a member does, and sends them again on its next
- * connection: they are applied once. Errors are Linux's generic errno values. Pure; any thread.
+ * SESSION, RESULT and LOCK_NEWS follow the items with their effects. RENEWED and LOCK_CHECKED
+ * overtake them, and PASSED too. The client numbers its commands as a member does, and sends them
+ * again on its next connection: they are applied once. Errors are Linux's generic errno values.
+ * Pure; any thread.
  */
 #ifndef RAFTFS_FEED_SESSIONS_H
 #define RAFTFS_FEED_SESSIONS_H
@@ -61,8 +65,9 @@ void feed_put_lock_found(struct array *out, const struct feed_lock_found *found)
 /* Of a result: only what its own session needs. */
 void feed_put_result(struct array *out, const struct store_result *result);
 
-/* FIND_LOCK's body is the token, then the encoded LOCK. */
+/* The body of both is the token, then the encoded LOCK. LOCK_CHECKED's is that token. */
 void feed_put_find_lock(struct array *out, uint64_t token, const struct buf *lock);
+void feed_put_check_lock(struct array *out, uint64_t token, const struct buf *lock);
 
 /* False: the body is malformed. */
 bool feed_get_session(struct bytes_reader *body, struct feed_session *session);

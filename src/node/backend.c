@@ -46,7 +46,10 @@ static void backend_barrier(void *ctx, struct backend_barrier *barrier)
     if (barrier->need_repaired)
         node_check_corruption(n);
     node_rerun(n);
-    barriers_submit(n->barriers, barrier);
+    if (barrier->held_lock)
+        lock_checks_submit(&n->lock_checks, barrier, n->dir.identity.id);
+    else
+        barriers_submit(n->barriers, barrier);
 }
 
 static void backend_change(void *ctx, struct backend_change *change)
@@ -108,8 +111,11 @@ static void backend_order(void *ctx, struct backend_order *order)
 
 static void backend_cancel_barrier(void *ctx, struct backend_barrier *barrier)
 {
-    (void)ctx;
-    barriers_cancel(barrier);
+    struct node *n = ctx;
+    if (barrier->held_lock)
+        lock_checks_cancel(&n->lock_checks, barrier);
+    else
+        barriers_cancel(barrier);
 }
 
 static void backend_cancel_change(void *ctx, struct backend_change *change)

@@ -108,6 +108,7 @@ static void settle(struct node *n, uint64_t now_us)
         changes_us = changes_pump(n->changes, n->driver, now_us);
     again_us = earlier(again_us, changes_us);
     again_us = earlier(again_us, barriers_pump(n->barriers, n->driver, now_us));
+    again_us = earlier(again_us, lock_checks_pump(&n->lock_checks, n->driver, now_us));
     again_us = earlier(again_us,
                        leader_transfer_pump(&n->leader_transfer, n->driver, &n->freshness, now_us));
     again_us = earlier(again_us, members_pump(n->members, n->driver, &n->freshness, now_us));

@@ -42,6 +42,20 @@ static void on_apply(void *ctx, const struct raft_entry *entries, uint32_t count
     applier_add(n->applier, entries, count);
 }
 
+static void on_appended(void *ctx, uint64_t restart_index, const struct raft_entry *entries,
+                        uint32_t count)
+{
+    struct node *n = ctx;
+    struct command command;
+    uint32_t groups[COMMAND_MAX_GROUPS];
+    lock_entries_note_unseen(&n->lock_checks.entries, restart_index);
+    for (const struct raft_entry *e = entries; e < entries + count; e++) {
+        bool is_command = e->kind == RAFT_ENTRY_COMMAND && e->payload &&
+                          command_decode(&command, groups, e->payload->data, e->payload->bytes);
+        lock_entries_note(&n->lock_checks.entries, e->index, is_command ? &command : NULL);
+    }
+}
+
 static bool on_stamp(void *ctx, struct buf *payload)
 {
     (void)ctx;
@@ -172,6 +186,8 @@ static void on_note(void *ctx, raft_id from, const uint8_t *data, size_t bytes)
     uint64_t token;
     survey_take_note(n, from, data, bytes);
     clock_watch_take_note(n, from, data, bytes);
+    lock_checks_take_note(&n->lock_checks, n->driver, from, data, bytes);
+    node_rerun(n);
     if (leases_take_note(&n->leases, n->driver, from, data, bytes, &token) && n->clients)
         clients_renewed(n->clients, token);
 }
@@ -294,6 +310,7 @@ static int init_driver(struct node *n)
 {
     struct raft_driver_callbacks callbacks = {.ctx = n,
                                               .apply = on_apply,
+                                              .appended = on_appended,
                                               .stamp = on_stamp,
                                               .read_done = on_read_done,
                                               .room_bytes = on_room_bytes,
@@ -343,6 +360,7 @@ static void init_requests(struct node *n)
     overdue_init(&n->overdue, n->store, n->changes, &n->loop);
     expiring_init(&n->expiring, n->store, n->changes, &n->loop);
     n->barriers = barriers_init(&n->contact, n->options->consistency == CONSISTENCY_LOCAL);
+    lock_checks_init(&n->lock_checks, n->barriers, &n->leases, n->store);
     n->recorder =
         recorder_open(&(struct recorder_options){.store = n->store,
                                                  .data_dir = n->dir.path,
@@ -503,6 +521,7 @@ static void close_requests(struct node *n)
         mount_free(n->mount); /* now that no other thread calls it */
     n->mount = NULL;
     members_close(n->members);
+    lock_checks_close(&n->lock_checks);
     if (n->clients)
         clients_close(n->clients);
     barriers_close(n->barriers);

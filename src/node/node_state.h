@@ -30,6 +30,7 @@
 #include "node/requests/freshness.h"
 #include "node/requests/leader_transfer.h"
 #include "node/requests/leases.h"
+#include "node/requests/lock_checks.h"
 #include "node/requests/members.h"
 #include "node/requests/overdue.h"
 #include "node/snapshot/compaction.h"
@@ -113,6 +114,7 @@ struct node {
     struct changes *changes;
     struct barriers *barriers;
     struct leases leases;
+    struct lock_checks lock_checks;
     struct expiring expiring;
     struct overdue overdue;
     struct applier *applier;

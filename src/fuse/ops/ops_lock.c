@@ -19,7 +19,8 @@
  *
  * F_GETLK through a descriptor that holds a lock also *checks* that lock. It fails with EIO if the
  * lock is lost or the node is stopping. Otherwise a quorum has heard this node during the call, so
- * the lock lease lasts at least from then.
+ * the lock lease lasts at least from then. A check that finds nothing in the way does not wait for
+ * the apply backlog (backend.h); any other result is taken only after an ordinary barrier.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -297,11 +298,17 @@ static int find_query(const struct request *r, struct query_result *result)
                              &result->lock);
 }
 
+static void check_lock(struct request *r);
+
 /* A snapshot may have skipped the END_LEASE, and with it mount_locks_changed(). */
 static void reply_found(struct request *r)
 {
     struct lock_request *l = lock_request_of(r);
     bool found = r->status == 0;
+    if (r->barrier.skipped_backlog && r->status != -ENOENT) {
+        request_confirm(r, check_lock);
+        return;
+    }
     if (r->status == -EOWNERDEAD) {
         held_locks_end(r->mount, l->lock.lease);
         r->status = -EIO;
@@ -323,6 +330,8 @@ static void find_lock(struct request *r)
     l->lock.session = backend->session(backend->ctx);
     if (held_locks_find(l, &status, &found_here))
         show(l, status == 0 ? &found_here : NULL);
+    else if (r->barrier.skipped_backlog && backend->is_client)
+        show(l, NULL);
     else
         request_ask(r, find_query, reply_found);
 }
@@ -333,6 +342,18 @@ static void check_lock(struct request *r)
         request_reply(r, -EIO);
     else
         find_lock(r);
+}
+
+static void begin_check(struct request *r)
+{
+    struct lock_request *l = lock_request_of(r);
+    const struct backend *backend = r->mount->backend;
+    r->mount->locks.checked_us = clock_mono_us();
+    l->lock.lease = r->lease;
+    l->lock.ino = r->handle->inode->link.key;
+    l->lock.session = backend->session(backend->ctx);
+    request_barrier(r, (struct backend_barrier){.need_quorum = true, .held_lock = &l->lock},
+                    check_lock);
 }
 
 /* ---- Requests ---- */
@@ -381,9 +402,7 @@ void op_getlk(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi, stru
     } else if (r->handle->lost) {
         request_reply(r, -EIO);
     } else if (held_locks_through(r->handle)) {
-        r->mount->locks.checked_us = clock_mono_us();
-        lock_request_of(r)->lock.lease = r->lease;
-        request_confirm(r, check_lock);
+        begin_check(r);
     } else {
         request_look(r, find_lock);
     }

@@ -60,6 +60,10 @@ static void deliver(struct inbox_item *item)
     case NEWS_RENEWED:
         sessions_note_renewed(s, news->renewed_tick);
         break;
+    case NEWS_CHECKED:
+        sessions_note_checked(s, news->check);
+        memory_free(news->check);
+        break;
     case NEWS_STOP:
         server_stop(s);
         break;

@@ -33,6 +33,7 @@ enum news_kind {
     NEWS_DECLINED,
     NEWS_RESEND,
     NEWS_RENEWED,
+    NEWS_CHECKED,
     NEWS_STOP,
 };
 
@@ -58,6 +59,7 @@ struct news {
             bool full;
         } declined;
         uint64_t renewed_tick;
+        struct client_check *check;
     };
 };
 

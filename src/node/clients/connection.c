@@ -113,6 +113,7 @@ static void admit(struct connection *c, struct credential *credential,
 {
     struct server *s = c->server;
     struct feed_welcome welcome = {.version = FEED_VERSION,
+                                   .offers = FEED_OFFERS_LOCK_CHECKS,
                                    .cluster = s->cluster,
                                    .volume = (uint32_t)credential->volume->link.key,
                                    .credential = credential->by_id.key,

@@ -5,8 +5,9 @@
  * No copy of a command is kept: the client sends it again if it may have been lost. The number
  * under which it is forwarded names its session, so that a refusal finds the way back.
  *
- * Thread: the node's loop, except for the two callbacks of the server.
+ * Thread: the node's loop, except for the callbacks of the server.
  */
+#include <errno.h>
 #include <stdlib.h>
 
 #include "base/random.h"
@@ -26,6 +27,8 @@ struct errand {
     uint64_t number;
     struct buf *command;
     struct array sessions;
+    struct client_check *check;
+    struct backend_barrier barrier;
 };
 
 /* ---- Commands ---- */
@@ -108,12 +111,41 @@ void clients_note_result(struct clients *c, const struct store_result *result)
 
 /* ---- Lock leases ---- */
 
-static void renew_here(struct inbox_item *item)
+static void submit_lock_check(struct inbox_item *item)
 {
     struct errand *e = map_entry(item, struct errand, item);
     struct node *n = e->clients->node;
+    node_rerun(n);
+    if (n->closing)
+        e->barrier.done(&e->barrier, -EINTR);
+    else
+        lock_checks_submit(&n->lock_checks, &e->barrier, e->check ? e->check->credential : 0);
+}
+
+static void on_checked(struct backend_barrier *barrier, int status)
+{
+    struct errand *e = map_entry(barrier, struct errand, barrier);
+    e->check->status = status;
+    clients_post(e->clients, (struct news){.kind = NEWS_CHECKED, .check = e->check});
+    memory_free(e);
+}
+
+static void check_lock(void *ctx, const struct client_check *asked)
+{
+    struct client_check *check = memory_alloc(sizeof(*check));
+    *check = *asked;
+    send_errand((struct errand){.item.deliver = submit_lock_check,
+                                .clients = ctx,
+                                .check = check,
+                                .barrier = {.held_lock = &check->lock, .done = on_checked}});
+}
+
+static void renew_here(struct backend_barrier *barrier, int status)
+{
+    struct errand *e = map_entry(barrier, struct errand, barrier);
+    struct node *n = e->clients->node;
     uint64_t token = e->clients->renewals_from + e->number;
-    if (!n->closing && leases_renew(&n->leases, n->driver, token, &e->sessions))
+    if (status == 0 && !n->closing && leases_renew(&n->leases, n->driver, token, &e->sessions))
         clients_renewed(e->clients, token);
     array_free(&e->sessions);
     memory_free(e);
@@ -121,8 +153,11 @@ static void renew_here(struct inbox_item *item)
 
 static void renew(void *ctx, uint64_t tick, struct array sessions)
 {
-    send_errand((struct errand){
-        .item.deliver = renew_here, .clients = ctx, .number = tick, .sessions = sessions});
+    send_errand((struct errand){.item.deliver = submit_lock_check,
+                                .clients = ctx,
+                                .number = tick,
+                                .sessions = sessions,
+                                .barrier.done = renew_here});
 }
 
 void clients_renewed(struct clients *c, uint64_t token)
@@ -136,6 +171,7 @@ void relay_open_sessions(struct clients *c)
 {
     c->server.propose = propose;
     c->server.renew = renew;
+    c->server.check_lock = check_lock;
     c->server.lock_lease_ms = c->node->options->lock_lease_ms;
     c->renewals_from = random_u64();
     map_init(&c->sessions);

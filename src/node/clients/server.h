@@ -55,6 +55,7 @@ struct credential {
     uint64_t boot;            /* in the last OPEN */
     uint64_t boots_paid_tick; /* each new one puts it off */
     uint64_t open_tick;       /* no SESSION is proposed before */
+    uint32_t lock_checks;     /* that the node's loop has */
 };
 
 struct record {
@@ -93,6 +94,14 @@ struct volume {
     uint64_t fitted_tick;    /* before which no further copy is made for a client's room */
 };
 
+/* A client's CHECK_LOCK, on its way to the node's loop and back. */
+struct client_check {
+    uint64_t credential;
+    uint64_t token;
+    struct command lock; /* without pointers */
+    int status;          /* of its barrier */
+};
+
 enum barrier_state { BARRIER_NONE = 0, BARRIER_ASKED, BARRIER_IN_ROUND, BARRIER_PASSED };
 
 /* The part of a connection that sessions.c and commands.c have. */
@@ -109,7 +118,8 @@ struct writer {
 
     uint64_t passed_token;
     uint64_t renewal_token;
-    uint64_t renewal_tick; /* when that went to the leader; 0: it is confirmed */
+    uint64_t renewal_tick;  /* when that went to the leader; 0: it is confirmed */
+    uint64_t renewal_index; /* applied here by then */
 };
 
 struct connection {
@@ -160,6 +170,8 @@ struct server {
     /* Both take over their last argument. sessions_note_renewed() may follow, with that tick. */
     void (*propose)(void *ctx, uint64_t session, uint64_t seq, struct buf *command);
     void (*renew)(void *ctx, uint64_t tick, struct array sessions);
+    /* sessions_note_checked() follows. */
+    void (*check_lock)(void *ctx, const struct client_check *check);
     uint32_t lock_lease_ms;
 
     uv_loop_t loop;
@@ -282,7 +294,9 @@ void sessions_note_result(struct server *s, const struct store_result *result);
 void sessions_note_declined(struct server *s, uint64_t session, uint32_t seq, bool full);
 void sessions_resend(struct server *s);
 
-/* A barrier that has passed renews the lock lease, with the next tick. */
+void sessions_note_checked(struct server *s, const struct client_check *check);
+
+/* A heartbeat renews the lock lease, with the next tick. */
 void sessions_note_passed(struct connection *c);
 void sessions_renew(struct server *s);
 void sessions_note_renewed(struct server *s, uint64_t tick);

@@ -19,6 +19,7 @@
 enum {
     REPLIES_BYTES = 16 * 1024 * 1024,
     WAITS = 4096,
+    LOCK_CHECKS = 64, /* of a credential, at a time; the client repeats those that are dropped */
     /* Session numbers are never reused, and inode numbers have room for only so many. */
     BOOTS_AT_ONCE = 100,
     BOOT_MS = 60 * 1000,
@@ -311,6 +312,21 @@ static bool on_find_lock(struct connection *c, struct bytes_reader *body)
     return true;
 }
 
+static bool on_check_lock(struct connection *c, struct bytes_reader *body)
+{
+    struct client_check check = {.credential = c->credential->by_id.key,
+                                 .token = bytes_get_u64(body)};
+    uint32_t groups[COMMAND_MAX_GROUPS];
+    if (body->bad || !decode(c, body, &check.lock, groups) || check.lock.op != COMMAND_LOCK)
+        return false;
+    check.lock = command_lock_query(&check.lock);
+    if (c->credential->lock_checks < LOCK_CHECKS) {
+        c->credential->lock_checks++;
+        c->server->check_lock(c->server->ctx, &check);
+    }
+    return true;
+}
+
 bool sessions_receive(struct connection *c, uint8_t type, struct bytes_reader *body)
 {
     if (!c->credential || !c->credential->writes)
@@ -319,6 +335,8 @@ bool sessions_receive(struct connection *c, uint8_t type, struct bytes_reader *b
         return on_open(c, body);
     if (type == FEED_COMMAND)
         return on_command(c, body);
+    if (type == FEED_CHECK_LOCK)
+        return on_check_lock(c, body);
     return type == FEED_FIND_LOCK && on_find_lock(c, body);
 }
 
@@ -363,21 +381,51 @@ void sessions_resend(struct server *s)
 
 /* ---- Lock leases ---- */
 
+/* Not as a reply, which waits for items: on a slow line they may outlast the lease. */
+static void send_at_once(struct connection *c, enum feed_type type, uint64_t token)
+{
+    feed_put_number(&c->link.out, type, token);
+    link_flush(&c->link);
+}
+
+void sessions_note_checked(struct server *s, const struct client_check *check)
+{
+    struct store_lock found;
+    struct connection *c = find_session(s, check->lock.session);
+    struct credential *credential =
+        map_entry(map_find(&s->credentials, check->credential), struct credential, by_id);
+    if (credential && credential->lock_checks > 0)
+        credential->lock_checks--;
+    if (check->status < 0 || !c || c->credential != credential || link_is_blocked(&c->link))
+        return;
+    uint32_t volume = (uint32_t)c->credential->volume->link.key;
+    if (store_find_volume_lock(s->store, volume, &check->lock, &found) == -ENOENT)
+        send_at_once(c, FEED_LOCK_CHECKED, check->token);
+}
+
 void sessions_note_passed(struct connection *c)
 {
     c->writer.passed_token = c->token;
 }
 
-/* Each client has at most one renewal on its way, unless that seems lost. */
+/*
+ * Each client has at most one renewal on its way, unless that seems lost. A heartbeat need not wait
+ * for its barrier while this member is applying a backlog. If the member applies nothing, it must:
+ * the silence makes the client try another one.
+ */
 void sessions_renew(struct server *s)
 {
     struct array sessions = {0};
+    uint64_t applied_index = store_applied_index(s->store);
     map_for_each (link, &s->sessions) {
-        struct writer *w = map_entry(link, struct writer, by_session);
+        struct connection *c = map_entry(link, struct connection, writer.by_session);
+        struct writer *w = &c->writer;
+        uint64_t token = applied_index > w->renewal_index ? c->asked.token : w->passed_token;
         bool waits = w->renewal_tick && s->tick < w->renewal_tick + SERVER_TICKS(2000);
-        if (waits || w->passed_token == w->renewal_token)
+        if (waits || token <= w->renewal_token)
             continue;
-        w->renewal_token = w->passed_token;
+        w->renewal_token = token;
+        w->renewal_index = applied_index;
         w->renewal_tick = s->tick;
         array_append(&sessions, &link->key, sizeof(link->key));
     }
@@ -392,8 +440,6 @@ void sessions_note_renewed(struct server *s, uint64_t tick)
         if (c->writer.renewal_tick != tick || tick == 0)
             continue;
         c->writer.renewal_tick = 0;
-        /* Not as a reply, which waits for items: on a slow line they may outlast the lease. */
-        feed_put_number(&c->link.out, FEED_RENEWED, c->writer.renewal_token);
-        link_flush(&c->link);
+        send_at_once(c, FEED_RENEWED, c->writer.renewal_token);
     }
 }

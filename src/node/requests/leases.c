@@ -17,6 +17,7 @@ enum { NOTE_RENEW = 1, NOTE_RENEWED, NOTE_HEAD_BYTES = 9 };
 struct lease_contact {
     struct map_link link;
     uint64_t heard_us;
+    uint64_t confirmed_us; /* to a holder that checked its lock */
     uint64_t used_us;
     bool member; /* when it was examined last */
     bool ending;
@@ -128,7 +129,8 @@ static uint64_t silence_us(struct leases *l, const struct raft_driver_status *st
     else if (c->member || c->heard_us < l->led_from_us)
         c->heard_us = now_us;
     c->member = member;
-    return now_us > c->heard_us ? now_us - c->heard_us : 0;
+    uint64_t since_us = c->heard_us > c->confirmed_us ? c->heard_us : c->confirmed_us;
+    return now_us > since_us ? now_us - since_us : 0;
 }
 
 static void check_holders(struct leases *l, struct raft_driver *driver, uint64_t now_us)
@@ -184,6 +186,16 @@ static uint64_t lead(struct leases *l, struct raft_driver *driver, uint64_t now_
         uv_queue_work(l->loop, &l->query, ask_for_holders, on_holders);
     }
     return l->check_us > now_us ? l->check_us : now_us + LOOK_US;
+}
+
+bool leases_confirm(struct leases *l, uint64_t session)
+{
+    uint64_t now_us = clock_mono_us();
+    struct lease_contact *c = l->led_from_us ? contact_of(l, session, now_us) : NULL;
+    if (!c || c->ending)
+        return false;
+    c->confirmed_us = now_us;
+    return true;
 }
 
 /* ---- Clients' leases ---- */

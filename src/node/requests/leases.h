@@ -13,7 +13,7 @@
  * pause does not matter there.
  *
  * A client's lease is its session's, and is renewed by the member that serves it, in a note to the
- * leader. That member has passed a barrier for the client first, so any later leader started to
+ * leader. That member has got a read index for the client first, so any later leader started to
  * count after the client's heartbeat. A session that has ended is not renewed, and so keeps its
  * locks for one more lease.
  *
@@ -63,6 +63,12 @@ struct stall_sample leases_progress(const struct leases *leases);
 /* Once per loop iteration; returns when to call again. `mount` may be NULL. */
 uint64_t leases_pump(struct leases *leases, struct raft_driver *driver,
                      const struct contact *contact, struct mount *mount, uint64_t now_us);
+
+/*
+ * The leader promises to propose no END_LEASE for this session for a whole lease. False: it is
+ * proposing one already, or has not begun to count.
+ */
+bool leases_confirm(struct leases *leases, uint64_t session);
 
 /*
  * Renews the leases of clients' sessions, an array of uint64_t. True: done, since this node leads.

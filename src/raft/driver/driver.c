@@ -140,6 +140,8 @@ static void write_log(struct raft_driver *d, struct payload_source source)
         d->unlooked_bytes += entries[k].payload ? entries[k].payload->bytes : 0;
         raft_entry_cache_append(&d->cache, &entries[k]);
     }
+    if (d->callbacks.appended)
+        d->callbacks.appended(d->callbacks.ctx, w->restart_index, entries, w->count);
     raft_log_submit(d->log, &(struct raft_log_write){.id = w->id,
                                                      .restart_index = w->restart_index,
                                                      .restart_term = w->restart_term,

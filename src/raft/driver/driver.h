@@ -32,6 +32,13 @@ struct raft_driver_callbacks {
     /* Committed entries in log order, without a gap; their references pass over. */
     void (*apply)(void *ctx, const struct raft_entry *entries, uint32_t count);
 
+    /*
+     * These entries go into this node's log, in any role; they may never be committed. Unless
+     * restart_index is 0, a snapshot has replaced all entries up to there first. May be NULL.
+     */
+    void (*appended)(void *ctx, uint64_t restart_index, const struct raft_entry *entries,
+                     uint32_t count);
+
     /* This node leads and is about to append the proposal; false if it is no command at all. */
     bool (*stamp)(void *ctx, struct buf *payload);
 
@@ -324,6 +331,9 @@ struct raft_driver_progress raft_driver_progress(const struct raft_driver *drive
 raft_id raft_driver_leader(const struct raft_driver *driver);
 bool raft_driver_leads(const struct raft_driver *driver);
 uint64_t raft_driver_commit_index(const struct raft_driver *driver);
+
+/* The end of its log, if this node leads and has committed an entry of its term; otherwise 0. */
+uint64_t raft_driver_settled_last_index(const struct raft_driver *driver);
 
 /* What .status shows. */
 struct raft_driver_member_status {

@@ -17,6 +17,13 @@ bool raft_driver_leads(const struct raft_driver *d)
     return raft_role(d->core) == RAFT_LEADER;
 }
 
+uint64_t raft_driver_settled_last_index(const struct raft_driver *d)
+{
+    bool settled = raft_driver_leads(d) &&
+                   raft_term_at(d->core, raft_commit_index(d->core)) == raft_term(d->core);
+    return settled ? raft_last_index(d->core) : 0;
+}
+
 uint64_t raft_driver_log_old_index(const struct raft_driver *d)
 {
     return raft_log_old_index(d->log);

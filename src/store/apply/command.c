@@ -379,3 +379,16 @@ bool command_takes_lock(const struct buf *command)
     uint8_t op = command->bytes > AT_OP ? command->data[AT_OP] : 0;
     return op == COMMAND_LOCK || op == COMMAND_AWAIT_LOCK || op == COMMAND_RESUME_WAIT;
 }
+
+struct command command_lock_query(const struct command *lock)
+{
+    return (struct command){.op = COMMAND_LOCK,
+                            .session = lock->session,
+                            .lease = lock->lease,
+                            .ino = lock->ino,
+                            .owner = lock->owner,
+                            .mode = lock->mode & (COMMAND_LOCK_EXCLUSIVE | COMMAND_LOCK_WHOLE),
+                            .offset = lock->offset,
+                            .size = lock->size,
+                            .pid = lock->pid};
+}

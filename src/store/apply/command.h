@@ -311,6 +311,9 @@ int command_refusal(enum command_op op, uint32_t level);
 bool command_frees_space(const struct buf *command);
 bool command_takes_lock(const struct buf *command);
 
+/* Of a lock command, the LOCK that store_find_lock() needs. It has no pointers. */
+struct command command_lock_query(const struct command *lock);
+
 /*
  * Stamps the leader's clock; false if this program cannot decode the command, which is then not to
  * be appended. Done once, by the leader. apply.c says what becomes of it.
