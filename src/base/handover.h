@@ -66,6 +66,10 @@ enum handover_type {
     HANDOVER_LISTING,
     HANDOVER_ENDING,
     HANDOVER_CARRIED,
+    HANDOVER_LOG,
+    HANDOVER_LOG_SEGMENT,
+    HANDOVER_LOG_RUN,
+    HANDOVER_LOG_CONFIG,
 };
 
 /* ---- The process. The preflight gets these three types alone. ---- */
@@ -98,6 +102,7 @@ struct handover_text {
 /* Of the data directory, which the preflight must not open. */
 struct handover_formats {
     uint64_t store, log, feature_level;
+    uint64_t has_log_summary; /* the handover will have HANDOVER_LOG */
 };
 
 /* ---- The node and its store ---- */
@@ -132,6 +137,29 @@ struct handover_snapshot {
     uint64_t tree, lookups, files;
     uint64_t id, index;
     int64_t made_ns;
+};
+
+/* ---- The log's summary (raft/log/summary.c): missing before version 0.5.0 ---- */
+
+struct handover_log {
+    uint64_t oldest_file, newest_file;
+    uint64_t offset, next_batch, chain; /* behind the last batch */
+    uint64_t hard_term, hard_vote;
+    uint64_t base_index, base_term;
+};
+
+struct handover_log_segment {
+    uint64_t number, before, headless;
+};
+
+/* Consecutive entries. Data, for each: segment, batch offset, offset and chain, 32 bits each. */
+struct handover_log_run {
+    uint64_t term;
+};
+
+/* Data: the entry's payload. */
+struct handover_log_config {
+    uint64_t index, term;
 };
 
 /* ---- The mount: missing with -nomount ---- */

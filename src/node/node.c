@@ -594,6 +594,7 @@ static int live(struct datadir *dir, const struct node_options *options,
     fleet_watch_close(&n->fleet_watch);
     boot_ids_close(&n->boot_ids);
     joining_close(&n->joining);
+    handover_free(&n->log_summary);
     memory_free(n);
     return status;
 }

@@ -161,7 +161,8 @@ struct node {
     char bound_address[RAFT_ADDRESS_BYTES];
     struct handover *predecessor; /* NULL: there is none, or it is restored */
     struct handover *successor;
-    bool restarts; /* in place, instead of stopping */
+    struct handover log_summary; /* once the log is closed */
+    bool restarts;               /* in place, instead of stopping */
 
     atomic_bool stopping;
     uint64_t hand_over_until_us;

@@ -233,6 +233,8 @@ int node_start_driver(struct node *n)
     reconcile_init(&standing, n->store, n->dir.path);
     standing.start.voter_limit = n->options->voter_limit;
     standing.start.lease = !n->options->no_lease;
+    standing.start.predecessor = n->predecessor;
+    standing.start.log_summary = &n->log_summary;
     int status = node_load_boot_ids(n);
     barriers_applied(n->barriers, standing.start.applied_index);
     if (status == 0)

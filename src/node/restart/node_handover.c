@@ -11,6 +11,7 @@
 #include "base/report.h"
 #include "daemon/successor.h"
 #include "raft/log/format.h"
+#include "raft/log/log.h"
 #include "store/tables/schema.h"
 
 /* ---- The preflight ---- */
@@ -20,7 +21,8 @@ static struct handover_formats formats_at(uint32_t level)
 {
     return (struct handover_formats){.store = level ? SCHEMA_LEVEL_FORMAT : SCHEMA_FORMAT,
                                      .log = FORMAT_VERSION,
-                                     .feature_level = level};
+                                     .feature_level = level,
+                                     .has_log_summary = true};
 }
 
 static int check_format(const char *what, uint64_t found, uint64_t supported,
@@ -33,6 +35,23 @@ static int check_format(const char *what, uint64_t found, uint64_t supported,
              ": install a newer raftfs",
              what, found, supported);
     return -EPROTO;
+}
+
+/*
+ * After a predecessor that hands over no summary, the log is replayed while the node is silent. So
+ * it is brought into the page cache now. The predecessor waits 10 s for the preflight.
+ */
+static int prefetch_log(const struct node_options *options, char why[NODE_WHY_BYTES])
+{
+    enum { PREFETCH_US = 6 * 1000 * 1000 };
+    char path[NODE_PATH_BYTES];
+    snprintf(path, sizeof(path), "%s/log", options->data_dir);
+    if (raft_log_prefetch(path, PREFETCH_US) < options->lock_lease_ms * 1000ull / 4)
+        return 0;
+    snprintf(why, NODE_WHY_BYTES,
+             "reading the log takes so long that the node could lose its locks: repeat raftfsctl "
+             "restart, now that a part of it is cached, or stop and start the node");
+    return -ETIMEDOUT;
 }
 
 int node_preflight(const struct node_options *options, const struct handover *h,
@@ -54,6 +73,8 @@ int node_preflight(const struct node_options *options, const struct handover *h,
         status = datadir_continue(&dir, options->data_dir, options->name, -1, 0, why);
     if (status == 0)
         datadir_close(&dir);
+    if (status == 0 && !found.has_log_summary)
+        status = prefetch_log(options, why);
     return status;
 }
 
@@ -113,6 +134,7 @@ void node_save(struct node *n)
                                                                    : n->leases.iteration_us};
     handover_add(n->successor, HANDOVER_NODE, record);
     handover_add_text(n->successor, HANDOVER_TEXT_BOUND, n->bound_address);
+    array_append(&n->successor->records, n->log_summary.records.data, n->log_summary.records.bytes);
     store_save_orphans(n->store, n->successor);
     history_save(snapshots_history(n->snapshots), n->successor);
     if (n->mount)

@@ -137,6 +137,8 @@ struct raft_driver_start {
     uint32_t level;        /* the feature level that the state machine has reached */
     uint8_t voter_limit;   /* to be set in the configuration (voter_limit.c); 0: leave it */
     bool lease;            /* when leading, answer reads under a lease (core/lease.c) */
+    const struct handover *predecessor; /* these two as in raft_log_options */
+    struct handover *log_summary;
     void *ctx;
     /*
      * The log begins behind entry base_index, the state machine stands before it: brings it there,

@@ -267,6 +267,8 @@ int raft_driver_start(struct raft_driver *d, struct raft_driver_start *start,
     struct raft_log_options options = {.dir = start->log_dir,
                                        .incarnation = d->identity.id,
                                        .pushed = true,
+                                       .predecessor = start->predecessor,
+                                       .summary = start->log_summary,
                                        .ctx = d,
                                        .on_durable = raft_driver_on_durable,
                                        .on_space = raft_driver_on_space};

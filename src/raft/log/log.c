@@ -53,7 +53,8 @@ static int open_segments(struct raft_log *log, bool *torn, char why[RAFT_LOG_WHY
                  log->dir);
         status = -EUCLEAN;
     } else {
-        status = log_replay(log, numbers, count, torn, why);
+        if (!log_summary_restore(log, numbers, count))
+            status = log_replay(log, numbers, count, torn, why);
         log_want_spare(log);
     }
     memory_free(numbers);
@@ -163,6 +164,8 @@ void raft_log_close(struct raft_log *log)
     pthread_cond_signal(&log->keeper_wanted);
     pthread_mutex_unlock(&log->lock);
     pthread_join(log->keeper, NULL);
+    if (log->options.summary)
+        log_summary_save(log, log->options.summary);
     free_log(log);
 }
 

@@ -25,6 +25,7 @@ struct raft_entry {
     struct buf *payload; /* NULL for a no-op */
 };
 
+struct handover;
 struct raft_log;
 
 enum {
@@ -39,6 +40,9 @@ struct raft_log_options {
     uint32_t segment_bytes; /* 0: RAFT_LOG_SEGMENT_BYTES */
     uint32_t block_bytes;   /* 0: FORMAT_BLOCK_BYTES; a multiple of the sector, and no larger */
     bool pushed;            /* raft_log_push() begins to write, not raft_log_submit() */
+    /* For a restart in place (summary.c); either may be NULL. */
+    const struct handover *predecessor; /* read by raft_log_open() only */
+    struct handover *summary;           /* raft_log_close() adds to it */
     void *ctx;
     /*
      * All writes up to write_id are durable. Never called for a write that failed: a failed write
@@ -97,6 +101,12 @@ bool raft_log_find_tail(const struct raft_log_options *options, struct raft_log_
  */
 int raft_log_cut_tail(const char *dir, const struct raft_log_tail *tail,
                       char why[RAFT_LOG_WHY_BYTES]);
+
+/*
+ * Reads a log that another process has open into the page cache, for about most_us at the longest.
+ * Returns an estimate of the time that reading the rest would take.
+ */
+uint64_t raft_log_prefetch(const char *dir, uint64_t most_us);
 
 /*
  * Before raft_log_open(): a start needs some room, too. Where the disk has next to none, the files

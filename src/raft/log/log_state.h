@@ -83,7 +83,7 @@ struct raft_log {
 
     uint64_t keeper_reported_us; /* the keeper thread's own */
 
-    /* Configurations found by recovery, oldest first. */
+    /* Configurations that the log holds, oldest first; the writer thread's, once it runs. */
     struct raft_entry *configs;
     uint32_t config_count;
     uint32_t config_capacity;
@@ -111,8 +111,22 @@ int log_replay(struct raft_log *log, const uint64_t *numbers, uint32_t count, bo
 bool log_replay_to_tail(struct raft_log *log, const uint64_t *numbers, uint32_t count,
                         struct raft_log_tail *tail);
 
+/* Takes over the payload's reference. */
+void log_add_config(struct raft_log *log, uint64_t index, uint64_t term, struct buf *payload);
+
 /* Of the configurations found, drops those at `from` and behind it. */
 void log_forget_configs(struct raft_log *log, uint64_t from);
+
+/* ---- summary.c ---- */
+
+/* Under the lock: these jobs are durable. */
+void log_follow_configs(struct raft_log *log, const struct log_job *jobs);
+
+/* Once the threads have ended. */
+void log_summary_save(struct raft_log *log, struct handover *h);
+
+/* In place of log_replay(). False: there is no summary that fits, and nothing was changed. */
+bool log_summary_restore(struct raft_log *log, const uint64_t *numbers, uint32_t count);
 
 /* ---- roll.c ---- */
 

@@ -44,16 +44,14 @@ void log_forget_configs(struct raft_log *log, uint64_t from)
         buf_unref(log->configs[--log->config_count].payload);
 }
 
-static void note_config(struct raft_log *log, const struct format_record *r, const uint8_t *payload)
+void log_add_config(struct raft_log *log, uint64_t index, uint64_t term, struct buf *payload)
 {
     if (log->config_count == log->config_capacity) {
         log->config_capacity = log->config_capacity ? 2 * log->config_capacity : 8;
         log->configs = memory_realloc(log->configs, log->config_capacity * sizeof(*log->configs));
     }
-    log->configs[log->config_count++] = (struct raft_entry){.index = r->index,
-                                                            .term = r->term,
-                                                            .kind = RAFT_ENTRY_CONFIG,
-                                                            .payload = buf_copy(payload, r->bytes)};
+    log->configs[log->config_count++] = (struct raft_entry){
+        .index = index, .term = term, .kind = RAFT_ENTRY_CONFIG, .payload = payload};
 }
 
 /* ---- Records ---- */
@@ -73,7 +71,7 @@ static void on_entry(struct replay *p, const struct format_record *r, const stru
     }
     log_index_append(&log->index, r->term, place);
     if (r->kind == RAFT_ENTRY_CONFIG)
-        note_config(log, r, payload);
+        log_add_config(log, r->index, r->term, buf_copy(payload, r->bytes));
 }
 
 static void on_truncation(struct replay *p, uint64_t from)

@@ -184,7 +184,8 @@ static void log_build_batch(struct raft_log *log, const struct log_job *jobs, ui
     batch->chain = format.chain;
 }
 
-static void log_finish_batch(struct raft_log *log, const struct log_batch *batch)
+static void log_finish_batch(struct raft_log *log, const struct log_job *jobs,
+                             const struct log_batch *batch)
 {
     uint64_t now_us = clock_mono_us();
     pthread_mutex_lock(&log->lock);
@@ -209,6 +210,7 @@ static void log_finish_batch(struct raft_log *log, const struct log_batch *batch
     log->batch_bytes += batch->sectors * FORMAT_SECTOR_BYTES;
     log->queued_bytes -= batch->job_bytes;
     log_want_spare(log);
+    log_follow_configs(log, jobs);
     pthread_mutex_unlock(&log->lock);
     log->next_batch++;
     log->chain = batch->chain;
@@ -234,7 +236,7 @@ static bool write_jobs(struct raft_log *log, struct log_job *jobs, uint64_t stre
     log_build_batch(log, jobs, padded_sectors(log, sectors), &batch);
     if (!write_batch(log, batch.sectors))
         return false;
-    log_finish_batch(log, &batch);
+    log_finish_batch(log, jobs, &batch);
     if (batch.last_id)
         log->options.on_durable(log->options.ctx, batch.last_id);
     return true;
