@@ -156,6 +156,9 @@ struct backend {
     /* Whether a command may have COMMAND_MORE_ENDS. NULL: the store's feature level tells. */
     bool (*offers_many_ends)(void *ctx);
 
+    /* When a small change was last seen on its way (base/bulk.h). NULL: that is not known. */
+    uint64_t (*small_change_us)(void *ctx);
+
     /* As store_find_lock(), on any thread. NULL: the store has the locks. */
     int (*find_lock)(void *ctx, const struct command *lock, struct store_lock *found);
 

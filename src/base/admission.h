@@ -12,6 +12,7 @@
  *                  This bounds how long another sender's command queues in the log.
  *     the debt     The time for which its commands did occupy the thread is paid for, by twice as
  *                  much. This leaves half to others. An account in debt has one ticket at a time.
+ *                  The time in flight of large commands may count too (bulk.h).
  *     the total    Heavy tickets of all accounts weigh at most two windows, since one user may have
  *                  many IDs. Accounts take turns.
  *

@@ -12,6 +12,7 @@
 
 #include "base/clock.h"
 #include "client/client_state.h"
+#include "store/apply/work.h"
 #include "store/tables/tree.h"
 
 static struct backend_barrier *first_of(const struct queue *q)
@@ -188,7 +189,16 @@ static void cancel_barrier(void *ctx, struct backend_barrier *barrier)
 
 static void submit_change(void *ctx, struct backend_change *change)
 {
-    changes_submit(((struct client *)ctx)->session.changes, change);
+    struct client *c = ctx;
+    if (work_is_small_change(change->command))
+        c->session.small_change_us = clock_mono_us();
+    changes_submit(c->session.changes, change);
+}
+
+/* Only its own. The member charges it for those of others (node/clients/commands.c). */
+static uint64_t small_change_us(void *ctx)
+{
+    return ((const struct client *)ctx)->session.small_change_us;
 }
 
 static void cancel_change(void *ctx, struct backend_change *change)
@@ -296,6 +306,7 @@ struct backend client_backend(struct client *c)
                             .cancel_change = cancel_change,
                             .cancel_order = cancel_order,
                             .session = session,
+                            .small_change_us = small_change_us,
                             .offers_many_ends = offers_many_ends,
                             .find_lock = session_find_lock,
                             .status_text = status_text,

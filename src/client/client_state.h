@@ -128,6 +128,7 @@ struct client_session {
     uint64_t lease_us;
     struct list lock_queries;
     uint64_t last_query;
+    uint64_t small_change_us; /* when the last one was submitted */
 };
 
 struct client {

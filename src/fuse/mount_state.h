@@ -33,6 +33,7 @@
 #include "fuse/request/allowance.h"
 #include "fuse/request/hooks.h"
 #include "fuse/request/op_stats.h"
+#include "fuse/request/pacing.h"
 #include "fuse/request/timer.h"
 #include "fuse/request/walk.h"
 #include "fuse/request/watchdog.h"
@@ -80,6 +81,7 @@ struct mount {
     struct op_stats op_stats;
     struct watchdog watchdog;
     struct allowances allowances;
+    struct pacing pacing;
     struct map senders; /* request/share.c's */
 
     uint32_t running;       /* requests not yet answered, changes not yet settled */

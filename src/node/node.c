@@ -32,6 +32,7 @@
 #include "node/node_state.h"
 #include "node/repair/damage.h"
 #include "node/restart/node_handover.h"
+#include "store/apply/work.h"
 #include "store/snapshot/evict.h"
 
 /* ---- What the driver says ---- */
@@ -48,11 +49,14 @@ static void on_appended(void *ctx, uint64_t restart_index, const struct raft_ent
     struct node *n = ctx;
     struct command command;
     uint32_t groups[COMMAND_MAX_GROUPS];
+    uint64_t now_us = clock_mono_us();
     lock_entries_note_unseen(&n->lock_checks.entries, restart_index);
     for (const struct raft_entry *e = entries; e < entries + count; e++) {
         bool is_command = e->kind == RAFT_ENTRY_COMMAND && e->payload &&
                           command_decode(&command, groups, e->payload->data, e->payload->bytes);
         lock_entries_note(&n->lock_checks.entries, e->index, is_command ? &command : NULL);
+        if (is_command && work_is_small_change(e->payload))
+            small_changes_note(&n->small_changes, command.session, now_us);
     }
 }
 

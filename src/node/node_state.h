@@ -8,6 +8,7 @@
 
 #include <uv.h>
 
+#include "base/bulk.h"
 #include "base/inbox.h"
 #include "base/list.h"
 #include "daemon/changes.h"
@@ -115,6 +116,7 @@ struct node {
     struct barriers *barriers;
     struct leases leases;
     struct lock_checks lock_checks;
+    struct small_changes small_changes; /* of all nodes, as they enter the log */
     struct expiring expiring;
     struct overdue overdue;
     struct applier *applier;

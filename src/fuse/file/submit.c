@@ -134,8 +134,11 @@ static void on_applied(struct backend_change *change, int status, const struct s
 {
     struct submission *s = map_entry(change, struct submission, change);
     struct mount *m = s->mount;
+    bool is_large = status == 0 && s->command->bytes >= BULK_BYTES;
+    uint64_t charge_us = is_large ? pacing_charge(m, change->asked_us) : 0;
     if (s->options.request) {
         m->changing--;
+        s->options.request->flight_charge_us = charge_us;
         s->options.request->wait = REQUEST_RUNS;
     }
     if (status < 0 || s->fault == SUBMIT_FAULT_LANDS) {

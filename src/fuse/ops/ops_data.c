@@ -246,6 +246,20 @@ void op_read(fuse_req_t req, fuse_ino_t nodeid, size_t bytes, off_t offset,
 
 static void write_start(struct request *r);
 
+/*
+ * Unlocks wait for writeback, so it is not paced. A rewrite pauses only in the first half of the
+ * time that it may last.
+ */
+static void reply_written(struct request *r)
+{
+    const struct rewriter *w = &r->handle->rewriter;
+    uint32_t age_ms = rewrite_is_active(w->state) ? w->age_ms : 0;
+    if (r->fi.writepage || r->bytes < BULK_BYTES || age_ms >= PACING_LONGEST_MS)
+        request_reply_written(r);
+    else
+        pacing_reply_written(r, PACING_LONGEST_MS - age_ms);
+}
+
 static void written(struct request *r, int status, const struct store_result *result)
 {
     const struct data_request *op = data_of(r);
@@ -264,7 +278,7 @@ static void written(struct request *r, int status, const struct store_result *re
     else if (status < 0)
         request_reply(r, status);
     else
-        coherence_await(op->io, r, request_reply_written);
+        coherence_await(op->io, r, reply_written);
 }
 
 /* An append lands at the size that the kernel knows, or later. A truncation changes every byte. */

@@ -128,6 +128,7 @@ struct request {
     request_fn *unreached;       /* no quorum answers the barrier; NULL: it fails */
     request_fn *after_fallback;  /* `then` of fallback_read() */
     request_changed_fn *changed; /* the change is applied, or has failed */
+    uint64_t flight_charge_us;   /* of its last command (pacing.h) */
     request_fn *cleanup;         /* runs when it is answered, however; NULL: nothing does */
 
     /* Signals. */

@@ -63,9 +63,13 @@ void txn_admission_end(struct txn_ticket *t, int status, const struct store_resu
         return;
     struct mount *m = t->request->mount;
     struct admission_control *accounts = &m->admission.accounts;
-    const struct work assumed = {.elapsed_us = t->ticket.weight * ASSUMED_US};
-    if (result ? result->work.cpu_us > 0 : status == -EINTR)
-        admission_charge(accounts, t->sender, result ? result->work : assumed, clock_mono_us());
+    struct work work = result ? result->work : (struct work){0};
+    if (!result && status == -EINTR)
+        work.elapsed_us = t->ticket.weight * ASSUMED_US;
+    if (result && t->request->flight_charge_us > work.elapsed_us) /* the flight includes the work */
+        work.elapsed_us = t->request->flight_charge_us;
+    if (work.elapsed_us > 0)
+        admission_charge(accounts, t->sender, work, clock_mono_us());
     admission_end(accounts, &t->ticket);
     if (admission_has_waiters(accounts))
         timer_start(&m->timers, &m->admission.poll, TIMER_NOW);

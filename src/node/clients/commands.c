@@ -6,7 +6,8 @@
  *
  * An account is a credential's, and a command stays in flight when its connection ends. So neither
  * connecting nor starting again gains a client anything. Every member sees all results, and charges
- * their work whichever member has relayed the command.
+ * their work whichever member has relayed the command. That member also charges a large one's time
+ * in flight, if other nodes' small changes have waited meanwhile (base/bulk.h).
  */
 #include <stdio.h>
 
@@ -35,6 +36,7 @@ struct relayed {
     /* In flight. */
     struct map_link by_number;
     uint64_t sent_tick;
+    uint64_t large_sent_us; /* 0: it is not large */
 };
 
 static struct relayed *relayed_at(struct list_link *link)
@@ -78,6 +80,7 @@ static void send_on(struct server *s, struct relayed *r)
 {
     struct buf *command = stop_waiting(r);
     r->sent_tick = s->tick;
+    r->large_sent_us = command->bytes >= BULK_BYTES ? clock_mono_us() : 0;
     list_push_back(&s->in_flight, &r->link);
     map_insert(&s->in_flight_numbers, number_of(r->session, r->seq), &r->by_number);
     s->propose(s->ctx, r->session, r->seq, command);
@@ -124,13 +127,22 @@ void commands_pump(struct server *s)
 /* ---- In flight ---- */
 
 /* Of the bits in `mask`. A result must match whole, or a cheap command could pass for another. */
-static void land(struct server *s, uint64_t session, uint64_t seq, uint64_t mask)
+static struct relayed *find_in_flight(struct server *s, uint64_t session, uint64_t seq,
+                                      uint64_t mask)
 {
     struct map_link *link = map_find(&s->in_flight_numbers, number_of(session, seq));
     while (link && (map_entry(link, struct relayed, by_number)->seq & mask) != seq)
         link = map_next(link);
-    if (link)
-        drop(s, map_entry(link, struct relayed, by_number));
+    return map_entry(link, struct relayed, by_number);
+}
+
+static void charge_flight(struct server *s, const struct relayed *r, uint64_t small_change_us)
+{
+    uint64_t now_us = clock_mono_us();
+    uint64_t charge_us = bulk_meter_land(&s->bulk, r->large_sent_us, small_change_us, now_us);
+    if (charge_us)
+        admission_charge(&s->admission, r->credential, (struct work){.elapsed_us = charge_us},
+                         now_us);
 }
 
 /* The commands of a credential's earlier sessions do nothing any more, and have no results. */
@@ -141,19 +153,25 @@ static void note_session(struct server *s, uint64_t credential, uint64_t session
             drop(s, relayed_at(link));
 }
 
-void commands_note_result(struct server *s, const struct store_result *result)
+void commands_note_result(struct server *s, const struct store_result *result,
+                          uint64_t small_change_us)
 {
+    struct relayed *r = find_in_flight(s, result->session, result->seq, UINT64_MAX);
     if (result->work.cpu_us && store_is_credential(result->author))
         admission_charge(&s->admission, result->author, result->work, clock_mono_us());
-    if (result->seq)
-        land(s, result->session, result->seq, UINT64_MAX);
-    else if (result->incarnation && result->status == 0)
+    if (r && r->large_sent_us)
+        charge_flight(s, r, small_change_us);
+    if (r)
+        drop(s, r);
+    else if (result->seq == 0 && result->incarnation && result->status == 0)
         note_session(s, result->incarnation, result->session);
 }
 
 void commands_note_declined(struct server *s, uint64_t session, uint32_t seq)
 {
-    land(s, session, seq, UINT32_MAX);
+    struct relayed *r = find_in_flight(s, session, seq, UINT32_MAX);
+    if (r)
+        drop(s, r);
 }
 
 void commands_forget_in_flight(struct server *s)

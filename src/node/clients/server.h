@@ -26,6 +26,7 @@
 #include <pthread.h>
 
 #include "base/admission.h"
+#include "base/bulk.h"
 #include "base/inbox.h"
 #include "base/list.h"
 #include "base/map.h"
@@ -207,6 +208,7 @@ struct server {
     struct admission_control admission;
     struct list in_flight; /* commands */
     struct map in_flight_numbers;
+    struct bulk_meter bulk;
     uint64_t overload_reported_us;
 
     struct list dirty;
@@ -310,7 +312,8 @@ void commands_drop_waiting(struct connection *c);
 void commands_pump(struct server *s);
 void commands_tick(struct server *s);
 
-void commands_note_result(struct server *s, const struct store_result *result);
+void commands_note_result(struct server *s, const struct store_result *result,
+                          uint64_t small_change_us);
 void commands_note_declined(struct server *s, uint64_t session, uint32_t seq);
 void commands_forget_in_flight(struct server *s); /* their results may never come */
 

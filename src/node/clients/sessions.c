@@ -345,7 +345,6 @@ bool sessions_receive(struct connection *c, uint8_t type, struct bytes_reader *b
 void sessions_note_result(struct server *s, const struct store_result *result)
 {
     struct connection *c = result->seq ? find_session(s, result->session) : NULL;
-    commands_note_result(s, result);
     if (result->incarnation)
         on_session(s, result);
     if (c) {

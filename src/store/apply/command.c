@@ -380,6 +380,11 @@ bool command_takes_lock(const struct buf *command)
     return op == COMMAND_LOCK || op == COMMAND_AWAIT_LOCK || op == COMMAND_RESUME_WAIT;
 }
 
+bool command_only_ends_rewrites(const struct buf *command)
+{
+    return command->bytes > AT_OP && command->data[AT_OP] == COMMAND_END_REWRITE;
+}
+
 struct command command_lock_query(const struct command *lock)
 {
     return (struct command){.op = COMMAND_LOCK,

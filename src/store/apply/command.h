@@ -311,6 +311,8 @@ int command_refusal(enum command_op op, uint32_t level);
 bool command_frees_space(const struct buf *command);
 bool command_takes_lock(const struct buf *command);
 
+bool command_only_ends_rewrites(const struct buf *command);
+
 /* Of a lock command, the LOCK that store_find_lock() needs. It has no pointers. */
 struct command command_lock_query(const struct command *lock);
 

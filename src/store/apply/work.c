@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "store/apply/work.h"
 
+#include "base/bulk.h"
 #include "base/clock.h"
 #include "base/level.h"
 #include "store/apply/operations.h"
@@ -71,6 +72,11 @@ uint64_t work_weight_for_client(const struct command *c, uint32_t level)
                                             : c->data_bytes / DATA_BYTES;
     weight += (uint64_t)command_end_count(c) * CHANGE;
     return weight > least ? weight : least;
+}
+
+bool work_is_small_change(const struct buf *command)
+{
+    return command->bytes < BULK_BYTES && !command_only_ends_rewrites(command);
 }
 
 bool work_is_measured(const struct command *c)

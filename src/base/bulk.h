@@ -1,0 +1,58 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * bulk.h - what a large command costs the small changes that wait behind it.
+ *
+ * A large command occupies links, log and store of every member, and no rule measures that. So its
+ * *time in flight* counts as work (admission.h), but only if a small change has entered the log
+ * meanwhile. A writer that has the cluster to itself is never charged: its own small changes, such
+ * as a rename, come between its large ones. Time that several large commands share counts once.
+ *
+ * Pure. Each struct is one thread's.
+ */
+#ifndef RAFTFS_BASE_BULK_H
+#define RAFTFS_BASE_BULK_H
+
+#include <stdint.h>
+
+enum {
+    BULK_BYTES = 128 * 1024,          /* a command of this size is large */
+    BULK_MOST_CHARGE_US = 250 * 1000, /* a longer flight is more likely an election than work */
+};
+
+/* When small changes were last seen. All zero at first. */
+struct small_changes {
+    uint64_t last_us;
+    uint64_t last_session;
+    uint64_t other_us; /* of any session but that one */
+};
+
+static inline void small_changes_note(struct small_changes *s, uint64_t session, uint64_t now_us)
+{
+    if (session != s->last_session)
+        s->other_us = s->last_us;
+    s->last_session = session;
+    s->last_us = now_us;
+}
+
+static inline uint64_t small_changes_of_others_us(const struct small_changes *s, uint64_t session)
+{
+    return session == s->last_session ? s->other_us : s->last_us;
+}
+
+/* All zero at first. */
+struct bulk_meter {
+    uint64_t landed_us; /* the last large command */
+};
+
+/* A large command has its result. Returns its charge, given the time of the last small change. */
+static inline uint64_t bulk_meter_land(struct bulk_meter *meter, uint64_t sent_us,
+                                       uint64_t small_us, uint64_t now_us)
+{
+    uint64_t flight_us = now_us - (sent_us > meter->landed_us ? sent_us : meter->landed_us);
+    meter->landed_us = now_us;
+    if (small_us < sent_us)
+        return 0;
+    return flight_us < BULK_MOST_CHARGE_US ? flight_us : BULK_MOST_CHARGE_US;
+}
+
+#endif

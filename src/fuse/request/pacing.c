@@ -1,0 +1,63 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/request/pacing.h"
+
+#include "base/clock.h"
+#include "base/memory.h"
+#include "fuse/request/request.h"
+
+enum { POLL_US = 10 * 1000 }; /* a smaller debt is carried forward */
+
+/* Its request counts as running, so a stop or a restart waits for the next poll. */
+struct held_reply {
+    struct timer poll;
+    struct request *request;
+    uint64_t until_us;
+};
+
+uint64_t pacing_charge(struct mount *m, uint64_t sent_us)
+{
+    const struct backend *backend = m->backend;
+    uint64_t small_us = backend->small_change_us ? backend->small_change_us(backend->ctx) : 0;
+    return bulk_meter_land(&m->pacing.meter, sent_us, small_us, clock_mono_us());
+}
+
+static bool must_wait(const struct request *r, uint64_t until_us)
+{
+    const struct mount *m = r->mount;
+    uint64_t next_poll_us = clock_mono_us() + POLL_US;
+    return next_poll_us <= m->pacing.paid_us && next_poll_us <= until_us && !m->leaving &&
+           !m->channel.paused;
+}
+
+static void on_poll(struct timer *timer)
+{
+    struct held_reply *held = map_entry(timer, struct held_reply, poll);
+    struct request *r = held->request;
+    if (must_wait(r, held->until_us)) {
+        timer_start(&r->mount->timers, timer, TIMER_10_MS);
+        return;
+    }
+    memory_free(held);
+    request_reply_written(r);
+}
+
+/* The flight itself pays one half of its price. */
+static void add_debt(struct pacing *pacing, uint64_t charge_us, uint64_t now_us)
+{
+    uint64_t from_us = pacing->paid_us > now_us - charge_us ? pacing->paid_us : now_us - charge_us;
+    uint64_t paid_us = from_us + 2 * charge_us, most_us = now_us + PACING_LONGEST_MS * 1000ull;
+    pacing->paid_us = paid_us < most_us ? paid_us : most_us;
+}
+
+void pacing_reply_written(struct request *r, uint32_t most_ms)
+{
+    uint64_t now_us = clock_mono_us(), until_us = now_us + most_ms * 1000ull;
+    add_debt(&r->mount->pacing, r->flight_charge_us, now_us);
+    if (!must_wait(r, until_us)) {
+        request_reply_written(r);
+        return;
+    }
+    struct held_reply *held = memory_alloc(sizeof(*held));
+    *held = (struct held_reply){.poll.expired = on_poll, .request = r, .until_us = until_us};
+    timer_start(&r->mount->timers, &held->poll, TIMER_10_MS);
+}
