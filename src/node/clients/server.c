@@ -118,11 +118,28 @@ static void on_batch_end(uv_timer_t *timer)
     (void)timer;
 }
 
+/*
+ * A client shows nothing of a rewrite before its end, which is a record of its own. If the first
+ * record left at once, the second would wait for a whole batch. So the first one waits instead.
+ */
+static bool awaits_end(struct server *s)
+{
+    if (!s->has_unpushed)
+        uv_timer_start(&s->end_wait, on_batch_end, BATCH_MS, 0);
+    s->has_unpushed = true;
+    list_for_each_entry (const struct volume, v, &s->dirty, dirty)
+        if (!v->is_partial)
+            return false;
+    return uv_is_active((uv_handle_t *)&s->end_wait);
+}
+
 /* The first change after a pause leaves at once; a busy volume costs 100 messages a second. */
 static void push_changes(struct server *s)
 {
-    if (list_is_empty(&s->dirty) || uv_is_active((uv_handle_t *)&s->batch))
+    if (list_is_empty(&s->dirty) || awaits_end(s) || uv_is_active((uv_handle_t *)&s->batch))
         return;
+    s->has_unpushed = false;
+    uv_timer_stop(&s->end_wait);
     for (struct volume *v; (v = list_entry(list_pop_front(&s->dirty), struct volume, dirty));)
         list_for_each_entry (struct connection, c, &v->connections, of_volume)
             server_schedule(c);
@@ -203,6 +220,7 @@ void server_init(struct server *s, int listener)
     uv_idle_init(&s->loop, &s->rerun);
     uv_timer_init(&s->loop, &s->ticker);
     uv_timer_init(&s->loop, &s->batch);
+    uv_timer_init(&s->loop, &s->end_wait);
     uv_timer_init(&s->loop, &s->rest);
     s->accepting.data = s->iteration_end.data = s->ticker.data = s;
     list_init(&s->handshakes);
@@ -249,6 +267,7 @@ void server_stop(struct server *s)
     uv_close((uv_handle_t *)&s->rerun, NULL);
     uv_close((uv_handle_t *)&s->ticker, NULL);
     uv_close((uv_handle_t *)&s->batch, NULL);
+    uv_close((uv_handle_t *)&s->end_wait, NULL);
     uv_close((uv_handle_t *)&s->rest, NULL);
     uv_unref((uv_handle_t *)&s->inbox.wake);
 }

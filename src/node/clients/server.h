@@ -83,6 +83,7 @@ struct volume {
     uint64_t stamp;   /* as store_volume.stamp */
     uint64_t outside; /* log entries that are known to lie between two of its changes */
     uint64_t listed;
+    bool is_partial; /* its last change has left a rewrite open */
     struct list connections;
     struct list_link dirty; /* in server->dirty: its connections have not been told */
 
@@ -182,7 +183,9 @@ struct server {
     uv_prepare_t iteration_end;
     uv_idle_t rerun;
     uv_timer_t ticker;
-    uv_timer_t batch; /* active: changes wait to be pushed together */
+    uv_timer_t batch;    /* active: changes wait to be pushed together */
+    uv_timer_t end_wait; /* active: they may wait for the end of a rewrite */
+    bool has_unpushed;   /* that timer was started for the changes that wait now */
     uint64_t tick;
     bool stopping;
 

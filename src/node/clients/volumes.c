@@ -139,8 +139,10 @@ void served_volumes_advance(struct server *s, struct volume *v, uint64_t changed
 void served_volumes_note_change(struct server *s, const struct store_volume_change *change)
 {
     struct volume *v = served_volumes_find(s, change->volume);
-    if (v)
+    if (v) {
         v->outside += change->index - change->previous - 1;
+        v->is_partial = change->marks > 0;
+    }
     if (v && change->record && change->record->bytes <= FEED_RECORD_BYTES)
         add_record(s, v, change);
     if (v)
