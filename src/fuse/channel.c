@@ -24,6 +24,8 @@ static void process(struct mount *m, const struct fuse_buf *buf)
     share_note_sender(m, (pid_t)m->channel.request->pid);
     m->op_stats.opcode = m->channel.request->opcode;
     m->channel.requests++;
+    if (m->op_stats.opcode == FUSE_GETATTR)
+        relay_note_caller(&m->relay, (pid_t)m->channel.request->pid, m->op_stats.woken_us);
     fuse_session_process_buf(m->session, buf);
 }
 

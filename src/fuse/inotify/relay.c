@@ -17,11 +17,13 @@
 
 enum {
     SCANNING_SHARE = 200, /* one part of the time in so many */
+    PROBING_SHARE = 200,
     REPLAYING_SHARE = 10,
     EVICTING_SHARE = 10,
     SORTING_US = 1000,                /* changes that come within that time are sorted together */
     QUIET_US = 20 * 1000,             /* without a change: a replay then delays no writer */
     SCAN_AGAIN_US = 1000 * 1000,      /* for watches that have ended */
+    PROBE_AGAIN_US = 100 * 1000,      /* at the earliest, to save up for a scan */
     RETRY_US = 100 * 1000,            /* after the store has failed */
     KEEP_PATHS_US = 60 * 1000 * 1000, /* `inotifywait` in a loop has no watch in between */
 };
@@ -61,8 +63,10 @@ void relay_changes(struct relay *relay, const struct store_change *changes, uint
         struct store_change queued = *c;
         queued.partial = c->partial || c->unclosed; /* from here on: a close will follow */
         add_or_lose(&relay->queue, &queued, &relay->lost_after);
-        if (relay->sleeps)
+        bool probes = !relay->probe_is_due && recent_callers_any(&relay->callers, relay->probed_us);
+        if (relay->sleeps || probes)
             pthread_cond_signal(&relay->added);
+        relay->probe_is_due = relay->probe_is_due || probes;
         relay->sleeps = false;
     }
     pthread_mutex_unlock(&relay->lock);
@@ -271,17 +275,29 @@ static void end_stale_watches(struct mount *m)
     array_free(&stale);
 }
 
+/* Recent callers are about to be looked at. Returns when that was last done. */
+static uint64_t begin_probe(struct relay *relay)
+{
+    pthread_mutex_lock(&relay->lock);
+    uint64_t last_us = relay->probed_us;
+    relay->probed_us = clock_mono_us();
+    relay->probe_is_due = false;
+    pthread_mutex_unlock(&relay->lock);
+    return last_us;
+}
+
 /*
  * New watches count for what has changed since the previous scan. By the wall clock, each moment
  * without a processor would delay the next scan 200 times as long.
  */
-static void scan(struct mount *m)
+static void scan(struct mount *m, struct budget *budget)
 {
     struct relay *relay = &m->relay;
     struct store_change change;
     uint64_t begun_us = clock_thread_us();
     relay->scanned_us = clock_mono_us();
     relay->scanned_index = store_applied_index(m->store);
+    begin_probe(relay);
     watches_scan(&relay->watches);
     m->op_stats.inotify_watches = relay->watches.inodes.count;
     if (has_watches(relay))
@@ -291,7 +307,7 @@ static void scan(struct mount *m)
     if (relay->all_missed_after != NONE_LOST)
         end_stale_watches(m);
     coalesce_lost(m);
-    budget_spend(&relay->scanning, clock_thread_us() - begun_us + relay->watches.cpu_us);
+    budget_spend(budget, clock_thread_us() - begun_us + relay->watches.cpu_us);
     while (backlog_take(&relay->missed, &change))
         if (is_watched(relay, &change))
             add_due(m, &change);
@@ -301,6 +317,35 @@ static bool is_time_to_scan(struct relay *relay)
 {
     bool due = has_missed(relay) || clock_mono_us() - relay->scanned_us > SCAN_AGAIN_US;
     return due && budget_wait_us(&relay->scanning) == 0;
+}
+
+/* Under the lock. */
+static uint64_t probe_wait_us(struct relay *relay)
+{
+    if (!relay->probe_is_due)
+        return FOREVER;
+    uint64_t since_us = clock_mono_us() - relay->probed_us;
+    return since_us < PROBE_AGAIN_US ? PROBE_AGAIN_US - since_us : budget_wait_us(&relay->probing);
+}
+
+static bool is_time_to_probe(struct relay *relay)
+{
+    pthread_mutex_lock(&relay->lock);
+    bool is_time = probe_wait_us(relay) == 0;
+    pthread_mutex_unlock(&relay->lock);
+    return is_time;
+}
+
+static void probe(struct mount *m)
+{
+    struct relay *relay = &m->relay;
+    pid_t threads[RECENT_CALLERS];
+    uint64_t begun_us = clock_thread_us();
+    recent_callers_list(&relay->callers, begin_probe(relay), threads);
+    bool has_new = watches_probe(&relay->watches, threads);
+    budget_spend(&relay->probing, clock_thread_us() - begun_us + relay->watches.cpu_us);
+    if (has_new)
+        scan(m, &relay->probing);
 }
 
 /* ---- Replaying ---- */
@@ -335,7 +380,7 @@ static void replay_oldest(struct mount *m)
     if (!coalesced_take(&relay->coalesced, &change) && !backlog_take(&relay->due, &change))
         return;
     if (lacks_name(&change) && change.index > relay->scanned_index)
-        scan(m); /* it has bypassed `missed` */
+        scan(m, &relay->scanning); /* it has bypassed `missed` */
     replay_change(m, &change);
     budget_spend(&relay->replaying, clock_mono_us() - begun_us);
 }
@@ -355,7 +400,7 @@ static uint64_t idle_us(struct relay *relay)
         us = lower(us, budget_wait_us(&relay->scanning));
     if (news && has_watches(relay))
         us = lower(us, since_us < SORTING_US ? SORTING_US - since_us : 0);
-    return us;
+    return lower(us, probe_wait_us(relay));
 }
 
 /* Takes over the queue; false if the thread is to exit. */
@@ -386,13 +431,15 @@ static void *relay_thread(void *arg)
     struct backlog changes;
     uint64_t lost_after;
     if (has_due(relay))
-        scan(m); /* a successor knows no watches yet */
+        scan(m, &relay->scanning); /* a successor knows no watches yet */
     while (wait_for_work(relay, &changes, &lost_after)) {
         sort(m, &changes, lost_after);
         if (has_due(relay) && replay_wait_us(relay) == 0 && has_paths(m))
             replay_oldest(m);
         if (is_time_to_scan(relay))
-            scan(m);
+            scan(m, &relay->scanning);
+        else if (is_time_to_probe(relay))
+            probe(m);
     }
     replay_stop(relay);
     return NULL;
@@ -426,6 +473,7 @@ void relay_start(struct mount *m, bool read_only)
         replay_prepare_read_only(m->mountpoint);
     watches_init(&relay->watches, task->device_major, task->device_minor);
     budget_init(&relay->scanning, SCANNING_SHARE);
+    budget_init(&relay->probing, PROBING_SHARE);
     budget_init(&relay->replaying, REPLAYING_SHARE);
     budget_init(&relay->evicting, EVICTING_SHARE);
     relay->started = true;

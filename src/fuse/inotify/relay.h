@@ -7,7 +7,10 @@
  *                               +-> missed -> scan -----^ \-> overflow -> coalesced -> replay
  *
  * Watches are found by scanning /proc (watches.h), which is done only after a change that no known
- * watch covers. Changes carry their names from the store's index (store/tables/paths.h), which is
+ * watch covers. While scans have used up their time, the processes that have just used the mount
+ * are *probed* instead (recent_callers.h), and a new watch of theirs brings the next scan forward.
+ *
+ * Changes carry their names from the store's index (store/tables/paths.h), which is
  * built when the first change is due and released once nothing has been watched for a while.
  *
  * Nothing waits for the relay, but a replay may wait for a directory's lock, which a local change
@@ -60,6 +63,9 @@ struct relay {
     bool sleeps;         /* the thread is to be woken for a change */
     bool suspended;      /* the thread exits, and changes stay queued */
     bool closing;
+    bool probe_is_due;  /* a change has followed a recent caller */
+    uint64_t probed_us; /* when the last probe or scan began */
+    struct recent_callers callers;
     struct replay replay;
     _Atomic(pid_t) replayer; /* 0: there is none */
 
@@ -78,6 +84,7 @@ struct relay {
     uint64_t scanned_index; /* applied by then */
     uint64_t watched_us;    /* when a scan last found a watch */
     struct budget scanning;
+    struct budget probing; /* with the scans that it brings forward */
     struct budget replaying;
     struct budget evicting; /* in vain (evict.h) */
 };
@@ -86,6 +93,13 @@ struct relay {
 static inline bool relay_is_replayer(struct relay *relay, pid_t thread)
 {
     return thread > 0 && thread == atomic_load(&relay->replayer);
+}
+
+/* This thread has sent GETATTR. The loop. */
+static inline void relay_note_caller(struct relay *relay, pid_t thread, uint64_t now_us)
+{
+    if (!relay_is_replayer(relay, thread))
+        recent_callers_note(&relay->callers, thread, now_us);
 }
 
 /*

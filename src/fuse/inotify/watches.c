@@ -41,9 +41,14 @@ bool watches_inode(const struct watches *w, uint64_t ino)
     return map_find(&w->inodes, ino);
 }
 
+static bool is_in_tree(uint64_t ino)
+{
+    return ino != 0 && !nodeid_is_local(ino) && !nodeid_is_special(ino);
+}
+
 static void add_inode(struct watches *w, uint64_t ino)
 {
-    if (ino == 0 || nodeid_is_local(ino) || nodeid_is_special(ino))
+    if (!is_in_tree(ino))
         return;
     struct watch *watch = map_entry(map_find(&w->inodes, ino), struct watch, link);
     if (!watch) {
@@ -121,4 +126,49 @@ void watches_scan(struct watches *w)
     if (!is_done)
         map_for_each (link, &w->inodes)
             map_entry(link, struct watch, link)->is_new = false;
+}
+
+/* ---- Probing ---- */
+
+struct probe {
+    struct scan scan;
+    pid_t threads[RECENT_CALLERS];
+    bool *has_new;
+};
+
+static void probe_threads(struct inquiry *inquiry)
+{
+    struct probe *probe = (struct probe *)inquiry;
+    const uint64_t begun_us = clock_thread_us();
+    for (int i = 0; i < RECENT_CALLERS; i++)
+        if (probe->threads[i])
+            scan_process(&probe->scan, probe->threads[i]);
+    probe->scan.cpu_us = clock_thread_us() - begun_us;
+}
+
+static void on_probed(struct inquiry *inquiry, bool known)
+{
+    const struct probe *probe = (struct probe *)inquiry;
+    const struct scan *scan = &probe->scan;
+    scan->watches->cpu_us = known ? scan->cpu_us : 0;
+    for (size_t at = 0; known && at < scan->inos.bytes; at += sizeof(uint64_t)) {
+        uint64_t ino;
+        memcpy(&ino, scan->inos.data + at, sizeof(ino));
+        if (is_in_tree(ino) && !watches_inode(scan->watches, ino))
+            *probe->has_new = true;
+    }
+}
+
+bool watches_probe(struct watches *w, const pid_t threads[RECENT_CALLERS])
+{
+    bool has_new = false;
+    struct probe *probe = memory_alloc(sizeof(*probe));
+    *probe = (struct probe){
+        .scan = {.inquiry = {.ask = probe_threads, .answered = on_probed, .destroy = destroy_scan},
+                 .device = w->device,
+                 .watches = w},
+        .has_new = &has_new};
+    memcpy(probe->threads, threads, sizeof(probe->threads));
+    inquiry_run(&probe->scan.inquiry, INQUIRY_FOR_WATCHES);
+    return has_new;
 }

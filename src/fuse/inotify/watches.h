@@ -15,6 +15,7 @@
 #include <sys/types.h>
 
 #include "base/map.h"
+#include "fuse/inotify/recent_callers.h"
 
 struct watch {
     struct map_link link; /* by inode */
@@ -25,7 +26,7 @@ struct watch {
 struct watches {
     dev_t device; /* the mount's */
     struct map inodes;
-    uint64_t cpu_us; /* that the last scan took, on an inquiry's thread */
+    uint64_t cpu_us; /* that the last scan or probe took, on an inquiry's thread */
 };
 
 void watches_init(struct watches *w, unsigned major, unsigned minor);
@@ -33,6 +34,9 @@ void watches_free(struct watches *w);
 
 /* Scans all processes again. If /proc blocks, the watches stay as they were. */
 void watches_scan(struct watches *w);
+
+/* Whether one of these threads has a watch that the last scan has not found. */
+bool watches_probe(struct watches *w, const pid_t threads[RECENT_CALLERS]);
 
 bool watches_inode(const struct watches *w, uint64_t ino);
 
