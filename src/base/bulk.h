@@ -15,8 +15,8 @@
 #include <stdint.h>
 
 enum {
-    BULK_BYTES = 128 * 1024,          /* a command of this size is large */
-    BULK_MOST_CHARGE_US = 250 * 1000, /* a longer flight is more likely an election than work */
+    BULK_BYTES = 128 * 1024,           /* a command of this size is large */
+    BULK_MOST_CHARGE_US = 1000 * 1000, /* a longer flight is more likely an election than work */
 };
 
 /* When small changes were last seen. All zero at first. */

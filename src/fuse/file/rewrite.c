@@ -228,6 +228,14 @@ void rewrite_age_all(struct mount *m)
         handle->rewriter.age_ms = (uint32_t)stretched(LONGEST_MS);
 }
 
+uint64_t rewrite_spare_ms(const struct handle *handle)
+{
+    uint64_t half_ms = stretched(LONGEST_MS) / 2, age_ms = handle->rewriter.age_ms;
+    if (!rewrite_is_active(handle->rewriter.state))
+        return half_ms;
+    return age_ms < half_ms ? half_ms - age_ms : 0;
+}
+
 static bool is_idle(struct handle *handle)
 {
     struct rewriter *w = &handle->rewriter;

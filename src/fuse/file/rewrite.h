@@ -145,6 +145,9 @@ void rewrite_note_plain_change(struct mount *m, uint64_t ino, struct handle *han
 
 /* ---- Ending ---- */
 
+/* How long its writer may be held up. A rewrite keeps the second half of its time for itself. */
+uint64_t rewrite_spare_ms(const struct handle *handle);
+
 /* The handle is closed, or an ordinary stream from now on. */
 void rewrite_end(struct handle *handle);
 

@@ -246,18 +246,13 @@ void op_read(fuse_req_t req, fuse_ino_t nodeid, size_t bytes, off_t offset,
 
 static void write_start(struct request *r);
 
-/*
- * Unlocks wait for writeback, so it is not paced. A rewrite pauses only in the first half of the
- * time that it may last.
- */
+/* Unlocks wait for writeback, so it is not paced. */
 static void reply_written(struct request *r)
 {
-    const struct rewriter *w = &r->handle->rewriter;
-    uint32_t age_ms = rewrite_is_active(w->state) ? w->age_ms : 0;
-    if (r->fi.writepage || r->bytes < BULK_BYTES || age_ms >= PACING_LONGEST_MS)
+    if (r->fi.writepage || r->bytes < BULK_BYTES)
         request_reply_written(r);
     else
-        pacing_reply_written(r, PACING_LONGEST_MS - age_ms);
+        pacing_reply_written(r, rewrite_spare_ms(r->handle));
 }
 
 static void written(struct request *r, int status, const struct store_result *result)

@@ -45,11 +45,11 @@ static void on_poll(struct timer *timer)
 static void add_debt(struct pacing *pacing, uint64_t charge_us, uint64_t now_us)
 {
     uint64_t from_us = pacing->paid_us > now_us - charge_us ? pacing->paid_us : now_us - charge_us;
-    uint64_t paid_us = from_us + 2 * charge_us, most_us = now_us + PACING_LONGEST_MS * 1000ull;
+    uint64_t paid_us = from_us + 2 * charge_us, most_us = now_us + BULK_MOST_CHARGE_US;
     pacing->paid_us = paid_us < most_us ? paid_us : most_us;
 }
 
-void pacing_reply_written(struct request *r, uint32_t most_ms)
+void pacing_reply_written(struct request *r, uint64_t most_ms)
 {
     uint64_t now_us = clock_mono_us(), until_us = now_us + most_ms * 1000ull;
     add_debt(&r->mount->pacing, r->flight_charge_us, now_us);

@@ -20,8 +20,6 @@
 struct mount;
 struct request;
 
-enum { PACING_LONGEST_MS = 1000 };
-
 /* A mount's; all zero at first. */
 struct pacing {
     struct bulk_meter meter;
@@ -32,6 +30,6 @@ struct pacing {
 uint64_t pacing_charge(struct mount *m, uint64_t sent_us);
 
 /* Adds r->flight_charge_us to the debt, and answers the write within most_ms. */
-void pacing_reply_written(struct request *r, uint32_t most_ms);
+void pacing_reply_written(struct request *r, uint64_t most_ms);
 
 #endif
