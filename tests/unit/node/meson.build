@@ -11,6 +11,7 @@ node_tests = {
   'fetching': ['node/snapshot/fetching'],
   'health': ['node/status/clock_skew', 'node/status/health', 'node/status/stall_text'],
   'stall': ['daemon/stall'],
+  'lock_entries': ['node/requests/lock_entries'],
 }
 foreach name, units : node_tests
   sources = []

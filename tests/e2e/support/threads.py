@@ -1,0 +1,47 @@
+# SPDX-License-Identifier: MIT
+"""threads.py - stops one thread of a node, as a debugger does, while the others go on."""
+import contextlib
+import ctypes
+import os
+import time
+from collections.abc import Iterator
+
+import costs
+from cluster import PATIENCE_S, Node, Timeout
+
+PTRACE_DETACH, PTRACE_SEIZE, PTRACE_INTERRUPT = 17, 0x4206, 0x4207
+WAIT_ALL = 0x40000000
+FUTEX_WAIT_BITSET_PRIVATE, FUTEX_CLOCK_REALTIME = 0x89, 0x100
+
+libc = ctypes.CDLL(None, use_errno=True)
+
+
+def ptrace(request: int, thread: int) -> None:
+    if libc.ptrace(ctypes.c_long(request), ctypes.c_long(thread), None, None) < 0:
+        raise OSError(ctypes.get_errno(), f"ptrace of thread {thread}")
+
+
+def waits_for_condition(thread: int) -> bool:
+    with open(f"/proc/{thread}/syscall") as f:
+        words = f.read().split()
+    return len(words) > 3 and int(words[2], 16) & ~FUTEX_CLOCK_REALTIME == FUTEX_WAIT_BITSET_PRIVATE
+
+
+@contextlib.contextmanager
+def stopped_thread(node: Node, name: str, idle: bool = True) -> Iterator[None]:
+    """With `idle`, while it waits on a condition variable, and so holds no mutex."""
+    thread, end = int(costs.threads(node, name)[0].name), time.monotonic() + PATIENCE_S
+    while True:
+        ptrace(PTRACE_SEIZE, thread)
+        ptrace(PTRACE_INTERRUPT, thread)
+        os.waitpid(thread, WAIT_ALL)
+        if not idle or waits_for_condition(thread):
+            break
+        ptrace(PTRACE_DETACH, thread)
+        if time.monotonic() > end:
+            raise Timeout(f"the thread {name} of {node.name} is never idle")
+        time.sleep(0.01)
+    try:
+        yield
+    finally:
+        ptrace(PTRACE_DETACH, thread)
