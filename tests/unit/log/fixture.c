@@ -170,6 +170,8 @@ int fixture_try_open(struct fixture *f, bool create)
                                        .create = create,
                                        .segment_bytes = f->segment_bytes,
                                        .block_bytes = f->block_bytes,
+                                       .predecessor = f->predecessor,
+                                       .summary = f->summary,
                                        .ctx = f,
                                        .on_durable = on_durable,
                                        .on_space = on_space};

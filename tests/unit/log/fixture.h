@@ -49,6 +49,8 @@ struct fixture {
     char dir[FIXTURE_PATH_BYTES + 8]; /* top/log */
     uint32_t segment_bytes;
     uint32_t block_bytes; /* at first a sector, so that small segments hold many batches */
+    const struct handover *predecessor; /* these two go into the options */
+    struct handover *summary;
     struct raft_log *log;
     struct raft_log_recovered recovered; /* of the last open */
     char why[RAFT_LOG_WHY_BYTES];

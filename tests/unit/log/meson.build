@@ -16,6 +16,7 @@ log_tests = {
   'log': [[], [], 120],
   'recover': [[], [], 240],
   'space': [['disk.c'], wrapped, 120],
+  'summary': [[], [], 120],
 }
 foreach name, how : log_tests
   exe = executable('test-log-' + name, 'test_' + name + '.c', how[0], link_args: how[1],
