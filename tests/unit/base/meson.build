@@ -1,4 +1,4 @@
-foreach name : ['admission', 'duration', 'handover', 'inbox', 'list', 'report', 'spare_blocks', 'thread']
+foreach name : ['admission', 'bulk', 'duration', 'handover', 'inbox', 'list', 'report', 'spare_blocks', 'thread']
   exe = executable('test-base-' + name, 'test_' + name + '.c',
     include_directories: inc, link_with: base, dependencies: [cmocka, uv, threads])
   test('base-' + name, exe, suite: 'unit')
