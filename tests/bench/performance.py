@@ -59,6 +59,7 @@ builds of the daemon, and measure them in turns:
     tests/bench/changes.py OLD NEW         # each kind of small change
     tests/bench/pairs.py OLD NEW           # writes and reads, with their CPU time
     tests/bench/pairs.py etcd NEW          # the same beside etcd
+    tests/bench/delays.py reach OLD NEW    # a change to one client; or watch: a new watch's first event
     tests/bench/scrub.py RAFTFS            # a scrub's time and memory, and its cost to writers
 
 `raftfs-bench` (see its `--help`) measures any directory or etcd, and prints text or JSON."""
