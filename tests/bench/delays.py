@@ -82,13 +82,14 @@ def start(program: str, end: contextlib.ExitStack) -> Fleet:
 
 
 def main() -> int:
-    if len(sys.argv) not in (4, 5) or sys.argv[1] not in FIGURES or not "".join(["0", *sys.argv[4:]]).isdigit():
+    rounds = sys.argv[4] if sys.argv[4:] else "5"
+    if len(sys.argv) not in (4, 5) or sys.argv[1] not in FIGURES or not rounds.isdigit() or int(rounds) < 1:
         print(__doc__, file=sys.stderr)
         return 2
     took_ms: list[list[float]] = [[], []]
     with contextlib.ExitStack() as end:
         fleets = [start(program, end) for program in sys.argv[2:4]]
-        for turn in range(max(1, int(sys.argv[4])) if sys.argv[4:] else 5):
+        for turn in range(int(rounds)):
             for k in (0, 1) if turn % 2 else (1, 0):
                 took_ms[k].append(FIGURES[sys.argv[1]](fleets[k], turn) * 1000)
     for name, ms in zip(("old", "new"), took_ms):

@@ -38,6 +38,12 @@ def has_backlog(status):
     return int(status["commit_index"]) > int(status["applied_index"])
 
 
+def wait_applied(node):
+    """However long that takes, while the backlog shrinks."""
+    while has_backlog(status := node.status()):
+        node.wait("progress", lambda s: s["applied_index"] != status["applied_index"])
+
+
 @contextlib.contextmanager
 def backlog(writer, *nodes):
     with contextlib.ExitStack() as stack:
@@ -50,7 +56,7 @@ def backlog(writer, *nodes):
 
 
 def start(cluster, options):
-    """The leader and the two followers."""
+    """Returns the leader and the two followers."""
     cluster.start(3, options)
     for node in cluster.nodes:
         node.wait_level()
@@ -141,5 +147,6 @@ def test_locked_jobs_outlast_a_burst_of_transactions(fleet):
         assert [job.stdout.readline() for job in jobs] == ["ready\n"] * 2
         with concurrent.futures.ThreadPoolExecutor(24) as threads:
             list(threads.map(make_and_remove, range(24)))
-        fleet.wait_equal()
+        for node in fleet.nodes:
+            wait_applied(node)
         assert [(job.communicate("\n", PATIENCE_S)[1], job.returncode) for job in jobs] == [("", 0)] * 2
