@@ -6,6 +6,14 @@
 
 enum { STALLED_MS = 3000 }; /* beyond the core's longest adaptive timeout */
 enum { REFUSES_MS = 3000 }; /* a node without a leader asks at least twice in that time */
+enum { UNREADABLE_US = 60 * 1000 * 1000 };
+
+/* A leader that cannot read an entry for a member hands over, and then reads no more. */
+static bool is_log_unreadable(const struct raft_driver *d)
+{
+    return d->apply_unreadable ||
+           (d->unreadable_us && clock_mono_us() < d->unreadable_us + UNREADABLE_US);
+}
 
 raft_id raft_driver_leader(const struct raft_driver *d)
 {
@@ -122,7 +130,7 @@ struct raft_driver_status *raft_driver_status(struct raft_driver *d)
         .role = raft_role(d->core),
         .voter = self && (self->voter || self->voter_out),
         .quorum = raft_has_quorum(d->core, now_us),
-        .log_unreadable = d->apply_unreadable,
+        .log_unreadable = is_log_unreadable(d),
         .term = raft_term(d->core),
         .leader = raft_leader(d->core),
         .elections = raft_elections(d->core),
