@@ -3,10 +3,12 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <linux/fs.h>
 #include <linux/magic.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/resource.h>
@@ -14,6 +16,7 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
+#include "base/disk_watch.h"
 #include "base/report.h"
 
 /* Connections take the most: several hundred, if others open and do not use them. */
@@ -26,10 +29,18 @@ void file_sync_failed(const char *path, int status)
                  path, strerror(-status));
 }
 
+int file_try_sync(int fd, const char *path)
+{
+    struct disk_call call;
+    disk_call_begin(&call, path);
+    return disk_call_end(&call, fsync(fd) < 0 ? -errno : 0);
+}
+
 void file_sync(int fd, const char *path)
 {
-    if (fsync(fd) < 0)
-        file_sync_failed(path, -errno);
+    int status = file_try_sync(fd, path);
+    if (status < 0)
+        file_sync_failed(path, status);
 }
 
 int file_sync_dir(const char *path)
@@ -65,6 +76,32 @@ int file_write_all(int fd, const void *data, size_t bytes)
         done += (size_t)n;
     }
     return 0;
+}
+
+static int write_aside(const char *path, const void *data, size_t bytes)
+{
+    int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    if (fd < 0)
+        return -errno;
+    int status = file_write_all(fd, data, bytes);
+    if (status == 0 && fsync(fd) < 0)
+        status = -errno;
+    close(fd);
+    return status;
+}
+
+int file_replace(const char *dir, const char *name, const void *data, size_t bytes)
+{
+    char path[PATH_MAX], aside[PATH_MAX];
+    struct disk_call call;
+    if (snprintf(aside, sizeof(aside), "%s/%s.new", dir, name) >= PATH_MAX)
+        return -ENAMETOOLONG;
+    snprintf(path, sizeof(path), "%s/%s", dir, name);
+    disk_call_begin(&call, path);
+    int status = write_aside(aside, data, bytes);
+    if (status == 0 && rename(aside, path) < 0)
+        status = -errno;
+    return disk_call_end(&call, status < 0 ? status : file_sync_dir(dir));
 }
 
 void file_drop_cache(const char *path)

@@ -13,6 +13,9 @@
  */
 void file_sync_failed(const char *path, int status) __attribute__((noreturn));
 
+/* Syncs a file that is still being made. 0 or a negative errno. */
+int file_try_sync(int fd, const char *path);
+
 /* Syncs a file that is in use, or exits. */
 void file_sync(int fd, const char *path);
 
@@ -27,6 +30,12 @@ ssize_t file_load(const char *path, void *out, size_t bytes);
 
 /* Writes at the descriptor's position, also after a short count. 0 or a negative errno. */
 int file_write_all(int fd, const void *data, size_t bytes);
+
+/*
+ * Replaces the small file `dir`/`name` durably, by way of `name`.new. 0 or a negative errno; after
+ * a crash it has the old content or the new.
+ */
+int file_replace(const char *dir, const char *name, const void *data, size_t bytes);
 
 /* Drops a file's clean pages from the page cache, so that reads show what is on the disk. */
 void file_drop_cache(const char *path);

@@ -243,15 +243,5 @@ void cache_dir_load(const char *dir, struct cache_notes *notes)
 
 int cache_dir_save(const char *dir, const struct buf *encoded)
 {
-    char path[PATH_MAX], temporary[PATH_MAX];
-    cache_dir_path(dir, "client", path);
-    cache_dir_path(dir, "client.new", temporary);
-    int fd = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-    if (fd < 0)
-        return -errno;
-    int status = file_write_all(fd, encoded->data, encoded->bytes);
-    if (status == 0 && (fsync(fd) < 0 || rename(temporary, path) < 0))
-        status = -errno;
-    close(fd);
-    return status < 0 ? status : file_sync_dir(dir);
+    return file_replace(dir, "client", encoded->data, encoded->bytes);
 }

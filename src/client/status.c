@@ -9,6 +9,7 @@
 #include "base/build.h"
 #include "base/clock.h"
 #include "base/degraded.h"
+#include "base/disk_watch.h"
 #include "base/misconfig.h"
 #include "client/client_state.h"
 #include "daemon/exposition.h"
@@ -144,7 +145,7 @@ static void add_problem(const struct client *c, struct text *t)
     else if (stalls_of(c) & RAFT_STALL_READS)
         text_add(t, "reads stalled: no progress for over %d s. Check the disk of %s", STALL_S,
                  c->options->data_dir);
-    else if (degraded_describe(degraded))
+    else if (!disk_watch_describe(t, clock_mono_us()) && degraded_describe(degraded))
         text_add(t, "%s", degraded);
 }
 

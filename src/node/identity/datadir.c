@@ -34,18 +34,6 @@ static void path_in(const struct datadir *dir, const char *name, char out[PATH_B
     snprintf(out, PATH_BYTES, "%s/%s", dir->path, name);
 }
 
-static int write_synced(const char *path, const char *text, size_t bytes)
-{
-    int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-    if (fd < 0)
-        return -errno;
-    int status = file_write_all(fd, text, bytes);
-    if (status == 0 && fsync(fd) < 0)
-        status = -errno;
-    close(fd);
-    return status;
-}
-
 /* boot has 16 digits for some centuries: see write_in_place(). */
 static size_t put_text(const struct datadir *dir, char text[TEXT_BYTES])
 {
@@ -60,13 +48,8 @@ static size_t put_text(const struct datadir *dir, char text[TEXT_BYTES])
 
 int datadir_save(const struct datadir *dir)
 {
-    char text[TEXT_BYTES], path[PATH_BYTES], aside[PATH_BYTES];
-    path_in(dir, "identity", path);
-    path_in(dir, "identity.new", aside);
-    int status = write_synced(aside, text, put_text(dir, text));
-    if (status == 0 && rename(aside, path) < 0)
-        status = -errno;
-    return status < 0 ? status : file_sync_dir(dir->path);
+    char text[TEXT_BYTES];
+    return file_replace(dir->path, "identity", text, put_text(dir, text));
 }
 
 _Static_assert(DATADIR_PEERS_BYTES == 8192, "parse() limits it");

@@ -22,7 +22,6 @@ static void note_boot_id(struct node *n)
 {
     struct persisting *p = &n->persisting;
     p->boot_id_recorded = p->status == 0;
-    p->retry_us = clock_mono_us() + RETRY_US;
     if (p->boot_id_recorded)
         n->dir.boot = p->copy.boot;
     else if (!p->warned)
@@ -49,10 +48,15 @@ static void on_written(uv_work_t *work, int status)
     struct node *n = work->data;
     struct persisting *p = &n->persisting;
     p->writing = false;
+    if (p->status < 0)
+        p->retry_us = clock_mono_us() + RETRY_US;
     if (p->has_boot_id)
         note_boot_id(n);
     if (p->joins)
         note_joined(n);
+    else if (!p->has_boot_id && p->status < 0 && report_is_due(&p->reported_us))
+        report_warn("%s/identity cannot be updated: %s. Retrying", n->dir.path,
+                    strerror(-p->status));
     if (p->outdated)
         begin(n, false);
 }
@@ -80,8 +84,12 @@ void node_persist_identity(struct node *n)
 bool node_record_boot_id(struct node *n, uint64_t now_us, uint64_t *again_us)
 {
     struct persisting *p = &n->persisting;
-    if (p->boot_id_recorded)
+    if (p->boot_id_recorded) {
+        /* The next start would look for the members at their former addresses. */
+        if (!p->writing && p->status < 0 && now_us >= p->retry_us && n->fault == FAULT_NONE)
+            begin(n, false);
         return true;
+    }
     *again_us = p->warned && now_us < p->retry_us ? p->retry_us : UINT64_MAX;
     if (!p->writing && now_us >= p->retry_us && n->fault == FAULT_NONE &&
         raft_driver_leader(n->driver) != 0)

@@ -25,8 +25,9 @@ struct persisting {
     bool has_boot_id; /* the copy records this boot ID */
     bool boot_id_recorded;
     int status;
-    uint64_t retry_us; /* earliest retry of recording the boot ID */
-    bool warned;       /* of the failure to record it */
+    uint64_t retry_us;    /* earliest retry after a failure */
+    bool warned;          /* of the failure to record the boot ID */
+    uint64_t reported_us; /* any other failure */
 };
 
 /* Call after changing node->dir. */
@@ -34,7 +35,7 @@ void node_persist_identity(struct node *node);
 
 /*
  * Whether the boot ID is recorded, which opening a session requires. If not, starts recording it
- * once there is a leader, and sets when to call again.
+ * once there is a leader, and sets when to call again. Afterwards it retries a write that failed.
  */
 bool node_record_boot_id(struct node *node, uint64_t now_us, uint64_t *again_us);
 

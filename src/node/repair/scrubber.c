@@ -39,17 +39,12 @@ struct scrubber {
 
 /* ---- DIR/scrub ---- */
 
-static void record_path(const struct scrubber *s, const char *suffix, char path[PATH_MAX])
-{
-    snprintf(path, PATH_MAX, "%s/scrub%s", s->options.data_dir, suffix);
-}
-
 /* A record of another incarnation is about a store that was quarantined. */
 static void load(struct scrubber *s)
 {
     char path[PATH_MAX], incarnation[24], name[24], ended[24], duration[24];
     s->state.result = SCRUB_RESULT_NEVER;
-    record_path(s, "", path);
+    snprintf(path, sizeof(path), "%s/scrub", s->options.data_dir);
     FILE *file = fopen(path, "re");
     int fields = file ? fscanf(file, "incarnation %23s result %23s ended %23s duration_ms %23s",
                                incarnation, name, ended, duration)
@@ -71,20 +66,13 @@ static void load(struct scrubber *s)
 
 static int write_record(const struct scrubber *s, const struct scrub_state *state)
 {
-    char path[PATH_MAX], new_path[PATH_MAX];
-    record_path(s, "", path);
-    record_path(s, ".new", new_path);
-    FILE *file = fopen(new_path, "we");
-    if (!file)
-        return -errno;
-    fprintf(file,
-            "incarnation %016" PRIx64 "\nresult %s\nended %" PRId64 "\nduration_ms %" PRIu64 "\n",
-            s->options.incarnation, scrub_result_name(state->result), state->ended_s,
-            state->duration_ms);
-    bool written = fflush(file) == 0 && fsync(fileno(file)) == 0 && rename(new_path, path) == 0;
-    int status = written ? file_sync_dir(s->options.data_dir) : -errno;
-    fclose(file);
-    return status;
+    char text[160];
+    int bytes = snprintf(text, sizeof(text),
+                         "incarnation %016" PRIx64 "\nresult %s\nended %" PRId64
+                         "\nduration_ms %" PRIu64 "\n",
+                         s->options.incarnation, scrub_result_name(state->result), state->ended_s,
+                         state->duration_ms);
+    return file_replace(s->options.data_dir, "scrub", text, (size_t)bytes);
 }
 
 /* ---- The thread: under the lock, which it releases for I/O ---- */

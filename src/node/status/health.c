@@ -512,6 +512,14 @@ static bool history_lost(const struct health_facts *f, struct text *t)
     return h->fault != RECORDER_SOUND;
 }
 
+/* After all rows that say what a failing disk has done to the node. */
+static bool other_file(const struct health_facts *f, struct text *t)
+{
+    if (f->disk_trouble)
+        text_add(t, "%s", f->disk_trouble);
+    return f->disk_trouble;
+}
+
 static bool feature_off(const struct health_facts *f, struct text *t)
 {
     if (f->degraded)
@@ -536,7 +544,7 @@ static bool (*const faults[])(const struct health_facts *facts, struct text *tex
     work_stalled,      wrong_clock,
     overloaded,        upgrade_not_over,
     left_open,         history_lost,
-    feature_off,
+    other_file,        feature_off,
 };
 
 void health_describe(const struct health_facts *facts, char out[HEALTH_BYTES])

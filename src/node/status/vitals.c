@@ -9,6 +9,7 @@
 
 #include "base/clock.h"
 #include "base/degraded.h"
+#include "base/disk_watch.h"
 #include "base/memory.h"
 #include "base/misconfig.h"
 #include "base/report.h"
@@ -64,6 +65,8 @@ void node_health(struct node *n, const struct raft_driver_status *raft, char out
     struct mount *mount = n->mount;
     struct mount_stuck stuck = mount ? mount_stuck(mount, now_us) : (struct mount_stuck){0};
     char client[STORE_CREDENTIAL_NAME_BYTES + 1];
+    char disk[HEALTH_BYTES];
+    struct text disk_text = {.out = disk, .bytes = sizeof(disk)};
     uint32_t uid;
     struct replicas replicas = node_replicas(n, raft);
     struct member_details details[RAFT_MAX_MEMBERS];
@@ -102,6 +105,7 @@ void node_health(struct node *n, const struct raft_driver_status *raft, char out
             .snapshot_failed = snapshots_have_failed(n->snapshots),
             .history = recorder_usage(n->recorder),
             .bad_snapshot = snapshots_fault(n->snapshots),
+            .disk_trouble = disk_watch_describe(&disk_text, now_us) ? disk : NULL,
             .identity_unwritable = n->persisting.warned,
             .unreadable = store_is_unreadable(now_us) || raft->log_unreadable,
             .other_tree = divergence_find_member(&replicas),

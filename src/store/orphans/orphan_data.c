@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/disk_watch.h"
 #include "base/memory.h"
 #include "store/tables/body.h"
 #include "store/tables/garbage.h"
@@ -55,6 +56,8 @@ void orphan_data_init(struct orphan_data *r, int dir_fd, struct sql *sql, const 
 
 /* ---- The private file ---- */
 
+static const char watched_name[] = "the data directory's orphans/";
+
 static int open_file(const struct orphan_data *r, int flags)
 {
     char name[24];
@@ -82,28 +85,30 @@ void orphan_data_free(struct orphan_data *r)
 
 static int write_all(int fd, const uint8_t *data, size_t bytes, uint64_t offset)
 {
-    while (bytes > 0) {
-        ssize_t n = pwrite(fd, data, bytes, (off_t)offset);
-        if (n <= 0)
-            return n < 0 ? -errno : -ENOSPC;
+    struct disk_call call;
+    ssize_t n = 0;
+    disk_call_begin(&call, watched_name);
+    while (bytes > 0 && (n = pwrite(fd, data, bytes, (off_t)offset)) > 0) {
         data += n;
         offset += (uint64_t)n;
         bytes -= (size_t)n;
     }
-    return 0;
+    return disk_call_end(&call, n < 0 ? -errno : bytes > 0 ? -ENOSPC : 0);
 }
 
 /* Its end, and all holes, read as zeroes. */
 static int read_file(int fd, uint8_t *out, size_t bytes, uint64_t offset)
 {
+    struct disk_call call;
     ssize_t n = 0;
+    disk_call_begin(&call, watched_name);
     while (bytes > 0 && (n = pread(fd, out, bytes, (off_t)offset)) > 0) {
         out += n;
         offset += (uint64_t)n;
         bytes -= (size_t)n;
     }
     memset(out, 0, bytes);
-    return n < 0 ? -errno : 0;
+    return disk_call_end(&call, n < 0 ? -errno : 0);
 }
 
 /* ---- Chunks ---- */

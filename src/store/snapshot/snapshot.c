@@ -88,8 +88,8 @@ static int make_new(struct copying *c, const char *dir, const char *path, struct
     }
     if (status == 0)
         status = snapshot_set_time(dir, fd, out->made_ns);
-    if (status == 0 && fsync(fd) < 0)
-        status = -errno;
+    if (status == 0)
+        status = file_try_sync(fd, path);
     close(fd);
     return status;
 }

@@ -14,6 +14,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/disk_watch.h"
 #include "base/file.h"
 #include "base/memory.h"
 #include "base/report.h"
@@ -154,6 +155,18 @@ static int discard_unsynced(struct snapshot_sink *sink, int status)
     return status;
 }
 
+static int write_synced(struct snapshot_sink *sink, uint64_t offset, const uint8_t *data,
+                        uint32_t bytes)
+{
+    for (uint32_t put = 0; put < bytes;) {
+        ssize_t n = pwrite(sink->fd, data + put, bytes - put, (off_t)(offset + put));
+        if (n < 0)
+            return errno == EDQUOT ? -ENOSPC : -errno;
+        put += (uint32_t)n;
+    }
+    return fdatasync(sink->fd) < 0 ? discard_unsynced(sink, -errno) : 0;
+}
+
 int snapshot_sink_write(struct snapshot_sink *sink, uint64_t offset, const void *data,
                         uint32_t bytes)
 {
@@ -161,15 +174,11 @@ int snapshot_sink_write(struct snapshot_sink *sink, uint64_t offset, const void 
         return -EINVAL;
     if (count_good(data, offset, bytes) != bytes)
         return -EUCLEAN;
-    for (uint32_t put = 0; put < bytes;) {
-        ssize_t n =
-            pwrite(sink->fd, (const uint8_t *)data + put, bytes - put, (off_t)(offset + put));
-        if (n < 0)
-            return errno == EDQUOT ? -ENOSPC : -errno;
-        put += (uint32_t)n;
-    }
-    if (fdatasync(sink->fd) < 0)
-        return discard_unsynced(sink, -errno);
+    struct disk_call call;
+    disk_call_begin(&call, sink->dir);
+    int status = disk_call_end(&call, write_synced(sink, offset, data, bytes));
+    if (status < 0)
+        return status;
     sink->offset += bytes;
     return 0;
 }

@@ -29,6 +29,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/disk_watch.h"
 #include "base/file.h"
 #include "base/memory.h"
 #include "base/report.h"
@@ -290,6 +291,8 @@ static int run_round(struct checkpoint *c, bool second)
         struct shadow_request *request = list_entry(link, struct shadow_request, link);
         request->status = status ? status : shadow_start(request->shadow);
     }
+    if (status == -EIO)
+        c->freed = true; /* give_back() goes on trying, so that `health:` can tell */
     end_running(c);
     return status;
 }
@@ -337,11 +340,12 @@ static void give_back(struct checkpoint *c)
     ballast_cover(c->ballast, waiting_bytes(c));
     pthread_mutex_lock(&c->lock);
     end_running(c);
-    if (status != -EBUSY && status != -EAGAIN)
+    if (status != -EBUSY && status != -EAGAIN && status != -EIO)
         return;
     c->freed = true;
+    uint64_t pause_ms = status == -EIO ? DISK_RETRY_S * 1000 : FREED_RETRY_MS;
     if (!c->due && !c->closing && c->shadow_count == 0)
-        thread_wait_until(&c->changed, &c->lock, clock_mono_us() + FREED_RETRY_MS * 1000);
+        thread_wait_until(&c->changed, &c->lock, clock_mono_us() + pause_ms * 1000);
 }
 
 static void *checkpoint_main(void *arg)

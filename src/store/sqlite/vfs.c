@@ -22,6 +22,7 @@
 #include <xxhash.h>
 
 #include "base/clock.h"
+#include "base/disk_watch.h"
 #include "base/file.h"
 #include "base/report.h"
 #include "store/sqlite/ballast.h"
@@ -110,6 +111,27 @@ static sqlite3_file *system_of(sqlite3_file *file)
     return ((struct vfs_file *)file)->system;
 }
 
+/* ---- Calls that may wait for the disk are watched (base/disk_watch.h) ---- */
+
+static void begin_call(struct vfs_file *f, struct disk_call *call)
+{
+    if (waiting_is_allowed())
+        disk_call_begin(call, f->path);
+}
+
+static int end_call(struct vfs_file *f, struct disk_call *call, int rc)
+{
+    int error = 0;
+    if (!waiting_is_allowed())
+        return rc;
+    if (rc == SQLITE_IOERR_READ || rc == SQLITE_IOERR_WRITE || rc == SQLITE_IOERR_FSYNC)
+        f->system->pMethods->xFileControl(f->system, SQLITE_FCNTL_LAST_ERRNO, &error);
+    disk_call_end(call, -error);
+    return rc;
+}
+
+/* ---- The database ---- */
+
 /*
  * The result code of a read as the store goes by it. SQLite takes a read that the disk fails for
  * damage of the data (SQLITE_IOERR_CORRUPTFS). It is none: a moment later it may be read well.
@@ -161,9 +183,8 @@ static int read_page(struct vfs_file *f, uint8_t page[VFS_PAGE_BYTES], sqlite3_i
     return SQLITE_IOERR_DATA;
 }
 
-static int file_read(sqlite3_file *file, void *out, int bytes, sqlite3_int64 offset)
+static int read_database(struct vfs_file *f, void *out, int bytes, sqlite3_int64 offset)
 {
-    struct vfs_file *f = (struct vfs_file *)file;
     int at = (int)(offset % VFS_PAGE_BYTES);
     if (offset + bytes <= DATABASE_HEADER_BYTES)
         return result_of_read(f, f->system->pMethods->xRead(f->system, out, bytes, offset));
@@ -181,6 +202,14 @@ static int file_read(sqlite3_file *file, void *out, int bytes, sqlite3_int64 off
     return rc;
 }
 
+static int file_read(sqlite3_file *file, void *out, int bytes, sqlite3_int64 offset)
+{
+    struct vfs_file *f = (struct vfs_file *)file;
+    struct disk_call call;
+    begin_call(f, &call);
+    return end_call(f, &call, read_database(f, out, bytes, offset));
+}
+
 /*
  * SQLite would go on after a failed sync: a checkpoint has counted its frames as copied by then.
  * Only a database without a write-ahead log is still being made, and is discarded by its maker.
@@ -188,7 +217,9 @@ static int file_read(sqlite3_file *file, void *out, int bytes, sqlite3_int64 off
 static int sync_file(sqlite3_file *file, int flags)
 {
     struct vfs_file *f = (struct vfs_file *)file;
-    int rc = f->system->pMethods->xSync(f->system, flags);
+    struct disk_call call;
+    begin_call(f, &call);
+    int rc = end_call(f, &call, f->system->pMethods->xSync(f->system, flags));
     if (rc == SQLITE_OK || f->quiet || !(f->is_wal || f->shm.shm))
         return rc;
     int error = EIO;
@@ -221,7 +252,9 @@ static int file_write(sqlite3_file *file, const void *data, int bytes, sqlite3_i
     seal_page(page, page_number(offset));
     if (f->write_hook)
         f->write_hook(f->write_hook_ctx, page_number(offset));
-    int rc = ballast_write_page(f->ballast, sys, page, bytes, offset);
+    struct disk_call call;
+    begin_call(f, &call);
+    int rc = end_call(f, &call, ballast_write_page(f->ballast, sys, page, bytes, offset));
     if (f->extent_fd >= 0 && ++f->written_pages % EXTENT_PAGES == 0)
         sync_file_range(f->extent_fd, 0, 0, SYNC_FILE_RANGE_WRITE); /* the sync finds errors */
     return rc == SQLITE_OK && f->pace ? keep_pace(f) : rc;
@@ -377,9 +410,8 @@ static void note_salts(struct vfs_file *f, const void *data, int bytes, sqlite3_
         atomic_store(salts_of(f), salts);
 }
 
-static int wal_read(sqlite3_file *file, void *out, int bytes, sqlite3_int64 offset)
+static int read_wal(struct vfs_file *f, void *out, int bytes, sqlite3_int64 offset)
 {
-    struct vfs_file *f = (struct vfs_file *)file;
     int rc = wal_buffer_flush_before(&f->buffer, f->ballast, f->system, offset + bytes);
     if (rc != SQLITE_OK)
         return rc;
@@ -398,12 +430,23 @@ static int wal_read(sqlite3_file *file, void *out, int bytes, sqlite3_int64 offs
     return result_of_read(f, rc);
 }
 
+static int wal_read(sqlite3_file *file, void *out, int bytes, sqlite3_int64 offset)
+{
+    struct vfs_file *f = (struct vfs_file *)file;
+    struct disk_call call;
+    begin_call(f, &call);
+    return end_call(f, &call, read_wal(f, out, bytes, offset));
+}
+
 static int wal_write(sqlite3_file *file, const void *data, int bytes, sqlite3_int64 offset)
 {
     struct vfs_file *f = (struct vfs_file *)file;
     if (!waiting_is_allowed())
         return SQLITE_IOERR_WRITE;
+    struct disk_call call;
+    begin_call(f, &call);
     int rc = wal_buffer_write(&f->buffer, f->ballast, f->system, data, bytes, offset);
+    end_call(f, &call, rc);
     if (rc == SQLITE_OK) {
         wal_watch_write(&f->wal, data, bytes, offset);
         note_salts(f, data, bytes, offset);
