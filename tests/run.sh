@@ -19,7 +19,7 @@ packages=(gcc libc6-dev meson ninja-build pkg-config python3 python3-pytest pyth
     libmicrohttpd-dev libjansson-dev iproute2 procps acl attr curl python3-consul openssl sqlite3 git
     rsync busybox-static python3-lmdb lsyncd inotify-tools strace vim nano e2fsprogs)
 long_packages=(chromium chromium-driver mmdebstrap clang-format clang-tidy flake8 mypy shellcheck
-    bindfs etcd-server etcd-client xfsprogs btrfs-progs qemu-system-x86 cpio kmod xz-utils
+    nftables bindfs etcd-server etcd-client xfsprogs btrfs-progs qemu-system-x86 cpio kmod xz-utils
     libaio-dev) # for the releases before 0.3.0
 quick_e2e=(tests/e2e/replication/test_cluster.py tests/e2e/files/test_{posix,shells}.py)
 results=$PWD/build/results
@@ -325,8 +325,8 @@ run_all() {
 
 # ---- The parts of the run before a release. None takes over an hour on 2 cores. ----
 
-release_parts=(analyzer unit sim e2e model sequences sweep soak sqlite packages tarball containers clang consul
-    kernel-{oldest,6.1,6.12}-{files,security})
+release_parts=(analyzer unit sim e2e model sequences sweep matrix soak sqlite packages tarball containers
+    clang consul kernel-{oldest,6.1,6.12}-{files,security})
 
 # seeded COMMAND...: with this run's seed.
 seeded() {
@@ -379,6 +379,11 @@ release_sweep() {
     phase build build none
     phase sweep-members seeded tests/faults/sweep.py --only members --sample 400
     phase sweep-clients seeded tests/faults/sweep.py --only clients --sample 150
+}
+
+release_matrix() {
+    phase build build none
+    phase matrix tests/faults/matrix.py
 }
 
 release_soak() {

@@ -14,7 +14,7 @@ SMALL = f"{os.path.dirname(MODULE)}/raftfs-small"  # see small_segments.c
 # In the order of the enums in nth_call.c, which explains them.
 CALLS = ["read", "write", "sync", "rename", "unlink", "allocate", "lookup", "send", "receive"]
 EFFECTS = ["trace", "once", "persistent", "short", "full", "slow", "kill", "power-cut", "restart", "cut",
-           "lag"]
+           "lag", "broken", "stalled", "unread", "unread-bulk"]
 LASTING = {"persistent", "full", "slow", "lag"}
 
 # A kill before a read leaves what one before the next change leaves.

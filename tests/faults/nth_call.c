@@ -18,6 +18,9 @@
  * use read(2). With NTH_CALL_LAG=FILE, a member reads nothing from them while that plan's LAG
  * lasts.
  *
+ * The effects from BROKEN on are the fault matrix's. They count nothing: they last while the plan
+ * is armed, and its file is an extended pattern of fnmatch(3).
+ *
  * Every host name that ends in .test is 127.0.0.1; DNS is never asked. Any thread.
  */
 #include <ctype.h>
@@ -25,6 +28,7 @@
 #include <errno.h>
 #include <execinfo.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <limits.h>
 #include <netdb.h>
 #include <pthread.h>
@@ -36,6 +40,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -58,9 +63,14 @@ enum effect {
     RESTART,    /* SIGUSR2 before it, which gets a moment to take effect */
     CUT,        /* the connection of the feed that was used last is shut down before it */
     LAG,        /* the member that serves the client falls behind, until the plan is disarmed */
+    BROKEN,     /* each call of its kind on those files fails with EIO; WRITE includes ALLOCATE */
+    STALLED,    /* each call on those files waits */
+    UNREAD,     /* no TCP connection is read */
+    UNREAD_BULK /* the same, for each connection on which BULK_BYTES have arrived at once */
 };
 
 enum { FILE_BYTES = 64, SECTOR_BYTES = 512, RESTART_WAIT_MS = 100, MOST_FRAMES = 100 };
+enum { BULK_BYTES = 16 * 1024 };
 
 struct plan {
     _Atomic(uint32_t) armed, seen, fired;
@@ -214,6 +224,24 @@ static bool lags(int fd)
     return lag_plan->effect == LAG && lag_plan->armed && lag_plan->fired && is_tcp(fd);
 }
 
+static bool is_unread(int fd)
+{
+    int waiting = 0;
+    if (!plan->armed || plan->effect < UNREAD || !is_tcp(fd))
+        return false;
+    if (plan->effect == UNREAD_BULK && (ioctl(fd, FIONREAD, &waiting) < 0 || waiting < BULK_BYTES))
+        return false;
+    plan->fired = true;
+    return true;
+}
+
+static ssize_t read_nothing(void)
+{
+    sleep_ms(10); /* the socket stays readable, so the caller is back at once */
+    errno = EAGAIN;
+    return -1;
+}
+
 /* ---- The plan ---- */
 
 static enum outcome fail(enum call call)
@@ -272,10 +300,32 @@ static uint64_t hash_stack(void)
     return hash;
 }
 
+static bool is_faulty(const char *file)
+{
+    return plan->armed && fnmatch(plan->file, file, FNM_EXTMATCH) == 0;
+}
+
+static enum outcome standing_effect(enum call call, const char *file)
+{
+    bool broken = plan->effect == BROKEN && (call == ALLOCATE ? WRITE : call) == plan->call;
+    if (call >= LOOKUP || (!broken && plan->effect != STALLED) || !is_faulty(file))
+        return PASS;
+    plan->fired = true;
+    if (broken) {
+        errno = EIO;
+        return FAIL;
+    }
+    while (plan->armed)
+        sleep_ms(50);
+    return PASS;
+}
+
 static enum outcome count(enum call call, const char *file)
 {
     if (!plan->armed)
         return PASS;
+    if (plan->effect >= BROKEN)
+        return standing_effect(call, file);
     if (plan->effect == TRACE) {
         dprintf(trace_fd, "%d %s %jx\n", call, file, (uintmax_t)hash_stack());
         return PASS;
@@ -289,7 +339,8 @@ static enum outcome count(enum call call, const char *file)
 static enum outcome count_fd(enum call call, int fd)
 {
     char file[FILE_BYTES];
-    bool concerned = call == plan->call || plan->effect == TRACE || plan->effect == FULL;
+    bool concerned = call == plan->call || plan->effect == TRACE || plan->effect == FULL ||
+                     plan->effect == BROKEN || plan->effect == STALLED;
     return plan->armed && concerned && name_fd(fd, file) ? count(call, file) : PASS;
 }
 
@@ -319,11 +370,8 @@ static size_t share(enum outcome outcome, size_t bytes)
 
 ssize_t read(int fd, void *buf, size_t nbytes)
 {
-    if (lags(fd)) {
-        sleep_ms(10); /* the socket stays readable, so the caller is back at once */
-        errno = EAGAIN;
-        return -1;
-    }
+    if (lags(fd) || is_unread(fd))
+        return read_nothing();
     enum outcome o = count_fd(READ, fd);
     return o == FAIL ? -1 : syscall(SYS_read, fd, buf, share(o, nbytes));
 }
@@ -336,6 +384,11 @@ ssize_t pread64(int fd, void *buf, size_t nbytes, off64_t offset)
 
 ssize_t preadv64v2(int fp, const struct iovec *iovec, int count, off64_t offset, int flags)
 {
+    char file[FILE_BYTES];
+    if (flags & RWF_NOWAIT && plan->effect == STALLED && name_fd(fp, file) && is_faulty(file)) {
+        errno = EAGAIN; /* nothing is in the page cache */
+        return -1;
+    }
     enum outcome o = count_fd(READ, fp);
     const struct iovec first = {iovec->iov_base, share(o, iovec->iov_len)};
     return o == FAIL ? -1
@@ -380,6 +433,8 @@ ssize_t send(int fd, const void *buf, size_t n, int flags)
 
 ssize_t recv(int fd, void *buf, size_t n, int flags)
 {
+    if (is_unread(fd))
+        return read_nothing();
     return recvfrom(fd, buf, share(count_transfer(RECEIVE, fd), n), flags, NULL, NULL);
 }
 

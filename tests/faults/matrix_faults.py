@@ -1,0 +1,151 @@
+# SPDX-License-Identifier: MIT
+"""matrix_faults.py - how the fault matrix causes each fault, and makes the nodes use the faulty file.
+
+Packets are dropped by nftables on the cell's bridge, so no sender gets an error. Disk faults and
+unread connections come from nth_call.c, and wrong clocks from wrong_clock.c.
+"""
+import contextlib
+import errno
+import os
+import subprocess
+from collections.abc import Callable, Iterator
+
+from cluster import PATIENCE_S, Node
+from faults import WrongClock
+from injector import SMALL, Injector, Point
+from matrix_cells import CLOCK, DISK, Cell
+from matrix_probes import LARGE_BYTES, Mount, read, write
+from soak_worker import root_of
+
+CHUNK_BYTES = 64 * 1024
+CHECKPOINT_BYTES = 8 * 1024 * 1024  # as in src/store/sqlite/checkpoint.h
+THREE_DAYS_S = 3 * 86400
+NFT = "nft", "-f", "-"
+# Each is for one victim. A full segment has 1,500 bytes.
+DROPPED = {
+    "large-packets": ["ip saddr {victim} meta length > 1200", "ip daddr {victim} meta length > 1200"],
+    "no-input": ["ip daddr {victim}"],
+    "no-output": ["ip saddr {victim}"],
+    "dead-link": ["ip saddr {victim} ip daddr {peer}", "ip saddr {peer} ip daddr {victim}"],
+    "loss": ["ip saddr {victim} numgen random mod 100 < 20",
+             "ip saddr != {{ {victims} }} ip daddr {victim} numgen random mod 100 < 20"],
+}
+
+
+class Fault:
+    """Every node is equipped before it starts, since the victims are not known until then."""
+
+    def __init__(self, cell: Cell) -> None:
+        self.cell = cell
+        self.injectors: dict[Node, Injector] = {}
+        self.clocks: dict[Node, WrongClock] = {}
+        self.hosts: dict[Node, str] = {}
+
+    def equip(self, node: Node, host: str) -> None:
+        fault = self.cell.fault
+        point = Point(fault)
+        if fault in DISK:
+            call, effect = ("read", "stalled") if fault == "stall" else (fault.partition("-")[0], "broken")
+            point = Point(fault, call, self.cell.files[self.cell.file].pattern, 0, effect)
+        elif fault.startswith("unread"):
+            point = Point(fault, effect=fault)
+        self.hosts[node] = host
+        self.injectors[node] = Injector(node, point)
+        if fault in CLOCK:
+            self.clocks[node] = WrongClock(node)
+            node.program = SMALL
+
+    def has_hit(self, victim: Node) -> bool:
+        """A disk fault, for one, does so only once the file is used."""
+        return self.cell.fault in [*DROPPED, *CLOCK] or bool(self.injectors[victim].plan.fired)
+
+    @contextlib.contextmanager
+    def switch(self, victims: list[Node], peer: Node) -> Iterator[Callable[[bool], None]]:
+        """Yields a function that begins or ends the fault, without starting a process."""
+        def set_plans(on: bool) -> None:
+            for node in victims:
+                self.injectors[node].plan.armed = on
+
+        def set_clocks(on: bool) -> None:
+            offset_s = THREE_DAYS_S if self.cell.fault == "clock-ahead" else -THREE_DAYS_S
+            for node in victims:
+                self.clocks[node].set(offset_s if on else 0)
+
+        def set_rules(on: bool) -> None:
+            process = waiting[on]
+            script = self.rules(victims, peer) if on else "delete table bridge matrix\n"
+            process.communicate(script, PATIENCE_S)
+            assert process.returncode == 0, "nft has failed"
+
+        with contextlib.ExitStack() as stack:
+            waiting = [stack.enter_context(subprocess.Popen(NFT, stdin=subprocess.PIPE, text=True))
+                       for _ in range(2) if self.cell.fault in DROPPED]
+            for process in waiting:
+                stack.callback(process.kill)
+            yield set_rules if waiting else set_clocks if self.clocks else set_plans
+
+    def rules(self, victims: list[Node], peer: Node) -> str:
+        hosts = [self.hosts[node] for node in victims]
+        rules = [rule.format(victim=host, victims=", ".join(hosts), peer=self.hosts[peer]) + " drop"
+                 for host in hosts for rule in DROPPED[self.cell.fault]]
+        return "\n".join(["table bridge matrix {", "chain forward {", "type filter hook forward priority 0",
+                          *rules, "}", "}\n"])
+
+
+# ---- Chores: the probes alone would not use these files ----
+
+def take_snapshot(mount: Mount) -> None:
+    with root_of(mount.node) as root:
+        write(f"{root}/.raft/snapshot", b"\n")
+
+
+def scrub(mount: Mount) -> None:
+    with root_of(mount.node) as root:
+        write(f"{root}/.raft/scrub", b"\n")
+
+
+def read_snapshots(mount: Mount) -> None:
+    take_snapshot(mount)
+    with root_of(mount.node) as root:
+        for name in sorted(os.listdir(f"{root}/.raft/snapshots"))[-1:]:
+            os.listdir(f"{root}/.raft/snapshots/{name}")
+
+
+def read_history(mount: Mount) -> None:
+    try:
+        with root_of(mount.node) as root:
+            read(f"{root}/.raft/history/@log")
+    except OSError as e:
+        if e.errno != errno.ENOMEDIUM:  # the history is paused
+            raise
+
+
+def use_removed_file(mount: Mount) -> None:
+    with mount.volume() as top, open(f"{top}/{mount.node.name}.large/removed", "w+b", buffering=0) as f:
+        f.write(b"x")  # or it would become an unnamed file, which is in the store
+        os.unlink(f.name)
+        f.write(b"x" * LARGE_BYTES)
+        assert os.pread(f.fileno(), LARGE_BYTES, 0) == b"x" * LARGE_BYTES, "a removed file has a wrong value"
+
+
+def cause_checkpoint(mount: Mount) -> None:
+    """Fills the write-ahead log, once. The last byte of a chunk is a small command, but is stored in full."""
+    with mount.volume() as top:
+        fd = os.open(f"{top}/{mount.node.name}.large/sparse", os.O_WRONLY | os.O_CREAT)
+        with open(fd, "wb", buffering=0):
+            for end in range(os.fstat(fd).st_size + CHUNK_BYTES, CHECKPOINT_BYTES + 1, CHUNK_BYTES):
+                os.pwrite(fd, b"x", end - 1)
+
+
+def chores(cell: Cell) -> list[Callable[[Mount], None]]:
+    """No more than it takes, because the failure of a chore could be what `health:` reports."""
+    reads = cell.fault == "read-error"
+    if cell.file == "orphans":
+        return [use_removed_file]
+    if cell.file == "snapshots":
+        return [read_snapshots]
+    if cell.file == "scrub" or (reads and cell.file in ("store", "wal", "everything")):
+        return [cause_checkpoint if cell.target == "client" else scrub]
+    if cell.file == "store" or (cell.fault, cell.file) == ("sync-error", "wal"):
+        return [cause_checkpoint]
+    return [read_history] if reads and cell.file == "history" else []

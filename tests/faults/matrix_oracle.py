@@ -1,0 +1,254 @@
+# SPDX-License-Identifier: MIT
+"""matrix_oracle.py - runs one cell of the fault matrix, and judges it. The rules are the same for all cells.
+
+  safety     No acknowledged write is lost, no read is stale, no lock has two holders (matrix_probes.py).
+  service    If the sound voters are a majority, each probe that a sound mount begins 20 s after the
+             fault has hit passes.
+  health     By then each victim is named: its own `health:` is not ok, or another node's has its name,
+             or it has exited with a reason.
+  elections  There are at most three, from the start of the fault to the end of the recovery.
+  recovery   After the fault all probes pass on all mounts, and all nodes are ok. A node that has exited
+             with a reason is started again. Nothing else is done for any node.
+
+Under packet loss only safety and recovery are required. A wrong clock excuses no mount from service,
+and it must be named only if another member's differs: nothing else could reveal it.
+"""
+import contextlib
+import ctypes
+import functools
+import re
+import time
+from collections.abc import Callable
+
+from clients import Fleet
+from cluster import PATIENCE_S, Node, until_done
+from matrix_cells import CLOCK, Cell
+from matrix_faults import DROPPED, Fault, chores
+from matrix_probes import Mount, Probes, Repeater
+from trial import VOLUME
+from watchdog import abort_mounts
+
+FAULT_S = 20
+RECOVERY_S = 60 + PATIENCE_S  # a failed read is reported for a minute
+CHORE_PAUSE_S = 8
+MOST_ELECTIONS = 3
+OPTIONS = ["-o", "snapshot=0,scrub=off,history=2M"]  # a small history is synced soon
+MNT_DETACH = 2
+libc = ctypes.CDLL(None, use_errno=True)
+
+
+def health(node: Node) -> str:
+    try:
+        text = str(node.status()["health"])
+    except OSError as e:
+        return f"(no .status: {e.strerror})"
+    return "ok" if text.startswith("degraded: ") else text  # the host withholds a feature
+
+
+def has_exited(node: Node) -> bool:
+    return node.process.poll() is not None
+
+
+class Run:
+    def __init__(self, top: str, cell: Cell) -> None:
+        self.cell = cell
+        self.fleet = Fleet(top)
+        self.fault = Fault(cell)
+        self.chores = Repeater()
+        self.mounts: list[Mount] = []
+        self.probes = Probes([])
+        self.failures: list[str] = []  # each begins with the name of its rule
+        self.notes: list[str] = []
+        self.exits = 0
+
+    @property
+    def nodes(self) -> list[Node]:
+        return [*self.fleet.nodes, *self.fleet.clients]
+
+    def wait(self, seconds: float, condition: Callable[[], object]) -> bool:
+        end = time.monotonic() + seconds
+        while not (holds := bool(condition())) and time.monotonic() < end:
+            time.sleep(0.5)
+        return holds
+
+    # ---- The cluster ----
+
+    def start(self) -> None:
+        if self.cell.fault in DROPPED:
+            self.fleet.add_namespaces(self.cell.voters)
+        while len(self.fleet.nodes) < self.cell.voters:
+            self.fleet.add()
+        for node in self.fleet.nodes:
+            self.fault.equip(node, node.address.partition(":")[0])
+        self.fleet.start_all(OPTIONS)
+        self.mounts = [Mount(node) for node in self.fleet.nodes]
+        if self.cell.target in ("client", "server"):
+            self.start_client()
+        else:
+            until_done(lambda: self.fleet.ctl("volume", "create", VOLUME))
+        self.probes = Probes(self.mounts)
+        self.probes.prepare()
+        if self.cell.reads_log:  # empties the cache of entries
+            for node in self.fleet.nodes:
+                node.stop()
+                node.restart()
+            self.fleet.wait_whole()
+
+    def start_client(self) -> None:
+        client = self.fleet.new_client(self.fleet.volume(VOLUME, "rw"))
+        self.fault.equip(client, f"10.231.77.{len(self.fleet.namespaces)}")
+        client.start()
+        self.mounts.append(Mount(client, is_client=True))
+        server = self.fleet.member_of(client)
+        if server is self.fleet.leader():
+            server.write(".leader", self.fleet.others(server)[0].name)
+
+    def join_nonvoter(self) -> None:
+        """The leader reads its old entries for it, and members and clients record its address."""
+        leader, node = self.fleet.leader(), self.fleet.add()
+        self.fault.equip(node, "")
+        node.spawn(leader.address, [*OPTIONS, "-nonvoter"])
+
+    def choose_victims(self) -> tuple[list[Node], Node]:
+        """Also the other end of a dead link. If that link is the leader's, the follower is the victim."""
+        leader = self.fleet.leader()
+        followers = self.fleet.others(leader)
+        if self.cell.target in ("client", "server"):
+            client = self.fleet.clients[0]
+            server = self.fleet.member_of(client)
+            return ([client], server) if self.cell.target == "client" else ([server], client)
+        if self.cell.target == "all":
+            return list(self.fleet.nodes), leader
+        if self.cell.target == "follower":
+            return followers[:1], followers[-1]
+        return followers[:1] if self.cell.fault == "dead-link" else [leader], leader
+
+    def term(self) -> int:
+        return max(int(node.status()["term"]) for node in self.fleet.nodes[:self.cell.voters])
+
+    def unhealthy(self) -> list[str]:
+        return [f"{node.name}: {text}" for node in self.nodes if (text := health(node)) != "ok"]
+
+    def close(self) -> None:
+        for node in self.nodes:
+            if node.process:
+                node.process.kill()
+        self.fleet.nodes, self.fleet.clients = self.nodes, []
+        abort_mounts(self.fleet)
+        for node in self.nodes:
+            if node.process:
+                node.process.wait()
+                node.process = None
+            libc.umount2(node.mount.encode(), MNT_DETACH)
+        self.fleet.close()
+
+    # ---- The steps ----
+
+    def run(self) -> None:
+        self.start()
+        assert self.wait(PATIENCE_S, lambda: not self.unhealthy()), f"setup: {self.unhealthy()}"
+        victims, peer = self.choose_victims()
+        first_term = self.term()
+        self.notes.append(f"victims: {', '.join(node.name for node in victims)}")
+        with self.fault.switch(victims, peer) as switch, self.probes.held_by(victims[0]):
+            switch(True)
+            try:
+                if self.cell.file in ("identity", "notes") or self.cell.reads_log:
+                    self.join_nonvoter()
+                self.probes.start()
+                self.start_chores(victims)
+                self.judge_fault(victims)
+            finally:
+                switch(False)
+        if self.judge_recovery(victims):
+            elections = self.term() - first_term
+            self.notes.append(f"elections: {elections}")
+            if elections > MOST_ELECTIONS and self.cell.fault != "loss":
+                self.failures.append(f"elections: there were {elections}")
+
+    def start_chores(self, victims: list[Node]) -> None:
+        for mount in self.mounts:
+            for chore in chores(self.cell) if mount.node in victims else []:
+                self.chores.repeat(f"{chore.__name__} on {mount.node.name}", functools.partial(chore, mount),
+                                   CHORE_PAUSE_S)
+
+    def judge_fault(self, victims: list[Node]) -> None:
+        if not self.wait(PATIENCE_S, lambda: any(map(self.fault.has_hit, victims))):
+            self.failures.append("setup: the fault has not hit")
+            return
+        time.sleep(FAULT_S / 2)
+        due = list(filter(self.fault.has_hit, victims))  # one that is hit later has had too little time
+        time.sleep(FAULT_S / 2)
+        deadline = time.monotonic()
+        said = {node: health(node) for node in self.nodes if not has_exited(node)}
+        self.notes += [f"health of {node.name}: {text}" for node, text in said.items()]
+        if self.cell.fault == "loss":
+            return
+        is_clock = self.cell.fault in CLOCK
+        if not is_clock or (self.cell.target not in ("all", "client") and self.cell.voters > 1):
+            self.judge_health(due, said)
+        sound = [mount for mount in self.mounts if is_clock or mount.node not in victims]
+        if 2 * sum(not mount.is_client for mount in sound) > self.cell.voters:
+            self.judge_service(deadline, sound)
+
+    def judge_health(self, victims: list[Node], said: dict[Node, str]) -> None:
+        for victim in victims:
+            if said.get(victim, "").startswith("(no .status") and not has_exited(victim):
+                self.failures.append(f"health: {victim.name} has {said[victim]}")
+            elif said.get(victim) == "ok" and not any(victim.name in text for text in said.values()):
+                self.failures.append(f"health: no node names {victim.name}")
+
+    def judge_service(self, deadline: float, sound: list[Mount]) -> None:
+        def is_decided() -> bool:
+            found = self.probes.since(deadline, sound).values()
+            return all(found) or any(attempt.error for attempts in found for attempt in attempts)
+
+        self.wait(PATIENCE_S, is_decided)
+        found = self.probes.since(deadline, sound)
+        problems = [f"{name}: {attempt.error.strerror}"
+                    for name, attempts in found.items() for attempt in attempts if attempt.error]
+        if problems := problems or [f"{name} is blocked" for name, attempts in found.items() if not attempts]:
+            self.failures.append(f"service: {', '.join(problems)}")
+
+    def revive(self) -> None:
+        """While no probe runs."""
+        for node in filter(has_exited, self.nodes):
+            status = node.reap()
+            self.notes += [f"---- {node.name}, before it exited:", *node.lines]
+            assert status == 1, f"recovery: {node.name} has exited with {status}"
+            assert any(re.search("error: |fatal: ", line) for line in node.lines), (
+                f"recovery: {node.name} has exited without a reason")
+            self.exits += 1
+            node.restart()
+
+    def judge_recovery(self, victims: list[Node]) -> bool:
+        def failing() -> list[str]:
+            return [name for name, attempts in self.probes.since(began, self.mounts).items()
+                    if not attempts or attempts[-1].error]
+
+        self.chores.stop()
+        self.probes.stop()
+        self.revive()
+        began = time.monotonic()
+        self.probes.start()
+        self.start_chores(victims)
+        if not self.wait(PATIENCE_S, lambda: not failing() or self.probes.violations):
+            self.failures.append(f"recovery: these still fail: {', '.join(failing())}")
+            return False
+        self.probes.stop()
+        self.chores.stop()
+        if not self.wait(RECOVERY_S, lambda: not self.unhealthy()):
+            self.failures.append(f"recovery: {'; '.join(self.unhealthy())}")
+        for mount in self.mounts:
+            try:
+                self.probes.audit(mount)
+            except (AssertionError, OSError) as e:
+                self.failures.append(f"safety: on {mount.node.name}: {e}")
+        for node in self.nodes:
+            node.check_output()
+        return True
+
+    def describe(self) -> str:
+        with contextlib.suppress(OSError):
+            self.notes.append(self.fleet.describe())
+        return "\n".join(self.notes)
