@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/crc32c.h"
+#include "base/disk_watch.h"
 #include "base/file.h"
 #include "base/report.h"
 
@@ -52,10 +53,12 @@ void value_files_put(struct archive *a, uint64_t id, const void *data, size_t by
                                  (uint64_t)crc32c(0, data, bytes)));
     if (a->error)
         return;
-    int fd = open(path_of(a, id, path), flags, 0600);
+    struct disk_call call;
+    disk_call_begin(&call, path_of(a, id, path));
+    int fd = open(path, flags, 0600);
     if (fd < 0 && errno == ENOENT && mkdir(path_in(a->path, "", dir), 0700) == 0)
         fd = open(path, flags, 0600);
-    int status = fd < 0 ? -errno : file_write_all(fd, data, bytes);
+    int status = disk_call_end(&call, fd < 0 ? -errno : file_write_all(fd, data, bytes));
     if (status == 0) {
         /* Even in a hurry, dirty pages must not pile up before a sync of the Raft log. */
         pace_write_back(fd, (int64_t)bytes, &a->pace);
