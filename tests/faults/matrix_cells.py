@@ -36,7 +36,7 @@ MEMBER_FILES = {
     "store": File("store.db"),
     "wal": File("store.db-wal"),
     "snapshots": File("snapshots*"),
-    "history": File("history.db*"),
+    "history": File("history*"),
     "orphans": File("orphans*", ("sync-error",)),
     "identity": File("identity*", ("read-error",)),
     "scrub": File("scrub*", ("read-error",)),
