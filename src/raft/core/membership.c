@@ -360,13 +360,22 @@ static bool is_silent(const struct raft *r, const struct progress *p)
            election_silence_us(r, heard_us, r->now_us) >= r->options.swap_us;
 }
 
+/*
+ * `caught_up` may be old, like the configuration: a standby whose disk is stuck or full still
+ * answers. One that keeps pace has just finished a round of catching up (leader.c).
+ */
+static bool keeps_pace(const struct raft *r, const struct progress *p)
+{
+    return is_ready_to_vote(r, p) && r->now_us < p->catch_up_since_us + r->options.election_us;
+}
+
 static bool demote_silent(struct raft *r, struct raft_config *c)
 {
     struct raft_member *silent = NULL;
     bool has_standby = false;
     for (uint32_t i = 0; c->voter_limit && i < c->count; i++) {
         struct raft_member *m = &c->members[i];
-        has_standby = has_standby || (m->promote && is_ready_to_vote(r, &r->peers[i]));
+        has_standby = has_standby || (m->promote && keeps_pace(r, &r->peers[i]));
         if (m->voter && is_silent(r, &r->peers[i]))
             silent = m;
     }
