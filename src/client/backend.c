@@ -108,6 +108,11 @@ static struct backend_barrier *first_hopeless(const struct client *c)
     return NULL;
 }
 
+static bool has_quorum(const struct client *c)
+{
+    return c->uplink.state >= UPLINK_WELCOMED && c->notes.view.quorum;
+}
+
 void client_barriers_tick(struct client *c)
 {
     struct client_barriers *b = &c->barriers;
@@ -116,6 +121,10 @@ void client_barriers_tick(struct client *c)
     bool waits = b->passed < b->sent || c->uplink.state != UPLINK_CONFIRMED;
     if (waits && b->stalled_ms < INT32_MAX)
         b->stalled_ms += CLIENT_TICK_MS;
+    if (has_quorum(c))
+        b->quorumless_ms = c->uplink.silent_ms;
+    else if (b->quorumless_ms < INT32_MAX)
+        b->quorumless_ms += CLIENT_TICK_MS;
     while (is_stalled(c) && (first = first_hopeless(c)))
         finish(first, -ETIMEDOUT);
     while ((first = first_of(&b->repairing)) &&
@@ -148,8 +157,8 @@ enum backend_fallback client_fallback(const struct client *c)
         !has_caught_up || c->inflow.corrupt || c->inflow.diverged || u->revoked ||
         u->problem.kind >= PROBLEM_KEY)
         return BACKEND_FALLBACK_NEVER;
-    bool has_quorum = u->state >= UPLINK_WELCOMED && c->notes.view.quorum;
-    return is_stalled(c) && !has_quorum ? BACKEND_FALLBACK_ACTIVE : BACKEND_FALLBACK_READY;
+    bool lacks_quorum = !has_quorum(c) && c->barriers.quorumless_ms >= c->options->timeout_ms;
+    return is_stalled(c) && lacks_quorum ? BACKEND_FALLBACK_ACTIVE : BACKEND_FALLBACK_READY;
 }
 
 static enum backend_fallback fallback(void *ctx)

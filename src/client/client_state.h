@@ -109,8 +109,9 @@ struct client_barriers {
     uint64_t sent;   /* the last token */
     uint64_t urgent; /* the last one for which a request waits */
     uint64_t passed;
-    uint32_t idle_ms;    /* since one was sent */
-    uint32_t stalled_ms; /* without a connection, or waiting in vain */
+    uint32_t idle_ms;       /* since one was sent */
+    uint32_t stalled_ms;    /* without a connection, or waiting in vain */
+    uint32_t quorumless_ms; /* since a member that has a quorum was last heard */
 };
 
 struct client_session {

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """A client whose line is slower than its volume's changes says so, until it has caught up."""
 import contextlib
+import errno
 import os
 import socket
 import threading
@@ -8,7 +9,7 @@ import time
 
 import pytest
 
-from clients import Client
+from clients import Client, fails_with
 from cluster import PLAIN, free_port
 from disks import MIB
 from faults import MODULE
@@ -93,4 +94,39 @@ def test_health_names_the_line_after_one_copy_has_followed_another(fleet):
         member.write("v/last", "value")
         client.wait_healthy()
         client.wait_value("last", "value")
+        client.stop()
+
+
+@pytest.mark.long
+def test_time_behind_a_backlog_does_not_count_towards_a_fallback(fleet):
+    timeout_s, silence_s = 6, 3.5  # a member that is silent for longer is given up
+    member, port = fleet.add(), free_port()
+    address = member.own_options[-1] = f"member.test:{port}"
+    resolve(member, MEMBER_IP)
+    fleet.start_all(["-o", "history=0,timeout=60"])
+    key = fleet.volume("v")
+    member.write("v/key", "old")
+
+    def broken():
+        raise ConnectionError
+
+    with contextlib.closing(Line(port)) as line:
+        client = Client(fleet.top, "slow", key, [address])
+        resolve(client, RELAY_IP)
+        fleet.clients.append(client)
+        client.start(options=["-o", f"consistency=fallback,timeout={timeout_s}"])
+        client.wait_value("key", "old")
+        line.is_fast = lambda: False
+        with open(os.open(member.path("v/file"), os.O_WRONLY | os.O_CREAT), "wb") as f:
+            f.write(os.urandom(FILE_MIB * MIB))
+        member.write("v/key", "new")
+        fails_with(errno.ETIMEDOUT, os.stat, client.path("key"))
+        assert client.metric("fallback_reads_total") == 0
+
+        lost = time.monotonic()
+        line.is_fast = broken
+        member.kill()
+        client.wait("the fallback", lambda s: s["fallback"] == "yes")
+        assert time.monotonic() - lost > timeout_s - silence_s
+        assert client.read("key") == "old"
         client.stop()
