@@ -69,7 +69,7 @@ static json_int_t number(const struct facts *f, const char *key)
 static json_t *member_json(const struct facts *f, const struct facts_member *m)
 {
     bool leads = facts_has_quorum(f) && strcmp(m->name, facts_get(f, "leader")) == 0;
-    const char *role = leads ? "leader" : m->voter ? "voter" : "nonvoter";
+    const char *role = leads ? "leader" : m->voter ? "voter" : m->standby ? "standby" : "nonvoter";
     bool knows_lag = facts_has_quorum(f) && m->up && m->lag >= 0;
     json_t *lag = knows_lag ? json_integer(m->lag) : json_null();
     json_t *version = m->version ? reply_string(m->version) : json_null();

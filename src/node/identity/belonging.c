@@ -63,12 +63,23 @@ static void report_standbys(const struct raft_config *before, const struct raft_
     }
 }
 
+/* Nodes with different values would change the limit back and forth as they restart. */
+static void report_overruled_limit(const struct node *n, const struct raft_config *config)
+{
+    uint32_t own = n->options->voter_limit;
+    if (own && n->config.voter_limit == own && config->voter_limit && config->voter_limit != own)
+        report_warn("another node has set -o voters=%u, and this one will set %u again at its next "
+                    "start: give all nodes the same value",
+                    config->voter_limit, own);
+}
+
 void node_adopt_config(struct node *n, const struct buf *encoded)
 {
     struct raft_config *config = memory_alloc(sizeof(*config));
     if (encoded && raft_config_decode(config, encoded->data, encoded->bytes)) {
         bool changed = note_peers(&n->dir, config);
         report_standbys(&n->config, config);
+        report_overruled_limit(n, config);
         n->config = *config;
         /* The first configuration that holds this node makes a joining directory a member's. */
         bool joins =

@@ -5,6 +5,7 @@ import pytest
 from cluster import run, write_until_done
 from commands import CTL
 from same_options import swap_soon, voters, wait_health, wait_voters
+from web import Server
 
 
 def ctl(node, *args):
@@ -37,7 +38,7 @@ def test_a_standby_takes_the_vote_of_a_dead_voter(cluster):
 
 
 @pytest.mark.long
-def test_the_limit_is_replicated_and_the_last_start_changes_it(cluster):
+def test_the_limit_is_replicated_and_the_last_start_changes_it(cluster, top):
     a, b, c = nodes = [cluster.add() for _ in range(3)]
     a.start(options=["-o", "voters=1"])
     b.start(a.address)
@@ -56,7 +57,11 @@ def test_the_limit_is_replicated_and_the_last_start_changes_it(cluster):
     b.start(a.address, ["-o", "voters=1"])
     for node in nodes:
         node.wait("the lower limit", lambda s: s.get("voter_limit") == "1")
+    c.hear("another node has set -o voters=1, and this one will set 3 again")
     assert ctl(a, "members", "promote", c.name).returncode == 0
     assert wait_voters(a, [a, b])["standbys"] == c.name
+    with Server(top, a.mount) as server:
+        server.wait_status("a standby", lambda s: s["node"] and [
+            m["name"] for m in s["node"]["members"] if m["role"] == "standby"] == [c.name])
     assert ctl(a, "members", "demote", c.name).returncode == 0
     assert a.status()["standbys"] == "-"
