@@ -40,9 +40,10 @@ struct batch {
 struct applier {
     struct applier_options options;
     pthread_t thread;
-    uint32_t pending;  /* entries that the thread has, or has had: the loop has no result yet */
-    atomic_bool ended; /* nothing is applied any more */
-    atomic_int error;  /* applier_error() */
+    uint32_t pending;    /* entries that the thread has, or has had: the loop has no result yet */
+    atomic_bool ended;   /* nothing is applied any more */
+    atomic_bool retries; /* a batch that has failed */
+    atomic_int error;    /* applier_error() */
 
     pthread_mutex_t lock;
     pthread_cond_t added;
@@ -153,6 +154,7 @@ static int apply(struct applier *a, struct batch *b)
             report_fatal("store.db: entry %ju cannot be applied: %s. Move the data directory away "
                          "and restart this node with -join",
                          (uintmax_t)entries[0].index, strerror(-status));
+        a->retries = true;
         report_failure(a, status);
         if (is_closing(a)) {
             status = -ECANCELED;
@@ -161,6 +163,7 @@ static int apply(struct applier *a, struct batch *b)
         nanosleep(&(struct timespec){.tv_nsec = RETRY_MS * 1000000L}, NULL);
     }
     a->error = 0;
+    a->retries = false;
     memory_free(entries);
     return status;
 }
@@ -408,6 +411,16 @@ uint64_t applier_cpu_us(const struct applier *a)
     if (pthread_getcpuclockid(a->thread, &clock) == 0)
         clock_gettime(clock, &t);
     return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
+}
+
+uint64_t applier_busy_ms(const struct applier *a)
+{
+    clockid_t clock;
+    struct timespec used;
+    if (a->retries || pthread_getcpuclockid(a->thread, &clock) != 0 ||
+        clock_gettime(clock, &used) < 0)
+        return 0;
+    return (uint64_t)used.tv_sec * 1000 + (uint64_t)used.tv_nsec / 1000000;
 }
 
 void applier_call(struct applier *a, void (*call)(void *ctx), void *ctx)

@@ -161,6 +161,13 @@ static void renew(void *ctx, uint64_t tick, struct array sessions)
                                 .barrier.done = renew_here});
 }
 
+static uint64_t apply_progress(void *ctx)
+{
+    enum { STEP_MS = 5 }; /* more than a thread uses that only wakes up */
+    const struct node *n = ((struct clients *)ctx)->node;
+    return store_applied_index(n->store) + applier_busy_ms(n->applier) / STEP_MS;
+}
+
 void clients_renewed(struct clients *c, uint64_t token)
 {
     clients_post(c, (struct news){.kind = NEWS_RENEWED, .renewed_tick = token - c->renewals_from});
@@ -172,6 +179,7 @@ void relay_open_sessions(struct clients *c)
 {
     c->server.propose = propose;
     c->server.renew = renew;
+    c->server.apply_progress = apply_progress;
     c->server.check_lock = check_lock;
     c->server.lock_lease_ms = c->node->options->lock_lease_ms;
     c->renewals_from = random_u64();

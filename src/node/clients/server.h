@@ -120,8 +120,8 @@ struct writer {
 
     uint64_t passed_token;
     uint64_t renewal_token;
-    uint64_t renewal_tick;  /* when that went to the leader; 0: it is confirmed */
-    uint64_t renewal_index; /* applied here by then */
+    uint64_t renewal_tick;     /* when that went to the leader; 0: it is confirmed */
+    uint64_t renewal_progress; /* server.apply_progress by then */
 };
 
 struct connection {
@@ -174,6 +174,8 @@ struct server {
     void (*renew)(void *ctx, uint64_t tick, struct array sessions);
     /* sessions_note_checked() follows. */
     void (*check_lock)(void *ctx, const struct client_check *check);
+    /* Grows while the member applies entries, also within one that takes long. */
+    uint64_t (*apply_progress)(void *ctx);
     uint32_t lock_lease_ms;
 
     uv_loop_t loop;

@@ -415,16 +415,16 @@ void sessions_note_passed(struct connection *c)
 void sessions_renew(struct server *s)
 {
     struct array sessions = {0};
-    uint64_t applied_index = store_applied_index(s->store);
+    uint64_t progress = s->apply_progress(s->ctx);
     map_for_each (link, &s->sessions) {
         struct connection *c = map_entry(link, struct connection, writer.by_session);
         struct writer *w = &c->writer;
-        uint64_t token = applied_index > w->renewal_index ? c->asked.token : w->passed_token;
+        uint64_t token = progress > w->renewal_progress ? c->asked.token : w->passed_token;
         bool waits = w->renewal_tick && s->tick < w->renewal_tick + SERVER_TICKS(2000);
         if (waits || token <= w->renewal_token)
             continue;
         w->renewal_token = token;
-        w->renewal_index = applied_index;
+        w->renewal_progress = progress;
         w->renewal_tick = s->tick;
         array_append(&sessions, &link->key, sizeof(link->key));
     }
