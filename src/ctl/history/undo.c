@@ -7,7 +7,7 @@
  * conditions of the plan's transactions do.
  *
  * A plan writes copies. Where --last is to reverse a rename of something that cannot be copied from
- * the history, it renames that back instead.
+ * the history, or not in one transaction within the quota, it renames that back instead.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -352,22 +352,28 @@ static int report_outcome(const struct undo *u)
 
 /* ---- Renaming back ---- */
 
-static bool needs_rename(const struct undo *u)
+/* The latest change is only a rename, which has replaced nothing. */
+static bool can_rename(const struct undo *u)
 {
-    bool target_was_absent = false, lacks_copy = false;
     const char *const *excludes = u->ctl->excludes;
     if (!u->latest.target[0] || u->past.gap_first || (excludes && *excludes))
         return false;
+    for (size_t i = 0; i < u->past.count; i++)
+        if (strcmp(u->past.entries[i].path, u->latest.target) == 0)
+            return u->past.entries[i].kind == PAST_ABSENT;
+    return false;
+}
+
+static bool lacks_copy(const struct undo *u)
+{
     for (size_t i = 0; i < u->past.count; i++) {
         const struct past_entry *entry = &u->past.entries[i];
         uint32_t mode = entry->version.mode;
-        if (strcmp(entry->path, u->latest.target) == 0)
-            target_was_absent = entry->kind == PAST_ABSENT;
-        else if (mode && ctl_is_beneath(entry->path, u->latest.source))
-            lacks_copy |=
-                entry->kind == PAST_MISSING || !(S_ISREG(mode) || S_ISDIR(mode) || S_ISLNK(mode));
+        if (mode && ctl_is_beneath(entry->path, u->latest.source) &&
+            (entry->kind == PAST_MISSING || !(S_ISREG(mode) || S_ISDIR(mode) || S_ISLNK(mode))))
+            return true;
     }
-    return target_was_absent && lacks_copy;
+    return false;
 }
 
 /* Runs and empties the script. 0 or a negative errno, which deploy.why explains. */
@@ -445,6 +451,9 @@ static int restore(struct undo *u)
     d->applied = print_changes;
     d->ctx = u;
     int error = d->entry_count ? deploy_plan(d) : 0;
+    bool has_batches = error == 0 && d->change_count && !d->atomic;
+    if ((error == -EDQUOT || has_batches) && can_rename(u))
+        return rename_back(u);
     int status = error ? report_error(u, error) : check_log(u);
     if (status == CTL_DONE && d->change_count)
         status = latest_confirm(&u->history, &u->latest);
@@ -461,6 +470,8 @@ static int restore(struct undo *u)
         print_changes(d, 0, d->change_count);
     else if (d->change_count)
         error = deploy_apply(d);
+    if (error == -EDQUOT && d->transactions == 0 && can_rename(u))
+        return rename_back(u); /* only root on a member can tell that from the plan */
     if (u->ctl->json)
         print_json(u);
     return error ? report_error(u, error) : report_outcome(u);
@@ -477,7 +488,7 @@ int ctl_undo(const struct ctl *ctl)
     if (status == CTL_DONE)
         status = ctl->last ? latest_read(&u->history, &u->latest, &u->past)
                            : past_read(&u->history, &u->past);
-    bool renames = status == CTL_DONE && needs_rename(u);
+    bool renames = status == CTL_DONE && can_rename(u) && lacks_copy(u);
     if (status == CTL_DONE && !renames)
         status = want_all(u);
     if (status == CTL_DONE)

@@ -79,6 +79,26 @@ def test_a_quota_is_checked_before_the_first_batch(pair):
     assert describe(a.path("small")) == before
 
 
+@pytest.mark.parametrize("name, quota, content, moved", [
+    ("over", "--quota 1", "echo 1 >app/f", "app"),
+    ("names", "--files 1", "echo 1 >app/f", "app/f"),
+    ("full", "--quota 1800000", "head -c 600000 /dev/zero | tee app/1 app/2 >app/3", "app"),
+], ids=["over", "names", "full"])
+@pytest.mark.parametrize("user", [[], ["setpriv", "--bounding-set=-all"]], ids=["root", "user"])
+def test_last_renames_back_in_a_volume_without_free_quota(pair, name, quota, content, moved, user):
+    a, b = pair
+    volume = f"{name}{len(user)}"
+    ctl(a, "volume", "create", volume)
+    shell(a, f"cd {volume}; mkdir app; {content}")
+    ctl(a, "volume", "set", volume, *quota.split())
+    before, inode = describe(a.path(volume)), os.stat(a.path(f"{volume}/{moved}")).st_ino
+    shell(a, f"cd {volume}; mv {moved} old")
+    r = subprocess.run([*user, CTL, "undo", b.path(volume), "--last"],
+                       capture_output=True, text=True, timeout=PATIENCE_S)
+    assert r.returncode == 0, r
+    assert describe(a.path(volume)) == before and os.stat(a.path(f"{volume}/{moved}")).st_ino == inode
+
+
 def test_permissions_are_checked_before_the_first_batch(pair):
     """Root without its capabilities stands for the user of a node."""
     a, b = pair
