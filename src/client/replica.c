@@ -11,6 +11,7 @@
 #include "base/report.h"
 #include "base/thread.h"
 #include "client/cache_dir.h"
+#include "fuse/inotify/removals.h"
 #include "fuse/mount.h"
 #include "store/snapshot/install.h"
 #include "store/tables/volume_record.h"
@@ -140,7 +141,11 @@ static int install(struct replica *r, struct job *job)
     const struct store_volume_state before = r->state;
     close(r->incoming_fd);
     r->incoming_fd = -1;
+    struct mount *mount = *r->options.mount;
+    struct array names = mount ? removals_list_names(mount) : (struct array){0};
     int status = job->renumbers ? install_renumbered(r) : install_incoming(r);
+    if (mount)
+        removals_report(mount, &names);
     discard_incoming(r);
     read_state(r);
     job->installed =

@@ -13,7 +13,7 @@ sources = files(
   'file/inode.c', 'file/kept.c', 'file/listings.c', 'file/pins.c', 'file/propose.c', 'file/readers.c',
   'file/rewrite.c', 'file/states.c', 'file/stream.c', 'file/submit.c',
   'inotify/answers.c', 'inotify/backlog.c', 'inotify/budget.c', 'inotify/coalesced.c',
-  'inotify/evict.c',
+  'inotify/evict.c', 'inotify/removals.c',
   'inotify/relay.c', 'inotify/replay.c', 'inotify/replayer.c', 'inotify/watches.c',
   'lock/fence.c', 'lock/findings.c',
   'lock/held_locks.c', 'lock/holders.c', 'lock/interrupted_waits.c',

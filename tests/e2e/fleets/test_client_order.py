@@ -79,6 +79,38 @@ def test_watchers_hear_of_a_value_that_has_gone_back(fleet, way):
         assert client.read("conf") == "good"
 
 
+@pytest.mark.parametrize("way", ["restore", "copy"])
+def test_watchers_hear_of_names_that_a_copy_removes(fleet, way):
+    """The client has not looked those names up. One of the files lives on under another name."""
+    fleet.start(1)
+    (member,) = fleet.nodes
+    client = fleet.client(fleet.volume("v"))
+    commit(member.mount, "put v/kept value", "mkdir v/sub")
+    fleet.ctl("backup", f"{fleet.top}/backup.db")
+    commit(member.mount, "rename v/kept v/moved", "put v/file bad", "put v/sub/inner bad", "mkdir v/dir")
+    os.symlink("file", member.path("v/link"))
+    catch_up(client)
+    with Watcher(client.mount, client.path("sub")) as watcher:
+        await_watch(watcher, member, "other")
+        if way == "restore":
+            restore(fleet, member)
+        else:
+            client.pause()
+            forget_records(member)
+            until_done(lambda: os.listdir(member.mount))
+            names = "file", "sub/inner", "dir", "link", "other", "watching"
+            commit(member.mount, "rename v/moved v/kept", *(f"delete v/{name}" for name in names))
+            forget_records(member)
+            client.resume()
+        removed = {("delete", name) for name in ("moved", "file", "inner", "link", "other")}
+        removed |= {("delete dir", "dir"), ("delete dir", "watching")}
+        while not removed | {("close_write", "kept")} <= set(watcher.told()):
+            assert watcher.take(PATIENCE_S), watcher.events
+        assert {event for event in watcher.told() if "delete" in event[0]} == removed
+        assert sorted(os.listdir(client.mount)) == ["kept", "sub"] and client.read("kept") == "value"
+        assert not os.path.lexists(client.path("file"))
+
+
 def test_watches_on_what_a_restore_makes_stale_end(fleet):
     """The directory is not carried over, since its mode differs."""
     fleet.start(1)
