@@ -166,8 +166,9 @@ def locked_job(node):
 
 
 def check_bounds(node):
-    wal_mib = os.path.getsize(f"{node.data}/store.db-wal") / MIB
-    assert wal_mib <= WAL_MIB, f"the WAL has {wal_mib:.0f} MiB"
+    with contextlib.suppress(FileNotFoundError):  # during a restart there is none
+        wal_mib = os.path.getsize(f"{node.data}/store.db-wal") / MIB
+        assert wal_mib <= WAL_MIB, f"the WAL has {wal_mib:.0f} MiB"
     log_mib = 0
     for entry in os.scandir(f"{node.data}/log"):
         with contextlib.suppress(FileNotFoundError):
