@@ -361,12 +361,22 @@ static bool is_silent(const struct raft *r, const struct progress *p)
 }
 
 /*
- * `caught_up` may be old, like the configuration: a standby whose disk is stuck or full still
+ * `caught_up` may be old, like the configuration: a member whose disk is stuck or full still
  * answers. One that keeps pace has just finished a round of catching up (leader.c).
  */
 static bool keeps_pace(const struct raft *r, const struct progress *p)
 {
     return is_ready_to_vote(r, p) && r->now_us < p->catch_up_since_us + r->options.election_us;
+}
+
+/* Otherwise the change cannot be committed, and the silent voter's return would no longer help. */
+static bool quorum_keeps_pace(const struct raft *r, const struct raft_config *c)
+{
+    bool able[RAFT_MAX_MEMBERS];
+    for (uint32_t i = 0; i < c->count; i++)
+        able[i] = peer_is_self(r, c->members[i].id) ? !disk_state(r).stalled
+                                                    : keeps_pace(r, &r->peers[i]);
+    return quorum_reached(c, able);
 }
 
 static bool demote_silent(struct raft *r, struct raft_config *c)
@@ -383,7 +393,7 @@ static bool demote_silent(struct raft *r, struct raft_config *c)
         return false;
     silent->voter = false;
     silent->promote = true;
-    return keeps_quorum(r, c);
+    return quorum_keeps_pace(r, c);
 }
 
 /* From here on the two are a joint configuration, or one step when no voter is touched. */
