@@ -29,6 +29,7 @@ searches = { # name: the option; the last seed of the short run, of the long one
   'slow': ['--slow', 2, sanitized ? 5 : 10, 50],
   'leases': ['--leases', 100, sanitized ? 200 : 400, 2000],
   'narrow': ['--narrow', 30, sanitized ? 60 : 200, 2000],
+  'standbys': ['--standbys', 30, sanitized ? 60 : 200, 2000],
   'stalls': ['--stalls', 2, sanitized ? 4 : 20, 300],
   'links': ['--links', 2, sanitized ? 5 : 10, 50],
   'replay': ['--same', 10, 50, 200],

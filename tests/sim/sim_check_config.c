@@ -78,6 +78,14 @@ static bool quorums_intersect(const struct raft_config *a, const struct raft_con
 
 /* ---- A leader makes a configuration ---- */
 
+static uint32_t count_voters(const struct raft_config *config)
+{
+    uint32_t voters = 0;
+    for (uint32_t i = 0; i < config->count; i++)
+        voters += config->members[i].voter;
+    return voters;
+}
+
 static void remember_config(struct sim_world *w, uint64_t index, const struct raft_config *config)
 {
     struct sim_history *h = &w->history;
@@ -109,6 +117,9 @@ void sim_check_new_config(struct sim_world *w, struct sim_slot *s, uint64_t inde
     if (next->level < last->level)
         sim_world_fail(w, "9: the configuration at %" PRIu64 " takes back level %u", index,
                        last->level);
+    if (next->voter_limit && count_voters(next) > count_voters(last) &&
+        count_voters(next) > next->voter_limit)
+        sim_world_fail(w, "9: the configuration at %" PRIu64 " promotes beyond the limit", index);
     if (!quorums_intersect(last, next))
         sim_world_fail(
             w, "9: quorums of the configurations at %" PRIu64 " and %" PRIu64 " need not intersect",

@@ -7,6 +7,7 @@
  *     raft-sim --slow 1-50 [--trace]     nothing fails there, but much is late (sim_slow.c)
  *     raft-sim --leases 1-2000 [--trace] as --seeds, with followers that hold read leases
  *     raft-sim --narrow 1-200 [--trace]  as --seeds, with links that drop only large messages
+ *     raft-sim --standbys 1-200 [--trace] as --seeds, with a voter limit and standbys
  *     raft-sim --links 1-50 [--trace]    counts bytes and round trips over links (sim_links.c)
  *     raft-sim --stalls 1-50 [--trace]   leaders that cannot commit or apply (sim_stalls.c)
  *     raft-sim --same 1-100              plays each seed twice and compares the trace hashes
@@ -41,6 +42,7 @@ static const struct family families[] = {
     {"--seeds", sim_world_play},
     {"--leases", sim_world_play_leases},
     {"--narrow", sim_world_play_narrow},
+    {"--standbys", sim_world_play_standbys},
     {"--slow", sim_slow},
     {"--links", sim_links},
     {"--stalls", sim_stalls},
@@ -147,9 +149,10 @@ static bool parse_range(const char *text, uint64_t *first, uint64_t *last)
 
 static int usage(void)
 {
-    fprintf(stderr, "usage: raft-sim FAMILY | --same FIRST-LAST\n"
-                    "       raft-sim FAMILY | --seed N [--trace]\n"
-                    "FAMILY: --seeds, --leases, --narrow, --slow, --links or --stalls\n");
+    fprintf(stderr,
+            "usage: raft-sim FAMILY | --same FIRST-LAST\n"
+            "       raft-sim FAMILY | --seed N [--trace]\n"
+            "FAMILY: --seeds, --leases, --narrow, --standbys, --slow, --links or --stalls\n");
     return 2;
 }
 

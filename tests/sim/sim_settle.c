@@ -146,6 +146,14 @@ static const char *reads_are_answered(struct sim_world *w)
     return w->client.read_count ? "a read was not answered" : NULL;
 }
 
+static bool awaits_vacant_vote(const struct raft_config *config, const struct raft_member *m)
+{
+    uint32_t voters = 0;
+    for (uint32_t i = 0; i < config->count; i++)
+        voters += config->members[i].voter;
+    return m->promote && voters < (config->voter_limit ? config->voter_limit : RAFT_MAX_VOTERS);
+}
+
 static const char *members_agree(struct sim_world *w)
 {
     static char text[SIM_FAILURE_BYTES];
@@ -153,9 +161,6 @@ static const char *members_agree(struct sim_world *w)
     if (!l)
         return "nobody leads any more";
     const struct raft_config *config = raft_config(l->node.core, &(uint64_t){0});
-    uint32_t voters = 0;
-    for (uint32_t i = 0; i < config->count; i++)
-        voters += config->members[i].voter;
     for (uint32_t i = 0; i < config->count; i++) {
         const struct raft_member *m = &config->members[i];
         struct sim_slot *s = sim_world_find(w, m->id);
@@ -163,7 +168,7 @@ static const char *members_agree(struct sim_world *w)
             return "the configuration is still joint";
         if (!s)
             continue; /* wiped: nobody answers to that name any more */
-        if (m->promote && !m->voter && voters < RAFT_MAX_VOTERS)
+        if (awaits_vacant_vote(config, m))
             return "a learner has not been promoted";
         if (m->replaces)
             return "a member that came back has not taken its place";
@@ -185,7 +190,7 @@ static const char *the_new_are_promoted(struct sim_world *w)
         return "nobody leads any more";
     const struct raft_config *config = raft_config(l->node.core, &(uint64_t){0});
     for (uint32_t i = 0; i < config->count; i++)
-        if ((config->members[i].promote || config->members[i].replaces) &&
+        if ((awaits_vacant_vote(config, &config->members[i]) || config->members[i].replaces) &&
             !sim_id_is_wiped(w, config->members[i].id))
             return "a learner that always needs long to catch up has not been promoted";
     return NULL;

@@ -132,6 +132,21 @@ void sim_swarm_draw_leases(struct sim_swarm *s, struct sim_rng *rng)
             s->fault_us[aimed[i]] = scaled(rng, s->election_us / 2, 4 * (uint64_t)s->election_us);
 }
 
+/* Partitions are frequent, and a swap takes so little silence that many of them cause one. */
+void sim_swarm_draw_standbys(struct sim_swarm *s, struct sim_rng *rng)
+{
+    do
+        sim_swarm_draw(s, rng);
+    while (s->founders < 4 || s->fault_us[SIM_FAULT_MOVE]);
+    s->level = LEVEL_VOTER_LIMIT;
+    s->learners = (uint32_t)sim_between(rng, 1, s->founders - 3);
+    s->voter_limit = s->founders - s->learners - sim_chance(rng, 200); /* it may be lowered */
+    s->swap_us = s->election_us * (uint32_t)sim_between(rng, 1, 3);
+    s->fault_us[SIM_FAULT_PARTITION] = 2 * (uint64_t)s->election_us;
+    /* A swap may begin just after any loss of a disk, and then needs the member that had it. */
+    s->fault_us[SIM_FAULT_WIPE] = s->fault_us[SIM_FAULT_ROLLBACK] = 0;
+}
+
 void sim_swarm_draw_narrow(struct sim_swarm *s, struct sim_rng *rng)
 {
     sim_swarm_draw(s, rng);

@@ -323,6 +323,7 @@ static void slot_start(struct sim_world *w, struct sim_slot *s)
                                    .lease_us = w->swarm.lease_us,
                                    .renew_us = w->swarm.renew_us,
                                    .idle_us = w->swarm.idle_us,
+                                   .swap_us = w->swarm.swap_us,
                                    .lease = w->swarm.lease_us &&
                                             !sim_chance(&w->rng, w->swarm.lease_off_per_mille),
                                    .term_run_capacity = 512,
@@ -591,7 +592,8 @@ void sim_world_free(struct sim_world *w)
 /* The founders share one committed entry, their configuration; the other slots are empty. */
 static void found_cluster(struct sim_world *w)
 {
-    struct raft_config config = {.level = w->swarm.level, .count = w->swarm.founders};
+    struct raft_config config = {
+        .level = w->swarm.level, .voter_limit = w->swarm.voter_limit, .count = w->swarm.founders};
     for (uint32_t i = 0; i < w->swarm.slots; i++) {
         slot_start(w, &w->slots[i]);
         snprintf(w->slots[i].address, RAFT_ADDRESS_BYTES, "10.0.0.%u:8001", i + 1);
@@ -603,6 +605,7 @@ static void found_cluster(struct sim_world *w)
     for (uint32_t i = 0; i < config.count; i++) {
         config.members[i] = sim_world_member(&w->slots[i]);
         config.members[i].voter = i < config.count - w->swarm.learners;
+        config.members[i].promote = config.voter_limit && !config.members[i].voter;
     }
     uint8_t bytes[RAFT_MAX_CONFIG_BYTES];
     uint32_t length = (uint32_t)raft_config_encode(&config, bytes, sizeof(bytes));
@@ -653,6 +656,12 @@ void sim_world_play(struct sim_world *w, uint64_t seed)
 void sim_world_play_leases(struct sim_world *w, uint64_t seed)
 {
     sim_world_found(w, seed, sim_swarm_draw_leases);
+    play(w);
+}
+
+void sim_world_play_standbys(struct sim_world *w, uint64_t seed)
+{
+    sim_world_found(w, seed, sim_swarm_draw_standbys);
     play(w);
 }
 

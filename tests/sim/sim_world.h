@@ -70,6 +70,8 @@ struct sim_swarm {
     uint32_t learners; /* of them */
     uint32_t level;    /* the feature level at first */
     uint32_t slots;
+    uint32_t voter_limit; /* not 0: the learners among the founders are standbys */
+    uint32_t swap_us;
     uint32_t heartbeat_us;
     uint32_t election_us;
     uint32_t lease_us;            /* 0: none */
@@ -97,6 +99,7 @@ struct sim_swarm {
 
 void sim_swarm_draw(struct sim_swarm *swarm, struct sim_rng *rng);
 void sim_swarm_draw_leases(struct sim_swarm *swarm, struct sim_rng *rng);
+void sim_swarm_draw_standbys(struct sim_swarm *swarm, struct sim_rng *rng);
 void sim_swarm_draw_narrow(struct sim_swarm *swarm, struct sim_rng *rng);
 
 /* ---- Events ---- */
@@ -338,6 +341,7 @@ void sim_world_play(struct sim_world *w, uint64_t seed);
 /* The same, in a world that is about follower read leases. */
 void sim_world_play_leases(struct sim_world *w, uint64_t seed);
 /* The same, in one whose links may drop only large messages. */
+void sim_world_play_standbys(struct sim_world *w, uint64_t seed);
 void sim_world_play_narrow(struct sim_world *w, uint64_t seed);
 
 /* Stops all nodes; what was counted stays. */
