@@ -415,12 +415,7 @@ uint64_t applier_cpu_us(const struct applier *a)
 
 uint64_t applier_busy_ms(const struct applier *a)
 {
-    clockid_t clock;
-    struct timespec used;
-    if (a->retries || pthread_getcpuclockid(a->thread, &clock) != 0 ||
-        clock_gettime(clock, &used) < 0)
-        return 0;
-    return (uint64_t)used.tv_sec * 1000 + (uint64_t)used.tv_nsec / 1000000;
+    return a->retries ? 0 : applier_cpu_us(a) / 1000;
 }
 
 void applier_call(struct applier *a, void (*call)(void *ctx), void *ctx)

@@ -224,6 +224,11 @@ void barriers_applied(struct barriers *b, uint64_t index)
     }
 }
 
+uint64_t barriers_applied_index(const struct barriers *b)
+{
+    return b->applied_index;
+}
+
 void barriers_session_open(struct barriers *b)
 {
     b->session_open = true;

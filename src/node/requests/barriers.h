@@ -55,6 +55,9 @@ void barriers_repaired(struct barriers *barriers);
 void barriers_applied(struct barriers *barriers, uint64_t index);
 void barriers_session_open(struct barriers *barriers);
 
+/* The loop has seen the results up to here. The store may be further on. */
+uint64_t barriers_applied_index(const struct barriers *barriers);
+
 void barriers_expire(struct barriers *barriers, uint64_t now_us);
 bool barriers_pending(struct barriers *barriers);
 struct stall_sample barriers_progress(struct barriers *barriers);

@@ -133,11 +133,15 @@ static void ask_leader(struct lock_checks *all, struct raft_driver *driver,
         raft_driver_note(driver, raft_driver_leader(driver), note, sizeof(note));
 }
 
-/* A caller that goes on may submit and cancel others, so each search starts from the first. */
+/*
+ * A caller that goes on may submit and cancel others, so each search starts from the first. The
+ * store's index would not do: the mount learns that its lease has ended only from the results.
+ */
 static struct lock_check *find_passed(struct lock_checks *all)
 {
+    uint64_t applied_index = barriers_applied_index(all->barriers);
     list_for_each_entry (struct lock_check, check, &all->pending, link)
-        if (check->barrier.index && check->needed_index <= store_applied_index(all->store))
+        if (check->barrier.index && check->needed_index <= applied_index)
             return check;
     return NULL;
 }
