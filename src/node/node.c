@@ -536,6 +536,13 @@ static void close_requests(struct node *n)
     changes_close(n->changes);
 }
 
+/* During a restart in place the node is silent, and its lock lease is running out. */
+static uint64_t history_patience_us(const struct node *n)
+{
+    uint64_t restart_us = n->options->lock_lease_ms * 1000ull / 4;
+    return n->restarts && restart_us < RECORDER_STOP_US ? restart_us : RECORDER_STOP_US;
+}
+
 static int run(struct node *n, void (*on_serving)(void *ctx), void *ctx)
 {
     int status = init_driver(n);
@@ -563,7 +570,7 @@ static int run(struct node *n, void (*on_serving)(void *ctx), void *ctx)
     node_close_loop(n);
     if (!n->options->mountpoint)
         status_files_stop(n);
-    recorder_close(n->recorder);
+    recorder_close(n->recorder, history_patience_us(n));
     if (n->store)
         store_close(n->store);
     return status;

@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/crc32c.h"
 #include "base/file.h"
+#include "base/stretch.h"
 #include "node/history/value_files.h"
 #include "store/sqlite/vfs.h"
 #include "store/sqlite/wal.h"
@@ -283,10 +284,15 @@ void archive_begin(struct archive *a)
     archive_run(a, archive_query(a, "BEGIN", ""));
 }
 
-bool archive_is_overdue(const struct archive *a)
+bool archive_is_overdue(struct archive *a)
 {
+    enum { STOP_CPU_US = 1000 * 1000 };
     uint64_t deadline_us = a->deadline_us;
-    return deadline_us && clock_mono_us() >= deadline_us;
+    if (deadline_us == 0)
+        return false;
+    if (a->cpu_deadline_us == 0)
+        a->cpu_deadline_us = clock_thread_us() + stretched(STOP_CPU_US);
+    return clock_mono_us() >= deadline_us || clock_thread_us() >= a->cpu_deadline_us;
 }
 
 /* -o history was lowered, or files of values have displaced items, whose pages are now free. */

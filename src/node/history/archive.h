@@ -48,8 +48,9 @@ struct archive {
     bool uses_files;              /* for large values: format 3. Once set, it stays */
     _Atomic uint64_t deadline_us; /* of a stop; 0: none. Any thread */
 
-    sqlite3 *db; /* NULL: closed */
-    int error;   /* SQLite's code */
+    sqlite3 *db;              /* NULL: closed */
+    int error;                /* SQLite's code */
+    uint64_t cpu_deadline_us; /* by clock_thread_us(); 0 until the writer has noticed the stop */
     uint64_t through;
     uint64_t next_seq;
     uint64_t value_bytes; /* in value_files.h */
@@ -72,8 +73,12 @@ uint64_t archive_stored_bytes(const char *path);
 void archive_begin(struct archive *a);
 void archive_commit(struct archive *a); /* and rewrites the file if it has residue */
 
-/* Whether a stop waits no longer: work that is not needed for a commit is left undone. */
-bool archive_is_overdue(const struct archive *a);
+/*
+ * Whether a stop waits no longer: work that is not needed for a commit is left undone. That is so
+ * at deadline_us, or after a second of processor time. So a slow disk or a busy machine gets longer
+ * than a flood of names. During a stop, only one thread may ask.
+ */
+bool archive_is_overdue(struct archive *a);
 
 /* Both include the files of values. */
 uint64_t archive_used_bytes(struct archive *a);

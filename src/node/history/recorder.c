@@ -18,7 +18,6 @@
 enum {
     FLUSH_US = 200 * 1000,
     RETRY_US = 10 * 1000 * 1000, /* after a failure of the archive */
-    STOP_US = 1000 * 1000,       /* what is not written by then becomes a gap */
     URGENT_BYTES = SPACE_MIB,    /* a queue of this length is written at once */
     VALUE_QUEUE_BYTES = 32 * SPACE_MIB,
     QUEUE_BYTES = 48 * SPACE_MIB,
@@ -377,13 +376,13 @@ struct recorder *recorder_open(const struct recorder_options *options)
     return r;
 }
 
-void recorder_close(struct recorder *r)
+void recorder_close(struct recorder *r, uint64_t most_us)
 {
     if (!r)
         return;
     pthread_mutex_lock(&r->lock);
     r->closing = true;
-    r->archive.deadline_us = clock_mono_us() + stretched(STOP_US);
+    r->archive.deadline_us = clock_mono_us() + stretched(most_us);
     r->archive.pace.hurry = true;
     pthread_cond_signal(&r->changed);
     pthread_mutex_unlock(&r->lock);

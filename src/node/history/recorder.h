@@ -11,8 +11,9 @@
  *
  * Nothing waits for history. A long queue takes no large values, and a full one makes a gap. As
  * the disk fills, the archive's limit shrinks (base/space.h). When it is full or the archive fails,
- * the file is deleted, and recording resumes after a gap. A stop gives it one second: the rest of a
- * long queue becomes a gap too, unless it has a request to forget.
+ * the file is deleted, and recording resumes after a gap. A stop waits for a limited time
+ * (archive_is_overdue()): the rest of a long queue becomes a gap too, unless it has a request to
+ * forget.
  *
  * Threads: as each function says. Each accepts NULL, which is -o history=off.
  */
@@ -31,9 +32,11 @@ struct recorder_options {
     uint64_t limit_bytes; /* 0: off, and an existing history is deleted */
 };
 
-/* Before anything is applied, and after the last of it. */
+enum { RECORDER_STOP_US = 10 * 1000 * 1000 }; /* a full queue, on a disk of 5 MB/s */
+
+/* Before anything is applied, and after the last of it. Closing takes about most_us at most. */
 struct recorder *recorder_open(const struct recorder_options *options);
-void recorder_close(struct recorder *recorder);
+void recorder_close(struct recorder *recorder, uint64_t most_us);
 
 /* Deletes the history of a node that is not running. */
 void recorder_delete(const char *data_dir);

@@ -5,6 +5,7 @@ import os
 import pathlib
 import shutil
 import subprocess
+import time
 
 import pytest
 
@@ -13,6 +14,7 @@ from corruption import flip
 from costs import MIB, flush_history
 from histories import VALUES, ctl, files_of, index, shell, stored_bytes, value_files
 from released import FIFTH, released
+from threads import stopped_thread
 from transactions import commit
 
 
@@ -98,6 +100,25 @@ def test_the_files_are_deleted_with_the_history(cluster, how):
         database.unlink() if how == "deleted" else database.write_bytes(b"no database" * 1000)
         resume(node)
     assert not value_files(node)
+
+
+@pytest.mark.long
+@pytest.mark.real_deadlines
+def test_a_stop_loses_no_history_while_its_thread_gets_no_processor(cluster):
+    """The queue has several slices of 1/16 of the limit, between which a stop could cut it short."""
+    node = start(cluster, "2M")
+    words = ["one", "two", "three", "four", "five"]
+    flush_history(node, "none")
+    indexes = []
+    with stopped_thread(node, "history"):
+        for word in words:
+            commit(node.mount, f"put f {large(word)}")
+            indexes.append(index(node))
+        node.process.terminate()
+        time.sleep(2.5)  # the fault itself, and more than a stop's processor time
+    assert node.reap() == 0
+    resume(node)
+    assert [earlier(node, "f", when) for when in indexes] == list(map(large, words))
 
 
 @pytest.mark.long

@@ -359,7 +359,7 @@ static void the_history_is_gentle_while_nothing_waits(void **state)
     (void)state;
     struct recorder *recorder = open_recorder(false);
     assert_true(release_until_sync() >= HISTORY_WAL_BYTES / GENTLE_PIECE_BYTES);
-    recorder_close(recorder);
+    recorder_close(recorder, RECORDER_STOP_US);
 }
 
 static void the_history_hurries_once_its_queue_is_long(void **state)
@@ -368,7 +368,7 @@ static void the_history_hurries_once_its_queue_is_long(void **state)
     struct recorder *recorder = open_recorder(false);
     record(recorder, MIB);
     assert_int_equal(release_until_sync(), 1);
-    recorder_close(recorder);
+    recorder_close(recorder, RECORDER_STOP_US);
 }
 
 static void a_history_whose_checkpoint_fails_is_discarded(void **state)
@@ -381,7 +381,7 @@ static void a_history_whose_checkpoint_fails_is_discarded(void **state)
         recorder_read(recorder, &(struct history_query){.kind = HISTORY_LOG, .lines = 1}, &text),
         -ENOMEDIUM);
     array_free(&text);
-    recorder_close(recorder);
+    recorder_close(recorder, RECORDER_STOP_US);
 }
 
 int main(void)

@@ -135,6 +135,15 @@ static void an_overdue_stop_leaves_a_gap_for_the_rest(void **state)
     assert_int_equal(gap.last, last_index);
 }
 
+static void a_stop_also_ends_with_its_processor_time(void **state)
+{
+    (void)state;
+    archive.deadline_us = UINT64_MAX;
+    assert_false(archive_is_overdue(&archive));
+    archive.cpu_deadline_us = 1;
+    assert_true(archive_is_overdue(&archive));
+}
+
 static void an_overdue_stop_still_forgets(void **state)
 {
     (void)state;
@@ -156,6 +165,7 @@ int main(void)
         TEST(evicting_deep_transient_paths_takes_few_statements_for_each),
         TEST(merging_after_a_rename_takes_few_statements_for_each_path),
         TEST(an_overdue_stop_leaves_a_gap_for_the_rest),
+        TEST(a_stop_also_ends_with_its_processor_time),
         TEST(an_overdue_stop_still_forgets),
     };
     vfs_register();
