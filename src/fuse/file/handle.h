@@ -70,6 +70,7 @@ struct handle {
     struct view view;         /* pins.h */
     struct rewriter rewriter; /* rewrite.h */
     bool owes_close;          /* stream.h */
+    bool owes_pause;          /* at its close (request/pacing.h) */
     bool lost;                /* its lock was (lock/fence.h) */
     struct list_link of_lost; /* in mount->fence.lost */
     bool fenced;              /* its deferred change and its pages are refused (likewise) */

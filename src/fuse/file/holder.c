@@ -177,6 +177,11 @@ bool holder_ask(struct request *r, const struct inode *inode, request_fn *again)
 
 /* ---- FLUSH ---- */
 
+bool holder_may_be_opener(const struct handle *handle, pid_t caller)
+{
+    return !handle->opening_process || !caller || is_in_opening_process(handle, caller);
+}
+
 void holder_note_close(struct handle *handle, pid_t caller)
 {
     bool matters = handle->deferred || rewrite_is_active(handle->rewriter.state);
@@ -185,8 +190,8 @@ void holder_note_close(struct handle *handle, pid_t caller)
         handle->closer = caller;
         handle->closed_us = clock_boot_us();
     }
-    handle->closed_by_opener = handle->closed_by_opener || !matters || !handle->opening_process ||
-                               !caller || is_in_opening_process(handle, caller);
+    handle->closed_by_opener =
+        handle->closed_by_opener || !matters || holder_may_be_opener(handle, caller);
 }
 
 /* A child closes what it has inherited, while its parent may keep a duplicate. */

@@ -33,6 +33,9 @@ bool holder_ask(struct request *r, const struct inode *inode, request_fn *again)
 /* For a search of descriptors, without lookalikes. */
 struct shared_handle holder_describe(const struct handle *h);
 
+/* Whether this thread is in the process that opened the file, or that is unknown. */
+bool holder_may_be_opener(const struct handle *handle, pid_t caller);
+
 /* Every FLUSH. `caller` is a thread id. */
 void holder_note_close(struct handle *handle, pid_t caller);
 

@@ -249,10 +249,14 @@ static void write_start(struct request *r);
 /* Unlocks wait for writeback, so it is not paced. */
 static void reply_written(struct request *r)
 {
-    if (r->fi.writepage || r->bytes < BULK_BYTES)
+    if (r->fi.writepage || r->bytes < BULK_BYTES) {
         request_reply_written(r);
-    else
-        pacing_reply_written(r, rewrite_spare_ms(r->handle));
+        return;
+    }
+    struct handle *handle = r->handle;
+    pacing_add_debt(&r->mount->pacing, r->flight_charge_us);
+    handle->owes_pause = rewrite_is_active(handle->rewriter.state);
+    pacing_hold(r, handle->owes_pause ? 0 : rewrite_spare_ms(handle), request_reply_written);
 }
 
 static void written(struct request *r, int status, const struct store_result *result)

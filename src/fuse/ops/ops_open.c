@@ -623,7 +623,8 @@ void op_flush(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
     struct handle *handle = handle_of(req, fi);
     holder_note_close(handle, fuse_req_ctx(req)->pid);
-    if (!handle->inode->locks && !handle->deferred) {
+    bool pauses = handle->owes_pause && holder_may_be_opener(handle, fuse_req_ctx(req)->pid);
+    if (!handle->inode->locks && !handle->deferred && !pauses) {
         fuse_reply_err(req, 0);
         return;
     }
@@ -634,7 +635,7 @@ void op_flush(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
         holder_ask_after_close(r, deferred_attributes(r->mount, handle_ino(handle), NULL),
                                commit_if_closed);
     else
-        end_locks(r);
+        pacing_hold(r, pauses ? rewrite_spare_ms(handle) : 0, end_locks);
 }
 
 void op_release(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)

@@ -11,6 +11,7 @@ enum { POLL_US = 10 * 1000 }; /* a smaller debt is carried forward */
 struct held_reply {
     struct timer poll;
     struct request *request;
+    request_fn *reply;
     uint64_t until_us;
 };
 
@@ -37,27 +38,29 @@ static void on_poll(struct timer *timer)
         timer_start(&r->mount->timers, timer, TIMER_10_MS);
         return;
     }
+    request_fn *reply = held->reply;
     memory_free(held);
-    request_reply_written(r);
+    reply(r);
 }
 
 /* The flight itself pays one half of its price. */
-static void add_debt(struct pacing *pacing, uint64_t charge_us, uint64_t now_us)
+void pacing_add_debt(struct pacing *pacing, uint64_t charge_us)
 {
+    uint64_t now_us = clock_mono_us();
     uint64_t from_us = pacing->paid_us > now_us - charge_us ? pacing->paid_us : now_us - charge_us;
     uint64_t paid_us = from_us + 2 * charge_us, most_us = now_us + BULK_MOST_CHARGE_US;
     pacing->paid_us = paid_us < most_us ? paid_us : most_us;
 }
 
-void pacing_reply_written(struct request *r, uint64_t most_ms)
+void pacing_hold(struct request *r, uint64_t most_ms, void (*reply)(struct request *r))
 {
-    uint64_t now_us = clock_mono_us(), until_us = now_us + most_ms * 1000ull;
-    add_debt(&r->mount->pacing, r->flight_charge_us, now_us);
+    uint64_t until_us = clock_mono_us() + most_ms * 1000ull;
     if (!must_wait(r, until_us)) {
-        request_reply_written(r);
+        reply(r);
         return;
     }
     struct held_reply *held = memory_alloc(sizeof(*held));
-    *held = (struct held_reply){.poll.expired = on_poll, .request = r, .until_us = until_us};
+    *held = (struct held_reply){
+        .poll.expired = on_poll, .request = r, .reply = reply, .until_us = until_us};
     timer_start(&r->mount->timers, &held->poll, TIMER_10_MS);
 }

@@ -10,6 +10,9 @@
  * It is the reply that waits, and not the command, so commands keep their order and a deferred
  * truncation is still committed with its first write.
  *
+ * A rewrite (file/rewrite.h) has a limited time for its value, and a pause between its writes could
+ * let readers see a part of that. So it pauses when the process that opened the file closes it.
+ *
  * Thread: the loop's.
  */
 #ifndef RAFTFS_FUSE_REQUEST_PACING_H
@@ -29,7 +32,9 @@ struct pacing {
 /* A large command that was submitted at sent_us is applied. Returns its charge. */
 uint64_t pacing_charge(struct mount *m, uint64_t sent_us);
 
-/* Adds r->flight_charge_us to the debt, and answers the write within most_ms. */
-void pacing_reply_written(struct request *r, uint64_t most_ms);
+void pacing_add_debt(struct pacing *pacing, uint64_t charge_us);
+
+/* Calls `reply` once the debt is paid, or after most_ms. */
+void pacing_hold(struct request *r, uint64_t most_ms, void (*reply)(struct request *r));
 
 #endif
