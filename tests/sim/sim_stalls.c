@@ -171,6 +171,21 @@ static void unfit_leader(struct sim_world *w, uint64_t seed)
            "a voter that cannot apply has campaigned first");
 }
 
+static void blocked_changes(struct sim_world *w, uint64_t seed)
+{
+    struct sim_slot *old = found(w, seed);
+    if (!old)
+        return;
+    set_stalls(w, voter_after(w, old, 1), RAFT_STALL_CHANGES);
+    expect_same_leader(w, old, 30, "leadership has moved for one follower's changes");
+    set_stalls(w, voter_after(w, old, 2), RAFT_STALL_CHANGES | RAFT_STALL_APPLYING);
+    expect_same_leader(w, old, 30, "leadership has moved for a follower that cannot apply");
+    set_stalls(w, voter_after(w, old, 2), RAFT_STALL_CHANGES);
+    sim_links_pass(w, 6 * SECOND);
+    struct sim_slot *next = sim_some_leader(w);
+    expect(w, next && next != old, "a leader that gets no follower's changes is not replaced");
+}
+
 void sim_stalls(struct sim_world *w, uint64_t seed)
 {
     w->failed = false; /* by the seed before */
@@ -181,4 +196,5 @@ void sim_stalls(struct sim_world *w, uint64_t seed)
     slow_is_not_stuck(w, seed);
     stalled_followers(w, seed);
     unfit_leader(w, seed);
+    blocked_changes(w, seed);
 }

@@ -45,13 +45,15 @@ static bool sample_applying(struct node *n, const struct raft_driver_progress *r
 static void sample_requests(struct node *n, bool excused, uint64_t now_us)
 {
     struct progress_watch *w = &n->progress;
+    /* An election is no progress: if each leader stalls in turn, the time must add up. */
+    if (n->seen_leader == 0 && n->lost_since_us == 0)
+        return;
     stall_observe(&w->changes, changes_progress(n->changes), now_us);
     stall_observe(&w->reads, barriers_progress(n->barriers), now_us);
-    if (excused || n->seen_leader == 0 || n->seen_term != w->term) {
+    if (excused || n->seen_leader == 0) {
         stall_excuse(&w->changes);
         stall_excuse(&w->reads);
     }
-    w->term = n->seen_term;
 }
 
 static void sample_leading(struct node *n, const struct raft_driver_progress *raft, uint64_t now_us)
@@ -162,6 +164,9 @@ static void log_resignation(struct node *n, struct raft_resignation last, uint64
     if (last.cause == RAFT_STALL_COMMITS) {
         n->progress.resigned_us = now_us;
         report_warn("%s", stall_resigned_text);
+    } else if (last.cause == RAFT_STALL_CHANGES) {
+        report_warn("transferring leadership, because the other voters' changes do not reach this "
+                    "node. Check its network, and any proxy in front of it");
     } else {
         report_warn("transferring leadership, because this node's %s is stalled",
                     last.cause & RAFT_STALL_APPLYING ? "applying" : "housekeeping");

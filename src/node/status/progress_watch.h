@@ -31,8 +31,7 @@ struct progress_watch {
     struct stall changes, reads, applying, commits, expiry, leases;
     uint64_t sampled_us;
     uint64_t commit_index; /* at that time, */
-    uint64_t cpu_us;       /* applier_cpu_us(), */
-    uint64_t term;         /* and node.seen_term */
+    uint64_t cpu_us;       /* and applier_cpu_us() */
 
     uint8_t members;       /* raft_driver_progress.stalls, as last announced */
     uint64_t resignations; /* that are logged */

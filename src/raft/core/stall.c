@@ -15,7 +15,8 @@
  * Applying. A node that cannot apply, or cannot find what is due, is *unfit*: as the leader it
  * would end no lock lease and no TTL. Its caller knows that (raft_note_stalls()), and does not
  * count a lack of space. An unfit leader transfers leadership to a voter that is fit, if there is
- * one.
+ * one. So does a leader that commits its own changes but gets none of the others', as when it does
+ * not read those connections: it knows that once a quorum without it reports stalled changes.
  *
  * A leader that has stepped down has the longest log and would win again. So it does not campaign
  * for DEFER_TIMEOUTS, nor does an unfit node. Both still vote, and both campaign after that time,
@@ -127,11 +128,28 @@ static bool others_can_elect(const struct raft *r)
     return quorum_reached(&r->config, able) && leader_best_successor(r, true) != 0;
 }
 
+/* ---- Forwarded changes ---- */
+
+/* Members that get its entries and apply them have no other reason to stall. */
+static bool blocks_changes(const struct raft *r)
+{
+    bool blocked[RAFT_MAX_MEMBERS];
+    for (uint32_t i = 0; i < r->config.count; i++) {
+        const struct progress *p = &r->peers[i];
+        blocked[i] = !peer_is_self(r, p->id) && answers(r, p) && !p->disk.stalled &&
+                     (p->stalls & (RAFT_STALL_CHANGES | RAFT_STALLS_UNFIT)) == RAFT_STALL_CHANGES &&
+                     !is_starved(r, p, timeouts_us(r, 2));
+    }
+    return quorum_reached(&r->config, blocked);
+}
+
 /* ---- The leader's watch ---- */
 
 static void watch_fitness(struct raft *r, uint64_t wait_us)
 {
     uint8_t unfit = r->stalls.own & RAFT_STALLS_UNFIT;
+    if (!unfit && blocks_changes(r))
+        unfit = RAFT_STALL_CHANGES;
     raft_id successor = unfit ? leader_best_successor(r, true) : 0;
     if (successor == 0 || r->stalls.fit_us < r->role_since_us)
         r->stalls.fit_us = r->now_us;
