@@ -183,7 +183,7 @@ class Probes(Repeater):
 
     def probe_ttl(self, top: str, name: str) -> None:
         path, began = f"{top}/{name}.ttl/{next(self.numbers)}", time.monotonic()
-        write(path, b"expires")
+        open(path, "xb").close()  # on a slow machine, it could expire before a write
         end = time.monotonic() + EXPIRY_S
         with contextlib.suppress(FileNotFoundError):
             while os.stat(path):
