@@ -11,7 +11,8 @@
              with a reason is started again. Nothing else is done for any node.
 
 Under packet loss only safety and recovery are required. A wrong clock excuses no mount from service,
-and it must be named only if another member's differs: nothing else could reveal it.
+and it must be named only if another member's differs: nothing else could reveal it. A client whose link
+to one member is dead must serve through another, and then has nothing to report.
 """
 import contextlib
 import ctypes
@@ -185,9 +186,11 @@ class Run:
         if self.cell.fault == "loss":
             return
         is_clock = self.cell.fault in CLOCK
-        if not is_clock or (self.cell.target not in ("all", "client") and self.cell.voters > 1):
+        fails_over = (self.cell.target, self.cell.fault) == ("client", "dead-link")
+        is_outlier = self.cell.target not in ("all", "client") and self.cell.voters > 1
+        if is_outlier if is_clock else not fails_over:
             self.judge_health(due, said)
-        sound = [mount for mount in self.mounts if is_clock or mount.node not in victims]
+        sound = [mount for mount in self.mounts if is_clock or fails_over or mount.node not in victims]
         if 2 * sum(not mount.is_client for mount in sound) > self.cell.voters:
             self.judge_service(deadline, sound)
 
