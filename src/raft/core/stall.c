@@ -150,7 +150,9 @@ static void watch_fitness(struct raft *r, uint64_t wait_us)
     uint8_t unfit = r->stalls.own & RAFT_STALLS_UNFIT;
     if (!unfit && blocks_changes(r))
         unfit = RAFT_STALL_CHANGES;
-    raft_id successor = unfit ? leader_best_successor(r, true) : 0;
+    /* With a stalled disk it cannot vote for its successor. */
+    bool can_elect = unfit && (!disk_state(r).stalled || others_can_elect(r));
+    raft_id successor = can_elect ? leader_best_successor(r, true) : 0;
     if (successor == 0 || r->stalls.fit_us < r->role_since_us)
         r->stalls.fit_us = r->now_us;
     if (r->transfer_to || since_us(r, r->stalls.fit_us) < wait_us)
