@@ -121,10 +121,11 @@ def read_history(mount: Mount) -> None:
 
 
 def use_removed_file(mount: Mount) -> None:
-    with mount.volume() as top, open(f"{top}/{mount.node.name}.large/removed", "w+b", buffering=0) as f:
+    name = f"{mount.node.name}.large/removed"
+    with mount.volume() as top, open(f"{top}/{name}", "w+b", buffering=0) as f:
         f.write(b"x")
         os.fsync(f.fileno())  # ends the rewrite, whose writes would go to the store
-        os.unlink(f.name)
+        os.unlink(f"{top}/{name}")
         f.write(b"x" * LARGE_BYTES)
         assert os.pread(f.fileno(), LARGE_BYTES, 0) == b"x" * LARGE_BYTES, "a removed file has a wrong value"
 
