@@ -5,7 +5,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/file.h"
 #include "base/report.h"
 #include "node/history/recorder.h"
 #include "node/identity/datadir.h"
@@ -58,7 +57,7 @@ static int install_newer_snapshot(const struct datadir *dir, char why[NODE_WHY_B
 /* After the log and the store were aligned, which may need such a snapshot. */
 static int quarantine_newer_snapshots(const struct datadir *dir, char why[NODE_WHY_BYTES])
 {
-    char snapshots[DATADIR_PATH_BYTES], path[SNAPSHOT_PATH_BYTES], aside[SNAPSHOT_PATH_BYTES + 16];
+    char snapshots[DATADIR_PATH_BYTES];
     struct snapshot all[SNAPSHOT_MOST_LISTED];
     uint64_t index = 0, term = 0;
     snprintf(snapshots, sizeof(snapshots), "%s/snapshots", dir->path);
@@ -66,16 +65,11 @@ static int quarantine_newer_snapshots(const struct datadir *dir, char why[NODE_W
     int count = snapshot_list(snapshots, all, NULL);
     int status = count > 0 ? offline_last_applied(dir, &index, &term, why) : 0;
     for (int i = 0; status == 0 && i < count && all[i].index > index; i++) {
-        snapshot_path(path, snapshots, all[i].name);
-        snprintf(aside, sizeof(aside), "%s.abandoned", path);
-        status = rename(path, aside) < 0 ? -errno : file_sync_dir(snapshots);
+        status = snapshot_abandon(snapshots, all[i].name,
+                                  "is beyond store.db and does not record its cluster");
         if (status < 0)
-            snprintf(why, NODE_WHY_BYTES, "node %s was not recovered: cannot rename %.400s: %s",
-                     dir->identity.name, path, strerror(-status));
-        else
-            report_warn("%s is beyond store.db and does not record its cluster, so it is not used. "
-                        "Delete it, or start a cluster from it with --restore",
-                        aside);
+            snprintf(why, NODE_WHY_BYTES, "node %s was not recovered: cannot rename %.400s/%s: %s",
+                     dir->identity.name, snapshots, all[i].name, strerror(-status));
     }
     return status;
 }

@@ -228,12 +228,41 @@ static void *snapshot_thread(void *arg)
     return NULL;
 }
 
+/*
+ * Before 0.5.0, --recover left a snapshot that was received but not installed. Terms never fall
+ * along one log, so one with a higher index than the store and a lower term is of the old cluster.
+ * Returns how many remain, or a negative errno.
+ */
+static int abandon_foreign(const struct snapshots_options *o, struct snapshot *all, int count,
+                           char why[STORE_WHY_BYTES])
+{
+    int kept = 0;
+    for (int i = 0; i < count; i++) {
+        if (all[i].cluster != 0 || all[i].index <= store_applied_index(o->store) ||
+            all[i].term >= store_applied_term(o->store)) {
+            all[kept++] = all[i];
+            continue;
+        }
+        int status = snapshot_abandon(o->dir, all[i].name, "is of the cluster before --recover");
+        if (status < 0) {
+            snprintf(why, STORE_WHY_BYTES,
+                     "%.200s/%s is of the cluster before --recover, and cannot be renamed: %s. "
+                     "Move it elsewhere",
+                     o->dir, all[i].name, strerror(-status));
+            return status;
+        }
+    }
+    return kept;
+}
+
 int snapshots_init(struct snapshots **out, const struct snapshots_options *options,
                    char why[STORE_WHY_BYTES])
 {
     struct snapshot all[SNAPSHOT_MOST_LISTED];
     struct snapshot_fault fault;
     int count = snapshot_open_dir(options->dir, all, &fault, why);
+    if (count > 0)
+        count = abandon_foreign(options, all, count, why);
     if (count < 0)
         return count;
     struct snapshots *s = memory_zalloc(sizeof(*s));

@@ -173,6 +173,19 @@ int snapshot_open_dir(const char *dir, struct snapshot out[SNAPSHOT_MOST_LISTED]
     return status;
 }
 
+int snapshot_abandon(const char *dir, const char *name, const char *why)
+{
+    char path[SNAPSHOT_PATH_BYTES], aside[SNAPSHOT_PATH_BYTES + 16];
+    snapshot_path(path, dir, name);
+    snprintf(aside, sizeof(aside), "%s.abandoned", path);
+    int status = rename(path, aside) < 0 ? -errno : file_sync_dir(dir);
+    if (status == 0)
+        report_warn(
+            "%s %s, so it is not used. Delete it, or start a cluster from it with --restore", aside,
+            why);
+    return status;
+}
+
 /* The mtime is the snapshot's time, and stays. */
 static int erase_cluster(const char *path, int64_t made_ns)
 {

@@ -27,6 +27,9 @@ bool snapshot_is_useless(int status);
 int snapshot_list(const char *dir, struct snapshot out[SNAPSHOT_MOST_LISTED],
                   struct snapshot_fault *fault);
 
+/* Renames it to NAME.abandoned, which is never listed, and logs `why`. 0 or a negative errno. */
+int snapshot_abandon(const char *dir, const char *name, const char *why);
+
 /*
  * Gives the file this time or, so that names are unique and in order, the second after those that
  * others in `dir` have within the next five minutes. 0 or an errno.

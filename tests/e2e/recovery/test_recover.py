@@ -11,6 +11,7 @@ import pytest
 from cluster import RAFTFS, Cluster, write_until_done
 from commands import ctl_json
 from corruption import scrub
+from released import FIFTH, released
 from snapshots import files, newest
 
 
@@ -98,6 +99,31 @@ def test_a_snapshot_that_was_received_but_not_installed(three, top, records_clus
     two.start(join=survivor.address)
     two.wait_quorum(2)
     assert set(os.listdir(two.mount)) == expected
+
+
+@pytest.mark.long
+def test_a_snapshot_that_an_earlier_release_left_at_recovery(cluster, top):
+    one, two, survivor = (cluster.add() for _ in range(3))
+    for node in cluster.nodes:
+        node.program = released(FIFTH)
+    cluster.start_all()
+    survivor.write("early", "value")
+    survivor.stop()
+    for i in range(40):
+        write_until_done(one, "missed", str(i))
+    one.write(".raft/snapshot", "\n")
+    name = os.path.basename(shutil.copy(newest(one)["file"], f"{survivor.data}/snapshots"))
+    for node in one, two:
+        node.kill()
+    subprocess.run([survivor.program, "--recover", "-data", survivor.data], check=True, capture_output=True)
+    start_alone(survivor)
+    survivor.write("since", "value")
+    survivor.stop()
+
+    survivor.program = RAFTFS
+    start_alone(survivor)
+    assert files(survivor) == [f"{name}.abandoned"]
+    assert root_names(ctl_json(survivor.mount, "backup", f"{top}/backup.db")["file"]) == {"early", "since"}
 
 
 def test_twice_is_harmless_and_survives_a_restart(three):
