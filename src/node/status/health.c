@@ -340,8 +340,9 @@ static bool member_down(const struct health_facts *f, struct text *t)
                  has_cause ? "; " : "", longest->member.name, longest->member.name);
     else if (!has_cause)
         text_add(t, "start %s: raftfsctl members remove %s",
-                 down == 1 ? "it or, if it is permanently lost, run"
-                           : "them, or remove each that is permanently lost, as in",
+                 down == 1 ? "it or check the network to it. If it is permanently lost, run"
+                           : "them or check the network to them. Remove each that is permanently "
+                             "lost, as in",
                  longest->member.name);
     return true;
 }

@@ -10,7 +10,7 @@ enum { MOST_NAMED = 4 };
 
 const char stall_resigned_text[] =
     "gave up leadership: a majority answered this node's heartbeats but received no entries. Check "
-    "the MTU of this node's network interface and switch port";
+    "the MTU of this node's network interface and switch port, then its disk";
 
 static uint8_t own_stalls(const struct stall_facts *f)
 {
@@ -63,9 +63,11 @@ static bool add_starved(const struct stall_facts *f, struct text *t)
 {
     uint32_t count = add_members(f, t, RAFT_STALL_ENTRIES);
     if (count)
-        text_add(t, " %s no entries; check the MTU between %s and the leader, %s",
-                 count == 1 ? "answers heartbeats but receives" : "answer heartbeats but receive",
-                 count == 1 ? "it" : "them", leader_name(f));
+        text_add(
+            t,
+            " %s no entries; check the MTU between %s and the leader, %s, then the leader's disk",
+            count == 1 ? "answers heartbeats but receives" : "answer heartbeats but receive",
+            count == 1 ? "it" : "them", leader_name(f));
     return count > 0;
 }
 

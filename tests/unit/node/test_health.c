@@ -57,8 +57,8 @@ static void the_most_urgent_fault_is_told(void **state)
     expect("node3 at h:3: far behind, and no snapshot can be taken");
     raft.members[2].up = false;
     raft.members[2].down_ms = 130 * 1000;
-    expect("node3 at h:3 cannot be reached for 2 min: start it or, if it is permanently lost, run: "
-           "raftfsctl members remove node3");
+    expect("node3 at h:3 cannot be reached for 2 min: start it or check the network to it. If it "
+           "is permanently lost, run: raftfsctl members remove node3");
     facts.needs_snapshot = true;
     expect("far behind: this node is waiting");
     facts.stuck.notifier_ms = 31 * 1000;
@@ -124,7 +124,7 @@ static void a_stall_is_named_by_its_cause(void **state)
     expect("gave up leadership");
     details[1].stalls = RAFT_STALL_ENTRIES;
     expect("node2 answers heartbeats but receives no entries; check the MTU between it and the "
-           "leader, node3");
+           "leader, node3, then the leader's disk");
     facts.stalls.apply_error = -EIO;
     expect("applying stalled: /d/store.db cannot be written");
     facts.stalls.apply_error = -ENOSPC;
