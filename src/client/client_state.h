@@ -117,7 +117,8 @@ struct client_barriers {
 struct client_session {
     struct contact contact;
     struct changes *changes;
-    struct stall stall; /* of the changes */
+    struct stall stall;   /* of the changes */
+    struct stall queries; /* of the mount */
     bool logged_stall;
     uint64_t boot;
     bool attached;      /* to the connection */

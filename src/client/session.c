@@ -337,6 +337,8 @@ bool session_receive(struct client *c, uint8_t type, struct bytes_reader *body)
 static void watch_progress(struct client *c, uint64_t now_us)
 {
     struct client_session *s = &c->session;
+    struct mount *mount = c->mount;
+    stall_observe(&s->queries, stall_sample_oldest(mount ? mount_oldest_query(mount) : 0), now_us);
     stall_observe(&s->stall, changes_progress(s->changes), now_us);
     if (c->barriers.stalled_ms >= CLIENT_BEHIND_MS)
         stall_excuse(&s->stall);

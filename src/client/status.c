@@ -56,7 +56,7 @@ static uint8_t stalls_of(const struct client *c)
 {
     bool reads = c->uplink.state == UPLINK_CONFIRMED && !c->local_reads &&
                  c->barriers.stalled_ms >= STALL_S * 1000;
-    reads = reads || (c->mount && mount_has_old_query(c->mount, STALL_S));
+    reads = reads || stall_has_lasted(&c->session.queries, STALL_S);
     bool changes = stall_has_lasted(&c->session.stall, STALL_S);
     return (reads ? RAFT_STALL_READS : 0) | (changes ? RAFT_STALL_CHANGES : 0);
 }

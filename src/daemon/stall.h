@@ -36,6 +36,12 @@ struct stall {
 /* At least once a second. */
 void stall_observe(struct stall *stall, struct stall_sample sample, uint64_t now_us);
 
+/* For work of which each piece must end: `oldest` identifies the oldest piece, or is 0. */
+static inline struct stall_sample stall_sample_oldest(uint64_t oldest)
+{
+    return (struct stall_sample){.waits = oldest != 0, .advanced = oldest};
+}
+
 /* After stall_observe(): the work has advanced in another way, or cannot be expected to. */
 void stall_excuse(struct stall *stall);
 

@@ -108,8 +108,8 @@ struct mount_stuck {
 };
 struct mount_stuck mount_stuck(struct mount *mount, uint64_t now_us);
 
-/* Whether a request that is at least so old is waiting for the disk to answer a query. The loop. */
-bool mount_has_old_query(struct mount *mount, unsigned seconds);
+/* Identifies the oldest request that waits for the disk to answer a query; 0: none. The loop. */
+uint64_t mount_oldest_query(struct mount *mount);
 
 /* Whether a user's transactions overload the node (base/admission.h). The loop. */
 bool mount_overloading_user(struct mount *mount, uint64_t now_us, uint32_t *uid);

@@ -86,14 +86,11 @@ struct mount_stuck mount_stuck(struct mount *m, uint64_t now_us)
     return stuck;
 }
 
-bool mount_has_old_query(struct mount *m, unsigned seconds)
+uint64_t mount_oldest_query(struct mount *m)
 {
-    uint64_t now_us = clock_mono_us();
     list_for_each_entry (struct request, r, &m->watchdog.live, in_watchdog) {
-        if (r->since_us + seconds * UINT64_C(1000000) > now_us)
-            break;
         if (r->query.may_wait && !has_no_deadline(r))
-            return true;
+            return r->since_us;
     }
-    return false;
+    return 0;
 }

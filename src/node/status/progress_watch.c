@@ -11,7 +11,7 @@
 
 enum {
     SAMPLE_US = 200 * 1000,
-    WORKING_US = 12 * 1000, /* of processor time in a sample: more than a thread that only polls */
+    WORKING_US = 12 * 1000, /* of processor time, in however many samples: it may get little */
     RESIGNED_US = 10 * 1000 * 1000, /* so long health: says why this node stepped down */
     PROBE_EVERY_US = 10 * 1000 * 1000,
     PROBE_BYTES = 16 * 1024, /* more than a jumbo frame */
@@ -37,7 +37,8 @@ static bool sample_applying(struct node *n, const struct raft_driver_progress *r
     stall_observe(&w->applying, sample, now_us);
     if (works || failing)
         stall_excuse(&w->applying);
-    w->cpu_us = cpu_us;
+    if (works)
+        w->cpu_us = cpu_us;
     w->commit_index = raft->commit_index;
     return backlog && works && !failing;
 }
@@ -45,15 +46,19 @@ static bool sample_applying(struct node *n, const struct raft_driver_progress *r
 static void sample_requests(struct node *n, bool excused, uint64_t now_us)
 {
     struct progress_watch *w = &n->progress;
+    struct mount *mount = n->mount;
+    stall_observe(&w->queries, stall_sample_oldest(mount ? mount_oldest_query(mount) : 0), now_us);
     /* An election is no progress: if each leader stalls in turn, the time must add up. */
     if (n->seen_leader == 0 && n->lost_since_us == 0)
         return;
     stall_observe(&w->changes, changes_progress(n->changes), now_us);
     stall_observe(&w->reads, barriers_progress(n->barriers), now_us);
-    if (excused || n->seen_leader == 0) {
+    if (excused || n->seen_leader == 0 || fetching_is_needed(n->fetching, now_us)) {
         stall_excuse(&w->changes);
         stall_excuse(&w->reads);
     }
+    if (w->changes.has_work && raft_driver_upload_advances(n->driver))
+        stall_excuse(&w->changes);
 }
 
 static void sample_leading(struct node *n, const struct raft_driver_progress *raft, uint64_t now_us)
@@ -84,8 +89,7 @@ static uint8_t own_stalls(const struct node *n)
         stalls |= RAFT_STALL_HOUSEKEEPING;
     if (stall_has_lasted(&w->changes, STALL_S))
         stalls |= RAFT_STALL_CHANGES;
-    struct mount *mount = n->mount;
-    if (stall_has_lasted(&w->reads, STALL_S) || (mount && mount_has_old_query(mount, STALL_S)))
+    if (stall_has_lasted(&w->reads, STALL_S) || stall_has_lasted(&w->queries, STALL_S))
         stalls |= RAFT_STALL_READS;
     return stalls;
 }

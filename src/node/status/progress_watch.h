@@ -9,7 +9,8 @@
  *
  * Slow is not stalled. Applying advances while its thread computes or the store's files are being
  * written. Changes and reads advance while a large message is in transit, or a backlog is being
- * applied. Without a leader they are not judged, since `health:` has a line for that.
+ * applied. They are not judged while the node lacks a leader or needs a snapshot, since `health:`
+ * has lines for those.
  *
  * An idle cluster writes nothing for this. Only if a member says that a large proposal was lost
  * does the leader propose a *probe*, a large command without effect: if that does not commit, or
@@ -28,10 +29,10 @@ struct node;
 
 /* All zero at first. */
 struct progress_watch {
-    struct stall changes, reads, applying, commits, expiry, leases;
+    struct stall changes, reads, queries, applying, commits, expiry, leases;
     uint64_t sampled_us;
-    uint64_t commit_index; /* at that time, */
-    uint64_t cpu_us;       /* and applier_cpu_us() */
+    uint64_t commit_index; /* at that time */
+    uint64_t cpu_us;       /* applier_cpu_us() when applying last advanced */
 
     uint8_t members;       /* raft_driver_progress.stalls, as last announced */
     uint64_t resignations; /* that are logged */

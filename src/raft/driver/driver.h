@@ -330,6 +330,9 @@ struct raft_driver_progress {
 };
 struct raft_driver_progress raft_driver_progress(const struct raft_driver *driver);
 
+/* raft_net_upload_advances() to the leader; false on the leader itself. */
+bool raft_driver_upload_advances(struct raft_driver *driver);
+
 raft_id raft_driver_leader(const struct raft_driver *driver);
 bool raft_driver_leads(const struct raft_driver *driver);
 uint64_t raft_driver_commit_index(const struct raft_driver *driver);

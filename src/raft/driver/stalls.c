@@ -72,3 +72,8 @@ struct raft_driver_progress raft_driver_progress(const struct raft_driver *d)
     }
     return p;
 }
+
+bool raft_driver_upload_advances(struct raft_driver *d)
+{
+    return raft_net_upload_advances(d->net, raft_leader(d->core));
+}

@@ -83,6 +83,7 @@ struct net_conn {
     uint32_t writing; /* pieces handed to the write in flight; sealed: 1 */
     size_t writing_bytes;
     uv_write_t write;
+    int unacknowledged_bytes; /* in its socket, at the last raft_net_upload_advances() */
 };
 
 /* A connection without a socket yet. */

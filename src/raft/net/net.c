@@ -2,9 +2,11 @@
 #include "raft/net/net.h"
 
 #include <assert.h>
+#include <linux/sockios.h>
 #include <netdb.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/ioctl.h>
 
 #include "base/level.h"
 #include "base/memory.h"
@@ -432,6 +434,18 @@ bool raft_net_is_receiving(const struct raft_net *net, raft_id peer)
     const struct net_peer *p = net_peer_find(net, peer);
     const struct net_conn *c = p ? p->accepted[WIRE_BULK] : NULL;
     return c && c->mid_frame && uv_now(net->loop) < c->heard_ms + 1000;
+}
+
+/* A socket's queue shrinks only by acknowledgements. An empty one proves nothing of large data. */
+bool raft_net_upload_advances(struct raft_net *net, raft_id peer)
+{
+    struct net_conn *c = lane_to(net, peer, WIRE_BULK);
+    int bytes = 0;
+    if (!c || ioctl(c->fd, SIOCOUTQ, &bytes) < 0)
+        return false;
+    bool advances = bytes > 0 && bytes < c->unacknowledged_bytes;
+    c->unacknowledged_bytes = bytes;
+    return advances;
 }
 
 const char *raft_net_reached_at(const struct raft_net *net, raft_id peer)

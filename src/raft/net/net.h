@@ -421,6 +421,9 @@ bool raft_net_self_is_silent(const struct raft_net *net);
 /* Whether a part of a large frame from this peer has arrived within the last second. */
 bool raft_net_is_receiving(const struct raft_net *net, raft_id peer);
 
+/* Whether this peer has acknowledged some of a backlog of bulk data since the last call. */
+bool raft_net_upload_advances(struct raft_net *net, raft_id peer);
+
 /* Whether both lanes to a peer are up. */
 bool raft_net_is_up(const struct raft_net *net, raft_id peer);
 

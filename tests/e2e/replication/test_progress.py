@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """A node whose work does not advance says so, and gives up leadership if a voter could do better."""
+import concurrent.futures
 import contextlib
 import os
 import subprocess
@@ -12,6 +13,8 @@ from cluster import run, write_until_done
 from commands import CTL, fails
 from faults import FaultyDisk
 from links import Links
+from released import FIFTH, released
+from snapshots import OFTEN, fill, pause_for_snapshot
 from writers import Writer, Writers
 
 LARGE = "v" * 65536
@@ -54,11 +57,15 @@ def set_port_mtu(node, mtu):
     run("ip", "link", "set", node.outside, "mtu", str(mtu))
 
 
-def start_with_jumbo_frames(cluster, count=3):
+def add_with_jumbo_frames(cluster, count):
     cluster.add_namespaces(count)
     for node in cluster.nodes:
         run("ip", "-n", node.netns, "link", "set", "eth0", "mtu", "9000", "gso_max_segs", "1")
         set_port_mtu(node, 9000)
+
+
+def start_with_jumbo_frames(cluster, count=3):
+    add_with_jumbo_frames(cluster, count)
     return start(cluster)
 
 
@@ -77,6 +84,26 @@ def test_a_leader_behind_a_wrong_mtu_steps_down(cluster, through):
     assert "entries" in stalled_work(old)
     set_port_mtu(old, 9000)
     wait_all_ok(cluster)
+    cluster.wait_equal()
+
+
+@pytest.mark.long
+def test_a_leader_behind_a_wrong_mtu_makes_way_for_an_earlier_release(cluster):
+    """Its members tell neither that a large message is arriving, nor their time."""
+    add_with_jumbo_frames(cluster, 3)
+    *others, new = cluster.nodes
+    for node in others:
+        node.program = released(FIFTH)
+    cluster.start_all()
+    new.write(".leader", new.name)
+    status = wait_health(new, "runs an older release")
+    assert all("clock=unknown" in status[f"replica.{node.name}"] for node in others)
+    set_port_mtu(new, 1500)
+    try_write(new, "large", LARGE)
+    new.hear("gave up leadership")
+    wait_replaced(others[0], new)
+    write_until_done(others[0], "large", LARGE)
+    set_port_mtu(new, 9000)
     cluster.wait_equal()
 
 
@@ -106,6 +133,19 @@ def test_a_slow_link_causes_no_election(cluster):
         status = leader.status()
         assert (status["term"], status["health"]) == (term, "ok")
         assert not [line for line in leader.lines if "no entries" in line]
+
+
+@pytest.mark.long
+def test_a_followers_slow_upload_is_no_stall(cluster):
+    """The one change takes 14 s to reach the leader."""
+    cluster.add_namespaces(2)
+    _, follower = start(cluster, ["-o", "timeout=60"])
+    run("ip", "-n", follower.netns, "link", "set", "eth0", "gso_max_segs", "1")
+    run("tc", "-n", follower.netns, "qdisc", "add", "dev", "eth0", "root", "tbf",
+        "rate", "600kbit", "burst", "4k", "limit", "1m")
+    with open(follower.path("large"), "wb", buffering=0) as f:
+        f.write(os.urandom(1_000_000))
+    assert not [line for line in follower.lines if "changes stalled" in line]
 
 
 @pytest.mark.long
@@ -144,6 +184,19 @@ def test_a_leader_that_cannot_write_its_store_transfers_leadership(cluster):
 
 
 @pytest.mark.long
+def test_a_leader_that_cannot_read_its_store_transfers_leadership(cluster):
+    """No file changes, so it is the search for expired files that meets the fault."""
+    disks = {node: FaultyDisk(node, "store.db") for node in (cluster.add() for _ in range(3))}
+    old, other, _ = start(cluster)
+    other.write("key", "value")
+    os.setxattr(other.path("key"), "user.raftfs.ttl", b"3600")
+    cluster.wait_equal()
+    disks[old].make("unreadable")
+    old.hear("transferring leadership, because")
+    wait_replaced(other, old)
+
+
+@pytest.mark.long
 def test_changes_that_time_out_are_reported_without_a_known_cause(cluster):
     """The only member's log stalls. An idle node does not write to find out that it works again."""
     node = cluster.add()
@@ -178,6 +231,47 @@ def test_a_client_reports_its_stalled_changes(fleet):
 
 
 # ---- No false alarms ------------------------------------------------------------------------
+
+@pytest.mark.long
+def test_a_read_counts_only_the_time_in_which_the_node_runs(cluster):
+    node = cluster.add()
+    disk = FaultyDisk(node, "store.db")
+    node.start()
+    write_until_done(node, "large", "v" * 8_000_000)
+    node.stop()
+    node.start(options=["-o", "timeout=120"])
+    write_until_done(node, "key", "value")
+    with (open(node.path("large"), "rb", buffering=0) as f, concurrent.futures.ThreadPoolExecutor() as pool,
+          disk.stall("stall-read")):
+        read = pool.submit(os.pread, f.fileno(), 5, 4_000_000)
+        disk.wait_stalled()
+        node.pause()
+        time.sleep(10.5)  # the pause is what is tested
+        node.resume()
+        for _ in range(5):
+            assert "reads" not in node.status()["stalled"]
+        node.wait("the stall", lambda s: "reads" in s["stalled"])
+    assert read.result() == b"vvvvv"
+    wait_all_ok(cluster)
+
+
+@pytest.mark.long
+def test_a_member_that_installs_a_snapshot_is_not_stalled(cluster):
+    leader, _, lags = [cluster.add() for _ in range(3)]
+    disk = FaultyDisk(lags, "snapshots/")
+    cluster.start_all([*OFTEN, "-o", "timeout=2"])
+    leader.write(".leader", leader.name)
+    fill(leader, pad=0, without=lags, beyond=pause_for_snapshot(lags, leader))
+    with disk.stall():
+        lags.resume()
+        wait_health(lags, "waiting for a snapshot")
+        end = time.monotonic() + 12
+        while time.monotonic() < end:
+            try_write(lags, "key", "value")
+            assert not {"changes", "reads"} & set(lags.status()["stalled"].split())
+            time.sleep(0.2)  # between samples
+    cluster.wait_equal()
+
 
 @pytest.mark.release
 def test_load_causes_no_election_and_no_alarm(three):
