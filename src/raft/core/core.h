@@ -51,7 +51,7 @@ struct ack_latency {
 struct stalls {
     uint8_t own;     /* raft_note_stalls() */
     uint64_t fit_us; /* leader: when it was last fit to lead, or had no successor */
-    bool missed;     /* follower: it has refused an append for a gap, and taken none since */
+    bool missed;     /* follower: it knows that it lacks entries, and has taken none since */
     uint32_t doublings;
     uint64_t doubled_us;
     struct raft_resignation resignation;
@@ -228,6 +228,7 @@ void disk_learn(struct raft *r, uint64_t write_id); /* this write is about to be
 
 /* ---- stall.c ---- */
 void stall_watch(struct raft *r); /* leader; it may step down */
+void stall_note_heartbeat(struct raft *r);
 void stall_term_ends(struct raft *r);
 bool stall_defers_campaign(const struct raft *r);
 uint8_t stall_of(const struct raft *r, raft_id id); /* enum raft_stall */

@@ -178,6 +178,7 @@ void follower_on_heartbeat(struct raft *r, const struct raft_msg *m)
      */
     if (logview_term(&r->log, r->log.last_index) == m->term)
         follow_commit(r, m->heartbeat.commit, r->log.last_index);
+    stall_note_heartbeat(r);
     lease_promise(r, m->heartbeat.lease_us);
     if (m->heartbeat.round == 0)
         return; /* the news of a commit */

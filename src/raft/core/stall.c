@@ -59,6 +59,14 @@ static void back_off(struct raft *r)
     r->stalls.doubled_us = r->now_us;
 }
 
+/* If no append arrives at all, there is no gap to refuse. But every term begins with an entry. */
+void stall_note_heartbeat(struct raft *r)
+{
+    if (logview_last_term(&r->log) < r->hard.term &&
+        since_us(r, r->role_since_us) >= timeouts_us(r, STALL_TIMEOUTS / 2))
+        r->stalls.missed = true;
+}
+
 void stall_term_ends(struct raft *r)
 {
     if (r->stalls.missed)
