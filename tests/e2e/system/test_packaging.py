@@ -29,7 +29,10 @@ def test_remount():
         umount /mnt/raft
         flock /var/lib/raftfs/node1/lock true
 
-        mount -t raftfs -o ro,id=node1 raftfs /mnt/raft
+        mount -t raftfs -o ro,noexec,id=node1 raftfs /mnt/raft
+        mount -o remount /mnt/raft
+        refused "option noexec cannot be removed" -o remount,exec /mnt/raft
+        refused "option nosuid cannot be removed" -o remount,suid /mnt/raft
         refused "option rw cannot be set" raftfs /mnt/raft -t raftfs -o remount,rw,id=node1
     """)
 
