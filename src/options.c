@@ -254,12 +254,26 @@ static int mount_option(struct options *o, char *option)
     return named_option(o, option);
 }
 
+/* Behind -o a comma ends the option, so the list that -join takes falls apart in join=A,B. */
+static int reject_split_list(const char *previous, const char *option)
+{
+    bool is_list = strncmp(previous, "join=", 5) == 0 || strncmp(previous, "connect=", 8) == 0;
+    if (!is_list || strchr(option, '=') || !raft_net_is_address(option, strlen(option)))
+        return OPTIONS_RUN;
+    return fail(OPTIONS_USAGE, "-o %s,%s: a comma ends an option here, so write %s,%.*s=%s",
+                previous, option, previous, (int)strcspn(previous, "="), previous, option);
+}
+
 static int mount_options(struct options *o, char *list)
 {
     int status = OPTIONS_RUN;
+    const char *previous = "";
     for (char *save, *option = strtok_r(list, ",", &save); option && status == OPTIONS_RUN;
-         option = strtok_r(NULL, ",", &save))
-        status = mount_option(o, option);
+         previous = option, option = strtok_r(NULL, ",", &save)) {
+        status = reject_split_list(previous, option);
+        if (status == OPTIONS_RUN)
+            status = mount_option(o, option);
+    }
     return status;
 }
 

@@ -132,6 +132,8 @@ def test_it_joins_a_cluster_that_was_started_without_it(cluster):
 @pytest.mark.parametrize("options, message", [
     (["-bootstrap"], "-bootstrap needs -join"),
     (["-bootstrap", "-join", ",".join(["127.0.0.1:1"] * 65)], "at most 64"),
+    (["-o", "join=a:1,b:2,c:3,bootstrap"], "write join=a:1,join=b:2"),
+    (["-o", "connect=a:1,[::1]:2"], "write connect=a:1,connect=[::1]:2"),
     (["-o", "bootstrap", "-connect", "127.0.0.1:1"], "the option bootstrap is for members"),
     (["-o", "voters=3", "-connect", "127.0.0.1:1"], "the option voters is for members"),
     *((["-o", f"voters={value}"], "give a number from 1 to 9") for value in ("", "0", "10", "3x", "-1"))])
