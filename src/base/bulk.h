@@ -6,17 +6,25 @@
  * *time in flight* counts as work (admission.h), but only if a small change has entered the log
  * meanwhile. A writer that has the cluster to itself is never charged: its own small changes, such
  * as a rename, come between its large ones. Time that several large commands share counts once.
+ * A flight may include an election, so the caller limits the debt.
+ *
+ * A small writer also waits without a trace in the log: its change entered just before the large
+ * command and is applied with it, or it reads behind that command before its next change. So after
+ * a flight with a small change, a small change shortly before a flight counts too, but only for
+ * BULK_FOLLOWERS commands, since it may be the large writer's own.
  *
  * Pure. Each struct is one thread's.
  */
 #ifndef RAFTFS_BASE_BULK_H
 #define RAFTFS_BASE_BULK_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 enum {
-    BULK_BYTES = 128 * 1024,           /* a command of this size is large */
-    BULK_MOST_CHARGE_US = 1000 * 1000, /* a longer flight is more likely an election than work */
+    BULK_BYTES = 128 * 1024, /* a command of this size is large */
+    BULK_FOLLOWERS = 8,
+    BULK_IDLE_US = 10 * 1000 * 1000, /* a large command after such a break follows no other */
 };
 
 /* When small changes were last seen. All zero at first. */
@@ -42,17 +50,32 @@ static inline uint64_t small_changes_of_others_us(const struct small_changes *s,
 /* All zero at first. */
 struct bulk_meter {
     uint64_t landed_us; /* the last large command */
+    uint32_t followers; /* how many more may be charged without a small change during the flight */
 };
+
+static inline bool bulk_meter_is_contended(struct bulk_meter *meter, uint64_t sent_us,
+                                           uint64_t small_us, uint64_t now_us)
+{
+    if (small_us >= sent_us) {
+        meter->followers = BULK_FOLLOWERS;
+        return true;
+    }
+    if (meter->followers == 0 || sent_us > meter->landed_us + BULK_IDLE_US) {
+        meter->followers = 0;
+        return false;
+    }
+    meter->followers--;
+    return small_us >= meter->landed_us || sent_us - small_us <= now_us - sent_us;
+}
 
 /* A large command has its result. Returns its charge, given the time of the last small change. */
 static inline uint64_t bulk_meter_land(struct bulk_meter *meter, uint64_t sent_us,
                                        uint64_t small_us, uint64_t now_us)
 {
     uint64_t flight_us = now_us - (sent_us > meter->landed_us ? sent_us : meter->landed_us);
+    bool is_contended = bulk_meter_is_contended(meter, sent_us, small_us, now_us);
     meter->landed_us = now_us;
-    if (small_us < sent_us)
-        return 0;
-    return flight_us < BULK_MOST_CHARGE_US ? flight_us : BULK_MOST_CHARGE_US;
+    return is_contended ? flight_us : 0;
 }
 
 #endif

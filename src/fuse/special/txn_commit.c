@@ -256,6 +256,9 @@ static bool only_takes_turn(struct request *r)
 static void on_result(struct request *r, int status, const struct store_result *result)
 {
     struct txn_turns *turns = &op_of(r)->turns;
+    if (r->flight_charge_us) /* small changes have waited for the loop, too */
+        r->flight_charge_us += op_of(r)->text->parse_us;
+    op_of(r)->text->parse_us = 0;
     txn_admission_end(&op_of(r)->ticket, status, result);
     txn_turns_answered(turns);
     txn_executables_answered(&op_of(r)->flight);

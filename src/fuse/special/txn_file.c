@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "base/clock.h"
 #include "base/escape.h"
 #include "fuse/file/handle.h"
 #include "fuse/file/propose.h"
@@ -183,7 +184,9 @@ static void take_text(struct request *r)
 {
     struct txn_file *file = file_of(r);
     bool was_committed = file->text.committed;
+    uint64_t begun_us = clock_mono_us();
     int error = txn_text_parse(&file->text, r->data, r->bytes);
+    file->text.parse_us += clock_mono_us() - begun_us;
     bool commits = file->text.committed && !was_committed;
     /* The last few bytes must not fail a text that was accepted. */
     bool covered = was_committed || allowance_covers(&file->allowance, held_bytes(file)) ||

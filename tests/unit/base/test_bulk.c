@@ -9,7 +9,7 @@
 
 #include "base/bulk.h"
 
-static void only_a_small_change_during_the_flight_counts(void **state)
+static void a_small_change_during_the_flight_counts(void **state)
 {
     (void)state;
     struct bulk_meter meter = {0};
@@ -18,13 +18,37 @@ static void only_a_small_change_during_the_flight_counts(void **state)
     assert_int_equal(bulk_meter_land(&meter, 500, 350, 600), 0);
 }
 
-static void shared_time_counts_once_and_an_outage_not_in_full(void **state)
+static void a_small_change_just_before_a_flight_counts_only_after_contention(void **state)
+{
+    (void)state;
+    struct bulk_meter meter = {0};
+    uint64_t at = 1000;
+    for (int i = 0; i < 3; i++, at += 200)
+        assert_int_equal(bulk_meter_land(&meter, at, at - 1, at + 100), 0);
+    assert_int_equal(bulk_meter_land(&meter, at, at + 1, at + 100), 100);
+    for (int i = 0; i < 2 * BULK_FOLLOWERS; i++) {
+        at += 200;
+        assert_int_equal(bulk_meter_land(&meter, at, at - 1, at + 100),
+                         i < BULK_FOLLOWERS ? 100 : 0);
+    }
+}
+
+static void contention_is_forgotten_after_a_break(void **state)
+{
+    (void)state;
+    struct bulk_meter meter = {0};
+    uint64_t at = 2 * (uint64_t)BULK_IDLE_US;
+    assert_int_equal(bulk_meter_land(&meter, 100, 150, 200), 100);
+    assert_int_equal(bulk_meter_land(&meter, at, at - 1, at + 100), 0);
+}
+
+static void shared_time_counts_once_however_long(void **state)
 {
     (void)state;
     struct bulk_meter meter = {0};
     assert_int_equal(bulk_meter_land(&meter, 100, 150, 200), 100);
     assert_int_equal(bulk_meter_land(&meter, 100, 150, 230), 30);
-    assert_int_equal(bulk_meter_land(&meter, 100, 150, 5000000), BULK_MOST_CHARGE_US);
+    assert_int_equal(bulk_meter_land(&meter, 100, 150, 5000230), 5000000);
 }
 
 static void a_session_does_not_hide_the_changes_of_others(void **state)
@@ -42,8 +66,10 @@ static void a_session_does_not_hide_the_changes_of_others(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(only_a_small_change_during_the_flight_counts),
-        cmocka_unit_test(shared_time_counts_once_and_an_outage_not_in_full),
+        cmocka_unit_test(a_small_change_during_the_flight_counts),
+        cmocka_unit_test(a_small_change_just_before_a_flight_counts_only_after_contention),
+        cmocka_unit_test(contention_is_forgotten_after_a_break),
+        cmocka_unit_test(shared_time_counts_once_however_long),
         cmocka_unit_test(a_session_does_not_hide_the_changes_of_others),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
