@@ -54,6 +54,9 @@ int mount_open(const struct mount_options *options, struct mount **out, char why
 /* Something that .status or .leader shows has changed: wakes their pollers. The loop. */
 void mount_state_changed(struct mount *mount);
 
+/* As that, but only for .status. Also while its text is being made. */
+void mount_health_changed(struct mount *mount);
+
 /*
  * Something has happened: a line of .raft/events (fuse/special/event_ring.h), which passes over.
  * The loop.

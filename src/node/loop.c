@@ -116,6 +116,7 @@ static void settle(struct node *n, uint64_t now_us)
     again_us = earlier(again_us, clock_watch_pump(n, now_us));
     again_us = earlier(again_us, node_pump_catchup(n, now_us));
     again_us = earlier(again_us, node_watch_quorum(n, now_us));
+    health_watch_pump(n, now_us);
     arm_housekeeping(n, now_us, again_us);
     if (n->stopping)
         stop_when_handed_over(n, now_us);

@@ -43,6 +43,7 @@
 #include "node/status/event_lines.h"
 #include "node/status/fleet_watch.h"
 #include "node/status/health.h"
+#include "node/status/health_watch.h"
 #include "node/status/progress_watch.h"
 #include "node/status/status_files.h"
 
@@ -128,6 +129,7 @@ struct node {
     struct list surveys;
     struct fleet_watch fleet_watch;
     struct clock_watch clock_watch;
+    struct health_watch health_watch;
     struct progress_watch progress;
     struct snapshots *snapshots;
     struct compaction *compaction;

@@ -50,7 +50,7 @@ struct special_file {
     uint64_t nodeid;
     char new_member[NAME_MAX + 1];   /* that is to be made, or empty */
     char refusal[BACKEND_WHY_BYTES]; /* why the last write was refused, or empty */
-    uint64_t seen; /* the state counter at the last read of offset 0; 0: not read yet */
+    uint64_t seen; /* the state counter at the last read of offset 0; 0: unread or outdated */
     struct fuse_pollhandle *poll;
     struct command_caller opener; /* only its uid, unless the file is txn or has events */
     struct allowance allowance;
@@ -435,8 +435,8 @@ size_t special_read(struct handle *handle, uint64_t offset, size_t bytes, void *
 {
     struct special_file *file = handle->special;
     if (offset == 0 && !special_is_fleet(file->nodeid)) {
+        format(file); /* which may call mount_health_changed() */
         file->seen = handle->mount->state_counter;
-        format(file);
     }
     size_t got = 0;
     if (offset < file->text_bytes) {
@@ -615,14 +615,30 @@ unsigned special_poll(struct handle *handle, struct fuse_pollhandle *ph)
 }
 
 /* The kernel only wakes up who polls, so this waits for nothing. One notification uses one up. */
+static void wake_poller(struct special_file *file)
+{
+    if (!file->poll)
+        return;
+    fuse_lowlevel_notify_poll(file->poll);
+    fuse_pollhandle_destroy(file->poll);
+    file->poll = NULL;
+}
+
 static void wake_pollers(struct mount *m, bool of_events)
 {
     list_for_each_entry (struct special_file, file, &m->special_files, link) {
-        if (!file->poll || special_is_events(file->nodeid) != of_events)
+        if (special_is_events(file->nodeid) == of_events)
+            wake_poller(file);
+    }
+}
+
+void mount_health_changed(struct mount *m)
+{
+    list_for_each_entry (struct special_file, file, &m->special_files, link) {
+        if (file->nodeid != NODEID(STATUS))
             continue;
-        fuse_lowlevel_notify_poll(file->poll);
-        fuse_pollhandle_destroy(file->poll);
-        file->poll = NULL;
+        file->seen = 0;
+        wake_poller(file);
     }
 }
 

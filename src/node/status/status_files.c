@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include "node/status/status_files.h"
 
-#include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -9,7 +8,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/crc32c.h"
 #include "base/memory.h"
 #include "base/report.h"
 #include "fuse/request/op_stats.h"
@@ -94,15 +92,7 @@ static void make_texts(struct node *n)
 /* Changes with the keys and with the health, but not with the durations that this counts. */
 static uint32_t gist_of(struct node *n)
 {
-    char health[HEALTH_BYTES];
-    struct raft_driver_status *raft = node_raft_status(n);
-    node_health(n, raft, health);
-    memory_free(raft);
-    uint32_t gist = (uint32_t)keyring_version(n->options->keyring);
-    for (const char *at = health; *at; at++)
-        if (!isdigit((unsigned char)*at))
-            gist = crc32c(gist, at, 1);
-    return gist;
+    return (uint32_t)keyring_version(n->options->keyring) ^ health_watch_check(n);
 }
 
 static void on_timer(uv_timer_t *timer)

@@ -122,6 +122,7 @@ void node_health(struct node *n, const struct raft_driver_status *raft, char out
             .stuck = stuck},
         out);
     memory_free(known);
+    health_watch_note(n, out);
 }
 
 /* ---- The quorum ---- */

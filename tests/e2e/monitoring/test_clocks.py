@@ -1,10 +1,12 @@
 # SPDX-License-Identifier: MIT
 """Members compare their real time, and each names the one whose clock is wrong."""
+import json
 import re
+import subprocess
 
 import pytest
 
-from cluster import run
+from cluster import readable, run
 from commands import CTL, ctl_json
 from faults import WrongClock
 
@@ -50,3 +52,28 @@ def test_a_clock_jumps_and_is_corrected_in_an_idle_cluster_of_two(cluster):
     one.hear("warning: clocks differ: node2")
     clock.set(0)
     wait_health(cluster.nodes, "ok")
+
+
+@pytest.mark.long
+def test_watch_prints_a_change_of_health_alone(cluster):
+    """No role, term or member changes, and nothing else reads the watched node's .status."""
+    one, two = cluster.add(), cluster.add()
+    clock = WrongClock(two)
+    cluster.start_all()
+    one.wait_level()
+    one.wait("the first comparison", lambda s: "clock=ok" in s["replica.node2"])
+    with subprocess.Popen([CTL, "-m", one.mount, "-o", "json", "watch"], stdout=subprocess.PIPE,
+                          bufsize=0) as watch:
+        def hear(start):
+            while True:
+                assert readable(watch.stdout), f"watch does not print {start!r}"
+                if json.loads(watch.stdout.readline())["health"].startswith(start):
+                    return
+        try:
+            hear("ok")
+            clock.set(3 * DAY_S)
+            hear("clocks differ")
+            clock.set(0)
+            hear("ok")
+        finally:
+            watch.kill()
