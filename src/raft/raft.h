@@ -511,6 +511,7 @@ void raft_compacted(struct raft *r, uint64_t index);
 struct raft_peer_status {
     uint64_t match;
     uint64_t contact_us; /* now - last answer; UINT64_MAX: none yet. On the leader only */
+    uint64_t silence_us; /* likewise, but without an answer, since it was first asked; else 0 */
     bool pipelining;
     bool snapshot;               /* it waits for one, since the log begins behind its next entry */
     struct raft_disk_state disk; /* of this node itself on any */

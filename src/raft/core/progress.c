@@ -11,7 +11,7 @@ void progress_reset(struct progress *p, raft_id id, uint64_t next, uint64_t now_
     memset(p, 0, sizeof(*p));
     p->id = id;
     p->next = next;
-    p->progress_us = p->excused_us = now_us;
+    p->since_us = p->progress_us = p->excused_us = now_us;
 }
 
 static void enter(struct progress *p, enum progress_state state)

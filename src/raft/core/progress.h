@@ -40,6 +40,7 @@ struct progress {
     uint32_t checks;      /* since match last moved */
     bool check_due;
     bool checked;                /* a check was sent in this state */
+    uint64_t since_us;           /* when the leader began to replicate to it */
     uint64_t contact_us;         /* of its last answer in this term; 0: none */
     struct raft_disk_state disk; /* as it said then */
     uint64_t round;              /* the newest heartbeat round it echoed */

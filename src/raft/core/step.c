@@ -450,8 +450,9 @@ struct raft_peer_status raft_peer_status(const struct raft *r, raft_id id, uint6
     s.snapshot = p->state == PROGRESS_SNAPSHOT;
     if (!peer_is_self(r, id))
         s.disk = p->disk;
+    s.silence_us = election_silence_us(r, p->contact_us ? p->contact_us : p->since_us, now_us);
     if (p->contact_us)
-        s.contact_us = election_silence_us(r, p->contact_us, now_us);
+        s.contact_us = s.silence_us;
     return s;
 }
 

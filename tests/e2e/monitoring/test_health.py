@@ -41,6 +41,20 @@ def test_a_member_is_stalled(three):
     wait_health(leader, "ok")
 
 
+@pytest.mark.long
+def test_the_successor_of_a_hung_leader_names_it(three):
+    """The old leader's connections stay open, and it never answers in the new term."""
+    old = three.leader()
+    others = three.others(old)
+    old.pause()
+    others[0].wait("a successor", lambda s: s["leader"] not in ("-", old.name))
+    (new,) = (node for node in others if node.name == others[0].leader())
+    wait_health(new, f"{old.name} at {old.address} cannot be reached")
+    new.wait("two of three", lambda s: s["quorum"] == "yes 2/3")
+    old.resume()
+    new.wait("health: ok", lambda s: s["health"] == "ok")
+
+
 def test_a_node_that_cannot_join_says_how_to(cluster):
     node = cluster.add()
     nowhere = f"127.0.0.1:{free_port()}"
