@@ -153,7 +153,7 @@ struct backend {
      */
     uint64_t (*session)(void *ctx);
 
-    /* Whether a command may have COMMAND_MORE_ENDS. NULL: the store's feature level tells. */
+    /* Whether COMMAND_MORE_ENDS and COMMAND_FOLLOWS may be sent. NULL: the store's level tells. */
     bool (*offers_many_ends)(void *ctx);
 
     /* When a small change was last seen on its way (base/bulk.h). NULL: that is not known. */

@@ -37,6 +37,7 @@ struct changes {
     uint64_t next;                         /* the next seq to give */
     uint64_t send_from;                    /* below it nothing is queued */
     uint64_t hold_until_us;
+    uint64_t failed_us; /* when a change last failed */
     uint32_t window_limit;
     struct histogram took;
     uint64_t answered;   /* applied, or refused for lack of space */
@@ -102,6 +103,13 @@ static void finish(struct backend_change *change, int status, const struct store
     change->done(change, status, result);
 }
 
+/* Of a change that was accepted. */
+static void fail(struct changes *c, struct backend_change *change, int status)
+{
+    c->failed_us = clock_mono_us();
+    finish(change, status, NULL);
+}
+
 void changes_submit(struct changes *c, struct backend_change *change)
 {
     change->asked_us = clock_mono_us();
@@ -162,7 +170,7 @@ void changes_cancel(struct changes *c, struct backend_change *change)
     if (!awaited(c, change))
         return;
     take_out(c, change);
-    finish(change, -EINTR, NULL);
+    fail(c, change, -EINTR);
 }
 
 /* ---- Sending ---- */
@@ -179,7 +187,8 @@ static void seal_asked(struct changes *c)
         struct backend_change *change = queue_entry(link, struct backend_change, link);
         change->seq = c->next++;
         change->state = CHANGE_QUEUED;
-        command_seal(change->command, c->session, change->seq, c->lowest);
+        bool may_overtake = change->asked_us <= c->failed_us && command_follows(change->command);
+        command_seal(change->command, c->session, change->seq, may_overtake ? 0 : c->lowest);
         *slot(c, change->seq) = change;
     }
 }
@@ -253,7 +262,7 @@ static void fail_full(struct changes *c, uint64_t seq, uint32_t count, uint64_t 
             continue;
         forget(c, s);
         c->answered++;
-        finish(change, -ENOSPC, NULL);
+        fail(c, change, -ENOSPC);
     }
 }
 
@@ -392,7 +401,7 @@ static void give_up(struct changes *c, struct backend_change *change)
 {
     take_out(c, change);
     c->unanswered++;
-    finish(change, change->copies ? -ETIMEDOUT : -EROFS, NULL);
+    fail(c, change, change->copies ? -ETIMEDOUT : -EROFS);
 }
 
 void changes_abandon(struct changes *c)

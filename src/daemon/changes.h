@@ -13,6 +13,8 @@
  *
  * A change that was given up is no longer awaited, so the next one's lowest_awaited mark is above
  * it and the store will ignore it should it still arrive: it never lands after a later one.
+ * A change with COMMAND_FOLLOWS that was asked for before then, but not yet sealed, may depend on
+ * the one that was given up. It gets the mark 0, for which the store refuses it (rewrites.h).
  *
  * Thread: the loop's.
  */

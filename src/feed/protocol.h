@@ -102,7 +102,7 @@ struct feed_hello {
 };
 
 enum feed_offer {
-    FEED_OFFERS_MANY_ENDS = 1 << 0,   /* commands may have COMMAND_MORE_ENDS */
+    FEED_OFFERS_MANY_ENDS = 1 << 0,   /* commands may have COMMAND_MORE_ENDS and COMMAND_FOLLOWS */
     FEED_OFFERS_LOCK_CHECKS = 1 << 1, /* CHECK_LOCK may be sent */
 };
 

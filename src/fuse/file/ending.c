@@ -18,6 +18,8 @@ enum { LINGER_US = 4000 };
 struct ending {
     enum ending_state state;
     struct list_link link; /* in mount->endings, while it lingers or has failed */
+    struct list_link unconfirmed;
+    uint64_t number; /* in that list */
     struct inode *inode;
     uint64_t claim; /* with the flags of stream.h; 0: it discards an O_TMPFILE */
     uint64_t since_us;
@@ -32,12 +34,28 @@ static struct ending *first_of(const struct list *list)
 static void on_sent(void *ctx, int status, const struct store_result *result);
 static void step(struct ending *e, enum ending_event event);
 
-static uint32_t most_per_command(const struct mount *m)
+static bool has_many_ends(const struct mount *m)
 {
     const struct backend *b = m->backend;
-    bool many = b->offers_many_ends ? b->offers_many_ends(b->ctx)
-                                    : store_level(m->store) >= LEVEL_MANY_ENDS;
-    return many ? COMMAND_MAX_ENDS : 1;
+    return b->offers_many_ends ? b->offers_many_ends(b->ctx)
+                               : store_level(m->store) >= LEVEL_MANY_ENDS;
+}
+
+static uint32_t most_per_command(const struct mount *m)
+{
+    return has_many_ends(m) ? COMMAND_MAX_ENDS : 1;
+}
+
+/* A claim of 0 makes a discard. */
+static struct ending *new_ending(struct mount *m, uint64_t ino, uint64_t claim)
+{
+    struct ending *e = memory_alloc(sizeof(*e));
+    *e = (struct ending){.inode = inode_get(m, ino), .claim = claim};
+    if (claim) {
+        e->number = ++m->endings.begun;
+        list_push_back(&m->endings.unconfirmed, &e->unconfirmed);
+    }
+    return e;
 }
 
 /* Piggybacks up to `most` of the oldest ends, and returns their chain. */
@@ -72,6 +90,8 @@ static void enter_state(struct ending *e, bool lingered)
     struct mount *m = e->inode->mount;
     switch (e->state) {
     case ENDING_NONE:
+        if (list_is_linked(&e->unconfirmed))
+            list_remove(&e->unconfirmed);
         inode_put(e->inode);
         memory_free(e);
         break;
@@ -166,6 +186,7 @@ void endings_init(struct endings *endings)
     *endings = (struct endings){.timer.expired = on_timer, .retry.expired = on_retry};
     list_init(&endings->lingering);
     list_init(&endings->failed);
+    list_init(&endings->unconfirmed);
 }
 
 void ending_begin(struct inode *inode)
@@ -175,10 +196,8 @@ void ending_begin(struct inode *inode)
         inode->ending->claim = stream_end_number(inode, inode->ending->claim);
         return;
     }
-    struct ending *e = memory_alloc(sizeof(*e));
-    *e = (struct ending){.inode = inode_get(m, inode->link.key),
-                         .claim = stream_end_number(inode, 0),
-                         .since_us = clock_mono_us()};
+    struct ending *e = new_ending(m, inode->link.key, stream_end_number(inode, 0));
+    e->since_us = clock_mono_us();
     if (!timer_runs(&m->endings.timer))
         start_timer(m);
     step(e, ENDING_ON_BEGIN);
@@ -186,18 +205,29 @@ void ending_begin(struct inode *inode)
 
 void ending_discard(struct inode *inode)
 {
-    struct ending *e = memory_alloc(sizeof(*e));
-    *e = (struct ending){.inode = inode_get(inode->mount, inode->link.key)};
-    step(e, ENDING_ON_DISCARD);
+    step(new_ending(inode->mount, inode->link.key, 0), ENDING_ON_DISCARD);
+}
+
+void ending_resend_failed(struct mount *m)
+{
+    step_failed(m, ENDING_ON_TIMER);
 }
 
 struct ending *ending_piggyback(struct mount *m, struct command *command)
 {
     const uint32_t most = most_per_command(m);
-    step_failed(m, ENDING_ON_TIMER);
+    ending_resend_failed(m);
     while (m->endings.count > most)
         step(first_of(&m->endings.lingering), ENDING_ON_TIMER);
     return load(m, command, most);
+}
+
+/* A change carries the newest ends, so all that precede it are older than its first. */
+bool ending_precedes(const struct mount *m, uint64_t begun, const struct ending *carried)
+{
+    const struct ending *oldest =
+        list_entry(list_first(&m->endings.unconfirmed), struct ending, unconfirmed);
+    return oldest && oldest != carried && oldest->number <= begun && has_many_ends(m);
 }
 
 void ending_note_carrier(struct ending *carried, int status)
@@ -237,9 +267,6 @@ void ending_save_all(struct mount *m, struct handover *h)
 void ending_restore_all(struct mount *m, const struct handover *h)
 {
     struct handover_ending record;
-    handover_for_each (cursor, h, HANDOVER_ENDING, record) {
-        struct ending *e = memory_alloc(sizeof(*e));
-        *e = (struct ending){.inode = inode_get(m, record.ino), .claim = record.claim};
-        step(e, ENDING_ON_FAILURE);
-    }
+    handover_for_each (cursor, h, HANDOVER_ENDING, record)
+        step(new_ending(m, record.ino, record.claim), ENDING_ON_FAILURE);
 }

@@ -10,6 +10,8 @@
  * No change overtakes an end, because a local client shows a file only from its end on
  * (store/replica/withhold.h). A change carries all lingering ends. Those that do not fit into it,
  * which below LEVEL_MANY_ENDS is all but one, and those that have failed are sent just before it.
+ * The leader may still refuse or lose the command that has an end. So a change *follows* the
+ * earlier ends that are unconfirmed: the store refuses it if it comes too early (submit.h).
  *
  * An end is also sent alone if its carrier fails, as a write does on full disks.
  *
@@ -39,6 +41,8 @@ struct endings {
     struct timer timer;
     uint64_t requests; /* that the channel had read when the timer was started */
     struct list failed;
+    struct list unconfirmed; /* all but discards, in any state; oldest first */
+    uint64_t begun;          /* the number of the newest */
     struct timer retry;
     uint8_t encoded[COMMAND_MAX_ENDS * COMMAND_END_BYTES]; /* borrowed by the latest carrier */
     struct array suspended;                                /* of struct handover_ending */
@@ -57,6 +61,15 @@ void ending_discard(struct inode *inode);
  * ending_note_carrier(); NULL if there are none.
  */
 struct ending *ending_piggyback(struct mount *m, struct command *command);
+
+/*
+ * Whether a change needs COMMAND_FOLLOWS, and may have it. It was asked for when endings.begun was
+ * `begun`, and has `carried` from ending_piggyback().
+ */
+bool ending_precedes(const struct mount *m, uint64_t begun, const struct ending *carried);
+
+/* Sends those that have failed, ahead of a change that has been held up. */
+void ending_resend_failed(struct mount *m);
 
 /* As the timer does: sends the ends if one is too old at that time, or if it is quiet. */
 void ending_send_overdue(struct mount *m, uint64_t now_us);

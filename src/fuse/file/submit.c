@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <errno.h>
 
+#include "base/clock.h"
 #include "base/memory.h"
 #include "fuse/file/ending.h"
 #include "fuse/file/handle.h"
@@ -19,6 +20,8 @@ struct submission {
     bool empties;
     enum submit_fault fault;
     struct ending *ending; /* those that are piggybacked on it, or NULL */
+    uint64_t ends_begun;   /* before it was asked for; 0: it follows none */
+    uint64_t give_up_us;   /* 0: it has not come too early */
     bool asks_fence;       /* within that call, whose answer is then only noted */
     int fence_status;
     submit_fn *done;
@@ -130,6 +133,40 @@ static void refuse(struct submission *s, int status)
     finish(s, status, NULL);
 }
 
+static uint16_t order_flag(const struct submission *s)
+{
+    return ending_precedes(s->mount, s->ends_begun, s->ending) ? COMMAND_FOLLOWS : 0;
+}
+
+/* Encodes the command again without its ends. */
+static void drop_ends(struct submission *s)
+{
+    struct command bare;
+    uint32_t groups[COMMAND_MAX_GROUPS];
+    struct buf *old = s->command;
+    s->ending = NULL;
+    if (!command_decode(&bare, groups, old->data, old->bytes))
+        return; /* the leader does not append it either */
+    bare.ends_claim = 0;
+    bare.more_end_count = 0;
+    bare.flags = (uint16_t)(bare.flags & ~COMMAND_FOLLOWS) | order_flag(s);
+    s->command = command_encode(&bare);
+    buf_unref(old);
+}
+
+static void send_unless_fenced(struct submission *s, int status);
+
+static void send_behind_ends(struct submission *s)
+{
+    uint64_t now_us = clock_mono_us();
+    if (!s->give_up_us)
+        s->give_up_us = now_us + s->mount->backend->timeout_ms * UINT64_C(1000);
+    ending_note_carrier(s->ending, 0);
+    drop_ends(s);
+    ending_resend_failed(s->mount);
+    send_unless_fenced(s, now_us > s->give_up_us && command_follows(s->command) ? -EROFS : 0);
+}
+
 static void on_applied(struct backend_change *change, int status, const struct store_result *result)
 {
     struct submission *s = map_entry(change, struct submission, change);
@@ -140,6 +177,10 @@ static void on_applied(struct backend_change *change, int status, const struct s
         m->changing--;
         s->options.request->flight_charge_us = charge_us;
         s->options.request->wait = REQUEST_RUNS;
+    }
+    if (status == 0 && result->status == COMMAND_TOO_EARLY) {
+        send_behind_ends(s);
+        return;
     }
     if (status < 0 || s->fault == SUBMIT_FAULT_LANDS) {
         refuse(s, status < 0 ? status : -ETIMEDOUT);
@@ -180,14 +221,16 @@ static void on_fence(void *ctx, int status)
 {
     struct submission *s = ctx;
     s->fence_status = status;
-    if (s->asks_fence)
+    if (s->asks_fence) {
         s->asks_fence = false;
-    else
-        send_unless_fenced(s, status);
+        return;
+    }
+    ending_resend_failed(s->mount);
+    send_unless_fenced(s, status);
 }
 
 /* Other changes may pass one that waits at the fence, so its ends go ahead without it. */
-static void ask_fence(struct submission *s, const struct command *command)
+static void ask_fence(struct submission *s)
 {
     s->asks_fence = true;
     s->mount->hooks->check_fence(s->mount, s->options.origin, on_fence, s);
@@ -199,11 +242,7 @@ static void ask_fence(struct submission *s, const struct command *command)
     struct ending *ends = s->ending;
     if (!ends)
         return;
-    struct command bare = *command;
-    bare.ends_claim = 0;
-    buf_unref(s->command);
-    s->command = command_encode(&bare);
-    s->ending = NULL;
+    drop_ends(s);
     ending_note_carrier(ends, -EAGAIN);
 }
 
@@ -221,7 +260,7 @@ static void start(struct submission *s, const struct command *command)
     else if (s->options.passed_fence)
         send_unless_fenced(s, 0);
     else
-        ask_fence(s, command);
+        ask_fence(s);
 }
 
 void submit(struct mount *m, const struct command *command, submit_fn *done, void *ctx)
@@ -253,7 +292,10 @@ void submit_change(struct mount *m, const struct command *command,
     }
     change.lease = options->lease;
     stream_flag_change(options->origin.handle, &change);
-    if (options->target != SUBMIT_ORPHAN)
+    if (options->target != SUBMIT_ORPHAN) {
         s->ending = ending_piggyback(m, &change);
+        s->ends_begun = options->origin.locks ? 0 : m->endings.begun;
+        change.flags |= order_flag(s);
+    }
     start(s, &change);
 }

@@ -8,6 +8,10 @@
  * (lock/fence.h), and takes along the ends of rewrites that linger (ending.h). The mount's own
  * commands, such as that end or an unlock, do neither.
  *
+ * The store refuses a change that may have overtaken an end (store/apply/rewrites.h). It is then
+ * sent again at once, which puts it behind that end. If the end is still unconfirmed after the
+ * timeout, the change fails with -EROFS. Locks follow no end: they show nothing in the tree.
+ *
  * A file that has left the tree lives on as this node's *orphan* (store/orphans/orphans.h). A
  * change through a descriptor means that very file, so it is applied to the orphan instead.
  *

@@ -272,7 +272,8 @@ static bool decode(struct connection *c, struct bytes_reader *body, struct comma
     return session_of(c) && command_decode(command, groups, body->at, bytes_left(body)) &&
            command->session == session_of(c) && command->op != COMMAND_SESSION &&
            command_refusal(command->op, level) == 0 &&
-           (command_end_count(command) <= 1 || level >= LEVEL_MANY_ENDS);
+           (level >= LEVEL_MANY_ENDS ||
+            (command_end_count(command) <= 1 && !(command->flags & COMMAND_FOLLOWS)));
 }
 
 static void decline(struct connection *c, uint64_t seq, bool full)

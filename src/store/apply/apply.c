@@ -80,6 +80,8 @@ static int apply_admitted(struct txn *t, const struct command *c, struct store_r
         const struct command_end end = command_get_end(c, k);
         rewrites_end(t, end.ino, c->session, end.claim);
     }
+    if ((c->flags & COMMAND_FOLLOWS) && !session_is_in_order(t, c))
+        return COMMAND_TOO_EARLY;
     if (t->client.volume) {
         confined = *c;
         status = confine_command(t, &confined);

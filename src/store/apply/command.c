@@ -17,12 +17,13 @@
 
 enum {
     AT_OP = 1,
+    AT_FLAGS = 2,
     AT_TIME = 4,
     AT_SESSION = 12,
     AT_SEQ = 20,
     AT_LOWEST_AWAITED = 28,
     CAPABILITIES_BYTES = 4 + 16 * COMMAND_ID_RANGES,
-    KNOWN_FLAGS = (COMMAND_MORE_ENDS << 1) - 1,
+    KNOWN_FLAGS = (COMMAND_FOLLOWS << 1) - 1,
     OPTIONAL_PARTS =
         COMMAND_LEASED | COMMAND_CAPABLE | COMMAND_CLAIMS | COMMAND_ENDS | COMMAND_MORE_ENDS,
     KNOWN_SET = (COMMAND_SET_MTIME_NOW << 1) - 1,
@@ -383,6 +384,13 @@ bool command_takes_lock(const struct buf *command)
 bool command_only_ends_rewrites(const struct buf *command)
 {
     return command->bytes > AT_OP && command->data[AT_OP] == COMMAND_END_REWRITE;
+}
+
+bool command_follows(const struct buf *command)
+{
+    struct bytes_reader r = bytes_reader(command->data, command->bytes);
+    bytes_take(&r, AT_FLAGS);
+    return bytes_get_u16(&r) & COMMAND_FOLLOWS;
 }
 
 struct command command_lock_query(const struct command *lock)

@@ -109,7 +109,11 @@ enum command_flags {
     COMMAND_ENDS = 1 << 11,       /* carries the end of a rewrite; likewise */
     COMMAND_UNCLOSED = 1 << 12,  /* WRITE, FALLOCATE, SETATTR(size): a close follows (rewrites.h) */
     COMMAND_MORE_ENDS = 1 << 13, /* carries further ends; set by command_encode() */
+    COMMAND_FOLLOWS = 1 << 14,   /* must not overtake an earlier one of its session (rewrites.h) */
 };
+
+/* The result of a command with COMMAND_FOLLOWS that came too early. Only its ends were applied. */
+#define COMMAND_TOO_EARLY (-ERESTART)
 
 /*
  * Where a directory hands down an access control list, that counts instead of the caller's umask.
@@ -312,6 +316,7 @@ bool command_frees_space(const struct buf *command);
 bool command_takes_lock(const struct buf *command);
 
 bool command_only_ends_rewrites(const struct buf *command);
+bool command_follows(const struct buf *command);
 
 /* Of a lock command, the LOCK that store_find_lock() needs. It has no pointers. */
 struct command command_lock_query(const struct command *lock);

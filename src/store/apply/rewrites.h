@@ -16,6 +16,11 @@
  * higher ones alone, so a late end cannot cut a later rewrite short. Claims also end with their
  * session.
  *
+ * The log may have a session's commands in another order than they were sent, or lack some. So from
+ * LEVEL_MANY_ENDS on, a change that is sent while ends are on their way has COMMAND_FOLLOWS. It
+ * fails with COMMAND_TOO_EARLY unless every command that its node still awaited has been applied.
+ * Its own ends are applied even then, so that no end ever waits for another.
+ *
  * A client is not trusted to end its rewrite, and could outrun the leader's end with ever higher
  * numbers. So a new number does not renew its claim, and the leader names that claim by the index
  * at which it got its turn.

@@ -202,6 +202,17 @@ bool session_admit(struct txn *t, const struct command *c, struct store_result *
     return true;
 }
 
+bool session_is_in_order(struct txn *t, const struct command *c)
+{
+    const struct session *session = session_table_find(t->sessions, c->session);
+    if (c->lowest_awaited < session->lowest) /* those results are forgotten */
+        return false;
+    for (uint64_t seq = c->lowest_awaited; seq < c->seq; seq++)
+        if (!session_result(session, seq))
+            return false;
+    return true;
+}
+
 void session_record(struct txn *t, const struct store_result *r)
 {
     struct session *session = session_table_find(t->sessions, r->session);

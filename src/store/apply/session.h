@@ -39,6 +39,9 @@ void session_end_all(struct txn *t);
  */
 bool session_admit(struct txn *t, const struct command *command, struct store_result *result);
 
+/* Whether all commands from an admitted one's lowest_awaited up to it are known to be applied. */
+bool session_is_in_order(struct txn *t, const struct command *command);
+
 /* Keeps the result of a command that was admitted. */
 void session_record(struct txn *t, const struct store_result *result);
 

@@ -203,26 +203,31 @@ def test_new_clients_of_a_released_cluster_work_and_leave_replicas_that_the_rele
     stop_and_expire(member, rw)
 
 
-def test_a_client_may_send_many_ends_only_once_every_member_knows_them(fleet):
+def test_a_client_may_send_the_flags_of_level_5_only_once_every_member_knows_them(fleet):
     def many_ends(session):
         end_rewrite, ends_and_more_ends = 22, 1 << 11 | 1 << 13
         fields = struct.pack("<QQBQQQQQ", 5, 1, 1, 6, 1, 7, session, 1)
         return command(end_rewrite, session, 1, fields, ends_and_more_ends)
+
+    def follows(session):
+        return command(22, session, 1, struct.pack("<QQQ", 7, session, 1), 1 << 14)
 
     start_members(fleet, 2, FIFTH)
     key = fleet.credential("mock", "v", "rw")
     new, old = fleet.nodes
     restart_as(new)
     fleet.wait_whole()
-    with MockClient(new.client_address, key) as c:
-        c.handshake()
-        c.send(message(COMMAND, many_ends(c.open_session(1)[0])))
-        assert "it sent a" in c.refusal()
+    for boot, encode in enumerate((many_ends, follows), 1):
+        with MockClient(new.client_address, key) as c:
+            c.handshake()
+            c.send(message(COMMAND, encode(c.open_session(boot)[0])))
+            assert "it sent a" in c.refusal()
     restart_as(old)
     new.wait_level()
-    with MockClient(new.client_address, key) as c:
-        c.handshake()
-        assert c.apply(many_ends(c.open_session(2)[0])) == 0
+    for boot, encode in enumerate((many_ends, follows), 3):
+        with MockClient(new.client_address, key) as c:
+            c.handshake()
+            assert c.apply(encode(c.open_session(boot)[0])) == 0
 
 
 class Appender(Writer):

@@ -86,6 +86,7 @@ void solo_let_pass(struct solo *s, unsigned count);  /* but for the next few */
 void solo_be_current(struct solo *s, bool current);  /* looks need no barrier; at first they do */
 void solo_fail_changes(struct solo *s, int status);  /* 0: they work again */
 void solo_fail_barriers(struct solo *s, int status); /* likewise */
+void solo_leave_gap(struct solo *s); /* the next change overtakes one that is not in the log */
 void solo_be_leaderless(struct solo *s, bool leaderless); /* with a timeout that never ends */
 void solo_raise_level(struct solo *s, uint32_t level);    /* from 0, before the first change */
 void solo_set_leader(struct solo *s, const char *text);

@@ -7,12 +7,13 @@
 
 /* ---- The apply thread ---- */
 
-struct store_result solo_apply(struct solo *s, struct buf *command, int who)
+static struct store_result apply_after_gap(struct solo *s, struct buf *command, int who,
+                                           uint64_t gap)
 {
     struct solo_inside *in = s->inside;
     struct store_result result = {0};
-    uint64_t seq = ++in->seq[who];
-    command_seal(command, in->session[who], seq, seq);
+    uint64_t seq = in->seq[who] += 1 + gap;
+    command_seal(command, in->session[who], seq, seq - gap);
     assert_true(command_stamp(command, clock_real_ns()));
     struct store_entry entry = {.index = ++in->index,
                                 .term = 1,
@@ -23,6 +24,11 @@ struct store_result solo_apply(struct solo *s, struct buf *command, int who)
     if (status < 0)
         fail_msg("store_apply: %s", strerror(-status));
     return result;
+}
+
+struct store_result solo_apply(struct solo *s, struct buf *command, int who)
+{
+    return apply_after_gap(s, command, who, 0);
 }
 
 void solo_record(struct solo_inside *in, const struct buf *encoded, int status)
@@ -54,10 +60,12 @@ static void apply_change(struct solo *s, struct job *job)
 {
     struct solo_inside *in = s->inside;
     struct buf *command = job->change->command;
+    bool has_gap = in->has_gap;
+    in->has_gap = false;
     job->status = in->change_status;
     pthread_mutex_unlock(&in->lock);
     if (job->status == 0)
-        job->result = solo_apply(s, command, 0);
+        job->result = apply_after_gap(s, command, 0, has_gap);
     pthread_mutex_lock(&in->lock);
     solo_record(in, command, job->status ? job->status : job->result.status);
     job->item.deliver = on_applied;

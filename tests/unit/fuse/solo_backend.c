@@ -330,6 +330,13 @@ void solo_await_barriers(struct solo *s, unsigned count)
     pthread_mutex_unlock(&s->inside->lock);
 }
 
+void solo_leave_gap(struct solo *s)
+{
+    pthread_mutex_lock(&s->inside->lock);
+    s->inside->has_gap = true;
+    pthread_mutex_unlock(&s->inside->lock);
+}
+
 void solo_fail_changes(struct solo *s, int status)
 {
     pthread_mutex_lock(&s->inside->lock);

@@ -65,6 +65,7 @@ struct solo_inside {
     uint64_t index;
     uint64_t session[2]; /* this node's and another's */
     uint64_t seq[2];
+    bool has_gap; /* see solo_leave_gap() */
 
     struct solo_applied applied[SOLO_MAX_COMMANDS];
     unsigned count;

@@ -6,6 +6,7 @@
 #include "base/level.h"
 #include "fuse/file/ending.h"
 #include "fuse/file/inode.h"
+#include "fuse/file/rewrite.h"
 #include "fuse/file/submit.h"
 #include "rewrite_fixture.h"
 
@@ -318,6 +319,138 @@ static void no_end_waits_at_the_fence(void **state)
     assert_int_equal(solo_count(s), 4);
 }
 
+/* A change carries the end of the rewrite of "f", and a later one reaches the log before it. */
+static struct {
+    struct backend_change *carrier;
+    int failure; /* of the carrier; 0: it is sent again, as after RAFT_BUSY */
+    unsigned answers;
+    int status;
+    bool marked; /* the file, when the later change was answered */
+} race;
+
+static void keep_carrier(void *ctx, struct backend_change *change)
+{
+    (void)ctx;
+    race.carrier = change;
+}
+
+static void on_carrier(void *ctx, int status, const struct store_result *result)
+{
+    (void)ctx, (void)result;
+    assert_int_equal(status, race.failure);
+}
+
+static void on_later_change(void *ctx, int status, const struct store_result *result)
+{
+    (void)result;
+    race.answers++;
+    race.status = status;
+    race.marked = attr_of(ctx).rewriting;
+}
+
+static void overtake_the_carrier(struct solo *s)
+{
+    struct mount *m = s->fs;
+    const struct command change = {.op = COMMAND_SETATTR, .ino = STORE_ROOT_INO};
+    const struct submit_options options = {.passed_fence = true};
+    const struct backend *real = m->backend;
+    struct backend refusing = *real;
+    refusing.change = keep_carrier;
+    rewrite_end_all(m);
+    m->backend = &refusing;
+    submit_change(m, &change, &options, on_carrier, NULL);
+    m->backend = real;
+    solo_leave_gap(s);
+    submit_change(m, &change, &options, on_later_change, s);
+}
+
+static void release_the_carrier(struct solo *s)
+{
+    if (race.failure) {
+        buf_unref(race.carrier->command);
+        race.carrier->done(race.carrier, race.failure, NULL);
+    } else {
+        s->fs->backend->change(s->fs->backend->ctx, race.carrier);
+    }
+}
+
+static void count_answers(struct solo *s)
+{
+    (void)s;
+    counted = race.answers;
+}
+
+/* Returns the writer. The later change is the first in the queue, and all are held. */
+static struct solo_child *start_race(struct solo *s, int failure)
+{
+    struct solo_child *writer = start(s);
+    ask(writer, "write(f := open('f', O_WRONLY | O_TRUNC), b'new')");
+    race = (typeof(race)){.failure = failure};
+    solo_forget(s);
+    solo_hold(s, true);
+    solo_on_loop(s, overtake_the_carrier);
+    return writer;
+}
+
+static void no_change_overtakes_a_refused_or_failed_carrier(void **state)
+{
+    NEEDS_MOUNT(s);
+    prepare(s);
+    solo_raise_level(s, LEVEL_MANY_ENDS);
+    const int failures[] = {0, -ENOSPC, -ETIMEDOUT, -EINTR};
+    for (size_t i = 0; i < sizeof(failures) / sizeof(failures[0]); i++) {
+        struct solo_child *writer = start_race(s, failures[i]);
+        solo_on_loop(s, release_the_carrier);
+        solo_hold(s, false);
+        await(s, count_answers, 1);
+        assert_int_equal(solo_count(s), 3);
+        assert_int_equal(solo_nth(s, 0).status, COMMAND_TOO_EARLY);
+        assert_int_equal(solo_nth(s, 1).op, failures[i] ? COMMAND_END_REWRITE : COMMAND_SETATTR);
+        assert_int_equal(solo_nth(s, 2).status, 0);
+        assert_true(race.answers == 1 && race.status == 0 && !race.marked);
+        end(writer);
+        expect_at_rest(s, "new");
+    }
+}
+
+static void shorten_the_timeout(struct solo *s)
+{
+    ((struct backend *)s->fs->backend)->timeout_ms = 0;
+}
+
+static void a_change_gives_up_on_an_end_that_never_arrives(void **state)
+{
+    NEEDS_MOUNT(s);
+    prepare(s);
+    solo_raise_level(s, LEVEL_MANY_ENDS);
+    struct solo_child *writer = start_race(s, 0);
+    solo_on_loop(s, shorten_the_timeout);
+    solo_let_apply(s, 1);
+    solo_await_count(s, 1);
+    solo_leave_gap(s);
+    solo_let_apply(s, 1);
+    await(s, count_answers, 1);
+    assert_int_equal(race.status, -EROFS);
+    assert_int_equal(solo_nth(s, 1).status, COMMAND_TOO_EARLY);
+    solo_on_loop(s, release_the_carrier);
+    solo_hold(s, false);
+    end(writer);
+    expect_at_rest(s, "new");
+}
+
+static void members_below_level_5_get_no_unknown_flag(void **state)
+{
+    NEEDS_MOUNT(s);
+    prepare(s);
+    struct solo_child *writer = start_race(s, 0);
+    solo_on_loop(s, release_the_carrier);
+    solo_hold(s, false);
+    await(s, count_answers, 1);
+    assert_int_equal(solo_nth(s, 0).flags & COMMAND_FOLLOWS, 0);
+    end(writer);
+    expect_at_rest(s, "new");
+}
+
 static void no_end_waits_on_a_quiet_mount(void **state)
 {
     NEEDS_MOUNT(s);
@@ -345,6 +478,9 @@ int main(void)
         ON_A_MOUNT(unmounting_ends_rewrites),
         ON_A_MOUNT(overdue_ends_share_a_command),
         ON_A_MOUNT(no_end_waits_at_the_fence),
+        ON_A_MOUNT(no_change_overtakes_a_refused_or_failed_carrier),
+        ON_A_MOUNT(a_change_gives_up_on_an_end_that_never_arrives),
+        ON_A_MOUNT(members_below_level_5_get_no_unknown_flag),
         ON_A_MOUNT(a_change_leaves_no_end_behind),
         ON_A_MOUNT(no_end_waits_on_a_quiet_mount),
     };

@@ -293,6 +293,35 @@ static void a_lost_copy_is_sent_again_under_the_same_number(void **state)
     assert_int_equal(r.done, 1);
 }
 
+static void ask_to_follow(struct request *r)
+{
+    struct command chmod = {.op = COMMAND_SETATTR, .flags = COMMAND_FOLLOWS, .ino = 2};
+    *r = (struct request){.change = {.command = command_encode(&chmod), .done = on_done}};
+    changes_submit(changes, &r->change);
+}
+
+/* With the usual mark, the store would see no gap where the failed change was. */
+static void a_follower_that_is_sealed_after_a_failure_gets_no_mark(void **state)
+{
+    (void)state;
+    struct request carrier, follower;
+    open_session();
+    ask_to_write(&carrier);
+    pump();
+    ask_to_follow(&follower);
+    changes_forwarded(changes, driver.last.seq, 1, RAFT_FORWARD_FULL, clock_mono_us());
+    assert_int_equal(carrier.status, -ENOSPC);
+    pump();
+    assert_int_equal(driver.last.lowest_awaited, 0);
+    apply(driver.last.seq);
+    for (uint64_t failed_us = clock_mono_us(); clock_mono_us() == failed_us;)
+        continue;
+    ask_to_follow(&follower);
+    pump();
+    assert_int_equal(driver.last.lowest_awaited, driver.last.seq);
+    apply(driver.last.seq);
+}
+
 /* The mark must pass a change that was given up, or it could land after the next one. */
 static void what_was_given_up_is_no_longer_awaited(void **state)
 {
@@ -406,6 +435,7 @@ int main(void)
         T(removals_are_sent_apart),
         T(a_lost_copy_is_sent_again_under_the_same_number),
         T(what_was_given_up_is_no_longer_awaited),
+        T(a_follower_that_is_sealed_after_a_failure_gets_no_mark),
         T(a_stalled_cluster_refuses_at_once),
         T(the_dead_are_answered_at_every_stage),
         T(more_than_a_window_waits_its_turn),

@@ -101,6 +101,41 @@ static void an_end_that_rides_on_the_next_claim_gives_others_their_turn(void **s
     assert_int_equal(run(1, first_write(2, "two")), 0);
 }
 
+static int append_in_order(uint64_t seq, uint64_t lowest_awaited, uint64_t ends_claim)
+{
+    return apply_as_is(&(struct command){.op = COMMAND_WRITE,
+                                         .flags = COMMAND_APPEND | COMMAND_FOLLOWS,
+                                         .session = sessions[0],
+                                         .seq = seq,
+                                         .lowest_awaited = lowest_awaited,
+                                         .ends_ino = file,
+                                         .ends_claim = ends_claim,
+                                         .ino = file,
+                                         .data = "+",
+                                         .data_bytes = 1});
+}
+
+static void a_command_that_follows_is_refused_after_a_gap(void **state)
+{
+    (void)state;
+    assert_int_equal(apply_config("members", LEVEL_MANY_ENDS), 0);
+    assert_int_equal(run(0, first_write(1, "one")), 0);
+    assert_int_equal(append_in_order(3, 2, 0), COMMAND_TOO_EARLY);
+    assert_int_equal(append_in_order(4, 2, 1), COMMAND_TOO_EARLY);
+    assert_false(is_marked());
+    assert_string_equal(content_of(file), "one");
+    harness_reopen();
+    assert_int_equal(append_in_order(2, 2, 0), 0);
+    assert_int_equal(append_in_order(3, 2, 0), COMMAND_TOO_EARLY); /* a second copy */
+    assert_int_equal(append_in_order(5, 2, 0), 0);                 /* a refusal is no gap */
+    assert_int_equal(append_in_order(8, 7, 0), COMMAND_TOO_EARLY);
+    assert_int_equal(append_in_order(7, 6, 0), COMMAND_TOO_EARLY); /* 8 has moved the mark */
+    assert_int_equal(append_in_order(9, 0, 0), COMMAND_TOO_EARLY);
+    assert_int_equal(append_in_order(INT64_MAX, 7, 0), COMMAND_TOO_EARLY);
+    assert_string_equal(content_of(file), "one++");
+    check_fingerprint();
+}
+
 static void a_late_end_leaves_a_later_rewrite_alone(void **state)
 {
     (void)state;
@@ -321,6 +356,7 @@ int main(void)
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, harness_teardown)
         T(a_claim_marks_and_an_end_changes_nothing_else),
         T(an_end_that_rides_on_the_next_claim_gives_others_their_turn),
+        T(a_command_that_follows_is_refused_after_a_gap),
         T(a_late_end_leaves_a_later_rewrite_alone),
         T(a_command_that_fails_claims_nothing),
         T(a_claim_is_overdue_from_when_it_came_first),
