@@ -83,7 +83,8 @@ struct net_conn {
     uint32_t writing; /* pieces handed to the write in flight; sealed: 1 */
     size_t writing_bytes;
     uv_write_t write;
-    int unacknowledged_bytes; /* in its socket, at the last raft_net_upload_advances() */
+    int unacknowledged_bytes;       /* in its socket, at the last raft_net_upload_advances() */
+    uint64_t first_acknowledged_ms; /* when that first saw them shrink; 0: never */
 };
 
 /* A connection without a socket yet. */

@@ -436,16 +436,22 @@ bool raft_net_is_receiving(const struct raft_net *net, raft_id peer)
     return c && c->mid_frame && uv_now(net->loop) < c->heard_ms + 1000;
 }
 
-/* A socket's queue shrinks only by acknowledgements. An empty one proves nothing of large data. */
+/*
+ * A socket's queue shrinks only by acknowledgements. An empty one proves nothing of large data. Nor
+ * do a connection's first ones: a peer that never reads acknowledges until its buffer is full.
+ */
 bool raft_net_upload_advances(struct raft_net *net, raft_id peer)
 {
+    enum { FILLING_MS = 3000 };
     struct net_conn *c = lane_to(net, peer, WIRE_BULK);
     int bytes = 0;
     if (!c || ioctl(c->fd, SIOCOUTQ, &bytes) < 0)
         return false;
     bool advances = bytes > 0 && bytes < c->unacknowledged_bytes;
     c->unacknowledged_bytes = bytes;
-    return advances;
+    if (advances && !c->first_acknowledged_ms)
+        c->first_acknowledged_ms = uv_now(net->loop);
+    return advances && uv_now(net->loop) >= c->first_acknowledged_ms + FILLING_MS;
 }
 
 const char *raft_net_reached_at(const struct raft_net *net, raft_id peer)
