@@ -56,14 +56,22 @@ static void send_now(struct raft_driver *d, const struct raft_msg *msg)
         raft_net_send(d->net, msg, NULL);
 }
 
-/* A member that needs this entry can have it from another leader only. */
+/*
+ * A member that needs this entry can have it from another leader only. That one may be unable to
+ * read it too, and hand leadership back, so each transfer doubles the time until the next.
+ */
 static void lead_no_more(struct raft_driver *d, const struct fetch *f)
 {
+    enum { FIRST_WAIT_US = 30 * 1000 * 1000, MAX_DOUBLINGS = 4 };
+    uint64_t now_us = clock_boot_us();
     if (report_is_due(&d->unreadable_us))
         report_error("log: entry %ju, which a member needs, cannot be read back: %s. Transferring "
                      "leadership; repair the disk",
                      (uintmax_t)f->first, strerror(-f->status));
-    raft_driver_hand_over(d);
+    if (now_us < d->unreadable_transfer_us || !raft_driver_hand_over(d))
+        return;
+    d->unreadable_transfer_us = now_us + ((uint64_t)FIRST_WAIT_US << d->unreadable_transfers);
+    d->unreadable_transfers += d->unreadable_transfers < MAX_DOUBLINGS;
 }
 
 /* An append whose entries had to be read from disk; fewer than asked for are fine (raft.h). */

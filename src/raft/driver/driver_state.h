@@ -87,9 +87,11 @@ struct raft_driver {
     uint64_t handed_bytes; /* since it had last applied them all */
     uint64_t applied_index;
     bool apply_fetching;
-    bool apply_unreadable;  /* the last such fetch has failed */
-    uint64_t unreadable_us; /* when the log was last reported as unreadable */
-    bool apply_paused;      /* a snapshot is taking the state machine's place */
+    bool apply_unreadable;           /* the last such fetch has failed */
+    uint64_t unreadable_us;          /* when the log was last reported as unreadable */
+    uint64_t unreadable_transfer_us; /* leadership is not transferred for that before then */
+    uint32_t unreadable_transfers;
+    bool apply_paused; /* a snapshot is taking the state machine's place */
 
     atomic_uint_fast64_t log_durable_write; /* by the log's writer, or the loop */
     atomic_bool log_full;                   /* by the keeper thread */
