@@ -157,7 +157,8 @@ static bool no_quorum(const struct health_facts *f, struct text *t)
     else if (add_known_cause(f, t))
         return true;
     else if (!add_members(t, f->raft, is_down))
-        text_add(t, "An election is in progress");
+        text_add(t, add_members(t, f->raft, is_stalled) ? " cannot write the log: check the disk"
+                                                        : "An election is in progress");
     else if (!stall_add_cut_link(f->raft, t))
         text_add(t,
                  " cannot be reached: start the stopped members, check the network and firewall");

@@ -87,6 +87,9 @@ static void a_node_that_waits_to_resynchronize_names_the_remedy(void **state)
     raft.voter = raft.members[0].member.voter = raft.members[1].member.voter = true;
     raft.members[1].lost_data = true;
     expect("election is in progress");
+    raft.members[0].disk.stalled = true;
+    expect("cannot write the log: check the disk");
+    raft.members[0].disk.stalled = false;
     raft.members[1].up = false;
     expect("node2 at h:2 has lost data");
     expect("raftfs --recover -data /d");
