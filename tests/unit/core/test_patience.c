@@ -50,9 +50,13 @@ static void it_never_leaves_its_bounds(void **state)
 
 /* ---- A follower ---- */
 
+/* The disk stores a new term: a node whose disk is stalled would not campaign. */
 static void heartbeat(struct rig *g, uint64_t term)
 {
+    bool is_new = term > raft_term(g->core);
     rig_message(g, (struct raft_msg){.kind = RAFT_MSG_HEARTBEAT, .from = 2, .term = term});
+    if (is_new)
+        rig_persist(g);
 }
 
 /* It wakes up whenever it wants to: how long until it is no follower any more. */
