@@ -129,6 +129,8 @@ struct tokens *tokens_parse(const char *text, size_t bytes, char why[TOKENS_WHY_
     struct array normal = token_text_normalize(text, bytes);
     struct tokens *tokens = parse_lines(normal.data, normal.bytes, why);
     array_free(&normal);
+    if (tokens || as_it_is)
+        *why = '\0'; /* of the attempt that has failed */
     if (!tokens)
         return as_it_is;
     tokens_free(as_it_is);
