@@ -22,7 +22,9 @@ struct held_reply {
 uint64_t pacing_charge(struct mount *m, uint64_t sent_us)
 {
     const struct backend *backend = m->backend;
-    uint64_t small_us = backend->small_change_us ? backend->small_change_us(backend->ctx) : 0;
+    if (!backend->small_change_us)
+        return 0;
+    uint64_t small_us = backend->small_change_us(backend->ctx);
     return bulk_meter_land(&m->pacing.meter, sent_us, small_us, clock_mono_us());
 }
 
