@@ -69,7 +69,7 @@ static int64_t number(const char *line, const char *key)
     return find_word(line, key, text, sizeof(text)) ? strtoll(text, NULL, 10) : 0;
 }
 
-/* Before 0.3.0, which added the lines version.NAME, a follower said 0 for a lag that it lacked. */
+/* Before 0.3.0, which added the lines version.NAME, a follower reported an unknown lag as 0. */
 static int64_t lag_of(const struct facts *f, const char *line, bool has_version_line)
 {
     bool leads = strcmp(facts_get(f, "state"), "leader") == 0;

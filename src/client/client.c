@@ -33,7 +33,7 @@
 
 enum { FUSE_OPTIONS_BYTES = 4096 + 4, START_POLL_MS = 10 };
 
-/* What lasts when a credential with the other access is found before the mount. */
+/* State that is kept when the start is retried because the credential's access (ro, rw) differs. */
 struct run {
     const struct node_options *options;
     struct node_handovers *handovers;

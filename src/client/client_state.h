@@ -25,7 +25,7 @@ enum { CLIENT_BEHIND_MS = 5000 }; /* without a barrier that has passed, until `h
     "changes stalled: none has completed for over %d s. Check the network and MTU between this " \
     "client and its member, and health: there"
 
-/* Of all that went wrong with the members, the most telling is shown: the last in this list. */
+/* Failures to use a member. Of several, the most informative is shown: the last in this list. */
 enum problem_kind {
     PROBLEM_NONE = 0,
     PROBLEM_UNREACHABLE,
@@ -110,7 +110,7 @@ struct client_barriers {
     uint64_t urgent; /* the last one for which a request waits */
     uint64_t passed;
     uint32_t idle_ms;       /* since one was sent */
-    uint32_t stalled_ms;    /* without a connection, or waiting in vain */
+    uint32_t stalled_ms;    /* without a connection, or with a barrier unanswered */
     uint32_t quorumless_ms; /* since a member that has a quorum was last heard */
 };
 

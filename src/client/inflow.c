@@ -324,7 +324,7 @@ void inflow_check_corruption(struct client *c)
         note_corruption(c);
 }
 
-/* No other member is dialled while a job is pending, so the copy is of the last WELCOME. */
+/* No other member is dialled while a job is pending, so the last WELCOME describes the copy. */
 static void on_installed(struct client *c)
 {
     bool was_unknown = c->notes.cluster == 0 || c->inflow.diverged;

@@ -170,7 +170,7 @@ static void note_redone(struct replica *r, const struct buf *data, uint64_t inde
         r->state = (struct store_volume_state){record.volume.changed, (uint64_t)record.stamp};
 }
 
-/* A small replica keeps room only for a copy of its own size. */
+/* A small replica reserves space only for a copy of its own size. */
 static bool leaves_room(struct replica *r, struct job *const *jobs, uint32_t count)
 {
     uint64_t stored_bytes = store_stored_bytes(r->options.store);

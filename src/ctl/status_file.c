@@ -15,7 +15,7 @@
 /* A running -nomount node rewrites the file every 15 seconds. */
 enum { SILENT_S = 60, POLL_MS = 100 };
 
-/* Only a user who may open DIR/lock can tell so. Others go by the file's text and age. */
+/* This needs permission to open DIR/lock. Other users rely on the status file's text and age. */
 static bool is_unlocked(const struct ctl *ctl)
 {
     int fd = ctl_open(ctl, "lock", O_RDONLY);

@@ -50,7 +50,7 @@ static void op_init(void *userdata, struct fuse_conn_info *conn)
     conn->want |= conn->capable & FUSE_CAP_EXPORT_SUPPORT;
     /* ASYNC_DIO stays: without it io_uring repeats a short read's data until its buffer is full. */
     conn->max_write = COMMAND_DATA_BYTES;
-    conn->max_read = m->max_read; /* libfuse wants to hear it twice */
+    conn->max_read = m->max_read; /* libfuse needs it here and as a mount option */
     conn->max_background = MAX_BACKGROUND;
     conn->congestion_threshold = CONGESTION_THRESHOLD;
     m->ready = true;
@@ -177,7 +177,7 @@ static const struct fuse_custom_io custom_io = {.read = pass_read, .writev = pas
 
 /* ---- The session ---- */
 
-/* What libfuse says; a line may come in pieces. While `kept`, it is for the caller to tell, in one.
+/* libfuse's log output, which comes in pieces. While `kept`, the caller reports it as one line.
  */
 static _Thread_local struct {
     char text[LINE_BYTES];

@@ -153,7 +153,7 @@ static bool has_any(const char *text, const char *const *parts)
     return *parts != NULL;
 }
 
-/* It looks at the prefix as typed, so an escape, or no leading slash, says that it is meant. */
+/* Checks the prefix as typed, so an escape, or omitting the leading slash, avoids the warning. */
 static const char *doubt_about(const struct token *token, const char *mount_key)
 {
     /* No-break space, zero-width space, byte order mark; typographic quotes. */

@@ -211,10 +211,10 @@ void node_on_amnesia(void *ctx, enum raft_amnesia whose, uint64_t index);
 uint64_t node_known_boot_id(void *ctx, raft_id peer);
 bool node_is_known_boot_id(void *ctx, uint64_t boot_id);
 
-/* What the store's sessions say of starts; before the core runs. */
+/* Loads the members' boot IDs from the store's sessions, before the core runs. */
 int node_load_boot_ids(struct node *node); /* 0, or a negative errno with node.why */
 
-/* The same of a snapshot that took the store's place. */
+/* The same after a snapshot was installed. */
 void node_note_stored_boot_ids(struct node *node);
 
 /* A session was opened. */
@@ -272,8 +272,8 @@ int node_start_driver(struct node *node);
 /* ---- catchup.c ---- */
 
 /*
- * The store has found corruption: has another member's snapshot take its place, while this node
- * goes on. False: there is no majority to have one from.
+ * Replaces a corrupt store with another member's snapshot, while this node keeps running. False:
+ * there is no majority that could supply one.
  */
 bool node_repair_store(struct node *node);
 
@@ -296,7 +296,7 @@ bool node_strand_if_alone(struct node *node);
 int node_open_snapshots(struct node *node);
 void node_open_catchup(struct node *node);
 void node_close_catchup(struct node *node);
-/* Goes on; returns when to call again. The loop's thread. */
+/* Advances the catch-up; returns when to call again. The loop's thread. */
 uint64_t node_pump_catchup(struct node *node, uint64_t now_us);
 
 /* raft_driver_callbacks.is_crowded, need_snapshot, snapshot_ask, snapshot_piece. */

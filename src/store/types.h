@@ -229,7 +229,7 @@ struct store_event {
     struct store_event *next; /* of the same command */
     uint64_t index;
     enum store_event_kind kind;
-    uint64_t node;      /* an incarnation: who has changed it; 0: not known, or it has expired */
+    uint64_t node;      /* the author's incarnation; 0: unknown, or the file has expired */
     const char *client; /* its name, if it is a credential; else, and on a replica, "" */
     bool is_dir;
     bool partial;     /* as store_change.partial */
@@ -255,7 +255,7 @@ struct store_grant {
     char name[STORE_CREDENTIAL_NAME_BYTES + 1];
 };
 
-/* What a command came to; meaningful on the node whose session it is. */
+/* A command's result; meaningful on the node whose session it is. */
 struct store_result {
     uint64_t session; /* COMMAND_SESSION: the number that was granted */
     uint64_t seq;

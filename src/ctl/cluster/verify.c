@@ -99,7 +99,7 @@ static int await_scrubs(struct status_file *file, struct comparison *c)
 
 /* ---- Fingerprints ---- */
 
-/* What a member that is down now has said before says nothing of its disk. */
+/* The last report of a member that is down proves nothing about its disk. */
 static bool is_known(const struct compared *m)
 {
     return m->up && (strcmp(m->agrees, "yes") == 0 || strcmp(m->agrees, "no") == 0);

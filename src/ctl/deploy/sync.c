@@ -82,7 +82,7 @@ static void print_quoted(const char *text)
     fputs(quote, stderr);
 }
 
-/* Who can run undo, and where, if not the caller on this mount. */
+/* The user and place for running undo, if the caller cannot run it on this mount. */
 static const char *describe_undoer(const struct ctl *ctl)
 {
     static struct facts facts;

@@ -7,7 +7,7 @@
 
 enum latest_source { SOURCE_RESTORED, SOURCE_TEMPORARY, SOURCE_OUTSIDE };
 
-/* What that state does not take back. All zero: nothing. */
+/* Related changes that restoring that state does not undo. All zero: none. */
 struct latest {
     enum latest_source source_is; /* of a rename in the change */
     char source[CTL_PATH_BYTES];
@@ -21,7 +21,7 @@ struct latest {
 /* Both return an exit status, and have reported a failure. */
 int latest_read(const struct history_path *h, struct latest *latest, struct past *past);
 
-/* For undo: says what it does not take back, and asks if that removes a file's only name. */
+/* For undo: prints the changes that are not undone, and asks if that removes a file's only name. */
 int latest_confirm(const struct history_path *h, const struct latest *latest);
 
 #endif

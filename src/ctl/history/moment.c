@@ -13,7 +13,7 @@
 
 enum { TEXT_BYTES = 128, DAY_S = 24 * 3600, YEAR_DIGITS = 4 };
 
-/* What is left out is the latest that is not in the future. */
+/* An omitted date or year defaults to the latest one that is not in the future. */
 enum date_given { NO_DATE, NO_YEAR, WHOLE_DATE };
 
 static const uint64_t second_ns = 1000000000;

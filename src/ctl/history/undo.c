@@ -81,7 +81,7 @@ static const char *copy_prefix(struct undo *u, const char *path, size_t bytes)
     return memcpy(past_own(&u->past, memory_zalloc(bytes + 1)), path, bytes);
 }
 
-/* Directories that have not changed are wanted as they are. False: one of them is none. */
+/* Adds the unchanged parent directories as they are. False: one of them is not a directory. */
 static bool add_parents(struct undo *u, const char *path)
 {
     for (const char *slash = path + strlen(u->root); (slash = strchr(slash, '/')); slash++) {

@@ -51,7 +51,7 @@ static inline bool coherence_is_page_io(const struct request *r)
     return r->fi.writepage || (r->opcode == FUSE_READ && r->fi.lock_owner == 0);
 }
 
-/* Rule 1. True: the request is parked, and goes on at `again`. */
+/* Rule 1. True: the request is parked, and resumes at `again`. */
 bool coherence_hold(struct request *r, struct extent extent, request_fn *again);
 
 /* A READ for the page cache has passed coherence_hold(), and is about to ask the store. */

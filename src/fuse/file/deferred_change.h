@@ -12,7 +12,7 @@
 
 #include "fuse/file/deferred.h"
 
-/* What its handle is owed. */
+/* Whether the change must still be committed for its handle. */
 enum duty {
     DUTY_OWED,     /* the program believes that it has happened: a failed commit is repeated */
     DUTY_REPORTED, /* a call on the handle has failed with it, so close drops it */
@@ -25,9 +25,9 @@ struct deferred {
     struct deferred *next; /* on the same inode */
     struct timer deadline;
     struct list_link of_mount;
-    struct list held;    /* waiters that hear only of the cluster's failure */
+    struct list held;    /* waiters that fail only if the cluster does */
     struct list needing; /* requests that fail with its commit */
-    uint64_t refused_us; /* when it was last */
+    uint64_t refused_us; /* when its commit was last refused */
     uint64_t lease;      /* of this node's locks, when the file was opened */
     struct command_caller caller;
     uint64_t version; /* a truncation's: what its open found */
@@ -84,7 +84,7 @@ struct command deferred_creation_command(const struct deferred *d);
 void deferred_begin_commit(struct deferred *d);
 void deferred_finish_commit(struct deferred *d, enum deferred_event event, int error);
 
-/* If it ends at once, the requests that it holds have gone on afterwards. */
+/* If the commit ends at once, the requests that it holds are resumed before this returns. */
 void deferred_commit_alone(struct deferred *d);
 
 /* Moves the handle if the result shows that another node had created the file. */

@@ -74,10 +74,10 @@ void ending_resend_failed(struct mount *m);
 /* As the timer does: sends the ends if one is too old at that time, or if it is quiet. */
 void ending_send_overdue(struct mount *m, uint64_t now_us);
 
-/* What became of their carrier: 0 if it was applied, whatever the result. NULL is allowed. */
+/* The outcome of their carrier: 0 if it was applied, whatever the result. NULL is allowed. */
 void ending_note_carrier(struct ending *carried, int status);
 
-/* The mount goes: leaves the ends that have failed to the leader. */
+/* At unmount: leaves the ends that have failed to the leader. */
 void ending_drop_failed(struct mount *m);
 
 /* A successor retries them: the leader ends no stream while its node lives. */

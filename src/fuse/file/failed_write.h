@@ -33,7 +33,7 @@ void failed_write_watch(struct request *r);
 /* A SETATTR of the size through r->handle has arrived. `then` runs unless it is refused. */
 void failed_write_check(struct request *r, struct truncation_doubt *doubt, request_fn *then);
 
-/* What its command, which was to set this size, has come to. */
+/* The outcome of the truncation, given the result of its command, which was to set this size. */
 int failed_write_settle(const struct truncation_doubt *doubt, uint64_t size_bytes, int status,
                         const struct store_result *result);
 

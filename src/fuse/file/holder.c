@@ -151,7 +151,7 @@ bool holder_ask(struct request *r, const struct inode *inode, request_fn *again)
             continue;
         bool own = r->caller && h->opener == r->caller;
         bool writer = r->fi.lock_owner && r->fi.lock_owner == h->rewriter.files;
-        /* An unknown caller's OPEN passes: its READ tells who it is. */
+        /* An unknown caller's OPEN passes: its READ identifies it. */
         bool unknown = !r->caller && r->opcode == FUSE_OPEN && !(r->fi.flags & O_TRUNC);
         if (h == r->handle || (own && !h->closed_by_opener) || (!r->caller && writer) || unknown) {
             r->holder = HOLDER_YES;

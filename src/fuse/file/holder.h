@@ -26,7 +26,7 @@ static inline bool holder_is_caller(const struct request *r)
 }
 
 /*
- * Makes r->holder known. True: that takes a while, and the request goes on at `again`.
+ * Determines r->holder. True: that takes a while, and the request resumes at `again`.
  */
 bool holder_ask(struct request *r, const struct inode *inode, request_fn *again);
 

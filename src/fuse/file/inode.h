@@ -27,7 +27,7 @@ struct inode {
     struct list handles;
     bool is_tmpfile;          /* made by O_TMPFILE: discarded when it is closed */
     bool orphan;              /* it has left the tree, and its private copy answers */
-    struct lock_owner *locks; /* who may hold some (held_locks.h) */
+    struct lock_owner *locks; /* owners that may hold locks (held_locks.h) */
 
     struct list orphan_changes; /* submit.c: of its handles; the first one runs */
 
@@ -71,7 +71,7 @@ struct inode {
     atomic_uint reader_count;
     struct list readers;
     struct store_rewrite_end end; /* the last one, while it has readers */
-    uint64_t overdue_version;     /* for which a local read has waited in vain */
+    uint64_t overdue_version;     /* for which a local read's wait has timed out */
     uint64_t whole_version;       /* left by this node's last rewrite, though it may be marked */
 };
 

@@ -25,7 +25,7 @@ struct submit_options propose_options(struct request *r);
 void propose_with(struct request *r, const struct command *command,
                   const struct submit_options *options, request_changed_fn *changed);
 
-/* After REWRITES_QUEUED: the request goes on at `again` when its handle may have its turn. */
+/* After REWRITES_QUEUED: the request resumes at `again` when its handle may have its turn. */
 void propose_later(struct request *r, request_fn *again);
 
 #endif

@@ -28,7 +28,7 @@ struct reader {
 };
 
 enum reader_verdict {
-    READER_WAITS,     /* the request goes on at `again`, which asks again; or it has failed */
+    READER_WAITS,     /* the request resumes at `again`, which asks again; or it has failed */
     READER_DONE,      /* r->result is a whole value, or r->status an error */
     READER_ASK_AGAIN, /* the query is to be repeated, */
     READER_BARRIER    /* after a barrier: that fails without a quorum, when no end can come */

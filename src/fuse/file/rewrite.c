@@ -112,7 +112,7 @@ static void drop_copy(struct handle *handle)
     w->copy_bytes = w->copy_capacity = 0;
 }
 
-/* It has written the value, or a child of its own has and is gone. */
+/* Whether the thread wrote the value, or opened the file for a writer that has since exited. */
 static bool is_author(const struct handle *handle, pid_t thread)
 {
     const pid_t writer = handle->rewriter.thread;

@@ -88,7 +88,7 @@ bool rewrite_by_flags(int flags, bool created);
 bool rewrite_is_enabled(const struct mount *m);
 
 /*
- * OPEN of a rewrite. True: it waits for this node's turn, and goes on at `again`; or it has failed
+ * OPEN of a rewrite. True: it waits for this node's turn, and resumes at `again`; or it has failed
  * because the mount goes. No write could follow then, and transactions that all got the turn at
  * once would keep each other's claim, and the mark that blocks them, for ever.
  */
@@ -154,7 +154,7 @@ void rewrite_end(struct handle *handle);
 /* Has an end sent although there may be no claim: at once, or when the running rewrite ends. */
 void rewrite_request_end(struct inode *inode);
 
-/* The mount goes. */
+/* Called at unmount. */
 void rewrite_end_all(struct mount *m);
 
 /* For a test: all that run now end by time, at their next tick. */

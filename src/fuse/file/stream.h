@@ -34,7 +34,7 @@ uint64_t stream_end_number(struct inode *inode, uint64_t lingering);
 /* Before the handle's last rewrite_end(). */
 void stream_close(struct handle *handle);
 
-/* The mount goes. Before rewrite_end_all(). */
+/* Called at unmount, before rewrite_end_all(). */
 void stream_close_all(struct mount *m);
 
 #endif

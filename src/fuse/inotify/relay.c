@@ -101,7 +101,7 @@ static bool lacks_name(const struct store_change *change)
     return change->name.bytes == 0 && change->ino != STORE_ROOT_INO;
 }
 
-/* Or may be: a change without a name keeps its place in the order until it has one. */
+/* Also true if unknown: a change without a name keeps its place in the order until it has one. */
 static bool is_watched(const struct relay *relay, const struct store_change *change)
 {
     const struct watches *w = &relay->watches;

@@ -86,7 +86,7 @@ struct relay {
     struct budget scanning;
     struct budget probing; /* with the scans that it brings forward */
     struct budget replaying;
-    struct budget evicting; /* in vain (evict.h) */
+    struct budget evicting; /* for attempts that fail (evict.h) */
 };
 
 /* Any thread. */

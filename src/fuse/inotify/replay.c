@@ -60,7 +60,7 @@ void replay_stop(struct relay *relay)
         continue;
 }
 
-/* What the call came to; -EPIPE: the replayer has exited. */
+/* The call's result; -EPIPE: the replayer has exited. */
 static int call(struct relay *relay)
 {
     int32_t status;
@@ -197,7 +197,7 @@ static int set_task(struct mount *m, enum replay_call what, const struct store_c
     return status;
 }
 
-/* What has the name now; all 0: nothing. */
+/* The attributes of the file that has the name now; all 0: there is none. */
 static struct store_attr present_at(struct mount *m, const struct store_name *name)
 {
     struct store_attr attr;

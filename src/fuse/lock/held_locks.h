@@ -45,7 +45,7 @@ struct mount;
 struct request;
 struct store_lock;
 
-/* Who may hold locks of an inode, on whose list this is. */
+/* An owner that may hold locks on an inode. It is in that inode's list. */
 struct lock_owner {
     struct lock_owner *next;
     struct handle *handle; /* through which it locked last; NULL once that is closed */
@@ -90,11 +90,11 @@ static inline uint64_t held_locks_lease(const struct held_locks *locks)
 /* Whether waiters for this file are queued in the cluster. */
 bool held_locks_are_queued(const struct mount *m, uint64_t ino);
 
-/* What has become of an UNLOCK that could end l->lock, too, if that were taken now. */
+/* The state of an earlier UNLOCK that could also release l->lock, if that were taken now. */
 enum held_locks_unlock { UNLOCK_LANDED, UNLOCK_SENT, UNLOCK_FAILED };
 enum held_locks_unlock held_locks_last_unlock(const struct lock_request *l);
 
-/* One that has failed is sent again now, for the quorum may be back. */
+/* Resends a failed UNLOCK now, since the quorum may be back. */
 void held_locks_retry_unlock(const struct lock_request *l);
 
 /* Whether the owner of l->lock holds anything of that file. */
@@ -120,14 +120,14 @@ bool held_locks_find(const struct lock_request *l, int *status, struct store_loc
 
 /*
  * GETLK. True: it waits for an earlier UNLOCK of the file that close(2) has not waited for, and
- * goes on at `again`.
+ * resumes at `again`.
  */
 bool held_locks_hold_test(struct request *r, void (*again)(struct request *r));
 
-/* It is held: under that lease, or with 0 in this node's table. */
+/* Records that l->lock is held: under that lease, or with 0 in this node's table. */
 void held_locks_grant(struct lock_request *l, uint64_t lease);
 
-/* It is neither held nor awaited any more; `unsure`: perhaps it is, and is undone. */
+/* Records that l->lock is neither held nor awaited. `unsure`: it may be, so it is undone. */
 void held_locks_fail(struct lock_request *l, bool unsure);
 
 /* The feature level may have risen: what this node's table has is to be replicated. */
@@ -138,7 +138,7 @@ void held_locks_replicate(struct mount *m);
 /* l->lock may weaken what its owner holds: holders_mark_changes(), with l as the context. */
 void held_locks_mark_changes(struct lock_request *l, void (*done)(void *ctx));
 
-/* Gives up what l->lock says, and answers it. */
+/* Releases l->lock, and answers the request. */
 void held_locks_unlock(struct lock_request *l);
 
 /* FLUSH: if the owner holds locks there they are given up, r is answered, and this is true. */

@@ -17,7 +17,7 @@
 
 #include "fuse/lock/lock_request.h"
 
-/* The request goes on at its `then`, or its `on_signal`. `place` is 0 unless it is queued. */
+/* The request resumes at its `then`, or its `on_signal`. `place` is 0 unless it is queued. */
 void lock_waiters_add(struct lock_request *l, uint64_t place);
 void lock_waiters_remove(struct lock_request *l);
 

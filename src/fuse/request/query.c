@@ -73,7 +73,7 @@ static void on_asked(uv_work_t *work, int status)
     take_answer(r);
 }
 
-/* Not only by this request, which may be to open it. */
+/* Whether the file is open, not counting this request if it is an OPEN. */
 static bool is_open(const struct request *r)
 {
     return r->mount->hooks->count_opens(r->mount, r->nodeid) > (r->opcode == FUSE_OPEN ? 1 : 0);

@@ -234,7 +234,7 @@ static void prune_later(struct draft *draft, enum note_kind kind, const char *pa
 
 /* ---- Setting ---- */
 
-/* The length of the path's highest name that is no directory. The path itself is none. */
+/* The length of the shortest prefix that is not a directory. The path itself is not one. */
 static size_t find_first_missing(struct draft *draft, const char *path)
 {
     char part[PATH_BYTES];

@@ -44,7 +44,7 @@ static struct relayed *relayed_at(struct list_link *link)
     return list_entry(link, struct relayed, link);
 }
 
-/* As much as a refusal names (relay.c). */
+/* Packs session and sequence number into the 64 bits that a refusal carries (relay.c). */
 static uint64_t number_of(uint64_t session, uint64_t seq)
 {
     return session << 32 | (uint32_t)seq;

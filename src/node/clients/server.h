@@ -93,7 +93,7 @@ struct volume {
 
     struct list copies;
     struct list_link wanted; /* in server->wanted */
-    uint64_t fitted_tick;    /* before which no further copy is made for a client's room */
+    uint64_t fitted_tick;    /* until then, no new copy is made to fit a client's free space */
 };
 
 /* A client's CHECK_LOCK, on its way to the node's loop and back. */

@@ -296,7 +296,7 @@ static void add_alias(struct array *aliases, struct alias alias)
     array_append(aliases, &alias, sizeof(alias));
 }
 
-/* What a rename of `from` to `to` takes along of `old`, at its new place; or no path. */
+/* The new path of the part of `old` that a rename of `from` to `to` moves; or no path. */
 static struct alias carry(const char *old, const char *from, const char *to)
 {
     struct alias alias = {0};

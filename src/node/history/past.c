@@ -42,7 +42,7 @@ static const struct path_state absent = {.knowledge = PATH_KNOWN, .until = UINT6
 
 /* ---- The store ---- */
 
-/* What is gone by now has a record. */
+/* A file that no longer exists is not an error: the history has a record of it. */
 static bool succeeds(struct past *p, int status)
 {
     if (status < 0 && status != -ENOENT && status != -ENOTDIR && status != -ESTALE &&

@@ -31,7 +31,7 @@ static const char *const kinds[] = {
 struct line {
     struct record_head head;
     uint64_t run;
-    bool is_above; /* it is of a directory above the path */
+    bool is_above; /* the record concerns an ancestor of the path */
     char *path;    /* followed by the other path */
 };
 
@@ -316,7 +316,7 @@ static size_t skip_attributes(const struct lines *lines, size_t i, uint64_t ms)
     return i;
 }
 
-/* Appends are none: a log that is being written would go along with a change of its mode. */
+/* Appends do not count: undoing a chmod of a growing log would also undo its last appends. */
 static bool is_save(const struct record_head *h)
 {
     return h->kind == RECORD_CREATE || h->kind == RECORD_WRITE || h->kind == RECORD_IN_PLACE ||

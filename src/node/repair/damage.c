@@ -34,7 +34,7 @@ struct replacement {
     struct raft_net_join_reply reply;
 };
 
-/* ---- Nobody but the asked members is heard ---- */
+/* ---- Callbacks that ignore all but the queried members ---- */
 
 static void on_join(void *ctx, const struct raft_net_join *join, struct raft_net_join_reply *reply)
 {
@@ -59,7 +59,7 @@ static enum raft_net_claim on_claim(void *ctx, uint64_t cluster, raft_id from,
     return RAFT_CLAIM_IGNORED;
 }
 
-/* Nothing is said of this node's disk and replica meanwhile. */
+/* The state of this node's disk and replica is not reported during the repair. */
 static void on_report_due(void *ctx, struct raft_net_report *report)
 {
     (void)ctx, (void)report;

@@ -127,7 +127,7 @@ static void add_volumes(struct metrics_page *p, const struct array *volumes)
     }
 }
 
-/* ---- Who ---- */
+/* ---- Identity and role ---- */
 
 static void add_node(struct metrics_page *p, const struct metrics_source *s)
 {

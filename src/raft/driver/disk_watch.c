@@ -69,7 +69,7 @@ bool raft_driver_needs_space(const struct raft_driver *d)
     return d->told_full || d->nearly_short;
 }
 
-/* Called within a step, so the core hears of it by an event of its own. */
+/* Called within a step, so the core is notified by a separate event. */
 static void watch_space(struct raft_driver *d, uint64_t now_us)
 {
     if (d->unlooked_bytes < CHECK_BYTES && now_us < d->looked_us + RAFT_DRIVER_FULL_US)

@@ -8,7 +8,7 @@ enum { STALLED_MS = 3000 }; /* beyond the core's longest adaptive timeout */
 enum { REFUSES_MS = 3000 }; /* a node without a leader asks at least twice in that time */
 enum { UNREADABLE_US = 60 * 1000 * 1000 };
 
-/* A leader that cannot read an entry for a member hands over, and then reads no more. */
+/* A leader that cannot read an entry for a member transfers leadership, and stops reading. */
 static bool is_log_unreadable(const struct raft_driver *d)
 {
     return d->apply_unreadable ||

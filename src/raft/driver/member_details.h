@@ -13,7 +13,7 @@
 
 #include "raft/driver/driver.h"
 
-/* The pointers are borrowed until the loop goes on. */
+/* The pointers are valid until control returns to the event loop. */
 struct member_details {
     const char *version;         /* NULL: unknown */
     const struct key_ids *keys;  /* NULL: unknown */

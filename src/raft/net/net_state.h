@@ -75,7 +75,7 @@ struct net_peer {
     bool up;          /* both dialled lanes have completed the handshake */
     bool told_lost;   /* on_peer_lost was called since it was up */
     bool resolving;   /* its address */
-    bool is_old;      /* it refused a newer handshake: the next one is of the oldest protocol */
+    bool is_old;      /* it refused a newer handshake: the next one uses the oldest protocol */
     unsigned nth_key; /* with which it is dialled, from 0 */
     unsigned probes;  /* dials that need not wait, left since it was up */
     int logged_error; /* of the last failed dial; the debug log omits repeats */
@@ -115,7 +115,7 @@ struct net_invite {
     void *ctx;
 };
 
-/* A host that was refused, and when the log said so. */
+/* A host that was refused, and when that was logged. */
 struct net_refused_host {
     char host[48];
     uint64_t reported_ms;
@@ -173,12 +173,12 @@ void net_count_bad_input(struct raft_net *net, const char *remote, const char *w
 bool net_may_report(struct raft_net *net, uint64_t *last_ms);
 void net_remote_text(const uv_tcp_t *tcp, char *out, size_t bytes);
 
-/* What is said of a peer that took none of this node's keys. */
+/* The message for a peer that accepted none of this node's keys. */
 #define NET_OTHER_KEY                                                                             \
     "it has another key than this node, or one of the two has none: -key takes the same file on " \
     "all nodes"
 
-/* Tells a peer that has come up what the others were told last. */
+/* Sends the latest report to a peer that has just connected. */
 void net_report_to(struct net_peer *peer);
 
 /* ---- address.c ---- */
@@ -215,7 +215,7 @@ struct net_peer *net_peer_find(const struct raft_net *net, raft_id id);
 /* A connected peer that is no member: dialled back for as long as it keeps its connections. */
 struct net_peer *net_peer_add(struct raft_net *net, raft_id id, const char *name,
                               const char *address);
-/* The peer is said to be at this address: by itself, or by a node that has reached it there. */
+/* Notes an address of the peer, advertised by itself or by a node that has reached it there. */
 void net_peer_name(struct net_peer *peer, const char *address);
 void net_peer_tick(struct net_peer *peer, uint64_t now_ms);
 void net_peer_dial(struct net_peer *peer);
@@ -251,11 +251,11 @@ void net_limit_accepted(struct raft_net *net);
 
 /* ---- question.c ---- */
 
-/* Asks; not while the RPC is busy. Its answer may arrive before this returns. */
+/* Starts the RPC, which must not be busy. Its answer may arrive before this returns. */
 void net_question_ask(struct raft_net *net, struct net_question *question, const char *address);
 bool net_question_busy(const struct net_question *question);
 
-/* Nobody hears of it any more; it may stay busy for a while. */
+/* Cancels the RPC: its callback is not called. It may stay busy for a while. */
 void net_question_drop(struct net_question *question);
 
 /* ---- duplicate.c ---- */

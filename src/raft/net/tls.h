@@ -76,7 +76,7 @@ bool tls_write(struct tls *tls, const void *data, size_t bytes);
 const void *tls_sealed(struct tls *tls, size_t *bytes);
 void tls_sent(struct tls *tls, size_t bytes);
 
-/* Frees the buffers that are empty, for those who keep many idle connections. */
+/* Frees the buffers that are empty, for callers that keep many idle connections. */
 void tls_trim(struct tls *tls);
 
 #endif

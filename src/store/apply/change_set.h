@@ -95,7 +95,7 @@ void change_set_close(struct txn *t, const struct inode *inode);
 /* The entry's classified records of this kind and inode are not followed by a close yet. */
 void change_set_unclosed(struct txn *t, enum store_change_kind kind, uint64_t ino);
 
-/* For those who wait for a rewrite. Takes over the reference to the value. */
+/* Records a rewrite's end for its waiters. Takes over the reference to the value. */
 void change_set_rewrite_end(struct txn *t, const struct store_rewrite_end *end);
 
 #endif

@@ -68,7 +68,7 @@ static bool gives_invalid_owner(const struct command *c, const struct operation 
            ((c->set & COMMAND_SET_GID) && c->gid == UINT32_MAX);
 }
 
-/* What the rules rely on, because no mount sends otherwise. */
+/* Checks the invariants that the rules assume, and that every command of a real mount meets. */
 static bool is_well_formed(struct txn *t, const struct command *c, const struct operation *op)
 {
     struct inode inode;

@@ -77,7 +77,7 @@ void rewrites_close_streams(struct txn *t, uint64_t session);
 /* The marked inode expires or is discarded: its readers need not wait any more. */
 void rewrites_note_removal(struct txn *t, const struct inode *inode);
 
-/* Tells those who wait. `inode`, unless it is gone, gives the end its attributes and value. */
+/* Notifies the waiters. `inode`, unless it is gone, gives the end its attributes and value. */
 void rewrites_report_end(struct txn *t, const struct inode *inode, struct store_rewrite_end end);
 
 #endif

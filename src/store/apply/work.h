@@ -26,7 +26,7 @@ uint64_t work_weight_of_transaction(const void *command, size_t bytes);
 /* A client may have shaped its volume so as to make any command slow. */
 uint64_t work_weight_for_client(const struct command *c, uint32_t level);
 
-/* As base/bulk.h means it. The end of a rewrite is none: it may be a large value's own. */
+/* See base/bulk.h. The end of a rewrite does not count: it may belong to a large value. */
 bool work_is_small_change(const struct buf *command);
 
 /* Whether store_result.work is measured for a member's command. For a client's it always is. */

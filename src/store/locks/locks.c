@@ -101,7 +101,7 @@ bool locks_find(struct sql *sql, const struct command *c, struct store_lock *fou
     return true;
 }
 
-/* ---- Who waits for whom ---- */
+/* ---- The wait-for graph ---- */
 
 static void end_wait(struct txn *t, struct lock_row wait)
 {

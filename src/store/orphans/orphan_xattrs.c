@@ -141,7 +141,7 @@ static bool is_incomplete(const struct buf *block)
     return find(block, xattrs_name(INCOMPLETE), &(struct attribute){0});
 }
 
-/* What it means that the block lacks this name. */
+/* The errno for a name that the block lacks. */
 static int absence(const struct buf *block, struct name name)
 {
     return !is_acl(name) && is_incomplete(block) ? -ESTALE : -ENODATA;

@@ -93,7 +93,7 @@ static bool update_row(struct redo *p, const struct effect *cause, const struct 
 
 /* ---- Stand-ins ---- */
 
-/* The inode has lost one. With the last link it goes, unless a rewrite keeps it. */
+/* Drops a stand-in's link. The inode is deleted with its last link, unless a rewrite keeps it. */
 static bool drop_stand_in(struct redo *p, const struct effect *cause, uint64_t ino)
 {
     struct inode inode;

@@ -47,7 +47,7 @@ static int on_progress(void *ctx)
     return must_end(ctx);
 }
 
-/* It has no reader yet and is nothing until it is renamed: no journal. */
+/* The file needs no journal: it has no reader, and is not a snapshot until it is renamed. */
 static int copy(struct copying *c, struct sql *to, struct snapshot *out)
 {
     static const struct pace steady;

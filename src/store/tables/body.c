@@ -5,7 +5,7 @@
 
 #include "store/tables/table.h"
 
-/* Without a look at the table, whose pages of deleted content may be bad. */
+/* Does not read the table, whose pages of deleted content may be bad. */
 #define BODY_KEYS_IN(index, other)                                      \
     "SELECT ino, n, 0, rowid=(SELECT rowid FROM body INDEXED BY " other \
     " WHERE ino=b.ino AND n=b.n) "                                      \
@@ -23,7 +23,7 @@ SQL_STATEMENT(SQL_BODY_HASHES,
               "SELECT ino, n, hash FROM body WHERE (ino, n) >= (?1, ?2) ORDER BY ino, n");
 SQL_STATEMENT(SQL_BODY_DELETE, "DELETE FROM body WHERE ino=?1 AND n=?2");
 SQL_STATEMENT(SQL_BODY_DELETE_RANGE, "DELETE FROM body WHERE ino=?1 AND n BETWEEN ?2 AND ?3");
-/* Garbage or not: for who has a removed file open. */
+/* Also reads garbage rows, for a removed file that is still open. */
 SQL_STATEMENT(SQL_BODY_LEFT, "SELECT data FROM body WHERE ino=?1 AND n=?2");
 SQL_STATEMENT(SQL_BODY_NEXT,
               "SELECT n, length(data) FROM body WHERE ino=?1 AND n>=?2 AND length(data)>1 "
@@ -181,7 +181,7 @@ static const char begin[] =
     " DELETE FROM body_before WHERE ino = old.ino AND n = old.n;"
     " DELETE FROM body_today WHERE ino = old.ino AND n = old.n; END;" BODY_VIEWS;
 
-/* What is written through the view is moved. */
+/* Writing rows through the view moves them to the new table. */
 static const char move[] =
     "INSERT INTO body SELECT * FROM body_before ORDER BY ino, n LIMIT " PIECE_ROWS;
 

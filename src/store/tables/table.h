@@ -60,7 +60,7 @@ struct table {
     struct table_check checks[TABLE_MOST_CHECKS];
 };
 
-/* SQLite copies a whole table without a look into its rows. */
+/* SQLite copies a whole table without decoding its rows. */
 #define TABLE_COPY_ALL(name) "INSERT INTO " name " SELECT * FROM store." name
 
 #endif

@@ -231,7 +231,7 @@ void volumes_count_bytes(struct txn *t, const struct inode *inode, int64_t bytes
     volumes_update(t, &volume);
 }
 
-/* That is no change for its clients. */
+/* This does not count as a change of the volume for its clients. */
 void volumes_count_credential(struct txn *t, uint32_t id, int sign)
 {
     if (!volumes_get(t, id))
