@@ -71,7 +71,7 @@ static void all_arrives_in_order(void **state)
         pthread_join(putters[k], NULL);
 }
 
-static void what_is_left_is_delivered_without_the_loop(void **state)
+static void remaining_items_are_delivered_without_the_loop(void **state)
 {
     (void)state;
     put_all((void *)1);
@@ -83,7 +83,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(all_arrives_in_order, open_inbox, close_inbox),
-        cmocka_unit_test_setup_teardown(what_is_left_is_delivered_without_the_loop, open_inbox,
+        cmocka_unit_test_setup_teardown(remaining_items_are_delivered_without_the_loop, open_inbox,
                                         close_inbox),
     };
     return cmocka_run_group_tests_name("inbox", tests, NULL, NULL);

@@ -35,7 +35,7 @@ static void a_heartbeat_commits_no_stale_entry(void **state)
     rig_stop(&g);
 }
 
-static void a_mismatch_at_an_acknowledged_index_proves_it(void **state)
+static void a_mismatch_at_an_acknowledged_index_proves_a_rollback(void **state)
 {
     (void)state;
     struct rig g;
@@ -51,7 +51,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_heartbeat_commits_no_stale_entry),
-        cmocka_unit_test(a_mismatch_at_an_acknowledged_index_proves_it),
+        cmocka_unit_test(a_mismatch_at_an_acknowledged_index_proves_a_rollback),
     };
     return cmocka_run_group_tests_name("rollback", tests, NULL, NULL);
 }

@@ -20,7 +20,7 @@ static uint64_t add(struct backlog *backlog, enum store_change_kind kind, uint64
     return backlog_add(backlog, &change, &dropped) ? dropped.ino : 0;
 }
 
-static void the_last_stay(void **state)
+static void overflow_drops_the_oldest_changes(void **state)
 {
     (void)state;
     struct backlog backlog = {0};
@@ -57,7 +57,7 @@ static void in_order(void **state)
     assert_int_equal(taken, added);
 }
 
-static void content_once(void **state)
+static void changes_of_one_inode_are_merged(void **state)
 {
     (void)state;
     struct backlog backlog = {0};
@@ -91,9 +91,9 @@ static void a_rewrite_is_merged_with_its_end(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_last_stay),
+        cmocka_unit_test(overflow_drops_the_oldest_changes),
         cmocka_unit_test(in_order),
-        cmocka_unit_test(content_once),
+        cmocka_unit_test(changes_of_one_inode_are_merged),
         cmocka_unit_test(a_rewrite_is_merged_with_its_end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -20,7 +20,7 @@ static void add(struct event_ring *ring, uint64_t index, uint32_t line_bytes)
     event_ring_add(ring, event);
 }
 
-static void it_grows_and_gives_all_back(void **state)
+static void the_ring_grows_and_returns_every_event(void **state)
 {
     (void)state;
     struct event_ring ring;
@@ -38,7 +38,7 @@ static void it_grows_and_gives_all_back(void **state)
     event_ring_close(&ring);
 }
 
-static void events_of_one_index_go_together(void **state)
+static void events_of_one_index_are_evicted_together(void **state)
 {
     (void)state;
     struct event_ring ring;
@@ -58,7 +58,7 @@ static void events_of_one_index_go_together(void **state)
     event_ring_close(&ring);
 }
 
-static void what_was_missed_takes_every_place(void **state)
+static void a_gap_invalidates_every_position(void **state)
 {
     (void)state;
     struct event_ring ring;
@@ -102,9 +102,9 @@ static void any_events(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(it_grows_and_gives_all_back),
-        cmocka_unit_test(events_of_one_index_go_together),
-        cmocka_unit_test(what_was_missed_takes_every_place),
+        cmocka_unit_test(the_ring_grows_and_returns_every_event),
+        cmocka_unit_test(events_of_one_index_are_evicted_together),
+        cmocka_unit_test(a_gap_invalidates_every_position),
         cmocka_unit_test(any_events),
     };
     return cmocka_run_group_tests_name("event_ring", tests, NULL, NULL);

@@ -100,7 +100,7 @@ static void stall_disk(bool stalled)
     pthread_mutex_unlock(&disk.lock);
 }
 
-static void who_waits_for_a_disk_delays_nobody(void **state)
+static void waiting_for_the_disk_delays_no_other_request(void **state)
 {
     NEEDS_MOUNT(s);
     struct solo_child *readers[FILES];
@@ -120,7 +120,7 @@ static void who_waits_for_a_disk_delays_nobody(void **state)
 
 /* ---- A cluster that does not ---- */
 
-static void who_waits_for_a_barrier_delays_nobody(void **state)
+static void waiting_for_a_barrier_delays_no_other_request(void **state)
 {
     NEEDS_MOUNT(s);
     struct solo_child *readers[FILES];
@@ -134,7 +134,7 @@ static void who_waits_for_a_barrier_delays_nobody(void **state)
     they_get_the_value(readers);
 }
 
-static void who_waits_for_a_change_delays_nobody(void **state)
+static void waiting_for_a_change_delays_no_other_request(void **state)
 {
     NEEDS_MOUNT(s);
     make_files(s);
@@ -189,7 +189,7 @@ static void thousands_may_wait_at_once(void **state)
     assert_int_equal(solo_wait(child), 0);
 }
 
-static void thousands_who_are_killed_wait_no_longer(void **state)
+static void thousands_of_killed_callers_stop_waiting(void **state)
 {
     NEEDS_MOUNT(s);
     make_files(s);
@@ -253,7 +253,7 @@ static void it_falls_asleep(void)
     } while (after != before);
 }
 
-static void it_sleeps_when_nothing_comes(void **state)
+static void an_idle_loop_sleeps(void **state)
 {
     NEEDS_MOUNT(s);
     it_falls_asleep();
@@ -443,7 +443,7 @@ static void an_invalidation_after_the_unmount_prints_nothing(void **state)
 }
 
 /* As /sys/fs/fuse/connections/N/abort does. */
-static void a_session_that_is_cut_off_is_noticed(void **state)
+static void an_aborted_connection_is_noticed(void **state)
 {
     NEEDS_MOUNT(s);
     if (geteuid() != 0)
@@ -463,20 +463,20 @@ static void a_session_that_is_cut_off_is_noticed(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        ON_A_MOUNT(who_waits_for_a_disk_delays_nobody),
-        ON_A_MOUNT(who_waits_for_a_barrier_delays_nobody),
-        ON_A_MOUNT(who_waits_for_a_change_delays_nobody),
+        ON_A_MOUNT(waiting_for_the_disk_delays_no_other_request),
+        ON_A_MOUNT(waiting_for_a_barrier_delays_no_other_request),
+        ON_A_MOUNT(waiting_for_a_change_delays_no_other_request),
         ON_A_MOUNT(thousands_may_wait_at_once),
-        ON_A_MOUNT(thousands_who_are_killed_wait_no_longer),
+        ON_A_MOUNT(thousands_of_killed_callers_stop_waiting),
         ON_A_MOUNT(a_crowd_of_readers_keeps_no_writer_waiting),
-        ON_A_MOUNT(it_sleeps_when_nothing_comes),
+        ON_A_MOUNT(an_idle_loop_sleeps),
         ON_A_MOUNT(every_answer_arrives),
         ON_A_MOUNT(a_lone_writer_gets_each_answer),
         ON_A_MOUNT(unmounting_loses_no_answer),
         ON_A_MOUNT(unmounting_waits_for_answers),
         ON_A_MOUNT(unmounting_empties_nothing_that_is_opened_meanwhile),
         ON_A_MOUNT(an_invalidation_after_the_unmount_prints_nothing),
-        ON_A_MOUNT(a_session_that_is_cut_off_is_noticed),
+        ON_A_MOUNT(an_aborted_connection_is_noticed),
     };
     return cmocka_run_group_tests_name("loop", tests, NULL, NULL);
 }

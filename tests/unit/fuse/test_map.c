@@ -21,7 +21,7 @@ static void fill(struct map *map)
         map_insert(map, i / 2, &links[i]);
 }
 
-static void each_once(void **state)
+static void iteration_visits_each_entry_once(void **state)
 {
     (void)state;
     struct map map;
@@ -35,7 +35,7 @@ static void each_once(void **state)
     map_close(&map);
 }
 
-static void any_until_none_is_left(void **state)
+static void map_any_drains_the_map(void **state)
 {
     (void)state;
     struct map map;
@@ -54,8 +54,8 @@ static void any_until_none_is_left(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(each_once),
-        cmocka_unit_test(any_until_none_is_left),
+        cmocka_unit_test(iteration_visits_each_entry_once),
+        cmocka_unit_test(map_any_drains_the_map),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

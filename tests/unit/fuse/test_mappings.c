@@ -128,7 +128,7 @@ static int close_mount(void **state)
     return uv_loop_close(&loop);
 }
 
-static void it_waits_for_writes_that_had_no_slot(void **state)
+static void an_unlock_waits_for_writes_that_had_no_slot(void **state)
 {
     (void)state;
     struct request r;
@@ -138,7 +138,7 @@ static void it_waits_for_writes_that_had_no_slot(void **state)
 }
 
 /* A restart in place reads requests only as long as the mount has a writeback. */
-static void an_earlier_one_is_known_until_it_ends(void **state)
+static void an_earlier_writeback_is_tracked_until_it_ends(void **state)
 {
     (void)state;
     struct request first, second;
@@ -153,7 +153,7 @@ static void an_earlier_one_is_known_until_it_ends(void **state)
     assert_null(m->writeback);
 }
 
-static void none_succeeds_once_pages_were_left_behind(void **state)
+static void no_unlock_succeeds_after_a_skipped_writeback(void **state)
 {
     (void)state;
     struct request r;
@@ -194,9 +194,9 @@ static void a_write_does_not_wait_for_other_files(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {TEST(it_waits_for_writes_that_had_no_slot),
-                                       TEST(an_earlier_one_is_known_until_it_ends),
+    const struct CMUnitTest tests[] = {TEST(an_unlock_waits_for_writes_that_had_no_slot),
+                                       TEST(an_earlier_writeback_is_tracked_until_it_ends),
                                        TEST(a_write_does_not_wait_for_other_files),
-                                       TEST(none_succeeds_once_pages_were_left_behind)};
+                                       TEST(no_unlock_succeeds_after_a_skipped_writeback)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

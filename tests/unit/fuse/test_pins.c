@@ -46,7 +46,7 @@ static void reads(struct view *view, uint64_t offset, const char *want)
     assert_string_equal(out, want);
 }
 
-static void a_view_goes_on_until_it_is_told_the_end(void **state)
+static void a_view_lasts_until_end_of_file(void **state)
 {
     (void)state;
     struct view view = {0};
@@ -130,7 +130,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
 #define T(name) cmocka_unit_test_setup_teardown(name, open_pins, close_pins)
-        T(a_view_goes_on_until_it_is_told_the_end), T(a_view_serves_only_reads_that_continue),
+        T(a_view_lasts_until_end_of_file),          T(a_view_serves_only_reads_that_continue),
         T(a_lock_drops_the_views_of_its_process),   T(views_of_one_version_share_it),
         T(a_version_without_a_copy_is_never_mixed),
     };

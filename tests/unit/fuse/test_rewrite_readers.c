@@ -27,7 +27,7 @@ static void readers_get_the_value_as_of_the_end(void **state)
     end(opener);
 }
 
-static void what_is_no_read_of_the_value_does_not_wait(void **state)
+static void only_reads_of_the_value_wait(void **state)
 {
     NEEDS_MOUNT(s);
     prepare(s);
@@ -261,7 +261,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         ON_A_MOUNT(readers_get_the_value_as_of_the_end),
-        ON_A_MOUNT(what_is_no_read_of_the_value_does_not_wait),
+        ON_A_MOUNT(only_reads_of_the_value_wait),
         ON_A_MOUNT(a_file_without_a_name_is_rewritten_whole_too),
         ON_A_MOUNT(waiting_ends_with_the_quorum_and_with_the_caller),
         ON_A_MOUNT(the_mark_outlasts_a_write_that_was_displaced_in_flight),

@@ -75,7 +75,7 @@ static void a_creation_that_finds_a_rewrite_waits_in_its_write(void **state)
     end(writer);
 }
 
-/* On the loop, which so hears of the creation's result only afterwards. */
+/* Runs on the loop, which therefore gets the creation's result only afterwards. */
 static void apply_and_remove(struct solo *s)
 {
     solo_forget(s);

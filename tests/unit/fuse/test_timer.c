@@ -80,7 +80,7 @@ static void they_expire_in_the_order_of_their_deadlines(void **state)
     assert_int_equal(asked, 0);
 }
 
-static void it_expires_once_all_was_read(void **state)
+static void a_timer_expires_after_pending_requests_are_read(void **state)
 {
     (void)state;
     struct timer behind = {.expired = on_expired, .behind_requests = true};
@@ -98,7 +98,7 @@ static void it_expires_once_all_was_read(void **state)
     assert_false(timers_are_overdue(&timers));
 }
 
-static void it_expires_at_once_if_all_is_read_at_once(void **state)
+static void a_timer_expires_at_once_if_no_request_is_left(void **state)
 {
     (void)state;
     struct timer timer = {.expired = on_expired, .behind_requests = true};
@@ -119,7 +119,7 @@ static void a_request_that_came_in_time_stops_it(void **state)
     assert_int_equal(expired, 0);
 }
 
-static void it_starts_over_once_if_the_loop_comes_late(void **state)
+static void a_timer_restarts_once_if_the_loop_is_late(void **state)
 {
     (void)state;
     struct timer timer = {.expired = on_expired, .behind_requests = true};
@@ -142,7 +142,7 @@ static void start_again(struct timer *timer)
 }
 
 /* Others have their turn in between. */
-static void one_that_starts_itself_expires_once_a_turn(void **state)
+static void a_rearmed_timer_expires_once_per_iteration(void **state)
 {
     (void)state;
     struct timer timer = {.expired = start_again};
@@ -153,7 +153,7 @@ static void one_that_starts_itself_expires_once_a_turn(void **state)
     }
 }
 
-static void none_expires_after_the_end(void **state)
+static void no_timer_expires_after_close(void **state)
 {
     (void)state;
     struct timer early = {.expired = on_expired}, late = early;
@@ -171,12 +171,12 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(they_expire_in_the_order_of_their_deadlines),
-        TEST(it_expires_once_all_was_read),
-        TEST(it_expires_at_once_if_all_is_read_at_once),
+        TEST(a_timer_expires_after_pending_requests_are_read),
+        TEST(a_timer_expires_at_once_if_no_request_is_left),
         TEST(a_request_that_came_in_time_stops_it),
-        TEST(it_starts_over_once_if_the_loop_comes_late),
-        TEST(one_that_starts_itself_expires_once_a_turn),
-        TEST(none_expires_after_the_end),
+        TEST(a_timer_restarts_once_if_the_loop_is_late),
+        TEST(a_rearmed_timer_expires_once_per_iteration),
+        TEST(no_timer_expires_after_close),
     };
     return cmocka_run_group_tests_name("timer", tests, NULL, NULL);
 }

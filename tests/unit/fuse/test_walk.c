@@ -20,7 +20,7 @@ static int clear(void **state)
     return 0;
 }
 
-static void what_was_noted_is_taken_once(void **state)
+static void a_note_is_taken_only_once(void **state)
 {
     (void)state;
     assert_int_equal(walk_take(&walk, THREAD), 0);
@@ -66,7 +66,7 @@ static void an_unknown_thread_has_none(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(what_was_noted_is_taken_once, clear),
+        cmocka_unit_test_setup(a_note_is_taken_only_once, clear),
         cmocka_unit_test_setup(the_last_note_counts, clear),
         cmocka_unit_test_setup(threads_do_not_share_notes, clear),
         cmocka_unit_test_setup(a_full_set_evicts_its_oldest, clear),

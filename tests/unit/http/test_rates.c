@@ -49,7 +49,7 @@ static void rates_are_those_of_the_interval(void **state)
     assert_true(rates_between(&before, &after, &rates) && isnan(rates.p99_s));
 }
 
-static void what_is_unknown_is_no_number(void **state)
+static void unknown_rates_are_nan(void **state)
 {
     (void)state;
     struct counters before = reading(10, 1000, 5, 0, 0, 1), after = reading(11, 1000, 5, 0, 0, 1);
@@ -68,7 +68,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(rates_are_those_of_the_interval),
-        cmocka_unit_test(what_is_unknown_is_no_number),
+        cmocka_unit_test(unknown_rates_are_nan),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

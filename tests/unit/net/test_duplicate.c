@@ -75,7 +75,7 @@ static void a_duplicate_is_refused_while_the_first_answers(void **state)
     int listener = admit_first_run();
 
     int second = connect_as_run(1), same = connect_as_run(0);
-    assert_int_equal(receive_frame(same, body).type, WIRE_WELCOME); /* asks nobody */
+    assert_int_equal(receive_frame(same, body).type, WIRE_WELCOME); /* without a probe */
     answer_probe(listener, &first_run);
     struct wire_header header = receive_frame(second, body);
     assert_int_equal(header.type, WIRE_DENIED);

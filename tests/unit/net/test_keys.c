@@ -74,7 +74,7 @@ static void a_line_that_is_no_key_is_named(void **state)
     }
 }
 
-static void a_new_key_is_one(void **state)
+static void a_generated_key_is_valid_and_unique(void **state)
 {
     (void)state;
     char first[KEY_TEXT_BYTES], second[KEY_TEXT_BYTES];
@@ -90,7 +90,7 @@ int main(void)
         cmocka_unit_test(a_key_is_found_however_it_is_written),
         cmocka_unit_test(keys_keep_their_order),
         cmocka_unit_test(a_line_that_is_no_key_is_named),
-        cmocka_unit_test(a_new_key_is_one),
+        cmocka_unit_test(a_generated_key_is_valid_and_unique),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

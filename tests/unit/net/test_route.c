@@ -39,7 +39,7 @@ static void test_every_address_of_both_names_is_tried(void **state)
     }
 }
 
-static void test_what_works_stays_when_it_is_filed(void **state)
+static void test_a_working_address_stays_when_it_is_recorded(void **state)
 {
     (void)state;
     struct net_route route = recorded_at("old:1");
@@ -52,7 +52,7 @@ static void test_what_works_stays_when_it_is_filed(void **state)
     assert_tries(&route, "new:1", 0);
 }
 
-static void test_old_news_change_nothing(void **state)
+static void test_a_repeated_advertisement_changes_nothing(void **state)
 {
     (void)state;
     struct net_route route = recorded_at("a:1");
@@ -65,7 +65,7 @@ static void test_old_news_change_nothing(void **state)
     assert_tries(&route, "b:1", 1);
 }
 
-static void test_an_address_that_is_taken_back(void **state)
+static void test_a_withdrawn_address_is_not_tried(void **state)
 {
     (void)state;
     struct net_route route = recorded_at("a:1");
@@ -76,7 +76,7 @@ static void test_an_address_that_is_taken_back(void **state)
     assert_tries(&route, "a:1", 0);
 }
 
-static void test_an_order_is_tried_first_and_the_peer_is_still_found(void **state)
+static void test_a_configured_address_is_tried_before_the_advertised_one(void **state)
 {
     (void)state;
     struct net_route route = recorded_at("a:1");
@@ -88,7 +88,7 @@ static void test_an_order_is_tried_first_and_the_peer_is_still_found(void **stat
 }
 
 /* As a new member does, which catches up with the log. */
-static void test_a_configuration_of_the_past_loses_nobody(void **state)
+static void test_an_outdated_configuration_loses_no_peer(void **state)
 {
     (void)state;
     struct net_route route = recorded_at("now:1");
@@ -102,11 +102,11 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_every_address_of_both_names_is_tried),
-        cmocka_unit_test(test_what_works_stays_when_it_is_filed),
-        cmocka_unit_test(test_old_news_change_nothing),
-        cmocka_unit_test(test_an_address_that_is_taken_back),
-        cmocka_unit_test(test_an_order_is_tried_first_and_the_peer_is_still_found),
-        cmocka_unit_test(test_a_configuration_of_the_past_loses_nobody),
+        cmocka_unit_test(test_a_working_address_stays_when_it_is_recorded),
+        cmocka_unit_test(test_a_repeated_advertisement_changes_nothing),
+        cmocka_unit_test(test_a_withdrawn_address_is_not_tried),
+        cmocka_unit_test(test_a_configured_address_is_tried_before_the_advertised_one),
+        cmocka_unit_test(test_an_outdated_configuration_loses_no_peer),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

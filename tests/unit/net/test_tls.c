@@ -86,7 +86,7 @@ static void shake_hands(void)
     assert_true(tls_is_open(dialler) && tls_is_open(dialled));
 }
 
-static void who_has_a_key_is_understood(void **state)
+static void a_shared_key_gives_an_encrypted_channel(void **state)
 {
     (void)state;
     static const char secret[] = "nobody else reads this";
@@ -132,7 +132,7 @@ static void the_id_of_a_key_is_no_key(void **state)
     assert_false(tls_is_open(dialled));
 }
 
-static void none_is_no_key(void **state)
+static void the_key_none_fails_the_handshake(void **state)
 {
     (void)state;
     char none[8];
@@ -144,14 +144,14 @@ static void none_is_no_key(void **state)
     assert_int_equal(pass(dialler, dialled, none, sizeof(none)), -1);
 }
 
-static void its_own_handshake_is_no_answer(void **state)
+static void a_reflected_handshake_is_refused(void **state)
 {
     (void)state;
     char none[8];
     assert_int_equal(pass(dialler, dialler, none, sizeof(none)), -1);
 }
 
-static void a_record_counts_once(void **state)
+static void a_replayed_record_is_refused(void **state)
 {
     (void)state;
     char out[8];
@@ -195,7 +195,7 @@ static size_t change_byte(size_t at)
     return seen;
 }
 
-static void what_was_changed_is_not_read(void **state)
+static void a_modified_byte_is_detected(void **state)
 {
     (void)state;
     size_t all = change_byte(SIZE_MAX);
@@ -204,7 +204,7 @@ static void what_was_changed_is_not_read(void **state)
         change_byte(at);
 }
 
-static void a_key_lasts_for_ever(void **state)
+static void a_connection_survives_key_updates(void **state)
 {
     (void)state;
     char out[8];
@@ -221,7 +221,7 @@ static void a_key_lasts_for_ever(void **state)
 }
 
 /* What is on its way to the socket stays where it is, whatever is sealed meanwhile. */
-static void what_leaves_stays(void **state)
+static void pending_output_does_not_move_in_memory(void **state)
 {
     (void)state;
     static uint8_t data[TLS_RECORD_BYTES], out[2 * TLS_RECORD_BYTES];
@@ -240,7 +240,7 @@ static void what_leaves_stays(void **state)
     assert_int_equal(pass(dialler, dialled, out, sizeof(out)), sizeof(out));
 }
 
-/* ---- Somebody with a certificate ---- */
+/* ---- A peer with a certificate ---- */
 
 static SSL_CTX *with_certificate(void)
 {
@@ -285,15 +285,15 @@ static void a_certificate_is_no_key(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(who_has_a_key_is_understood, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_shared_key_gives_an_encrypted_channel, setup, teardown),
         cmocka_unit_test_setup_teardown(another_key_is_refused, setup, teardown),
         cmocka_unit_test_setup_teardown(the_id_of_a_key_is_no_key, setup, teardown),
-        cmocka_unit_test_setup_teardown(none_is_no_key, setup, teardown),
-        cmocka_unit_test_setup_teardown(its_own_handshake_is_no_answer, setup, teardown),
-        cmocka_unit_test_setup_teardown(a_record_counts_once, setup, teardown),
-        cmocka_unit_test_setup_teardown(what_was_changed_is_not_read, setup, teardown),
-        cmocka_unit_test_setup_teardown(a_key_lasts_for_ever, setup, teardown),
-        cmocka_unit_test_setup_teardown(what_leaves_stays, setup, teardown),
+        cmocka_unit_test_setup_teardown(the_key_none_fails_the_handshake, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_reflected_handshake_is_refused, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_replayed_record_is_refused, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_modified_byte_is_detected, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_connection_survives_key_updates, setup, teardown),
+        cmocka_unit_test_setup_teardown(pending_output_does_not_move_in_memory, setup, teardown),
         cmocka_unit_test_setup_teardown(a_certificate_is_no_key, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -255,7 +255,7 @@ static int teardown(void **state)
     return harness_teardown(state);
 }
 
-static void nothing_goes_early_and_all_goes_in_the_end(void **state)
+static void every_file_expires_and_none_early(void **state)
 {
     (void)state;
     for (unsigned seed = 1; seed <= SEEDS; seed++)
@@ -263,7 +263,7 @@ static void nothing_goes_early_and_all_goes_in_the_end(void **state)
 }
 
 /* With so many restarts that most files expire by replicated time. */
-static void nothing_goes_early_by_ticks(void **state)
+static void ticks_expire_no_file_early(void **state)
 {
     (void)state;
     assert_int_equal(apply_config("members", 2), 0);
@@ -336,7 +336,7 @@ static void no_ticks_without_a_ttl(void **state)
 }
 
 /* The next ones at once, those that failed in the next look. */
-static void many_go_in_parts(void **state)
+static void many_files_expire_in_batches(void **state)
 {
     (void)state;
     enum { MANY = 2 * EXPIRING_AT_ONCE + 1 };
@@ -361,7 +361,7 @@ static void many_go_in_parts(void **state)
 
 /* ---- Ages ---- */
 
-static void an_age_is_never_too_old_nor_much_too_young(void **state)
+static void an_age_is_never_too_high_nor_much_too_low(void **state)
 {
     (void)state;
     static struct ages ages;
@@ -385,13 +385,12 @@ static void an_age_is_never_too_old_nor_much_too_young(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(nothing_goes_early_and_all_goes_in_the_end, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(nothing_goes_early_by_ticks, setup, teardown),
+        cmocka_unit_test_setup_teardown(every_file_expires_and_none_early, setup, teardown),
+        cmocka_unit_test_setup_teardown(ticks_expire_no_file_early, setup, teardown),
         cmocka_unit_test_setup_teardown(a_ttl_outlasts_restarts, setup, teardown),
         cmocka_unit_test_setup_teardown(no_ticks_without_a_ttl, setup, teardown),
-        cmocka_unit_test_setup_teardown(many_go_in_parts, setup, teardown),
-        cmocka_unit_test(an_age_is_never_too_old_nor_much_too_young),
+        cmocka_unit_test_setup_teardown(many_files_expire_in_batches, setup, teardown),
+        cmocka_unit_test(an_age_is_never_too_high_nor_much_too_low),
     };
     return cmocka_run_group_tests_name("expiring", tests, NULL, NULL);
 }

@@ -42,7 +42,7 @@ static void expect(const char *words)
         fail_msg("'%s' does not say '%s'", line, words);
 }
 
-static void the_most_urgent_fault_is_told(void **state)
+static void the_most_urgent_fault_is_reported(void **state)
 {
     (void)state;
     expect("ok");
@@ -147,14 +147,14 @@ static void a_cut_link_is_no_stopped_member(void **state)
     expect("raftfsctl lead node3");
 }
 
-static void one_that_joins_has_no_members_to_blame(void **state)
+static void a_joining_node_reports_no_missing_members(void **state)
 {
     (void)state;
     raft = (struct raft_driver_status){.level = LEVEL_HIGHEST};
     expect("not a member yet");
 }
 
-static void a_member_that_is_replaced_is_told_once(void **state)
+static void a_member_that_is_replaced_is_reported_once(void **state)
 {
     (void)state;
     raft.members[2].member.replaces = 2;
@@ -205,13 +205,13 @@ static void the_clock_that_differs_from_most_is_named(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(the_most_urgent_fault_is_told, setup),
+        cmocka_unit_test_setup(the_most_urgent_fault_is_reported, setup),
         cmocka_unit_test_setup(a_node_that_waits_to_resynchronize_names_the_remedy, setup),
         cmocka_unit_test_setup(a_minority_is_not_told_to_recover, setup),
         cmocka_unit_test_setup(a_stall_is_named_by_its_cause, setup),
         cmocka_unit_test_setup(a_cut_link_is_no_stopped_member, setup),
-        cmocka_unit_test_setup(one_that_joins_has_no_members_to_blame, setup),
-        cmocka_unit_test_setup(a_member_that_is_replaced_is_told_once, setup),
+        cmocka_unit_test_setup(a_joining_node_reports_no_missing_members, setup),
+        cmocka_unit_test_setup(a_member_that_is_replaced_is_reported_once, setup),
         cmocka_unit_test_setup(the_clock_that_differs_from_most_is_named, setup),
         cmocka_unit_test_setup(a_shrunk_history_is_no_lasting_problem, setup),
     };

@@ -107,7 +107,7 @@ static void check_both(uint64_t ino, const char *path)
     check_list(ino, path, ACL_DEFAULT);
 }
 
-/* What the system says to somebody; he has no capabilities while he is not root. */
+/* Whether the kernel grants this caller access. Only root has capabilities. */
 static bool system_lets(const struct command_caller *who, int how)
 {
     assert_int_equal(setgroups(who->group_count, who->groups), 0);
@@ -171,7 +171,7 @@ static void skip_without_lists(void)
     assert_int_equal(chmod(file_path, 0600), 0);
 }
 
-static void a_list_lets_in_whom_linux_would(void **state)
+static void an_acl_grants_access_as_on_linux(void **state)
 {
     (void)state;
     skip_without_lists();
@@ -192,7 +192,7 @@ static void a_list_lets_in_whom_linux_would(void **state)
     }
 }
 
-static void a_directory_hands_down_what_linux_would(void **state)
+static void a_default_acl_is_inherited_as_on_linux(void **state)
 {
     (void)state;
     skip_without_lists();
@@ -220,8 +220,8 @@ static void a_directory_hands_down_what_linux_would(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(a_list_lets_in_whom_linux_would, setup, harness_teardown),
-        cmocka_unit_test_setup_teardown(a_directory_hands_down_what_linux_would, setup,
+        cmocka_unit_test_setup_teardown(an_acl_grants_access_as_on_linux, setup, harness_teardown),
+        cmocka_unit_test_setup_teardown(a_default_acl_is_inherited_as_on_linux, setup,
                                         harness_teardown),
     };
     return cmocka_run_group_tests_name("acl", tests, NULL, NULL);

@@ -651,7 +651,7 @@ static bool send_lie(void)
     return sent;
 }
 
-static void a_liar_gains_nothing(void **state)
+static void forged_commands_stay_within_the_volume(void **state)
 {
     (void)state;
     unsigned done = 0;
@@ -728,7 +728,7 @@ int main(void)
         TEST(its_files_have_valid_owners),
         TEST(any_change_of_owner_or_acl_clears_set_id),
         TEST(it_moves_no_link_that_it_could_not_make),
-        TEST(a_liar_gains_nothing),
+        TEST(forged_commands_stay_within_the_volume),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -161,7 +161,7 @@ static void holes_are_where_nothing_was_written(void **state)
     assert_int_equal(do_unlink(ROOT, "f", root_user), 0);
 }
 
-static void what_cannot_be_allocated_says_why(void **state)
+static void invalid_fallocate_gives_its_errno(void **state)
 {
     (void)state;
     do_put(ROOT, "f", "value");
@@ -195,8 +195,8 @@ static void the_largest_file_is_punched_at_once(void **state)
     assert_string_equal(content_of(ino), "value");
 }
 
-/* Nobody counted its holes; they must not become less than none. */
-static void a_file_of_the_first_release_takes_all_its_size(void **state)
+/* That release did not count holes, and the count must not become negative. */
+static void a_file_of_the_first_release_counts_as_fully_allocated(void **state)
 {
     (void)state;
     do_put(ROOT, "f", "");
@@ -216,10 +216,10 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(holes_are_where_nothing_was_written, setup,
                                         harness_teardown),
-        cmocka_unit_test_setup_teardown(what_cannot_be_allocated_says_why, setup, harness_teardown),
+        cmocka_unit_test_setup_teardown(invalid_fallocate_gives_its_errno, setup, harness_teardown),
         cmocka_unit_test_setup_teardown(the_largest_file_is_punched_at_once, setup,
                                         harness_teardown),
-        cmocka_unit_test_setup_teardown(a_file_of_the_first_release_takes_all_its_size,
+        cmocka_unit_test_setup_teardown(a_file_of_the_first_release_counts_as_fully_allocated,
                                         harness_setup, harness_teardown),
     };
     return cmocka_run_group_tests_name("content", tests, NULL, NULL);

@@ -53,7 +53,7 @@ static void tell(void)
         continue;
 }
 
-static void nobody_asks(void **state)
+static void events_are_off_by_default(void **state)
 {
     (void)state;
     assert_int_equal(store_events_from(store), 0);
@@ -140,7 +140,7 @@ static void each_name(void **state)
     assert_int_equal(strlen(events()), strlen("M /b, M /link0") + 14 * strlen(", M /link10") - 2);
 }
 
-/* With all its names, and by nobody. */
+/* Each of its names has an event, without an author. */
 static void a_file_that_expires(void **state)
 {
     (void)state;
@@ -222,12 +222,12 @@ static void a_path_that_is_too_long(void **state)
     result.events = NULL;
 }
 
-static void nobody_wants_them_any_more(void **state)
+static void events_stop_after_the_last_reader(void **state)
 {
     (void)state;
     tell();
     store_end_events(store);
-    tell(); /* somebody does, after all */
+    tell(); /* a new reader arrives */
     assert_int_equal(store_save(store), 0);
     assert_int_equal(do_put(ROOT, "a", "value"), 0);
     assert_string_equal(events(), "C /a");
@@ -266,13 +266,13 @@ static void a_snapshot_brings_its_own_names(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(nobody_asks, harness_setup, harness_teardown),
+        cmocka_unit_test_setup_teardown(events_are_off_by_default, harness_setup, harness_teardown),
         cmocka_unit_test_setup_teardown(each_change, harness_setup, harness_teardown),
         cmocka_unit_test_setup_teardown(each_name, harness_setup, harness_teardown),
         cmocka_unit_test_setup_teardown(a_file_that_expires, harness_setup, harness_teardown),
         cmocka_unit_test_setup_teardown(all_names_are_found, harness_setup, harness_teardown),
         cmocka_unit_test_setup_teardown(a_path_that_is_too_long, harness_setup, harness_teardown),
-        cmocka_unit_test_setup_teardown(nobody_wants_them_any_more, harness_setup,
+        cmocka_unit_test_setup_teardown(events_stop_after_the_last_reader, harness_setup,
                                         harness_teardown),
         cmocka_unit_test_setup_teardown(a_snapshot_brings_its_own_names, setup_replica,
                                         replica_teardown),

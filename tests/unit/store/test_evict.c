@@ -35,7 +35,7 @@ static int read_big(void)
     return store_read(store, big, 0, sizeof(out), out, &got, &attr);
 }
 
-static void nothing_goes_without_need_or_in_vain(void **state)
+static void nothing_is_evicted_unless_needed_and_sufficient(void **state)
 {
     (void)state;
     assert_int_equal(store_evict(store, MIB, 10 * MIB), 0);
@@ -96,7 +96,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, replica_teardown)
-        T(nothing_goes_without_need_or_in_vain),
+        T(nothing_is_evicted_unless_needed_and_sufficient),
         T(the_space_goes_to_the_snapshot),
         T(a_bad_page_does_not_end_the_eviction),
         T(evicted_content_is_not_read_copied_or_counted_again),

@@ -38,7 +38,7 @@ static void times_are_understood_as_people_write_them(void **state)
     assert_int_equal(expiry_parse_ttl("30s", 4), 30); /* with its NUL, as some programs send it */
 }
 
-static void nonsense_is_refused_and_changes_nothing(void **state)
+static void invalid_values_are_refused_and_change_nothing(void **state)
 {
     (void)state;
     struct store_expired found;
@@ -342,7 +342,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, harness_teardown)
         TEST(times_are_understood_as_people_write_them),
-        TEST(nonsense_is_refused_and_changes_nothing),
+        TEST(invalid_values_are_refused_and_change_nothing),
         TEST(longer_spellings_wait_for_level_2),
         TEST(every_spelling_of_level_1_keeps_its_meaning),
         TEST(a_file_expires_with_all_its_names),

@@ -87,7 +87,7 @@ static uint64_t put_large(uint8_t first)
     return ino;
 }
 
-static void each_shows_its_time(void **state)
+static void each_snapshot_shows_the_tree_of_its_time(void **state)
 {
     (void)state;
     struct snapshot s[2];
@@ -186,7 +186,7 @@ static void few_are_open_at_once(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(each_shows_its_time, setup, teardown),
+        cmocka_unit_test_setup_teardown(each_snapshot_shows_the_tree_of_its_time, setup, teardown),
         cmocka_unit_test_setup_teardown(an_open_file_outlives_its_snapshot, setup, teardown),
         cmocka_unit_test_setup_teardown(a_number_stays_while_the_kernel_knows_it, setup, teardown),
         cmocka_unit_test_setup_teardown(few_are_open_at_once, setup, teardown),

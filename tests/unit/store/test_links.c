@@ -73,7 +73,7 @@ static void a_file_lives_as_long_as_its_last_name(void **state)
     assert_int_equal(count_inodes(), 2);
 }
 
-static void what_cannot_be_linked_says_why(void **state)
+static void invalid_links_give_their_errno(void **state)
 {
     (void)state;
     do_put(ROOT, "a", "value");
@@ -249,7 +249,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(a_file_lives_as_long_as_its_last_name, setup,
                                         harness_teardown),
-        cmocka_unit_test_setup_teardown(what_cannot_be_linked_says_why, setup, harness_teardown),
+        cmocka_unit_test_setup_teardown(invalid_links_give_their_errno, setup, harness_teardown),
         cmocka_unit_test_setup_teardown(two_names_of_one_file_are_not_renamed_to_each_other, setup,
                                         harness_teardown),
         cmocka_unit_test_setup_teardown(links_have_a_limit, setup, harness_teardown),

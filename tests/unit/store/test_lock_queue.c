@@ -189,7 +189,7 @@ static void test_a_place_in_use_or_not_yet_given_is_not_resumed(void **state)
     check_fingerprint();
 }
 
-static void test_a_holder_does_not_queue_behind_those_who_wait_for_it(void **state)
+static void test_a_holder_does_not_queue_behind_its_own_waiters(void **state)
 {
     (void)state;
     for (uint32_t kind = 0; kind <= WHOLE; kind += WHOLE) {
@@ -279,7 +279,7 @@ static void check_one_node_at_a_time(const char *name)
     assert_int_equal(await_range(1, ino, WHOLE | SHARED, 0, INT64_MAX), 0);
 }
 
-static void test_lmdb_is_one_nodes_at_a_time(void **state)
+static void test_only_one_node_at_a_time_can_lock_lmdb(void **state)
 {
     (void)state;
     assert_int_equal(apply_config("members", 1), 0);
@@ -498,12 +498,12 @@ int main(void)
         TEST(test_a_cancelled_turn_passes_on),
         TEST(test_a_resumed_wait_returns_to_its_place),
         TEST(test_a_place_in_use_or_not_yet_given_is_not_resumed),
-        TEST(test_a_holder_does_not_queue_behind_those_who_wait_for_it),
+        TEST(test_a_holder_does_not_queue_behind_its_own_waiters),
         TEST(test_overtaking_passes_waiters_but_no_turn),
         TEST(test_deadlocks_are_found_unless_unchecked),
         TEST(test_a_turn_ends_with_the_lease),
         TEST(test_a_turn_ends_with_the_session),
-        cmocka_unit_test_setup_teardown(test_lmdb_is_one_nodes_at_a_time, harness_setup,
+        cmocka_unit_test_setup_teardown(test_only_one_node_at_a_time_can_lock_lmdb, harness_setup,
                                         harness_teardown),
         TEST(test_a_long_queue_for_a_range_costs_no_more_per_waiter),
         TEST(test_long_queues_give_the_turns_of_the_last_release),

@@ -112,7 +112,7 @@ static void test_ranges_are_those_of_a_model(void **state)
     check_fingerprint();
 }
 
-static void test_a_range_that_makes_no_sense_is_refused(void **state)
+static void test_an_invalid_range_is_refused(void **state)
 {
     (void)state;
     assert_int_equal(run(0, range(COMMAND_LOCK, FILE_INO, 2, 1, 0)), -EINVAL);
@@ -128,7 +128,7 @@ static int fill(int owner, uint64_t ino)
     return status;
 }
 
-static void test_a_file_and_an_owner_have_so_many_locks(void **state)
+static void test_locks_per_file_and_per_owner_are_limited(void **state)
 {
     (void)state;
     assert_int_equal(fill(0, FILE_INO), -ENOLCK);
@@ -148,7 +148,7 @@ static void test_a_file_and_an_owner_have_so_many_locks(void **state)
 
 /* ---- Waiting ---- */
 
-static void test_a_circle_of_waits_is_refused(void **state)
+static void test_a_deadlock_is_refused(void **state)
 {
     (void)state;
     const uint32_t waits = COMMAND_LOCK_EXCLUSIVE | COMMAND_LOCK_WAITS;
@@ -165,7 +165,7 @@ static void test_a_circle_of_waits_is_refused(void **state)
     check_fingerprint();
 }
 
-static void test_two_that_share_a_file_may_both_want_it_alone(void **state)
+static void test_two_flock_upgrades_do_not_deadlock(void **state)
 {
     (void)state;
     const uint32_t whole = COMMAND_LOCK_WHOLE | COMMAND_LOCK_WAITS;
@@ -195,7 +195,7 @@ static int create(int owner, const char *name, uint64_t lease)
                                        .lease = lease});
 }
 
-static void test_a_change_ends_with_the_lease_that_it_names(void **state)
+static void test_a_change_under_an_ended_lease_is_refused(void **state)
 {
     (void)state;
     assert_int_equal(lock(2, FILE_INO, COMMAND_LOCK_EXCLUSIVE), 0);
@@ -269,7 +269,7 @@ static void test_two_nodes_never_share_shared_memory(void **state)
     check_fingerprint();
 }
 
-static void test_a_database_is_of_the_node_that_has_its_shared_memory(void **state)
+static void test_a_lock_on_the_shm_file_reserves_the_database_for_its_node(void **state)
 {
     (void)state;
     assert_int_equal(do_put(STORE_ROOT_INO, "db", ""), 0);
@@ -291,7 +291,7 @@ static void test_a_database_is_of_the_node_that_has_its_shared_memory(void **sta
     check_fingerprint();
 }
 
-static void test_names_from_before_are_noted_with_the_level(void **state)
+static void test_existing_shm_files_are_recognized_when_the_level_rises(void **state)
 {
     (void)state;
     assert_int_equal(do_put(STORE_ROOT_INO, "old-shm", ""), 0);
@@ -311,16 +311,16 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_ranges_are_those_of_a_model),
-        TEST(test_a_range_that_makes_no_sense_is_refused),
-        TEST(test_a_file_and_an_owner_have_so_many_locks),
-        TEST(test_a_circle_of_waits_is_refused),
-        TEST(test_two_that_share_a_file_may_both_want_it_alone),
-        TEST(test_a_change_ends_with_the_lease_that_it_names),
+        TEST(test_an_invalid_range_is_refused),
+        TEST(test_locks_per_file_and_per_owner_are_limited),
+        TEST(test_a_deadlock_is_refused),
+        TEST(test_two_flock_upgrades_do_not_deadlock),
+        TEST(test_a_change_under_an_ended_lease_is_refused),
         TEST(test_a_lease_without_locks_does_not_end),
         TEST(test_locks_end_with_their_session_and_outlive_a_restart),
         TEST(test_two_nodes_never_share_shared_memory),
-        TEST(test_a_database_is_of_the_node_that_has_its_shared_memory),
-        cmocka_unit_test_setup_teardown(test_names_from_before_are_noted_with_the_level,
+        TEST(test_a_lock_on_the_shm_file_reserves_the_database_for_its_node),
+        cmocka_unit_test_setup_teardown(test_existing_shm_files_are_recognized_when_the_level_rises,
                                         harness_setup, harness_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

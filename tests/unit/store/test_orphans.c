@@ -206,7 +206,7 @@ static int setup_replica(void **state)
 
 /* ---- Tests ---- */
 
-static void one_is_read_and_changed_as_a_file_of_its_own(void **state)
+static void an_orphan_is_read_and_written_like_a_file(void **state)
 {
     (void)state;
     uint64_t ino = remove_while_open("f", make_file("f"));
@@ -225,7 +225,7 @@ static void one_is_read_and_changed_as_a_file_of_its_own(void **state)
 }
 
 /* Cut to nothing and grown again by a little: all that it shows is a hole. */
-static void a_small_hole_shows_nothing_that_was_cut_off(void **state)
+static void a_small_hole_shows_no_truncated_data(void **state)
 {
     (void)state;
     uint64_t ino = make_file("f");
@@ -241,7 +241,7 @@ static void a_small_hole_shows_nothing_that_was_cut_off(void **state)
     store_orphan_release(store, ino);
 }
 
-static void many_take_no_descriptors(void **state)
+static void orphans_use_no_descriptors(void **state)
 {
     (void)state;
     enum { MANY = 300 };
@@ -268,7 +268,7 @@ static void many_take_no_descriptors(void **state)
     assert_int_equal(private_files(), 0);
 }
 
-static void one_that_is_closed_meanwhile_leaves_nothing(void **state)
+static void a_released_orphan_leaves_no_private_file(void **state)
 {
     (void)state;
     uint64_t ino = remove_while_open("f", make_file("f"));
@@ -305,7 +305,7 @@ static void a_start_removes_what_a_kill_has_left(void **state)
 }
 
 /* Its rows are replaced with all others; that of another file may be what the new state holds. */
-static void one_outlives_an_installed_snapshot(void **state)
+static void an_orphan_outlives_an_installed_snapshot(void **state)
 {
     (void)state;
     uint64_t index, term;
@@ -322,7 +322,7 @@ static void one_outlives_an_installed_snapshot(void **state)
     replica_check_new();
 }
 
-static void a_large_one_that_a_snapshot_removes_stays_readable(void **state)
+static void a_large_open_file_that_a_snapshot_removes_stays_readable(void **state)
 {
     (void)state;
     uint64_t index, term;
@@ -341,13 +341,13 @@ int main(void)
     const struct CMUnitTest tests[] = {
 #define T(name)            cmocka_unit_test_setup_teardown(name, setup, harness_teardown)
 #define ON_A_REPLICA(name) cmocka_unit_test_setup_teardown(name, setup_replica, replica_teardown)
-        T(one_is_read_and_changed_as_a_file_of_its_own),
-        T(a_small_hole_shows_nothing_that_was_cut_off),
-        T(many_take_no_descriptors),
-        T(one_that_is_closed_meanwhile_leaves_nothing),
+        T(an_orphan_is_read_and_written_like_a_file),
+        T(a_small_hole_shows_no_truncated_data),
+        T(orphans_use_no_descriptors),
+        T(a_released_orphan_leaves_no_private_file),
         T(a_start_removes_what_a_kill_has_left),
-        ON_A_REPLICA(one_outlives_an_installed_snapshot),
-        ON_A_REPLICA(a_large_one_that_a_snapshot_removes_stays_readable),
+        ON_A_REPLICA(an_orphan_outlives_an_installed_snapshot),
+        ON_A_REPLICA(a_large_open_file_that_a_snapshot_removes_stays_readable),
     };
     return cmocka_run_group_tests_name("orphans", tests, NULL, NULL);
 }

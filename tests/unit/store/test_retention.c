@@ -97,7 +97,7 @@ static void a_clock_that_jumps_removes_nothing(void **state)
     assert_int_equal(all[1].made_ns, 0);
 }
 
-static void what_makes_no_sense_is_refused(void **state)
+static void invalid_policies_are_refused(void **state)
 {
     (void)state;
     struct retention k;
@@ -137,7 +137,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(hours_days_and_weeks),
         cmocka_unit_test(a_clock_that_jumps_removes_nothing),
-        cmocka_unit_test(what_makes_no_sense_is_refused),
+        cmocka_unit_test(invalid_policies_are_refused),
         cmocka_unit_test(the_shortest_period_counts),
     };
     return cmocka_run_group_tests(tests, make_dir, remove_dir);

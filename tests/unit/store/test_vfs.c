@@ -66,7 +66,7 @@ static int read_part(void *out, int bytes, off_t at)
     return rc;
 }
 
-static void each_part_of_a_page_is_checked_with_all_of_it(void **state)
+static void a_partial_read_verifies_the_whole_page(void **state)
 {
     (void)state;
     off_t page = page_of_value();
@@ -99,7 +99,7 @@ static void the_files_header_can_be_looked_at(void **state)
     flip(3000);
 }
 
-static void pages_of_another_size_are_no_stores(void **state)
+static void another_page_size_is_refused(void **state)
 {
     (void)state;
     uint8_t pages[2 * VFS_PAGE_BYTES];
@@ -127,9 +127,9 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, harness_teardown)
-        T(each_part_of_a_page_is_checked_with_all_of_it),
+        T(a_partial_read_verifies_the_whole_page),
         T(the_files_header_can_be_looked_at),
-        T(pages_of_another_size_are_no_stores),
+        T(another_page_size_is_refused),
         T(a_value_that_has_changed_is_not_served),
     };
     return cmocka_run_group_tests_name("vfs", tests, NULL, NULL);

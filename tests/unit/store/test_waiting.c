@@ -107,7 +107,7 @@ static int ask_all(uint64_t ino)
     return status;
 }
 
-static void what_is_in_memory_is_told(void **state)
+static void cached_data_is_read_without_blocking(void **state)
 {
     (void)state;
     int status;
@@ -151,7 +151,7 @@ static void push_out(int fd)
 }
 
 /* Where a file system cannot tell, nothing is in memory but what is never on a disk. */
-static void the_kernel_knows_what_is_in_memory(void **state)
+static void the_kernel_reports_which_pages_are_cached(void **state)
 {
     (void)state;
     int status;
@@ -181,7 +181,7 @@ static void the_kernel_knows_what_is_in_memory(void **state)
     assert_int_equal(ask_all(ino), 0);
 }
 
-static void a_query_that_needs_what_is_unsaved_does_not_save_it(void **state)
+static void a_query_that_needs_dirty_rows_does_not_flush_them(void **state)
 {
     (void)state;
     int status;
@@ -195,7 +195,7 @@ static void a_query_that_needs_what_is_unsaved_does_not_save_it(void **state)
     assert_int_equal(names, 2);
 }
 
-/* Who has one still has it. */
+/* While every reader is taken or held, a query gives -EAGAIN. */
 static void a_reader_is_neither_waited_for_nor_opened(void **state)
 {
     (void)state;
@@ -215,7 +215,7 @@ static void a_reader_is_neither_waited_for_nor_opened(void **state)
     readers_let_go(store->readers);
 }
 
-static void the_content_of_orphans_is_for_others(void **state)
+static void orphan_data_needs_a_thread_that_may_block(void **state)
 {
     (void)state;
     int status;
@@ -242,7 +242,7 @@ static void the_content_of_orphans_is_for_others(void **state)
 /* ---- Applying ---- */
 
 /* Wherever that page is: what was unsaved stays visible, and is saved with what follows. */
-static void a_page_on_the_disk_takes_nothing_that_is_unsaved(void **state)
+static void a_cache_miss_loses_no_dirty_rows(void **state)
 {
     (void)state;
     int status = -EAGAIN, warm = 0;
@@ -274,7 +274,7 @@ static void a_page_on_the_disk_takes_nothing_that_is_unsaved(void **state)
     check_fingerprint();
 }
 
-static void who_saves_is_not_waited_for(void **state)
+static void a_held_writer_lock_gives_eagain(void **state)
 {
     (void)state;
     int status;
@@ -287,16 +287,15 @@ static void who_saves_is_not_waited_for(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(what_is_in_memory_is_told, setup, teardown),
+        cmocka_unit_test_setup_teardown(cached_data_is_read_without_blocking, setup, teardown),
         cmocka_unit_test_setup_teardown(a_page_on_the_disk_ends_a_query, setup, teardown),
-        cmocka_unit_test_setup_teardown(the_kernel_knows_what_is_in_memory, setup, teardown),
-        cmocka_unit_test_setup_teardown(a_query_that_needs_what_is_unsaved_does_not_save_it, setup,
+        cmocka_unit_test_setup_teardown(the_kernel_reports_which_pages_are_cached, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_query_that_needs_dirty_rows_does_not_flush_them, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(a_reader_is_neither_waited_for_nor_opened, setup, teardown),
-        cmocka_unit_test_setup_teardown(the_content_of_orphans_is_for_others, setup, teardown),
-        cmocka_unit_test_setup_teardown(a_page_on_the_disk_takes_nothing_that_is_unsaved, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(who_saves_is_not_waited_for, setup, teardown),
+        cmocka_unit_test_setup_teardown(orphan_data_needs_a_thread_that_may_block, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_cache_miss_loses_no_dirty_rows, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_held_writer_lock_gives_eagain, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -85,7 +85,7 @@ static const char *names_of(uint64_t ino, bool trusted)
 
 /* ---- Values ---- */
 
-static void values_come_back_and_go_with_the_file(void **state)
+static void values_are_read_back_and_deleted_with_the_file(void **state)
 {
     (void)state;
     do_put(ROOT, "f", "content");
@@ -122,7 +122,7 @@ static void creating_and_replacing_are_told_apart(void **state)
     assert_string_equal(value_of(ino, "user.a"), "4");
 }
 
-static void who_may_not_write_sets_no_user_attributes(void **state)
+static void user_attributes_need_write_permission(void **state)
 {
     (void)state;
     do_put(ROOT, "f", "");
@@ -187,7 +187,7 @@ static bool may(uint64_t ino, struct command_caller who, unsigned want)
     return status == 0;
 }
 
-static void list_and_mode_say_the_same(void **state)
+static void acl_and_mode_stay_consistent(void **state)
 {
     (void)state;
     do_put(ROOT, "f", "");
@@ -212,7 +212,7 @@ static void list_and_mode_say_the_same(void **state)
     assert_int_equal(do_removexattr(ino, ACL_ACCESS, root_user), 0);
 }
 
-static void a_directory_hands_its_default_list_down(void **state)
+static void a_default_acl_is_inherited(void **state)
 {
     (void)state;
     const uint32_t umask = 077u << COMMAND_UMASK_SHIFT;
@@ -240,8 +240,8 @@ static void a_directory_hands_its_default_list_down(void **state)
     assert_int_equal(result.attr.mode, S_IFREG | 0600);
 }
 
-/* Whose directory it is decides a list of his, not the mode alone. */
-static void a_list_opens_a_directory(void **state)
+/* Access to a directory depends on its ACL, not on the mode alone. */
+static void an_acl_grants_access_to_a_directory(void **state)
 {
     (void)state;
     static const struct acl_entry entries[] = {
@@ -256,7 +256,7 @@ static void a_list_opens_a_directory(void **state)
     assert_int_equal(do_unlink(dir, "f", alice), 0);
 }
 
-static void lists_that_mean_nothing_are_refused(void **state)
+static void invalid_acls_are_refused(void **state)
 {
     (void)state;
     static const struct acl_entry no_mask[] = {
@@ -282,7 +282,7 @@ static void lists_that_mean_nothing_are_refused(void **state)
 
 /* ---- Trust ---- */
 
-static void a_change_by_another_user_takes_trust_away(void **state)
+static void a_change_by_another_user_clears_set_id_and_capabilities(void **state)
 {
     (void)state;
     static const struct {
@@ -308,7 +308,7 @@ static void a_change_by_another_user_takes_trust_away(void **state)
         }
 }
 
-static void another_owner_is_not_trusted(void **state)
+static void chown_clears_set_id_and_capabilities(void **state)
 {
     (void)state;
     do_put(ROOT, "f", "program");
@@ -388,17 +388,17 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, harness_teardown)
-        TEST(values_come_back_and_go_with_the_file),
+        TEST(values_are_read_back_and_deleted_with_the_file),
         TEST(creating_and_replacing_are_told_apart),
-        TEST(who_may_not_write_sets_no_user_attributes),
+        TEST(user_attributes_need_write_permission),
         TEST(attributes_have_limits),
         TEST(the_limit_is_exact_after_any_change),
-        TEST(list_and_mode_say_the_same),
-        TEST(a_directory_hands_its_default_list_down),
-        TEST(a_list_opens_a_directory),
-        TEST(lists_that_mean_nothing_are_refused),
-        TEST(a_change_by_another_user_takes_trust_away),
-        TEST(another_owner_is_not_trusted),
+        TEST(acl_and_mode_stay_consistent),
+        TEST(a_default_acl_is_inherited),
+        TEST(an_acl_grants_access_to_a_directory),
+        TEST(invalid_acls_are_refused),
+        TEST(a_change_by_another_user_clears_set_id_and_capabilities),
+        TEST(chown_clears_set_id_and_capabilities),
         TEST(many_attributes_cost_linear_time),
     };
     return cmocka_run_group_tests_name("xattrs", tests, NULL, NULL);
