@@ -122,7 +122,7 @@ def use(share, kind):
 
 @pytest.mark.long
 @pytest.mark.parametrize("kind", ["large", "symlink", "directory", "fifo"])
-def test_what_another_node_keeps_replacing_stays_readable(three, kind):
+def test_a_file_that_another_node_keeps_replacing_stays_readable(three, kind):
     a, b, c = three.nodes
     a.write("target", "value")
     with processes(three) as group:

@@ -46,7 +46,7 @@ def test_with_lease_off_every_read_asks(cluster, links):
 
 
 @pytest.mark.long
-def test_a_holder_sees_a_write_before_it_hears_of_the_commit(cluster, links):
+def test_a_holder_sees_a_write_before_the_commit_notification(cluster, links):
     leader, follower = start(cluster, links)
     for i in range(1, 50):
         leader.write(PATH, str(i))

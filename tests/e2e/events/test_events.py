@@ -83,7 +83,7 @@ def reading(*args, **options):
         reader.end()
 
 
-def test_every_change_is_told_on_all_nodes(three):
+def test_every_change_is_reported_on_all_nodes(three):
     one, two = three.nodes[:2]
     one.write("old", "1")
     os.mkdir(one.path("dir"))
@@ -131,7 +131,7 @@ def test_every_change_is_told_on_all_nodes(three):
         assert near.events(1) == far.events(1) == ["create node2 /from-two"]
 
 
-def test_reading_goes_on_where_it_was(three):
+def test_reading_resumes_at_an_index(three):
     one, two = three.nodes[:2]
     with reading(one) as reader, reading(two):
         for i in range(5):
@@ -148,7 +148,7 @@ def test_reading_goes_on_where_it_was(three):
 
 
 @pytest.mark.long
-def test_a_slow_reader_holds_nobody_up(cluster):
+def test_a_slow_reader_blocks_no_writer(cluster):
     cluster.start(1)
     node = cluster.nodes[0]
     directory = "/".join("d" * 200 for _ in range(15))  # long paths fill the ring soon
@@ -216,7 +216,7 @@ def test_reading_waits_as_a_pipe_does(cluster):
     assert "events" not in os.listdir(node.path(".raft"))
 
     with reading(node) as reader:
-        # It wakes who waits. Python misses one that comes right before its read(2).
+        # It wakes a blocked reader. Python misses one that comes right before its read(2).
         end = time.monotonic() + PATIENCE_S
         while reader.process.poll() is None and time.monotonic() < end:
             reader.process.send_signal(signal.SIGINT)
@@ -236,7 +236,7 @@ def test_reading_waits_as_a_pipe_does(cluster):
         reader.process.wait(PATIENCE_S)
 
 
-def test_the_cluster_is_told_of(three):
+def test_cluster_events_are_reported(three):
     one = three.nodes[0]
     leader = three.leader()
     other = next(node for node in three.others(leader) if node is not one)
@@ -258,8 +258,8 @@ def test_the_cluster_is_told_of(three):
 
 
 @pytest.mark.long
-def test_nothing_is_missing_without_a_word(three):
-    """What two nodes tell, of which one is killed, is what a third one has written."""
+def test_no_event_is_lost_silently(three):
+    """Two nodes, one of which is killed, report the changes that a third one has made."""
     writer, steady, killed = three.others(three.leader())[0], three.leader(), None
     killed = next(node for node in three.nodes if node not in (writer, steady))
     written, told = [f"key{i}" for i in range(300)], []
@@ -285,7 +285,7 @@ def test_nothing_is_missing_without_a_word(three):
 
 
 @pytest.mark.long
-def test_a_snapshot_takes_the_trees_place(cluster):
+def test_a_snapshot_install_is_reported_as_compacted(cluster):
     cluster.start(3, OFTEN)
     leader = cluster.leader()
     lags = cluster.others(leader)[0]

@@ -121,7 +121,7 @@ def test_every_name_of_a_file_and_the_directory_itself(three):
     assert sorted(name for what, name, _ in told if what == "close_write") == ["first", "second"]
 
 
-def test_a_directory_whose_name_another_has_taken(three):
+def test_a_watch_follows_a_renamed_directory_whose_name_is_reused(three):
     here, there = three.nodes[:2]
     here.shell("mkdir dir")
     with Watcher(here.path("dir")) as watcher:
@@ -138,7 +138,7 @@ def two(cluster, request):
     return cluster.nodes
 
 
-def test_what_has_gone_before_it_is_told(two):
+def test_files_removed_before_the_replay_still_raise_events(two):
     here, there = two
     here.shell("mkdir -p dir/sub trash stage; touch dir/a dir/b stage/new")
     with Watcher(here.path("dir")) as watcher:
@@ -151,7 +151,7 @@ def test_what_has_gone_before_it_is_told(two):
     assert not any(os.path.lexists(here.path(gone)) for gone in ("a", "dir/old", "dir/brief"))
 
 
-def test_what_is_watched_goes_out_of_reach(two):
+def test_a_watched_file_is_removed_or_replaced(two):
     """With its directory, or while what has taken its name is in use."""
     here, there = two
     here.shell("mkdir -p dir app/conf anew; touch app/conf/key; echo 1 >dir/file")
@@ -251,8 +251,8 @@ def test_cost_is_linear_in_watched_directories(cluster):
             assert here.metric("inotify_names_read_total") - before[1] == 2 * count  # their depth
 
 
-def test_own_changes_overtake(two):
-    """What is told late undoes none of them, for a watcher or for the kernel."""
+def test_a_late_replay_undoes_no_local_change(two):
+    """Neither for a watcher nor for the kernel."""
     here, there = two
     here.shell("mkdir -p dir/a/deep; touch dir/key")
     with Watcher(here.path("dir")) as watcher:
@@ -271,7 +271,7 @@ def test_own_changes_overtake(two):
 
 
 @pytest.mark.long
-def test_more_changes_than_can_wait_are_summed_up(cluster):
+def test_changes_are_coalesced_when_the_queue_overflows(cluster):
     cluster.start(2)
     there, here = cluster.nodes
     here.shell("mkdir dir; touch dir/unchanged dir/changed")
@@ -290,7 +290,7 @@ def test_more_changes_than_can_wait_are_summed_up(cluster):
 
 @pytest.mark.long
 @pytest.mark.members_only("a client gets a copy instead")
-def test_what_comes_with_a_snapshot(cluster):
+def test_changes_in_an_installed_snapshot_raise_events(cluster):
     cluster.add_namespaces(3)
     cluster.start_all(OFTEN)
     there = cluster.leader()
@@ -397,7 +397,7 @@ def test_a_killed_daemon_leaves_nothing(three):
         writer.wait()
 
 
-def test_what_is_mounted_upon_it_is_left_alone(three):
+def test_nested_mounts_are_left_alone(three):
     here, there = three.nodes[:2]
     here.shell("mkdir dir; touch dir/1 dir/2 dir/3 end")
     with Watcher(here.path("dir"), here.path("")) as watcher:

@@ -22,7 +22,7 @@ def make_directory(node, path, attribute, value):
     os.setxattr(node.path(path), attribute, value)
 
 
-def test_a_file_goes_some_time_after_its_last_change(three):
+def test_a_file_expires_one_ttl_after_its_last_change(three):
     a, b, c = three.nodes
     os.mkdir(a.path("d"))
     a.write("d/key", "1")
@@ -46,7 +46,7 @@ def test_a_file_goes_some_time_after_its_last_change(three):
 
 
 @pytest.mark.long
-def test_elections_make_nothing_go_early(three):
+def test_elections_expire_no_file_early(three):
     a = three.nodes[0]
     make_directory(a, "d", TTL, b" 3 S\n")
     changed = {}
@@ -140,7 +140,7 @@ def test_services_are_found_while_their_nodes_are_up(cluster):
     cluster.wait_equal()
 
 
-def test_a_restart_begins_with_no_files_of_before(three):
+def test_a_restart_deletes_the_nodes_ephemeral_files(three):
     node, other = three.nodes[1:]
     make_directory(other, "services", LEASE, b"")
     node.write("services/a", "up")
@@ -152,7 +152,7 @@ def test_a_restart_begins_with_no_files_of_before(three):
 
 
 @pytest.mark.long
-def test_many_files_of_a_dead_node_go_without_stalling_the_others(cluster):
+def test_many_files_of_a_dead_node_expire_without_stalling_writes(cluster):
     cluster.start(3, ("-o", "lock_lease=3"))
     leader = cluster.leader()
     dead, other = cluster.others(leader)
@@ -169,7 +169,7 @@ def test_many_files_of_a_dead_node_go_without_stalling_the_others(cluster):
     cluster.wait_equal()
 
 
-def test_what_makes_no_sense_is_refused(three):
+def test_invalid_expiry_attributes_are_refused(three):
     node = three.nodes[0]
     node.write("key", "1")
     for attribute, value, error in ((TTL, b"soon", errno.EINVAL), (TTL, b"0", errno.EINVAL),

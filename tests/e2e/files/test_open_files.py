@@ -90,7 +90,7 @@ def read_and_check(f, blocks):
 
 
 @pytest.mark.long
-def test_who_has_a_large_removed_file_open_stops_nobody(patient):
+def test_removing_a_large_open_file_blocks_no_writer(patient):
     """What the others write is done long before the file has gone for good."""
     blocks = 40
     leader = patient.leader()

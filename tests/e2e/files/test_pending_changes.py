@@ -64,7 +64,7 @@ RELEASES = {
 
 
 @pytest.mark.parametrize("release", RELEASES)
-def test_the_next_holder_of_a_lock_finds_them_done(pair, release):
+def test_an_unlock_commits_deferred_changes(pair, release):
     first, second = pair
     with open(first.path("lock"), "r+") as lock, open(second.path("lock")) as next_lock:
         fcntl.lockf(lock, fcntl.LOCK_EX)

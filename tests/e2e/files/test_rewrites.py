@@ -75,7 +75,7 @@ def run_batch(cluster, writer, writer_nodes, lines, share):
 
 
 @pytest.mark.parametrize("writer", WRITERS)
-def test_readers_get_whole_values_and_nobody_starves(cluster, writer):
+def test_readers_get_whole_values_without_starvation(cluster, writer):
     cluster.start(3, ["-o", f"timeout={PATIENCE_S}"])
     a, b, c = cluster.nodes
     sizes = (2, 5, 25, 200) if writer == "bash" else (2, 200, 3000, 10000)

@@ -52,7 +52,7 @@ def run(*arguments):
     return done.stdout
 
 
-def test_those_that_were_once_wrong():
+def test_sequences_that_once_failed():
     assert f"{len(ONCE_WRONG)} sequences" in run(*ONCE_WRONG)
 
 

@@ -102,7 +102,7 @@ def stop_between(cluster, key, meanwhile=lambda: None):
 @pytest.mark.long
 @pytest.mark.parametrize("key", ["old", "fresh"])
 @pytest.mark.common_paths
-def test_nobody_sees_the_empty_value(three, key):
+def test_no_reader_sees_the_empty_value(three, key):
     """Each value is one command, though its write came late."""
     before = {"old": "a longer value\n", "fresh": None}[key]
     if before:

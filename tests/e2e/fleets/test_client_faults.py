@@ -193,7 +193,7 @@ def test_a_corrupt_replica_serves_what_is_sound_until_a_member_returns(fleet):
     assert client.read("large") == value
 
 
-def test_watchers_hear_of_what_a_copy_brings(fleet):
+def test_watchers_are_notified_of_changes_in_a_copy(fleet):
     """A member that has restarted has no earlier changes to send."""
     fleet.start(1)
     (member,) = fleet.nodes

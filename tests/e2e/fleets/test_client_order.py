@@ -60,7 +60,7 @@ def test_closed_files_show_before_the_link_to_them(shared, writer):
 
 
 @pytest.mark.parametrize("way", ["restore", "image"])
-def test_watchers_hear_of_a_value_that_has_gone_back(fleet, way):
+def test_watchers_are_notified_of_a_rolled_back_value(fleet, way):
     fleet.start(1)
     (member,) = fleet.nodes
     client = fleet.client(fleet.volume("v"))
@@ -80,7 +80,7 @@ def test_watchers_hear_of_a_value_that_has_gone_back(fleet, way):
 
 
 @pytest.mark.parametrize("way", ["restore", "copy"])
-def test_watchers_hear_of_names_that_a_copy_removes(fleet, way):
+def test_watchers_are_notified_of_names_that_a_copy_removes(fleet, way):
     """The client has not looked those names up. One of the files lives on under another name."""
     fleet.start(1)
     (member,) = fleet.nodes
@@ -111,7 +111,7 @@ def test_watchers_hear_of_names_that_a_copy_removes(fleet, way):
         assert not os.path.lexists(client.path("file"))
 
 
-def test_watches_on_what_a_restore_makes_stale_end(fleet):
+def test_a_restore_ends_watches_on_stale_inodes(fleet):
     """The directory is not carried over, since its mode differs."""
     fleet.start(1)
     (member,) = fleet.nodes
@@ -130,7 +130,7 @@ def test_watches_on_what_a_restore_makes_stale_end(fleet):
         of_file.wait(("close_write", ""))
 
 
-def test_watchers_hear_of_old_versions_that_a_copy_brings(fleet):
+def test_watchers_are_notified_of_old_versions_in_a_copy(fleet):
     """One value was withheld, and the other is renamed into place."""
     member = fleet.add()
     member.environment[STRETCH] = "1000"

@@ -399,7 +399,7 @@ def anonymous_kb(node):
     return int(proc_text(f"/proc/{node.process.pid}/status").partition("RssAnon:")[2].split()[0])
 
 
-def test_readers_that_never_read_delay_nobody(shared):
+def test_clients_that_never_read_delay_no_others(shared):
     (member,) = shared.nodes
     key = shared.volume("stuck")
     client = shared.client(key, options=["-o", "consistency=linearizable"])

@@ -322,7 +322,7 @@ def test_a_dirty_mapping_is_not_committed_page_by_page(fleet, cause):
 
 
 @pytest.mark.parametrize("subdir", [True, False])
-def test_lmdb_is_one_nodes_at_a_time(nodes, subdir):
+def test_only_one_node_at_a_time_can_open_lmdb(nodes, subdir):
     a, b, _ = nodes
 
     def start(node):

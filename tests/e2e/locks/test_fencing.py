@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""A holder that has lost its lock changes nothing, and hinders nobody."""
+"""A holder that has lost its lock changes nothing, and blocks no other process."""
 import contextlib
 import errno
 import glob
@@ -367,7 +367,7 @@ os.mkdir("innocent")
 @pytest.mark.long
 @pytest.mark.parametrize("scene", ["pause"], indirect=True)
 @pytest.mark.parametrize("last_bytes", [10, 9])
-def test_only_who_has_held_a_lock_is_fenced(scene, last_bytes):
+def test_only_former_lock_holders_are_fenced(scene, last_bytes):
     lost, _, lose = scene
     with Jobs(lost) as jobs:
         jobs.locked("lock", "true")

@@ -50,14 +50,14 @@ def test_ranges_exclude_where_they_overlap(three):
         fcntl.lockf(other, fcntl.LOCK_SH | fcntl.LOCK_NB, 5, 25)
         ask = struct.pack("hhqqi4x", fcntl.F_WRLCK, os.SEEK_SET, 0, 0, 0)
         found = struct.unpack("hhqqi4x", fcntl.fcntl(other, fcntl.F_GETLK, ask))
-        assert found == (fcntl.F_WRLCK, os.SEEK_SET, 0, 10, 0)  # by nobody that is known here
+        assert found == (fcntl.F_WRLCK, os.SEEK_SET, 0, 10, 0)  # pid 0: the holder is on another node
         assert is_free(other)  # flock(2) knows nothing of these
         os.close(os.open(a.path("f"), os.O_RDONLY))  # ends them all, as POSIX has it
         fcntl.lockf(other, fcntl.LOCK_EX | fcntl.LOCK_NB)
 
 
 @pytest.mark.parametrize("name", [".status", ".leader"])
-def test_what_each_node_shows_for_itself_is_locked_there(three, name):
+def test_locks_on_special_files_are_node_local(three, name):
     a, b, _ = three.nodes
     with opened(a.path(name), os.O_RDONLY) as here, opened(b.path(name), os.O_RDONLY) as elsewhere:
         with opened(a.path(name), os.O_RDONLY) as mine:
@@ -68,7 +68,7 @@ def test_what_each_node_shows_for_itself_is_locked_there(three, name):
         wait_free(here)
 
 
-def test_a_lock_of_an_open_file_ends_with_it(three):
+def test_an_ofd_lock_ends_with_its_open_file(three):
     a, b, _ = three.nodes
     whole = struct.pack("hhqqi4x", fcntl.F_WRLCK, os.SEEK_SET, 0, 0, 0)
     with opened(b.path("f")) as other:
@@ -100,8 +100,8 @@ def test_a_wait_ends_with_the_lock_or_a_signal(three):
 
 
 @pytest.mark.long
-def test_each_unlock_lets_one_of_many_ask(three):
-    """So what a lock costs does not grow with those who wait for it."""
+def test_an_unlock_wakes_only_one_of_many_waiters(three):
+    """So the cost of a lock does not grow with the number of waiters."""
     a, b, _ = three.nodes
     a.write("f", "0")
     count = 20
@@ -114,11 +114,11 @@ def test_each_unlock_lets_one_of_many_ask(three):
         for process in waiting:
             finish(process)
     assert b.read("f") == f"{count}\n"
-    # To ask in vain, and then LOCK, WRITE and UNLOCK; all that were left, again and again: 250.
+    # Each takes one failed attempt, then LOCK, WRITE and UNLOCK. Waking all waiters would take 250.
     assert int(b.status()["applied_index"]) - applied < 6 * count
 
 
-def test_who_would_wait_for_himself_is_told(three):
+def test_a_deadlock_gives_edeadlk(three):
     a, b, _ = three.nodes
     a.write("f", "0")
     a.write("g", "0")
@@ -215,7 +215,7 @@ def test_a_leader_that_wakes_up_deposed_ends_no_lease(cluster):
         assert os.write(held, b"x") == 1
 
 
-def test_who_was_stopped_overwrites_nothing(cluster):
+def test_a_holder_on_a_paused_node_is_fenced(cluster):
     cluster.start(3, LEASE)
     stopped = cluster.others(cluster.leader())[0]
     other = cluster.others(stopped)[0]
@@ -246,7 +246,7 @@ def test_sqlite_takes_writers_on_three_nodes(three):
 
 
 @pytest.mark.long
-def test_a_database_with_shared_memory_is_one_nodes_at_a_time(three):
+def test_only_one_node_at_a_time_can_use_a_wal_database(three):
     """On another one SQLite says that it is busy, and does not try for ten seconds to find out."""
     a, b, _ = three.nodes
     with contextlib.closing(sqlite3.connect(a.path("db"), isolation_level=None)) as db:
@@ -264,7 +264,7 @@ def test_a_database_with_shared_memory_is_one_nodes_at_a_time(three):
             assert third.execute("SELECT * FROM t").fetchall() == [(1,)]
 
 
-def test_who_locks_by_open_file_waits_where_another_would_be_told(three):
+def test_ofd_locks_have_no_deadlock_detection(three):
     """fcntl(2): no EDEADLK for them."""
     a, b, _ = three.nodes
     a.write("f", "0")

@@ -157,7 +157,7 @@ def test_the_command_can_read_the_terminal(cluster):
     os.close(slave)
 
 
-def test_a_time_limit_and_locks_that_would_exclude_nobody(cluster, tmp_path):
+def test_a_time_limit_and_locks_that_would_not_exclude(cluster, tmp_path):
     cluster.start(1)
     node = cluster.nodes[0]
     node.write("job", "")

@@ -12,7 +12,7 @@ def move(node):
 
 
 def start_together(first, others):
-    """Only the first knows nobody: the others ask it."""
+    """The first starts without -join, and the others join through it."""
     first.spawn()
     for node in others:
         node.spawn(join=first.address)
@@ -33,7 +33,7 @@ def test_all_move_at_once(cluster, count):
         assert node.read("k") == "kept"
         node.wait("every new address", lambda s: all(
             s[f"member.{m.name}"].startswith(f"{m.address} ") for m in cluster.nodes))
-    # They are recorded now: nobody needs to be told again.
+    # The addresses are recorded now, so no node needs -join again.
     for node in cluster.nodes:
         node.stop()
     for node in cluster.nodes:
@@ -53,7 +53,7 @@ def test_two_of_three_that_moved_are_enough(three):
     assert first.read("k") == "v"
 
 
-def test_a_member_that_moved_is_found_by_those_who_name_it(three):
+def test_a_moved_member_is_found_by_nodes_that_join_through_it(three):
     """The others are recorded at their new addresses already, which it does not know."""
     first, second, third = three.nodes
     for node in three.nodes:
@@ -128,6 +128,6 @@ def test_a_second_machine_that_forgot_its_address(cluster):
     cluster.wait_whole()
 
 
-def test_what_nobody_can_reach_is_not_advertised(top):
+def test_advertising_a_wildcard_is_a_usage_error(top):
     told = run(RAFTFS, "-advertise", "0.0.0.0:8001", "-data", f"{top}/data", top, check=False)
     assert told.returncode == 2 and "cannot connect to a wildcard" in told.stderr

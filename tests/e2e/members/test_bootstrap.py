@@ -20,7 +20,7 @@ def bootstrap(nodes, join, options=()):
         node.hear("serves")
 
 
-def test_nodes_say_for_whom_they_wait_and_then_form_one_cluster(cluster):
+def test_nodes_name_the_missing_peers_and_then_form_one_cluster(cluster):
     a, b, c = nodes = add(cluster, 3)
     bootstrap([c, a], join_list(nodes))
     for node in (a, c):

@@ -61,7 +61,7 @@ def test_the_only_node(cluster):
 
 
 def test_the_only_node_is_stalled(cluster):
-    """Nobody else could tell the two apart when it goes on: the copy is not let run before."""
+    """The copy is refused: no other member could tell the two apart once the original resumes."""
     cluster.start(1)
     original = cluster.nodes[0]
     original.write("k", "v")
@@ -87,7 +87,7 @@ def corrupt_data(node):
 
 
 @pytest.mark.parametrize("corrupt", [False, True])
-def test_members_refuse_what_cannot_see_its_original(cluster, corrupt):
+def test_members_refuse_a_copy_that_cannot_reach_its_original(cluster, corrupt):
     """A corrupt one would have the original's place taken by a new member."""
     cluster.add_namespaces(4)
     spare = cluster.nodes.pop()
@@ -136,7 +136,7 @@ def test_both_start_with_the_cluster(three):
 
 @pytest.mark.long
 @pytest.mark.parametrize("who", ["follower", "leader"])
-def test_a_moment_of_silence_costs_nobody_its_place(cluster, who):
+def test_a_briefly_stalled_instance_is_not_displaced(cluster, who):
     """
     The original goes on while the copy, which has taken its place, is stalled for a second: it
     must not get in again, or each of the two would be refused by some members.
@@ -171,7 +171,7 @@ done
 
 @pytest.mark.long
 @pytest.mark.parametrize("who, count", [("follower", 3), ("leader", 3), ("follower", 2)])
-def test_who_moved_while_its_machine_is_gone_is_back(cluster, who, count):
+def test_a_moved_member_rejoins_while_its_old_host_is_down(cluster, who, count):
     """
     The old machine is stalled: nothing there answers, and its connections do not break. When it
     goes on, it acknowledges nothing more that the others lack, says where it runs now, and ends.

@@ -64,8 +64,8 @@ def test_it_resynchronizes_from_the_others(three, who):
     assert all(has_keys(n, 200) for n in three.nodes)
 
 
-def test_it_is_told_while_it_starts(three):
-    """It asks for another start of its own where it was then: somebody listens and is silent."""
+def test_a_rollback_is_detected_during_startup(three):
+    """It probes its former address for a duplicate instance; a socket there listens but never answers."""
     leader, _, node = three.nodes
     copy_of(node)
     three.wait_whole()
@@ -85,7 +85,7 @@ def test_it_is_told_while_it_starts(three):
 
 
 @pytest.mark.long
-def test_what_only_it_and_one_that_is_down_had_stays(three):
+def test_entries_left_only_on_a_stopped_member_survive(three):
     behind, other, node = three.nodes
     copy_of(node)
     three.wait_whole()
@@ -108,7 +108,7 @@ def test_what_only_it_and_one_that_is_down_had_stays(three):
 
 
 @pytest.mark.long
-def test_one_of_two(cluster):
+def test_a_rollback_in_a_cluster_of_two_names_the_remedy(cluster):
     """No majority can be without it: both say what to do, and who does just that loses nothing."""
     cluster.start(2)
     other, node = cluster.nodes
@@ -139,7 +139,7 @@ def test_one_of_two(cluster):
 
 @pytest.mark.long
 @pytest.mark.parametrize("starts", [1, 3])
-def test_the_only_voter_hears_of_it_late(cluster, starts):
+def test_the_only_voter_detects_its_rollback_late(cluster, starts):
     """It leads at once, and has taken writes by the time that its nonvoter connects."""
     voter, nonvoter = cluster.add(), cluster.add()
     voter.start()
@@ -166,7 +166,7 @@ def test_the_only_voter_hears_of_it_late(cluster, starts):
 
 
 @pytest.mark.long
-def test_the_one_that_has_what_the_others_lost_keeps_it(three):
+def test_a_member_keeps_entries_that_a_rolled_back_majority_lost(three):
     node, *others = three.nodes
     # Copied while they run: a later start of theirs would prove the rollback, and stop them.
     for other in others:

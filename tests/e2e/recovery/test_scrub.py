@@ -176,7 +176,7 @@ def test_restoring_a_corrupt_backup_warns(cluster):
     assert r.returncode == 0 and "rows do not match its fingerprint" in r.stderr, r
 
 
-def test_a_scrub_finds_a_bad_page_that_nobody_reads(three):
+def test_a_scrub_finds_a_bad_page_that_no_query_reads(three):
     bad = three.nodes[2]
     bad.write("k", value("k", "new"))
     bad.stop()

@@ -133,7 +133,7 @@ def test_nothing_in_it_can_be_changed(cluster):
     fails_with(errno.EROFS, os.truncate, f"{then}/f", 0)
     fails_with(errno.EROFS, os.setxattr, f"{then}/f", "user.a", b"b")
     fails_with(errno.ENOENT, os.stat, f"{top}/2001-01-01T00:00:00Z")
-    # A lock there is nobody else's business, least of all that of the file of today.
+    # A lock on a snapshot's file does not conflict with one on the current file.
     r = node.shell(f"flock -n {then}/f flock -n f echo both")
     assert r.stdout == "both\n", r.stderr
 
@@ -164,7 +164,7 @@ def test_permissions_are_those_of_that_time(cluster):
     assert read_as_nobody(node.path("was closed")) == "2"
 
 
-def test_what_is_open_outlives_its_snapshot(cluster):
+def test_an_open_file_outlives_its_snapshot(cluster):
     cluster.start(1)
     (node,) = cluster.nodes
     value = os.urandom(3 * 1024 * 1024)
@@ -249,7 +249,7 @@ def test_many_are_kept_and_thinned_out(cluster):
     eventually(lambda: counts(node) == [48, 49])
 
 
-def test_kept_ones_go_before_the_disk_is_full(cluster):
+def test_retained_snapshots_are_deleted_before_the_disk_is_full(cluster):
     node = cluster.add()
     with small_disks(cluster, [node], 256):
         cluster.start_all(["-o", "keep=40h"])
@@ -269,7 +269,7 @@ def test_kept_ones_go_before_the_disk_is_full(cluster):
         eventually(lambda: os.statvfs(node.data).f_bavail * disk.f_frsize > 56 * MIB)
         left = counts(node)
         assert 0 < len(left) < 8 and left == list(range(8))[-len(left):]
-        node.write("count", "still")  # and nobody was refused anything
+        node.write("count", "still")  # and no write was refused
 
 
 def test_a_sparse_file_larger_than_the_disk_costs_no_history(cluster):
@@ -314,7 +314,7 @@ def changed(path):
     return int(index), at, node
 
 
-def test_who_changed_it_last(three):
+def test_the_changed_attribute_names_the_last_writer(three):
     one, two, other = three.nodes
     for node in three.nodes:
         node.wait_level()
@@ -339,7 +339,7 @@ def test_who_changed_it_last(three):
     assert changed(two.path("holes"))[2] == "node1"
 
 
-def test_keep_says_what_it_wants(cluster):
+def test_an_invalid_keep_option_shows_the_syntax(cluster):
     cluster.start(1)
     (node,) = cluster.nodes
     for bad in "24", "24x", "0h", "1h+1h", "500h", "":

@@ -174,7 +174,7 @@ def test_without_a_mount(lone, cluster):
     lone.stop()  # while it has a quorum for the end of that rewrite
 
 
-def test_the_service_manager_keeps_hearing_from_it(cluster, top):
+def test_the_service_manager_is_still_notified(cluster, top):
     node = cluster.add()
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as notified:
         notified.settimeout(PATIENCE_S)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""A cluster with a key: who has none of its keys stays out, and a key is changed while it serves."""
+"""A cluster with a key: nodes without it are refused, and it is rotated while the cluster serves."""
 import os
 import random
 import socket
@@ -42,7 +42,7 @@ def kept_out(cluster, node, options):
         node.stop()
 
 
-def test_a_key_lets_in(cluster):
+def test_only_nodes_with_the_key_are_admitted(cluster):
     key = new_key()
     start(cluster, key)
     for node in cluster.nodes:
@@ -99,7 +99,7 @@ def test_from_none_to_a_key_under_load(cluster):
 
 
 @pytest.mark.long
-def test_the_last_release_is_admitted_while_none_stands(cluster):
+def test_an_old_release_is_admitted_while_the_key_file_lists_none(cluster):
     key = new_key()
     for _ in range(3):
         cluster.add().program = released(FIRST)

@@ -65,8 +65,8 @@ class User:
 
 
 @pytest.mark.long
-def test_a_secret_is_not_opened_by_who_creates_its_name_too(three):
-    """Who comes first makes the file; the other one is refused, or knows by EEXIST that he lost."""
+def test_a_racing_creator_cannot_open_another_users_secret(three):
+    """The first caller creates the file; the second is refused, or gets EEXIST."""
     for flags in os.O_RDONLY, os.O_RDWR, os.O_WRONLY, os.O_WRONLY | os.O_TRUNC:
         directory = f"shared{flags}"
         os.mkdir(three.nodes[0].path(directory))
@@ -105,7 +105,7 @@ for line in sys.stdin:
 
 
 @pytest.mark.parametrize("mode", ["linearizable", "local"])
-def test_what_was_closed_before_a_secret_came_stays_closed(cluster, mode):
+def test_revoked_access_hides_later_writes_despite_cached_modes(cluster, mode):
     """The user's node was paused meanwhile, and its kernel knows the old permissions."""
     cluster.start(3, options=["-o", f"consistency={mode}"])
     a = cluster.leader()
@@ -144,7 +144,7 @@ for line in sys.stdin:
 """
 
 
-def test_a_file_opened_just_before_it_was_closed_shows_nothing_newer(cluster):
+def test_a_file_opened_just_before_a_revocation_shows_nothing_newer(cluster):
     """With consistency=local the replica may have been late: then that open should have failed."""
     cluster.start(2, options=["-o", "consistency=local"])
     a, b = cluster.nodes
@@ -220,7 +220,7 @@ def test_a_walk_that_a_revocation_overtakes_shows_nothing_newer(cluster):
 
 
 @pytest.mark.long
-def test_who_may_write_takes_suid_away(three):
+def test_a_write_by_another_user_clears_set_id_bits(three):
     """The kernel asks for it in the writer's name, who may not chmod, and is not in the group."""
     a, b = three.nodes[:2]
     for how in os.O_WRONLY, os.O_RDWR:

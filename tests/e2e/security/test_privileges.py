@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""What the daemon may do, and who may give it orders."""
+"""The daemon's privileges, and which users may send admin requests."""
 import os
 import stat
 import subprocess
@@ -30,7 +30,7 @@ def test_root_keeps_what_a_mount_needs(cluster):
     assert int(facts["CapInh"], 16) == 0 and facts["NoNewPrivs"] == "1"
 
 
-def test_only_the_owner_gives_orders(cluster, top):
+def test_only_the_owner_may_send_admin_requests(cluster, top):
     os.chmod(top, 0o755)
     cluster.start(1)
     node = cluster.nodes[0]
@@ -64,7 +64,7 @@ def test_the_data_is_the_owners_alone(cluster):
     assert seen >= 3
 
 
-def test_a_port_that_is_kept_for_root(cluster):
+def test_it_listens_on_a_privileged_port(cluster):
     node = cluster.add(address="127.0.0.1:1001")
     try:
         node.start()

@@ -154,7 +154,7 @@ def used_mib(node):
 
 
 @pytest.mark.long
-def test_twice_a_disk_goes_through_it(three):
+def test_writing_and_deleting_twice_the_disk_size_leaks_no_space(three):
     """In pieces, each removed before the next: what stays is the log's and the store's reserve."""
     before = [used_mib(node) for node in three.nodes]
     for i in range(2 * DISK_MIB // PIECE_MIB):

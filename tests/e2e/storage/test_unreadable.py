@@ -60,7 +60,7 @@ def test_a_read_that_must_not_wait_ends_early(cluster):
 
 
 @pytest.mark.long
-def test_who_waits_for_the_disk_delays_nobody(cluster):
+def test_a_stalled_read_delays_no_other_request(cluster):
     """One file's content has to come from a stalled disk; other requests continue."""
     node, disk = start(cluster, "store.db")
     node.write("hot", "0")

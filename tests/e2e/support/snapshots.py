@@ -60,7 +60,7 @@ def fill(leader, pad=1000, without=None, beyond=0):
     """Writes until the leader's log is compacted past `beyond`, and past what `without` has."""
     put_many(leader, LEFT_BEHIND, pad="x" * pad)
     leader.write(".raft/snapshot", "\n")
-    if without:  # a leader waits a while for one who may be back at once
+    if without:  # a leader waits a while for a member that may be back at once
         leader.wait(f"silence of {without.name}", lambda s: silent_ms(s, without) > 4200)
     end = time.monotonic() + PATIENCE_S
     while first_index(leader) <= max(beyond, match(leader.status(), without) if without else 0) + 1:

@@ -61,7 +61,7 @@ def test_it_stops_a_first_start(cluster, text, words):
     assert not os.path.exists(node.data)
 
 
-def test_what_has_an_effect_passes(cluster):
+def test_effective_settings_are_accepted(cluster):
     node = cluster.add()
     under_unit(node, "\ufeff# a node\r\n; KEY=\n\nTZ=UTC\nEXTRA='timeout=7'\n MOUNTPOINT = '/m n' \r\n"
                      'OPTIONS="-join a:1\n  -join b:1 \\\n -o x-a=\\"1\\",x-a=2 -key k -key k"')

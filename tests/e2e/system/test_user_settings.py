@@ -28,7 +28,7 @@ def test_a_time_that_log_prints_is_local_and_undo_accepts_it(cluster):
     assert node.read("key") == "first"
 
 
-def test_the_umask_of_whoever_starts_a_node_changes_no_mode(cluster):
+def test_the_daemons_umask_changes_no_mode(cluster):
     def modes(umask):
         node = cluster.add()
         before = os.umask(umask)

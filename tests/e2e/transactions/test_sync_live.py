@@ -73,7 +73,7 @@ def test_batches_add_then_replace_then_delete_and_can_be_undone(one: Node, src: 
 
 @pytest.mark.each_parameter
 @pytest.mark.parametrize("old", ["truncate -s 1100000", "mkfifo"])
-def test_it_names_what_cannot_be_taken_back(one: Node, src: str, old: str) -> None:
+def test_it_names_changes_that_cannot_be_undone(one: Node, src: str, old: str) -> None:
     one.shell(f"mkdir app; echo 1 > app/conf; {old} app/program")
     shell(src, "echo 2 > conf; truncate -s 1200000 program")
     said = sync(one, src).stderr
@@ -82,7 +82,7 @@ def test_it_names_what_cannot_be_taken_back(one: Node, src: str, old: str) -> No
     assert one.read("app/conf") == "1\n"
 
 
-def test_it_says_who_can_take_it_back(one: Node, src: str) -> None:
+def test_it_names_the_user_that_can_undo_it(one: Node, src: str) -> None:
     one.shell("install -d -o 4242 app")
     shell(src, "truncate -s 1100000 program")
     assert "to take it back, as root: " in sync(one, src, user=USER).stderr
@@ -281,7 +281,7 @@ def test_an_excluded_directory_does_not_make_way(one: Node, src: str) -> None:
 
 
 @pytest.mark.long
-def test_taking_it_back_spares_what_is_excluded(one: Node, src: str) -> None:
+def test_undo_spares_excluded_files(one: Node, src: str) -> None:
     one.shell("mkdir -p app/up; echo 1 | tee app/index app/up/old app/a.log")
     shell(src, "echo 2 > index; mkdir new; truncate -s 2M new/large")
     r = sync(one, src, "--delete", "--exclude", "/up/", "--exclude", "*.log")
@@ -352,7 +352,7 @@ def test_on_a_client_batches_keep_within_the_limit_of_attributes(fleet: Fleet, s
     assert listing(member.path("v/app")) == listing(src)
 
 
-def test_a_split_plan_warns_once_and_promises_no_progress_in_vain(fleet: Fleet, src: str) -> None:
+def test_a_split_plan_warns_once_and_promises_no_false_progress(fleet: Fleet, src: str) -> None:
     fleet.start(1)
     key = fleet.volume("v", "rw")
     member = fleet.nodes[0]

@@ -241,7 +241,7 @@ def in_the_way(fd):
     return None if kind == fcntl.F_UNLCK else pid
 
 
-def test_locks_pass_over_with_their_holders(cluster):
+def test_held_locks_become_cluster_wide_with_the_upgrade(cluster):
     """First they exclude on their node, as they did; in the end everywhere, and never less."""
     start_old(cluster, released(FIRST), 2)
     new, kept = cluster.nodes
