@@ -146,6 +146,26 @@ SCRIPTS = {
             """,
     },
     "docs/membership.md": {
+        "Replacing a dead machine": THREE + """
+            echo value >/mnt/raft/key
+            kill -9 "${pid[3]}"
+            wait "${pid[3]}" || rm -r /var/lib/raftfs/node3
+            await "node3 at .* cannot be reached"
+            BLOCK 0
+            await "member.node3: 10.0.0.4:8001 voter"
+            await "health: ok"
+            await "quorum: yes 3/3"
+            nsenter --mount --target "$(cat /run/raftfs-test/node3.pid)" grep value /mnt/raft/key
+            """,
+        "Removing a node for good": THREE + """
+            touch /etc/raftfs/node3.conf
+            BLOCK 0
+            wait "${pid[3]}" || true
+            await "quorum: yes 2/2"
+            await "health: ok"
+            BLOCK 1
+            test "$(ls /mnt/raft/.raft/members | xargs)" = "node1 node2"
+            """,
         "Changing members": THREE + """
             raftfs -key /etc/raftfs/key -id node4 -addr 10.0.0.4:8001 -join 10.0.0.4:1 -nomount
             BLOCK 0
@@ -181,6 +201,42 @@ SCRIPTS = {
         "Taking a backup": ONE + """
             BLOCK 0
             test -s backup.db
+            """,
+        "A nightly backup": ONE + """
+            for dir in /usr/share/doc /usr/local/sbin /var/backups; do mount -t tmpfs tmpfs $dir; done
+            mkdir -p /usr/share/doc/raftfs /etc/systemd/system /var/backups/raftfs
+            cp -r /run/examples /usr/share/doc/raftfs
+            systemctl() {
+                case $1 in
+                enable) grep OnCalendar= "/etc/systemd/system/$3" ;;
+                start) $(sed -n s/^ExecStart=//p "/etc/systemd/system/$2") ;;
+                esac
+            }
+            touch /var/backups/raftfs/{notes,raftfs-200001{10..23}T033000Z.db}
+            BLOCK 0
+            BLOCK 1
+            cd /var/backups/raftfs
+            kept=$(ls -A)
+            test "$(wc -l <<<"$kept")" = 15
+            test -e notes -a ! -e raftfs-20000110T033000Z.db -a -s "$(tail -n 1 <<<"$kept")"
+            # A backup that fails its check is not kept, and displaces none.
+            export PATH=/tmp:$PATH
+            for check in 'truncate -s 5000 "$2"; exec /run/bin/raftfs "$@"' 'echo "$2 is corrupt" >&2'; do
+                printf '#!/bin/sh\\n%s\\n' "$check" >/tmp/raftfs
+                chmod +x /tmp/raftfs
+                if systemctl start raftfs-backup.service 2>/tmp/said; then false; fi
+                grep corrupt /tmp/said
+                test "$(ls -A)" = "$kept"
+            done
+            """,
+        "Checking a backup": ONE + """
+            mount -t tmpfs tmpfs /var/tmp
+            raftfsctl backup backup.db
+            {
+            BLOCK 0
+            } 2>said
+            grep "restored backup.db" said
+            if grep corrupt said; then false; fi
             """,
         "Restoring under the unit": UNITS + """
             echo value >/mnt/raft/key
