@@ -413,9 +413,10 @@ def page(f, folder):
 HEADLINES = (
     ("write, nodes 2 ms apart", "2-{}-put-leader", "p50_us", 1000, " ms"),
     ("linearizable read on a follower, 2 ms apart", "2-{}-get-follower", "p50_us", 1000, " ms"),
-    ("the same, 40 ms apart", "40-{}-get-follower", "p50_us", 1000, " ms"),
+    ("linearizable read on a follower, 40 ms apart", "40-{}-get-follower", "p50_us", 1000, " ms"),
     ("writes per second, 64 writers, 1 ms apart", "writers-64-{}", "ops_per_s", 1, ""),
     ("transaction of 100 keys, 1 ms apart", "{}-txn", "p50_us", 1000, " ms"),
+    ("transactions of 100 keys per second, 16 writers, 1 ms apart", "{}-txn-16", "ops_per_s", 1, ""),
     ("`kill -9` of the leader to the next write", "{}-failover", "seconds", 1, " s"),
     ("memory with 10,000 keys", "{}-idle", "rss_mb", 1, " MB"),
 )
