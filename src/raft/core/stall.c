@@ -20,8 +20,8 @@
  *
  * A leader that has stepped down has the longest log and would win again. So it does not campaign
  * for DEFER_TIMEOUTS, nor does an unfit node. Both still vote, and both campaign after that time,
- * since they may be the only ones that can win. A node whose disk is stalled could not record its
- * vote, so it does not campaign until the disk is back: that would only raise the term.
+ * since they may be the only ones that can win. A node whose disk has not even stored its last
+ * term does not campaign until the disk is back: that would only raise the term again.
  *
  * If the fault is everywhere, each successor stalls too. So every resignation doubles the time that
  * the next one takes, on the leader and on the followers that it has starved, until there has been
@@ -84,11 +84,13 @@ static void note_resignation(struct raft *r, uint8_t cause)
 
 bool stall_defers_campaign(const struct raft *r)
 {
+    if (r->log.durable_write_id < r->hard_write && disk_state(r).stalled)
+        return true;
     const struct raft_resignation *last = &r->stalls.resignation;
     uint64_t defer_us = timeouts_us(r, DEFER_TIMEOUTS);
     bool resigned = last->cause == RAFT_STALL_COMMITS && r->now_us < last->at_us + defer_us;
     bool unfit = (r->stalls.own & RAFT_STALLS_UNFIT) && r->now_us < r->leader_contact_us + defer_us;
-    return resigned || unfit || disk_state(r).stalled;
+    return resigned || unfit;
 }
 
 /* ---- Commits ---- */
