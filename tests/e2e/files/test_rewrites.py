@@ -207,4 +207,6 @@ def test_a_file_that_is_reopened_before_its_close_starves_no_reader_or_writer(cl
             assert re.fullmatch(r"<(\d+) \1>", node.read("key"))
             node.write("key", "<0 0>")
         group.stop()
+    # This waits for the end of the last rewrite, which would otherwise hold up the last node's stop.
+    assert re.fullmatch(r"<(\d+) \1>", cluster.nodes[1].read("key"))
     assert cluster.rewrite_timeouts() == 0
