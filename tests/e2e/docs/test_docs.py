@@ -405,6 +405,17 @@ SCRIPTS = {
             """,
     },
     "docs/recipes.md": {
+        "Permissions": IN_MOUNT + """
+            mkdir web app
+            echo value | tee web/old app/key >key
+            chmod 600 web/old
+            BLOCK 0
+            (umask 077; echo value >web/new)
+            runuser -u www-data -- cat web/old web/new
+            for command in "ls ." "cat key" "cat app/key" "cat .raft/local/key" "touch web/old"; do
+                if runuser -u www-data -- $command; then false; fi
+            done
+            """,
         "Compare-and-set": IN_MOUNT + """
             await "feature_level: [2-9]"
             mkdir app
