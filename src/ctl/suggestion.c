@@ -7,16 +7,27 @@
 
 enum { LONGEST_NAME = 16 };
 
-static const char restore[] = "stop the node, and start it with raftfs --restore FILE";
+static const char list[] = "use ls on the mount, or raftfsctl get --prefix PREFIX";
+static const char restore[] = "use raftfs --restore FILE -data DIR, which creates a new cluster";
 
 static const struct equivalent {
     const char *name;
     const char *next; /* NULL: any */
     const char *advice;
 } equivalents[] = {
-    {"ls", NULL, "use ls on the mount, or raftfsctl get --prefix PREFIX"},
+    {"ls", NULL, list},
+    {"list", NULL, list},
+    {"cat", NULL, "use raftfsctl get KEY"},
+    {"set", NULL, "use raftfsctl put KEY VALUE"},
+    {"kv", NULL, "use raftfsctl get, put or rm"},
     {"del", NULL, "use raftfsctl rm KEY"},
     {"delete", NULL, "use raftfsctl rm KEY"},
+    {"remove", NULL, "use raftfsctl rm KEY, or raftfsctl members remove NAME"},
+    {"history", NULL, "use raftfsctl log PATH"},
+    {"health", NULL, "use raftfsctl status"},
+    {"endpoint", NULL, "use raftfsctl status"},
+    {"leader", NULL, "raftfsctl status shows the leader, and raftfsctl lead NAME changes it"},
+    {"move-leader", NULL, "use raftfsctl lead NAME"},
     {"member", NULL, "use raftfsctl members"},
     {"snapshot", "save", "use raftfsctl backup FILE"},
     {"snapshot", "restore", restore},

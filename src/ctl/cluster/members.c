@@ -45,7 +45,7 @@ int ctl_check_members(const struct ctl *ctl)
         return ctl_fail(CTL_USAGE, "usage: members list");
     const struct action *action = find_action(args[0]);
     if (!action)
-        return ctl_fail(CTL_USAGE, "members %s: use add, remove, promote or demote", args[0]);
+        return ctl_fail(CTL_USAGE, "members %s: use list, add, remove, promote or demote", args[0]);
     int count = 0;
     while (args[count + 1])
         count++;

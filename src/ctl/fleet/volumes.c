@@ -178,8 +178,8 @@ static int change(const struct ctl *ctl, int fd, const char *what)
     struct volume_dir dir;
     char line[FLEET_TEXT_BYTES], reason[FLEET_TEXT_BYTES] = "";
     struct text request = {line, sizeof(line), 0};
-    int status =
-        volume_dir_find(ctl, ctl->args[1], strcmp(ctl->args[0], "create") == 0, what, &dir);
+    bool creates = strcmp(ctl->args[0], "create") == 0;
+    int status = volume_dir_find(ctl, ctl->args[1], creates, what, &dir);
     text_add(&request, "%s %" PRIu64, ctl->args[0], dir.ino);
     if (ctl->quota)
         text_add(&request, " quota=%" PRIu64, size_parse(ctl->quota, MAX_QUOTA));
@@ -192,8 +192,14 @@ static int change(const struct ctl *ctl, int fd, const char *what)
     const char *key = dir.path + strlen(ctl->mount);
     key += *key == '/';
     /* Asked after the refusal, so that all of several concurrent calls succeed. */
-    if (reason[0] && ctl->if_absent && is_volume(ctl, key))
+    bool exists = reason[0] && creates && is_volume(ctl, key);
+    if (exists && ctl->if_absent)
         status = CTL_DONE;
+    else if (exists)
+        ctl_fail(CTL_FAILED,
+                 "%s: it is a volume already; --if-absent accepts that, and volume set changes "
+                 "its quotas",
+                 what);
     else if (reason[0])
         explain(&dir, what, reason);
     if (status != CTL_DONE && status != CTL_NO_QUORUM)

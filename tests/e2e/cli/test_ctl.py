@@ -260,7 +260,7 @@ def test_watching(cluster):
     (["lead"], "lead: missing argument"),
     (["status", "now"], "unexpected argument 'now'"),
     (["-o", "xml", "status"], "the only format is json"),
-    (["members", "delete", "node1"], "use add, remove, promote or demote"),
+    (["members", "delete", "node1"], "use list, add, remove, promote or demote"),
     (["members", "add", "node4"], "members add NAME HOST:PORT"),
     (["members", "add", "node4", "voter"], "give HOST:PORT"),
     (["members", "add", "node4", "host:1", "leader"], "give voter or nonvoter"),

@@ -35,6 +35,10 @@ def node(cluster: Cluster) -> Node:
     ("ls app", "get --prefix"), ("del key", "raftfsctl rm KEY"), ("member list", "raftfsctl members"),
     ("snapshot save f.db", "raftfsctl backup FILE"), ("snapshot now", "argument 'now' (see"),
     ("snapshot restore f.db", "raftfs --restore FILE"), ("restore f.db", "raftfs --restore FILE"),
+    ("set k v", "raftfsctl put KEY"), ("cat k", "raftfsctl get KEY"), ("list", "get --prefix"),
+    ("kv get k", "get, put or rm"), ("remove k", "raftfsctl rm KEY"), ("history k", "raftfsctl log"),
+    ("health", "raftfsctl status"), ("endpoint health", "raftfsctl status"), ("leader", "lead NAME"),
+    ("move-leader n", "lead NAME"), ("restore", "creates a new cluster"),
     ("version", "raftfsctl --version"), ("lead", "missing argument NAME"),
     ("sync", "missing argument SRC DEST"), ("sync conf", "missing argument DEST")])
 def test_a_wrong_command_is_answered_with_the_right_one(line: str, said: str) -> None:
@@ -54,7 +58,7 @@ def test_a_script_can_repeat_volume_create(node: Node) -> None:
         created = volume("create", "a b/web", "--if-absent", "--quota", quota)
         assert json.loads(created.stdout) == {"path": "a b/web"}
     assert [(v["path"], v["quota"]) for v in json.loads(volume("list").stdout)] == [("a b/web", 1 << 20)]
-    assert "a volume already" in volume("create", "a b/web", status=1).stderr
+    assert "a volume already; --if-absent" in volume("create", "a b/web", status=1).stderr
     for path in "a b/web/inner", "a b":
         assert "do not nest" in volume("create", path, "--if-absent", status=1).stderr
     assert os.listdir(node.path("a b/web")) == []
