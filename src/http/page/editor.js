@@ -11,6 +11,7 @@
 let edit = null;
 
 const isOpen = (own) => edit === own && $("editor").open;
+const hasTyped = () => $("editor").open && ($("name").value !== "" || $("value").value !== edit.firstValue);
 const parentOf = (path) => path.split("/").slice(0, -1).join("/");
 const readPath = (path) => ask(`api/keys/${encodeKey(path)}`, session?.token);
 
@@ -132,8 +133,10 @@ $("confirm").addEventListener("click", (event) => {
 document.addEventListener("keydown", (event) => {
   if (event.key !== "Escape" || event.isComposing || !$("editor").open) return;
   event.preventDefault();
-  const untouched = $("name").value === "" && $("value").value === edit.firstValue;
-  if (untouched || window.confirm("Discard what you have typed?")) $("editor").close();
+  if (!hasTyped() || window.confirm("Discard what you have typed?")) $("editor").close();
+});
+addEventListener("beforeunload", (event) => {
+  if (hasTyped()) event.preventDefault();
 });
 $("cancel").addEventListener("click", () => $("editor").close());
 $("editor").addEventListener("close", () => {

@@ -4,7 +4,7 @@
 "use strict";
 
 const CHANGES_EVERY_MS = 500;
-const REREAD_EVERY_MS = 3000; // a volume's use and a lock can change without an event for the key
+const REREAD_EVERY_MS = 3000; // no event reports a volume's use, a lock's holder or an outage
 const KEYS_TIMEOUT_MS = 10000;
 const CHANGES_KEPT = 200;
 const DUMP_BYTES = 4096;
@@ -81,6 +81,13 @@ function view(data) {
     : "A FIFO, socket or device; it is not opened.")];
 }
 
+// Outside the token's prefix, no part of the path leads back to it.
+function errorView(key, error) {
+  const { prefix } = session;
+  const back = within(key, prefix) ? [] : [element("p", "note", "This token can read ", keyButton(prefix, prefix), ".")];
+  return [element("p", "error", error), ...back];
+}
+
 // A text area turns each line ending into LF, so only a value with one kind can be restored.
 const lineEnding = (text) => (!text.includes("\r") ? "\n" : /\r(?!\n)|(?<!\r)\n/.test(text) ? null : "\r\n");
 
@@ -145,7 +152,7 @@ async function readKey(key, token) {
   const answer = await ask(url, token);
   if (answer.data || answer.status < 500) return answer;
   const { data, status } = await ask(`${url}&stale`, token);
-  if (status === 404) return { ...answer, error: `${answer.error} This node's replica has no such key.` };
+  if (status === 404) return { ...answer, error: "This node's replica has no such key, but it may be stale: the cluster does not answer." };
   return data ? { data: { ...data, stale: true } } : answer;
 }
 
@@ -163,18 +170,27 @@ async function showKey(key) {
   const holder = data && !data.stale ? await readHolder(data, own.token) : "";
   if (session !== own || own.turn !== turn) return;
   own.reading = false;
-  own.rereadAt = data?.volume || data?.stale || holder ? Date.now() + REREAD_EVERY_MS : Infinity;
+  own.rereadAt = Date.now() + REREAD_EVERY_MS;
+  own.polls = Boolean(data?.volume || data?.stale || holder);
   if (!data && !(status < 500)) own.outdated = true;
   // A token's own prefix may not exist yet, and there is no directory above it to start from.
   const absent = status === 404 && key === own.prefix ? { key, type: "directory" } : undefined;
-  drawKey(data ? view(data) : [element("p", "error", error)], data ?? absent, holder);
+  drawKey(data ? view(data) : errorView(key, error), data ?? absent, holder);
+  if (own.isLinked) $("browser").scrollIntoView({ block: "nearest" });
+  own.isLinked = false;
 }
 
 // ---- The address: #/KEY ----
 
+// In a typed address, a % or a backslash that starts no escape stands for itself. The server escapes
+// only control characters, the backslash and bytes above ASCII, so \056 cannot become a dot in a URL.
+const BARE_PERCENT = /%(?![0-9a-f]{2})/gi;
+const BARE_BACKSLASH = /\\(?!0[0-3][0-7]|134|177|[23][0-7]{2})/g;
+
 function keyFromAddress(prefix) {
   try {
-    const names = /^#\/(.*?)\/?$/.exec(location.hash)[1].split("/").map(decodeURIComponent).join("/").split("/");
+    const typed = /^#\/(.*?)\/?$/.exec(location.hash)[1].replace(BARE_PERCENT, "%25");
+    const names = decodeURIComponent(typed).replace(BARE_BACKSLASH, "\\134").split("/");
     return names.some((name) => ["", ".", ".."].includes(name)) ? prefix : names.join("/");
   } catch {
     return prefix; // it names no key, or is badly encoded
@@ -218,7 +234,8 @@ async function followChanges(own) {
       next = data.next;
       drawChanges(data);
     }
-    if ((own.outdated || Date.now() > own.rereadAt) && !own.reading) showKey(own.key);
+    const isDue = (own.polls || lastNode?.leader === null) && Date.now() > own.rereadAt;
+    if ((own.outdated || isDue) && !own.reading) showKey(own.key);
   }
 }
 
@@ -244,7 +261,7 @@ async function login(token) {
   const { data, error } = /^[!-~]+$/.test(token) ? await ask("api/token", token) : { error: "unknown token" };
   if (!data) return logout(error);
   session = { token, writes: data.access === "rw", prefix: data.prefix, key: keyFromAddress(data.prefix), turn: 0,
-    outdated: true, reading: false, rereadAt: Infinity };
+    outdated: true, reading: false, polls: false, rereadAt: Infinity, isLinked: location.hash.startsWith("#/") };
   sessionStorage.setItem("token", token);
   showPanels();
   followChanges(session);

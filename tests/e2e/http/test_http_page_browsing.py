@@ -46,9 +46,24 @@ def check_addresses(browser, origin):
     browser.call("POST", "/forward")
     browser.wait("#content li", "host")
     for address, shown in (("app/Port", "5432"), ("app/../../x", "Port"), ("app/absent", "no such key"),
-                           ("%zz", "Port"), ("other", "outside this token's prefix"), ("app/", "Port")):
+                           ("%ff", "Port"), ("other", "outside this token's prefix"), ("app/", "Port"),
+                           (f"app/{ODD}/host", "xxx"), ("app/x\\..\\Port", "no such key"), ("app", "Port"),
+                           ("app/x/\\056\\056/Port", "no such key"), ("%zz", "This token can read app")):
         browser.open(f"{origin}#/{address}")
         browser.wait("#content", shown)
+    browser.click("#content button", "app")
+
+
+def check_link(browser, origin):
+    """The keys are at the end of the page, so a link to one must scroll there."""
+    browser.emulate(800, 500, "light")
+    browser.open("about:blank")
+    browser.open(f"{origin}#/app/%20two%20%20spaces")
+    browser.wait("#content", "no such key")
+    assert browser.run("return document.getElementById('crumbs').innerText").endswith("/ two  spaces")
+    until("a key in view", lambda: browser.run(
+        "return document.getElementById('content').getBoundingClientRect().bottom <= innerHeight"))
+    browser.click("#crumbs button", "app")
 
 
 def check_filter(browser):
@@ -67,18 +82,24 @@ def check_escape(browser):
     def is_closed():
         return browser.text("#editor") == ""
 
+    def asks_before_reload():
+        return browser.run("return !dispatchEvent(new Event('beforeunload', { cancelable: true }))")
+
     browser.click("#content button", "Port")
     browser.click("#actions button", "Edit")
     browser.type("#value", ESCAPE)
     until("the end of an untouched edit", is_closed)
     browser.click("#actions button", "Edit")
+    assert not asks_before_reload()
     browser.type("#value", "1")
+    assert asks_before_reload()
     for answer in "dismiss", "dismiss", "accept":
         assert "1" in browser.run("return document.getElementById('value').value") and not is_closed()
         browser.type("#value", ESCAPE)
         assert "Discard" in browser.call("GET", "/alert/text")
         browser.call("POST", f"/alert/{answer}")
     until("the end of a discarded edit", is_closed)
+    assert not asks_before_reload()
 
 
 @pytest.mark.long
@@ -92,11 +113,15 @@ def test_keys_are_browsed_by_address_and_in_an_outage(cluster, serve, top):
     with Browser(top) as browser:
         browser.open(f"{origin}#token={APP_WRITER}")
         check_addresses(browser, origin)
+        check_link(browser, origin)
         check_filter(browser)
         check_escape(browser)
 
         other.kill()
         node.wait("the loss of the quorum", lambda s: s["leader"] == "-")
+        browser.wait("#stale, #content pre", "Possibly stale", "5432")  # it was open before the outage
+        browser.open(f"{origin}#/app/absent")
+        browser.wait("#content", "no such key, but it may be stale")
         browser.click("#crumbs button", "app")
         browser.wait("#content li", "Port 4 B")
         browser.click("#content button", "Port")
