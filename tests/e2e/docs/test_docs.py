@@ -66,6 +66,16 @@ for k in 1 2; do
 done
 await "quorum: yes 2/2"
 """
+CLIENT = ONE.replace("-id node1 -addr", "-id node1 -client-addr 10.0.0.1:8100 -addr") + """
+await "feature_level: [3-9]"
+raftfsctl() { command raftfsctl -m /mnt/raft "$@"; }
+raftfsctl volume create apps/web
+raftfsctl client add web1 apps/web ro >/etc/raftfs/web1.key
+mkdir /etc/web
+echo MOUNTPOINT=/etc/web >/etc/raftfs/web.conf
+echo OPTIONS=-key /etc/raftfs/web1.key -connect 10.0.0.1:8100 >>/etc/raftfs/web.conf
+command systemctl start raftfs@web
+"""
 IN_MOUNT = ONE + "cd /mnt/raft\n"
 
 SCRIPTS = {
@@ -290,6 +300,20 @@ SCRIPTS = {
             grep '"access":"rw","prefix":"app"' reply
             """,
     },
+    "docs/consistency.md": {
+        "Reading through an outage": UNITS + """
+            BLOCK 0
+            await "consistency: fallback"
+            """,
+    },
+    "docs/locks.md": {
+        "Locks": ONE + """
+            BLOCK 0
+            """,
+        "Running a service on one node": ONE + """
+            BLOCK 0
+            """,
+    },
     "docs/consul.md": {
         "Requests": ONE + """
             await "feature_level: [3-9]"
@@ -338,6 +362,22 @@ SCRIPTS = {
             systemctl stop raftfs@web
             BLOCK 4
             grep value /etc/web/key
+            """,
+        "Removing a client": CLIENT + """
+            systemctl() { test "$*" = "disable --now raftfs@web" && command systemctl stop raftfs@web; }
+            BLOCK 0
+            await "health: .*revoked" /etc/web
+            BLOCK 1
+            rmdir /etc/web
+            """,
+        "Replacing a client key": CLIENT + """
+            systemctl() { test "$*" = "reload raftfs@web" && kill -HUP "$(cat /run/raftfs-test/web.pid)"; }
+            BLOCK 0
+            BLOCK 1
+            await "id: web1b" /etc/web
+            BLOCK 2
+            touch /mnt/raft/apps/web/later
+            until test -e /etc/web/later; do sleep 0.1; done
             """,
         "Volumes": IN_MOUNT + """
             await "feature_level: [3-9]"
@@ -405,6 +445,30 @@ SCRIPTS = {
             """,
     },
     "docs/recipes.md": {
+        "Reading and writing keys": IN_MOUNT + """
+            await "feature_level: [3-9]"
+            BLOCK 0
+            rmdir app/db
+            """,
+        "Running a cron job on one node": IN_MOUNT + """
+            for dir in /usr/share/doc /usr/local/{bin,sbin}; do mount -t tmpfs tmpfs $dir; done
+            mkdir -p /usr/share/doc/raftfs /etc/cron.d
+            cp -r /run/examples /usr/share/doc/raftfs
+            printf '#!/bin/sh\\ntouch /tmp/made\\n' >/usr/local/bin/make-report
+            chmod +x /usr/local/bin/make-report
+            BLOCK 0
+            $(cut -d ' ' -f 7- /etc/cron.d/report)
+            test -e /tmp/made
+            """,
+        "Reloading a service when a file changes": IN_MOUNT + """
+            mkdir -p /etc/systemd/system proxy
+            printf '#!/bin/sh\\necho "$*" $(ls /mnt/raft/proxy) >>/tmp/said\\n' >/run/bin/systemctl
+            systemctl() { eval "$(sed -n s/^ExecStart=//p "/etc/systemd/system/$3.service")" & }
+            BLOCK 0
+            until grep -x "reload nginx" /tmp/said; do sleep 0.1; done
+            touch proxy/site.conf
+            until grep -x "reload nginx site.conf" /tmp/said; do sleep 0.1; done
+            """,
         "Permissions": IN_MOUNT + """
             mkdir web app
             echo value | tee web/old app/key >key
