@@ -76,6 +76,43 @@ echo MOUNTPOINT=/etc/web >/etc/raftfs/web.conf
 echo OPTIONS=-key /etc/raftfs/web1.key -connect 10.0.0.1:8100 >>/etc/raftfs/web.conf
 command systemctl start raftfs@web
 """
+# Three nodes under the unit. Only node1 has a mount, so the others' units do not wait for a quorum.
+# If the script has set `key` to nothing, they run without a cluster key.
+THREE_UNITS = NETWORK + """
+pid_of() { cat "/run/raftfs-test/${1#raftfs@}.pid"; }
+systemctl() {
+    case $1 in
+    disable) command systemctl stop "$3" ;;
+    reload) kill -HUP "$(pid_of "$2")" ;;
+    kill) kill -s "$4" "$(pid_of "$5")" ;;
+    *) command systemctl "$@" ;;
+    esac
+}
+await_all() { until raftfsctl status | grep "quorum: yes 3/3"; do sleep 0.1; done; }
+raftfs --new-key >/etc/raftfs/key
+key=${key--key /etc/raftfs/key}
+printf 'MOUNTPOINT=/mnt/raft\\nOPTIONS=%s\\n' "$key -addr 10.0.0.1:8001" >/etc/raftfs/node1.conf
+for k in 2 3; do
+    echo "OPTIONS=$key -addr 10.0.0.$k:8001 -join 10.0.0.1:8001 -nomount" >/etc/raftfs/node$k.conf
+done
+for k in 1 2 3; do systemctl start raftfs@node$k; done
+await_all
+echo value >/mnt/raft/key
+"""
+# The nodes share one key file here. A step is complete when all three report the same new key IDs.
+RELOADS = """
+key_ids() { raftfsctl members -o json | grep -o '"key_ids":[^]]*]' | sort -u; }
+reload_others() {
+    for k in 2 3; do systemctl reload raftfs@node$k; done
+    until ids=$(key_ids) && [[ $ids != "$old_ids" && $(wc -l <<<"$ids") = 1 ]]; do sleep 0.1; done
+    old_ids=$ids
+}
+old_ids=$(key_ids || true)
+"""
+ALL_WELL = """
+await_all
+grep -x value /mnt/raft/key
+"""
 IN_MOUNT = ONE + "cd /mnt/raft\n"
 
 SCRIPTS = {
@@ -155,7 +192,66 @@ SCRIPTS = {
             await "quorum: yes 2/2"
             """,
     },
+    "docs/installing.md": {
+        "Uninstalling": THREE_UNITS + """
+            for k in 2 3; do systemctl stop raftfs@node$k; done
+            apt-get() { :; } # tests/package.sh purges the package
+            BLOCK 0
+            BLOCK 1
+            test ! -e /mnt/raft
+            """,
+    },
+    "docs/maintenance.md": {
+        "Rebooting the machines one by one": THREE_UNITS + """
+            (
+            systemctl() { command systemctl restart raftfs@node1 && touch rebooted; }
+            BLOCK 0
+            )
+            test -e rebooted
+            await_all
+            BLOCK 1
+            """ + ALL_WELL,
+        "Shutting the whole cluster down": THREE_UNITS + """
+            systemctl stop raftfs@node2
+            systemctl stop raftfs@node3
+            BLOCK 0
+            systemctl start raftfs@node3
+            BLOCK 1
+            systemctl start raftfs@node2
+            """ + ALL_WELL,
+        "Changing a node's IP address": THREE_UNITS + """
+            ip address del 10.0.0.1/24 dev lo # which takes the secondary addresses with it
+            for k in 2 3 4; do ip address replace 10.0.0.$k/24 dev lo; done
+            BLOCK 0
+            await "member.node1: 10.0.0.4:8001 voter"
+            """ + ALL_WELL,
+        "Moving the data directory to a larger disk": THREE_UNITS + """
+            mount -t tmpfs tmpfs /srv
+            mkdir /srv/disk
+            BLOCK 0
+            test ! -e /var/lib/raftfs/node1
+            """ + ALL_WELL,
+        "Moving a node to another machine": THREE_UNITS + """
+            mkdir -p new/etc new/var/lib
+            # The other nodes' directories would be on their own machines.
+            rsync() { command rsync --exclude '/node[23]*' "${@/#10.0.0.4:/new}"; }
+            BLOCK 0
+            rm -r /etc/raftfs/node1.conf /var/lib/raftfs/node1
+            mv new/etc/raftfs/* /etc/raftfs
+            mv new/var/lib/raftfs/node1 /var/lib/raftfs
+            BLOCK 1
+            await "member.node1: 10.0.0.4:8001 voter"
+            """ + ALL_WELL,
+        "Renaming a node": THREE_UNITS + """
+            BLOCK 0
+            await "member.db3: 10.0.0.3:8001 voter"
+            """ + ALL_WELL,
+    },
     "docs/membership.md": {
+        "Adding a node": THREE + """
+            BLOCK 0
+            await "quorum: yes 4/4"
+            """,
         "Replacing a dead machine": THREE + """
             echo value >/mnt/raft/key
             kill -9 "${pid[3]}"
@@ -182,7 +278,7 @@ SCRIPTS = {
             BLOCK 1
             test "$(ls /mnt/raft/.raft/members | xargs)" = "node1 node2"
             """,
-        "Replacing or moving a node": THREE + """
+        "Replacing a node without systemd": THREE + """
             kill -9 "${pid[3]}"
             wait "${pid[3]}" || rm -r /var/lib/raftfs/node3
             await "node3 at .* cannot be reached"
@@ -196,6 +292,34 @@ SCRIPTS = {
         "Leadership": THREE + """
             BLOCK 0
             """,
+        "Changing the cluster key": THREE_UNITS + RELOADS + """
+            BLOCK 0
+            new=$(cat /etc/raftfs/key.new)
+            BLOCK 1
+            reload_others
+            BLOCK 2
+            reload_others
+            BLOCK 3
+            reload_others
+            test "$(cat /etc/raftfs/key)" = "$new"
+            """ + ALL_WELL,
+        "Adding a cluster key later": "key=" + THREE_UNITS + RELOADS + """
+            mv /etc/raftfs/key /etc/raftfs/key.new
+            BLOCK 0
+            for k in 2 3; do
+                await "quorum: yes 3/3"
+                sed -i 's|^OPTIONS=|&-key /etc/raftfs/key |' /etc/raftfs/node$k.conf
+                systemctl restart raftfs@node$k
+            done
+            await "quorum: yes 3/3"
+            cat /etc/raftfs/key.new /etc/raftfs/key.old >/etc/raftfs/key
+            systemctl reload raftfs@node1
+            reload_others
+            mv /etc/raftfs/key.new /etc/raftfs/key
+            systemctl reload raftfs@node1
+            reload_others
+            await "access: nodes with a key"
+            """ + ALL_WELL,
     },
     "docs/monitoring.md": {
         "Status": THREE + """
@@ -205,6 +329,10 @@ SCRIPTS = {
             mkdir -p /var/lib/prometheus/node-exporter
             BLOCK 0
             grep raftfs_info /var/lib/prometheus/node-exporter/raftfs.prom
+            """,
+        "Logs": THREE_UNITS + """
+            BLOCK 0
+            until grep "debug logging is on" /run/raftfs-test/node1.log; do sleep 0.1; done
             """,
     },
     "docs/backup.md": {
@@ -247,6 +375,34 @@ SCRIPTS = {
             } 2>said
             grep "restored backup.db" said
             if grep corrupt said; then false; fi
+            """,
+        "Restoring one directory": ONE + """
+            mount -t tmpfs tmpfs /var/tmp
+            await "feature_level: [3-9]"
+            mkdir /mnt/raft/app
+            echo value >/mnt/raft/app/key
+            chown 7:7 /mnt/raft/app/key
+            then=$(date +@%s.%N)
+            raftfsctl backup backup.db
+            touch -d 2026-12-18T09:00:00Z /var/lib/raftfs/node1/snapshots/*.db
+            touch /mnt/raft/app/new
+            raftfsctl snapshot
+            raftfsctl() { command raftfsctl "${@/#1h/$then}"; }
+            unset -f raftfs
+            is_restored() {
+                grep -x value /mnt/raft/app/key
+                test -e /mnt/raft/app/new -a "$(stat -c %u /mnt/raft/app/key)" = 7
+            }
+            rm /mnt/raft/app/key
+            BLOCK 0
+            is_restored
+            echo later >/mnt/raft/app/key
+            BLOCK 1
+            is_restored
+            rm /mnt/raft/app/key
+            BLOCK 2
+            is_restored
+            await "health: ok"
             """,
         "Restoring under the unit": UNITS + """
             echo value >/mnt/raft/key
@@ -329,15 +485,33 @@ SCRIPTS = {
             """,
     },
     "docs/troubleshooting.md": {
-        "Recovering from a lost majority": THREE + """
-            echo value >/mnt/raft/key
-            kill -9 "${pid[@]}"
+        "The cluster is slow": ONE + """
+            {
+            BLOCK 0
+            } | grep -c . | grep -x 2
+            """,
+        "Resynchronizing a node": THREE_UNITS + """
+            BLOCK 0
+            """ + ALL_WELL,
+        # Both survivors have a -join with a member that is lost.
+        "Recovering from a lost majority": THREE_UNITS + """
+            sed -i 's/-join [^ ]*//; s/^OPTIONS=/&-join 10.0.0.3:8001 /' /etc/raftfs/node[12].conf
+            systemctl stop raftfs@node2
+            kill -9 "$(pid_of node3)"
             await "quorum: no"
             BLOCK 0
-            stop_node1
             BLOCK 1
+            BLOCK 2
             await "quorum: yes 1/1"
+            await "health: -join .* is ignored"
             grep value /mnt/raft/key
+            BLOCK 3
+            await "quorum: yes 2/2"
+            await "health: ok"
+            """,
+        "Reporting a bug": ONE + """
+            journalctl() { :; }
+            BLOCK 0
             """,
     },
     "docs/fleets.md": {
