@@ -21,6 +21,7 @@
 #include <stdint.h>
 
 #include "base/buf.h"
+#include "base/bulk.h"
 #include "base/history_query.h"
 #include "store/snapshot/history.h"
 #include "store/store.h"
@@ -156,8 +157,8 @@ struct backend {
     /* Whether COMMAND_MORE_ENDS and COMMAND_FOLLOWS may be sent. NULL: the store's level tells. */
     bool (*offers_many_ends)(void *ctx);
 
-    /* When a small change was last seen on its way (base/bulk.h). NULL: that is not known. */
-    uint64_t (*small_change_us)(void *ctx);
+    /* NULL: large commands are never charged. */
+    struct bulk_contention (*bulk_contention)(void *ctx);
 
     /* As store_find_lock(), on any thread. NULL: the store has the locks. */
     int (*find_lock)(void *ctx, const struct command *lock, struct store_lock *found);

@@ -204,10 +204,11 @@ static void submit_change(void *ctx, struct backend_change *change)
     changes_submit(c->session.changes, change);
 }
 
-/* Only its own. The member charges it for those of others (node/clients/commands.c). */
-static uint64_t small_change_us(void *ctx)
+/* Only its own small changes. The member charges it for the rest (node/clients/commands.c). */
+static struct bulk_contention bulk_contention(void *ctx)
 {
-    return ((const struct client *)ctx)->session.small_change_us;
+    const struct client *c = ctx;
+    return (struct bulk_contention){.small_us = c->session.small_change_us};
 }
 
 static void cancel_change(void *ctx, struct backend_change *change)
@@ -315,7 +316,7 @@ struct backend client_backend(struct client *c)
                             .cancel_change = cancel_change,
                             .cancel_order = cancel_order,
                             .session = session,
-                            .small_change_us = small_change_us,
+                            .bulk_contention = bulk_contention,
                             .offers_many_ends = offers_many_ends,
                             .find_lock = session_find_lock,
                             .status_text = status_text,

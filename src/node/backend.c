@@ -143,10 +143,11 @@ static uint64_t backend_session(void *ctx)
     return changes_session(n->changes);
 }
 
-static uint64_t backend_small_change_us(void *ctx)
+static struct bulk_contention backend_bulk_contention(void *ctx)
 {
     struct node *n = ctx;
-    return n->small_changes.last_us;
+    return (struct bulk_contention){.small_us = n->small_changes.last_us,
+                                    .is_throttled = raft_driver_is_throttled(n->driver)};
 }
 
 static size_t backend_status_text(void *ctx, char *out, size_t out_bytes)
@@ -321,7 +322,7 @@ struct backend node_backend(struct node *n)
                             .cancel_change = backend_cancel_change,
                             .cancel_order = backend_cancel_order,
                             .session = backend_session,
-                            .small_change_us = backend_small_change_us,
+                            .bulk_contention = backend_bulk_contention,
                             .status_text = backend_status_text,
                             .leader_text = backend_leader_text,
                             .snapshot_text = backend_snapshot_text,

@@ -171,7 +171,7 @@ static void on_applied(struct backend_change *change, int status, const struct s
 {
     struct submission *s = map_entry(change, struct submission, change);
     struct mount *m = s->mount;
-    bool is_large = status == 0 && s->command->bytes >= BULK_BYTES;
+    bool is_large = status == 0 && pacing_is_large(m, s->command->bytes);
     uint64_t charge_us = is_large ? pacing_charge(m, change->asked_us) : 0;
     if (s->options.request) {
         m->changing--;

@@ -249,7 +249,7 @@ static void write_start(struct request *r);
 /* Unlocks wait for writeback, so it is not paced. */
 static void reply_written(struct request *r)
 {
-    if (r->fi.writepage || r->bytes < BULK_BYTES) {
+    if (r->fi.writepage || !pacing_is_large(r->mount, r->bytes)) {
         request_reply_written(r);
         return;
     }

@@ -19,13 +19,20 @@ struct held_reply {
     uint64_t until_us;
 };
 
+static struct bulk_contention contention_of(const struct mount *m)
+{
+    const struct backend *b = m->backend;
+    return b->bulk_contention ? b->bulk_contention(b->ctx) : (struct bulk_contention){0};
+}
+
+bool pacing_is_large(const struct mount *m, uint64_t bytes)
+{
+    return bulk_is_large(contention_of(m), bytes);
+}
+
 uint64_t pacing_charge(struct mount *m, uint64_t sent_us)
 {
-    const struct backend *backend = m->backend;
-    if (!backend->small_change_us)
-        return 0;
-    uint64_t small_us = backend->small_change_us(backend->ctx);
-    return bulk_meter_land(&m->pacing.meter, sent_us, small_us, clock_mono_us());
+    return bulk_meter_land(&m->pacing.meter, sent_us, contention_of(m), clock_mono_us());
 }
 
 static bool must_wait(const struct request *r, uint64_t until_us)

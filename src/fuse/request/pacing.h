@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * pacing.h - slows large writes down while small changes wait behind them.
+ * pacing.h - slows large writes down while small changes wait behind them, or a member catches up.
  *
  * A large command is charged its time in flight (base/bulk.h). A transaction pays that in its
  * admission (special/txn_admission.h). A write pays by returning later: the mount has one debt, and
@@ -28,6 +28,8 @@ struct pacing {
     struct bulk_meter meter;
     uint64_t paid_us; /* when the debt will be */
 };
+
+bool pacing_is_large(const struct mount *m, uint64_t bytes);
 
 /* A large command that was submitted at sent_us is applied. Returns its charge. */
 uint64_t pacing_charge(struct mount *m, uint64_t sent_us);

@@ -48,7 +48,7 @@ static void deliver(struct inbox_item *item)
         server_barrier_done(s, news->barrier.status, news->barrier.index);
         break;
     case NEWS_RESULT:
-        commands_note_result(s, &news->result, news->small_change_us);
+        commands_note_result(s, &news->result, news->contention);
         sessions_note_result(s, &news->result);
         buf_unref(news->result.output);
         break;

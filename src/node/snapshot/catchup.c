@@ -248,9 +248,11 @@ void node_close_catchup(struct node *n)
 
 static uint64_t pump(struct node *n, uint64_t now_us)
 {
+    uint64_t taking_index = snapshots_taking_index(n->snapshots); /* first: it may end meanwhile */
     struct snapshot newest = snapshots_newest(n->snapshots);
     struct compaction_needs needs = {.durable_index = store_durable_index(n->store),
                                      .snapshot_index = newest.index,
+                                     .taking_index = taking_index,
                                      .snapshot_bytes = newest.bytes,
                                      .tree_bytes = store_tree_bytes(n->store),
                                      .needs_room = raft_driver_needs_space(n->driver)};

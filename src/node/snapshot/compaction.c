@@ -31,6 +31,7 @@ struct compaction {
     uint64_t durable_index; /* at the last look */
     uint64_t snapshot_index;
     uint64_t led_since_us; /* 0: does not lead */
+    uint64_t pinned_index; /* 0: none */
 
     uint64_t applied_index;
     uint64_t marked_bytes; /* of log since the newest mark */
@@ -99,10 +100,9 @@ static uint64_t members_allow(struct compaction *c, struct raft_driver *driver, 
 }
 
 /* The least index reported by another follower that is behind and makes progress, or UINT64_MAX. */
-static uint64_t least_moving_index(struct compaction *c, struct raft_driver *driver,
+static uint64_t least_moving_index(struct compaction *c, const struct raft_driver_status *status,
                                    uint64_t now_us)
 {
-    struct raft_driver_status *status = raft_driver_status(driver);
     uint64_t least = UINT64_MAX;
     for (uint32_t i = 0; i < status->member_count; i++) {
         raft_id id = status->members[i].member.id;
@@ -114,8 +114,29 @@ static uint64_t least_moving_index(struct compaction *c, struct raft_driver *dri
         if (lags && now_us < p->moved_us + stretched(STANDSTILL_US))
             least = min_of(least, index);
     }
-    memory_free(status);
     return least;
+}
+
+/* Only the leader knows of one. A member whose disk is full cannot install it (rescue.h). */
+static bool member_awaits_snapshot(const struct raft_driver_status *status)
+{
+    for (uint32_t i = 0; i < status->member_count; i++) {
+        const struct raft_driver_member_status *m = &status->members[i];
+        if (m->needs_snapshot && !m->disk.full && (m->up || m->down_ms < ANSWERS_US / 1000))
+            return true;
+    }
+    return false;
+}
+
+/* The pin stays when a newer snapshot appears, since the member goes on with the one it has begun. */
+static uint64_t next_pin(uint64_t pinned_index, uint64_t base_index,
+                         const struct compaction_needs *needs)
+{
+    if (pinned_index >= base_index)
+        return pinned_index;
+    if (needs->snapshot_index >= base_index)
+        return needs->snapshot_index;
+    return needs->taking_index >= base_index ? needs->taking_index : 0;
 }
 
 static void report_if_due(struct compaction *c, struct raft_driver *driver)
@@ -145,11 +166,17 @@ uint64_t compaction_pump(struct compaction *c, struct raft_driver *driver,
         return c->next_us;
     c->durable_index = needs->durable_index;
     c->snapshot_index = needs->snapshot_index;
+    struct raft_driver_status *status = raft_driver_status(driver);
     uint64_t applied = c->applied_index;
     uint64_t log_bytes = raft_driver_log_bytes(driver);
     uint64_t allowed = members_allow(c, driver, applied, now_us);
+    uint64_t replayed = raft_driver_catching_up_index(driver);
     uint64_t old = last_old(c, applied);
     bool too_large = log_bytes >= c->share_bytes;
+    bool awaited = !needs->needs_room && member_awaits_snapshot(status);
+    c->pinned_index = awaited ? next_pin(c->pinned_index, status->base_index, needs) : 0;
+    bool pin_is_tight = c->pinned_index && log_bytes + needs->tree_bytes >= c->share_bytes;
+    raft_driver_throttle(driver, pin_is_tight || (too_large && replayed < old));
     if (too_large || needs->needs_room)
         old = max_of(old, raft_driver_log_old_index(driver));
     uint64_t index = min_of(old, needs->durable_index);
@@ -158,12 +185,13 @@ uint64_t compaction_pump(struct compaction *c, struct raft_driver *driver,
     if (!too_large || log_bytes < needs->snapshot_bytes)
         index = min_of(index, allowed);
     else if (below_limit)
-        index = min_of(index, raft_driver_catching_up_index(driver));
+        index = min_of(index, min_of(replayed, c->pinned_index ? c->pinned_index : UINT64_MAX));
     if (!too_large && !needs->needs_room)
         index = min_of(index, needs->snapshot_index);
-    uint64_t moving_index = least_moving_index(c, driver, now_us);
+    uint64_t moving_index = least_moving_index(c, status, now_us);
     if (moving_index < index && below_limit && raft_driver_is_crowded(driver))
         index = moving_index;
+    memory_free(status);
     raft_driver_compact(driver, index);
     c->next_us = now_us + EVERY_US;
     return needs->needs_room ? c->next_us : UINT64_MAX;

@@ -17,6 +17,16 @@
  * one that makes progress the log may exceed its share by the size of the tree, since a snapshot
  * would take that room, too.
  *
+ * So it may for a member that waits for a snapshot: the leader *pins* the log at the first snapshot
+ * that will do, from when that is begun until the member has installed it. Otherwise, under steady
+ * writes, each snapshot would arrive after the log has moved on, and the member never catch up.
+ *
+ * Writers at the disk's full speed fill that room before a snapshot is taken, sent and installed,
+ * and the member then replays the log no faster than they extend it. So the leader throttles large
+ * commands (base/bulk.h) while less than twice the tree is left of the room for a pin, and while it
+ * keeps more than its share for a member that replays. It never stops them: a member that is too
+ * slow even so loses its pin at the limit, and starts again with the next snapshot.
+ *
  * Where a snapshot might find no space, the log is that member's only way back, and leadership may
  * change before it has arrived. So there every node keeps what it lacks, within the same limit.
  * Followers know no match index, but each member reports an index that it has applied. A follower
@@ -50,6 +60,7 @@ struct compaction_needs {
     uint64_t snapshot_bytes;
     bool needs_room;     /* the disk is full, or soon will be */
     uint64_t tree_bytes; /* what a new snapshot would take */
+    uint64_t taking_index; /* snapshots_taking_index() */
 };
 
 /*

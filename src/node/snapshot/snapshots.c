@@ -38,6 +38,7 @@ struct snapshots {
     struct snapshot newest; /* index 0: none */
     uint64_t applied_index;
     uint64_t log_bytes;    /* since the newest was begun */
+    uint64_t taking_index; /* the one that is being taken holds at least this; 0: none is */
     uint64_t wanted_index; /* another node needs one at or above it */
     bool damaged;          /* the newest */
     bool failed;
@@ -171,12 +172,14 @@ static void take(struct snapshots *s)
     uint64_t log_bytes = s->log_bytes;
     bool damaged = s->damaged;
     queue_append(&s->taking, &s->asked);
+    s->taking_index = s->applied_index;
     pthread_mutex_unlock(&s->lock);
     s->is_taking = true;
     int status = take_one(s, &newest, damaged, &taken);
     int count = status == 0 ? look_over(s, taken.index == newest.index, false) : 0;
     s->is_taking = false;
     pthread_mutex_lock(&s->lock);
+    s->taking_index = 0;
     s->count = status == 0 ? count : s->count;
     s->begins = s->begins && status < 0;
     s->failed = status < 0;
@@ -394,6 +397,14 @@ struct snapshot snapshots_newest(struct snapshots *s)
     struct snapshot newest = s->newest;
     pthread_mutex_unlock(&s->lock);
     return newest;
+}
+
+uint64_t snapshots_taking_index(struct snapshots *s)
+{
+    pthread_mutex_lock(&s->lock);
+    uint64_t index = s->taking_index;
+    pthread_mutex_unlock(&s->lock);
+    return index;
 }
 
 bool snapshots_is_taking(const struct snapshots *s)

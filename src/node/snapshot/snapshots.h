@@ -71,6 +71,9 @@ struct history *snapshots_history(const struct snapshots *snapshots);
 /* The newest one; index 0 if there is none. */
 struct snapshot snapshots_newest(struct snapshots *snapshots);
 
+/* The one that is being taken holds at least this index; 0: none is being taken. */
+uint64_t snapshots_taking_index(struct snapshots *snapshots);
+
 /* The last one could not be taken. */
 bool snapshots_have_failed(struct snapshots *snapshots);
 

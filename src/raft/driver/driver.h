@@ -302,6 +302,10 @@ void raft_driver_log_took(const struct raft_driver *driver, struct histogram *ou
 uint64_t raft_driver_least_match(struct raft_driver *driver, uint64_t contact_us, bool unheard);
 uint64_t raft_driver_catching_up_index(const struct raft_driver *driver); /* see raft.h */
 
+/* The leader asks all members to slow large commands down (base/bulk.h); and whether it has. */
+void raft_driver_throttle(struct raft_driver *driver, bool throttles);
+bool raft_driver_is_throttled(const struct raft_driver *driver);
+
 /*
  * The leader tells a member to fetch a snapshot at or above this committed entry, as the core does
  * where its log begins there (core/lagging.c). To be repeated for as long as it holds.

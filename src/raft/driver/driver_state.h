@@ -107,6 +107,8 @@ struct raft_driver {
     bool told_packed;
     struct disk_watch disk;
 
+    bool throttles; /* raft_driver_throttle() */
+
     /* stalls.c */
     uint8_t stalls;            /* raft_driver_set_stalls() */
     uint64_t large_forward_us; /* when a large proposal was last forwarded; 0: never */

@@ -17,6 +17,7 @@ void raft_driver_fill_lags(void *ctx, struct member_lags *lags)
         return;
     struct raft_driver_status *status = raft_driver_status(d);
     lags->term = status->term;
+    lags->throttles = d->throttles;
     for (uint32_t i = 0; i < status->member_count; i++) {
         const struct raft_driver_member_status *m = &status->members[i];
         uint64_t lag = lag_on_leader(status, m);
@@ -28,6 +29,22 @@ void raft_driver_fill_lags(void *ctx, struct member_lags *lags)
         lags->entries[lags->count++] = lag < UINT32_MAX ? (uint32_t)lag : UINT32_MAX;
     }
     memory_free(status);
+}
+
+void raft_driver_throttle(struct raft_driver *d, bool throttles)
+{
+    if (d->throttles == throttles)
+        return;
+    d->throttles = throttles;
+    raft_driver_report_now(d);
+}
+
+bool raft_driver_is_throttled(const struct raft_driver *d)
+{
+    if (!d->core || d->closing || raft_leader(d->core) == 0)
+        return false;
+    const struct details *leader = raft_net_details(d->net, raft_leader(d->core));
+    return leader && leader->lags.term == raft_term(d->core) && leader->lags.throttles;
 }
 
 static void add_leaders_report(const struct raft_driver *d, const struct raft_driver_status *status,

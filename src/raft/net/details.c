@@ -23,8 +23,10 @@ size_t details_put(uint8_t out[DETAILS_MAX_BYTES], const struct details *d)
         bytes_put_u8(&w, (uint8_t)(disk.full * DISK_FULL | disk.stalled * DISK_STALLED |
                                    d->lags.stalls[i] << STALLS_SHIFT));
     }
-    if (d->client_address[0])
+    if (d->client_address[0] || d->lags.throttles)
         bytes_put_string(&w, d->client_address);
+    if (d->lags.throttles)
+        bytes_put_u8(&w, 1);
     assert(!w.bad);
     return bytes_written(&w);
 }
@@ -62,6 +64,7 @@ void details_get(struct details *details, const uint8_t *data, size_t bytes)
     bytes_get_string(&r, details->client_address, sizeof(details->client_address));
     if (!raft_net_is_address(details->client_address, strlen(details->client_address)))
         details->client_address[0] = '\0';
+    details->lags.throttles = bytes_get_u8(&r) == 1;
 }
 
 bool details_equal(const struct details *a, const struct details *b)

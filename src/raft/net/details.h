@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * details.h - what a node tells its peers only for their status displays: its key IDs and, if it
- * leads, each member's lag and disk state; and where clients reach it. No member's decision depends
- * on them.
+ * details.h - what a node tells its peers beside its report: its key IDs, where clients reach it
+ * and, if it leads, each member's lag and disk state, and whether it throttles large commands. All
+ * of it is advisory: no guarantee depends on it.
  *
  * They follow the fields of a report (wire.h), where releases before 0.3.0 skip them:
  *
  *     u8 count   count * key ID   u64 term   u8 count   count * (u64 member, u32 lag, u8 disk)
- *     u16 length   -client-addr   (if it has one)
+ *     u16 length   -client-addr   u8 throttles   (left out from the end, as far as they are empty)
  *
- * The upper six bits of `disk` are the member's stalls, which releases before 0.5.0 ignore.
+ * The upper six bits of `disk` are the member's stalls. Releases before 0.5.0 ignore those, and
+ * `throttles`.
  *
  * Pure; any thread.
  */
@@ -21,7 +22,7 @@
 
 enum {
     DETAILS_MAX_BYTES =
-        1 + KEYS_MAX * KEY_ID_BYTES + 8 + 1 + RAFT_MAX_MEMBERS * 13 + 1 + RAFT_ADDRESS_BYTES
+        1 + KEYS_MAX * KEY_ID_BYTES + 8 + 1 + RAFT_MAX_MEMBERS * 13 + 1 + RAFT_ADDRESS_BYTES + 1
 };
 
 /* In the order of the key file; all zeroes is `none`. */
@@ -37,6 +38,7 @@ struct member_lags {
     uint32_t entries[RAFT_MAX_MEMBERS];
     struct raft_disk_state disks[RAFT_MAX_MEMBERS];
     uint8_t stalls[RAFT_MAX_MEMBERS]; /* of RAFT_STALLS */
+    bool throttles;
 };
 
 struct details {

@@ -29,6 +29,13 @@ static struct {
     uint64_t reported_index; /* the member's */
     uint64_t unapplied_bytes;
     unsigned reports; /* this node's */
+    bool needs_snapshot; /* the member */
+    bool is_full;
+    uint64_t down_ms;
+    uint64_t snapshot_index; /* 0: as durable */
+    uint64_t taking_index;
+    bool needs_room;
+    bool throttles;
     uint64_t cut;
 } world;
 
@@ -62,7 +69,18 @@ struct raft_driver_status *raft_driver_status(struct raft_driver *d)
     for (uint32_t i = 0; i < status->member_count; i++)
         status->members[i].member.id = SELF + i;
     status->members[MEMBER - SELF].report.index = world.reported_index;
+    status->members[MEMBER - SELF].needs_snapshot = world.needs_snapshot;
+    status->members[MEMBER - SELF].disk.full = world.is_full;
+    status->members[MEMBER - SELF].up = world.down_ms == 0;
+    status->members[MEMBER - SELF].down_ms = world.down_ms;
+    status->base_index = world.cut;
     return status;
+}
+
+void raft_driver_throttle(struct raft_driver *d, bool throttles)
+{
+    (void)d;
+    world.throttles = throttles;
 }
 
 bool raft_driver_is_crowded(const struct raft_driver *d)
@@ -105,7 +123,9 @@ static uint64_t cut_after(uint64_t passed_us, uint64_t needless)
 {
     world.now_us += passed_us;
     struct compaction_needs needs = {.durable_index = needless,
-                                     .snapshot_index = needless,
+                                     .snapshot_index = world.snapshot_index ? world.snapshot_index : needless,
+                                     .taking_index = world.taking_index,
+                                     .needs_room = world.needs_room,
                                      .snapshot_bytes = world.snapshot_bytes,
                                      .tree_bytes = world.tree_bytes};
     compaction_pump(compaction, NULL, &needs, world.now_us);
@@ -141,7 +161,7 @@ static void it_looks_now_and_then(void **state)
     (void)state;
     assert_int_equal(cut_after(0, 200000), 100000 - 100);
     compaction_applied(compaction, 200000, 1000);
-    struct compaction_needs needs = {200000, 200000, 0, false, 0};
+    struct compaction_needs needs = {.durable_index = 200000, .snapshot_index = 200000};
     assert_int_equal(compaction_pump(compaction, NULL, &needs, world.now_us),
                      world.now_us + SECOND_US);
     assert_int_equal(world.cut, 100000 - 100);
@@ -185,6 +205,93 @@ static void one_that_catches_up_while_a_snapshot_would_take_more(void **state)
     world.catches_up = true;
     world.log_bytes++;
     assert_int_equal(cut_after(2 * SECOND_US, 200000), 100000 - 100);
+}
+
+/* The log has its share of 1 GiB, begins behind entry 1,000, and may grow by 2 GiB more. */
+static int set_up_waiting_member(void **state)
+{
+    set_up(state);
+    world.leads = world.needs_snapshot = true;
+    world.cut = 1000;
+    world.log_bytes = (uint64_t)1 << 30;
+    world.tree_bytes = 2 * world.log_bytes;
+    world.snapshot_index = 2000;
+    return 0;
+}
+
+static void the_log_is_pinned_at_the_snapshot_that_a_member_fetches(void **state)
+{
+    (void)state;
+    assert_int_equal(cut_after(0, 200000), 2000);
+    world.snapshot_index = 3000;
+    world.down_ms = 1000;
+    assert_int_equal(cut_after(SECOND_US, 200000), 2000);
+    world.needs_snapshot = false;
+    world.catches_up = true;
+    world.match = 2500;
+    assert_int_equal(cut_after(SECOND_US, 200000), 2500);
+    assert_true(world.throttles);
+    world.match = 100000 - 100;
+    assert_int_equal(cut_after(SECOND_US, 200000), 100000 - 100);
+    assert_false(world.throttles);
+}
+
+static void or_at_the_one_that_is_being_taken_for_it(void **state)
+{
+    (void)state;
+    world.snapshot_index = 999;
+    world.taking_index = 4000;
+    assert_int_equal(cut_after(0, 200000), 4000);
+    world.snapshot_index = 4010;
+    world.taking_index = 0;
+    assert_int_equal(cut_after(SECOND_US, 200000), 4000);
+}
+
+static void at_the_limit_the_pin_moves_to_the_next_snapshot(void **state)
+{
+    (void)state;
+    assert_int_equal(cut_after(0, 200000), 2000);
+    world.log_bytes += world.tree_bytes;
+    assert_int_equal(cut_after(SECOND_US, 200000), 100000 - 100);
+    world.log_bytes -= world.tree_bytes;
+    cut_after(SECOND_US, 200000);
+    assert_false(world.throttles); /* while nothing is pinned */
+    world.taking_index = 100000;
+    compaction_applied(compaction, 150000, 1000);
+    assert_int_equal(cut_after(SECOND_US, 200000), 100000);
+    assert_true(world.throttles);
+}
+
+static void writers_are_throttled_only_when_the_room_for_a_pin_is_short(void **state)
+{
+    (void)state;
+    world.tree_bytes = 1000;
+    world.log_bytes -= 1001;
+    cut_after(0, 200000);
+    assert_false(world.throttles);
+    world.log_bytes++;
+    cut_after(SECOND_US, 200000);
+    assert_true(world.throttles);
+}
+
+static void assert_no_pin(void)
+{
+    world.cut = 1000;
+    assert_int_equal(cut_after(SECOND_US, 200000), 100000 - 100);
+    assert_false(world.throttles);
+}
+
+static void nothing_is_pinned_for_a_dead_or_full_member_or_on_a_full_disk(void **state)
+{
+    (void)state;
+    world.down_ms = 3000;
+    assert_no_pin();
+    world.down_ms = 0;
+    world.is_full = true;
+    assert_no_pin();
+    world.is_full = false;
+    world.needs_room = true;
+    assert_no_pin();
 }
 
 static void a_follower_keeps_what_no_snapshot_can_replace(void **state)
@@ -296,7 +403,7 @@ static void a_short_log_stays_whole(void **state)
     struct compaction *young = compaction_init(SELF, 0, 0);
     compaction_applied(young, COMPACTION_KEPT_ENTRIES, 1000);
     world.cut = 99;
-    compaction_pump(young, NULL, &(struct compaction_needs){200000, 200000, 0, false, 0},
+    compaction_pump(young, NULL, &(struct compaction_needs){.durable_index = 200000, .snapshot_index = 200000},
                     world.now_us);
     assert_int_equal(world.cut, 0);
     compaction_close(young);
@@ -305,12 +412,18 @@ static void a_short_log_stays_whole(void **state)
 int main(void)
 {
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
+#define WAITING(f) cmocka_unit_test_setup_teardown(f, set_up_waiting_member, tear_down)
     const struct CMUnitTest tests[] = {
         TEST(the_newest_entries_stay),
         TEST(it_looks_now_and_then),
         TEST(fewer_stay_where_they_are_large),
         TEST(a_member_that_answers_is_waited_for),
         TEST(one_that_catches_up_while_a_snapshot_would_take_more),
+        WAITING(the_log_is_pinned_at_the_snapshot_that_a_member_fetches),
+        WAITING(or_at_the_one_that_is_being_taken_for_it),
+        WAITING(at_the_limit_the_pin_moves_to_the_next_snapshot),
+        WAITING(writers_are_throttled_only_when_the_room_for_a_pin_is_short),
+        WAITING(nothing_is_pinned_for_a_dead_or_full_member_or_on_a_full_disk),
         TEST(a_follower_keeps_what_no_snapshot_can_replace),
         TEST(but_only_for_a_member_that_makes_progress),
         TEST(a_follower_reports_every_few_mib),
