@@ -8,6 +8,7 @@ import collections
 import contextlib
 import itertools
 import os
+import pathlib
 import subprocess
 import threading
 import time
@@ -55,6 +56,10 @@ def large_values(node, thread, i):
     put(node, f"large-{thread}-{i % 8}", os.urandom(64) * (MIB // 64))
 
 
+def medium_values(node, thread, i):
+    put(node, f"medium-{thread}-{i % 128}", os.urandom(64) * 1024)
+
+
 def bursts_of_names(node, thread, i):
     commit(node.mount, *(f"mkdirs names-{thread}/{k}/a/b/c/d/e/f/g/h/i" for k in range(300)))
     commit(node.mount, f"rmtree names-{thread}")
@@ -71,13 +76,36 @@ def refused_commands(node, thread, i):
 
 
 # Their threads, and the least number of steps of all together.
-LOADS = {large_values: (8, 128), bursts_of_names: (2, 8), deletions: (1, 2), refused_commands: (4, 400)}
+LOADS = {large_values: (8, 128), medium_values: (8, 2048), bursts_of_names: (2, 8), deletions: (1, 2),
+         refused_commands: (4, 400)}
 
 
 # ---- Housekeeping, by the first member ----
 
+def counted_bytes(node, threads, counters):
+    """The sum of these counters of /proc/PID/task/TID/io, for the threads of these names."""
+    total = 0
+    for task in pathlib.Path(f"/proc/{node.process.pid}/task").iterdir():
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            if (task / "comm").read_text().strip() in threads:
+                io = dict(line.split(": ") for line in (task / "io").read_text().splitlines())
+                total += sum(int(io[counter]) for counter in counters)
+    return total
+
+
 def snapshot(fleet):
-    ctl(fleet.nodes[0], "snapshot")
+    """Its duration follows from its own work and from its share of the disk, so those are counted."""
+    node = fleet.nodes[0]
+
+    def count():
+        return (counted_bytes(node, ["snapshot"], ["rchar", "wchar"]),
+                counted_bytes(node, ["log-writer", "log-keeper", "apply", "checkpoint", "history"], ["wchar"]))
+    before = count()
+    ctl(node, "snapshot")
+    own, others = (after - start for after, start in zip(count(), before))
+    size = max(entry.stat().st_size for entry in os.scandir(f"{node.data}/snapshots"))
+    assert 2 * size <= own <= 2.5 * size
+    assert others <= 4 * own + WAL_MIB * MIB
 
 
 def backup(fleet):
@@ -98,10 +126,11 @@ def wait_long(node, what, condition):
 
 def catch_up(fleet):
     first, new = fleet.nodes[0], fleet.nodes[-1]
-    index = int(first.status()["applied_index"])
     new.start(join=first.address)
-    wait_long(new, "catching up", lambda s: int(s["applied_index"]) >= index)
-    new.hear("replaces the store")
+    for what in "installing a snapshot", "replaying what was written meanwhile":
+        index = int(first.status()["applied_index"])
+        wait_long(new, what, lambda s, index=index: int(s["applied_index"]) >= index)
+    assert sum("replaces the store" in line for line in new.lines) == 1
 
 
 def copy_for_a_client(fleet):
@@ -250,6 +279,27 @@ def name_of(function):
 @pytest.mark.parametrize("load", LOADS, ids=name_of)
 def test_no_program_fails_with_the_default_timeouts(fleet, load, housekeeping):
     run_cell(fleet, 3, load, housekeeping)
+
+
+@pytest.mark.release
+@pytest.mark.real_deadlines
+@pytest.mark.common_paths
+def test_a_member_catches_up_beside_bulk_writers_on_a_follower(fleet):
+    """No small writer slows them down, so only the leader's request does."""
+    rate = add_slow_nodes(fleet, 3)
+    leader, follower, new = fleet.nodes
+    with small_disks(fleet, fleet.nodes, DISK_MIB), contextlib.ExitStack() as stack:
+        prepare(fleet, [leader, follower], large_values, catch_up, ())
+        background = stack.enter_context(contextlib.closing(Background()))
+        os.symlink(str(MB_PER_S), rate)
+        stack.callback(os.unlink, rate)
+        background.repeat("the bounds", lambda i: check_bounds(leader), 0.05)
+        for thread in range(4):
+            background.repeat("the load", lambda i, thread=thread: large_values(follower, thread, i))
+        background.wait_steps("the load", 200)  # the log has moved beyond the newest snapshot
+        catch_up(fleet)
+        background.close()
+        assert not background.errors
 
 
 @pytest.mark.long
