@@ -40,12 +40,22 @@ static bool note_peers(struct datadir *dir, const struct raft_config *config)
     return changed;
 }
 
+/* A wiped node is listed after the member whose name it has, until it replaces that one. */
+static bool is_replacement(const struct raft_config *config, uint32_t slot)
+{
+    for (uint32_t i = 0; i < slot; i++)
+        if (strcmp(config->members[i].name, config->members[slot].name) == 0)
+            return true;
+    return false;
+}
+
 static void report_members(const struct raft_config *config)
 {
     char names[RAFT_MAX_MEMBERS * RAFT_NAME_BYTES];
     struct text t = {.out = names, .bytes = sizeof(names)};
     for (uint32_t i = 0; i < config->count; i++)
-        text_add(&t, "%s%s", i ? ", " : "", config->members[i].name);
+        text_add(&t, "%s%s%s", i ? ", " : "", config->members[i].name,
+                 is_replacement(config, i) ? " (replacement)" : "");
     report_info("the members are now %s", names);
 }
 

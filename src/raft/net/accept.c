@@ -160,8 +160,8 @@ static bool on_hello(struct net_conn *c, const uint8_t *body, size_t bytes)
                       (unsigned long long)net->identity.cluster);
     if (h.expected != net->identity.id || h.from == net->identity.id)
         return refuse(c,
-                      "it expects %s with incarnation %016llx, but found %s with %016llx; a wiped "
-                      "node must be started with -join, and if it was, this clears by itself",
+                      "it expects %s with incarnation %016llx, but found %s with %016llx; this "
+                      "clears once that node has rejoined, for which a wiped one needs -join",
                       h.expected_name, (unsigned long long)h.expected, net->identity.name,
                       (unsigned long long)net->identity.id);
     if (net->callbacks.is_removed(net->callbacks.ctx, h.from, h.config_index)) {

@@ -204,9 +204,12 @@ static int listen_on(struct raft_net *net, const char *address)
 
 static int cannot_listen(const char *listen, int rc, char why[RAFT_NET_WHY_BYTES])
 {
-    snprintf(why, RAFT_NET_WHY_BYTES, "cannot listen on %s: %s%s", listen, uv_strerror(rc),
-             rc == UV_EADDRINUSE ? "; stop the process that listens there, or choose another -addr"
-                                 : "");
+    const char *remedy = "";
+    if (rc == UV_EADDRINUSE)
+        remedy = "; stop the process that listens there, or choose another -addr";
+    else if (rc == UV_EADDRNOTAVAIL)
+        remedy = "; it is not an address of this machine, so correct -addr or -listen";
+    snprintf(why, RAFT_NET_WHY_BYTES, "cannot listen on %s: %s%s", listen, uv_strerror(rc), remedy);
     return rc;
 }
 

@@ -74,6 +74,11 @@ def test_an_address_in_use(cluster):
     fails(other.argv(), 1, "cannot listen", cluster.nodes[0].address, "-addr")
 
 
+def test_an_address_of_another_machine(cluster):
+    node = Node(cluster.top, "node", "192.0.2.1:8001")  # reserved for documentation
+    fails(node.argv(), 1, "cannot listen", "not an address of this machine", "-addr")
+
+
 def test_a_data_directory_in_use(cluster):
     cluster.start(1)
     other = Node(cluster.top, cluster.nodes[0].name, f"127.0.0.1:{free_port()}")

@@ -3,6 +3,7 @@
 import datetime
 import os
 import re
+import shutil
 import signal
 
 import pytest
@@ -35,6 +36,15 @@ def test_each_line_has_utc_time_and_level(cluster):
 def test_a_joining_node_lists_itself(cluster):
     cluster.start(2)
     cluster.nodes[1].hear("the members are now node1, node2")
+
+
+def test_a_wiped_node_is_listed_as_its_own_replacement(cluster):
+    cluster.start(3)
+    first, _, wiped = cluster.nodes
+    wiped.kill()
+    shutil.rmtree(wiped.data)
+    wiped.start(join=first.address)
+    first.hear("the members are now node1, node2, node3, node3 (replacement)")
 
 
 def test_sigusr1_toggles_debug_lines(cluster):
