@@ -30,16 +30,15 @@ the page; the raw data is in [performance/](performance/), as JSON lines.
 {machines}
 
 A cluster has three nodes. They reach each other through a proxy that delays TCP, with a round trip of 1 ms
-unless a section says otherwise. Clients are on their node's machine, use the leader unless a row says
-follower, and perform one operation at a time. Values have 16 bytes. A write is open, write, close, and a read
-is open, read, close; all reads are linearizable. etcd is driven through gRPC by a C client, over the same
+unless a section says otherwise. A writer or reader runs on its node's machine, uses the leader unless a row says
+follower, and performs one operation at a time. Values have 16 bytes. A write is open, write, close, and a read
+is open, read, close; all reads are linearizable. etcd is driven through gRPC by a C program, over the same
 kind of links. A figure that was measured in several rounds is the median of the rounds.
 
-All nodes, proxies and clients share one machine's cores and disk. So figures that are bound by round trips
-carry over to other hardware, and of the others only the ratios do. `publish.sh` compares with etcd 3.5, and
-takes 10,000 writes for each figure of one writer at 1 and 2 ms. Its other runs last seconds, so their p99 may rest
-on a few samples, and at 40 ms it may be the maximum. The versions above and the column "operations" say what the
-present figures rest on."""
+All nodes, proxies, writers and readers share one machine's cores and disk. Times that consist mostly of round
+trips will be similar on other hardware. For all other figures, expect only the ratio between the systems to be
+similar. Each figure of one writer at 1 and 2 ms rests on 10,000 writes. The other runs last seconds, so their p99
+may rest on a few samples, and at 40 ms it may be the maximum."""
 
 HOW = """## How to repeat it
 
@@ -147,7 +146,7 @@ def links(f, folder):
     rows = [[what, trip, *latency(f, f"{trip}-raftfs-{name}"), *latency(f, f"{trip}-etcd-{name}"),
              whole(min(f.get(f"{trip}-{system}-{name}", "ops") or 0 for system in ("raftfs", "etcd")))]
             for what, name in OPERATIONS for trip in ROUND_TRIPS_MS]
-    plot_rows(["plot_bars", f"{folder}/peers.svg", "One client, round trip 2 ms, mean", "microseconds"],
+    plot_rows(["plot_bars", f"{folder}/peers.svg", "One writer or reader, round trip 2 ms, mean", "microseconds"],
               [[what, *(f.get(f"2-{system}-{name}", "mean_us") for system in ("raftfs", "etcd"))]
                for what, name in OPERATIONS], ["raftfs", "etcd"])
     commands = [[what, trip, *(number(ratio(f.get(f"{trip}-{name}-{when}-s"), 0.001))
@@ -159,7 +158,7 @@ def links(f, folder):
 
 {table(["", "round trip", "raftfs mean", "median", "p99", "etcd mean", "median", "p99", "operations"], rows)}
 
-![Latency of one client, raftfs and etcd](performance/peers.svg)
+![Latency of one writer or reader, raftfs and etcd](performance/peers.svg)
 
 In both systems a write takes one round trip on the leader and two on a follower. So does a read in etcd;
 raftfs reads under a [lease](design/leases.md#how-a-read-is-made-current), without a round trip. A follower that has
@@ -170,8 +169,8 @@ commands on a follower, including the start of the program, and the counts per r
         "FUSE requests"], commands)}
 
 A commit waits for every follower that holds a lease. At 2 ms, a writer reached {beside_reader("follower")} times
-its usual rate beside a reading follower, and {beside_reader("far")} times beside a reading nonvoter 40 ms away. A
-holder that was stopped stalled one write for {digits(f.get("stopped-holder-first-s"))} s; the slowest of the next
+its usual rate beside a reading follower, and {beside_reader("far")} times beside a reading nonvoter 40 ms away. When a
+follower was suspended while it held a lease, one write waited for {digits(f.get("stopped-holder-first-s"))} s; the slowest of the next
 100 took {ms(f, "stopped-holder-next", "max_us")} ms. Over links of 1 MB/s, two writes of 1 MB reached both followers
 in {digits(f.get("slow-s"), 1, 1)} s, with {digits(f.get("slow-overhead"))} bytes sent for each byte of data."""
 
@@ -226,9 +225,9 @@ of a 16-byte overwrite.
 def transactions(f, _):
     rows = [[what, system, *latency(f, f"{system}-{name}"), whole(f.get(f"{system}-{name}-16", "ops_per_s"))]
             for what, name in (("compare-and-set", "cas"), ("100 keys", "txn")) for system in ("raftfs", "etcd")]
-    return f"""One request to `.raft/txn`, or one Txn of etcd. Times are those of one client, in milliseconds.
+    return f"""One request to `.raft/txn`, or one Txn of etcd. Times are those of one writer, in milliseconds.
 
-{table(["", "", "mean", "median", "p99", "16 clients, per second"], rows)}"""
+{table(["", "", "mean", "median", "p99", "16 writers, per second"], rows)}"""
 
 
 def locks(f, _):
@@ -344,7 +343,7 @@ def keys(f, _):
              *(digits(f.get(f"keys-{n}-{name}", "seconds")) for name in ("list", "snapshot", "restart"))]
             for n in series(f, "keys", "-restart")]
     return f"""This section and the next measure the store, without added delay. The keys are spread over eight
-directories. One client overwrites random keys, and reads them on a follower; those times are medians in
+directories. One process overwrites random keys, and reads them on a follower; those times are medians in
 microseconds. Memory is that of the node through which the keys were made, and of the smallest one.
 
 {table(["keys", "overwrite", "new key", "read", "stat", "memory, MB", "smallest", "list all, s", "snapshot, s",
@@ -423,7 +422,7 @@ HEADLINES = (
 
 
 def readme(f, text):
-    """With the current figures in its table."""
+    """With the current figures in its table, and the versions in the sentence above it."""
     def cell(n, unit):
         return "-" if n is None else (whole(n) if n >= 10 else f"{n:#.2g}") + unit
     rows = [[what, *(cell(ratio(f.get(name.format(system), field), divisor), unit) for system in ("raftfs", "etcd"))]
@@ -431,6 +430,9 @@ def readme(f, text):
     text, count = re.subn(r"(?m)^\| *\| raftfs \| etcd.*\n(\|.*\n)+", table(["", "raftfs", "etcd"], rows) + "\n", text)
     if count != 1:
         sys.exit("performance.py: README.md lacks the table with the columns raftfs and etcd")
+    for m in f.machines.values():
+        if etcd := re.search(r"etcd [\d.]+", m["peers"]):
+            return re.sub(r"raftfs [\d.]+ with etcd [\d.]*\d", f"raftfs {m['raftfs']} with {etcd[0]}", text)
     return text
 
 
