@@ -50,6 +50,10 @@ static void send_append(struct raft_driver *d, const struct raft_msg *msg)
 
 static void send_now(struct raft_driver *d, const struct raft_msg *msg)
 {
+    struct member_heard *asked =
+        msg->kind == RAFT_MSG_PREVOTE ? raft_driver_heard(d, msg->to) : NULL;
+    if (asked && !asked->asked_us)
+        asked->asked_us = clock_boot_us();
     if (msg->kind == RAFT_MSG_APPEND)
         send_append(d, msg);
     else

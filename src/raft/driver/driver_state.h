@@ -35,6 +35,7 @@ struct member_heard {
     uint64_t at_us;      /* by every message */
     uint64_t down_us;    /* since when it is not connected; 0: it is */
     bool lost_data;      /* since when it wants to start over, and none may let it */
+    uint64_t asked_us;   /* of the first pre-vote since its last message or connection; 0: none */
     uint64_t refused_us; /* when it last refused this node a pre-vote; 0: never */
     uint32_t fetches;    /* appends for it whose entries are being read from the log */
     struct raft_net_report report;

@@ -112,12 +112,15 @@ static void member_status(struct raft_driver *d, const struct raft_member *m, ui
     if (heard->at_us)
         out->contact_ms = (int64_t)since_ms(heard->at_us, now_us);
     /* The kernel of a hung daemon keeps its connections open. */
-    bool silent = peer.silence_us >= 2 * RAFT_DRIVER_ELECTION_US;
+    uint64_t silent_ms = peer.silence_us / 1000;
+    if (raft_leader(d->core) == 0 && heard->asked_us)
+        silent_ms = since_ms(heard->asked_us, now_us);
+    bool silent = silent_ms >= 2 * RAFT_DRIVER_ELECTION_US / 1000;
     out->up = heard->down_us == 0 && !silent;
     out->lost_data = heard->lost_data;
     out->refuses_vote = heard->refused_us && since_ms(heard->refused_us, now_us) < REFUSES_MS;
     if (!out->up)
-        out->down_ms = heard->down_us ? since_ms(heard->down_us, now_us) : peer.silence_us / 1000;
+        out->down_ms = heard->down_us ? since_ms(heard->down_us, now_us) : silent_ms;
 }
 
 struct raft_driver_status *raft_driver_status(struct raft_driver *d)

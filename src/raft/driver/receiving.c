@@ -23,8 +23,10 @@ static void on_message(void *ctx, const struct raft_msg *msg, struct buf **paylo
     struct raft_driver *d = ctx;
     if (runs(d)) {
         struct member_heard *heard = raft_driver_heard(d, msg->from);
-        if (heard)
+        if (heard) {
             heard->at_us = clock_boot_us();
+            heard->asked_us = 0;
+        }
         if (heard && msg->kind == RAFT_MSG_PREVOTE_REPLY)
             heard->refused_us = msg->vote_reply.granted ? 0 : heard->at_us;
         if (msg->kind == RAFT_MSG_HEARTBEAT && msg->heartbeat.round)
@@ -67,8 +69,10 @@ static void set_up(struct raft_driver *d, raft_id peer, bool up)
     struct member_heard *heard = raft_driver_heard(d, peer);
     if (heard && (up || heard->down_us == 0))
         heard->down_us = up ? 0 : clock_boot_us();
-    if (heard && up)
+    if (heard && up) {
         heard->lost_data = false;
+        heard->asked_us = 0;
+    }
 }
 
 static void on_peer_up(void *ctx, raft_id peer)

@@ -55,6 +55,20 @@ def test_the_successor_of_a_hung_leader_names_it(three):
     new.wait("health: ok", lambda s: s["health"] == "ok")
 
 
+@pytest.mark.long
+def test_a_follower_names_a_hung_majority(three):
+    """No leader is left to notice them, but they leave its pre-votes unanswered."""
+    leader = three.leader()
+    survivor, other = three.others(leader)
+    for node in other, leader:
+        node.pause()
+    survivor.wait("one of three", lambda s: s["quorum"] == "no 1/3")
+    wait_health(survivor, "no quorum", leader.name, other.name, "cannot be reached")
+    for node in other, leader:
+        node.resume()
+    survivor.wait("all three", lambda s: s["quorum"] == "yes 3/3" and s["health"] == "ok")
+
+
 def test_a_node_that_cannot_join_says_how_to(cluster):
     node = cluster.add()
     nowhere = f"127.0.0.1:{free_port()}"
