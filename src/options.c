@@ -653,7 +653,7 @@ int options_parse(struct options *o, int argc, char **argv)
         return fail(OPTIONS_USAGE, argc == optind
                                        ? "missing mount point: raftfs [options] MOUNTPOINT"
                                        : "more than one mount point: look for a space in a path or "
-                                         "list, or a missing dash");
+                                         "list, or a missing dash; for commands, use raftfsctl");
     if (o->node.name[0] == '\0' && (status = set_host_name(o)) != OPTIONS_RUN)
         return status;
     if ((status = set_data(o)) != OPTIONS_RUN || o->no_mount)
