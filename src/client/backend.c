@@ -204,11 +204,13 @@ static void submit_change(void *ctx, struct backend_change *change)
     changes_submit(c->session.changes, change);
 }
 
-/* Only its own small changes. The member charges it for the rest (node/clients/commands.c). */
+/* Only its own small changes. The member charges it for those of others (node/clients/commands.c).
+ */
 static struct bulk_contention bulk_contention(void *ctx)
 {
     const struct client *c = ctx;
-    return (struct bulk_contention){.small_us = c->session.small_change_us};
+    return (struct bulk_contention){.small_us = c->session.small_change_us,
+                                    .is_throttled = c->notes.view.is_throttled};
 }
 
 static void cancel_change(void *ctx, struct backend_change *change)

@@ -174,6 +174,8 @@ void feed_put_cluster(struct array *out, const struct feed_cluster *cluster)
         bytes_put_string(&w, m->address);
         bytes_put_string(&w, m->client_address);
     }
+    if (cluster->is_throttled)
+        bytes_put_u8(&w, 1);
     feed_put_fields(out, FEED_CLUSTER, &w, NULL);
 }
 
@@ -193,6 +195,7 @@ bool feed_get_cluster(struct bytes_reader *r, struct feed_cluster *cluster)
         get_address(r, m->address);
         get_address(r, m->client_address);
     }
+    cluster->is_throttled = bytes_left(r) > 0 && bytes_get_u8(r) == 1;
     return !r->bad && cluster->count == count;
 }
 

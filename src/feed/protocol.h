@@ -140,6 +140,7 @@ struct feed_cluster {
     uint64_t term;
     uint64_t leader; /* 0: none */
     bool quorum;
+    bool is_throttled; /* base/bulk.h. Sent last and only if true; 0.4.0 ignores it */
     uint32_t count;
     struct feed_member members[RAFT_MAX_MEMBERS];
 };

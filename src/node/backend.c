@@ -147,7 +147,7 @@ static struct bulk_contention backend_bulk_contention(void *ctx)
 {
     struct node *n = ctx;
     return (struct bulk_contention){.small_us = n->small_changes.last_us,
-                                    .is_throttled = raft_driver_is_throttled(n->driver)};
+                                    .is_throttled = n->is_throttled};
 }
 
 static size_t backend_status_text(void *ctx, char *out, size_t out_bytes)

@@ -118,6 +118,8 @@ struct node {
     struct leases leases;
     struct lock_checks lock_checks;
     struct small_changes small_changes; /* of all nodes, as they enter the log */
+    bool is_throttled;                  /* as the leader has last asked (base/bulk.h) */
+    uint64_t throttle_reported_us;
     struct expiring expiring;
     struct overdue overdue;
     struct applier *applier;

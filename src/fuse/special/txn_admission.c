@@ -38,10 +38,11 @@ void txn_admission_close(struct txn_admission *all)
 }
 
 void txn_admission_ask(struct txn_ticket *t, struct request *r, uint32_t uid, uint64_t weight,
-                       bool is_query, request_fn *then)
+                       enum txn_kind kind, request_fn *then)
 {
     struct mount *m = r->mount;
-    enum lane lane = is_query ? LANE_QUERIES : weight > ADMISSION_LIGHT ? LANE_HEAVY : LANE_LIGHT;
+    bool is_heavy = kind == TXN_LARGE_CHANGE || weight > ADMISSION_LIGHT;
+    enum lane lane = kind == TXN_QUERY ? LANE_QUERIES : is_heavy ? LANE_HEAVY : LANE_LIGHT;
     uint64_t sender = (uint64_t)lane << 32 | uid;
     t->ticket.is_retry = t->sender == sender;
     t->ticket.weight = weight;

@@ -137,7 +137,9 @@ static void choose_attempt(struct request *r)
 
 static void ask_admission(struct request *r, bool is_query, request_fn *then)
 {
-    txn_admission_ask(&op_of(r)->ticket, r, op_of(r)->caller.uid, weight_of(r), is_query, then);
+    bool is_large = pacing_is_large(r->mount, text_of(r)->steps.bytes);
+    enum txn_kind kind = is_query ? TXN_QUERY : is_large ? TXN_LARGE_CHANGE : TXN_CHANGE;
+    txn_admission_ask(&op_of(r)->ticket, r, op_of(r)->caller.uid, weight_of(r), kind, then);
 }
 
 /* False: the request has failed. */

@@ -48,7 +48,7 @@ static void deliver(struct inbox_item *item)
         server_barrier_done(s, news->barrier.status, news->barrier.index);
         break;
     case NEWS_RESULT:
-        commands_note_result(s, &news->result, news->contention);
+        commands_note_result(s, &news->result, news->small_change_us);
         sessions_note_result(s, &news->result);
         buf_unref(news->result.output);
         break;
@@ -113,6 +113,7 @@ static void describe(const struct clients *c, const struct raft_driver_status *r
     cluster->term = raft->term;
     cluster->leader = raft->leader;
     cluster->quorum = raft->quorum;
+    cluster->is_throttled = c->node->is_throttled;
     for (uint32_t i = 0; i < raft->member_count; i++) {
         const struct raft_driver_member_status *m = &raft->members[i];
         struct feed_member *out = &cluster->members[cluster->count];

@@ -36,8 +36,7 @@ struct relayed {
     /* In flight. */
     struct map_link by_number;
     uint64_t sent_tick;
-    uint64_t sent_us;
-    uint64_t sent_bytes;
+    uint64_t large_sent_us; /* 0: it is not large */
 };
 
 static struct relayed *relayed_at(struct list_link *link)
@@ -81,8 +80,7 @@ static void send_on(struct server *s, struct relayed *r)
 {
     struct buf *command = stop_waiting(r);
     r->sent_tick = s->tick;
-    r->sent_us = clock_mono_us();
-    r->sent_bytes = command->bytes;
+    r->large_sent_us = command->bytes >= BULK_BYTES ? clock_mono_us() : 0;
     list_push_back(&s->in_flight, &r->link);
     map_insert(&s->in_flight_numbers, number_of(r->session, r->seq), &r->by_number);
     s->propose(s->ctx, r->session, r->seq, command);
@@ -138,11 +136,12 @@ static struct relayed *find_in_flight(struct server *s, uint64_t session, uint64
     return map_entry(link, struct relayed, by_number);
 }
 
-static void charge_flight(struct server *s, const struct relayed *r,
-                          struct bulk_contention contention)
+static void charge_flight(struct server *s, const struct relayed *r, uint64_t small_change_us)
 {
     uint64_t now_us = clock_mono_us();
-    uint64_t charge_us = bulk_meter_land(&s->bulk, r->sent_us, contention, now_us);
+    /* A client throttles itself: here the wait would count towards its timeouts and rewrites. */
+    struct bulk_contention contention = {.small_us = small_change_us};
+    uint64_t charge_us = bulk_meter_land(&s->bulk, r->large_sent_us, contention, now_us);
     if (charge_us)
         admission_charge(&s->admission, r->credential, (struct work){.elapsed_us = charge_us},
                          now_us);
@@ -157,13 +156,13 @@ static void note_session(struct server *s, uint64_t credential, uint64_t session
 }
 
 void commands_note_result(struct server *s, const struct store_result *result,
-                          struct bulk_contention contention)
+                          uint64_t small_change_us)
 {
     struct relayed *r = find_in_flight(s, result->session, result->seq, UINT64_MAX);
     if (result->work.cpu_us && store_is_credential(result->author))
         admission_charge(&s->admission, result->author, result->work, clock_mono_us());
-    if (r && bulk_is_large(contention, r->sent_bytes))
-        charge_flight(s, r, contention);
+    if (r && r->large_sent_us)
+        charge_flight(s, r, small_change_us);
     if (r)
         drop(s, r);
     else if (result->seq == 0 && result->incarnation && result->status == 0)

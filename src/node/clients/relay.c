@@ -104,8 +104,7 @@ void clients_note_result(struct clients *c, const struct store_result *result)
     if (!opens && !of_locks && !map_find(&c->sessions, result->session))
         return;
     struct news news = {.kind = NEWS_RESULT, .result = *result};
-    news.contention.small_us = small_changes_of_others_us(&c->node->small_changes, result->session);
-    news.contention.is_throttled = raft_driver_is_throttled(c->node->driver);
+    news.small_change_us = small_changes_of_others_us(&c->node->small_changes, result->session);
     news.result.events = NULL;
     news.result.output = buf_ref(result->output);
     clients_post(c, news);

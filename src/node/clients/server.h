@@ -318,7 +318,7 @@ void commands_pump(struct server *s);
 void commands_tick(struct server *s);
 
 void commands_note_result(struct server *s, const struct store_result *result,
-                          struct bulk_contention contention);
+                          uint64_t small_change_us);
 void commands_note_declined(struct server *s, uint64_t session, uint32_t seq);
 void commands_forget_in_flight(struct server *s); /* their results may never come */
 

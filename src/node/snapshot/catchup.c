@@ -246,6 +246,18 @@ void node_close_catchup(struct node *n)
     compaction_close(n->compaction);
 }
 
+static void follow_throttle(struct node *n)
+{
+    if (n->is_throttled == raft_driver_is_throttled(n->driver))
+        return;
+    n->is_throttled = !n->is_throttled;
+    if (n->is_throttled && report_is_due(&n->throttle_reported_us))
+        report_info("slowing down large writes until a member has caught up: raftfsctl status "
+                    "shows which one lags");
+    if (n->clients)
+        clients_cluster_changed(n->clients);
+}
+
 static uint64_t pump(struct node *n, uint64_t now_us)
 {
     uint64_t taking_index = snapshots_taking_index(n->snapshots); /* first: it may end meanwhile */
@@ -264,6 +276,7 @@ static uint64_t pump(struct node *n, uint64_t now_us)
         fetching_repair(n->fetching, n->driver, now_us);
     uint64_t fetch_us = fetching_pump(n->fetching, n->driver, now_us);
     uint64_t compact_us = compaction_pump(n->compaction, n->driver, &needs, now_us);
+    follow_throttle(n);
     return fetch_us < compact_us ? fetch_us : compact_us;
 }
 

@@ -117,12 +117,13 @@ static uint64_t least_moving_index(struct compaction *c, const struct raft_drive
     return least;
 }
 
-/* Only the leader knows of one. A member whose disk is full cannot install it (rescue.h). */
-static bool member_awaits_snapshot(const struct raft_driver_status *status)
+/* Only the leader knows of one. A member with a full disk may evict to install it (rescue.h). */
+static bool member_awaits_snapshot(const struct raft_driver_status *status, uint64_t tree_bytes)
 {
     for (uint32_t i = 0; i < status->member_count; i++) {
         const struct raft_driver_member_status *m = &status->members[i];
-        if (m->needs_snapshot && !m->disk.full && (m->up || m->down_ms < ANSWERS_US / 1000))
+        bool fits = !m->disk.full || space_could_install(m->report.disk_total_bytes, tree_bytes);
+        if (m->needs_snapshot && fits && (m->up || m->down_ms < ANSWERS_US / 1000))
             return true;
     }
     return false;
@@ -173,10 +174,11 @@ uint64_t compaction_pump(struct compaction *c, struct raft_driver *driver,
     uint64_t replayed = raft_driver_catching_up_index(driver);
     uint64_t old = last_old(c, applied);
     bool too_large = log_bytes >= c->share_bytes;
-    bool awaited = !needs->needs_room && member_awaits_snapshot(status);
+    bool awaited = !needs->needs_room && member_awaits_snapshot(status, needs->tree_bytes);
     c->pinned_index = awaited ? next_pin(c->pinned_index, status->base_index, needs) : 0;
-    bool pin_is_tight = c->pinned_index && log_bytes + needs->tree_bytes >= c->share_bytes;
-    raft_driver_throttle(driver, pin_is_tight || (too_large && replayed < old));
+    bool replays = replayed > 0 && replayed < old; /* a new leader assumes 0 of every member */
+    raft_driver_throttle(driver, (c->pinned_index && log_bytes >= c->share_bytes / 2) ||
+                                     (replays && too_large));
     if (too_large || needs->needs_room)
         old = max_of(old, raft_driver_log_old_index(driver));
     uint64_t index = min_of(old, needs->durable_index);

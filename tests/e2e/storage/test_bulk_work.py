@@ -284,20 +284,28 @@ def test_no_program_fails_with_the_default_timeouts(fleet, load, housekeeping):
 @pytest.mark.release
 @pytest.mark.real_deadlines
 @pytest.mark.common_paths
-def test_a_member_catches_up_beside_bulk_writers_on_a_follower(fleet):
+@pytest.mark.parametrize("on_client", [False, True], ids=["on_a_follower", "on_a_client"])
+def test_a_member_catches_up_beside_bulk_writers(fleet, on_client):
     """No small writer slows them down, so only the leader's request does."""
     rate = add_slow_nodes(fleet, 3)
-    leader, follower, new = fleet.nodes
+    leader, follower, _ = fleet.nodes
     with small_disks(fleet, fleet.nodes, DISK_MIB), contextlib.ExitStack() as stack:
         prepare(fleet, [leader, follower], large_values, catch_up, ())
+        writer = follower
+        if on_client:
+            ctl(leader, "volume", "create", "bulk")
+            writer = fleet.new_client(fleet.credential("writer", "bulk", "rw"), [follower])
+            writer.start()
+            wait_long(writer, "the copy", lambda s: s["health"] == "ok")
         background = stack.enter_context(contextlib.closing(Background()))
         os.symlink(str(MB_PER_S), rate)
         stack.callback(os.unlink, rate)
         background.repeat("the bounds", lambda i: check_bounds(leader), 0.05)
         for thread in range(4):
-            background.repeat("the load", lambda i, thread=thread: large_values(follower, thread, i))
+            background.repeat("the load", lambda i, thread=thread: large_values(writer, thread, i))
         background.wait_steps("the load", 200)  # the log has moved beyond the newest snapshot
         catch_up(fleet)
+        follower.hear("slowing down large writes")
         background.close()
         assert not background.errors
 

@@ -31,6 +31,7 @@ static struct {
     unsigned reports; /* this node's */
     bool needs_snapshot; /* the member */
     bool is_full;
+    uint64_t disk_bytes;
     uint64_t down_ms;
     uint64_t snapshot_index; /* 0: as durable */
     uint64_t taking_index;
@@ -73,6 +74,7 @@ struct raft_driver_status *raft_driver_status(struct raft_driver *d)
     status->members[MEMBER - SELF].disk.full = world.is_full;
     status->members[MEMBER - SELF].up = world.down_ms == 0;
     status->members[MEMBER - SELF].down_ms = world.down_ms;
+    status->members[MEMBER - SELF].report.disk_total_bytes = world.disk_bytes;
     status->base_index = world.cut;
     return status;
 }
@@ -265,8 +267,7 @@ static void at_the_limit_the_pin_moves_to_the_next_snapshot(void **state)
 static void writers_are_throttled_only_when_the_room_for_a_pin_is_short(void **state)
 {
     (void)state;
-    world.tree_bytes = 1000;
-    world.log_bytes -= 1001;
+    world.log_bytes = world.log_bytes / 2 - 1;
     cut_after(0, 200000);
     assert_false(world.throttles);
     world.log_bytes++;
@@ -281,17 +282,35 @@ static void assert_no_pin(void)
     assert_false(world.throttles);
 }
 
-static void nothing_is_pinned_for_a_dead_or_full_member_or_on_a_full_disk(void **state)
+static void nothing_is_pinned_for_a_dead_or_too_small_member_or_on_a_full_disk(void **state)
 {
     (void)state;
     world.down_ms = 3000;
     assert_no_pin();
     world.down_ms = 0;
     world.is_full = true;
+    world.disk_bytes = world.tree_bytes;
     assert_no_pin();
     world.is_full = false;
     world.needs_room = true;
     assert_no_pin();
+}
+
+static void a_member_that_evicts_for_the_snapshot_gets_a_pin(void **state)
+{
+    (void)state;
+    world.is_full = true;
+    world.disk_bytes = 4 * world.tree_bytes;
+    assert_int_equal(cut_after(0, 200000), 2000);
+}
+
+static void a_new_leader_throttles_for_no_member_that_it_has_not_heard(void **state)
+{
+    (void)state;
+    world.needs_snapshot = false;
+    world.catches_up = true;
+    cut_after(0, 200000);
+    assert_false(world.throttles);
 }
 
 static void a_follower_keeps_what_no_snapshot_can_replace(void **state)
@@ -423,7 +442,9 @@ int main(void)
         WAITING(or_at_the_one_that_is_being_taken_for_it),
         WAITING(at_the_limit_the_pin_moves_to_the_next_snapshot),
         WAITING(writers_are_throttled_only_when_the_room_for_a_pin_is_short),
-        WAITING(nothing_is_pinned_for_a_dead_or_full_member_or_on_a_full_disk),
+        WAITING(nothing_is_pinned_for_a_dead_or_too_small_member_or_on_a_full_disk),
+        WAITING(a_member_that_evicts_for_the_snapshot_gets_a_pin),
+        WAITING(a_new_leader_throttles_for_no_member_that_it_has_not_heard),
         TEST(a_follower_keeps_what_no_snapshot_can_replace),
         TEST(but_only_for_a_member_that_makes_progress),
         TEST(a_follower_reports_every_few_mib),
