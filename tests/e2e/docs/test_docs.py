@@ -7,12 +7,14 @@ BLOCK 0 is the section's first block, and so on. A section that is in no table f
 import glob
 import os
 import re
+import shutil
 import textwrap
 
 import pytest
 
 from commands import SOURCE
 from machine import run_on_machine
+from prometheus import promtool
 
 # Three nodes on one machine.
 LOCAL = """
@@ -114,6 +116,16 @@ await_all
 grep -x value /mnt/raft/key
 """
 IN_MOUNT = ONE + "cd /mnt/raft\n"
+SERVER = ONE + """
+await "feature_level: [3-9]"
+await "health: ok"
+mkdir /mnt/raft/app
+echo 5432 >/mnt/raft/app/port
+token=0123456789abcdef
+echo "$token rw" >tokens
+raftfs-http -m /mnt/raft -tokens tokens &
+curl -f --retry 30 --retry-connrefused http://127.0.0.1:8500/health
+"""
 
 SCRIPTS = {
     "README.md": {
@@ -325,6 +337,12 @@ SCRIPTS = {
         "Status": THREE + """
             BLOCK 0
             """,
+        "Health checks": ONE + """
+            await "health: ok"
+            raftfs-http -m /mnt/raft &
+            curl -f --retry 30 --retry-connrefused http://127.0.0.1:8500/metrics >/dev/null
+            BLOCK 0
+            """,
         "Metrics": ONE + """
             mkdir -p /var/lib/prometheus/node-exporter
             BLOCK 0
@@ -455,6 +473,30 @@ SCRIPTS = {
             } >reply
             grep '"access":"rw","prefix":"app"' reply
             """,
+        "A password for the page": SERVER + r"""
+            mkdir -p /etc/nginx
+            mount -t tmpfs tmpfs /etc/nginx
+            mkdir /etc/nginx/conf.d /var/lib/nginx
+            cd /etc/nginx
+            openssl req -x509 -newkey ed25519 -nodes -subj /CN=localhost -keyout key.pem -out cert.pem
+            echo 'user www-data; pid /tmp/nginx.pid; error_log stderr; events {}' >nginx.conf
+            echo 'http { access_log off; include conf.d/*.conf; }' >>nginx.conf
+            openssl() { command openssl "$@" secret; }
+            systemctl() { /run/nginx -e stderr -c /etc/nginx/nginx.conf; }
+            BLOCK 0
+            answers() {
+                test "$(curl -k -o /dev/null -w '%{http_code}' "${@:3}" "https://127.0.0.1:8443$2")" = "$1"
+            }
+            for path in / /api/status /metrics /health /v1/status/peers; do
+                answers 401 $path
+                answers 401 $path -u admin:wrong
+                answers 200 $path -u admin:secret
+            done
+            for path in /api/keys/ /api/changes /api/token /v1/kv/app/port /v1/session/list; do
+                answers 403 $path
+                answers 200 $path -H "Authorization: Bearer $token"
+            done
+            """,
     },
     "docs/consistency.md": {
         "Reading through an outage": UNITS + """
@@ -465,6 +507,14 @@ SCRIPTS = {
     "docs/locks.md": {
         "Locks": ONE + """
             BLOCK 0
+            """,
+        "Finding and releasing a lock": ONE + """
+            fuser() { find /proc/[0-9]*/fd -lname "$1" | cut -d / -f 3; } # psmisc may be missing
+            flock /mnt/raft/job.lock sh -c 'touch held; exec sleep infinity' &
+            until test -e held; do sleep 0.1; done
+            {
+            BLOCK 0
+            } | grep "flock /mnt/raft/job.lock"
             """,
         "Running a service on one node": ONE + """
             BLOCK 0
@@ -483,12 +533,43 @@ SCRIPTS = {
             grep true5432 reply
             grep '"Value": "NTQzMg=="' reply
             """,
+        "Listing and destroying sessions": SERVER + """
+            ask() { curl -f -H "X-Consul-Token: $token" -X "$1" "http://127.0.0.1:8500/v1/session/$2"; }
+            ask PUT create
+            ask PUT create
+            BLOCK 0
+            test "$(grep -c '"ID"' sessions)" = 2
+            test "$(ask GET list)" = "[]"
+            """,
     },
     "docs/troubleshooting.md": {
         "The cluster is slow": ONE + """
             {
             BLOCK 0
             } | grep -c . | grep -x 2
+            """,
+        "Finding out who writes": ONE + """
+            await "feature_level: [3-9]"
+            while echo value >>/mnt/raft/busy; do sleep 0.1; done &
+            timeout() { "${@:2}" | head -n 5 || true; } # five events in place of ten seconds
+            {
+            BLOCK 0
+            } | grep "[45] node1 /busy"
+            raftfsctl log /mnt/raft/busy -n 5 | grep root
+            """,
+        "Saving and comparing a node's files": ONE + """
+            mount -t tmpfs tmpfs /var/tmp
+            mkdir /mnt/raft/app
+            echo value | tee /mnt/raft/app/key >/mnt/raft/same
+            ln -s nowhere /mnt/raft/link
+            BLOCK 0
+            echo later >/mnt/raft/app/key
+            {
+            BLOCK 1
+            } >said || test $? = 1
+            test "$(cat said)" = "Files /var/tmp/saved/app/key and /mnt/raft/app/key differ"
+            cp -a /var/tmp/saved/app/key /mnt/raft/app
+            BLOCK 1
             """,
         "Resynchronizing a node": THREE_UNITS + """
             BLOCK 0
@@ -709,6 +790,7 @@ SHOWN = {"docs/design/architecture.md": ["The parts", "One write", "One read", "
          "docs/installing.md": ["The tarball", "Building elsewhere"],  # tests/run.sh release runs them
          "docs/containers.md": ["The image", "A cluster with compose", "Running a node in a container",
                                 "Volumes"],  # tests/tarball/containers.sh runs them
+         "docs/consul.md": ["Moving keys from Consul"],  # tests/consul/programs.py exports and imports
          "docs/http.md": ["As a service"],  # tests/package/cases.sh runs it
          "docs/setup.md": ["Starting at boot"]}  # tests/package/cases.sh uses that drop-in
 
@@ -745,7 +827,18 @@ def test_every_command(page, title):
     for k, block in enumerate(sections(page)[title]):
         assert f"BLOCK {k}\n" in f"{script}\n"
         script = script.replace(f"BLOCK {k}", textwrap.dedent(block).strip())
-    run_on_machine(script, copied=[f"{SOURCE}/.gitignore"])
+    copied = [f"{SOURCE}/.gitignore"]
+    if "/run/nginx" in script:
+        copied.append(shutil.which("nginx") or pytest.skip("no nginx: tests/run.sh fetches it"))
+    run_on_machine(script, copied=copied)
+
+
+@pytest.mark.needs_no_mount
+def test_prometheus_accepts_the_scrape_job(tmp_path):
+    with open(f"{SOURCE}/docs/monitoring.md") as f:
+        (job,) = re.findall(r"^```yaml\n(.*?)^```", f.read(), flags=re.M | re.S)
+    (tmp_path / "prometheus.yml").write_text(job)
+    promtool("check", "config", str(tmp_path / "prometheus.yml"))
 
 
 @pytest.mark.needs_no_mount
