@@ -285,10 +285,12 @@ def test_no_program_fails_with_the_default_timeouts(fleet, load, housekeeping):
 @pytest.mark.real_deadlines
 @pytest.mark.common_paths
 @pytest.mark.parametrize("on_client", [False, True], ids=["on_a_follower", "on_a_client"])
-def test_a_member_catches_up_beside_bulk_writers(fleet, on_client):
-    """No small writer slows them down, so only the leader's request does."""
+def test_a_slower_member_catches_up_beside_bulk_writers(fleet, on_client):
+    """Its disk is too slow for them, and no small writer slows them down: only the leader's request does."""
     rate = add_slow_nodes(fleet, 3)
-    leader, follower, _ = fleet.nodes
+    leader, follower, new = fleet.nodes
+    new.environment["SLOW_DISK"] = f"{rate}-new"
+    os.symlink(str(MB_PER_S // 3), f"{rate}-new")
     with small_disks(fleet, fleet.nodes, DISK_MIB), contextlib.ExitStack() as stack:
         prepare(fleet, [leader, follower], large_values, catch_up, ())
         writer = follower
@@ -301,7 +303,7 @@ def test_a_member_catches_up_beside_bulk_writers(fleet, on_client):
         os.symlink(str(MB_PER_S), rate)
         stack.callback(os.unlink, rate)
         background.repeat("the bounds", lambda i: check_bounds(leader), 0.05)
-        for thread in range(4):
+        for thread in range(2):
             background.repeat("the load", lambda i, thread=thread: large_values(writer, thread, i))
         background.wait_steps("the load", 200)  # the log has moved beyond the newest snapshot
         catch_up(fleet)
