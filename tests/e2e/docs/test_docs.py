@@ -216,11 +216,11 @@ SCRIPTS = {
     "docs/maintenance.md": {
         "Rebooting the machines one by one": THREE_UNITS + """
             (
-            systemctl() { command systemctl restart raftfs@node1 && touch rebooted; }
+            systemctl() { command systemctl stop raftfs@node1 && touch rebooted; }
             BLOCK 0
             )
             test -e rebooted
-            await_all
+            systemctl() { command systemctl "$@" && await_all; } # `status` fails until all is well
             BLOCK 1
             """ + ALL_WELL,
         "Shutting the whole cluster down": THREE_UNITS + """
