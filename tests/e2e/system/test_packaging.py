@@ -52,6 +52,8 @@ def test_the_maintainer_scripts_reload_systemd_and_restart_no_node():
         test "$(calls raftfs-http.postinst configure '')" = "$reload"
         test "$(calls raftfs-http.postinst configure 0.4.0)" = "$reload;try-restart raftfs-http@*.service"
         test "$(calls raftfs.postrm remove)" = "$reload"
+        test "$(calls raftfs-http.prerm remove)" = "stop raftfs-http@*.service"
+        test -z "$(calls raftfs-http.prerm upgrade)"
         test "$(calls raftfs-http.postrm remove)" = "$reload"
     """, copied=[f"{SOURCE}/debian"])
 
