@@ -353,6 +353,22 @@ SCRIPTS = {
             until grep "debug logging is on" /run/raftfs-test/node1.log; do sleep 0.1; done
             """,
     },
+    "docs/disks.md": {
+        "Getting space back": THREE_UNITS + """
+            snapshots_kib() { du -sk /var/lib/raftfs/node1/snapshots | cut -f 1; }
+            head -c 4M /dev/urandom >/mnt/raft/large
+            raftfsctl snapshot
+            test "$(snapshots_kib)" -gt 4096
+            rm /mnt/raft/large
+            until test "$(df -k --output=used /mnt/raft | tail -n 1)" -lt 1024; do sleep 0.1; done
+            BLOCK 0
+            BLOCK 1
+            until test "$(snapshots_kib)" -lt 4096; do sleep 0.1; done
+            sed -i 's/^OPTIONS=/&-o history=1G /' /etc/raftfs/node1.conf
+            BLOCK 2
+            await "options: .*history=8M"
+            """ + ALL_WELL,
+    },
     "docs/backup.md": {
         "Taking a backup": ONE + """
             BLOCK 0
@@ -749,6 +765,16 @@ SCRIPTS = {
             grep -x 5433 port
             BLOCK 2
             grep "$(hostname)" owner
+            """,
+        "Replacing a certificate": IN_MOUNT + """
+            await "feature_level: [2-9]"
+            HOME=$(mktemp -d)
+            mkdir proxy
+            echo old | tee proxy/cert.pem >proxy/key.pem
+            echo new | tee ~/cert.pem >~/key.pem
+            BLOCK 0
+            test "$(raftfsctl get proxy/cert.pem proxy/key.pem | xargs)" = "new new"
+            test "$(stat -c %a proxy/* | xargs)" = "644 600"
             """,
         "Deploying a directory": IN_MOUNT + """
             await "feature_level: [3-9]"
