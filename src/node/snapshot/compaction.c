@@ -129,7 +129,7 @@ static bool member_awaits_snapshot(const struct raft_driver_status *status, uint
     return false;
 }
 
-/* The pin stays when a newer snapshot appears, since the member goes on with the one it has begun. */
+/* The pin stays when a newer snapshot appears, since the member keeps the one it has begun. */
 static uint64_t next_pin(uint64_t pinned_index, uint64_t base_index,
                          const struct compaction_needs *needs)
 {

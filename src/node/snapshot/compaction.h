@@ -58,8 +58,8 @@ struct compaction_needs {
     uint64_t durable_index;  /* the store has it on disk */
     uint64_t snapshot_index; /* of the newest */
     uint64_t snapshot_bytes;
-    bool needs_room;     /* the disk is full, or soon will be */
-    uint64_t tree_bytes; /* what a new snapshot would take */
+    bool needs_room;       /* the disk is full, or soon will be */
+    uint64_t tree_bytes;   /* what a new snapshot would take */
     uint64_t taking_index; /* snapshots_taking_index() */
 };
 

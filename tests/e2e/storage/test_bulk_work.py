@@ -31,6 +31,7 @@ WAL_MIB = 64 + 16
 # Its share of the disk; the tree, for a member that catches up; four segments that are in use or spare.
 LOG_MIB = DISK_MIB // 8 + TREE_MIB + LOAD_MIB + 4 * 16
 LONG_S = 5 * PATIENCE_S
+DISK_WRITERS = ["log-writer", "log-keeper", "apply", "checkpoint", "history"]  # threads
 
 
 def ctl(node, *args):
@@ -99,7 +100,7 @@ def snapshot(fleet):
 
     def count():
         return (counted_bytes(node, ["snapshot"], ["rchar", "wchar"]),
-                counted_bytes(node, ["log-writer", "log-keeper", "apply", "checkpoint", "history"], ["wchar"]))
+                counted_bytes(node, DISK_WRITERS, ["wchar"]))
     before = count()
     ctl(node, "snapshot")
     own, others = (after - start for after, start in zip(count(), before))

@@ -28,7 +28,7 @@ static struct {
     bool crowded;
     uint64_t reported_index; /* the member's */
     uint64_t unapplied_bytes;
-    unsigned reports; /* this node's */
+    unsigned reports;    /* this node's */
     bool needs_snapshot; /* the member */
     bool is_full;
     uint64_t disk_bytes;
@@ -125,7 +125,8 @@ static uint64_t cut_after(uint64_t passed_us, uint64_t needless)
 {
     world.now_us += passed_us;
     struct compaction_needs needs = {.durable_index = needless,
-                                     .snapshot_index = world.snapshot_index ? world.snapshot_index : needless,
+                                     .snapshot_index =
+                                         world.snapshot_index ? world.snapshot_index : needless,
                                      .taking_index = world.taking_index,
                                      .needs_room = world.needs_room,
                                      .snapshot_bytes = world.snapshot_bytes,
@@ -422,7 +423,8 @@ static void a_short_log_stays_whole(void **state)
     struct compaction *young = compaction_init(SELF, 0, 0);
     compaction_applied(young, COMPACTION_KEPT_ENTRIES, 1000);
     world.cut = 99;
-    compaction_pump(young, NULL, &(struct compaction_needs){.durable_index = 200000, .snapshot_index = 200000},
+    compaction_pump(young, NULL,
+                    &(struct compaction_needs){.durable_index = 200000, .snapshot_index = 200000},
                     world.now_us);
     assert_int_equal(world.cut, 0);
     compaction_close(young);
@@ -430,7 +432,7 @@ static void a_short_log_stays_whole(void **state)
 
 int main(void)
 {
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
+#define TEST(f)    cmocka_unit_test_setup_teardown(f, set_up, tear_down)
 #define WAITING(f) cmocka_unit_test_setup_teardown(f, set_up_waiting_member, tear_down)
     const struct CMUnitTest tests[] = {
         TEST(the_newest_entries_stay),
