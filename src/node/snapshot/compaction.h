@@ -23,9 +23,9 @@
  *
  * Writers at the disk's full speed fill that room before a snapshot is taken, sent and installed,
  * and the member then replays the log no faster than they extend it. So the leader throttles large
- * commands (base/bulk.h) while a pinned log has over half of its share, and while it
- * keeps more than its share for a member that replays. It never stops them: a member that is too
- * slow even so loses its pin at the limit, and starts again with the next snapshot.
+ * commands (base/bulk.h) while a pinned log has over half of its share, and while it keeps more
+ * than its share for a member that replays. It never stops them: a member that is too slow even so
+ * loses its pin at the limit, and starts again with the next snapshot.
  *
  * Where a snapshot might find no space, the log is that member's only way back, and leadership may
  * change before it has arrived. So there every node keeps what it lacks, within the same limit.
