@@ -21,9 +21,17 @@ OPENING = 100
 PIECES = 3
 
 
+def directory_name() -> str:
+    try:
+        return os.path.basename(os.getcwd())
+    except FileNotFoundError:
+        os.statvfs(".")  # ENOTCONN if a killed node's mount was detached; on a live one it is a violation
+        raise
+
+
 def run(*lines: str) -> Outcome:
     """@ stands for the working directory, which is in the root of its mount."""
-    return commit("..", *(line.replace("@", os.path.basename(os.getcwd())) for line in lines))
+    return commit("..", *(line.replace("@", directory_name()) for line in lines))
 
 
 def parse(value: bytes | None) -> tuple[int, int]:
