@@ -513,11 +513,30 @@ static void notify_open(struct mount *m)
     memory_free(numbers);
 }
 
+/*
+ * Whether the tree has under this name what the kernel has. Invalidating it would detach what is
+ * mounted beneath, and fail getcwd(2) there. A later change queues its own invalidation.
+ */
+static bool is_current_name(struct mount *m, const struct invalidation *item)
+{
+    struct notifier *n = &m->notifier;
+    struct store_attr attr;
+    if (!item->name[0] ||
+        store_lookup(m->store, item->nodeid, item->name, strlen(item->name), &attr) < 0)
+        return false;
+    pthread_mutex_lock(&n->lock);
+    bool is_current =
+        kernel_cache_has_name(&n->cache, (struct kernel_name){item->nodeid, item->name}, attr.ino);
+    pthread_mutex_unlock(&n->lock);
+    return is_current;
+}
+
 /* Under the lock, which it drops meanwhile: takes back what has come together. */
 static void work_off(struct mount *m)
 {
     struct notifier *n = &m->notifier;
     bool everything = n->everything;
+    uint32_t queued = n->count;
     if (everything && n->caches_names)
         kernel_cache_list(&n->cache, append_known, n);
     struct invalidation *items = n->queue;
@@ -529,7 +548,8 @@ static void work_off(struct mount *m)
     n->busy = true;
     pthread_mutex_unlock(&n->lock);
     for (uint32_t i = 0; i < count && !n->closing; i++)
-        notify(m, &items[i]);
+        if (i < queued || !is_current_name(m, &items[i]))
+            notify(m, &items[i]);
     memory_free(items);
     if (everything)
         notify_open(m);

@@ -14,6 +14,8 @@ import time
 import pytest
 
 from cluster import PATIENCE_S, Cluster, Timeout
+from restarts import bind_mount
+from snapshots import OFTEN, fill, pause_for_snapshot
 
 
 @pytest.fixture(scope="module")
@@ -182,3 +184,29 @@ def test_nothing_stale_stays(two):
         else:
             size = os.stat(a.path(path)).st_size
             eventually(lambda: os.stat(b.path(path)).st_size == size)
+
+
+@pytest.mark.long
+def test_working_directories_and_mounts_survive_a_snapshot(cluster):
+    """Installing it invalidates all that the kernel has cached, except the names that still hold."""
+    cluster.start(3, options=[*OFTEN, "-o", "consistency=local"])
+    leader = cluster.leader()
+    lags = cluster.others(leader)[0]
+    for name in "kept", "kept/inner", "replaced":
+        os.mkdir(lags.path(name))
+    lags.write("replaced/old", "")
+    with subprocess.Popen(["cat"], stdin=subprocess.PIPE, cwd=lags.path("kept/inner")) as resident, \
+            tempfile.TemporaryDirectory() as source, bind_mount(source, lags.path("kept/mounted")) as mounted:
+        sent = pause_for_snapshot(lags, leader)
+        os.rename(leader.path("replaced"), leader.path("moved"))
+        os.mkdir(leader.path("replaced"))
+        fill(leader, without=lags, beyond=sent)
+        lags.resume()
+        lags.hear("is installed")
+        eventually(lambda: names(lags, "replaced") == [])
+        lags.write("marker", "old")  # its invalidation is queued behind those of the snapshot
+        assert lags.read("marker") == "old"
+        os.unlink(leader.path("marker"))
+        eventually(lambda: missing(lags.path("marker")))
+        assert os.readlink(f"/proc/{resident.pid}/cwd") == lags.path("kept/inner")
+        assert os.path.ismount(mounted)
