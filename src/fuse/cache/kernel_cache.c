@@ -13,6 +13,7 @@ struct known_name {
     struct known_inode *inode;
     struct list_link of_inode;
     uint64_t dir;
+    bool is_rebound; /* it has taken the place of another inode's */
     char text[];
 };
 
@@ -86,12 +87,13 @@ static void bind_name(struct kernel_cache *cache, struct known_inode *inode,
     size_t bytes = strlen(name.text) + 1;
     if (known && known->inode == inode)
         return;
-    remove_name(cache, known);
+    bool is_rebound = remove_name(cache, known) != NULL;
     if (inode->is_dir) /* the kernel moves a directory's only name */
         remove_names(cache, inode);
     known = memory_zalloc(sizeof(*known) + bytes);
     known->inode = inode;
     known->dir = name.dir;
+    known->is_rebound = is_rebound;
     memcpy(known->text, name.text, bytes);
     map_insert(&cache->names, hash_name(name), &known->link);
     list_push_front(&inode->names, &known->of_inode);
@@ -102,6 +104,12 @@ bool kernel_cache_has_name(const struct kernel_cache *cache, struct kernel_name 
 {
     const struct known_name *known = find_name(cache, name);
     return known && known->inode->link.key == nodeid;
+}
+
+bool kernel_cache_is_sure_of(const struct kernel_cache *cache, struct kernel_name name,
+                             uint64_t nodeid)
+{
+    return kernel_cache_has_name(cache, name, nodeid) && !find_name(cache, name)->is_rebound;
 }
 
 void kernel_cache_unlink(struct kernel_cache *cache, struct kernel_name name)

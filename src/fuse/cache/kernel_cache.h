@@ -52,6 +52,10 @@ uint32_t kernel_cache_type(const struct kernel_cache *cache, uint64_t nodeid); /
 bool kernel_cache_has_name(const struct kernel_cache *cache, struct kernel_name name,
                            uint64_t nodeid);
 
+/* And the name was given for no other inode, in a reply that the kernel may have taken later. */
+bool kernel_cache_is_sure_of(const struct kernel_cache *cache, struct kernel_name name,
+                             uint64_t nodeid);
+
 /* The least recently used inode, which becomes the most recent. There must be one. */
 uint64_t kernel_cache_rotate(struct kernel_cache *cache);
 

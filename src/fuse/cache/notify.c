@@ -521,12 +521,11 @@ static bool is_current_name(struct mount *m, const struct invalidation *item)
 {
     struct notifier *n = &m->notifier;
     struct store_attr attr;
-    if (!item->name[0] ||
-        store_lookup(m->store, item->nodeid, item->name, strlen(item->name), &attr) < 0)
+    if (store_lookup(m->store, item->nodeid, item->name, strlen(item->name), &attr) < 0)
         return false;
     pthread_mutex_lock(&n->lock);
-    bool is_current =
-        kernel_cache_has_name(&n->cache, (struct kernel_name){item->nodeid, item->name}, attr.ino);
+    bool is_current = kernel_cache_is_sure_of(
+        &n->cache, (struct kernel_name){item->nodeid, item->name}, attr.ino);
     pthread_mutex_unlock(&n->lock);
     return is_current;
 }
@@ -548,11 +547,15 @@ static void work_off(struct mount *m)
     n->busy = true;
     pthread_mutex_unlock(&n->lock);
     for (uint32_t i = 0; i < count && !n->closing; i++)
-        if (i < queued || !is_current_name(m, &items[i]))
+        if (i < queued || !items[i].name[0])
             notify(m, &items[i]);
-    memory_free(items);
     if (everything)
         notify_open(m);
+    /* Last, since the check may wait for the disk. */
+    for (uint32_t i = queued; i < count && !n->closing; i++)
+        if (items[i].name[0] && !is_current_name(m, &items[i]))
+            notify(m, &items[i]);
+    memory_free(items);
     pthread_mutex_lock(&n->lock);
     n->busy = false;
     if (n->revocations.invalidated < revoked)

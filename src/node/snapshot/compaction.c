@@ -117,16 +117,23 @@ static uint64_t least_moving_index(struct compaction *c, const struct raft_drive
     return least;
 }
 
-/* Only the leader knows of one. A member with a full disk may evict to install it (rescue.h). */
-static bool member_awaits_snapshot(const struct raft_driver_status *status, uint64_t tree_bytes)
+/* A member that waits for a snapshot. The leader pins the log, and for a sound one throttles. */
+enum waiter { WAITER_NONE, WAITER_FULL, WAITER_SOUND };
+
+/* A full member may evict for its snapshot (rescue.h), but it may also never get the room. */
+static enum waiter snapshot_waiter(const struct raft_driver_status *status, uint64_t tree_bytes)
 {
+    enum waiter waiter = WAITER_NONE;
     for (uint32_t i = 0; i < status->member_count; i++) {
         const struct raft_driver_member_status *m = &status->members[i];
-        bool fits = !m->disk.full || space_could_install(m->report.disk_total_bytes, tree_bytes);
-        if (m->needs_snapshot && fits && (m->up || m->down_ms < ANSWERS_US / 1000))
-            return true;
+        if (!m->needs_snapshot || (!m->up && m->down_ms >= ANSWERS_US / 1000))
+            continue;
+        if (!m->disk.full)
+            return WAITER_SOUND;
+        if (space_could_install(m->report.disk_total_bytes, tree_bytes))
+            waiter = WAITER_FULL;
     }
-    return false;
+    return waiter;
 }
 
 /* The pin stays when a newer snapshot appears, since the member keeps the one it has begun. */
@@ -174,11 +181,13 @@ uint64_t compaction_pump(struct compaction *c, struct raft_driver *driver,
     uint64_t replayed = raft_driver_catching_up_index(driver);
     uint64_t old = last_old(c, applied);
     bool too_large = log_bytes >= c->share_bytes;
-    bool awaited = !needs->needs_room && member_awaits_snapshot(status, needs->tree_bytes);
-    c->pinned_index = awaited ? next_pin(c->pinned_index, status->base_index, needs) : 0;
+    enum waiter waiter =
+        needs->needs_room ? WAITER_NONE : snapshot_waiter(status, needs->tree_bytes);
+    c->pinned_index =
+        waiter != WAITER_NONE ? next_pin(c->pinned_index, status->base_index, needs) : 0;
     bool replays = replayed > 0 && replayed < old; /* a new leader assumes 0 of every member */
-    raft_driver_throttle(driver, (c->pinned_index && log_bytes >= c->share_bytes / 2) ||
-                                     (replays && too_large));
+    bool is_tight = waiter == WAITER_SOUND && c->pinned_index && log_bytes >= c->share_bytes / 2;
+    raft_driver_throttle(driver, is_tight || (replays && too_large));
     if (too_large || needs->needs_room)
         old = max_of(old, raft_driver_log_old_index(driver));
     uint64_t index = min_of(old, needs->durable_index);

@@ -303,6 +303,7 @@ static void a_member_that_evicts_for_the_snapshot_gets_a_pin(void **state)
     world.is_full = true;
     world.disk_bytes = 4 * world.tree_bytes;
     assert_int_equal(cut_after(0, 200000), 2000);
+    assert_false(world.throttles); /* other programs' files may keep its disk full for ever */
 }
 
 static void a_new_leader_throttles_for_no_member_that_it_has_not_heard(void **state)
