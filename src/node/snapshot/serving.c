@@ -4,7 +4,6 @@
 #include <errno.h>
 #include <pthread.h>
 #include <string.h>
-#include <sys/resource.h>
 
 #include "base/clock.h"
 #include "base/memory.h"
@@ -12,7 +11,6 @@
 #include "store/snapshot/snapshot_source.h"
 
 enum {
-    NICENESS = 10,
     SOURCES = 4, /* held open at a time; more members than that rarely need different ones */
     PINNED_US = 60 * 1000 * 1000,
 };
@@ -191,8 +189,6 @@ static void wait_for_ask(struct serving *s)
 static void *serving_thread(void *arg)
 {
     struct serving *s = arg;
-    /* Linux has a priority for each thread; one that is refused changes nothing. */
-    (void)setpriority(PRIO_PROCESS, 0, NICENESS);
     pthread_mutex_lock(&s->lock);
     while (!s->closing) {
         struct slot *slot = next_asked(s);

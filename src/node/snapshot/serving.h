@@ -6,8 +6,7 @@
  * more costs nothing. A snapshot that was asked for within the last minute is held open: it can be
  * read to its end though newer ones have pushed it out of the directory.
  *
- * Threads: one of its own, of low priority, reads and checks the pages; all functions are the
- * loop's.
+ * Threads: one of its own reads and checks the pages; all functions are the loop's.
  */
 #ifndef RAFTFS_NODE_SNAPSHOT_SERVING_H
 #define RAFTFS_NODE_SNAPSHOT_SERVING_H

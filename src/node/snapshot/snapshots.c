@@ -6,7 +6,6 @@
 #include <pthread.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/resource.h>
 #include <unistd.h>
 
 #include "base/clock.h"
@@ -20,7 +19,6 @@
 #include "store/snapshot/snapshot_dir.h"
 
 enum {
-    NICENESS = 10,
     RETRY_S = 5, /* after one that failed, unless one is ordered */
     WATCH_S = 1, /* with -o keep: how often clock and disk are looked at */
 };
@@ -215,8 +213,6 @@ static void wait_for_work(struct snapshots *s)
 static void *snapshot_thread(void *arg)
 {
     struct snapshots *s = arg;
-    /* Linux has a priority for each thread; one that is refused changes nothing. */
-    (void)setpriority(PRIO_PROCESS, 0, NICENESS);
     pthread_mutex_lock(&s->lock);
     while (!s->closing) {
         if (s->arrived)

@@ -11,7 +11,8 @@
  * some are kept) and something has changed, and kept ones go, the oldest first, before the disk is
  * so full that the node would have to save on anything else.
  *
- * Threads: one of its own, of low priority, takes them. snapshots_stop() any; all else the loop's.
+ * Threads: one of its own takes them, at normal priority: on busy processors a lower one would let
+ * the log outgrow every snapshot. snapshots_stop() any; all else the loop's.
  */
 #ifndef RAFTFS_NODE_SNAPSHOT_SNAPSHOTS_H
 #define RAFTFS_NODE_SNAPSHOT_SNAPSHOTS_H
