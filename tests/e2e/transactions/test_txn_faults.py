@@ -202,7 +202,7 @@ def test_full_disks_take_gets_and_deletes(cluster):
         node.wait_level()
         commit(node.mount, "put a 1", "put b 2")
         disk.fill()
-        errors = (attempt(node.mount, f"put big {'x' * (MIB - 100)}").error for _ in range(64))
+        errors = (attempt(node.mount, f"put big{i} {'x' * (MIB - 100)}").error for i in range(64))
         assert next(filter(None, errors)) == "ENOSPC"
         assert commit(node.mount, "if a equals 1", "delete a", "get b").values() == {"b": b"2"}
 
