@@ -14,6 +14,7 @@ from snapshots import files
 
 
 def count_rows(node, *tables):
+    os.listdir(node.mount)  # a snapshot holds only what its node has applied, and a read waits for that
     node.write(".raft/snapshot", "now")
     newest = max(files(node), key=lambda name: int(name[:-3].split("-")[1]))
     uri = f"file:{node.data}/snapshots/{newest}?immutable=1"

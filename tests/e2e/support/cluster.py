@@ -182,16 +182,16 @@ class Node:
         self.process.kill()
         self.reap()
 
-    def stop(self):
+    def stop(self, patience_s=PATIENCE_S):
         """SIGTERM; the exit status must be 0."""
         self.process.terminate()
-        status = self.reap()
+        status = self.reap(patience_s)
         assert status == 0, f"{self.name} exits {status}: {self.lines}"
 
-    def reap(self):
+    def reap(self, patience_s=PATIENCE_S):
         process, self.process = self.process, None
         try:
-            status = process.wait(PATIENCE_S)
+            status = process.wait(patience_s)
         except subprocess.TimeoutExpired:
             process.kill()
             raise Timeout(f"{self.name} does not end: {self.lines}") from None
@@ -449,7 +449,8 @@ class Cluster:
                 continue
             try:
                 node.resume()
-                node.stop()
+                # The last ones have no quorum, and a pending change waits out -o timeout, often PATIENCE_S.
+                node.stop(2 * PATIENCE_S)
             except AssertionError as e:
                 problems.append(str(e))
         for node in self.nodes:
