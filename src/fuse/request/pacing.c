@@ -32,6 +32,8 @@ bool pacing_is_large(const struct mount *m, uint64_t bytes)
 
 uint64_t pacing_charge(struct mount *m, uint64_t sent_us)
 {
+    if (!m->backend->bulk_contention)
+        return 0;
     return bulk_meter_land(&m->pacing.meter, sent_us, contention_of(m), clock_mono_us());
 }
 
