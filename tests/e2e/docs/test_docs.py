@@ -539,12 +539,9 @@ SCRIPTS = {
     "docs/consul.md": {
         "Requests": ONE + """
             await "feature_level: [3-9]"
-            token=0123456789abcdef
-            echo "$token rw app" >tokens
-            raftfs-http -m /mnt/raft -tokens tokens &
-            curl -f --retry 30 --retry-connrefused http://127.0.0.1:8500/health
-            {
             BLOCK 0
+            {
+            BLOCK 1
             } >reply
             grep true5432 reply
             grep '"Value": "NTQzMg=="' reply
@@ -755,15 +752,18 @@ SCRIPTS = {
             await "feature_level: [2-9]"
             mkdir app
             cd app
-            count() {
+            echo port=5432 >config
             BLOCK 0
+            grep -x port=5433 config
+            count() {
+            BLOCK 1
             }
             for k in 1 2 3 4 5 6 7 8; do count & pid[k]=$!; done
             wait "${pid[@]}"
             grep -x 8 counter
-            BLOCK 1
-            grep -x 5433 port
             BLOCK 2
+            grep -x 5433 port
+            BLOCK 3
             grep "$(hostname)" owner
             """,
         "Replacing a certificate": IN_MOUNT + """
@@ -786,7 +786,7 @@ SCRIPTS = {
             """,
         "Files that expire": IN_MOUNT + """
             BLOCK 0
-            getfattr -n user.raftfs.ttl key
+            BLOCK 1
             """,
         "Service discovery": IN_MOUNT + """
             BLOCK 0
