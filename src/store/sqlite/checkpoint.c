@@ -97,6 +97,7 @@ struct checkpoint {
     bool second;       /* the next round is that */
     bool started_over; /* the log, since the last round began */
     bool running;
+    unsigned waiters;            /* threads in await_progress() */
     struct list shadow_requests; /* that wait for the next round */
     unsigned shadow_count;       /* requested or started */
     bool freed;                  /* pages were, which the disk has not got back yet */
@@ -348,16 +349,21 @@ static void give_back(struct checkpoint *c)
         thread_wait_until(&c->changed, &c->lock, clock_mono_us() + pause_ms * 1000);
 }
 
+/*
+ * Rounds that are not due let waiting threads go first. A full disk asks for one at every tick, and
+ * each may fail only after seconds: the thread would go from one to the next without a pause.
+ */
 static void *checkpoint_main(void *arg)
 {
     struct checkpoint *c = arg;
     pthread_mutex_lock(&c->lock);
     while (!c->closing) {
+        bool is_free = !c->running && c->waiters == 0; /* checkpoint_all() runs rounds too */
         if (c->due)
             run_due(c);
-        else if (!list_is_empty(&c->shadow_requests) && !c->running) /* by checkpoint_all() */
+        else if (is_free && !list_is_empty(&c->shadow_requests))
             run_for_shadows(c);
-        else if (c->freed && c->shadow_count == 0 && !c->running)
+        else if (is_free && c->freed && c->shadow_count == 0)
             give_back(c);
         else
             pthread_cond_wait(&c->changed, &c->lock);
@@ -499,15 +505,24 @@ static bool is_ahead(const struct checkpoint *c, int pages)
     return pages - done > c->max_pages - pages;
 }
 
+/* Until a round has advanced or ended. Under the lock, which it gives up meanwhile. */
+static void await_progress(struct checkpoint *c)
+{
+    c->pace.urgent = true;
+    c->waiters++;
+    pthread_cond_wait(&c->changed, &c->lock);
+    c->waiters--;
+    if (!c->due && !c->running)
+        pthread_cond_broadcast(&c->changed); /* the thread may have stood back */
+}
+
 /* Under the lock, which it gives up meanwhile. */
 static void throttle(struct checkpoint *c, int pages)
 {
     bool to_the_end = pages >= c->max_pages || (c->due && c->second);
     c->pace.hurry = to_the_end;
-    while ((c->due || c->running) && (to_the_end || is_ahead(c, pages))) {
-        c->pace.urgent = true;
-        pthread_cond_wait(&c->changed, &c->lock);
-    }
+    while ((c->due || c->running) && (to_the_end || is_ahead(c, pages)))
+        await_progress(c);
     c->pace.hurry = false;
 }
 
@@ -533,7 +548,8 @@ void checkpoint_grown(struct checkpoint *c, int pages)
     pthread_mutex_lock(&c->lock);
     if (started_over)
         start_over(c);
-    if ((pages >= c->from_pages || is_wanted) && !c->running)
+    /* A running round may have begun before this batch, and then the log cannot start over. */
+    if ((pages >= c->from_pages || is_wanted) && (!c->running || pages >= c->max_pages))
         make_due(c, pages);
     if (pages >= CHECKPOINT_PAGES + GENTLE_PAGES)
         c->pace.gentle = false;
@@ -588,10 +604,8 @@ static int run_now(struct checkpoint *c, int mode)
     pthread_mutex_lock(&c->lock);
     c->pace.gentle = false;
     c->pace.hurry = true;
-    while (c->due || c->running) {
-        c->pace.urgent = true;
-        pthread_cond_wait(&c->changed, &c->lock);
-    }
+    while (c->due || c->running)
+        await_progress(c);
     c->pace.hurry = false;
     c->running = true; /* the connection is ours */
     pthread_mutex_unlock(&c->lock);
