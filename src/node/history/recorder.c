@@ -244,13 +244,19 @@ static bool flush(struct recorder *r, uint64_t index)
     return check_archive(r);
 }
 
+/* Under the lock. A query flushes for itself, and flushes without a pause would starve it. */
+static uint64_t next_flush_us(const struct recorder *r)
+{
+    return r->flush_us && r->queries == 0 ? r->flush_us : UINT64_MAX;
+}
+
 static void *run(void *arg)
 {
     struct recorder *r = arg;
     for (bool closing = false; !closing;) {
         pthread_mutex_lock(&r->lock);
-        while (!r->closing && (!r->flush_us || clock_mono_us() < r->flush_us))
-            thread_wait_until(&r->changed, &r->lock, r->flush_us ? r->flush_us : UINT64_MAX);
+        while (!r->closing && clock_mono_us() < next_flush_us(r))
+            thread_wait_until(&r->changed, &r->lock, next_flush_us(r));
         closing = r->closing;
         pthread_mutex_unlock(&r->lock);
         pthread_mutex_lock(&r->archive_lock);
@@ -291,6 +297,7 @@ static void count_query(struct recorder *r, int change)
     pthread_mutex_lock(&r->lock);
     r->queries += change;
     r->archive.pace.hurry = true;
+    pthread_cond_signal(&r->changed);
     pthread_mutex_unlock(&r->lock);
 }
 
