@@ -107,6 +107,7 @@ static int pin(struct serving *s, const struct raft_net_snapshot_ask *ask, struc
         }
     }
     p->used_us = clock_mono_us();
+    unpin_unused(s, p->used_us); /* a deleted one keeps its disk space while others are served */
     *out = p;
     return 0;
 }

@@ -9,6 +9,7 @@
 #include <stdint.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include <cmocka.h>
@@ -35,7 +36,17 @@ static struct buf *sent_data;
 static uint64_t missing;
 static uint32_t damaged;
 
+static atomic_int skipped_s;
+
 /* ---- What it calls ---- */
+
+int clock_gettime(clockid_t id, struct timespec *t)
+{
+    int status = (int)syscall(SYS_clock_gettime, id, t);
+    if (id == CLOCK_MONOTONIC)
+        t->tv_sec += skipped_s;
+    return status;
+}
 
 bool raft_driver_snapshot_piece(struct raft_driver *d, raft_id to,
                                 const struct raft_net_snapshot_piece *piece, struct buf *data)
@@ -198,6 +209,23 @@ static void one_that_is_asked_for_stays(void **state)
     assert_true(sent.index > old.index);
 }
 
+static void a_deleted_one_is_closed_while_another_is_served(void **state)
+{
+    (void)state;
+    char path[512];
+    struct snapshot old = take();
+    get(old.id, old.index, 0);
+    do_put(STORE_ROOT_INO, "k", "v");
+    struct snapshot new = take();
+    snprintf(path, sizeof(path), "%s/%s", dir, old.name);
+    assert_int_equal(unlink(path), 0);
+    skipped_s = 61;
+    get(new.id, new.index, 0);
+    get(old.id, old.index, 0);
+    skipped_s = 0;
+    assert_int_equal(sent.status, -ENOENT);
+}
+
 static void what_is_not_here_is_refused(void **state)
 {
     (void)state;
@@ -264,6 +292,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(the_newest_comes_in_pieces),
         TEST(one_that_is_asked_for_stays),
+        TEST(a_deleted_one_is_closed_while_another_is_served),
         TEST(what_is_not_here_is_refused),
         TEST(a_damaged_one_stays_here),
         TEST(a_newer_ask_takes_the_place_of_the_last),
