@@ -56,6 +56,39 @@ static int report(const struct job *job, const char *what, int error)
     return ctl_fail(keys_exit_status(error, job->reply.read_only), "%s: %s", what, job->reply.why);
 }
 
+/* The first of the key's directories that is something else: its mode, or 0 if there is none. */
+static mode_t find_obstacle(int mount_fd, const char *key, char path[CTL_PATH_BYTES])
+{
+    struct stat st;
+    key += strspn(key, "/");
+    for (const char *slash = key; (slash = strchr(slash, '/')); slash++) {
+        if (snprintf(path, CTL_PATH_BYTES, "%.*s", (int)(slash - key), key) >= CTL_PATH_BYTES ||
+            fstatat(mount_fd, path, &st, AT_SYMLINK_NOFOLLOW) < 0)
+            break;
+        if (!S_ISDIR(st.st_mode))
+            return st.st_mode;
+    }
+    return 0;
+}
+
+/*
+ * For a transaction on the keys among the arguments; several have a line each. The node names the
+ * whole path of the line that failed, and `mkdirs` of a file fails with EEXIST. This names the
+ * component that is in the way, unless that has changed since.
+ */
+static int report_key(const struct job *job, size_t key_count, int error)
+{
+    char path[CTL_PATH_BYTES];
+    const char *command = job->ctl->command;
+    size_t i = key_count == 1 ? 0 : (size_t)job->reply.line - 1;
+    bool is_blocked = i < key_count && (error == -ENOTDIR || error == -EEXIST || error == -ELOOP);
+    mode_t mode = is_blocked ? find_obstacle(job->mount_fd, job->ctl->args[i], path) : 0;
+    if (mode == 0)
+        return report(job, command, error);
+    return ctl_fail(CTL_FAILED, "%s: %s: %s", command, paths_shown(path),
+                    S_ISLNK(mode) ? "symbolic links are not followed" : strerror(ENOTDIR));
+}
+
 /* The first `key_count` arguments are keys. */
 static int run_job(const struct ctl *ctl, size_t key_count, enum path_use use,
                    int (*run)(struct job *job))
@@ -121,7 +154,7 @@ static int get(struct job *job)
     int error = txn_run(job->mount_fd, &job->script, &job->reply);
     int status = error == -E2BIG ? get_large(job, &error) : CTL_DONE;
     if (status != CTL_DONE || error)
-        return status != CTL_DONE ? status : report(job, "get", error);
+        return status != CTL_DONE ? status : report_key(job, count_arguments(job->ctl), error);
     if (job->ctl->json)
         results_print_json(&job->reply, 0);
     else if (!results_print_values(&job->reply, job->ctl->args[1] || isatty(STDOUT_FILENO)))
@@ -273,7 +306,7 @@ static int put(struct job *job)
     if (error == -ENOENT && job->reply.line == line && !ctl->parents)
         return ctl_fail(CTL_FAILED, "put: %s; -p creates missing directories", job->reply.why);
     if (error)
-        return report(job, "put", error);
+        return report_key(job, 1, error);
     if (ctl->json)
         results_print_json(&job->reply, txn_put_revision(&job->reply, line));
     return CTL_DONE;
@@ -300,7 +333,7 @@ static int remove_keys(struct job *job)
         txn_line(&job->script, "delete", *key);
     int error = txn_run(job->mount_fd, &job->script, &job->reply);
     if (error)
-        return report(job, "rm", error);
+        return report_key(job, count_arguments(ctl), error);
     if (ctl->json) {
         json_begin_object(NULL);
         json_add_number("index", job->reply.index);

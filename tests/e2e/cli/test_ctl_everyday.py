@@ -50,6 +50,21 @@ def test_put_into_a_missing_directory_mentions_its_option(node: Node) -> None:
     ctl("-m", node.mount, "put", "-p", "a/b", "c")
 
 
+def test_what_is_in_the_way_of_a_key_is_named(node: Node) -> None:
+    def said(line: str) -> str:
+        return ctl("-m", node.mount, *line.split(), status=1).stderr
+
+    node.shell("mkdir d; echo 1 >d/file; echo 1 >other; ln -s . d/link")
+    for line in "put -p {} v", "put -p {} v --if-absent --ttl 1h", "put {} v", "rm {}", "rm other {}":
+        start = f"raftfsctl: {line.split()[0]}"
+        for path, why in ("d/file", "Not a directory"), ("d/link", "symbolic links are not followed"):
+            for key in f"{path}/b", f"{path}/b/c":
+                assert said(line.format(key)) == f"{start}: {path}: {why}\n"
+    assert "get: d/link: symbolic links" in said("get other d/link/file")
+    assert "no such key" in said("get d/file/b")
+    assert node.read("d/file") == node.read("other") == "1\n"
+
+
 def test_a_script_can_repeat_volume_create(node: Node) -> None:
     def volume(*args: str, status: int = 0) -> "subprocess.CompletedProcess[str]":
         return ctl("-m", node.mount, "-o", "json", "volume", *args, status=status)
