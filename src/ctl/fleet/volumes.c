@@ -42,7 +42,8 @@ int ctl_check_volume(const struct ctl *ctl)
     if (!lists && !takes_quotas && strcmp(action, "remove") != 0)
         return ctl_fail(CTL_USAGE, "volume %s: use create, list, set or remove", action);
     if (lists ? ctl->args[0] && ctl->args[1] : !ctl->args[1] || ctl->args[2])
-        return ctl_fail(CTL_USAGE, "usage: volume %s%s%s", action, lists ? "" : " PATH",
+        return ctl_fail(CTL_USAGE, "usage: volume %s%s%s%s", action, lists ? "" : " PATH",
+                        takes_quotas && !sets ? " [--if-absent]" : "",
                         takes_quotas ? " [--quota SIZE] [--files N] [--symlinks inside|any]" : "");
     bool has_options = ctl->quota || ctl->files || ctl->symlinks;
     if (!takes_quotas && has_options)

@@ -40,6 +40,7 @@ def node(cluster: Cluster) -> Node:
     ("health", "raftfsctl status"), ("endpoint health", "raftfsctl status"), ("leader", "lead NAME"),
     ("move-leader n", "lead NAME"), ("restore", "creates a new cluster"),
     ("version", "raftfsctl --version"), ("lead", "missing argument NAME"),
+    ("volume create", "create PATH [--if-absent] [--quota"), ("volume set", "set PATH [--quota"),
     ("sync", "missing argument SRC DEST"), ("sync conf", "missing argument DEST")])
 def test_a_wrong_command_is_answered_with_the_right_one(line: str, said: str) -> None:
     assert said in ctl(*line.split(), status=2).stderr
