@@ -236,6 +236,10 @@ static int compare(const struct history_path *h, struct past *past, struct past_
         add_versions(entry->path, &entry->version, &now.version);
     else if (status == CTL_DONE && entry->kind != PAST_MISSING)
         status = print_difference(past, entry->path, &entry->version, &now.version);
+    if (status == CTL_DONE && entry == past->entries && entry->kind == PAST_ABSENT &&
+        now.version.mode == 0)
+        ctl_fail(CTL_DONE, "diff %s: it does not exist, and did not at index %" PRIu64 " either",
+                 history_shown(entry->path), past->index);
     array_free(&now.xattrs);
     txn_reply_free(&now.reply);
     if (status == CTL_DONE && (h->ctl->last || h->ctl->to) && S_ISDIR(now.version.mode) &&

@@ -342,7 +342,7 @@ static int report_outcome(const struct undo *u)
     else if (u->deploy.change_count == 0 && !u->missing && is_absent)
         ctl_fail(CTL_DONE,
                  "undo %s: nothing was restored: it did not exist at index %" PRIu64 " either. "
-                 "If it was created later, give --to an index from raftfsctl log",
+                 "Check the name; if it was created later, give --to an index from raftfsctl log",
                  history_shown(u->history.path), u->past.index);
     else if (u->deploy.change_count == 0 && !u->missing)
         ctl_fail(CTL_DONE, "undo %s: nothing to do: it is as it was at index %" PRIu64,

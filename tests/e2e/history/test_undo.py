@@ -97,6 +97,18 @@ def test_a_moment_before_the_deleted_directory_was_created(pair):
     assert a.read("young/f") == "1\n"
 
 
+def test_a_path_that_exists_neither_then_nor_now_is_said_to_be_absent(pair):
+    """It may be mistyped. But it is as it was, so scripts go on."""
+    a, b = pair
+    shell(a, "mkdir typing; echo 1 >typing/same")
+    then = index(a)
+    for command in "undo", "diff":
+        r = ctl(b, command, "typing/smae", "--to", then)
+        assert r.stdout == "" and f"at index {then} either" in r.stderr
+        r = ctl(b, command, "typing/same", "--to", then)
+        assert r.stdout == "" and "either" not in r.stderr
+
+
 def test_directories_above_come_back_with_their_permissions(pair):
     a, b = pair
     shell(a, "mkdir -p up/private/keys; cd up; echo 1 >private/keys/f; chmod 2750 private;"
