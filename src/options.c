@@ -422,8 +422,25 @@ static int set_data(struct options *o)
 }
 
 /* After set_data(). */
+/* What to run instead, if the word was meant as a command. A directory of that name is mounted. */
+static const char *command_meant_by(const char *word)
+{
+    static const char *const commands[][2] = {
+        {"help", "raftfs --help"},        {"version", "raftfs --version"},
+        {"status", "raftfsctl status"},   {"health", "raftfsctl status"},
+        {"members", "raftfsctl members"}, {"restart", "raftfsctl restart"}};
+    for (size_t i = 0; i < sizeof(commands) / sizeof(commands[0]); i++)
+        if (strcmp(word, commands[i][0]) == 0 && access(word, F_OK) < 0 && errno == ENOENT)
+            return commands[i][1];
+    return NULL;
+}
+
 static int set_mountpoint(struct options *o, const char *mountpoint)
 {
+    const char *command = command_meant_by(mountpoint);
+    if (command)
+        return fail(OPTIONS_FAILED, "'%s' is neither a command nor a directory to mount on: run %s",
+                    mountpoint, command);
     if (*mountpoint == '\0')
         return fail(OPTIONS_USAGE, "the mount point must be a directory, not ''");
     int status = absolute_path(mountpoint, mount_path);

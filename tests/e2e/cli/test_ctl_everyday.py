@@ -3,11 +3,12 @@
 import json
 import os
 import subprocess
+import tempfile
 from typing import Any
 
 import pytest
 
-from cluster import PATIENCE_S, Cluster, Node
+from cluster import PATIENCE_S, RAFTFS, Cluster, Node
 from commands import CTL
 
 
@@ -44,6 +45,14 @@ def node(cluster: Cluster) -> Node:
     ("sync", "missing argument SRC DEST"), ("sync conf", "missing argument DEST")])
 def test_a_wrong_command_is_answered_with_the_right_one(line: str, said: str) -> None:
     assert said in ctl(*line.split(), status=2).stderr
+
+
+@pytest.mark.needs_no_mount
+@pytest.mark.parametrize("word, meant", [("status", "raftfsctl status"), ("version", "raftfs --version")])
+def test_a_command_given_to_the_daemon_is_answered_with_the_right_one(word: str, meant: str) -> None:
+    with tempfile.TemporaryDirectory() as empty:
+        r = subprocess.run([RAFTFS, word], cwd=empty, capture_output=True, text=True)
+    assert r.returncode == 1 and f"run {meant}" in r.stderr and "mkdir" not in r.stderr
 
 
 def test_put_into_a_missing_directory_mentions_its_option(node: Node) -> None:
