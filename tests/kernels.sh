@@ -98,7 +98,8 @@ INIT
     (cd "$tree" && find . | cpio --quiet -o -H newc) >"$work/initrd.cpio"
 }
 
-# boot LOG: succeeds if the job did.
+# boot LOG: succeeds if the job did. With randomized addresses QEMU would translate each program
+# anew at every start, and get slower as the translations pile up.
 boot() {
     rm -f "$work/disk"
     truncate -s 8G "$work/disk"
@@ -107,7 +108,7 @@ boot() {
         qemu-system-x86_64 -accel "${QEMU_ACCEL:-tcg}" -cpu max -smp 2 -m 3G -nodefaults -no-reboot \
         -display none -serial stdio -nic none \
         -kernel "$root/boot/vmlinuz-$release" -initrd "$work/initrd.cpio" \
-        -append "console=ttyS0 quiet panic=-1 mitigations=off" \
+        -append "console=ttyS0 quiet panic=-1 mitigations=off norandmaps" \
         -drive "file=$work/disk,format=raw,if=virtio,cache=unsafe" \
         -virtfs local,path=/,mount_tag=host,security_model=none,readonly=on,multidevs=remap \
         -virtfs local,path=$results,mount_tag=results,security_model=none \
