@@ -64,7 +64,7 @@ static void narrow_leader(struct sim_world *w, uint64_t seed)
     sim_links_pass(w, 9 * SECOND);
     struct sim_slot *next = sim_some_leader(w);
     expect(w, next && next != old, "a leader whose entries are dropped is not replaced");
-    if (w->failed)
+    if (!next || w->failed)
         return;
     propose_large(w, next);
     expect_same_leader(w, next, 60, "a leader has stepped down for one starved follower");

@@ -64,7 +64,7 @@ void deferred_begin_write(struct request *r, struct command *command, struct def
 {
     struct handle *handle = r->handle;
     *write = (struct deferred_write){.carries = handle->deferred != NULL};
-    if (write->carries)
+    if (handle->deferred)
         carry(handle->deferred, command);
     rewrite_write(r, command);
     write->claims = command->claim != 0;

@@ -394,7 +394,9 @@ void sessions_note_checked(struct server *s, const struct client_check *check)
     struct connection *c = find_session(s, check->lock.session);
     struct credential *credential =
         map_entry(map_find(&s->credentials, check->credential), struct credential, by_id);
-    if (credential && credential->lock_checks > 0)
+    if (!credential)
+        return;
+    if (credential->lock_checks > 0)
         credential->lock_checks--;
     if (check->status < 0 || !c || c->credential != credential || link_is_blocked(&c->link))
         return;
