@@ -30,6 +30,8 @@ ALLOWANCES = {
                "change nothing, and neither may its open(2) then.",
     "refusal": "posix.md: if the first write fails for lack of space, close(2) drops the truncation or "
                "creation.",
+    "revocation": "consistency.md: with consistency=local, a read by another user than the owner may fail "
+                  "with ESTALE while a change of permissions arrives.",
 }
 
 
@@ -180,6 +182,7 @@ class Model:
 
     def __init__(self, case: Case, allowed: frozenset[str]) -> None:
         self.allowed = allowed
+        self.is_local = case.has("local")
         # Behind another rewrite a command is put off, or lands only to be queued, before it times out.
         self.is_contended = sum("t" in c.flags or "x" in c.flags or c.kind == "ftruncate"
                                 for c in case.calls()) > 1
@@ -231,6 +234,14 @@ class Model:
             yield from [(w, None)] if w.is_synced(call.process, number) else []
         elif all(d.failure for d in w.pending_in(call.process, number)):
             yield w, w.files[number].data
+            if self.may_be_revoked(w, call.process, number):
+                yield w, "ESTALE"
+
+    def may_be_revoked(self, w: World, process: str, number: int) -> bool:
+        file = w.files[number]
+        had_chmod = file.mode != self.new_mode or not w.writable
+        return ("revocation" in self.allowed and self.is_local and is_at_home(process) and
+                UIDS[process] != file.uid and had_chmod)
 
     def use_name(self, w: World, call: Call) -> Outcomes:
         if any(d.pending == "creation" and not d.failure for d in w.pending_beside(call.process)):
@@ -382,8 +393,10 @@ def explains(case: Case, history: list[Event], tree: dict[str, object], allowed:
     return False
 
 
-def leaves_truncation(call: Call) -> bool:
+def leaves_truncation(case: Case, call: Call) -> bool:
     """Whether the call is no reason to commit A's."""
+    if (call.process, call.kind) == ("B", "release") and "A.release" in case.steps:
+        return False  # A has opened under B's lock, and has the locked file open: it is no stranger
     return call.kind in ("lock", "sync_dir", "syncfs", "idle", "stop") or (
         call.process != "A" and call.kind in ("unlock", "release", "sync_file", "stat", "read"))
 
@@ -393,7 +406,7 @@ def strangers_find_old_value(case: Case, history: list[Event]) -> bool:
     first, *events = sorted((e for e in history if e.call.kind != "lock"), key=lambda e: e.start)
     if not case.has("old") or "w" not in first.call.flags:
         return True
-    quiet = list(itertools.takewhile(lambda e: leaves_truncation(e.call), events))
+    quiet = list(itertools.takewhile(lambda e: leaves_truncation(case, e.call), events))
     end = min((e.start for e in events[len(quiet):]), default=float("inf"))
     return all(e.result == OLD_VALUE if e.call.kind == "read" else
                isinstance(e.result, tuple) and e.result[0] == len(OLD_VALUE)

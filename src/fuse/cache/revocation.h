@@ -17,6 +17,9 @@
  *     READ           fails with ESTALE if the file was opened just before this replica learned of
  *                    the revocation, and has been written since; not with CAP_DAC_OVERRIDE
  *
+ * A chmod that only adds bits counts too. Added sticky and set-ID bits restrict access, and a reply
+ * with the wider mode may be on its way to the kernel when the next chmod takes it back.
+ *
  * Callers in other PID namespaces have no thread ID, so the open that ends a walk cannot be told
  * from their others. A *rewalk* is therefore recorded by user and inode. Once a LOOKUP has found
  * the inode again, the next open counts as checked, and so do all until the next revocation.

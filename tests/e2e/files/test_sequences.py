@@ -30,6 +30,8 @@ ONCE_WRONG = [
     # A stranger's unlock emptied the file.
     "linearizable,plain,old,wct B.unlock",
     "linearizable,plain,old,wct B.release",
+    # The oracle took a program that has the locked file open for a stranger.
+    "linearizable,acl,old,wcta B.release B.read A.release",
     # An fsync(2) left the change pending.
     "linearizable,plain,old,wcta A.sync_file",
     "linearizable,plain,old,wct A.open:w A.fsync",
