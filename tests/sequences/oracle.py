@@ -413,12 +413,19 @@ def strangers_find_old_value(case: Case, history: list[Event]) -> bool:
                for e in quiet if e.call.kind in ("stat", "read") and e.end < end)
 
 
+def is_stale_without_a_race(history: list[Event]) -> bool:
+    """A node catches up before each call, so only a chmod that overlaps a read can revoke it."""
+    chmods = [e for e in history if e.call.kind in ("chmod", "chmod_dir") and e.result is None]
+    return any(e.result == "ESTALE" and not any(c.start < e.end and e.start < c.end for c in chmods)
+               for e in history)
+
+
 def needed_allowances(case: Case, history: list[Event], tree: dict[str, object]) -> frozenset[str] | None:
     """A minimal set, or None if all of them together do not explain the history."""
     needed = frozenset(ALLOWANCES)
     if explains(case, history, tree, frozenset()):
         return frozenset()
-    if not explains(case, history, tree, needed):
+    if is_stale_without_a_race(history) or not explains(case, history, tree, needed):
         return None
     for name in reversed(ALLOWANCES):
         if explains(case, history, tree, needed - {name}):
