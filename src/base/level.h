@@ -11,9 +11,10 @@
  * level 3 with 0.3.0, level 4 with 0.4.0 and level 5 with 0.5.0. docs/design/formats.md has the
  * table of formats.
  *
- * The level is part of the replicated configuration (struct raft_config). It starts at 0, and the
- * leader raises it, permanently, once every member has announced a release that supports the
- * next one. A rule that a level changes asks for the level in force where it is applied:
+ * The level is part of the replicated configuration (struct raft_config). A new cluster has the
+ * highest that its founders support. The leader raises it, permanently, once every member has
+ * announced a release that supports the next one. A rule that a level changes asks for the level in
+ * force where it is applied:
  *
  *     if (t->level >= LEVEL_LOCKS)
  */

@@ -282,6 +282,7 @@ static size_t backend_metrics_text(void *ctx, const struct op_stats *op_stats, c
                                     .healthy = strcmp(health, "ok") == 0,
                                     .falls_back = backend_fallback(n) == BACKEND_FALLBACK_ACTIVE,
                                     .stalls = progress_watch_stalls(n, raft),
+                                    .level = store_level(n->store),
                                     .uptime_ms = (clock_mono_us() - n->started_us) / 1000,
                                     .log_bytes = raft_driver_log_bytes(n->driver),
                                     .disk = disk_space(n->dir.path),

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "base/array.h"
+#include "base/level.h"
 #include "fuse/file/propose.h"
 #include "fuse/special/fleet_text.h"
 #include "fuse/special/special.h"
@@ -117,9 +118,11 @@ void fleet_file_write(fuse_req_t req, uint64_t nodeid, const char *data, size_t 
     op->file = handle_of(req, fi);
     r->bytes = bytes;
     special_set_text(op->file, "", 0);
-    if (nodeid == SPECIAL_VOLUMES ? fleet_text_parse_volume(&op->parsed, data, bytes, why)
-                                  : fleet_text_parse_client(&op->parsed, data, bytes, why))
-        request_look(r, send_command); /* a node that has just started may not know the level */
-    else
+    if (!(nodeid == SPECIAL_VOLUMES ? fleet_text_parse_volume(&op->parsed, data, bytes, why)
+                                    : fleet_text_parse_client(&op->parsed, data, bytes, why)))
         refuse(r, -EINVAL, why);
+    else if (store_level(r->mount->store) < LEVEL_VOLUMES)
+        request_confirm(r, send_command); /* this replica may only be lagging */
+    else
+        request_look(r, send_command);
 }

@@ -477,7 +477,7 @@ void txn_commit_start(struct request *r, struct txn_text *text, txn_succeeded_fn
         ask_rights(r);
     } else {
         r->unreached = fail_without_quorum;
-        request_look(r, check_level); /* this replica may only be lagging */
+        request_confirm(r, check_level); /* this replica may only be lagging */
     }
 }
 

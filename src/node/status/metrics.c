@@ -36,7 +36,7 @@ static void add_consensus(struct metrics_page *p, const struct metrics_source *s
         {"commit_index", "gauge", "Index of the last committed entry.", raft->commit_index},
         {"applied_index", "gauge", "Index of the last applied entry.", s->store->applied_index},
         {"snapshot_index", "gauge", "Index of the newest snapshot.", s->snapshot->index},
-        {"feature_level", "gauge", "Feature level of the cluster.", raft->level},
+        {"feature_level", "gauge", "Feature level of the cluster.", s->level},
         {"refused_connections_total", "counter",
          "Connections refused because the peer was not admitted.", raft->refusals},
         {"bad_inputs_total", "counter", "Connections closed because of malformed input.",

@@ -31,6 +31,7 @@ struct metrics_source {
     bool healthy;
     bool falls_back;
     uint8_t stalls; /* enum raft_stall */
+    uint32_t level; /* as applied */
     uint64_t uptime_ms;
     uint64_t log_bytes;
     struct disk_space disk;  /* of the data directory */

@@ -180,7 +180,7 @@ size_t status_format(const struct status_source *source, char *out, size_t out_b
     text_add(&t, "fingerprint: %016" PRIx64 "\n", source->store->fingerprint);
     text_add(&t, "uptime_ms: %" PRIu64 "\n", source->uptime_ms);
     text_add(&t, "health: %s\n", source->health);
-    text_add(&t, "feature_level: %u\n", raft->level);
+    text_add(&t, "feature_level: %u\n", store_level(source->replica));
     text_add(&t, "access: %s\n", source->access);
     text_add(&t, "lock_lease_ms: %" PRIu32 "\n", source->lock_lease_ms);
     add_scrub(&t, &source->scrub);
