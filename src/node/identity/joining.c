@@ -118,11 +118,13 @@ static void known_addresses(const struct raft_driver_status *status, raft_id sel
 
 /*
  * A configuration that is not known to be committed may yet be replaced by one without this node:
- * then it has to ask on. A member that asks is told at once that it is one.
+ * then it has to ask on. A member that asks is told at once that it is one. A sole member, as after
+ * --recover, commits its configuration alone.
  */
 static bool on_file(const struct raft_driver_status *status, const struct raft_net_identity *self)
 {
-    for (uint32_t i = 0; status->config_committed && i < status->member_count; i++) {
+    bool is_final = status->config_committed || status->member_count == 1;
+    for (uint32_t i = 0; is_final && i < status->member_count; i++) {
         const struct raft_member *m = &status->members[i].member;
         if (m->id == self->id && strcmp(m->address, self->address) == 0)
             return true;

@@ -26,6 +26,17 @@ def start_alone(node):
     node.wait("to lead alone", lambda s: s["state"] == "leader" and s["quorum"] == "yes 1/1")
 
 
+def test_the_survivor_does_not_ask_the_lost_member_to_admit_it(cluster):
+    cluster.start(2)
+    survivor, lost = cluster.nodes
+    lost.stop()
+    survivor.stop()
+    assert recover(survivor).returncode == 0
+    start_alone(survivor)
+    survivor.stop()
+    assert not [line for line in survivor.lines if "cannot join" in line]
+
+
 def test_the_survivor_goes_on(three):
     one, two, three_ = three.nodes
     for i in range(50):
