@@ -69,21 +69,26 @@ static int check_mount(const struct ctl *ctl)
         return ctl_fail(CTL_FAILED,
                         "%s takes no locks: this client needs an rw credential for that",
                         ctl->mount);
+    return CTL_DONE;
+}
+
+static void warn_if_local(void)
+{
     bool has_peers = facts_member(&facts, 1, &(struct facts_member){0});
     bool is_client = strcmp(facts_get(&facts, "state"), "client") == 0;
     if (has_peers && !is_client &&
         strtol(facts_get(&facts, "feature_level"), NULL, 10) < LEVEL_LOCKS)
         ctl_fail(CTL_DONE,
                  "warning: until all members are upgraded, a lock excludes only on this node");
-    return CTL_DONE;
 }
 
-/* A client learns the length from its member, so possibly only while the lock was being taken. */
+/* A node that has just started may learn the level and the lease only while the lock is taken. */
 static int supervise(const struct ctl *ctl, int fd, const char *path, char **command)
 {
     int status = read_status(ctl);
     if (status != CTL_DONE)
         return status;
+    warn_if_local();
     long lease_ms = strtol(facts_get(&facts, "lock_lease_ms"), NULL, 10);
     return supervisor_run(fd, path, lease_ms > 0 ? lease_ms : DEFAULT_LEASE_MS, command);
 }

@@ -10,6 +10,7 @@
 #include <linux/capability.h>
 #include <string.h>
 
+#include "base/level.h"
 #include "fuse/caller/caller.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/handle.h"
@@ -83,14 +84,14 @@ void op_setxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name, const char
     r->data = value;
     r->bytes = bytes;
     request_keep_data(r);
-    change_start(r);
+    request_await_level(r, LEVEL_XATTRS, change_start);
 }
 
 void op_removexattr(fuse_req_t req, fuse_ino_t nodeid, const char *name)
 {
     struct change_request *change = new_change(req, nodeid, name, COMMAND_REMOVEXATTR);
     if (change)
-        change_start(&change->request);
+        request_await_level(&change->request, LEVEL_XATTRS, change_start);
 }
 
 /* ---- Queries ---- */

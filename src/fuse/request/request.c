@@ -251,6 +251,21 @@ void request_confirm(struct request *r, request_fn *then)
     request_barrier(r, (struct backend_barrier){.need_quorum = true}, then);
 }
 
+static void refuse_without_quorum(struct request *r)
+{
+    request_reply(r, -EROFS);
+}
+
+void request_await_level(struct request *r, uint32_t level, request_fn *then)
+{
+    if (store_level(r->mount->store) >= level) {
+        then(r);
+        return;
+    }
+    r->unreached = refuse_without_quorum;
+    request_confirm(r, then);
+}
+
 /* ---- New inodes ---- */
 
 bool request_take_number(struct request *r, request_fn *again)

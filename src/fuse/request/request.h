@@ -182,6 +182,13 @@ void request_look(struct request *r, request_fn *then);
 /* The same, but a quorum confirms it also with consistency=local. */
 void request_confirm(struct request *r, request_fn *then);
 
+/*
+ * For a change that needs this feature level, and that no lookup precedes. A replica below the
+ * level may only be lagging, as on a node that has just joined, so it catches up before `then`
+ * runs. Without a quorum the request fails with EROFS.
+ */
+void request_await_level(struct request *r, uint32_t level, request_fn *then);
+
 /* `then` runs once this barrier is passed. If it fails, so does the request. */
 void request_barrier(struct request *r, struct backend_barrier barrier, request_fn *then);
 

@@ -118,11 +118,9 @@ void fleet_file_write(fuse_req_t req, uint64_t nodeid, const char *data, size_t 
     op->file = handle_of(req, fi);
     r->bytes = bytes;
     special_set_text(op->file, "", 0);
-    if (!(nodeid == SPECIAL_VOLUMES ? fleet_text_parse_volume(&op->parsed, data, bytes, why)
-                                    : fleet_text_parse_client(&op->parsed, data, bytes, why)))
-        refuse(r, -EINVAL, why);
-    else if (store_level(r->mount->store) < LEVEL_VOLUMES)
-        request_confirm(r, send_command); /* this replica may only be lagging */
+    if (nodeid == SPECIAL_VOLUMES ? fleet_text_parse_volume(&op->parsed, data, bytes, why)
+                                  : fleet_text_parse_client(&op->parsed, data, bytes, why))
+        request_await_level(r, LEVEL_VOLUMES, send_command);
     else
-        request_look(r, send_command);
+        refuse(r, -EINVAL, why);
 }

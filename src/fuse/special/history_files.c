@@ -7,6 +7,7 @@
 #include <xxhash.h>
 
 #include "base/array.h"
+#include "base/level.h"
 #include "fuse/file/propose.h"
 #include "fuse/special/special.h"
 
@@ -237,17 +238,24 @@ static void on_forgotten(struct request *r, int status, const struct store_resul
         request_ask(r, read_query, reply_forgotten);
 }
 
+static void send_forget(struct request *r)
+{
+    char path[COMMAND_TARGET_BYTES];
+    const struct fuse_ctx *caller = fuse_req_ctx(r->fuse);
+    size_t bytes = special_read(handle_of(r->fuse, &r->fi), 0, sizeof(path), path);
+    struct command command = {.op = COMMAND_FORGET_HISTORY,
+                              .caller = {.uid = caller->uid, .gid = caller->gid},
+                              .data = path,
+                              .data_bytes = (uint32_t)bytes};
+    propose(r, &command, SUBMIT_TREE, on_forgotten);
+}
+
 void history_files_write(fuse_req_t req, uint64_t nodeid, size_t bytes,
                          const struct fuse_file_info *fi)
 {
     struct open_request *op = request_new_with(struct open_request, req, nodeid);
-    char path[COMMAND_TARGET_BYTES];
-    struct command command = {
-        .op = COMMAND_FORGET_HISTORY,
-        .caller = {.uid = fuse_req_ctx(req)->uid, .gid = fuse_req_ctx(req)->gid},
-        .data = path,
-        .data_bytes = (uint32_t)special_read(handle_of(req, fi), 0, sizeof(path), path)};
     op->query = (struct history_query){.kind = HISTORY_LOG, .lines = 1, .index = INT64_MAX};
+    op->request.fi = *fi;
     op->request.bytes = bytes;
-    propose(&op->request, &command, SUBMIT_TREE, on_forgotten);
+    request_await_level(&op->request, LEVEL_HISTORY, send_forget);
 }

@@ -38,6 +38,6 @@ void raft_driver_watch_level(struct raft_driver *d)
                      &(struct raft_event){.kind = RAFT_CHANGE,
                                           .change = {.kind = RAFT_CHANGE_LEVEL, .level = level}});
     if (d->out->refusal == RAFT_ACCEPTED && config->count > 1) /* a lone node keeps none out */
-        report_info("feature level %u is in force: older releases of raftfs can no longer join",
+        report_info("raising the feature level to %u: older releases of raftfs can no longer join",
                     level);
 }

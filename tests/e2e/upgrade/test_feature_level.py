@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: MIT
 """The feature level of a new cluster, and the level that a node reports during an upgrade."""
+import os
+
 import pytest
 
-from cluster import LEVEL_HIGHEST
+from cluster import LEVEL_HIGHEST, PATIENCE_S, write_until_done
 from faults import FaultyDisk
 from histories import ctl
 from released import FIFTH, LEVELS, released
@@ -10,25 +12,34 @@ from transactions import commit
 
 
 def make_volume(node):
-    ctl(node, "volume", "create", "made")
+    ctl(node, "volume", "create", node.name)
 
 
-def make_directory(node):
-    commit(node.mount, "mkdirs made")
+def run_transaction(node):
+    commit(node.mount, f"mkdirs {node.name}")
 
 
-@pytest.mark.parametrize("consistency", ["linearizable", "local"])
-@pytest.mark.parametrize("make", [make_volume, make_directory])
-def test_a_new_cluster_has_all_features_once_it_is_mounted(cluster, consistency, make):
-    options = ["-o", f"consistency={consistency}"]
+def set_attribute_of_root(node):
+    os.setxattr(node.mount, f"user.{node.name}", b"value")
+
+
+def forget(node):
+    ctl(node, "forget", node.path("absent"))
+
+
+def lock(node):
+    assert "upgraded" not in ctl(node, "lock", "file", "--", "true").stderr
+
+
+@pytest.mark.parametrize("consistency", ["local", "linearizable"])
+@pytest.mark.parametrize("use", [set_attribute_of_root, make_volume, run_transaction, forget, lock])
+def test_a_new_node_has_all_features_once_it_is_mounted(cluster, consistency, use):
+    options = ["-o", f"consistency={consistency},timeout={PATIENCE_S}"]
     founder, joiner = cluster.add(), cluster.add()
-    founder.start(options=options)
-    make(founder)
-    assert founder.status()["feature_level"] == str(LEVEL_HIGHEST)
-    founder.write("made/key", "value")
-    joiner.start(join=founder.address, options=options)
-    commit(joiner.mount, "if made/key equals value", "mkdirs other")
-    assert joiner.status()["feature_level"] == str(LEVEL_HIGHEST)
+    for node, join in (founder, None), (joiner, founder.address):
+        node.start(join=join, options=options)
+        use(node)
+        assert node.status()["feature_level"] == str(LEVEL_HIGHEST)
 
 
 @pytest.mark.long
@@ -47,11 +58,11 @@ def test_a_level_is_reported_only_once_it_is_committed(cluster):
     last.stop()
     last.program = new
     leader = cluster.leader()
-    leader.write("settled", "")
+    write_until_done(leader, "settled", "")
     with disks[0].stall(), disks[1].stall():
         last.start()
-        status = leader.wait("the proposal", lambda s: s["last_index"] != s["commit_index"] and
-                             s[f"version.{last.name}"] == s["version"])
+        status = leader.wait("the proposal, or an election", lambda s: s["state"] != "leader" or (
+            s["last_index"] != s["commit_index"] and s[f"version.{last.name}"] == s["version"]))
         assert status["feature_level"] == str(LEVELS[FIFTH])
     for node in nodes:
         node.wait_level()
