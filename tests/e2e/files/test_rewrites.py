@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from cluster import PATIENCE_S, until_done
+from cluster import PATIENCE_S, STRETCH, STRETCH_FACTOR, until_done
 from processes import iterations, processes
 
 REWRITES = int(os.environ.get("RAFTFS_REWRITES", "32"))
@@ -75,7 +75,9 @@ def run_batch(cluster, writer, writer_nodes, lines, share):
 
 
 @pytest.mark.parametrize("writer", WRITERS)
-def test_readers_get_whole_values_without_starvation(cluster, writer):
+def test_readers_get_whole_values_without_starvation(cluster, writer, monkeypatch):
+    # bash makes up to one write per line. Under emulation 200 of them can outlast the usual 40 s.
+    monkeypatch.setenv(STRETCH, str(max(STRETCH_FACTOR, PATIENCE_S // 3)))
     cluster.start(3, ["-o", f"timeout={PATIENCE_S}"])
     a, b, c = cluster.nodes
     sizes = (2, 5, 25, 200) if writer == "bash" else (2, 200, 3000, 10000)
@@ -85,7 +87,8 @@ def test_readers_get_whole_values_without_starvation(cluster, writer):
         lines = sizes[batch % len(sizes)]
         nodes = ((a, b), (c, c), (b, c))[batch % 3]
         wrong = run_batch(cluster, writer, nodes, lines, share)
-        assert not wrong, f"partial or mixed values of {lines} lines"
+        assert not wrong, (f"partial or mixed values of {lines} lines; "
+                           f"{cluster.rewrite_timeouts()} rewrites have ended by time")
 
 
 def write_lines_for_ever():
