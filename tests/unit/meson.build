@@ -6,7 +6,7 @@ if cmocka.found()
   if get_option('b_sanitize') != 'thread'
     subdir('core')
   endif
-  foreach part : ['base', 'log', 'net', 'store', 'fuse', 'node', 'http']
+  foreach part : ['base', 'log', 'net', 'driver', 'store', 'fuse', 'daemon', 'node', 'http']
     subdir(part)
   endforeach
 else

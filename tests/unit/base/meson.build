@@ -1,5 +1,5 @@
-foreach name : ['admission', 'bulk', 'disk_watch', 'duration', 'handover', 'inbox', 'list', 'report',
-  'spare_blocks', 'thread']
+foreach name : ['admission', 'bulk', 'disk_watch', 'duration', 'handover', 'inbox', 'list', 'map',
+  'report', 'spare_blocks', 'thread']
   exe = executable('test-base-' + name, 'test_' + name + '.c',
     include_directories: inc, link_with: base, dependencies: [cmocka, uv, threads])
   test('base-' + name, exe, suite: 'unit')

@@ -1,16 +1,13 @@
-# changes.c, barriers.c, compaction.c and fetching.c run against a driver that the test plays, so that
+# barriers.c, compaction.c and fetching.c run against a driver that the test plays, so that
 # refusals and losses can be dealt out.
 node_tests = {
   'alarm': [],
   'applier': ['node/applier'],
   'barriers': ['node/requests/barriers', 'daemon/contact'],
-  'changes': ['daemon/changes', 'daemon/contact'],
   'compaction': ['node/snapshot/compaction'],
-  'contact': ['daemon/contact'],
   'datadir': ['node/identity/datadir', 'daemon/directory_lock'],
   'fetching': ['node/snapshot/fetching'],
   'health': ['node/status/clock_skew', 'node/status/health', 'node/status/stall_text'],
-  'stall': ['daemon/stall'],
   'lock_entries': ['node/requests/lock_entries'],
 }
 foreach name, units : node_tests
@@ -24,20 +21,6 @@ foreach name, units : node_tests
     dependencies: [cmocka, uv, isal, sqlite, xxhash, threads])
   test('node-' + name, exe, suite: 'unit')
 endforeach
-
-foreach name : ['entry_cache', 'outbox']
-  exe = executable('test-raft-' + name, 'test_' + name + '.c',
-    include_directories: inc,
-    objects: raft_driver.extract_objects(name + '.c'),
-    link_with: base,
-    dependencies: [cmocka, isal])
-  test('raft-' + name, exe, suite: 'unit')
-endforeach
-
-exe = executable('test-node-stop-deadline', 'test_stop_deadline.c',
-  meson.project_source_root() / 'src/daemon/stop_deadline.c', link_args: '-Wl,--wrap=sleep',
-  include_directories: inc, link_with: base, dependencies: [cmocka, threads])
-test('node-stop-deadline', exe, suite: 'unit', timeout: 120)
 
 exe = executable('test-node-serving', 'test_serving.c',
   meson.project_source_root() / 'src/node/snapshot/serving.c',
