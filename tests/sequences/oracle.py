@@ -19,9 +19,9 @@ ALLOWANCES = {
     "late creation": "posix.md: a new file reaches other nodes with its first write, its last close or its "
                      "deadline. But it precedes any later use of its name or fsync(2) of its directory on "
                      "its node, a stop of that, and its own process's unlock.",
-    "interference": "DESIGN.md 1.3, posix.md: another node has made the name, or write-protected the "
-                    "directory, before a creation has reached it. The open(2) then acts on that file, or "
-                    "the write or close fails with EACCES.",
+    "interference": "posix.md: another node has made the name, or write-protected the directory, before a "
+                    "creation has reached it. The open(2) then acts on that file, or the write or close "
+                    "fails with EACCES.",
     "replacing": "posix.md: a rewrite's first write at offset 0 replaces a value written since its open.",
     "restoring": "posix.md: of running rewrites on one node that cannot wait for each other, each write "
                  "restores its own value.",
