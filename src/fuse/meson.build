@@ -25,6 +25,7 @@ sources = files(
   'request/query.c', 'request/request.c', 'request/op_stats.c',
   'request/timer.c', 'request/waiter.c', 'request/walk.c', 'request/watchdog.c',
   'special/history_files.c',
+  'special/special_names.c', 'special/special_orders.c', 'special/special_poll.c',
   'special/special_pages.c', 'special/txn_admission.c',
   'special/fleet_file.c', 'special/fleet_text.c',
   'special/event_file.c', 'special/event_ring.c', 'special/special.c', 'special/txn_file.c',

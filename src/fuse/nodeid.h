@@ -24,7 +24,7 @@
 #define NODEID_SPECIAL  ((uint64_t)1 << 63)
 #define NODEID_SNAPSHOT (NODEID_SPECIAL | NODEID_LOCAL)
 
-/* .raft/snapshots itself; special.c has the lower numbers. */
+/* .raft/snapshots itself; special/ has the lower numbers. */
 #define NODEID_SNAPSHOTS (NODEID_SPECIAL | 64)
 
 /* The scratch directory's (inotify/replay.h). Inodes of the tree have a session in their upper

@@ -2,10 +2,10 @@
 /*
  * txn_pool.h - runs concurrent transactions without looking .raft/txn up for each.
  *
- * Each lookup of that name gives another inode (fuse/special/special.c). So concurrent lookups
- * invalidate each other's dentry and repeat: with 16 writers, that was most of the FUSE requests.
- * While transactions overlap, a *pool* keeps such inodes as O_PATH descriptors, and each is
- * reopened by one transaction at a time. The last transaction or hold closes them, so an idle
+ * Each lookup of that name gives another inode (fuse/special/special_names.c). So concurrent
+ * lookups invalidate each other's dentry and repeat: with 16 writers, that was most of the FUSE
+ * requests. While transactions overlap, a *pool* keeps such inodes as O_PATH descriptors, and each
+ * is reopened by one transaction at a time. The last transaction or hold closes them, so an idle
  * server never delays an umount.
  *
  * Thread: a call's (mount.h).

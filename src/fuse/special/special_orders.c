@@ -1,0 +1,125 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * special_orders.c - turns a write to .leader, .raft/snapshot, .raft/scrub or a member, and a
+ * member's removal, into an order for the backend. The reply waits for its result.
+ */
+#include <ctype.h>
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "fuse/request/request.h"
+#include "fuse/special/special_state.h"
+
+/* What was written, without the newline that `echo` adds; false if that is no text for an order. */
+static bool copy_text(const struct request *r, char *out, size_t out_bytes)
+{
+    const char *text = r->data;
+    size_t n = r->bytes;
+    while (n > 0 && isspace((unsigned char)text[n - 1]))
+        n--;
+    if (n == 0 || n >= out_bytes || memchr(text, '\0', n))
+        return false;
+    memcpy(out, text, n);
+    out[n] = '\0';
+    return true;
+}
+
+/* NAME, or NAME HOST:PORT as .leader shows it. The name alone identifies the member. */
+static bool read_leader(const char *text, char name[NAME_MAX + 1])
+{
+    text += strspn(text, " \t");
+    size_t bytes = strcspn(text, " \t");
+    const char *address = text + bytes + strspn(text + bytes, " \t");
+    snprintf(name, NAME_MAX + 1, "%.*s", (int)bytes, text);
+    return bytes <= NAME_MAX && (!*address || (strchr(address, ':') && !strpbrk(address, " \t\n")));
+}
+
+/* Makes the order that is written; 0 or a negative errno. */
+static int read_order(const struct request *r, const struct special_file *file,
+                      struct backend_order *order)
+{
+    char text[SPECIAL_MEMBER_TEXT_BYTES];
+    uint64_t nodeid = file->nodeid;
+    *order = (struct backend_order){.kind = BACKEND_ORDER_SNAPSHOT};
+    if (nodeid == SPECIAL_SNAPSHOT)
+        return 0;
+    if (nodeid == SPECIAL_SCRUB) {
+        order->kind = BACKEND_ORDER_SCRUB;
+        return 0;
+    }
+    if (nodeid == SPECIAL_LEADER) {
+        order->kind = BACKEND_ORDER_TRANSFER;
+        return copy_text(r, text, sizeof(text)) && read_leader(text, order->name) ? 0 : -EINVAL;
+    }
+    order->kind = file->new_member[0] ? BACKEND_ORDER_ADD : BACKEND_ORDER_MEMBER;
+    if (file->new_member[0])
+        memcpy(order->name, file->new_member, sizeof(order->name));
+    else if (!special_find_member(r->mount, nodeid, order->name, text))
+        return -ESTALE;
+    return copy_text(r, order->text, sizeof(order->text)) ? 0 : -EINVAL;
+}
+
+struct order_request {
+    struct request request;
+    struct backend_order order;
+};
+
+static void on_order(struct backend_order *order, int status)
+{
+    struct request *r = &map_entry(order, struct order_request, order)->request;
+    r->wait = REQUEST_RUNS;
+    if (status < 0 || order->kind == BACKEND_ORDER_REMOVE)
+        request_reply(r, status);
+    else
+        request_reply_written(r);
+}
+
+static void send_order(struct request *r)
+{
+    const struct backend *backend = r->mount->backend;
+    r->order = &request_state(r, struct order_request)->order;
+    r->order->done = on_order;
+    request_wait(r, REQUEST_ORDERS);
+    backend->order(backend->ctx, r->order);
+}
+
+/* A new member has no replica to take a snapshot of until it has applied an entry. */
+static bool needs_first_entry(const struct mount *m, const struct backend_order *order)
+{
+    return order->kind == BACKEND_ORDER_SNAPSHOT && !m->backend->is_client &&
+           store_applied_index(m->store) == 0;
+}
+
+void special_write_order(fuse_req_t req, uint64_t nodeid, const char *data, size_t bytes,
+                         const struct fuse_file_info *fi)
+{
+    struct order_request *op = request_new_with(struct order_request, req, nodeid);
+    struct request *r = &op->request;
+    struct special_file *file = handle_of(req, fi)->special;
+    r->data = data;
+    r->bytes = bytes;
+    int status = read_order(r, file, &op->order);
+    file->refusal[0] = '\0';
+    op->order.why = file->refusal; /* the write keeps the file open */
+    if (status < 0)
+        request_reply(r, status);
+    else if (needs_first_entry(r->mount, &op->order))
+        request_confirm(r, send_order);
+    else
+        send_order(r);
+}
+
+void special_unlink(fuse_req_t req, uint64_t dir, const char *name)
+{
+    struct order_request *op = request_new_with(struct order_request, req, dir);
+    struct request *r = &op->request;
+    if (!request_set_name(r, name))
+        return;
+    op->order.kind = BACKEND_ORDER_REMOVE;
+    memcpy(op->order.name, r->name, sizeof(r->name));
+    if (dir == SPECIAL_MEMBERS_DIR)
+        send_order(r);
+    else
+        request_reply(r, nodeid_refusal(dir, name));
+}

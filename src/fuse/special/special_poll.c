@@ -1,0 +1,64 @@
+/* SPDX-License-Identifier: MIT */
+/* special_poll.c - poll(2) on special files, and waking those who wait in it. */
+#include <poll.h>
+
+#include "fuse/special/event_file.h"
+#include "fuse/special/special_state.h"
+
+unsigned special_poll(struct handle *handle, struct fuse_pollhandle *ph)
+{
+    struct special_file *file = handle->special;
+    if (ph && file->poll)
+        fuse_pollhandle_destroy(file->poll);
+    if (ph)
+        file->poll = ph;
+    if (handle->events)
+        return event_file_is_ready(handle->mount, handle->events) ? POLLIN | POLLRDNORM : 0;
+    bool changed = file->seen != handle->mount->state_counter;
+    return POLLIN | POLLOUT | POLLRDNORM | POLLWRNORM | (changed ? POLLPRI | POLLERR : 0);
+}
+
+/* The kernel only wakes up who polls, so this waits for nothing. One notification uses one up. */
+static void wake_poller(struct special_file *file)
+{
+    if (!file->poll)
+        return;
+    fuse_lowlevel_notify_poll(file->poll);
+    fuse_pollhandle_destroy(file->poll);
+    file->poll = NULL;
+}
+
+static void wake_pollers(struct mount *m, bool of_events)
+{
+    list_for_each_entry (struct special_file, file, &m->special_files, link) {
+        if (special_is_events(file->nodeid) == of_events)
+            wake_poller(file);
+    }
+}
+
+void mount_health_changed(struct mount *m)
+{
+    list_for_each_entry (struct special_file, file, &m->special_files, link) {
+        if (file->nodeid != SPECIAL_STATUS)
+            continue;
+        file->seen = 0;
+        wake_poller(file);
+    }
+}
+
+void mount_state_changed(struct mount *m)
+{
+    m->state_counter++;
+    wake_pollers(m, false);
+}
+
+void special_wake_event_pollers(struct mount *m)
+{
+    wake_pollers(m, true);
+}
+
+void special_wake_all_pollers(struct mount *m)
+{
+    wake_pollers(m, false);
+    wake_pollers(m, true);
+}
