@@ -11,9 +11,14 @@ struct txn_turn {
     bool caller_holds;
 };
 
+static struct txn_turn *turn_at(const struct txn_turns *turns, size_t i)
+{
+    return (struct txn_turn *)(void *)turns->files.data + i;
+}
+
 static struct txn_turn *last_taken(const struct txn_turns *turns)
 {
-    return &turns->files[turns->taken - 1];
+    return turn_at(turns, turns->taken - 1);
 }
 
 static void give_up_from(struct txn_turns *turns, uint32_t first)
@@ -26,22 +31,22 @@ static void give_up_from(struct txn_turns *turns, uint32_t first)
 
 static void note_blocker(struct txn_turns *turns, uint64_t ino)
 {
+    size_t count = turns->files.bytes / sizeof(struct txn_turn);
     uint32_t at = 0;
-    while (at < turns->count && turns->files[at].ino < ino)
+    while (at < count && turn_at(turns, at)->ino < ino)
         at++;
     give_up_from(turns, at);
-    if (at < turns->count && turns->files[at].ino == ino)
+    if (at < count && turn_at(turns, at)->ino == ino)
         return;
-    turns->files = memory_realloc(turns->files, (turns->count + 1) * sizeof(*turns->files));
-    memmove(&turns->files[at + 1], &turns->files[at],
-            (turns->count++ - at) * sizeof(*turns->files));
-    turns->files[at].ino = ino;
+    array_extend(&turns->files, sizeof(struct txn_turn));
+    memmove(turn_at(turns, at + 1), turn_at(turns, at), (count - at) * sizeof(struct txn_turn));
+    turn_at(turns, at)->ino = ino;
 }
 
 void txn_turns_take(struct txn_turns *turns, struct request *r, uint64_t ino)
 {
     note_blocker(turns, ino);
-    struct txn_turn *next = &turns->files[turns->taken++];
+    struct txn_turn *next = turn_at(turns, turns->taken++);
     r->handle = next->handle = handle_open(r->mount, next->ino, O_WRONLY, 0);
     r->holder = HOLDER_UNKNOWN;
 }
@@ -64,7 +69,7 @@ void txn_turns_await(struct txn_turns *turns, struct request *r, request_fn *aga
 bool txn_turns_any_held(const struct txn_turns *turns)
 {
     for (uint32_t i = 0; i < turns->taken; i++)
-        if (turns->files[i].caller_holds)
+        if (turn_at(turns, i)->caller_holds)
             return true;
     return false;
 }
@@ -72,8 +77,8 @@ bool txn_turns_any_held(const struct txn_turns *turns)
 void txn_turns_add_held(const struct txn_turns *turns, struct array *steps)
 {
     for (uint32_t i = 0; i < turns->taken; i++)
-        if (turns->files[i].caller_holds)
-            steps_add(steps, &(struct step){.kind = STEP_HOLDS, .number = turns->files[i].ino});
+        if (turn_at(turns, i)->caller_holds)
+            steps_add(steps, &(struct step){.kind = STEP_HOLDS, .number = turn_at(turns, i)->ino});
 }
 
 /* The claims of earlier attempts are still in their queues. */
@@ -95,6 +100,5 @@ void txn_turns_answered(struct txn_turns *turns)
 void txn_turns_free(struct txn_turns *turns)
 {
     give_up_from(turns, 0);
-    memory_free(turns->files);
-    *turns = (struct txn_turns){0};
+    array_free(&turns->files);
 }

@@ -20,13 +20,10 @@
 #include "base/array.h"
 #include "fuse/request/request.h"
 
-struct txn_turn;
-
 /* All zero: nothing has blocked the transaction. */
 struct txn_turns {
-    struct txn_turn *files; /* that have, in ascending order */
-    uint32_t count;
-    uint32_t taken; /* the first so many have a handle */
+    struct array files; /* that have, in ascending order */
+    uint32_t taken;     /* the first so many have a handle */
 };
 
 /* `ino` has blocked r's transaction. r->handle is replaced, and is for the caller to restore. */

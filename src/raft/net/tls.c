@@ -7,18 +7,13 @@
 #include <pthread.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/memory.h"
 #include "base/report.h"
 
 enum {
     /* AES-GCM is safe for 2^24 records per key. A key update costs microseconds. */
     RECORDS_A_KEY = 1 << 16,
-};
-
-struct flow {
-    uint8_t *data;
-    size_t bytes;
-    size_t capacity;
 };
 
 struct tls {
@@ -32,8 +27,8 @@ struct tls {
 
     const uint8_t *in; /* fed, not read yet */
     size_t in_bytes;
-    struct flow filling;
-    struct flow leaving;
+    struct array filling;
+    struct array leaving;
     size_t left_bytes; /* of `leaving`, sent */
 };
 
@@ -60,14 +55,7 @@ static int bio_read(BIO *bio, char *out, int bytes)
 static int bio_write(BIO *bio, const char *data, int bytes)
 {
     struct tls *t = BIO_get_data(bio);
-    struct flow *f = &t->filling;
-    size_t whole = f->bytes + (size_t)bytes;
-    if (whole > f->capacity) {
-        f->capacity = whole > 2 * f->capacity ? whole : 2 * f->capacity;
-        f->data = memory_realloc(f->data, f->capacity);
-    }
-    memcpy(f->data + f->bytes, data, (size_t)bytes);
-    f->bytes = whole;
+    array_append(&t->filling, data, (size_t)bytes);
     return bytes;
 }
 
@@ -201,8 +189,8 @@ void tls_free(struct tls *t)
     if (!t)
         return;
     SSL_free(t->ssl);
-    memory_free(t->filling.data);
-    memory_free(t->leaving.data);
+    array_free(&t->filling);
+    array_free(&t->leaving);
     explicit_bzero(&t->key, sizeof(t->key));
     memory_free(t);
 }
@@ -273,7 +261,7 @@ bool tls_write(struct tls *t, const void *data, size_t bytes)
 const void *tls_sealed(struct tls *t, size_t *bytes)
 {
     if (t->left_bytes == t->leaving.bytes) {
-        struct flow gone = t->leaving;
+        struct array gone = t->leaving;
         t->leaving = t->filling;
         t->filling = gone;
         t->filling.bytes = t->left_bytes = 0;
@@ -294,8 +282,7 @@ void tls_trim(struct tls *t)
     SSL_set_mode(t->ssl, SSL_MODE_RELEASE_BUFFERS);
     if (t->left_bytes < t->leaving.bytes || t->filling.bytes)
         return;
-    memory_free(t->filling.data);
-    memory_free(t->leaving.data);
-    t->filling = t->leaving = (struct flow){0};
+    array_free(&t->filling);
+    array_free(&t->leaving);
     t->left_bytes = 0;
 }

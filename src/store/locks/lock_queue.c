@@ -3,7 +3,7 @@
 
 #include <stdlib.h>
 
-#include "base/memory.h"
+#include "base/array.h"
 #include "store/locks/conflicts.h"
 #include "store/locks/shm_names.h"
 
@@ -43,19 +43,21 @@ bool lock_queue_end_session(struct txn *t, uint64_t session)
  * one of a class conflicts with its first, or with its first of another owner. So a long queue is
  * read only up to those *representatives*, and costs as much as it has classes.
  */
-struct waiters {
-    struct lock_waiter *items;
-    size_t count;
-    size_t capacity;
-};
 
-static void waiters_add(struct waiters *all, struct lock_waiter w)
+/* All arrays in this file hold waiters. */
+static size_t count_of(const struct array *all)
 {
-    if (all->count == all->capacity) {
-        all->capacity = all->capacity ? 2 * all->capacity : 8;
-        all->items = memory_realloc(all->items, all->capacity * sizeof(*all->items));
-    }
-    all->items[all->count++] = w;
+    return all->bytes / sizeof(struct lock_waiter);
+}
+
+static struct lock_waiter *waiter_at(const struct array *all, size_t i)
+{
+    return (struct lock_waiter *)(void *)all->data + i;
+}
+
+static void waiters_add(struct array *all, struct lock_waiter w)
+{
+    array_append(all, &w, sizeof(w));
 }
 
 static int compare_places(const void *a, const void *b)
@@ -66,22 +68,22 @@ static int compare_places(const void *a, const void *b)
     return (x->place > y->place) - (x->place < y->place);
 }
 
-static void waiters_sort(struct waiters *all)
+static void waiters_sort(struct array *all)
 {
-    if (all->count)
-        qsort(all->items, all->count, sizeof(*all->items), compare_places);
+    if (count_of(all))
+        qsort(all->data, count_of(all), sizeof(struct lock_waiter), compare_places);
 }
 
 /* The first few, in order. True: there are no more. */
-static bool read_front(struct sql *sql, uint64_t ino, uint64_t kind, struct waiters *front)
+static bool read_front(struct sql *sql, uint64_t ino, uint64_t kind, struct array *front)
 {
     enum { FEW = 8 };
     struct lock_waiter w;
     sqlite3_stmt *s = lock_wait_list(sql, ino, kind);
-    while (front->count < FEW && lock_wait_next(sql, s, &w))
+    while (count_of(front) < FEW && lock_wait_next(sql, s, &w))
         waiters_add(front, w);
     sql_done(s);
-    return front->count < FEW;
+    return count_of(front) < FEW;
 }
 
 static bool is_same_class(const struct lock_row *a, const struct lock_row *b)
@@ -95,7 +97,7 @@ static bool is_same_class(const struct lock_row *a, const struct lock_row *b)
  * conflict, so there all shared waiters are added.
  */
 static bool add_classes(struct sql *sql, const struct lock_row *from, bool shared_memory,
-                        struct waiters *all, struct lock_waiter *last)
+                        struct array *all, struct lock_waiter *last)
 {
     struct lock_row previous = {.first = 1}; /* of no class */
     bool represented = false;
@@ -112,13 +114,13 @@ static bool add_classes(struct sql *sql, const struct lock_row *from, bool share
 }
 
 /* Replaces *all, in order. `cut` gets the last of each shared class that may have more waiters. */
-static void read_representatives(struct sql *sql, uint64_t ino, uint64_t kind, struct waiters *all,
-                                 struct waiters *cut)
+static void read_representatives(struct sql *sql, uint64_t ino, uint64_t kind, struct array *all,
+                                 struct array *cut)
 {
     struct lock_waiter last;
     struct lock_row from = {.ino = ino, .kind = kind};
     bool shared_memory = shm_names_guards(sql, &from);
-    all->count = 0;
+    all->bytes = 0;
     while (from.first <= INT64_MAX && add_classes(sql, &from, shared_memory, all, &last)) {
         if (cut && !last.wanted.exclusive)
             waiters_add(cut, last);
@@ -136,16 +138,16 @@ static void read_representatives(struct sql *sql, uint64_t ino, uint64_t kind, s
 static bool holds_what_is_awaited(struct sql *sql, const struct lock_row *wanted)
 {
     struct lock_row own;
-    struct waiters all = {0};
+    struct array all = {0};
     bool found = false;
     if (lock_table_find(sql, wanted, 0, INT64_MAX, &own))
         read_representatives(sql, wanted->ino, wanted->kind, &all, NULL);
-    for (size_t i = 0; i < all.count && !found; i++) {
-        const struct lock_row *other = &all.items[i].wanted;
+    for (size_t i = 0; i < count_of(&all) && !found; i++) {
+        const struct lock_row *other = &waiter_at(&all, i)->wanted;
         found = conflicts_between(other, wanted, false) &&
                 lock_table_find(sql, wanted, other->first, other->last, &own);
     }
-    memory_free(all.items);
+    array_free(&all);
     return found;
 }
 
@@ -160,12 +162,12 @@ static bool is_ahead(const struct lock_waiter *w, uint64_t place)
 }
 
 /* lock_queue_find_ahead() among these, which are in order. */
-static bool find_ahead(struct sql *sql, const struct waiters *all, const struct lock_row *wanted,
+static bool find_ahead(struct sql *sql, const struct array *all, const struct lock_row *wanted,
                        uint64_t place, struct lock_row *found)
 {
-    bool shared_memory = all->count && shm_names_guards(sql, wanted);
-    for (size_t i = 0; i < all->count && is_ahead(&all->items[i], place); i++) {
-        *found = all->items[i].wanted;
+    bool shared_memory = count_of(all) && shm_names_guards(sql, wanted);
+    for (size_t i = 0; i < count_of(all) && is_ahead(waiter_at(all, i), place); i++) {
+        *found = waiter_at(all, i)->wanted;
         if (conflicts_between(found, wanted, shared_memory))
             return true;
     }
@@ -175,14 +177,14 @@ static bool find_ahead(struct sql *sql, const struct waiters *all, const struct 
 bool lock_queue_find_ahead(struct sql *sql, const struct lock_row *wanted, uint64_t place,
                            struct lock_row *found)
 {
-    struct waiters all = {0};
+    struct array all = {0};
     bool complete = read_front(sql, wanted->ino, wanted->kind, &all);
     bool any = find_ahead(sql, &all, wanted, place, found);
-    if (!any && !complete && is_ahead(&all.items[all.count - 1], place)) {
+    if (!any && !complete && is_ahead(waiter_at(&all, count_of(&all) - 1), place)) {
         read_representatives(sql, wanted->ino, wanted->kind, &all, NULL);
         any = find_ahead(sql, &all, wanted, place, found);
     }
-    memory_free(all.items);
+    array_free(&all);
     return any;
 }
 
@@ -197,13 +199,13 @@ static bool excludes_all(const struct lock_row *l)
  * Sets `turns` to the candidates that get their turn. True: one of them excludes all that follow,
  * or waits for a lock that does.
  */
-static bool choose(struct sql *sql, const struct waiters *candidates, const struct waiters *ahead,
-                   struct waiters *turns)
+static bool choose(struct sql *sql, const struct array *candidates, const struct array *ahead,
+                   struct array *turns)
 {
-    turns->count = 0;
-    for (size_t i = 0; i < candidates->count; i++) {
+    turns->bytes = 0;
+    for (size_t i = 0; i < count_of(candidates); i++) {
         struct lock_row by;
-        const struct lock_waiter *w = &candidates->items[i];
+        const struct lock_waiter *w = waiter_at(candidates, i);
         bool first = w->waiting && !find_ahead(sql, ahead, &w->wanted, w->place, &by);
         bool is_held = first && conflicts_find_holder(sql, &w->wanted, &by);
         if (first && !is_held)
@@ -216,7 +218,7 @@ static bool choose(struct sql *sql, const struct waiters *candidates, const stru
 
 /* The waiters of this owner that follow `w` in its class. */
 static void add_of_owner(struct sql *sql, const struct lock_waiter *w, const struct lock_row *owner,
-                         struct waiters *candidates)
+                         struct array *candidates)
 {
     struct lock_waiter own;
     sqlite3_stmt *s = lock_wait_list_of_owner(sql, &w->wanted, w->place, owner);
@@ -230,7 +232,7 @@ static void add_of_owner(struct sql *sql, const struct lock_waiter *w, const str
  * of them blocks all later ones, except those of its own owner.
  */
 static void add_rest_of_class(struct sql *sql, const struct lock_waiter *last,
-                              const struct waiters *ahead, struct waiters *candidates)
+                              const struct array *ahead, struct array *candidates)
 {
     struct lock_waiter w;
     struct lock_row by;
@@ -248,22 +250,22 @@ static void add_rest_of_class(struct sql *sql, const struct lock_waiter *last,
 }
 
 /* Of an exclusive class only representatives can get a turn: the rest conflict with one of them. */
-static void find_turns(struct sql *sql, uint64_t ino, uint64_t kind, struct waiters *turns)
+static void find_turns(struct sql *sql, uint64_t ino, uint64_t kind, struct array *turns)
 {
-    struct waiters ahead = {0}, cut = {0}, candidates = {0};
+    struct array ahead = {0}, cut = {0}, candidates = {0};
     bool complete = read_front(sql, ino, kind, &ahead);
     if (!choose(sql, &ahead, &ahead, turns) && !complete) {
         read_representatives(sql, ino, kind, &ahead, &cut);
-        for (size_t i = 0; i < ahead.count; i++)
-            waiters_add(&candidates, ahead.items[i]);
-        for (size_t i = 0; i < cut.count; i++)
-            add_rest_of_class(sql, &cut.items[i], &ahead, &candidates);
+        for (size_t i = 0; i < count_of(&ahead); i++)
+            waiters_add(&candidates, *waiter_at(&ahead, i));
+        for (size_t i = 0; i < count_of(&cut); i++)
+            add_rest_of_class(sql, waiter_at(&cut, i), &ahead, &candidates);
         waiters_sort(&candidates);
         choose(sql, &candidates, &ahead, turns);
     }
-    memory_free(ahead.items);
-    memory_free(cut.items);
-    memory_free(candidates.items);
+    array_free(&ahead);
+    array_free(&cut);
+    array_free(&candidates);
 }
 
 static bool is_vacant(struct txn *t, const struct lock_row *wanted, uint64_t place)
@@ -277,7 +279,7 @@ static bool is_vacant(struct txn *t, const struct lock_row *wanted, uint64_t pla
 /* If turns stayed, one that was passed on at each CANCEL_WAIT would never come back. */
 bool lock_queue_return(struct txn *t, const struct lock_row *wanted, uint64_t place)
 {
-    struct waiters later = {0};
+    struct array later = {0};
     struct lock_waiter w;
     if (!is_vacant(t, wanted, place))
         return false;
@@ -287,12 +289,12 @@ bool lock_queue_return(struct txn *t, const struct lock_row *wanted, uint64_t pl
         if (w.place > place && conflicts_between(&w.wanted, wanted, shared_memory))
             waiters_add(&later, w);
     sql_done(s);
-    for (size_t i = 0; i < later.count; i++) {
-        lock_wait_remove(t, &later.items[i]);
-        later.items[i].waiting = 1;
-        lock_wait_add(t, &later.items[i]);
+    for (size_t i = 0; i < count_of(&later); i++) {
+        lock_wait_remove(t, waiter_at(&later, i));
+        waiter_at(&later, i)->waiting = 1;
+        lock_wait_add(t, waiter_at(&later, i));
     }
-    memory_free(later.items);
+    array_free(&later);
     return true;
 }
 
@@ -310,16 +312,16 @@ static void report_turn(struct store_turns *turns, const struct lock_waiter *w)
 
 static void advance(struct txn *t, uint64_t ino, uint64_t kind, struct store_turns *turns)
 {
-    struct waiters chosen = {0};
+    struct array chosen = {0};
     find_turns(t->sql, ino, kind, &chosen);
-    for (size_t i = 0; i < chosen.count; i++) {
-        struct lock_waiter *w = &chosen.items[i];
+    for (size_t i = 0; i < count_of(&chosen); i++) {
+        struct lock_waiter *w = waiter_at(&chosen, i);
         lock_wait_remove(t, w);
         w->waiting = 0;
         lock_wait_add(t, w);
         report_turn(turns, w);
     }
-    memory_free(chosen.items);
+    array_free(&chosen);
 }
 
 void lock_queue_advance(struct txn *t, uint64_t ino, struct store_result *r)
