@@ -10,17 +10,8 @@
  *     fcntl(2)'s locks end with FLUSH, which names their owner
  *     those of open files (F_OFD_SETLK) and flock(2)'s with RELEASE, which has their handle
  *
- * An UNLOCK is retried until it is applied or the lock lease has ended. Until then its owner gets
- * no new lock on that file, because the old UNLOCK could release it.
- *
- * The lock lease ends if this node was silent for long, or has had no leader for nearly as long.
- * Its holders are then fenced (fence.h).
- *
- * Below feature level 1 locks are not replicated, and a node-local table decides
- * (store/locks/local_locks.h), as it always does for special files and on an ro client. Once the
- * level rises, each local lock is also taken in the cluster, and only then leaves that table; until
- * then it blocks this node's callers, which check both. A local lock that another node also holds
- * stays local until it is released.
+ * lock_owner.h has the entries, delivery.h sends the UNLOCKs, and node_locks.h decides where the
+ * cluster does not. held_locks_lease.c has the loss of locks, and held_locks_handover.c a restart.
  *
  * Thread: the loop's.
  */
@@ -32,10 +23,7 @@
 
 #include "base/list.h"
 #include "base/map.h"
-#include "fuse/lock/holders.h"
-#include "fuse/lock/ranges.h"
 #include "fuse/request/timer.h"
-#include "store/apply/command.h"
 
 struct handle;
 struct handover;
@@ -43,22 +31,6 @@ struct local_locks;
 struct lock_request;
 struct mount;
 struct request;
-struct store_lock;
-
-/* An owner that may hold locks on an inode. It is in that inode's list. */
-struct lock_owner {
-    struct lock_owner *next;
-    struct handle *handle; /* through which it locked last; NULL once that is closed */
-    uint64_t owner;
-    struct holders holders; /* while it holds something */
-    struct ranges bytes;    /* it holds no others */
-    uint32_t asking;  /* its requests for a lock that have no answer yet: threads share an owner */
-    bool unsure;      /* one of them has failed, but may have been granted */
-    bool whole;       /* flock(2)'s */
-    bool replicated;  /* holds something under the lease */
-    bool local;       /* holds something in this node's table */
-    bool replicating; /* of which the cluster has been asked for all */
-};
 
 /* A mount's. */
 struct held_locks {
@@ -69,9 +41,9 @@ struct held_locks {
     struct list waiting;       /* lock_waiters.c's, */
     struct timer stall_timer;  /* as is this */
     struct map interrupted;    /* interrupted_waits.c's */
-    struct list sent;          /* what has not landed yet */
+    struct list sent;          /* delivery.c's: what has not landed yet */
     struct list tests;         /* GETLKs that wait for some of that */
-    struct local_locks *local; /* NULL: it was never needed */
+    struct local_locks *local; /* node_locks.h; NULL: it was never needed */
     uint64_t checked_us;       /* when a holder last checked its lock */
     bool stopping;             /* such checks fail */
     bool leaving;
@@ -90,13 +62,6 @@ static inline uint64_t held_locks_lease(const struct held_locks *locks)
 /* Whether waiters for this file are queued in the cluster. */
 bool held_locks_are_queued(const struct mount *m, uint64_t ino);
 
-/* The state of an earlier UNLOCK that could also release l->lock, if that were taken now. */
-enum held_locks_unlock { UNLOCK_LANDED, UNLOCK_SENT, UNLOCK_FAILED };
-enum held_locks_unlock held_locks_last_unlock(const struct lock_request *l);
-
-/* Resends a failed UNLOCK now, since the quorum may be back. */
-void held_locks_retry_unlock(const struct lock_request *l);
-
 /* Whether the owner of l->lock holds anything of that file. */
 bool held_locks_has_any(const struct lock_request *l);
 
@@ -108,21 +73,6 @@ bool held_locks_any_through(const struct handle *handle);
 
 /* l->lock is about to be asked for; held_locks_grant() or held_locks_fail() follows. */
 void held_locks_expect(struct lock_request *l);
-
-/*
- * Whether this node's own table decides: 0, and it is held; -EAGAIN, -EDEADLK, -ENOLCK. False: the
- * cluster does.
- */
-bool held_locks_decide(struct lock_request *l, int *status);
-
-/* GETLK: likewise. 0: `found` is in the way; -ENOENT: nothing is. */
-bool held_locks_find(const struct lock_request *l, int *status, struct store_lock *found);
-
-/*
- * GETLK. True: it waits for an earlier UNLOCK of the file that close(2) has not waited for, and
- * resumes at `again`.
- */
-bool held_locks_hold_test(struct request *r, void (*again)(struct request *r));
 
 /* Records that l->lock is held: under that lease, or with 0 in this node's table. */
 void held_locks_grant(struct lock_request *l, uint64_t lease);

@@ -32,10 +32,12 @@
 #include "fuse/file/deferred.h"
 #include "fuse/file/handle.h"
 #include "fuse/file/propose.h"
+#include "fuse/lock/delivery.h"
 #include "fuse/lock/held_locks.h"
 #include "fuse/lock/interrupted_waits.h"
 #include "fuse/lock/lock_waiters.h"
 #include "fuse/lock/mappings.h"
+#include "fuse/lock/node_locks.h"
 #include "fuse/nodeid.h"
 #include "fuse/ops/ops.h"
 #include "fuse/request/request.h"
@@ -169,7 +171,7 @@ static void ask_all(struct request *r)
     int status;
     struct mount *m = r->mount;
     held_locks_expect(l);
-    if (held_locks_decide(l, &status)) {
+    if (node_locks_decide(l, &status)) {
         answered(r, status, &(struct store_result){0});
         return;
     }
@@ -188,11 +190,11 @@ static void ask_all(struct request *r)
 static void ask_unless_fenced(struct request *r)
 {
     struct lock_request *l = lock_request_of(r);
-    if (!l->retried && held_locks_last_unlock(l) == UNLOCK_FAILED) {
+    if (!l->retried && delivery_last_unlock(l) == UNLOCK_FAILED) {
         l->retried = true;
-        held_locks_retry_unlock(l);
+        delivery_retry_unlock(l);
     }
-    enum held_locks_unlock last = held_locks_last_unlock(l);
+    enum unlock_state last = delivery_last_unlock(l);
     if (r->mount->locks.leaving || (r->mount->locks.stopping && l->recorded))
         give_up(l, -ENOTCONN); /* without a signal, EINTR would reach the caller as ERESTARTSYS */
     else if (r->status < 0)
@@ -232,7 +234,7 @@ static void on_marked(void *ctx)
     after_pending(&l->request);
 }
 
-/* A holder's LOCK may weaken what it has. An UNLOCK waits likewise, but cannot fail (held_locks.c).
+/* A holder's LOCK may weaken what it has. An UNLOCK waits likewise, but cannot fail (delivery.h).
  */
 static bool may_weaken(const struct lock_request *l)
 {
@@ -324,11 +326,11 @@ static void find_lock(struct request *r)
     struct store_lock found_here;
     struct lock_request *l = lock_request_of(r);
     const struct backend *backend = r->mount->backend;
-    if (held_locks_hold_test(r, find_lock))
+    if (delivery_hold_test(r, find_lock))
         return;
     l->lock.ino = r->handle->inode->link.key;
     l->lock.session = backend->session(backend->ctx);
-    if (held_locks_find(l, &status, &found_here))
+    if (node_locks_find(l, &status, &found_here))
         show(l, status == 0 ? &found_here : NULL);
     else if (r->barrier.skipped_backlog && backend->is_client)
         show(l, NULL);

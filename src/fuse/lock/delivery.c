@@ -1,0 +1,217 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/lock/delivery.h"
+
+#include <errno.h>
+
+#include "base/memory.h"
+#include "fuse/file/submit.h"
+#include "fuse/lock/lock_waiters.h"
+#include "fuse/lock/node_locks.h"
+#include "store/locks/local_locks.h"
+
+struct delivery {
+    struct list_link link; /* in held_locks.sent */
+    struct mount *mount;
+    struct command command;
+    struct timer again;
+    bool failed;          /* its last try did not get through */
+    uint32_t lost_leases; /* of the mount when it was begun */
+    uint64_t since_us;    /* of the request that began it */
+    struct request *request;
+
+    /* What an UNLOCK waits for. */
+    bool is_marking;
+    struct deferred_horizon horizon;
+    struct waiter behind_deferred;
+};
+
+/* ---- Sending ---- */
+
+static void send_again(struct delivery *d);
+
+static void free_delivery(struct delivery *d)
+{
+    list_remove(&d->link);
+    timer_stop(&d->again);
+    waiter_remove(&d->behind_deferred);
+    memory_free(d);
+}
+
+/* Whether the table still has just what the cluster is asked for. */
+static bool is_held_here(const struct delivery *d)
+{
+    struct command held = d->command;
+    return local_locks_last(d->mount->locks.local, &held) && held.offset == d->command.offset &&
+           held.size == d->command.size;
+}
+
+static bool is_needless(const struct delivery *d)
+{
+    const struct held_locks *locks = &d->mount->locks;
+    bool lease_ended = locks->lost_leases != d->lost_leases; /* and took the locks along */
+    return locks->leaving || (d->command.op == COMMAND_UNLOCK && lease_ended) ||
+           (d->command.op == COMMAND_LOCK && !is_held_here(d));
+}
+
+static void on_delivered(void *ctx, int status, const struct store_result *result)
+{
+    struct delivery *d = ctx;
+    struct mount *m = d->mount;
+    uint64_t ino = d->command.op == COMMAND_END_LEASE ? STORE_ANY_INO : d->command.ino;
+    struct request *r = d->request;
+    d->request = NULL;
+    d->failed = !result;
+    if (result && status == 0 && d->command.op == COMMAND_LOCK)
+        node_locks_note_replicated(m, &d->command, result->offset);
+    if (result || is_needless(d))
+        free_delivery(d);
+    else
+        timer_start(&m->timers, &d->again, TIMER_1_S);
+    if (r)
+        request_reply(r, result ? status : 0);
+    waiters_resume(&m->locks.tests, 0);
+    lock_waiters_resume(m, ino);
+}
+
+static void on_again(struct timer *timer)
+{
+    struct delivery *d = map_entry(timer, struct delivery, again);
+    struct mount *m = d->mount;
+    if (!is_needless(d)) {
+        send_again(d);
+        return;
+    }
+    free_delivery(d);
+    waiters_resume(&m->locks.tests, 0);
+    lock_waiters_resume(m, STORE_ANY_INO);
+}
+
+static void send_again(struct delivery *d)
+{
+    if (d->mount->suspension.done)
+        return; /* the successor sends it */
+    d->failed = false;
+    if (d->command.op != COMMAND_UNLOCK ||
+        !deferred_await_all(d->mount, d->horizon, &d->behind_deferred))
+        submit(d->mount, &d->command, on_delivered, d);
+}
+
+/* Unlocking works on full disks. */
+static void on_deferred_settled(struct waiter *waiter, int status)
+{
+    struct delivery *d = map_entry(waiter, struct delivery, behind_deferred);
+    if (status == -ENOSPC)
+        submit(d->mount, &d->command, on_delivered, d);
+    else if (status < 0)
+        on_delivered(d, status, NULL);
+    else
+        send_again(d);
+}
+
+static struct delivery *new_delivery(struct mount *m, const struct command *command,
+                                     struct request *r)
+{
+    struct delivery *d = memory_zalloc(sizeof(*d));
+    d->mount = m;
+    d->command = *command;
+    d->again.expired = on_again;
+    d->lost_leases = m->locks.lost_leases;
+    d->since_us = m->op_stats.woken_us;
+    d->request = r;
+    d->horizon = deferred_horizon(m);
+    d->behind_deferred.resume = on_deferred_settled;
+    list_push_back(&m->locks.sent, &d->link);
+    return d;
+}
+
+void delivery_send(struct mount *m, const struct command *command)
+{
+    send_again(new_delivery(m, command, NULL));
+}
+
+static void on_marked(void *ctx)
+{
+    struct delivery *d = ctx;
+    d->is_marking = false;
+    send_again(d);
+}
+
+void delivery_send_unlock(struct mount *m, const struct command *command,
+                          const struct lock_owner *o, struct request *r)
+{
+    struct delivery *d = new_delivery(m, command, r);
+    d->is_marking = o && lock_owner_holds(o);
+    if (d->is_marking)
+        holders_mark_changes(&o->holders, o->handle, o->whole, on_marked, d);
+    else
+        send_again(d);
+}
+
+/* ---- Requests that must not overtake them ---- */
+
+/*
+ * Whether this command, should it land late, could end a lock that is taken now. Nor may a lock
+ * overtake an UNLOCK that waits here: it would be refused although close(2) has returned.
+ */
+static bool could_end(const struct delivery *d, const struct command *lock)
+{
+    const struct command *c = &d->command;
+    return c->op == COMMAND_END_LEASE || (c->op != COMMAND_CANCEL_WAIT && c->ino == lock->ino &&
+                                          (c->owner == lock->owner || d->is_marking ||
+                                           list_is_linked(&d->behind_deferred.link)) &&
+                                          !(c->mode & COMMAND_LOCK_WAITS));
+}
+
+enum unlock_state delivery_last_unlock(const struct lock_request *l)
+{
+    enum unlock_state last = UNLOCK_LANDED;
+    list_for_each (link, &l->request.mount->locks.sent) {
+        const struct delivery *d = list_entry(link, struct delivery, link);
+        if (!could_end(d, &l->lock))
+            continue;
+        if (d->failed)
+            return UNLOCK_FAILED;
+        last = UNLOCK_SENT;
+    }
+    return last;
+}
+
+void delivery_retry_unlock(const struct lock_request *l)
+{
+    list_for_each (link, &l->request.mount->locks.sent) {
+        struct delivery *d = list_entry(link, struct delivery, link);
+        if (d->failed && could_end(d, &l->lock)) {
+            d->failed = false;
+            timer_start(&l->request.mount->timers, &d->again, TIMER_NOW);
+        }
+    }
+}
+
+bool delivery_hold_test(struct request *r, void (*again)(struct request *r))
+{
+    list_for_each_entry (const struct delivery, d, &r->mount->locks.sent, link) {
+        const struct command *c = &d->command;
+        if (c->op == COMMAND_UNLOCK && c->ino == r->handle->inode->link.key && !d->request &&
+            !d->failed && d->since_us <= r->since_us) {
+            request_park(r, &r->mount->locks.tests, again);
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ---- The end of the mount ---- */
+
+void delivery_list(const struct mount *m, void (*each)(const struct command *command, void *ctx),
+                   void *ctx)
+{
+    list_for_each_entry (const struct delivery, d, &m->locks.sent, link)
+        if (d->command.op != COMMAND_LOCK && !is_needless(d))
+            each(&d->command, ctx);
+}
+
+void delivery_free_all(struct mount *m)
+{
+    list_for_each (link, &m->locks.sent)
+        free_delivery(list_entry(link, struct delivery, link));
+}

@@ -1,0 +1,70 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/lock/lock_owner.h"
+
+#include <assert.h>
+
+#include "base/memory.h"
+#include "fuse/lock/lock_request.h"
+
+struct lock_owner **lock_owner_find(struct inode *inode, uint64_t owner, bool whole)
+{
+    struct lock_owner **at = &inode->locks;
+    while (*at && ((*at)->owner != owner || (*at)->whole != whole))
+        at = &(*at)->next;
+    return at;
+}
+
+struct lock_owner **lock_owner_of(const struct lock_request *l)
+{
+    return lock_owner_find(l->request.handle->inode, l->lock.owner,
+                           l->lock.mode & COMMAND_LOCK_WHOLE);
+}
+
+void lock_owner_check(const struct mount *m, const struct lock_owner *o)
+{
+    assert(o->asking || lock_owner_holds(o) || o->unsure); /* or it would have been removed */
+    assert(!lock_owner_holds(o) || o->handle);
+    assert(!o->replicating || o->local);
+    assert(!o->replicated || m->locks.holders > 0);
+    assert(!o->local || m->locks.local);
+}
+
+void lock_owner_set_handle(struct lock_owner *o, struct handle *handle)
+{
+    struct handle *before = o->handle;
+    o->handle = handle;
+    if (before && before != handle)
+        fence_record(before);
+    if (handle)
+        fence_record(handle);
+}
+
+void lock_owner_clear(struct mount *m, struct lock_owner **at)
+{
+    struct lock_owner *o = *at;
+    assert(m->locks.holders >= o->replicated);
+    m->locks.holders -= o->replicated;
+    o->replicated = o->local = o->replicating = o->unsure = false;
+    ranges_clear(&o->bytes);
+    lock_owner_set_handle(o, NULL);
+    if (o->asking == 0) {
+        *at = o->next;
+        memory_free(o);
+    }
+}
+
+void lock_owner_set_replicated(struct mount *m, struct lock_owner *o, uint64_t lease)
+{
+    m->locks.holders += !o->replicated;
+    o->replicated = true;
+    m->locks.lease = lease;
+}
+
+struct command lock_owner_unlock_all(const struct inode *inode, const struct lock_owner *o)
+{
+    return (struct command){.op = COMMAND_UNLOCK,
+                            .mode = o->whole ? COMMAND_LOCK_WHOLE : 0,
+                            .ino = inode->link.key,
+                            .owner = o->owner,
+                            .size = INT64_MAX};
+}
