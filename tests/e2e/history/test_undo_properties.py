@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: MIT
 """Properties of diff, undo and sync on random trees: with renamed directories, appends from two nodes,
 large files, Consul's keys, and volumes."""
+import errno
 import json
 import os
+import pathlib
 import random
 import re
 import shutil
@@ -18,6 +20,8 @@ from histories import change, ctl, describe, index
 LARGE = 1024 * 1024 + 1
 NAMES = ["a", "a", "b", ".#value"]
 USER = 4242
+AS_USER = ["setpriv", f"--reuid={USER}", f"--regid={USER}", "--clear-groups"]
+WARNING = "only root on a member can tell"
 SEEDS = [0, 1, *(pytest.param(seed, marks=pytest.mark.release) for seed in range(2, 30))]
 
 
@@ -135,16 +139,47 @@ def test_a_command_that_is_printed_works(pair, top, seed):
         ctl(a, "sync", f"{top}/src", dest, "--delete")
 
 
+def create_users_volume(node, top, name):
+    """Returns it, and a raftfsctl that the user may run."""
+    volume = create_top(node, name, True)
+    os.chown(node.mount + volume, USER, USER)
+    os.chmod(top, 0o755)
+    return volume, shutil.copy(CTL, top)
+
+
+def check_sync(node, volume, program, src, dest, *options):
+    """It completes, changes nothing, or has warned and says how far it got. Returns the real run."""
+    before = flatten(describe(node.mount + volume), volume)
+    dry, real = (subprocess.run([*program, "-m", node.mount, "sync", src, dest, *options, *more],
+                                capture_output=True, text=True, timeout=2 * PATIENCE_S)
+                 for more in (["--dry-run"], []))
+    changed = differing(before, flatten(describe(node.mount + volume), volume))
+    assert (WARNING in dry.stderr) == (WARNING in real.stderr), (dry, real)
+    if real.returncode == 0:
+        found = flatten(describe(node.mount + dest), "")
+        for path, version in flatten(describe(src), "").items():
+            assert ".#sessions" in path or found[path][-1] == version[-1], (path, real)
+        assert (dry.returncode, dry.stdout) == (0, real.stdout)
+    elif WARNING in real.stderr:
+        assert program[:-1] == AS_USER and os.strerror(errno.EDQUOT) in real.stderr, real
+        assert dry.returncode == 0 and dry.stdout.startswith(real.stdout), (dry, real)
+        made, planned = real.stdout.splitlines(), dry.stdout.splitlines()
+        assert changed == {"/" + line.split(" ", 1)[1].rstrip("/") for line in made}, real
+        said = f"{len(made)} of {len(planned)} changes were made" if made else "nothing was changed"
+        assert said in real.stderr, real
+    else:
+        assert not changed and "nothing was changed" in real.stderr, real
+        assert dry.returncode == real.returncode, (dry, real)
+    return real
+
+
 @pytest.mark.long
 @pytest.mark.parametrize("seed", SEEDS)
 def test_sync_completes_or_changes_nothing(pair, top, seed):
     """Against quotas, other users' files, directories in the way and a volume's rule for links."""
     a, _ = pair
     rng = random.Random(seed)
-    volume = create_top(a, f"whole{seed}", True)
-    os.chown(a.mount + volume, USER, USER)
-    os.chmod(top, 0o755)
-    program = shutil.copy(CTL, top)
+    volume, program = create_users_volume(a, top, f"whole{seed}")
     outcomes = []
     while len(outcomes) < 8 or len(set(outcomes)) < 2:
         src, dest = new_source(rng, top), volume + rng.choice(["", "", "", "/a", "/b/c"])
@@ -154,18 +189,23 @@ def test_sync_completes_or_changes_nothing(pair, top, seed):
             os.makedirs(f"{src}/y/.#sessions")
         ctl(a, "volume", "set", volume, "--quota", rng.choice(["1M", "2M", "4M", "64M", "64M"]),
             "--files", rng.choice([6, 12, 1000, 1000]))
-        user = rng.choice([[], ["setpriv", f"--reuid={USER}", f"--regid={USER}", "--clear-groups"]])
+        user = rng.choice([[], AS_USER])
         options = rng.choice([[], ["--delete"], ["--delete"], ["--delete", "--no-perms"]])
-        before = describe(a.mount + volume)
-        dry, real = (subprocess.run([*user, program, "-m", a.mount, "sync", src, dest, *options, *more],
-                                    capture_output=True, text=True, timeout=2 * PATIENCE_S)
-                     for more in (["--dry-run"], []))
+        real = check_sync(a, volume, [*user, program], src, dest, *options)
         outcomes.append(real.returncode == 0)
-        if real.returncode == 0:
-            found = flatten(describe(a.mount + dest), "")
-            for path, version in flatten(describe(src), "").items():
-                assert ".#sessions" in path or found[path][-1] == version[-1], (path, real)
-            assert (dry.returncode, dry.stdout) == (0, real.stdout)
-        elif "only root on a member can tell" not in real.stderr:
-            assert describe(a.mount + volume) == before and "nothing was changed" in real.stderr, real
-            assert dry.returncode == real.returncode, (dry, real)
+
+
+@pytest.mark.long
+def test_a_sync_that_has_warned_says_how_far_it_got(pair, top):
+    """Few seeds come within the margin by which a user's view of the quota may be wrong."""
+    a, _ = pair
+    volume, program = create_users_volume(a, top, "warned")
+    os.mkdir(src := f"{top}/src")
+    for name in "abc":
+        pathlib.Path(src, name).write_bytes(b"1" * 600000)
+    ctl(a, "volume", "set", volume, "--quota", 3 * 600000 - 100)
+    for said in "changes were made", "nothing was changed":
+        real = check_sync(a, volume, [*AS_USER, program], src, volume)
+        assert WARNING in real.stderr and said in real.stderr, real
+    ctl(a, "volume", "set", volume, "--quota", "2M")
+    assert check_sync(a, volume, [*AS_USER, program], src, volume).returncode == 0
