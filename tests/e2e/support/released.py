@@ -16,9 +16,11 @@ SECOND = "0730486"  # store format 4, protocol 6
 THIRD = "fa7cf65"  # version 0.2.0, the first that restarts in place
 FOURTH = "c04b373e"  # version 0.3.0, the first with volumes, clients and history
 FIFTH = "9350faf2"  # version 0.4.0, the first that keeps Consul's prefixes, sessions and locks as files
+SIXTH = "dbb0005d"  # version 0.5.0, the first with a voter limit, standbys and history.db-values
 # The highest feature level of each, oldest first. The newest may have this version's level.
-LEVELS = {FIRST: 0, SECOND: 1, THIRD: 2, FOURTH: 3, FIFTH: 4}
-VERSIONS = {THIRD: "0.2.0", FOURTH: "0.3.0", FIFTH: "0.4.0"}  # of those that restart in place
+LEVELS = {FIRST: 0, SECOND: 1, THIRD: 2, FOURTH: 3, FIFTH: 4, SIXTH: 5}
+# Of those that restart in place.
+VERSIONS = {THIRD: "0.2.0", FOURTH: "0.3.0", FIFTH: "0.4.0", SIXTH: "0.5.0"}
 HTTP_PROGRAM = "http/raftfs-http"
 SHORT = "RAFTFS_SHORT_TEST"  # set during a test that is part of the short run
 REPOSITORY = pathlib.Path(__file__).resolve().parents[3]

@@ -6,6 +6,8 @@ tests/e2e/support/stored/COMMIT.tar.xz holds one that its founder's process left
 `expected.json` what its mount showed last and when the snapshot was taken. From 0.3.0 on it also holds
 `ro` and `rw`, the data directories of two killed clients of the volume VOLUME. From 0.4.0 on the
 tree has Consul's keys, sessions and locks, and `expected.json` what raftfs-http answered about them.
+From 0.5.0 on the history has values in history.db-values, and `voter` and `standby` are the data
+directories of a second cluster, which has a voter limit of 1.
 A release's archive is made once, by its own daemon and raftfs-http, and never again:
 
     tests/e2e/support/stored.py COMMIT        # as root, after a build; one of the commits in released.py
@@ -29,9 +31,9 @@ import tempfile
 from clients import Fleet
 from cluster import Cluster
 from fleets import volumes
-from histories import shell, wait_written
+from histories import index, shell, value_files, wait_written
 from locking import enqueue
-from released import FIFTH, FOURTH, HTTP_PROGRAM, LEVELS, SECOND, THIRD, released, since
+from released import FIFTH, FOURTH, HTTP_PROGRAM, LEVELS, SECOND, SIXTH, THIRD, released, since
 from restarts import eventually
 from transactions import commit as commit_transaction
 from web import APP_WRITER, Server, operation
@@ -40,6 +42,8 @@ STORED = pathlib.Path(__file__).resolve().parent / "stored"
 CHUNK = 64 * 1024
 VOLUME = "apps/web"
 ACCESSES = "ro", "rw"  # also the names of the credentials
+ROLES = "voter", "standby"  # of node1 and node2 in the second cluster
+LARGE_VALUES = [word * CHUNK for word in ("one", "two", "three")]  # each has a file in the history
 
 
 def look(path):
@@ -187,6 +191,34 @@ def go_on_level_3(fleet, keys, program):
     return clients
 
 
+def fill_level_5(node):
+    """What a user may have from feature level 5 on. Returns the index of each of LARGE_VALUES."""
+    indexes = []
+    for value in LARGE_VALUES:
+        commit_transaction(node.mount, f"put large-edited {value}")
+        indexes.append(index(node))
+    return indexes
+
+
+def make_standby(top, commit):
+    """The second cluster. Its members remember each other's address, which namespaces keep the same."""
+    cluster = Cluster(f"{top}/second")
+    try:
+        cluster.add_namespaces(len(ROLES))
+        voter, standby = cluster.nodes
+        voter.program = standby.program = released(commit)
+        voter.start(options=["-o", "voters=1"])
+        standby.start(voter.address)
+        standby.wait("a standby", lambda s: s.get("standbys") == standby.name)
+        standby.write(".raft/snapshot", "\n")
+        standby.write("key", "after the snapshot")
+        for node in cluster.nodes:
+            node.kill()
+    finally:
+        cluster.close()
+    return cluster.nodes
+
+
 def fill_consul(server):
     """Each form that raftfs-http gives a key, a session and a lock. Returns the answers about them."""
     for key, value in [("app/plain?flags=7", b"first"), ("app/plain?flags=7", b"second"), ("app/empty", b""),
@@ -265,6 +297,8 @@ def make(top, commit):
     expected = {"keys": fill_level_3(cluster)} if has_clients else {}
     if commit in since(FIFTH):
         expected["snapshot consul"] = through_http(top, node, commit, fill_consul)
+    if commit in since(SIXTH):
+        expected["large indexes"] = fill_level_5(node)
     expected["snapshot"] = describe(node.mount)
     assert node.shell("echo > .raft/snapshot").returncode == 0
     if has_clients:
@@ -309,6 +343,9 @@ def make(top, commit):
     for table in ["garbage"] + (["rewrite", "lock_wait", "tick"] if level >= LEVELS[THIRD] else []):
         assert has_rows(node.data, table), f"the table {table} was empty at the end: try again"
     directories = dict(zip(["data", *ACCESSES], [node, *clients]))
+    if commit in since(SIXTH):
+        assert len(value_files(node)) >= len(LARGE_VALUES) - 1
+        directories |= zip(ROLES, make_standby(top, commit))
     for name, process in directories.items():
         os.rename(process.data, f"{top}/{name}")
     with open(f"{top}/expected.json", "w") as f:

@@ -4,20 +4,22 @@ import errno
 import fcntl
 import glob
 import os
+import pathlib
 import subprocess
 import time
 
 import pytest
 
 from clients import fails_with, tree
-from cluster import PATIENCE_S, RAFTFS
+from cluster import PATIENCE_S, RAFTFS, until_done
 from corruption import scrub
 from fleets import volumes
-from histories import ctl, kinds, log
+from histories import ctl, kinds, log, stored_bytes, value_files
 from locking import opened, wait_free
-from released import FIFTH, FOURTH, LEVELS, since
+from released import FIFTH, FOURTH, LEVELS, SIXTH, since
 from restarts import eventually
-from stored import ACCESSES, VOLUME, describe, describe_consul, look, unpack
+from same_options import wait_voters
+from stored import ACCESSES, LARGE_VALUES, ROLES, VOLUME, describe, describe_consul, look, unpack
 from web import APP_WRITER, Server, until
 
 
@@ -103,6 +105,42 @@ def test_history_goes_on(cluster, commit):
         assert node.read("edited") == value
     ctl(node, "undo", "/deleted")
     assert node.read("deleted") == "gone\n" and os.stat(node.path("deleted")).st_mode & 0o777 == 0o600
+
+
+@pytest.mark.parametrize("commit", since(SIXTH))
+def test_large_values_of_the_history_go_on(cluster, commit):
+    node = cluster.add("node1")
+    node.data, expected = unpack(commit, cluster.top)
+    earlier = [value.encode() for value in LARGE_VALUES[:-1]]
+    files = [path for path in value_files(node) if pathlib.Path(path).read_bytes().startswith(tuple(earlier))]
+    assert len(files) == len(earlier)
+    node.start()
+    node.wait_level()
+    for when, value in zip(expected["large indexes"], LARGE_VALUES, strict=True):
+        assert node.read(f".raft/history/large-edited/@{when}") == value
+    ctl(node, "undo", "/large-edited", "--to", expected["large indexes"][0])
+    assert node.read("large-edited") == LARGE_VALUES[0]
+    ctl(node, "forget", "/large-edited")
+    assert not any(map(os.path.exists, files)) and b"twotwo" not in stored_bytes(node)
+
+
+@pytest.mark.parametrize("commit", since(SIXTH))
+def test_the_voter_limit_and_a_standby_go_on(cluster, commit):
+    unpack(commit, cluster.top)
+    cluster.add_namespaces(len(ROLES))
+    voter, standby = cluster.nodes
+    for node, role in zip(cluster.nodes, ROLES):
+        node.data = f"{cluster.top}/{role}"
+        node.start()
+    for node in cluster.nodes:
+        assert until_done(lambda node=node: node.read("key")) == "after the snapshot"
+        status = wait_voters(node, [voter])
+        assert (status["voter_limit"], status["standbys"]) == ("1", standby.name)
+    standby.stop()
+    standby.start(options=["-o", "voters=2"])  # a nonvoter would stay one
+    assert wait_voters(voter, cluster.nodes)["standbys"] == "-"
+    voter.wait_level()
+    cluster.wait_equal()
 
 
 @pytest.mark.parametrize("commit", since(FOURTH))
