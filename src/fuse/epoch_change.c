@@ -9,6 +9,7 @@
 
 #include "base/memory.h"
 #include "base/report.h"
+#include "fuse/cache/names.h"
 #include "fuse/epoch.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/kept.h"

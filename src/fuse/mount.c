@@ -20,6 +20,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/report.h"
+#include "fuse/cache/changes.h"
 #include "fuse/connection.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/handle.h"
@@ -302,7 +303,7 @@ static void await_step(struct mount *m, void (*step)(struct inbox_item *item))
 void mount_close(struct mount *m)
 {
     detach(m);
-    await_step(m, give_notice); /* an unlock needs the notifier (lock/mappings.h) */
+    await_step(m, give_notice); /* an unlock needs the notifier (cache/mappings.h) */
     notify_stop(m);
     relay_stop(m);
     await_step(m, stop_serving);

@@ -103,7 +103,7 @@ struct mount {
     enum submit_fault next_fault;
     struct held_locks locks;
     struct fence fence;
-    struct list newly_paged;     /* inodes, since a lock was last released (lock/mappings.h) */
+    struct list newly_paged;     /* inodes, since a lock was last released (cache/mappings.h) */
     struct writeback *writeback; /* the latest that such a release has begun; NULL: all are done */
     bool has_left_pages;         /* unwritten, because the notifier had stopped */
     uint32_t paged_inodes;       /* of which the kernel may have pages, but for shared memory */

@@ -2,7 +2,7 @@
 /*
  * notify.c - the thread that takes back what the kernel has cached.
  *
- *     it is applied and visible -> notify_changes() -> queue -> notifier -> /dev/fuse
+ *     it is applied and visible -> changes.h -> queue -> notifier -> /dev/fuse
  *
  * A notification waits in the kernel: one of an entry for its directory's lock, which a running
  * mkdir holds until we answer it; one of pages for a running READ. So a thread of its own sends it
@@ -14,51 +14,23 @@
  *
  * No other thread sends one that can wait. On the loop or on libuv's pool it would occupy what the
  * READ needs for its answer. guard.h says what happens if the daemon is killed meanwhile.
- *
- * An answer computed before a change may reach the kernel after the change's notification, and
- * would then stay for ever. So only those answers may be kept that the kernel itself orders:
- *
- *     entries     a first LOOKUP and READDIRPLUS hold the directory's lock until their answer is
- *                 in the cache, and the notification takes it; a repeated LOOKUP confirms a name
- *                 that the notification has unhashed
- *     attributes  of GETATTR alone: the kernel drops an answer that was asked for before the last
- *                 notification. Those of LOOKUP, SETATTR … are kept for no time
- *     absence     is never kept, nor is CREATE's entry, which may come to nothing
- *
- * The root's attributes are kept in any mode: every path walk needs them, and they are the one
- * thing that is shown as this replica has it. They are taken back by the thread that applies,
- * before the changes are answered, so that their callers see them changed. This one notification
- * waits for nothing: for attributes alone the kernel (fuse_reverse_inval_inode) takes the inode's
- * spin lock, and shared the lock under which a superblock ends, when no request runs.
  */
 #include "fuse/cache/notify.h"
 
 #include <errno.h>
-#include <limits.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "base/clock.h"
 #include "base/memory.h"
-#include "base/rare.h"
 #include "base/thread.h"
 #include "fuse/cache/prune.h"
-#include "fuse/file/inode.h"
 #include "fuse/mount_state.h"
-#include "fuse/nodeid.h"
 #include "fuse/request/request.h"
 
 enum {
     QUEUE_MAX = 16 * 1024,
     LOOK_BACK = 4, /* in the queue, for the same inode */
-    CACHE_SECONDS = 24 * 3600,
-};
-
-/* Of a name in the directory `nodeid`; without one, of that inode's attributes. */
-struct invalidation {
-    uint64_t nodeid;
-    bool pages; /* too */
-    char name[NAME_MAX + 1];
 };
 
 /* One notification that is not caused by a batch. */
@@ -73,114 +45,7 @@ struct notify_job {
     char name[];
 };
 
-/* ---- What the kernel is told ---- */
-
-static bool is_dots(const char *name)
-{
-    return strcmp(name, ".") == 0 || strcmp(name, "..") == 0;
-}
-
-double notify_entry_timeout(const struct mount *m, uint64_t parent, const char *name)
-{
-    return m->notifier.caches_names && !nodeid_is_local(parent) && !is_dots(name) ? CACHE_SECONDS
-                                                                                  : 0;
-}
-
-/* Under the lock: the cache had `before` inodes. */
-static void count_inodes(struct mount *m, size_t before)
-{
-    struct notifier *n = &m->notifier;
-    size_t count = m->op_stats.kernel_inodes = n->cache.inodes.count;
-    if (count <= PRUNE_KEPT)
-        n->prune_due = 0;
-    else if (n->prunes && count > before)
-        n->prune_due += PRUNE_PER_INODE;
-    if (n->prunes && count > before && rare(RARE_PRUNE))
-        n->prune_due = PRUNE_BATCH;
-    if (n->prune_due >= PRUNE_BATCH)
-        pthread_cond_signal(&n->added);
-}
-
-bool notify_told(struct mount *m, uint64_t parent, const char *name, uint64_t nodeid, bool is_dir,
-                 bool unless_doomed)
-{
-    struct notifier *n = &m->notifier;
-    uint64_t ino = nodeid_ino(nodeid);
-    bool named = *name && !is_dots(name);
-    pthread_mutex_lock(&n->lock);
-    bool told = !unless_doomed || n->doomed[ino % NOTIFY_DOOMED] != ino;
-    size_t before = n->cache.inodes.count;
-    if (told)
-        kernel_cache_add(&n->cache, nodeid, is_dir,
-                         (struct kernel_name){parent, named ? name : NULL});
-    count_inodes(m, before);
-    pthread_mutex_unlock(&n->lock);
-    return told;
-}
-
-void notify_forgotten(struct mount *m, uint64_t nodeid, uint64_t lookups)
-{
-    struct notifier *n = &m->notifier;
-    pthread_mutex_lock(&n->lock);
-    size_t before = n->cache.inodes.count;
-    kernel_cache_forget(&n->cache, nodeid, lookups);
-    count_inodes(m, before);
-    pthread_mutex_unlock(&n->lock);
-}
-
-void notify_unlinked(struct mount *m, struct kernel_name name)
-{
-    struct notifier *n = &m->notifier;
-    pthread_mutex_lock(&n->lock);
-    kernel_cache_unlink(&n->cache, name);
-    pthread_mutex_unlock(&n->lock);
-}
-
-void notify_renamed(struct mount *m, struct kernel_name from, struct kernel_name to, bool exchange)
-{
-    struct notifier *n = &m->notifier;
-    pthread_mutex_lock(&n->lock);
-    kernel_cache_rename(&n->cache, from, to, exchange);
-    pthread_mutex_unlock(&n->lock);
-}
-
-bool notify_holds(struct mount *m, uint64_t ino)
-{
-    struct notifier *n = &m->notifier;
-    pthread_mutex_lock(&n->lock);
-    bool holds =
-        kernel_cache_has(&n->cache, ino) || kernel_cache_has(&n->cache, NODEID_LOCAL | ino);
-    if (!holds)
-        n->doomed[ino % NOTIFY_DOOMED] = ino;
-    pthread_mutex_unlock(&n->lock);
-    return holds;
-}
-
-/* False if the kernel has just been told to forget attributes, which the store still shows. */
-static bool note_attributes(struct notifier *n, uint64_t nodeid, const struct store_attr *attr)
-{
-    pthread_mutex_lock(&n->lock);
-    kernel_cache_set_access(&n->cache, nodeid, attr);
-    bool lasting = n->revocations.queued == n->revocations.made;
-    pthread_mutex_unlock(&n->lock);
-    return lasting;
-}
-
-/* Not of what only this node has: a pending change, an alias, a private copy. */
-double notify_attr_timeout(struct mount *m, uint64_t nodeid, const struct store_attr *attr)
-{
-    bool caches_names = m->notifier.caches_names;
-    if (caches_names && !note_attributes(&m->notifier, nodeid, attr))
-        return 0;
-    if (nodeid == STORE_ROOT_INO)
-        return CACHE_SECONDS;
-    if (!caches_names || nodeid != attr->ino || attr->nlink == 0)
-        return 0;
-    const struct inode *inode = inode_find(m, nodeid);
-    return inode && inode->pending ? 0 : CACHE_SECONDS;
-}
-
-/* ---- Changes (any thread) ---- */
+/* ---- The queue (any thread) ---- */
 
 /* The lock keeps the session from being closed meanwhile. */
 void notify_take_back_attributes(struct mount *m, uint64_t ino)
@@ -189,22 +54,14 @@ void notify_take_back_attributes(struct mount *m, uint64_t ino)
         (void)fuse_lowlevel_notify_inval_inode(m->session, epoch_kernel_id(m, ino), -1, 0);
 }
 
-static void take_back_root(struct mount *m)
-{
-    struct notifier *n = &m->notifier;
-    pthread_mutex_lock(&n->lock);
-    notify_take_back_attributes(m, STORE_ROOT_INO);
-    pthread_mutex_unlock(&n->lock);
-}
-
-static struct invalidation of_name(uint64_t dir, const char *name)
+struct invalidation notify_of_name(uint64_t dir, const char *name)
 {
     struct invalidation item = {.nodeid = dir};
     snprintf(item.name, sizeof(item.name), "%s", name);
     return item;
 }
 
-static void append(struct notifier *n, const struct invalidation *item)
+void notify_append(struct notifier *n, const struct invalidation *item)
 {
     if (n->count == n->capacity) {
         n->capacity = n->capacity ? 2 * n->capacity : 64;
@@ -226,43 +83,14 @@ static bool merge(struct notifier *n, const struct invalidation *item)
     return false;
 }
 
-static void enqueue(struct notifier *n, struct invalidation item)
+void notify_enqueue(struct notifier *n, struct invalidation item)
 {
     pthread_mutex_lock(&n->lock);
     if (n->count >= QUEUE_MAX)
         n->everything = true;
     else if (!n->closing && !merge(n, &item))
-        append(n, &item);
+        notify_append(n, &item);
     pthread_mutex_unlock(&n->lock);
-}
-
-static bool has_pages(struct mount *m, uint64_t ino)
-{
-    pthread_mutex_lock(&m->open_lock);
-    const struct inode *inode = inode_find(m, ino);
-    bool paged = inode && inode->paged;
-    pthread_mutex_unlock(&m->open_lock);
-    return paged;
-}
-
-/* Without cached names only the pages of open files matter. */
-static void invalidate_inode(struct mount *m, const struct store_change *change)
-{
-    if (change->kind == STORE_CHANGE_REWRITE_END || change->repeated)
-        return;
-    if (change->created && !change->data)
-        return; /* the kernel has cached nothing of it */
-    if (m->notifier.caches_names || (change->data && has_pages(m, change->ino)))
-        enqueue(&m->notifier, (struct invalidation){.nodeid = change->ino, .pages = change->data});
-}
-
-/* Absence is not cached, so only names that stood for an inode matter. */
-static void invalidate_names(struct notifier *n, const struct store_change *change)
-{
-    if (change->kind == STORE_CHANGE_UNLINK || change->other)
-        enqueue(n, of_name(change->name.dir, change->name.text));
-    if (store_change_is_rename(change))
-        enqueue(n, of_name(change->from.dir, change->from.text));
 }
 
 /* Under the lock. */
@@ -271,90 +99,10 @@ static bool has_work(const struct notifier *n)
     return n->count > 0 || n->everything || n->revocations.invalidated < n->revocations.queued;
 }
 
-void notify_changes(struct mount *m, const struct store_change *items, uint32_t count)
+void notify_wake(struct notifier *n)
 {
-    struct notifier *n = &m->notifier;
-    bool root = false;
-    for (const struct store_change *change = items; change < items + count; change++) {
-        if (change->ino == STORE_ROOT_INO)
-            root = true;
-        else if (store_change_is_of_inode(change))
-            invalidate_inode(m, change);
-        else if (n->caches_names)
-            invalidate_names(n, change);
-    }
-    pthread_mutex_lock(&n->lock);
-    n->revocations.queued = n->revocations.made;
     if (has_work(n))
         pthread_cond_signal(&n->added);
-    pthread_mutex_unlock(&n->lock);
-    if (root)
-        take_back_root(m);
-}
-
-void mount_snapshot_removed(struct mount *m, const char *name)
-{
-    struct notifier *n = &m->notifier;
-    struct invalidation item = of_name(NODEID_SNAPSHOTS, name);
-    pthread_mutex_lock(&n->lock);
-    append(n, &item);
-    pthread_cond_signal(&n->added);
-    pthread_mutex_unlock(&n->lock);
-}
-
-void notify_everything(struct mount *m)
-{
-    struct notifier *n = &m->notifier;
-    pthread_mutex_lock(&n->lock);
-    n->everything = true;
-    n->revocations.queued = ++n->revocations.made;
-    n->revocations.after_index = store_applied_index(m->store);
-    pthread_cond_signal(&n->added);
-    pthread_mutex_unlock(&n->lock);
-    take_back_root(m);
-}
-
-/* ---- The end of an epoch ---- */
-
-void notify_list_directories(struct mount *m, kernel_cache_each_fn *each, void *ctx)
-{
-    pthread_mutex_lock(&m->notifier.lock);
-    kernel_cache_list_directories(&m->notifier.cache, each, ctx);
-    pthread_mutex_unlock(&m->notifier.lock);
-}
-
-struct forgetting {
-    struct mount *mount;
-    const struct map *carried;
-    struct array *stale;
-};
-
-/* Names in a stale directory cannot be reached without its attributes. */
-static void invalidate_stale(void *ctx, uint64_t nodeid, struct kernel_name name)
-{
-    const struct forgetting *f = ctx;
-    struct notifier *n = &f->mount->notifier;
-    if (!name.text) {
-        const struct stale_inode inode = {nodeid, epoch_kernel_id(f->mount, nodeid),
-                                          kernel_cache_type(&n->cache, nodeid)};
-        array_append(f->stale, &inode, sizeof(inode));
-        notify_take_back_attributes(f->mount, nodeid);
-    } else if (n->caches_names && (name.dir == STORE_ROOT_INO || map_find(f->carried, name.dir))) {
-        const struct invalidation item = of_name(name.dir, name.text);
-        append(n, &item);
-    }
-}
-
-void notify_forget_all_but(struct mount *m, const struct map *carried, struct array *stale)
-{
-    struct notifier *n = &m->notifier;
-    pthread_mutex_lock(&n->lock);
-    size_t before = n->cache.inodes.count;
-    kernel_cache_forget_all_but(&n->cache, carried, invalidate_stale,
-                                &(struct forgetting){m, carried, stale});
-    count_inodes(m, before);
-    pthread_cond_signal(&n->added);
-    pthread_mutex_unlock(&n->lock);
 }
 
 /* ---- Jobs ---- */
@@ -372,21 +120,9 @@ static struct notify_job *add_job(struct notifier *n, struct list *jobs, uint64_
     return job;
 }
 
-static void add_name_job(void *ctx, struct kernel_name name)
+void notify_drop_name(struct notifier *n, struct kernel_name name)
 {
-    struct notifier *n = ctx;
     add_job(n, &n->dropped, name.dir, name.text);
-}
-
-void notify_drop_names(struct mount *m, uint64_t ino)
-{
-    struct notifier *n = &m->notifier;
-    pthread_mutex_lock(&n->lock);
-    if (!n->closing) {
-        kernel_cache_take_names(&n->cache, ino, add_name_job, n);
-        kernel_cache_take_names(&n->cache, NODEID_LOCAL | ino, add_name_job, n);
-    }
-    pthread_mutex_unlock(&n->lock);
 }
 
 static void on_pages_dropped(struct inbox_item *item)
@@ -478,7 +214,7 @@ static bool run_job(struct mount *m, struct list *jobs)
     if (!job)
         return false;
     pthread_mutex_unlock(&n->lock);
-    struct invalidation item = of_name(job->nodeid, job->name);
+    struct invalidation item = notify_of_name(job->nodeid, job->name);
     item.pages = true;
     if (!n->closing && job->nodeid)
         notify(m, &item);
@@ -493,9 +229,9 @@ static bool run_job(struct mount *m, struct list *jobs)
 
 static void append_known(void *ctx, uint64_t nodeid, struct kernel_name name)
 {
-    struct invalidation item = name.text ? of_name(name.dir, name.text)
+    struct invalidation item = name.text ? notify_of_name(name.dir, name.text)
                                          : (struct invalidation){.nodeid = nodeid, .pages = true};
-    append(ctx, &item);
+    notify_append(ctx, &item);
 }
 
 static void notify_open(struct mount *m)
@@ -730,9 +466,9 @@ void notify_restore(struct mount *m, const struct handover *h, bool cached_names
 {
     struct handover_invalidation record;
     handover_for_each (cursor, h, HANDOVER_INVALIDATION, record) {
-        struct invalidation item = of_name(record.nodeid, cursor.data);
+        struct invalidation item = notify_of_name(record.nodeid, cursor.data);
         item.pages = record.pages;
-        append(&m->notifier, &item);
+        notify_append(&m->notifier, &item);
     }
     kernel_cache_restore(&m->notifier.cache, h);
     if (cached_names && !m->notifier.caches_names) /* no change would invalidate them */

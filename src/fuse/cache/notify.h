@@ -1,16 +1,19 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * notify.h - telling the kernel that what it has cached is no longer so.
+ * notify.h - the queue of invalidations, and the threads that send them to the kernel.
  *
- * With consistency=local the kernel keeps names and attributes for CACHE_SECONDS, which is for
- * ever; as a change is applied here, wherever it was made, they are taken back. In any mode the
- * root's attributes are, the page cache of open files, and the names of removed files
- * (file/kept.h). notify.c says why no answer can come too
- * late.
+ * Each reason to invalidate has a file of its own:
+ *
+ *     changes.h     a change was applied, and outdates pages, names or attributes
+ *     coherence.h   a write through this kernel has passed its page cache by
+ *     mappings.h    dirty pages must be written back before an unlock
+ *     names.h       a file was removed, or an epoch ends
+ *     revocation.h  the kernel would permit what a change forbids
  */
 #ifndef RAFTFS_FUSE_NOTIFY_H
 #define RAFTFS_FUSE_NOTIFY_H
 
+#include <limits.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdbool.h>
@@ -20,11 +23,17 @@
 #include "fuse/cache/revocation.h"
 #include "store/store.h"
 
-struct invalidation;
 struct mount;
 struct request;
 
 enum { NOTIFY_DOOMED = 1024 };
+
+/* Of a name in the directory `nodeid`; without one, of that inode's attributes. */
+struct invalidation {
+    uint64_t nodeid;
+    bool pages; /* too */
+    char name[NAME_MAX + 1];
+};
 
 struct notifier {
     bool caches_names; /* consistency=local */
@@ -79,37 +88,17 @@ bool notify_suspend(struct mount *m);
 void notify_save(struct mount *m, struct handover *h);
 void notify_restore(struct mount *m, const struct handover *h, bool cached_names);
 
-/* Invalidates what these visible changes have outdated; or all that is cached. Any thread. */
-void notify_changes(struct mount *m, const struct store_change *items, uint32_t count);
-void notify_everything(struct mount *m);
+struct invalidation notify_of_name(uint64_t dir, const char *name);
 
-/* kernel_cache_list_directories(). Any thread. */
-void notify_list_directories(struct mount *m, kernel_cache_each_fn *each, void *ctx);
+/* Queues it, or "everything" if the queue is full. notify_wake() must follow. Any thread. */
+void notify_enqueue(struct notifier *n, struct invalidation item);
 
-/* The epoch is about to end: invalidates and forgets all inodes but the keys of `carried`. */
-void notify_forget_all_but(struct mount *m, const struct map *carried,
-                           struct array *stale /* of struct stale_inode */);
+/* Under the lock: queues it, however full the queue is. notify_wake() must follow. */
+void notify_append(struct notifier *n, const struct invalidation *item);
+void notify_wake(struct notifier *n); /* under the lock */
 
-/* How long the kernel may keep an entry. Any thread. */
-double notify_entry_timeout(const struct mount *m, uint64_t parent, const char *name);
-
-/*
- * The kernel is about to be given the inode under this name. With `unless_doomed`, false if
- * notify_holds() has denied that it holds it: then nothing is noted, and it must not be given.
- */
-bool notify_told(struct mount *m, uint64_t parent, const char *name, uint64_t nodeid, bool is_dir,
-                 bool unless_doomed);
-void notify_forgotten(struct mount *m, uint64_t nodeid, uint64_t lookups);
-
-/* An answer makes the kernel drop or move a name. */
-void notify_unlinked(struct mount *m, struct kernel_name name);
-void notify_renamed(struct mount *m, struct kernel_name from, struct kernel_name to, bool exchange);
-
-/* Whether the kernel holds an inode that leaves the tree. If not, it is *doomed*. Any thread. */
-bool notify_holds(struct mount *m, uint64_t ino);
-
-/* Invalidates the names under which the kernel knows a removed file. */
-void notify_drop_names(struct mount *m, uint64_t ino);
+/* Under the lock: invalidates a name that nothing waits for, in turns with the queue. */
+void notify_drop_name(struct notifier *n, struct kernel_name name);
 
 /*
  * Invalidates the attributes and pages of `nodeid`, after all that is queued; then `done` runs on
@@ -127,9 +116,6 @@ void notify_drop_range(struct mount *m, uint64_t nodeid, uint64_t start, uint64_
 
 /* `then` runs on the loop once all invalidations that are queued now are done. */
 void notify_drain(struct request *r, void (*then)(struct request *r));
-
-/* How long it may keep the attributes that GETATTR is about to answer with. */
-double notify_attr_timeout(struct mount *m, uint64_t nodeid, const struct store_attr *attr);
 
 /* Under the notifier's lock: at once, which waits for nothing. Any thread. */
 void notify_take_back_attributes(struct mount *m, uint64_t ino);

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "fuse/cache/names.h"
 #include "fuse/file/inode.h"
 #include "fuse/file/kept.h"
 #include "fuse/nodeid.h"

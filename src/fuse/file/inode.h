@@ -34,7 +34,7 @@ struct inode {
     atomic_bool paged;         /* the kernel may have pages of it */
     bool counted;              /* in mount->paged_inodes */
     struct list_link of_paged; /* in mount->newly_paged */
-    bool shared_memory;        /* as its last lock has shown (lock/mappings.h) */
+    bool shared_memory;        /* as its last lock has shown (cache/mappings.h) */
     uint64_t locked_version;   /* it had none older than this when a lock was last granted */
 
     /* The last version since it was opened at which the content was changed, and emptied. */

@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 
 #include "base/memory.h"
+#include "fuse/cache/names.h"
 #include "fuse/file/inode.h"
 #include "fuse/nodeid.h"
 #include "fuse/request/request.h"

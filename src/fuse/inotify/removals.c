@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <sys/stat.h>
 
+#include "fuse/cache/names.h"
 #include "fuse/mount_state.h"
 #include "fuse/nodeid.h"
 

@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "fuse/cache/names.h"
 #include "fuse/caller/caller.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/entry.h"

@@ -14,6 +14,7 @@
 #include <string.h>
 
 #include "base/memory.h"
+#include "fuse/cache/names.h"
 #include "fuse/caller/caller.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/entry.h"

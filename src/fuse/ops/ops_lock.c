@@ -28,6 +28,7 @@
 
 #include "base/clock.h"
 #include "base/level.h"
+#include "fuse/cache/mappings.h"
 #include "fuse/caller/system_call.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/handle.h"
@@ -36,7 +37,6 @@
 #include "fuse/lock/held_locks.h"
 #include "fuse/lock/interrupted_waits.h"
 #include "fuse/lock/lock_waiters.h"
-#include "fuse/lock/mappings.h"
 #include "fuse/lock/node_locks.h"
 #include "fuse/nodeid.h"
 #include "fuse/ops/ops.h"

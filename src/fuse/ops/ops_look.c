@@ -14,6 +14,7 @@
 #include <fcntl.h>
 #include <string.h>
 
+#include "fuse/cache/names.h"
 #include "fuse/caller/system_call.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/entry.h"

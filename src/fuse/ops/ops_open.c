@@ -16,6 +16,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "fuse/cache/mappings.h"
 #include "fuse/caller/caller.h"
 #include "fuse/file/deferred.h"
 #include "fuse/file/entry.h"
@@ -25,7 +26,6 @@
 #include "fuse/file/propose.h"
 #include "fuse/file/readers.h"
 #include "fuse/lock/held_locks.h"
-#include "fuse/lock/mappings.h"
 #include "fuse/nodeid.h"
 #include "fuse/ops/ops.h"
 #include "fuse/request/fallback.h"

@@ -14,8 +14,8 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
+#include "fuse/cache/mappings.h"
 #include "fuse/file/handle.h"
-#include "fuse/lock/mappings.h"
 
 enum { SLOTS = 80, HOUR_MS = 3600 * 1000 };
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "fuse/lock/mappings.h"
+#include "fuse/cache/mappings.h"
 
 #include <errno.h>
 

@@ -15,8 +15,8 @@
  *
  * Thread: the loop's.
  */
-#ifndef RAFTFS_FUSE_LOCK_MAPPINGS_H
-#define RAFTFS_FUSE_LOCK_MAPPINGS_H
+#ifndef RAFTFS_FUSE_CACHE_MAPPINGS_H
+#define RAFTFS_FUSE_CACHE_MAPPINGS_H
 
 #include "fuse/request/request.h"
 

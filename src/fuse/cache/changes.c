@@ -1,0 +1,75 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/cache/changes.h"
+
+#include "fuse/file/inode.h"
+#include "fuse/mount_state.h"
+
+static void take_back_root(struct mount *m)
+{
+    struct notifier *n = &m->notifier;
+    pthread_mutex_lock(&n->lock);
+    notify_take_back_attributes(m, STORE_ROOT_INO);
+    pthread_mutex_unlock(&n->lock);
+}
+
+static bool has_pages(struct mount *m, uint64_t ino)
+{
+    pthread_mutex_lock(&m->open_lock);
+    const struct inode *inode = inode_find(m, ino);
+    bool paged = inode && inode->paged;
+    pthread_mutex_unlock(&m->open_lock);
+    return paged;
+}
+
+/* Without cached names only the pages of open files matter. */
+static void invalidate_inode(struct mount *m, const struct store_change *change)
+{
+    if (change->kind == STORE_CHANGE_REWRITE_END || change->repeated)
+        return;
+    if (change->created && !change->data)
+        return; /* the kernel has cached nothing of it */
+    if (m->notifier.caches_names || (change->data && has_pages(m, change->ino)))
+        notify_enqueue(&m->notifier,
+                       (struct invalidation){.nodeid = change->ino, .pages = change->data});
+}
+
+/* Absence is not cached, so only names that stood for an inode matter. */
+static void invalidate_names(struct notifier *n, const struct store_change *change)
+{
+    if (change->kind == STORE_CHANGE_UNLINK || change->other)
+        notify_enqueue(n, notify_of_name(change->name.dir, change->name.text));
+    if (store_change_is_rename(change))
+        notify_enqueue(n, notify_of_name(change->from.dir, change->from.text));
+}
+
+void notify_changes(struct mount *m, const struct store_change *items, uint32_t count)
+{
+    struct notifier *n = &m->notifier;
+    bool root = false;
+    for (const struct store_change *change = items; change < items + count; change++) {
+        if (change->ino == STORE_ROOT_INO)
+            root = true;
+        else if (store_change_is_of_inode(change))
+            invalidate_inode(m, change);
+        else if (n->caches_names)
+            invalidate_names(n, change);
+    }
+    pthread_mutex_lock(&n->lock);
+    n->revocations.queued = n->revocations.made;
+    notify_wake(n);
+    pthread_mutex_unlock(&n->lock);
+    if (root)
+        take_back_root(m);
+}
+
+void notify_everything(struct mount *m)
+{
+    struct notifier *n = &m->notifier;
+    pthread_mutex_lock(&n->lock);
+    n->everything = true;
+    n->revocations.queued = ++n->revocations.made;
+    n->revocations.after_index = store_applied_index(m->store);
+    notify_wake(n);
+    pthread_mutex_unlock(&n->lock);
+    take_back_root(m);
+}

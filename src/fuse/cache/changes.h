@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * changes.h - invalidates what applied changes have outdated, wherever they were made.
+ *
+ * In any mode those are the pages of open files; with consistency=local also names and attributes
+ * (names.h).
+ *
+ * The root's attributes are kept in any mode: every path walk needs them, and they are the one
+ * thing that is shown as this replica has it. They are taken back by the thread that applies,
+ * before the changes are answered, so that their callers see them changed. This one notification
+ * waits for nothing: for attributes alone the kernel (fuse_reverse_inval_inode) takes the inode's
+ * spin lock, and shared the lock under which a superblock ends, when no request runs.
+ */
+#ifndef RAFTFS_FUSE_CACHE_CHANGES_H
+#define RAFTFS_FUSE_CACHE_CHANGES_H
+
+#include <stdint.h>
+
+struct mount;
+struct store_change;
+
+/* Invalidates what these visible changes have outdated; or all that is cached. Any thread. */
+void notify_changes(struct mount *m, const struct store_change *items, uint32_t count);
+void notify_everything(struct mount *m);
+
+#endif

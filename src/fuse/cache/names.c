@@ -1,0 +1,190 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/cache/names.h"
+
+#include <string.h>
+
+#include "base/rare.h"
+#include "fuse/cache/prune.h"
+#include "fuse/file/inode.h"
+#include "fuse/mount_state.h"
+#include "fuse/nodeid.h"
+
+enum { CACHE_SECONDS = 24 * 3600 };
+
+/* ---- What the kernel is told ---- */
+
+static bool is_dots(const char *name)
+{
+    return strcmp(name, ".") == 0 || strcmp(name, "..") == 0;
+}
+
+double notify_entry_timeout(const struct mount *m, uint64_t parent, const char *name)
+{
+    return m->notifier.caches_names && !nodeid_is_local(parent) && !is_dots(name) ? CACHE_SECONDS
+                                                                                  : 0;
+}
+
+/* Under the lock: the cache had `before` inodes. */
+static void count_inodes(struct mount *m, size_t before)
+{
+    struct notifier *n = &m->notifier;
+    size_t count = m->op_stats.kernel_inodes = n->cache.inodes.count;
+    if (count <= PRUNE_KEPT)
+        n->prune_due = 0;
+    else if (n->prunes && count > before)
+        n->prune_due += PRUNE_PER_INODE;
+    if (n->prunes && count > before && rare(RARE_PRUNE))
+        n->prune_due = PRUNE_BATCH;
+    if (n->prune_due >= PRUNE_BATCH)
+        pthread_cond_signal(&n->added);
+}
+
+bool notify_told(struct mount *m, uint64_t parent, const char *name, uint64_t nodeid, bool is_dir,
+                 bool unless_doomed)
+{
+    struct notifier *n = &m->notifier;
+    uint64_t ino = nodeid_ino(nodeid);
+    bool named = *name && !is_dots(name);
+    pthread_mutex_lock(&n->lock);
+    bool told = !unless_doomed || n->doomed[ino % NOTIFY_DOOMED] != ino;
+    size_t before = n->cache.inodes.count;
+    if (told)
+        kernel_cache_add(&n->cache, nodeid, is_dir,
+                         (struct kernel_name){parent, named ? name : NULL});
+    count_inodes(m, before);
+    pthread_mutex_unlock(&n->lock);
+    return told;
+}
+
+void notify_forgotten(struct mount *m, uint64_t nodeid, uint64_t lookups)
+{
+    struct notifier *n = &m->notifier;
+    pthread_mutex_lock(&n->lock);
+    size_t before = n->cache.inodes.count;
+    kernel_cache_forget(&n->cache, nodeid, lookups);
+    count_inodes(m, before);
+    pthread_mutex_unlock(&n->lock);
+}
+
+void notify_unlinked(struct mount *m, struct kernel_name name)
+{
+    struct notifier *n = &m->notifier;
+    pthread_mutex_lock(&n->lock);
+    kernel_cache_unlink(&n->cache, name);
+    pthread_mutex_unlock(&n->lock);
+}
+
+void notify_renamed(struct mount *m, struct kernel_name from, struct kernel_name to, bool exchange)
+{
+    struct notifier *n = &m->notifier;
+    pthread_mutex_lock(&n->lock);
+    kernel_cache_rename(&n->cache, from, to, exchange);
+    pthread_mutex_unlock(&n->lock);
+}
+
+bool notify_holds(struct mount *m, uint64_t ino)
+{
+    struct notifier *n = &m->notifier;
+    pthread_mutex_lock(&n->lock);
+    bool holds =
+        kernel_cache_has(&n->cache, ino) || kernel_cache_has(&n->cache, NODEID_LOCAL | ino);
+    if (!holds)
+        n->doomed[ino % NOTIFY_DOOMED] = ino;
+    pthread_mutex_unlock(&n->lock);
+    return holds;
+}
+
+/* False if the kernel has just been told to forget attributes, which the store still shows. */
+static bool note_attributes(struct notifier *n, uint64_t nodeid, const struct store_attr *attr)
+{
+    pthread_mutex_lock(&n->lock);
+    kernel_cache_set_access(&n->cache, nodeid, attr);
+    bool lasting = n->revocations.queued == n->revocations.made;
+    pthread_mutex_unlock(&n->lock);
+    return lasting;
+}
+
+/* Not of what only this node has: a pending change, an alias, a private copy. */
+double notify_attr_timeout(struct mount *m, uint64_t nodeid, const struct store_attr *attr)
+{
+    bool caches_names = m->notifier.caches_names;
+    if (caches_names && !note_attributes(&m->notifier, nodeid, attr))
+        return 0;
+    if (nodeid == STORE_ROOT_INO)
+        return CACHE_SECONDS;
+    if (!caches_names || nodeid != attr->ino || attr->nlink == 0)
+        return 0;
+    const struct inode *inode = inode_find(m, nodeid);
+    return inode && inode->pending ? 0 : CACHE_SECONDS;
+}
+
+/* ---- Names that leave the tree ---- */
+
+static void drop_name(void *ctx, struct kernel_name name)
+{
+    notify_drop_name(ctx, name);
+}
+
+void notify_drop_names(struct mount *m, uint64_t ino)
+{
+    struct notifier *n = &m->notifier;
+    pthread_mutex_lock(&n->lock);
+    if (!n->closing) {
+        kernel_cache_take_names(&n->cache, ino, drop_name, n);
+        kernel_cache_take_names(&n->cache, NODEID_LOCAL | ino, drop_name, n);
+    }
+    pthread_mutex_unlock(&n->lock);
+}
+
+void mount_snapshot_removed(struct mount *m, const char *name)
+{
+    struct notifier *n = &m->notifier;
+    struct invalidation item = notify_of_name(NODEID_SNAPSHOTS, name);
+    pthread_mutex_lock(&n->lock);
+    notify_append(n, &item);
+    notify_wake(n);
+    pthread_mutex_unlock(&n->lock);
+}
+
+/* ---- The end of an epoch ---- */
+
+void notify_list_directories(struct mount *m, kernel_cache_each_fn *each, void *ctx)
+{
+    pthread_mutex_lock(&m->notifier.lock);
+    kernel_cache_list_directories(&m->notifier.cache, each, ctx);
+    pthread_mutex_unlock(&m->notifier.lock);
+}
+
+struct forgetting {
+    struct mount *mount;
+    const struct map *carried;
+    struct array *stale;
+};
+
+/* Names in a stale directory cannot be reached without its attributes. */
+static void invalidate_stale(void *ctx, uint64_t nodeid, struct kernel_name name)
+{
+    const struct forgetting *f = ctx;
+    struct notifier *n = &f->mount->notifier;
+    if (!name.text) {
+        const struct stale_inode inode = {nodeid, epoch_kernel_id(f->mount, nodeid),
+                                          kernel_cache_type(&n->cache, nodeid)};
+        array_append(f->stale, &inode, sizeof(inode));
+        notify_take_back_attributes(f->mount, nodeid);
+    } else if (n->caches_names && (name.dir == STORE_ROOT_INO || map_find(f->carried, name.dir))) {
+        const struct invalidation item = notify_of_name(name.dir, name.text);
+        notify_append(n, &item);
+    }
+}
+
+void notify_forget_all_but(struct mount *m, const struct map *carried, struct array *stale)
+{
+    struct notifier *n = &m->notifier;
+    pthread_mutex_lock(&n->lock);
+    size_t before = n->cache.inodes.count;
+    kernel_cache_forget_all_but(&n->cache, carried, invalidate_stale,
+                                &(struct forgetting){m, carried, stale});
+    count_inodes(m, before);
+    notify_wake(n);
+    pthread_mutex_unlock(&n->lock);
+}

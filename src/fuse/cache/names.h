@@ -1,0 +1,58 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * names.h - the names and attributes that the kernel is given, and how long it may keep them.
+ *
+ * With consistency=local it keeps them for CACHE_SECONDS, which is for ever, and changes.h
+ * invalidates them. In any mode they are recorded (kernel_cache.h), so that those of removed files
+ * (file/kept.h) and of a past epoch can be invalidated.
+ *
+ * An answer computed before a change may reach the kernel after the change's notification, and
+ * would then stay for ever. So only those answers may be kept that the kernel itself orders:
+ *
+ *     entries     a first LOOKUP and READDIRPLUS hold the directory's lock until their answer is
+ *                 in the cache, and the notification takes it; a repeated LOOKUP confirms a name
+ *                 that the notification has unhashed
+ *     attributes  of GETATTR alone: the kernel drops an answer that was asked for before the last
+ *                 notification. Those of LOOKUP, SETATTR … are kept for no time
+ *     absence     is never kept, nor is CREATE's entry, which may come to nothing
+ */
+#ifndef RAFTFS_FUSE_CACHE_NAMES_H
+#define RAFTFS_FUSE_CACHE_NAMES_H
+
+#include "base/array.h"
+#include "fuse/cache/kernel_cache.h"
+
+struct mount;
+
+/* kernel_cache_list_directories(). Any thread. */
+void notify_list_directories(struct mount *m, kernel_cache_each_fn *each, void *ctx);
+
+/* The epoch is about to end: invalidates and forgets all inodes but the keys of `carried`. */
+void notify_forget_all_but(struct mount *m, const struct map *carried,
+                           struct array *stale /* of struct stale_inode */);
+
+/* How long the kernel may keep an entry. Any thread. */
+double notify_entry_timeout(const struct mount *m, uint64_t parent, const char *name);
+
+/* How long it may keep the attributes that GETATTR is about to answer with. */
+double notify_attr_timeout(struct mount *m, uint64_t nodeid, const struct store_attr *attr);
+
+/*
+ * The kernel is about to be given the inode under this name. With `unless_doomed`, false if
+ * notify_holds() has denied that it holds it: then nothing is noted, and it must not be given.
+ */
+bool notify_told(struct mount *m, uint64_t parent, const char *name, uint64_t nodeid, bool is_dir,
+                 bool unless_doomed);
+void notify_forgotten(struct mount *m, uint64_t nodeid, uint64_t lookups);
+
+/* An answer makes the kernel drop or move a name. */
+void notify_unlinked(struct mount *m, struct kernel_name name);
+void notify_renamed(struct mount *m, struct kernel_name from, struct kernel_name to, bool exchange);
+
+/* Whether the kernel holds an inode that leaves the tree. If not, it is *doomed*. Any thread. */
+bool notify_holds(struct mount *m, uint64_t ino);
+
+/* Invalidates the names under which the kernel knows a removed file. */
+void notify_drop_names(struct mount *m, uint64_t ino);
+
+#endif
