@@ -26,6 +26,7 @@
 #include "node/node.h"
 #include "node/repair/recover.h"
 #include "node/repair/restore.h"
+#include "node/restart/node_handover.h"
 #include "options.h"
 #include "raft/net/keyring.h"
 

@@ -1,34 +1,21 @@
 /* SPDX-License-Identifier: MIT */
-/*
- * loop.c - the node's event loop.
- *
- * Its events are FUSE requests, peer messages, completed log writes, results of the apply thread,
- * and timers. Each handler does what it can at once, and leaves the rest to the end of the loop
- * iteration:
- *
- *     events -> settle(): runnable requests are proposed, forwarded or answered
- *            -> raft_driver_flush(): the results are sent, written and applied
- *            -> wait for the next event
- *
- * So events that arrive together share one message and one log write. Nothing here waits for a
- * disk, or for a lock that is held during I/O: other threads do that, and post their results to the
- * inbox.
- *
- * The loop never sleeps on runnable work. These two steps run completions, which may submit more,
- * and so may any other callback of the loop. Every submission and every completion therefore calls
- * node_rerun(), which starts an idle handle: while that is active libuv polls without sleeping.
- * Only the start of another pass of both steps stops it. Independently of that, the last callback
- * before the poll asks each queue whether it has runnable work: see on_before_sleep().
- *
- * Time during which this process was paused does not count against deadlines. It finds its timers
- * expired before it has read its sockets, so deadlines are checked after that read.
- */
+#include "node/loop.h"
+
+#include <assert.h>
+
 #include "base/clock.h"
 #include "base/report.h"
 #include "base/service.h"
 #include "base/thread.h"
 #include "node/alarm.h"
+#include "node/clients/survey.h"
+#include "node/identity/directory_check.h"
+#include "node/identity/persisting.h"
 #include "node/node_state.h"
+#include "node/repair/store_repair.h"
+#include "node/requests/requests.h"
+#include "node/snapshot/catchup.h"
+#include "node/status/status_state.h"
 
 enum {
     HAND_OVER_MS = 1500,
@@ -40,18 +27,20 @@ enum {
 static void on_driver_closed(void *ctx)
 {
     struct node *n = ctx;
-    uv_close((uv_handle_t *)&n->housekeeping, NULL);
-    uv_close((uv_handle_t *)&n->watchdog, NULL);
-    uv_close((uv_handle_t *)&n->status_files.timer, NULL);
-    uv_close((uv_handle_t *)&n->iteration_end, NULL);
-    uv_close((uv_handle_t *)&n->before_sleep, NULL);
+    struct loop_state *s = n->loop_state;
+    uv_close((uv_handle_t *)&s->housekeeping, NULL);
+    uv_close((uv_handle_t *)&s->watchdog, NULL);
+    uv_close((uv_handle_t *)&n->status->files.timer, NULL);
+    uv_close((uv_handle_t *)&s->iteration_end, NULL);
+    uv_close((uv_handle_t *)&s->before_sleep, NULL);
     uv_close((uv_handle_t *)&n->rerun, NULL);
     uv_stop(&n->loop); /* the inbox stays, for the apply thread */
 }
 
 static void close_driver(struct node *n)
 {
-    n->closing = true;
+    assert(n->phase != NODE_CLOSING);
+    n->phase = NODE_CLOSING;
     uv_idle_stop(&n->rerun);
     raft_driver_close(n->driver, on_driver_closed, n);
 }
@@ -59,11 +48,12 @@ static void close_driver(struct node *n)
 /* Transfers leadership first, so that the cluster need not wait for an election timeout. */
 static void stop_when_handed_over(struct node *n, uint64_t now_us)
 {
-    if (n->hand_over_until_us == 0) {
+    struct loop_state *s = n->loop_state;
+    if (s->hand_over_until_us == 0) {
         bool asked = raft_driver_hand_over(n->driver);
-        n->hand_over_until_us = asked ? now_us + HAND_OVER_MS * 1000 : now_us;
+        s->hand_over_until_us = asked ? now_us + HAND_OVER_MS * 1000 : now_us;
     }
-    if (!raft_driver_leads(n->driver) || now_us >= n->hand_over_until_us)
+    if (!raft_driver_leads(n->driver) || now_us >= s->hand_over_until_us)
         close_driver(n);
 }
 
@@ -72,20 +62,21 @@ static void stop_when_handed_over(struct node *n, uint64_t now_us)
 static void on_housekeeping(uv_timer_t *timer)
 {
     struct node *n = timer->data;
-    n->deadlines = DEADLINES_DUE;
+    n->loop_state->deadlines = DEADLINES_DUE;
 }
 
 static void arm_housekeeping(struct node *n, uint64_t now_us, uint64_t again_us)
 {
-    bool waiting = n->hand_over_until_us || changes_pending(n->changes) ||
-                   barriers_pending(n->barriers) || !orders_empty(&n->leader_transfer.orders) ||
-                   !orders_empty(members_orders(n->members)) || contact_is_lost(&n->contact);
+    struct requests *r = n->requests;
+    bool waiting = n->loop_state->hand_over_until_us || changes_pending(r->changes) ||
+                   barriers_pending(r->barriers) || !orders_empty(&r->leader_transfer.orders) ||
+                   !orders_empty(members_orders(r->members)) || contact_is_lost(&r->contact);
     uint64_t in_ms = waiting ? CONTACT_POLL_MS : ALARM_NEVER;
     if (again_us != UINT64_MAX) {
         uint64_t again_ms = again_us > now_us ? (again_us - now_us + 999) / 1000 : 0;
         in_ms = again_ms < in_ms ? again_ms : in_ms;
     }
-    alarm_within(&n->housekeeping, on_housekeeping, in_ms);
+    alarm_within(&n->loop_state->housekeeping, on_housekeeping, in_ms);
 }
 
 static uint64_t earlier(uint64_t a_us, uint64_t b_us)
@@ -96,27 +87,31 @@ static uint64_t earlier(uint64_t a_us, uint64_t b_us)
 /* Advances every request that is runnable. */
 static void settle(struct node *n, uint64_t now_us)
 {
+    struct requests *r = n->requests;
+    assert(n->phase == NODE_RUNNING);
     node_handle_missing_file(n);
     raft_driver_applied(n->driver, store_applied_index(n->store));
     /* These four call changes_submit() themselves, so they come before changes_pump(). */
     progress_watch_pump(n, now_us);
-    uint64_t again_us = leases_pump(&n->leases, n->driver, &n->contact, n->mount, now_us);
-    again_us = earlier(again_us, expiring_pump(&n->expiring, raft_driver_leads(n->driver), now_us));
-    again_us = earlier(again_us, overdue_pump(&n->overdue, raft_driver_leads(n->driver), now_us));
+    uint64_t again_us = leases_pump(&r->leases, n->driver, &r->contact, n->mount, now_us);
+    again_us = earlier(again_us, expiring_pump(&r->expiring, raft_driver_leads(n->driver), now_us));
+    again_us = earlier(again_us, overdue_pump(&r->overdue, raft_driver_leads(n->driver), now_us));
     uint64_t changes_us = UINT64_MAX;
     if (node_record_boot_id(n, now_us, &changes_us))
-        changes_us = changes_pump(n->changes, n->driver, now_us);
+        changes_us = changes_pump(r->changes, n->driver, now_us);
     again_us = earlier(again_us, changes_us);
-    again_us = earlier(again_us, barriers_pump(n->barriers, n->driver, now_us));
-    again_us = earlier(again_us, lock_checks_pump(&n->lock_checks, n->driver, now_us));
+    again_us = earlier(again_us, barriers_pump(r->barriers, n->driver, now_us));
+    again_us = earlier(again_us, lock_checks_pump(&r->lock_checks, n->driver, now_us));
     again_us = earlier(again_us,
-                       leader_transfer_pump(&n->leader_transfer, n->driver, &n->freshness, now_us));
-    again_us = earlier(again_us, members_pump(n->members, n->driver, &n->freshness, now_us));
+                       leader_transfer_pump(&r->leader_transfer, n->driver, &r->freshness, now_us));
+    again_us = earlier(again_us, members_pump(r->members, n->driver, &r->freshness, now_us));
     again_us = earlier(again_us, survey_pump(n, now_us));
     again_us = earlier(again_us, clock_watch_pump(n, now_us));
-    again_us = earlier(again_us, node_pump_catchup(n, now_us));
-    again_us = earlier(again_us, node_watch_quorum(n, now_us));
+    store_repair_check(n);
+    again_us = earlier(again_us, node_pump_catchup(n, store_repair_is_running(n), now_us));
+    again_us = earlier(again_us, quorum_watch_pump(n, now_us));
     health_watch_pump(n, now_us);
+    status_files_pump(n);
     arm_housekeeping(n, now_us, again_us);
     if (n->stopping)
         stop_when_handed_over(n, now_us);
@@ -125,25 +120,15 @@ static void settle(struct node *n, uint64_t now_us)
 /* Expired deadlines are handled in the next iteration, which polls without sleeping. */
 static void check_deadlines(struct node *n, uint64_t now_us)
 {
-    if (n->deadlines == DEADLINES_DUE) {
-        n->deadlines = DEADLINES_NEXT;
+    struct loop_state *s = n->loop_state;
+    if (s->deadlines == DEADLINES_DUE) {
+        s->deadlines = DEADLINES_NEXT;
         node_wake(n);
-    } else if (n->deadlines == DEADLINES_NEXT) {
-        n->deadlines = DEADLINES_NONE;
-        changes_expire(n->changes, now_us);
-        barriers_expire(n->barriers, now_us);
+    } else if (s->deadlines == DEADLINES_NEXT) {
+        s->deadlines = DEADLINES_NONE;
+        changes_expire(n->requests->changes, now_us);
+        barriers_expire(n->requests->barriers, now_us);
     }
-}
-
-static void on_rerun(uv_idle_t *idle)
-{
-    (void)idle; /* being active is all that it is for */
-}
-
-void node_rerun(struct node *n)
-{
-    if (n->running && !n->closing)
-        uv_idle_start(&n->rerun, on_rerun);
 }
 
 static bool will_rerun(const struct node *n)
@@ -154,25 +139,27 @@ static bool will_rerun(const struct node *n)
 static void run_pass(struct node *n)
 {
     uv_idle_stop(&n->rerun);
-    settle(n, n->pass_us);
-    if (!n->closing)
-        raft_driver_flush(n->driver, changes_pending(n->changes) || barriers_pending(n->barriers));
+    settle(n, n->loop_state->pass_us);
+    if (n->phase != NODE_CLOSING)
+        raft_driver_flush(n->driver, changes_pending(n->requests->changes) ||
+                                         barriers_pending(n->requests->barriers));
 }
 
 static void on_iteration_end(uv_prepare_t *prepare)
 {
     struct node *n = prepare->data;
-    if (!n->running || n->closing) {
-        if (n->driver && !n->closing)
+    struct loop_state *s = n->loop_state;
+    if (n->phase != NODE_RUNNING) {
+        if (n->driver && n->phase == NODE_STARTING)
             raft_driver_flush(n->driver, false);
         return;
     }
-    n->pass_us = clock_mono_us();
-    contact_poll(&n->contact, n->pass_us);
-    check_deadlines(n, n->pass_us);
+    s->pass_us = clock_mono_us();
+    contact_poll(&n->requests->contact, s->pass_us);
+    check_deadlines(n, s->pass_us);
     run_pass(n);
-    for (int i = 1; i < ITERATION_PASSES && will_rerun(n) && !n->closing; i++) {
-        n->pass_us = clock_mono_us();
+    for (int i = 1; i < ITERATION_PASSES && will_rerun(n) && n->phase != NODE_CLOSING; i++) {
+        s->pass_us = clock_mono_us();
         run_pass(n);
     }
 }
@@ -180,9 +167,9 @@ static void on_iteration_end(uv_prepare_t *prepare)
 /* Names a queue that had runnable work at the time of the last pass; NULL: none. */
 static const char *runnable_work(struct node *n)
 {
-    if (changes_runnable(n->changes, n->pass_us))
+    if (changes_runnable(n->requests->changes, n->loop_state->pass_us))
         return "a change";
-    if (barriers_runnable(n->barriers, n->driver, n->pass_us))
+    if (barriers_runnable(n->requests->barriers, n->driver, n->loop_state->pass_us))
         return "a barrier";
     return raft_driver_runnable(n->driver) ? "log entries" : NULL;
 }
@@ -194,10 +181,10 @@ static const char *runnable_work(struct node *n)
 static void on_before_sleep(uv_prepare_t *prepare)
 {
     struct node *n = prepare->data;
-    const char *work = n->running && !n->closing && !will_rerun(n) ? runnable_work(n) : NULL;
+    const char *work = n->phase == NODE_RUNNING && !will_rerun(n) ? runnable_work(n) : NULL;
     if (!work)
         return;
-    if (report_is_due(&n->lost_wakeup_us))
+    if (report_is_due(&n->loop_state->lost_wakeup_us))
         report_warn("assertion failed: the event loop was about to sleep with %s ready to process. "
                     "Nothing was lost; please report this bug",
                     work);
@@ -214,11 +201,6 @@ static void *run_loop(void *arg)
     return NULL;
 }
 
-void node_wake(struct node *n)
-{
-    uv_async_send(&n->inbox.wake);
-}
-
 /* The service manager's watchdog is reset only while the loop runs. */
 static void on_watchdog(uv_timer_t *timer)
 {
@@ -228,44 +210,48 @@ static void on_watchdog(uv_timer_t *timer)
 
 void node_init_loop(struct node *n)
 {
+    struct loop_state *s = n->loop_state;
     uint64_t alive_ms = service_alive_ms();
     uv_loop_init(&n->loop);
     inbox_init(&n->inbox, &n->loop);
-    uv_timer_init(&n->loop, &n->housekeeping);
-    n->housekeeping.data = n;
-    uv_timer_init(&n->loop, &n->watchdog);
+    uv_timer_init(&n->loop, &s->housekeeping);
+    s->housekeeping.data = n;
+    uv_timer_init(&n->loop, &s->watchdog);
     if (alive_ms)
-        uv_timer_start(&n->watchdog, on_watchdog, 0, alive_ms);
-    uv_timer_init(&n->loop, &n->status_files.timer);
-    n->status_files.timer.data = n;
+        uv_timer_start(&s->watchdog, on_watchdog, 0, alive_ms);
+    uv_timer_init(&n->loop, &n->status->files.timer);
+    n->status->files.timer.data = n;
     uv_idle_init(&n->loop, &n->rerun);
-    uv_prepare_init(&n->loop, &n->before_sleep);
-    n->before_sleep.data = n;
-    uv_prepare_start(&n->before_sleep, on_before_sleep); /* started first, so it runs last */
-    uv_prepare_init(&n->loop, &n->iteration_end);
-    n->iteration_end.data = n;
-    uv_prepare_start(&n->iteration_end, on_iteration_end);
+    uv_prepare_init(&n->loop, &s->before_sleep);
+    s->before_sleep.data = n;
+    uv_prepare_start(&s->before_sleep, on_before_sleep); /* started first, so it runs last */
+    uv_prepare_init(&n->loop, &s->iteration_end);
+    s->iteration_end.data = n;
+    uv_prepare_start(&s->iteration_end, on_iteration_end);
 }
 
 void node_start_loop(struct node *n)
 {
-    n->running = true;
+    struct loop_state *s = n->loop_state;
+    assert(n->phase == NODE_STARTING);
+    n->phase = NODE_RUNNING;
     /* libuv runs the last started handle first: this now precedes the network's own flush. */
-    uv_prepare_stop(&n->iteration_end);
-    uv_prepare_start(&n->iteration_end, on_iteration_end);
-    thread_start(&n->loop_thread, "loop", run_loop, n);
+    uv_prepare_stop(&s->iteration_end);
+    uv_prepare_start(&s->iteration_end, on_iteration_end);
+    thread_start(&s->thread, "loop", run_loop, n);
 }
 
 void node_stop_loop(struct node *n)
 {
     n->stopping = true;
     node_wake(n);
-    pthread_join(n->loop_thread, NULL);
+    pthread_join(n->loop_state->thread, NULL);
+    assert(n->phase == NODE_CLOSING);
 }
 
 void node_close_loop(struct node *n)
 {
-    if (n->driver && !n->closing) {
+    if (n->driver && n->phase != NODE_CLOSING) {
         close_driver(n);
         uv_run(&n->loop, UV_RUN_DEFAULT);
     } else if (!n->driver) {

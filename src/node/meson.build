@@ -1,5 +1,6 @@
 sources = files(
-  'applier.c', 'backend.c', 'loop.c', 'node.c', 'opening.c', 'reconcile.c',
+  'applier.c', 'backend.c', 'dispatch.c', 'fallback.c', 'loop.c', 'node.c', 'node_state.c',
+  'opening.c', 'reconcile.c',
   'clients/clients.c', 'clients/connection.c', 'clients/copies.c', 'clients/credentials.c',
   'clients/relay.c', 'clients/server.c', 'clients/sessions.c', 'clients/survey.c',
   'clients/commands.c', 'clients/volumes.c',
@@ -11,6 +12,7 @@ sources = files(
   'identity/rollback.c', 'identity/renamed.c', 'identity/boot_ids.c', 'identity/listened.c',
   'repair/divergence.c', 'repair/integrity.c', 'repair/scrubber.c', 'repair/verdict.c',
   'repair/damage.c', 'repair/offline.c', 'repair/probe.c', 'repair/recover.c', 'repair/restore.c',
+  'repair/states.c', 'repair/store_repair.c',
   'requests/ages.c', 'requests/barriers.c', 'requests/expiring.c', 'requests/leader_transfer.c',
   'requests/leases.c', 'requests/members.c', 'requests/member_spec.c', 'requests/orders.c',
   'requests/overdue.c', 'requests/freshness.c', 'requests/lock_checks.c', 'requests/lock_entries.c',
@@ -21,6 +23,7 @@ sources = files(
   'status/health_watch.c', 'status/progress_watch.c', 'status/stall_text.c',
   'status/event_lines.c', 'status/health.c', 'status/metrics.c', 'status/status.c',
   'status/status_files.c', 'status/status_guard.c', 'status/vitals.c',
+  'status/quorum_watch.c', 'status/texts.c',
 )
 daemon_sources += sources
 node_lib = static_library('node', sources, build_by_default: false,

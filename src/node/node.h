@@ -16,8 +16,4 @@
 int node_run(const struct node_options *options, struct node_handovers *handovers,
              void (*on_serving)(void *ctx), void *ctx, char why[NODE_WHY_BYTES]);
 
-/* Whether this binary could run that node. Changes nothing. 0, or a negative errno with `why`. */
-int node_preflight(const struct node_options *options, const struct handover *h,
-                   char why[NODE_WHY_BYTES]);
-
 #endif

@@ -1,26 +1,26 @@
 /* SPDX-License-Identifier: MIT */
-/*
- * opening.c - a node's log and store: made where its directory is new, else opened as they are.
- *
- * What is found damaged is only noted here (node.fault): whether the node may start over is for
- * damage.c to say, once nothing of it runs any more.
- */
+#include "node/opening.h"
+
+#include <assert.h>
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "base/map.h"
 #include "daemon/mount_slot.h"
+#include "node/clients/clients.h"
+#include "node/history/recorder.h"
+#include "node/identity/belonging.h"
+#include "node/identity/rollback.h"
+#include "node/loop.h"
 #include "node/node_state.h"
 #include "node/reconcile.h"
+#include "node/repair/store_repair.h"
+#include "node/requests/requests.h"
+#include "node/restart/node_handover.h"
 #include "raft/log/log.h"
 
 enum { FOUNDING_LISTEN_MS = 2 * RAFT_NET_REDIAL_MS }; /* members redial within half of it */
-
-void node_path(const struct node *n, const char *name, char path[NODE_PATH_BYTES])
-{
-    snprintf(path, NODE_PATH_BYTES, "%s/%s", n->dir.path, name);
-}
 
 /* ---- The store ---- */
 
@@ -32,9 +32,7 @@ static struct node *node_of(void *slot)
 /* A query's thread says so, perhaps again and again. */
 static void on_damaged_query(void *ctx)
 {
-    struct node *n = node_of(ctx);
-    n->corruption_seen = true;
-    node_wake(n);
+    store_repair_note_query(node_of(ctx));
 }
 
 static void on_wal_corruption(void *ctx)
@@ -77,7 +75,7 @@ static int open_store(struct node *n, bool create)
     struct store_options options = {.dir = n->dir.path,
                                     .incarnation = n->dir.identity.id,
                                     .create = create,
-                                    .handover = n->predecessor,
+                                    .handover = n->restart->predecessor,
                                     .on_damage = on_damaged_query,
                                     .on_wal_corruption = on_wal_corruption};
     mount_slot_connect(&n->mount, &options);
@@ -106,10 +104,10 @@ static void on_listened(uv_timer_t *timer)
  */
 static int listen_for_claims(struct node *n)
 {
-    uv_timer_start(&n->housekeeping, on_listened, FOUNDING_LISTEN_MS, 0);
-    while (uv_is_active((uv_handle_t *)&n->housekeeping) && !n->claimed)
+    uv_timer_start(&n->loop_state->housekeeping, on_listened, FOUNDING_LISTEN_MS, 0);
+    while (uv_is_active((uv_handle_t *)&n->loop_state->housekeeping) && !n->claimed)
         uv_run(&n->loop, UV_RUN_ONCE);
-    uv_timer_stop(&n->housekeeping);
+    uv_timer_stop(&n->loop_state->housekeeping);
     return n->claimed ? -EEXIST : 0;
 }
 
@@ -230,20 +228,22 @@ void node_on_duplicate(void *ctx, const char *why)
 int node_start_driver(struct node *n)
 {
     struct reconcile standing;
+    assert(n->phase == NODE_STARTING && n->applier);
     reconcile_init(&standing, n->store, n->dir.path);
     standing.start.voter_limit = n->options->voter_limit;
     standing.start.lease = !n->options->no_lease;
-    standing.start.predecessor = n->predecessor;
-    standing.start.log_summary = &n->log_summary;
+    standing.start.predecessor = n->restart->predecessor;
+    standing.start.log_summary = &n->restart->log_summary;
     int status = node_load_boot_ids(n);
-    barriers_applied(n->barriers, standing.start.applied_index);
+    barriers_applied(n->requests->barriers, standing.start.applied_index);
     if (status == 0)
         status = raft_driver_start(n->driver, &standing.start, n->why);
     if (status == 0)
         node_adopt_config(n, standing.start.config);
     if (status == -EUCLEAN)
         n->fault = FAULT_CORRUPT;
-    barriers_applied(n->barriers, standing.start.applied_index); /* it may have been moved on */
+    barriers_applied(n->requests->barriers,
+                     standing.start.applied_index); /* it may have been moved on */
     reconcile_close(&standing);
     return status;
 }

@@ -8,6 +8,7 @@
 #include "base/thread.h"
 #include "feed/socket.h"
 #include "node/clients/clients_state.h"
+#include "node/requests/requests.h"
 #include "raft/driver/member_details.h"
 
 /* ---- To the server ---- */
@@ -113,7 +114,7 @@ static void describe(const struct clients *c, const struct raft_driver_status *r
     cluster->term = raft->term;
     cluster->leader = raft->leader;
     cluster->quorum = raft->quorum;
-    cluster->is_throttled = c->node->is_throttled;
+    cluster->is_throttled = c->node->requests->is_throttled;
     for (uint32_t i = 0; i < raft->member_count; i++) {
         const struct raft_driver_member_status *m = &raft->members[i];
         struct feed_member *out = &cluster->members[cluster->count];
@@ -159,7 +160,7 @@ static void submit_barrier(struct inbox_item *item)
     struct clients *c = map_entry(item, struct clients, ask);
     c->barrier = (struct backend_barrier){.need_quorum = true, .done = on_barrier_done};
     node_rerun(c->node);
-    barriers_submit(c->node->barriers, &c->barrier);
+    barriers_submit(c->node->requests->barriers, &c->barrier);
 }
 
 /* The server's thread. */

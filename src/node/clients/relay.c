@@ -11,7 +11,10 @@
 #include <stdlib.h>
 
 #include "base/random.h"
+#include "node/applier.h"
+#include "node/clients/clients.h"
 #include "node/clients/clients_state.h"
+#include "node/requests/requests.h"
 
 #define RELAYED_SEQ ((uint64_t)1 << 62) /* above the node's own numbers; then session and seq */
 
@@ -49,8 +52,9 @@ static void propose_here(struct inbox_item *item)
 {
     struct errand *e = map_entry(item, struct errand, item);
     struct node *n = e->clients->node;
-    enum raft_driver_sent sent =
-        n->closing ? RAFT_SENT_NOWHERE : raft_driver_propose(n->driver, e->number, &e->command, 1);
+    enum raft_driver_sent sent = n->phase == NODE_CLOSING
+                                     ? RAFT_SENT_NOWHERE
+                                     : raft_driver_propose(n->driver, e->number, &e->command, 1);
     if (sent == RAFT_SENT_NOWHERE || sent == RAFT_SENT_FULL)
         clients_forwarded(e->clients, e->number,
                           sent == RAFT_SENT_FULL ? RAFT_FORWARD_FULL : RAFT_FORWARD_REFUSED);
@@ -104,7 +108,8 @@ void clients_note_result(struct clients *c, const struct store_result *result)
     if (!opens && !of_locks && !map_find(&c->sessions, result->session))
         return;
     struct news news = {.kind = NEWS_RESULT, .result = *result};
-    news.small_change_us = small_changes_of_others_us(&c->node->small_changes, result->session);
+    news.small_change_us =
+        small_changes_of_others_us(&c->node->requests->small_changes, result->session);
     news.result.events = NULL;
     news.result.output = buf_ref(result->output);
     clients_post(c, news);
@@ -117,10 +122,11 @@ static void submit_lock_check(struct inbox_item *item)
     struct errand *e = map_entry(item, struct errand, item);
     struct node *n = e->clients->node;
     node_rerun(n);
-    if (n->closing)
+    if (n->phase == NODE_CLOSING)
         e->barrier.done(&e->barrier, -EINTR);
     else
-        lock_checks_submit(&n->lock_checks, &e->barrier, e->check ? e->check->credential : 0);
+        lock_checks_submit(&n->requests->lock_checks, &e->barrier,
+                           e->check ? e->check->credential : 0);
 }
 
 static void on_checked(struct backend_barrier *barrier, int status)
@@ -146,7 +152,8 @@ static void renew_here(struct backend_barrier *barrier, int status)
     struct errand *e = map_entry(barrier, struct errand, barrier);
     struct node *n = e->clients->node;
     uint64_t token = e->clients->renewals_from + e->number;
-    if (status == 0 && !n->closing && leases_renew(&n->leases, n->driver, token, &e->sessions))
+    if (status == 0 && n->phase != NODE_CLOSING &&
+        leases_renew(&n->requests->leases, n->driver, token, &e->sessions))
         clients_renewed(e->clients, token);
     array_free(&e->sessions);
     memory_free(e);

@@ -58,7 +58,7 @@ static void send_answer(struct inbox_item *item)
     struct node *n = a->node;
     if (a->to == n->dir.identity.id)
         survey_take_note(n, a->to, (const uint8_t *)a->note.data, a->note.bytes);
-    else if (!n->closing)
+    else if (n->phase != NODE_CLOSING)
         raft_driver_bulk_note(n->driver, a->to, a->note.data, a->note.bytes);
     array_free(&a->note);
     memory_free(a);

@@ -1,15 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-/*
- * belonging.c - which cluster this node's directory belongs to, and how that changes.
- *
- *     founding --founds one--> member
- *     joining --a hello of the cluster that let it in--> its cluster is on file
- *             --it bootstraps one (bootstrap.h)--> likewise
- *             --a configuration that holds it is applied--> member
- *     member --a member says that it is none any more--> removed, for ever
- *
- * The states stand in DIR/identity (datadir.h), and so do the other members' addresses.
- */
+#include "node/identity/belonging.h"
+
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
@@ -19,7 +10,9 @@
 #include "base/memory.h"
 #include "base/report.h"
 #include "base/text.h"
+#include "node/identity/identity_state.h"
 #include "node/node_state.h"
+#include "node/requests/requests.h"
 
 /* ---- Becoming a member ---- */
 
@@ -77,7 +70,8 @@ static void report_standbys(const struct raft_config *before, const struct raft_
 static void report_overruled_limit(const struct node *n, const struct raft_config *config)
 {
     uint32_t own = n->options->voter_limit;
-    if (own && n->config.voter_limit == own && config->voter_limit && config->voter_limit != own)
+    if (own && n->identity->belonging.config.voter_limit == own && config->voter_limit &&
+        config->voter_limit != own)
         report_warn("another node has set -o voters=%u, and this one will set %u again at its next "
                     "start: give all nodes the same value",
                     config->voter_limit, own);
@@ -88,15 +82,15 @@ void node_adopt_config(struct node *n, const struct buf *encoded)
     struct raft_config *config = memory_alloc(sizeof(*config));
     if (encoded && raft_config_decode(config, encoded->data, encoded->bytes)) {
         bool changed = note_peers(&n->dir, config);
-        report_standbys(&n->config, config);
+        report_standbys(&n->identity->belonging.config, config);
         report_overruled_limit(n, config);
-        n->config = *config;
+        n->identity->belonging.config = *config;
         /* The first configuration that holds this node makes a joining directory a member's. */
         bool joins =
             n->dir.state == DATADIR_JOINING && raft_config_find(config, n->dir.identity.id);
         if (joins)
             n->dir.state = DATADIR_MEMBER;
-        if (joins && !n->closing)
+        if (joins && n->phase != NODE_CLOSING)
             raft_driver_join_stop(n->driver);
         if (joins || changed)
             report_members(config);
@@ -104,16 +98,6 @@ void node_adopt_config(struct node *n, const struct buf *encoded)
             node_persist_identity(n);
     }
     memory_free(config);
-}
-
-void node_on_config(void *ctx, const struct raft_entry *entry)
-{
-    struct node *n = ctx;
-    node_adopt_config(n, entry->payload);
-    event_lines_members(n, entry->index);
-    struct mount *mount = n->mount;
-    if (mount) /* the level may have risen */
-        mount_locks_changed(mount, &(struct store_result){.unlocked = STORE_ANY_INO});
 }
 
 /*
@@ -140,6 +124,23 @@ bool node_on_invite(void *ctx, const struct raft_net_invitation *invitation,
     return named && free;
 }
 
+/* A first start without -join has bootstrapped a cluster, which a later -join does not undo. */
+void node_check_join_option(struct node *n)
+{
+    const struct node_options *o = n->options;
+    if (!o->join || n->dir.state != DATADIR_MEMBER || strcmp(o->join, o->advertise) == 0)
+        return;
+    if (o->bootstrap && n->dir.identity.cluster == n->dir.identity.id)
+        return; /* it has created this cluster from that list */
+    struct raft_driver_status *raft = raft_driver_status(n->driver);
+    n->identity->belonging.join_ignored = raft->member_count == 1;
+    memory_free(raft);
+    if (n->identity->belonging.join_ignored)
+        report_warn(
+            "-join is ignored: %s already holds a cluster with this node as its only member",
+            n->dir.path);
+}
+
 /* ---- Claims ---- */
 
 /*
@@ -150,26 +151,12 @@ static bool is_alone(struct node *n)
 {
     if (n->dir.state == DATADIR_FOUNDING)
         return true;
-    if (!n->changes)
+    if (!n->requests->changes)
         return false; /* still starting: the claim comes again */
     struct raft_driver_status *status = raft_driver_status(n->driver);
     bool alone = status->member_count <= 1;
     memory_free(status);
     return alone;
-}
-
-/* Synced to disk before anything is accepted from the cluster, and while nothing else happens. */
-bool node_adopt_cluster(struct node *n, uint64_t cluster)
-{
-    uint64_t before = n->dir.identity.cluster;
-    n->dir.identity.cluster = cluster;
-    bool saved = datadir_save(&n->dir) == 0;
-    if (saved)
-        raft_driver_set_cluster(n->driver, cluster);
-    else
-        n->dir.identity.cluster = before;
-    snapshot_set_own_cluster(n->dir.identity.cluster);
-    return saved;
 }
 
 /*
@@ -189,7 +176,8 @@ static void record_claim(struct node *n, const char *from_address)
 static void stop_taking_changes(struct node *n, const char *from_name, const char *from_address)
 {
     n->claimed = true;
-    snprintf(n->claimed_at, sizeof(n->claimed_at), "%s", from_address);
+    snprintf(n->identity->belonging.claimed_at, sizeof(n->identity->belonging.claimed_at), "%s",
+             from_address);
     snprintf(n->why, NODE_WHY_BYTES,
              "%s at %s says that %s is a member of its cluster: to rejoin it, start this node with "
              "%s-join %s",
@@ -197,9 +185,9 @@ static void stop_taking_changes(struct node *n, const char *from_name, const cha
              n->dir.state == DATADIR_FOUNDING ? "" : "an empty -data directory and ", from_address);
     if (n->dir.state == DATADIR_FOUNDING)
         record_claim(n, from_address);
-    if (!n->changes)
+    if (!n->requests->changes)
         return;
-    changes_refuse(n->changes);
+    changes_refuse(n->requests->changes);
     raft_driver_admit_nobody(n->driver, from_address);
     report_error("%s. This node now refuses changes", n->why); /* once it is so */
 }
@@ -226,8 +214,9 @@ enum raft_net_claim node_on_claim(void *ctx, uint64_t cluster, raft_id from, con
         if (!n->claimed)
             stop_taking_changes(n, from_name, from_address);
     } else if (!joins && expected_id == self->id) {
-        snprintf(n->former_member_at, sizeof(n->former_member_at), "%s", from_address);
-        n->former_member_us = clock_mono_us();
+        snprintf(n->identity->belonging.former_member_at,
+                 sizeof(n->identity->belonging.former_member_at), "%s", from_address);
+        n->identity->belonging.former_member_us = clock_mono_us();
     }
     return claim;
 }
@@ -249,6 +238,6 @@ void node_on_removed(void *ctx, const char *by_name)
     }
     if (!first)
         return;
-    members_removed(n->members, n->options->name);
+    members_removed(n->requests->members, n->options->name);
     kill(getpid(), SIGTERM);
 }

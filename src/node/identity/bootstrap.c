@@ -9,6 +9,7 @@
 #include "base/level.h"
 #include "base/memory.h"
 #include "base/report.h"
+#include "node/identity/identity_state.h"
 #include "node/node_state.h"
 
 enum {
@@ -49,18 +50,19 @@ void bootstrap_answer(void *ctx, struct raft_net_newcomer *self)
     *self = (struct raft_net_newcomer){
         .member = {.id = n->dir.identity.id, .promote = !n->options->nonvoter},
         .list = list_hash(n),
-        .first = n->bootstrap.answers[0].reply.newcomer.member.id,
+        .first = n->identity->bootstrap.answers[0].reply.newcomer.member.id,
         .level = LEVEL_HIGHEST,
         .bootstraps = n->options->bootstrap,
-        .claimed = is_claimed(&n->bootstrap)};
+        .claimed = is_claimed(&n->identity->bootstrap)};
     memcpy(self->member.name, n->dir.identity.name, sizeof(self->member.name));
     memcpy(self->member.address, n->options->advertise, sizeof(self->member.address));
 }
 
 void bootstrap_note_claim(struct node *n, const char *address)
 {
-    snprintf(n->bootstrap.claimed_at, sizeof(n->bootstrap.claimed_at), "%s", address);
-    n->bootstrap.claimed_us = clock_mono_us();
+    snprintf(n->identity->bootstrap.claimed_at, sizeof(n->identity->bootstrap.claimed_at), "%s",
+             address);
+    n->identity->bootstrap.claimed_us = clock_mono_us();
 }
 
 /* ---- The answers of all ---- */
@@ -68,7 +70,7 @@ void bootstrap_note_claim(struct node *n, const char *address)
 /* Why answer k prevents a new cluster, to follow its address; NULL: it does not. */
 static const char *obstacle(const struct node *n, uint32_t k)
 {
-    const struct bootstrap_answer *answers = n->bootstrap.answers;
+    const struct bootstrap_answer *answers = n->identity->bootstrap.answers;
     const struct raft_net_newcomer *c = &answers[k].reply.newcomer;
     const struct raft_net_newcomer *first = &answers[0].reply.newcomer;
     uint64_t cluster = answers[k].reply.cluster;
@@ -106,7 +108,7 @@ static uint32_t check_answers(const struct node *n, struct text *t)
         int bytes = (int)strcspn(at, ",");
         if (k == RAFT_MAX_MEMBERS)
             return 0; /* only without -bootstrap */
-        const struct raft_net_join_reply *reply = &n->bootstrap.answers[k].reply;
+        const struct raft_net_join_reply *reply = &n->identity->bootstrap.answers[k].reply;
         const char *what = obstacle(n, k);
         if (reply->unreachable)
             text_add(t, "%s%s", found++ ? "; " : "", reply->why);
@@ -146,7 +148,7 @@ static void start_cluster(struct node *n, uint32_t count, struct text *why)
     config->level = LEVEL_HIGHEST;
     config->voter_limit = n->options->voter_limit;
     for (uint32_t k = 0; k < count; k++) {
-        const struct raft_net_newcomer *c = &n->bootstrap.answers[k].reply.newcomer;
+        const struct raft_net_newcomer *c = &n->identity->bootstrap.answers[k].reply.newcomer;
         if (!raft_config_find(config, c->member.id))
             config->members[config->count++] = c->member;
         if (c->level >= LEVEL_VOTER_LIMIT && c->level < config->level)
@@ -171,7 +173,7 @@ static void record(struct bootstrap *b, const struct raft_net_join_reply *reply)
 
 bool bootstrap_note_reply(struct node *n, const struct raft_net_join_reply *reply, struct text *why)
 {
-    struct bootstrap *b = &n->bootstrap;
+    struct bootstrap *b = &n->identity->bootstrap;
     if (!is_empty(n))
         return false;
     record(b, reply);

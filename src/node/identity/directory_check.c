@@ -1,19 +1,15 @@
 /* SPDX-License-Identifier: MIT */
-/*
- * directory_check.c - periodic checks of the data directory while the node runs.
- *
- * Open files outlive their names, so a node whose directory was deleted, moved or replaced could go
- * on acknowledging writes that its next start will not find. It exits instead. The only member of a
- * cluster holds the last copy of the data in those files: it refuses changes and keeps serving
- * reads, so that the data can be copied out.
- */
+#include "node/identity/directory_check.h"
+
 #include <errno.h>
 #include <sys/stat.h>
 
 #include "base/memory.h"
 #include "base/report.h"
+#include "node/identity/identity_state.h"
 #include "node/identity/keyed.h"
 #include "node/node_state.h"
+#include "node/requests/requests.h"
 
 static const char *const watched[NODE_WATCHED_FILES] = {"log", "store.db"};
 
@@ -33,10 +29,11 @@ static bool is_gone(const struct node *n, const char *name, uint64_t *inode)
 void node_check_directory(struct node *n)
 {
     char key_file[PATH_MAX];
-    n->key_dropped = !keyring_path(n->options->keyring) && keyed_lookup(n->dir.path, key_file);
-    for (size_t i = 0; i < NODE_WATCHED_FILES && !n->missing_file; i++) {
-        if (is_gone(n, watched[i], &n->watched_inodes[i])) {
-            n->missing_file = watched[i];
+    struct directory_check *check = &n->identity->directory;
+    check->key_dropped = !keyring_path(n->options->keyring) && keyed_lookup(n->dir.path, key_file);
+    for (size_t i = 0; i < NODE_WATCHED_FILES && !check->missing_file; i++) {
+        if (is_gone(n, watched[i], &check->inodes[i])) {
+            check->missing_file = watched[i];
             node_wake(n);
         }
     }
@@ -44,11 +41,12 @@ void node_check_directory(struct node *n)
 
 void node_handle_missing_file(struct node *n)
 {
-    const char *name = n->missing_file;
-    if (!name || n->directory_lost)
+    struct directory_check *check = &n->identity->directory;
+    const char *name = check->missing_file;
+    if (!name || check->lost)
         return;
-    n->directory_lost = true;
-    changes_refuse(n->changes);
+    check->lost = true;
+    changes_refuse(n->requests->changes);
     struct raft_driver_status *raft = raft_driver_status(n->driver);
     if (raft->member_count > 1)
         node_fail(n,

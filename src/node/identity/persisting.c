@@ -1,26 +1,29 @@
 /* SPDX-License-Identifier: MIT */
 #include "node/identity/persisting.h"
 
+#include <assert.h>
 #include <string.h>
 
 #include "base/clock.h"
 #include "base/report.h"
+#include "node/identity/identity_state.h"
 #include "node/node_state.h"
+#include "store/snapshot/snapshot.h"
 
 enum { RETRY_US = 1000 * 1000 };
 
 static void write_copy(uv_work_t *work)
 {
     struct node *n = work->data;
-    struct persisting *p = &n->persisting;
+    struct persisting *p = &n->identity->persisting;
     if (p->has_boot_id)
-        gaps_save(&n->gaps, p->copy.path);
+        gaps_save(&n->identity->rollback.gaps, p->copy.path);
     p->status = p->has_boot_id ? datadir_record_boot_id(&p->copy) : datadir_save(&p->copy);
 }
 
 static void note_boot_id(struct node *n)
 {
-    struct persisting *p = &n->persisting;
+    struct persisting *p = &n->identity->persisting;
     p->boot_id_recorded = p->status == 0;
     if (p->boot_id_recorded)
         n->dir.boot = p->copy.boot;
@@ -33,10 +36,10 @@ static void note_boot_id(struct node *n)
 
 static void note_joined(struct node *n)
 {
-    if (n->persisting.status < 0)
+    if (n->identity->persisting.status < 0)
         report_fatal("%s/identity cannot be written: %s. Free up space or repair the disk, then "
                      "restart this node",
-                     n->dir.path, strerror(-n->persisting.status));
+                     n->dir.path, strerror(-n->identity->persisting.status));
     report_info("this node is a member now");
 }
 
@@ -46,7 +49,7 @@ static void on_written(uv_work_t *work, int status)
 {
     (void)status;
     struct node *n = work->data;
-    struct persisting *p = &n->persisting;
+    struct persisting *p = &n->identity->persisting;
     p->writing = false;
     if (p->status < 0)
         p->retry_us = clock_mono_us() + RETRY_US;
@@ -63,7 +66,8 @@ static void on_written(uv_work_t *work, int status)
 
 static void begin(struct node *n, bool has_boot_id)
 {
-    struct persisting *p = &n->persisting;
+    struct persisting *p = &n->identity->persisting;
+    assert(!p->writing);
     p->joins = n->dir.state == DATADIR_MEMBER && p->copy.state == DATADIR_JOINING;
     p->copy = n->dir;
     p->has_boot_id = has_boot_id;
@@ -73,17 +77,32 @@ static void begin(struct node *n, bool has_boot_id)
     uv_queue_work(&n->loop, &p->work, write_copy, on_written);
 }
 
+/* Synced to disk before anything is accepted from the cluster, and while nothing else happens. */
+bool node_adopt_cluster(struct node *n, uint64_t cluster)
+{
+    assert(n->dir.state == DATADIR_JOINING);
+    uint64_t before = n->dir.identity.cluster;
+    n->dir.identity.cluster = cluster;
+    bool saved = datadir_save(&n->dir) == 0;
+    if (saved)
+        raft_driver_set_cluster(n->driver, cluster);
+    else
+        n->dir.identity.cluster = before;
+    snapshot_set_own_cluster(n->dir.identity.cluster);
+    return saved;
+}
+
 void node_persist_identity(struct node *n)
 {
-    if (n->persisting.writing)
-        n->persisting.outdated = true;
+    if (n->identity->persisting.writing)
+        n->identity->persisting.outdated = true;
     else
         begin(n, false);
 }
 
 bool node_record_boot_id(struct node *n, uint64_t now_us, uint64_t *again_us)
 {
-    struct persisting *p = &n->persisting;
+    struct persisting *p = &n->identity->persisting;
     if (p->boot_id_recorded) {
         /* The next start would look for the members at their former addresses. */
         if (!p->writing && p->status < 0 && now_us >= p->retry_us && n->fault == FAULT_NONE)

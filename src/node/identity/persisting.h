@@ -30,6 +30,9 @@ struct persisting {
     uint64_t reported_us; /* any other failure */
 };
 
+/* Records the cluster of a joining directory, and waits for the disk; false: it cannot. */
+bool node_adopt_cluster(struct node *node, uint64_t cluster);
+
 /* Call after changing node->dir. */
 void node_persist_identity(struct node *node);
 

@@ -10,7 +10,7 @@
 #ifndef RAFTFS_NODE_IDENTITY_RENAMED_H
 #define RAFTFS_NODE_IDENTITY_RENAMED_H
 
-#include "node/node.h"
+#include "daemon/node_options.h"
 
 /* 0, or -EEXIST with a `why` that names the other directory and both remedies. */
 int renamed_check(const char *data_dir, const char *name, char why[NODE_WHY_BYTES]);

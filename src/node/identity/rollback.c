@@ -1,23 +1,13 @@
 /* SPDX-License-Identifier: MIT */
-/*
- * rollback.c - detects a data directory that was rolled back: a restored copy, a VM snapshot, or a
- * disk that lied about a sync.
- *
- * Such a directory looks intact, but has lost acknowledgements and votes. There are two kinds of
- * evidence: what the core sees (core/amnesia.c), and a boot ID of this node that the cluster's
- * sessions know and DIR/identity does not. Peers send the last boot ID they know in the handshake,
- * so it arrives before any other message. A new boot ID is recorded only once the cluster has a
- * leader, that is, after those handshakes; otherwise a second start would hide the evidence. The
- * only voter leads without a handshake, so evidence may arrive later: gaps.h keeps it valid.
- *
- * A rolled-back node resynchronizes (damage.h). One that has committed entries which the leader
- * lacks does not, since it may hold their last copy.
- */
+#include "node/identity/rollback.h"
+
 #include <stdio.h>
 #include <string.h>
 
 #include "base/report.h"
+#include "node/identity/identity_state.h"
 #include "node/node_state.h"
+#include "node/requests/requests.h"
 
 /* ---- Boot IDs ---- */
 
@@ -30,33 +20,33 @@ static int unreadable(struct node *n, const char *name, int status)
 
 int node_load_boot_ids(struct node *n)
 {
-    int status = boot_ids_load(&n->boot_ids, n->store);
+    int status = boot_ids_load(&n->identity->rollback.boot_ids, n->store);
     if (status < 0)
         return unreadable(n, "store.db", status);
     /* If only DIR/identity was rolled back, nothing is lost: the store has the later ID. */
-    uint64_t stored = boot_ids_last(&n->boot_ids, n->dir.identity.id);
-    n->last_boot_id = stored > n->dir.boot ? stored : n->dir.boot;
-    status = gaps_load(&n->gaps, n->dir.path, n->dir.identity.id);
+    uint64_t stored = boot_ids_last(&n->identity->rollback.boot_ids, n->dir.identity.id);
+    n->identity->rollback.last_boot_id = stored > n->dir.boot ? stored : n->dir.boot;
+    status = gaps_load(&n->identity->rollback.gaps, n->dir.path, n->dir.identity.id);
     if (status < 0)
         return unreadable(n, "gaps", status);
-    gaps_add(&n->gaps, n->last_boot_id, n->dir.start);
+    gaps_add(&n->identity->rollback.gaps, n->identity->rollback.last_boot_id, n->dir.start);
     return 0;
 }
 
 uint64_t node_known_boot_id(void *ctx, raft_id peer)
 {
     struct node *n = ctx;
-    return boot_ids_last(&n->boot_ids, peer);
+    return boot_ids_last(&n->identity->rollback.boot_ids, peer);
 }
 
 /* Once this run has a session, a later boot ID belongs to a duplicate instance. */
 bool node_is_known_boot_id(void *ctx, uint64_t boot_id)
 {
     struct node *n = ctx;
-    if (gaps_contain(&n->gaps, boot_id))
+    if (gaps_contain(&n->identity->rollback.gaps, boot_id))
         return false;
-    return boot_id <= n->last_boot_id || boot_id == n->dir.start ||
-           changes_session(n->changes) != 0;
+    return boot_id <= n->identity->rollback.last_boot_id || boot_id == n->dir.start ||
+           changes_session(n->requests->changes) != 0;
 }
 
 static void note_rollback(struct node *n, const char *what)
@@ -69,14 +59,15 @@ static void note_rollback(struct node *n, const char *what)
 
 void node_note_boot_id(struct node *n, uint64_t incarnation, uint64_t boot_id)
 {
-    boot_ids_note(&n->boot_ids, incarnation, boot_id);
+    boot_ids_note(&n->identity->rollback.boot_ids, incarnation, boot_id);
     if (incarnation == n->dir.identity.id && !node_is_known_boot_id(n, boot_id))
         note_rollback(n, "the cluster has seen a later run of this node");
 }
 
 void node_note_stored_boot_ids(struct node *n)
 {
-    node_note_boot_id(n, n->dir.identity.id, boot_ids_last(&n->boot_ids, n->dir.identity.id));
+    node_note_boot_id(n, n->dir.identity.id,
+                      boot_ids_last(&n->identity->rollback.boot_ids, n->dir.identity.id));
 }
 
 /* ---- Evidence from the core ---- */

@@ -10,8 +10,8 @@
 #ifndef RAFTFS_NODE_REPAIR_DAMAGE_H
 #define RAFTFS_NODE_REPAIR_DAMAGE_H
 
+#include "daemon/node_options.h"
 #include "node/identity/datadir.h"
-#include "node/node.h"
 
 /*
  * Waits some seconds for the others, or for as long as it takes; no loop or thread of the node may

@@ -1,17 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-/*
- * integrity.c - acts on evidence against this node's replica.
- *
- *     scrubber.c ---- mismatch ----+--> the store is suspect: neither served nor copied
- *     divergence.c -- outvoted ----+
- *     scrubber.c ---- corrupt page-+--> catchup.c replaces it with a verified snapshot
- *
- * Until such a snapshot has arrived, the store is left as it is. A difference without a majority
- * only goes to the log and to `health:`.
- *
- * A scrub of the whole cluster travels in the members' reports: the node that was asked announces a
- * round until every reachable member has answered it.
- */
+#include "node/repair/integrity.h"
+
 #include "base/clock.h"
 #include "base/level.h"
 #include "base/memory.h"
@@ -25,45 +14,48 @@ struct replicas node_replicas(struct node *n, const struct raft_driver_status *r
 
 /* ---- Verdicts ---- */
 
+struct evidence node_evidence(const struct node *n)
+{
+    const struct integrity *in = n->integrity;
+    return (struct evidence){
+        .state = in->state, .scrub = in->scrub, .outvoted = in->verdict.majority.count > 0};
+}
+
 static void update_verdict(struct node *n)
 {
-    enum scrub_result result = scrubber_state(n->integrity.scrubber).result;
-    bool suspect =
-        result == SCRUB_RESULT_MISMATCH || n->integrity.majority.count > 0 || n->integrity.stranded;
+    n->integrity->scrub = scrubber_state(n->integrity->scrubber).result;
+    bool suspect = evidence_makes_suspect(node_evidence(n));
     struct mount *mount = n->mount;
     if (suspect && !store_is_suspect(n->store) && mount)
         mount_tree_replaced(mount); /* the kernel's caches were filled from it */
     store_set_suspect(n->store, suspect);
-    n->integrity.needs_repair = suspect || result == SCRUB_RESULT_CORRUPT || n->integrity.bad_page;
 }
 
 static void publish(struct node *n)
 {
     update_verdict(n);
-    verdict_save(n);
+    verdict_save(&n->integrity->verdict);
     raft_driver_report_soon(n->driver);
-    status_files_changed(n);
-    if (n->mount)
-        mount_state_changed(n->mount);
-    node_rerun(n);
+    node_announce_status(n);
 }
 
 void node_check_integrity(struct node *n)
 {
-    struct integrity *in = &n->integrity;
+    struct integrity *in = n->integrity;
     if (!in->news || !atomic_exchange(&in->news, false))
         return;
-    if (scrubber_state(in->scrubber).result == SCRUB_RESULT_OK && !in->apply_failed)
-        in->bad_page = false;
+    if (scrubber_state(in->scrubber).result == SCRUB_RESULT_OK)
+        replica_step(&in->state, REPLICA_ON_SCRUB_PASSED);
     publish(n);
 }
 
-void node_note_bad_page(struct node *n)
+void node_note_failure(struct node *n, enum replica_event event)
 {
-    if (n->integrity.bad_page)
-        return;
-    n->integrity.bad_page = true;
-    publish(n);
+    struct integrity *in = n->integrity;
+    bool had_bad_page = replica_has_bad_page(in->state);
+    replica_step(&in->state, event);
+    if (!had_bad_page && replica_has_bad_page(in->state) && n->phase != NODE_CLOSING)
+        publish(n);
 }
 
 bool node_strand_if_alone(struct node *n)
@@ -76,32 +68,33 @@ bool node_strand_if_alone(struct node *n)
     report_error("%s/store.db is corrupt: a change needs a bad page, and there is no other member "
                  "to repair it from. Copy the files out of .raft/local, or --restore a backup",
                  n->dir.path);
-    n->integrity.stranded = true;
+    replica_step(&n->integrity->state, REPLICA_ON_ALONE);
     publish(n);
     return true;
 }
 
 void node_integrity_restored(struct node *n)
 {
-    n->integrity.majority = (struct majority){0};
-    n->integrity.logged_difference = false;
-    n->integrity.bad_page = n->integrity.apply_failed = n->integrity.stranded = false;
+    struct integrity *in = n->integrity;
+    in->verdict.majority = (struct majority){0};
+    in->logged_difference = false;
+    replica_step(&in->state, REPLICA_ON_INSTALLED);
     publish(n);
 }
 
 /* Returns whether a member differs. */
 static bool compare(struct node *n, const struct replicas *replicas)
 {
-    struct integrity *in = &n->integrity;
+    struct integrity *in = n->integrity;
     const struct raft_member *other = divergence_find_member(replicas);
     if (other && !in->logged_difference)
         report_error("this node and %s at %s hold different trees: see health: in .status",
                      other->name, other->address);
     in->logged_difference = in->logged_difference || other;
-    if (!other || in->majority.count)
+    if (!other || in->verdict.majority.count)
         return other;
-    in->majority = divergence_find_majority(replicas);
-    if (in->majority.count)
+    in->verdict.majority = divergence_find_majority(replicas);
+    if (in->verdict.majority.count)
         publish(n);
     return true;
 }
@@ -110,17 +103,18 @@ static bool compare(struct node *n, const struct replicas *replicas)
 
 void node_scrub_cluster(struct node *n)
 {
+    struct integrity *in = n->integrity;
     /* The clock covers rounds that this node has forgotten by a restart. */
     uint64_t round = clock_real_ns();
-    uint64_t newest = scrubber_state(n->integrity.scrubber).requested_round;
+    uint64_t newest = scrubber_state(in->scrubber).requested_round;
     struct raft_driver_status *raft = raft_driver_status(n->driver);
     for (uint32_t i = 0; i < raft->member_count; i++)
         if (raft->members[i].report.scrub_answered > newest)
             newest = raft->members[i].report.scrub_answered;
     memory_free(raft);
-    n->integrity.round = round > newest ? round : newest + 1;
-    n->integrity.announces = true;
-    scrubber_request(n->integrity.scrubber, n->integrity.round);
+    in->round = round > newest ? round : newest + 1;
+    in->announces = true;
+    scrubber_request(in->scrubber, in->round);
     raft_driver_report_soon(n->driver);
 }
 
@@ -130,7 +124,7 @@ static bool awaits_answers(const struct node *n, const struct raft_driver_status
         const struct raft_driver_member_status *m = &raft->members[i];
         bool may_answer = m->up && m->member.id != n->dir.identity.id &&
                           (m->report_ms < 0 || m->report.scrub_result);
-        if (may_answer && m->report.scrub_answered < n->integrity.round)
+        if (may_answer && m->report.scrub_answered < n->integrity->round)
             return true;
     }
     return false;
@@ -146,8 +140,8 @@ static struct store_mark comparable_mark(struct node *n, const struct raft_drive
 {
     struct store_totals totals;
     store_totals(n->store, &totals);
-    uint64_t applied = totals.applied_index - n->integrity.reported_index;
-    n->integrity.reported_index = totals.applied_index;
+    uint64_t applied = totals.applied_index - n->integrity->reported_index;
+    n->integrity->reported_index = totals.applied_index;
     if (applied == 0 || (applied < STORE_MARK_ENTRIES && raft->level >= LEVEL_ANY_INDEX_MARKS))
         return (struct store_mark){totals.applied_index, totals.fingerprint};
     return store_mark(n->store);
@@ -155,7 +149,7 @@ static struct store_mark comparable_mark(struct node *n, const struct raft_drive
 
 void node_fill_report(struct node *n, struct raft_net_report *report)
 {
-    struct integrity *in = &n->integrity;
+    struct integrity *in = n->integrity;
     struct raft_driver_status *raft = raft_driver_status(n->driver);
     struct replicas replicas = node_replicas(n, raft);
     struct store_mark mark = comparable_mark(n, raft);
@@ -166,7 +160,8 @@ void node_fill_report(struct node *n, struct raft_net_report *report)
     memory_free(raft);
     report->index = mark.index;
     report->fingerprint = mark.fingerprint;
-    bool scrub_is_outdated = in->bad_page && !scrub_found_corruption(scrub.result);
+    bool scrub_is_outdated =
+        replica_has_bad_page(in->state) && !scrub_found_corruption(scrub.result);
     report->scrub_result = scrub_is_outdated ? SCRUB_RESULT_CORRUPT : scrub.result;
     report->scrub_percent = scrub.percent;
     report->scrub_requested = in->announces ? in->round : 0;
@@ -178,10 +173,10 @@ void node_on_peer_report(void *ctx, raft_id from, const struct raft_net_report *
     struct node *n = ctx;
     struct raft_driver_status *raft = raft_driver_status(n->driver);
     struct replicas replicas = node_replicas(n, raft);
-    scrubber_request(n->integrity.scrubber, report->scrub_requested);
+    scrubber_request(n->integrity->scrubber, report->scrub_requested);
     bool follows_leader = compare(n, &replicas) && from == raft->leader;
     /* A member that restarts would scrub again for as long as the round is announced. */
-    if (follows_leader || (n->integrity.announces && !awaits_answers(n, raft)))
+    if (follows_leader || (n->integrity->announces && !awaits_answers(n, raft)))
         raft_driver_report_soon(n->driver);
     memory_free(raft);
 }
@@ -192,13 +187,13 @@ void node_on_peer_report(void *ctx, raft_id from, const struct raft_net_report *
 static void on_scrub_result(void *ctx)
 {
     struct node *n = ctx;
-    n->integrity.news = true;
+    n->integrity->news = true;
     node_wake(n);
 }
 
 void node_open_integrity(struct node *n)
 {
-    n->integrity.scrubber =
+    n->integrity->scrubber =
         scrubber_open(&(struct scrubber_options){.store = n->store,
                                                  .data_dir = n->dir.path,
                                                  .incarnation = n->dir.identity.id,
@@ -206,9 +201,9 @@ void node_open_integrity(struct node *n)
                                                  .ctx = n,
                                                  .on_result = on_scrub_result});
     update_verdict(n);
-    if (n->integrity.majority.count)
+    if (n->integrity->verdict.majority.count)
         report_error("%s/store.db has diverged, and it has not been repaired", n->dir.path);
-    else if (n->integrity.needs_repair)
+    else if (evidence_needs_repair(node_evidence(n)))
         report_error("the last scrub found %s/store.db corrupt, and it has not been repaired",
                      n->dir.path);
 }

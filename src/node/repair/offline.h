@@ -3,8 +3,8 @@
 #ifndef RAFTFS_NODE_REPAIR_OFFLINE_H
 #define RAFTFS_NODE_REPAIR_OFFLINE_H
 
+#include "daemon/node_options.h"
 #include "node/identity/datadir.h"
-#include "node/node.h"
 #include "raft/log/log.h"
 
 /*

@@ -11,8 +11,8 @@
 #ifndef RAFTFS_NODE_REPAIR_PROBE_H
 #define RAFTFS_NODE_REPAIR_PROBE_H
 
+#include "daemon/node_options.h"
 #include "node/identity/datadir.h"
-#include "node/node.h"
 
 /* 0 if no leader answers. -EBUSY, with the reason in `why`, if one does or that is unknown. */
 int probe_for_leader(const struct datadir *dir, struct keyring *keyring, char why[NODE_WHY_BYTES]);

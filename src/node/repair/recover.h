@@ -18,7 +18,7 @@
 #ifndef RAFTFS_NODE_REPAIR_RECOVER_H
 #define RAFTFS_NODE_REPAIR_RECOVER_H
 
-#include "node/node.h"
+#include "daemon/node_options.h"
 
 struct recover_options {
     bool force;   /* without asking the other members */

@@ -12,7 +12,7 @@
 #ifndef RAFTFS_NODE_REPAIR_RESTORE_H
 #define RAFTFS_NODE_REPAIR_RESTORE_H
 
-#include "node/node.h"
+#include "daemon/node_options.h"
 
 /*
  * Makes options->data_dir, which must be empty, the directory of options->name at options->address.

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "node/repair/verdict.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -11,10 +12,11 @@
 #include "base/report.h"
 #include "node/node_state.h"
 
-int verdict_load(struct node *n)
+int verdict_load(struct verdict *v, struct node *n)
 {
     char path[NODE_PATH_BYTES];
     struct verdict_record record;
+    v->node = n;
     node_path(n, "diverged", path);
     ssize_t bytes = file_load(path, &record, sizeof(record));
     int status = bytes < 0 && bytes != -ENOENT ? (int)bytes : 0;
@@ -24,10 +26,10 @@ int verdict_load(struct node *n)
     if (bytes != sizeof(record) || record.incarnation != n->dir.identity.id ||
         record.cluster != n->dir.identity.cluster || record.count > RAFT_MAX_MEMBERS)
         return status;
-    struct majority *majority = &n->integrity.majority;
+    struct majority *majority = &v->majority;
     *majority = (struct majority){.count = (uint32_t)record.count, .index = record.index};
     memcpy(majority->ids, record.ids, sizeof(majority->ids));
-    n->integrity.verdict.record = record;
+    v->record = record;
     return 0;
 }
 
@@ -46,8 +48,8 @@ static int write_record(const char *path, const struct verdict_record *record)
 static void update_file(uv_work_t *work)
 {
     char path[NODE_PATH_BYTES];
-    struct node *n = work->data;
-    struct verdict *v = &n->integrity.verdict;
+    struct verdict *v = work->data;
+    const struct node *n = v->node;
     node_path(n, "diverged", path);
     if (v->record.count)
         v->status = write_record(path, &v->record);
@@ -60,8 +62,9 @@ static void update_file(uv_work_t *work)
 static void on_updated(uv_work_t *work, int status)
 {
     (void)status;
-    struct node *n = work->data;
-    struct verdict *v = &n->integrity.verdict;
+    struct verdict *v = work->data;
+    const struct node *n = v->node;
+    assert(v->writing);
     v->writing = false;
     if (v->record.count)
         report_error("%s/store.db has diverged: a majority of the voters has another fingerprint "
@@ -69,13 +72,13 @@ static void on_updated(uv_work_t *work, int status)
                      n->dir.path, (uintmax_t)v->record.index);
     if (v->status < 0)
         report_warn("cannot update %s/diverged: %s", n->dir.path, strerror(-v->status));
-    verdict_save(n);
+    verdict_save(v);
 }
 
-void verdict_save(struct node *n)
+void verdict_save(struct verdict *v)
 {
-    struct verdict *v = &n->integrity.verdict;
-    const struct majority *majority = &n->integrity.majority;
+    struct node *n = v->node;
+    const struct majority *majority = &v->majority;
     if (v->writing || (v->record.count == majority->count && v->record.index == majority->index))
         return;
     v->record = (struct verdict_record){.incarnation = n->dir.identity.id,
@@ -84,6 +87,6 @@ void verdict_save(struct node *n)
                                         .count = majority->count};
     memcpy(v->record.ids, majority->ids, sizeof(majority->ids));
     v->writing = true;
-    v->work.data = n;
+    v->work.data = v;
     uv_queue_work(&n->loop, &v->work, update_file, on_updated);
 }

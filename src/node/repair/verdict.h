@@ -26,16 +26,18 @@ struct verdict_record {
 };
 
 struct verdict {
+    struct node *node;
+    struct majority majority; /* that has outvoted this node */
     uv_work_t work;
     struct verdict_record record; /* what the file has, or is being given */
     bool writing;
     int status;
 };
 
-/* Sets node.integrity.majority. 0, or a negative errno with node.why. */
-int verdict_load(struct node *n);
+/* Sets `majority`. 0, or a negative errno with node.why. */
+int verdict_load(struct verdict *verdict, struct node *node);
 
-/* Brings the file up to date with node.integrity.majority, and then logs a new verdict. */
-void verdict_save(struct node *n);
+/* Brings the file up to date with `majority`, and then logs a new verdict. */
+void verdict_save(struct verdict *verdict);
 
 #endif

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "node/restart/node_handover.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <signal.h>
@@ -10,6 +11,9 @@
 #include "base/level.h"
 #include "base/report.h"
 #include "daemon/successor.h"
+#include "node/identity/identity_state.h"
+#include "node/requests/requests.h"
+#include "node/snapshot/catchup.h"
 #include "raft/log/format.h"
 #include "raft/log/log.h"
 #include "store/tables/schema.h"
@@ -82,7 +86,8 @@ static int ask_successor(struct node *n, char answer[SUCCESSOR_TEXT_BYTES])
 {
     struct handover h = {0};
     const struct handover_formats formats = formats_at(store_level(n->store));
-    array_append(&h.records, n->successor->records.data, n->successor->records.bytes);
+    array_append(&h.records, n->restart->successor->records.data,
+                 n->restart->successor->records.bytes);
     handover_add(&h, HANDOVER_FORMATS, formats);
     int status = successor_ask(&h, answer);
     handover_free(&h);
@@ -98,9 +103,7 @@ static void announce_failure(struct inbox_item *item)
 {
     struct node *n = ((struct failure *)item)->node;
     memory_free(item);
-    if (n->mount)
-        mount_state_changed(n->mount);
-    status_files_changed(n);
+    node_announce_status(n);
 }
 
 _Static_assert((int)MOUNT_WHY_BYTES <= (int)SUCCESSOR_TEXT_BYTES, "one buffer takes either reason");
@@ -124,54 +127,59 @@ bool node_prepare_restart(struct node *n)
 
 void node_save(struct node *n)
 {
-    uint64_t leaderless_us = n->contact.no_leader_since_us;
-    const struct handover_node record = {.lock_fd = (uint64_t)n->dir.lock_fd,
-                                         .boot = n->dir.start,
-                                         .session = changes_session(n->changes),
-                                         .next_seq = changes_next_seq(n->changes),
-                                         .covers_install = true,
-                                         .heard_us = leaderless_us ? leaderless_us
-                                                                   : n->leases.iteration_us};
-    handover_add(n->successor, HANDOVER_NODE, record);
-    handover_add_text(n->successor, HANDOVER_TEXT_BOUND, n->bound_address);
-    array_append(&n->successor->records, n->log_summary.records.data, n->log_summary.records.bytes);
-    store_save_orphans(n->store, n->successor);
-    history_save(snapshots_history(n->snapshots), n->successor);
+    struct restart *restart = n->restart;
+    assert(restart->is_due && n->phase == NODE_CLOSING);
+    uint64_t leaderless_us = n->requests->contact.no_leader_since_us;
+    const struct handover_node record = {
+        .lock_fd = (uint64_t)n->dir.lock_fd,
+        .boot = n->dir.start,
+        .session = changes_session(n->requests->changes),
+        .next_seq = changes_next_seq(n->requests->changes),
+        .covers_install = true,
+        .heard_us = leaderless_us ? leaderless_us : n->requests->leases.iteration_us};
+    handover_add(restart->successor, HANDOVER_NODE, record);
+    handover_add_text(restart->successor, HANDOVER_TEXT_BOUND, restart->bound_address);
+    array_append(&restart->successor->records, restart->log_summary.records.data,
+                 restart->log_summary.records.bytes);
+    store_save_orphans(n->store, restart->successor);
+    history_save(snapshots_history(n->catchup->snapshots), restart->successor);
     if (n->mount)
-        mount_save(n->mount, n->successor);
+        mount_save(n->mount, restart->successor);
 }
 
 void node_restore_session(struct node *n)
 {
+    assert(n->restart->predecessor && n->phase == NODE_STARTING);
     struct handover_node record;
-    handover_get(n->predecessor, HANDOVER_NODE, record);
-    changes_continue(n->changes, record.session, record.next_seq);
+    handover_get(n->restart->predecessor, HANDOVER_NODE, record);
+    changes_continue(n->requests->changes, record.session, record.next_seq);
     if (record.session)
-        barriers_session_open(n->barriers);
-    n->persisting.boot_id_recorded = n->dir.boot == n->dir.start;
-    n->contact.no_leader_since_us = record.heard_us;
+        barriers_session_open(n->requests->barriers);
+    n->identity->persisting.boot_id_recorded = n->dir.boot == n->dir.start;
+    n->requests->contact.no_leader_since_us = record.heard_us;
 }
 
 void node_restore_mount(struct node *n, const struct mount_options *options)
 {
     struct handover_node record;
-    handover_get(n->predecessor, HANDOVER_NODE, record);
-    n->mount = mount_restore(options, n->predecessor);
+    handover_get(n->restart->predecessor, HANDOVER_NODE, record);
+    n->mount = mount_restore(options, n->restart->predecessor);
     if (!record.covers_install)
         mount_tree_replaced(n->mount);
 }
 
 void node_abandon_handovers(struct node *n, size_t own_bytes)
 {
+    struct restart *restart = n->restart;
     sigset_t sigterm;
-    if (n->predecessor) {
-        mount_abandon(n->options->mountpoint, n->predecessor);
-        handover_free(n->predecessor);
+    if (restart->predecessor) {
+        mount_abandon(n->options->mountpoint, restart->predecessor);
+        handover_free(restart->predecessor);
     }
-    if (!n->restarts)
+    if (!restart->is_due)
         return;
-    mount_abandon(n->options->mountpoint, n->successor);
-    n->successor->records.bytes = own_bytes;
+    mount_abandon(n->options->mountpoint, restart->successor);
+    restart->successor->records.bytes = own_bytes;
     sigemptyset(&sigterm);
     sigaddset(&sigterm, SIGTERM); /* node_ends() has sent it, and it would stop the next run */
     sigtimedwait(&sigterm, NULL, &(struct timespec){0});

@@ -7,6 +7,7 @@
 #include "base/memory.h"
 #include "base/report.h"
 #include "node/node_state.h"
+#include "node/status/status_state.h"
 
 enum { NOTE_ASK_TIME = 48, NOTE_TIME }; /* apart from those of leases.c and survey.c */
 
@@ -39,7 +40,7 @@ void clock_watch_skew(const struct node *n, const struct raft_driver_status *raf
     for (uint32_t i = 0; i < raft->member_count; i++)
         out->members[i] = raft->members[i].member.id == n->dir.identity.id
                               ? (struct member_clock){.known = true}
-                              : measured(&n->clock_watch, &raft->members[i]);
+                              : measured(&n->status->clocks, &raft->members[i]);
     clock_skew_judge(out, raft->member_count);
 }
 
@@ -64,7 +65,7 @@ static void send_note(struct node *n, raft_id to, uint8_t kind, uint64_t asked_u
 
 void clock_watch_take_note(struct node *n, raft_id from, const uint8_t *data, size_t bytes)
 {
-    struct clock_watch *watch = &n->clock_watch;
+    struct clock_watch *watch = &n->status->clocks;
     struct bytes_reader r = bytes_reader(data, bytes);
     uint8_t kind = bytes_get_u8(&r);
     uint64_t asked_us = bytes_get_u64(&r);
@@ -88,7 +89,7 @@ static void log_wrong_clock(struct node *n, const struct raft_driver_status *raf
     struct clock_skew skew;
     struct text t = {.out = line, .bytes = sizeof(line)};
     clock_watch_skew(n, raft, &skew);
-    if (health_add_wrong_clock(&t, raft, &skew) && report_is_due(&n->clock_watch.reported_us))
+    if (health_add_wrong_clock(&t, raft, &skew) && report_is_due(&n->status->clocks.reported_us))
         report_warn("%s", line);
 }
 
@@ -101,7 +102,7 @@ static bool tells_time(const struct raft_driver_status *raft,
 
 uint64_t clock_watch_pump(struct node *n, uint64_t now_us)
 {
-    struct clock_watch *watch = &n->clock_watch;
+    struct clock_watch *watch = &n->status->clocks;
     if (now_us < watch->ask_at_us)
         return watch->ask_at_us;
     struct raft_driver_status *raft = raft_driver_status(n->driver);

@@ -5,7 +5,9 @@
 
 #include "base/text.h"
 #include "fuse/special/event_line.h"
+#include "node/identity/identity_state.h"
 #include "node/node_state.h"
+#include "node/status/status_state.h"
 
 static bool is_wanted(const struct node *n)
 {
@@ -18,14 +20,18 @@ static bool is_wanted(const struct node *n)
 static void put_here(struct node *n, const char *text)
 {
     uint64_t from = store_events_from(n->store);
-    mount_event(n->mount, event_line_of_text(n->event_index > from ? n->event_index : from, text));
+    mount_event(n->mount, event_line_of_text(n->status->events.applied_index > from
+                                                 ? n->status->events.applied_index
+                                                 : from,
+                                             text));
 }
 
 /* ---- Commands ---- */
 
 const char *event_lines_author(const struct node *n, uint64_t incarnation, const char *client)
 {
-    const struct raft_member *member = raft_config_find(&n->config, incarnation);
+    const struct raft_member *member =
+        raft_config_find(&n->identity->belonging.config, incarnation);
     return member ? member->name : client[0] ? client : "-";
 }
 
@@ -41,7 +47,7 @@ void event_lines_command(struct node *n, struct store_event *events)
 
 void event_lines_members(struct node *n, uint64_t index)
 {
-    const struct raft_config *config = &n->config;
+    const struct raft_config *config = &n->identity->belonging.config;
     char names[16 + RAFT_MAX_MEMBERS * RAFT_NAME_BYTES];
     struct text t = {.out = names, .bytes = sizeof(names)};
     if (!is_wanted(n))
@@ -63,9 +69,9 @@ void event_lines_leader(struct node *n, const char *name)
 void event_lines_snapshot(struct node *n, uint64_t snapshot_index)
 {
     char text[RAFT_NAME_BYTES + 16];
-    if (snapshot_index <= n->event_snapshot)
+    if (snapshot_index <= n->status->events.snapshot_index)
         return;
-    n->event_snapshot = snapshot_index;
+    n->status->events.snapshot_index = snapshot_index;
     snprintf(text, sizeof(text), "snapshot %s", n->dir.identity.name);
     if (is_wanted(n))
         put_here(n, text);

@@ -17,10 +17,16 @@
 
 struct node;
 
+/* All zero at first. */
+struct event_lines {
+    uint64_t applied_index;
+    uint64_t snapshot_index; /* of the newest one that was reported */
+};
+
 /* Takes ownership of a command's events. */
 void event_lines_command(struct node *node, struct store_event *events);
 
-/* node->config is in force from this entry on. */
+/* The adopted configuration is in force from this entry on. */
 void event_lines_members(struct node *node, uint64_t index);
 
 void event_lines_leader(struct node *node, const char *name);

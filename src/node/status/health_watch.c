@@ -7,6 +7,8 @@
 #include "base/crc32c.h"
 #include "base/memory.h"
 #include "node/node_state.h"
+#include "node/status/status_state.h"
+#include "node/status/vitals.h"
 
 enum { EVERY_US = 1000 * 1000 };
 
@@ -23,28 +25,30 @@ static uint32_t gist_of(const char *line)
     return gist;
 }
 
-void health_watch_note(struct node *n, const char *line)
+void health_watch_line(struct node *n, const struct raft_driver_status *raft,
+                       char line[HEALTH_BYTES])
 {
+    vitals_describe(n, raft, line);
     struct mount *mount = n->mount;
     uint32_t gist = gist_of(line);
-    if (mount && gist != n->health_watch.gist)
+    if (mount && gist != n->status->health.gist)
         mount_health_changed(mount);
-    n->health_watch.gist = gist;
+    n->status->health.gist = gist;
 }
 
 uint32_t health_watch_check(struct node *n)
 {
     char line[HEALTH_BYTES];
     struct raft_driver_status *raft = node_raft_status(n);
-    node_health(n, raft, line);
+    health_watch_line(n, raft, line);
     memory_free(raft);
-    return n->health_watch.gist;
+    return n->status->health.gist;
 }
 
 void health_watch_pump(struct node *n, uint64_t now_us)
 {
-    if (now_us < n->health_watch.due_us || !n->mount || n->stopping)
+    if (now_us < n->status->health.due_us || !n->mount || n->stopping)
         return;
-    n->health_watch.due_us = now_us + EVERY_US;
+    n->status->health.due_us = now_us + EVERY_US;
     health_watch_check(n);
 }

@@ -11,7 +11,7 @@
 #ifndef RAFTFS_NODE_STATUS_HEALTH_WATCH_H
 #define RAFTFS_NODE_STATUS_HEALTH_WATCH_H
 
-#include <stdint.h>
+#include "node/status/health.h"
 
 struct node;
 
@@ -21,8 +21,9 @@ struct health_watch {
     uint64_t due_us;
 };
 
-/* Called by node_health() with each result. */
-void health_watch_note(struct node *node, const char *line);
+/* The `health:` line of .status. */
+void health_watch_line(struct node *node, const struct raft_driver_status *raft,
+                       char line[HEALTH_BYTES]);
 
 /* Computes the line now, and returns its gist. */
 uint32_t health_watch_check(struct node *node);

@@ -6,7 +6,11 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/report.h"
+#include "node/applier.h"
 #include "node/node_state.h"
+#include "node/requests/requests.h"
+#include "node/snapshot/catchup.h"
+#include "node/status/status_state.h"
 #include "store/sqlite/vfs.h"
 
 enum {
@@ -28,7 +32,7 @@ static bool is_lack_of_space(int error)
 static bool sample_applying(struct node *n, const struct raft_driver_progress *raft,
                             uint64_t now_us)
 {
-    struct progress_watch *w = &n->progress;
+    struct progress_watch *w = &n->status->progress;
     uint64_t applied = store_applied_index(n->store), cpu_us = applier_cpu_us(n->applier);
     struct stall_sample sample = {.waits = raft->unapplied, .advanced = applied + vfs_transfers()};
     bool failing = applier_error(n->applier) != 0; /* which is reported by itself */
@@ -45,15 +49,16 @@ static bool sample_applying(struct node *n, const struct raft_driver_progress *r
 
 static void sample_requests(struct node *n, bool excused, uint64_t now_us)
 {
-    struct progress_watch *w = &n->progress;
+    struct progress_watch *w = &n->status->progress;
     struct mount *mount = n->mount;
     stall_observe(&w->queries, stall_sample_oldest(mount ? mount_oldest_query(mount) : 0), now_us);
     /* An election is no progress: if each leader stalls in turn, the time must add up. */
-    if (n->seen_leader == 0 && n->lost_since_us == 0)
+    if (n->status->quorum.leader == 0 && n->status->quorum.lost_since_us == 0)
         return;
-    stall_observe(&w->changes, changes_progress(n->changes), now_us);
-    stall_observe(&w->reads, barriers_progress(n->barriers), now_us);
-    if (excused || n->seen_leader == 0 || fetching_is_needed(n->fetching, now_us)) {
+    stall_observe(&w->changes, changes_progress(n->requests->changes), now_us);
+    stall_observe(&w->reads, barriers_progress(n->requests->barriers), now_us);
+    if (excused || n->status->quorum.leader == 0 ||
+        fetching_is_needed(n->catchup->fetching, now_us)) {
         stall_excuse(&w->changes);
         stall_excuse(&w->reads);
     }
@@ -63,13 +68,13 @@ static void sample_requests(struct node *n, bool excused, uint64_t now_us)
 
 static void sample_leading(struct node *n, const struct raft_driver_progress *raft, uint64_t now_us)
 {
-    struct progress_watch *w = &n->progress;
+    struct progress_watch *w = &n->status->progress;
     struct stall_sample commits = {.waits = raft->uncommitted, .advanced = raft->commit_index};
     stall_observe(&w->commits, commits, now_us);
     if (raft->in_transit)
         stall_excuse(&w->commits);
-    stall_observe(&w->expiry, expiring_progress(&n->expiring), now_us);
-    stall_observe(&w->leases, leases_progress(&n->leases), now_us);
+    stall_observe(&w->expiry, expiring_progress(&n->requests->expiring), now_us);
+    stall_observe(&w->leases, leases_progress(&n->requests->leases), now_us);
     if (!raft_driver_leads(n->driver)) {
         stall_excuse(&w->expiry);
         stall_excuse(&w->leases);
@@ -78,7 +83,7 @@ static void sample_leading(struct node *n, const struct raft_driver_progress *ra
 
 static uint8_t own_stalls(const struct node *n)
 {
-    const struct progress_watch *w = &n->progress;
+    const struct progress_watch *w = &n->status->progress;
     int error = applier_error(n->applier);
     uint8_t stalls = 0;
     if (error ? !is_lack_of_space(error) : stall_has_lasted(&w->applying, STALL_APPLYING_S))
@@ -105,20 +110,20 @@ static void on_probed(struct backend_change *change, int status, const struct st
 static void probe(struct node *n, uint64_t now_us)
 {
     static const uint8_t padding[PROBE_BYTES];
-    struct progress_watch *w = &n->progress;
+    struct progress_watch *w = &n->status->progress;
     if (w->probe.command || n->stopping || (w->probed_us && now_us < w->probed_us + PROBE_EVERY_US))
         return;
     struct command write = {
         .op = COMMAND_WRITE, .ino = INT64_MAX, .data = padding, .data_bytes = PROBE_BYTES};
     w->probed_us = now_us;
     w->probe = (struct backend_change){.command = command_encode(&write), .done = on_probed};
-    changes_submit(n->changes, &w->probe);
+    changes_submit(n->requests->changes, &w->probe);
 }
 
 void progress_watch_close(struct node *n)
 {
-    if (n->progress.probe.command)
-        changes_cancel(n->changes, &n->progress.probe);
+    if (n->status->progress.probe.command)
+        changes_cancel(n->requests->changes, &n->status->progress.probe);
 }
 
 /* ---- Reporting ---- */
@@ -126,7 +131,7 @@ void progress_watch_close(struct node *n)
 struct stall_facts progress_watch_facts(struct node *n, const struct raft_driver_status *raft,
                                         const struct member_details *details)
 {
-    const struct progress_watch *w = &n->progress;
+    const struct progress_watch *w = &n->status->progress;
     return (struct stall_facts){.self = n->dir.identity.id,
                                 .raft = raft,
                                 .details = details,
@@ -164,9 +169,9 @@ static void log_stall(struct node *n)
 
 static void log_resignation(struct node *n, struct raft_resignation last, uint64_t now_us)
 {
-    n->progress.resignations = last.count;
+    n->status->progress.resignations = last.count;
     if (last.cause == RAFT_STALL_COMMITS) {
-        n->progress.resigned_us = now_us;
+        n->status->progress.resigned_us = now_us;
         report_warn("%s", stall_resigned_text);
     } else if (last.cause == RAFT_STALL_CHANGES) {
         report_warn("transferring leadership, because the other voters' changes do not reach this "
@@ -179,22 +184,19 @@ static void log_resignation(struct node *n, struct raft_resignation last, uint64
 
 static void announce(struct node *n, uint8_t members)
 {
-    struct progress_watch *w = &n->progress;
-    struct mount *mount = n->mount;
+    struct progress_watch *w = &n->status->progress;
     if (!w->members)
         log_stall(n);
     else if (!members && !progress_watch_facts(n, NULL, NULL).resigned)
         report_info("no work is stalled any more");
     w->members = members;
     raft_driver_report_soon(n->driver);
-    status_files_changed(n);
-    if (mount)
-        mount_state_changed(mount);
+    node_announce_status(n);
 }
 
 void progress_watch_pump(struct node *n, uint64_t now_us)
 {
-    struct progress_watch *w = &n->progress;
+    struct progress_watch *w = &n->status->progress;
     if (now_us < w->sampled_us + SAMPLE_US)
         return;
     w->sampled_us = now_us;

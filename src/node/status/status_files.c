@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "node/status/status_files.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -13,6 +14,8 @@
 #include "fuse/request/op_stats.h"
 #include "node/alarm.h"
 #include "node/node_state.h"
+#include "node/status/status_state.h"
+#include "node/status/texts.h"
 
 enum { EVERY_MS = 15 * 1000, CHECK_MS = 1000, SOON_MS = 500, METRICS_BYTES = 1024 * 1024 };
 
@@ -56,7 +59,7 @@ static int make_directory(const struct node *n)
 static void write_files(uv_work_t *work)
 {
     struct node *n = work->data;
-    struct status_files *f = &n->status_files;
+    struct status_files *f = &n->status->files;
     f->failure = make_directory(n);
     if (f->failure == 0)
         f->failure = replace(n, ".raft/metrics", f->metrics);
@@ -68,7 +71,7 @@ static void on_written(uv_work_t *work, int status)
 {
     (void)status;
     struct node *n = work->data;
-    struct status_files *f = &n->status_files;
+    struct status_files *f = &n->status->files;
     f->writes = false;
     memory_free(f->status);
     memory_free(f->metrics);
@@ -79,12 +82,12 @@ static void on_written(uv_work_t *work, int status)
 static void make_texts(struct node *n)
 {
     static const struct op_stats no_mount;
-    struct status_files *f = &n->status_files;
-    struct backend backend = node_backend(n);
+    struct status_files *f = &n->status->files;
+    assert(!f->writes);
     f->status = memory_alloc(BACKEND_STATUS_BYTES);
     f->metrics = memory_alloc(METRICS_BYTES);
-    backend.status_text(n, f->status, BACKEND_STATUS_BYTES);
-    backend.metrics_text(n, &no_mount, f->metrics, METRICS_BYTES);
+    texts_status(n, f->status, BACKEND_STATUS_BYTES);
+    texts_metrics(n, &no_mount, f->metrics, METRICS_BYTES);
     f->writes = true;
     f->work.data = n;
 }
@@ -98,9 +101,9 @@ static uint32_t gist_of(struct node *n)
 static void on_timer(uv_timer_t *timer)
 {
     struct node *n = timer->data;
-    struct status_files *f = &n->status_files;
+    struct status_files *f = &n->status->files;
     alarm_within(timer, on_timer, CHECK_MS);
-    if (f->writes || n->closing)
+    if (f->writes || n->phase == NODE_CLOSING)
         return;
     uint32_t gist = gist_of(n);
     if (gist == f->gist && uv_now(&n->loop) < f->due_ms)
@@ -113,7 +116,7 @@ static void on_timer(uv_timer_t *timer)
 
 void status_files_start(struct node *n)
 {
-    struct status_files *f = &n->status_files;
+    struct status_files *f = &n->status->files;
     int status = make_directory(n);
     if (status == 0)
         status = status_guard_start(&f->guard, n->dir.path, n->options->name);
@@ -128,19 +131,20 @@ void status_files_start(struct node *n)
     alarm_within(&f->timer, on_timer, SOON_MS);
 }
 
-void status_files_changed(struct node *n)
+void status_files_pump(struct node *n)
 {
-    if (n->options->mountpoint || !n->running || n->closing)
+    if (n->options->mountpoint || !n->status_outdated)
         return;
-    n->status_files.due_ms = 0;
-    alarm_within(&n->status_files.timer, on_timer, SOON_MS);
+    n->status_outdated = false;
+    n->status->files.due_ms = 0;
+    alarm_within(&n->status->files.timer, on_timer, SOON_MS);
 }
 
-void status_files_stop(struct node *n)
+void status_files_stop(struct node *n, bool restarts)
 {
     static const char *const names[] = {".status", ".raft/metrics", ".raft"};
-    status_guard_stop(&n->status_files.guard);
-    for (size_t i = 0; !n->restarts && i < sizeof(names) / sizeof(names[0]); i++) {
+    status_guard_stop(&n->status->files.guard);
+    for (size_t i = 0; !restarts && i < sizeof(names) / sizeof(names[0]); i++) {
         char path[NODE_PATH_BYTES];
         node_path(n, names[i], path);
         remove(path);

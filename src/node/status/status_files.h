@@ -41,9 +41,9 @@ struct status_files {
 void status_files_start(struct node *node);
 
 /* After the loop has exited. The files stay for a restart in place. */
-void status_files_stop(struct node *node);
+void status_files_stop(struct node *node, bool restarts);
 
-/* Call when role, term, leader, quorum or members change. Does nothing if there is a mount. */
-void status_files_changed(struct node *node);
+/* In each pass of the loop: acts on node_announce_status(), unless there is a mount. */
+void status_files_pump(struct node *node);
 
 #endif

@@ -1,0 +1,67 @@
+/* SPDX-License-Identifier: MIT */
+#include "node/status/quorum_watch.h"
+
+#include "base/memory.h"
+#include "base/report.h"
+#include "node/node_state.h"
+#include "node/requests/requests.h"
+#include "node/status/status_state.h"
+
+enum { LOST_AFTER_US = 3 * 1000 * 1000 };
+
+static void tell_leader(struct node *n, const struct raft_driver_status *status)
+{
+    for (uint32_t i = 0; i < status->member_count; i++) {
+        const struct raft_member *member = &status->members[i].member;
+        if (member->id != status->leader)
+            continue;
+        report_info("%s is the leader in term %ju", member->name, (uintmax_t)status->term);
+        event_lines_leader(n, member->name);
+    }
+}
+
+bool quorum_watch_note_leader(struct node *n, const struct raft_driver_status *status)
+{
+    struct quorum_watch *w = &n->status->quorum;
+    if (status->leader == w->leader && status->term == w->term)
+        return false;
+    w->leader = status->leader;
+    w->term = status->term;
+    if (status->leader)
+        tell_leader(n, status);
+    return true;
+}
+
+/* False: this node has no cluster yet, and joining.c says why. */
+static bool log_quorum_lost(struct node *n)
+{
+    char line[HEALTH_BYTES];
+    struct raft_driver_status *raft = node_raft_status(n);
+    bool member = raft->member_count > 0;
+    if (member) {
+        health_watch_line(n, raft, line);
+        report_warn("%s", line);
+    }
+    memory_free(raft);
+    return member;
+}
+
+uint64_t quorum_watch_pump(struct node *n, uint64_t now_us)
+{
+    struct quorum_watch *w = &n->status->quorum;
+    uint64_t since_us = n->requests->contact.no_leader_since_us;
+    if (since_us == 0 && w->lost_since_us == 0)
+        return UINT64_MAX;
+    if (since_us == 0) {
+        report_info("quorum restored after %ju s",
+                    (uintmax_t)(now_us - w->lost_since_us) / 1000000);
+        w->lost_since_us = 0;
+    } else if (w->lost_since_us == 0) {
+        if (now_us < since_us + LOST_AFTER_US)
+            return since_us + LOST_AFTER_US;
+        if (!log_quorum_lost(n))
+            return now_us + LOST_AFTER_US;
+        w->lost_since_us = since_us;
+    }
+    return UINT64_MAX;
+}

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: MIT */
+/* status_state.h - the state of status/. All zero at first, except `fleet`. */
+#ifndef RAFTFS_NODE_STATUS_STATUS_STATE_H
+#define RAFTFS_NODE_STATUS_STATUS_STATE_H
+
+#include "node/status/clock_watch.h"
+#include "node/status/event_lines.h"
+#include "node/status/fleet_watch.h"
+#include "node/status/health_watch.h"
+#include "node/status/progress_watch.h"
+#include "node/status/quorum_watch.h"
+#include "node/status/status_files.h"
+
+struct status_state {
+    struct clock_watch clocks;
+    struct event_lines events;
+    struct fleet_watch fleet;
+    struct health_watch health;
+    struct progress_watch progress;
+    struct quorum_watch quorum;
+    struct status_files files;
+};
+
+#endif
