@@ -116,7 +116,7 @@ static int init_driver(struct node *n)
     int status = listen_on(n, identity, &callbacks);
     if (status < 0)
         return status;
-    raft_driver_bound_address(n->driver, n->restart->bound_address);
+    raft_net_bound_address(raft_driver_net(n->driver), n->restart->bound_address);
     listened_save(n->dir.path, n->options->address, n->restart->bound_address);
     return 0;
 }

@@ -205,10 +205,11 @@ int node_find_duplicate(struct node *n)
     struct search search = {0};
     if (n->dir.identity.cluster == 0 || strcmp(address, n->options->advertise) == 0)
         return 0;
-    raft_driver_find_self(n->driver, address, on_found, &search);
+    raft_net_find_self(raft_driver_net(n->driver), address, on_found, &search);
     while (!search.done)
         uv_run(&n->loop, UV_RUN_ONCE);
-    if (search.boot_id == 0 && n->dir.peers[0] == '\0' && raft_driver_self_is_silent(n->driver))
+    if (search.boot_id == 0 && n->dir.peers[0] == '\0' &&
+        raft_net_self_is_silent(raft_driver_net(n->driver)))
         return refuse_silent(n, address);
     if (search.boot_id == 0 || search.boot_id == n->dir.start)
         return 0;

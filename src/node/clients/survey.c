@@ -59,7 +59,7 @@ static void send_answer(struct inbox_item *item)
     if (a->to == n->dir.identity.id)
         survey_take_note(n, a->to, (const uint8_t *)a->note.data, a->note.bytes);
     else if (n->phase != NODE_CLOSING)
-        raft_driver_bulk_note(n->driver, a->to, a->note.data, a->note.bytes);
+        raft_net_bulk_note(raft_driver_net(n->driver), a->to, a->note.data, a->note.bytes);
     array_free(&a->note);
     memory_free(a);
 }
@@ -118,7 +118,7 @@ static void ask(struct node *n, struct survey *s)
         if (m->id == n->dir.identity.id)
             answer(n, m->id, s->token);
         else if (store_level(n->store) < LEVEL_VOLUMES ||
-                 !raft_driver_note(n->driver, m->id, note.data, note.bytes))
+                 !raft_net_note(raft_driver_net(n->driver), m->id, note.data, note.bytes))
             m->state = RESPONDENT_DOWN;
     }
     array_free(&note);

@@ -91,7 +91,7 @@ void node_adopt_config(struct node *n, const struct buf *encoded)
         if (joins)
             n->dir.state = DATADIR_MEMBER;
         if (joins && n->phase != NODE_CLOSING)
-            raft_driver_join_stop(n->driver);
+            raft_net_join_stop(raft_driver_net(n->driver));
         if (joins || changed)
             report_members(config);
         if (joins || changed)

@@ -72,7 +72,7 @@ static void announce(struct joining *j)
     j->announcing = j->join && may_have_moved(status, j->join);
     memory_free(status);
     if (j->announcing)
-        raft_driver_join(j->driver, j->join, &j->request, ignore_reply, j);
+        raft_net_join_start(raft_driver_net(j->driver), j->join, &j->request, ignore_reply, j);
 }
 
 static void on_reply(void *ctx, const struct raft_net_join_reply *reply)
@@ -139,7 +139,7 @@ void joining_note_members(struct joining *j, const struct raft_driver_status *st
         if (!status->members[i].up)
             return;
     if (j->announcing)
-        raft_driver_join_stop(j->driver);
+        raft_net_join_stop(raft_driver_net(j->driver));
     j->announcing = false;
 }
 
@@ -174,7 +174,7 @@ bool joining_start(struct joining *j, struct node *n)
         announce(j);
     if (known || addresses[0] == '\0')
         return false;
-    raft_driver_join(driver, addresses, &j->request, on_reply, j);
+    raft_net_join_start(raft_driver_net(driver), addresses, &j->request, on_reply, j);
     return true;
 }
 

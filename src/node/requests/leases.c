@@ -222,7 +222,7 @@ bool leases_renew(struct leases *l, struct raft_driver *driver, uint64_t token,
     bytes_put_u64(&w, token);
     for (size_t i = 0; i < count; i++)
         bytes_put_u64(&w, all[i]);
-    raft_driver_note(driver, raft_driver_leader(driver), w.start, bytes);
+    raft_net_note(raft_driver_net(driver), raft_driver_leader(driver), w.start, bytes);
     memory_free(w.start);
     return false;
 }
@@ -241,7 +241,7 @@ bool leases_take_note(struct leases *l, struct raft_driver *driver, raft_id from
         note_heard(l, bytes_get_u64(&r));
     bytes_put_u8(&w, NOTE_RENEWED);
     bytes_put_u64(&w, *token);
-    raft_driver_note(driver, from, answer, sizeof(answer));
+    raft_net_note(raft_driver_net(driver), from, answer, sizeof(answer));
     return false;
 }
 

@@ -75,7 +75,7 @@ static void answer_note(struct lock_checks *all, struct raft_driver *driver, raf
     bytes_put_u8(&w, NOTE_CHECKED);
     bytes_put_u64(&w, token);
     bytes_put_u64(&w, index);
-    raft_driver_note(driver, from, note, (size_t)(w.at - w.start));
+    raft_net_note(raft_driver_net(driver), from, note, (size_t)(w.at - w.start));
 }
 
 /* ---- The node that checks ---- */
@@ -130,7 +130,7 @@ static void ask_leader(struct lock_checks *all, struct raft_driver *driver,
     bytes_put_u64(&w, check->lock.session);
     bytes_put_u64(&w, check->lock.ino);
     if (store_level(all->store) >= LEVEL_VOLUMES) /* below it a member may not know notes */
-        raft_driver_note(driver, raft_driver_leader(driver), note, sizeof(note));
+        raft_net_note(raft_driver_net(driver), raft_driver_leader(driver), note, sizeof(note));
 }
 
 /*

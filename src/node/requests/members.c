@@ -155,7 +155,7 @@ static void on_introduction(void *ctx, const struct raft_net_introduction *intro
 static void stop_inviting(struct members *m, struct raft_driver *driver)
 {
     if (m->inviting)
-        raft_driver_invite_stop(driver);
+        raft_net_invite_stop(raft_driver_net(driver));
     m->inviting = false;
 }
 
@@ -166,7 +166,8 @@ static bool introduce(struct members *m, struct raft_driver *driver, struct raft
         m->invited = m->inviting = true;
         m->guest = (struct raft_net_introduction){.status = RAFT_INVITE_UNREACHABLE};
         snprintf(m->guest.why, sizeof(m->guest.why), "%s does not respond", change->address);
-        raft_driver_invite(driver, change->name, change->address, on_introduction, m);
+        raft_net_invite_start(raft_driver_net(driver), change->name, change->address,
+                              on_introduction, m);
     }
     change->member = m->guest.join.id;
     change->promote = change->promote && m->guest.join.voter;

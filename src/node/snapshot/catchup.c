@@ -196,9 +196,9 @@ void node_on_snapshot_ask(void *ctx, raft_id from, const struct raft_net_snapsho
     n->catchup->news = true;
     /* The snapshots of a diverged store would pass the receiver's scrub. */
     if (store_is_suspect(n->store))
-        raft_driver_snapshot_piece(
-            n->driver, from, &(struct raft_net_snapshot_piece){.seq = ask->seq, .status = -EIO},
-            NULL);
+        raft_net_snapshot_piece(raft_driver_net(n->driver), from,
+                                &(struct raft_net_snapshot_piece){.seq = ask->seq, .status = -EIO},
+                                NULL);
     else
         serving_ask(n->catchup->serving, from, ask);
 }

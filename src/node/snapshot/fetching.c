@@ -369,7 +369,7 @@ static bool ask(struct fetching *f, struct raft_driver *driver, raft_id member, 
                                       .min_index = known ? f->what.index : f->need_index,
                                       .offset = known ? f->offset : 0,
                                       .bytes = RAFT_NET_PIECE_BYTES};
-    if (!raft_driver_snapshot_ask(driver, member, &a))
+    if (!raft_net_snapshot_ask(raft_driver_net(driver), member, &a))
         return false;
     f->seq = a.seq;
     f->asked = member;

@@ -282,7 +282,8 @@ void serving_pump(struct serving *s, struct raft_driver *driver)
             s->options.on_missing(s->options.ctx, answered.ask.min_index);
         if (answered.piece.status == -EUCLEAN)
             s->options.on_damaged(s->options.ctx);
-        raft_driver_snapshot_piece(driver, answered.from, &answered.piece, answered.data);
+        raft_net_snapshot_piece(raft_driver_net(driver), answered.from, &answered.piece,
+                                answered.data);
         buf_unref(answered.data);
     }
 }

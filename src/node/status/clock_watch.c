@@ -60,7 +60,7 @@ static void send_note(struct node *n, raft_id to, uint8_t kind, uint64_t asked_u
     bytes_put_u64(&w, asked_us);
     if (kind == NOTE_TIME)
         bytes_put_u64(&w, clock_real_ns());
-    raft_driver_note(n->driver, to, note, bytes_written(&w));
+    raft_net_note(raft_driver_net(n->driver), to, note, bytes_written(&w));
 }
 
 void clock_watch_take_note(struct node *n, raft_id from, const uint8_t *data, size_t bytes)

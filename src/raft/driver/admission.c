@@ -270,43 +270,6 @@ bool raft_driver_is_removed(void *ctx, raft_id from, uint64_t config_index)
 
 /* ---- This node's own way into a cluster ---- */
 
-void raft_driver_join(struct raft_driver *d, const char *addresses,
-                      const struct raft_net_join *join,
-                      void (*on_reply)(void *ctx, const struct raft_net_join_reply *reply),
-                      void *ctx)
-{
-    raft_net_join_start(d->net, addresses, join, on_reply, ctx);
-}
-
-void raft_driver_join_stop(struct raft_driver *d)
-{
-    raft_net_join_stop(d->net);
-}
-
-void raft_driver_invite(struct raft_driver *d, const char *name, const char *address,
-                        void (*on_reply)(void *ctx,
-                                         const struct raft_net_introduction *introduction),
-                        void *ctx)
-{
-    raft_net_invite_start(d->net, name, address, on_reply, ctx);
-}
-
-void raft_driver_invite_stop(struct raft_driver *d)
-{
-    raft_net_invite_stop(d->net);
-}
-
-void raft_driver_find_self(struct raft_driver *d, const char *address,
-                           void (*on_found)(void *ctx, uint64_t start), void *ctx)
-{
-    raft_net_find_self(d->net, address, on_found, ctx);
-}
-
-bool raft_driver_self_is_silent(const struct raft_driver *d)
-{
-    return raft_net_self_is_silent(d->net);
-}
-
 bool raft_driver_is_new(const struct raft_driver *d)
 {
     return raft_last_index(d->core) == 0;

@@ -137,15 +137,3 @@ void raft_driver_offer_snapshot(struct raft_driver *d, raft_id to, uint64_t inde
                                    .snapshot = {.index = index, .term = term}};
     raft_net_send(d->net, &offer, NULL);
 }
-
-bool raft_driver_snapshot_ask(struct raft_driver *d, raft_id to,
-                              const struct raft_net_snapshot_ask *ask)
-{
-    return raft_net_snapshot_ask(d->net, to, ask);
-}
-
-bool raft_driver_snapshot_piece(struct raft_driver *d, raft_id to,
-                                const struct raft_net_snapshot_piece *piece, struct buf *data)
-{
-    return raft_net_snapshot_piece(d->net, to, piece, data);
-}

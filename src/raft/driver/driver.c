@@ -334,9 +334,9 @@ int raft_driver_init(struct raft_driver **out, uv_loop_t *loop,
     return 0;
 }
 
-void raft_driver_bound_address(const struct raft_driver *d, char out[RAFT_ADDRESS_BYTES])
+struct raft_net *raft_driver_net(const struct raft_driver *d)
 {
-    raft_net_bound_address(d->net, out);
+    return d->net;
 }
 
 static void part_closed(struct raft_driver *d)

@@ -123,8 +123,11 @@ int raft_driver_init(struct raft_driver **out, uv_loop_t *loop,
                      const struct raft_driver_callbacks *callbacks,
                      char why[RAFT_DRIVER_WHY_BYTES]);
 
-/* As raft_net_bound_address(). */
-void raft_driver_bound_address(const struct raft_driver *driver, char out[RAFT_ADDRESS_BYTES]);
+/*
+ * For what does not concern the core: joining, inviting, notes and snapshots. The driver owns it,
+ * and alone sends Raft's messages and sets its members.
+ */
+struct raft_net *raft_driver_net(const struct raft_driver *driver);
 
 /* Where the state machine stands when the core starts. */
 struct raft_driver_start {
@@ -195,10 +198,6 @@ bool raft_driver_needs_space(const struct raft_driver *driver);
 enum raft_driver_sent raft_driver_propose(struct raft_driver *driver, uint64_t seq,
                                           struct buf *const *payloads, uint32_t count);
 
-/* As raft_net_note() and raft_net_bulk_note(). */
-bool raft_driver_note(struct raft_driver *driver, raft_id to, const void *data, size_t bytes);
-bool raft_driver_bulk_note(struct raft_driver *driver, raft_id to, const void *data, size_t bytes);
-
 /* Asks for a read index; false: no leader, or too many asked already. Else read_done() follows. */
 bool raft_driver_read(struct raft_driver *driver, uint64_t token);
 
@@ -225,29 +224,8 @@ bool raft_driver_hand_over(struct raft_driver *driver);
 void raft_driver_report_soon(struct raft_driver *driver);
 void raft_driver_report_now(struct raft_driver *driver);
 
-/* Becomes known to the cluster through any of `addresses`; as raft_net_join_start(). */
-void raft_driver_join(struct raft_driver *driver, const char *addresses,
-                      const struct raft_net_join *join,
-                      void (*on_reply)(void *ctx, const struct raft_net_join_reply *reply),
-                      void *ctx);
-
-/* It is known: no member need be asked any more. */
-void raft_driver_join_stop(struct raft_driver *driver);
-
-/* Asks who listens at `address`, to be added as `name`; as raft_net_invite_start(). */
-void raft_driver_invite(struct raft_driver *driver, const char *name, const char *address,
-                        void (*on_reply)(void *ctx,
-                                         const struct raft_net_introduction *introduction),
-                        void *ctx);
-void raft_driver_invite_stop(struct raft_driver *driver);
-
 /* Nodes that ask to join are sent to this address from now on. */
 void raft_driver_admit_nobody(struct raft_driver *driver, const char *instead);
-
-/* As raft_net_find_self() and raft_net_self_is_silent(). */
-void raft_driver_find_self(struct raft_driver *driver, const char *address,
-                           void (*on_found)(void *ctx, uint64_t boot_id), void *ctx);
-bool raft_driver_self_is_silent(const struct raft_driver *driver);
 
 /* Whether this node has never stored an entry. */
 bool raft_driver_is_new(const struct raft_driver *driver);
@@ -312,12 +290,6 @@ bool raft_driver_is_throttled(const struct raft_driver *driver);
  */
 void raft_driver_offer_snapshot(struct raft_driver *driver, raft_id to, uint64_t index,
                                 uint64_t term);
-
-/* As raft_net_snapshot_ask() and raft_net_snapshot_piece(). */
-bool raft_driver_snapshot_ask(struct raft_driver *driver, raft_id to,
-                              const struct raft_net_snapshot_ask *ask);
-bool raft_driver_snapshot_piece(struct raft_driver *driver, raft_id to,
-                                const struct raft_net_snapshot_piece *piece, struct buf *data);
 
 /* What does not advance on this node, as enum raft_stall; a lack of space does not count. */
 void raft_driver_set_stalls(struct raft_driver *driver, uint8_t stalls);

@@ -11,10 +11,16 @@ const struct snapshot whole = {
 
 /* ---- What it calls ---- */
 
-bool raft_driver_snapshot_ask(struct raft_driver *d, raft_id to,
-                              const struct raft_net_snapshot_ask *ask)
+struct raft_net *raft_driver_net(const struct raft_driver *d)
 {
     (void)d;
+    return NULL;
+}
+
+bool raft_net_snapshot_ask(struct raft_net *net, raft_id to,
+                           const struct raft_net_snapshot_ask *ask)
+{
+    (void)net;
     if (!world.up[to])
         return false;
     world.asks++;

@@ -48,10 +48,16 @@ int clock_gettime(clockid_t id, struct timespec *t)
     return status;
 }
 
-bool raft_driver_snapshot_piece(struct raft_driver *d, raft_id to,
-                                const struct raft_net_snapshot_piece *piece, struct buf *data)
+struct raft_net *raft_driver_net(const struct raft_driver *d)
 {
     (void)d;
+    return NULL;
+}
+
+bool raft_net_snapshot_piece(struct raft_net *net, raft_id to,
+                             const struct raft_net_snapshot_piece *piece, struct buf *data)
+{
+    (void)net;
     buf_unref(sent_data);
     sent_to = to;
     sent = *piece;
