@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: MIT
 """includes.py SOURCES - fails if a folder of src/ includes one that it must not depend on.
 
-docs/design/architecture.md describes the dependencies; layers.py checks those within three of its parts.
+docs/design/architecture.md describes the dependencies; layers.py checks those within four of its parts.
 """
 import pathlib
 import re

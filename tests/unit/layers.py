@@ -20,6 +20,9 @@ LAYERS = {
     "fuse": ["mount", "connection mount_handover", "epoch_change suspension", "channel", "ops",
              "special inotify", "lock", "file cache", "request", "epoch guard",
              "caller request/timer mountpoint nodeid"],
+    "node": ["node", "dispatch", "opening backend node_backend", "loop", "status restart", "fallback",
+             "repair", "clients snapshot identity", "applier reconcile requests history",
+             "node_state alarm identity/datadir"],
     "store": [". snapshot replica", "apply transaction capture locks orphans", "cache", "tables", "sqlite"],
 }
 HOOKS = {"table_hooks"}
@@ -39,8 +42,8 @@ def depth(part: str, path: pathlib.Path) -> int:
 
 
 def includes(sources: pathlib.Path) -> Iterator[Use]:
-    """Outside of fuse/, all loose headers have the types of the whole part, and are left out."""
-    name = ".+" if sources.name == "fuse" else ".+/.+"
+    """In ctl/ and store/, all loose headers have the types of the whole part, and are left out."""
+    name = ".+" if sources.name in ("fuse", "node") else ".+/.+"
     for path in sources.rglob("*.[ch]"):
         for header in re.findall(rf'^#include "{sources.name}/({name})"', path.read_text(), re.M):
             user, used = path.relative_to(sources), pathlib.Path(header)

@@ -14,7 +14,7 @@ else
 endif
 
 test('includes', find_program('includes.py'), suite: 'unit', args: meson.project_source_root() / 'src')
-foreach part, target : {'ctl': raftfsctl, 'fuse': mount_lib, 'store': store_lib}
+foreach part, target : {'ctl': raftfsctl, 'fuse': mount_lib, 'node': node_lib, 'store': store_lib}
   test(part + '-layers', find_program('layers.py'), suite: 'unit',
     args: [meson.project_source_root() / 'src' / part, target])
 endforeach

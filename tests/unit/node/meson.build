@@ -9,6 +9,7 @@ node_tests = {
   'fetching': ['node/snapshot/fetching'],
   'health': ['node/status/clock_skew', 'node/status/health', 'node/status/stall_text'],
   'lock_entries': ['node/requests/lock_entries'],
+  'repair_states': ['node/repair/states'],
 }
 foreach name, units : node_tests
   sources = []
@@ -21,6 +22,9 @@ foreach name, units : node_tests
     dependencies: [cmocka, uv, isal, sqlite, xxhash, threads])
   test('node-' + name, exe, suite: 'unit')
 endforeach
+
+test('node-cycles', find_program('../cycles.py'), suite: 'unit',
+  args: [meson.project_source_root() / 'src/node', '8', node_lib])
 
 exe = executable('test-node-serving', 'test_serving.c',
   meson.project_source_root() / 'src/node/snapshot/serving.c',
