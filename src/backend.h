@@ -23,17 +23,12 @@
 #include "base/buf.h"
 #include "base/bulk.h"
 #include "base/history_query.h"
+#include "base/list.h"
 #include "store/snapshot/history.h"
 #include "store/store.h"
 
 struct array;
 struct op_stats; /* fuse/request/op_stats.h */
-
-/* A singly linked hook by which the node queues a request; the mount leaves it alone. */
-struct backend_link {
-    struct backend_link *next;
-    struct backend_link *prev;
-};
 
 /*
  * "Let me look." done(0): what a query of the store now sees is at least what was committed when
@@ -48,7 +43,7 @@ struct backend_link {
  * finding only: that the lease runs and no lock is in the way. A client's member has found so.
  */
 struct backend_barrier {
-    struct backend_link link;
+    struct list_link link; /* the backend's */
     uint64_t asked_us;
     uint64_t index;
     bool need_quorum; /* also with consistency=local */
@@ -76,7 +71,7 @@ enum backend_fallback {
  * unknown; it will not land after a later change of this node any more.
  */
 struct backend_change {
-    struct backend_link link;
+    struct list_link link; /* the backend's */
     struct buf *command;
     uint64_t asked_us;
     uint64_t seq;
@@ -109,7 +104,7 @@ enum { BACKEND_STATUS_BYTES = 63 * 1024 };
  * in time, and may still be. -EINTR: cancelled, or the node stops. Else what failed.
  */
 struct backend_order {
-    struct backend_link link;
+    struct list_link link; /* the backend's */
     uint64_t asked_us;
     enum backend_order_kind kind;
     char name[NAME_MAX + 1];

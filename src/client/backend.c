@@ -15,15 +15,14 @@
 #include "store/apply/work.h"
 #include "store/tables/tree.h"
 
-static struct backend_barrier *first_of(const struct queue *q)
+static struct backend_barrier *first_of(const struct list *q)
 {
-    struct backend_link *link = queue_first(q);
-    return link ? queue_entry(link, struct backend_barrier, link) : NULL;
+    return list_entry(list_first(q), struct backend_barrier, link);
 }
 
 static void finish(struct backend_barrier *barrier, int status)
 {
-    queue_remove(&barrier->link);
+    list_remove(&barrier->link);
     barrier->done(barrier, status);
 }
 
@@ -31,16 +30,16 @@ static void finish(struct backend_barrier *barrier, int status)
 
 void client_barriers_init(struct client_barriers *b)
 {
-    queue_init(&b->waiting);
-    queue_init(&b->repairing);
-    queue_init(&b->sessionless);
+    list_init(&b->waiting);
+    list_init(&b->repairing);
+    list_init(&b->sessionless);
 }
 
 void client_barriers_send(struct client *c, bool anyway)
 {
     struct client_barriers *b = &c->barriers;
     struct array *out = uplink_out(c);
-    bool urgent = !queue_empty(&b->waiting);
+    bool urgent = !list_is_empty(&b->waiting);
     if (!out || (!anyway && (!urgent || b->urgent > b->passed)))
         return;
     uint64_t now_us = clock_boot_us();
@@ -70,12 +69,9 @@ void client_barriers_pass(struct client *c, uint64_t token)
 
 bool client_barriers_need_revealed(const struct client *c, uint64_t token)
 {
-    const struct queue *q = &c->barriers.waiting;
-    for (struct backend_link *link = q->head.next; link != &q->head; link = link->next) {
-        const struct backend_barrier *barrier = queue_entry(link, struct backend_barrier, link);
+    list_for_each_entry (const struct backend_barrier, barrier, &c->barriers.waiting, link)
         if (barrier->need_revealed && barrier->index <= token)
             return true;
-    }
     return false;
 }
 
@@ -99,12 +95,9 @@ static bool is_stalled(const struct client *c)
 
 static struct backend_barrier *first_hopeless(const struct client *c)
 {
-    const struct queue *q = &c->barriers.waiting;
-    for (struct backend_link *link = q->head.next; link != &q->head; link = link->next) {
-        struct backend_barrier *barrier = queue_entry(link, struct backend_barrier, link);
+    list_for_each_entry (struct backend_barrier, barrier, &c->barriers.waiting, link)
         if (!client_lock_checks_may_wait(c, barrier))
             return barrier;
-    }
     return NULL;
 }
 
@@ -174,23 +167,23 @@ static void submit_barrier(void *ctx, struct backend_barrier *barrier)
     if (barrier->need_repaired)
         inflow_check_corruption(c);
     if (barrier->need_repaired && c->inflow.corrupt)
-        queue_push(&c->barriers.repairing, &barrier->link);
+        list_push_back(&c->barriers.repairing, &barrier->link);
     else if (barrier->need_session && !client_may_write(c))
         barrier->done(barrier, -EROFS);
     else if (barrier->need_session && session_number(c) == 0)
-        queue_push(&c->barriers.sessionless, &barrier->link);
+        list_push_back(&c->barriers.sessionless, &barrier->link);
     else if (barrier->need_repaired || (!barrier->need_quorum && is_current(c)))
         barrier->done(barrier, 0);
     else if (is_stalled(c) && !client_lock_checks_may_wait(c, barrier))
         barrier->done(barrier, -ETIMEDOUT);
     else
-        queue_push(&c->barriers.waiting, &barrier->link);
+        list_push_back(&c->barriers.waiting, &barrier->link);
 }
 
 static void cancel_barrier(void *ctx, struct backend_barrier *barrier)
 {
     (void)ctx;
-    if (queue_linked(&barrier->link))
+    if (list_is_linked(&barrier->link))
         finish(barrier, -EINTR);
 }
 

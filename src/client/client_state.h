@@ -103,9 +103,9 @@ struct inflow {
 
 /* A token is the time at which its BARRIER was sent: CLOCK_BOOTTIME, in microseconds. */
 struct client_barriers {
-    struct queue waiting;   /* by `index`, the token that passes them */
-    struct queue repairing; /* for a sound replica */
-    struct queue sessionless;
+    struct list waiting;   /* by `index`, the token that passes them */
+    struct list repairing; /* for a sound replica */
+    struct list sessionless;
     uint64_t sent;   /* the last token */
     uint64_t urgent; /* the last one for which a request waits */
     uint64_t passed;

@@ -20,12 +20,12 @@ static bool can_ask(const struct client *c)
     return c->session.attached && (c->notes.welcome.offers & FEED_OFFERS_LOCK_CHECKS);
 }
 
-static struct backend_barrier *next_check(const struct client *c, const struct backend_link *after)
+static struct backend_barrier *next_check(const struct client *c, const struct list_link *after)
 {
-    const struct backend_link *head = &c->barriers.waiting.head;
-    for (struct backend_link *link = (after ? after : head)->next; link != head;
-         link = link->next) {
-        struct backend_barrier *barrier = queue_entry(link, struct backend_barrier, link);
+    const struct list *waiting = &c->barriers.waiting;
+    for (struct list_link *link = after ? list_next(waiting, after) : list_first(waiting); link;
+         link = list_next(waiting, link)) {
+        struct backend_barrier *barrier = list_entry(link, struct backend_barrier, link);
         if (barrier->held_lock)
             return barrier;
     }
@@ -68,7 +68,7 @@ bool client_lock_checks_take(struct client *c, struct bytes_reader *body)
     while (b && b->check_token != token)
         b = next_check(c, &b->link);
     if (b) {
-        queue_remove(&b->link);
+        list_remove(&b->link);
         b->skipped_backlog = true;
         b->done(b, 0);
     }

@@ -31,7 +31,7 @@ struct changes {
 
     uint64_t session;
     bool refusing;
-    struct queue asked;
+    struct list asked;
     struct backend_change *window[WINDOW]; /* by seq; NULL: answered already */
     uint64_t lowest;                       /* the lowest seq still awaited */
     uint64_t next;                         /* the next seq to give */
@@ -67,7 +67,7 @@ struct changes *changes_init(struct contact *contact, uint64_t incarnation, uint
                            .boot = boot,
                            .caller = {.uid = getuid(), .gid = getgid()}};
     c->session_command = command_encode(&open);
-    queue_init(&c->asked);
+    list_init(&c->asked);
     c->window_limit = WINDOW;
     c->lowest = c->next = c->send_from = 1;
     return c;
@@ -121,7 +121,7 @@ void changes_submit(struct changes *c, struct backend_change *change)
     if (c->refusing || no_contact)
         finish(change, -EROFS, NULL);
     else
-        queue_push(&c->asked, &change->link);
+        list_push_back(&c->asked, &change->link);
 }
 
 void changes_limit_window(struct changes *c, uint32_t count)
@@ -153,7 +153,7 @@ static void forget(struct changes *c, uint64_t seq)
 static void take_out(struct changes *c, struct backend_change *change)
 {
     if (change->state == CHANGE_ASKED)
-        queue_remove(&change->link);
+        list_remove(&change->link);
     else
         forget(c, change->seq);
 }
@@ -161,7 +161,7 @@ static void take_out(struct changes *c, struct backend_change *change)
 static bool awaited(struct changes *c, struct backend_change *change)
 {
     return change->state == CHANGE_ASKED
-               ? queue_linked(&change->link)
+               ? list_is_linked(&change->link)
                : change->seq >= c->lowest && *slot(c, change->seq) == change;
 }
 
@@ -177,14 +177,14 @@ void changes_cancel(struct changes *c, struct backend_change *change)
 
 static bool can_seal(struct changes *c)
 {
-    return !queue_empty(&c->asked) && c->next - c->lowest < c->window_limit;
+    return !list_is_empty(&c->asked) && c->next - c->lowest < c->window_limit;
 }
 
 static void seal_asked(struct changes *c)
 {
     while (can_seal(c)) {
-        struct backend_link *link = queue_pop(&c->asked);
-        struct backend_change *change = queue_entry(link, struct backend_change, link);
+        struct list_link *link = list_pop_front(&c->asked);
+        struct backend_change *change = list_entry(link, struct backend_change, link);
         change->seq = c->next++;
         change->state = CHANGE_QUEUED;
         bool may_overtake = change->asked_us <= c->failed_us && command_follows(change->command);
@@ -393,8 +393,7 @@ static struct backend_change *oldest(struct changes *c)
 {
     if (c->lowest < c->next)
         return *slot(c, c->lowest);
-    struct backend_link *link = queue_first(&c->asked);
-    return link ? queue_entry(link, struct backend_change, link) : NULL;
+    return list_entry(list_first(&c->asked), struct backend_change, link);
 }
 
 static void give_up(struct changes *c, struct backend_change *change)

@@ -22,8 +22,8 @@
 #define RAFTFS_DAEMON_CHANGES_H
 
 #include "backend.h"
+#include "base/list.h"
 #include "daemon/contact.h"
-#include "daemon/queue.h"
 #include "daemon/stall.h"
 #include "raft/driver/driver.h"
 

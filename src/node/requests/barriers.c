@@ -15,7 +15,7 @@ enum {
 
 struct round {
     uint64_t token; /* 0: free */
-    struct queue batch;
+    struct list batch;
 };
 
 struct barriers {
@@ -30,17 +30,17 @@ struct barriers {
 
     bool session_open;
     uint64_t applied_index;
-    struct queue asked; /* no read index asked for yet */
+    struct list asked; /* no read index asked for yet */
     struct round rounds[ROUNDS];
-    struct queue applying;    /* the index is known, ascending, and not applied yet */
-    struct queue sessionless; /* wait for nothing but the session */
-    bool damaged;             /* the store */
-    struct queue repairing;   /* wait for its repair */
+    struct list applying;    /* the index is known, ascending, and not applied yet */
+    struct list sessionless; /* wait for nothing but the session */
+    bool damaged;            /* the store */
+    struct list repairing;   /* wait for its repair */
 };
 
-static struct backend_barrier *barrier_of(struct backend_link *link)
+static struct backend_barrier *barrier_of(struct list_link *link)
 {
-    return queue_entry(link, struct backend_barrier, link);
+    return list_entry(link, struct backend_barrier, link);
 }
 
 struct barriers *barriers_init(struct contact *contact, bool local)
@@ -49,12 +49,12 @@ struct barriers *barriers_init(struct contact *contact, bool local)
     b->contact = contact;
     b->local = local;
     b->next_token = clock_real_ns(); /* the leader may still answer this node's last life */
-    queue_init(&b->asked);
-    queue_init(&b->applying);
-    queue_init(&b->sessionless);
-    queue_init(&b->repairing);
+    list_init(&b->asked);
+    list_init(&b->applying);
+    list_init(&b->sessionless);
+    list_init(&b->repairing);
     for (int i = 0; i < ROUNDS; i++)
-        queue_init(&b->rounds[i].batch);
+        list_init(&b->rounds[i].batch);
     return b;
 }
 
@@ -69,7 +69,7 @@ void barriers_close(struct barriers *b)
 static void pass(struct barriers *b, struct backend_barrier *barrier)
 {
     if (!b->session_open && (barrier->need_session || !b->local)) {
-        queue_push(&b->sessionless, &barrier->link);
+        list_push_back(&b->sessionless, &barrier->link);
         return;
     }
     b->passed++;
@@ -88,13 +88,13 @@ static void index_known(struct barriers *b, struct backend_barrier *barrier, uin
     if (index <= b->applied_index)
         pass(b, barrier);
     else
-        queue_push(&b->applying, &barrier->link);
+        list_push_back(&b->applying, &barrier->link);
 }
 
 static void wait_for_repair(struct barriers *b, struct backend_barrier *barrier)
 {
     if (b->damaged)
-        queue_push(&b->repairing, &barrier->link);
+        list_push_back(&b->repairing, &barrier->link);
     else
         barrier->done(barrier, 0);
 }
@@ -112,14 +112,14 @@ void barriers_submit(struct barriers *b, struct backend_barrier *barrier)
     else if (local)
         pass(b, barrier);
     else
-        queue_push(&b->asked, &barrier->link);
+        list_push_back(&b->asked, &barrier->link);
 }
 
 void barriers_cancel(struct backend_barrier *barrier)
 {
-    if (!queue_linked(&barrier->link))
+    if (!list_is_linked(&barrier->link))
         return;
-    queue_remove(&barrier->link);
+    list_remove(&barrier->link);
     barrier->done(barrier, -EINTR);
 }
 
@@ -141,9 +141,9 @@ static bool should_probe(struct barriers *b, uint64_t now_us)
 
 static void note_unanswered(struct barriers *b, uint64_t now_us)
 {
-    bool wanted = !queue_empty(&b->asked) || contact_refuses(b->contact, now_us);
+    bool wanted = !list_is_empty(&b->asked) || contact_refuses(b->contact, now_us);
     for (int i = 0; i < ROUNDS; i++)
-        wanted = wanted || !queue_empty(&b->rounds[i].batch);
+        wanted = wanted || !list_is_empty(&b->rounds[i].batch);
     if (!wanted)
         b->unanswered_us = 0;
     else if (b->unanswered_us == 0)
@@ -164,12 +164,12 @@ uint64_t barriers_pump(struct barriers *b, struct raft_driver *driver, uint64_t 
     if (raft_driver_leader(driver) == 0)
         return UINT64_MAX;
     struct round *round = round_of(b, 0);
-    bool wanted = !queue_empty(&b->asked) || should_probe(b, now_us);
+    bool wanted = !list_is_empty(&b->asked) || should_probe(b, now_us);
     if (wanted && round && b->hold_until_us <= now_us) {
         uint64_t token = b->next_token++;
         b->probed_us = now_us;
         round->token = token;
-        queue_append(&round->batch, &b->asked);
+        list_splice(&round->batch, &b->asked);
         if (!raft_driver_read(driver, token))
             barriers_read_done(b, token, 0, false);
     }
@@ -178,15 +178,15 @@ uint64_t barriers_pump(struct barriers *b, struct raft_driver *driver, uint64_t 
 
 bool barriers_runnable(struct barriers *b, struct raft_driver *driver, uint64_t now_us)
 {
-    return !queue_empty(&b->asked) && round_of(b, 0) && b->hold_until_us <= now_us &&
+    return !list_is_empty(&b->asked) && round_of(b, 0) && b->hold_until_us <= now_us &&
            raft_driver_leader(driver) != 0;
 }
 
 /* The round is free again; those who wait in it asked before all others. */
 static void take_back(struct barriers *b, struct round *round)
 {
-    queue_append(&round->batch, &b->asked);
-    queue_append(&b->asked, &round->batch);
+    list_splice(&round->batch, &b->asked);
+    list_splice(&b->asked, &round->batch);
     round->token = 0;
 }
 
@@ -201,8 +201,8 @@ void barriers_read_done(struct barriers *b, uint64_t token, uint64_t index, bool
 {
     struct round *round = round_of(b, token);
     if (round && ok) {
-        struct backend_link *link;
-        while ((link = queue_pop(&round->batch)))
+        struct list_link *link;
+        while ((link = list_pop_front(&round->batch)))
             index_known(b, barrier_of(link), index);
         round->token = 0;
         b->unanswered_us = 0;
@@ -217,9 +217,9 @@ void barriers_applied(struct barriers *b, uint64_t index)
 {
     if (index > b->applied_index)
         b->applied_index = index;
-    struct backend_link *link;
-    while ((link = queue_first(&b->applying)) && barrier_of(link)->index <= index) {
-        queue_remove(link);
+    struct list_link *link;
+    while ((link = list_first(&b->applying)) && barrier_of(link)->index <= index) {
+        list_remove(link);
         pass(b, barrier_of(link));
     }
 }
@@ -232,8 +232,8 @@ uint64_t barriers_applied_index(const struct barriers *b)
 void barriers_session_open(struct barriers *b)
 {
     b->session_open = true;
-    struct backend_link *link;
-    while ((link = queue_pop(&b->sessionless)))
+    struct list_link *link;
+    while ((link = list_pop_front(&b->sessionless)))
         pass(b, barrier_of(link));
 }
 
@@ -245,27 +245,27 @@ void barriers_corrupt(struct barriers *b)
 void barriers_repaired(struct barriers *b)
 {
     b->damaged = false;
-    struct backend_link *link;
-    while ((link = queue_pop(&b->repairing)))
+    struct list_link *link;
+    while ((link = list_pop_front(&b->repairing)))
         barrier_of(link)->done(barrier_of(link), 0);
 }
 
 /* ---- Deadlines ---- */
 
 /* The queue's oldest if it is overdue, taken out. */
-static struct backend_barrier *take_expired(struct barriers *b, struct queue *q, uint64_t now_us)
+static struct backend_barrier *take_expired(struct barriers *b, struct list *q, uint64_t now_us)
 {
-    struct backend_link *link = queue_first(q);
+    struct list_link *link = list_first(q);
     if (!link)
         return NULL;
     contact_watch(b->contact, barrier_of(link)->asked_us, now_us);
     if (!contact_expired(b->contact, barrier_of(link)->asked_us, now_us))
         return NULL;
-    queue_remove(link);
+    list_remove(link);
     return barrier_of(link);
 }
 
-static void expire_queue(struct barriers *b, struct queue *q, uint64_t now_us)
+static void expire_queue(struct barriers *b, struct list *q, uint64_t now_us)
 {
     struct backend_barrier *barrier;
     while ((barrier = take_expired(b, q, now_us)))
@@ -275,10 +275,10 @@ static void expire_queue(struct barriers *b, struct queue *q, uint64_t now_us)
 /* What the others have can be had from them: no loss of contact, so each waits for its own time. */
 static void expire_repairing(struct barriers *b, uint64_t now_us)
 {
-    struct backend_link *link;
-    while ((link = queue_first(&b->repairing)) &&
+    struct list_link *link;
+    while ((link = list_first(&b->repairing)) &&
            now_us >= barrier_of(link)->asked_us + b->contact->timeout_us) {
-        queue_remove(link);
+        list_remove(link);
         barrier_of(link)->done(barrier_of(link), -EUCLEAN);
     }
 }
@@ -295,10 +295,10 @@ void barriers_expire(struct barriers *b, uint64_t now_us)
 
 bool barriers_pending(struct barriers *b)
 {
-    bool pending = !queue_empty(&b->asked) || !queue_empty(&b->applying) ||
-                   !queue_empty(&b->sessionless) || !queue_empty(&b->repairing);
+    bool pending = !list_is_empty(&b->asked) || !list_is_empty(&b->applying) ||
+                   !list_is_empty(&b->sessionless) || !list_is_empty(&b->repairing);
     for (int i = 0; i < ROUNDS; i++)
-        pending = pending || !queue_empty(&b->rounds[i].batch);
+        pending = pending || !list_is_empty(&b->rounds[i].batch);
     return pending;
 }
 

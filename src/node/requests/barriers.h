@@ -13,8 +13,8 @@
 #define RAFTFS_NODE_REQUESTS_BARRIERS_H
 
 #include "backend.h"
+#include "base/list.h"
 #include "daemon/contact.h"
-#include "daemon/queue.h"
 #include "daemon/stall.h"
 #include "raft/driver/driver.h"
 

@@ -40,16 +40,16 @@ static struct needs answer(struct leader_transfer *h, const struct raft_driver_s
                            const struct freshness *freshness, uint64_t now_us)
 {
     struct needs needs = {0};
-    struct queue waiting;
-    struct backend_link *link;
-    queue_init(&waiting);
-    while ((link = queue_pop(&h->orders.waiting))) {
+    struct list waiting;
+    struct list_link *link;
+    list_init(&waiting);
+    while ((link = list_pop_front(&h->orders.waiting))) {
         struct backend_order *order = order_of(link);
         raft_id to = voter_named(status, order->name);
         bool current = freshness_covers(freshness, status, order->asked_us);
         int result = outcome(h, order, current, to, status->leader, now_us);
         if (result > 0) {
-            queue_push(&waiting, link);
+            list_push_back(&waiting, link);
             needs.freshness = needs.freshness || !current;
             if (current && needs.leader == 0)
                 needs.leader = to;
@@ -57,8 +57,8 @@ static struct needs answer(struct leader_transfer *h, const struct raft_driver_s
         }
         order->done(order, result);
     }
-    queue_append(&waiting, &h->orders.waiting);
-    queue_append(&h->orders.waiting, &waiting);
+    list_splice(&waiting, &h->orders.waiting);
+    list_splice(&h->orders.waiting, &waiting);
     return needs;
 }
 

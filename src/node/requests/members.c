@@ -264,15 +264,15 @@ static bool answer(struct members *m, const struct raft_driver_status *status,
                    const struct freshness *freshness, uint64_t now_us,
                    struct raft_net_change *change)
 {
-    struct backend_link *link;
-    while ((link = queue_first(&m->orders.waiting))) {
+    struct list_link *link;
+    while ((link = list_first(&m->orders.waiting))) {
         struct backend_order *order = order_of(link);
         work_on(m, order);
         m->outdated = !freshness_covers(freshness, status, order->asked_us);
         int state = outcome(m, order, status, now_us, change);
         if (state > 0)
             break;
-        queue_remove(link);
+        list_remove(link);
         if (state < 0)
             report_warn("cannot change .raft/members/%s: %s", order->name,
                         explain(m, order, state));

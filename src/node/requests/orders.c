@@ -8,19 +8,19 @@
 void orders_init(struct orders *o, const struct contact *contact)
 {
     o->contact = contact;
-    queue_init(&o->waiting);
+    list_init(&o->waiting);
 }
 
 void orders_add(struct orders *o, struct backend_order *order)
 {
     order->asked_us = clock_mono_us();
-    queue_push(&o->waiting, &order->link);
+    list_push_back(&o->waiting, &order->link);
 }
 
 void orders_cancel(struct backend_order *order)
 {
-    if (!queue_linked(&order->link))
+    if (!list_is_linked(&order->link))
         return;
-    queue_remove(&order->link);
+    list_remove(&order->link);
     order->done(order, -EINTR);
 }

@@ -8,12 +8,13 @@
 #ifndef RAFTFS_NODE_REQUESTS_ORDERS_H
 #define RAFTFS_NODE_REQUESTS_ORDERS_H
 
+#include "backend.h"
+#include "base/list.h"
 #include "daemon/contact.h"
-#include "daemon/queue.h"
 
 struct orders {
     const struct contact *contact; /* decides when a request has timed out */
-    struct queue waiting;          /* oldest first */
+    struct list waiting;           /* oldest first */
 };
 
 void orders_init(struct orders *orders, const struct contact *contact);
@@ -26,12 +27,12 @@ void orders_cancel(struct backend_order *order);
 
 static inline bool orders_empty(const struct orders *orders)
 {
-    return queue_empty(&orders->waiting);
+    return list_is_empty(&orders->waiting);
 }
 
-static inline struct backend_order *order_of(struct backend_link *link)
+static inline struct backend_order *order_of(struct list_link *link)
 {
-    return queue_entry(link, struct backend_order, link);
+    return list_entry(link, struct backend_order, link);
 }
 
 static inline bool order_is_late(const struct orders *orders, const struct backend_order *order,

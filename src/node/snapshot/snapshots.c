@@ -46,9 +46,9 @@ struct snapshots {
     int64_t period;              /* the last one that was looked at (retention_period()) */
     bool begins;                 /* a period, and the one before has changed something */
     bool told;                   /* that it failed, and none was taken since */
-    struct queue asked;          /* for the next one */
-    struct queue taking;         /* for the one that is being taken */
-    struct queue ended;          /* to be answered */
+    struct list asked;           /* for the next one */
+    struct list taking;          /* for the one that is being taken */
+    struct list ended;           /* to be answered */
 };
 
 static bool is_due(const struct snapshots *s)
@@ -67,25 +67,25 @@ static bool is_due(const struct snapshots *s)
 }
 
 /* Under the lock. */
-static void end(struct snapshots *s, struct queue *queue, int status)
+static void end(struct snapshots *s, struct list *queue, int status)
 {
-    struct backend_link *link;
-    while ((link = queue_pop(queue))) {
+    struct list_link *link;
+    while ((link = list_pop_front(queue))) {
         order_of(link)->status = status;
-        queue_push(&s->ended, link);
+        list_push_back(&s->ended, link);
     }
     s->options.on_taken(s->options.ctx);
 }
 
 void snapshots_answer(struct snapshots *s)
 {
-    struct queue ended;
-    struct backend_link *link;
-    queue_init(&ended);
+    struct list ended;
+    struct list_link *link;
+    list_init(&ended);
     pthread_mutex_lock(&s->lock);
-    queue_append(&ended, &s->ended);
+    list_splice(&ended, &s->ended);
     pthread_mutex_unlock(&s->lock);
-    while ((link = queue_pop(&ended)))
+    while ((link = list_pop_front(&ended)))
         order_of(link)->done(order_of(link), order_of(link)->status);
 }
 
@@ -169,7 +169,7 @@ static void take(struct snapshots *s)
     struct snapshot taken, newest = s->newest;
     uint64_t log_bytes = s->log_bytes;
     bool damaged = s->damaged;
-    queue_append(&s->taking, &s->asked);
+    list_splice(&s->taking, &s->asked);
     s->taking_index = s->applied_index;
     pthread_mutex_unlock(&s->lock);
     s->is_taking = true;
@@ -217,7 +217,7 @@ static void *snapshot_thread(void *arg)
     while (!s->closing) {
         if (s->arrived)
             tidy(s, false);
-        else if (is_due(s) || !queue_empty(&s->asked))
+        else if (is_due(s) || !list_is_empty(&s->asked))
             take(s);
         else
             wait_for_work(s);
@@ -279,9 +279,9 @@ int snapshots_init(struct snapshots **out, const struct snapshots_options *optio
     s->period = retention_period(&options->retention, s->newest.made_ns);
     pthread_mutex_init(&s->lock, NULL);
     pthread_cond_init(&s->changed, NULL);
-    queue_init(&s->asked);
-    queue_init(&s->taking);
-    queue_init(&s->ended);
+    list_init(&s->asked);
+    list_init(&s->taking);
+    list_init(&s->ended);
     thread_start(&s->thread, "snapshot", snapshot_thread, s);
     *out = s;
     return 0;
@@ -364,7 +364,7 @@ void snapshots_order(struct snapshots *s, struct backend_order *order)
     pthread_mutex_lock(&s->lock);
     bool taken = !s->closing;
     if (taken)
-        queue_push(&s->asked, &order->link);
+        list_push_back(&s->asked, &order->link);
     pthread_cond_signal(&s->changed);
     pthread_mutex_unlock(&s->lock);
     if (!taken)
@@ -374,9 +374,9 @@ void snapshots_order(struct snapshots *s, struct backend_order *order)
 void snapshots_cancel(struct snapshots *s, struct backend_order *order)
 {
     pthread_mutex_lock(&s->lock);
-    bool ours = queue_linked(&order->link);
+    bool ours = list_is_linked(&order->link);
     if (ours)
-        queue_remove(&order->link);
+        list_remove(&order->link);
     pthread_mutex_unlock(&s->lock);
     if (ours)
         order->done(order, -EINTR);

@@ -114,7 +114,7 @@ static void start_loop(struct solo_inside *in)
 {
     assert_int_equal(uv_loop_init(&in->loop), 0);
     inbox_init(&in->inbox, &in->loop);
-    queue_init(&in->barriers);
+    list_init(&in->barriers);
     thread_start(&in->loop_thread, "loop", loop_thread, in);
 }
 

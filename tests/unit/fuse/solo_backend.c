@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/map.h"
 #include "solo_state.h"
 
 /* ---- The backend: the loop's thread ---- */
@@ -21,7 +22,7 @@ static bool on_has_leader(void *ctx)
 /* Under the lock. */
 static bool one_may_pass(const struct solo_inside *in)
 {
-    return !queue_empty(&in->barriers) && (!in->barriers_held || in->may_pass > 0);
+    return !list_is_empty(&in->barriers) && (!in->barriers_held || in->may_pass > 0);
 }
 
 /* Under the lock: the first barrier if it may pass now. */
@@ -30,12 +31,12 @@ static struct backend_barrier *take_barrier(struct solo_inside *in)
     if (!one_may_pass(in))
         return NULL;
     in->may_pass -= in->barriers_held;
-    return queue_entry(queue_pop(&in->barriers), struct backend_barrier, link);
+    return list_entry(list_pop_front(&in->barriers), struct backend_barrier, link);
 }
 
 static void let_pass(struct inbox_item *item)
 {
-    struct solo_inside *in = queue_entry(item, struct solo_inside, passing);
+    struct solo_inside *in = map_entry(item, struct solo_inside, passing);
     struct backend_barrier *barrier;
     pthread_mutex_lock(&in->lock);
     in->passes = false;
@@ -65,7 +66,7 @@ static void on_barrier(void *ctx, struct backend_barrier *barrier)
     in->barriers_asked++;
     int status = in->barrier_status;
     if (status == 0) {
-        queue_push(&in->barriers, &barrier->link);
+        list_push_back(&in->barriers, &barrier->link);
         pass_later(in);
         pthread_cond_broadcast(&in->cond);
     }
@@ -78,7 +79,7 @@ static void on_cancel_barrier(void *ctx, struct backend_barrier *barrier)
 {
     struct solo_inside *in = ctx;
     pthread_mutex_lock(&in->lock);
-    queue_remove(&barrier->link);
+    list_remove(&barrier->link);
     pthread_mutex_unlock(&in->lock);
     barrier->done(barrier, -EINTR);
 }
@@ -316,8 +317,7 @@ void solo_raise_level(struct solo *s, uint32_t level)
 static unsigned looking(const struct solo_inside *in)
 {
     unsigned count = 0;
-    for (const struct backend_link *l = in->barriers.head.next; l != &in->barriers.head;
-         l = l->next)
+    list_for_each (link, &in->barriers)
         count++;
     return count;
 }

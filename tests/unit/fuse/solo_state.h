@@ -15,7 +15,8 @@
 #include <stdatomic.h>
 #include <stdint.h>
 
-#include "daemon/queue.h"
+#include "backend.h"
+#include "base/list.h"
 #include "solo.h"
 
 #include <cmocka.h>
@@ -57,7 +58,7 @@ struct solo_inside {
     uv_loop_t loop; /* from here on: as long as it is mounted */
     pthread_t loop_thread;
     struct inbox inbox;
-    struct queue barriers;
+    struct list barriers;
     struct inbox_item passing; /* on its way to let them pass */
     bool passes;
 

@@ -10,7 +10,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "daemon/queue.h"
+#include "backend.h"
+#include "base/list.h"
 #include "node/requests/expiring.h"
 
 enum {
@@ -32,7 +33,7 @@ static struct node {
 } nodes[NODES];
 static uint64_t now_us;
 static uv_loop_t loop;
-static struct queue sent;
+static struct list sent;
 
 static struct file {
     uint64_t ino;
@@ -45,7 +46,7 @@ static struct file {
 void changes_submit(struct changes *c, struct backend_change *change)
 {
     (void)c;
-    queue_push(&sent, &change->link);
+    list_push_back(&sent, &change->link);
 }
 
 static void finish(struct backend_change *change, int status)
@@ -58,19 +59,19 @@ static void finish(struct backend_change *change, int status)
 void changes_cancel(struct changes *c, struct backend_change *change)
 {
     (void)c;
-    queue_remove(&change->link);
+    list_remove(&change->link);
     finish(change, -EINTR);
 }
 
 /* False: there was none. */
 static bool settle_one(int status)
 {
-    struct backend_link *link = queue_pop(&sent);
+    struct list_link *link = list_pop_front(&sent);
     struct command c;
     uint32_t groups[COMMAND_MAX_GROUPS];
     if (!link)
         return false;
-    struct backend_change *change = queue_entry(link, struct backend_change, link);
+    struct backend_change *change = list_entry(link, struct backend_change, link);
     assert_true(command_decode(&c, groups, change->command->data, change->command->bytes));
     if (status == 0)
         assert_int_equal(apply(c), 0);
@@ -244,7 +245,7 @@ static void run(unsigned seed, int rarity)
 
 static int setup(void **state)
 {
-    queue_init(&sent);
+    list_init(&sent);
     uv_loop_init(&loop);
     return harness_setup(state) || apply_config("members", 1);
 }
