@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include "node/identity/boot_ids.h"
 
-#include "base/memory.h"
-
 void boot_ids_init(struct boot_ids *s)
 {
     *s = (struct boot_ids){0};
@@ -11,16 +9,17 @@ void boot_ids_init(struct boot_ids *s)
 
 void boot_ids_close(struct boot_ids *s)
 {
-    memory_free(s->items);
+    array_free(&s->items);
     pthread_mutex_destroy(&s->lock);
 }
 
 /* Under the lock. NULL: none is known. */
 static struct store_boot_id *find(struct boot_ids *s, uint64_t incarnation)
 {
-    for (uint32_t i = 0; i < s->count; i++)
-        if (s->items[i].incarnation == incarnation)
-            return &s->items[i];
+    struct store_boot_id *items = (void *)s->items.data;
+    for (size_t i = 0; i < s->items.bytes / sizeof(*items); i++)
+        if (items[i].incarnation == incarnation)
+            return &items[i];
     return NULL;
 }
 
@@ -28,12 +27,8 @@ void boot_ids_note(struct boot_ids *s, uint64_t incarnation, uint64_t boot)
 {
     pthread_mutex_lock(&s->lock);
     struct store_boot_id *known = find(s, incarnation);
-    if (!known && s->count == s->capacity) {
-        s->capacity = s->capacity ? 2 * s->capacity : 16;
-        s->items = memory_realloc(s->items, s->capacity * sizeof(*s->items));
-    }
     if (!known) {
-        known = &s->items[s->count++];
+        known = array_extend(&s->items, sizeof(*known));
         *known = (struct store_boot_id){.incarnation = incarnation};
     }
     if (boot > known->boot)

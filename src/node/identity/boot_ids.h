@@ -14,13 +14,12 @@
 
 #include <pthread.h>
 
+#include "base/array.h"
 #include "store/store.h"
 
 struct boot_ids {
     pthread_mutex_t lock;
-    struct store_boot_id *items;
-    uint32_t count;
-    uint32_t capacity;
+    struct array items; /* of struct store_boot_id */
 };
 
 void boot_ids_init(struct boot_ids *boot_ids);
