@@ -12,6 +12,7 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
+#include "base/array.h"
 #include "base/memory.h"
 #include "fuse/caller/inquiry.h"
 #include "fuse/caller/proc.h"
@@ -65,7 +66,8 @@ static bool read_info(pid_t thread, struct descriptor *d)
 }
 
 /* Without CAP_DAC_OVERRIDE, another user's links are closed although fdinfo is not. */
-static void add_if_wanted(struct descriptors *list, int number, struct file_filter filter)
+static void add_if_wanted(struct descriptors *list, struct array *found, int number,
+                          struct file_filter filter)
 {
     struct descriptor d = {.number = number};
     int status = list->executes ? -EAGAIN : follow_link(list->thread, number, &d.file);
@@ -73,9 +75,9 @@ static void add_if_wanted(struct descriptors *list, int number, struct file_filt
         return;
     if (!read_info(list->thread, &d) || (d.flags & O_PATH) || !filter.wants(filter.ctx, d.file))
         return;
-    if ((list->count & (list->count - 1)) == 0) /* it doubles at each power of two */
-        list->items = memory_realloc(list->items, (2 * (size_t)list->count + 1) * sizeof(d));
-    list->items[list->count++] = d;
+    array_append(found, &d, sizeof(d));
+    list->items = (struct descriptor *)(void *)found->data;
+    list->count++;
 }
 
 /* ---- A process's ---- */
@@ -84,6 +86,7 @@ struct descriptors descriptors_find(pid_t thread, enum descriptors_range range,
                                     struct file_filter filter)
 {
     struct proc_listing numbers;
+    struct array found = {0};
     enum process_phase phase = process_phase(thread);
     struct descriptors list = {
         .thread = thread, .extent = DESCRIPTORS_COMPLETE, .executes = phase == PROCESS_EXECUTES};
@@ -94,7 +97,7 @@ struct descriptors descriptors_find(pid_t thread, enum descriptors_range range,
     int number = proc_listing_next(&numbers);
     for (int searched = 0; number >= 0; searched++) {
         if (range == DESCRIPTORS_ALL || searched != AT_EACH_END)
-            add_if_wanted(&list, number, filter);
+            add_if_wanted(&list, &found, number, filter);
         else if (proc_listing_skip_to_last(&numbers, number, AT_EACH_END))
             list.extent = DESCRIPTORS_PARTIAL;
         number = proc_listing_next(&numbers);
@@ -108,7 +111,7 @@ struct descriptors descriptors_find_at(pid_t thread, int number, struct file_fil
     struct descriptors list = {.thread = thread,
                                .extent = DESCRIPTORS_PARTIAL,
                                .executes = process_phase(thread) == PROCESS_EXECUTES};
-    add_if_wanted(&list, number, filter);
+    add_if_wanted(&list, &(struct array){0}, number, filter);
     return list;
 }
 
