@@ -7,8 +7,8 @@
  * states, so a file has to include the rooms that it uses. Calls go down the list in
  * docs/design/architecture.md; dispatch.h carries events back up.
  *
- * The loop's thread owns the node and its rooms, except for what is atomic. Before that thread
- * starts and after it ends, the main thread does.
+ * The loop's thread owns the node and its rooms, except for what is atomic or what a room's header
+ * gives to another thread. Before that thread starts and after it ends, the main thread does.
  */
 #ifndef RAFTFS_NODE_NODE_STATE_H
 #define RAFTFS_NODE_NODE_STATE_H

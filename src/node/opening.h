@@ -18,7 +18,7 @@ struct node;
  */
 int node_find_duplicate(struct node *node);
 
-/* raft_driver_callbacks.duplicate: the same, found later. */
+/* raft_driver_callbacks.duplicate: the same, found later, on the loop. */
 void node_on_duplicate(void *ctx, const char *why);
 
 /* Log and store of the node's directory. 0, or a negative errno with node.why. */

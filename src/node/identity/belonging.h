@@ -31,7 +31,7 @@ struct belonging {
 /* This configuration, encoded or NULL, is in force by what the store holds. */
 void node_adopt_config(struct node *node, const struct buf *encoded);
 
-/* Warns if -join has no effect. Once the core runs. */
+/* Warns if -join has no effect. The main thread, between the starts of core and loop. */
 void node_check_join_option(struct node *node);
 
 /* raft_driver_callbacks.removed, invite and claim. */

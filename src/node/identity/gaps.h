@@ -3,7 +3,7 @@
  * gaps.h - the boot IDs that a data directory has provably never used.
  *
  * A gap is the open interval between two consecutive boot IDs. A member that knows a boot ID inside
- * one proves that the directory was rolled back (rollback.c), however often the node has restarted
+ * one proves that the directory was rolled back (rollback.h), however often the node has restarted
  * since. A gap stays true when an earlier release, which records none, runs in between.
  *
  * DIR/gaps holds the struct below and is overwritten in place. A file that is missing, torn or

@@ -2,7 +2,7 @@
 /*
  * damage.h - resynchronizes a node that may have lost its votes and acknowledgements.
  *
- * Its log or store is corrupt, or its directory was rolled back (rollback.c), so it must not vote
+ * Its log or store is corrupt, or its directory was rolled back (rollback.h), so it must not vote
  * or acknowledge as the member that it was. It asks the other members to replace it with a new
  * incarnation. Once a leader has committed that, log and store are quarantined, and the node joins
  * as a new member. Without that answer nothing is changed: these files may be the last copy.

@@ -15,7 +15,9 @@
  * Whether a snapshot is being fetched for that reason is a second state, since a repair needs a
  * quorum and a source, which come and go whatever the pages are like:
  *
- *     NONE <--> REPLACING --> REFILLING --installed--> NONE
+ *     NONE --corrupt--> REPLACING --installed, or no source--> NONE
+ *       |                   |
+ *       +------evicted------+--> REFILLING --installed--> NONE
  *
  * Two findings are independent of both, and outlive a restart: the result of the last scrub
  * (scrubber.h), and that a majority has outvoted this node (verdict.h).
@@ -68,6 +70,8 @@ void replica_step(enum replica_state *state, enum replica_event event);
 void repair_step(enum repair_state *state, enum repair_event event);
 
 bool replica_applies(enum replica_state state);
+
+/* Also if it is stranded for evicted content: no snapshot will bring that back. */
 bool replica_has_bad_page(enum replica_state state);
 
 /* All that is known against the replica. */
