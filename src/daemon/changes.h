@@ -22,7 +22,6 @@
 #define RAFTFS_DAEMON_CHANGES_H
 
 #include "backend.h"
-#include "base/list.h"
 #include "daemon/contact.h"
 #include "daemon/stall.h"
 #include "raft/driver/driver.h"

@@ -229,6 +229,7 @@ void node_on_duplicate(void *ctx, const char *why)
 int node_start_driver(struct node *n)
 {
     struct reconcile standing;
+    struct barriers *barriers = n->requests->barriers;
     assert(n->phase == NODE_STARTING && n->applier);
     reconcile_init(&standing, n->store, n->dir.path);
     standing.start.voter_limit = n->options->voter_limit;
@@ -236,15 +237,14 @@ int node_start_driver(struct node *n)
     standing.start.predecessor = n->restart->predecessor;
     standing.start.log_summary = &n->restart->log_summary;
     int status = node_load_boot_ids(n);
-    barriers_applied(n->requests->barriers, standing.start.applied_index);
+    barriers_applied(barriers, standing.start.applied_index);
     if (status == 0)
         status = raft_driver_start(n->driver, &standing.start, n->why);
     if (status == 0)
         node_adopt_config(n, standing.start.config);
     if (status == -EUCLEAN)
         n->fault = FAULT_CORRUPT;
-    barriers_applied(n->requests->barriers,
-                     standing.start.applied_index); /* it may have been moved on */
+    barriers_applied(barriers, standing.start.applied_index); /* it may have been moved on */
     reconcile_close(&standing);
     return status;
 }

@@ -5,6 +5,7 @@
 #include <errno.h>
 
 #include "base/clock.h"
+#include "base/list.h"
 #include "base/memory.h"
 
 enum {

@@ -13,7 +13,6 @@
 #define RAFTFS_NODE_REQUESTS_BARRIERS_H
 
 #include "backend.h"
-#include "base/list.h"
 #include "daemon/contact.h"
 #include "daemon/stall.h"
 #include "raft/driver/driver.h"

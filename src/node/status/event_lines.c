@@ -19,11 +19,8 @@ static bool is_wanted(const struct node *n)
  */
 static void put_here(struct node *n, const char *text)
 {
-    uint64_t from = store_events_from(n->store);
-    mount_event(n->mount, event_line_of_text(n->status->events.applied_index > from
-                                                 ? n->status->events.applied_index
-                                                 : from,
-                                             text));
+    uint64_t from = store_events_from(n->store), applied = n->status->events.applied_index;
+    mount_event(n->mount, event_line_of_text(applied > from ? applied : from, text));
 }
 
 /* ---- Commands ---- */

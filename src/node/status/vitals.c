@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "node/status/vitals.h"
 
-#include <errno.h>
 #include <stdio.h>
-#include <string.h>
 
 #include "base/clock.h"
 #include "base/degraded.h"
