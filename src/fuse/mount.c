@@ -40,6 +40,7 @@ enum { INIT_WAIT_S = 10, CHECKED_US = 10 * 1000 * 1000 };
 void mount_changes_pending(struct mount *m, const struct store_change *items, uint32_t count)
 {
     inode_note_changes(m, items, count);
+    sizes_note_changes(m, items, count);
     revocation_note_changes(m, items, count);
 }
 

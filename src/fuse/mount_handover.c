@@ -112,6 +112,7 @@ void mount_handover_restore(struct mount *m, const struct handover *h)
     notify_restore(m, h, record.caches_names);
     relay_restore(m, h, record.changes_lost_after);
     handle_restore_all(m, h);
+    sizes_unsettle_all(m);
     listings_restore(m, h);
     rewrite_restore_all(m, h);
     ending_restore_all(m, h);

@@ -21,6 +21,7 @@
 #include "base/map.h"
 #include "fuse/cache/flusher.h"
 #include "fuse/cache/notify.h"
+#include "fuse/cache/sizes.h"
 #include "fuse/channel.h"
 #include "fuse/epoch.h"
 #include "fuse/file/ending.h"
@@ -75,6 +76,7 @@ struct mount {
     char *spare_out; /* of the last large read (request_alloc_content()); NULL: none */
     struct notifier notifier;
     struct flusher flusher;
+    struct sizes sizes;
     struct list extent_changes;    /* cache/coherence.h */
     struct list extent_writebacks; /* apart, so that thousands do not search each other */
     struct relay relay;

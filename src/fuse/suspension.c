@@ -157,7 +157,8 @@ static bool needs_requests(struct mount *m, const struct census *census, uint64_
 {
     uint64_t notifying_us = m->watchdog.notify_since_us;
     return census->orders || m->writeback || m->flusher.state != FLUSHER_IDLE ||
-           coherence_is_invalidating(m) || (notifying_us && now_us > notifying_us + BLOCKED_US);
+           coherence_is_invalidating(m) || m->sizes.settlings ||
+           (notifying_us && now_us > notifying_us + BLOCKED_US);
 }
 
 static void finish(struct mount *m)

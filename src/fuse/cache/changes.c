@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "fuse/cache/changes.h"
 
+#include "fuse/cache/coherence.h"
 #include "fuse/file/inode.h"
 #include "fuse/mount_state.h"
 
@@ -12,25 +13,30 @@ static void take_back_root(struct mount *m)
     pthread_mutex_unlock(&n->lock);
 }
 
-static bool has_pages(struct mount *m, uint64_t ino)
+/* Without cached names only the pages of open files matter. */
+static bool outdates_pages(struct mount *m, const struct store_change *change)
 {
+    if (!change->data)
+        return false;
     pthread_mutex_lock(&m->open_lock);
-    const struct inode *inode = inode_find(m, ino);
-    bool paged = inode && inode->paged;
+    struct inode *inode = inode_find(m, change->ino);
+    bool is_covered = inode && change->local && coherence_take_credit(inode);
+    bool has_pages = m->notifier.caches_names || (inode && inode->paged);
     pthread_mutex_unlock(&m->open_lock);
-    return paged;
+    return has_pages && !is_covered;
 }
 
-/* Without cached names only the pages of open files matter. */
 static void invalidate_inode(struct mount *m, const struct store_change *change)
 {
     if (change->kind == STORE_CHANGE_REWRITE_END || change->repeated)
         return;
     if (change->created && !change->data)
         return; /* the kernel has cached nothing of it */
-    if (m->notifier.caches_names || (change->data && has_pages(m, change->ino)))
+    if (outdates_pages(m, change))
         notify_enqueue(&m->notifier,
-                       (struct invalidation){.nodeid = change->ino, .pages = change->data});
+                       (struct invalidation){.nodeid = change->ino, .pages = EXTENT_ALL});
+    else if (m->notifier.caches_names)
+        notify_enqueue(&m->notifier, (struct invalidation){.nodeid = change->ino});
 }
 
 /* Absence is not cached, so only names that stood for an inode matter. */
@@ -65,6 +71,7 @@ void notify_changes(struct mount *m, const struct store_change *items, uint32_t 
 void notify_everything(struct mount *m)
 {
     struct notifier *n = &m->notifier;
+    sizes_unsettle_all(m);
     pthread_mutex_lock(&n->lock);
     n->everything = true;
     n->revocations.queued = ++n->revocations.made;

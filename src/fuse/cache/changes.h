@@ -2,8 +2,8 @@
 /*
  * changes.h - invalidates what applied changes have outdated, wherever they were made.
  *
- * In any mode those are the pages of open files; with consistency=local also names and attributes
- * (names.h).
+ * In any mode those are the pages of open files, but for the writes that coherence.h covers. With
+ * consistency=local they are also names and attributes (names.h).
  *
  * The root's attributes are kept in any mode: every path walk needs them, and they are the one
  * thing that is shown as this replica has it. They are taken back by the thread that applies,

@@ -14,6 +14,8 @@ struct extent_io {
     uint64_t ino;
     uint64_t nodeid; /* whose pages are invalidated */
     struct extent extent;
+    struct inode *credited; /* NULL: it has left no credit; valid until coherence_end() */
+    bool is_cached;         /* a write through the page cache */
     bool leaves_stale_pages;
     bool applied;        /* otherwise it is in the log */
     struct list waiters; /* for the end of that state */
@@ -52,6 +54,61 @@ bool coherence_hold(struct request *r, struct extent extent, request_fn *again)
     return false;
 }
 
+/* ---- Credits ---- */
+
+static void invalidate_later(const struct extent_io *io, struct extent pages)
+{
+    struct notifier *n = &io->mount->notifier;
+    notify_enqueue(n, (struct invalidation){.nodeid = io->ino, .pages = pages});
+    pthread_mutex_lock(&n->lock);
+    notify_wake(n);
+    pthread_mutex_unlock(&n->lock);
+}
+
+/*
+ * A FALLOCATE may change nothing, and so leave its credit to another. An alias has other pages than
+ * the file, and a cached append may land elsewhere than in the pages that it has filled.
+ */
+static void give_credit(struct extent_io *io, const struct request *r)
+{
+    struct inode *inode = r->handle->inode;
+    const bool writes = r->opcode == FUSE_WRITE || r->opcode == FUSE_COPY_FILE_RANGE;
+    if (!inode->paged || !writes || r->replays || r->nodeid != io->ino ||
+        (io->is_cached && (r->fi.flags & O_APPEND)))
+        return;
+    io->credited = inode;
+    inode->covered_writes++;
+    pthread_mutex_lock(&io->mount->open_lock);
+    inode->credits++;
+    pthread_mutex_unlock(&io->mount->open_lock);
+}
+
+bool coherence_take_credit(struct inode *inode)
+{
+    if (inode->credits == 0)
+        return false;
+    inode->credits--;
+    return true;
+}
+
+/* A write that a snapshot has brought, or one to an orphan, succeeds without using its credit. */
+static void end_credit(struct extent_io *io, struct extent changed)
+{
+    struct inode *inode = io->credited;
+    const bool has_failed = changed.start == changed.end;
+    inode->covered_writes--;
+    pthread_mutex_lock(&io->mount->open_lock);
+    const bool was_used = has_failed && !coherence_take_credit(inode);
+    inode->credits = (uint32_t)min(inode->credits, inode->covered_writes);
+    pthread_mutex_unlock(&io->mount->open_lock);
+    if (was_used)
+        invalidate_later(io, EXTENT_ALL);
+    else if (io->is_cached && !has_failed)
+        invalidate_later(io, changed);
+}
+
+/* ---- Beginning ---- */
+
 /* An alias (file/inode.h) comes from a write-only open, so mappings have the file's own number. */
 static uint64_t paged_nodeid(const struct request *r)
 {
@@ -67,9 +124,11 @@ struct extent_io *coherence_begin(struct request *r, struct extent extent)
                              .ino = handle_ino(r->handle),
                              .nodeid = paged_nodeid(r),
                              .extent = extent,
+                             .is_cached = is_cached && !r->fi.writepage,
                              .leaves_stale_pages =
                                  r->handle->inode->paged && !is_cached && !r->replays};
     list_init(&io->waiters);
+    give_credit(io, r);
     list_push_back(r->fi.writepage ? &m->extent_writebacks : &m->extent_changes, &io->link);
     m->running++;
     return io;
@@ -156,6 +215,8 @@ static void invalidate(struct extent_io *io, struct extent extent)
 
 struct extent_io *coherence_end(struct extent_io *io, struct extent changed)
 {
+    if (io->credited)
+        end_credit(io, changed);
     if (!io->leaves_stale_pages || changed.start == changed.end) {
         finish(io);
         return NULL;

@@ -25,6 +25,13 @@
  * in which a thread has seen the write and stored the old bytes again, and so are all requests
  * before it and the result of FUSE_NOTIFY_RETRIEVE. Rule 3 would drop that store.
  *
+ * So the pages of such a write are invalidated later, and nothing waits for that.
+ *
+ * An applied change invalidates all pages of its file (changes.h), unless these rules cover it. The
+ * applying thread cannot tell which command it has applied, so each covered write in the log leaves
+ * a *credit*, and a change by this node uses one up. One that had timed out may use up another
+ * write's. That write then finds none, or invalidates the file when it fails.
+ *
  * Nor does Linux 6.1 write dirty pages back before a direct read, so an invalidation does that.
  *
  * Thread: the loop's.
@@ -35,12 +42,6 @@
 #include "fuse/request/request.h"
 
 struct inode;
-
-/* The bytes from `start` up to, but without, `end`. */
-struct extent {
-    uint64_t start;
-    uint64_t end;
-};
 
 /* One command on an extent of r->handle's file, from its proposal until no page is stale. */
 struct extent_io;
@@ -75,6 +76,9 @@ struct extent_io *coherence_end(struct extent_io *io, struct extent changed);
  * stopping invalidates nothing, so there the request fails with ENOTCONN instead.
  */
 void coherence_await(struct extent_io *io, struct request *r, request_fn *then);
+
+/* Whether the rules cover a change by this node. Under mount->open_lock, any thread. */
+bool coherence_take_credit(struct inode *inode);
 
 /* Whether a direct read of this file may miss stores to a mapping. `inode` may be NULL. */
 bool coherence_hides_stores(const struct inode *inode, uint64_t nodeid);

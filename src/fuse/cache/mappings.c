@@ -117,13 +117,12 @@ void mappings_refresh(struct request *r, const struct store_attr *attr, request_
     struct mount *m = r->mount;
     const struct inode *inode = r->handle->inode;
     bool caches_names = m->notifier.caches_names;
-    if ((inode->paged || caches_names) && attr->ino && attr->version != inode->locked_version) {
-        r->result.attr = *attr;
-        r->then = then;
+    r->result.attr = *attr;
+    r->then = then;
+    if ((inode->paged || caches_names) && attr->ino && attr->version != inode->locked_version)
         notify_drop_pages(m, r->nodeid, on_refreshed, r);
-    } else if (m->paged_inodes || caches_names) {
+    else if (m->paged_inodes || caches_names)
         notify_drain(r, then);
-    } else {
+    else
         then(r);
-    }
 }

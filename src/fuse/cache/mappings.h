@@ -27,7 +27,8 @@
  */
 void mappings_write_back(struct request *r, request_fn *then);
 
-/* r->handle has got a lock: `then` runs once no page is stale. `attr` has no number if unknown. */
+/* r->handle has got a lock: `then` runs once no page is stale. `attr`, which has no number if
+ * unknown, is in r->result by then. */
 void mappings_refresh(struct request *r, const struct store_attr *attr, request_fn *then);
 
 #endif

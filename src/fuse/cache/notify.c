@@ -10,7 +10,8 @@
  * that runs over becomes "everything".
  *
  * A write cannot wait for that thread: it holds its file's lock, for which unlink(2) waits with the
- * directory's. So a second thread invalidates the pages of writes (coherence.h), and nothing else.
+ * directory's. So *lanes* have threads of their own: one for the pages of writes (coherence.h), and
+ * one for sizes (sizes.h), which may wait for all pages of a file.
  *
  * No other thread sends one that can wait. On the loop or on libuv's pool it would occupy what the
  * READ needs for its answer. guard.h says what happens if the daemon is killed meanwhile.
@@ -40,8 +41,6 @@ struct notify_job {
     void (*done)(void *ctx);
     void *ctx;
     uint64_t nodeid; /* the directory's, with a name */
-    off_t offset;    /* of a range */
-    off_t bytes;     /* 0: all that follows */
     char name[];
 };
 
@@ -70,15 +69,28 @@ void notify_append(struct notifier *n, const struct invalidation *item)
     n->queue[n->count++] = *item;
 }
 
+/* False if the two extents are apart. */
+static bool widen(struct extent *a, struct extent b)
+{
+    if (a->start == a->end)
+        *a = b;
+    if (b.start == b.end)
+        return true;
+    if (a->end < b.start || b.end < a->start)
+        return false;
+    a->start = a->start < b.start ? a->start : b.start;
+    a->end = a->end > b.end ? a->end : b.end;
+    return true;
+}
+
 /* A batch often changes one file or directory many times. */
 static bool merge(struct notifier *n, const struct invalidation *item)
 {
     for (uint32_t i = 1; i <= LOOK_BACK && i <= n->count && !item->name[0]; i++) {
         struct invalidation *queued = &n->queue[n->count - i];
-        if (queued->nodeid == item->nodeid && !queued->name[0]) {
-            queued->pages = queued->pages || item->pages;
+        if (queued->nodeid == item->nodeid && !queued->name[0] &&
+            widen(&queued->pages, item->pages))
             return true;
-        }
     }
     return false;
 }
@@ -169,26 +181,84 @@ void notify_drop_pages_later(struct mount *m, uint64_t nodeid)
     pthread_mutex_unlock(&n->lock);
 }
 
+/* ---- Lanes ---- */
+
+void notify_run(struct mount *m, enum notify_lane_id lane, struct notify_task *task)
+{
+    struct notifier *n = &m->notifier;
+    pthread_mutex_lock(&n->lock);
+    bool runs = !n->closing && !n->suspended;
+    if (runs) {
+        list_push_back(&n->lanes[lane].tasks, &task->link);
+        pthread_cond_signal(&n->lanes[lane].added);
+    }
+    pthread_mutex_unlock(&n->lock);
+    if (!runs)
+        task->item.deliver(&task->item);
+}
+
+static void *lane_thread(void *arg)
+{
+    struct notify_lane *lane = arg;
+    struct notifier *n = &lane->mount->notifier;
+    pthread_mutex_lock(&n->lock);
+    while (!list_is_empty(&lane->tasks) || !(n->closing || n->suspended)) {
+        struct notify_task *task =
+            list_entry(list_pop_front(&lane->tasks), struct notify_task, link);
+        if (!task) {
+            pthread_cond_wait(&lane->added, &n->lock);
+            continue;
+        }
+        pthread_mutex_unlock(&n->lock);
+        task->run(task);
+        inbox_put(lane->mount->inbox, &task->item);
+        pthread_mutex_lock(&n->lock);
+    }
+    pthread_mutex_unlock(&n->lock);
+    return NULL;
+}
+
+struct range_task {
+    struct notify_task task;
+    struct mount *mount;
+    uint64_t nodeid;
+    struct extent extent;
+    void (*done)(void *ctx);
+    void *ctx;
+};
+
+/* An empty extent: only the attributes. */
+static void invalidate_inode(struct mount *m, uint64_t nodeid, struct extent pages)
+{
+    const off_t start = pages.start < pages.end ? (off_t)pages.start : -1;
+    const off_t bytes = pages.end > INT64_MAX ? 0 : (off_t)(pages.end - pages.start);
+    (void)fuse_lowlevel_notify_inval_inode(m->session, epoch_kernel_id(m, nodeid), start, bytes);
+}
+
+static void drop_range(struct notify_task *task)
+{
+    const struct range_task *t = (struct range_task *)task;
+    invalidate_inode(t->mount, t->nodeid, t->extent);
+}
+
+static void on_range_dropped(struct inbox_item *item)
+{
+    const struct range_task t = *(struct range_task *)item;
+    memory_free(item);
+    t.done(t.ctx);
+}
+
 void notify_drop_range(struct mount *m, uint64_t nodeid, uint64_t start, uint64_t end,
                        void (*done)(void *ctx), void *ctx)
 {
-    struct notifier *n = &m->notifier;
-    struct notify_job *job = memory_alloc(sizeof(*job));
-    *job = (struct notify_job){.item.deliver = on_pages_dropped,
-                               .done = done,
-                               .ctx = ctx,
-                               .nodeid = nodeid,
-                               .offset = (off_t)start,
-                               .bytes = end > INT64_MAX ? 0 : (off_t)(end - start)};
-    pthread_mutex_lock(&n->lock);
-    bool waits = !n->closing && !n->suspended;
-    if (waits) {
-        list_push_back(&n->ranges, &job->link);
-        pthread_cond_signal(&n->range_added);
-    }
-    pthread_mutex_unlock(&n->lock);
-    if (!waits)
-        on_pages_dropped(&job->item);
+    struct range_task *t = memory_alloc(sizeof(*t));
+    *t = (struct range_task){.task = {.item.deliver = on_range_dropped, .run = drop_range},
+                             .mount = m,
+                             .nodeid = nodeid,
+                             .extent = {start, end},
+                             .done = done,
+                             .ctx = ctx};
+    notify_run(m, NOTIFY_RANGES, &t->task);
 }
 
 /* ---- The notifier (without a lock) ---- */
@@ -196,13 +266,12 @@ void notify_drop_range(struct mount *m, uint64_t nodeid, uint64_t start, uint64_
 /* What the kernel does not know (any more) is none to take back: -ENOENT. */
 static void notify(struct mount *m, const struct invalidation *item)
 {
-    struct fuse_session *se = m->session;
-    uint64_t id = epoch_kernel_id(m, item->nodeid);
     watchdog_notify_begin(&m->watchdog);
     if (item->name[0])
-        (void)fuse_lowlevel_notify_inval_entry(se, id, item->name, strlen(item->name));
+        (void)fuse_lowlevel_notify_inval_entry(m->session, epoch_kernel_id(m, item->nodeid),
+                                               item->name, strlen(item->name));
     else
-        (void)fuse_lowlevel_notify_inval_inode(se, id, item->pages ? 0 : -1, 0);
+        invalidate_inode(m, item->nodeid, item->pages);
     watchdog_notify_end(&m->watchdog);
 }
 
@@ -215,7 +284,7 @@ static bool run_job(struct mount *m, struct list *jobs)
         return false;
     pthread_mutex_unlock(&n->lock);
     struct invalidation item = notify_of_name(job->nodeid, job->name);
-    item.pages = true;
+    item.pages = EXTENT_ALL;
     if (!n->closing && job->nodeid)
         notify(m, &item);
     job->item.deliver = on_pages_dropped;
@@ -229,8 +298,9 @@ static bool run_job(struct mount *m, struct list *jobs)
 
 static void append_known(void *ctx, uint64_t nodeid, struct kernel_name name)
 {
-    struct invalidation item = name.text ? notify_of_name(name.dir, name.text)
-                                         : (struct invalidation){.nodeid = nodeid, .pages = true};
+    struct invalidation item = name.text
+                                   ? notify_of_name(name.dir, name.text)
+                                   : (struct invalidation){.nodeid = nodeid, .pages = EXTENT_ALL};
     notify_append(ctx, &item);
 }
 
@@ -245,7 +315,7 @@ static void notify_open(struct mount *m)
             numbers[count++] = link->key;
     pthread_mutex_unlock(&m->open_lock);
     for (size_t i = 0; i < count; i++)
-        notify(m, &(struct invalidation){.nodeid = numbers[i], .pages = true});
+        notify(m, &(struct invalidation){.nodeid = numbers[i], .pages = EXTENT_ALL});
     memory_free(numbers);
 }
 
@@ -346,27 +416,6 @@ static void *notifier_thread(void *arg)
     return NULL;
 }
 
-static void *range_thread(void *arg)
-{
-    struct mount *m = arg;
-    struct notifier *n = &m->notifier;
-    pthread_mutex_lock(&n->lock);
-    while (!list_is_empty(&n->ranges) || !(n->closing || n->suspended)) {
-        struct notify_job *job = list_entry(list_pop_front(&n->ranges), struct notify_job, link);
-        if (!job) {
-            pthread_cond_wait(&n->range_added, &n->lock);
-            continue;
-        }
-        pthread_mutex_unlock(&n->lock);
-        (void)fuse_lowlevel_notify_inval_inode(m->session, epoch_kernel_id(m, job->nodeid),
-                                               job->offset, job->bytes);
-        inbox_put(m->inbox, &job->item);
-        pthread_mutex_lock(&n->lock);
-    }
-    pthread_mutex_unlock(&n->lock);
-    return NULL;
-}
-
 /* ---- Beginning and end ---- */
 
 void notify_init(struct mount *m, bool caches_names)
@@ -376,8 +425,11 @@ void notify_init(struct mount *m, bool caches_names)
     n->prunes = !caches_names;
     pthread_mutex_init(&n->lock, NULL);
     pthread_cond_init(&n->added, NULL);
-    pthread_cond_init(&n->range_added, NULL);
-    list_init(&n->ranges);
+    for (int i = 0; i < NOTIFY_LANES; i++) {
+        n->lanes[i].mount = m;
+        pthread_cond_init(&n->lanes[i].added, NULL);
+        list_init(&n->lanes[i].tasks);
+    }
     list_init(&n->awaited);
     list_init(&n->dropped);
     kernel_cache_init(&n->cache);
@@ -385,16 +437,21 @@ void notify_init(struct mount *m, bool caches_names)
 
 void notify_start(struct mount *m)
 {
-    thread_start(&m->notifier.thread, "notifier", notifier_thread, m);
-    thread_start(&m->notifier.range_thread, "ranges", range_thread, m);
-    m->notifier.started = true;
+    static const char *const names[NOTIFY_LANES] = {"ranges", "sizes"};
+    struct notifier *n = &m->notifier;
+    thread_start(&n->thread, "notifier", notifier_thread, m);
+    for (int i = 0; i < NOTIFY_LANES; i++)
+        thread_start(&n->lanes[i].thread, names[i], lane_thread, &n->lanes[i]);
+    n->started = true;
 }
 
 /* Once `closing` or `suspended` is set. */
 static void join_threads(struct notifier *n)
 {
-    pthread_cond_signal(&n->range_added);
-    pthread_join(n->range_thread, NULL);
+    for (int i = 0; i < NOTIFY_LANES; i++) {
+        pthread_cond_signal(&n->lanes[i].added);
+        pthread_join(n->lanes[i].thread, NULL);
+    }
     pthread_join(n->thread, NULL);
 }
 
@@ -415,7 +472,8 @@ void notify_free(struct mount *m)
     kernel_cache_close(&n->cache);
     memory_free(n->queue);
     pthread_cond_destroy(&n->added);
-    pthread_cond_destroy(&n->range_added);
+    for (int i = 0; i < NOTIFY_LANES; i++)
+        pthread_cond_destroy(&n->lanes[i].added);
     pthread_mutex_destroy(&n->lock);
 }
 
@@ -454,7 +512,7 @@ void notify_save(struct mount *m, struct handover *h)
     struct notifier *n = &m->notifier;
     join_threads(n);
     for (uint32_t i = 0; i < n->count; i++)
-        save_invalidation(n->queue[i].nodeid, n->queue[i].pages, n->queue[i].name, h);
+        save_invalidation(n->queue[i].nodeid, n->queue[i].pages.end > 0, n->queue[i].name, h);
     list_for_each (link, &n->dropped) {
         const struct notify_job *job = list_entry(link, struct notify_job, link);
         save_invalidation(job->nodeid, true, job->name, h);
@@ -467,7 +525,7 @@ void notify_restore(struct mount *m, const struct handover *h, bool cached_names
     struct handover_invalidation record;
     handover_for_each (cursor, h, HANDOVER_INVALIDATION, record) {
         struct invalidation item = notify_of_name(record.nodeid, cursor.data);
-        item.pages = record.pages;
+        item.pages = record.pages ? EXTENT_ALL : (struct extent){0};
         notify_append(&m->notifier, &item);
     }
     kernel_cache_restore(&m->notifier.cache, h);

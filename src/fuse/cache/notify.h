@@ -9,6 +9,7 @@
  *     mappings.h    dirty pages must be written back before an unlock
  *     names.h       a file was removed, or an epoch ends
  *     revocation.h  the kernel would permit what a change forbids
+ *     sizes.h       it may have discarded the answer with a file's new size
  */
 #ifndef RAFTFS_FUSE_NOTIFY_H
 #define RAFTFS_FUSE_NOTIFY_H
@@ -18,6 +19,7 @@
 #include <stdatomic.h>
 #include <stdbool.h>
 
+#include "base/inbox.h"
 #include "base/list.h"
 #include "fuse/cache/kernel_cache.h"
 #include "fuse/cache/revocation.h"
@@ -28,28 +30,51 @@ struct request;
 
 enum { NOTIFY_DOOMED = 1024 };
 
+/* The bytes from `start` up to, but without, `end`. */
+struct extent {
+    uint64_t start;
+    uint64_t end;
+};
+
+#define EXTENT_ALL ((struct extent){0, UINT64_MAX})
+
 /* Of a name in the directory `nodeid`; without one, of that inode's attributes. */
 struct invalidation {
     uint64_t nodeid;
-    bool pages; /* too */
+    struct extent pages; /* too; may be empty */
     char name[NAME_MAX + 1];
+};
+
+/* A thread for what waits only for the locks of pages, and so must not queue behind a name. */
+enum notify_lane_id { NOTIFY_RANGES, NOTIFY_SIZES, NOTIFY_LANES };
+
+struct notify_lane {
+    struct mount *mount;
+    pthread_t thread;
+    pthread_cond_t added;
+    struct list tasks;
+};
+
+/* `run` runs on a lane's thread, and then `item` is delivered on the loop. */
+struct notify_task {
+    struct inbox_item item;
+    struct list_link link;
+    void (*run)(struct notify_task *task);
 };
 
 struct notifier {
     bool caches_names; /* consistency=local */
     bool started;
     pthread_t thread;
-    pthread_t range_thread;
     pthread_mutex_t lock; /* of what follows; held for microseconds, under no other */
     pthread_cond_t added;
-    pthread_cond_t range_added;
+    struct notify_lane lanes[NOTIFY_LANES];
     struct invalidation *queue;
     uint32_t count;
     uint32_t capacity;
     bool everything;                /* the tree was replaced, or the queue ran over */
     bool busy;                      /* with what was queued */
     struct list awaited;            /* pages, for which a request waits */
-    struct list ranges;             /* notify_drop_range() */
     struct list dropped;            /* names of removed files */
     uint64_t doomed[NOTIFY_DOOMED]; /* inodes that leave the tree without being kept, by number */
     bool prunes;                    /* prune.h */
@@ -106,6 +131,9 @@ void notify_drop_name(struct notifier *n, struct kernel_name name);
  */
 void notify_drop_pages(struct mount *m, uint64_t nodeid, void (*done)(void *ctx), void *ctx);
 void notify_drop_pages_later(struct mount *m, uint64_t nodeid); /* asynchronous */
+
+/* A mount that is stopping does not run it, and delivers its item at once. */
+void notify_run(struct mount *m, enum notify_lane_id lane, struct notify_task *task);
 
 /*
  * Invalidates the pages from `start` up to `end`, ahead of all that is queued; then `done` runs on

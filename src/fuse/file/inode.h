@@ -36,6 +36,9 @@ struct inode {
     struct list_link of_paged; /* in mount->newly_paged */
     bool shared_memory;        /* as its last lock has shown (cache/mappings.h) */
     uint64_t locked_version;   /* it had none older than this when a lock was last granted */
+    uint32_t covered_writes;   /* in the log (cache/coherence.h) */
+    uint32_t credits;          /* of those; under mount->open_lock */
+    struct kernel_size size;
 
     /* The last version since it was opened at which the content was changed, and emptied. */
     _Atomic(uint64_t) changed_version;

@@ -202,7 +202,8 @@ static void read_content(struct request *r)
 
 static void read_directly(struct request *r)
 {
-    coherence_write_back(r, extent_of(r), read_content);
+    if (!sizes_hold_read(r, read_directly))
+        coherence_write_back(r, extent_of(r), read_content);
 }
 
 static void read_special(fuse_req_t req, size_t bytes, off_t offset, struct handle *handle)

@@ -91,6 +91,11 @@ static void reply_granted(struct request *r)
     request_reply(r, 0);
 }
 
+static void settle_size(struct request *r)
+{
+    sizes_settle(r, reply_granted);
+}
+
 /* The result has no lease and no attributes if this node has decided alone. */
 static void granted(struct lock_request *l, const struct store_result *result)
 {
@@ -109,7 +114,7 @@ static void granted(struct lock_request *l, const struct store_result *result)
     if (!r->caller && (l->lock.mode & COMMAND_LOCK_WHOLE))
         list_for_each_entry (struct handle, h, &inode->handles, of_inode)
             pins_drop(&m->pins, &h->view);
-    mappings_refresh(r, &result->attr, reply_granted);
+    mappings_refresh(r, &result->attr, settle_size);
 }
 
 static void refused(struct lock_request *l, const struct store_result *result)

@@ -267,7 +267,7 @@ static void reply_getattr(struct request *r)
     own_new_root(r->mount, &r->result.attr);
     request_state(r, struct getattr_request)->timeout_s =
         notify_attr_timeout(r->mount, r->nodeid, &r->result.attr);
-    reply_attributes(r);
+    sizes_settle(r, reply_attributes);
 }
 
 static void getattr_ask(struct request *r)
@@ -285,7 +285,7 @@ static void getattr_start(struct request *r)
 {
     bool may_exist;
     r->ino = inode_resolve(r->mount, r->nodeid);
-    if (r->nodeid == STORE_ROOT_INO || nodeid_is_local(r->nodeid))
+    if (r->nodeid == STORE_ROOT_INO || nodeid_is_local(r->nodeid) || sizes_is_own(r))
         getattr_ask(r);
     else if (revocation_refuses(r))
         request_reply(r, -EACCES);

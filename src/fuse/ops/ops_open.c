@@ -100,13 +100,14 @@ static void open_handle(struct request *r, uint64_t nodeid)
 }
 
 /* The handle is the kernel's from here on. */
-static struct handle *hand_over(struct request *r, uint64_t size_bytes)
+static struct handle *hand_over(struct request *r, const struct store_attr *attr)
 {
     struct handle *handle = r->handle;
     readers_leave(r, &open_of(r)->reader);
     r->cleanup = NULL;
     r->fi.fh = handle->id.key;
-    r->fi.direct_io = !needs_page_cache(r, size_bytes);
+    r->fi.direct_io = !needs_page_cache(r, attr->size_bytes);
+    sizes_note_open(r, attr);
     if (!r->fi.direct_io)
         inode_note_paged(handle->inode);
     if (r->fi.flags & O_TRUNC)
@@ -132,7 +133,7 @@ static void open_start(struct request *r);
 
 static void reply_open(struct request *r, const struct store_attr *attr)
 {
-    struct handle *handle = hand_over(r, attr->size_bytes);
+    struct handle *handle = hand_over(r, attr);
     if (!request_reply_open(r))
         deferred_abandon(handle); /* the caller died: no RELEASE will come */
 }
@@ -361,7 +362,7 @@ void op_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 
 static void reply_create(struct request *r, const struct store_attr *attr)
 {
-    struct handle *handle = hand_over(r, attr->size_bytes);
+    struct handle *handle = hand_over(r, attr);
     if (!entry_reply_create(r, attr))
         deferred_abandon(handle);
 }

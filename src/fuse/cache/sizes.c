@@ -1,0 +1,349 @@
+/* SPDX-License-Identifier: MIT */
+#include "fuse/cache/sizes.h"
+
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <sys/uio.h>
+#include <unistd.h>
+
+#include "base/array.h"
+#include "base/memory.h"
+#include "fuse/caller/reopen.h"
+#include "fuse/file/handle.h"
+#include "fuse/nodeid.h"
+
+/* Reads are held, so only a local change that runs meanwhile can discard many answers. */
+enum { ASK_TRIES = 32 };
+
+/* The work on one inode. Its requests count as running. */
+struct settling {
+    struct notify_task task;
+    struct inode *inode; /* a reference */
+    struct request *request;
+    struct array followers; /* pointers to the requests that have come since */
+    bool holds_reads;
+    struct list reads;
+
+    /* For the thread. */
+    struct mount *mount;
+    uint64_t nodeid;
+    struct store_attr attr;
+    uint64_t store_bytes; /* under open_lock: the file has had no smaller size since */
+    bool must_ask;
+    bool may_store;   /* if it does not ask, or does so in vain */
+    bool invalidates; /* before that */
+    int fd;           /* with O_PATH, or -1 */
+    bool was_taken;
+};
+
+static uint64_t min(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static uint64_t max(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+/* ---- What the kernel may have (under open_lock) ---- */
+
+/* A STORE that is under way must not undo a truncation. */
+static void limit_store(struct kernel_size *k, uint64_t bytes)
+{
+    if (k->settling)
+        k->settling->store_bytes = min(k->settling->store_bytes, bytes);
+}
+
+static bool has_same_access(const struct store_attr *a, const struct store_attr *b)
+{
+    return a->mode == b->mode && a->uid == b->uid && a->gid == b->gid;
+}
+
+/* A change through an alias (file/inode.h) reaches another inode of the kernel. */
+static void note_change(struct mount *m, struct kernel_size *k, const struct store_change *change)
+{
+    const uint64_t bytes = change->attr.size_bytes;
+    const bool is_followed =
+        change->local && !k->is_unsettled && !k->has_lost_change && m->aliases.count == 0;
+    if (!is_followed && (k->attr.ino ? bytes != k->attr.size_bytes : change->data))
+        k->is_unsettled = true;
+    if (!change->local && k->attr.ino && !has_same_access(&k->attr, &change->attr))
+        k->has_other_access = true;
+    k->most_bytes = is_followed ? bytes : max(k->most_bytes, bytes);
+    k->attr = change->attr;
+    limit_store(k, bytes);
+}
+
+void sizes_note_changes(struct mount *m, const struct store_change *items, uint32_t count)
+{
+    pthread_mutex_lock(&m->open_lock);
+    for (const struct store_change *change = items; change < items + count; change++) {
+        bool has_size = store_change_is_of_inode(change) && change->attr.ino;
+        struct inode *inode = has_size ? inode_find(m, change->ino) : NULL;
+        if (inode)
+            note_change(m, &inode->size, change);
+    }
+    pthread_mutex_unlock(&m->open_lock);
+}
+
+void sizes_unsettle_all(struct mount *m)
+{
+    pthread_mutex_lock(&m->open_lock);
+    map_for_each (link, &m->inodes) {
+        struct kernel_size *k = &map_entry(link, struct inode, link)->size;
+        limit_store(k, 0);
+        *k = (struct kernel_size){.most_bytes = UINT64_MAX,
+                                  .is_unsettled = true,
+                                  .has_lost_change = k->has_lost_change,
+                                  .settling = k->settling};
+    }
+    pthread_mutex_unlock(&m->open_lock);
+}
+
+/* The file may have been resized between the check of the caller's permission and its OPEN. */
+void sizes_note_open(const struct request *r, const struct store_attr *attr)
+{
+    struct mount *m = r->mount;
+    struct kernel_size *k = &r->handle->inode->size;
+    const uint64_t told = walk_take(&m->sizes.told, r->caller);
+    pthread_mutex_lock(&m->open_lock);
+    if (!k->attr.ino) {
+        k->attr = *attr;
+        k->most_bytes = max(k->most_bytes, attr->size_bytes);
+    }
+    if (r->fi.flags & O_TRUNC) {
+        limit_store(k, 0);
+    } else if (told && r->opcode == FUSE_OPEN && told - 1 != attr->size_bytes) {
+        k->is_unsettled = true;
+        k->most_bytes = max(k->most_bytes, told - 1);
+    }
+    pthread_mutex_unlock(&m->open_lock);
+}
+
+void sizes_note_lost_change(const struct request *r)
+{
+    struct kernel_size *k = &r->handle->inode->size;
+    pthread_mutex_lock(&r->mount->open_lock);
+    k->has_lost_change = k->is_unsettled = true;
+    k->most_bytes = UINT64_MAX; /* it may have been a truncation, and be applied already */
+    pthread_mutex_unlock(&r->mount->open_lock);
+}
+
+/* ---- The thread ---- */
+
+/*
+ * The kernel sets the size before it copies the byte. That byte is at an unreadable address, so the
+ * call fails with EFAULT and changes no page: a mapping may have stored to that byte.
+ */
+static void store_size(struct mount *m, uint64_t nodeid, uint64_t bytes)
+{
+    struct {
+        struct fuse_out_header header;
+        struct fuse_notify_store_out store;
+    } n = {.header = {.len = sizeof(n) + 1, .error = FUSE_NOTIFY_STORE},
+           .store = {.nodeid = epoch_kernel_id(m, nodeid), .offset = bytes - 1, .size = 1}};
+    const struct iovec parts[] = {{&n, sizeof(n)}, {NULL, 1}};
+    /* Not writev(3), whose buffers a sanitizer checks. */
+    (void)syscall(SYS_writev, fuse_session_fd(m->session), parts, 2);
+}
+
+static void grow(struct settling *s)
+{
+    struct mount *m = s->mount;
+    if (s->invalidates)
+        (void)fuse_lowlevel_notify_inval_inode(m->session, epoch_kernel_id(m, s->nodeid), 0, 0);
+    pthread_mutex_lock(&m->open_lock);
+    const uint64_t bytes = s->store_bytes;
+    pthread_mutex_unlock(&m->open_lock);
+    if (bytes > 0)
+        store_size(m, s->nodeid, bytes);
+}
+
+/* Whether the kernel's inode has these attributes, or later ones. It sends no request. */
+static bool has_taken(int fd, const struct store_attr *attr)
+{
+    struct statx st;
+    if (statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_SIZE | STATX_CTIME, &st) < 0)
+        return false;
+    const int64_t ctime_ns = st.stx_ctime.tv_sec * INT64_C(1000000000) + st.stx_ctime.tv_nsec;
+    return ctime_ns > attr->ctime_ns ||
+           (ctime_ns == attr->ctime_ns && st.stx_size == attr->size_bytes);
+}
+
+static bool ask_until_taken(int fd, const struct store_attr *attr)
+{
+    struct statx st;
+    for (int tries = 0; !has_taken(fd, attr); tries++)
+        if (tries == ASK_TRIES ||
+            statx(fd, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_SIZE, &st) < 0)
+            return false;
+    return true;
+}
+
+static void close_file(struct settling *s)
+{
+    if (s->fd >= 0)
+        close(s->fd);
+    s->fd = -1;
+}
+
+static void run(struct notify_task *task)
+{
+    struct settling *s = (struct settling *)task;
+    s->mount->sizes.asker = gettid();
+    s->was_taken = s->fd >= 0 && ask_until_taken(s->fd, &s->attr);
+    close_file(s); /* not on the loop: the last reference waits for the file's pages */
+    if (!s->was_taken && s->may_store)
+        grow(s);
+}
+
+/* ---- Settling ---- */
+
+/* Under open_lock. */
+static void note_settled(struct kernel_size *k, const struct settling *s)
+{
+    k->tried_version = s->attr.version;
+    if (s->must_ask && !s->was_taken && !s->request->handle)
+        return;
+    k->settled_version = s->attr.version;
+    if (k->attr.version > s->attr.version || k->attr.ctime_ns > s->attr.ctime_ns)
+        return;
+    k->attr = s->attr;
+    k->most_bytes = s->attr.size_bytes;
+    k->is_unsettled = k->has_other_access = false;
+}
+
+static void on_settled(struct inbox_item *item)
+{
+    struct settling *s = (struct settling *)item;
+    struct mount *m = s->mount;
+    struct kernel_size *k = &s->inode->size;
+    close_file(s); /* if the mount is stopping */
+    pthread_mutex_lock(&m->open_lock);
+    k->settling = NULL;
+    if (s->nodeid == s->inode->link.key)
+        note_settled(k, s);
+    pthread_mutex_unlock(&m->open_lock);
+    m->sizes.settlings--;
+    waiters_resume(&s->reads, 0);
+    inode_put(s->inode);
+    s->request->then(s->request);
+    struct request **followers = (struct request **)(void *)s->followers.data;
+    for (size_t i = 0; i < s->followers.bytes / sizeof(struct request *); i++)
+        sizes_settle(followers[i], followers[i]->then);
+    array_free(&s->followers);
+    memory_free(s);
+}
+
+static void on_reopened(void *ctx, int fd)
+{
+    struct settling *s = ctx;
+    s->fd = fd;
+    s->holds_reads = fd >= 0;
+    notify_run(s->mount, NOTIFY_SIZES, &s->task);
+}
+
+/*
+ * Under open_lock. Nothing is known of the size of an alias. A GETATTR's answer may be discarded
+ * only if a STORE does all that it would have done.
+ */
+static struct settling *new_settling(struct request *r, struct inode *inode)
+{
+    const struct store_attr *attr = &r->result.attr;
+    struct kernel_size *k = &inode->size;
+    const bool is_lock = r->opcode != FUSE_GETATTR;
+    const bool may_be_larger = k->most_bytes > attr->size_bytes || r->nodeid != inode->link.key;
+    const bool needs_answer = k->has_other_access || (may_be_larger && inode->paged);
+    struct settling *s = k->settling = memory_alloc(sizeof(*s));
+    *s = (struct settling){.task = {.item.deliver = on_settled, .run = run},
+                           .inode = inode,
+                           .request = r,
+                           .mount = r->mount,
+                           .nodeid = r->nodeid,
+                           .attr = *attr,
+                           .store_bytes = attr->size_bytes,
+                           .must_ask = may_be_larger || k->has_other_access,
+                           .may_store = is_lock || !needs_answer,
+                           .invalidates = inode->paged || (is_lock && may_be_larger),
+                           .fd = -1};
+    list_init(&s->reads);
+    if (k->attr.version > attr->version)
+        limit_store(k, k->attr.size_bytes);
+    return s;
+}
+
+static void begin(struct settling *s)
+{
+    struct mount *m = s->mount;
+    const struct request *r = s->request;
+    const struct file_id file = {.device = m->device, .ino = s->attr.ino};
+    inode_get(m, s->inode->link.key);
+    m->sizes.settlings++;
+    if (s->must_ask && r->caller && m->device)
+        reopen_ask(m->inbox, fuse_req_ctx(r->fuse)->uid, r->caller, file, on_reopened, s);
+    else
+        on_reopened(s, -1);
+}
+
+/*
+ * Under open_lock. With consistency=local a plain stat is left alone, since the kernel would have
+ * to ask again for the answer that a STORE has discarded.
+ */
+static bool must_settle(const struct request *r, const struct inode *inode)
+{
+    const struct kernel_size *k = &inode->size;
+    if (r->nodeid != inode->link.key)
+        return r->handle;
+    if (!r->handle && r->mount->notifier.caches_names && !inode->paged)
+        return false;
+    return k->is_unsettled &&
+           r->result.attr.version > (r->handle ? k->settled_version : k->tried_version);
+}
+
+/* While a truncation is deferred, the size depends on who asks. */
+static struct inode *find_inode(const struct request *r)
+{
+    if (nodeid_is_local(r->nodeid) || r->replays || sizes_is_own(r))
+        return NULL;
+    struct inode *inode = inode_find(r->mount, r->result.attr.ino);
+    return inode && !inode->pending ? inode : NULL;
+}
+
+void sizes_settle(struct request *r, request_fn *then)
+{
+    struct mount *m = r->mount;
+    const bool is_regular = S_ISREG(r->result.attr.mode);
+    struct inode *inode = is_regular ? find_inode(r) : NULL;
+    if (is_regular && !r->handle && !m->notifier.caches_names)
+        walk_note(&m->sizes.told, r->caller, r->result.attr.size_bytes + 1);
+    if (!inode) {
+        then(r);
+        return;
+    }
+    r->then = then;
+    pthread_mutex_lock(&m->open_lock);
+    const bool waits = must_settle(r, inode);
+    struct settling *s = waits && !inode->size.settling ? new_settling(r, inode) : NULL;
+    pthread_mutex_unlock(&m->open_lock);
+    if (s)
+        begin(s);
+    else if (waits)
+        array_append(&inode->size.settling->followers, (const void *)&r, sizeof(struct request *));
+    else
+        then(r);
+}
+
+bool sizes_is_own(const struct request *r)
+{
+    return r->caller && r->caller == r->mount->sizes.asker;
+}
+
+bool sizes_hold_read(struct request *r, request_fn *again)
+{
+    struct settling *s = r->handle->inode->size.settling;
+    if (!s || !s->holds_reads)
+        return false;
+    request_park(r, &s->reads, again);
+    return true;
+}

@@ -1,0 +1,90 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * sizes.h - makes the kernel's size of an open file right before a lock call or a GETATTR returns.
+ *
+ * SEEK_END, page faults and sendfile(2) use the size in the kernel's inode, not the answer to their
+ * GETATTR. The kernel discards that answer if the inode was touched while it was on its way: by an
+ * older answer that a slow thread has only now taken in, by one of our invalidations, or on some
+ * kernels by the end of an AIO read. Nothing tells the daemon.
+ *
+ * The kernel follows the resizing that it requests itself. Any other leaves an open file
+ * *unsettled*, and the next lock call or GETATTR waits until its size is *settled*:
+ *
+ *     growth     FUSE_NOTIFY_STORE raises the size, and discards the answers on their way. Cached
+ *                pages are dropped first: the last one has zeros beyond the old end.
+ *     shrinking  No notification lowers the size; only an answer does. So the daemon opens the
+ *                file through a descriptor of the caller, and calls statx(2) until the kernel shows
+ *                the new size. Direct reads wait meanwhile. That also serves a file with a new mode
+ *                or owner, whose answer a STORE must not discard.
+ *
+ * If /proc shows no such descriptor, a shrunk file is left to the caller's own answer.
+ *
+ * A file that is not open needs none of this. Of the answers that predate a change the kernel takes
+ * at most one, so of the two that open(2) and the next call get, it takes one too.
+ *
+ * Both ways may wait for the locks of pages, but for none of an inode or a directory. So they have
+ * a thread of their own (notify.h), and a request that holds such a lock may wait for it.
+ *
+ * Thread: the loop's, unless stated.
+ */
+#ifndef RAFTFS_FUSE_CACHE_SIZES_H
+#define RAFTFS_FUSE_CACHE_SIZES_H
+
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+#include "fuse/request/walk.h"
+#include "store/types.h"
+
+struct inode;
+struct mount;
+struct request;
+struct settling;
+
+/* A mount's. */
+struct sizes {
+    uint32_t settlings;   /* in progress; they need requests to be read */
+    _Atomic(pid_t) asker; /* the thread that calls statx(2) */
+    struct walk told;     /* by thread: the size of the last regular file that it was told, + 1 */
+};
+
+/* An inode's, under mount->open_lock. */
+struct kernel_size {
+    struct store_attr attr;   /* the latest; ino 0: unknown */
+    uint64_t most_bytes;      /* that the kernel may have */
+    bool is_unsettled;        /* for requests that show a later version than these: */
+    uint64_t settled_version; /* with a handle */
+    uint64_t tried_version;   /* without one, whose caller may have no descriptor */
+    bool has_other_access;    /* the kernel may have an older mode or owner */
+    bool has_lost_change;     /* one has timed out, so the kernel may miss this node's changes */
+    struct settling *settling;
+};
+
+/* A batch is about to be visible. The applying thread. */
+void sizes_note_changes(struct mount *m, const struct store_change *items, uint32_t count);
+
+/* The tree was replaced, or a restart in place has lost the record. Any thread. */
+void sizes_unsettle_all(struct mount *m);
+
+/* An OPEN or CREATE is about to be answered. */
+void sizes_note_open(const struct request *r, const struct store_attr *attr);
+
+/* A change of r->handle's file has an unknown outcome. */
+void sizes_note_lost_change(const struct request *r);
+
+/* Whether it is the daemon's own GETATTR, which needs no barrier and must not wait to be settled.
+ */
+bool sizes_is_own(const struct request *r);
+
+/*
+ * `then` runs once the kernel has the size in r->result.attr, or a later one. The request is a
+ * GETATTR or has got a lock; it cannot fail meanwhile.
+ */
+void sizes_settle(struct request *r, void (*then)(struct request *r));
+
+/* Before a direct read. True: the request is parked, and resumes at `again`. */
+bool sizes_hold_read(struct request *r, void (*again)(struct request *r));
+
+#endif

@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * reopen.h - gives the daemon a descriptor of a file that a waiting caller has open.
+ *
+ * It is opened with O_PATH through /proc/TID/fd. That walks no path of the mount, so it sends no
+ * request and needs no directory's lock, and it also finds a file that has no name.
+ *
+ * Thread: the loop's.
+ */
+#ifndef RAFTFS_FUSE_CALLER_REOPEN_H
+#define RAFTFS_FUSE_CALLER_REOPEN_H
+
+#include "base/inbox.h"
+#include "fuse/caller/descriptors.h"
+
+/* It owns `fd`, which is -1 if the thread has no such descriptor, or if /proc does not tell. */
+typedef void reopen_fn(void *ctx, int fd);
+
+/* `done` runs later, on the inbox's loop. `file` has a device. */
+void reopen_ask(struct inbox *inbox, uid_t user, pid_t thread, struct file_id file, reopen_fn *done,
+                void *ctx);
+
+#endif

@@ -1,0 +1,189 @@
+# SPDX-License-Identifier: MIT
+"""The kernel has a file's size once a lock call or a stat has returned (src/fuse/cache/sizes.h)."""
+import contextlib
+import fcntl
+import mmap
+import os
+import subprocess
+import sys
+import threading
+
+import pytest
+
+import async_io
+from costs import requests_of
+from locking import opened
+from processes import iterations, processes
+from restarts import restart
+
+PAGE = mmap.PAGESIZE
+SIZES = [3, 9, 2 * PAGE + 1, 3 * PAGE, PAGE, 5, 0, 7, 6, 3 * PAGE + 2]
+
+
+@pytest.fixture
+def pair(cluster):
+    """The leader, and a follower, which learns of a change while its caller is already waiting."""
+    cluster.start(2)
+    leader = cluster.leader()
+    leader.write("f", "x")
+    return leader, cluster.others(leader)[0]
+
+
+def use_pages(fd):
+    with mmap.mmap(fd, 0, access=mmap.ACCESS_COPY) as mapping:
+        assert mapping[0] in b"x\0"
+
+
+def end_by_append(fd):
+    """Asks for no attributes: the offset comes from the size in the kernel's inode."""
+    os.write(fd, b"x")
+    return os.lseek(fd, 0, os.SEEK_CUR) - 1
+
+
+@contextlib.contextmanager
+def asynchronous_reads(path):
+    """On some kernels the end of each discards the attributes that are on their way."""
+    def read():
+        with opened(path, os.O_RDONLY) as fd, contextlib.closing(async_io.Burst(8, PAGE)) as burst:
+            for _ in range(7):
+                burst.submit(async_io.Aio.READ, fd, 1)
+            while not done.is_set():
+                burst.submit(async_io.Aio.READ, fd, 1)
+                counts.extend(burst.reap(1, 60))
+
+    done, counts = threading.Event(), []
+    thread = threading.Thread(target=read)
+    thread.start()
+    try:
+        yield
+    finally:
+        done.set()
+        thread.join()
+    assert counts and min(counts) >= 0
+
+
+@pytest.mark.parametrize("mapped, options", [
+    pytest.param(False, [], marks=pytest.mark.old_kernel), (True, []), (False, ["-o", "consistency=local"])])
+def test_the_size_is_right_when_a_lock_call_returns(cluster, mapped, options):
+    cluster.start(2, options)
+    other, node = cluster.nodes
+    node.write("f", "x")
+    with opened(node.path("f"), os.O_RDWR | os.O_APPEND) as fd:
+        if mapped:
+            use_pages(fd)
+        other.wait("the file", lambda _: os.path.exists(other.path("f")))
+        for size in SIZES:
+            os.truncate(other.path("f"), size)
+            fcntl.flock(fd, fcntl.LOCK_EX)
+            assert end_by_append(fd) == size
+            fcntl.flock(fd, fcntl.LOCK_UN)
+
+
+@pytest.mark.old_kernel
+def test_a_seek_finds_the_end_of_a_file_that_was_mapped(pair):
+    """The invalidation of its pages discards the answer that the seek is waiting for."""
+    other, node = pair
+    with opened(other.path("f")) as writer, opened(node.path("f"), os.O_RDONLY) as fd:
+        use_pages(fd)
+        for size in 4 * SIZES:
+            os.ftruncate(writer, size)
+            assert os.lseek(fd, 0, os.SEEK_END) == size
+
+
+@pytest.mark.parametrize("mapped", [True, False])
+def test_the_size_is_right_when_a_stat_returns_beside_asynchronous_reads(pair, mapped):
+    if "aio" in async_io.unavailable():
+        pytest.skip(f"no AIO: {async_io.unavailable()['aio']}")
+    other, node = pair
+    with opened(other.path("f")) as writer, opened(node.path("f"), os.O_RDWR | os.O_APPEND) as fd:
+        if mapped:
+            use_pages(fd)
+        with asynchronous_reads(node.path("f")):
+            for size in 3 * SIZES:
+                os.ftruncate(writer, size)
+                assert os.fstat(fd).st_size == size
+                assert end_by_append(fd) == size
+
+
+def append_under_a_lock():
+    fd = os.open("f", os.O_WRONLY)
+    for i in iterations(100):
+        fcntl.lockf(fd, fcntl.LOCK_EX)
+        os.lseek(fd, 0, os.SEEK_END)
+        os.write(fd, b"12345678")
+        fcntl.lockf(fd, fcntl.LOCK_UN)
+    return i + 1
+
+
+def keep_statting():
+    """With a low priority it takes its answers in late."""
+    os.nice(10)
+    for _ in iterations(1):
+        os.stat("f")
+
+
+@pytest.mark.long
+def test_locked_appends_lose_no_record_beside_a_loop_of_stat(cluster, pair):
+    with processes(cluster) as group:
+        for function in append_under_a_lock, keep_statting:
+            for node in pair:
+                group.python(node, function)
+        counts = group.finish()[:2]
+    assert pair[0].read("f") == "x" + sum(counts) * "12345678"
+
+
+def test_settling_a_size_keeps_a_store_to_the_last_page(pair):
+    other, node = pair
+    with opened(node.path("f")) as fd:
+        os.truncate(other.path("f"), 100)
+        os.stat(node.path("f"))
+        with mmap.mmap(fd, 100) as mapping:
+            mapping[99] = ord("s")
+            os.truncate(other.path("f"), 200)
+            fcntl.flock(fd, fcntl.LOCK_EX)
+            assert mapping[99] == ord("s")
+            assert os.pread(fd, 300, 0) == b"x" + bytes(98) + b"s" + bytes(100)
+
+
+def test_a_mapping_shows_what_was_appended_to_its_last_page(pair):
+    other, node = pair
+    with opened(other.path("f"), os.O_WRONLY | os.O_APPEND) as writer, opened(node.path("f")) as fd:
+        for size in range(2, 22):
+            os.write(writer, b"x")
+            with mmap.mmap(fd, 0) as mapping:
+                assert mapping[:] == size * b"x"
+
+
+def test_the_size_is_settled_after_a_restart_in_place(pair):
+    other, node = pair
+    with opened(node.path("f"), os.O_RDWR | os.O_APPEND) as fd:
+        for size in 9, 4:
+            os.truncate(other.path("f"), size)
+            restart(node)
+            fcntl.flock(fd, fcntl.LOCK_EX)
+            assert end_by_append(fd) == size
+            fcntl.flock(fd, fcntl.LOCK_UN)
+
+
+def test_a_stat_by_a_process_without_a_descriptor_leaves_a_shrunk_file_to_the_next_seek(pair):
+    other, node = pair
+    stats = "import os, sys\nfor _ in sys.stdin: print(os.stat(sys.argv[1]).st_size, flush=True)"
+    with opened(other.path("f")) as writer, opened(node.path("f"), os.O_RDONLY) as fd, subprocess.Popen(
+            [sys.executable, "-c", stats, node.path("f")],
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE) as stat:
+        use_pages(fd)
+        for size in 2 * SIZES:
+            os.ftruncate(writer, size)
+            os.write(stat.stdin.fileno(), b"\n")
+            assert int(stat.stdout.readline()) == size
+            assert os.lseek(fd, 0, os.SEEK_END) == size
+
+
+@pytest.mark.members_only
+@pytest.mark.common_paths
+def test_growth_costs_no_request_and_shrinking_one(pair):
+    other, node = pair
+    with opened(node.path("f"), os.O_RDONLY) as fd:
+        for size, count in (10, 1), (20, 1), (5, 2), (5, 1):
+            os.truncate(other.path("f"), size)
+            assert +requests_of(node, lambda: os.lseek(fd, 0, os.SEEK_END)) == {"getattr": count}

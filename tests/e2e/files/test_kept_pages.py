@@ -1,0 +1,105 @@
+# SPDX-License-Identifier: MIT
+"""A write through this node invalidates only the pages that it changes (src/fuse/cache/coherence.h)."""
+import contextlib
+import ctypes
+import errno
+import mmap
+import os
+import threading
+
+import pytest
+
+from locking import applied, opened
+from restarts import eventually
+
+PAGE = mmap.PAGESIZE
+PAGES = 64
+
+
+def control(node, word):
+    """src/fuse/ops/test_control.h. Returns how many requests are parked."""
+    return int(os.getxattr(node.path(".status"), f"trusted.raftfs.{word}").split()[1])
+
+
+def uncached_pages(mapping):
+    cached = ctypes.create_string_buffer(len(mapping) // PAGE)
+    first = ctypes.c_char.from_buffer(mapping)
+    assert ctypes.CDLL(None).mincore(ctypes.byref(first), ctypes.c_size_t(len(mapping)), cached) == 0
+    return {i for i, state in enumerate(cached.raw) if not state & 1}
+
+
+@contextlib.contextmanager
+def cached_file(node):
+    """A descriptor, a write-only one, and a mapping of which all pages are cached."""
+    node.write("f", "x" * PAGES * PAGE)
+    with opened(node.path("f")) as fd, opened(node.path("f"), os.O_WRONLY) as writer:
+        with mmap.mmap(fd, 0) as mapping:
+            control(node, "current")
+            assert mapping[::PAGE] == b"x" * PAGES
+            yield fd, writer, mapping
+
+
+@pytest.mark.parametrize("options",
+                         [pytest.param([], marks=pytest.mark.old_kernel), ["-o", "consistency=local"]])
+def test_a_write_keeps_the_other_pages_of_a_mapping(cluster, options):
+    """LMDB and bbolt commit by such writes."""
+    cluster.start(1, options)
+    node = cluster.nodes[0]
+    with cached_file(node) as (fd, writer, mapping):
+        os.pwrite(fd, b"a", 0)
+        os.pwrite(writer, b"b", 9 * PAGE)
+        mapping[20 * PAGE] = ord("c")
+        mapping.flush()
+        control(node, "current")
+        assert uncached_pages(mapping) <= {0, 9}
+        assert bytes(mapping[i * PAGE] for i in (0, 9, 20, 21)) == b"abcx"
+
+
+def test_a_read_into_a_mapping_survives_a_write_to_another_page(cluster):
+    cluster.start(2)
+    other, node = cluster.nodes
+    other.write("source", "")
+    with cached_file(node) as (_, writer, mapping), opened(node.path("source"), os.O_RDONLY) as fd:
+        with opened(other.path("source"), os.O_WRONLY | os.O_TRUNC) as source, memoryview(mapping) as view:
+            os.write(source, b"s")  # the read waits for the end of this rewrite, with its page pinned
+            control(node, "current")
+            reader = threading.Thread(target=os.preadv, args=(fd, [view[:1]], 0))
+            reader.start()
+            eventually("the read", lambda: control(node, "state") == 1)
+            os.pwrite(writer, b"w", 50 * PAGE)
+            control(node, "current")
+            os.fsync(source)
+            reader.join()
+        assert mapping[0] == ord("s")
+
+
+def test_a_write_that_was_applied_but_timed_out_shows_in_a_mapping(cluster):
+    cluster.start(1)
+    node = cluster.nodes[0]
+    with cached_file(node) as (_, writer, mapping):
+        control(node, "land")
+        with pytest.raises(TimeoutError):
+            os.pwrite(writer, b"w", PAGE)
+        assert mapping[PAGE] in b"xw"
+        control(node, "current")
+        assert mapping[PAGE] == ord("w")
+
+
+@pytest.mark.long
+def test_a_write_that_lands_after_its_timeout_shows_in_a_mapping(cluster):
+    cluster.start(2, ["-o", "timeout=1"])
+    node = cluster.leader()
+    [other] = cluster.others(node)
+    with cached_file(node) as (_, writer, mapping):
+        before = applied(node)
+        other.pause()
+        try:
+            with pytest.raises(OSError) as failure:
+                os.pwrite(writer, b"w", PAGE)
+            assert failure.value.errno == errno.ETIMEDOUT
+            assert mapping[PAGE] == ord("x")  # cached again
+        finally:
+            other.resume()
+        node.wait("the write", lambda _: applied(node) > before and node.read(".raft/local/f")[PAGE] == "w")
+        control(node, "current")
+        assert mapping[PAGE] == ord("w")
