@@ -86,6 +86,11 @@ end_idling() {
     done
 }
 
+finish_background() {
+    end_idling $$
+    wait
+}
+
 # configure SANITIZER: each has a build directory of its own, and all have the tests' hooks.
 # Reports need only line numbers, and with less optimization a sanitizer's build takes two thirds of
 # the time. A directory that a developer has set up keeps its other options.
@@ -213,6 +218,7 @@ e2e() {
 # ---- Runs ----
 
 plain=build/none/src/raftfs
+shipped=build/package/bookworm/src/raftfs # it has no hooks, and is built with Debian's flags
 
 short_unit() {
     phase build build none
@@ -225,10 +231,10 @@ short_sim() {
 }
 
 long_unit() {
-    phase build-tsan build thread
+    build_tsan
     phase unit-slow meson_test none --suite slow --no-suite slow-asan --no-suite slow-tsan
     phase unit-asan meson_test address,undefined --suite unit --no-suite sequential --no-suite slow-tsan
-    phase unit-tsan meson_test thread --suite unit --no-suite sequential --no-suite slow-asan
+    phase unit-tsan meson_test thread --suite unit --no-suite slow-asan
 }
 
 long_sequential() {
@@ -237,12 +243,17 @@ long_sequential() {
 
 long_sim() {
     phase sim-long compute none --suite sim-long
-    phase sim-asan compute address,undefined --suite sim --suite sim-long
+    phase sim-asan compute address,undefined --suite sim
 }
 
 build_both() {
     phase build build none
     phase build-asan build address,undefined
+}
+
+# Only the unit tests: no daemon runs under ThreadSanitizer.
+build_tsan() {
+    phase build-tsan build thread meson-test-prereq
 }
 
 build_daemons() {
@@ -283,12 +294,12 @@ run_e2e() {
     sanitized_e2e e2e-long 'long and not release'
 }
 
-# What users get has no hooks, and is built with Debian's flags.
+# The short run has tried every document's examples. Here, those that a new user tries are enough.
 run_shipped() {
-    local daemon=build/package/bookworm/src/raftfs
     phase packages as_root tests/package.sh --readme
-    phase glibc as_root packaging/check-glibc.sh $daemon ${daemon%/*}/{ctl/raftfsctl,http/raftfs-http}
-    phase e2e-shipped e2e $daemon $daemon tests/e2e/docs/test_{docs,manual}.py
+    phase glibc as_root packaging/check-glibc.sh $shipped ${shipped%/*}/{ctl/raftfsctl,http/raftfs-http}
+    phase e2e-shipped e2e $shipped $shipped tests/e2e/docs/test_{docs,manual}.py \
+        -k 'test_manual or README.md or setup.md or upgrading.md or http.md'
 }
 
 run_kernel() {
@@ -305,12 +316,16 @@ run_short() {
     at_once=$light_at_once phase e2e e2e $plain $plain tests/e2e -m 'not long'
 }
 
+# While tests wait, the next ones are built. What nothing needs comes last, since the packages and
+# the emulated kernel leave a processor idle.
 run_long() {
     build_both
+    when_idle build_daemons
+    long_unit
+    finish_background
     when_idle run_lint
     when_idle long_sim
     when_idle long_sequential
-    long_unit
     run_e2e
     run_shipped
     run_kernel
@@ -318,15 +333,16 @@ run_long() {
 
 run_all() {
     phase build build none
-    when_idle run_lint
+    when_idle build_both
     run_short
+    finish_background
     run_long
 }
 
 # ---- The parts of the run before a release. None takes over an hour on 2 cores. ----
 
-release_parts=(analyzer unit sim e2e model sequences sweep matrix soak sqlite packages tarball containers
-    clang consul kernel-{oldest,6.1,6.12}-{files,security})
+release_parts=(analyzer unit sim e2e repeats model sequences sweep matrix soak sqlite packages tarball
+    containers clang consul kernel-{oldest,6.1,6.12}-{files,security})
 
 # seeded COMMAND...: with this run's seed.
 seeded() {
@@ -345,21 +361,27 @@ release_analyzer() {
 
 release_unit() {
     build_both
-    phase build-tsan build thread
+    build_tsan
     phase slow-plain meson_test none --suite slow-asan --suite slow-tsan
     phase slow-asan meson_test address,undefined --suite slow-tsan
-    phase slow-tsan meson_test thread --suite slow-asan --no-suite sequential
+    phase slow-tsan meson_test thread --suite slow-asan
+    phase fuzz-asan compute address,undefined --suite fuzz-release
 }
 
 release_sim() {
-    phase build build none
+    build_both
+    phase sim-long-asan compute address,undefined --suite sim-long
     phase sim-release compute none --suite sim-release
     phase sim-fresh build/none/tests/sim/raft-sim --seeds "$seed-$((seed + 9999))"
     phase sim-fresh-leases build/none/tests/sim/raft-sim --leases "$seed-$((seed + 1999))"
 }
 
 release_e2e() {
-    sanitized_e2e e2e-release 'release or not long'
+    sanitized_e2e e2e-release 'not long'
+}
+
+release_repeats() {
+    sanitized_e2e e2e-repeats release
 }
 
 release_model() {
@@ -400,6 +422,7 @@ release_sqlite() {
 release_packages() {
     install_packages systemd-container
     phase package-bookworm tests/package.sh bookworm
+    phase e2e-packaged e2e $shipped $shipped tests/e2e/docs/test_{docs,manual}.py
     phase package-trixie tests/package.sh trixie
 }
 
@@ -480,7 +503,6 @@ rm -rf "$results"
 mkdir -p "$results"
 touch "$results/phases"
 "run_$run" "${parts[@]}"
-end_idling $$
-wait
+finish_background
 find "$results" -name 'background.*' -exec cat {} +
 exec /usr/bin/python3 tests/count.py "$results"

@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: MIT
+import collections
 import faulthandler
 import os
 import shutil
@@ -46,6 +47,20 @@ def mark_further_parameters(items):
         seen.add(test)
 
 
+def mark_repeats(items):
+    """Of a test with `repeats`, the long run takes the parameters that it names, or else its first."""
+    tests = collections.defaultdict(list)
+    for item in items:
+        if item.get_closest_marker("repeats") and item.get_closest_marker("long"):
+            tests[item.nodeid.partition("[")[0]].append(item)
+    for repeats in tests.values():
+        named = repeats[0].get_closest_marker("repeats").args
+        kept = [item for item in repeats if item.callspec.id in named] or repeats[:1]
+        for item in repeats:
+            if item not in kept:
+                item.add_marker(pytest.mark.release)
+
+
 def pytest_addoption(parser):
     parser.addoption("--on-clients", action="store_true",
                      help="run the tests on rw clients instead of members, except those marked members_only")
@@ -60,6 +75,7 @@ def pytest_generate_tests(metafunc):
 @pytest.hookimpl(tryfirst=True)  # before -m selects
 def pytest_collection_modifyitems(config, items):
     mark_further_parameters(items)
+    mark_repeats(items)
     start_longest_first(items)
     reason = missing()
     for item in items:

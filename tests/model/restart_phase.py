@@ -22,7 +22,7 @@ from rig import NODES, Rig
 
 RESTARTS_PER_WORKLOAD = 10
 REST_S = 0.1  # between restarts; without it the workloads hardly advance
-SPARE_DESCRIPTORS = 12  # for connections, log segments and the like; a leak would be 26
+SPARE_DESCRIPTORS = 12  # for connections, log segments and the like; a leak would be 13 after 40 restarts
 
 
 def insert_rows() -> int:
@@ -62,17 +62,17 @@ def count_in(directory: str) -> None:
         time.sleep(0.02)
 
 
-def restart_in_turn(rig: Rig) -> None:
-    for _ in range(RESTARTS_PER_WORKLOAD):
+def restart_in_turn(rig: Rig, count: int) -> None:
+    for _ in range(count):
         time.sleep(REST_S)
         restart(rig.cluster.nodes[rig.counts["restarts"] % NODES])
         rig.counts["restarts"] += 1
 
 
-def run_workloads(rig: Rig, runs: Sequence[Callable[[], None]]) -> None:
+def run_workloads(rig: Rig, runs: Sequence[Callable[[], None]], count: int) -> None:
     with concurrent.futures.ThreadPoolExecutor() as pool:
         for run in runs:
-            restarts = pool.submit(restart_in_turn, rig)
+            restarts = pool.submit(restart_in_turn, rig, count)
             run()
             while not restarts.done():
                 run()
@@ -117,7 +117,7 @@ def check_leaks(node: Node, before: list[str]) -> None:
     assert len(children(node.process.pid)) <= 2, f"{node.name} has leaked children"
 
 
-def run_with_bystanders(rig: Rig, seed: int, runs: Sequence[Callable[[], None]]) -> None:
+def run_with_bystanders(rig: Rig, seed: int, runs: Sequence[Callable[[], None]], restarts: int) -> None:
     nodes = rig.cluster.nodes
     before = [descriptors(node.process.pid) for node in nodes]
     nodes[0].write("log", "")
@@ -129,7 +129,7 @@ def run_with_bystanders(rig: Rig, seed: int, runs: Sequence[Callable[[], None]])
                            stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as tail):
         try:
             waiters = start_bystanders(group, nodes, bound)
-            run_workloads(rig, runs)
+            run_workloads(rig, runs, restarts)
             check_bystanders(group, nodes, waiters, tail)
         finally:
             tail.kill()
@@ -138,12 +138,15 @@ def run_with_bystanders(rig: Rig, seed: int, runs: Sequence[Callable[[], None]])
         check_leaks(node, had)
 
 
-def run_seed(rig: Rig, seed: int, workload: str | None = None) -> None:
+def run_seed(rig: Rig, seed: int, workload: str | None = None,
+             restarts: int = RESTARTS_PER_WORKLOAD) -> None:
     """Every concurrent workload, or that one."""
     names = concurrent_phase.WORKLOAD_NAMES
     seeds = sorted({seed * len(names) + names.index(name) for name in names if workload in (None, name)})
-    run_with_bystanders(rig, seed, [functools.partial(concurrent_phase.run_seed, rig, s) for s in seeds])
+    runs = [functools.partial(concurrent_phase.run_seed, rig, s) for s in seeds]
+    run_with_bystanders(rig, seed, runs, restarts)
 
 
 def run_seed_in_turns(rig: Rig, seed: int) -> None:
-    run_with_bystanders(rig, seed, [functools.partial(sequential_phase.run_seed, rig, seed)])
+    runs = [functools.partial(sequential_phase.run_seed, rig, seed)]
+    run_with_bystanders(rig, seed, runs, RESTARTS_PER_WORKLOAD)

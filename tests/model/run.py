@@ -90,6 +90,8 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--phase", nargs="+", choices=PHASES, default=list(PHASES))
     parser.add_argument("--workload", choices=sorted(set(concurrent_phase.WORKLOAD_NAMES)),
                         help="in the concurrent phases, use only this workload")
+    parser.add_argument("--restarts", type=int, default=restart_phase.RESTARTS_PER_WORKLOAD,
+                        help="in the phase 'restarts', so many for each workload (default: %(default)s)")
     parser.add_argument("--local", action="store_true", help="mount with -o consistency=local")
     parser.add_argument("--real-deadlines", action="store_true",
                         help="do not stretch them in the concurrent phases, so that rewrites end by time")
@@ -114,7 +116,7 @@ def run_phase(phase: str, seeds: Iterable[int], args: argparse.Namespace) -> int
     """Returns the number of failures. After each, the cluster is replaced."""
     run_seed, options, stretched = PHASES[phase]
     if phase == "restarts":
-        run_seed = functools.partial(restart_phase.run_seed, workload=args.workload)
+        run_seed = functools.partial(restart_phase.run_seed, workload=args.workload, restarts=args.restarts)
     stretched = stretched and can_stretch() and (phase == "watchers" or not args.real_deadlines)
     os.environ[cluster.STRETCH] = str(cluster.STRETCH_FACTOR if stretched else 1)
     options += ",consistency=local" if args.local else ""

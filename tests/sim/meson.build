@@ -22,16 +22,14 @@ sim_world = static_library('sim_world', 'sim_address.c', 'sim_check.c', 'sim_che
 raft_sim = executable('raft-sim', link_args: sim_link_args,
   link_whole: [sim_world, sim_node], link_with: [raft_driver, raft_core, base])
 
-sanitize = get_option('b_sanitize')
-sanitized = sanitize != 'none'
 searches = { # name: the option; the last seed of the short run, of the long one, and of the release's
-  'seeds': ['--seeds', 500, sanitized ? 600 : 2000, 10000],
-  'slow': ['--slow', 2, sanitized ? 5 : 10, 50],
-  'leases': ['--leases', 100, sanitized ? 200 : 400, 2000],
-  'narrow': ['--narrow', 30, sanitized ? 60 : 200, 2000],
-  'standbys': ['--standbys', 30, sanitized ? 60 : 200, 2000],
-  'stalls': ['--stalls', 2, sanitized ? 4 : 20, 300],
-  'links': ['--links', 2, sanitized ? 5 : 10, 50],
+  'seeds': ['--seeds', 500, 2000, 10000],
+  'slow': ['--slow', 2, 10, 50],
+  'leases': ['--leases', 100, 400, 2000],
+  'narrow': ['--narrow', 30, 200, 2000],
+  'standbys': ['--standbys', 30, 200, 2000],
+  'stalls': ['--stalls', 2, 20, 300],
+  'links': ['--links', 2, 10, 50],
   'replay': ['--same', 10, 50, 200],
 }
 foreach name, search : searches
@@ -47,12 +45,16 @@ endforeach
 
 # Whether the search finds what is wrong does not depend on how it is built: once is enough.
 if not sanitized
-  test('sim-mutants', import('python').find_installation('python3'),
-    args: [files('mutate.py'), '--core', meson.project_source_root() / 'src/raft/core',
-      '--include', meson.project_source_root() / 'src',
-      '--out', meson.current_build_dir() / 'mutants', '--seeds', '10000', '--leases', '2000',
-      '--cc', ' '.join(cc.cmd_array() + sim_link_args),
-      sim_world, sim_node, raft_driver, raft_core, base],
+  python = import('python').find_installation('python3')
+  mutate = [files('mutate.py'), '--core', meson.project_source_root() / 'src/raft/core',
+    '--include', meson.project_source_root() / 'src',
+    '--seeds', '10000', '--leases', '2000',
+    '--cc', ' '.join(cc.cmd_array() + sim_link_args),
+    sim_world, sim_node, raft_driver, raft_core, base]
+  out = meson.current_build_dir() / 'mutants'
+  test('sim-mutants', python, args: mutate + ['--out', out, '--every', '6'],
     suite: 'sim-long', timeout: 1200, priority: 1)
+  test('sim-mutants-release', python, args: mutate + ['--out', out + '-release'],
+    suite: 'sim-release', timeout: 1200, priority: 1)
 endif
 endif

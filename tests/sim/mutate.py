@@ -3,7 +3,7 @@
 """Proves that the simulator can see: breaks core and driver in known ways; it has to notice.
 
     mutate.py --core DIR --include DIR --out DIR --seeds N --leases N [--only NAME,...]
-        [--cc WORDS] LIBRARY...
+        [--every N] [--cc WORDS] LIBRARY...
 
 A mutant is a file of the core, of the driver (../driver/...) or of the net's rules that the
 simulator links (../net/...), with one piece of text replaced (mutants.txt: the mistakes that real
@@ -13,6 +13,7 @@ stands in for the file of its name. Each mutant is run over some measured and sl
 (sim_links.c, sim_slow.c) and over seeds 1 to N, and must fail; the code as it is goes the same way
 and must not, but only for the first seeds: other tests run the rest. For mutants named grant-...,
 the seeds are those of raft-sim --leases; those named stall-... get only raft-sim --stalls.
+With --every, only each Nth mutant is run, but the pieces of all must occur.
 """
 
 import argparse
@@ -109,10 +110,13 @@ def main():
     parser.add_argument('--leases', type=int, required=True)
     parser.add_argument('--cc', default='cc')
     parser.add_argument('--only')
+    parser.add_argument('--every', type=int, default=1)
     parser.add_argument('libraries', nargs='+')
     args = parser.parse_args()
     mutants = {m.name: m for m in read_mutants(pathlib.Path(__file__).with_name('mutants.txt'))}
-    wanted = {'unchanged': None, **mutants}
+    for mutant in mutants.values():
+        mutate((args.core / mutant.file).read_text(), mutant)
+    wanted = {'unchanged': None, **dict(list(mutants.items())[::args.every])}
     if args.only:
         wanted = {name: wanted[name] for name in args.only.split(',')}
     missed = []

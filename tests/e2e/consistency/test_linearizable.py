@@ -195,6 +195,7 @@ def transfer(cluster, node, dice):
     until_done(lambda: node.write(".leader", successor.name))
 
 
+@pytest.mark.repeats
 @pytest.mark.parametrize("seed", [1, 2, 3])
 def test_histories_are_linearizable(cluster, seed):
     dice = random.Random(seed)
@@ -204,6 +205,7 @@ def test_histories_are_linearizable(cluster, seed):
 
 
 @pytest.mark.long
+@pytest.mark.repeats("40")
 @pytest.mark.parametrize("round_trip_ms", [2, 40])
 def test_histories_are_linearizable_over_delayed_links(cluster, links, round_trip_ms):
     """Followers hold read leases, and hear of a commit long after its writer."""

@@ -42,24 +42,21 @@ def in_release(*parameters):
 
 @pytest.mark.long
 @pytest.mark.parametrize("phase, first, count, options", [
-    ("turns", 3, 4, ""),
-    in_release("turns", 7, 4, ""),
-    ("turns", 101, 2, "--local"),
-    in_release("turns", 103, 2, "--local"),
+    ("turns", 3, 2, ""),
+    in_release("turns", 5, 6, ""),
+    ("turns", 101, 1, "--local"),
+    in_release("turns", 102, 3, "--local"),
     ("concurrent", 18, 7, ""),
     in_release("concurrent", 25, 7, ""),
-    ("concurrent", 104, 3, "--local"),
-    in_release("concurrent", 107, 3, "--local"),
-    ("faults", 10, 2, ""),
-    in_release("faults", 12, 3, ""),
+    in_release("concurrent", 104, 6, "--local"),
+    in_release("faults", 10, 5, ""),
     ("faults", 16, 1, ""),  # transactions
     ("faults", 1242, 1, "--real-deadlines"),  # a writer's node is paused for longer than they are
-    ("faults", 1358, 1, "--local"),
+    in_release("faults", 1358, 1, "--local"),
     ("faults", 521, 2, "--local"),  # rewrites are read without a leader
     ("fencing", 3, 1, ""),
     ("watchers", 3, 1, ""),
-    ("watchers", 101, 1, "--local"),
-    in_release("watchers", 102, 1, "--local"),
+    in_release("watchers", 101, 2, "--local"),
 ])
 def test_they_keep_it_with_more_seeds(phase, first, count, options):
     check_seeds(phase, first, count, *options.split())
@@ -71,8 +68,8 @@ def test_clients_keep_it_too():
 
 @pytest.mark.long
 @pytest.mark.parametrize("phase, first, count", [
-    ("turns", 3, 1), ("concurrent", 1, 2), in_release("concurrent", 3, 2),
-    ("faults", 1, 2), in_release("faults", 3, 1), ("watchers", 1, 1)])
+    ("turns", 3, 1), in_release("concurrent", 1, 4), ("faults", 1, 1), in_release("faults", 2, 2),
+    ("watchers", 1, 1)])
 def test_clients_keep_it_with_more_seeds(phase, first, count):
     check_seeds(phase, first, count, program=ON_CLIENTS)
 

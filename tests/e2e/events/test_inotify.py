@@ -337,6 +337,7 @@ done >/dev/null 2>&1
 
 
 @pytest.mark.long
+@pytest.mark.repeats
 @pytest.mark.parametrize("consistency", ["linearizable", "local"])
 def test_all_at_once(cluster, consistency):
     """Readers, writers, renames and watchers on all nodes: nothing hangs, nothing is changed."""

@@ -53,6 +53,7 @@ def write_until_the_mount_fails(mapped, seed):
 
 
 @pytest.mark.long
+@pytest.mark.repeats("pwrite and mmap")
 @pytest.mark.parametrize("mapped", [False, True], ids=["pwrite", "pwrite and mmap"])
 def test_a_node_is_killed_while_two_write_one_file(three, mapped):
     three.nodes[0].write("shared", "." * 16384)

@@ -59,5 +59,7 @@ def test_sequences_that_once_failed():
 
 
 @pytest.mark.long
-def test_a_sample():
-    assert "150 sequences" in run("--seed", "1", "--count", "150")
+@pytest.mark.repeats
+@pytest.mark.parametrize("count", [50, 150])
+def test_a_sample(count):
+    assert f"{count} sequences" in run("--seed", "1", "--count", str(count))

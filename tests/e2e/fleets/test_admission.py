@@ -163,6 +163,7 @@ def test_a_reader_is_told_of_events_that_are_too_many(fleet):
 
 
 @pytest.mark.long
+@pytest.mark.repeats
 @pytest.mark.parametrize(("trees", "gets"), [(3, 0), (1, 500)])
 def test_a_burst_of_transactions_takes_bounded_memory(fleet, trees, gets):
     """Those behind a costly one would be applied in one batch."""

@@ -124,6 +124,7 @@ REASONS = "history starts after|not in this node's history|was not kept|its dire
 
 
 @pytest.mark.long
+@pytest.mark.repeats
 @pytest.mark.parametrize("seed", range(int(os.environ.get("RAFTFS_HISTORY_SEEDS", "2"))))
 def test_undo_is_right_or_refused_while_two_nodes_write_and_evict(cluster, seed):
     """Only eviction and appends are reasons to refuse, and then nothing changes."""

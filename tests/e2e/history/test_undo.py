@@ -281,6 +281,7 @@ def test_a_change_made_meanwhile_is_not_overwritten(pair, phase):
 # ---- Random workloads ---------------------------------------------------------------------------
 
 @pytest.mark.long
+@pytest.mark.repeats("0", "2")
 @pytest.mark.parametrize("seed", range(int(os.environ.get("RAFTFS_HISTORY_SEEDS", "3"))))
 def test_undo_gives_the_tree_of_any_index(pair, seed):
     """Only a moment between merged appends may be refused, and then nothing changes."""

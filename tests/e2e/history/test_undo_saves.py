@@ -101,6 +101,7 @@ def test_install_is_undone(pair, top):
 
 
 @pytest.mark.long
+@pytest.mark.repeats
 @pytest.mark.parametrize("delay_s", [0, STRETCH_FACTOR + 2])  # a truncation is put off for a second
 def test_every_way_of_saving_is_undone(pair, top, delay_s):
     saves = [Save(pair, top, program, changes_mode, delay_s)

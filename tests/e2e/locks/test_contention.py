@@ -139,6 +139,7 @@ def test_waiters_get_the_lock_although_signals_come_faster_than_commits(cluster,
 
 
 @pytest.mark.long
+@pytest.mark.repeats
 @pytest.mark.parametrize("count", [30, 300])
 def test_waiters_cost_at_most_four_commands_each(nodes, count):
     """Three as a rule: to queue, to take and to release. None while other files are locked."""

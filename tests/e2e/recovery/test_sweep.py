@@ -23,8 +23,10 @@ def sweep(*arguments):
     return int(re.search(r"^swept (\d+) points", output, re.MULTILINE)[1])
 
 
-def test_a_sample():
-    assert sweep("--only", "members", "--seed", "1", "--sample", "16") == 16
+@pytest.mark.repeats
+@pytest.mark.parametrize("points", [8, 16])
+def test_a_sample(points):
+    assert sweep("--only", "members", "--seed", "1", "--sample", str(points)) == points
 
 
 def test_a_sample_of_a_client():

@@ -132,6 +132,7 @@ def test_receiver_and_sender_die(cluster, links):
 
 @pytest.mark.real_deadlines
 @pytest.mark.long
+@pytest.mark.repeats
 @pytest.mark.parametrize("consistency", ["linearizable", "local"])
 def test_files_that_are_open_meanwhile(cluster, consistency):
     """…on a node that stands still and is left behind; its own writer sees no error either."""

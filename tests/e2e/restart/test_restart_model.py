@@ -31,5 +31,7 @@ def test_no_program_in_turns_notices_restarts():
 
 
 @pytest.mark.long
-def test_no_concurrent_workload_notices_restarts():
-    check_restarts(80, "--phase", "restarts", "--seed", "1")
+@pytest.mark.repeats
+@pytest.mark.parametrize("each", [5, 10])
+def test_no_concurrent_workload_notices_restarts(each):
+    check_restarts(8 * each, "--phase", "restarts", "--seed", "1", "--restarts", str(each))

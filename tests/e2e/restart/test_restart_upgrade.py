@@ -11,7 +11,7 @@ import pytest
 from cluster import PATIENCE_S, RAFTFS
 from listings import Stream
 from locking import enqueue, is_free, release
-from released import LEVELS, THIRD, VERSIONS, released
+from released import LEVELS, RECENT, THIRD, VERSIONS, released
 from restarts import await_request, eventually, install, restart
 from transactions import read_text, write_text
 
@@ -217,6 +217,7 @@ def test_a_rolling_upgrade_under_open_files_and_locks(cluster, held, commit):
     cluster.wait_equal()
 
 
+@pytest.mark.repeats(*RECENT)
 @pytest.mark.parametrize("commit", VERSIONS)
 def test_a_rewrite_outlives_the_upgrade(cluster, held, commit):
     """On a slow machine the release may end it by time, which shows nothing. It then gets the node back."""
@@ -233,6 +234,7 @@ def test_a_rewrite_outlives_the_upgrade(cluster, held, commit):
     eventually("an upgrade that keeps the value whole", readers_waited)
 
 
+@pytest.mark.repeats(*RECENT)
 @pytest.mark.parametrize("commit", VERSIONS)
 def test_the_way_back_is_open_until_the_level_rises(cluster, held, commit):
     node, other = start_released(cluster, commit, 2)

@@ -315,6 +315,7 @@ def test_a_slower_member_catches_up_beside_bulk_writers(fleet, on_client):
 
 @pytest.mark.long
 @pytest.mark.common_paths
+@pytest.mark.repeats
 @pytest.mark.parametrize("load, housekeeping",
                          [(large_values, backup), (refused_commands, copy_for_a_client)], ids=name_of)
 def test_wal_and_log_stay_within_their_bounds(fleet, load, housekeeping):

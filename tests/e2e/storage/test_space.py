@@ -206,6 +206,7 @@ def check_emptied(node, values):
 
 
 @pytest.mark.long
+@pytest.mark.repeats("xfs")
 def test_a_burst_fills_a_real_disk(real):
     node, _ = real
     keys = [f"k{i}" for i in range(WRITERS)]
@@ -251,6 +252,7 @@ def test_a_burst_finds_no_next_log_segment(cluster):
 
 
 @pytest.mark.long
+@pytest.mark.repeats("btrfs")
 def test_another_program_fills_a_real_disk(real):
     """While much waits for a checkpoint. Its file stays, so the tree alone has to free up space."""
     node, disk = real
@@ -265,6 +267,7 @@ def test_another_program_fills_a_real_disk(real):
 
 
 @pytest.mark.long
+@pytest.mark.repeats("ext4-400-30")
 @pytest.mark.parametrize("kind, mib, kept_mib", [("tmpfs", DISK_MIB, 2), ("xfs", IMAGE_MIB, 2),
                                                  *((kind, 400, 30) for kind in MKFS_OPTIONS)])
 def test_the_tree_outgrows_one_disk(cluster, kind, mib, kept_mib):
@@ -284,6 +287,7 @@ def test_the_tree_outgrows_one_disk(cluster, kind, mib, kept_mib):
 
 
 @pytest.mark.long
+@pytest.mark.repeats("tmpfs-ballast", "xfs-log")
 @pytest.mark.parametrize("kind, exhausted", [("tmpfs", "ballast"), ("xfs", "ballast"), ("xfs", "log")])
 def test_a_small_snapshot_reaches_a_disk_that_is_full_to_the_last_byte(cluster, kind, exhausted):
     """The follower's log stays within two segments, so that compacting it frees nothing."""
@@ -382,6 +386,7 @@ def test_a_small_leader_does_not_wait_for_a_slow_follower(cluster):
 
 
 @pytest.mark.long
+@pytest.mark.repeats("True")
 @pytest.mark.parametrize("moves", [False, True])
 def test_a_slow_follower_is_not_left_behind(cluster, moves):
     """No snapshot of a full tree finds space, so whoever leads next must have kept what it lacks."""

@@ -15,7 +15,7 @@ from fleets import volumes
 from histories import ctl, log, shell
 from locking import COUNT, finish, is_free, opened, python
 from mock_client import COMMAND, MockClient, command, message
-from released import FIFTH, FOURTH, LEVELS, VERSIONS, released, since
+from released import FIFTH, FOURTH, LEVELS, RECENT, VERSIONS, released, since
 from restarts import eventually, install, restart, try_restart
 from stored import fill, fill_level_1
 from transactions import attempt, commit, revision
@@ -142,6 +142,7 @@ def stop_and_expire(member, rw):
     eventually("the lease's end", lambda: "ephemeral" not in os.listdir(member.path("v")))
 
 
+@pytest.mark.repeats(*RECENT)
 def test_released_clients_of_a_new_cluster_work_and_are_upgraded_in_place(fleet, release, old):
     start_members(fleet, 1)
     (member,) = fleet.nodes
@@ -183,6 +184,7 @@ def test_a_client_that_has_followed_a_restore_is_downgraded_in_place_except_to_0
     assert client.read("key") == "value"
 
 
+@pytest.mark.repeats(*RECENT)
 def test_new_clients_of_a_released_cluster_work_and_leave_replicas_that_the_release_resumes(
         fleet, release, old):
     start_members(fleet, 1, release)

@@ -14,7 +14,7 @@ from cluster import LEVEL_HIGHEST, PATIENCE_S, RAFTFS, until_done
 from commands import CTL, fails
 from corruption import scrub
 from locking import COUNT, finish, holder, is_free, opened, python, wait_free
-from released import FIRST, LEVELS, SECOND, released
+from released import FIRST, LEVELS, RECENT, SECOND, released
 from restarts import eventually
 from stored import fill, go_on
 from writers import MOUNT_GONE, Writer, Writers
@@ -156,6 +156,7 @@ def check_no_way_back(cluster, old):
     assert late.reap() == 1
 
 
+@pytest.mark.repeats(*RECENT)
 def test_a_member_that_is_away_holds_back_the_level_and_nothing_else(cluster, release, old):
     start_old(cluster, old, 2)
     away = cluster.add()
@@ -209,6 +210,7 @@ def test_a_file_that_was_renamed_during_a_downgrade_expires(cluster):
     cluster.wait_equal()
 
 
+@pytest.mark.repeats(*RECENT)
 def test_snapshots_are_read_by_either_release(cluster, old):
     options = ["-o", "snapshot=20"]
     start_old(cluster, old, 2, options)

@@ -37,6 +37,9 @@ groups = [ # the fixtures, and the tests that use them
 ]
 foreach group : groups
   foreach name : group[1]
+    if only_threaded and name not in threaded
+      continue
+    endif
     exe = executable('test-store-' + name, 'test_' + name.underscorify() + '.c', group[0],
       include_directories: inc, link_whole: [store_cold, store_harness], link_with: [store_lib, base],
       dependencies: [cmocka, isal, sqlite, xxhash, threads])
