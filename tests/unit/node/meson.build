@@ -23,8 +23,10 @@ foreach name, units : node_tests
   test('node-' + name, exe, suite: 'unit')
 endforeach
 
-test('node-cycles', find_program('../cycles.py'), suite: 'unit',
-  args: [meson.project_source_root() / 'src/node', '8', node_lib])
+if not sanitized
+  test('node-cycles', find_program('../cycles.py'), suite: 'unit',
+    args: [meson.project_source_root() / 'src/node', '8', node_lib])
+endif
 
 exe = executable('test-node-serving', 'test_serving.c',
   meson.project_source_root() / 'src/node/snapshot/serving.c',

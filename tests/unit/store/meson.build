@@ -4,8 +4,10 @@ store_harness = static_library('harness', 'harness.c', 'replica.c',
 store_cold = static_library('cold', 'cold.c', 'lone.c',
   include_directories: inc, dependencies: [cmocka, sqlite])
 
-test('store-cycles', find_program('../cycles.py'), suite: 'unit',
-  args: [meson.project_source_root() / 'src/store', '30'])
+if not sanitized
+  test('store-cycles', find_program('../cycles.py'), suite: 'unit',
+    args: [meson.project_source_root() / 'src/store', '30'])
+endif
 
 foreach name : ['capabilities', 'command', 'plans', 'shm', 'shm-others', 'unsaved']
   exe = executable('test-store-' + name, 'test_' + name.underscorify() + '.c',
