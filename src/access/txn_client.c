@@ -208,6 +208,17 @@ int txn_run(int mount_fd, const struct txn_script *script, struct txn_reply *rep
     return txn_run_at(mount_fd, TXN_PATH, script, TXN_RESULTS, reply);
 }
 
+int txn_barrier(int mount_fd)
+{
+    struct txn_script script = {0};
+    struct txn_reply reply = {0};
+    txn_line(&script, "stat", "");
+    int status = txn_run(mount_fd, &script, &reply);
+    txn_script_free(&script);
+    txn_reply_free(&reply);
+    return status;
+}
+
 int txn_run_at(int mount_fd, const char *path, const struct txn_script *script,
                enum txn_wanted wanted, struct txn_reply *reply)
 {

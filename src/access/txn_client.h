@@ -80,6 +80,12 @@ int txn_run_at(int mount_fd, const char *path, const struct txn_script *script,
 /* The same for a complete text. -EINVAL if it has no `commit`. */
 int txn_run_text(int mount_fd, const char *text, size_t bytes, struct txn_reply *reply);
 
+/*
+ * Waits until the mount has every completed change, with any -o consistency. A plain read may come
+ * from the replica instead. 0 or a negative errno.
+ */
+int txn_barrier(int mount_fd);
+
 /* The revision that the `put` in that line has given its file. */
 uint64_t txn_put_revision(const struct txn_reply *reply, unsigned line);
 

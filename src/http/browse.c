@@ -252,15 +252,7 @@ static int rule_out_fallback(int root)
     int status = mount_read_facts(root, facts);
     bool may_fall_back = status == 0 && strcmp(facts_get(facts, "consistency"), "fallback") == 0;
     memory_free(facts);
-    if (!may_fall_back)
-        return status;
-    struct txn_script script = {0};
-    struct txn_reply reply = {0};
-    txn_line(&script, "stat", "");
-    status = txn_run(root, &script, &reply);
-    txn_script_free(&script);
-    txn_reply_free(&reply);
-    return status;
+    return may_fall_back ? txn_barrier(root) : status;
 }
 
 static struct reply read_key(int root, void *argument)

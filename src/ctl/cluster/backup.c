@@ -16,6 +16,7 @@
 
 #include "access/facts.h"
 #include "access/json.h"
+#include "access/txn_client.h"
 #include "ctl/ctl.h"
 
 enum { COPY_BYTES = 1024 * 1024 };
@@ -112,21 +113,34 @@ static int store(int snapshot, const char *path)
     return error ? error : sync_parent(path);
 }
 
+static bool can_list(const char *path)
+{
+    DIR *dir = opendir(path);
+    errno = 0;
+    bool listed = dir && (readdir(dir) || errno == 0);
+    if (dir)
+        closedir(dir);
+    return listed;
+}
+
 /*
- * A linearizable read waits until this node has applied every completed write, so the backup has
- * them too. Without a quorum, the backup holds this node's replica.
+ * Waits until this node has applied every completed write, so that the backup has them too. A
+ * daemon that lacks the transaction for that never falls back, so a listing will do there.
  */
 static bool catch_up(const struct ctl *ctl)
 {
-    DIR *root = opendir(ctl->mount);
-    errno = 0;
-    bool is_current = root && (readdir(root) || errno == 0);
-    if (!is_current)
-        fprintf(stderr,
-                "raftfsctl: no quorum: the backup holds this node's replica, which may be stale\n");
-    if (root)
-        closedir(root);
-    return is_current;
+    int root = open(ctl->mount, O_PATH | O_CLOEXEC);
+    int status = root < 0 ? -errno : txn_barrier(root);
+    if (root >= 0)
+        close(root);
+    bool is_unsupported = status == -ENOENT || status == -EINVAL || status == -EOPNOTSUPP;
+    if (status == 0 || (is_unsupported && can_list(ctl->mount)))
+        return true;
+    fprintf(stderr, "raftfsctl: %s: the backup holds this node's replica, which may be stale\n",
+            status == -ETIMEDOUT || status == -EROFS || is_unsupported
+                ? "no quorum, or this node is still catching up"
+                : strerror(-status));
+    return false;
 }
 
 /* Also under a name such as /dev/stdout. */
